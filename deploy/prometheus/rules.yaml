@@ -10,7 +10,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.instance }} does not answer its scrape.'
+          summary: 'Prometheus cannot scrape {{ $labels.instance }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinedown
       - alert: StrandlineNotReady
         expr: >-
@@ -19,7 +19,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.instance }} says no at /readyz.'
+          summary: '{{ $labels.instance }} is failing its /readyz check.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinenotready
       - alert: StrandlineLogPoisoned
         expr: >-
@@ -28,7 +28,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'An fsync failed on shard {{ $labels.shard }} of {{ $labels.instance }}: nothing is acknowledged until it is started again.'
+          summary: 'An fsync failed on shard {{ $labels.shard }} of {{ $labels.instance }}. Appends are rejected until the writer restarts.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinelogpoisoned
       - alert: StrandlineShardFenced
         expr: >-
@@ -37,7 +37,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'Shard {{ $labels.shard }} of {{ $labels.instance }} was taken by another writer.'
+          summary: 'Another writer took over shard {{ $labels.shard }} from {{ $labels.instance }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineshardfenced
       - alert: StrandlineShardHalted
         expr: >-
@@ -46,7 +46,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'Shard {{ $labels.shard }} of {{ $labels.instance }} stopped on damage: a person has to look.'
+          summary: 'Shard {{ $labels.shard }} of {{ $labels.instance }} halted on corrupt or inconsistent data and needs an operator.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineshardhalted
       - alert: StrandlineLeaseLost
         expr: >-
@@ -55,7 +55,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'Shard {{ $labels.shard }} of {{ $labels.instance }} could not renew its lease: appends are refused.'
+          summary: 'Shard {{ $labels.shard }} of {{ $labels.instance }} could not renew its lease and is rejecting appends.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineleaselost
       - alert: StrandlineShardOwnerless
         expr: >-
@@ -64,7 +64,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $value }} shards have no living owner: their rows cannot be appended.'
+          summary: '{{ $value }} shards have no writer and cannot accept appends.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineshardownerless
       - alert: StrandlineRowsOnOneDisk
         expr: >-
@@ -73,7 +73,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'Shard {{ $labels.shard }} of {{ $labels.instance }} has acknowledged rows that only its disk has, for {{ $value | humanizeDuration }}.'
+          summary: 'Shard {{ $labels.shard }} of {{ $labels.instance }} has had acknowledged rows only on its local disk for {{ $value | humanizeDuration }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinerowsononedisk
       - alert: StrandlineAppendsRefused
         expr: >-
@@ -82,7 +82,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} tells {{ $labels.route }} to come again later.'
+          summary: '{{ $labels.instance }} is rejecting {{ $labels.route }} with 503.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineappendsrefused
       - alert: StrandlineServerErrors
         expr: >-
@@ -91,7 +91,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} answers {{ $labels.route }} with 500.'
+          summary: '{{ $labels.instance }} is returning 500 for {{ $labels.route }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineservererrors
       - alert: StrandlineLostObject
         expr: >-
@@ -100,7 +100,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'An object that live rows need is in no bucket.'
+          summary: 'An object with live rows is missing from every bucket.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinelostobject
       - alert: StrandlineLocalDamage
         expr: >-
@@ -109,7 +109,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.instance }} found damage in local files of shard {{ $labels.shard }}.'
+          summary: '{{ $labels.instance }} found a corrupt local segment in shard {{ $labels.shard }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinelocaldamage
       - alert: StrandlineQuarantine
         expr: >-
@@ -118,7 +118,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of rows that never entered the history.'
+          summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of quarantined rows to salvage or delete.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinequarantine
       - alert: StrandlineDiskNearlyFull
         expr: >-
@@ -127,7 +127,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The disk of {{ $labels.instance }} is nearly full: below --min-free-disk appends are refused.'
+          summary: 'The disk of {{ $labels.instance }} is nearly full. Appends are rejected below --min-free-disk.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinedisknearlyfull
       - alert: StrandlineSlowFsync
         expr: >-
@@ -136,7 +136,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'One fsync in a hundred takes {{ $value | humanizeDuration }} on {{ $labels.instance }}.'
+          summary: 'p99 fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineslowfsync
       - alert: StrandlineConsumerLag
         expr: >-
@@ -145,7 +145,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The slowest consumer of shard {{ $labels.shard }} is {{ $value | humanizeDuration }} behind.'
+          summary: 'The slowest consumer of shard {{ $labels.shard }} is lagging by {{ $value | humanizeDuration }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineconsumerlag
       - alert: StrandlineRetentionHeldBack
         expr: >-
@@ -154,7 +154,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Shard {{ $labels.shard }} keeps all its rows for one consumer that does not come on.'
+          summary: 'A stalled consumer is blocking retention on shard {{ $labels.shard }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineretentionheldback
       - alert: StrandlineSettleBehind
         expr: >-
@@ -163,7 +163,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Slots of shard {{ $labels.shard }} have waited {{ $value | humanizeDuration }} to be settled.'
+          summary: 'Compaction of shard {{ $labels.shard }} is lagging by {{ $value | humanizeDuration }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinesettlebehind
       - alert: StrandlineOldDebt
         expr: >-
@@ -172,7 +172,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The oldest marker of {{ $labels.duty }} has been due for {{ $value | humanizeDuration }}.'
+          summary: 'The oldest {{ $labels.duty }} task is overdue by {{ $value | humanizeDuration }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineolddebt
       - alert: StrandlineDutyFailing
         expr: >-
@@ -181,7 +181,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'No pass of {{ $labels.duty }} went well for {{ $value | humanizeDuration }}.'
+          summary: 'The {{ $labels.duty }} job has not succeeded for {{ $value | humanizeDuration }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinedutyfailing
       - alert: StrandlineNoAuditor
         expr: >-
@@ -190,7 +190,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'No auditor lives: nothing is settled, nothing is deleted.'
+          summary: 'No auditor is running, so compaction and garbage collection have stopped.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinenoauditor
       - alert: StrandlineDeletesHeld
         expr: >-
@@ -199,7 +199,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Nothing is deleted: {{ $labels.reason }}.'
+          summary: 'Object deletion is paused: {{ $labels.reason }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinedeletesheld
       - alert: StrandlineClockSkew
         expr: >-
@@ -208,7 +208,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'A clock stepped or is off: nothing is deleted for one read grace.'
+          summary: 'A clock jumped or is skewed. Object deletion is paused for one read grace.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineclockskew
       - alert: StrandlineBudgetStarved
         expr: >-
@@ -217,7 +217,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Movers wait for --budget-bytes or --budget-requests, and slots wait for them.'
+          summary: 'Compaction is lagging because of --budget-bytes or --budget-requests.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinebudgetstarved
       - alert: StrandlineCatalogAway
         expr: >-
@@ -226,7 +226,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.instance }} does not reach the catalog.'
+          summary: '{{ $labels.instance }} cannot reach the catalog.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinecatalogaway
       - alert: StrandlineCatalogNewer
         expr: >-
@@ -235,7 +235,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'A newer build migrated the catalog under {{ $labels.instance }}, which reads and changes nothing any more: start the newer version there, too.'
+          summary: 'A newer version migrated the catalog and {{ $labels.instance }} can no longer use it. Upgrade this process.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinecatalognewer
       - alert: StrandlineCatalogSlow
         expr: >-
@@ -244,7 +244,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'One verb in a hundred takes {{ $value | humanizeDuration }} at {{ $labels.instance }}.'
+          summary: 'p99 catalog latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinecatalogslow
       - alert: StrandlineStoreAway
         expr: >-
@@ -253,7 +253,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.instance }} does not reach {{ $labels.store }}.'
+          summary: '{{ $labels.instance }} cannot access {{ $labels.store }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinestoreaway
       - alert: StrandlineStoreThrottled
         expr: >-
@@ -262,7 +262,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.store }} refuses {{ $value | humanize }} requests a second for its load.'
+          summary: '{{ $labels.store }} is throttling {{ $value | humanize }} requests per second.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinestorethrottled
       - alert: StrandlineLeftBehind
         expr: >-
@@ -271,7 +271,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'The disk of {{ $labels.instance }} has acknowledged rows of {{ $value }} shards that nobody publishes from there.'
+          summary: 'The disk of {{ $labels.instance }} holds unpublished rows of {{ $value }} shards that no process serves from it.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineleftbehind
       - alert: StrandlineCopiesOwed
         expr: >-
@@ -280,7 +280,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value }} slots of shard {{ $labels.shard }} are not in every bucket of the set.'
+          summary: '{{ $value }} slot copies of shard {{ $labels.shard }} are missing from the bucket set.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinecopiesowed
       - alert: StrandlineCacheDamage
         expr: >-
@@ -289,7 +289,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} found {{ $labels.kind }} files in its cache.'
+          summary: '{{ $labels.instance }} found corrupt cache entries ({{ $labels.kind }}).'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinecachedamage
       - alert: StrandlineTelemetryNotPushed
         expr: >-
@@ -298,5 +298,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} cannot push its {{ $labels.signal }}.'
+          summary: '{{ $labels.instance }} cannot export {{ $labels.signal }} over OTLP.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinetelemetrynotpushed

@@ -13,10 +13,10 @@ func DocRow(g *Group, m *Metric) string {
 	}
 	from := strings.Join(g.From, ", ")
 	if m.optional {
-		from += " (where it is configured)"
+		from += " (if configured)"
 	}
 	if m.eventual {
-		from += " (once there was some)"
+		from += " (after the first event)"
 	}
 	return fmt.Sprintf("| `%s` | %s | %s | %s | %s | %s |", m.Name, m.Kind, unitWord(m.Unit), labels, m.Help, from)
 }

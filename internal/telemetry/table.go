@@ -87,14 +87,14 @@ func (m *Metric) Optional() bool { return m.optional || m.eventual }
 
 func ownTable() []Group {
 	return []Group{
-		{Title: "The process", From: []string{Up, Writer, Auditor, Reader, Cache}, Metrics: []Metric{
-			{Name: "strandline_build_info", Kind: Gauge, Unit: None, Labels: []string{"command", "version", "go_version"}, Help: "Always 1: what runs."},
-			{Name: "strandline_ready", Kind: Gauge, Unit: None, Help: "1 while /readyz says yes, 0 while it says no."},
-			{Name: "strandline_telemetry_exports_total", Kind: Counter, Unit: None, Labels: []string{"signal", "outcome"}, Help: "Pushes over OTLP, by signal (metrics, traces) and outcome (ok, failed).", optional: true},
+		{Title: "Process", From: []string{Up, Writer, Auditor, Reader, Cache}, Metrics: []Metric{
+			{Name: "strandline_build_info", Kind: Gauge, Unit: None, Labels: []string{"command", "version", "go_version"}, Help: "Always 1. The labels identify the command and build."},
+			{Name: "strandline_ready", Kind: Gauge, Unit: None, Help: "1 while /readyz succeeds, otherwise 0."},
+			{Name: "strandline_telemetry_exports_total", Kind: Counter, Unit: None, Labels: []string{"signal", "outcome"}, Help: "OTLP pushes by signal (metrics, traces) and outcome (ok, failed).", optional: true},
 		}},
 		{Title: "HTTP", From: []string{Up, Writer, Auditor, Reader}, Metrics: []Metric{
-			{Name: "strandline_http_request_seconds", Kind: Histogram, Unit: Seconds, Labels: []string{"route", "code"}, Help: "Requests by route (the pattern, never the path) and status code. One that follows lasts as long as its client listens.", made: recorded},
-			{Name: "strandline_http_requests_in_flight", Kind: Gauge, Unit: None, Labels: []string{"route"}, Help: "Requests under way.", made: recorded},
+			{Name: "strandline_http_request_seconds", Kind: Histogram, Unit: Seconds, Labels: []string{"route", "code"}, Help: "Request duration by route pattern and status code. A follow request lasts until its client disconnects.", made: recorded},
+			{Name: "strandline_http_requests_in_flight", Kind: Gauge, Unit: None, Labels: []string{"route"}, Help: "Requests in flight.", made: recorded},
 		}},
 	}
 }
