@@ -41,10 +41,12 @@ func (a *Auditor) retain(ctx context.Context) (int, error) {
 	if a.restsFrom(&a.retained, a.cfg.RetentionEvery) {
 		return 0, nil
 	}
-	epochs, err := a.policies(ctx)
+	tops, err := a.Catalog.Topologies(ctx)
+	epochs := policies(tops)
 	if err != nil || len(epochs) == 0 {
 		return 0, err
 	}
+	order := catalog.NewEpochOrder(a.Catalog, tops)
 	rows, err := a.Catalog.Chains(ctx)
 	if err != nil {
 		return 0, err
@@ -60,7 +62,7 @@ func (a *Auditor) retain(ctx context.Context) (int, error) {
 		if ctx.Err() != nil {
 			return raised, context.Cause(ctx)
 		}
-		up, err := a.retainChain(ctx, row, epoch)
+		up, err := a.retainChain(ctx, row, epoch, order)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("retention of chain %s: %w", row.Chain, err))
 		}
@@ -73,24 +75,20 @@ func (a *Auditor) retain(ctx context.Context) (int, error) {
 }
 
 // policies are the epochs whose retention gives anything up.
-func (a *Auditor) policies(ctx context.Context) (map[segment.Epoch]*catalog.Topology, error) {
-	tops, err := a.Catalog.Topologies(ctx)
-	if err != nil {
-		return nil, err
-	}
+func policies(tops []catalog.Topology) map[segment.Epoch]*catalog.Topology {
 	out := map[segment.Epoch]*catalog.Topology{}
 	for i := range tops {
 		if !tops[i].Retention.Keeps() {
 			out[tops[i].Epoch] = &tops[i]
 		}
 	}
-	return out, nil
+	return out
 }
 
 // retainChain plans and commits for a chain that is closed, or whose lease has ended: a
 // living owner plans by itself, for it knows its consumers better. Consumers that a
 // removed owner left hold the chain until somebody acknowledges for them.
-func (a *Auditor) retainChain(ctx context.Context, row *catalog.ChainRow, epoch *catalog.Topology) (bool, error) {
+func (a *Auditor) retainChain(ctx context.Context, row *catalog.ChainRow, epoch *catalog.Topology, order *catalog.EpochOrder) (bool, error) {
 	now, err := a.Catalog.Now(ctx)
 	if err != nil {
 		return false, err
@@ -102,9 +100,16 @@ func (a *Auditor) retainChain(ctx context.Context, row *catalog.ChainRow, epoch 
 	if err != nil {
 		return false, err
 	}
-	w, ok := catalog.PlanRetention(catalog.RetentionInput{Row: *row, Policy: epoch.Retention, Slots: slots, Now: now})
+	in := catalog.RetentionInput{Row: *row, Policy: epoch.Retention, Slots: slots, Now: now}
+	if in.NewerRows, in.NewerBytes, err = order.Newer(ctx, row); err != nil {
+		return false, err
+	}
+	w, ok := catalog.PlanRetention(in)
 	if !ok {
 		return false, nil
+	}
+	if _, blocked, err := order.Blocker(ctx, row.Chain); err != nil || blocked {
+		return false, err
 	}
 	if a.cfg.DryRun {
 		a.del.Stays(epoch.Class, segment.HeadKey(row.Chain), fmt.Sprintf("its watermark would rise from seq %d to %d", row.WatermarkSeq, w.Seq))

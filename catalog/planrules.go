@@ -19,7 +19,7 @@ func (p *Plan) Dead(at segment.Pos) bool { return at.Less(p.LiveIn(at.Epoch)) }
 //
 // An older epoch's rows are kept by their own chain. So where the row before the ref was
 // given up by the ref's chain, an older epoch's row comes before it, and no link says
-// which: that gap is as silent as what lies below a watermark. Within one chain what is
+// which: such a gap is no loss, and readers report it as trimmed. Within one chain what is
 // given up lies before all that is kept, so no gap of a chain's own passes here.
 func (p *Plan) Linked(r *Ref, last segment.Pos, first bool) bool {
 	return r.Follows(last, first) || last.Less(r.PrevLast) && p.Dead(r.PrevLast)

@@ -94,6 +94,10 @@ type RetentionInput struct {
 	// Local are cursors known only to the owner: consumers whose slot is not absorbed.
 	Local []segment.Consumer
 	Now   time.Time
+	// NewerRows and NewerBytes follow the chain in newer epochs (EpochOrder.Newer). They
+	// count toward the limits and the floor.
+	NewerRows  uint64
+	NewerBytes int64
 }
 
 // PlanRetention decides what a chain may give up; false if that is no more than what
@@ -112,7 +116,7 @@ func PlanRetention(in RetentionInput) (Watermark, bool) {
 		return Watermark{}, false
 	}
 	old := agedSlots(&in)
-	var left int64 // bytes of the slots behind
+	left := in.NewerBytes // bytes of the slots behind
 	for i := len(in.Slots) - 1; i >= 0; i-- {
 		s := &in.Slots[i]
 		if s.Void || s.ID >= row.AbsorbedEnd || s.Next < 1 || s.Next > row.NextSeq {
@@ -123,7 +127,7 @@ func PlanRetention(in RetentionInput) (Watermark, bool) {
 		}
 		end := s.Next - 1
 		limits := !p.limited() || i < old ||
-			p.Rows > 0 && uint64(row.NextSeq-s.Next) >= p.Rows ||
+			p.Rows > 0 && uint64(row.NextSeq-s.Next)+in.NewerRows >= p.Rows ||
 			p.Bytes > 0 && left >= p.Bytes ||
 			p.Segments > 0 && left >= p.fullSegments(p.Segments)
 		if limits && end > 0 && left >= p.floor() && (!slowest.OK || end <= slowest.Seq) {

@@ -43,8 +43,17 @@ func sameIn(t *testing.T, got []coldload.Row, older, newer []segment.Row) {
 	same(t, got, slices.Concat(older, newer))
 }
 
+// wantGap fails unless a read ended as trimmed, with this seq of epoch 2 to resume from.
+func wantGap(t *testing.T, err error, resume segment.Seq) {
+	t.Helper()
+	var re *coldload.ReadError
+	if !errors.Is(err, coldload.ErrTrimmed) || !errors.As(err, &re) || re.First != (segment.Pos{Epoch: 2, Seq: resume}) {
+		t.Fatalf("want trimmed, resuming at 2.%d; got %v", resume, err)
+	}
+}
+
 // TestOlderEpochKeeps (I1): rows of an older epoch that its own chain keeps are read,
-// though a newer epoch's chain gave up its first ones; then those above its watermark. A
+// though a newer epoch's chain gave up its first ones; then the read reports the gap. A
 // settled ref that the watermark cuts in two gives its upper part only.
 func TestOlderEpochKeeps(t *testing.T) {
 	for _, settled := range []bool{false, true} {
@@ -57,10 +66,8 @@ func TestOlderEpochKeeps(t *testing.T) {
 			for _, cfg := range pages {
 				r := reader(t, x, cfg)
 				got, err := collect(t.Context(), r, "a", segment.Pos{}, segment.Pos{})
-				if err != nil {
-					t.Fatal(err)
-				}
-				sameIn(t, got, older, newer[10:])
+				wantGap(t, err, mark+1)
+				sameIn(t, got, older, nil)
 				readsParts(t, r, older, newer, mark)
 			}
 		}
@@ -75,16 +82,20 @@ func readsParts(t *testing.T, r *coldload.Reader, older, newer []segment.Row, ma
 		from, to segment.Pos
 		older    []segment.Row
 		newer    []segment.Row
+		gap      bool
 	}{
-		{pos(1, older[15].Seq), segment.Pos{}, older[15:], newer[10:]},
-		{pos(1, older[19].Seq+1), segment.Pos{}, nil, newer[10:]},
-		{pos(1, older[5].Seq), pos(1, older[19].Seq), older[5:], nil},
-		{pos(1, older[5].Seq), pos(2, mark), older[5:], nil},
-		{pos(1, older[5].Seq), pos(2, newer[11].Seq), older[5:], newer[10:12]},
-		{pos(2, mark+1), segment.Pos{}, nil, newer[10:]},
+		{pos(1, older[15].Seq), segment.Pos{}, older[15:], nil, true},
+		{pos(1, older[19].Seq+1), segment.Pos{}, nil, nil, true},
+		{pos(1, older[5].Seq), pos(1, older[19].Seq), older[5:], nil, false},
+		{pos(1, older[5].Seq), pos(2, mark), older[5:], nil, true},
+		{pos(1, older[5].Seq), pos(2, newer[11].Seq), older[5:], nil, true},
+		{pos(2, mark+1), pos(2, newer[11].Seq), nil, newer[10:12], false},
+		{pos(2, mark+1), segment.Pos{}, nil, newer[10:], false},
 	} {
 		got, err := collect(t.Context(), r, "a", c.from, c.to)
-		if err != nil {
+		if c.gap {
+			wantGap(t, err, mark+1)
+		} else if err != nil {
 			t.Fatalf("%s to %s: %v", c.from, c.to, err)
 		}
 		sameIn(t, got, c.older, c.newer)
@@ -97,16 +108,14 @@ func readsParts(t *testing.T, r *coldload.Reader, older, newer []segment.Row, ma
 }
 
 // TestNewerEpochGone: all of the newer epoch is given up; the older one is read to its
-// end.
+// end, and the read reports that rows followed.
 func TestNewerEpochGone(t *testing.T) {
 	x, older, _ := twoEpochs(t, false)
-	x.GiveUp(3)
+	mark := x.GiveUp(3)
 	for range 2 {
 		for _, cfg := range pages {
 			got, err := collect(t.Context(), reader(t, x, cfg), "a", segment.Pos{}, segment.Pos{})
-			if err != nil {
-				t.Fatal(err)
-			}
+			wantGap(t, err, mark+1)
 			same(t, got, older)
 		}
 		x.Reclaim()

@@ -32,10 +32,12 @@ func (r *Reader) plan(ctx context.Context, stream string, from, to segment.Pos) 
 	if err != nil {
 		return planned{}, err
 	}
-	if len(refs) < len(p.Refs) {
-		p.More = false // the next ref begins behind to
+	if err := stopAtExpired(&p, from, to); err != nil {
+		return planned{}, err
 	}
-	p.Refs = refs
+	if len(refs) < len(p.Refs) {
+		p.Refs, p.More = refs, false // the next ref begins behind to
+	}
 	return planned{Plan: p, expires: asked.Add(p.TTL)}, nil
 }
 

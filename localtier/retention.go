@@ -89,6 +89,10 @@ func (s *shardLog) retainOnce(ctx context.Context, policy catalog.Retention) (Re
 		return out, fmt.Errorf("read the slots: %w", err)
 	}
 	row, raised, err := s.raise(ctx, policy, slots)
+	if errors.Is(err, errOlderEpoch) {
+		out.Kept = err.Error()
+		return out, nil
+	}
 	if err != nil || !raised {
 		out.Kept = "consumers and limits allow no more"
 		return out, err
@@ -129,6 +133,9 @@ func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []
 		return catalog.ChainRow{}, false, fmt.Errorf("read the catalog's session: %w", err)
 	}
 	ctx = catalog.Within(ctx, session)
+	if err := s.checkOlderEpochs(ctx); err != nil {
+		return catalog.ChainRow{}, false, err
+	}
 	if row, err := s.look(ctx); err != nil {
 		return row, false, err
 	}
@@ -144,6 +151,23 @@ func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []
 	mark.Chain, mark.Term = s.chain, s.term
 	row, err = s.commitWatermark(ctx, mark)
 	return row, err == nil, err
+}
+
+var errOlderEpoch = errors.New("older rows must expire first")
+
+// checkOlderEpochs fails with errOlderEpoch while expiring rows here would leave a gap in a stream.
+func (s *shardLog) checkOlderEpochs(ctx context.Context) error {
+	epochs, err := s.catalog.Topologies(ctx)
+	if err != nil {
+		return fmt.Errorf("read the topology: %w", err)
+	}
+	older, blocked, err := catalog.NewEpochOrder(s.catalog, epochs).Blocker(ctx, s.chain)
+	if !blocked {
+		return err
+	}
+	s.log.Info("retention is waiting for an older epoch to expire; if this persists, check that an auditor is running, and that epoch's consumers and retention in strandline status",
+		"older_epoch", older.Epoch, "older_shard", older.Shard)
+	return fmt.Errorf("%w: shard %d of epoch %d still has some", errOlderEpoch, older.Shard, older.Epoch)
 }
 
 // commitWatermark is the point of no return. After an unknown outcome it is asked again:

@@ -128,10 +128,19 @@ func (r *reshard) set(ctx context.Context, f *topologyFlags) error {
 	if err != nil {
 		return err
 	}
-	if !f.changesEpoch() || sameEpoch(last, next) && last.State == catalog.TopologyOpen {
-		return r.retain(ctx, last, policy, f.setsRetention())
+	if f.changesEpoch() && (!sameEpoch(last, next) || last.State != catalog.TopologyOpen) {
+		if err := r.change(ctx, tops, next, policy); err != nil {
+			return err
+		}
 	}
-	return r.change(ctx, tops, next, policy)
+	// A stream's oldest rows expire first, so an older epoch with a longer policy would
+	// block retention in all newer ones.
+	for _, top := range tops {
+		if err := r.retain(ctx, top, policy, f.setsRetention()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // retain replaces the policy of an epoch.

@@ -96,6 +96,7 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 		return err
 	}
 	u.auditor.room = rewriteRoomOf(t, &u.owner.writer, log)
+	u.auditor.config.RetentionEvery = u.owner.writer.RetentionEvery // owners wait for older epochs to expire
 	aud, err := u.auditor.build(t, log)
 	if err != nil {
 		return err

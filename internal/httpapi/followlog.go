@@ -80,6 +80,13 @@ func (f *follower) enter(ctx context.Context, t *tail, chain segment.Chain) erro
 	if !done && f.claim.Epoch != chain.Epoch {
 		return nil
 	}
+	// Read before the bucket, which then reports any row below it that this follower missed.
+	var live segment.Pos
+	if f.pos.Epoch < chain.Epoch {
+		if live, err = f.src.liveIn(ctx, chain); err != nil {
+			return err
+		}
+	}
 	// A claim that is not decided is this log's own, or of a term whose rows it goes on with:
 	// an owner serves only once its term has begun, or with the history that it published itself.
 	if done {
@@ -88,10 +95,6 @@ func (f *follower) enter(ctx context.Context, t *tail, chain segment.Chain) erro
 		}
 	}
 	if f.pos.Epoch < chain.Epoch {
-		live, err := f.src.liveIn(ctx, chain)
-		if err != nil {
-			return err
-		}
 		f.pos = later(segment.Pos{Epoch: chain.Epoch, Seq: 1}, live)
 	}
 	f.on = t

@@ -187,7 +187,7 @@ func (m *mixed) run(ctx context.Context) error {
 		if m.Writer == nil {
 			return m.unknown(nil)
 		}
-		if err := m.begin(ctx); err != nil {
+		if err := m.begin(ctx); err != nil || m.over {
 			return err
 		}
 		err := m.deliver(m.local(ctx, m.stream, m.next, m.to))
@@ -236,6 +236,10 @@ func (m *mixed) begin(ctx context.Context) error {
 	p, err := m.Catalog.Plan(ctx, catalog.PlanRequest{Stream: m.stream, From: segment.Pos{Epoch: m.Epoch, Seq: 1}, Limit: 1})
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil
+	}
+	if err == nil && m.next != (segment.Pos{}) && m.next.Less(p.LiveFrom) && !p.Stream.Last.Less(m.next) {
+		// Rows were absorbed since the cold read was planned, and may have expired already.
+		err = m.cold(ctx)
 	}
 	if m.next.Less(p.LiveFrom) {
 		m.next = p.LiveFrom

@@ -13,6 +13,7 @@ func (k *checker) chains(v memory.View) {
 		if known {
 			k.monotonic(&old, row)
 			k.passed(&old, row)
+			k.expiredInOrder(v, &old, row)
 		}
 		if row.Trimmed > row.Condemned || row.Condemned > row.Rewritten || row.Rewritten > row.AbsorbedEnd {
 			k.violated("I6", "chain %s: trimmed %d, condemned %d, rewritten %d, absorbed_end %d", row.Chain, row.Trimmed, row.Condemned, row.Rewritten, row.AbsorbedEnd)
@@ -69,6 +70,19 @@ func (k *checker) raised(old, row *catalog.ChainRow) {
 	}
 	if !k.sim.retained {
 		k.violated("03 §9", "chain %s: watermark %d although all policies keep everything", row.Chain, row.WatermarkSeq)
+	}
+}
+
+// expiredInOrder checks that retention deleted no row while an older row of its stream is live.
+func (k *checker) expiredInOrder(v memory.View, old, row *catalog.ChainRow) {
+	rows := k.model.chain(row.Chain).rows
+	for seq := old.WatermarkSeq + 1; seq <= row.WatermarkSeq && int(seq) <= len(rows); seq++ {
+		stream := rows[seq-1].stream
+		t := k.model.stream(stream)
+		if i := t.find(segment.Pos{Epoch: row.Epoch, Seq: seq}) - 1; i >= 0 && k.isLive(v, stream, t.chain[i], t.at[i]) {
+			k.violated("I1", "chain %s: retention deleted seq %d of %q before its older row %s", row.Chain, seq, stream, t.at[i])
+			return
+		}
 	}
 }
 

@@ -42,6 +42,8 @@ type Config struct {
 
 	// calm: nothing goes wrong, and what it costs is counted.
 	calm bool
+	// gracesUnset leaves the catalog without graces, as a deployment with no flags has it.
+	gracesUnset bool
 
 	// Hooks plant faults, which the run has to notice.
 	Hooks Hooks
@@ -119,4 +121,11 @@ func Default(seed uint64) Config {
 		SegmentAge: 2 * time.Second, Pace: 4 * time.Second, PartSize: 2 << 10,
 		Rates: DefaultRates().scaled(seed),
 	}
+}
+
+// WithGracesUnset returns the run with no grace in the catalog: deletes wait for the default
+// graces, and readers can rely only on the minimum.
+func (c Config) WithGracesUnset() Config {
+	c.gracesUnset, c.ReadGrace, c.OrphanGrace = true, catalog.DefaultReadGrace, catalog.DefaultOrphanGrace
+	return c
 }

@@ -211,27 +211,20 @@ func (k *checker) given(v memory.View, p *process, stream string, from segment.P
 			return next, false
 		}
 		k.skipped(v, p, stream, next, i)
-		k.passedOver(v, p, stream, at, next, i)
+		k.passedOver(p, stream, at, next, i)
 		next, at = i+1, r.at.Next()
 	}
 	return next, true
 }
 
 // passedOver: who stands at a position is told of what was given up behind it; it does not
-// go on behind the cut as if nothing had been there. Only what a newer epoch's chain gave
-// up by its watermark is as silent to one that comes from an older epoch as it is to one that
-// begins there (catalog.Plan.Linked).
-func (k *checker) passedOver(v memory.View, p *process, stream string, at segment.Pos, from, to int) {
+// go on behind the cut as if nothing had been there.
+func (k *checker) passedOver(p *process, stream string, at segment.Pos, from, to int) {
 	if at == (segment.Pos{}) {
 		return // the first live row, whichever that is
 	}
-	t := k.model.stream(stream)
-	for i := from; i < to; i++ {
-		if t.at[i].Epoch > at.Epoch && !k.isLive(v, stream, t.chain[i], t.at[i]) {
-			continue
-		}
-		k.violated("I7", "%s stood at %s of %q and was given %s next, without a word of the row at %s", p.name, at, stream, t.at[to], t.at[i])
-		return
+	if t := k.model.stream(stream); from < to {
+		k.violated("I7", "%s stood at %s of %q and was given %s next, without a word of the row at %s", p.name, at, stream, t.at[to], t.at[from])
 	}
 }
 

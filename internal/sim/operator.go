@@ -105,10 +105,9 @@ func (s *Sim) operatorRetention() {
 	}
 	s.operate("retention", 3, func(ctx context.Context, p *process) error {
 		all, err := p.catalog.Topologies(ctx)
-		if err != nil || len(all) == 0 {
-			return err
+		for i := 0; err == nil && i < len(all); i++ {
+			_, err = p.catalog.SetRetention(ctx, all[i].Epoch, r)
 		}
-		_, err = p.catalog.SetRetention(ctx, all[len(all)-1].Epoch, r)
 		return err
 	})
 }

@@ -163,11 +163,13 @@ func (s *Sim) found() error {
 	if _, err := s.cat.Init(ctx, uuid.New()); err != nil {
 		return err
 	}
-	if _, err := s.cat.SeedReadGrace(ctx, s.cfg.ReadGrace); err != nil {
-		return err
-	}
-	if _, err := s.cat.SeedOrphanGrace(ctx, s.cfg.OrphanGrace); err != nil {
-		return err
+	if !s.cfg.gracesUnset {
+		if _, err := s.cat.SeedReadGrace(ctx, s.cfg.ReadGrace); err != nil {
+			return err
+		}
+		if _, err := s.cat.SeedOrphanGrace(ctx, s.cfg.OrphanGrace); err != nil {
+			return err
+		}
 	}
 	if _, err := check.Ensure(ctx, p.catalog, p.classes); err != nil {
 		return err

@@ -90,6 +90,9 @@ func (s *totals) run(t *testing.T, first uint64, n int) {
 func seed(t *testing.T, n uint64) sim.Result {
 	t.Helper()
 	cfg := sim.Default(n)
+	if n%11 == 5 && !cfg.Rollback { // a rollback is drawn in graces, and the default one is longer than a run
+		cfg = cfg.WithGracesUnset()
+	}
 	if *show {
 		cfg.Trace = os.Stdout
 	}
