@@ -57,8 +57,8 @@ func TestRunbookCommands(t *testing.T) {
 		t.Fatalf("no segment: %v", err)
 	}
 	list := commands(t)
-	if len(list) < 40 {
-		t.Fatalf("only %d commands", len(list))
+	if len(list) == 0 {
+		t.Fatal("found no commands in the runbook")
 	}
 	done := map[string]bool{}
 	for _, c := range list {

@@ -95,8 +95,8 @@ func TestDashboardModel(t *testing.T) {
 
 // nothingYet are panels of which a deployment that is well has nothing to show.
 var nothingYet = map[string]string{
-	"Cache hits":            "nobody reads through the instance here",
-	"Answers other than ok": "every verb may have been fine",
+	"Cache hits":               "nobody reads through the instance here",
+	"Catalog and store errors": "every verb may have been fine",
 }
 
 // TestDashboardOverARealScrape evaluates every query over what real processes serve: up,
