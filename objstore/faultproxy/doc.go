@@ -15,7 +15,8 @@
 //	status.go     Status: answers that are not the server's, before or after applying
 //	body.go       CutBody CutRequest FlipBody FlipRequest Trickle
 //	late.go       ApplyLate BlackHole: what waits until the test releases it
-//	count.go      requests by operation
+//	count.go      requests by operation and price class, and bytes
+//	profile.go    latency, jitter and bandwidth of a remote store: SetProfile, S3Profile
 //
 // Method, path, query, headers and Host go on as they came, so that the client's
 // signature, made for the proxy's address, holds at the server. Clients speak plain

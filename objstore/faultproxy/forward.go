@@ -92,7 +92,12 @@ func take(body io.ReadCloser) ([]byte, error) {
 // relay gives the client the server's answer. One that breaks off, breaks off there too.
 func (x *exchange) relay(resp *http.Response) {
 	x.head(resp.StatusCode, resp.Header)
-	_, err := io.Copy(x.w, resp.Body)
+	buf, ok := x.p.buffers.Get().(*[relayBytes]byte)
+	if !ok {
+		buf = new([relayBytes]byte)
+	}
+	defer x.p.buffers.Put(buf)
+	_, err := io.CopyBuffer(x.w, resp.Body, buf[:])
 	if cerr := resp.Body.Close(); err != nil || cerr != nil {
 		x.sever()
 	}

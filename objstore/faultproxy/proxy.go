@@ -10,14 +10,17 @@ import (
 	"net/http"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/objstore"
 )
 
 const (
-	// upstreamConns is as many as a driver keeps ready.
-	upstreamConns = 64
+	// upstreamConns covers the idle connections of several drivers.
+	upstreamConns = 256
+	// relayBytes is the copy buffer of a response, large enough to keep system calls rare.
+	relayBytes = 256 << 10
 	// expectTimeout: a server that does not say 100 Continue gets the body after it.
 	expectTimeout = time.Second
 	// headerTimeout bounds a client that connects and says nothing.
@@ -41,6 +44,10 @@ type Proxy struct {
 	ctx    context.Context // ends with Close: requests made on the proxy's own account
 	cancel context.CancelFunc
 	active sync.WaitGroup // requests being handled
+
+	profile              atomic.Pointer[Profile]
+	uploaded, downloaded atomic.Int64 // body bytes
+	buffers              sync.Pool    // of *[relayBytes]byte
 
 	mu      sync.Mutex // all below
 	closed  bool
@@ -68,8 +75,9 @@ func Start(cfg Config) (*Proxy, error) {
 		},
 		streaks: make(map[Call]int), counts: make(map[objstore.Op]int),
 	}
+	p.SetProfile(Profile{})
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	p.server = &http.Server{Handler: p, ReadHeaderTimeout: headerTimeout}
+	p.server = &http.Server{Handler: p, ReadHeaderTimeout: headerTimeout, BaseContext: func(net.Listener) context.Context { return p.ctx }}
 	go func() {
 		defer close(p.served)
 		_ = p.server.Serve(listener) // it ends by Close, and with nothing else to say
@@ -151,6 +159,10 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer p.active.Done()
+	if err := x.shape(); err != nil {
+		x.sever()
+		return
+	}
 	if fault != nil {
 		fault.strike(x)
 		return
