@@ -1,11 +1,10 @@
-# The whole of a deployment on one machine, to try it: MinIO, PostgreSQL, an auditor, two writers with
-# two of four shards each, and a reader.
+# A trial deployment on one machine: MinIO, PostgreSQL, an auditor, two writers and a reader.
 #
 #   docker compose up --build
 #
-# Rows in on http://127.0.0.1:8421 and 8422 (either sends you to the owner of a stream's shard), rows out
-# on those and on http://127.0.0.1:8423. Within the compose network nothing is encrypted or authenticated
-# and the passwords stand below: for anything else see deploy/kubernetes and docs/security.md.
+# The writers listen on 127.0.0.1:8421 and 8422, and the reader on 8423. From the host, retry a 421 on
+# the other writer's port. There is no encryption or authentication, and the passwords are in this
+# file. For production, see docs/deployment.md.
 name: strandline
 
 x-strandline: &strandline
@@ -31,7 +30,7 @@ x-strandline: &strandline
 
 services:
   minio:
-    # The last community image. Docker Hub has none any more; quay.io still serves it.
+    # The last community image. If it cannot be pulled, see docs/deployment.md.
     image: quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z
     command: ["server", "/data", "--address", ":9000"]
     environment:

@@ -1,34 +1,162 @@
 package main
 
 import (
-	"io"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
+
+	"github.com/strandline/strandline/internal/pgserver"
+	"github.com/strandline/strandline/internal/realstore"
 )
 
-// blocks are the shell snippets of a section of the README.
-func blocks(t *testing.T, section string) [][]string {
+// docs/testing.md describes the marker syntax.
+var (
+	markedSnippet  = regexp.MustCompile("(?ms)^<!-- test: ([a-z, -]+?)(?: after ([a-z-]+))? -->\n```sh\n(.*?)^```")
+	expectedOutput = regexp.MustCompile(`(?m)^(.*\S) +# prints: (.*)$`)
+	snippetAddress = regexp.MustCompile(`127\.0\.0\.1:\d+`)
+	snippetCatalog = regexp.MustCompile(`postgres://[^'\s]+`)
+)
+
+// snippetPrologue stops at the first failure and shortens the snippets' polling loops.
+const snippetPrologue = `set -euxo pipefail
+sleep() { command sleep 0.1; }
+prints() {
+	local output text
+	output=$(cat)
+	for text; do [[ $output == *"$text"* ]]; done
+}
+`
+
+// snippetEpilogue requires a clean shutdown of each server, newest first.
+const snippetEpilogue = `
+servers=($(jobs -p))
+for ((i = ${#servers[@]} - 1; i >= 0; i--)); do kill "${servers[i]}"; wait "${servers[i]}"; done
+`
+
+// snippetSettings moves the default address, which the snippets do not spell out.
+const snippetSettings = `up: {http: "127.0.0.1:8420"}
+append: {server: "http://127.0.0.1:8420"}
+ready: {server: "http://127.0.0.1:8420"}
+`
+
+// TestDocSnippets runs the marked shell blocks of every Markdown page.
+func TestDocSnippets(t *testing.T) {
+	scenarios := docScenarios(t)
+	if scenarios["quick-start"] == "" {
+		t.Fatal("no page has a block marked quick-start")
+	}
+	for name, script := range scenarios {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			runScenario(t, script)
+		})
+	}
+}
+
+// docScenarios returns each scenario's script by name.
+func docScenarios(t *testing.T) map[string]string {
 	t.Helper()
-	text, err := os.ReadFile("../../README.md")
+	scripts, after := map[string]string{}, map[string]string{}
+	repository := os.DirFS("../..")
+	err := fs.WalkDir(repository, ".", func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && path != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "node_modules"):
+			return fs.SkipDir
+		case filepath.Ext(path) != ".md":
+			return nil
+		}
+		page, err := fs.ReadFile(repository, path)
+		if err != nil {
+			return err
+		}
+		found := markedSnippet.FindAllStringSubmatch(string(page), -1)
+		if len(found) != strings.Count(string(page), "\n<!-- test") {
+			return fmt.Errorf("%s: a test marker is malformed or not followed by an sh block", path)
+		}
+		for _, m := range found {
+			for name := range strings.SplitSeq(m[1], ", ") {
+				scripts[name] += m[3]
+				if m[2] != "" {
+					after[name] = m[2]
+				}
+			}
+		}
+		return nil
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, ok := strings.Cut(string(text), "\n## "+section+"\n")
-	if !ok {
-		t.Fatalf("the README has no section %q", section)
+	for name, base := range after {
+		if scripts[base] == "" || after[base] != "" {
+			t.Fatalf("scenario %s runs after %s, which must exist and not run after another", name, base)
+		}
+		scripts[name] = scripts[base] + scripts[name]
 	}
-	body, _, _ := strings.Cut(rest, "\n## ")
-	var out [][]string
-	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(body, -1) {
-		out = append(out, strings.Split(strings.TrimSpace(m[1]), "\n"))
+	return scripts
+}
+
+// runScenario runs a script in an empty directory, on free ports and its own database.
+func runScenario(t *testing.T, script string) {
+	t.Helper()
+	dir := t.TempDir()
+	path := filepath.Dir(buildBinary(t)) + ":" + dir + ":" + os.Getenv("PATH")
+	if strings.Contains(script, "minio server") {
+		minio, err := realstore.Build(t.Context(), "minio")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Symlink(minio, filepath.Join(dir, "minio")); err != nil {
+			t.Fatal(err)
+		}
 	}
-	return out
+	addresses := map[string]string{}
+	relocate := func(address string) string {
+		if addresses[address] == "" {
+			addresses[address] = freeAddress(t)
+		}
+		return addresses[address]
+	}
+	script = snippetAddress.ReplaceAllStringFunc(script, relocate)
+	script = snippetCatalog.ReplaceAllStringFunc(script, func(string) string { return pgserver.NewDatabase(t) })
+	script = expectedOutput.ReplaceAllStringFunc(script, func(line string) string {
+		m := expectedOutput.FindStringSubmatch(line)
+		return m[1] + " | prints '" + strings.ReplaceAll(m[2], ", ", "' '") + "'"
+	})
+	config := filepath.Join(dir, "settings.yaml")
+	if err := os.WriteFile(config, []byte(snippetAddress.ReplaceAllStringFunc(snippetSettings, relocate)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "bash", "-c", snippetPrologue+script+snippetEpilogue)
+	cmd.Dir = dir
+	cmd.Env = []string{"PATH=" + path, "HOME=" + dir, "STRANDLINE_CONFIG=" + config, "AWS_EC2_METADATA_DISABLED=true"}
+	// A failed script leaves servers running that hold its output open.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.WaitDelay = 5 * time.Second
+	out, err := cmd.CombinedOutput()
+	if err == nil {
+		return
+	}
+	t.Errorf("%v\n%s", err, out)
+	if cmd.Process != nil {
+		if err := syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
+			t.Error(err)
+		}
+	}
 }
 
 // freeAddress is a loopback address that nobody has.
@@ -40,111 +168,4 @@ func freeAddress(t *testing.T) string {
 	}
 	defer l.Close()
 	return l.Addr().String()
-}
-
-// TestREADMEManyWriters runs the snippets as they stand, but for the ports.
-func TestREADMEManyWriters(t *testing.T) {
-	snippets := blocks(t, "Many writers on one machine")
-	if len(snippets) != 2 {
-		t.Fatalf("%d snippets", len(snippets))
-	}
-	binary := buildBinary(t)
-	dir := t.TempDir()
-	t.Chdir(dir)
-	words := strings.NewReplacer(
-		"go run ./cmd/strandline", binary, "127.0.0.1:8421", freeAddress(t), "127.0.0.1:8422", freeAddress(t), "$PWD", dir,
-	)
-	var servers []*child
-	for _, line := range snippets[0] {
-		line = words.Replace(line)
-		switch command, background := strings.CutSuffix(line, " &"); {
-		case strings.HasPrefix(line, "export "):
-			for _, m := range regexp.MustCompile(`(STRANDLINE_\w+)="([^"]*)"`).FindAllStringSubmatch(line, -1) {
-				t.Setenv(m[1], m[2])
-			}
-		case background && strings.Contains(line, " writer "):
-			args := strings.Fields(command)
-			servers = append(servers, startProcess(t, args[0], args[1:]...))
-		case background:
-			args := strings.Fields(command)
-			cmd := exec.Command(args[0], args[1:]...)
-			if err := cmd.Start(); err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() {
-				if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-					t.Error(err)
-				}
-				if err := cmd.Wait(); err != nil {
-					t.Errorf("%s: %v", command, err)
-				}
-			})
-		default:
-			shell(t, line)
-		}
-	}
-	if len(servers) != 2 {
-		t.Fatalf("%d writers were started", len(servers))
-	}
-	var said strings.Builder
-	for _, line := range snippets[1] {
-		said.WriteString(shell(t, words.Replace(line)))
-	}
-	for _, want := range []string{"greetings: 1 row,", "\tgreetings\thello", "cursor 1", "older than 24h", "00000002.00000007"} {
-		if !strings.Contains(said.String(), want) {
-			t.Errorf("nothing says %q:\n%s", want, &said)
-		}
-	}
-	for _, c := range servers {
-		if err := c.end(syscall.SIGTERM); err != nil {
-			t.Errorf("it did not stop cleanly: %v\n%s", err, c.log)
-		}
-	}
-}
-
-// TestREADMEYourBucket runs the snippets beside the deployment of the quick start.
-func TestREADMEYourBucket(t *testing.T) {
-	snippets := blocks(t, "Your bucket")
-	if len(snippets) != 2 || len(snippets[1]) != 2 {
-		t.Fatalf("%q", snippets)
-	}
-	binary := buildBinary(t)
-	t.Chdir(t.TempDir())
-	up := startProcess(t, binary, "up", "--http", freeAddress(t))
-	shell(t, "echo hello | "+binary+" append greetings --ack shared --server "+up.url)
-	words := strings.NewReplacer("go run ./cmd/strandline", binary, "127.0.0.1:8091", freeAddress(t))
-	if said := shell(t, words.Replace(snippets[0][0])); !strings.Contains(said, "fit") {
-		t.Errorf("the doctor says:\n%s", said)
-	}
-	background, isServer := strings.CutSuffix(words.Replace(snippets[1][0]), " &")
-	if !isServer {
-		t.Fatalf("%q does not run in the background", background)
-	}
-	cache := startProcess(t, "bash", "-c", "exec "+background)
-	if said := shell(t, words.Replace(snippets[1][1])); said != "hello\n" {
-		t.Errorf("through the cache: %q", said)
-	}
-	resp, err := http.Get(cache.url + "/v1/status")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if said, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(said), `"misses":1,`) {
-		t.Errorf("the cache was not asked: %s (%v)", said, err)
-	}
-	for _, c := range []*child{cache, up} {
-		if err := c.end(syscall.SIGTERM); err != nil {
-			t.Errorf("it did not stop cleanly: %v\n%s", err, c.log)
-		}
-	}
-}
-
-// shell runs one line of a snippet.
-func shell(t *testing.T, line string) string {
-	t.Helper()
-	out, err := exec.CommandContext(t.Context(), "bash", "-c", line).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s", line, err, out)
-	}
-	return string(out)
 }

@@ -1,7 +1,6 @@
-# A writer owns the shards whose number modulo --shard-count is its pod's index, and keeps what is
-# not absorbed yet on a volume of its own. A pod that comes back goes on from its volume; one whose
-# volume is lost takes its shards again, and what was acknowledged as local only is lost with it.
-# Change replicas and STRANDLINE_SHARD_COUNT together: each writer then hands on what is not its any more.
+# A writer owns the shards whose number modulo --shard-count is its pod index, and keeps unpublished
+# rows on its own volume. A pod that loses the volume loses those rows, and takes its shards back
+# once the old lease expires. Scale to zero before changing replicas and STRANDLINE_SHARD_COUNT.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

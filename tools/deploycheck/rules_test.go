@@ -70,7 +70,7 @@ func TestRunbook(t *testing.T) {
 		if !ok {
 			t.Errorf("%s has no section", a.name)
 		}
-		for _, part := range []string{"**Means.**", "**Look at.**", "**Do.**", "**Do not.**"} {
+		for _, part := range []string{"**Meaning:**", "**Check:**", "**Fix:**", "**Avoid:**"} {
 			if !strings.Contains(body, part) {
 				t.Errorf("%s: no %s", a.name, part)
 			}
