@@ -77,7 +77,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 func (w *Writer) serve() {
 	ctx, end := context.WithCancel(context.Background())
 	w.end = end
-	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop} {
+	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop} {
 		w.running.Go(func() { loop(ctx) })
 	}
 	w.running.Go(func() { reconcileEnded(ctx, w.opts) })

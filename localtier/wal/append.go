@@ -30,6 +30,9 @@ type opening struct {
 	start segment.Start
 	uuid  segment.UUID
 	bytes []byte // header and SegmentStart frame
+	// fresh rules out a spare file. A segment that may stay empty is not sealed, so it
+	// would keep the spare's old rows indefinitely.
+	fresh bool
 }
 
 // consumerChange is a consumer frame's effect on index.json.

@@ -63,7 +63,7 @@ func (l *Log) queueOpening(start segment.Start) (*run, error) {
 		return nil, err
 	}
 	l.head = position{start: start, uuid: id, open: true, end: int64(len(b)), frames: 1, next: start.Base}
-	return l.push(&run{opening: &opening{start, id, b}, uuid: id, off: int64(len(b))}), nil
+	return l.push(&run{opening: &opening{start: start, uuid: id, bytes: b}, uuid: id, off: int64(len(b))}), nil
 }
 
 // follows checks a SegmentStart against the sealed head.
@@ -119,6 +119,7 @@ func (l *Log) queueStart(s segment.Start) (*run, error) {
 	}
 	r, err := l.queueOpening(s)
 	if err == nil {
+		r.opening.fresh = true
 		l.hurryUp()
 	}
 	return r, err
@@ -208,9 +209,11 @@ func (l *Log) truncateAtSeal(size int64) error { return l.file.Truncate(size) }
 // file, from which nothing was acknowledged.
 func (l *Log) openSegment(o *opening) error {
 	path := segmentPath(l.dir, o.start.ID)
-	if s, ok := l.takeSpare(); ok {
-		if used, err := l.openSpare(o, s, path); used {
-			return err
+	if !o.fresh {
+		if s, ok := l.takeSpare(); ok {
+			if used, err := l.openSpare(o, s, path); used {
+				return err
+			}
 		}
 	}
 	f, err := l.createNext(path)

@@ -1,0 +1,178 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+// Eviction extends the auditor's deadline for deleted rows to the writer's disk: once a
+// slot is condemned, the writer keeps no copy of it. That covers what housekeeping leaves
+// alone: segments held for consumers and readers, the newest segment of an idle shard,
+// and spare files. Their live rows are read from the bucket.
+
+// evictCatalog is what eviction reads beyond Catalog. Without it, eviction uses the chain
+// rows that lease renewals return, and Config.HydrateAll keeps every segment.
+type evictCatalog interface {
+	Chains(ctx context.Context) ([]catalog.ChainRow, error)
+	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
+}
+
+// evictState is what a shard's eviction depends on. It runs again when this changes.
+type evictState struct {
+	condemned  segment.ID
+	deletedEnd segment.Seq // with HydrateAll: no row from here on is deleted
+	hydrated   int
+}
+
+func (w *Writer) evictLoop(ctx context.Context) {
+	cfg := &w.opts.Config
+	every := min(cfg.Housekeeping, pressureLook)
+	if cfg.HydrateAll {
+		every = cfg.Housekeeping // each pass lists the streams
+	}
+	done := map[segment.Shard]evictState{}
+	for failing := false; pause(ctx, every); {
+		err := w.evict(ctx, done)
+		if err != nil && !failing && ctx.Err() == nil {
+			w.opts.Logger.Warn("cannot remove local copies of deleted slots; retrying", "error", err)
+		}
+		failing = err != nil
+	}
+}
+
+func (w *Writer) evict(ctx context.Context, done map[segment.Shard]evictState) error {
+	rows, err := w.chainRows(ctx)
+	if err != nil {
+		return fmt.Errorf("read the chains: %w", err)
+	}
+	deletedEnd, err := w.deletedEnds(ctx)
+	if err != nil {
+		return fmt.Errorf("list the streams: %w", err)
+	}
+	var errs []error
+	for i := range rows {
+		row := &rows[i]
+		s := w.shards[row.Shard]
+		if s == nil || s.chain != row.Chain || row.Condemned <= 1 {
+			continue
+		}
+		state := evictState{condemned: row.Condemned}
+		state.hydrated, _ = s.hydrated.read()
+		if s.cfg.HydrateAll {
+			state.deletedEnd = max(deletedEnd[row.Shard], row.WatermarkSeq+1)
+		}
+		if state == done[row.Shard] {
+			continue
+		}
+		switch finished, err := s.evict(ctx, row, state.deletedEnd); {
+		case err != nil && !errors.Is(err, wal.ErrClosed):
+			errs = append(errs, fmt.Errorf("shard %d: %w", row.Shard, err))
+		case finished:
+			done[row.Shard] = state
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// chainRows returns at least the rows of this writer's chains, in one query.
+func (w *Writer) chainRows(ctx context.Context) (rows []catalog.ChainRow, err error) {
+	if cat, ok := w.opts.Catalog.(evictCatalog); ok {
+		return cat.Chains(ctx)
+	}
+	for _, shard := range w.order {
+		rows = append(rows, w.shards[shard].chainRow())
+	}
+	return rows, nil
+}
+
+// deletedEnds returns the highest trim position in each shard, if HydrateAll is set.
+func (w *Writer) deletedEnds(ctx context.Context) (map[segment.Shard]segment.Seq, error) {
+	const pageSize = 1000
+	ends := map[segment.Shard]segment.Seq{}
+	cat, ok := w.opts.Catalog.(evictCatalog)
+	if !ok || !w.opts.Config.HydrateAll {
+		return ends, nil
+	}
+	for after := ""; ; {
+		page, err := cat.Streams(ctx, after, pageSize)
+		for i := range page {
+			if after = page[i].Name; page[i].LiveFrom.Epoch == w.opts.Topology.Epoch {
+				shard := segment.ShardOf(after, w.opts.Topology.Shards)
+				ends[shard] = max(ends[shard], page[i].LiveFrom.Seq)
+			}
+		}
+		if err != nil || len(page) < pageSize {
+			return ends, err
+		}
+	}
+}
+
+// evict unlinks the segments of condemned slots and all spare files. With HydrateAll it
+// keeps the segments that begin at or after deletedEnd. finished is false if a segment
+// has to wait for its checkpoint.
+func (s *shardLog) evict(ctx context.Context, row *catalog.ChainRow, deletedEnd segment.Seq) (finished bool, err error) {
+	end, err := s.condemnedEnd(ctx, row)
+	if err != nil {
+		return false, err
+	}
+	var last segment.ID
+	for _, seg := range s.wal.Sealed() {
+		if seg.Base < seg.Next && seg.Next <= end && (!s.cfg.HydrateAll || seg.Base < deletedEnd) {
+			last = seg.ID
+		}
+	}
+	rollErr := s.rollPast(ctx, last)
+	removed, err := s.wal.Housekeep(ctx, last+1)
+	if n := len(removed); n > 0 {
+		s.index.forget(removed[n-1])
+	}
+	if err != nil {
+		return false, err
+	}
+	left := s.wal.Sealed()
+	return len(left) == 0 || left[0].ID > last, errors.Join(rollErr, s.wal.DropSpares())
+}
+
+// condemnedEnd is the first sequence number that is not in a condemned slot.
+func (s *shardLog) condemnedEnd(ctx context.Context, row *catalog.ChainRow) (segment.Seq, error) {
+	for at := row.Condemned; at < row.AbsorbedEnd; at++ {
+		slots, err := s.catalog.Slots(ctx, s.chain, at, 1)
+		if err != nil {
+			return 0, fmt.Errorf("read slot %d: %w", at, err)
+		}
+		if len(slots) > 0 && !slots[0].Void {
+			return slots[0].First, nil
+		}
+	}
+	return row.NextSeq, nil
+}
+
+// rollPast opens an empty segment if id is the newest, which can never be unlinked.
+// The next append goes into it, so a running writer publishes no additional slot.
+func (s *shardLog) rollPast(ctx context.Context, id segment.ID) error {
+	if s.wal.State().Segment != id || s.stoppedBy() != nil {
+		return nil
+	}
+	s.number.Lock()
+	defer s.number.Unlock()
+	if s.shutBy != nil {
+		return nil
+	}
+	if err := s.unstall(); err != nil {
+		return err
+	}
+	st := s.wal.State()
+	if st.Segment != id {
+		return nil // an append opened one
+	}
+	err := s.wal.StartSegment(context.WithoutCancel(ctx), s.startAfter(st))
+	if err != nil {
+		s.stall(err)
+	}
+	return err
+}
