@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/absorb"
@@ -58,17 +59,19 @@ type Auditor struct {
 	absorber absorb.Checker
 	trimmer  *reap.Trimmer
 	reaper   *reap.Reaper
-	walker   *reap.Walker
-	reclaim  *reap.Reclaimer
 	judge    *orphan.Judge
 	sweeper  *orphan.Sweeper
 
-	mu       sync.Mutex // failures, chains, ensured, looked, retained, met, told
+	deadChanged atomic.Bool // a dead-bytes record changed since Summary.Dead was read
+	scanWanted  atomic.Bool // scan for dead bytes even if no scan is due
+
+	mu       sync.Mutex // failures, chains, ensured, looked, retained, reviewed, met, told
 	failures map[string]error
 	chains   map[segment.Chain]pause
 	ensured  time.Time
 	looked   time.Time // of the absorb-check
 	retained time.Time // of the retention
+	reviewed time.Time // of the dead-bytes records
 	met      map[catalog.MarkerRef]int
 	told     map[string]bool // keys, and what else was told of; true: an object that is lost
 }
@@ -108,8 +111,6 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		absorber: absorb.Checker{Catalog: d.Catalog, Classes: d.Classes},
 		trimmer:  reap.NewTrimmer(d.Catalog, d.Classes, del, cfg.ConsumerHoldMax),
 		reaper:   reap.New(d.Catalog, d.Classes, del, cfg.GCLeast),
-		walker:   reap.NewWalker(d.Catalog, d.Classes, del),
-		reclaim:  reap.NewReclaimer(d.Catalog, d.Classes, del),
 		judge:    orphan.NewJudge(d.Catalog, d.Classes, del),
 		sweeper:  orphan.NewSweeper(d.Catalog, d.Classes, del, cfg.Sweep),
 		failures: map[string]error{}, chains: map[segment.Chain]pause{}, met: map[catalog.MarkerRef]int{}, told: map[string]bool{},
@@ -171,7 +172,7 @@ func (a *Auditor) wire() []duty {
 		{catalog.DutySettle, false, a.runSettle},
 		{catalog.DutyPackMerge, false, a.runRewrites(catalog.DutyPackMerge)},
 		{catalog.DutyTailFill, false, a.runRewrites(catalog.DutyTailFill)},
-		{catalog.DutyGC, false, a.runRewrites(catalog.DutyGC)},
+		{catalog.DutyGC, false, a.runGC},
 		{catalog.DutyTeardown, false, a.runTeardown},
 		{catalog.DutyReclaim, false, a.runReclaim},
 		{catalog.DutyTrimCheck, true, a.runTrim},

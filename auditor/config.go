@@ -34,6 +34,10 @@ const (
 	DefaultRetentionEvery = time.Minute
 	// DefaultConsumerHoldMax is how many bytes of slots a slow consumer holds back.
 	DefaultConsumerHoldMax = 64 << 30
+	// DefaultGCMaxAge lets a week of deletions share one rewrite of an object.
+	DefaultGCMaxAge = 7 * 24 * time.Hour
+	// maxGCMaxAge keeps deadlines within the range of the catalog's timestamps.
+	maxGCMaxAge = 100 * 365 * 24 * time.Hour
 	// MaxLinger is the most that Once waits by default for what is due soon.
 	MaxLinger = 5 * time.Second
 )
@@ -54,6 +58,9 @@ type Config struct {
 	ConsumerHoldMax int64
 	// GCLeast dead bytes, and half of the object, are worth a rewrite.
 	GCLeast int64
+	// GCMaxAge is how long deleted rows may stay in an object or slot before it is
+	// rewritten, however few they are.
+	GCMaxAge time.Duration
 	// Duties to run; empty: all.
 	Duties []string
 }
@@ -70,6 +77,7 @@ func (c Config) withDefaults() Config {
 	c.RetentionEvery = cmp.Or(c.RetentionEvery, DefaultRetentionEvery)
 	c.ConsumerHoldMax = cmp.Or(c.ConsumerHoldMax, DefaultConsumerHoldMax)
 	c.GCLeast = cmp.Or(c.GCLeast, probe.DefaultGCLeast)
+	c.GCMaxAge = cmp.Or(c.GCMaxAge, DefaultGCMaxAge)
 	return c
 }
 
@@ -90,6 +98,7 @@ func (c Config) Validate() error {
 	refuse(c.AbsorbEvery < 0, "absorb-every %v: give a positive one", c.AbsorbEvery)
 	refuse(c.RetentionEvery < 0, "retention-every %v: give a positive one", c.RetentionEvery)
 	refuse(c.SweepEvery < 0, "sweep-every %v: give a positive one", c.SweepEvery)
+	refuse(c.GCMaxAge < 0 || c.GCMaxAge > maxGCMaxAge, "gc-max-age %v: use a duration from 0 to 100 years", c.GCMaxAge)
 	refuse(c.GCLeast < 0, "gc-least %d: give a positive number of bytes", c.GCLeast)
 	refuse(c.ConsumerHoldMax < 0, "consumer-hold-max %d: give a positive number of bytes", c.ConsumerHoldMax)
 	for _, d := range c.Duties {

@@ -69,6 +69,9 @@ func (a *Auditor) trimOne(ctx context.Context, m catalog.Marker) error {
 	}
 	a.ledger.outcome(name, string(r.Outcome), r.Outcome == reap.TrimWaits)
 	a.condemnedSlots(ctx, m, &r)
+	if r.Deleted > 0 {
+		return a.forgetTrimmedSlots(ctx, &r.Chain)
+	}
 	return nil
 }
 
@@ -79,7 +82,8 @@ func (a *Auditor) runReap(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	done := 0
-	for _, r := range a.reaper.RunOnce(ctx, markers) {
+	results := a.reaper.RunOnce(ctx, markers)
+	for _, r := range results {
 		if r.Outcome != "" {
 			kept := r.Outcome != reap.Reaped && r.Outcome != reap.GoneBefore && r.Outcome != reap.GoneAlone
 			a.ledger.outcome(string(catalog.DutyReapCheck), string(r.Outcome), kept)
@@ -97,7 +101,7 @@ func (a *Auditor) runReap(ctx context.Context) (int, error) {
 			done++
 		}
 	}
-	return done, nil
+	return done, a.recordProbes(ctx, results)
 }
 
 // refuse puts all markers of a pass back that may not delete.
@@ -149,7 +153,8 @@ func (a *Auditor) runTeardown(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	done := 0
-	for _, r := range a.walker.RunOnce(ctx, markers) {
+	deleted := a.newDeletions()
+	for _, r := range reap.NewWalker(deleted, a.Classes, a.del).RunOnce(ctx, markers) {
 		a.ledger.count(name, "refs retired", r.Retired)
 		if r.Outcome != "" {
 			a.ledger.outcome(name, string(r.Outcome), false)
@@ -158,7 +163,7 @@ func (a *Auditor) runTeardown(ctx context.Context) (int, error) {
 			done++
 		}
 	}
-	return done, nil
+	return done, a.recordDeletions(ctx, deleted)
 }
 
 // markersOf pages all markers of a duty.

@@ -34,6 +34,7 @@ func (a *Auditor) Once(ctx context.Context, o OnceOptions) (Summary, error) {
 	}
 	defer a.leaveBudget(ctx)
 	if a.cfg.Sweep {
+		a.scanWanted.Store(true)
 		if err := a.sweepNow(ctx); err != nil {
 			return a.Summary(), fmt.Errorf("make the sweep due: %w", err)
 		}
@@ -114,6 +115,9 @@ func (a *Auditor) awaited() []catalog.Duty {
 		switch d.name {
 		case catalog.DutyPackMerge, catalog.DutyTailFill, catalog.DutyGC, catalog.DutyTrimCheck, catalog.DutyReapCheck, catalog.DutyOrphan, catalog.DutyTeardown, catalog.DutyReclaim:
 			out = append(out, d.name)
+		}
+		if d.name == catalog.DutyGC {
+			out = append(out, catalog.DutyDeadBytes, catalog.DutyPurge)
 		}
 	}
 	return out

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -25,7 +26,9 @@ func (a *Auditor) runReclaim(ctx context.Context) (int, error) {
 
 func (a *Auditor) reclaimOne(ctx context.Context, m catalog.Marker) error {
 	const name = string(catalog.DutyReclaim)
-	r, err := a.reclaim.RunOnce(ctx, m)
+	deleted := a.newDeletions()
+	r, err := reap.NewReclaimer(deleted, a.Classes, a.del).RunOnce(ctx, m)
+	err = errors.Join(err, a.recordDeletions(ctx, deleted))
 	a.ledger.count(name, "refs retired", r.Retired)
 	a.ledger.count(name, "refs straddling", r.Straddling)
 	if err != nil {

@@ -44,6 +44,8 @@ type Summary struct {
 	Lost     int              `json:"lost_objects"`  // that live refs name and no bucket has, as last looked at
 	DryRun   []orphan.Line    `json:"dry_run,omitempty"`
 	Budget   *BudgetSummary   `json:"budget,omitempty"`
+	// Dead covers the whole deployment, as last read by the gc duty.
+	Dead catalog.DeadTotals `json:"dead"`
 }
 
 // ledger gathers the summary. It is safe for concurrent use.
@@ -54,6 +56,9 @@ type ledger struct {
 	held   string
 
 	watched watched
+
+	deadTotals catalog.DeadTotals
+	deadRead   time.Time
 }
 
 func newLedger() *ledger {
@@ -151,6 +156,9 @@ func (l *ledger) snapshot(now time.Time, holdLife time.Duration) Summary {
 		c := *d
 		c.Outcomes, c.Kept, c.Requests = maps.Clone(d.Outcomes), maps.Clone(d.Kept), maps.Clone(d.Requests)
 		s.Duties[name] = c
+	}
+	if s.Dead = l.deadTotals; s.Dead.Objects > 0 {
+		s.Dead.OldestAgeSeconds += now.Sub(l.deadRead).Seconds()
 	}
 	l.show(&s, now, holdLife)
 	return s

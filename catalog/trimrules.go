@@ -24,6 +24,8 @@ type RewrittenInput struct {
 	// HoldFloor is the earliest slot that the consumers may still hold: what lies
 	// below it is more than consumer-hold-max bytes behind. 0: no bound.
 	HoldFloor segment.ID
+	// Release is set for ReleaseSlots. Named then covers all slots.
+	Release bool
 }
 
 // ConsumerHold finds, over a chain's slots from the newest down, the one of the slowest
@@ -38,7 +40,7 @@ type ConsumerHold struct {
 // max of 0 or less sets no bound.
 func (in *RewrittenInput) Holds(max int64) *ConsumerHold {
 	slowest := SlowestCursor(in.Row.Consumers)
-	if !slowest.OK || slowest.Seq+1 >= in.Row.NextSeq {
+	if in.Release || !slowest.OK || slowest.Seq+1 >= in.Row.NextSeq {
 		return nil
 	}
 	if max > 0 {
@@ -65,7 +67,7 @@ func (h *ConsumerHold) Take(in *RewrittenInput, s *SlotRow) (over bool) {
 func NextRewritten(in RewrittenInput) segment.ID {
 	row := &in.Row
 	to := row.AbsorbedEnd
-	if !in.Settle {
+	if !in.Settle && !in.Release {
 		// Nothing is ever rewritten here: slots go when retention gave them up.
 		to = min(to, row.WatermarkSegment+1)
 	}

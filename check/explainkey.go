@@ -37,6 +37,8 @@ type KeyFacts struct {
 	Chain      *ChainFact    `json:"chain,omitempty"`
 	Slot       *SlotFact     `json:"slot,omitempty"`
 	Audit      []string      `json:"audit,omitempty"` // what was recorded of the key, oldest first
+	// Dead is the deadline for the deleted rows that the object stores.
+	Dead *catalog.DeadBytes `json:"dead,omitempty"`
 
 	key segment.Key
 }
@@ -111,7 +113,7 @@ func (x *Explainer) gather(ctx context.Context, key string) (*KeyFacts, error) {
 		x.times, x.chain, x.slot, func(ctx context.Context, f *KeyFacts) (err error) {
 			footer, err = x.copies(ctx, f)
 			return err
-		}, func(ctx context.Context, f *KeyFacts) error { return x.refs(ctx, f, footer) }, x.intent, x.markers, x.uploads, x.audited,
+		}, func(ctx context.Context, f *KeyFacts) error { return x.refs(ctx, f, footer) }, x.intent, x.markers, x.deadline, x.uploads, x.audited,
 	} {
 		if err := step(ctx, f); err != nil {
 			return nil, err

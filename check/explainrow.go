@@ -65,6 +65,10 @@ type RowFacts struct {
 	Reclaim   *MarkerFact `json:"reclaim,omitempty"`
 	// Way are the objects that had the row, as far as the catalog still knows.
 	Way []string `json:"way"`
+	// Remains are the objects known to still store a deleted row.
+	Remains []Remains `json:"remains,omitempty"`
+
+	readGrace time.Duration
 }
 
 // ChunkFact is where in its object the row lies.
@@ -112,7 +116,7 @@ func (x *Explainer) Row(ctx context.Context, q RowQuestion) (*Explanation, error
 		return nil, err
 	}
 	for _, step := range []func(context.Context, *RowFacts, *RowQuestion) error{
-		x.rowChain, x.rowTerm, x.rowRef, x.rowSlot, x.rowDebts, x.rowObject, x.rowWay,
+		x.rowChain, x.rowTerm, x.rowRef, x.rowSlot, x.rowDebts, x.rowObject, x.rowWay, x.rowRemains,
 	} {
 		if err := step(ctx, f, &q); err != nil {
 			return nil, err

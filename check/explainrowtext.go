@@ -83,6 +83,7 @@ func (f *RowFacts) givenUpIs(e *Explanation) {
 		debt = f.Reclaim
 	}
 	switch {
+	case f.Ref == nil && len(f.Remains) > 0:
 	case f.Ref == nil:
 		e.next("nothing: no ref of it stands any more")
 	case debt != nil:
@@ -93,6 +94,7 @@ func (f *RowFacts) givenUpIs(e *Explanation) {
 	if f.Object != nil {
 		f.Object.reapNext(e)
 	}
+	f.remainsNext(e)
 }
 
 // unservedIs: no ref covers the position, though it is live.

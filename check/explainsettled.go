@@ -28,6 +28,9 @@ func explainKey(f *KeyFacts) (*Explanation, error) {
 	if e.Situation == "" {
 		return nil, fmt.Errorf("%w: %s: no bucket has it and the catalog does not know it; look at its spelling, or at the bucket that --dir or --store names; of a row: strandline explain STREAM POS", ErrNothing, f.Key)
 	}
+	if f.Dead != nil && f.exists() && (f.LiveRefs > 0 || e.Situation == WaitsForTrim) {
+		e.next("it %s", deadlineText(f.Dead.Deadline, f.Now, f.ReadGrace))
+	}
 	for _, line := range f.Audit {
 		e.why("recorded %s", line)
 	}
@@ -194,8 +197,8 @@ func (f *KeyFacts) settledIs(e *Explanation) {
 func (f *KeyFacts) liveIs(e *Explanation) {
 	if f.DeadBytes > 0 {
 		e.is(PartlyDead, "readers need it, and %s of its %s bytes of rows are dead", commas(f.DeadBytes), commas(f.LiveBytes+f.DeadBytes))
-		if f.marker(catalog.DutyGC) == nil {
-			e.next("gc rewrites it once at least half of it and 64 MiB (unless --gc-least says otherwise) are dead, when a reap-check looks")
+		if f.marker(catalog.DutyGC) == nil && f.Dead == nil {
+			e.next("gc rewrites it once at least half of it and 64 MiB (unless --gc-least says otherwise) are dead, when a reap-check looks; otherwise after --gc-max-age")
 		}
 	} else {
 		e.is(IsLive, "readers need all of it")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -113,6 +114,9 @@ type Report struct {
 	// Owed is what waits, if nothing should (Config.Settled).
 	Owed      []OwedItem `json:"owed,omitempty"`
 	OwedTotal int64      `json:"owed_total,omitempty"`
+	// Dead are the deleted rows that auditors have recorded as still stored. They do not
+	// change the verdict.
+	Dead catalog.DeadTotals `json:"dead"`
 }
 
 func (r *Report) addDamage(limit int, d DamageItem) { add(&r.Damage, &r.DamageTotal, limit, d) }

@@ -26,7 +26,7 @@ func heldByDesign(s standing, settles bool) bool {
 // duties whose markers end when their work is done. A sweep's stands always.
 var ending = []catalog.Duty{
 	catalog.DutySettle, catalog.DutyPackMerge, catalog.DutyGC, catalog.DutyTailFill, catalog.DutyReapCheck,
-	catalog.DutyTrimCheck, catalog.DutyOrphan, catalog.DutyReclaim, catalog.DutyTeardown,
+	catalog.DutyTrimCheck, catalog.DutyOrphan, catalog.DutyReclaim, catalog.DutyTeardown, catalog.DutyPurge,
 }
 
 // settled holds I5 from outside: after duties ran dry no intent stands and no marker, but for

@@ -41,6 +41,9 @@ func judge(key string, footer *segment.Footer, refs []catalog.LiveRef, gcLeast i
 			}
 		}
 		t.add(c.Stored, live)
+		if live {
+			t.CutBytes += cutBytes(c, refs, byStream[span{c.Stream, c.Epoch}])
+		}
 	}
 	// A live ref that meets no chunk names bytes that are not there.
 	if j := slices.Index(met, false); j >= 0 && !dead(&refs[j]) {

@@ -29,6 +29,9 @@ type Tally struct {
 	Refs                   int  // that name the key, dead ones included
 	Structural             bool // the bytes were read in full and are no object
 	Reason                 string
+	// CutBytes estimates the part of LiveBytes that holds deleted rows: a trim can end
+	// inside a chunk.
+	CutBytes int64
 }
 
 // Store reads the end of an object; *objstore.Store is one.

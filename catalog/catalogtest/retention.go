@@ -331,4 +331,17 @@ func testPlainTrim(t *testing.T, open Open) {
 		w.OK(err)
 		Equal(t, "rewritten", row.Rewritten, want)
 	}
+	w.Absorb("b:2")
+	s, err := w.C.DeleteStream(w.Ctx, "a")
+	w.OK(err)
+	page, err := w.C.WalkStream(w.Ctx, s.ID, 0)
+	w.OK(err)
+	_, err = w.C.RetireRefs(w.Ctx, page.Dead)
+	w.OK(err)
+	row, err = w.C.AdvanceRewritten(w.Ctx, w.Chain, 0)
+	w.OK(err)
+	Equal(t, "an empty slot above the watermark is kept", row.Rewritten, 3)
+	row, err = w.C.AdvanceRewritten(w.Ctx, w.Chain, catalog.ReleaseSlots)
+	w.OK(err)
+	Equal(t, "released up to the first slot with a ref", row.Rewritten, 4)
 }

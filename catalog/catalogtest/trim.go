@@ -145,6 +145,9 @@ func testTrimConsumers(t *testing.T, open Open) {
 	row, err = w.C.AdvanceRewritten(w.Ctx, w.Chain, 1<<40)
 	w.OK(err)
 	Equal(t, "never back", row.Rewritten, 3)
+	row, err = w.C.AdvanceRewritten(w.Ctx, w.Chain, catalog.ReleaseSlots)
+	w.OK(err)
+	Equal(t, "released despite the consumer", row.Rewritten, 5)
 	a := w.Build("")
 	a.Consumers = []segment.Consumer{{Name: "fast", Cursor: 8}, {Name: "slow", Cursor: 8}}
 	_, err = w.C.AbsorbSlot(w.Ctx, a)

@@ -29,12 +29,12 @@ func (c *Catalog) AdvanceRewritten(ctx context.Context, ch segment.Chain, consum
 }
 
 func (t *tx) rewrittenInput(row catalog.ChainRow, holdMax int64) (in catalog.RewrittenInput, err error) {
-	in.Row = row
+	in.Row, in.Release = row, holdMax == catalog.ReleaseSlots
 	if in.Settle, err = t.settles(row.Epoch); err != nil {
 		return in, err
 	}
 	if !in.Settle {
-		in.Named = t.firstNamed(&row)
+		in.Named = t.firstNamed(&row, in.NamedThrough())
 	}
 	prefix := catalog.ChainID(row.Chain)
 	for k := range t.marker.from(markerKey{catalog.DutySettle, prefix + "."}) {
@@ -49,11 +49,10 @@ func (t *tx) rewrittenInput(row catalog.ChainRow, holdMax int64) (in catalog.Rew
 	return in, nil
 }
 
-// firstNamed finds the earliest slot that a ref names, of those that the watermark
-// gave up.
-func (t *tx) firstNamed(row *catalog.ChainRow) segment.ID {
+// firstNamed finds the earliest slot that a ref names, up to the given one.
+func (t *tx) firstNamed(row *catalog.ChainRow, through segment.ID) segment.ID {
 	for k, s := range t.slot.from(slotKey{row.Chain, row.Rewritten}) {
-		if k.Chain != row.Chain || k.id > row.WatermarkSegment {
+		if k.Chain != row.Chain || k.id > through {
 			break
 		}
 		if t.isNamed(s.key) {

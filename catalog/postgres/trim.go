@@ -33,7 +33,7 @@ func (d *DB) AdvanceRewritten(ctx context.Context, c segment.Chain, consumerHold
 }
 
 func (t *tx) rewrittenInput(row catalog.ChainRow, holdMax int64) (in catalog.RewrittenInput, err error) {
-	in.Row = row
+	in.Row, in.Release = row, holdMax == catalog.ReleaseSlots
 	epoch, shard := int64(row.Epoch), int64(row.Shard)
 	known := false
 	t.askOne("SELECT settle FROM topology WHERE epoch = $1::int8", []any{epoch}, &known, &in.Settle)
@@ -50,7 +50,7 @@ func (t *tx) rewrittenInput(row catalog.ChainRow, holdMax int64) (in catalog.Rew
 	var named segment.ID
 	t.askOne(`SELECT w.id FROM slot w JOIN object o ON o.key = w.key WHERE w.epoch = $1::int8 AND w.shard = $2::int8 AND w.id >= $3 AND w.id <= $4
  AND EXISTS (SELECT 1 FROM ref r WHERE r.object = o.id) ORDER BY w.id LIMIT 1`,
-		[]any{epoch, shard, int64(row.Rewritten), int64(row.WatermarkSegment)}, nil, &named)
+		[]any{epoch, shard, int64(row.Rewritten), int64(in.NamedThrough())}, nil, &named)
 	if err := t.flush(); err != nil {
 		return in, err
 	}

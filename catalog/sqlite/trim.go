@@ -30,7 +30,7 @@ func (d *DB) AdvanceRewritten(ctx context.Context, c segment.Chain, consumerHold
 }
 
 func (t *tx) rewrittenInput(row catalog.ChainRow, holdMax int64) (in catalog.RewrittenInput, err error) {
-	in.Row = row
+	in.Row, in.Release = row, holdMax == catalog.ReleaseSlots
 	if in.Settle, err = t.settles(row.Epoch); err != nil {
 		return in, err
 	}
@@ -59,7 +59,7 @@ func (t *tx) firstNamed(in *catalog.RewrittenInput) error {
 	row := &in.Row
 	_, err := t.one(`SELECT w.id FROM slot w CROSS JOIN object o ON o.key = w.key CROSS JOIN ref r ON r.object = o.id
  WHERE w.epoch = ? AND w.shard = ? AND w.id >= ? AND w.id <= ? ORDER BY w.id LIMIT 1`,
-		[]any{row.Epoch, row.Shard, int64(row.Rewritten), int64(row.WatermarkSegment)}, &in.Named)
+		[]any{row.Epoch, row.Shard, int64(row.Rewritten), int64(in.NamedThrough())}, &in.Named)
 	return err
 }
 

@@ -29,6 +29,7 @@ func (p *process) newAuditor(sweep bool) (*auditor.Auditor, error) {
 	}, auditor.Config{
 		Interval: 5 * time.Second, Lease: 10 * time.Second, Concurrency: 1, Backoff: time.Second, BackoffMax: 30 * time.Second,
 		SweepEvery: 2 * time.Minute, AbsorbEvery: 10 * time.Second, RetentionEvery: 20 * time.Second, Sweep: sweep, GCLeast: 300,
+		GCMaxAge: p.sim.cfg.gcMaxAge(),
 	})
 }
 

@@ -44,6 +44,7 @@ func (s *Sim) settleAll() {
 	s.check.watched()
 	s.check.strays()
 	s.check.kept()
+	s.check.erased()
 	s.check.cost()
 }
 
@@ -206,10 +207,13 @@ func (s *Sim) runDry() error {
 	}
 	defer func() { s.summed(a.Summary()) }()
 	time.Sleep(s.cfg.Lease + s.cfg.OrphanGrace) // of the writers; of the sweep for uploads
-	quiet := 0
+	quiet, duties := 0, owedDuties()
+	if s.cfg.gcMaxAge() > 0 {
+		duties = append(duties, catalog.DutyDeadBytes)
+	}
 	for n := range dryRounds {
 		_, err = a.Once(p.ctx, auditor.OnceOptions{})
-		due, owed, nerr := s.cat.NextDue(p.ctx, owedDuties())
+		due, owed, nerr := s.cat.NextDue(p.ctx, duties)
 		if nerr != nil {
 			return nerr
 		}
@@ -238,7 +242,7 @@ func (s *Sim) runDry() error {
 func owedDuties() []catalog.Duty {
 	return []catalog.Duty{
 		catalog.DutySettle, catalog.DutyPackMerge, catalog.DutyGC, catalog.DutyTailFill, catalog.DutyReapCheck, catalog.DutyTrimCheck,
-		catalog.DutyReclaim, catalog.DutyTeardown,
+		catalog.DutyReclaim, catalog.DutyTeardown, catalog.DutyPurge,
 	}
 }
 

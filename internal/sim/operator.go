@@ -77,7 +77,10 @@ func (k *checker) trimTo(stream string, draw float64) (segment.Pos, bool) {
 func (s *Sim) operatorRemove() {
 	stream := streamNames[s.rng.IntN(len(streamNames))]
 	s.operate("rm", 3, func(ctx context.Context, p *process) error {
-		_, err := p.catalog.DeleteStream(ctx, stream)
+		deleted, err := p.catalog.DeleteStream(ctx, stream)
+		if err == nil && s.cfg.purges() {
+			return p.catalog.Arm(ctx, catalog.DutyPurge, catalog.StreamID(deleted.ID), "", 0)
+		}
 		if errors.Is(err, catalog.ErrNotFound) {
 			return nil
 		}
