@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
@@ -90,17 +88,6 @@ func TestClosed(t *testing.T) {
 	}
 	if _, err := d.Chains(context.Background()); !isUnavailable(err) {
 		t.Errorf("read: %v", err)
-	}
-}
-
-func TestNetworkFileSystems(t *testing.T) {
-	for magic, want := range map[int64]string{
-		unix.NFS_SUPER_MAGIC: "NFS", unix.CIFS_SUPER_MAGIC: "SMB", unix.SMB2_SUPER_MAGIC: "SMB", unix.FUSE_SUPER_MAGIC: "FUSE",
-		unix.EXT4_SUPER_MAGIC: "", unix.XFS_SUPER_MAGIC: "", unix.TMPFS_MAGIC: "",
-	} {
-		if got := networkFS(magic); got != want {
-			t.Errorf("%x: got %q, want %q", magic, got, want)
-		}
 	}
 }
 

@@ -14,8 +14,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"golang.org/x/sys/unix"
 )
 
 // result of one command line.
@@ -249,24 +247,9 @@ func TestShardsAreForGood(t *testing.T) {
 	cli(t, "", "up", "--dir", dir, "--shards", "3", "--http", "127.0.0.1:0").want(t, exitUsage, "2 shards")
 }
 
-// mountSmall mounts a small file system of its own for a test.
-func mountSmall(t *testing.T, size string) string {
-	t.Helper()
-	dir := t.TempDir()
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size); err != nil {
-		t.Fatalf("mount a small file system (the tests run as root on Linux): %v", err)
-	}
-	t.Cleanup(func() {
-		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
-			t.Error(err)
-		}
-	})
-	return dir
-}
-
 func TestReadOnlyDirectory(t *testing.T) {
 	dir := mountSmall(t, "8m")
-	if err := unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""); err != nil {
+	if err := remountReadOnly(dir); err != nil {
 		t.Fatal(err)
 	}
 	r := cli(t, "", "up", "--dir", filepath.Join(dir, "d"), "--http", "127.0.0.1:0")
@@ -318,7 +301,7 @@ func TestFullDisk(t *testing.T) {
 	code := <-up.done
 	up.done = nil
 	// With room again, the next start goes on from the disk and publishes the rest.
-	if err := unix.Mount("", dir, "", unix.MS_REMOUNT, "size=400m"); err != nil {
+	if err := resizeMount(dir, "400m"); err != nil {
 		t.Fatal(err)
 	}
 	there := func() int {
@@ -381,7 +364,7 @@ func TestFullDiskPasses(t *testing.T) {
 	if _ = resp.Body.Close(); resp.StatusCode != http.StatusOK {
 		t.Errorf("publishing on a full disk: %s", resp.Status)
 	}
-	if err := unix.Mount("", dir, "", unix.MS_REMOUNT, "size=400m"); err != nil {
+	if err := resizeMount(dir, "400m"); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "rows are taken again", func() bool { code, _, _ := post(); return code == http.StatusOK })

@@ -7,9 +7,9 @@
 //	  .Promote(t)        makes that copy the primary
 //	Open(ctx, Options) the same for a program without a testing.T
 //
-// The programs are those of /usr/lib/postgresql or of pg_config; where there are none,
-// they are installed with apt-get, once for all test binaries that ask at the same time.
-// Nothing is skipped: a server that does not install or start fails the test and says why.
+// The programs come from /usr/lib/postgresql, pg_config or PATH. The package installs nothing:
+// without them a test is skipped with installation instructions, and CI fails on any skip.
+// A server that is installed but does not start fails the test.
 //
 // PostgreSQL refuses to run as root, so under root it runs as the user postgres, otherwise
 // as ourselves. Its data, its log and its socket stand in a throw-away directory of its
@@ -23,7 +23,7 @@
 //
 // The package administers servers; no table of the catalog is known here.
 //
-//	programs.go  where the programs are, and how they get there
+//	programs.go  where the programs are
 //	server.go    a server and how it is started
 //	end.go       stop, kill, restart
 //	settings.go  what its configuration says

@@ -85,6 +85,7 @@ func TestShared(t *testing.T) {
 
 // TestDatabaseGoes: a test's database is dropped with it, though a client is connected.
 func TestDatabaseGoes(t *testing.T) {
+	Require(t)
 	var dsn string
 	t.Run("uses", func(st *testing.T) {
 		dsn = NewDatabase(st)
@@ -235,6 +236,7 @@ func TestAsynchronousLoses(t *testing.T) {
 
 // TestKeeper: a test binary that is killed leaves neither a server nor its directory.
 func TestKeeper(t *testing.T) {
+	Require(t)
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "PGSERVER_HOLD=yes")
 	out, err := cmd.StdoutPipe()
@@ -267,6 +269,7 @@ func TestKeeper(t *testing.T) {
 
 // TestStartFails: a server that cannot run is an error with its log, not a wait.
 func TestStartFails(t *testing.T) {
+	Require(t)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	s, err := Open(ctx, Options{NoSync: true, Settings: map[string]string{"shared_buffers": "none"}})

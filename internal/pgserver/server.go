@@ -46,7 +46,7 @@ type Server struct {
 	awaits []string // standbys that a commit waits for
 }
 
-// Open installs PostgreSQL if need be and runs a new, empty server until Close.
+// Open runs a new, empty server until Close.
 func Open(ctx context.Context, o Options) (*Server, error) {
 	s, err := prepare(ctx, o)
 	if err != nil {

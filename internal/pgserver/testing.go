@@ -18,9 +18,18 @@ var shared struct {
 	server *Server
 }
 
+// Require skips the test if PostgreSQL is not installed. Start, Shared and NewDatabase call it.
+func Require(t testing.TB) {
+	t.Helper()
+	if _, err := debian().programs(context.Background()); err != nil {
+		t.Skip(err)
+	}
+}
+
 // Start runs a server for one test, which may stop, kill and restart it.
 func Start(t testing.TB, o Options) *Server {
 	t.Helper()
+	Require(t)
 	s, err := Open(context.Background(), o)
 	if err != nil {
 		t.Fatal(err)
@@ -47,6 +56,7 @@ func Shared(t testing.TB) *Server {
 	shared.Lock()
 	defer shared.Unlock()
 	if shared.server == nil {
+		Require(t)
 		s, err := Open(context.Background(), Options{NoSync: true})
 		if err != nil {
 			t.Fatal(err)
