@@ -53,7 +53,7 @@ func buildBinary(t *testing.T) string {
 		if b.dir, b.err = os.MkdirTemp("", "strandline-test"); b.err != nil {
 			return
 		}
-		if out, err := exec.Command("go", "build", "-o", filepath.Join(b.dir, "strandline"), ".").CombinedOutput(); err != nil {
+		if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", filepath.Join(b.dir, "strandline"), ".").CombinedOutput(); err != nil {
 			b.err = fmt.Errorf("build: %w\n%s", err, out)
 		}
 	})

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"path/filepath"
 	"testing"
 )
 
@@ -29,16 +28,12 @@ func TestDemoMinio(t *testing.T) {
 
 func runDemo(t *testing.T, dir string, back backend, keep func(int, *pkg) bool) {
 	t.Helper()
-	root, err := filepath.Abs("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
 	source, err := goroot(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	err = tell(t.Context(), options{root: root, source: source, dir: dir, shards: 4, keep: keep, out: &out, backend: back})
+	err = tell(t.Context(), options{source: source, dir: dir, shards: 4, keep: keep, out: &out, backend: back})
 	t.Log("\n" + out.String())
 	if err != nil {
 		t.Fatal(err)

@@ -51,7 +51,7 @@ func run(ctx context.Context, store, dir string) (err error) {
 	if err != nil {
 		return err
 	}
-	return tell(ctx, options{root: ".", source: source, dir: dir, shards: 4, out: os.Stdout, backend: back})
+	return tell(ctx, options{source: source, dir: dir, shards: 4, out: os.Stdout, backend: back})
 }
 
 // goroot is the source of the standard library on this machine.

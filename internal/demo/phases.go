@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/child"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
 // options of a run.
 type options struct {
-	root   string // of the repository
 	source string // of the corpus
 	dir    string // of the deployment; must be empty
 	shards int
@@ -83,7 +83,7 @@ func tell(ctx context.Context, o options) error {
 
 func (s *story) build(ctx context.Context) error {
 	s.bin = binary{path: filepath.Join(s.dir, "strandline"), backend: s.backend.flags, env: s.backend.env}
-	return build(ctx, s.root, s.bin.path)
+	return child.Build(ctx, s.bin.path)
 }
 
 func (s *story) collect(context.Context) error {

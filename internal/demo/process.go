@@ -21,16 +21,6 @@ type binary struct {
 	env     []string
 }
 
-// build compiles the command from the repository's root.
-func build(ctx context.Context, root, out string) error {
-	cmd := exec.CommandContext(ctx, "go", "build", "-o", out, "./cmd/strandline")
-	cmd.Dir = root
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build: %w\n%s", err, said)
-	}
-	return nil
-}
-
 func (b *binary) command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, b.path, append(append([]string{name}, args...), b.backend...)...)
 	cmd.Env = append(os.Environ(), b.env...)

@@ -4,14 +4,14 @@ package e2e
 
 import (
 	"flag"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/strandline/strandline/internal/pgserver"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -25,7 +25,7 @@ var (
 
 // TestEndToEnd breaks a whole deployment of real processes, and loses nothing.
 func TestEndToEnd(t *testing.T) {
-	lookAtSources(t, "../..")
+	pgserver.Require(t)
 	dir := *keep
 	if dir == "" {
 		var err error
@@ -52,25 +52,5 @@ func TestEndToEnd(t *testing.T) {
 	}
 	if report.Rows < 1000 || report.Shared < 100 || report.Shared == report.Rows || report.Records < 4*sentARun {
 		t.Errorf("the run did too little to prove anything: %+v", report)
-	}
-}
-
-// lookAtSources has the test cache know that this test depends on the command: the cache
-// sees what a test's own process looks at, and the compiler is another one.
-func lookAtSources(t *testing.T, root string) {
-	t.Helper()
-	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case d.IsDir() && (strings.HasPrefix(d.Name(), ".") && path != root || d.Name() == "testdata"):
-			return fs.SkipDir
-		case strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go"):
-			_, err = os.Stat(path)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 }

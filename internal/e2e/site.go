@@ -5,13 +5,13 @@ package e2e
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"sync/atomic"
 
+	"github.com/strandline/strandline/internal/child"
 	"github.com/strandline/strandline/internal/pgserver"
 	"github.com/strandline/strandline/internal/realstore"
 )
@@ -51,9 +51,8 @@ func Open(ctx context.Context, dir string) (_ *Site, err error) {
 	if err := os.MkdirAll(filepath.Join(dir, "logs"), 0o755); err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, "go", "build", "-o", s.Binary, "github.com/strandline/strandline/cmd/strandline")
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("build: %w\n%s", err, said)
+	if err := child.Build(ctx, s.Binary); err != nil {
+		return nil, err
 	}
 	if s.Minio, err = realstore.Start(ctx, realstore.KindMinio, filepath.Join(dir, "minio")); err != nil {
 		return nil, err

@@ -5,9 +5,9 @@ package pgha
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,9 +16,11 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/strandline/strandline/internal/child"
 )
 
-// binary is the command, built by TestMain.
+// binary is the command, built by buildOnce.
 var binary string
 
 func TestMain(m *testing.M) { os.Exit(main(m)) }
@@ -31,32 +33,10 @@ func main(m *testing.M) int {
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // what stays there is a binary
 	binary = filepath.Join(dir, "strandline")
-	out, err := exec.Command("go", "build", "-o", binary, "github.com/strandline/strandline/cmd/strandline").CombinedOutput()
-	if err == nil {
-		err = lookAtSources("../..")
-	}
-	if err != nil {
-		fmt.Fprintf(os.Stderr, "build: %v\n%s", err, out)
-		return 1
-	}
 	return m.Run()
 }
 
-// lookAtSources has the test cache know that these tests depend on the command: the cache
-// sees what a test's own process looks at, and the compiler is another one.
-func lookAtSources(root string) error {
-	return filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case d.IsDir() && (strings.HasPrefix(d.Name(), ".") && path != root || d.Name() == "testdata"):
-			return fs.SkipDir
-		case strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go"):
-			_, err = os.Stat(path)
-		}
-		return err
-	})
-}
+var buildOnce = sync.OnceValue(func() error { return child.Build(context.Background(), binary) })
 
 // process is a running command.
 type process struct {

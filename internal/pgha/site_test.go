@@ -27,6 +27,9 @@ func newSite(t *testing.T, synchronous bool) *site {
 	s := &site{t: t, dir: t.TempDir(), binary: binary}
 	s.primary = pgserver.Start(t, pgserver.Options{})
 	s.standby = s.primary.Standby(t, synchronous)
+	if err := buildOnce(); err != nil {
+		t.Fatal(err)
+	}
 	return s
 }
 

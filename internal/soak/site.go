@@ -5,13 +5,12 @@ package soak
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog/sqlite"
+	"github.com/strandline/strandline/internal/child"
 	"github.com/strandline/strandline/internal/realstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultproxy"
@@ -51,7 +50,7 @@ func found(ctx context.Context, dir, binary string) (_ *site, err error) {
 	}
 	if s.binary == "" {
 		s.binary = filepath.Join(dir, "strandline")
-		if err := build(ctx, s.binary); err != nil {
+		if err := child.Build(ctx, s.binary); err != nil {
 			return nil, err
 		}
 	}
@@ -78,15 +77,6 @@ func found(ctx context.Context, dir, binary string) (_ *site, err error) {
 	}
 	s.store, err = objstore.New(driver, objstore.Config{})
 	return s, err
-}
-
-// build compiles the command from the checkout that the working directory lies in.
-func build(ctx context.Context, out string) error {
-	cmd := exec.CommandContext(ctx, "go", "build", "-o", out, "github.com/strandline/strandline/cmd/strandline")
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build: %w\n%s", err, said)
-	}
-	return nil
 }
 
 // look opens the catalog that the first writer founded.

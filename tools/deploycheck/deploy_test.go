@@ -57,7 +57,7 @@ func deploy(t *testing.T) *deployment {
 func product(t *testing.T) string {
 	t.Helper()
 	bin := filepath.Join(t.TempDir(), "strandline")
-	build := exec.Command("go", "build", "-o", bin, "./cmd/strandline")
+	build := exec.Command("go", "build", "-ldflags=-w", "-o", bin, "./cmd/strandline")
 	build.Dir = "../.."
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
