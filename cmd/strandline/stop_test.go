@@ -141,7 +141,7 @@ func TestStopWithTheBucketAway(t *testing.T) {
 	if code := exitOf(w.end(syscall.SIGTERM)); code != exitUnavailable || !strings.Contains(w.log.String(), dir) {
 		t.Errorf("exit %d: %s", code, w.log)
 	}
-	if took := time.Since(begun); took > 45*time.Second { // the default is two minutes
+	if took := time.Since(begun); took > 8*time.Second {
 		t.Errorf("--shutdown-timeout is 3s, and it took %v", took)
 	}
 	if err := server.Restart(t.Context()); err != nil {
