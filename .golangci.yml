@@ -32,11 +32,9 @@ linters:
         - fmt.Fprint
         - fmt.Fprintf
         - fmt.Fprintln
-  exclusions:
-    rules:
-      - path: _test\.go
-        linters: [errcheck, bodyclose]
 issues:
+  # Tests written before the release do not check every error. tools/lint/run also checks older code.
+  new-from-rev: de0f72b
   # All of them: the tool's own bounds hide the fourth of a kind until three are mended.
   max-issues-per-linter: 0
   max-same-issues: 0

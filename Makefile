@@ -5,25 +5,69 @@ STORE ?= file
 SEEDS ?= 2000
 # Packages and tests at once: they wait for processes and disks more than they compute. More cores: make test JOBS=16
 JOBS ?= 4
-# -race checks the pointer arithmetic of all packages, too. SQLite is C translated to Go, with its memory outside of Go's heap: its own
-# arithmetic is not what is tested here, and made the catalog's tests three times as dear. Races are looked for in it as in all else.
-PLAIN_SQLITE = -gcflags=modernc.org/...=-d=checkptr=0
+# The commit whose API, command line and data must stay compatible.
+RELEASE := de0f72b
+RELEASED := .cache/released-$(RELEASE)
 
-.PHONY: help build test race lint fmt fuzz bench bench-local bench-check deploy-check demo sim soak soak-real e2e clean
+# go test starts packages in the order given, so the longest come first.
+PKGS ?= ./cmd/strandline ./internal/soak ./localtier ./localtier/wal ./internal/e2e ./internal/sim ./settle ./auditor ./reap ./objstore/... ./...
+GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS)
+
+# SQLite's engine is C translated to Go. Its memory is outside the Go heap, where the race detector
+# sees nothing, so it is not instrumented. Its database/sql driver is.
+RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sqlite=-d=checkptr=0
+# These packages test a separate, uninstrumented binary. make test runs them.
+NO_RACE_PKGS = /internal/(demo|pgha|soak)$$
+
+.PHONY: help build tools test test-packages test-sim checks race lint vulncheck api-check macos-check released-data
+.PHONY: fmt fuzz bench bench-local bench-check deploy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
-	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build bin/strandline
 	$(GO) build -trimpath -o bin/strandline ./cmd/strandline
 
-test: ## all tests, with the race detector, against real MinIO and versitygw servers; then 2,000 seeds of the simulator
-	$(GO) test -race -p $(JOBS) -parallel $(JOBS) $(PLAIN_SQLITE) -timeout 20m ./...
-	GOGC=400 $(GO) test ./internal/sim -run '^TestSim$$' -count=1 -timeout 20m -seeds=2000
+tools: ## build the pinned servers and programs that tests use (slow the first time)
+	@for tool in gotestsum minio versitygw collector telemetrygen; do $(GO) run ./internal/realstore/toolbin $$tool >/dev/null || exit; done
 
-lint: ## vet, staticcheck, gofumpt, golangci-lint, govulncheck (pinned in tools/); alert rules, manifests and compose file
+test: tools ## the full suite without the race detector: test-packages and test-sim
+	@tools/stages test-packages -- test-sim
+
+test-packages: ## the tests of every package, or of PKGS, against real MinIO, versitygw and PostgreSQL servers
+	$(GOTEST) $(PKGS)
+
+test-sim: ## the simulator over SEEDS seeds (default 2000)
+	GOGC=400 $(GOTEST) ./internal/sim -run '^TestSim$$' -seeds=$(SEEDS)
+
+checks: ## everything that CI runs after make test
+	@tools/stages race deploy-check bench-check -- lint api-check macos-check
+
+race: ## the tests of every package that runs the product in-process, or of PKGS, with the race detector
+	GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) $$($(GO) list -e $(PKGS) | grep -vE '$(NO_RACE_PKGS)')
+
+lint: ## gofumpt and golangci-lint, including vet and staticcheck
 	./tools/lint/run
-	cd tools/deploycheck && $(GO) vet ./... && $(GO) test -run 'TestRunbook$$|Names|TestAlertsFire|TestDashboardModel|TestManifests$$|TestCompose$$' ./...   # rules, runbook, dashboard, manifests, compose file: a minute, once built
+
+vulncheck: ## check for known vulnerabilities with govulncheck
+	$(GO) run ./internal/vulncheck
+
+api-check: $(RELEASED) ## check that the exported Go API is compatible with the release
+	./tools/apidiff/run $(RELEASED)
+
+macos-check: ## compile every package and its tests for macOS, without linking
+	GOOS=darwin GOARCH=arm64 $(GO) list -export -test ./... >/dev/null
+
+released-data: $(RELEASED) ## regenerate cmd/strandline/testdata/released from the release (needs PostgreSQL)
+	cp cmd/strandline/released_surface_test.go $(RELEASED)/cmd/strandline
+	$(GO) -C $(RELEASED) test -vet=off ./cmd/strandline -run '^TestReleasedSurface$$' -write-surface="$(CURDIR)/cmd/strandline/testdata/released/surface.txt"
+	$(GO) -C $(RELEASED) build -o strandline ./cmd/strandline
+	NO_SKIPS=1 $(GOTEST) ./cmd/strandline -run '^TestReleased' -released-binary="$(CURDIR)/$(RELEASED)/strandline"
+
+$(RELEASED):
+	mkdir -p $@.partial
+	set -o pipefail; git archive $(RELEASE) | tar -x -C $@.partial
+	mv $@.partial $@
 
 fmt: ## format all Go files
 	./tools/lint/run --fix
@@ -34,30 +78,30 @@ fuzz: ## every fuzz target for FUZZTIME (default 30s)
 bench: ## benchmarks with allocations
 	$(GO) test -run '^$$' -bench . -benchmem ./segment ./objstore/... ./catalog/... ./localtier/... ./settle ./coldload
 
-bench-local: ## our log beside nine others, on this disk: about ten minutes (DIR=…; bench/ is a module of its own)
+bench-local: ## compare the local log with nine others on this disk, or in DIR (about ten minutes)
 	cd bench && $(GO) run . $(if $(DIR),-dir $(abspath $(DIR))) -json $(CURDIR)/.cache/bench-local.json
 
-bench-check: ## vet and test bench/: no log there loses a row
-	cd bench && $(GO) vet ./... && $(GO) test ./...
+bench-check: ## build and test the bench module
+	cd bench && $(GOTEST) ./...
 
-deploy-check: ## deploy/ and the compose file by the parsers of Prometheus, Kubernetes and Compose, and by real processes (tools/deploycheck is a module of its own)
-	cd tools/deploycheck && $(GO) vet ./... && $(GO) test -timeout 15m ./...
+deploy-check: ## validate alert rules, dashboard, runbook, Kubernetes manifests and the Compose file
+	cd tools/deploycheck && $(GOTEST) ./...
 
-demo: ## the life of 2.8 million rows: Go's own source through every protocol (STORE=file or minio)
+demo: ## append, settle, read and delete Go's source tree, 2.8 million rows (STORE=file or minio)
 	$(GO) run ./internal/demo --store $(STORE)
 
-sim: ## the simulator over SEEDS seeds (default 2000) from FROM (default 1): every rule after every step, coverage at the end
+sim: ## the simulator over SEEDS seeds (default 2000) starting at FROM (default 1), and its injected bugs
 	$(GO) test -c -o .cache/sim.test ./internal/sim
 	cd internal/sim && $(CURDIR)/.cache/sim.test -test.run '^(TestSim|TestPlants)$$' -test.timeout 0 -seeds=$(SEEDS) -from=$(or $(FROM),1)
 
-soak: ## the simulator over new seeds until stopped, or until one breaks a rule
+soak: ## the simulator over random seeds, until stopped or an invariant fails
 	$(GO) test -c -o .cache/sim.test ./internal/sim
 	cd internal/sim && $(CURDIR)/.cache/sim.test -test.run '^TestSim$$' -test.timeout 0 -seeds=0 -from=0
 
-soak-real: ## break real processes on a real server for DURATION (default 10m), lose nothing (SEED=n: the same faults again)
+soak-real: ## inject faults into real processes for DURATION (default 10m; SEED=n repeats a run)
 	$(GO) test ./internal/soak -run '^TestSoak$$' -v -count=1 -timeout 0 -soak.duration $(or $(DURATION),10m) -soak.seed $(or $(SEED),0)
 
-e2e: ## a whole deployment of processes on MinIO and PostgreSQL, broken under load for a minute more than in `make test` (HOLD=15s between faults)
+e2e: ## a longer run of the end-to-end fault test on MinIO and PostgreSQL (HOLD=15s between faults)
 	$(GO) test ./internal/e2e -run '^TestEndToEnd$$' -v -count=1 -timeout 15m -e2e.hold $(or $(HOLD),15s) -e2e.streams 4
 
 clean: ## remove what was built

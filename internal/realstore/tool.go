@@ -26,6 +26,8 @@ var tools = map[string]struct{ module, pkg string }{
 	"golangci-lint": {"lint", "github.com/golangci/golangci-lint/v2/cmd/golangci-lint"},
 	"gofumpt":       {"lint", "mvdan.cc/gofumpt"},
 	"staticcheck":   {"lint", "honnef.co/go/tools/cmd/staticcheck"},
+	"apidiff":       {"apidiff", "golang.org/x/exp/cmd/apidiff"},
+	"gotestsum":     {"gotestsum", "gotest.tools/gotestsum"},
 	"govulncheck":   {"vuln", "golang.org/x/vuln/cmd/govulncheck"},
 	"indexdb":       {"vuln", "golang.org/x/vulndb/cmd/indexdb"},
 }
@@ -87,7 +89,7 @@ func pins(module string) (string, error) {
 // leaves a temporary file that the next one replaces.
 func goBuild(ctx context.Context, module, pkg, binary string) error {
 	partial := binary + ".partial"
-	cmd := exec.CommandContext(ctx, "go", "build", "-mod=readonly", "-o", partial, pkg)
+	cmd := exec.CommandContext(ctx, "go", "build", "-mod=readonly", "-ldflags=-w", "-o", partial, pkg)
 	cmd.Dir = module
 	cmd.Env = append(os.Environ(), "GOWORK=off", "GOFLAGS=-buildvcs=false", "CGO_ENABLED=0")
 	var output bytes.Buffer

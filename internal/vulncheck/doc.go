@@ -1,7 +1,7 @@
 //go:build unix
 
 // Command vulncheck holds this module's code against the Go vulnerability database: make
-// lint runs it. It fails on what the code calls; what it only requires is told.
+// vulncheck runs it. It fails on what the code calls; what it only requires is told.
 //
 //	main.go      which database, and the run
 //	database.go  the published database, or else the one of the module that it is made from
