@@ -35,6 +35,8 @@ type Trimmed struct {
 	Stream   string   `json:"stream"`
 	Deleted  bool     `json:"deleted,omitempty"`
 	LiveFrom Position `json:"live_from"`
+	// Purging confirms that a purge is scheduled.
+	Purging bool `json:"purging,omitempty"`
 }
 
 // pageOfStreams is how many are asked for at once.
@@ -115,6 +117,17 @@ func (c *Client) Trim(ctx context.Context, stream, below string) (Trimmed, error
 		return Trimmed{}, fmt.Errorf("%s: %w", q.op, err)
 	}
 	return document[Trimmed](ctx, c, q)
+}
+
+// Purge is Delete, and also schedules the removal of the rows from storage without waiting
+// for the auditor's --gc-max-age. It works on a stream that is already deleted. It returns
+// before the rows are removed, which takes a running auditor about two read graces.
+// A server too old to purge refuses the request and deletes nothing.
+func (c *Client) Purge(ctx context.Context, stream string) (Trimmed, error) {
+	return document[Trimmed](ctx, c, &call{
+		op: "purge " + strconv.Quote(stream), method: http.MethodDelete, path: "/v1/streams/" + segmentOf(stream),
+		query: url.Values{"purge": {"true"}}, place: appendsOf(stream),
+	})
 }
 
 // Delete trims a stream through its tip. Its name goes on above if it is appended to again. It is

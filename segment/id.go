@@ -30,6 +30,9 @@ type (
 // ClassStandard is the class of every rewrite's output.
 const ClassStandard Class = "standard"
 
+// ClassExpress is the class of low-latency buckets, whose slots are settled sooner.
+const ClassExpress Class = "express"
+
 // Chain is the run of a shard's slots in one epoch.
 type Chain struct {
 	Epoch Epoch

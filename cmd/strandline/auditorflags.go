@@ -26,6 +26,7 @@ type auditorFlags struct {
 	budgetBytes sizeFlag
 	budgetReqs  int64
 	gcLeast     sizeFlag
+	gcMaxAge    time.Duration
 	tailTarget  sizeFlag
 	objectMin   sizeFlag
 	packFan     int
@@ -47,6 +48,7 @@ func (f *auditorFlags) register(fs *pflag.FlagSet) {
 	fs.IntVar(&f.packFan, "pack-merge-fan", settle.DefaultPackFan, "so many packs of one generation are merged into one of the next")
 	fs.Var(&f.tailTarget, "tail-fill-target", "a stream's last object is filled up to this size")
 	fs.Var(&f.gcLeast, "gc-least", "rewrite an object when so many bytes of it, and half of it, are dead")
+	fs.DurationVar(&f.gcMaxAge, "gc-max-age", auditor.DefaultGCMaxAge, "rewrite an object once it has held deleted rows for this long, however few; 0 rewrites at once")
 	fs.DurationVar(&f.config.Lease, "auditor-lease", auditor.DefaultLease, "how long an auditor that was lost keeps its markers, and its share of the budgets; the same for all")
 	fs.DurationVar(&f.settleLease, "settle-lease", settle.DefaultLease, "how long a mover that was lost keeps its chain or marker")
 	f.given = fs.Changed
@@ -68,6 +70,7 @@ func (f *auditorFlags) validate() error {
 		}
 	}
 	refuse(f.settleAge < 0, "--settle-age %v: give 0 or more", f.settleAge)
+	refuse(f.gcMaxAge < 0, "--gc-max-age %v: use 0 or more", f.gcMaxAge)
 	refuse(f.budgetReqs < 0, "--budget-requests %d: give 1 or more, or 0 for no bound", f.budgetReqs)
 	for _, l := range []struct {
 		name string
@@ -88,6 +91,7 @@ func (f *auditorFlags) validate() error {
 	}
 	refuse(f.budgetBytes != 0 && f.budgetBytes < leastBudget, "--budget-bytes %v: give 1MiB or more, or 0 for no bound", &f.budgetBytes)
 	errs = append(errs, settings.Margins{ReadGrace: f.readGrace, OrphanGrace: f.orphanGrace}.Validate())
+	f.config.GCMaxAge = max(f.gcMaxAge, time.Nanosecond) // zero would select the default
 	f.config.GCLeast = int64(f.gcLeast)
 	return errors.Join(append(errs, f.settling().Validate(), f.config.Validate())...)
 }

@@ -116,6 +116,7 @@ func (a *app) printReport(r *check.Report) error {
 	if r.MissingTotal > 0 {
 		fmt.Fprintf(a.out, "missing  %s copies of slots, which the auditor makes; --json names them\n", countText(r.MissingTotal))
 	}
+	a.printDead(r.Dead)
 	return a.printSum(r)
 }
 

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"fmt"
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
@@ -31,6 +33,22 @@ func (f *topologyFlags) next(last catalog.Topology, classes objstore.Classes) (c
 	}
 	next.Class, next.Buckets = segment.Class(f.class), namesOf(set)
 	return next, nil
+}
+
+// warnUnsettledExpress warns if the flags leave slots in express storage with no age limit.
+func (a *app) warnUnsettledExpress(ctx context.Context, t *tier, f *topologyFlags) error {
+	tops, err := t.catalog.Topologies(ctx)
+	if err != nil {
+		return err
+	}
+	top := firstTopology(t)
+	if len(tops) > 0 {
+		top = newest(tops)
+	}
+	if top, err = f.next(top, t.classes); err == nil && top.Class == segment.ClassExpress && !top.Settle {
+		fmt.Fprintln(a.err, "strandline: warning: with --class express and --settle=false, slots never leave express storage unless their rows expire or are deleted; use --settle=true to move them to standard storage")
+	}
+	return err
 }
 
 // sameEpoch tells whether b would be the epoch a again.

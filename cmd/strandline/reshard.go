@@ -64,6 +64,9 @@ func (a *app) setTopology(ctx context.Context, f *topologyFlags) (err error) {
 	if err := r.set(ctx, f); err != nil {
 		return err
 	}
+	if err := a.warnUnsettledExpress(ctx, t, f); err != nil {
+		return err
+	}
 	if f.dryRun {
 		return a.printWould(would)
 	}

@@ -29,6 +29,8 @@ type statusOut struct {
 	Auditors       int                    `json:"auditors"`
 	Epochs         []epochOut             `json:"epochs"`
 	Alarms         []alarmOut             `json:"alarms"` // the latest of the audit table
+	// Dead are the deleted rows that are still stored.
+	Dead catalog.DeadTotals `json:"dead"`
 	// Untaken are the shards of the open epoch that no living writer has; nil: each is taken.
 	Untaken *untaken `json:"untaken,omitempty"`
 	// Shards as their writers see them, each asked over HTTP: those that answered.
@@ -124,6 +126,11 @@ func statusOf(ctx context.Context, t *tier) (*statusOut, error) {
 	if err != nil {
 		return nil, err
 	}
+	dead, err := catalog.DeadObjects(ctx, t.catalog, "")
+	if err != nil {
+		return nil, err
+	}
+	out.Dead = catalog.SumDead(dead, st.Now)
 	out.Untaken = untakenOf(tops, rows, st.Now)
 	if out.Alarms, err = recentAlarms(ctx, t.catalog); err != nil {
 		return nil, err
@@ -187,6 +194,7 @@ func (a *app) printStatus(st *statusOut) error {
 			return err
 		}
 	}
+	a.printDeletions(st)
 	a.printAlarms(st.Alarms)
 	return nil
 }

@@ -195,6 +195,7 @@ func (a *app) printTrimmed(got client.Trimmed, done string) error {
 }
 
 func (a *app) rmCommand() *cobra.Command {
+	var purge bool
 	var b backendFlags
 	var at clientFlags
 	cmd := &cobra.Command{
@@ -205,7 +206,7 @@ func (a *app) rmCommand() *cobra.Command {
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if at.server != "" {
-				return a.rmAt(cmd.Context(), &at, args[0])
+				return a.rmAt(cmd.Context(), &at, args[0], purge)
 			}
 			t, err := b.open(cmd.Context(), modeWrite)
 			if err != nil {
@@ -222,23 +223,52 @@ func (a *app) rmCommand() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("rm %s: %w", args[0], err)
 			}
+			if purge {
+				return a.schedulePurge(cmd.Context(), t, &s)
+			}
 			return a.printStream(&s, "deleted")
 		},
 	}
+	cmd.Flags().BoolVar(&purge, "purge", false, "remove the rows from storage now instead of after --gc-max-age; needs a running auditor, and also works on a deleted stream")
 	b.register(cmd.Flags())
 	at.register(cmd.Flags(), "", askServer)
 	return cmd
 }
 
+func (a *app) schedulePurge(ctx context.Context, t *tier, s *catalog.Stream) error {
+	if err := t.catalog.Arm(ctx, catalog.DutyPurge, catalog.StreamID(s.ID), "", 0); err != nil {
+		return fmt.Errorf("stream %q is deleted, but its purge was not scheduled; run the same command again: %w", s.Name, err)
+	}
+	if a.json {
+		return a.printJSON(struct {
+			streamLine
+			Purging bool `json:"purging"`
+		}{lineOfStream(s), true})
+	}
+	return a.printPurging(s.Name)
+}
+
+func (a *app) printPurging(stream string) error {
+	_, err := fmt.Fprintf(a.out, "Deleted stream %q and scheduled its purge. A running auditor removes the rows in about two read graces; see strandline status.\n", stream)
+	return err
+}
+
 // rmAt asks a server.
-func (a *app) rmAt(ctx context.Context, at *clientFlags, stream string) error {
+func (a *app) rmAt(ctx context.Context, at *clientFlags, stream string, purge bool) error {
 	c, err := a.newClient(at.server, &at.caller)
 	if err != nil {
 		return err
 	}
-	got, err := c.Delete(ctx, stream)
+	remove := c.Delete
+	if purge {
+		remove = c.Purge
+	}
+	got, err := remove(ctx, stream)
 	if err != nil {
 		return asked(err)
+	}
+	if purge && !a.json {
+		return a.printPurging(stream)
 	}
 	return a.printTrimmed(got, "deleted")
 }

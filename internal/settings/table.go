@@ -104,6 +104,7 @@ func auditing() []Knob {
 		{Name: "budget-bytes", Unit: unitRate, Class: Invariant, Range: "the same for all auditors; 0: no bound", Least: "1MiB", Below: "1023KiB"},
 		{Name: "budget-requests", Unit: unitCount + " a second", Class: Invariant, Range: "the same for all auditors; 0: no bound", Least: "0", Below: "-1"},
 		{Name: "gc-least", Unit: unitSize, Class: Tunable, Range: "above 0", Below: "0"},
+		{Name: "gc-max-age", Unit: unitDuration, Class: Tunable, Least: "0s", Below: "-1s"},
 		{Name: "tail-fill-target", Unit: unitSize, Class: Tunable, Range: "above 0", Below: "0"},
 		{Name: "stream-object-min", Unit: unitSize, Class: Tunable, Range: "above 0", Most: "64MiB", Below: "0", Above: "65MiB"},
 		{Name: "pack-merge-fan", Unit: unitCount, Class: Tunable, Least: "2", Most: "64", Below: "1", Above: "65"},

@@ -125,6 +125,7 @@ type auditor struct {
 var auditFlags = []string{
 	"--auditor-read-grace", "1s", "--auditor-orphan-grace", "5s", "--auditor-lease", "3s", "--settle-lease", "4s",
 	"--settle-age", "2s", "--stream-object-min", "48KiB", "--tail-fill-target", "4MiB", "--pack-merge-fan", "3", "--gc-least", "16KiB",
+	"--gc-max-age", "5s",
 }
 
 func (a *auditor) start() (err error) {

@@ -16,6 +16,8 @@ func (src *Sources) observeDuties(s sink) {
 		d := sum.Duties[name]
 		observeDuty(s, name, &d)
 	}
+	s.put("strandline_dead_bytes", float64(sum.Dead.Bytes))
+	s.put("strandline_dead_oldest_age_seconds", sum.Dead.OldestAgeSeconds)
 	s.put("strandline_lost_objects", float64(sum.Lost))
 	s.put("strandline_auditors_live", float64(sum.Auditors))
 	s.oneOf("strandline_deletes_held", func(r string) bool { return slices.Contains(sum.Holds, r) }, auditor.Holds())

@@ -24,6 +24,8 @@ func dutyTable() []Group {
 			{Name: "strandline_deletes_held", Kind: Gauge, Unit: None, Labels: []string{"reason"}, Help: "1 while this auditor has paused deletion, by reason (clock, bucket-not-ours, rolled-back, unread)."},
 			{Name: "strandline_rewriting_held", Kind: Gauge, Unit: None, Help: "1 while up has paused compaction because its bucket shares the disk of --dir and free space is below --min-free-disk."},
 			{Name: "strandline_garbage_bytes", Kind: Gauge, Unit: Bytes, Labels: []string{"state"}, Help: "Dead bytes this auditor has seen since startup: awaiting deletion (grace), or in objects that also hold live rows (inner)."},
+			{Name: "strandline_dead_bytes", Kind: Gauge, Unit: Bytes, Help: "Estimated size of the deleted rows that share an object or slot with live rows, in the whole deployment."},
+			{Name: "strandline_dead_oldest_age_seconds", Kind: Gauge, Unit: Seconds, Help: "Age of the oldest dead bytes, or 0. It should stay below --gc-max-age plus three read graces."},
 			{Name: "strandline_lost_objects", Kind: Gauge, Unit: None, Help: "Objects with live rows that this auditor found in no bucket. Any value above 0 means data loss."},
 			{Name: "strandline_budget_waited_seconds_total", Kind: Counter, Unit: Seconds, Help: "Total time compaction jobs waited for --budget-bytes and --budget-requests."},
 			{Name: "strandline_budget_share", Kind: Gauge, Unit: None, Labels: []string{"of"}, Help: "This auditor's share of the budget per second (bytes, requests); 0 means unlimited."},
