@@ -76,6 +76,7 @@ func Run(t *testing.T, open Open) {
 		{"DeadRefs", testDeadRefs},
 		{"StraddlingPages", testStraddlingPages},
 		{"RefsAcross", testRefsAcross},
+		{"FindStreams", testFindStreams},
 		{"StraddlingLong", testStraddlingLong},
 		{"SlotRows", testSlotRows},
 		{"LatePolicy", testLatePolicy},
