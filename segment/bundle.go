@@ -59,7 +59,27 @@ type bundleChunk struct {
 // target, and says how many. Frames that lie side by side are read at once.
 func (c *bundleChunk) fill(order []uint32) (n int, err error) {
 	c.stream = c.b.places[order[0]].stream
-	target := c.o.RawTarget(c.b.streams[c.stream])
+	name := c.b.streams[c.stream]
+	n, err = c.fillTo(order, 0, c.o.RawTarget(name))
+	if err != nil || n == len(order) || c.b.places[order[n]].stream != c.stream || c.o.continues(name) {
+		return n, err
+	}
+	// A stream's first chunk is full at a compression ratio of 1. Measure the real one.
+	c.o.pack = compress(c.o.pack, c.raw)
+	return c.fillTo(order, n, rawTarget(float64(len(c.raw))/float64(len(c.o.pack))))
+}
+
+// fillTo continues fill at order[n], up to target raw bytes.
+func (c *bundleChunk) fillTo(order []uint32, n int, target int64) (int, error) {
+	// A scan needs one chunk of each stream to start. Chunks of a few busy streams are copied
+	// into settled objects unchanged, so they are made smaller here; settle cuts the others.
+	const busyStreams = 12 // 5 MiB, the least that is copied, of a 64 MiB segment
+	if streams := int64(c.b.Streams()); streams > 3 && streams <= busyStreams {
+		target = target * 3 / streams
+	}
+	if c.endsWithin(order[n:], target*3/2) {
+		target = target * 3 / 2 // a short last chunk would compress badly
+	}
 	for n < len(order) {
 		k, bytes := c.run(order[n:], target, n == 0)
 		if k == 0 {
@@ -71,6 +91,15 @@ func (c *bundleChunk) fill(order []uint32) (n int, err error) {
 		n += k
 	}
 	return n, nil
+}
+
+// endsWithin reports whether all remaining frames of the stream fit in a chunk of limit bytes.
+func (c *bundleChunk) endsWithin(order []uint32, limit int64) bool {
+	size := int64(len(c.raw))
+	for i := 0; i < len(order) && c.b.places[order[i]].stream == c.stream && size <= limit; i++ {
+		size += int64(c.b.places[order[i]].bytes)
+	}
+	return size <= limit
 }
 
 // run counts how many frames at the front of order lie side by side and fit

@@ -106,13 +106,24 @@ func (o *ObjectWriter) Finish() (*Footer, error) {
 	return &o.f, nil
 }
 
+// ChunkReadTarget is the stored size that chunks are cut to. A chunk is what a reader must
+// download to verify one row. Runs of chunks are long enough for server-side copy.
+const ChunkReadTarget = 512 << 10
+
 // RawTarget is how many raw bytes the next chunk should hold to be about
-// ChunkStoredTarget stored, going by the last chunk if that is of the same
+// ChunkReadTarget stored, going by the last chunk if that is of the same
 // stream; a caller that joins frames stops there.
 func (o *ObjectWriter) RawTarget(stream string) int64 {
-	n := len(o.f.Chunks)
-	if n == 0 || o.f.Chunks[n-1].Stream != stream {
-		return ChunkStoredTarget
+	if !o.continues(stream) {
+		return ChunkReadTarget
 	}
-	return int64(min(max(o.ratio*ChunkStoredTarget, ChunkStoredTarget), ChunkRawMax))
+	return rawTarget(o.ratio)
 }
+
+// continues reports whether the last chunk is of this stream.
+func (o *ObjectWriter) continues(stream string) bool {
+	n := len(o.f.Chunks)
+	return n > 0 && o.f.Chunks[n-1].Stream == stream
+}
+
+func rawTarget(ratio float64) int64 { return int64(min(ratio*ChunkReadTarget, MaxFrameBytes)) }

@@ -14,7 +14,12 @@ import (
 // footer are ErrCorrupt or ErrShortObject, as of OpenTail. A read that gave other
 // bytes than were asked for, and no error, is ErrTailRead: no verdict on the object.
 func ReadFooter(read func(n int64) (tail []byte, size int64, err error)) (*Footer, error) {
-	ask, before := int64(TailBytes), int64(-1)
+	return ReadFooterSized(TailBytes, read)
+}
+
+// ReadFooterSized is ReadFooter with the length of the first read chosen by the caller.
+func ReadFooterSized(tailBytes int64, read func(n int64) (tail []byte, size int64, err error)) (*Footer, error) {
+	ask, before := max(tailBytes, TrailerBytes), int64(-1)
 	for {
 		tail, size, err := read(ask)
 		if err != nil {

@@ -12,13 +12,14 @@ import (
 )
 
 // unit is what one encoder makes at a time, and what goes into an output or stays
-// out as a whole: all chunks of a pack's member, one chunk of a stream object.
+// out as a whole: all chunks of a pack's member, one item of a stream object.
 type unit struct {
-	member *member
-	items  []item
+	member   *member
+	items    []item
+	smallest int64 // see job.smallestChunk
 }
 
-// item is one chunk of the output: sources of one run joined, or one moved as it is.
+// item is sources of one run that are joined and cut into chunks, or one moved as it is.
 type item struct {
 	run      *run
 	from, to int // chunks[from:to]
@@ -41,11 +42,11 @@ func (m *mover) units(j *job) []unit {
 			items = appendItems(items, r)
 		}
 		if j.kind == segment.ObjPack {
-			out = append(out, unit{mem, items})
+			out = append(out, unit{mem, items, j.smallestChunk()})
 			continue
 		}
 		for i := range items {
-			out = append(out, unit{mem, items[i : i+1]})
+			out = append(out, unit{mem, items[i : i+1], j.smallestChunk()})
 		}
 	}
 	return out
@@ -59,8 +60,8 @@ func appendItems(out []item, r *run) []item {
 	open := false
 	for i := range r.chunks {
 		ref := &r.chunks[i]
-		if ref.copied {
-			out = append(out, item{r, i, i + 1, true})
+		if ref.copied || ref.Stored >= segment.ChunkReadTarget*3/4 {
+			out = append(out, item{r, i, i + 1, ref.copied})
 			open = false
 			continue
 		}
@@ -150,24 +151,24 @@ func (m *mover) encode(ctx context.Context, u *unit) ([]piece, error) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		p, err := m.encodeItem(ctx, u.member, &u.items[i])
+		p, err := m.encodeItem(ctx, u, &u.items[i])
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, p)
+		out = append(out, p...)
 	}
 	return out, nil
 }
 
-func (m *mover) encodeItem(ctx context.Context, mem *member, it *item) (piece, error) {
-	first := &it.run.chunks[it.from]
+func (m *mover) encodeItem(ctx context.Context, u *unit, it *item) ([]piece, error) {
+	mem, first := u.member, &it.run.chunks[it.from]
 	if it.copied {
 		src, err := m.sources.await(ctx, first.Key)
 		if err != nil {
-			return piece{}, fmt.Errorf("read %s: %w", first.Key, err)
+			return nil, fmt.Errorf("read %s: %w", first.Key, err)
 		}
 		first.live = tallyOf(&first.Ref)
-		return piece{meta: chunkOf(&first.Ref), copy: &objstore.CopySource{Key: first.Key, ETag: src.etag, Offset: first.Offset, Length: first.Stored}}, nil
+		return []piece{{meta: chunkOf(&first.Ref), copy: &objstore.CopySource{Key: first.Key, ETag: src.etag, Offset: first.Offset, Length: first.Stored}}}, nil
 	}
 	room := m.room(it.rawBytes())
 	defer m.spare.Put(room)
@@ -177,21 +178,21 @@ func (m *mover) encodeItem(ctx context.Context, mem *member, it *item) (piece, e
 		ref := &it.run.chunks[i]
 		p, err := m.live(ctx, ref, mem.liveFrom, raw[len(raw):])
 		if err != nil {
-			return piece{}, err
+			return nil, err
 		}
 		ref.live = p.tally
 		if p.below != 0 {
 			ref.below = p.below
 		}
-		if it.to-it.from == 1 && p.stored != nil { // nothing to join, nothing cut: as it is
-			return piece{meta: chunkOf(&ref.Ref), stored: p.stored}, nil
+		if it.to-it.from == 1 && p.stored != nil && !ref.oversized() { // nothing to join, nothing cut: as it is
+			return m.splitInterleaved(piece{meta: chunkOf(&ref.Ref), stored: p.stored}, p.raw, u.smallest)
 		}
 		sum.Add(p.tally)
 		raw = join(raw, p.raw)
 	}
 	meta := segment.Chunk{Stream: mem.stream, Epoch: first.Epoch, Shard: first.Shard}
 	meta.SetTally(sum)
-	return m.compress(meta, raw)
+	return m.split(meta, raw, float64(first.Raw)/float64(first.Stored), u.smallest)
 }
 
 // room is a buffer for n raw bytes, used again when its item is encoded.

@@ -10,22 +10,21 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// markCopied notes which of a run's chunks the store itself copies: the long ones, and a
-// short one that lies beside such a one in its source and has no neighbour to be joined
-// with. The copy of its neighbour takes it along, where it would else end the copied run,
-// and the head of the next would have to be pulled through.
+// markCopied notes which of a run's chunks the store itself copies: those that are contiguous
+// in their source for at least copyMin bytes. An oversized chunk of a slot is split instead.
 func (m *mover) markCopied(chunks []source, liveFrom segment.Pos) {
-	for i := range chunks {
-		chunks[i].copied = chunks[i].Stored >= copyMin && m.copyable(&chunks[i].Ref, liveFrom)
+	eligible := func(s *source) bool {
+		return m.copyable(&s.Ref, liveFrom) && (s.Kind != catalog.RefSlot || !s.oversized())
 	}
-	long := func(i int) bool { return chunks[i].copied && chunks[i].Stored >= copyMin }
-	for i := range chunks {
-		if chunks[i].copied || !m.copyable(&chunks[i].Ref, liveFrom) {
-			continue
+	for len(chunks) > 0 {
+		n, stored := 0, int64(0)
+		for n < len(chunks) && eligible(&chunks[n]) && (n == 0 || adjoin(&chunks[n-1].Ref, &chunks[n].Ref)) {
+			n, stored = n+1, stored+chunks[n].Stored
 		}
-		before, after := i > 0 && long(i-1), i+1 < len(chunks) && long(i+1)
-		lone := (before || i == 0) && (after || i+1 == len(chunks))
-		chunks[i].copied = lone && (before && adjoin(&chunks[i-1].Ref, &chunks[i].Ref) || after && adjoin(&chunks[i].Ref, &chunks[i+1].Ref))
+		for i := range n {
+			chunks[i].copied = stored >= copyMin
+		}
+		chunks = chunks[max(n, 1):]
 	}
 }
 
