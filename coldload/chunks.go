@@ -1,10 +1,11 @@
 package coldload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"time"
+	"sort"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -17,15 +18,21 @@ type piece struct {
 	chunk segment.Chunk
 	// ends is whether the ref's span ends with this piece: its tally is checked then.
 	ends bool
-	// holds is what the chunk must have of the ref's rows (scans; nil: not known).
+	// holds is what the chunk must have of the ref's rows (nil: not known).
 	holds *holds
+	// alone is set if other chunks of the ref are skipped, so that holds replaces the ref's tally.
+	alone bool
 }
+
+// first and last bound the ref's rows in the chunk.
+func (p *piece) first() segment.Seq { return max(p.ref.First, p.chunk.First) }
+func (p *piece) last() segment.Seq  { return min(p.ref.Last, p.chunk.Last) }
 
 // holds is a number of rows and their row sum.
 type holds struct{ rows, sum uint64 }
 
 // pieces turns a ref into the chunks that hold its rows from a position on.
-func (r *Reader) pieces(ctx context.Context, ref *catalog.Ref, from segment.Seq, expires time.Time) ([]piece, error) {
+func (fs footerSet) pieces(ref *catalog.Ref, from segment.Seq) ([]piece, error) {
 	switch ref.Kind {
 	case catalog.RefSlot, catalog.RefStream, catalog.RefPack:
 	case catalog.RefLost:
@@ -36,17 +43,18 @@ func (r *Reader) pieces(ctx context.Context, ref *catalog.Ref, from segment.Seq,
 	if ref.Chunks == 1 {
 		return []piece{{ref: ref, chunk: chunkOf(ref), ends: true}}, nil
 	}
-	footer, err := r.footer(ctx, ref, expires)
-	if err != nil {
-		return nil, err
+	f := fs[ref.Key]
+	if f.err != nil {
+		return nil, f.err
 	}
-	return piecesOf(ref, footer, from)
+	return piecesOf(ref, f.footer, from)
 }
 
 // chunkOf is the chunk of a ref that has just one.
 func chunkOf(ref *catalog.Ref) segment.Chunk {
 	return segment.Chunk{
 		Stream: ref.Stream, Epoch: ref.Epoch, Shard: ref.Shard,
+		First: ref.First, Last: ref.Last, Rows: ref.Rows, MinTime: ref.MinTime, MaxTime: ref.MaxTime,
 		Offset: ref.Offset, Stored: ref.Stored, Raw: ref.Raw,
 		Codec: ref.Codec, CRC: ref.CRC, Sum: ref.Sum,
 	}
@@ -57,9 +65,13 @@ func chunkOf(ref *catalog.Ref) segment.Chunk {
 func piecesOf(ref *catalog.Ref, f *segment.Footer, from segment.Seq) ([]piece, error) {
 	var out []piece
 	var last segment.Seq
-	for _, c := range f.Chunks {
-		if c.Stream != ref.Stream || c.Epoch != ref.Epoch || c.Last < max(ref.First, from) || c.First > ref.Last {
-			continue
+	start := sort.Search(len(f.Chunks), func(i int) bool {
+		c := &f.Chunks[i]
+		return cmp.Or(cmp.Compare(c.Stream, ref.Stream), cmp.Compare(c.Epoch, ref.Epoch), cmp.Compare(c.Last, max(ref.First, from))) >= 0
+	})
+	for _, c := range f.Chunks[start:] {
+		if c.Stream != ref.Stream || c.Epoch != ref.Epoch || c.First > ref.Last {
+			break
 		}
 		out = append(out, piece{ref: ref, chunk: c})
 		last = c.Last
@@ -74,32 +86,39 @@ func piecesOf(ref *catalog.Ref, f *segment.Footer, from segment.Seq) ([]piece, e
 	return out, nil
 }
 
-// footer reads an object's footer, or takes it from the cache while the plan that
-// named the object may be relied on.
-func (r *Reader) footer(ctx context.Context, ref *catalog.Ref, expires time.Time) (*segment.Footer, error) {
-	if f, ok := r.footers.get(ref.Key, r.cfg.Clock()); ok {
-		return f, nil
+// expect fills in what each chunk must hold of its ref's rows: what the footer says of
+// one that is wholly the ref's, and the rest of the ref's rows of one that is cut.
+func expect(ref *catalog.Ref, ps []piece) error {
+	if ref.Chunks == 1 {
+		ps[0].holds = &holds{ref.Rows, ref.RowSum}
+		return nil
 	}
-	var f *segment.Footer
-	err := twice(func() error {
-		return r.eachBucket(ctx, ref, func(s *objstore.Store) error {
-			var err error
-			f, err = readFooter(ctx, s, ref.Key)
-			return err
-		})
-	})
-	if err != nil {
-		return nil, err
+	rest := holds{ref.Rows, ref.RowSum}
+	var cut *piece
+	for i := range ps {
+		p := &ps[i]
+		if p.chunk.First < ref.First || p.chunk.Last > ref.Last {
+			if cut != nil {
+				return nil // cut on both sides: only the sum of the two is known
+			}
+			cut = p
+			continue
+		}
+		p.holds = &holds{p.chunk.Rows, p.chunk.RowSum}
+		rest.rows -= p.chunk.Rows
+		rest.sum -= p.chunk.RowSum
 	}
-	r.footers.put(ref.Key, f, expires)
-	return f, nil
-}
-
-func readFooter(ctx context.Context, s *objstore.Store, key string) (*segment.Footer, error) {
-	return segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := s.ReadSuffix(ctx, key, n)
-		return tail, info.Size, err
-	})
+	if cut != nil {
+		cut.holds = &rest
+		return nil
+	}
+	if rest != (holds{}) {
+		return &ReadError{
+			Stream: ref.Stream, At: ref.FirstPos(), Key: ref.Key, Kind: ErrCorrupt,
+			Detail: fmt.Sprintf("its footer does not add up to the %d rows of sum %016x of the ref from %d to %d", ref.Rows, ref.RowSum, ref.First, ref.Last),
+		}
+	}
+	return nil
 }
 
 // eachBucket tries the buckets of the ref's class in order, the deciding one first:

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/strandline/strandline/catalog"
 )
 
 // Config holds the tunables; the zero value of a field means its default.
@@ -12,6 +14,7 @@ type Config struct {
 	// more memory (about 300 B each).
 	PlanRefs int
 	// Window is how many ranged GETs are under way or waiting to be delivered.
+	// Footers and scans, whose GETs are smaller, use four times as many.
 	Window int
 	// MemoryBytes bounds what is fetched and decoded ahead of the reader. A single
 	// chunk that is larger (at most 64 MiB raw) still passes, alone.
@@ -25,7 +28,7 @@ type Config struct {
 	GapBytes int64
 	// FetchBytes caps one ranged GET, so that long runs are read in parallel.
 	FetchBytes int64
-	// Footers is the number of footers kept for the time of a plan.
+	// Footers is the number of footers kept for later reads; more are kept if they are small.
 	Footers int
 	// Replans bounds how often one position is planned again without progress.
 	Replans int
@@ -94,3 +97,9 @@ func (c Config) Validate() error {
 	bad(c.FetchBytes >= 64<<10, "fetch", c.FetchBytes, "at least 64 KiB")
 	return errors.Join(errs...)
 }
+
+// smallGets is how many small GETs one read has in flight.
+func (r *Reader) smallGets() int { return 4 * r.cfg.Window }
+
+// bulkPage is the page size for listings that are read to their end.
+func (r *Reader) bulkPage() int { return catalog.PageSize(r.cfg.PlanRefs * r.cfg.PlanRefs) }

@@ -1,28 +1,17 @@
 // Package coldload reads a stream straight from the bucket: every row from a
 // position on, in order, once, or a typed error.
 //
-//	plan.go    refs from the catalog, in order, checked for holes
-//	chunks.go  refs -> chunks to fetch; a ref of many chunks asks its object's footer
-//	fetch.go   neighbouring chunks in one ranged GET, a bounded window in parallel
-//	decode.go  verify, decompress, drop what lies outside the span
-//	buffers.go the memory that ranges and chunks lie in, used again
-//	spoil*.go  what -race builds do to memory that is given back
-//	read.go    the loop: plan, read, plan again when an object went or the plan aged
-//	behind.go  where a stream's read goes on behind rows that an operator accepted as lost
-//	token.go   going on after a position with its term: forked histories
-//	scan.go    a whole shard in chain order: slots while they stand, refs below them
-//	scanplan.go   which slot, or which refs, serve the next seqs
-//	scanmerge.go  their rows merged by seq
-//	footers.go the footers that are kept; config.go, errors.go
-//	scandoubt.go  a second look at the refs before a row is called missing, or there twice
-//	scanloss.go   what a scan does at rows that an operator accepted as lost
+// A stream read plans refs, checks them for holes, selects chunks by position, time and limit,
+// and downloads them with a read-ahead that starts small and grows. A scan reads slots while
+// they exist and refs below them, and merges the chunks of all streams by seq.
 //
-// Memory is bounded by Config.MemoryBytes for all that is fetched and decoded
-// ahead, plus the chunk being delivered; it does not grow with the stream. A scan
-// holds as much again for the rows it merges, and Config.ScanRefs refs. All reads of a
-// Reader share Config.TotalBytes (share.go).
+// Memory is bounded by Config.MemoryBytes for all that is fetched and decoded ahead, plus the
+// chunks being decoded; it does not grow with the stream. A scan also holds Config.ScanRefs
+// refs, and moves chunks that do not fit to unlinked temporary files. All reads of a Reader
+// share Config.TotalBytes, and chunks kept between pages take up to half as much again.
 //
-// A reader writes nothing and holds no lease. What makes it safe is the read grace:
-// a plan is relied on for at most its TTL, which is half of what every deleter
-// waits.
+// A reader writes nothing to the bucket or the catalog and holds no lease. Objects are immutable
+// and every chunk is verified, so downloaded bytes never expire, and a missing object causes a
+// new plan. A plan's TTL, half the read grace, bounds how long rows are yielded without checking
+// the catalog for trims.
 package coldload

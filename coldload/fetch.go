@@ -3,7 +3,9 @@ package coldload
 import (
 	"context"
 	"fmt"
-	"time"
+	"slices"
+	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
@@ -17,37 +19,52 @@ type group struct {
 	pieces []piece
 	offset int64
 	length int64
+	raw    int64 // of its pieces, decoded
 }
 
-// cost is the memory that the group takes until it is delivered. What is stored as it is
-// needs no room besides.
-func (g *group) cost() int64 {
-	n := bufferBytes(g.length)
-	for i := range g.pieces {
-		if c := &g.pieces[i].chunk; c.Codec != segment.CodecNone {
-			n += bufferBytes(c.Raw)
-		}
-	}
-	return n
-}
+// cost is the memory that the group takes until it is delivered: first its stored bytes, then
+// the decoded ones. It has both only while it is decoded, which pipeline.decoders bounds.
+func (g *group) cost() int64 { return bufferBytes(max(g.length, g.raw)) }
+
+// rawBytes is the space to decode a chunk in. DecodeChunk refuses a length outside this range.
+func rawBytes(c *segment.Chunk) int64 { return min(max(c.Raw, 0), segment.ChunkRawMax) }
 
 // coalesce joins pieces that stand near each other in one object into one range.
 func coalesce(pieces []piece, gapBytes, fetchBytes int64) []group {
 	var out []group
-	for _, p := range pieces {
-		end := p.chunk.Offset + p.chunk.Stored
-		if n := len(out); n > 0 {
-			g := &out[n-1]
-			gap := p.chunk.Offset - (g.offset + g.length)
-			if g.pieces[0].ref.Key == p.ref.Key && gap >= 0 && gap <= gapBytes && end-g.offset <= fetchBytes {
-				g.pieces = append(g.pieces, p)
-				g.length = end - g.offset
-				continue
-			}
-		}
-		out = append(out, group{pieces: []piece{p}, offset: p.chunk.Offset, length: p.chunk.Stored})
+	for len(pieces) > 0 {
+		g := nextGroup(pieces, gapBytes, fetchBytes)
+		out, pieces = append(out, g), pieces[len(g.pieces):]
 	}
 	return out
+}
+
+// nextGroup joins the leading pieces, at least one, up to maxBytes stored and decoded.
+func nextGroup(pieces []piece, gapBytes, maxBytes int64) group {
+	g := group{offset: pieces[0].chunk.Offset}
+	for i := range pieces {
+		c := &pieces[i].chunk
+		gap, length, raw := c.Offset-(g.offset+g.length), c.End()-g.offset, g.raw+rawBytes(c)
+		if i > 0 && (pieces[i].ref.Key != pieces[0].ref.Key || gap < 0 || gap > gapBytes || max(length, raw) > maxBytes) {
+			break
+		}
+		g.pieces, g.length, g.raw = pieces[:i+1:i+1], length, raw
+	}
+	return g
+}
+
+// inParallel calls do for 0 to n-1, at most limit at a time, and waits for all of them.
+func inParallel(n, limit int, do func(i int)) {
+	var next atomic.Int64
+	var workers sync.WaitGroup
+	for range min(n, limit) {
+		workers.Go(func() {
+			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
+				do(i)
+			}
+		})
+	}
+	workers.Wait()
 }
 
 // fetched is a group on its way; loaded is set when done is closed.
@@ -67,34 +84,49 @@ type loaded struct {
 
 // pipeline fetches and decodes groups ahead of the reader, in order of delivery.
 type pipeline struct {
-	reader  *Reader
-	expires time.Time
-	room    int64 // its share of the reader's memory
-	memory  *semaphore.Weighted
-	buffers *buffers
-	queue   chan *fetched
-	workers *errgroup.Group
-	cancel  context.CancelCauseFunc
+	reader   *Reader
+	ahead    int64 // the part of room that may be used so far; it grows with each delivery
+	decoders chan struct{}
+	room     int64 // its share of the reader's memory
+	memory   *semaphore.Weighted
+	buffers  *buffers
+	queue    chan *fetched
+	workers  *errgroup.Group
+	cancel   context.CancelCauseFunc
 }
 
+const (
+	// firstAheadBytes is a read's initial read-ahead; each delivered byte adds aheadGrowth.
+	firstAheadBytes = 1 << 20
+	aheadGrowth     = 16
+	// bytesPerDecoder gives a read with the default memory four parallel decoders.
+	bytesPerDecoder = 24 << 20
+)
+
 // start launches the feeder; close ends everything it started and waits for it. The
-// buffers are those of the read, from one pipeline of it to the next.
-func (r *Reader) start(ctx context.Context, lender *buffers, pieces []piece, expires time.Time) *pipeline {
+// buffers and the read-ahead are those of the read, from one pipeline of it to the next.
+func (r *Reader) start(ctx context.Context, lender *buffers, pieces []piece, ahead int64) *pipeline {
 	ctx, cancel := context.WithCancelCause(ctx)
 	room := r.share()
+	ahead = min(max(ahead, firstAheadBytes), room)
 	lender.begin()
 	p := &pipeline{
-		reader: r, expires: expires, cancel: cancel,
+		reader: r, cancel: cancel, ahead: ahead, decoders: make(chan struct{}, max(1, room/bytesPerDecoder)),
 		room: room, memory: semaphore.NewWeighted(room), buffers: lender,
 		queue: make(chan *fetched, r.cfg.Window),
 	}
+	p.memory.TryAcquire(room - ahead) // released by delivered
 	p.workers, ctx = errgroup.WithContext(ctx)
-	groups := coalesce(pieces, r.cfg.GapBytes, r.cfg.FetchBytes)
 	p.workers.Go(func() error {
 		defer close(p.queue)
-		return p.feed(ctx, groups)
+		return p.feed(ctx, pieces, ahead)
 	})
 	return p
+}
+
+// grown is the read-ahead after f is delivered.
+func (p *pipeline) grown(ahead int64, f *fetched) int64 {
+	return min(ahead+aheadGrowth*f.group.cost(), p.room)
 }
 
 func (p *pipeline) close() {
@@ -108,9 +140,12 @@ func (p *pipeline) close() {
 var errReaderDone = fmt.Errorf("the reader stopped: %w", context.Canceled)
 
 // feed sends one GET after the other into the window.
-func (p *pipeline) feed(ctx context.Context, groups []group) error {
-	for _, g := range groups {
-		f := &fetched{group: g, done: make(chan struct{}), cost: min(g.cost(), p.room)}
+// ahead is the read-ahead that there will be once all earlier groups are delivered.
+func (p *pipeline) feed(ctx context.Context, pieces []piece, ahead int64) error {
+	for cfg := &p.reader.cfg; len(pieces) > 0; {
+		g := nextGroup(pieces, cfg.GapBytes, min(cfg.FetchBytes, max(firstAheadBytes, bufferBytes(ahead+1)/16)))
+		f := &fetched{group: g, done: make(chan struct{}), cost: min(g.cost(), ahead)}
+		pieces, ahead = pieces[len(g.pieces):], p.grown(ahead, f)
 		if err := p.memory.Acquire(ctx, f.cost); err != nil {
 			return nil //nolint:nilerr // the reader stopped
 		}
@@ -121,12 +156,6 @@ func (p *pipeline) feed(ctx context.Context, groups []group) error {
 		}
 		p.workers.Go(func() error {
 			defer close(f.done)
-			// A GET that would begin after the plan's end is not sent: the object may be
-			// about to go.
-			if !p.reader.cfg.Clock().Before(p.expires) {
-				f.err = errPlanAged
-				return nil
-			}
 			f.loaded, f.err = p.fetch(ctx, &f.group)
 			return nil
 		})
@@ -138,7 +167,9 @@ func (p *pipeline) feed(ctx context.Context, groups []group) error {
 func (p *pipeline) delivered(f *fetched) {
 	p.buffers.back(f.lent...)
 	f.loaded = loaded{}
-	p.memory.Release(f.cost)
+	before := p.ahead
+	p.ahead = p.grown(before, f)
+	p.memory.Release(f.cost + p.ahead - before)
 }
 
 // fetch reads one range and decodes its chunks.
@@ -168,33 +199,37 @@ func twice(read func() error) error {
 	return err
 }
 
-// decode decodes the chunks that body has. Chunks that are stored as they are stay in
-// it; if there is none, it is given back at once.
+// decode decodes the chunks in body. If none is compressed they stay there; otherwise all go
+// to one other buffer and body is returned.
 func (p *pipeline) decode(g *group, body []byte) (loaded, error) {
+	p.decoders <- struct{}{}
+	defer func() { <-p.decoders }()
 	l := loaded{raw: make([][]byte, len(g.pieces))}
-	kept := false
+	compressed := slices.ContainsFunc(g.pieces, func(p piece) bool { return p.chunk.Codec != segment.CodecNone })
+	var free []byte
+	if compressed {
+		free = p.buffers.lend(g.raw, p.room)
+		l.lent = [][]byte{free}
+	}
 	for i := range g.pieces {
 		c := &g.pieces[i].chunk
-		var room []byte
-		switch {
-		case c.Codec == segment.CodecNone:
-			kept = true
-		case c.Raw >= 0 && c.Raw <= segment.ChunkRawMax: // else it is refused
-			room = p.buffers.lend(c.Raw, p.room)
-			l.lent = append(l.lent, room)
-		}
-		at := c.Offset - g.offset
-		b, err := segment.DecodeChunkInto(room, c, body[at:at+c.Stored])
+		raw, err := segment.DecodeChunkInto(free, c, body[c.Offset-g.offset:][:c.Stored])
 		if err != nil {
 			p.buffers.back(l.lent...)
 			return loaded{}, &badChunk{ref: g.pieces[i].ref, offset: c.Offset, err: err}
 		}
-		l.raw[i] = b
+		if compressed {
+			if c.Codec == segment.CodecNone {
+				raw = free[:copy(free, raw)]
+			}
+			free = free[len(raw):]
+		}
+		l.raw[i] = raw
 	}
-	if kept {
-		l.lent = append(l.lent, body)
-	} else {
+	if compressed {
 		p.buffers.back(body)
+	} else {
+		l.lent = [][]byte{body}
 	}
 	return l, nil
 }

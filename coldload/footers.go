@@ -1,18 +1,39 @@
 package coldload
 
 import (
+	"context"
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
-// footerCache keeps a few footers for as long as a plan naming them may be relied
-// on. It belongs to one Reader and is safe for concurrent use.
+// footerCache keeps recently read footers. It belongs to one Reader and is safe for
+// concurrent use.
 type footerCache struct {
 	mu    sync.Mutex
-	limit int
-	held  map[string]heldFooter
+	limit int // footers that are kept whatever their size
+	// More than limit are kept while their weight is within maxWeight: a consumer needs one
+	// small footer for each interleaved stream.
+	weight, maxWeight int
+	held              map[string]heldFooter
+}
+
+// weightPerFooter makes the default cache about 20 MB.
+const weightPerFooter = 4096
+
+// footerWeight is a footer's size in chunk table entries.
+func footerWeight(f *segment.Footer) int {
+	n := 32 + len(f.Chunks)
+	if f.Slot != nil {
+		n += len(f.Slot.Consumers)
+		for i := range f.Chunks {
+			n += len(f.Chunks[i].Ordinals) / 16
+		}
+	}
+	return n
 }
 
 type heldFooter struct {
@@ -29,7 +50,7 @@ func (c *footerCache) get(key string, now time.Time) (*segment.Footer, bool) {
 	defer c.mu.Unlock()
 	h, ok := c.held[key]
 	if !ok || !now.Before(h.expires) {
-		delete(c.held, key)
+		c.drop(key)
 		return nil, false
 	}
 	return h.footer, true
@@ -40,14 +61,100 @@ func (c *footerCache) get(key string, now time.Time) (*segment.Footer, bool) {
 func (c *footerCache) put(key string, f *segment.Footer, expires time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.held) >= c.limit {
-		oldest := ""
+	c.drop(key)
+	c.weight += footerWeight(f)
+	for len(c.held) >= c.limit && c.weight > c.maxWeight {
+		oldest, at := "", time.Time{}
 		for k, h := range c.held {
-			if by := h.expires.Compare(c.held[oldest].expires); oldest == "" || by < 0 || by == 0 && k < oldest {
-				oldest = k
+			if by := h.expires.Compare(at); oldest == "" || by < 0 || by == 0 && k < oldest {
+				oldest, at = k, h.expires
 			}
 		}
-		delete(c.held, oldest)
+		c.drop(oldest)
 	}
 	c.held[key] = heldFooter{footer: f, expires: expires}
+}
+
+// drop requires mu.
+func (c *footerCache) drop(key string) {
+	if h, ok := c.held[key]; ok {
+		c.weight -= footerWeight(h.footer)
+		delete(c.held, key)
+	}
+}
+
+// footer returns an object's footer from the cache, or reads it starting with the last
+// tailBytes. If that read covered the whole object, body is the object.
+func (r *Reader) footer(ctx context.Context, ref *catalog.Ref, tailBytes int64) (f *segment.Footer, body []byte, err error) {
+	if f, ok := r.footers.get(ref.Key, r.cfg.Clock()); ok {
+		return f, nil, nil
+	}
+	err = twice(func() error {
+		return r.eachBucket(ctx, ref, func(s *objstore.Store) (err error) {
+			f, err = segment.ReadFooterSized(tailBytes, func(n int64) ([]byte, int64, error) {
+				tail, info, err := s.ReadSuffix(ctx, ref.Key, n)
+				if body = nil; int64(len(tail)) == info.Size {
+					body = tail
+				}
+				return tail, info.Size, err
+			})
+			return err
+		})
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	r.footers.put(ref.Key, f, r.cfg.Clock().Add(keepFor))
+	return f, body, nil
+}
+
+// footerSet is the outcome of reading footers, by object key.
+type footerSet map[string]*footerResult
+
+type footerResult struct {
+	footer *segment.Footer
+	err    error
+}
+
+func needsFooter(ref *catalog.Ref) bool {
+	return ref.Chunks != 1 && ref.Kind != catalog.RefLost && ref.Kind.Known()
+}
+
+// footerBatch returns how many leading refs need at most n footers.
+func footerBatch(refs []catalog.Ref, n int) int {
+	keys := map[string]bool{}
+	for i := range refs {
+		if needsFooter(&refs[i]) {
+			if keys[refs[i].Key] = true; len(keys) > n {
+				return i
+			}
+		}
+	}
+	return len(refs)
+}
+
+// loadFooters reads the footers that refs need, in parallel.
+func (r *Reader) loadFooters(ctx context.Context, refs []*catalog.Ref) footerSet {
+	set := footerSet{}
+	var distinct []*catalog.Ref
+	for _, ref := range refs {
+		if needsFooter(ref) && set[ref.Key] == nil {
+			set[ref.Key], distinct = &footerResult{}, append(distinct, ref)
+		}
+	}
+	inParallel(len(distinct), r.smallGets(), func(i int) {
+		res := set[distinct[i].Key]
+		res.footer, _, res.err = r.footer(ctx, distinct[i], tailBytesOf(distinct[i]))
+	})
+	return set
+}
+
+// tailBytesOf estimates the length of an object's footer and trailer. A stream object usually
+// has only the ref's chunks.
+func tailBytesOf(ref *catalog.Ref) int64 {
+	const fixedBytes, entryBytes = 512, 60
+	if ref.Kind == catalog.RefStream {
+		return fixedBytes + entryBytes*int64(ref.Chunks)
+	}
+	return segment.TailBytes
 }

@@ -1,6 +1,7 @@
 package coldload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,13 +35,16 @@ type Shards interface {
 	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
 }
 
-// Reader reads streams. It is safe for concurrent use and keeps only footers.
+// Reader reads streams. It is safe for concurrent use. Between reads it keeps only footers
+// and the chunks in which limited reads ended.
 type Reader struct {
 	catalog Catalog
 	classes objstore.Classes
 	cfg     Config
 	footers *footerCache
 	reads   atomic.Int64 // under way
+	pages   pages
+	spooled atomic.Int64 // bytes in temporary files
 }
 
 // New wires a Reader.
@@ -49,7 +53,9 @@ func New(cat Catalog, classes objstore.Classes, cfg Config) (*Reader, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Reader{catalog: cat, classes: classes, cfg: cfg, footers: newFooterCache(cfg.Footers)}, nil
+	footers := newFooterCache(cfg.Footers)
+	footers.maxWeight = cfg.Footers * weightPerFooter
+	return &Reader{catalog: cat, classes: classes, cfg: cfg, footers: footers}, nil
 }
 
 // Row is a row with the epoch of its position. Its bytes are those of the chunk it came in,
@@ -72,9 +78,20 @@ func (r *Row) Pos() segment.Pos { return segment.Pos{Epoch: r.Epoch, Seq: r.Seq}
 // The last pair carries an error if the read could not be completed: nothing is
 // ever skipped silently. Faults of store and catalog come through with their own kinds.
 func (r *Reader) Rows(ctx context.Context, stream string, from, to segment.Pos) iter.Seq2[Row, error] {
+	return r.RowsWithin(ctx, stream, from, Bounds{To: to})
+}
+
+// RowsWithin is Rows with a row limit and a time bound.
+func (r *Reader) RowsWithin(ctx context.Context, stream string, from segment.Pos, b Bounds) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		defer r.begin()()
-		rd := &reading{reader: r, stream: stream, next: from, to: to, yield: yield}
+		rd := &reading{reader: r, stream: stream, next: from, to: b.To, left: b.rows(), minTime: b.MinTime(), yield: yield}
+		rd.fromStart = from == segment.Pos{}
+		if b.paged() {
+			if p := r.pages.take(pageKey{stream: stream}, from); p != nil {
+				rd.kept = p.chunks
+			}
+		}
 		if err := rd.run(ctx); err != nil {
 			yield(Row{}, err)
 		}
@@ -90,9 +107,18 @@ type reading struct {
 	yield  func(Row, error) bool
 	over   bool // the caller's loop ended, or to was reached
 
+	left      int   // rows to the limit
+	minTime   int64 // earlier rows are omitted
+	fromStart bool  // it reads from the first live row, and has yielded none yet
+	trimmed   bool  // revalidate found that a trim has overtaken it
+
 	plan    planned // the rows of its refs are being delivered
 	stuck   replans
 	buffers buffers
+	kept    *chunkSet // from the previous page; may be nil
+
+	ahead        int64 // see pipeline.ahead
+	footersAhead int
 }
 
 // run plans and reads page by page. An object that is gone means that the plan is
@@ -101,6 +127,9 @@ type reading struct {
 func (rd *reading) run(ctx context.Context) error {
 	for {
 		p, err := rd.reader.plan(ctx, rd.stream, rd.next, rd.to)
+		if rd.startMoved(err) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -108,34 +137,24 @@ func (rd *reading) run(ctx context.Context) error {
 			rd.next = p.LiveFrom
 		}
 		rd.plan = p
-		done, err := rd.page(ctx, p)
-		if rd.over {
+		err = rd.page(ctx, p.Refs)
+		switch {
+		case rd.over, err == nil && !p.More:
 			return nil
-		}
-		if err != nil {
-			if !isGone(err) {
-				return rd.reader.behind(ctx, err)
-			}
+		case err == nil:
+		case isGone(err), errors.Is(err, errRefsChanged):
 			if err := rd.again(err); err != nil {
 				return err
 			}
-			continue
-		}
-		if !done {
-			if err := rd.again(errPlanAged); err != nil {
-				return err
-			}
-			continue
-		}
-		if !p.More {
-			return nil
+		default:
+			return rd.reader.behind(ctx, err)
 		}
 	}
 }
 
 // again counts plans without progress; too many of them end the read.
 func (rd *reading) again(cause error) error {
-	if rd.stuck.again(rd.next) < rd.reader.cfg.Replans {
+	if rd.stuck.again(rd.next, cause) < rd.reader.cfg.Replans {
 		return nil
 	}
 	var gone *goneError
@@ -147,62 +166,97 @@ func (rd *reading) again(cause error) error {
 	}
 	return &ReadError{
 		Stream: rd.stream, At: rd.next, Kind: objstore.ErrUnavailable, Err: cause,
-		Detail: fmt.Sprintf("planned %d times without delivering a row", rd.stuck.n),
+		Detail: fmt.Sprintf("planned %d times without delivering a row", rd.reader.cfg.Replans),
 	}
 }
 
-var errPlanAged = errors.New("the plan aged before its first object was read; the read grace is too short for this store")
+var errRefsChanged = errors.New("the refs changed while they were read; retry the read")
 
-// page delivers one plan. done is false if the plan aged before all was fetched.
-func (rd *reading) page(ctx context.Context, p planned) (done bool, err error) {
-	pieces, err := rd.collect(ctx, p)
-	if err != nil && len(pieces) == 0 {
-		return false, err
+// startMoved restarts a read from the first live row if a trim moved that row before any was
+// yielded.
+func (rd *reading) startMoved(err error) bool {
+	if !rd.fromStart || !rd.trimmed || !isTrimmed(err) {
+		return false
 	}
-	pl := rd.reader.start(ctx, &rd.buffers, pieces, p.expires)
+	rd.next, rd.trimmed = segment.Pos{}, false
+	return true
+}
+
+// clockEvery is how many rows are yielded between two checks of a plan's age.
+const clockEvery = 32
+
+// revalidate checks an expired plan for trims before the row at next is yielded, and extends
+// it. Its refs stay in use: their bytes are immutable, and a deleted object fails its GET.
+func (rd *reading) revalidate(ctx context.Context, next segment.Pos) error {
+	if !rd.reader.cfg.Clock().After(rd.plan.expires) {
+		return nil
+	}
+	p, err := rd.reader.plan(ctx, rd.stream, next, rd.to)
+	if rd.trimmed = isTrimmed(err); rd.trimmed {
+		return errRefsChanged // the next plan reports it
+	}
+	if err != nil {
+		return err
+	}
+	for epoch, cut := range p.Cuts {
+		if epoch > next.Epoch && epoch <= rd.plan.Refs[len(rd.plan.Refs)-1].Epoch && rd.plan.LiveIn(epoch).Less(cut) {
+			return errRefsChanged
+		}
+	}
+	// Counted from the response, so that a slow catalog cannot stall the read.
+	rd.plan.expires = rd.reader.cfg.Clock().Add(p.TTL)
+	return nil
+}
+
+// page delivers the refs of one plan.
+func (rd *reading) page(ctx context.Context, refs []catalog.Ref) error {
+	for len(refs) > 0 {
+		var batch []catalog.Ref
+		batch, refs = rd.nextRefs(refs)
+		pieces, fault := rd.collect(ctx, batch)
+		var sp span
+		for len(pieces) > 0 {
+			n, err := rd.read(ctx, &sp, pieces[:rd.needed(pieces)])
+			if err != nil || rd.over {
+				return err
+			}
+			pieces = pieces[n:]
+		}
+		if fault != nil {
+			return fault
+		}
+		rd.next = later(rd.next, batch[len(batch)-1].LastPos().Next()) // past what was skipped
+	}
+	return nil
+}
+
+// read delivers leading pieces and returns how many.
+func (rd *reading) read(ctx context.Context, sp *span, pieces []piece) (int, error) {
+	if rd.kept != nil {
+		if h := rd.kept.get(&pieces[0]); h != nil {
+			return 1, rd.deliver(ctx, sp, &pieces[0], h.buf)
+		}
+	}
+	pl := rd.reader.start(ctx, &rd.buffers, pieces, rd.ahead)
 	defer pl.close()
-	var sp span
 	for f := range pl.queue {
 		select {
 		case <-f.done:
 		case <-ctx.Done():
-			return false, context.Cause(ctx)
-		}
-		if errors.Is(f.err, errPlanAged) {
-			return false, nil
+			return 0, context.Cause(ctx)
 		}
 		if f.err != nil {
-			return false, f.err
+			return 0, f.err
 		}
-		if err := rd.deliver(&sp, f); err != nil || rd.over {
-			return false, err
+		for i, raw := range f.raw {
+			if err := rd.deliver(ctx, sp, &f.group.pieces[i], raw); err != nil || rd.over {
+				return 0, err
+			}
 		}
 		pl.delivered(f)
+		rd.ahead = pl.ahead
 	}
-	if ctx.Err() != nil {
-		return false, context.Cause(ctx)
-	}
-	// What could be collected before the fault was delivered first.
-	return err == nil, err
-}
-
-// collect lists the pieces of a page. A fault at a later ref does not keep the
-// rows before it from being delivered: it is returned with them.
-func (rd *reading) collect(ctx context.Context, p planned) ([]piece, error) {
-	var out []piece
-	for i := range p.Refs {
-		ref := &p.Refs[i]
-		var from segment.Seq
-		if begin := rd.begin(ref); begin.Epoch == ref.Epoch {
-			from = begin.Seq
-		}
-		ps, err := rd.reader.pieces(ctx, ref, from, p.expires)
-		if err != nil {
-			return out, err
-		}
-		out = append(out, upTo(ps, rd.to)...)
-	}
-	return out, nil
+	return len(pieces), context.Cause(ctx)
 }
 
 // begin is where reading a ref begins: a ref that its chain's watermark cuts in two may
@@ -223,34 +277,48 @@ func upTo(ps []piece, to segment.Pos) []piece {
 	return ps
 }
 
-func (rd *reading) deliver(sp *span, f *fetched) error {
-	for i, raw := range f.raw {
-		pc := &f.group.pieces[i]
-		if sp.ref != pc.ref {
-			rd.next = rd.begin(pc.ref)
-		}
-		next, to := rd.bounds(pc.ref.Epoch)
-		if sp.ref != pc.ref {
-			sp.begin(pc.ref, next)
-		}
-		n, on, err := sp.deliver(raw, next, to, func(r Row) bool { return rd.yield(r, nil) })
-		rd.next = segment.Pos{Epoch: pc.ref.Epoch, Seq: n}
-		if err != nil {
-			return err
-		}
-		if !on {
-			rd.over = true
-			return nil
-		}
-		if pc.ends {
-			if err := sp.end(n); err != nil {
-				return err
-			}
-			// The next row is behind this ref, whatever seqs other streams took.
-			rd.next = pc.ref.LastPos().Next()
+// deliver yields the wanted rows of one decoded chunk.
+func (rd *reading) deliver(ctx context.Context, sp *span, pc *piece, raw []byte) error {
+	if sp.ref != pc.ref {
+		rd.next = rd.begin(pc.ref)
+	}
+	next, to := rd.bounds(pc.ref.Epoch)
+	if sp.ref != pc.ref {
+		sp.begin(pc.ref, next)
+	}
+	if pc.alone {
+		sp.whole = false
+		if err := pc.verify(raw); err != nil {
+			return sp.corrupt(next, err.Error())
 		}
 	}
-	return nil
+	var stale error
+	rows := 0
+	n, on, err := sp.deliver(raw, next, to, func(r Row) bool {
+		if r.Time < rd.minTime {
+			return true
+		}
+		if rows++; rows%clockEvery == 1 {
+			if stale = rd.revalidate(ctx, r.Pos()); stale != nil {
+				return false
+			}
+		}
+		rd.left, rd.fromStart = rd.left-1, false
+		return rd.yield(r, nil) && rd.left > 0
+	})
+	rd.next = segment.Pos{Epoch: pc.ref.Epoch, Seq: n}
+	if err := cmp.Or(err, stale); err != nil {
+		return err
+	}
+	if rd.left == 0 {
+		rd.keepPage(pc, raw)
+	}
+	if rd.over = !on; rd.over || !pc.ends {
+		return nil
+	}
+	// The next row is behind this ref, whatever seqs other streams took.
+	rd.next = pc.ref.LastPos().Next()
+	return sp.end(n)
 }
 
 // bounds are the seqs to deliver within an epoch.

@@ -349,8 +349,7 @@ func TestLies(t *testing.T) {
 	}
 }
 
-// TestPlanAges: a GET that would begin after the plan's end is not sent; the reader
-// plans again, and goes on where it was.
+// TestPlanAges: an expired plan is checked against the catalog, and the read continues.
 func TestPlanAges(t *testing.T) {
 	var x *tiertest.Tier
 	x, _ = threeSlots(t, func(d objstore.Driver) objstore.Driver {

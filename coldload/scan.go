@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
+	"math"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -34,17 +34,29 @@ type ShardRow struct {
 // lost end it before the first of them, with the next row that is there in ScanError.First:
 // the rows of other streams lie between a stream's lost ones, and a scan from there shows them.
 //
-// The rows of a trim that comes while the scan runs may be shown or not. The last
+// The rows of a trim that comes while the scan runs may be shown for half a read grace. The last
 // pair carries an error if the scan could not be completed.
 func (r *Reader) Scan(ctx context.Context, chain segment.Chain, from segment.Seq) iter.Seq2[ShardRow, error] {
+	return r.ScanWithin(ctx, chain, from, Bounds{})
+}
+
+// ScanWithin is Scan with an end, a row limit and a time bound. The bytes of its rows stay
+// valid. With a limit they are shared with the next page and must not be changed.
+func (r *Reader) ScanWithin(ctx context.Context, chain segment.Chain, from segment.Seq, b Bounds) iter.Seq2[ShardRow, error] {
 	return func(yield func(ShardRow, error) bool) {
 		defer r.begin()()
-		sc := &scan{reader: r, chain: chain, next: from, yield: yield}
+		sc := &scan{
+			reader: r, chain: chain, next: from, yield: yield, trims: catalog.Trims{},
+			bounds: b, left: b.rows(), minTime: b.MinTime(),
+		}
 		if err := sc.told(ctx, sc.run(ctx)); err != nil && !sc.over {
 			yield(ShardRow{}, err)
 		}
 	}
 }
+
+// noSeq is above every row's seq.
+const noSeq = segment.Seq(math.MaxUint64)
 
 // scan is one call of Scan.
 type scan struct {
@@ -61,48 +73,103 @@ type scan struct {
 	byRefs segment.Seq // slots that begin before it are read by their refs (turn)
 	loss   *ScanError  // rows that were accepted as lost and passed; what is there next is sought
 
-	buffers buffers
+	bounds  Bounds
+	left    int   // rows to the limit
+	minTime int64 // earlier rows are omitted
+
+	trims   catalog.Trims
+	ttl     time.Duration
+	expires time.Time // of trims and of the watermark
+
+	chunks     *chunkSet
+	buffers    buffers
+	waveBytes  int64
+	slotsAhead int
 }
+
+func (sc *scan) pos(seq segment.Seq) segment.Pos { return segment.Pos{Epoch: sc.chain.Epoch, Seq: seq} }
 
 // stretch is what serves the seqs from scan.next to end, as the catalog had it
 // within one plan's life.
 type stretch struct {
-	end     segment.Seq // inclusive
-	refs    []catalog.Ref
-	lost    []catalog.Ref          // of rows that were accepted as lost, by their first
-	live    map[string]segment.Seq // first live seq of each stream in refs and lost
-	dense   bool                   // refs hold every row: true of a slot
-	slot    string                 // its key
-	expires time.Time
+	end   segment.Seq // inclusive
+	refs  []catalog.Ref
+	lost  []catalog.Ref     // of rows that were accepted as lost, by their first
+	live  catalog.Trims     // first live seq of each stream in lost
+	dense bool              // refs hold every row: true of slots
+	slots []catalog.SlotRow // of a dense stretch
+
+	confirmed bool // a second pass found the same refs
 }
 
+// run scans with the chunks that the previous page left, and leaves its own to the next.
 func (sc *scan) run(ctx context.Context) error {
-	for first := true; ; first = false {
-		asked := sc.reader.cfg.Clock() // before the queries: a plan is as old as its request
-		row, err := sc.look(ctx, first)
-		if err != nil {
-			return err
+	row, err := sc.look(ctx, true)
+	if err != nil {
+		return err
+	}
+	p := &page{key: pageKey{chain: sc.chain}, from: sc.pos(sc.next)}
+	sc.chunks = sc.reader.newChunkSet()
+	if sc.bounds.paged() {
+		if prev := sc.reader.pages.take(p.key, p.from); prev != nil {
+			sc.chunks, sc.linked = prev.chunks, prev.linked
+			if prev.next == p.from {
+				sc.slot = prev.slot
+			}
 		}
-		if sc.next >= row.NextSeq {
-			return nil
+	}
+	defer func() {
+		if sc.left > 0 {
+			sc.chunks.close()
+			return
 		}
-		st, err := sc.plan(ctx, &row, asked)
+		p.next, p.chunks, p.slot, p.linked = sc.pos(sc.next), sc.chunks, sc.slot, sc.linked
+		sc.reader.pages.keep(p, sc.reader.cfg.TotalBytes/2)
+	}()
+	return sc.stretches(ctx, row)
+}
+
+// border is the last seq worth planning. A limited scan plans as many seqs as it needs rows,
+// plus as many as it has passed without showing them, so it crosses deleted rows in few steps.
+func (sc *scan) border(row *catalog.ChainRow, start segment.Seq) segment.Seq {
+	end := row.NextSeq - 1
+	if to := sc.bounds.To.Seq; to != 0 && sc.loss == nil {
+		end = min(end, to)
+	}
+	hidden := sc.next - start - segment.Seq(sc.bounds.rows()-sc.left)
+	return sc.next + min(end-sc.next, segment.Seq(sc.left)+hidden-1)
+}
+
+// reachedTo reports whether the scan is past its end. After a loss it continues, to find the
+// row to resume from.
+func (sc *scan) reachedTo() bool {
+	return sc.bounds.To.Seq != 0 && sc.next > sc.bounds.To.Seq && sc.loss == nil
+}
+
+func (sc *scan) stretches(ctx context.Context, row catalog.ChainRow) error {
+	for start := sc.next; sc.next < row.NextSeq && !sc.reachedTo(); {
+		sc.chunks.dropBefore(sc.next)
+		st, err := sc.plan(ctx, &row, sc.border(&row, start))
 		if err == nil {
 			err = sc.deliver(ctx, st)
 		}
 		switch {
-		case sc.over:
+		case sc.over, sc.reachedTo():
 			return nil
 		case err == nil:
 		case sc.turn(ctx, &st, err):
-		case isGone(err) || errors.Is(err, errPlanAged):
+		case isGone(err) || errors.Is(err, errRefsChanged):
 			if err := sc.again(err); err != nil {
 				return err
 			}
 		default:
 			return err
 		}
+		if row, err = sc.look(ctx, false); err != nil {
+			return err
+		}
 	}
+	return nil
 }
 
 // look reads the chain's cursors and puts next above the watermark. A watermark
@@ -123,67 +190,86 @@ func (sc *scan) look(ctx context.Context, first bool) (catalog.ChainRow, error) 
 
 // plan finds what serves next. Slots from condemned on stand; a condemned one may
 // go at any moment, and whatever it held was rewritten before: refs serve that.
-func (sc *scan) plan(ctx context.Context, row *catalog.ChainRow, asked time.Time) (stretch, error) {
+func (sc *scan) plan(ctx context.Context, row *catalog.ChainRow, border segment.Seq) (st stretch, err error) {
+	if err := sc.readTTL(ctx); err != nil {
+		return st, fmt.Errorf("scan chain %s: %w", sc.chain, err)
+	}
+	var slots []catalog.SlotRow
+	if sc.minTime == math.MinInt64 { // refs have their rows' times; slots would have to be read
+		if slots, err = sc.slotsAt(ctx, row); err != nil {
+			return st, err
+		}
+	}
+	switch {
+	case len(slots) == 0:
+	case slots[0].First > sc.next:
+		border = min(border, slots[0].First-1)
+	case slots[0].First < sc.byRefs:
+		border = min(border, slots[0].Next-1)
+	default:
+		return sc.slotStretch(ctx, slots, border)
+	}
+	if st, err = sc.refStretch(ctx, border); err != nil {
+		return st, err
+	}
+	if sc.stuck.at == sc.pos(sc.next) {
+		// Confirm before the downloads this time: they may take longer than refs stay unchanged.
+		if err := sc.confirm(ctx, &st); err != nil {
+			return st, err
+		}
+	}
+	st.live = catalog.Trims{}
+	return st, st.live.Load(ctx, sc.reader.catalog, sc.chain.Epoch, streamsOf(st.lost))
+}
+
+// readTTL starts a plan's lifetime.
+func (sc *scan) readTTL(ctx context.Context) error {
 	settings, err := sc.reader.catalog.Settings(ctx)
 	if err != nil {
-		return stretch{}, fmt.Errorf("scan chain %s: %w", sc.chain, err)
+		return err
 	}
 	now, err := sc.reader.catalog.Now(ctx)
 	if err != nil {
-		return stretch{}, fmt.Errorf("scan chain %s: %w", sc.chain, err)
+		return err
 	}
-	expires := asked.Add(settings.PlanTTL(now))
-	slot, err := sc.slotAt(ctx, row)
-	if err != nil {
-		return stretch{}, err
-	}
-	var st stretch
-	switch {
-	case slot == nil:
-		st, err = sc.refStretch(ctx, row.NextSeq-1)
-	case slot.First > sc.next:
-		st, err = sc.refStretch(ctx, slot.First-1)
-	case slot.First < sc.byRefs:
-		st, err = sc.refStretch(ctx, slot.Next-1)
-	default:
-		st, err = sc.slotStretch(ctx, row, slot, expires)
-	}
-	if err != nil {
-		return st, err
-	}
-	st.expires = expires
-	st.live, err = sc.liveFrom(ctx, row, slices.Concat(st.refs, st.lost))
-	return st, err
+	clear(sc.trims)
+	sc.ttl = settings.PlanTTL(now)
+	sc.expires = sc.reader.cfg.Clock().Add(sc.ttl)
+	return nil
 }
 
-// liveFrom asks for the first live seq of every stream in refs.
-func (sc *scan) liveFrom(ctx context.Context, row *catalog.ChainRow, refs []catalog.Ref) (map[string]segment.Seq, error) {
-	live := make(map[string]segment.Seq)
-	for i := range refs {
-		name := refs[i].Stream
-		if _, ok := live[name]; ok {
-			continue
+func (sc *scan) expired() bool { return sc.reader.cfg.Clock().After(sc.expires) }
+
+// loadTrims makes trims current for these streams. That and the watermark are all that expires
+// of a plan: its bytes are immutable, and a deleted object fails its GET.
+func (sc *scan) loadTrims(ctx context.Context, streams []string) error {
+	expired := sc.expired()
+	if expired {
+		if _, err := sc.look(ctx, false); err != nil {
+			return err
 		}
-		s, err := sc.reader.catalog.Stream(ctx, name)
-		if err != nil {
-			return nil, fmt.Errorf("scan chain %s: stream %q: %w", sc.chain, name, err)
-		}
-		from := catalog.EffectiveLiveFrom(s.LiveFrom, sc.chain, row.WatermarkSeq)
-		switch {
-		case from.Epoch < sc.chain.Epoch:
-			live[name] = 0
-		case from.Epoch > sc.chain.Epoch:
-			live[name] = row.NextSeq
-		default:
-			live[name] = from.Seq
-		}
+		clear(sc.trims)
 	}
-	return live, nil
+	if err := sc.trims.Load(ctx, sc.reader.catalog, sc.chain.Epoch, streams); err != nil {
+		return fmt.Errorf("scan chain %s: %w", sc.chain, err)
+	}
+	if expired { // counted from the response, so that a slow catalog cannot stall the scan
+		sc.expires = sc.reader.cfg.Clock().Add(sc.ttl)
+	}
+	return nil
+}
+
+func streamsOf(refs []catalog.Ref) []string {
+	names := make([]string, len(refs))
+	for i := range refs {
+		names[i] = refs[i].Stream
+	}
+	return names
 }
 
 // again counts plans without progress; too many of them end the scan.
 func (sc *scan) again(cause error) error {
-	if sc.stuck.again(segment.Pos{Epoch: sc.chain.Epoch, Seq: sc.next}) < sc.reader.cfg.Replans {
+	if sc.stuck.again(sc.pos(sc.next), cause) < sc.reader.cfg.Replans {
 		return nil
 	}
 	var gone *goneError
@@ -192,20 +278,25 @@ func (sc *scan) again(cause error) error {
 	}
 	return &ScanError{
 		Chain: sc.chain, At: sc.next, Kind: objstore.ErrUnavailable, Err: cause,
-		Detail: fmt.Sprintf("planned %d times without delivering a row", sc.stuck.n),
+		Detail: fmt.Sprintf("planned %d times without delivering a row", sc.reader.cfg.Replans),
 	}
 }
 
-// replans counts plans at one position.
+// replans counts the failed plans at one position, by missing object. Rows that keep moving
+// to new objects ahead of a slow GET are not lost.
 type replans struct {
-	n  int
+	n  map[string]int
 	at segment.Pos
 }
 
-func (p *replans) again(at segment.Pos) int {
-	if at != p.at {
-		p.at, p.n = at, 0
+func (p *replans) again(at segment.Pos, cause error) int {
+	if p.n == nil || at != p.at {
+		p.at, p.n = at, map[string]int{}
 	}
-	p.n++
-	return p.n
+	key := ""
+	if gone := (*goneError)(nil); errors.As(cause, &gone) {
+		key = gone.key
+	}
+	p.n[key]++
+	return p.n[key]
 }

@@ -289,7 +289,7 @@ func (f *forgetful) Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Pl
 	return p, err
 }
 
-// TestScanPlanAges: no GET begins after the plan's end.
+// TestScanPlanAges: a scan completes however fast its plans expire.
 func TestScanPlanAges(t *testing.T) {
 	var x *tiertest.Tier
 	slow := false
@@ -311,9 +311,10 @@ func TestScanPlanAges(t *testing.T) {
 	sameScan(t, got, chainRows(x, 0, nil))
 	slow = false
 	r := reader(t, x, coldload.Config{Clock: func() time.Time { x.Clock.Advance(tiertest.ReadGrace); return x.Clock.Now() }})
-	if _, err := scanAll(t.Context(), r, x, 0, nil); !errors.Is(err, objstore.ErrUnavailable) {
+	if got, err = scanAll(t.Context(), r, x, 0, nil); err != nil {
 		t.Fatalf("plans that age at once: %v", err)
 	}
+	sameScan(t, got, chainRows(x, 0, nil))
 }
 
 // TestScanFaults: whatever GET fails, the scan is complete or ends in that fault.

@@ -6,27 +6,35 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
 )
 
 // explain proves that rows which no ref of the stretch serves were given up, or accepted as
-// lost. looked: the stretch's refs were looked at twice.
-func (w *window) explain(ctx context.Context, looked bool) error {
-	if !looked {
-		again, err := w.refStretch(ctx, w.st.end)
-		if err != nil {
-			return err
-		}
-		// The pages of one pass are not one look: a rewrite between two of them may have
-		// moved a ref behind the pass. Two passes that saw the same missed nothing, for the
-		// last row of every span stays at or ahead of where it was.
-		if !again.same(w.st) {
-			return errPlanAged
-		}
+// lost.
+func (w *window) explain(ctx context.Context) error {
+	if err := w.confirm(ctx, w.st); err != nil {
+		return err
 	}
 	if w.onlyLost() {
 		return nil // and is told
 	}
 	return w.links(ctx)
+}
+
+// confirm verifies, once per stretch, that no ref was missed. The pages of one pass are not one
+// look: a rewrite between two of them may have moved a ref behind the pass. Two passes that saw
+// the same missed nothing, for the last row of every span stays at or ahead of where it was.
+func (sc *scan) confirm(ctx context.Context, st *stretch) error {
+	if st.confirmed {
+		return nil
+	}
+	if err := sc.unchanged(ctx, st); err != nil {
+		return err
+	}
+	// Retention may have removed refs between the look at the chain and the first pass.
+	_, err := sc.look(ctx, false)
+	st.confirmed = err == nil
+	return err
 }
 
 // doubt says whether a finding on the rows of a stretch stands. Pages of one pass that a
@@ -36,22 +44,27 @@ func (sc *scan) doubt(ctx context.Context, st *stretch, finding error) error {
 	if st.dense {
 		return finding
 	}
+	return cmp.Or(sc.unchanged(ctx, st), finding)
+}
+
+// unchanged lists the refs of the rest of a stretch again, and returns errRefsChanged if they differ.
+func (sc *scan) unchanged(ctx context.Context, st *stretch) error {
 	again, err := sc.refStretch(ctx, st.end)
 	if err != nil {
 		return err
 	}
-	if !again.same(st) {
-		return errPlanAged
+	if again.end != st.end || !sameRefs(again.refs, st.refs, sc.next) || !sameRefs(again.lost, st.lost, sc.next) {
+		return errRefsChanged
 	}
-	return finding
+	return nil
 }
 
-func (st *stretch) same(as *stretch) bool {
-	return st.end == as.end && sameRefs(st.refs, as.refs) && sameRefs(st.lost, as.lost)
-}
-
-func sameRefs(a, b []catalog.Ref) bool {
-	order := func(x, y catalog.Ref) int { return cmp.Compare(x.Last, y.Last) }
-	a, b = slices.SortedFunc(slices.Values(a), order), slices.SortedFunc(slices.Values(b), order)
-	return slices.EqualFunc(a, b, func(x, y catalog.Ref) bool { return x.Same(&y) })
+// sameRefs compares the refs that end at or after from.
+func sameRefs(a, b []catalog.Ref, from segment.Seq) bool {
+	rest := func(refs []catalog.Ref) []catalog.Ref {
+		refs = slices.DeleteFunc(slices.Clone(refs), func(r catalog.Ref) bool { return r.Last < from })
+		slices.SortFunc(refs, func(x, y catalog.Ref) int { return cmp.Compare(x.Last, y.Last) })
+		return refs
+	}
+	return slices.EqualFunc(rest(a), rest(b), func(x, y catalog.Ref) bool { return x.Same(&y) })
 }

@@ -92,13 +92,13 @@ func (sc *scan) turn(ctx context.Context, st *stretch, err error) bool {
 		return false
 	}
 	on := scan{reader: sc.reader, chain: sc.chain, next: sc.next}
-	for on.next <= st.end {
-		refs, err := on.refStretch(ctx, st.end)
+	for end := st.slotOf(sc.next).Next - 1; on.next <= end; {
+		refs, err := on.refStretch(ctx, end)
 		if err != nil {
 			return false
 		}
 		if len(refs.lost) > 0 {
-			sc.byRefs = st.end + 1
+			sc.byRefs = end + 1
 			return true
 		}
 		on.next = refs.end + 1

@@ -2,6 +2,7 @@ package coldload
 
 import (
 	"cmp"
+	"container/heap"
 	"context"
 	"errors"
 	"fmt"
@@ -13,224 +14,167 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// deliver yields a stretch in windows: all rows from next to some seq, merged by
-// seq, as many as Config.MemoryBytes holds. Chunks that reach past a window are read again
-// for the next one.
+// merge yields one stretch in seq order. Each chunk is downloaded once and passes through
+// refs, pending, waves and active, all ordered by first row.
+type merge struct {
+	*scan
+	st      *stretch
+	refs    []catalog.Ref // not split into chunks yet
+	pending cursors       // not requested yet
+	waves   []*wave       // being downloaded
+	active  cursors       // downloaded
+	spent   []chunkID     // merged to their end in the current window
+	batch   segment.Batch
+
+	// The earliest row that could not be read. The rows before it are yielded first.
+	failedAt segment.Seq
+	failure  error
+}
+
+func (m *merge) fail(at segment.Seq, err error) {
+	if at < m.failedAt {
+		m.failedAt, m.failure = at, err
+	}
+}
+
+// deliver yields a stretch in windows, each of which is checked before it is yielded.
 func (sc *scan) deliver(ctx context.Context, st stretch) error {
-	sureOf := false
-	for sc.next <= st.end {
-		w := window{scan: sc, st: &st, end: st.end}
-		if err := w.fill(ctx); err != nil {
-			return err
+	slices.SortFunc(st.refs, byFirstRow)
+	m := &merge{scan: sc, st: &st, refs: st.refs, failedAt: noSeq}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer func() {
+		cancel(errReaderDone)
+		for _, w := range m.waves {
+			w.done.Wait()
 		}
-		w.sort()
+	}()
+	w := window{scan: sc, st: &st}
+	for sc.next <= st.end {
+		if err := m.fill(ctx, &w); err != nil {
+			return sc.inScan(err)
+		}
 		missing, err := w.check()
 		if err != nil {
 			return sc.doubt(ctx, &st, err)
 		}
 		if missing {
-			if err := w.explain(ctx, sureOf); err != nil {
+			if err := w.explain(ctx); err != nil {
 				return err
 			}
-			sureOf = true
 		}
 		if err := w.yield(ctx); err != nil || sc.over {
 			return err
 		}
+		m.release()
 	}
 	return nil
+}
+
+// release drops the chunks that were yielded. A page keeps some, because it may be repeated.
+func (m *merge) release() {
+	var keepBytes int64
+	if m.bounds.paged() {
+		keepBytes = m.reader.share() / 8
+	}
+	for _, id := range m.spent {
+		m.chunks.finished(id, keepBytes)
+	}
+	m.spent = m.spent[:0]
 }
 
 // window is the rows of a scan from next to end.
 type window struct {
 	*scan
-	st    *stretch
-	end   segment.Seq // inclusive; falls as rows are given up for room
-	rows  []ShardRow
-	bytes int64
+	st      *stretch
+	end     segment.Seq // inclusive
+	rows    []ShardRow
+	streams []string // of rows, with repeats
 }
 
-// rowBytes is what a row costs besides its bytes.
-const rowBytes = 96
+const (
+	// windowBytes is the size at which a window takes no further frame.
+	windowBytes = 512 << 10
+	// rowBytes is what a row costs besides its bytes.
+	rowBytes = 96
+)
 
-// fill reads every chunk that has rows of the window, object by object.
-func (w *window) fill(ctx context.Context) error {
-	for _, refs := range objects(w.st.refs) {
-		if refs[0].First > w.end {
-			break // objects come by their first row
+// await waits until every chunk that may hold next is downloaded, and returns the last seq
+// for which that is true.
+func (m *merge) await(ctx context.Context) (segment.Seq, error) {
+	for m.next < m.failedAt {
+		if err := m.readAhead(ctx); err != nil {
+			return 0, err
 		}
-		if err := w.object(ctx, refs); err != nil {
+		missing := m.failedAt
+		if len(m.waves) > 0 {
+			missing = min(missing, m.waves[0].first)
+		}
+		if m.next < missing {
+			return min(missing-1, m.st.end), nil
+		}
+		if len(m.waves) > 0 {
+			if err := m.receive(ctx); err != nil {
+				return 0, err
+			}
+		}
+	}
+	return 0, m.failure
+}
+
+// fill merges the next frames into w. Frames that overlap end up in the same window, where
+// check finds them.
+func (m *merge) fill(ctx context.Context, w *window) (err error) {
+	clear(w.rows)
+	w.rows, w.streams = w.rows[:0], w.streams[:0]
+	if w.end, err = m.await(ctx); err != nil {
+		return err
+	}
+	var size int64
+	var last segment.Seq
+	overlap := false
+	for at := m.active.lowest(); at <= w.end; at = m.active.lowest() {
+		if at > last && size+rowBytes*int64(len(w.rows)) >= windowBytes {
+			w.end = at - 1
+			break
+		}
+		overlap, size = overlap || at <= last, size+m.active[0].held.frameLen
+		if err := m.takeFrame(ctx, w); err != nil {
 			return err
 		}
+		last = max(last, w.rows[len(w.rows)-1].Seq)
+	}
+	if overlap {
+		w.sort()
 	}
 	return nil
 }
 
-// objects groups refs by object, in order of the object's first row; within one, by
-// offset, so that neighbours come in one GET. refs[0] begins first.
-func objects(refs []catalog.Ref) [][]*catalog.Ref {
-	byKey := map[string][]*catalog.Ref{}
-	for i := range refs {
-		byKey[refs[i].Key] = append(byKey[refs[i].Key], &refs[i])
-	}
-	out := make([][]*catalog.Ref, 0, len(byKey))
-	for _, group := range byKey {
-		slices.SortFunc(group, func(a, b *catalog.Ref) int { return cmp.Compare(a.First, b.First) })
-		out = append(out, group)
-	}
-	slices.SortFunc(out, func(a, b []*catalog.Ref) int {
-		return cmp.Or(cmp.Compare(a[0].First, b[0].First), cmp.Compare(a[0].Key, b[0].Key))
-	})
-	return out
-}
-
-// object adds the rows of one object's chunks.
-func (w *window) object(ctx context.Context, refs []*catalog.Ref) error {
-	pieces, err := w.pieces(ctx, refs)
+// takeFrame adds the rows of the lowest cursor's frame to w and advances the cursor.
+func (m *merge) takeFrame(ctx context.Context, w *window) error {
+	c := m.active[0]
+	payload, err := m.payload(ctx, c, c.held.frameLen)
 	if err != nil {
 		return err
 	}
-	pl := w.reader.start(ctx, &w.buffers, pieces, w.st.expires)
-	defer pl.close()
-	for f := range pl.queue {
-		select {
-		case <-f.done:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-		if f.err != nil {
-			return w.inScan(f.err)
-		}
-		for i, raw := range f.raw {
-			if err := w.chunk(&f.group.pieces[i], raw); err != nil {
-				return err
-			}
-		}
-		pl.delivered(f)
+	b := &m.batch
+	b.Stream = c.ref.Stream // saves an allocation
+	if err := segment.DecodeBatchInto(payload, b); err != nil {
+		return m.corrupt(&c.piece, err.Error())
 	}
-	return context.Cause(ctx)
-}
-
-// pieces are the chunks of an object's refs that have rows of the window.
-func (w *window) pieces(ctx context.Context, refs []*catalog.Ref) ([]piece, error) {
-	var out []piece
-	for _, ref := range refs {
-		if ref.First > w.end || ref.Last < w.next || (!w.st.dense && ref.Last < w.st.live[ref.Stream]) {
-			continue
-		}
-		// From the ref's begin: its chunks must add up to what it says, whatever is read.
-		ps, err := w.reader.pieces(ctx, ref, 0, w.st.expires)
-		if err != nil {
-			return nil, w.inScan(err)
-		}
-		if err := w.tell(ref, ps); err != nil {
-			return nil, err
-		}
-		for i := range ps {
-			if p := &ps[i]; ref.Chunks == 1 || p.chunk.First <= w.end && p.chunk.Last >= w.next {
-				out = append(out, *p)
-			}
-		}
+	last := min(b.Last(), c.last(), w.end)
+	for _, row := range b.Rows[c.at-b.First : last-b.First+1] {
+		row.Payload, row.Txn = slices.Clip(row.Payload), slices.Clip(row.Txn)
+		w.rows = append(w.rows, ShardRow{Stream: c.ref.Stream, Epoch: m.chain.Epoch, Row: row})
 	}
-	slices.SortFunc(out, func(a, b piece) int { return cmp.Compare(a.chunk.Offset, b.chunk.Offset) })
-	return out, nil
-}
-
-// tell fills in what each chunk must hold of its ref's rows: what the footer says of
-// one that is wholly the ref's, and the rest of the ref's rows of one that is cut.
-func (w *window) tell(ref *catalog.Ref, ps []piece) error {
-	if ref.Chunks == 1 {
-		ps[0].holds = &holds{ref.Rows, ref.RowSum}
-		return nil
+	w.streams = append(w.streams, c.ref.Stream)
+	more, err := m.seek(ctx, c, last+1)
+	if more {
+		heap.Fix(&m.active, 0)
+	} else {
+		heap.Pop(&m.active)
+		m.spent = append(m.spent, c.id())
 	}
-	rest := holds{ref.Rows, ref.RowSum}
-	var cut *piece
-	for i := range ps {
-		p := &ps[i]
-		if p.chunk.First < ref.First || p.chunk.Last > ref.Last {
-			if cut != nil {
-				return nil // cut on both sides: only the sum of the two is known
-			}
-			cut = p
-			continue
-		}
-		p.holds = &holds{p.chunk.Rows, p.chunk.RowSum}
-		rest.rows -= p.chunk.Rows
-		rest.sum -= p.chunk.RowSum
-	}
-	if cut != nil {
-		cut.holds = &rest
-		return nil
-	}
-	if rest != (holds{}) {
-		return w.corrupt(&ps[0], fmt.Sprintf("its footer does not add up to the %d rows of sum %016x of the ref from %d to %d", ref.Rows, ref.RowSum, ref.First, ref.Last))
-	}
-	return nil
-}
-
-// chunk adds the rows of a chunk that lie in its ref and in the window, and proves
-// that the ref's rows were all in it.
-func (w *window) chunk(p *piece, raw []byte) error {
-	var t segment.Tally
-	live := w.st.live[p.ref.Stream]
-	reserved := strings.HasPrefix(p.ref.Stream, "~")
-	for batch, err := range segment.Frames(raw) {
-		if err != nil {
-			return w.corrupt(p, err.Error())
-		}
-		if batch.Stream != p.ref.Stream {
-			return w.corrupt(p, fmt.Sprintf("a frame of stream %q stands in its chunk", batch.Stream))
-		}
-		for i := range batch.Rows {
-			row := &batch.Rows[i]
-			if row.Seq < p.ref.First || row.Seq > p.ref.Last {
-				continue
-			}
-			t.AddRow(*row)
-			if row.Seq >= w.next && row.Seq <= w.end {
-				w.add(p.ref.Stream, row, row.Seq >= live && !reserved)
-			}
-		}
-	}
-	if p.holds != nil && (t.Rows != p.holds.rows || t.RowSum != p.holds.sum) {
-		return w.corrupt(p, fmt.Sprintf("it holds %d rows of sum %016x, but should hold %d of %016x", t.Rows, t.RowSum, p.holds.rows, p.holds.sum))
-	}
-	return nil
-}
-
-// add keeps a row. A row that is not shown is kept by its seq alone: check counts it.
-func (w *window) add(stream string, row *segment.Row, show bool) {
-	r := ShardRow{Epoch: w.chain.Epoch, Row: segment.Row{Seq: row.Seq}}
-	if show {
-		r.Stream, r.Row = stream, row.Clone() // the chunk goes
-	}
-	w.rows = append(w.rows, r)
-	w.bytes += cost(&r)
-	if w.bytes > w.reader.share() && len(w.rows) > 1 {
-		w.cut()
-	}
-}
-
-func cost(r *ShardRow) int64 { return rowBytes + int64(len(r.Payload)+len(r.Txn)) }
-
-// cut gives up the later rows, until half of the room is free: they are the next
-// window's.
-func (w *window) cut() {
-	w.sort()
-	keep := 1
-	for n := cost(&w.rows[0]); keep < len(w.rows); keep++ {
-		if n += cost(&w.rows[keep]); n > w.reader.share()/2 {
-			break
-		}
-	}
-	keep = min(keep, len(w.rows)-1)
-	w.end = w.rows[keep].Seq - 1
-	w.bytes = 0
-	clear(w.rows[keep:])
-	w.rows = w.rows[:keep]
-	for i := range w.rows {
-		w.bytes += cost(&w.rows[i])
-	}
+	return err
 }
 
 func (w *window) sort() {
@@ -250,8 +194,12 @@ func (w *window) check() (missing bool, err error) {
 	}
 	missing = uint64(len(w.rows)) != uint64(w.end-w.next)+1
 	if missing && w.st.dense {
+		at := w.next
+		for i := 0; i < len(w.rows) && w.rows[i].Seq == at; i++ {
+			at++
+		}
 		return true, &ScanError{
-			Chain: w.chain, At: w.next, Key: w.st.slot, Kind: ErrCorrupt,
+			Chain: w.chain, At: w.next, Key: segment.SlotKey(w.chain, w.st.slotOf(at).ID), Kind: ErrCorrupt,
 			Detail: fmt.Sprintf("it has %d rows from %d to %d", len(w.rows), w.next, w.end),
 		}
 	}
@@ -265,25 +213,30 @@ func (w *window) yield(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+		if i == 0 || i%clockEvery == 0 && w.expired() {
+			if err := w.loadTrims(ctx, w.streams); err != nil {
+				return err
+			}
+		}
 		r := &w.rows[i]
 		w.pass(r.Seq)
-		if r.Stream != "" {
+		if r.Seq >= w.trims[r.Stream] && r.Time >= w.minTime && !strings.HasPrefix(r.Stream, "~") {
 			if w.loss != nil {
 				return w.loss
 			}
-			if !w.scan.yield(*r, nil) {
-				w.over = true
-				return nil
-			}
+			w.left--
+			w.over = !w.scan.yield(*r, nil) || w.left == 0
 		}
-		w.next = r.Seq + 1
+		if w.next = r.Seq + 1; w.over {
+			return nil
+		}
 	}
 	w.pass(w.end + 1)
 	return nil
 }
 
-func (w *window) corrupt(p *piece, detail string) error {
-	return &ScanError{Chain: w.chain, At: max(w.next, p.ref.First), Stream: p.ref.Stream, Key: p.ref.Key, Kind: ErrCorrupt, Detail: detail}
+func (sc *scan) corrupt(p *piece, detail string) error {
+	return &ScanError{Chain: sc.chain, At: max(sc.next, p.ref.First), Stream: p.ref.Stream, Key: p.ref.Key, Kind: ErrCorrupt, Detail: detail}
 }
 
 // inScan gives an error of a read the scan's context.

@@ -1,0 +1,42 @@
+package coldload
+
+import (
+	"math"
+	"time"
+
+	"github.com/strandline/strandline/segment"
+)
+
+// Bounds narrow a read. They are applied to refs and chunk tables, so chunks without a wanted
+// row are not downloaded. The zero value reads everything.
+type Bounds struct {
+	// To is the last position, inclusive. A scan uses only its Seq.
+	To segment.Pos
+	// Limit is the most rows to yield. A read that reaches it leaves its chunks with the
+	// Reader for a few minutes, so that the next page does not download them again.
+	Limit int
+	// Since omits rows with an earlier timestamp. Rows need not be in time order.
+	Since time.Time
+}
+
+// MinTime is Since as a row timestamp, clamped to the range that timestamps can have.
+func (b Bounds) MinTime() int64 {
+	switch {
+	case b.Since.Before(time.Unix(0, math.MinInt64)):
+		return math.MinInt64
+	case b.Since.After(time.Unix(0, math.MaxInt64)):
+		return math.MaxInt64
+	}
+	return b.Since.UnixNano()
+}
+
+// rows is Limit, with "no limit" as a number that no read reaches.
+func (b Bounds) rows() int {
+	if b.Limit <= 0 {
+		return math.MaxInt
+	}
+	return b.Limit
+}
+
+// paged reports whether another page may follow this read.
+func (b Bounds) paged() bool { return b.rows() < math.MaxInt }

@@ -1,0 +1,91 @@
+package coldload
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
+)
+
+// nextRefs splits off the refs whose footers are read together. The batches grow, so that a
+// short read does not pay for the footers of a long stream.
+func (rd *reading) nextRefs(refs []catalog.Ref) (batch, rest []catalog.Ref) {
+	rd.footersAhead = min(max(8*rd.footersAhead, 1), rd.reader.smallGets())
+	n := footerBatch(refs, rd.footersAhead)
+	return refs[:n], refs[n:]
+}
+
+// collect lists the pieces of refs. A fault at a later ref does not keep the
+// rows before it from being delivered: it is returned with them.
+func (rd *reading) collect(ctx context.Context, refs []catalog.Ref) ([]piece, error) {
+	var wanted []*catalog.Ref
+	for i := range refs {
+		if refs[i].MaxTime >= rd.minTime {
+			wanted = append(wanted, &refs[i])
+		}
+	}
+	footers := rd.reader.loadFooters(ctx, wanted)
+	var out []piece
+	for _, ref := range wanted {
+		ps, err := rd.piecesOf(ref, footers)
+		if err != nil {
+			return out, err
+		}
+		out = append(out, ps...)
+	}
+	return out, nil
+}
+
+// piecesOf lists the chunks of a ref that may hold wanted rows.
+func (rd *reading) piecesOf(ref *catalog.Ref, footers footerSet) ([]piece, error) {
+	var from segment.Seq
+	if begin := rd.begin(ref); begin.Epoch == ref.Epoch {
+		from = begin.Seq
+	}
+	if ref.Chunks <= 1 || ref.MinTime >= rd.minTime {
+		ps, err := footers.pieces(ref, from)
+		return upTo(ps, rd.to), err
+	}
+	// Chunks are skipped, so each is verified alone and the footer against the ref.
+	ps, err := footers.pieces(ref, 0)
+	if err == nil {
+		err = expect(ref, ps)
+	}
+	if err != nil {
+		return nil, err
+	}
+	ps = slices.DeleteFunc(upTo(ps, rd.to), func(p piece) bool { return p.last() < from || p.chunk.MaxTime < rd.minTime })
+	for i := range ps {
+		ps[i].alone = true
+	}
+	return ps, nil
+}
+
+// needed estimates how many leading pieces hold the rows that are left to the limit.
+func (rd *reading) needed(pieces []piece) int {
+	var rows float64
+	for i := range pieces {
+		p := &pieces[i]
+		from, _ := rd.bounds(p.ref.Epoch)
+		from = min(max(from, p.first()), p.last())
+		rows += max(1, float64(p.chunk.Rows)*float64(p.last()-from+1)/float64(p.chunk.Last-p.chunk.First+1))
+		if rows >= float64(rd.left) {
+			return i + 1
+		}
+	}
+	return len(pieces)
+}
+
+// keepPage leaves the chunk in which the limit was reached to the next page.
+func (rd *reading) keepPage(p *piece, raw []byte) {
+	if rd.kept == nil || rd.kept.get(p) == nil {
+		rd.kept = rd.reader.newChunkSet()
+		rd.kept.put(p, bytes.Clone(raw), int64(len(raw)))
+	}
+	rd.reader.pages.keep(&page{
+		key: pageKey{stream: rd.stream}, chunks: rd.kept,
+		from: segment.Pos{Epoch: p.ref.Epoch, Seq: p.first()}, next: segment.Pos{Epoch: p.ref.Epoch, Seq: p.last()},
+	}, rd.reader.cfg.TotalBytes/2)
+}

@@ -1,0 +1,138 @@
+package coldload
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+
+	"github.com/strandline/strandline/segment"
+)
+
+// spoolReadBytes is the least that a cursor reads from the spool. A scan holds this much for
+// each interleaved stream.
+const spoolReadBytes = 2 << 10
+
+// cursor is a piece in a merge.
+type cursor struct {
+	piece
+	at   segment.Seq // it has no row to merge before this one
+	held *heldChunk  // nil until it is downloaded
+}
+
+// cursors is a heap with the lowest cursor.at on top.
+type cursors []*cursor
+
+func (h cursors) Len() int           { return len(h) }
+func (h cursors) Less(i, j int) bool { return h[i].at < h[j].at }
+func (h cursors) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *cursors) Push(x any)        { *h = append(*h, x.(*cursor)) } //nolint:forcetypeassert // our own Push
+func (h *cursors) Pop() any {
+	old, n := *h, len(*h)-1
+	c := old[n]
+	old[n], *h = nil, old[:n]
+	return c
+}
+
+// lowest is the top cursor's position, or noSeq.
+func (h cursors) lowest() segment.Seq {
+	if len(h) == 0 {
+		return noSeq
+	}
+	return h[0].at
+}
+
+// seek moves c to its first row at or after seq, and reports whether there is one.
+func (m *merge) seek(ctx context.Context, c *cursor, seq segment.Seq) (bool, error) {
+	h := c.held
+	if seq = max(seq, c.first()); seq > c.last() {
+		return false, nil
+	}
+	if seq <= h.passed { // a repeated page, or a new plan
+		h.frameAt, h.frameLen, h.passed = 0, 0, 0
+	}
+	for h.frameAt < c.chunk.Raw {
+		if h.frameLen == 0 {
+			if err := m.parseFrame(ctx, c); err != nil {
+				return false, err
+			}
+		}
+		if h.last >= seq {
+			c.at = max(seq, h.first)
+			return c.at <= c.last(), nil
+		}
+		h.frameAt, h.frameLen, h.passed = h.frameAt+h.frameLen, 0, h.last
+	}
+	return false, nil
+}
+
+// parseFrame finds the length and the rows of the frame that c is at.
+func (m *merge) parseFrame(ctx context.Context, c *cursor) error {
+	header, err := m.peek(ctx, c, segment.FrameHeaderBytes)
+	if err != nil {
+		return err
+	}
+	n := segment.FrameLen(header)
+	payload, err := m.payload(ctx, c, n)
+	if err != nil {
+		return err
+	}
+	_, first, rows, err := segment.BatchSpan(payload)
+	if err != nil {
+		return m.corrupt(&c.piece, err.Error())
+	}
+	c.held.frameLen, c.held.first, c.held.last = n, first, first+segment.Seq(rows)-1
+	return nil
+}
+
+// payload returns the payload of the n-byte frame that c is at. Frames were verified when the
+// chunk was downloaded; one that comes back from the spool is verified again.
+func (m *merge) payload(ctx context.Context, c *cursor, n int64) ([]byte, error) {
+	frame, err := m.peek(ctx, c, n)
+	if err != nil {
+		return nil, err
+	}
+	if c.held.file != nil {
+		if _, _, err := segment.ParseChunkFrame(frame); err != nil {
+			return nil, m.spoolError(err.Error())
+		}
+	}
+	return frame[segment.FrameHeaderBytes:], nil
+}
+
+// peek returns n bytes from the start of the frame that c is at.
+func (m *merge) peek(ctx context.Context, c *cursor, n int64) ([]byte, error) {
+	h := c.held
+	if off := h.frameAt - h.bufAt; off >= 0 && off+n <= int64(len(h.buf)) {
+		return h.buf[off : off+n], nil
+	}
+	left := c.chunk.Raw - h.frameAt
+	if n > left {
+		return nil, m.spoolError("a frame extends past its chunk")
+	}
+	if h.file == nil {
+		keep := min(left, max(n, m.reader.share()/int64(len(m.active)+1)))
+		g := coalesce([]piece{c.piece}, 0, 0)[0]
+		err := m.download(ctx, &g, func(_ *piece, raw []byte) error {
+			h.buf, h.bufAt = bytes.Clone(raw[h.frameAt:][:keep]), h.frameAt
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+		m.chunks.recharge(h)
+		return h.buf[:n], nil
+	}
+	buf := make([]byte, min(left, max(n, spoolReadBytes)))
+	if _, err := h.file.ReadAt(buf, h.fileAt+h.frameAt); err != nil {
+		return nil, m.spoolError(err.Error())
+	}
+	if n <= spoolReadBytes {
+		h.buf, h.bufAt = buf, h.frameAt
+	}
+	return buf[:n], nil
+}
+
+// spoolError has no kind: a fault of the local disk says nothing about the stored object.
+func (m *merge) spoolError(detail string) error {
+	return fmt.Errorf("scan chain %s: read a temporary file: %s; check the disk that holds TMPDIR", m.chain, detail)
+}
