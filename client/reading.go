@@ -19,6 +19,9 @@ type reading struct {
 	limit  int    // rows; 0: none
 	pulls  bool   // the rows behind a cursor: asked for again, they begin where they began
 
+	since   time.Time
+	filters bool // the server does not support since, so earlier rows are omitted here
+
 	yield func(Row, error) bool
 	over  bool // the caller's loop ended, or the limit is met
 
@@ -33,6 +36,9 @@ func (r *reading) run(ctx context.Context) error {
 	for {
 		r.ask()
 		a, err := r.do(ctx, &r.q)
+		if r.filterLocally(err) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -59,6 +65,18 @@ func (r *reading) run(ctx context.Context) error {
 	}
 }
 
+// filterLocally reports whether to retry without since, which older servers refuse.
+func (r *reading) filterLocally(err error) bool {
+	var p *Problem
+	if !r.q.query.Has("since") || !errors.As(err, &p) || p.Status != http.StatusBadRequest {
+		return false
+	}
+	r.q.query.Del("since")
+	r.q.query.Del("limit")
+	r.filters = true
+	return true
+}
+
 // ownerHeader names the shard's owner, if it is another process than the one that answers.
 const ownerHeader = "Strandline-Owner"
 
@@ -81,10 +99,10 @@ func (r *reading) toOwner(a *answer) bool {
 
 // ask sets where the next answer begins.
 func (r *reading) ask() {
-	if r.limit > 0 && !r.pulls {
+	if r.limit > 0 && !r.pulls && !r.filters {
 		r.q.query.Set("limit", strconv.Itoa(r.limit-r.rows))
 	}
-	if r.rows > 0 && !r.pulls {
+	if r.last.Seq > 0 && !r.pulls {
 		r.q.query.Del("from")
 		r.q.query.Set("after", r.last.Position())
 	}
@@ -156,6 +174,9 @@ func (r *reading) take(row Row) error {
 	}
 	r.last, r.moved = row, true
 	r.last.Row.Txn, r.last.Row.Payload = nil, nil
+	if time.Unix(0, row.Time).Before(r.since) {
+		return nil
+	}
 	r.rows++
 	if !r.yield(row, nil) || r.rows == r.limit {
 		r.over = true

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/strandline/strandline/segment"
 )
@@ -46,6 +47,8 @@ type ReadOptions struct {
 	Owner bool
 	// Follow goes on behind the tip, until the context ends.
 	Follow bool
+	// Since omits rows with an earlier timestamp; they do not count toward Limit.
+	Since time.Time
 }
 
 // Rows yields a stream's rows in order, each once. The last pair carries an error if the read is
@@ -106,11 +109,14 @@ func (c *Client) read(ctx context.Context, q call, o ReadOptions) iter.Seq2[Row,
 			q.query.Set(name, v)
 		}
 	}
+	if !o.Since.IsZero() {
+		q.query.Set("since", o.Since.UTC().Format(time.RFC3339Nano))
+	}
 	if o.Follow {
 		q.query.Set("follow", "true")
 	}
 	return func(yield func(Row, error) bool) {
-		r := &reading{Client: c, q: q, follow: o.Follow, owner: o.Owner, limit: o.Limit, yield: yield}
+		r := &reading{Client: c, q: q, follow: o.Follow, owner: o.Owner, limit: o.Limit, since: o.Since, yield: yield}
 		r.q.query = cloned(q.query) // each range over the rows is a read of its own
 		if err := r.run(ctx); err != nil && !r.over {
 			yield(Row{}, err)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -20,6 +22,10 @@ const pullBytes = 16 << 20
 // *NotLocalError: rows after the cursor are no longer on this disk. Read those before
 // First from the bucket, acknowledge them, and pull again. Rows of reserved streams are
 // left out; acknowledge past them with any later row.
+//
+// Trimmed and deleted rows are left out too, if Options.Catalog is a catalog.StreamGetter, as
+// every catalog.Catalog is. If nothing else follows the cursor, Pull moves the cursor past
+// them: the consumer has no row to acknowledge, and would block retention.
 func (w *Writer) Pull(ctx context.Context, shard segment.Shard, name string, limit int) ([]ShardRow, error) {
 	if limit < 1 {
 		return nil, fmt.Errorf("%w: a pull of %d rows: give 1 or more", ErrInvalid, limit)
@@ -39,7 +45,68 @@ func (w *Writer) Pull(ctx context.Context, shard segment.Shard, name string, lim
 		}
 		cursor = made.Cursor
 	}
-	return s.pull(ctx, cursor+1, limit)
+	rows, last, err := s.pullLive(ctx, cursor, limit)
+	if err != nil || len(rows) > 0 || last == cursor {
+		return rows, err
+	}
+	_, err = s.changeConsumer(ctx, consumerRequest{name: name, decide: func(now segment.Seq, exists bool) (change, error) {
+		if !exists || now != cursor {
+			return change{cursor: now}, nil
+		}
+		return change{segment.KindAck, last}, nil
+	}})
+	return nil, err
+}
+
+// pullLive collects the rows after a cursor that were not trimmed or deleted. last is the last
+// row that it examined.
+func (s *shardLog) pullLive(ctx context.Context, cursor segment.Seq, limit int) (live []ShardRow, last segment.Seq, err error) {
+	const skipRows = 1024 // read at a time once deleted rows were found
+	trims, bytes := catalog.Trims{}, 0
+	last = cursor
+	for n := limit; len(live) < limit && bytes < pullBytes; n = max(limit, skipRows) {
+		rows, err := s.pull(ctx, last+1, n)
+		if len(live) > 0 && errors.Is(err, ErrNotLocal) {
+			break
+		}
+		if err != nil {
+			return nil, last, err
+		}
+		read := len(rows)
+		if read == 0 {
+			break
+		}
+		last = rows[read-1].Seq
+		if rows, err = s.dropTrimmed(ctx, trims, rows); err != nil {
+			return nil, last, err
+		}
+		for i := 0; i < len(rows) && len(live) < limit && bytes < pullBytes; i++ {
+			if len(rows) < read {
+				rows[i].Row = rows[i].Clone() // do not keep the deleted rows' buffers
+			}
+			live, bytes = append(live, rows[i]), bytes+len(rows[i].Payload)+len(rows[i].Txn)
+		}
+		if len(rows) == read {
+			break
+		}
+	}
+	return live, last, nil
+}
+
+// dropTrimmed removes trimmed rows. Any process may trim, so only the catalog knows them.
+func (s *shardLog) dropTrimmed(ctx context.Context, trims catalog.Trims, rows []ShardRow) ([]ShardRow, error) {
+	streams, ok := s.catalog.(catalog.StreamGetter)
+	if !ok {
+		return rows, nil
+	}
+	names := make([]string, len(rows))
+	for i := range rows {
+		names[i] = rows[i].Stream
+	}
+	if err := trims.Load(ctx, streams, s.chain.Epoch, names); err != nil {
+		return nil, fmt.Errorf("pull from chain %s: %w", s.chain, err)
+	}
+	return slices.DeleteFunc(rows, func(r ShardRow) bool { return r.Seq < trims[r.Stream] }), nil
 }
 
 // pull collects rows from a seq on.

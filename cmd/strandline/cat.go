@@ -83,7 +83,7 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 	if err != nil {
 		return err
 	}
-	return a.printRows(stream, r, coldload.Checked(reader.Rows(ctx, stream, from.pos, to.pos), from.token, func(tok segment.Token) error {
+	return a.printRows(stream, r, coldload.Checked(reader.RowsWithin(ctx, stream, from.pos, coldload.Bounds{To: to.pos, Since: r.since}), from.token, func(tok segment.Token) error {
 		return reader.Check(ctx, stream, tok)
 	}))
 }
@@ -98,9 +98,6 @@ func (a *app) printRows(stream string, r *readFlags, rows iter.Seq2[coldload.Row
 		}
 		if err != nil {
 			return fmt.Errorf("cat %s: %w", stream, firstOf(err, out.flush()))
-		}
-		if row.Time < r.least() {
-			continue
 		}
 		if err := out.row(stream, &row); err != nil {
 			return err

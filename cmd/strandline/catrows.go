@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"math"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -66,14 +65,6 @@ func since(text string, now time.Time) (time.Time, error) {
 		}
 	}
 	return time.Time{}, usage("--since %q: give a duration like 10m, or a time like 2026-01-02T15:04:05Z", text)
-}
-
-// least is the earliest time that is shown.
-func (r *readFlags) least() int64 {
-	if r.since.IsZero() {
-		return math.MinInt64
-	}
-	return r.since.UnixNano()
 }
 
 // planRefs are looked at in one query.
@@ -146,7 +137,7 @@ func (a *app) followCold(t *tier, top catalog.Topology, r *readFlags, rows rowSo
 }
 
 func (a *app) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
-	o := client.ReadOptions{Follow: r.follow, Owner: r.owner}
+	o := client.ReadOptions{Follow: r.follow, Owner: r.owner, Since: r.since}
 	var err error
 	if o.From, err = wirePosition("--from", r.from); err != nil {
 		return err
@@ -159,9 +150,6 @@ func (a *app) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
 	for row, err := range rows(c, o) {
 		if err != nil {
 			return firstOf(asked(err), out.flush())
-		}
-		if row.Time < r.least() {
-			continue
 		}
 		if err := out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Row: row.Row}); err != nil {
 			return err

@@ -98,7 +98,7 @@ func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFla
 		return err
 	}
 	src := httpapi.ShardSource{Cold: reader, Catalog: t.catalog}
-	return a.printShard(chain.Shard, r, coldload.Checked(src.Rows(ctx, chain, first.pos.Seq, last.pos.Seq), first.token, func(tok segment.Token) error {
+	return a.printShard(chain.Shard, r, coldload.Checked(src.RowsWithin(ctx, chain, first.pos.Seq, coldload.Bounds{To: last.pos, Since: r.since}), first.token, func(tok segment.Token) error {
 		return reader.CheckShard(ctx, chain.Shard, tok)
 	}))
 }
@@ -109,9 +109,6 @@ func (a *app) printShard(shard segment.Shard, r *readFlags, rows iter.Seq2[coldl
 	for row, err := range rows {
 		if err != nil {
 			return fmt.Errorf("scan shard %d: %w", shard, firstOf(err, out.flush()))
-		}
-		if row.Time < r.least() {
-			continue
 		}
 		if err := out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Row: row.Row}); err != nil {
 			return err

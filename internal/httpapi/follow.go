@@ -58,6 +58,11 @@ type follower struct {
 	on    *tail // whose log pos is on; nil: the bucket
 	left  int   // rows, to the limit
 
+	minTime int64 // earlier rows are omitted
+	// atTip is when the local log last had no row from pos on. A follower that keeps up gets
+	// rows before they can be trimmed, and need not ask the catalog.
+	atTip time.Time
+
 	round   time.Time // when the last one began
 	failing time.Time // since when rounds fail; zero: they do not
 }
@@ -76,7 +81,7 @@ func (s *server) followed(w http.ResponseWriter, r *http.Request, src source, b 
 		return
 	}
 	defer s.tips.hold(src.key())()
-	f := &follower{server: s, src: src, pos: b.from, left: b.limit, out: newOutlet(w, sse)}
+	f := &follower{server: s, src: src, pos: b.from, left: b.limit, minTime: b.cold().MinTime(), out: newOutlet(w, sse)}
 	if b.token != nil {
 		f.claim, f.given = b.token, b.token.Pos()
 	}
@@ -205,6 +210,10 @@ func (f *follower) give(row *coldload.ShardRow, term segment.Term) error {
 	if pos.Less(f.pos) {
 		return nil // it was given
 	}
+	if row.Time < f.minTime {
+		f.pos = pos.Next()
+		return nil
+	}
 	tok := segment.Token{Epoch: row.Epoch, Term: term, Seq: row.Seq}
 	if err := f.out.row(row, tok); err != nil {
 		return err
@@ -242,7 +251,12 @@ func (f *follower) waitOnce(ctx context.Context) error {
 		_, left := f.tips.turn(f.src.key())
 		return sleep(ctx, left)
 	}
-	if err := f.on.writer.Await(ctx, f.src.chainIn(f.on).Shard, f.pos.Seq); err != nil {
+	keptUp := time.Since(f.atTip) < trimCheckEvery
+	err := f.on.writer.Await(ctx, f.src.chainIn(f.on).Shard, f.pos.Seq)
+	if keptUp {
+		f.atTip = time.Now()
+	}
+	if err != nil {
 		return err
 	}
 	return sleep(ctx, followPause-time.Since(f.round))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/localtier"
@@ -19,6 +20,7 @@ func (f *follower) local(ctx context.Context, t *tail) error {
 		}
 	}
 	for range maxTurns {
+		asked := time.Now()
 		_, next, err := t.writer.LocalShard(ctx, chain.Shard)
 		if err != nil {
 			return err
@@ -37,7 +39,7 @@ func (f *follower) local(ctx context.Context, t *tail) error {
 		default:
 			f.pos = later(f.pos, segment.Pos{Epoch: chain.Epoch, Seq: next})
 			f.claim = &segment.Token{Epoch: chain.Epoch, Term: t.terms[chain.Shard], Seq: next - 1}
-			f.src.caughtUp()
+			f.atTip = asked
 			return nil
 		}
 	}
@@ -56,7 +58,8 @@ func (f *follower) giveLocal(ctx context.Context, t *tail, chain segment.Chain, 
 			f.claim = &segment.Token{Epoch: chain.Epoch, Term: term, Seq: max(f.given.Seq, f.pos.Seq-1)}
 		}
 	}()
-	for row, err := range f.src.local(ctx, t, f.pos.Seq, next-1) {
+	trims := trimFilter{catalog: f.Catalog, liveAt: f.atTip, strict: f.src.failsOnTrim()}
+	for row, err := range trims.apply(ctx, f.src.local(ctx, t, f.pos.Seq, next-1)) {
 		if err != nil {
 			return err
 		}

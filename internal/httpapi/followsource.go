@@ -7,6 +7,7 @@ import (
 	"iter"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
@@ -29,8 +30,8 @@ type source interface {
 	// has from a seq to another, inclusive.
 	cold(ctx context.Context, from, before segment.Pos) iter.Seq2[coldload.ShardRow, error]
 	local(ctx context.Context, t *tail, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error]
-	// caughtUp says that all local rows were yielded once.
-	caughtUp()
+	// failsOnTrim is whether a trimmed row ends the follow; otherwise it is omitted.
+	failsOnTrim() bool
 	// check holds a token against the history.
 	check(ctx context.Context, tok segment.Token) error
 	// liveIn is where its rows begin in a chain; zero: where the chain does.
@@ -75,7 +76,8 @@ func (s *server) shardsOf(ctx context.Context, e segment.Epoch) (uint32, error) 
 // streamSource follows a stream.
 type streamSource struct {
 	*server
-	name string
+	name  string
+	since time.Time // cold may omit earlier rows
 }
 
 func (s *streamSource) key() string { return "stream " + s.name }
@@ -110,7 +112,7 @@ func (s *streamSource) mayCome() bool { return true }
 
 func (s *streamSource) cold(ctx context.Context, from, before segment.Pos) iter.Seq2[coldload.ShardRow, error] {
 	before.Seq--
-	return s.named(s.Reader.Rows(ctx, s.name, from, before))
+	return s.named(coldRows(ctx, s.Reader, s.name, from, coldload.Bounds{To: before, Since: s.since}))
 }
 
 func (s *streamSource) local(ctx context.Context, t *tail, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error] {
@@ -133,7 +135,7 @@ func (s *streamSource) named(rows iter.Seq2[coldload.Row, error]) iter.Seq2[cold
 	}
 }
 
-func (s *streamSource) caughtUp() {}
+func (s *streamSource) failsOnTrim() bool { return true }
 
 func (s *streamSource) check(ctx context.Context, tok segment.Token) error {
 	return s.Reader.Check(ctx, s.name, tok)
@@ -163,8 +165,8 @@ func (s *streamSource) passed(ctx context.Context, pos segment.Pos) (next segmen
 // chainSource follows a chain.
 type chainSource struct {
 	*server
-	of   segment.Chain
-	live liveFrom
+	of    segment.Chain
+	since time.Time // cold may omit earlier rows
 }
 
 func (s *chainSource) key() string { return "chain " + s.of.String() }
@@ -193,7 +195,8 @@ func (s *chainSource) mayCome() bool { return false }
 
 func (s *chainSource) cold(ctx context.Context, from, before segment.Pos) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
-		for row, err := range s.Reader.Scan(ctx, s.of, from.Seq) {
+		b := coldload.Bounds{To: segment.Pos{Epoch: before.Epoch, Seq: before.Seq - 1}, Since: s.since}
+		for row, err := range coldScan(ctx, s.Reader, s.of, from.Seq, b) {
 			if err == nil && row.Seq >= before.Seq || !yield(row, err) {
 				return
 			}
@@ -201,26 +204,11 @@ func (s *chainSource) cold(ctx context.Context, from, before segment.Pos) iter.S
 	}
 }
 
-// local leaves out, as the bucket does, what trims gave up before this follower came; what
-// it sees from then on was live when it was written.
 func (s *chainSource) local(ctx context.Context, t *tail, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error] {
-	return func(yield func(coldload.ShardRow, error) bool) {
-		for row, err := range t.writer.ReadShard(ctx, s.of.Shard, from, to) {
-			var live segment.Seq
-			if err == nil {
-				live, err = s.live.of(ctx, s.Catalog, s.of, row.Stream)
-			}
-			if err == nil && row.Seq < live {
-				continue
-			}
-			if !yield(coldload.ShardRow{Stream: row.Stream, Epoch: s.of.Epoch, Row: row.Row}, err) || err != nil {
-				return
-			}
-		}
-	}
+	return localShardRows(ctx, t.writer, s.of, from, to)
 }
 
-func (s *chainSource) caughtUp() { s.live = liveFrom{off: true} }
+func (s *chainSource) failsOnTrim() bool { return false }
 
 func (s *chainSource) check(ctx context.Context, tok segment.Token) error {
 	return s.Reader.CheckShard(ctx, s.of.Shard, tok)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -38,7 +39,7 @@ func (s *site) keyed(stream, key, contentType, coding string, body []byte) (Appe
 
 func (s *site) count(stream string) (n int) {
 	s.t.Helper()
-	for _, err := range newServer(Deps{Writer: s.writer, Reader: s.reader, Catalog: s.cat, Epoch: s.topo.Epoch, Shards: s.topo.Shards}).rows(s.t.Context(), stream, segment.Pos{}, segment.Pos{}) {
+	for _, err := range newServer(Deps{Writer: s.writer, Reader: s.reader, Catalog: s.cat, Epoch: s.topo.Epoch, Shards: s.topo.Shards}).rows(s.t.Context(), stream, segment.Pos{}, coldload.Bounds{}) {
 		s.must(err)
 		n++
 	}

@@ -60,6 +60,7 @@ paths:
         - $ref: "#/components/parameters/from"
         - $ref: "#/components/parameters/after"
         - $ref: "#/components/parameters/to"
+        - $ref: "#/components/parameters/since"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
         - $ref: "#/components/parameters/lastEventId"
@@ -140,6 +141,7 @@ paths:
         - $ref: "#/components/parameters/from"
         - $ref: "#/components/parameters/after"
         - $ref: "#/components/parameters/to"
+        - $ref: "#/components/parameters/since"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
         - $ref: "#/components/parameters/lastEventId"
@@ -210,6 +212,7 @@ paths:
       - $ref: "#/components/parameters/epoch"
     post:
       operationId: pullConsumer
+      description: Trimmed and deleted rows are omitted. If only such rows follow the cursor, the pull moves the cursor past them.
       summary: The rows behind a consumer's cursor, each with the token to acknowledge
       parameters:
         - name: limit
@@ -343,6 +346,11 @@ components:
       name: to
       in: query
       description: the last position, inclusive, likewise; not with follow
+      schema: {type: string, minLength: 1}
+    since:
+      name: since
+      in: query
+      description: Omit rows whose ts is earlier than this RFC 3339 time, or older than this duration (for example 10m). Omitted rows do not count toward limit.
       schema: {type: string, minLength: 1}
     rowLimit:
       name: limit

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/strandline/strandline/segment"
 )
@@ -15,6 +16,7 @@ import (
 type bounds struct {
 	from, to segment.Pos // inclusive; zero: no bound
 	limit    int
+	since    time.Time      // earlier rows are omitted; zero: none are
 	token    *segment.Token // of from or after, to be held against the history
 	follow   bool
 }
@@ -41,6 +43,9 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 	}
 	if b, err = boundsOf(q, epoch); err != nil {
 		return b, err
+	}
+	if r.Method == http.MethodHead && !follow {
+		b.limit = 1
 	}
 	if b.follow = follow; follow && b.to != (segment.Pos{}) {
 		return b, fmt.Errorf("%w: give follow or to, not both: what is followed has no end", errBadRequest)
@@ -72,6 +77,15 @@ func boundsOf(q url.Values, epoch segment.Epoch) (b bounds, err error) {
 	}
 	if b.to != (segment.Pos{}) && b.to.Less(b.from) && q.Get("after") == "" {
 		return b, fmt.Errorf("%w: to=%d lies before from=%d", errBadRequest, b.to.Seq, b.from.Seq)
+	}
+	if text := q.Get("since"); text != "" {
+		if b.since, err = time.Parse(time.RFC3339Nano, text); err != nil {
+			ago, err := time.ParseDuration(text)
+			if err != nil || ago < 0 {
+				return b, fmt.Errorf("%w: since=%q: give a duration like 10m or an RFC 3339 time like 2026-01-02T15:04:05Z, with + written as %%2B", errBadRequest, text)
+			}
+			b.since = time.Now().Add(-ago)
+		}
 	}
 	if l := q.Get("limit"); l != "" {
 		if b.limit, err = strconv.Atoi(l); err != nil || b.limit < 1 {

@@ -63,15 +63,15 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if b.follow {
-		s.follow(w, r, &streamSource{server: s, name: stream}, b)
+		s.follow(w, r, &streamSource{server: s, name: stream, since: b.since}, b)
 		return
 	}
 	s.reading(func(w http.ResponseWriter, r *http.Request) {
 		s.servedBy(w, segment.Chain{Epoch: s.Epoch, Shard: segment.ShardOf(stream, max(s.Shards, 1))})
-		rows := coldload.Checked(s.rows(r.Context(), stream, b.from, b.to), b.token, func(tok segment.Token) error {
+		rows := coldload.Checked(s.rows(r.Context(), stream, b.from, b.cold()), b.token, func(tok segment.Token) error {
 			return s.Reader.Check(r.Context(), stream, tok)
 		})
-		s.stream(w, r, b.limit, rowSeq{rows: streamRows(stream, rows)})
+		s.stream(w, r, b.limit, rowSeq{rows: rows})
 	}).ServeHTTP(w, r)
 }
 
@@ -153,11 +153,11 @@ func checkName(stream string) error {
 // rows reads what is absorbed from the bucket, then what only this writer has yet.
 // Between the two, segments are absorbed and unlinked: then the reader goes back to the
 // bucket, which by then has everything below the first local seq.
-func (s *server) rows(ctx context.Context, stream string, from, to segment.Pos) iter.Seq2[coldload.Row, error] {
-	return func(yield func(coldload.Row, error) bool) {
-		rd := &mixed{server: s, stream: stream, next: from, to: to, yield: yield}
+func (s *server) rows(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.ShardRow, error] {
+	return func(yield func(coldload.ShardRow, error) bool) {
+		rd := &mixed{server: s, stream: stream, next: from, to: b.To, bounds: b, yield: bounded(b, yield)}
 		if err := rd.run(ctx); err != nil && !rd.over {
-			yield(coldload.Row{}, err)
+			yield(coldload.ShardRow{}, err)
 		}
 	}
 }
@@ -168,7 +168,8 @@ type mixed struct {
 	stream string
 	next   segment.Pos // the first position not delivered yet
 	to     segment.Pos
-	yield  func(coldload.Row, error) bool
+	bounds coldload.Bounds
+	yield  func(coldload.ShardRow, error) bool
 	over   bool // the caller's loop ended
 	known  bool // the catalog has the stream, or a row of it was delivered
 	// deleted is what the bucket said of a stream that was asked for from its first row on;
@@ -181,6 +182,7 @@ const maxTurns = 10
 
 func (m *mixed) run(ctx context.Context) error {
 	for range maxTurns {
+		trims := trimFilter{catalog: m.Catalog, liveAt: time.Now(), strict: true} // cold checks for trims
 		if err := m.cold(ctx); err != nil || m.over {
 			return err
 		}
@@ -190,7 +192,7 @@ func (m *mixed) run(ctx context.Context) error {
 		if err := m.begin(ctx); err != nil || m.over {
 			return err
 		}
-		err := m.deliver(m.local(ctx, m.stream, m.next, m.to))
+		err := m.deliver(trims.apply(ctx, streamRows(m.stream, m.local(ctx, m.stream, m.next, m.to))))
 		var notLocal *localtier.NotLocalError
 		switch {
 		case m.over:
@@ -252,7 +254,7 @@ func (m *mixed) cold(ctx context.Context) error {
 	if m.to != (segment.Pos{}) && m.to.Less(m.next) {
 		return nil // all delivered
 	}
-	err := m.deliver(m.Reader.Rows(ctx, m.stream, m.next, m.to))
+	err := m.deliver(streamRows(m.stream, coldRows(ctx, m.Reader, m.stream, m.next, m.bounds)))
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil
 	}
@@ -265,7 +267,7 @@ func (m *mixed) cold(ctx context.Context) error {
 }
 
 // deliver passes rows on until there are no more or the caller wants no more.
-func (m *mixed) deliver(rows iter.Seq2[coldload.Row, error]) error {
+func (m *mixed) deliver(rows iter.Seq2[coldload.ShardRow, error]) error {
 	for row, err := range rows {
 		if err != nil {
 			return err
@@ -274,7 +276,7 @@ func (m *mixed) deliver(rows iter.Seq2[coldload.Row, error]) error {
 			m.over = true
 			return nil
 		}
-		m.next, m.known = row.Pos().Next(), true
+		m.next, m.known = segment.Pos{Epoch: row.Epoch, Seq: row.Seq + 1}, true
 	}
 	return nil
 }

@@ -76,12 +76,12 @@ func (s *server) table() []route {
 	}
 	return s.without([]route{
 		unary("POST", rowsPattern, ScopeAppend, s.append, "ack", "producer", "sequence"),
-		rows("GET", rowsPattern, s.read, "from", "after", "to", "limit", "follow"),
+		rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "limit", "follow"),
 		unary("POST", streamPattern+"/trim", ScopeAdmin, s.trim),
 		unary("DELETE", streamPattern, ScopeAdmin, s.remove),
 		giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit")),
 		unary("GET", "/v1/shards", ScopeRead, s.served),
-		rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "limit", "follow", "epoch"),
+		rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "limit", "follow", "epoch"),
 		onShard("GET", shardPattern+"/consumers", ScopeRead, s.listConsumers),
 		onShard("GET", consumerPattern, ScopeRead, s.getConsumer),
 		onShard("PUT", consumerPattern, ScopeRead, s.putConsumer, "after"),

@@ -44,8 +44,13 @@ type ShardSource struct {
 // does not change with the place it is answered from. The last pair carries an error if
 // the read could not be completed.
 func (src ShardSource) Rows(ctx context.Context, chain segment.Chain, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error] {
+	return src.RowsWithin(ctx, chain, from, coldload.Bounds{To: segment.Pos{Epoch: chain.Epoch, Seq: to}})
+}
+
+// RowsWithin is Rows with a row limit and a time bound.
+func (src ShardSource) RowsWithin(ctx context.Context, chain segment.Chain, from segment.Seq, b coldload.Bounds) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
-		rd := &shardReading{ShardSource: src, chain: chain, next: from, to: to, yield: yield}
+		rd := &shardReading{ShardSource: src, chain: chain, next: from, to: b.To.Seq, bounds: b, yield: bounded(b, yield)}
 		if err := rd.run(ctx); err != nil && !rd.over {
 			yield(coldload.ShardRow{}, err)
 		}
@@ -59,11 +64,8 @@ type shardReading struct {
 	next, to segment.Seq // the first seq not dealt with yet; 0: no bound
 	yield    func(coldload.ShardRow, error) bool
 	over     bool
-	live     liveFrom
+	bounds   coldload.Bounds
 }
-
-// maxLive bounds the streams that one read remembers.
-const maxLive = 50_000
 
 func (r *shardReading) run(ctx context.Context) error {
 	if r.next == 0 {
@@ -85,7 +87,9 @@ func (r *shardReading) run(ctx context.Context) error {
 			if err := r.bucket(ctx, notLocal.First); err != nil || r.over {
 				return err
 			}
-			r.next = max(r.next, notLocal.First)
+			if r.next = max(r.next, notLocal.First); r.to != 0 && r.next > r.to {
+				return nil
+			}
 		case errors.Is(err, localtier.ErrNotOwner):
 			return r.bucket(ctx, 0)
 		default:
@@ -97,15 +101,12 @@ func (r *shardReading) run(ctx context.Context) error {
 
 // local delivers what the owner's files have.
 func (r *shardReading) local(ctx context.Context) error {
-	for row, err := range r.Local.ReadShard(ctx, r.chain.Shard, r.next, r.to) {
+	trims := trimFilter{catalog: r.Catalog}
+	for row, err := range trims.apply(ctx, localShardRows(ctx, r.Local, r.chain, r.next, r.to)) {
 		if err != nil {
 			return err
 		}
-		live, err := r.live.of(ctx, r.Catalog, r.chain, row.Stream)
-		if err != nil {
-			return err
-		}
-		if row.Seq >= live && !r.yield(coldload.ShardRow{Stream: row.Stream, Epoch: r.chain.Epoch, Row: row.Row}, nil) {
+		if !r.yield(row, nil) {
 			r.over = true
 			return nil
 		}
@@ -116,7 +117,11 @@ func (r *shardReading) local(ctx context.Context) error {
 
 // bucket delivers what is absorbed, up to before end (0: all of it).
 func (r *shardReading) bucket(ctx context.Context, end segment.Seq) error {
-	for row, err := range r.Cold.Scan(ctx, r.chain, r.next) {
+	b := r.bounds
+	if end != 0 && (r.to == 0 || end <= r.to) {
+		b.To.Seq = end - 1
+	}
+	for row, err := range coldScan(ctx, r.Cold, r.chain, r.next, b) {
 		switch {
 		case err != nil:
 			return r.within(err, end)
@@ -151,35 +156,13 @@ func (r *shardReading) within(err error, end segment.Seq) error {
 	return err
 }
 
-// liveFrom remembers where streams of a chain live from.
-type liveFrom struct {
-	off  bool // nothing is given up
-	seqs map[string]segment.Seq
-}
-
-// of is the first seq of a stream that no trim gave up. A stream that nothing is
-// absorbed of was never trimmed.
-func (l *liveFrom) of(ctx context.Context, cat ShardCatalog, c segment.Chain, stream string) (segment.Seq, error) {
-	if l.off {
-		return 0, nil
+// localShardRows yields the rows in an owner's files, trimmed ones included.
+func localShardRows(ctx context.Context, log ShardLog, c segment.Chain, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error] {
+	return func(yield func(coldload.ShardRow, error) bool) {
+		for row, err := range log.ReadShard(ctx, c.Shard, from, to) {
+			if !yield(coldload.ShardRow{Stream: row.Stream, Epoch: c.Epoch, Row: row.Row}, err) {
+				return
+			}
+		}
 	}
-	if live, ok := l.seqs[stream]; ok {
-		return live, nil
-	}
-	s, err := cat.Stream(ctx, stream)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return 0, fmt.Errorf("read chain %s: stream %q: %w", c, stream, err)
-	}
-	live := segment.Seq(0)
-	switch {
-	case s.LiveFrom.Epoch == c.Epoch:
-		live = s.LiveFrom.Seq
-	case s.LiveFrom.Epoch > c.Epoch:
-		live = ^segment.Seq(0)
-	}
-	if l.seqs == nil || len(l.seqs) >= maxLive {
-		l.seqs = map[string]segment.Seq{}
-	}
-	l.seqs[stream] = live
-	return live, nil
 }

@@ -66,12 +66,12 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, c segment.Cha
 		return fmt.Errorf("%w: the token is of another epoch than the shard's %d: give epoch=", errBadRequest, c.Epoch)
 	}
 	if b.follow {
-		s.follow(w, r, &chainSource{server: s, of: c}, b)
+		s.follow(w, r, &chainSource{server: s, of: c, since: b.since}, b)
 		return nil
 	}
 	s.reading(func(w http.ResponseWriter, r *http.Request) {
 		s.servedBy(w, c)
-		rows := coldload.Checked(s.source(c).Rows(r.Context(), c, b.from.Seq, b.to.Seq), b.token, func(tok segment.Token) error {
+		rows := coldload.Checked(s.source(c).RowsWithin(r.Context(), c, b.from.Seq, b.cold()), b.token, func(tok segment.Token) error {
 			return s.Reader.CheckShard(r.Context(), c.Shard, tok)
 		})
 		s.stream(w, r, b.limit, rowSeq{rows: rows})
