@@ -34,6 +34,7 @@ type auditorFlags struct {
 	config      auditor.Config
 	room        *rewriteRoom // nil: no disk is looked at
 	given       func(name string) bool
+	clock       func() time.Time
 }
 
 func (f *auditorFlags) register(fs *pflag.FlagSet) {
@@ -51,7 +52,7 @@ func (f *auditorFlags) register(fs *pflag.FlagSet) {
 	fs.DurationVar(&f.gcMaxAge, "gc-max-age", auditor.DefaultGCMaxAge, "rewrite an object once it has held deleted rows for this long, however few; 0 rewrites at once")
 	fs.DurationVar(&f.config.Lease, "auditor-lease", auditor.DefaultLease, "how long an auditor that was lost keeps its markers, and its share of the budgets; the same for all")
 	fs.DurationVar(&f.settleLease, "settle-lease", settle.DefaultLease, "how long a mover that was lost keeps its chain or marker")
-	f.given = fs.Changed
+	f.given, f.clock = fs.Changed, time.Now
 }
 
 // leastBudget keeps a batch above a megabyte with usual margins; what a job needs at least
@@ -147,7 +148,7 @@ func (f *auditorFlags) seed(ctx context.Context, cat catalog.Deployment, log *sl
 			return fmt.Errorf("--%s: %w", m.flag, err)
 		}
 		if have.Value != m.want {
-			log.Warn("the catalog's setting stands, the flag only seeds it", "flag", m.flag, "given", m.want, "stands", have.Value)
+			log.Warn("flag ignored because the grace is already set in the catalog; change it with strandline grace", "flag", m.flag, "given", m.want, "stands", have.Value)
 		}
 	}
 	return nil
@@ -157,20 +158,20 @@ func (f *auditorFlags) seed(ctx context.Context, cat catalog.Deployment, log *sl
 func (f *auditorFlags) build(t *tier, log *slog.Logger) (*auditor.Auditor, error) {
 	id := uuid.NewString()
 	budget, err := auditor.NewBudget(auditor.BudgetDeps{
-		ID: id, Catalog: t.catalog, Clock: time.Now, Lease: f.config.Lease, Movers: f.config.Movers(),
+		ID: id, Catalog: t.catalog, Clock: f.clock, Lease: f.config.Lease, Movers: f.config.Movers(),
 	}, auditor.Limits{Bytes: int64(f.budgetBytes), Requests: f.budgetReqs})
 	if err != nil {
 		return nil, err
 	}
 	settler, err := settle.New(settle.Deps{
-		Catalog: t.catalog, Classes: t.classes, Clock: time.Now, Logger: log,
+		Catalog: t.catalog, Classes: t.classes, Clock: f.clock, Logger: log,
 		NewNonce: uuid.NewString, NewUUID: newUUID, Budget: budget, Trace: t.watch.Jobs(),
 	}, f.settling())
 	if err != nil {
 		return nil, err
 	}
 	deps := auditor.Deps{
-		ID: id, Catalog: t.catalog, Classes: t.classes, Settler: settler, Budget: budget, Logger: log, Clock: time.Now,
+		ID: id, Catalog: t.catalog, Classes: t.classes, Settler: settler, Budget: budget, Logger: log, Clock: f.clock,
 	}
 	if t.watch != nil {
 		deps.Around = t.watch.Duty
