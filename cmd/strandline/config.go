@@ -174,7 +174,7 @@ func derivedOf(flags *pflag.FlagSet) []derived {
 	say := func(d time.Duration) string { return d.String() }
 	return []derived{
 		{"plan TTL", say(m.PlanTTL()), "half of the read grace that is in the catalog"},
-		{"footer lifetime", say(m.FooterLife()), "that of the plan which named it"},
+		{"footer lifetime", say(m.FooterLife()), "fixed, because objects are immutable"},
 		{"job deadline", say(m.JobDeadline()), "half of the orphan grace that is in the catalog"},
 	}
 }

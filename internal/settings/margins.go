@@ -19,8 +19,8 @@ type Margins struct {
 // PlanTTL is how long a reader may rely on a plan: what it names stands twice as long.
 func (m Margins) PlanTTL() time.Duration { return m.ReadGrace / 2 }
 
-// FooterLife is how long a reader keeps a footer: no longer than the plan that named it.
-func (m Margins) FooterLife() time.Duration { return m.PlanTTL() }
+// FooterLife is how long a reader keeps a footer, at any grace.
+func (m Margins) FooterLife() time.Duration { return 5 * time.Minute }
 
 // JobDeadline is how long a mover may work from its announce: it has given up long before
 // the judge comes for its output.
