@@ -117,7 +117,9 @@ func TestDeletedRowsLeaveTheBucket(t *testing.T) {
 		"no record": func(e *erasure, c *auditor.Config) {
 			e.dropRecords()
 			e.Clock.Advance(24 * time.Hour)
-			e.audit(*c)
+			if dead := e.audit(*c).Dead; dead.Bytes < 100 {
+				e.T.Errorf("the scan found %+v", dead)
+			}
 			e.Clock.Advance(auditor.DefaultGCMaxAge)
 		},
 		"purge":                func(e *erasure, _ *auditor.Config) { e.purge("gone") },

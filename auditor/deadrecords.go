@@ -19,6 +19,9 @@ import (
 // or reap-check that found the rows, outside its transaction. If the process dies in
 // between, the periodic scan (deadscan.go) writes them.
 
+// unmeasured is the size recorded for dead bytes that are known only to exist.
+const unmeasured = 1
+
 // deadFinding is what one observation adds to an object's record.
 type deadFinding struct {
 	added   int64 // bytes that died since the record was written

@@ -24,6 +24,8 @@ const (
 	scanPage = 1000
 	// scanRetry is the longest pause after a scan that failed.
 	scanRetry = time.Hour
+	// slotSamples is how many footers are read to size the dead bytes in a chain's slots.
+	slotSamples = 32
 )
 
 // scanIfDue runs the scan once per day, or per GCMaxAge if that is shorter, across all
@@ -53,11 +55,13 @@ func (a *Auditor) scanIfDue(ctx context.Context) error {
 }
 
 func (a *Auditor) scanDead(ctx context.Context, renew func() error) error {
-	spans, err := a.allDeletions(ctx)
+	liveFrom := map[string]segment.Pos{}
+	spans, err := a.allDeletions(ctx, liveFrom)
 	if err != nil || len(spans) == 0 {
 		return err
 	}
 	_, failed := a.recordSlots(ctx, spans, false)
+	failed = cmp.Or(failed, a.measureSlots(ctx, liveFrom))
 	for _, prefix := range []string{segment.ObjPrefix, segment.PackPrefix} {
 		err := a.eachObject(ctx, prefix, func(page []catalog.LiveRef) error {
 			page = slices.DeleteFunc(page, func(r catalog.LiveRef) bool { return len(spans[r.Chain]) == 0 || !mayHoldDead(&r) })
@@ -71,8 +75,9 @@ func (a *Auditor) scanDead(ctx context.Context, renew func() error) error {
 	return failed
 }
 
-// allDeletions returns how far trims, deletes and retention reach in each chain.
-func (a *Auditor) allDeletions(ctx context.Context) (map[segment.Chain][]deadSpan, error) {
+// allDeletions returns how far trims, deletes and retention reach in each chain, and adds
+// the trimmed streams to liveFrom.
+func (a *Auditor) allDeletions(ctx context.Context, liveFrom map[string]segment.Pos) (map[segment.Chain][]deadSpan, error) {
 	rows, err := a.Catalog.Chains(ctx)
 	if err != nil {
 		return nil, err
@@ -88,11 +93,70 @@ func (a *Auditor) allDeletions(ctx context.Context) (map[segment.Chain][]deadSpa
 		if err == nil {
 			err = l.addSpans(ctx, spans, page)
 		}
+		for i := range page {
+			if page[i].LiveFrom != (segment.Pos{}) {
+				liveFrom[page[i].Name] = page[i].LiveFrom
+			}
+		}
 		if err != nil || len(page) < scanPage {
 			return spans, err
 		}
 		after = page[len(page)-1].Name
 	}
+}
+
+// measureSlots sizes the first slot record of each chain, if it was written after the refs
+// of its rows were gone.
+func (a *Auditor) measureSlots(ctx context.Context, liveFrom map[string]segment.Pos) error {
+	records, err := catalog.DeadObjects(ctx, a.Catalog, segment.SegPrefix)
+	if err != nil || len(records) == 0 || len(liveFrom) == 0 {
+		return err
+	}
+	epochs, err := a.Catalog.Topologies(ctx)
+	if err != nil {
+		return err
+	}
+	classes := map[segment.Epoch]segment.Class{}
+	for i := range epochs {
+		classes[epochs[i].Epoch] = epochs[i].Class
+	}
+	var previous segment.Chain
+	for i := range records {
+		last, err := segment.ParseKey(records[i].Key)
+		if err == nil && last.Chain != previous && records[i].Bytes == unmeasured {
+			err = a.sampleSlots(ctx, last, classes[last.Chain.Epoch], liveFrom)
+		}
+		if err != nil {
+			return err
+		}
+		previous = last.Chain
+	}
+	return nil
+}
+
+// sampleSlots extrapolates from evenly spaced slots, counting back from last.
+func (a *Auditor) sampleSlots(ctx context.Context, last segment.Key, class segment.Class, liveFrom map[string]segment.Pos) error {
+	row, err := a.Catalog.Chain(ctx, last.Chain)
+	if err != nil || row.Condemned > last.ID {
+		return err
+	}
+	slots := last.ID - row.Condemned + 1
+	stride := (slots + slotSamples - 1) / slotSamples
+	var f deadFinding
+	for back := segment.ID(0); back < slots; back += stride {
+		store, err := a.footerStore(ctx, class)
+		if err != nil {
+			return err
+		}
+		stored, err := probe.StoredBefore(ctx, store, segment.SlotKey(last.Chain, last.ID-back), liveFrom)
+		if err != nil && !segment.IsStructural(err) { // a void slot may have no footer
+			return err
+		}
+		for _, n := range stored {
+			f.atLeast += n * int64(min(stride, slots-back))
+		}
+	}
+	return a.recordDead(ctx, last.String(), f)
 }
 
 // mayHoldDead rules out stream objects that begin at a live row or that are waiting for

@@ -80,7 +80,7 @@ func (d *deletions) RetireRefs(ctx context.Context, refs []catalog.Ref) (int, er
 func (d *deletions) cut(r *catalog.Ref, bytes int64) {
 	if r.Kind != catalog.RefLost {
 		f := d.objects[r.Key]
-		f.atLeast = max(f.atLeast, bytes, 1)
+		f.atLeast = max(f.atLeast, bytes, unmeasured)
 		d.objects[r.Key] = f
 	}
 }
@@ -118,7 +118,7 @@ func (a *Auditor) recordSlots(ctx context.Context, spans map[segment.Chain][]dea
 		id, bytes, err := a.lastSlotWith(ctx, c, spans[c])
 		if err == nil && id != 0 {
 			stored = true
-			err = a.recordDead(ctx, segment.SlotKey(c, id), deadFinding{added: bytes, atLeast: 1, purge: purge})
+			err = a.recordDead(ctx, segment.SlotKey(c, id), deadFinding{added: bytes, atLeast: unmeasured, purge: purge})
 		}
 		if err != nil {
 			return false, err
