@@ -29,7 +29,9 @@ type shardLog struct {
 	now     func() time.Time
 	cut     func(Step) error
 	trace   func(context.Context, Traced) (context.Context, func(error)) // nil: none
-	corrupt atomic.Int64                                                 // finds of damage in local files
+
+	onRetry func(producer string, rows int) // may be nil
+	corrupt atomic.Int64                    // finds of damage in local files
 
 	// Set while opening, read-only after.
 	wal   *wal.Log
@@ -127,7 +129,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 	s := &shardLog{
 		chain: chain, dir: filepath.Join(o.Dir, chain.String()), cfg: o.Config,
 		catalog: o.Catalog, bucket: b, address: o.Address, steal: o.Steal,
-		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace,
+		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry,
 	}
 	s.lease = lease{life: o.Config.LeaseTime, now: o.Now}
 	s.progress.changed = make(chan struct{})

@@ -135,6 +135,9 @@ func (s *shardLog) appendAgain(ctx context.Context, p Producer, rows int, ack Ac
 	if err := s.acknowledge(ctx, end, ack); err != nil {
 		return Result{}, err
 	}
+	if s.onRetry != nil {
+		s.onRetry(p.ID, int(last.Last-last.First)+1) //nolint:gosec // the rows of one frame
+	}
 	return s.result(last.First, last.Last), nil
 }
 
