@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -208,7 +209,7 @@ func (w *walk) keyed(ctx context.Context, at place) iter.Seq2[keyedRefs, error] 
 		var after *catalog.Ref
 		var group keyedRefs
 		for {
-			page, err := w.cat.RefsByKey(ctx, after, w.cfg.Page)
+			page, next, err := w.refsAfter(ctx, after, len(group.refs) >= manyRefs && group.key == after.Key)
 			if err != nil {
 				yield(keyedRefs{}, fmt.Errorf("read refs: %w", err))
 				return
@@ -230,16 +231,39 @@ func (w *walk) keyed(ctx context.Context, at place) iter.Seq2[keyedRefs, error] 
 				}
 				group.refs = append(group.refs, page[i])
 			}
-			if len(page) < w.cfg.Page {
+			if after = next; after == nil {
 				break
 			}
-			after = &page[len(page)-1].Ref
 		}
 		if group.refs != nil {
 			yield(group, nil)
 		}
 	}
 }
+
+// manyRefs is the number of an object's refs after which the rest is read in one query.
+// PostgreSQL sorts all refs of an object for every page, which would be quadratic, and the
+// walk holds them all in memory anyway.
+const manyRefs = 1000
+
+// refsAfter returns the next page of refs, or with restOfKey all remaining refs of after's
+// object, and the position to continue from; nil at the end.
+func (w *walk) refsAfter(ctx context.Context, after *catalog.Ref, restOfKey bool) ([]catalog.LiveRef, *catalog.Ref, error) {
+	if restOfKey && after.StreamID != pastAllStreams {
+		refs, err := w.cat.Liveness(ctx, after.Key)
+		refs = slices.DeleteFunc(refs, func(r catalog.LiveRef) bool {
+			return r.StreamID < after.StreamID || r.StreamID == after.StreamID && !after.FirstPos().Less(r.FirstPos())
+		})
+		return refs, &catalog.Ref{Key: after.Key, StreamID: pastAllStreams}, err
+	}
+	page, err := w.cat.RefsByKey(ctx, after, w.cfg.Page)
+	if err != nil || len(page) < w.cfg.Page {
+		return page, nil, err
+	}
+	return page, &page[len(page)-1].Ref, nil
+}
+
+const pastAllStreams = math.MaxInt64
 
 // mine says whether a ref names an object of the class being walked, and counts it.
 func (w *walk) mine(ref *catalog.LiveRef, at place) (bool, error) {

@@ -1,7 +1,9 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
+	"sort"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
@@ -19,11 +21,8 @@ func coverage(f *segment.Footer, ref *catalog.Ref) string {
 	var first, last segment.Seq
 	var only *segment.Chunk
 	found, cut := 0, false
-	for i := range f.Chunks {
+	for i := firstChunk(f, ref); i < len(f.Chunks) && overlaps(&f.Chunks[i], ref); i++ {
 		c := &f.Chunks[i]
-		if !overlaps(c, ref) {
-			continue
-		}
 		if found == 0 {
 			first, only = c.First, c
 		}
@@ -46,6 +45,15 @@ func coverage(f *segment.Footer, ref *catalog.Ref) string {
 		return fmt.Sprintf("its footer says %d rows of sum %016x, the ref %d of %016x", rows, sum, ref.Rows, ref.RowSum)
 	}
 	return misplaced(ref, found, only)
+}
+
+// firstChunk is the index of the first chunk that does not end before the ref. The footer's
+// decoder guarantees the order by stream, epoch and rows.
+func firstChunk(f *segment.Footer, ref *catalog.Ref) int {
+	return sort.Search(len(f.Chunks), func(i int) bool {
+		c := &f.Chunks[i]
+		return cmp.Or(cmp.Compare(c.Stream, ref.Stream), cmp.Compare(c.Epoch, ref.Epoch), cmp.Compare(c.Last, ref.First)) >= 0
+	})
 }
 
 func overlaps(c *segment.Chunk, ref *catalog.Ref) bool {

@@ -56,6 +56,11 @@ func (w *walk) dig(ctx context.Context, at place, f *segment.Footer, refs []cata
 }
 
 func (w *walk) digAll(ctx context.Context, at place, d *digging) error {
+	memory := deepMemory(d.footer)
+	if err := w.decoding.Acquire(ctx, memory); err != nil {
+		return err
+	}
+	defer w.decoding.Release(memory)
 	for from := 0; from < len(d.footer.Chunks); {
 		to := d.group(from)
 		if to == from {
@@ -68,6 +73,16 @@ func (w *walk) digAll(ctx context.Context, at place, d *digging) error {
 		from = to
 	}
 	return nil
+}
+
+// deepMemory estimates the buffers that verifying an object needs: one read and one
+// decompressed chunk.
+func deepMemory(f *segment.Footer) int64 {
+	var stored, raw int64
+	for i := range f.Chunks {
+		stored, raw = stored+f.Chunks[i].Stored, max(raw, f.Chunks[i].Raw)
+	}
+	return min(min(stored, max(deepRead, raw))+raw, deepBytes)
 }
 
 // group is how far chunks from one on are needed and fit one read; none if that one is
@@ -126,6 +141,9 @@ func (w *walk) digGroup(ctx context.Context, at place, d *digging, from, to int)
 	}
 	w.add(func(r *Report) { r.Chunks, r.ChunkBytes = r.Chunks+int64(to-from), r.ChunkBytes+end-begin })
 	for i := range chunks {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		c := &chunks[i]
 		if err := d.decode(from+i, body[c.Offset-begin:c.End()-begin]); err != nil {
 			d.fail(from+i, fmt.Sprintf("chunk at byte %d: %v", c.Offset, err))

@@ -10,6 +10,7 @@
 //	chains.go     what a chain's row may not say: cursors, watermark, consumers
 //	bucket.go     listing, refs and slot rows merged by key
 //	footers.go    what a named object holds, against its refs (I2); damage, or a rotten copy
+//	elsewhere.go  whether another bucket of the set has the rows of a faulty object
 //	coverage.go   a footer against a ref
 //	deep.go       and every chunk, read and decoded
 //	unreadable.go what cannot be read while its bucket answers: told apart, and passed

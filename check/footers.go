@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
-	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -51,43 +50,42 @@ func (w *walk) named(ctx context.Context, at place, f seen) error {
 	if refs, err = w.cat.Liveness(ctx, f.key); err != nil {
 		return err
 	}
+	// A ref that was retired, repointed or trimmed meanwhile has no readers.
+	live := make(map[refID]*catalog.LiveRef, len(refs))
+	for i := range refs {
+		if !refs[i].Dead(refs[i].LiveFrom) {
+			live[refIDOf(&refs[i])] = &refs[i]
+		}
+	}
 	var stand []fault
 	for _, bad := range faults {
 		if bad.ref == nil {
 			stand = append(stand, bad)
-		} else if bad.ref = sameRef(refs, bad.ref); bad.ref != nil {
+		} else if now := live[refIDOf(bad.ref)]; now != nil && now.Same(&bad.ref.Ref) {
+			bad.ref = now
 			stand = append(stand, bad)
 		}
 	}
 	return w.tell(ctx, at, f, stand)
 }
 
-// sameRef is the ref as it is now, or nil: retired, repointed, or wholly given up, so
-// that nobody may read it.
-func sameRef(now []catalog.LiveRef, ref *catalog.LiveRef) *catalog.LiveRef {
-	for i := range now {
-		if now[i].Same(&ref.Ref) && !now[i].Dead(now[i].LiveFrom) {
-			return &now[i]
-		}
-	}
-	return nil
-}
-
 // tell tells damage from a rotten copy: rows that another bucket of the set serves
 // are not lost. What no bucket serves is told once, of the one that decides.
 func (w *walk) tell(ctx context.Context, at place, f seen, faults []fault) error {
+	copies, err := w.searchCopies(ctx, at, f.slot, faults)
+	if err != nil {
+		return err
+	}
 	told := false
 	for _, bad := range faults {
 		if bad.ref == nil {
 			w.rotten(RottenItem{Key: f.key, Bucket: at.store.Name(), Why: bad.why + noOwner})
 			continue
 		}
-		sound, err := w.soundElsewhere(ctx, at, bad.ref, f.slot)
+		sound := copies.validIn[refIDOf(bad.ref)]
 		switch {
-		case errors.Is(err, errPassed):
+		case sound == "" && copies.unreadable[refIDOf(bad.ref)]:
 			w.unreadable(UnreadableItem{Key: f.key, Bucket: at.store.Name(), Why: bad.why + "; whether another bucket of its set has the rows could not be read"})
-		case err != nil:
-			return err
 		case sound != "" && !told:
 			told = true
 			w.rotten(RottenItem{Key: f.key, Bucket: at.store.Name(), Why: bad.why, SoundIn: sound})
@@ -96,30 +94,6 @@ func (w *walk) tell(ctx context.Context, at place, f seen, faults []fault) error
 		}
 	}
 	return nil
-}
-
-// soundElsewhere names another bucket of the set that has the ref's rows whole, read and
-// decoded; empty: none. errPassed: none that could be read, and one that could not.
-func (w *walk) soundElsewhere(ctx context.Context, at place, ref *catalog.LiveRef, slot *catalog.SlotRow) (string, error) {
-	var unread error
-	for i, store := range w.classes[at.class] {
-		if store == at.store {
-			continue
-		}
-		other := place{at.class, store, i == 0}
-		faults, err := w.look(ctx, other, []catalog.LiveRef{*ref}, slot, true)
-		if errors.Is(err, errPassed) {
-			unread = err
-			continue
-		}
-		if err != nil {
-			return "", err
-		}
-		if !slices.ContainsFunc(faults, func(f fault) bool { return f.ref != nil }) {
-			return store.Name(), nil
-		}
-	}
-	return "", unread
 }
 
 // inspect is look that goes on past what cannot be read, and of which an object that is missing in a bucket for copies is no
@@ -157,6 +131,9 @@ func (w *walk) look(ctx context.Context, at place, refs []catalog.LiveRef, slot 
 	w.add(func(r *Report) { r.Footers++ })
 	var faults []fault
 	for i := range refs {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
 		ref := &refs[i]
 		if ref.Dead(ref.LiveFrom) {
 			continue // retired soon: nobody may read it

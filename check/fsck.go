@@ -52,9 +52,9 @@ type Config struct {
 	Progress func(objects, bytes int64)
 }
 
-// deepAtOnce bounds the objects that are read whole at once: each takes up to the raw
-// bytes of a chunk and a read of chunks, some 72 MiB.
-const deepAtOnce = 3
+// deepBytes bounds the buffers of the objects whose chunks are verified at once: two objects
+// with the largest chunks, or as many small ones as Config.Concurrency allows.
+const deepBytes = 2 * (segment.ChunkRawMax + deepRead)
 
 // refsAtOnce bounds the refs held by looks under way: a slot may have 50,000.
 const refsAtOnce = 100_000
@@ -67,9 +67,6 @@ func (c Config) withDefaults() Config {
 		c.MaxFindings = 10_000
 	}
 	c.Concurrency = max(c.Concurrency, 1)
-	if c.Deep {
-		c.Concurrency = min(c.Concurrency, deepAtOnce)
-	}
 	return c
 }
 
@@ -79,7 +76,7 @@ func Fsck(ctx context.Context, cat Catalog, classes objstore.Classes, cfg Config
 	w := &walk{
 		cat: cat, classes: classes, cfg: cfg, report: &Report{Garbage: []GarbageItem{}, Damage: []DamageItem{}},
 		passed: map[string]bool{},
-		held:   semaphore.NewWeighted(refsAtOnce),
+		held:   semaphore.NewWeighted(refsAtOnce), decoding: semaphore.NewWeighted(deepBytes),
 	}
 	steps := []func(context.Context) error{w.begin, w.heads, w.chainRows, w.buckets, w.uploads, w.streams, w.reclaims}
 	if cfg.Settled {
@@ -96,18 +93,19 @@ func Fsck(ctx context.Context, cat Catalog, classes objstore.Classes, cfg Config
 
 // walk is one run of Fsck.
 type walk struct {
-	cat     Catalog
-	classes objstore.Classes
-	cfg     Config
-	mu      sync.Mutex // report, while objects are looked into at once
-	report  *Report
-	passed  map[string]bool     // under mu: what was told as unreadable
-	held    *semaphore.Weighted // refs of looks under way
-	now     time.Time
-	grace   time.Duration // orphan grace
-	chains  map[segment.Chain]catalog.ChainRow
-	epochs  map[segment.Epoch]segment.Class
-	settles map[segment.Epoch]bool
+	cat      Catalog
+	classes  objstore.Classes
+	cfg      Config
+	mu       sync.Mutex // report, while objects are looked into at once
+	report   *Report
+	passed   map[string]bool     // under mu: what was told as unreadable
+	held     *semaphore.Weighted // refs of looks under way
+	decoding *semaphore.Weighted // bytes, up to deepBytes
+	now      time.Time
+	grace    time.Duration // orphan grace
+	chains   map[segment.Chain]catalog.ChainRow
+	epochs   map[segment.Epoch]segment.Class
+	settles  map[segment.Epoch]bool
 }
 
 func (w *walk) begin(ctx context.Context) error {
