@@ -13,11 +13,18 @@ type StandingSlot struct {
 	Marker Marker
 }
 
-// MaxWindowRefs is how many live refs a window may hold before one more slot or pack
-// begins in it. What a rewrite keeps in memory follows its refs, not its bytes: measured,
-// some 3.4 kB a ref (refs, runs, sources, the commit), so 0.7 GB for these, and a slot has
-// at most 50,000 streams more. Options of an implementation lower it for tests.
-const MaxWindowRefs = 200_000
+// Limits on the live refs that a window may hold before one more slot or pack begins in it.
+// The memory of a rewrite follows its refs, about 3 kB each, and a slot adds at most 50,000.
+// Options of an implementation lower both defaults for tests.
+const (
+	// DefaultWindowRefs limits a window of slots.
+	DefaultWindowRefs = 50_000
+	// DefaultPackWindowRefs limits a window of packs. It exceeds the size of any pack made
+	// from a window of slots, so that all of those can be merged.
+	DefaultPackWindowRefs = 100_000
+	// MaxWindowRefs is an upper bound of both limits.
+	MaxWindowRefs = 200_000
+)
 
 // MaxWindowSlots bounds a window of empty slots, which no bytes bound.
 const MaxWindowSlots = 10_000
@@ -99,7 +106,7 @@ type Rewriter interface {
 	ReleaseDuty(ctx context.Context, h Holder) error
 	// Window returns the earliest run of consecutive slots whose settle markers stand
 	// and are due, up to maxBytes (at least one), with their live refs. It ends before the
-	// first slot whose live refs begin behind MaxWindowRefs others; the next window begins
+	// first slot whose live refs begin behind DefaultWindowRefs others; the next window begins
 	// there.
 	Window(ctx context.Context, c segment.Chain, maxBytes int64) (Window, error)
 	// Announce writes the intent and arms the orphan judge for it, one orphan grace
@@ -122,7 +129,7 @@ type Rewriter interface {
 	ResolveSettled(ctx context.Context, c segment.Chain, markers []MarkerRef) (resolved int, err error)
 	// PackWindow returns the earliest packs of a chain's generation that live refs name, at
 	// most packs of them, with all live refs that name them. It ends with the pack that
-	// reaches MaxWindowRefs. A pack that reaches them by itself is as large as a pack may
+	// reaches DefaultPackWindowRefs. A pack that reaches them by itself is as large as a pack may
 	// be: it is passed over, and in no window.
 	PackWindow(ctx context.Context, c segment.Chain, generation uint32, packs int) (PackWindow, error)
 }
@@ -132,7 +139,7 @@ type PackWindow struct {
 	Chain ChainRow
 	Now   time.Time
 	Packs []string // keys, in order of their first slots
-	// Passed are those passed over, for they name MaxWindowRefs streams or more.
+	// Passed are those passed over, for they name DefaultPackWindowRefs streams or more.
 	Passed []string
 	Refs   []Ref // at or above live_from, by (stream, first)
 	// LiveFrom is the effective one of every stream in Refs, by stream id.

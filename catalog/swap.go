@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/strandline/strandline/segment"
 )
@@ -82,6 +83,14 @@ func PlanSwaps(r *Rewrite, live []segment.Pos, found int, standing func(stream i
 
 // SwapRefs sums swaps up: what the commit says, the refs that go, and those that come.
 func SwapRefs(swaps []Swap) (out Rewritten, gone, come []Ref) {
+	var retired, committed int
+	for i := range swaps {
+		retired += len(swaps[i].Retired)
+		if swaps[i].Committed != nil {
+			committed++
+		}
+	}
+	gone, come, out.Committed = slices.Grow(gone, retired+committed), slices.Grow(come, committed), slices.Grow(out.Committed, committed)
 	for i := range swaps {
 		sw := &swaps[i]
 		gone = append(gone, sw.Sources()...)

@@ -47,7 +47,7 @@ func (m *mover) runs(ctx context.Context, a *announced, d *durable) ([]catalog.R
 	for _, f := range d.failed {
 		out[f.member] = true
 	}
-	var runs []catalog.Run
+	runs := make([]catalog.Run, 0, len(a.job.members))
 	var failed []failure
 	for _, mem := range a.job.members {
 		if out[mem] {

@@ -38,7 +38,8 @@ const (
 	DefaultFetchBytes = 96 << 20
 	// DefaultWorkBytes is one largest chunk.
 	DefaultWorkBytes = segment.ChunkRawMax
-	// DefaultFetches in flight are enough to hide a bucket's first byte.
+	// DefaultFetches is how many source GETs of the largest size are in flight by default.
+	// Smaller ones share the same bytes, up to smallFetches at once.
 	DefaultFetches = 4
 )
 
@@ -48,6 +49,8 @@ const (
 	// windowBytes is the most that one GET asks for, a chunk at least: a usual slot
 	// comes with one request, and a spooled one never stands in memory as a whole.
 	windowBytes = 16 << 20
+	// smallFetches in flight read about 1,200 small slots per second at 25 ms per GET.
+	smallFetches = 32
 	// copyRunMax is the longest run of chunks that one request copies within the store:
 	// some 16 requests a GB, each done within any time-out, and several side by side.
 	copyRunMax = 64 << 20
@@ -84,7 +87,7 @@ type Config struct {
 	WorkBytes       int64  // raw bytes being encoded at once
 	Workers         int    // encoders; default GOMAXPROCS
 	Outputs         int    // outputs under way at once; default Workers+1
-	Fetches         int    // source GETs in flight
+	Fetches         int    // source GETs in flight; default: by their size, see DefaultFetches
 	Writer          string // version in the footers; default "strandline"
 }
 
@@ -103,7 +106,6 @@ func (c Config) withDefaults() Config {
 	c.WorkBytes = cmp.Or(c.WorkBytes, DefaultWorkBytes)
 	c.Workers = cmp.Or(c.Workers, runtime.GOMAXPROCS(0))
 	c.Outputs = cmp.Or(c.Outputs, c.Workers+1)
-	c.Fetches = cmp.Or(c.Fetches, DefaultFetches)
 	c.Writer = cmp.Or(c.Writer, "strandline")
 	return c
 }

@@ -1,6 +1,7 @@
 package settle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -110,13 +112,25 @@ func coalesce(want []span) []*fetched {
 	return out
 }
 
-// fetchAll reads every source, a few at a time, in the order of the batch. A
+// fetchAll reads every source, bounded by requests and bytes, in the order of the batch. A
 // source that fails tells whoever asks for it; the others go on.
 func (s *sources) fetchAll(ctx context.Context, fetches int) {
 	var g errgroup.Group
-	g.SetLimit(fetches)
+	g.SetLimit(cmp.Or(fetches, smallFetches))
+	inFlight := semaphore.NewWeighted(int64(cmp.Or(fetches, DefaultFetches)) * windowBytes)
 	for _, src := range s.list {
+		src.ranges = coalesce(src.want)
+		var largest int64 // a source's ranges are read one after the other
+		for _, f := range src.ranges {
+			largest = max(largest, min(f.n, windowBytes))
+		}
+		if inFlight.Acquire(ctx, largest) != nil {
+			src.err = context.Cause(ctx)
+			close(src.ready)
+			continue
+		}
 		g.Go(func() error {
+			defer inFlight.Release(largest)
 			defer close(src.ready)
 			src.err = s.fetch(ctx, src)
 			return nil
@@ -127,7 +141,6 @@ func (s *sources) fetchAll(ctx context.Context, fetches int) {
 
 // fetch reads a source from the first bucket of its set that has it whole.
 func (s *sources) fetch(ctx context.Context, src *object) error {
-	src.ranges = coalesce(src.want)
 	if len(src.ranges) == 0 {
 		if src.etag != "" {
 			return nil // its footer was read under this one

@@ -55,7 +55,7 @@ type source struct {
 }
 
 // runsOf cuts a stream's refs, in order, where they do not link. Refs wholly below
-// liveFrom are dead: no run takes them.
+// liveFrom are dead: no run takes them. The runs are slices of refs.
 func runsOf(refs []catalog.Ref, liveFrom segment.Pos) []*run {
 	var runs []*run
 	for i := range refs {
@@ -64,12 +64,12 @@ func runsOf(refs []catalog.Ref, liveFrom segment.Pos) []*run {
 			continue
 		}
 		if k := len(runs) - 1; k >= 0 {
-			if last := runs[k].refs[len(runs[k].refs)-1]; r.PrevLast == last.LastPos() && r.Epoch == last.Epoch {
-				runs[k].refs = append(runs[k].refs, r)
+			if last := &runs[k].refs[len(runs[k].refs)-1]; last == &refs[i-1] && r.PrevLast == last.LastPos() && r.Epoch == last.Epoch {
+				runs[k].refs = refs[i-len(runs[k].refs) : i+1 : i+1]
 				continue
 			}
 		}
-		runs = append(runs, &run{refs: []catalog.Ref{r}})
+		runs = append(runs, &run{refs: refs[i : i+1 : i+1]})
 	}
 	return runs
 }

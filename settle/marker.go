@@ -76,15 +76,21 @@ func (s *Settler) pay(ctx context.Context, m catalog.Marker, lease *lease) (Repo
 	if err != nil {
 		return Report{}, fmt.Errorf("read the safety margins: %w", err)
 	}
-	d, err := s.owed(ctx, m, order{lease.holder, s.bound(deadline), &s.cfg})
+	var idle string
+	b, done, err := s.admission.admit(ctx, lease, func() (batch, error) {
+		d, err := s.owed(ctx, m, order{lease.holder, s.bound(deadline), &s.cfg})
+		idle = d.idle
+		return batch{jobs: d.jobs}, err
+	})
 	if err != nil {
 		return Report{}, err
 	}
-	if d.idle != "" {
-		return s.idle(ctx, m, d.idle)
+	defer done()
+	if idle != "" {
+		return s.idle(ctx, m, idle)
 	}
 	var rep Report
-	outs, err := s.move(ctx, batch{jobs: d.jobs}, deadline, lease)
+	outs, err := s.move(ctx, b, deadline, lease)
 	for _, o := range outs {
 		rep.add(o)
 	}
@@ -106,6 +112,12 @@ func (s *Settler) pay(ctx context.Context, m catalog.Marker, lease *lease) (Repo
 
 // owed asks the marker's policy.
 func (s *Settler) owed(ctx context.Context, m catalog.Marker, o order) (debt, error) {
+	if m.Duty != catalog.DutyTailFill { // which loads the refs of one stream only
+		if s.admission.loading.Acquire(ctx, 1) != nil {
+			return debt{}, context.Cause(ctx)
+		}
+		defer s.admission.loading.Release(1)
+	}
 	switch m.Duty {
 	case catalog.DutyGC:
 		return s.owedGC(ctx, m.ID, o)

@@ -44,7 +44,10 @@ func planMerge(w *catalog.PackWindow, generation uint32, o order) (debt, error) 
 	if err != nil {
 		return debt{}, err
 	}
-	refs := slices.DeleteFunc(slices.Clone(w.Refs), func(r catalog.Ref) bool { return !slices.Contains(packs, r.Key) })
+	refs := w.Refs
+	if other := func(r catalog.Ref) bool { return !slices.Contains(packs, r.Key) }; slices.ContainsFunc(refs, other) {
+		refs = slices.DeleteFunc(slices.Clone(refs), other)
+	}
 	var d debt
 	pack := chainPack(w.Chain.Chain, first, last)
 	for _, mem := range membersOf(refs, w.LiveFrom) {

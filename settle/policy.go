@@ -1,6 +1,9 @@
 package settle
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
@@ -70,16 +73,20 @@ func settleable(slots []catalog.StandingSlot) []catalog.StandingSlot {
 func parked(s *catalog.StandingSlot) bool { return s.Void && s.Next > s.First }
 
 // membersOf groups refs by stream, in order of name: the order of the chunks in every
-// source and every output. liveFrom is by stream id.
+// source and every output. liveFrom is by stream id. It sorts all in place, and the members
+// share its memory.
 func membersOf(all []catalog.Ref, liveFrom map[int64]segment.Pos) []*member {
-	byStream := make(map[string][]catalog.Ref)
-	for i := range all {
-		byStream[all[i].Stream] = append(byStream[all[i].Stream], all[i])
-	}
-	out := make([]*member, 0, len(byStream))
-	for _, name := range sortedKeys(byStream) {
-		refs := byStream[name]
-		sortRefs(refs)
+	slices.SortFunc(all, func(a, b catalog.Ref) int {
+		return cmp.Or(cmp.Compare(a.Stream, b.Stream), a.FirstPos().Compare(b.FirstPos()))
+	})
+	var out []*member
+	for len(all) > 0 {
+		name, n := all[0].Stream, 1
+		for n < len(all) && all[n].Stream == name {
+			n++
+		}
+		refs := all[:n]
+		all = all[n:]
 		m := &member{stream: name, liveFrom: liveFrom[refs[0].StreamID]}
 		if m.runs = runsOf(refs, m.liveFrom); len(m.runs) > 0 {
 			out = append(out, m)

@@ -80,7 +80,8 @@ type Deps struct {
 // one caller at a time, whoever holds its lease.
 type Settler struct {
 	Deps
-	cfg Config
+	cfg       Config
+	admission *admission
 }
 
 // New checks and wires.
@@ -94,7 +95,7 @@ func New(d Deps, cfg Config) (*Settler, error) {
 	if _, err := d.Classes.Set(string(segment.ClassStandard)); err != nil {
 		return nil, fmt.Errorf("settle: outputs are of class %s: %w", segment.ClassStandard, err)
 	}
-	return &Settler{Deps: d, cfg: cfg.withDefaults()}, nil
+	return &Settler{Deps: d, cfg: cfg.withDefaults(), admission: newAdmission()}, nil
 }
 
 // Failure is a member that was left out of its output.
@@ -161,9 +162,17 @@ func (s *Settler) batch(ctx context.Context, chain segment.Chain, lease *lease) 
 	if err != nil {
 		return Report{}, fmt.Errorf("settle %s: read the safety margins: %w", chain, err)
 	}
-	b, idle, err := s.look(ctx, chain, s.bound(deadline), lease.holder)
-	if err != nil || idle != "" {
-		return Report{Idle: idle}, err
+	var idle string
+	b, done, err := s.admission.admit(ctx, lease, func() (b batch, err error) {
+		b, idle, err = s.look(ctx, chain, s.bound(deadline), lease.holder)
+		return b, err
+	})
+	if err != nil {
+		return Report{}, err
+	}
+	defer done()
+	if idle != "" {
+		return Report{Idle: idle}, nil
 	}
 	rep := Report{Slots: len(b.slots)}
 	outs, err := s.move(ctx, b, deadline, lease)
@@ -236,10 +245,4 @@ func (s *Deps) requests() objstore.Counters {
 		}
 	}
 	return sum
-}
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
-
-func sortRefs(refs []catalog.Ref) {
-	slices.SortFunc(refs, func(a, b catalog.Ref) int { return a.FirstPos().Compare(b.FirstPos()) })
 }

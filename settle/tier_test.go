@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -382,7 +383,7 @@ func (x *tier) fsck(ctx context.Context) {
 
 // checkRows reads every stream by its plan, straight from footers and chunks.
 func (x *tier) checkRows(ctx context.Context, footers map[string]*segment.Footer) {
-	for _, name := range sortedKeys(x.rows) {
+	for _, name := range slices.Sorted(maps.Keys(x.rows)) {
 		plan, err := x.db.Plan(ctx, catalog.PlanRequest{Stream: name, Limit: 100_000})
 		if errors.Is(err, catalog.ErrNotFound) {
 			continue // all of its rows were dead when its slots were absorbed

@@ -1,7 +1,6 @@
 package memory
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +14,8 @@ import (
 type Options struct {
 	// Clock is the catalog's clock; nil is time.Now.
 	Clock func() time.Time
-	// WindowRefs is for tests: what catalog.MaxWindowRefs is, if it is not 0.
+	// WindowRefs is for tests: if positive, it replaces catalog.DefaultWindowRefs and
+	// catalog.DefaultPackWindowRefs.
 	WindowRefs int
 	// Skip names guards that are not asked: planted faults, for the simulator's test of
 	// itself. Nil plants none.
@@ -39,7 +39,7 @@ var _ catalog.Catalog = (*Catalog)(nil)
 
 // New is an empty catalog.
 func New(opt Options) *Catalog {
-	c := &Catalog{clock: opt.Clock, skip: map[Guard]bool{}, windowRefs: cmp.Or(max(opt.WindowRefs, 0), catalog.MaxWindowRefs), t: newTables()}
+	c := &Catalog{clock: opt.Clock, skip: map[Guard]bool{}, windowRefs: max(opt.WindowRefs, 0), t: newTables()}
 	if c.clock == nil {
 		c.clock = time.Now
 	}

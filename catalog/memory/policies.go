@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"maps"
@@ -99,7 +100,7 @@ func (c *Catalog) PackWindow(ctx context.Context, ch segment.Chain, generation u
 			return err
 		}
 		for key := range t.packsOf(ch, generation) {
-			if len(w.Packs) == min(packs, catalog.MaxPage) || len(w.Refs) >= c.windowRefs || len(w.Packs)+len(w.Passed) == 2*min(packs, catalog.MaxPage) {
+			if len(w.Packs) == min(packs, catalog.MaxPage) || len(w.Refs) >= cmp.Or(c.windowRefs, catalog.DefaultPackWindowRefs) || len(w.Packs)+len(w.Passed) == 2*min(packs, catalog.MaxPage) {
 				break
 			}
 			from := map[int64]segment.Pos{}
@@ -107,7 +108,7 @@ func (c *Catalog) PackWindow(ctx context.Context, ch segment.Chain, generation u
 			if err != nil {
 				return err
 			}
-			if len(refs) >= c.windowRefs {
+			if len(refs) >= cmp.Or(c.windowRefs, catalog.DefaultPackWindowRefs) {
 				w.Passed = append(w.Passed, key)
 				continue
 			}

@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/strandline/strandline/catalog"
@@ -11,7 +12,7 @@ import (
 // them.
 func (c *Catalog) Window(ctx context.Context, ch segment.Chain, maxBytes int64) (w catalog.Window, err error) {
 	err = c.read(ctx, "Window", func(t *tx) (err error) {
-		w, err = t.window(ch, maxBytes, c.windowRefs)
+		w, err = t.window(ch, maxBytes, cmp.Or(c.windowRefs, catalog.DefaultWindowRefs))
 		return err
 	})
 	return w, err

@@ -38,7 +38,7 @@ func (t *tx) commitRewrite(r *catalog.Rewrite) (out catalog.Rewritten, err error
 	t.askKinds("CommitRewrite")
 	var before []catalog.LiveRef
 	t.askRefs(&before, naming+"WHERE o.key = $1 ORDER BY r.stream, r.epoch, r.first", r.Key)
-	var expect []catalog.Ref
+	expect := make([]catalog.Ref, 0, len(r.Runs))
 	for i := range r.Runs {
 		expect = append(expect, r.Runs[i].Expect...)
 	}

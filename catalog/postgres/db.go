@@ -38,7 +38,8 @@ type Options struct {
 	LockTimeout      time.Duration
 	// Clock is for tests; nil is the database's.
 	Clock func() time.Time
-	// WindowRefs is for tests: what catalog.MaxWindowRefs is, if it is not 0.
+	// WindowRefs is for tests: if positive, it replaces catalog.DefaultWindowRefs and
+	// catalog.DefaultPackWindowRefs.
 	WindowRefs int
 	// Tracer is for tests: it sees every statement.
 	Tracer pgx.QueryTracer
@@ -128,9 +129,7 @@ func withDefaults(opt Options) Options {
 	if opt.LockTimeout <= 0 {
 		opt.LockTimeout = defaultLockTimeout
 	}
-	if opt.WindowRefs <= 0 {
-		opt.WindowRefs = catalog.MaxWindowRefs
-	}
+	opt.WindowRefs = max(opt.WindowRefs, 0)
 	return opt
 }
 

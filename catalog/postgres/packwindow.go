@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/strandline/strandline/catalog"
@@ -14,7 +15,7 @@ func (d *DB) PackWindow(ctx context.Context, c segment.Chain, generation uint32,
 		return w, catalog.Invalid("PackWindow", "%d packs", packs)
 	}
 	err = d.read(ctx, "PackWindow", func(t *tx) (err error) {
-		w, err = t.packWindow(c, generation, packBound{catalog.PageSize(packs), d.windowRefs})
+		w, err = t.packWindow(c, generation, packBound{catalog.PageSize(packs), cmp.Or(d.windowRefs, catalog.DefaultPackWindowRefs)})
 		return err
 	})
 	return w, err

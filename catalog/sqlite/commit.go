@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -39,11 +40,7 @@ func (t *tx) commitRewrite(r *catalog.Rewrite) (out catalog.Rewritten, err error
 	if err := catalog.CheckIntent("CommitRewrite", in, r.Key, r.Nonce); err != nil {
 		return out, err
 	}
-	swaps, err := t.planSwaps(r)
-	if err != nil {
-		return out, err
-	}
-	if out, err = t.applySwaps(swaps); err != nil {
+	if out, err = t.swapRuns(r.Runs); err != nil {
 		return out, err
 	}
 	if err := t.armNext(r.Next, out.Committed); err != nil {
@@ -72,7 +69,47 @@ func (t *tx) settleIntent(in *catalog.Intent, r *catalog.Rewrite, named bool) er
 	return nil
 }
 
-// planSwaps validates every run against what stands, before anything is written.
+// runsPerSwap is how many runs are validated and written at a time. A swap copies each ref
+// several times, and a pack has a run per stream.
+const runsPerSwap = 500
+
+// swapRuns applies the runs in groups. They share no ref, so one group cannot affect the
+// validation of another, and a conflict in any of them rolls the transaction back.
+func (t *tx) swapRuns(runs []catalog.Run) (out catalog.Rewritten, err error) {
+	var sources []catalog.Ref // one per object that lost a ref
+	seen := map[string]bool{}
+	for group := range slices.Chunk(runs, runsPerSwap) {
+		swaps, err := t.planSwaps(&catalog.Rewrite{Runs: group})
+		if err != nil {
+			return catalog.Rewritten{}, err
+		}
+		done, gone, come := catalog.SwapRefs(swaps)
+		if err := t.replaceRefs(gone, come); err != nil {
+			return catalog.Rewritten{}, err
+		}
+		if out.Committed == nil && !done.Nothing {
+			out.Committed = make([]catalog.Ref, 0, len(runs))
+		}
+		out.Committed = append(out.Committed, done.Committed...)
+		out.Retired += done.Retired
+		for i := range gone {
+			if !seen[gone[i].Key] {
+				seen[gone[i].Key] = true
+				sources = append(sources, gone[i])
+			}
+		}
+	}
+	out.Nothing = len(out.Committed) == 0
+	if len(sources) == 0 {
+		return out, nil
+	}
+	if err := t.dropObjects(sources); err != nil {
+		return out, err
+	}
+	return out, t.watchSettled(sources)
+}
+
+// planSwaps validates runs against the stored refs.
 func (t *tx) planSwaps(r *catalog.Rewrite) ([]catalog.Swap, error) {
 	var expect []catalog.Ref
 	for i := range r.Runs {
@@ -116,28 +153,20 @@ func (t *tx) liveFroms(r *catalog.Rewrite) (out []segment.Pos, found int, err er
 	return out, found, err
 }
 
-// applySwaps writes what the runs' swaps say: retired rows out, committed ones and
-// remainders in, watchers armed, in this order and as sets.
-func (t *tx) applySwaps(swaps []catalog.Swap) (catalog.Rewritten, error) {
-	out, gone, come := catalog.SwapRefs(swaps)
+// replaceRefs deletes retired refs and inserts committed ones and remainders.
+func (t *tx) replaceRefs(gone, come []catalog.Ref) error {
 	if len(gone) == 0 {
-		return out, nil
+		return nil
 	}
 	objects, err := t.objects(come)
 	if err != nil {
-		return out, err
+		return err
 	}
 	if err := t.deleteRefs(gone); err != nil {
-		return out, err
+		return err
 	}
 	catalog.SortRefs(come)
-	if err := t.insertRefs(come, func(r *catalog.Ref) int64 { return objects[r.Key] }); err != nil {
-		return out, err
-	}
-	if err := t.dropObjects(gone); err != nil {
-		return out, err
-	}
-	return out, t.watchSettled(gone)
+	return t.insertRefs(come, func(r *catalog.Ref) int64 { return objects[r.Key] })
 }
 
 // objects are the numbers of the keys that refs to come name.

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/strandline/strandline/catalog"
@@ -12,7 +13,7 @@ import (
 // them.
 func (d *DB) Window(ctx context.Context, c segment.Chain, maxBytes int64) (w catalog.Window, err error) {
 	err = d.read(ctx, "Window", func(t *tx) (err error) {
-		w, err = t.window(c, maxBytes, d.opt.WindowRefs)
+		w, err = t.window(c, maxBytes, cmp.Or(d.opt.WindowRefs, catalog.DefaultWindowRefs))
 		return err
 	})
 	return w, err
