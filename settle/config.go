@@ -16,6 +16,9 @@ const (
 	// DefaultSettleAge is the age of the earliest standing slot at which a chain is
 	// settled: long enough to gather many slots into a batch.
 	DefaultSettleAge = 10 * time.Minute
+	// DefaultExpressMaxAge caps SettleAge for express slots, which cost more per byte and
+	// are stored in a single zone.
+	DefaultExpressMaxAge = 5 * time.Minute
 	// DefaultSettleBytes of standing transit settle a chain before its age.
 	DefaultSettleBytes = 256 << 20
 	// DefaultStreamObjectMin: a smaller stream is not worth a PUT of its own.
@@ -74,6 +77,7 @@ const (
 // SettleBytes below zero mean "at once".
 type Config struct {
 	SettleAge       time.Duration
+	ExpressMaxAge   time.Duration // caps SettleAge for express slots; below zero: at once
 	SettleBytes     int64
 	StreamObjectMin int64 // raw bytes of a stream in the batch
 	BatchMax        int64 // object bytes of the slots in a batch, stored bytes of its refs
@@ -93,6 +97,7 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	c.SettleAge = cmp.Or(c.SettleAge, DefaultSettleAge)
+	c.ExpressMaxAge = cmp.Or(c.ExpressMaxAge, DefaultExpressMaxAge)
 	c.SettleBytes = cmp.Or(c.SettleBytes, DefaultSettleBytes)
 	c.StreamObjectMin = cmp.Or(c.StreamObjectMin, DefaultStreamObjectMin)
 	c.BatchMax = cmp.Or(c.BatchMax, DefaultBatchMax)

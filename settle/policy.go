@@ -32,6 +32,9 @@ func plan(w *catalog.Window, cfg Config, holder catalog.Holder) (batch, string) 
 	if len(slots) == 0 {
 		return batch{}, IdleEmpty
 	}
+	if slots[0].Marker.Class == segment.ClassExpress {
+		cfg.SettleAge = min(cfg.SettleAge, cfg.ExpressMaxAge)
+	}
 	age := w.Now.Sub(slots[0].Sealed)
 	if age < cfg.SettleAge && w.Chain.TransitBytes < cfg.SettleBytes {
 		return batch{}, IdleYoung
