@@ -205,7 +205,7 @@ func TestExplainAndFsckReportTheDeadline(t *testing.T) {
 	e.audit(auditor.Config{})
 	e.remove()
 	deadline := x.Clock.Now().Add(auditor.DefaultGCMaxAge).UTC()
-	e.audit(auditor.Config{})
+	dead := e.audit(auditor.Config{}).Dead
 	explainer := check.Explainer{Catalog: x.DB, Classes: x.Classes}
 	question := check.RowQuestion{Stream: "gone", Pos: segment.Pos{Epoch: 1, Seq: 1}}
 	row, err := explainer.Row(x.Ctx(), question)
@@ -220,6 +220,11 @@ func TestExplainAndFsckReportTheDeadline(t *testing.T) {
 		if !strings.Contains(key.Text(), deadline.Format(time.RFC3339)) {
 			t.Errorf("no deadline:\n%s", key.Text())
 		}
+	}
+	report, err := check.Fsck(x.Ctx(), x.DB, x.Classes, check.Config{})
+	x.Must(err)
+	if report.Dead != dead || dead.Objects != 2 {
+		t.Errorf("fsck reports %+v, the auditor %+v", report.Dead, dead)
 	}
 	e.purge("gone")
 	e.audit(auditor.Config{})

@@ -87,6 +87,11 @@ func Fsck(ctx context.Context, cat Catalog, classes objstore.Classes, cfg Config
 			return nil, err
 		}
 	}
+	dead, err := catalog.DeadObjects(ctx, cat, "")
+	if err != nil {
+		return nil, err
+	}
+	w.report.Dead = catalog.SumDead(dead, w.now)
 	w.report.judge()
 	return w.report, nil
 }
