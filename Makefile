@@ -20,7 +20,7 @@ RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sql
 NO_RACE_PKGS = /internal/(demo|pgha|soak)$$
 
 .PHONY: help build tools test test-packages test-sim checks race lint vulncheck api-check macos-check released-data
-.PHONY: fmt fuzz bench bench-local bench-check deploy-check demo sim soak soak-real e2e clean
+.PHONY: fmt fuzz bench bench-local bench-s3 bench-check deploy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -80,6 +80,10 @@ bench: ## benchmarks with allocations
 
 bench-local: ## compare the local log with nine others on this disk, or in DIR (about ten minutes)
 	cd bench && $(GO) run . $(if $(DIR),-dir $(abspath $(DIR))) -json $(CURDIR)/.cache/bench-local.json
+
+bench-s3: build ## speed and cost behind S3 latency, compared with SlateDB (ROWS=name,... SCALE=0.05 JITTER=0.2 DIR=...; ROWS=streams-1m for a million streams)
+	-cd bench/slatedb && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }   # without Node, only the SlateDB rows fail
+	$(GO) run ./internal/e2e/figures s3 -rows '$(ROWS)' -scale $(or $(SCALE),1) -jitter $(or $(JITTER),0) $(if $(DIR),-dir '$(DIR)')
 
 bench-check: ## build and test the bench module
 	cd bench && $(GOTEST) ./...

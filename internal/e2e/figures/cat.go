@@ -10,6 +10,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -176,8 +177,12 @@ type used struct {
 }
 
 // runCat runs a command whose output goes nowhere, and watches its memory.
-func runCat(ctx context.Context, site *e2e.Site, args ...string) (u used, err error) {
-	cmd := site.Command(ctx, "", args...)
+func runCat(ctx context.Context, site *e2e.Site, args ...string) (used, error) {
+	return runWatched(site.Command(ctx, "", args...))
+}
+
+// runWatched runs a command to its end and returns its time and peak memory.
+func runWatched(cmd *exec.Cmd) (u used, err error) {
 	var said strings.Builder
 	cmd.Stderr = &said
 	begun := time.Now()
@@ -192,7 +197,7 @@ func runCat(ctx context.Context, site *e2e.Site, args ...string) (u used, err er
 		select {
 		case err := <-ended:
 			if err != nil {
-				return u, fmt.Errorf("%v: %w: %.500s", args, err, said.String())
+				return u, fmt.Errorf("%v: %w: %.500s", cmd.Args[1:], err, said.String())
 			}
 			u.wall = time.Since(begun).Seconds()
 			u.cpu = (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds()

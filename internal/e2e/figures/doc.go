@@ -12,4 +12,18 @@
 //	append.go  the two figures of appends
 //	cat.go     the stream, `cat` and the bare client, in turns
 //	record.go  which ranges `cat` reads: a proxy that writes them down
+//
+// With the argument s3 it measures speed and cost behind faultproxy.S3Profile instead. This
+// is `make bench-s3`:
+//
+//	go run ./internal/e2e/figures s3 [-rows NAME,...] [-scale 0.05] [-jitter 0.2]
+//
+//	s3.go         flags, scenarios and the table
+//	s3deploy.go   a deployment behind the proxy, and its processes
+//	s3bare.go     baselines of the bare S3 client
+//	s3write.go    acknowledgement latency, slot size and upload rate
+//	s3read.go     reads of settled history and of small slots
+//	s3follow.go   followers
+//	s3streams.go  many streams
+//	s3peer.go     SlateDB, run by bench/slatedb/peer.js
 package main

@@ -90,7 +90,13 @@ func flags() *options {
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, flags()); err != nil {
+	var err error
+	if len(os.Args) > 1 && os.Args[1] == "s3" {
+		err = runS3(ctx, os.Args[2:])
+	} else {
+		err = run(ctx, flags())
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "figures:", err)
 		os.Exit(1)
 	}

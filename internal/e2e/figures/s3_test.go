@@ -1,0 +1,31 @@
+//go:build unix
+
+package main
+
+import (
+	"math"
+	"strings"
+	"testing"
+
+	"github.com/strandline/strandline/objstore/faultproxy"
+)
+
+func TestSelectScenarios(t *testing.T) {
+	for list, want := range map[string]int{"": len(scenarios()) - 1, "*": len(scenarios()), "idle,shared-*": 4, "streams": 1, "idle,typo": 0, "[": 0} {
+		if got, err := selectScenarios(list); len(got) != want || (err != nil) != (want == 0) {
+			t.Errorf("%q selects %d scenarios, want %d; error %v", list, len(got), want, err)
+		}
+	}
+}
+
+func TestRowVerdictAndPrice(t *testing.T) {
+	var out strings.Builder
+	b := &s3Bench{out: &out}
+	b.row("rate", 32, "PUT/s", atMost(32), &cost{used: used{wall: 10}, Traffic: faultproxy.Traffic{Writes: 320}, steady: true})
+	b.row("statements", 100, "SQL", below(100), &cost{Traffic: faultproxy.Traffic{Reads: 1000}})
+	b.row("ratio", math.NaN(), "x", atLeast(0.7), nil)
+	b.row("baseline", 1, "s", target{}, nil)
+	if text := out.String(); b.met != 1 || b.missed != 2 || !strings.Contains(text, " 414.72\n") || !strings.Contains(text, " 0.288*\n") {
+		t.Errorf("%d met and %d missed:\n%s", b.met, b.missed, text)
+	}
+}
