@@ -21,13 +21,12 @@ func (a *app) acceptLossCommand() *cobra.Command {
 	var f lossFlags
 	cmd := &cobra.Command{
 		Use:   "accept-loss KEY [STREAM]",
-		Short: "Give up a stream's rows in an object that is gone or damaged, so that all else goes on",
-		Long: "Proves the loss first: reads the object in every bucket of its class, twice. Refused while one of them has the rows whole, and\n" +
-			"while one does not answer. Then prints what would be lost, and gives nothing up unless --yes is given. From then on reading\n" +
-			"these rows is an error that says so, what lies on either side is read and rewritten as before, and the object is reclaimed.\n" +
-			"Bytes that the store never gives, though it answers for the object, prove nothing by themselves: --unreadable is your word for it.\n" +
-			"Rows of the same span that can still be read go too: copy them first, then say --with-sound-rows.\n" +
-			"KEY alone gives up what a void slot holds: rows that were refused when it was absorbed, and never entered the history.",
+		Short: "Permanently mark rows in a missing or corrupt object as lost",
+		Long: "Verifies the loss by reading the object twice from every bucket of its class. Refuses if any bucket has a valid copy or " +
+			"is unreachable. Prints the affected rows and changes nothing without --yes.\n\n" +
+			"Afterwards, reading these rows returns an error, the surrounding rows are read and compacted as usual, and the object is" +
+			" deleted. Readable rows in the same range are lost too: copy them first, then pass --with-sound-rows.\n\n" +
+			"Without STREAM, KEY must be a void slot: a published segment that was rejected and never became part of the log.",
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			stream := ""
@@ -49,10 +48,10 @@ func (a *app) acceptLossCommand() *cobra.Command {
 		},
 	}
 	b.register(cmd.Flags())
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "give the rows up, for good")
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only prove the loss, and print what would be lost")
-	cmd.Flags().BoolVar(&f.unreadable, "unreadable", false, "your word that the store will never give these bytes again: reads that are cut short at three looks count as lost")
-	cmd.Flags().BoolVar(&f.withSound, "with-sound-rows", false, "also the rows of the span that can still be read")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "permanently mark the rows as lost")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "verify the loss and print the affected rows without changing anything")
+	cmd.Flags().BoolVar(&f.unreadable, "unreadable", false, "treat the object as lost if it exists but three reads of it are truncated")
+	cmd.Flags().BoolVar(&f.withSound, "with-sound-rows", false, "also delete the rows in the range that are still readable")
 	return cmd
 }
 

@@ -21,10 +21,10 @@ type accessFlags struct {
 }
 
 func (f *accessFlags) register(fs *pflag.FlagSet) {
-	fs.StringVar(&f.tokens, "token-file", "", "file of the bearer tokens' names, scopes and hashes (strandline token new); read again when it changes")
-	fs.StringVar(&f.tls.Cert, "tls-cert", "", "certificate chain to serve TLS with, PEM; read again when it changes, like the next two")
-	fs.StringVar(&f.tls.Key, "tls-key", "", "its key, PEM")
-	fs.StringVar(&f.tls.ClientCA, "tls-client-ca", "", "mutual TLS: clients have to show a certificate that one of these authorities signed, PEM")
+	fs.StringVar(&f.tokens, "token-file", "", "file of accepted bearer tokens (see strandline token); reloaded on change")
+	fs.StringVar(&f.tls.Cert, "tls-cert", "", "PEM certificate chain for serving TLS; reloaded on change")
+	fs.StringVar(&f.tls.Key, "tls-key", "", "PEM private key for --client-cert")
+	fs.StringVar(&f.tls.ClientCA, "tls-client-ca", "", "require client certificates signed by a CA in this PEM file; reloaded on change")
 }
 
 // validate joins every fault.

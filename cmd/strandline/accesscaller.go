@@ -53,11 +53,11 @@ func (c *callerFlags) register(f *pflag.FlagSet) {
 	}
 	v := &callerValues{}
 	c.given = v
-	f.Var(tokenFrom{v}, "token-from", "file of the bearer token that is presented to other processes (or the token itself in "+tokenVariable+"); read again when it changes")
-	f.StringVar(&v.tls.CA, "ca", "", "authorities that other processes' certificates are believed by, PEM (default: the system's)")
-	f.StringVar(&v.tls.Cert, "client-cert", "", "certificate that is shown to processes with --tls-client-ca, PEM")
-	f.StringVar(&v.tls.Key, "client-key", "", "its key, PEM")
-	f.BoolVar(&v.plain, "allow-plain-token", false, "present the token over http:// to addresses that are not loopback, too")
+	f.Var(tokenFrom{v}, "token-from", "file with the bearer token to send to servers (or set "+tokenVariable+"); reloaded on change")
+	f.StringVar(&v.tls.CA, "ca", "", "PEM file of CAs used to verify Strandline servers (default: system roots)")
+	f.StringVar(&v.tls.Cert, "client-cert", "", "PEM client certificate for mutual TLS")
+	f.StringVar(&v.tls.Key, "client-key", "", "PEM private key for --client-cert")
+	f.BoolVar(&v.plain, "allow-plain-token", false, "allow sending the token over plain HTTP to non-loopback addresses")
 }
 
 // validate joins every fault.

@@ -22,10 +22,20 @@ func (a *app) auditorCommand() *cobra.Command {
 	var r auditorRun
 	cmd := &cobra.Command{
 		Use:   "auditor",
-		Short: "Run the duties: absorb-check, settle, pack-merge, tail-fill, gc, teardown, reclaim, trim-check, reap-check, orphan, sweep",
-		Long: "Runs until Ctrl-C, or with --once until nothing is due. --once also waits for what comes due within --linger, so that\n" +
-			"short graces are seen through in one run. Any number of auditors may run at once.\n" +
-			"Duties: absorb-check, settle, pack-merge, tail-fill, gc, teardown, reclaim, trim-check, reap-check, orphan, sweep.",
+		Short: "Run compaction and garbage collection",
+		Long: "Runs until interrupted, or with --once until no work is due. Any number of auditors can run at the same time. The jobs " +
+			"(duties) are:\n\n" +
+			"  absorb-check  register published segments that the catalog is missing\n" +
+			"  settle        compact published segments into stream objects and packs\n" +
+			"  pack-merge    merge small packs\n" +
+			"  tail-fill     merge a stream's newest objects\n" +
+			"  gc            rewrite objects without their deleted rows\n" +
+			"  teardown      remove the catalog references of deleted rows\n" +
+			"  reclaim       release rows that retention has expired\n" +
+			"  trim-check    delete published segments that are no longer needed\n" +
+			"  reap-check    delete compacted objects that have no live rows\n" +
+			"  orphan        delete the uploads of jobs that never committed\n" +
+			"  sweep         find objects that the catalog does not track",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.runAuditor(cmd.Context(), &r) },
 	}
@@ -35,11 +45,11 @@ func (a *app) auditorCommand() *cobra.Command {
 	r.flags.register(fs)
 	r.proving.register(fs)
 	r.listen.register(fs, "")
-	fs.BoolVar(&r.once, "once", false, "run what is due until nothing is, then exit")
-	fs.DurationVar(&r.linger, "linger", 0, "with --once: also wait for what comes due within this time (default: 3 read graces, at most 5s)")
-	fs.BoolVar(&r.flags.config.DryRun, "dry-run", false, "print what would be deleted or rewritten and why the rest stays; change nothing")
-	fs.BoolVar(&r.flags.config.Sweep, "sweep", false, "also reclaim settled objects that nothing watches")
-	fs.StringSliceVar(&r.flags.config.Duties, "duty", nil, "run only these duties, e.g. gc or pack-merge (see above)")
+	fs.BoolVar(&r.once, "once", false, "exit when no more work is due")
+	fs.DurationVar(&r.linger, "linger", 0, "with --once, also wait for work due within this time (default: 3 read graces, at most 5s)")
+	fs.BoolVar(&r.flags.config.DryRun, "dry-run", false, "with --once, print what would be deleted or rewritten without changing anything")
+	fs.BoolVar(&r.flags.config.Sweep, "sweep", false, "also delete compacted objects that the catalog does not track")
+	fs.StringSliceVar(&r.flags.config.Duties, "duty", nil, "run only these jobs, such as gc or pack-merge")
 	a.check("auditor", r.validate)
 	return cmd
 }

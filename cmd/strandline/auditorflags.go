@@ -39,19 +39,19 @@ type auditorFlags struct {
 
 func (f *auditorFlags) register(fs *pflag.FlagSet) {
 	f.settleBytes, f.gcLeast, f.tailTarget, f.objectMin = settle.DefaultSettleBytes, probe.DefaultGCLeast, settle.DefaultTailTarget, settle.DefaultStreamObjectMin
-	fs.DurationVar(&f.readGrace, "auditor-read-grace", catalog.DefaultReadGrace, "no delete comes sooner after a death; only seeds the catalog's setting")
-	fs.DurationVar(&f.orphanGrace, "auditor-orphan-grace", catalog.DefaultOrphanGrace, "age at which an intent is judged; only seeds the catalog's setting")
-	fs.DurationVar(&f.settleAge, "settle-age", settle.DefaultSettleAge, "settle a chain when its oldest slot is this old")
-	fs.Var(&f.settleBytes, "settle-bytes", "or when so many bytes of slots stand")
-	fs.Var(&f.budgetBytes, "budget-bytes", "bytes a second that all auditors together move through their processes, shared by their number; 0: no bound")
-	fs.Int64Var(&f.budgetReqs, "budget-requests", 0, "requests a second that all auditors together spend on moving; 0: no bound")
-	fs.Var(&f.objectMin, "stream-object-min", "a stream with so many bytes in a batch gets an object of its own, smaller ones share a pack")
-	fs.IntVar(&f.packFan, "pack-merge-fan", settle.DefaultPackFan, "so many packs of one generation are merged into one of the next")
-	fs.Var(&f.tailTarget, "tail-fill-target", "a stream's last object is filled up to this size")
-	fs.Var(&f.gcLeast, "gc-least", "rewrite an object when so many bytes of it, and half of it, are dead")
+	fs.DurationVar(&f.readGrace, "auditor-read-grace", catalog.DefaultReadGrace, "minimum delay before deleting an unreferenced object; ignored once set in the catalog (see strandline grace)")
+	fs.DurationVar(&f.orphanGrace, "auditor-orphan-grace", catalog.DefaultOrphanGrace, "minimum delay before deleting an uncommitted upload; ignored once set in the catalog (see strandline grace)")
+	fs.DurationVar(&f.settleAge, "settle-age", settle.DefaultSettleAge, "compact a shard when its oldest published segment reaches this age")
+	fs.Var(&f.settleBytes, "settle-bytes", "compact a shard when its published segments reach this total size")
+	fs.Var(&f.budgetBytes, "budget-bytes", "compaction bandwidth limit in bytes per second, shared by all auditors; 0 is unlimited")
+	fs.Int64Var(&f.budgetReqs, "budget-requests", 0, "compaction request limit per second, shared by all auditors; 0 is unlimited")
+	fs.Var(&f.objectMin, "stream-object-min", "minimum size at which compaction gives a stream its own object; smaller streams share a pack")
+	fs.IntVar(&f.packFan, "pack-merge-fan", settle.DefaultPackFan, "number of packs merged at a time")
+	fs.Var(&f.tailTarget, "tail-fill-target", "target size when merging a stream's newest objects")
+	fs.Var(&f.gcLeast, "gc-least", "rewrite an object before --gc-max-age once this many bytes, and at least half of it, are deleted")
 	fs.DurationVar(&f.gcMaxAge, "gc-max-age", auditor.DefaultGCMaxAge, "rewrite an object once it has held deleted rows for this long, however few; 0 rewrites at once")
-	fs.DurationVar(&f.config.Lease, "auditor-lease", auditor.DefaultLease, "how long an auditor that was lost keeps its markers, and its share of the budgets; the same for all")
-	fs.DurationVar(&f.settleLease, "settle-lease", settle.DefaultLease, "how long a mover that was lost keeps its chain or marker")
+	fs.DurationVar(&f.config.Lease, "auditor-lease", auditor.DefaultLease, "time before a failed auditor's tasks and budget share are reassigned")
+	fs.DurationVar(&f.settleLease, "settle-lease", settle.DefaultLease, "time before a failed compaction job is reassigned")
 	f.given, f.clock = fs.Changed, time.Now
 }
 

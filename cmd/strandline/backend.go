@@ -32,10 +32,10 @@ type backendFlags struct {
 }
 
 func (b *backendFlags) register(f *pflag.FlagSet) {
-	f.StringVar(&b.dir, "dir", "", "embedded layout: DIR/bucket, DIR/catalog.db, DIR/writer (default strandline-data, unless --store and --catalog are given)")
-	f.StringArrayVar(&b.stores, "store", nil, "CLASS=URL[,URL…]: "+storeURLs)
+	f.StringVar(&b.dir, "dir", "", "data directory holding bucket/, catalog.db and writer/ (default: strandline-data, unless --store and --catalog are set)")
+	f.StringArrayVar(&b.stores, "store", nil, "buckets of a storage class, as CLASS=URL[,URL…]: "+storeURLs)
 	f.StringVar(&b.catalog, "catalog", "", "catalog: "+catalogURLs)
-	f.IntVar(&b.maxConns, "catalog-max-conns", defaultMaxConns, "connections to PostgreSQL that this process may hold, 2 to 1000; the server's max_connections is shared by all")
+	f.IntVar(&b.maxConns, "catalog-max-conns", defaultMaxConns, "maximum PostgreSQL connections for this process, 2 to 1000")
 }
 
 // mode is how a tier is opened.

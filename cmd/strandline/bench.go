@@ -20,7 +20,7 @@ import (
 func (a *app) benchCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure on this machine",
+		Short: "Benchmark the object store, catalog or auditor",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -43,19 +43,20 @@ func (a *app) benchStoreCommand() *cobra.Command {
 	var s storeBench
 	cmd := &cobra.Command{
 		Use:   "store --store URL",
-		Short: "Measure a store through Strandline, beside the bare client of the same library",
-		Long: "Puts, ranged gets, footers, a slot's publish, a bulk delete and a range copy, at 1, 8 and 16 in flight: throughput, CPU of\n" +
-			"this process, peak memory and requests, in turns with the bare client (set as an expert would, and with its defaults).\n" +
-			"Writes some gigabytes in all (--quick: some hundred MiB) under meta/doctor/, one measurement at a time, and\n" +
-			"deletes them, also on Ctrl-C. No other key is touched. Medians of --rounds, within 45 minutes; credentials as for every store.",
+		Short: "Benchmark an object store against its plain client library",
+		Long: "Measures puts, range reads, footer reads, segment uploads, bulk deletes and range copies at concurrency 1, 8 and 16. " +
+			"Reports median throughput, CPU, peak memory and requests, compared with the client library on tuned and default " +
+			"settings.\n\n" +
+			"Takes up to 45 minutes. Writes several GiB (a few hundred MiB with --quick) under meta/doctor/ and deletes them on exit," +
+			" including Ctrl-C. No other keys are touched.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.benchStore(cmd.Context(), s) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&s.url, "store", "", "the store: "+storeURLs)
-	f.BoolVar(&s.quick, "quick", false, "seconds instead of minutes: every cell, few operations")
-	f.StringVar(&s.only, "only", "", "only the cells that match this regular expression, for example 'get 8 MiB x16'")
-	f.IntVar(&s.rounds, "rounds", 0, fmt.Sprintf("measurements a cell and client (default %d, with --quick %d)", storebench.DefaultRounds, storebench.QuickRounds))
+	f.StringVar(&s.url, "store", "", "bucket URL: "+storeURLs)
+	f.BoolVar(&s.quick, "quick", false, "run every case with only a few operations")
+	f.StringVar(&s.only, "only", "", "run only cases matching this regular expression, such as 'get 8 MiB x16'")
+	f.IntVar(&s.rounds, "rounds", 0, fmt.Sprintf("measurements per case and client (default %d, or %d with --quick)", storebench.DefaultRounds, storebench.QuickRounds))
 	return cmd
 }
 

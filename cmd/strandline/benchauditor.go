@@ -26,29 +26,29 @@ func (a *app) benchAuditorCommand() *cobra.Command {
 	s := auditorBench{}
 	cmd := &cobra.Command{
 		Use:   "auditor --store URL",
-		Short: "Measure the auditor's duties: settle, gc, tail-fill, pack-merge, probe, reap",
-		Long: "Rows a second and CPU of a settle; what gc and tail-fill let the store move by itself; requests per settled GB of few and of\n" +
-			"many streams; probes and reaps beside the store's own bulk delete; one debt among so many and ten times as many objects.\n" +
-			"Two to three minutes (--quick: seconds), some GiB written in all, under meta/doctor/, and deleted, also on Ctrl-C; the catalogs\n" +
-			"are throw-away files under --dir. No other key is touched. Medians of --rounds; credentials as for every store.",
+		Short: "Benchmark compaction and garbage collection",
+		Long: "Measures compaction throughput and CPU, server-side copying, requests per compacted GB, delete rate, and how a fixed " +
+			"backlog's cost grows with the number of objects. Reports medians.\n\n" +
+			"Takes two to three minutes. Writes several GiB under meta/doctor/ and deletes them on exit, including Ctrl-C. No other " +
+			"keys are touched. Uses temporary catalogs under --dir.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.benchAuditor(cmd.Context(), s) },
 	}
 	f := cmd.Flags()
 	d := auditbench.Defaults()
-	f.StringVar(&s.url, "store", "", "the store: "+storeURLs)
-	f.BoolVar(&s.o.Quick, "quick", false, "seconds instead of minutes: everything once, too small to say much")
-	f.StringVar(&s.only, "only", "", "only the parts that match this regular expression: settle, moves, streams, reap, debt")
-	f.StringVar(&s.dir, "dir", "", "for the throw-away catalogs and the spool (default the system's temporary directory)")
-	f.IntVar(&s.o.Rounds, "rounds", 0, fmt.Sprintf("measurements of each figure (default %d)", d.Rounds))
-	f.Var(&s.raw, "settle-bytes", fmt.Sprintf("raw bytes of one settle (default %s)", bytesText(d.RawBytes)))
-	f.Var(&s.move, "move-bytes", fmt.Sprintf("stored bytes of the object that gc cuts (default %s)", bytesText(d.Move)))
-	f.IntSliceVar(&s.o.Streams, "streams", nil, fmt.Sprintf("numbers of streams to settle, ascending (default %s)", strings.Trim(strings.Join(strings.Fields(fmt.Sprint(d.Streams)), ","), "[]")))
-	f.IntVar(&s.o.Batches, "batches", 0, fmt.Sprintf("batches of each number of streams (default %d), whose packs are merged in the end", d.Batches))
-	f.Var(&s.batch, "batch-bytes", fmt.Sprintf("raw bytes of one batch (default %s)", bytesText(d.Batch)))
-	f.IntVar(&s.o.Objects, "objects", 0, fmt.Sprintf("objects to reap in a round (default %d)", d.Objects))
-	f.IntVar(&s.o.Standing, "standing", 0, fmt.Sprintf("objects that stand around a debt, and ten times as many (default %d)", d.Standing))
-	f.IntVar(&s.o.Debt, "debt", 0, fmt.Sprintf("streams to settle and to reap of one debt (default %d)", d.Debt))
+	f.StringVar(&s.url, "store", "", "bucket URL: "+storeURLs)
+	f.BoolVar(&s.o.Quick, "quick", false, "run a smoke test in seconds; results are not representative")
+	f.StringVar(&s.only, "only", "", "run only parts matching this regular expression: settle, moves, streams, reap, debt")
+	f.StringVar(&s.dir, "dir", "", "directory for temporary files (default: the system temporary directory)")
+	f.IntVar(&s.o.Rounds, "rounds", 0, fmt.Sprintf("measurements per result (default %d)", d.Rounds))
+	f.Var(&s.raw, "settle-bytes", fmt.Sprintf("uncompressed bytes per compaction (default %s)", bytesText(d.RawBytes)))
+	f.Var(&s.move, "move-bytes", fmt.Sprintf("stored size of the object that gc rewrites (default %s)", bytesText(d.Move)))
+	f.IntSliceVar(&s.o.Streams, "streams", nil, fmt.Sprintf("stream counts to compact, ascending (default %s)", strings.Trim(strings.Join(strings.Fields(fmt.Sprint(d.Streams)), ","), "[]")))
+	f.IntVar(&s.o.Batches, "batches", 0, fmt.Sprintf("batches per stream count; their packs are merged at the end (default %d)", d.Batches))
+	f.Var(&s.batch, "batch-bytes", fmt.Sprintf("uncompressed bytes per batch (default %s)", bytesText(d.Batch)))
+	f.IntVar(&s.o.Objects, "objects", 0, fmt.Sprintf("objects to delete per round (default %d)", d.Objects))
+	f.IntVar(&s.o.Standing, "standing", 0, fmt.Sprintf("existing objects in the backlog benchmark, which also runs with ten times as many (default %d)", d.Standing))
+	f.IntVar(&s.o.Debt, "debt", 0, fmt.Sprintf("streams to compact and delete in the backlog benchmark (default %d)", d.Debt))
 	return cmd
 }
 

@@ -22,22 +22,21 @@ func (a *app) benchCatalogCommand() *cobra.Command {
 	s := catalogBench{}
 	cmd := &cobra.Command{
 		Use:   "catalog [--catalog URL]",
-		Short: "Measure the catalog's verbs with few and with many refs, beside a bare insert",
-		Long: "AbsorbSlot of 1,000 and 10,000 refs scattered over as many streams, beside a bare insert of the same rows into the same table (a\n" +
-			"prepared batch on SQLite, COPY on PostgreSQL); CommitRewrite, Plan, Liveness, TakeDue; compare-and-set by 16 clients; bytes a ref;\n" +
-			"and what of it grows with the refs that stand. SQLite is measured in a throw-away file under --dir. PostgreSQL is measured\n" +
-			"where --catalog names a database: in a schema of its own there, named strandline_bench_…, which goes with the end, also on Ctrl-C.\n" +
-			"No other schema is touched, but the server is busy and some gigabytes fuller meanwhile: 10^7 refs take ten minutes and 3 GB.",
+		Short: "Benchmark catalog operations at several catalog sizes",
+		Long: "Measures registering segments of 1,000 and 10,000 refs against a plain bulk insert, then compaction commits, read " +
+			"planning, liveness checks, task polling, compare-and-set with 16 clients, and bytes per ref.\n\n" +
+			"SQLite uses a temporary file under --dir. With --catalog, PostgreSQL uses a temporary strandline_bench_* schema that is " +
+			"dropped on exit, including Ctrl-C. This loads the server: 10 million refs take about ten minutes and 3 GB.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.benchCatalog(cmd.Context(), s) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&s.url, "catalog", "", "a PostgreSQL database to measure beside SQLite: postgres://user@host/database; the password from PGPASSWORD or ~/.pgpass")
-	f.StringVar(&s.only, "only", "", "sqlite or postgres (default both, if --catalog is given)")
-	f.BoolVar(&s.o.Quick, "quick", false, "seconds instead of minutes: everything once or twice, too small to say much")
-	f.IntSliceVar(&s.o.Refs, "refs", nil, "numbers of refs, ascending, multiples of 10000 (default 10000,1000000 and, on PostgreSQL, 10000000)")
-	f.IntVar(&s.o.Rounds, "rounds", 0, "rounds of measurements (default 3, with --quick 1)")
-	f.StringVar(&s.o.Dir, "dir", "", "for SQLite's throw-away file (default the system's temporary directory)")
+	f.StringVar(&s.url, "catalog", "", "also benchmark this PostgreSQL database: postgres://user@host/database (password from PGPASSWORD or ~/.pgpass)")
+	f.StringVar(&s.only, "only", "", "benchmark only sqlite or postgres (default: both if --catalog is set)")
+	f.BoolVar(&s.o.Quick, "quick", false, "run a smoke test in seconds; results are not representative")
+	f.IntSliceVar(&s.o.Refs, "refs", nil, "catalog sizes in refs, as ascending multiples of 10000 (default 10000,1000000 and, on PostgreSQL, 10000000)")
+	f.IntVar(&s.o.Rounds, "rounds", 0, "measurements per result (default 3, or 1 with --quick)")
+	f.StringVar(&s.o.Dir, "dir", "", "directory for the temporary SQLite file (default: the system temporary directory)")
 	return cmd
 }
 

@@ -35,24 +35,24 @@ func (a *app) cacheCommand() *cobra.Command {
 	f := &cacheFlags{}
 	cmd := &cobra.Command{
 		Use:   "cache",
-		Short: "One instance of the object cache: ranges of the bucket's objects on local disk, until Ctrl-C",
-		Long: "Serves processes that name it in --object-cache-instances. What it holds is verified at every hit and forgotten through\n" +
-			"deletes, which go through it; if it is away, everything goes to the bucket directly. It may be stopped, lost or emptied at any\n" +
-			"time. Its callers' tokens need the scope read, and admin for processes that delete (auditors, up); without --token-file and\n" +
-			"--tls-client-ca, whoever reaches --listen can read and delete in these buckets.",
+		Short: "Run a disk cache for reads from the bucket",
+		Long: "Serves processes that list it in --object-cache-instances. Cached ranges are verified on every hit and evicted when " +
+			"their object is deleted. You can stop or empty the cache at any time; clients fall back to the bucket.\n\n" +
+			"Client tokens need the read scope, and also admin for auditor and up. Without --token-file or --tls-client-ca, anyone " +
+			"who can reach --listen can read and delete objects in these buckets.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.cache(cmd.Context(), f) },
 	}
 	fs := cmd.Flags()
 	f.bytes = instance.DefaultBytes
-	fs.StringVar(&f.listen, "listen", "127.0.0.1:8091", "address to serve on")
-	fs.BoolVar(&f.remote, "allow-remote", false, "serve on an address that is not loopback without authentication or without TLS: all who reach it can read and delete")
+	fs.StringVar(&f.listen, "listen", "127.0.0.1:8091", "HTTP listen address")
+	fs.BoolVar(&f.remote, "allow-remote", false, "allow a non-loopback address without authentication or TLS; anyone who can connect may be able to read and delete objects")
 	f.access.register(fs)
 	f.watch.register(fs)
-	fs.StringVar(&f.config.Dir, "cache-dir", "", "directory of its files; each instance has its own")
-	fs.Var(&f.bytes, "cache-bytes", "most bytes of its files, 64MiB or more")
-	fs.DurationVar(&f.config.MaxAge, "max-age", instance.DefaultMaxAge, "longest that a range is served after it was read of the bucket: bounds what a delete that never arrived leaves readable")
-	fs.StringArrayVar(&f.stores, "store", nil, "CLASS=URL[,URL…], as for all commands; any classes")
+	fs.StringVar(&f.config.Dir, "cache-dir", "", "directory for cached data; use one per instance")
+	fs.Var(&f.bytes, "cache-bytes", "maximum cache size, at least 64MiB")
+	fs.DurationVar(&f.config.MaxAge, "max-age", instance.DefaultMaxAge, "maximum age of a cached range; limits how long data stays readable if the cache misses a delete")
+	fs.StringArrayVar(&f.stores, "store", nil, "buckets of a storage class, as CLASS=URL[,URL…]; repeat for each class")
 	a.check("cache", func() error { _, err := f.validate(); return err })
 	return cmd
 }

@@ -21,16 +21,13 @@ func (a *app) catCommand() *cobra.Command {
 	var r readFlags
 	cmd := &cobra.Command{
 		Use:   "cat STREAM",
-		Short: "Read a stream, a payload a line",
-		Long: "Reads what is absorbed, straight from the bucket; no server is needed. With --server it is asked instead: a writer has the newest\n" +
-			"rows of its own shards on its disk, and with --owner whoever is asked leads to the stream's.\n" +
-			"--from and --to are inclusive: a seq, EPOCH.SEQ, or a token like e1.t3.4711 as append prints it. --from with a token fails\n" +
-			"(exit 1) if the history went on without it.\n" +
-			"--since shows rows by their time, a duration back from now or RFC 3339; rows need not be in the order of their times, so all\n" +
-			"from there on are read and the older left out. Without --server, what the catalog says holds older rows only, up to the first\n" +
-			"that does not, is not read at all.\n" +
-			"--follow goes on behind the last row until it is interrupted, through restarts and takeovers; from the bucket it asks the\n" +
-			"catalog each second.",
+		Short: "Print a stream's rows, one per line",
+		Long: "Reads from the bucket, so no server is needed, but rows appear only after they are uploaded. To include the newest rows," +
+			" use --server with --owner.\n\n" +
+			"A position is SEQ, EPOCH.SEQ or a token such as e1.t3.4711, as printed by append. --from with a token exits 1 if the log" +
+			" diverged from that position after a takeover.\n\n" +
+			"--since filters by row timestamp; timestamps need not be in order. --follow continues across restarts and takeovers. " +
+			"Without --server it polls the catalog every second.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if err := r.check(); err != nil {

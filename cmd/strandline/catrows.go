@@ -31,13 +31,13 @@ type readFlags struct {
 }
 
 func (r *readFlags) register(f *pflag.FlagSet) {
-	r.clientFlags.register(f, "", "ask this writer or reader, by its URL, not the bucket; several with commas between")
-	f.StringVar(&r.from, "from", "", "first position")
-	f.StringVar(&r.to, "to", "", "last position")
-	f.StringVar(&r.sinceText, "since", "", "rows of this time and later: 10m back from now, or like 2026-01-02T15:04:05Z")
-	f.BoolVar(&r.follow, "follow", false, "go on behind the last row, until interrupted")
-	f.BoolVar(&r.owner, "owner", false, "with --server: read at the shard's owner, whose disk has rows that are not in the bucket yet")
-	f.BoolVar(&r.ndjson, "ndjson", false, "a JSON object a row: stream, epoch, seq, ts, txn, payload")
+	r.clientFlags.register(f, "", "read from these comma-separated writer or reader URLs instead of the bucket")
+	f.StringVar(&r.from, "from", "", "first position to read (inclusive)")
+	f.StringVar(&r.to, "to", "", "last position to read (inclusive)")
+	f.StringVar(&r.sinceText, "since", "", "only rows at or after this time: a duration such as 10m, or a time such as 2026-01-02T15:04:05Z")
+	f.BoolVar(&r.follow, "follow", false, "keep waiting for new rows")
+	f.BoolVar(&r.owner, "owner", false, "with --server, read from the shard's owner to include rows not uploaded yet")
+	f.BoolVar(&r.ndjson, "ndjson", false, "print one JSON object per row: stream, epoch, seq, ts, txn, payload")
 }
 
 func (r *readFlags) check() (err error) {

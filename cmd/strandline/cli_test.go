@@ -131,7 +131,7 @@ func TestUsageErrors(t *testing.T) {
 		"unknown command":    {[]string{"upp"}, `"upp"`},
 		"mistyped command":   {[]string{"statsu"}, "did you mean status?"},
 		"mistyped verb":      {[]string{"topology", "shwo"}, "did you mean show?"},
-		"far from any":       {[]string{"dance"}, `for "strandline"; see`},
+		"far from any":       {[]string{"dance"}, `for "strandline" (see`},
 		"unknown flag":       {[]string{"up", "--shard", "4"}, "--shard"},
 		"bad size":           {[]string{"up", "--segment-size", "lots"}, "64MiB"},
 		"small segment":      {[]string{"up", "--dir", dir, "--segment-size", "1MiB"}, "17"},

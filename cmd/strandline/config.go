@@ -22,14 +22,14 @@ func (a *app) configCommand() *cobra.Command {
 	var only bool
 	cmd := &cobra.Command{
 		Use:   "config [COMMAND [-- FLAG…]]",
-		Short: "Print what is in force and from where: flag, environment, file or default",
-		Long: "Prints every knob of up, writer, auditor, reader and cache, or those of one COMMAND, with value, source, unit, range, and whether\n" +
-			"it is tunable, or an invariant of the deployment. Flags after -- are taken as COMMAND's own. Secrets are shown as \"set\".\n" +
-			"--check prints faults only, all of them, and opens neither catalog nor bucket; without COMMAND it looks at what the file has a\n" +
-			"section for, or at the environment and the file alone.",
+		Short: "Show or validate the effective settings",
+		Long: "Prints each setting of COMMAND, or of all servers, with its value, source, unit, range and class. Flags after -- are " +
+			"treated as flags of COMMAND. Secrets are shown as \"set\".\n\n" +
+			"--check reports all invalid settings without opening the catalog or bucket. Without COMMAND it checks the environment, " +
+			"the file, and each server that has a section in the file.",
 		RunE: func(cmd *cobra.Command, args []string) error { return a.configOf(cmd, args, only) },
 	}
-	cmd.Flags().BoolVar(&only, "check", false, "print what is wrong, and nothing else; exit 2 if anything is")
+	cmd.Flags().BoolVar(&only, "check", false, "print only errors, and exit 2 if there are any")
 	return cmd
 }
 

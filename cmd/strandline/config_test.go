@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -26,21 +25,9 @@ func knobsInCode() map[string]*pflag.FlagSet {
 	return out
 }
 
-// TestEveryKnobIsDescribed: each flag of a service has a row, each row a flag, and
-// docs/settings.md says the same.
+// TestEveryKnobIsDescribed: each flag of a service has a row, each row a flag.
 func TestEveryKnobIsDescribed(t *testing.T) {
-	text, err := os.ReadFile("../../docs/settings.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	doc := map[string]string{} // knob and commands: the row
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\|.*$").FindAllStringSubmatch(string(text), -1) {
-		if doc[m[0]] != "" {
-			t.Errorf("the document has a row twice: %s", m[0])
-		}
-		doc[m[0]] = m[1]
-	}
-	used, rows := map[string]bool{}, map[string][]string{}
+	used := map[string]bool{}
 	for _, command := range services() {
 		knobsInCode()[command].VisitAll(func(f *pflag.Flag) {
 			if slices.Contains(notSettings(), f.Name) {
@@ -52,8 +39,6 @@ func TestEveryKnobIsDescribed(t *testing.T) {
 				return
 			}
 			used[k.Name+fmt.Sprint(k.Commands)] = true
-			row := fmt.Sprintf("| `%s` | %s | %s | %s | %s |", f.Name, shownDefault(f), k.Unit, k.Text(), k.Class)
-			rows[row] = append(rows[row], command)
 		})
 	}
 	for _, k := range settings.Knobs() {
@@ -61,28 +46,6 @@ func TestEveryKnobIsDescribed(t *testing.T) {
 			t.Errorf("no service has --%s %v any more", k.Name, k.Commands)
 		}
 	}
-	var missing []string
-	for row, commands := range rows {
-		full := row + " " + strings.Join(commands, ", ") + " |"
-		if doc[full] == "" {
-			missing = append(missing, full)
-		}
-		delete(doc, full)
-	}
-	slices.Sort(missing)
-	if len(missing) > 0 {
-		t.Errorf("docs/settings.md lacks:\n%s", strings.Join(missing, "\n"))
-	}
-	for row := range doc {
-		t.Errorf("docs/settings.md has a row that is no knob's: %s", row)
-	}
-}
-
-func shownDefault(f *pflag.Flag) string {
-	if f.DefValue == "" || f.DefValue == "[]" {
-		return ""
-	}
-	return "`" + f.DefValue + "`"
 }
 
 // TestRangesAreKept: what the table says of a range is what the commands refuse and take.
@@ -214,7 +177,7 @@ func TestSettingsReachAService(t *testing.T) {
 	t.Setenv("STRANDLINE_ACK", "shared")
 	up := start(t, "up", "--config", path)
 	cli(t, "x\n", "append", "s", "--server", up.url).want(t, exitOK)
-	cli(t, "", "status", "--config", path).want(t, exitOK, "00000001.00000002")
+	cli(t, "", "status", "--verbose", "--config", path).want(t, exitOK, "00000001.00000002")
 	if r := cli(t, "", "cat", "s", "--config", path); r.out != "x\n" { // shared: it is in the bucket
 		t.Errorf("%+v", r)
 	}

@@ -22,23 +22,23 @@ type doctorFlags struct {
 	accept bool
 }
 
-const acceptVersionedHelp = "use a bucket that keeps versions or has an object lock: deletes then free nothing there"
+const acceptVersionedHelp = "allow a bucket with versioning or object lock, where deletes do not free storage"
 
 func (a *app) doctorCommand() *cobra.Command {
 	f := &doctorFlags{}
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Prove on the real bucket every primitive that Strandline relies on",
-		Long: "Writes throw-away objects under meta/doctor/, races for them, copies, lists, deletes, asks for the bucket's settings, and\n" +
-			"leaves nothing behind. Safe beside a running deployment; some 400 requests and 20 MiB. Exit 0: all that is required holds;\n" +
-			"1: something required is missing, denied or could not be proven, and the table says what that breaks; 5: the store cannot be\n" +
-			"reached. writer, auditor and up run a short form at every start (up to 2 s) and refuse a store that fails it.",
+		Short: "Check that a bucket supports what Strandline needs",
+		Long: "Tests conditional writes, copies, listings, deletes and bucket settings with temporary objects under meta/doctor/. Uses " +
+			"about 400 requests and 20 MiB, and is safe on a running deployment.\n\n" +
+			"Exits 0 if all required checks pass, 1 if one fails or cannot be completed, and 5 if the store is unreachable. up, " +
+			"writer and auditor run a shorter check at startup and refuse a bucket that fails it.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.doctor(cmd.Context(), f) },
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&f.dir, "dir", "", "examine the embedded layout's bucket, DIR/bucket (default strandline-data, unless --store is given)")
-	fs.StringArrayVar(&f.stores, "store", nil, "CLASS=URL[,URL…], as for all commands; any classes")
+	fs.StringVar(&f.dir, "dir", "", "check the local bucket in this data directory (default: strandline-data, unless --store is set)")
+	fs.StringArrayVar(&f.stores, "store", nil, "buckets of a storage class, as CLASS=URL[,URL…]; repeat for each class")
 	fs.BoolVar(&f.accept, "accept-versioned", false, acceptVersionedHelp)
 	return cmd
 }

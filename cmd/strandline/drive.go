@@ -22,11 +22,11 @@ const (
 func (a *app) driveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drive",
-		Short: "Prove the local tier's promises on real files in a directory",
-		Long: "Each drive founds a small deployment of its own in --dir (a directory as bucket, SQLite as catalog, real shard\n" +
-			"directories), puts it through a crash or a retention run, reads back what is there, and prints one line a promise.\n" +
-			"Exit 0 only if all hold; 1 names the promise that does not, and what was found instead. The files stay to be looked at,\n" +
-			"and the next drive in the same directory clears them. A directory that no drive made is refused.",
+		Short: "Run crash recovery and retention self-tests",
+		Long: "Each self-test creates a small deployment in --dir, runs a crash or retention scenario, and prints one line per check. " +
+			"Exits 0 if all checks pass and 1 otherwise.\n\n" +
+			"The files are kept for inspection until the next self-test in that directory deletes them. A directory with other " +
+			"contents is refused.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -45,28 +45,31 @@ type driveUsage struct {
 func drives() []driveUsage {
 	return []driveUsage{
 		{
-			drive.Recovery, "Kill a writer and restart it on its own disk",
-			"Appends --events, acknowledges a durable consumer's first third, kills the writer before anything is published,\nrestarts it on its disk: no row lost, order, streams and payloads kept, the cursor where it was.",
+			drive.Recovery, "Test that a killed writer recovers from its disk",
+			"Appends --events rows, acknowledges a third of them, kills the writer before it uploads anything, and restarts it. " +
+				"Checks that the rows, their order and the consumer's cursor are intact.",
 			[]driveFlag{driveEvents, driveConsumer},
 		},
 		{
-			drive.Affinity, "One writer a shard: the others are refused, and read the owner's files",
-			"Starts --shards writers, one a shard: owners write, every other is refused without a trace and reads read-only;\nnobody else can become owner; all are killed and restarted.",
+			drive.Affinity, "Test that only a shard's owner can write to it",
+			"Starts one writer per shard. Checks that other writers can read a shard but cannot write to it or own it, then kills and restarts them all.",
 			[]driveFlag{driveEvents, driveShards},
 		},
 		{
-			drive.Shared, "Lose a writer with its disk: the bucket has all that was published",
-			"Starts --shards writers with disks of their own over one bucket: what owners publish, readers without a disk read;\nan owner is killed, its disk deleted, and another takes its shard from the bucket alone.",
+			drive.Shared, "Test that uploaded rows survive the loss of a writer's disk",
+			"Starts --shards writers on one bucket, kills one and deletes its disk. Checks that readers and a new owner get every published row from the bucket.",
 			[]driveFlag{driveEvents, driveShards, driveConsumer},
 		},
 		{
-			drive.GC, "Give up what a consumer has passed, at the owner",
-			"Appends --events in segments of --segment-bytes, acknowledges a consumer at three quarters, and runs retention at the\nowner: its disk shrinks, what is retained is whole and begins right above the watermark, also after a kill and restart.",
+			drive.GC, "Test that retention frees a writer's disk",
+			"Appends --events rows, acknowledges three quarters of them, and runs retention. Checks that disk usage falls and the " +
+				"retained rows are intact, including after a kill and restart.",
 			[]driveFlag{driveEvents, driveConsumer, driveSegments},
 		},
 		{
-			drive.SharedGC, "Give up what a consumer has passed, across the bucket",
-			"The same over a bucket with --shards owners, and the auditor deletes the slots: owner, a reader without a disk, and a new\nowner on an empty disk see exactly the same rows; no other shard is touched. Takes some read graces (of a second).",
+			drive.SharedGC, "Test that retention deletes objects from the bucket",
+			"Runs retention with --shards writers and an auditor. Checks that the owner, a reader and a new owner with an empty disk " +
+				"see the same rows, and that other shards are unaffected. Takes a few seconds.",
 			[]driveFlag{driveEvents, driveShards, driveConsumer, driveSegments},
 		},
 	}
@@ -90,18 +93,18 @@ func (a *app) oneDrive(d driveUsage) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Dir, "dir", "", "the drive's directory: empty, missing, or a former drive's, which is cleared (required)")
+	f.StringVar(&o.Dir, "dir", "", "working directory (required); must be new, empty or from an earlier self-test, whose files are deleted")
 	for _, flag := range d.flags {
 		switch flag {
 		case driveEvents:
 			f.IntVar(&o.Events, "events", o.Events, fmt.Sprintf("rows to append, at most %d", drive.MaxEvents))
 		case driveShards:
-			f.Uint32Var(&o.Shards, "shards", o.Shards, fmt.Sprintf("shards, each with a writer of its own, %d to %d", drive.LeastShards, drive.MaxShards))
+			f.Uint32Var(&o.Shards, "shards", o.Shards, fmt.Sprintf("number of shards, each with its own writer, %d to %d", drive.LeastShards, drive.MaxShards))
 		case driveConsumer:
 			f.StringVar(&o.Consumer, "consumer", o.Consumer, "name of the durable consumer")
 		case driveSegments:
-			f.Var(&size, "segment-bytes", "seal a segment after so many bytes of payload, 64B to 256MiB")
-			f.IntVar(&o.MinRetained, "min-retained-segments", o.MinRetained, fmt.Sprintf("full-size segments that stay, 1 to %d", drive.MaxMinRetained))
+			f.Var(&size, "segment-bytes", "seal a segment at this payload size, 64B to 256MiB")
+			f.IntVar(&o.MinRetained, "min-retained-segments", o.MinRetained, fmt.Sprintf("minimum number of full segments to keep, 1 to %d", drive.MaxMinRetained))
 		}
 	}
 	return cmd

@@ -16,10 +16,11 @@ func (a *app) explainCommand() *cobra.Command {
 	var read bool
 	cmd := &cobra.Command{
 		Use:   "explain KEY | STREAM POS",
-		Short: "Why an object stands or is dead; where a row lives, and every step of its way",
-		Long: "KEY is any key of the bucket: what it is, who names it, what waits for it, and what happens next, when at the earliest.\n" +
-			"POS is first, last (or tip), a seq, EPOCH.SEQ, or a token like e1.t3.4711: which object serves the row, and how it came there,\n" +
-			"or who gave it up. Nothing is changed. Exit 3 if rows are missing or damaged, 1 if there is nothing to explain.",
+		Short: "Show why an object exists or where a row is stored",
+		Long: "For an object KEY, shows what references it, its pending tasks, and what happens to it next and when.\n\n" +
+			"For a row, shows which object holds it and how it got there, or what deleted it. POS is first, last (or tip), SEQ, " +
+			"EPOCH.SEQ or a token such as e1.t3.4711.\n\n" +
+			"Changes nothing. Exits 3 if rows are missing or corrupt, and 1 if there is nothing to explain.",
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			t, err := b.open(cmd.Context(), modeRead)
@@ -41,7 +42,7 @@ func (a *app) explainCommand() *cobra.Command {
 		},
 	}
 	b.register(cmd.Flags())
-	cmd.Flags().BoolVar(&read, "read", false, "of a row: read its chunk, decode it, and find the row in it")
+	cmd.Flags().BoolVar(&read, "read", false, "also read the row from its object to verify it")
 	return cmd
 }
 

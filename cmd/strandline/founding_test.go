@@ -57,7 +57,7 @@ func TestNoLeaseYet(t *testing.T) {
 	dir := t.TempDir()
 	startUp(t, dir).end(t)
 	cli(t, "", "topology", "set", "--dir", dir, "--shards", "5").want(t, exitOK, "5")
-	cli(t, "", "status", "--dir", dir).want(t, exitOK, "none yet")
+	cli(t, "", "status", "--verbose", "--dir", dir).want(t, exitOK, "none yet")
 }
 
 // TestAppendWithoutAnAnswer: what was sent and not answered may have been appended.

@@ -19,14 +19,18 @@ func (a *app) fsckCommand() *cobra.Command {
 	var noFooters bool
 	cmd := &cobra.Command{
 		Use:   "fsck",
-		Short: "Hold the bucket against the catalog: clean (exit 0), garbage (1), rotten copies or damage (3), unreadable objects (5)",
-		Long: "Reads every ref and one footer an object, and changes nothing. Safe while writers and auditors run.\n" +
-			"  damage    rows that cannot be read, or are not what they were (exit 3)\n" +
-			"  rotten    an object or a copy is not what was put there, but every live row is served from elsewhere (3)\n" +
-			"  unreadable  reads of an object do not complete while its bucket answers: told apart, no verdict on it; the rest is looked at (5)\n" +
-			"  garbage   pending goes by itself after its grace; leaked is reclaimed by auditor --sweep; unknown is never touched (1)\n" +
-			"  unsettled with --settled: something still waits (1)\n" +
-			"Spans that an operator accepted as lost are told and change nothing. What could not be read is an error, never a verdict (5).",
+		Short: "Check that the bucket and catalog are consistent",
+		Long: "Reads every catalog reference and each object's footer. Changes nothing and is safe on a running deployment. The " +
+			"verdicts are:\n\n" +
+			"  clean       no problems found (exit 0)\n" +
+			"  garbage     unreferenced objects (exit 1): pending ones are deleted after their grace, leaked ones by auditor --sweep," +
+			" unknown ones never\n" +
+			"  unsettled   with --settled, work is still pending (exit 1)\n" +
+			"  rotten      an object is corrupt, but its live rows have a valid copy (exit 3)\n" +
+			"  damage      rows are missing or corrupt (exit 3)\n" +
+			"  unreadable  the bucket responds, but reads of some objects fail (exit 5)\n\n" +
+			"Rows marked lost with accept-loss are listed but do not affect the verdict. If the bucket or catalog is unreachable, " +
+			"fsck exits 5 without a verdict.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
@@ -42,10 +46,10 @@ func (a *app) fsckCommand() *cobra.Command {
 	}
 	b.register(cmd.Flags())
 	f := cmd.Flags()
-	f.BoolVar(&cfg.Deep, "deep", false, "read and decode every chunk that a live row needs, and all of slots: finds a rotten byte; costs the bucket's bytes")
-	f.BoolVar(&cfg.Settled, "settled", false, "after auditor --once ran dry: nothing may wait any more, no marker, intent, upload or unnamed object")
-	f.IntVar(&cfg.Sample, "sample", 1, "look into one object in N, by a hash of the key; that all named ones are there is checked all the same")
-	f.BoolVar(&noFooters, "no-footers", false, "look into no object: listing against catalog only")
+	f.BoolVar(&cfg.Deep, "deep", false, "download and verify all live data and all published segments")
+	f.BoolVar(&cfg.Settled, "settled", false, "also fail on any pending task, upload or unreferenced object; use after auditor --once")
+	f.IntVar(&cfg.Sample, "sample", 1, "read only one in N objects; all are still checked for existence")
+	f.BoolVar(&noFooters, "no-footers", false, "only compare the bucket listing with the catalog")
 	return cmd
 }
 

@@ -21,19 +21,18 @@ func (a *app) graceCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "grace",
 		Short: "Show or change the delays before objects are deleted",
-		Long: "The read grace is the minimum delay before an unreferenced object is deleted. The orphan grace is the delay before the\n" +
+		Long: "The read grace is the minimum delay before an unreferenced object is deleted. The orphan grace is the delay before the " +
 			"upload of an unfinished job is deleted. Both are stored in the catalog and apply to running processes.\n\n" +
-			"The first value of a grace takes effect at once. After a later change, deletes wait for the longer of the two values\n" +
+			"The first value of a grace takes effect at once. After a later change, deletes wait for the longer of the two values " +
 			"until one old grace has passed, and that grace cannot be changed again until then.",
-		Example: "  strandline grace\n  strandline grace --read-grace 30m --orphan-grace 2h",
-		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.grace(cmd.Context(), f) },
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.grace(cmd.Context(), f) },
 	}
 	fs := cmd.Flags()
 	f.given = fs.Changed
 	f.backend.register(fs)
-	fs.DurationVar(&f.read, "read-grace", 0, "Set the read grace; at least 1s and at most the orphan grace")
-	fs.DurationVar(&f.orphan, "orphan-grace", 0, "Set the orphan grace; at least 5s")
+	fs.DurationVar(&f.read, "read-grace", 0, "set the read grace; at least 1s and at most the orphan grace")
+	fs.DurationVar(&f.orphan, "orphan-grace", 0, "set the orphan grace; at least 5s")
 	return cmd
 }
 

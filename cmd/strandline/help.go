@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/term"
 )
 
@@ -39,48 +40,59 @@ func widthOf(w io.Writer, plain int) int {
 	return plain
 }
 
-// printHelp is a command's help in the width of where it goes.
+// printHelp prints the summary, examples and common flags before the details and other flags.
 func (a *app) printHelp(cmd *cobra.Command, _ []string) {
-	width := widthOf(a.out, plainWidth)
-	about := cmd.Long
-	if about == "" {
-		about = cmd.Short
+	width, out := widthOf(a.out, plainWidth), cmd.OutOrStdout()
+	section := func(title string, lines ...string) {
+		fmt.Fprintf(out, "\n%s:\n  %s\n", title, strings.Join(lines, "\n  "))
 	}
-	text := strings.Join(prose(about, width), "\n") + "\n\n"
-	for line := range strings.Lines(cmd.UsageString()) {
-		text += strings.Join(hung(strings.TrimRight(line, " \n"), width), "\n") + "\n"
-	}
-	fmt.Fprint(cmd.OutOrStdout(), text)
-}
-
-// sourceWidth is what lines of texts in the code are broken at, at least: a shorter one ends there
-// on purpose.
-const sourceWidth = 95
-
-// prose is text in lines of width at most. A line of it goes on with the next one, unless that
-// begins with a space, or the line is a short one.
-func prose(text string, width int) (out []string) {
-	var paragraph []string
-	for line := range strings.Lines(strings.TrimRight(text, " \n")) {
-		line = strings.TrimRight(line, "\n")
-		if strings.HasPrefix(line, " ") {
-			out = append(append(out, flat(paragraph, width)...), hung(line, width)...)
-			paragraph = nil
-			continue
-		}
-		paragraph = append(paragraph, line)
-		if utf8.RuneCountInString(line) < sourceWidth {
-			out, paragraph = append(out, flat(paragraph, width)...), nil
+	flags := func(groups ...flagGroup) {
+		for _, group := range groups {
+			if set := flagsIn(cmd, group); set.HasFlags() {
+				fmt.Fprintf(out, "\n%s:\n%s", group, flagHelp(set, width))
+			}
 		}
 	}
-	return append(out, flat(paragraph, width)...)
+	fmt.Fprint(out, wrap(cmd.Short, width))
+	section("Usage", usageLine(cmd))
+	if lines := examples()[pathOf(cmd)]; len(lines) > 0 {
+		section("Examples", lines...) // not wrapped, so that they can be pasted
+	}
+	for _, group := range commandGroups(cmd) {
+		fmt.Fprintf(out, "\n%s:\n", group.title)
+		for _, sub := range group.commands {
+			fmt.Fprint(out, wrap(fmt.Sprintf("  %-*s  %s", sub.NamePadding(), sub.Name(), sub.Short), width))
+		}
+	}
+	flags(groupCommon, groupLocation)
+	if cmd.Long != "" {
+		fmt.Fprint(out, "\n", wrap(cmd.Long, width))
+	}
+	flags(advancedGroups()...)
+	if cmd.HasAvailableSubCommands() {
+		fmt.Fprintf(out, "\nRun \"%s COMMAND --help\" for details.\n", cmd.CommandPath())
+	}
 }
 
-func flat(lines []string, width int) []string {
-	if len(lines) == 0 {
-		return nil
+func usageLine(cmd *cobra.Command) string {
+	if cmd.HasAvailableSubCommands() {
+		return cmd.CommandPath() + " COMMAND [flags]"
 	}
-	return folded(strings.Join(lines, " "), width)
+	return strings.TrimSuffix(cmd.UseLine(), " [flags]") + " [flags]"
+}
+
+// flagHelp wraps twice because pflag stops wrapping at a word that does not fit, such as a URL.
+func flagHelp(set *pflag.FlagSet, width int) string {
+	return wrap(set.FlagUsagesWrapped(width), width)
+}
+
+// wrap folds each line of text to width and keeps its indentation.
+func wrap(text string, width int) string {
+	var b strings.Builder
+	for line := range strings.Lines(text) {
+		b.WriteString(strings.Join(hung(strings.TrimRight(line, " \n"), width), "\n") + "\n")
+	}
+	return b.String()
 }
 
 // column finds where the text of a line's second column begins.
@@ -104,11 +116,6 @@ func hung(line string, width int) []string {
 		}
 	}
 	return lines
-}
-
-// wrappedFlags is cobra's template of a usage text, with what flags do wrapped.
-func wrappedFlags(template string, width int) string {
-	return strings.ReplaceAll(template, ".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", width))
 }
 
 // leastFold is the narrowest column that still reads as text.

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"errors"
 	"io"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // TestHelpFits: help through a pipe is wrapped, every command's, and nothing of it is lost.
@@ -20,13 +22,17 @@ func TestHelpFits(t *testing.T) {
 				t.Errorf("%q: %d wide: %s", path, n, line)
 			}
 		}
-		about := c.Long
-		if about == "" {
-			about = c.Short
+		if !strings.HasPrefix(said.out, c.Short+"\n") || len(c.Short) > 80 {
+			t.Errorf("%q: help must start with one short line: %s", path, said.out)
 		}
-		if words, all := strings.Fields(about), strings.Fields(said.out); len(all) < len(words) || !slices.Equal(all[:len(words)], words) {
-			t.Errorf("%q: help begins otherwise than its text: %s", path, said.out)
+		if !strings.Contains(strings.Join(strings.Fields(said.out), " "), strings.Join(strings.Fields(c.Long), " ")) {
+			t.Errorf("%q: help lacks the description: %s", path, said.out)
 		}
+		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden && !strings.Contains(said.out, " --"+f.Name+" ") {
+				t.Errorf("%q does not list --%s", path, f.Name)
+			}
+		})
 		for _, sub := range c.Commands() {
 			if !slices.Contains(strings.Fields(said.out), sub.Name()) {
 				t.Errorf("%q does not list %s", path, sub.Name())
@@ -37,7 +43,7 @@ func TestHelpFits(t *testing.T) {
 	visit((&app{streams: streams{out: io.Discard, err: io.Discard}}).root(), nil)
 }
 
-// TestHung: what hangs below a column, and prose that goes on or not.
+// TestHung: what hangs below a column, and paragraphs.
 func TestHung(t *testing.T) {
 	if got := hung("  name    what it does in more words than fit", 30); !slices.Equal(got, []string{"  name    what it does in more", "          words than fit"}) {
 		t.Errorf("%q", got)
@@ -45,10 +51,85 @@ func TestHung(t *testing.T) {
 	if got := hung("  an example without any column at all", 30); !slices.Equal(got, []string{"  an example without any", "  column at all"}) {
 		t.Errorf("%q", got)
 	}
-	long := strings.Repeat("word ", 20)
-	got := prose(long+"\nends.\nA new one.\n  $ an example\nlast", 52)
-	if want := []string{strings.TrimSpace(strings.Repeat("word ", 10)), strings.TrimSpace(strings.Repeat("word ", 10)), "ends.", "A new one.", "  $ an example", "last"}; !slices.Equal(got, want) {
+	if got := wrap("a paragraph that is too long\n\nnext", 20); got != "a paragraph that is\ntoo long\n\nnext\n" {
 		t.Errorf("%q", got)
+	}
+}
+
+// commandTree returns cmd and all commands below it.
+func commandTree(cmd *cobra.Command) []*cobra.Command {
+	out := []*cobra.Command{cmd}
+	for _, sub := range cmd.Commands() {
+		out = append(out, commandTree(sub)...)
+	}
+	return out
+}
+
+func TestHelpExamplesParse(t *testing.T) {
+	unused := examples()
+	for _, cmd := range commandTree((&app{}).root()) {
+		lines := unused[pathOf(cmd)]
+		delete(unused, pathOf(cmd))
+		if len(lines) == 0 {
+			t.Errorf("%s has no example in helpexamples.go", cmd.CommandPath())
+		}
+		for _, line := range lines {
+			args := strings.Fields(line)
+			args = args[slices.Index(args, "strandline")+1:]
+			if i := slices.IndexFunc(args, func(s string) bool { return s == "<" || s == ">" }); i >= 0 {
+				args = args[:i]
+			}
+			found, rest, err := (&app{}).root().Find(args)
+			if err == nil {
+				err = errors.Join(found.ParseFlags(rest), found.ValidateArgs(found.Flags().Args()))
+			}
+			if err != nil || !strings.HasPrefix(pathOf(found), pathOf(cmd)) {
+				t.Errorf("%s: invalid example %q: %v", cmd.CommandPath(), line, err)
+			}
+		}
+	}
+	if len(unused) > 0 {
+		t.Errorf("examples for unknown commands: %v", sorted(unused))
+	}
+}
+
+func TestHelpListsCommonFlagsFirst(t *testing.T) {
+	rest := cli(t, "", "up", "--help").out
+	for _, want := range []string{"Examples:", "--http string", "--dir string", "--tls-cert string", "Tuning flags:", "--batch-window"} {
+		var found bool
+		if _, rest, found = strings.Cut(rest, want); !found {
+			t.Fatalf("%q is missing or out of order", want)
+		}
+	}
+}
+
+func TestSuggestions(t *testing.T) {
+	for typed, want := range map[string]string{
+		"ls": "streams", "ls --dir d": "streams", "tail": "cat --follow", "tail -f s": "cat --follow", "consumers list": "ls",
+	} {
+		cli(t, "", strings.Fields(typed)...).want(t, exitUsage, "did you mean "+want+"?")
+	}
+	for _, cmd := range commandTree((&app{}).root()) {
+		if !strings.HasPrefix(cmd.Short, "Permanently") && !strings.HasPrefix(cmd.Short, "Delete") {
+			continue
+		}
+		name := cmd.Name()
+		for _, typo := range []string{name + "x", name[1:], name[:len(name)-1]} {
+			if slices.Contains(suggestions(cmd.Parent(), typo), name) {
+				t.Errorf("%q suggests %s, which deletes data", typo, cmd.CommandPath())
+			}
+		}
+	}
+}
+
+func TestCompletion(t *testing.T) {
+	t.Setenv("STRANDLINE_CONFIG", "missing.yaml") // invalid settings must not break the shell
+	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
+		cli(t, "", "completion", shell).want(t, exitOK, cobra.ShellCompRequestCmd)
+	}
+	cli(t, "", "completion", "csh").want(t, exitUsage, "csh", "bash")
+	for typed, want := range map[string]string{"sta": "status", "topology s": "show", "cat --fo": "--follow", "append s --ack ": "shared"} {
+		cli(t, "", strings.Split(cobra.ShellCompRequestCmd+" "+typed, " ")...).want(t, exitOK, want)
 	}
 }
 

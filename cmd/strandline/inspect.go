@@ -20,9 +20,9 @@ func (a *app) inspectCommand() *cobra.Command {
 	var list int
 	cmd := &cobra.Command{
 		Use:   "inspect FILE|KEY",
-		Short: "Describe a segment file, or an object by its key",
-		Long: "A path to a file is read as a segment file, or as an object copied out of a bucket.\n" +
-			"Anything else is a key of the bucket that --dir or --store names. Nothing is changed.",
+		Short: "Show the structure of a segment file or object",
+		Long: "FILE is a local segment file or a downloaded object. Any other argument is treated as a key in the bucket selected by " +
+			"--dir or --store. Changes nothing.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := os.Stat(args[0]); err == nil {
@@ -34,8 +34,8 @@ func (a *app) inspectCommand() *cobra.Command {
 		},
 	}
 	b.register(cmd.Flags())
-	cmd.Flags().StringVar(&class, "class", string(segment.ClassStandard), "class of the bucket that holds the key")
-	cmd.Flags().IntVar(&list, "list", 20, "how many frames or chunks to list")
+	cmd.Flags().StringVar(&class, "class", string(segment.ClassStandard), "storage class of the bucket that holds the key")
+	cmd.Flags().IntVar(&list, "list", 20, "maximum number of frames or chunks to list")
 	return cmd
 }
 

@@ -41,21 +41,21 @@ const defaultShutdown = 2 * time.Minute
 
 // register takes the address that is served without --http; empty: nothing is served then.
 func (l *listenFlags) register(f *pflag.FlagSet, address string) {
-	help := "address to serve HTTP on"
+	help := "HTTP listen address"
 	if address == "" {
-		help += "; empty: none"
+		help += "; empty disables HTTP"
 	}
 	f.StringVar(&l.http, "http", address, help)
-	f.BoolVar(&l.remote, "allow-remote", false, "serve on an address that is not loopback without authentication or without TLS: what is in front of it has to do that")
-	f.DurationVar(&l.drainDelay, "drain-delay", 0, "how long /readyz fails on the way out before the listener closes: what a load balancer needs to notice, 0 to 5m")
-	f.DurationVar(&l.shutdown, "shutdown-timeout", defaultShutdown, "how long the way out may take in all, 1ms to 1h")
+	f.BoolVar(&l.remote, "allow-remote", false, "allow a non-loopback address without authentication or TLS, for use behind a proxy that provides them")
+	f.DurationVar(&l.drainDelay, "drain-delay", 0, "how long /readyz fails before the listener closes on shutdown, so load balancers can react, 0 to 5m")
+	f.DurationVar(&l.shutdown, "shutdown-timeout", defaultShutdown, "time limit for graceful shutdown, 1ms to 1h")
 	l.access.register(f)
 	l.telemetry.register(f)
 }
 
 // registerAdvertise is for processes that others are sent to.
 func (l *listenFlags) registerAdvertise(f *pflag.FlagSet) {
-	f.StringVar(&l.advertise, "advertise", "", "URL that others are sent to for this process's shards (default: the scheme and address of --http)")
+	f.StringVar(&l.advertise, "advertise", "", "URL at which clients and other servers reach this writer (default: derived from --http)")
 }
 
 // Bounds of the way out.

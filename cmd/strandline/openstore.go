@@ -15,8 +15,8 @@ import (
 )
 
 // storeURLs is what --store takes, for help texts and errors.
-const storeURLs = "file:///dir, minio://host:port/bucket/prefix?tls=, s3://bucket/prefix?region=&endpoint=; " +
-	"s3 also takes path-style=, both S3 kinds ca=FILE, and what the store cannot do: parts=equal, range-copy=false, concurrency=N"
+const storeURLs = "file:///dir, minio://host:port/bucket/prefix?tls= or s3://bucket/prefix?region=&endpoint=&path-style= (minio and s3 also" +
+	" accept ca=FILE, parts=equal, range-copy=false and concurrency=N)"
 
 // classSpec is one --store: a class and its buckets.
 type classSpec struct {

@@ -28,8 +28,8 @@ type shardFlags struct {
 
 func (s *shardFlags) register(f *pflag.FlagSet) {
 	s.backend.register(f)
-	s.clientFlags.register(f, "", "URL of a writer; several with commas between (default: the owner's, from the catalog)")
-	f.Uint32Var(&s.epoch, "epoch", 0, "a closed epoch: its chains are answered for by the catalog (default: the open one)")
+	s.clientFlags.register(f, "", "comma-separated writer URLs (default: the owner's address from the catalog)")
+	f.Uint32Var(&s.epoch, "epoch", 0, "use this closed epoch (default: the open epoch)")
 }
 
 // chain is the shard's of the epoch that was given; 0: the open one.

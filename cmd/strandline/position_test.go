@@ -54,7 +54,7 @@ func TestPositionsThatNeverWere(t *testing.T) {
 
 // TestHelpOfJSON: where errors go is said where it is asked.
 func TestHelpOfJSON(t *testing.T) {
-	if r := cli(t, "", "cat", "--help"); r.code != exitOK || !strings.Contains(r.out, "errors are plain text on stderr") {
+	if r := cli(t, "", "cat", "--help"); r.code != exitOK || !strings.Contains(r.out, "plain text on stderr") {
 		t.Errorf("%+v", r)
 	}
 }

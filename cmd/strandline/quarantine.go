@@ -47,15 +47,14 @@ func quarantineOf(q *localtier.Quarantine) quarantineOut {
 }
 
 // whatQuarantineIs is said in every help text that needs it.
-const whatQuarantineIs = "A writer that finds that its chain went on without its directory (another writer took it over, or its epoch was closed)\n" +
-	"moves the directory aside, to DIR/writer/quarantine: it may hold rows that were acknowledged on that disk only and never\n" +
-	"entered the history. Strandline never deletes them."
+const whatQuarantineIs = "When a shard is taken over or its epoch is closed, the old writer may have acknowledged rows that it never uploaded. It " +
+	"moves them to DIR/writer/quarantine. They are not part of the log and are never deleted automatically."
 
 func (a *app) quarantineCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "quarantine",
-		Short: "Directories that were set aside with rows outside the history: list, remove",
-		Long:  whatQuarantineIs + "\nsalvage appends their rows again; quarantine rm gives them up.",
+		Short: "List or delete rows left unpublished by a takeover",
+		Long:  whatQuarantineIs + "\nUse salvage to append them again, or quarantine rm to delete them.",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -66,7 +65,7 @@ func (a *app) quarantineCommand() *cobra.Command {
 func (a *app) quarantineLs() *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
-		Use: "ls", Short: "List what was set aside, with the rows in it", Args: cobra.NoArgs,
+		Use: "ls", Short: "List quarantined directories and their row counts", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			list, err := localtier.ListQuarantine(cmd.Context(), filepath.Join(dir, writerDir))
 			if err != nil {
@@ -75,7 +74,7 @@ func (a *app) quarantineLs() *cobra.Command {
 			return a.printQuarantine(list)
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", defaultDir, "the writer's --dir")
+	cmd.Flags().StringVar(&dir, "dir", defaultDir, "the writer's data directory")
 	return cmd
 }
 
@@ -124,8 +123,8 @@ func (a *app) quarantineRm() *cobra.Command {
 	var dir string
 	var yes, dryRun bool
 	cmd := &cobra.Command{
-		Use: "rm DIRECTORY", Short: "Give up the rows of a directory that was set aside, for good",
-		Long: "Prints what would be lost and removes nothing unless --yes is given. DIRECTORY is a path or a name as quarantine ls prints it.",
+		Use: "rm DIRECTORY", Short: "Permanently delete a quarantined directory and its rows",
+		Long: "Prints the affected rows and deletes nothing without --yes. DIRECTORY is a path or a name from quarantine ls.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q, err := chosen(cmd.Context(), dir, args[0])
@@ -147,9 +146,9 @@ func (a *app) quarantineRm() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", defaultDir, "the writer's --dir")
-	cmd.Flags().BoolVar(&yes, "yes", false, "remove it")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only print what would be lost")
+	cmd.Flags().StringVar(&dir, "dir", defaultDir, "the writer's data directory")
+	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print what would be deleted without deleting it")
 	return cmd
 }
 

@@ -35,11 +35,11 @@ func (a *app) readerCommand() *cobra.Command {
 	r := &readerFlags{}
 	cmd := &cobra.Command{
 		Use:   "reader",
-		Short: "Serve cold reads over HTTP from catalog and bucket, stateless",
-		Long: "Serves what is absorbed: rows of streams and of shards, lists of streams, status and explain. It holds\n" +
-			"nothing, needs no --dir, and any number may run. Rows of the last seconds are at their owner only, and come here once their\n" +
-			"segment is absorbed; followers ask the catalog for them every --follow-poll. Appends, trims, deletes and consumers are answered with the\n" +
-			"owner's address (421), or refused (501). A bucket of a set may be away.",
+		Short: "Run a stateless, read-only HTTP server",
+		Long: "Serves rows, stream listings, status and explain from the catalog and bucket. Any number of readers can run, and none " +
+			"needs a local disk. Rows appear once their writer has uploaded them. Reads continue if one bucket of a replicated set is" +
+			" unreachable.\n\n" +
+			"Appends, trims, deletes and consumer requests return 421 with the owner's address, or 501.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.reader(cmd.Context(), r) },
 	}
@@ -47,7 +47,7 @@ func (a *app) readerCommand() *cobra.Command {
 	r.backend.register(f)
 	r.backend.cache.register(f)
 	r.listen.register(f, defaultHTTP)
-	f.DurationVar(&r.poll, "follow-poll", defaultFollowPoll, "how often a follower asks the catalog for rows that came in, 50ms to 1m")
+	f.DurationVar(&r.poll, "follow-poll", defaultFollowPoll, "interval between catalog polls for new rows when following, 50ms to 1m")
 	a.check("reader", r.validate)
 	return cmd
 }

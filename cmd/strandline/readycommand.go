@@ -23,14 +23,15 @@ func (a *app) readyCommand() *cobra.Command {
 	r := &readyFlags{}
 	cmd := &cobra.Command{
 		Use:   "ready",
-		Short: "Ask a process whether it is ready: exit 0 if so, 5 if not; what a container's health check runs",
-		Long: "Asks /readyz of an up, writer, reader or auditor --http: a writer is not ready while a shard is poisoned, fenced or halted or the\n" +
-			"disk is full, an auditor or reader not while it could not reach catalog and bucket lately.",
+		Short: "Check whether a server is ready",
+		Long: "Queries /readyz and exits 0 if the server is ready or 5 if it is not. Use it as a container health check.\n\n" +
+			"A writer is not ready if its disk is full or a shard is fenced or halted. An auditor or reader is not ready if it has " +
+			"not reached the catalog and bucket recently.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.ready(cmd.Context(), r) },
 	}
-	r.register(cmd.Flags(), "http://"+defaultHTTP, "URL of the process")
-	cmd.Flags().DurationVar(&r.timeout, "timeout", 5*time.Second, "how long to wait for the answer")
+	r.register(cmd.Flags(), "http://"+defaultHTTP, "server URL")
+	cmd.Flags().DurationVar(&r.timeout, "timeout", 5*time.Second, "time to wait for a response")
 	return cmd
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -55,32 +54,46 @@ func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "strandline",
 		Short: "A shared log tier on object storage",
-		Long: "Strandline appends rows durably to a local segment log, publishes sealed segments to an\n" +
-			"S3-compatible bucket, packs them, and reclaims what is dead. Start with: strandline up --dir ./data",
+		Long: "Strandline appends rows durably to a local log, uploads them to an S3-compatible bucket, compacts them, and removes " +
+			"deleted data from storage.",
 		SilenceUsage: true, SilenceErrors: true,
-		PersistentPreRunE: func(cmd *cobra.Command, args []string) error { return a.configure(cmd, args) },
+		PersistentPreRunE: a.prepare,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		Version:           buildVersion(),
 		Args:              usageArgs(cobra.NoArgs),
 		RunE:              func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	root.SetUsageTemplate(wrappedFlags(root.UsageTemplate(), widthOf(a.out, plainWidth)))
 	root.SetHelpFunc(a.printHelp)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if cmd.HasSubCommands() && cmd.Flags().NArg() > 0 {
+			return unknownCommand(cmd, cmd.Flags().Arg(0))
+		}
 		return usage("%w; see %s --help", err, cmd.CommandPath())
 	})
 	f := root.PersistentFlags()
-	f.BoolVar(&a.json, "json", false, "print JSON for machines; errors are plain text on stderr all the same, and the exit code tells their kind")
-	f.StringVar(&a.config, "config", "", "YAML file of settings: flags by their names, those of one command below its name; flags and STRANDLINE_… go before it")
-	f.StringVar(&a.logLevel, "log-level", "info", "debug, info, warn or error")
-	root.AddCommand(
-		a.upCommand(), a.writerCommand(), a.auditorCommand(), a.readerCommand(), a.cacheCommand(), a.configCommand(),
-		a.appendCommand(), a.catCommand(), a.scanCommand(), a.streamsCommand(), a.trimCommand(), a.rmCommand(), a.consumersCommand(),
-		a.statusCommand(), a.readyCommand(), a.topologyCommand(), a.graceCommand(), a.fsckCommand(), a.explainCommand(), a.acceptLossCommand(), a.doctorCommand(), a.inspectCommand(),
-		a.salvageCommand(), a.quarantineCommand(), a.tokenCommand(), a.driveCommand(), a.benchCommand(),
-	)
+	f.BoolVar(&a.json, "json", false, "print JSON; errors remain plain text on stderr")
+	f.StringVar(&a.config, "config", "", "YAML settings file; flags and STRANDLINE_* variables override it")
+	f.StringVar(&a.logLevel, "log-level", "info", "log level: debug, info, warn or error")
+	addGroup(root, "Run servers", a.upCommand(), a.writerCommand(), a.auditorCommand(), a.readerCommand(), a.cacheCommand())
+	addGroup(root, "Write and read", a.appendCommand(), a.catCommand(), a.scanCommand(), a.streamsCommand(), a.consumersCommand())
+	addGroup(root, "Delete data", a.trimCommand(), a.rmCommand())
+	addGroup(root, "Configure", a.topologyCommand(), a.graceCommand(), a.configCommand(), a.tokenCommand(), a.completionCommand())
+	addGroup(root, "Monitor and diagnose", a.statusCommand(), a.readyCommand(), a.doctorCommand(), a.fsckCommand(), a.explainCommand(), a.inspectCommand())
+	addGroup(root, "Recover", a.quarantineCommand(), a.salvageCommand(), a.acceptLossCommand())
+	addGroup(root, "Test and benchmark", a.driveCommand(), a.benchCommand())
 	strictArgs(root)
 	return root
+}
+
+// prepare runs before every command. Shell completion must work even with invalid settings.
+func (a *app) prepare(cmd *cobra.Command, args []string) error {
+	switch cmd.Name() {
+	case completionName:
+		return nil
+	case cobra.ShellCompRequestCmd:
+		return completeFlagValues(cmd.Root())
+	}
+	return a.configure(cmd, args)
 }
 
 // strictArgs gives wrong arguments of any subcommand the exit code of wrong usage.
@@ -102,21 +115,11 @@ func usageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 		case err == nil:
 			return nil
 		case cmd.HasSubCommands() && len(args) > 0:
-			return usage("unknown command %q for %q%s; see %s --help", args[0], cmd.CommandPath(), meantCommand(cmd, args[0]), cmd.CommandPath())
+			return unknownCommand(cmd, args[0])
 		default:
 			return usage("%w; usage: %s", err, cmd.UseLine())
 		}
 	}
-}
-
-// meantCommand is the question whether one of cmd's own was meant by a word that is none.
-func meantCommand(cmd *cobra.Command, word string) string {
-	cmd.SuggestionsMinimumDistance = 2 // edits; cobra sets it only where it words the error itself
-	near := cmd.SuggestionsFor(word)
-	if len(near) == 0 {
-		return ""
-	}
-	return "; did you mean " + strings.Join(near, " or ") + "?"
 }
 
 // logger writes text to a terminal and JSON elsewhere.

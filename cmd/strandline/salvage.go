@@ -29,11 +29,10 @@ func (a *app) salvageCommand() *cobra.Command {
 	var f salvageFlags
 	cmd := &cobra.Command{
 		Use:   "salvage [DIRECTORY]",
-		Short: "Append again the rows of a directory that was set aside",
-		Long: whatQuarantineIs + "\n\nThe rows get new seqs and keep time, transaction and payload. Each goes to the present owner of its shard. It may be\n" +
-			"run again after any error: no row comes in twice, unless its client appended it again itself, unanswered. The directory\n" +
-			"stays until strandline quarantine rm.\n" +
-			"DIRECTORY is a path or a name as quarantine ls prints it; --all takes all of them.",
+		Short: "Append quarantined rows to their streams again",
+		Long: whatQuarantineIs + "\n\nSalvaged rows get new positions and keep their timestamp, transaction and payload. Running salvage again after an " +
+			"error is safe. It only duplicates rows that a client has also resent.\n\n" +
+			"DIRECTORY is a path or a name from quarantine ls. It is kept until you run quarantine rm.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if (len(args) == 1) == f.all {
@@ -59,9 +58,9 @@ func (a *app) salvageCommand() *cobra.Command {
 	}
 	fs := cmd.Flags()
 	f.backend.register(fs)
-	fs.BoolVar(&f.all, "all", false, "all that was set aside under --dir")
+	fs.BoolVar(&f.all, "all", false, "salvage every quarantined directory under --dir")
 	f.caller.register(fs)
-	fs.BoolVar(&f.dryRun, "dry-run", false, "only say what would be appended")
+	fs.BoolVar(&f.dryRun, "dry-run", false, "print what would be appended without appending it")
 	return cmd
 }
 

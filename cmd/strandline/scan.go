@@ -19,12 +19,11 @@ func (a *app) scanCommand() *cobra.Command {
 	var epoch uint32
 	cmd := &cobra.Command{
 		Use:   "scan SHARD",
-		Short: "Read a shard in its order, all streams together",
-		Long: "Reads what is absorbed, straight from the bucket; no server is needed. With --server it is asked instead, as cat does.\n" +
-			"A line a row: the stream, a tab, the payload. --from and --to are inclusive: a seq, or a token as it was handed out. --from\n" +
-			"with a token fails (exit 1) if the shard's history went on without it, and says from which seq on.\n" +
-			"--since leaves out rows of an earlier time: a duration back from now or RFC 3339. All rows are read for it.\n" +
-			"--follow goes on behind the last row until it is interrupted, or the epoch's chain is over.",
+		Short: "Print the rows of all streams in a shard, in order",
+		Long: "Prints one row per line: the stream, a tab and the payload. Reads uploaded rows from the bucket unless --server is set." +
+			"\n\n" +
+			"A position is a sequence number or a token. --from with a token exits 1 if the log diverged after a takeover, and prints" +
+			" where to resume. --since filters by row timestamp. --follow ends when the epoch closes.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			shard, err := parseShard(args[0])

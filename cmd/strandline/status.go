@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -44,6 +45,8 @@ type statusOut struct {
 	RewritingHeld string `json:"rewriting_held,omitempty"`
 	// Quarantine of --dir, if it has a writer's directory.
 	Quarantine []quarantineOut `json:"quarantine,omitempty"`
+	// notReady holds the readiness errors of writers, by address.
+	notReady map[string]string
 }
 
 type chainOut struct {
@@ -75,11 +78,13 @@ type markersOut struct {
 func (a *app) statusCommand() *cobra.Command {
 	var b backendFlags
 	var caller callerFlags
+	var verbose bool
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Epochs, chains with cursors and consumers, markers by duty, intents, objects by kind, writers",
-		Long: "Reads catalog and bucket; no server is needed. Living writers are asked for what only they know: rows not published yet,\n" +
-			"how far a new owner has filled its disk (hydrated), consumers as of now. One that does not answer is named.",
+		Short: "Show whether the deployment is healthy and what to do if not",
+		Long: "Prints a verdict, then retention, shards, consumers and recent alarms. Reads the catalog and queries each running " +
+			"writer; it also works with no server running. It does not verify stored data: use fsck for that.\n\n" +
+			"Exits 0 whenever the status could be read, whatever the verdict. For a health check, use ready.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			t, err := b.open(cmd.Context(), modeRead)
@@ -98,11 +103,12 @@ func (a *app) statusCommand() *cobra.Command {
 			if a.json {
 				return a.printJSON(st)
 			}
-			return a.printStatus(st)
+			return a.printStatus(st, verbose)
 		},
 	}
 	b.register(cmd.Flags())
 	caller.register(cmd.Flags())
+	cmd.Flags().BoolVar(&verbose, "verbose", false, "also show internal cursors, object counts and queued tasks")
 	return cmd
 }
 
@@ -172,31 +178,50 @@ func chainOf(r *catalog.ChainRow) chainOut {
 	}
 }
 
-func (a *app) printStatus(st *statusOut) error {
-	fmt.Fprintf(a.out, "deployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, countOf(st.Auditors, "auditor"))
-	fmt.Fprintf(a.out, "%s, %s deleted\n\n", countOf(st.Streams, "stream"), countText(st.DeletedStreams))
+func (a *app) printStatus(st *statusOut, verbose bool) error {
+	fmt.Fprint(a.out, st.verdict())
+	a.printDeletions(st)
+	fmt.Fprintf(a.out, "\ndeployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, countOf(st.Auditors, "auditor"))
+	tables := [][][]string{shardLines(st), consumerLines(st), quarantineLines(st)}
+	if verbose {
+		fmt.Fprintf(a.out, "%s, %s deleted\n", countOf(st.Streams, "stream"), countText(st.DeletedStreams))
+		tables = append(tables, chainLines(st), writerLines(st), objectLines(st), dutyLines(st))
+	}
+	fmt.Fprintln(a.out)
 	if err := a.printEpochs(st.Epochs); err != nil {
 		return err
 	}
-	fmt.Fprintln(a.out)
-	if err := table(a.out, chainLines(st)); err != nil {
-		return err
-	}
-	if st.Untaken != nil {
-		fmt.Fprintf(a.out, "\n%s\n", st.Untaken)
-	}
-	if err := a.printWriters(st); err != nil {
-		return err
-	}
-	for _, lines := range [][][]string{objectLines(st), dutyLines(st)} {
-		fmt.Fprintln(a.out)
-		if err := table(a.out, lines); err != nil {
+	for _, lines := range tables {
+		if err := a.section(lines); err != nil {
 			return err
 		}
 	}
-	a.printDeletions(st)
 	a.printAlarms(st.Alarms)
 	return nil
+}
+
+// shardLines is the table of the shards that are not closed.
+func shardLines(st *statusOut) [][]string {
+	lines := [][]string{{"SHARD", "STATE", "WRITER", "LAST UPLOADED", "ROWS PENDING"}}
+	views := st.writerViews()
+	for i := range st.Chains {
+		c := &st.Chains[i]
+		if c.Closed {
+			continue
+		}
+		state, writer, last, pending := "no writer", "-", "-", "-"
+		if st.Time.Before(c.LeaseEnd) {
+			state, writer = "unknown", cmp.Or(c.Address, "-")
+		}
+		if s := views[segment.Chain{Epoch: c.Epoch, Shard: c.Shard}]; s != nil {
+			state, pending = string(s.State), num(pendingRows(c, s))
+		}
+		if c.NextSeq > 1 {
+			last = num(c.Epoch) + "." + num(c.NextSeq-1)
+		}
+		lines = append(lines, []string{num(c.Shard), state, writer, last, pending})
+	}
+	return lines
 }
 
 // chainLines are the table of chains.

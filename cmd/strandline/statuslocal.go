@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -101,6 +103,7 @@ const askTime = 3 * time.Second
 // show nothing.
 func (a *app) askWriters(ctx context.Context, st *statusOut, caller *callerFlags) {
 	var asked []string
+	st.notReady = map[string]string{}
 	for _, c := range st.Chains {
 		if c.Address == "" || c.Closed || !st.Time.Before(c.LeaseEnd) || slices.Contains(asked, c.Address) {
 			continue
@@ -115,6 +118,9 @@ func (a *app) askWriters(ctx context.Context, st *statusOut, caller *callerFlags
 			continue
 		}
 		st.Shards = append(st.Shards, got...)
+		if err := checkReady(ctx, c.Address, caller); err != nil {
+			st.notReady[c.Address] = err.Error()
+		}
 	}
 	slices.SortFunc(st.Shards, func(x, y shardOut) int { return int(x.Shard) - int(y.Shard) })
 }
@@ -129,6 +135,25 @@ func (a *app) askWriter(ctx context.Context, address string, caller *callerFlags
 	var got []shardOut
 	err = asked(c.Shards(ctx, &got))
 	return got, err
+}
+
+// checkReady finds problems that a shard's state does not show, such as a full disk.
+func checkReady(ctx context.Context, address string, caller *callerFlags) error {
+	me, err := caller.open()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(address, "/")+"/readyz", http.NoBody)
+	if err != nil {
+		return err
+	}
+	status, err := askReady(&http.Client{Transport: me.transport(&http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true})}, req)
+	if err == nil && status != "ready" { // deletes are suspended
+		return errors.New(status)
+	}
+	return err
 }
 
 // quarantineOf looks below --dir.
@@ -147,24 +172,24 @@ func (st *statusOut) quarantineOf(ctx context.Context, t *tier) error {
 	return err
 }
 
-// printWriters prints consumers, writers and quarantine, each if there is any.
-func (a *app) printWriters(st *statusOut) error {
-	rows := [][]string{{"CONSUMER", "CHAIN", "CURSOR", "ROWS BEHIND"}}
+func consumerLines(st *statusOut) [][]string {
+	rows := [][]string{{"CONSUMER", "EPOCH", "SHARD", "CURSOR", "ROWS BEHIND"}}
 	for _, c := range st.Chains {
-		chain, list := segment.Chain{Epoch: c.Epoch, Shard: c.Shard}, c.Consumers
+		list := c.Consumers
 		for _, s := range st.Shards {
 			if s.Epoch == c.Epoch && s.Shard == c.Shard {
 				list = s.Consumers // as of now
 			}
 		}
 		for _, k := range list {
-			rows = append(rows, []string{k.Name, chain.String(), num(k.Cursor), countText(int64(k.Lag))})
+			rows = append(rows, []string{k.Name, num(c.Epoch), num(c.Shard), num(k.Cursor), countText(int64(k.Lag))})
 		}
 	}
-	if err := a.section(rows); err != nil {
-		return err
-	}
-	rows = [][]string{{"WRITER OF", "STATE", "NEXT SEQ", "UNPUBLISHED", "HYDRATED", "LAST ERROR"}}
+	return rows
+}
+
+func writerLines(st *statusOut) [][]string {
+	rows := [][]string{{"WRITER OF", "STATE", "NEXT SEQ", "UNPUBLISHED", "HYDRATED", "LAST ERROR"}}
 	for _, s := range st.Shards {
 		hydrated := "-"
 		if s.HydrateTotal > 0 {
@@ -175,17 +200,15 @@ func (a *app) printWriters(st *statusOut) error {
 			bytesText(s.UnpublishedB), hydrated, s.LastError,
 		})
 	}
-	if err := a.section(rows); err != nil {
-		return err
-	}
-	for _, address := range sorted(st.Silent) {
-		fmt.Fprintf(a.out, "the writer at %s does not answer: %s\n", address, st.Silent[address])
-	}
-	rows = [][]string{{"QUARANTINE", "ROWS", "BYTES", "STATE"}}
+	return rows
+}
+
+func quarantineLines(st *statusOut) [][]string {
+	rows := [][]string{{"QUARANTINE", "ROWS", "BYTES", "STATE"}}
 	for _, q := range st.Quarantine {
 		rows = append(rows, []string{q.Dir, countText(int64(q.Rows)), bytesText(q.Bytes), q.State})
 	}
-	return a.section(rows)
+	return rows
 }
 
 // section prints a table with a line before it, if it has more than its head.

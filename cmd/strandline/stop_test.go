@@ -97,7 +97,7 @@ func TestStopInOrder(t *testing.T) {
 			t.Errorf("%s was not published: %+v", stream, r)
 		}
 	}
-	if r := cli(t, "", with([]string{"status"}, tier...)...); strings.Count(r.out, "ended") != 4 {
+	if r := cli(t, "", with([]string{"status", "--verbose"}, tier...)...); strings.Count(r.out, "ended") != 4 {
 		t.Errorf("leases were not given up: %s", r.out)
 	}
 }

@@ -43,7 +43,7 @@ func (a *app) streamsCommand() *cobra.Command {
 	var prefix string
 	cmd := &cobra.Command{
 		Use:   "streams",
-		Short: "List streams with their first live and last positions",
+		Short: "List streams with their first and last positions",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if from.server != "" {
@@ -59,12 +59,12 @@ func (a *app) streamsCommand() *cobra.Command {
 	}
 	b.register(cmd.Flags())
 	from.register(cmd.Flags(), "", askServer)
-	cmd.Flags().StringVar(&prefix, "prefix", "", "only streams whose name begins so")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "list only streams whose name starts with this prefix")
 	return cmd
 }
 
 // askServer is what --server means to commands that need none.
-const askServer = "ask this server, by its URL, not catalog and bucket; several with commas between"
+const askServer = "use these comma-separated server URLs instead of the catalog and bucket"
 
 func (a *app) listStreams(ctx context.Context, t *tier, prefix string) error {
 	lines, after := []streamLine{}, ""
@@ -125,9 +125,9 @@ func (a *app) trimCommand() *cobra.Command {
 	var at clientFlags
 	cmd := &cobra.Command{
 		Use:   "trim STREAM POS",
-		Short: "Give up a stream's rows below a position (a seq, EPOCH.SEQ, or a token)",
-		Long: "Readers skip what is below POS at once; the auditor deletes its bytes after the graces.\n" +
-			"The position right behind the last absorbed row gives up all of them; one beyond it is refused.",
+		Short: "Permanently delete a stream's rows before a position",
+		Long: "POS is SEQ, EPOCH.SEQ or a token, and can be at most one past the last uploaded row. The row at POS is kept. Earlier " +
+			"rows are no longer returned, and the auditor later removes them from the bucket.",
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if at.server != "" {
@@ -200,9 +200,10 @@ func (a *app) rmCommand() *cobra.Command {
 	var at clientFlags
 	cmd := &cobra.Command{
 		Use:   "rm STREAM",
-		Short: "Delete a stream: trim through its tip; its name goes on above if it is appended to again",
-		Long: "The owner of the stream's shard is asked to publish first, so that rows it has acknowledged go with the stream. If it does\n" +
-			"not answer, that is said, and such rows would bring the stream back when they are published.",
+		Short: "Permanently delete a stream and all its rows",
+		Long: "Positions are not reused: later appends to the same name continue at higher sequence numbers.\n\n" +
+			"The shard's owner first uploads its pending rows so that they are deleted too. If it is unreachable, rm prints a " +
+			"warning, and those rows recreate the stream when they are uploaded.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if at.server != "" {

@@ -22,8 +22,8 @@ type telemetryFlags struct {
 }
 
 func (f *telemetryFlags) register(fs *pflag.FlagSet) {
-	fs.StringVar(&f.otlp, "telemetry-otlp", "", "push metrics and traces there: http://collector:4318 or grpc://collector:4317 (https, grpcs); empty: as OTEL_EXPORTER_OTLP_ENDPOINT says, or not at all")
-	fs.DurationVar(&f.interval, "telemetry-interval", telemetry.DefaultInterval, "how often metrics are pushed, 1s to 1h")
+	fs.StringVar(&f.otlp, "telemetry-otlp", "", "push metrics and traces to this http(s):// or grpc(s):// collector URL (default: OTEL_EXPORTER_OTLP_ENDPOINT, if set)")
+	fs.DurationVar(&f.interval, "telemetry-interval", telemetry.DefaultInterval, "interval between metric pushes, 1s to 1h")
 }
 
 func (f *telemetryFlags) config(command string, log *slog.Logger) telemetry.Config {

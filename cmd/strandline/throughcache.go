@@ -21,7 +21,7 @@ type throughCache struct {
 
 func (c *throughCache) register(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.instances, "object-cache-instances", nil,
-		"HOST:PORT,… of strandline cache: cold reads and deletes of slots and settled objects go through them; the same list for every process of a deployment. With TLS: https://HOST:PORT")
+		"comma-separated cache servers (HOST:PORT or https://HOST:PORT) for bucket reads and deletes; use the same list in every process")
 	c.caller.register(f)
 }
 

@@ -34,9 +34,9 @@ type topologyFlags struct {
 func (a *app) topologyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "topology",
-		Short: "Epochs: shard counts, classes and what their chains may give up",
-		Long: "An epoch is one version of the topology. Its shard count, its class with the buckets, and whether it is settled are for\n" +
-			"good; another one is a new epoch, and the streams go on in it. Retention belongs to the epoch, too, and may change at any time.",
+		Short: "Show or change shard count, storage class and retention",
+		Long: "An epoch is one version of the topology. Changing the shard count, storage class or compaction setting starts a new " +
+			"epoch, in which the streams continue. Retention can change at any time without a new epoch.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -68,7 +68,7 @@ func (a *app) topologyShow() *cobra.Command {
 func (a *app) topologySet() *cobra.Command {
 	f := &topologyFlags{}
 	cmd := &cobra.Command{
-		Use: "set", Short: "Change shard count, class or settling, or what the chains may give up",
+		Use: "set", Short: "Change shard count, storage class, compaction or retention",
 		Long: "Another --shards, --class or --settle makes a new epoch: the present one stops taking rows (appends are told to come again), its writers get\n" +
 			"--drain to publish what they have and let go, each of its chains is closed, and the new epoch opens; running writers go on\n" +
 			"with their share of it. It may be stopped at any point and run again with the same flags, and goes on where it was.\n" +
@@ -76,7 +76,7 @@ func (a *app) topologySet() *cobra.Command {
 			"On a catalog and a bucket that are empty it founds the deployment.\n\n" +
 			"--retention interest gives up what every durable consumer of a shard has acknowledged; if limits are set, of that only what\n" +
 			"lies beyond one of them (the tightest decides). Without a consumer the limits alone decide; without limits and consumers\n" +
-			"nothing goes. keep (the default) keeps everything. A limit that is not given stays as it is; 0 takes it away. Retention\n" +
+			"forever goes. keep (the default) keeps everything. A limit that is not given stays as it is; 0 takes it away. Retention\n" +
 			"never goes past a consumer and always leaves --min-retained-segments. What was given up stays given up.\n\n" +
 			"A new epoch's shards begin with the consumers of the shards that feed them, before their first row: pull and acknowledge\n" +
 			"what is left of the old epoch first (consumers pull --epoch E), then the new one's; remove there who is not coming back.",
@@ -90,18 +90,18 @@ func (a *app) topologySet() *cobra.Command {
 func (f *topologyFlags) register(fs *pflag.FlagSet) {
 	f.given = fs.Changed
 	f.backend.register(fs)
-	fs.Uint32Var(&f.shards, "shards", 0, "shard count of the epoch that follows (or of a new deployment)")
-	fs.StringVar(&f.class, "class", "", "class of --store whose buckets take the slots of the epoch that follows; settled objects are of class standard always")
-	fs.BoolVar(&f.settle, "settle", true, "whether the auditor packs the slots of the epoch that follows; =false keeps slots until retention gives them up")
-	fs.StringVar(&f.mode, "retention", "", "keep or interest")
-	fs.Uint64Var(&f.rows, "retain-rows", 0, "rows of a shard before its newest so many may go")
-	fs.Var(&f.bytes, "retain-bytes", "what lies before a shard's newest so many bytes, like 10GiB, may go")
-	fs.DurationVar(&f.age, "retain-age", 0, "what was sealed longer ago than this may go")
-	fs.Uint64Var(&f.segments, "retain-segments", 0, "what lies before a shard's newest so many full-size segments may go")
-	fs.Var(&f.size, "retain-segment-size", "what counts as a full-size segment (default 64MiB)")
-	fs.Uint64Var(&f.least, "min-retained-segments", 0, "full-size segments that stay in any case (default 2)")
-	fs.DurationVar(&f.drain, "drain", 30*time.Second, "how long owners may take to publish and let go, before their chains are taken over")
-	fs.BoolVar(&f.dryRun, "dry-run", false, "only say what would be done; with --json a list of the steps")
+	fs.Uint32Var(&f.shards, "shards", 0, "number of shards")
+	fs.StringVar(&f.class, "class", "", "storage class for newly published segments; compacted objects always use standard")
+	fs.BoolVar(&f.settle, "settle", true, "compact published segments; with --settle=false they are kept as they are until they expire")
+	fs.StringVar(&f.mode, "retention", "", "keep (never expire rows) or interest (delete consumed rows beyond the --retain limits)")
+	fs.Uint64Var(&f.rows, "retain-rows", 0, "keep the newest N rows per shard; older rows expire once all consumers acknowledge them")
+	fs.Var(&f.bytes, "retain-bytes", "keep this many bytes per shard, such as 10GiB")
+	fs.DurationVar(&f.age, "retain-age", 0, "keep rows for this long after their segment is sealed, such as 168h")
+	fs.Uint64Var(&f.segments, "retain-segments", 0, "keep this many full segments per shard")
+	fs.Var(&f.size, "retain-segment-size", "size that counts as one full segment for retention (default 64MiB)")
+	fs.Uint64Var(&f.least, "min-retained-segments", 0, "always keep this many full segments per shard (default 2)")
+	fs.DurationVar(&f.drain, "drain", 30*time.Second, "time writers get to upload their rows before their shards are taken over")
+	fs.BoolVar(&f.dryRun, "dry-run", false, "print the steps without changing anything")
 }
 
 // retentionFlags are those that make a policy.
@@ -219,24 +219,24 @@ func (r retentionOut) String() string {
 	limit(r.Bytes > 0, "beyond %s", bytesText(r.Bytes))
 	limit(r.Age != "", "older than %s", r.Age)
 	limit(r.Segments > 0, "beyond %s", countOf(r.Segments, "segment"))
-	what := "what consumers passed"
+	what := "deletes consumed rows"
 	if len(limits) > 0 {
-		what += " and is " + strings.Join(limits, " or ")
+		what += " " + strings.Join(limits, " or ")
 	}
-	return fmt.Sprintf("%s, but %s of %s", what, countOf(r.MinSegments, "segment"), bytesText(r.SegmentBytes))
+	return fmt.Sprintf("%s; always keeps the newest %s of %s per shard", what, countOf(r.MinSegments, "segment"), bytesText(r.SegmentBytes))
 }
 
 func (a *app) printEpochs(epochs []epochOut) error {
 	if a.json {
 		return a.printJSON(epochs)
 	}
-	rows := [][]string{{"EPOCH", "STATE", "SHARDS", "CLOSED", "CLASS", "GIVES UP"}}
+	rows := [][]string{{"EPOCH", "STATE", "SHARDS", "CLOSED", "CLASS", "RETENTION"}}
 	for _, e := range epochs {
-		gives := "nothing"
+		gives := "forever"
 		if e.Retention.Mode == catalog.RetentionInterest {
 			gives = e.Retention.String()
 		} else if e.Retention.Mode != catalog.RetentionKeep {
-			gives = fmt.Sprintf("nothing (mode %q)", string(e.Retention.Mode))
+			gives = fmt.Sprintf("forever (mode %q)", string(e.Retention.Mode))
 		}
 		rows = append(rows, []string{num(e.Epoch), string(e.State), num(e.Shards), num(e.Closed), string(e.Class), gives})
 	}

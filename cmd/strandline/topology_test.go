@@ -93,7 +93,7 @@ func TestRetentionSet(t *testing.T) {
 	if e := epochs(t, d...); len(e) != 1 || e[0].Retention.Mode != "interest" {
 		t.Errorf("%+v", e)
 	}
-	set("--retention", "keep").want(t, exitOK, "nothing")
+	set("--retention", "keep").want(t, exitOK, "forever")
 }
 
 // TestReshard: running writers go on in the next epoch, each with its share; the streams
@@ -162,16 +162,16 @@ func appendUntil(t *testing.T, url, stream, rows string) {
 func TestShardsThatNobodyTakes(t *testing.T) {
 	tier := shared(t)
 	w := startWriter(t, tier, t.TempDir(), "--shards", "0-3")
-	if r := cli(t, "", with([]string{"status"}, tier...)...); r.code != exitOK || strings.Contains(r.out, "no living writer") {
+	if r := cli(t, "", with([]string{"status"}, tier...)...); r.code != exitOK || strings.Contains(r.out, "No writer is running") {
 		t.Errorf("%+v", r)
 	}
 	r := cli(t, "", with([]string{"topology", "set", "--shards", "8"}, tier...)...)
 	if r.want(t, exitOK); !strings.Contains(r.err, "no living writer has shards 4-7 of epoch 2") || !strings.Contains(r.err, "strandline writer --shards 4-7") {
 		t.Errorf("topology set says nothing of shards that nobody has: %s", r.err)
 	}
-	cli(t, "", with([]string{"status"}, tier...)...).want(t, exitOK, "no living writer has shards 4-7 of epoch 2", "--shards 4-7")
+	cli(t, "", with([]string{"status"}, tier...)...).want(t, exitOK, "No writer is running for shards 4-7 of epoch 2", "--shards 4-7")
 	more := startWriter(t, tier, t.TempDir(), "--shards", "4-7")
-	if r := cli(t, "", with([]string{"status"}, tier...)...); r.code != exitOK || strings.Contains(r.out, "no living writer") {
+	if r := cli(t, "", with([]string{"status"}, tier...)...); r.code != exitOK || strings.Contains(r.out, "No writer is running") {
 		t.Errorf("all are taken: %+v", r)
 	}
 	more.end(t)

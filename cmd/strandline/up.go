@@ -25,9 +25,9 @@ func (a *app) upCommand() *cobra.Command {
 	u := &upFlags{}
 	cmd := &cobra.Command{
 		Use:   "up",
-		Short: "Everything in one process: writer, auditor and HTTP, until Ctrl-C",
-		Long: "Founds the deployment if there is none. On SIGINT or SIGTERM it stops taking rows, seals, publishes and absorbs what it has,\n" +
-			"and gives up its lease; a second signal ends it at once (nothing acknowledged is lost: the next start goes on from its disk).",
+		Short: "Run a writer, auditor and HTTP server in one process",
+		Long: "Creates the deployment on first start. On SIGINT or SIGTERM it stops accepting rows, uploads pending rows and releases " +
+			"its leases. A second signal exits immediately; the next start recovers all acknowledged rows from disk.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.up(cmd.Context(), u) },
 	}
@@ -35,7 +35,7 @@ func (a *app) upCommand() *cobra.Command {
 	u.owner.register(f)
 	u.auditor.register(f)
 	u.proving.register(f)
-	f.Uint32Var(&u.shards, "shards", 0, "shards of a new deployment (default 4); of a standing one: must agree")
+	f.Uint32Var(&u.shards, "shards", 0, "number of shards for a new deployment (default 4); must match an existing one")
 	a.check("up", u.validate)
 	return cmd
 }

@@ -29,14 +29,13 @@ func (a *app) writerCommand() *cobra.Command {
 	w := &writerFlags{}
 	cmd := &cobra.Command{
 		Use:   "writer",
-		Short: "Own some shards of a shared catalog and bucket, and take their rows over HTTP",
-		Long: "Many writers share one deployment, given by --catalog and --store; each has a --dir of its own for its segments.\n" +
-			"Say which shards are its own with --shards 0-3,7, or with --shard-index I --shard-count N for the I-th of N writers\n" +
-			"(counted from 0: every shard whose number modulo N is I); without either it owns all. A row for somebody else's shard is\n" +
-			"answered 421 with that writer's address. An auditor runs beside them: strandline auditor.\n\n" +
-			"Founds the deployment, with 4 shards, if there is none (another number: strandline topology set --shards N). HTTP opens\n" +
-			"once recovery is complete. SIGTERM publishes everything and gives up the lease. When the epoch is over, since\n" +
-			"strandline topology set changed the shard count, it goes on with its share of the next one.",
+		Short: "Run a server that accepts appends for some or all shards",
+		Long: "Writers share --catalog and --store, and each needs its own --dir. A writer owns all shards unless you set --shards, or " +
+			"--shard-index I with --shard-count N to own the shards whose number modulo N is I. Appends for other shards return 421 " +
+			"with the owner's address. Run strandline auditor alongside the writers.\n\n" +
+			"Creates a deployment with 4 shards on first start; use topology set --shards for another count. Requests are served once" +
+			" recovery completes. SIGTERM uploads pending rows and releases the leases. When the shard count changes, the writer " +
+			"continues with its share of the new epoch.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.writer(cmd.Context(), w) },
 	}
@@ -44,8 +43,8 @@ func (a *app) writerCommand() *cobra.Command {
 	w.owner.register(f)
 	w.proving.register(f)
 	w.given = f.Changed
-	f.StringVar(&w.shards, "shards", "", "shards to own, like 0-3,7")
-	f.Uint32Var(&w.index, "shard-index", 0, "which of --shard-count writers this is, from 0")
+	f.StringVar(&w.shards, "shards", "", "shards to own, such as 0-3,7 (default: all)")
+	f.Uint32Var(&w.index, "shard-index", 0, "zero-based index of this writer among --shard-count writers")
 	f.Uint32Var(&w.count, "shard-count", 0, "number of writers that share the shards evenly")
 	a.check("writer", w.validate)
 	return cmd

@@ -110,8 +110,8 @@ func TestWritersShare(t *testing.T) {
 		cli(t, "", "consumers", "create", fmt.Sprint(s), "c", "--server", other.url).want(t, exitOK, "created")
 		cli(t, "", with([]string{"consumers", "create", fmt.Sprint(s), "c"}, tier...)...).want(t, exitOK, "stood before, cursor 0")
 	}
-	st := cli(t, "", with([]string{"status"}, tier...)...)
-	st.want(t, exitOK, "WRITER OF", "serving", "CONSUMER", "WATERMARK", "GIVES UP")
+	st := cli(t, "", with([]string{"status", "--verbose"}, tier...)...)
+	st.want(t, exitOK, "WRITER OF", "serving", "CONSUMER", "WATERMARK", "RETENTION")
 	logs := cli(t, "", with([]string{"status", "--json"}, tier...)...)
 	if logs.code != exitOK || strings.Count(logs.out, `"rows_total": 3,`) != 4 {
 		t.Errorf("each of four logs took three rows: %+v", logs)

@@ -1,0 +1,142 @@
+package main
+
+// examples returns the example command lines for help and docs/cli.md, by command path.
+func examples() map[string][]string {
+	return map[string][]string{
+		"": {
+			"strandline up",
+			"echo hello | strandline append orders --ack shared",
+			"strandline cat orders",
+			"strandline status",
+		},
+		"up": {
+			"strandline up",
+			"strandline up --dir ./data --shards 8 --http 127.0.0.1:9420",
+		},
+		"writer": {
+			"strandline writer --dir ./w0 --catalog postgres://db/logs --store standard=s3://logs/prod",
+			"strandline writer --config strandline.yaml --dir ./w1 --shard-index 1 --shard-count 3",
+		},
+		"auditor": {
+			"strandline auditor --catalog postgres://db/logs --store standard=s3://logs/prod",
+			"strandline auditor --once --dry-run",
+			"strandline auditor --once --settle-age 0",
+		},
+		"reader": {
+			"strandline reader --http 127.0.0.1:8421",
+			"strandline reader --catalog postgres://db/logs --store standard=s3://logs/prod",
+		},
+		"cache": {"strandline cache --cache-dir ./cache --cache-bytes 50GiB --store standard=s3://logs/prod"},
+		"append": {
+			"echo hello | strandline append orders --ack shared",
+			"strandline append --key-field tenant < events.ndjson",
+			"strandline append orders --producer import --sequence 1 < orders.txt",
+		},
+		"cat": {
+			"strandline cat orders",
+			"strandline cat orders --from 100 --to 200 --ndjson",
+			"strandline cat orders --since 10m --follow --server http://127.0.0.1:8420",
+		},
+		"scan": {
+			"strandline scan 0",
+			"strandline scan 0 --from 100 --follow",
+		},
+		"streams": {
+			"strandline streams",
+			"strandline streams --prefix tenant- --json",
+		},
+		"trim": {"strandline trim orders 100"},
+		"rm": {
+			"strandline rm orders",
+			"strandline rm orders --purge",
+		},
+		"consumers": {
+			"strandline consumers pull 0 billing",
+			"strandline consumers ack 0 billing 100",
+		},
+		"consumers ls": {"strandline consumers ls 0"},
+		"consumers create": {
+			"strandline consumers create 0 billing",
+			"strandline consumers create 0 search --after 100",
+		},
+		"consumers pull": {
+			"strandline consumers pull 0 billing --limit 100",
+			"strandline consumers pull 0 billing --epoch 1 --json",
+		},
+		"consumers ack": {"strandline consumers ack 0 billing e1.t1.100"},
+		"consumers rm":  {"strandline consumers rm 0 billing"},
+		"status": {
+			"strandline status",
+			"strandline status --dir ./data --verbose",
+			"strandline status --catalog postgres://db/logs --store standard=s3://logs/prod",
+		},
+		"ready": {"strandline ready --server http://127.0.0.1:8420"},
+		"topology": {
+			"strandline topology show",
+			"strandline topology set --shards 8",
+		},
+		"topology show": {"strandline topology show"},
+		"topology set": {
+			"strandline topology set --shards 8 --dry-run",
+			"strandline topology set --retention interest --retain-age 168h",
+			"strandline topology set --retention keep",
+		},
+		"grace": {
+			"strandline grace",
+			"strandline grace --read-grace 30m --orphan-grace 2h",
+		},
+		"config": {
+			"strandline config writer",
+			"strandline config --config strandline.yaml --check",
+			"strandline config writer --check -- --shards 0-3",
+		},
+		"token":      {"strandline token new ingest --scopes append"},
+		"token new":  {"strandline token new app --scopes append,read"},
+		"token hash": {"strandline token hash app --scopes read < token.txt"},
+		"fsck": {
+			"strandline fsck",
+			"strandline fsck --deep --sample 10",
+		},
+		"explain": {
+			"strandline explain orders last --read",
+			`strandline explain "$KEY"`,
+		},
+		"accept-loss": {
+			`strandline accept-loss "$KEY" orders --dry-run`,
+			`strandline accept-loss "$KEY" orders --yes`,
+		},
+		"doctor": {"strandline doctor --store standard=s3://logs/prod"},
+		"inspect": {
+			`strandline inspect "$KEY"`,
+			"strandline inspect ./downloaded-object --list 100",
+		},
+		"salvage": {
+			"strandline salvage --all --dry-run",
+			"strandline salvage --all --dir ./w0 --config strandline.yaml",
+		},
+		"quarantine":    {"strandline quarantine ls --dir ./w0"},
+		"quarantine ls": {"strandline quarantine ls --dir ./w0"},
+		"quarantine rm": {
+			`strandline quarantine rm "$NAME" --dir ./w0 --dry-run`,
+			`strandline quarantine rm "$NAME" --dir ./w0 --yes`,
+		},
+		"drive":           {"strandline drive recovery --dir ./selftest"},
+		"drive recovery":  {"strandline drive recovery --dir ./selftest --events 1000"},
+		"drive affinity":  {"strandline drive affinity --dir ./selftest --shards 4"},
+		"drive shared":    {"strandline drive shared --dir ./selftest"},
+		"drive gc":        {"strandline drive gc --dir ./selftest"},
+		"drive shared-gc": {"strandline drive shared-gc --dir ./selftest"},
+		"bench":           {"strandline bench catalog --quick"},
+		"bench store":     {"strandline bench store --store s3://logs/bench --quick"},
+		"bench catalog": {
+			"strandline bench catalog --quick",
+			"strandline bench catalog --catalog postgres://db/logs --only postgres",
+		},
+		"bench auditor": {"strandline bench auditor --store s3://logs/bench --quick"},
+		"completion": {
+			"strandline completion bash > ~/.local/share/bash-completion/completions/strandline",
+			`strandline completion zsh > "${fpath[1]}/_strandline"`,
+			"strandline completion fish > ~/.config/fish/completions/strandline.fish",
+		},
+	}
+}

@@ -1,0 +1,187 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// alarmWindow is how long an alarm affects the verdict. Alarms are never cleared.
+	alarmWindow = 24 * time.Hour
+	// overdueAfter is the delay at which due work indicates a backlog rather than a burst.
+	overdueAfter = time.Hour
+)
+
+// problem is one reason why a deployment is not healthy, with the operator's next step.
+type problem struct{ what, next string }
+
+// verdict is the first paragraph of status.
+func (st *statusOut) verdict() string {
+	problems := slices.Concat(st.alarmProblems(), st.ownerProblems(), st.shardProblems(), st.auditorProblems(), st.quarantineProblems())
+	if len(problems) == 0 {
+		return fmt.Sprintf("Healthy. %s, %s, %s.\n", countOf(st.openShards(), "shard"), countOf(st.Streams-st.DeletedStreams, "stream"), st.uploadText())
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "Needs attention: %s.\n", countOf(len(problems), "problem"))
+	for _, p := range problems {
+		fmt.Fprintf(&b, "  - %s\n    %s\n", strings.ReplaceAll(p.what, "\n", "; "), p.next)
+	}
+	return b.String()
+}
+
+// openShards is the shard count of the open epoch, or 0 if no epoch is open.
+func (st *statusOut) openShards() uint32 {
+	for _, e := range st.Epochs {
+		if e.State == catalog.TopologyOpen {
+			return e.Shards
+		}
+	}
+	return 0
+}
+
+// writerViews indexes the writers' responses. A former owner's response is left out.
+func (st *statusOut) writerViews() map[segment.Chain]*shardOut {
+	views := map[segment.Chain]*shardOut{}
+	for i := range st.Shards {
+		s := &st.Shards[i]
+		if chain := (segment.Chain{Epoch: s.Epoch, Shard: s.Shard}); views[chain] == nil || views[chain].Term < s.Term {
+			views[chain] = s
+		}
+	}
+	return views
+}
+
+// pendingRows counts the rows that the writer has and the catalog does not.
+func pendingRows(c *chainOut, s *shardOut) uint64 {
+	uploaded := max(c.NextSeq, 1)
+	return uint64(max(s.NextSeq, uploaded) - uploaded)
+}
+
+func (st *statusOut) uploadText() string {
+	views := st.writerViews()
+	var pending uint64
+	for i := range st.Chains {
+		c := &st.Chains[i]
+		if c.Closed {
+			continue
+		}
+		s := views[segment.Chain{Epoch: c.Epoch, Shard: c.Shard}]
+		if s == nil { // an embedded writer has no address to query
+			return "upload progress unknown"
+		}
+		pending += pendingRows(c, s)
+	}
+	if pending == 0 {
+		return "all rows uploaded"
+	}
+	return countOf(pending, "row") + " waiting for upload"
+}
+
+// alarmProblems reports the latest recent alarm of each kind.
+func (st *statusOut) alarmProblems() (out []problem) {
+	latest := map[string]alarmOut{}
+	for _, al := range st.Alarms {
+		if st.Time.Sub(al.Time) < alarmWindow {
+			latest[al.Kind] = al
+		}
+	}
+	for _, kind := range sorted(latest) {
+		next := "Run: strandline fsck"
+		if kind == "clock" || kind == "bucket" {
+			next = "Run: strandline doctor"
+		}
+		al := latest[kind]
+		out = append(out, problem{fmt.Sprintf("A %q alarm was raised %v ago: %s", kind, st.Time.Sub(al.Time).Round(time.Second), al.Detail), next})
+	}
+	return out
+}
+
+func (st *statusOut) ownerProblems() (out []problem) {
+	if st.openShards() == 0 {
+		out = append(out, problem{"No epoch is open, so appends are rejected.", "Unless it is still running, repeat: strandline topology set --shards N"})
+	}
+	if u := st.Untaken; u != nil {
+		next := "Run: strandline writer --shards " + shardsText(u.Shards)
+		if len(u.Shards) == int(st.openShards()) {
+			next = "Run: strandline up (or strandline writer)"
+		}
+		out = append(out, problem{fmt.Sprintf("No writer is running for %s of epoch %d, so appends there are rejected.", shardList(u.Shards), u.Epoch), next})
+	}
+	for _, address := range sorted(st.Silent) {
+		out = append(out, problem{fmt.Sprintf("Cannot query the writer at %s: %s", address, st.Silent[address]), "Run: strandline ready --server " + address})
+	}
+	for _, address := range sorted(st.notReady) {
+		out = append(out, problem{fmt.Sprintf("The writer at %s reports: %s", address, st.notReady[address]), "Fix the cause, then run: strandline ready --server " + address})
+	}
+	return out
+}
+
+// shardProblems reports one problem per state, so that an outage of many shards stays readable.
+func (st *statusOut) shardProblems() (out []problem) {
+	shards, cause := map[localtier.State][]segment.Shard{}, map[localtier.State]string{}
+	for i := range st.Shards {
+		s := &st.Shards[i]
+		if s.State == localtier.StateClosed || s.State == localtier.StateServing && s.LastError == "" {
+			continue
+		}
+		shards[s.State] = append(shards[s.State], s.Shard)
+		if s.LastError != "" {
+			cause[s.State] = ": " + s.LastError
+		}
+	}
+	for _, state := range slices.Sorted(maps.Keys(shards)) {
+		what, next := "has halted", "Check the writer's log and disk, then run: strandline fsck"
+		switch state {
+		case localtier.StateServing:
+			what, next = "reports an error", "Check the writer's log, then run: strandline doctor"
+		case localtier.StateLeaseLost:
+			what, next = "has lost its lease", "Restore its connection to the catalog, then run: strandline ready"
+		case localtier.StateFenced:
+			what, next = "was replaced by another writer", "Restart it, then run: strandline quarantine ls"
+		}
+		out = append(out, problem{fmt.Sprintf("The writer of %s %s%s", shardList(shards[state]), what, cause[state]), next})
+	}
+	return out
+}
+
+func (st *statusOut) auditorProblems() (out []problem) {
+	if st.Auditors == 0 {
+		out = append(out, problem{"No auditor is running, so nothing is compacted or removed from the bucket.", "Run: strandline auditor (strandline up includes one)"})
+	}
+	for _, duty := range sorted(st.Markers) {
+		switch m := st.Markers[duty]; {
+		case m.LastError != "":
+			out = append(out, problem{fmt.Sprintf("The %s job is failing: %s", duty, m.LastError), "Check the auditor's log, then run: strandline fsck"})
+		case st.Auditors > 0 && m.Oldest != nil && st.Time.Sub(*m.Oldest) > overdueAfter:
+			out = append(out, problem{
+				fmt.Sprintf("The %s job is %v overdue.", duty, st.Time.Sub(*m.Oldest).Round(time.Minute)),
+				"Check the auditor's log and budgets, then run: strandline auditor --once --dry-run",
+			})
+		}
+	}
+	return out
+}
+
+func (st *statusOut) quarantineProblems() (out []problem) {
+	for _, q := range st.Quarantine {
+		if q.State != "salvaged" {
+			out = append(out, problem{fmt.Sprintf("%s holds %s.", q.Dir, countOf(q.Rows, "quarantined row")), "Run: strandline salvage --all --dry-run"})
+		}
+	}
+	return out
+}
+
+// shardList formats sorted shards as "shard 2" or "shards 0-3,7".
+func shardList(shards []segment.Shard) string {
+	if len(shards) == 1 {
+		return "shard " + shardsText(shards)
+	}
+	return "shards " + shardsText(shards)
+}
