@@ -21,10 +21,10 @@ import (
 
 // otlpFlags are the knobs of logs that come by OTLP: POST /v1/logs, and gRPC.
 type otlpFlags struct {
-	grpc, attribute, stream string
-	ack                     string
-	keepRepeats             bool
-	caller                  callerFlags
+	grpc, attribute, stream  string
+	ack                      string
+	keepRepeats, deduplicate bool
+	caller                   callerFlags
 }
 
 func (o *otlpFlags) register(f *pflag.FlagSet) {
@@ -32,7 +32,8 @@ func (o *otlpFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&o.attribute, "otlp-stream-attribute", otlp.DefaultAttribute, "attribute that names the stream of a log record: the resource's, else the scope's, else the record's")
 	f.StringVar(&o.stream, "otlp-default-stream", otlp.DefaultStream, "stream of the records that have no such attribute")
 	f.StringVar(&o.ack, "otlp-ack", "", "when OTLP requests are acknowledged: local or shared (default: as --ack)")
-	f.BoolVar(&o.keepRepeats, "otlp-keep-repeats", false, "append an OTLP request again that was taken already, instead of taking it for a retry")
+	f.BoolVar(&o.deduplicate, "otlp-deduplicate", false, "treat an OTLP request that equals a recent one as a retry and store it once; can drop real repeats")
+	f.BoolVar(&o.keepRepeats, "otlp-keep-repeats", true, "store equal OTLP requests again, unless --otlp-deduplicate is set; false also turns deduplication on")
 	o.caller.register(f)
 }
 
@@ -78,7 +79,7 @@ func (s *service) openLogs() (*logs, error) {
 	}
 	l := &logs{service: s, ack: localtier.Ack(o.ack), others: forwarder{caller: caller, ack: callers.Ack(o.ack), owners: map[string]*callers.Client{}}}
 	l.Receiver, err = otlp.New(otlp.Deps{
-		Append: l.append, Ready: l.ready, Attribute: o.attribute, Stream: o.stream, KeepRepeats: o.keepRepeats, Logger: s.log,
+		Append: l.append, Ready: l.ready, Attribute: o.attribute, Stream: o.stream, KeepRepeats: o.keepRepeats && !o.deduplicate, Logger: s.log,
 	})
 	return l, err
 }

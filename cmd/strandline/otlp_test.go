@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"math"
 	"net"
 	"net/http"
@@ -197,7 +198,7 @@ func TestCollector(t *testing.T) {
 	writer := func() *child {
 		return startProcess(t, binary, "up", "--dir", dir, "--http", r.HTTP, "--otlp-grpc", r.GRPC, "--log-level", "error",
 			// An answer waits for the bucket, so a kill finds rows that are durable without one.
-			"--otlp-ack", "shared", "--shared-window", "200ms")
+			"--otlp-ack", "shared", "--shared-window", "200ms", "--otlp-deduplicate")
 	}
 	w := writer()
 	r.start(t)
@@ -244,8 +245,8 @@ func TestCollector(t *testing.T) {
 // told to come again, though other streams' rows are durable.
 func TestOTLPForwards(t *testing.T) {
 	tier := shared(t)
-	a := startWriter(t, tier, filepath.Join(t.TempDir(), "a"), "--shards", "0-1")
-	b := startWriter(t, tier, filepath.Join(t.TempDir(), "b"), "--shards", "2-3")
+	a := startWriter(t, tier, filepath.Join(t.TempDir(), "a"), "--shards", "0-1", "--otlp-deduplicate")
+	b := startWriter(t, tier, filepath.Join(t.TempDir(), "b"), "--shards", "2-3", "--otlp-keep-repeats=false")
 	logs := plog.NewLogs()
 	for s := range segment.Shard(4) {
 		rl := logs.ResourceLogs().AppendEmpty()
@@ -269,6 +270,17 @@ func TestOTLPForwards(t *testing.T) {
 	}
 	check(a.url, 0, 1)
 	check(b.url, 2, 3)
+	for _, base := range []string{a.url, b.url} {
+		resp, err := http.Get(base + "/metrics")
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, err := io.ReadAll(resp.Body)
+		_ = resp.Body.Close() // it was only read
+		if want := "strandline_otlp_deduplicated_records_total 20\n"; err != nil || !strings.Contains(string(text), want) {
+			t.Errorf("%s does not report %q: %v", base, want, err)
+		}
+	}
 
 	b.end(t)
 	for _, rl := range logs.ResourceLogs().All() {
@@ -314,4 +326,20 @@ func TestOTLPUsage(t *testing.T) {
 	up := startUp(t, dir, "--otlp-grpc", taken)
 	defer up.end(t)
 	cli(t, "", "up", "--dir", t.TempDir(), "--http", "127.0.0.1:0", "--otlp-grpc", taken).want(t, exitFailed, "give another --otlp-grpc")
+}
+
+func TestOTLPKeepsRepeatsByDefault(t *testing.T) {
+	logs := plog.NewLogs()
+	logs.ResourceLogs().AppendEmpty().ScopeLogs().AppendEmpty().LogRecords().AppendEmpty().SetTimestamp(1000)
+	for _, flags := range [][]string{nil, {"--otlp-keep-repeats"}} {
+		up := startUp(t, t.TempDir(), flags...)
+		for range 3 {
+			if resp := postLogs(t, up.url, logs); resp.StatusCode != http.StatusOK { //nolint:bodyclose // postLogs closes it
+				t.Fatal(resp.Status)
+			}
+		}
+		if rows, _, err := records(t, up.url, "otlp-unknown"); err != nil || rows != 3 {
+			t.Errorf("flags %v: %d rows, want 3: %v", flags, rows, err)
+		}
+	}
 }

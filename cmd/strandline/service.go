@@ -41,6 +41,7 @@ type service struct {
 	stopping stopping
 	tail     httpapi.Tail // where followers find the writer of the next epoch
 	bodies   *httpapi.Bodies
+	onRetry  func(producer string, rows int)
 	now      atomic.Pointer[serving]
 	lastLeft atomic.Pointer[[]leftShard] // what the last look found
 }
@@ -109,6 +110,7 @@ func (s *service) equip() (in *logs, err error) {
 		return nil, err
 	}
 	s.show(in)
+	s.onRetry = in.CountRetry
 	s.reader, err = coldload.New(s.tier.catalog, s.tier.reads, coldload.Config{})
 	return in, err
 }
@@ -181,6 +183,7 @@ func (s *service) openWriter(ctx context.Context, top catalog.Topology, address 
 	return localtier.Open(ctx, localtier.Options{
 		Dir: filepath.Join(s.tier.dir, writerDir), Catalog: s.tier.catalog, Classes: s.tier.classes, Topology: top,
 		Shards: shards, Address: s.flags.listen.advertised(address, s.around), Steal: s.flags.steal, Config: s.flags.writer, Logger: s.log, Trace: s.tier.watch.Appends(),
+		OnRetry: s.onRetry,
 	})
 }
 

@@ -83,7 +83,7 @@ func (f *fleet) startWriter(ctx context.Context, index int) error {
 	name := fmt.Sprintf("writer-%d-%d", index, f.disks)
 	args := []string{
 		"writer", "--dir", f.site.Dir("disk-" + name), "--shard-index", fmt.Sprint(index), "--shard-count", fmt.Sprint(writers),
-		"--http", "127.0.0.1:0", "--otlp-grpc", "127.0.0.1:0", "--otlp-ack", "shared", "--lease-time", leaseTime.String(),
+		"--http", "127.0.0.1:0", "--otlp-grpc", "127.0.0.1:0", "--otlp-ack", "shared", "--otlp-deduplicate", "--lease-time", leaseTime.String(),
 		"--shared-window", "100ms", "--segment-age", "1s", "--housekeeping", "1s", "--min-free-disk", "1MiB", "--shutdown-timeout", "40s",
 	}
 	f.disks++

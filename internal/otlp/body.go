@@ -13,7 +13,7 @@ import (
 
 // readBody is the request's body, decompressed, within the bounds of one request and of all.
 func readBody(w http.ResponseWriter, req *http.Request, mine *share) ([]byte, error) {
-	plain := http.MaxBytesReader(w, req.Body, MaxBodyBytes)
+	plain := http.MaxBytesReader(w, networkBody{req.Body}, MaxBodyBytes)
 	first := int64(firstRead)
 	in, err := decompressor(req.Header.Values("Content-Encoding"), plain)
 	if err != nil {
@@ -34,20 +34,25 @@ func readBody(w http.ResponseWriter, req *http.Request, mine *share) ([]byte, er
 // readPart reads to the end, and says what is the matter in a way that has a verdict.
 func readPart(in io.Reader, first int64, mine *share) ([]byte, error) {
 	body, err := readAll(in, first, mine)
-	var over *http.MaxBytesError
-	var no *refusal
-	var late interface{ Timeout() bool }
-	switch {
-	case err == nil:
-		return body, nil
-	case errors.As(err, &late) && late.Timeout():
-		return nil, &refusal{http.StatusRequestTimeout, err.Error()}
-	case errors.As(err, &over):
-		return nil, bodyTooLarge()
-	case errors.As(err, &no), errors.Is(err, errBusy):
-		return nil, err
+	if err != nil {
+		return nil, bodyFault(err)
 	}
-	return nil, malformed("read the body: %v", err)
+	return body, nil
+}
+
+// errIncomplete means that the body stalled or its connection broke. The records may be valid,
+// so the sender must get a status that it retries.
+var errIncomplete = errors.New("the body did not arrive completely; send the request again")
+
+// networkBody tells a connection's errors from a decompressor's.
+type networkBody struct{ io.ReadCloser }
+
+func (b networkBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = fmt.Errorf("%w: %w", errIncomplete, err)
+	}
+	return n, err
 }
 
 func bodyTooLarge() error {
@@ -84,8 +89,12 @@ func decompressor(encodings []string, in io.Reader) (io.Reader, error) {
 
 func bodyFault(err error) error {
 	var over *http.MaxBytesError
-	if errors.As(err, &over) {
+	var no *refusal
+	switch {
+	case errors.As(err, &over):
 		return bodyTooLarge()
+	case errors.As(err, &no), errors.Is(err, errBusy), errors.Is(err, errIncomplete):
+		return err
 	}
 	return malformed("read the body: %v", err)
 }

@@ -2,6 +2,7 @@ package otlp
 
 import (
 	"errors"
+	"strings"
 	"sync/atomic"
 )
 
@@ -12,11 +13,14 @@ type Counts struct {
 	Taken, Partial, Refused, Later int64
 	// Records that were answered as durable, retries of them among them, and rejected ones.
 	Records, Rejected int64
+	// Deduplicated records were acknowledged without being stored again.
+	Deduplicated int64
 }
 
 type counters struct {
 	taken, partial, refused, later atomic.Int64
 	records, rejected              atomic.Int64
+	deduplicated                   atomic.Int64
 }
 
 // Counts reads them; safe for concurrent use.
@@ -24,7 +28,7 @@ func (r *Receiver) Counts() Counts {
 	c := &r.counters
 	return Counts{
 		Taken: c.taken.Load(), Partial: c.partial.Load(), Refused: c.refused.Load(), Later: c.later.Load(),
-		Records: c.records.Load(), Rejected: c.rejected.Load(),
+		Records: c.records.Load(), Rejected: c.rejected.Load(), Deduplicated: c.deduplicated.Load(),
 	}
 }
 
@@ -45,4 +49,12 @@ func (c *counters) count(n int, no rejected, err error) {
 	}
 	c.records.Add(int64(n - no.records))
 	c.rejected.Add(int64(no.records))
+}
+
+// CountRetry takes the retries that this process's shards recognise, and counts those that are
+// OTLP batches. A forwarded batch is therefore counted by its shard's owner.
+func (r *Receiver) CountRetry(producer string, rows int) {
+	if strings.HasPrefix(producer, identityPrefix) {
+		r.counters.deduplicated.Add(int64(rows))
+	}
 }

@@ -26,8 +26,8 @@
 // success, is said only when Append has returned for every record that is not counted as
 // rejected: then they are as durable as Append makes them. Rejected are only records that
 // could never be taken. Anything else is an error that says "send it again", and the sender
-// sends all of it again: the parts that were written already are known by an identity made
-// of their bytes (write.go), as long as their shard remembers it.
+// sends all of it again. Parts that were already written are then stored twice, unless
+// deduplication is on and their shard still remembers the request (write.go).
 //
 // It holds nothing between requests, and does not serve metrics or traces.
 package otlp

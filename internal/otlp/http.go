@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"errors"
 	"fmt"
 	"mime"
 	"net/http"
@@ -65,6 +66,9 @@ func (r *Receiver) serve(w http.ResponseWriter, req *http.Request, form string, 
 
 // fail answers with google.rpc.Status in the request's form.
 func fail(w http.ResponseWriter, form string, err error) {
+	if errors.Is(err, errIncomplete) {
+		w.Header().Set("Connection", "close") // the rest of the body may still arrive
+	}
 	v := verdictOf(err)
 	st := v.status().Proto()
 	var body []byte

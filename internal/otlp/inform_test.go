@@ -7,8 +7,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
+	"github.com/klauspost/compress/zstd"
 	"google.golang.org/grpc/codes"
 )
 
@@ -111,15 +113,24 @@ func TestInFormIsWhole(t *testing.T) {
 	}
 }
 
-// TestSlowBody: a body that does not come in time is no malformed one.
+// A body that stalls or breaks off, at any byte, gets a status that senders retry.
 func TestSlowBody(t *testing.T) {
 	l := newLog()
-	req := httptest.NewRequest(http.MethodPost, "/v1/logs", io.MultiReader(strings.NewReader("ab"), slow{}))
-	req.Header.Set("Content-Type", asProtobuf)
-	w := httptest.NewRecorder()
-	receiver(t, l, nil).ServeHTTP(w, req)
-	if st := statusOf(t, w); w.Code != http.StatusRequestTimeout || codes.Code(st.GetCode()) != codes.DeadlineExceeded || len(l.calls) > 0 {
-		t.Errorf("%d %v, %d appends", w.Code, st, len(l.calls))
+	r := receiver(t, l, nil)
+	body := protobuf(t, batch(1, "a"))
+	for encoding, body := range map[string][]byte{"identity": body, "gzip": gzipped(t, body), "zstd": zstd.EncodeTo(nil, body)} {
+		for n := range body {
+			for _, end := range []io.Reader{slow{}, iotest.ErrReader(io.ErrUnexpectedEOF)} {
+				req := httptest.NewRequest(http.MethodPost, "/v1/logs", io.MultiReader(strings.NewReader(string(body[:n])), end))
+				req.Header.Set("Content-Type", asProtobuf)
+				req.Header.Set("Content-Encoding", encoding)
+				w := httptest.NewRecorder()
+				r.ServeHTTP(w, req)
+				if w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" || len(l.calls) > 0 {
+					t.Fatalf("%s, after %d bytes: %d %v, %d appends", encoding, n, w.Code, statusOf(t, w), len(l.calls))
+				}
+			}
+		}
 	}
 }
 

@@ -149,7 +149,7 @@ func timeOf(r plog.LogRecord, now time.Time) (at int64, own bool) {
 			return int64(t), true
 		}
 	}
-	return now.UnixNano(), r.Timestamp() != 0 || r.ObservedTimestamp() != 0
+	return now.UnixNano(), false
 }
 
 func (s *sorter) add(stream string, row segment.Row, timed bool) {

@@ -139,7 +139,7 @@ func TestTimes(t *testing.T) {
 		{0, 0, now.UnixNano(), false},
 		{math.MaxInt64, 6, math.MaxInt64, true},
 		{math.MaxInt64 + 1, 6, 6, true},
-		{math.MaxUint64, 0, now.UnixNano(), true},
+		{math.MaxUint64, 0, now.UnixNano(), false},
 	} {
 		r := plog.NewLogRecord()
 		r.SetTimestamp(x.own)

@@ -16,7 +16,7 @@ import (
 // Batch is one append: rows of one stream, all or none.
 type Batch struct {
 	Stream string
-	// Identity is made of the rows' bytes: the same batch again, on whatever process, is to
+	// Identity is made of the whole request: the same batch again, on whatever process, is to
 	// be answered as the first was, and not appended twice. Empty: append it in any case.
 	Identity string
 	Rows     []segment.Row
@@ -34,9 +34,13 @@ func (r *Receiver) write(ctx context.Context, groups []*group) (rejected, error)
 	var mu sync.Mutex
 	var refused rejected
 	var errs []error
+	request := ""
+	if !r.KeepRepeats {
+		request = requestDigest(groups)
+	}
 	for _, gr := range groups {
 		g.Go(func() error {
-			no, err := r.writeGroup(ctx, gr)
+			no, err := r.writeGroup(ctx, request, gr)
 			mu.Lock()
 			defer mu.Unlock()
 			if no.records > 0 {
@@ -58,11 +62,11 @@ const maxErrors = 8
 // writeGroup appends a stream's parts in their order. A crash between two leaves the first
 // ones written; the sender was told nothing, sends all of it again, and the identities of
 // those find them.
-func (r *Receiver) writeGroup(ctx context.Context, g *group) (no rejected, err error) {
+func (r *Receiver) writeGroup(ctx context.Context, request string, g *group) (no rejected, err error) {
 	for i, p := range g.parts {
 		b := Batch{Stream: g.stream, Rows: p.rows}
 		if !p.timeless && !r.KeepRepeats {
-			b.Identity = identity(g.stream, i, p)
+			b.Identity = identity(request+g.stream, i, p)
 		}
 		err := r.Append(ctx, b)
 		if never(err) {
@@ -76,25 +80,40 @@ func (r *Receiver) writeGroup(ctx context.Context, g *group) (no rejected, err e
 	return no, nil
 }
 
+// requestDigest covers every record of a request, so that requests which share only one
+// stream's records are not mistaken for retries of each other.
+func requestDigest(groups []*group) string {
+	sum := sha256.New()
+	for _, g := range groups {
+		for i, p := range g.parts {
+			sum.Write([]byte(identity(g.stream, i, p)))
+		}
+	}
+	return string(sum.Sum(nil))
+}
+
+// identityPrefix starts every Batch.Identity.
+const identityPrefix = "otlp:"
+
 // identityBytes of a hash are beyond any accident, and short: a shard's every segment
 // begins with thousands of them.
 const identityBytes = 18
 
 // identity names a part by its content. The clock's time of a record that has none is not
 // in it, for it is in no payload.
-func identity(stream string, index int, p *part) string {
+func identity(scope string, index int, p *part) string {
 	sum := sha256.New()
 	var n [8]byte
 	number := func(v int) {
 		binary.LittleEndian.PutUint64(n[:], uint64(v))
 		sum.Write(n[:])
 	}
-	number(len(stream))
-	sum.Write([]byte(stream))
+	number(len(scope))
+	sum.Write([]byte(scope))
 	number(index)
 	for i := range p.rows {
 		number(len(p.rows[i].Payload))
 		sum.Write(p.rows[i].Payload)
 	}
-	return "otlp:" + base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:identityBytes])
+	return identityPrefix + base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:identityBytes])
 }

@@ -211,3 +211,16 @@ func TestSlowAppend(t *testing.T) {
 		}
 	})
 }
+
+func TestDeduplicationComparesWholeRequests(t *testing.T) {
+	l := newLog()
+	r := receiver(t, l, nil)
+	for _, other := range []string{"b", "c", "b"} {
+		if w := post(r, asProtobuf, protobuf(t, batch(1, "a", other))); w.Code != http.StatusOK {
+			t.Fatal(w.Code, w.Body)
+		}
+	}
+	if a, b := len(l.rows["a"]), len(l.rows["b"]); a != 2 || b != 1 {
+		t.Errorf("%d and %d rows, want 2 and 1", a, b)
+	}
+}

@@ -14,6 +14,7 @@ func writerTable() []Group {
 		{Title: "Owned shards", From: from, Metrics: shardTable()},
 		{Title: "OTLP ingestion", From: from, Metrics: []Metric{
 			{Name: "strandline_otlp_requests_total", Kind: Counter, Unit: None, Labels: []string{"outcome"}, Help: "HTTP and gRPC requests: taken (accepted), partial (some records rejected), refused (permanent error), later (retryable error)."},
+			{Name: "strandline_otlp_deduplicated_records_total", Kind: Counter, Unit: None, Help: "Log records of repeated requests that --otlp-deduplicate acknowledged without storing them again."},
 			{Name: "strandline_otlp_records_total", Kind: Counter, Unit: None, Labels: []string{"outcome"}, Help: "Log records: taken (durable, including retries) or rejected."},
 		}},
 		{Title: "Writer disk", From: from, Metrics: []Metric{

@@ -47,6 +47,7 @@ func (src *Sources) observeWriter(s sink, now time.Time) {
 	s.put("strandline_otlp_requests_total", float64(c.Later), "later")
 	s.put("strandline_otlp_records_total", float64(c.Records), "taken")
 	s.put("strandline_otlp_records_total", float64(c.Rejected), "rejected")
+	s.put("strandline_otlp_deduplicated_records_total", float64(c.Deduplicated))
 }
 
 func chainLabel(c segment.Chain) (epoch, shard string) {
