@@ -15,7 +15,8 @@ const (
 	DefaultBatchPosts = 16
 )
 
-// BatcherConfig of a Batcher. The zero value of a field means its default.
+// BatcherConfig of a Batcher. The zero value of a field means its default. Requests stay within
+// the server's limits even if Rows or Bytes exceed them.
 type BatcherConfig struct {
 	Rows  int // of one request. Default 5,000
 	Bytes int // of payloads and transaction ids of one request, one row apart. Default 1 MiB
@@ -152,7 +153,7 @@ func (b *Batcher) next(stream string, s *stack, cancel context.CancelFunc) []*wa
 	size, taken := 0, 0
 	for _, w := range s.rows {
 		n := len(w.row.Payload) + len(w.row.Txn)
-		if len(batch) > 0 && (len(batch) == b.cfg.Rows || size+n > b.cfg.Bytes) {
+		if len(batch) > 0 && (len(batch) == b.cfg.Rows || size+n > b.cfg.Bytes || size+n+rowOverhead*len(batch) > maxBatchCost) {
 			break
 		}
 		taken++

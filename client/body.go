@@ -126,7 +126,11 @@ func appendLine(dst []byte, r *segment.Row, exact bool) []byte {
 func appendField(dst []byte, name string, b []byte) []byte {
 	dst = append(append(dst, '"'), name...)
 	if utf8.Valid(b) {
-		return appendString(append(dst, `":`...), b)
+		// Escapes can take six bytes for one, which would exceed the server's body limit.
+		const slack = 24
+		if text := appendString(append(dst, `":`...), b); len(text)-len(dst) <= base64.StdEncoding.EncodedLen(len(b))+slack {
+			return text
+		}
 	}
 	dst = base64.StdEncoding.AppendEncode(append(dst, `_base64":"`...), b)
 	return append(dst, '"')

@@ -49,6 +49,9 @@ type Config struct {
 	// the owner will not have the shard much longer (poisoned, fenced …): a takeover takes a while. Default 1m; negative: each URL is asked once. A Client that no
 	// server ever answered asks each URL once, whatever its patience: the URL is wrong more often.
 	Patience time.Duration
+	// WaitForServer applies Patience even if no server has ever responded, or only readers do. Set
+	// it in a program that may start during an outage.
+	WaitForServer bool
 	// AnswerTime is how long one attempt may take, if it may be repeated. Default 1m. Reads that
 	// stream rows and appends that are sent once at most are only bounded by their context.
 	AnswerTime time.Duration

@@ -95,6 +95,9 @@ func (j *journey) judge(p *Problem, err error) (time.Duration, bool) {
 		return j.unanswered(&lostError{sent: true, err: p})
 	case http.StatusNotImplemented: // a reader, asked to append
 		j.forgetPlace(j.q.place)
+		if j.cfg.WaitForServer {
+			return j.elsewhere()
+		}
 		return 0, j.another()
 	case http.StatusUnsupportedMediaType:
 		return 0, j.unpacked(p)
@@ -144,7 +147,7 @@ func (j *journey) elsewhere() (time.Duration, bool) {
 	if j.another() {
 		return 0, true
 	}
-	if !j.patient() || !j.reached.Load() {
+	if !j.patient() || !j.reached.Load() && !j.cfg.WaitForServer {
 		return 0, false
 	}
 	j.round()

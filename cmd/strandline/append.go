@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,6 +20,8 @@ type appendFlags struct {
 	clientFlags
 
 	keyField, ack string
+	retryFor      time.Duration
+	waitForWriter bool // --retry-for was given
 	producer      localtier.Producer
 	once          bool // the input is one append, under producer's number
 }
@@ -41,6 +45,7 @@ func (a *app) appendCommand() *cobra.Command {
 			if (len(args) == 1) == (o.keyField != "") {
 				return usage("give either STREAM or --key-field; usage: %s", cmd.UseLine())
 			}
+			o.waitForWriter = cmd.Flags().Changed("retry-for")
 			o.once = cmd.Flags().Changed("producer") || cmd.Flags().Changed("sequence")
 			if err := checkProducer(cmd, o.producer, o.keyField); o.once && err != nil {
 				return err
@@ -52,6 +57,7 @@ func (a *app) appendCommand() *cobra.Command {
 	o.register(f, "http://127.0.0.1:8420", "URL of a writer; several with commas between")
 	f.StringVar(&o.keyField, "key-field", "", "route NDJSON by this field")
 	f.StringVar(&o.ack, "ack", "", "local or shared (default: the writer's)")
+	f.DurationVar(&o.retryFor, "retry-for", commandPatience, "how long to retry each batch while its writer is unreachable; if given, also waits for a writer at startup")
 	f.StringVar(&o.producer.ID, "producer", "", "name of an idempotent producer; with --sequence")
 	f.Uint64Var(&o.producer.Sequence, "sequence", 0, "the producer's own number of this append, one more each time in a shard; with --producer")
 	return cmd
@@ -75,7 +81,7 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	if ack != client.AckDefault && ack != client.AckLocal && ack != client.AckShared {
 		return usage("--ack %q: give local or shared", o.ack)
 	}
-	c, err := a.newClient(o.server, &o.caller)
+	c, err := a.appendClient(o)
 	if err != nil {
 		return err
 	}
@@ -95,9 +101,11 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 		ap.ack = client.AckLocal
 	}
 	err = ap.run(ctx, a)
-	if err == nil && shared {
-		if err = c.Flush(ctx); err != nil {
-			err = fmt.Errorf("the rows are on the writers' disks, not known to be in the bucket: %w", err)
+	if shared && len(ap.results) > 0 { // also after a signal or a bad line: the rows are reported as acknowledged
+		flushing, cancel := graced(ctx, finishTime)
+		defer cancel()
+		if flushErr := c.Flush(flushing); flushErr != nil {
+			err = errors.Join(err, fmt.Errorf("the rows are on the writers' disks, not known to be in the bucket: %w", flushErr))
 		}
 	}
 	if err != nil && len(ap.results) == 0 && ctx.Err() == nil {
@@ -109,6 +117,26 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 		err = fmt.Errorf("%w; acknowledged before it: %s", asked(err), countOf(ap.rows(), "row"))
 	}
 	return firstOf(err, said)
+}
+
+// appendClient returns a client that retries for --retry-for.
+func (a *app) appendClient(o *appendFlags) (*client.Client, error) {
+	if o.retryFor < 0 {
+		return nil, usage("--retry-for %v: give a duration like 10m, or 0 to fail at once", o.retryFor)
+	}
+	cfg, err := a.clientConfig(&o.caller)
+	if err != nil {
+		return nil, err
+	}
+	cfg.URL, cfg.Patience, cfg.WaitForServer = o.server, o.retryFor, o.waitForWriter
+	if o.retryFor == 0 {
+		cfg.Patience = -1
+	}
+	c, err := client.New(cfg)
+	if err != nil {
+		return nil, usage("--server: %w", err)
+	}
+	return c, nil
 }
 
 // fieldOf is the stream a line names: a string, or a number as it is written.
@@ -171,6 +199,7 @@ func (a *app) printAppended(ap *appender, many bool) error {
 }
 
 // tooMuch refuses an input that is to be one append.
-func tooMuch(n int) error {
-	return fmt.Errorf("line %d: more than the %d bytes of one append, which an idempotent producer's has to be: split the input", n, httpapi.MaxBodyBytes)
+func tooMuch() error {
+	return fmt.Errorf("with --producer the input is one append, of at most %d rows and %d bytes (each row adds %d); nothing was sent: split the input",
+		httpapi.MaxRows, maxLineBytes, frameRowBytes)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -21,80 +20,15 @@ import (
 // Batches of the client: large enough that the fsync and the request are shared
 // by many rows, small enough that a retry is cheap.
 const (
-	batchBytes   = 1 << 20
-	readAhead    = 1 << 20
-	postsAtOnce  = 8
-	maxLineBytes = segment.MaxFrameBytes
+	batchBytes  = 1 << 20
+	postsAtOnce = 8
+	// An append must fit one frame, together with its names and frameRowBytes for each row.
+	frameHeadBytes = segment.MaxStreamName + segment.MaxProducerName + 51
+	frameRowBytes  = 30
+	maxLineBytes   = segment.MaxFrameBytes - frameHeadBytes - frameRowBytes
 	// finishTime is how long an interrupted append waits for the answers under way.
 	finishTime = 5 * time.Second
 )
-
-// chunk is a run of lines, and why there are no more of them.
-type chunk struct {
-	lines [][]byte
-	first int   // the number of its first line
-	bytes int   // of the lines with their ends
-	err   error // behind the lines; io.EOF: the input is over
-}
-
-// readChunks reads the input into chunks of at most most bytes (one line may have more), and
-// sends what there is whenever the input pauses. It holds one chunk while another is posted.
-func readChunks(ctx context.Context, r io.Reader, most int, out chan<- chunk) {
-	defer close(out)
-	in := bufio.NewReaderSize(r, readAhead)
-	send := func(c chunk) bool {
-		select {
-		case out <- c:
-			return true
-		case <-ctx.Done():
-			return false
-		}
-	}
-	c := chunk{first: 1}
-	for {
-		line, err := readLine(in)
-		if err != nil {
-			c.err = err
-			send(c)
-			return
-		}
-		if len(c.lines) > 0 && c.bytes+len(line)+1 > most {
-			if !send(c) {
-				return
-			}
-			c = chunk{first: c.first + len(c.lines)}
-		}
-		c.lines, c.bytes = append(c.lines, line), c.bytes+len(line)+1
-		if in.Buffered() == 0 && most == batchBytes {
-			if !send(c) {
-				return
-			}
-			c = chunk{first: c.first + len(c.lines)}
-		}
-	}
-}
-
-// readLine returns one line without its end; the last may lack it.
-func readLine(in *bufio.Reader) ([]byte, error) {
-	var line []byte
-	for {
-		part, err := in.ReadSlice('\n')
-		line = append(line, part...)
-		if len(line) > maxLineBytes {
-			return nil, fmt.Errorf("longer than %d bytes, which no row can be: split it", maxLineBytes)
-		}
-		switch {
-		case err == nil:
-			return line[:len(line)-1], nil
-		case errors.Is(err, bufio.ErrBufferFull):
-			continue
-		case errors.Is(err, io.EOF) && len(line) > 0:
-			return line, nil
-		default:
-			return nil, err
-		}
-	}
-}
 
 // appender posts lines in batches, in order within each stream.
 type appender struct {
@@ -119,29 +53,25 @@ func (ap *appender) run(ctx context.Context, a *app) error {
 		most = httpapi.MaxBodyBytes // one append, or a retry could not be told from it
 	}
 	reading, stop := context.WithCancel(ctx)
-	defer stop()
+	sending, cancel := graced(ctx, finishTime)
+	defer cancel()
 	chunks := make(chan chunk)
 	go readChunks(reading, a.in, most, chunks)
-	for {
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case c, more := <-chunks:
-			if !more {
-				return context.Cause(ctx) // the reader ends early with the context only
-			}
-			if ap.producer.ID != "" && c.err == nil {
-				return tooMuch(c.first + len(c.lines))
-			}
-			_ = bar.Add(c.bytes) // likewise
-			if err := ap.take(ctx, c); err != nil {
-				return err
-			}
-			if errors.Is(c.err, io.EOF) {
-				return nil
-			}
+	defer func() {
+		stop()
+		for range chunks { //nolint:revive // wait for readChunks
+		}
+	}()
+	for c := range chunks {
+		if ap.producer.ID != "" && (c.err == nil || c.bytes+(frameRowBytes-1)*len(c.lines) > maxLineBytes+frameRowBytes) {
+			return tooMuch()
+		}
+		_ = bar.Add(c.bytes) // likewise
+		if err := ap.take(sending, c); err != nil || errors.Is(c.err, io.EOF) {
+			return err
 		}
 	}
+	return context.Cause(ctx)
 }
 
 // take posts a chunk. The lines before one that is refused are whole rows: they are not lost
@@ -174,8 +104,6 @@ func (ap *appender) post(ctx context.Context, streams map[string][]segment.Row) 
 		res    client.Appended
 		err    error
 	}
-	ctx, cancel := graced(ctx, finishTime)
-	defer cancel()
 	out := make(chan sent, len(streams))
 	var g errgroup.Group
 	g.SetLimit(postsAtOnce)

@@ -68,6 +68,9 @@ func TestReadChunks(t *testing.T) {
 	}
 	stop()
 	_ = r.Close() // ends the read
+	if c := <-out; c.err == nil {
+		t.Errorf("the last chunk has no error: %+v", c)
+	}
 }
 
 // TestInterruptedWaits: the answer to what is under way when the signal comes is waited for, and
