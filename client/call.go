@@ -90,6 +90,12 @@ func (c *Client) attempt(ctx context.Context, q *call, base string) (*answer, er
 	if len(a.body) > maxAnswer {
 		return nil, fmt.Errorf("%w: %s sent more than %d bytes", ErrAnswer, base, maxAnswer)
 	}
+	var marked bool
+	if a.body, marked = bytes.CutSuffix(a.body, []byte(endLine)); !marked {
+		if err := a.checkUnmarkedEnd(); err != nil {
+			return nil, &lostError{sent: true, err: err}
+		}
+	}
 	return a, nil
 }
 
@@ -119,6 +125,7 @@ func (c *Client) request(ctx context.Context, q *call, base string) (*http.Reque
 	for name, v := range q.header {
 		req.Header[name] = v
 	}
+	req.Header.Set(endMarkerHeader, "true")
 	if c.cfg.Token == nil {
 		return req, nil
 	}

@@ -68,7 +68,8 @@ func (c *Client) Consumers(ctx context.Context, chain segment.Chain) ([]Consumer
 
 // Ack moves a consumer's cursor to a seq, or to a position as Row.Position gives it: a token is
 // refused with ErrForked if history went on without the row. The cursor never goes back. It is durable
-// when Ack returns.
+// when Ack returns. A bare seq with epoch 0 is refused with ErrInvalid if it may name a row from
+// before a reshard; Row.Position is never ambiguous.
 func (c *Client) Ack(ctx context.Context, chain segment.Chain, name, position string) (Consumer, error) {
 	q := consumerCall(http.MethodPost, "acknowledge", chain, name)
 	q.path += "/ack"
@@ -116,6 +117,7 @@ func (c *Client) Pull(ctx context.Context, chain segment.Chain, name string, lim
 	}
 	return func(yield func(Row, error) bool) {
 		r := &reading{Client: c, q: *q, limit: limit, pulls: true, yield: yield}
+		r.q.query = cloned(q.query)
 		if err := r.run(ctx); err != nil && !r.over {
 			yield(Row{}, err)
 		}

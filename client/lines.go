@@ -3,10 +3,12 @@ package client
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"strconv"
 	"time"
 
@@ -18,6 +20,20 @@ const (
 	termHeader  = "Strandline-Term"
 	epochHeader = "Strandline-Epoch"
 )
+
+// A server that echoes endMarkerHeader finishes each complete NDJSON body with endLine.
+const (
+	endMarkerHeader = "Strandline-End-Marker"
+	endLine         = `{"end":true}` + "\n"
+)
+
+// checkUnmarkedEnd returns ErrCut if a body that ended without a marker should have had one.
+func (a *answer) checkUnmarkedEnd() error {
+	if a.status != http.StatusOK || a.header.Get(endMarkerHeader) == "" {
+		return nil
+	}
+	return fmt.Errorf("%w: %s: the response has no end marker", ErrCut, a.server)
+}
 
 // maxLine bounds one line: a row of 16 MiB, each byte of it escaped sixfold.
 const maxLine = 6*segment.MaxFrameBytes + 4096
@@ -75,6 +91,7 @@ type wireLine struct {
 	Base64  []byte          `json:"payload_base64"`
 	Token   string          `json:"token"`
 	Error   json.RawMessage `json:"error"`
+	End     bool            `json:"end"`
 }
 
 // next is the next row, errAlive, errEnd, a *Problem that the server ended the body with,
@@ -93,6 +110,10 @@ func (l *lines) next() (Row, error) {
 	var w wireLine
 	if err := json.Unmarshal(text, &w); err != nil {
 		return Row{}, fmt.Errorf("%w: %s: a line that is no JSON: %.100q", ErrAnswer, l.a.server, text)
+	}
+	if w.End {
+		_, _ = l.in.Peek(1) // reading the end of the body lets the connection be reused
+		return Row{}, errEnd
 	}
 	if w.Error != nil {
 		p := problemOf(l.a.server, 0, l.a.header, w.Error)
@@ -144,7 +165,7 @@ func (l *lines) line() ([]byte, error) {
 		case errors.Is(err, bufio.ErrBufferFull):
 			return nil, fmt.Errorf("%w: %s: a line of more than %d bytes", ErrAnswer, l.a.server, maxLine)
 		case errors.Is(err, io.EOF) && len(part)+len(l.long) == 0:
-			return nil, errEnd
+			return nil, cmp.Or(l.a.checkUnmarkedEnd(), errEnd)
 		default:
 			return nil, fmt.Errorf("%w: %s: %w", ErrCut, l.a.server, err)
 		}

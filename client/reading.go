@@ -99,6 +99,9 @@ func (r *reading) toOwner(a *answer) bool {
 
 // ask sets where the next answer begins.
 func (r *reading) ask() {
+	if r.pulls && r.rows > 0 { // a reshard must not move the rest of the pull to another epoch
+		r.q.query.Set("epoch", strconv.FormatUint(uint64(r.last.Epoch), 10))
+	}
 	if r.limit > 0 && !r.pulls && !r.filters {
 		r.q.query.Set("limit", strconv.Itoa(r.limit-r.rows))
 	}

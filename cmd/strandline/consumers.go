@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -153,26 +152,25 @@ func (a *app) consumersAck() *cobra.Command {
 	}, func(client.MadeConsumer) string { return "acknowledged" })
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := checkAck(args[2]); err != nil {
+		epoch, err := ackEpoch(args[2])
+		if err != nil {
 			return err
+		}
+		if s.epoch == 0 {
+			s.epoch = uint32(epoch) // the shard may not exist in the open epoch
 		}
 		return run(cmd, args)
 	}
 	return cmd
 }
 
-// checkAck refuses what is neither a seq nor a token before anybody is asked.
-func checkAck(text string) error {
-	if strings.HasPrefix(text, "e") {
-		if _, err := segment.ParseToken(text); err != nil {
-			return usage("%w", err)
-		}
-		return nil
+// ackEpoch validates a position and returns its epoch, or 0 for a bare seq.
+func ackEpoch(text string) (segment.Epoch, error) {
+	if _, err := strconv.ParseUint(text, 10, 64); err == nil {
+		return 0, nil
 	}
-	if _, err := strconv.ParseUint(text, 10, 64); err != nil {
-		return usage("position %q: give a seq, or a token like e1.t3.4711", text)
-	}
-	return nil
+	p, err := position("position", text, 0)
+	return p.pos.Epoch, err
 }
 
 func (a *app) consumersRm() *cobra.Command {

@@ -198,7 +198,7 @@ func (s *server) deleteConsumer(w http.ResponseWriter, r *http.Request, c segmen
 // ackConsumer moves a cursor to {"seq": N}, or to {"token": "e1.t3.4711"}, which is
 // refused if the history went on without it.
 func (s *server) ackConsumer(w http.ResponseWriter, r *http.Request, c segment.Chain) error {
-	seq, err := s.acked(w, r, c)
+	seq, err := s.acked(w, r, &c)
 	if err != nil {
 		return err
 	}
@@ -232,7 +232,8 @@ func (s *server) ackClosed(ctx context.Context, c segment.Chain, name string, se
 	return got, noConsumer(c, name)
 }
 
-func (s *server) acked(w http.ResponseWriter, r *http.Request, c segment.Chain) (segment.Seq, error) {
+// acked reads the acknowledged seq. Without ?epoch=, a token of an earlier epoch moves c there.
+func (s *server) acked(w http.ResponseWriter, r *http.Request, c *segment.Chain) (segment.Seq, error) {
 	var in struct {
 		Seq   *segment.Seq `json:"seq"`
 		Token *string      `json:"token"`
@@ -244,11 +245,18 @@ func (s *server) acked(w http.ResponseWriter, r *http.Request, c segment.Chain) 
 	if (in.Seq == nil) == (in.Token == nil) {
 		return 0, fmt.Errorf("%w: %s", errBadRequest, want)
 	}
+	noEpoch := r.URL.Query().Get("epoch") == ""
+	if in.Seq != nil && noEpoch {
+		return *in.Seq, s.checkBareAck(r.Context(), *c, r.PathValue("name"), *in.Seq)
+	}
 	if in.Seq != nil {
 		return *in.Seq, nil
 	}
 	if !strings.HasPrefix(*in.Token, "e") {
 		return 0, fmt.Errorf("%w: %q is no token: give one as it was handed out, or a seq", errBadRequest, *in.Token)
 	}
-	return s.given(r.Context(), c, "token", *in.Token)
+	if tok, err := segment.ParseToken(*in.Token); err == nil && noEpoch {
+		c.Epoch = min(c.Epoch, tok.Epoch)
+	}
+	return s.given(r.Context(), *c, "token", *in.Token)
 }

@@ -81,7 +81,7 @@ func (s *server) followed(w http.ResponseWriter, r *http.Request, src source, b 
 		return
 	}
 	defer s.tips.hold(src.key())()
-	f := &follower{server: s, src: src, pos: b.from, left: b.limit, minTime: b.cold().MinTime(), out: newOutlet(w, sse)}
+	f := &follower{server: s, src: src, pos: b.from, left: b.limit, minTime: b.cold().MinTime(), out: newOutlet(w, r, sse)}
 	if b.token != nil {
 		f.claim, f.given = b.token, b.token.Pos()
 	}
@@ -89,7 +89,7 @@ func (s *server) followed(w http.ResponseWriter, r *http.Request, src source, b 
 	ctx, end := s.untilStop(r.Context())
 	defer end()
 	if err = f.run(ctx); errors.Is(err, errEnough) {
-		err = f.out.flush()
+		err = f.out.end()
 	}
 	switch {
 	case err == nil || f.out.gone || r.Context().Err() != nil && !errors.Is(err, access.ErrRevoked): // nobody is there to be told

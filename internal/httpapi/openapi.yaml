@@ -64,6 +64,7 @@ paths:
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
         - $ref: "#/components/parameters/lastEventId"
+        - $ref: "#/components/parameters/endMarker"
       responses:
         "200": {$ref: "#/components/responses/rows"}
         default: {$ref: "#/components/responses/problem"}
@@ -112,10 +113,11 @@ paths:
         - name: limit
           in: query
           schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}
+        - $ref: "#/components/parameters/endMarker"
       responses:
         "200":
           description: a stream a line (schema StreamOut)
-          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          headers: {Strandline-End-Marker: {$ref: "#/components/headers/endMarker"}, X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/x-ndjson: {schema: {type: string}}
         default: {$ref: "#/components/responses/problem"}
@@ -145,6 +147,7 @@ paths:
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
         - $ref: "#/components/parameters/lastEventId"
+        - $ref: "#/components/parameters/endMarker"
       responses:
         "200": {$ref: "#/components/responses/rows"}
         default: {$ref: "#/components/responses/problem"}
@@ -197,6 +200,7 @@ paths:
       - $ref: "#/components/parameters/epoch"
     post:
       operationId: ackConsumer
+      description: A token selects its own epoch. A seq without epoch is refused (400) if it may name a row from before a reshard.
       summary: Acknowledge all rows up to a position
       requestBody:
         required: true
@@ -218,6 +222,7 @@ paths:
         - name: limit
           in: query
           schema: {type: integer, minimum: 1, maximum: 100000, default: 1000}
+        - $ref: "#/components/parameters/endMarker"
       responses:
         "200": {$ref: "#/components/responses/rows"}
         default: {$ref: "#/components/responses/problem"}
@@ -307,6 +312,9 @@ components:
       scheme: bearer
       description: scopes append, read and admin; x-scope names each route's
   headers:
+    endMarker:
+      description: Confirms the request header. A body that then ends with neither the marker nor an error line was truncated.
+      schema: {type: boolean}
     requestId:
       description: the client's, if it gave one of 1 to 128 letters, digits, dots, underscores and hyphens, else a new one
       schema: {type: string, pattern: "^[A-Za-z0-9._-]{1,128}$"}
@@ -362,6 +370,11 @@ components:
       in: query
       description: goes on with rows as they come; server-sent events if text/event-stream is accepted
       schema: {type: boolean}
+    endMarker:
+      name: Strandline-End-Marker
+      in: header
+      description: 'Requests a last line {"end":true} (with server-sent events, an event named "end") on a complete response.'
+      schema: {type: boolean}
     lastEventId:
       name: Last-Event-ID
       in: header
@@ -377,6 +390,7 @@ components:
       description: a row a line (schema Line); a last line {"error" Problem} says that it is not complete
       headers:
         X-Request-Id: {$ref: "#/components/headers/requestId"}
+        Strandline-End-Marker: {$ref: "#/components/headers/endMarker"}
         Strandline-Served-By:
           description: whether the shard's owner answers, which has what is not in the bucket yet
           schema: {type: string, enum: [owner_resident, non_owner_cold_load]}

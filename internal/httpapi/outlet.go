@@ -19,10 +19,11 @@ type rowWriter struct {
 	control *http.ResponseController
 	buf     []byte
 	gone    bool
+	marked  bool // the client requested an end marker
 }
 
-func newRowWriter(w http.ResponseWriter) rowWriter {
-	return rowWriter{w: w, control: http.NewResponseController(w)}
+func newRowWriter(w http.ResponseWriter, r *http.Request) rowWriter {
+	return rowWriter{w: w, control: http.NewResponseController(w), marked: negotiateEndMarker(w, r)}
 }
 
 // full writes once enough is gathered.
@@ -67,8 +68,8 @@ type outlet struct {
 	under    chan error
 }
 
-func newOutlet(w http.ResponseWriter, events bool) *outlet {
-	return &outlet{rowWriter: newRowWriter(w), events: events, last: time.Now()}
+func newOutlet(w http.ResponseWriter, r *http.Request, events bool) *outlet {
+	return &outlet{rowWriter: newRowWriter(w, r), events: events, last: time.Now()}
 }
 
 // begin sends the header: the request is served, whether there are rows yet or not.

@@ -35,19 +35,19 @@ func (s *server) pull(w http.ResponseWriter, r *http.Request, c segment.Chain) e
 		if err != nil {
 			return err
 		}
-		s.stream(w, r, limit, rowSeq{rows: s.coldPull(r.Context(), c, got, limit), term: s.term(c)})
+		s.stream(w, r, limit, rowSeq{rows: s.deliveries.track(c, name, s.coldPull(r.Context(), c, got, limit)), term: s.term(c)})
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	s.stream(w, r, limit, rowSeq{term: s.term(c), rows: func(yield func(coldload.ShardRow, error) bool) {
+	s.stream(w, r, limit, rowSeq{term: s.term(c), rows: s.deliveries.track(c, name, func(yield func(coldload.ShardRow, error) bool) {
 		for _, row := range rows {
 			if !yield(coldload.ShardRow{Stream: row.Stream, Epoch: c.Epoch, Row: row.Row}, nil) {
 				return
 			}
 		}
-	}})
+	})})
 	return nil
 }
 

@@ -51,7 +51,7 @@ func LineOf(stream string, row *coldload.Row) Line {
 }
 
 // read streams NDJSON, or follows. An error after the first row ends the body with a line
-// {"error": problem}: a body without it is complete.
+// {"error": problem}. See endmarker.go for how a client detects a truncated body.
 func (s *server) read(w http.ResponseWriter, r *http.Request) {
 	stream := r.PathValue("stream")
 	b, err := asksOf(r, s.Epoch)
@@ -107,7 +107,7 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request, limit int, all r
 	if r.Method == http.MethodHead {
 		limit = 1 // whether it can be read, and not all of it for nothing
 	}
-	out := newRowWriter(w)
+	out := newRowWriter(w, r)
 	sent := 0
 	for row, err := range all.rows {
 		if cause := context.Cause(r.Context()); err != nil && errors.Is(cause, access.ErrRevoked) {
@@ -125,7 +125,8 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request, limit int, all r
 			p.RequestID = requestID(w)
 			s.log(w, r, p, err)
 			out.buf = append(append(out.buf, errorLine(p)...), '\n')
-			break
+			_ = out.write() // the client may be gone
+			return
 		}
 		out.buf = appendLine(out.buf, &row, all.token(&row))
 		if out.full() != nil {
@@ -139,7 +140,7 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request, limit int, all r
 		w.Header().Set("Content-Type", ndjsonType)
 		w.WriteHeader(http.StatusOK)
 	}
-	_ = out.write() // the client may be gone
+	_ = out.end() // the client may be gone
 }
 
 // checkName accepts the names that may be read: the reserved ones, too.

@@ -114,6 +114,8 @@ type server struct {
 	tips   tips
 	epochs epochs
 	checks checks
+
+	deliveries deliveries
 }
 
 // Handler serves the routes.
@@ -287,8 +289,15 @@ func (s *server) servedBy(w http.ResponseWriter, c segment.Chain) {
 	w.Header().Set(termHeader, strconv.FormatUint(uint64(t.terms[c.Shard]), 10))
 }
 
+// reply states the body's length, so that a proxy notices if it is truncated.
 func reply(w http.ResponseWriter, code int, v any) {
+	body, err := json.Marshal(v)
+	if err != nil {
+		writeProblem(w, problemOf(err))
+		return
+	}
 	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)+1))
 	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(v) // a client that went away is not our fault
+	_, _ = w.Write(append(body, '\n')) // a client that went away is not our fault
 }

@@ -68,15 +68,15 @@ func (s *server) list(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", ndjsonType)
+	out := newRowWriter(w, r)
 	w.WriteHeader(http.StatusOK)
-	out := newRowWriter(w)
 	for _, line := range lines {
 		out.buf = append(append(out.buf, line...), '\n')
 		if out.full() != nil {
 			return // the client is gone
 		}
 	}
-	_ = out.write() // likewise
+	_ = out.end() // likewise
 }
 
 func limitOf(text string, standard, most int) (int, error) {

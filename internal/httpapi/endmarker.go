@@ -1,0 +1,44 @@
+package httpapi
+
+import (
+	"net/http"
+	"strconv"
+)
+
+// A proxy that speaks HTTP/1.0 to its upstream, as nginx does by default, cannot tell a complete
+// response from one whose server died, and passes both on as complete. A client that sends
+// endMarkerHeader gets it back, and the body then ends with endLine or an error line. The request
+// uses a header because older servers ignore unknown headers but refuse unknown parameters.
+const (
+	endMarkerHeader = "Strandline-End-Marker"
+	endLine         = `{"end":true}` + "\n"
+)
+
+// negotiateEndMarker reports whether the client requested the marker, and confirms it if so.
+func negotiateEndMarker(w http.ResponseWriter, r *http.Request) bool {
+	if wanted, err := strconv.ParseBool(r.Header.Get(endMarkerHeader)); err != nil || !wanted {
+		return false
+	}
+	w.Header().Set(endMarkerHeader, "true")
+	w.Header().Add("Vary", endMarkerHeader)
+	return true
+}
+
+// end finishes a complete response.
+func (o *rowWriter) end() error {
+	if o.marked {
+		o.buf = append(o.buf, endLine...)
+	}
+	return o.write()
+}
+
+// end finishes a follow that has reached its limit.
+func (o *outlet) end() error {
+	switch {
+	case o.marked && o.events:
+		o.buf = append(o.buf, "event: end\ndata: "+endLine+"\n"...)
+	case o.marked:
+		o.buf = append(o.buf, endLine...)
+	}
+	return o.flush()
+}
