@@ -40,7 +40,7 @@ func (p *process) runAuditor() {
 	defer p.sim.auditing.Done()
 	a, err := p.newAuditor(false)
 	if err != nil {
-		p.sim.check.violated("start", "%s: %v", p.name, err)
+		p.sim.check.violated(ruleStart, "%s: %v", p.name, err)
 		return
 	}
 	var sum auditor.Summary

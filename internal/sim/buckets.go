@@ -113,6 +113,6 @@ func (k *checker) copied(b *bucket, key string) {
 	body, _, ok := b.body(key)
 	o := k.objects[key]
 	if ok && o != nil && digest(body) != o.digest {
-		k.violated("03 §2", "the copy of %s in %s differs from what stands in %s", key, b.Name(), k.sim.mem.Name())
+		k.violated(rulePublish, "the copy of %s in %s differs from what stands in %s", key, b.Name(), k.sim.mem.Name())
 	}
 }

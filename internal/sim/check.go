@@ -33,7 +33,7 @@ type checker struct {
 	changes uint64
 
 	mu       sync.Mutex // findings
-	findings []string
+	findings []Finding
 }
 
 func newChecker(s *Sim) *checker {
@@ -45,11 +45,11 @@ func newChecker(s *Sim) *checker {
 }
 
 // violated records that a rule was broken.
-func (k *checker) violated(rule, format string, args ...any) {
+func (k *checker) violated(rule Rule, format string, args ...any) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if len(k.findings) < 20 {
-		k.findings = append(k.findings, rule+": "+fmt.Sprintf(format, args...))
+		k.findings = append(k.findings, Finding{rule, fmt.Sprintf(format, args...)})
 	}
 }
 
@@ -102,7 +102,7 @@ func (k *checker) afterRequest(c *call) {
 func (k *checker) written(key string) {
 	parsed, err := segment.ParseKey(key)
 	if err != nil {
-		k.violated("K15", "key %q of no shape of ours: %v", key, err)
+		k.violated("key-format", "key %q of no shape of ours: %v", key, err)
 		return
 	}
 	switch parsed.Kind {
@@ -127,7 +127,7 @@ func (k *checker) written(key string) {
 			return
 		}
 		if !k.sim.mayComeAgain(key) {
-			k.violated("02", "object %s was overwritten", key)
+			k.violated("format", "object %s was overwritten", key)
 			return
 		}
 		if k.sim.standsAsItWas(key, old) {
@@ -188,7 +188,7 @@ func (k *checker) openFailed(p *process, err error) {
 			return
 		}
 		if p.alive() {
-			k.violated("start", "%s cannot open its directory: %v", p.name, err)
+			k.violated(ruleStart, "%s cannot open its directory: %v", p.name, err)
 		}
 	}
 }

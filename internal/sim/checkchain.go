@@ -65,11 +65,11 @@ func (k *checker) raised(old, row *catalog.ChainRow) {
 	}
 	for _, c := range old.Consumers {
 		if asked := max(k.asked[row.Chain], c.Cursor); row.WatermarkSeq > asked {
-			k.violated("03 §9", "chain %s: watermark %d is past consumer %q, which acknowledged %d at most", row.Chain, row.WatermarkSeq, c.Name, asked)
+			k.violated(ruleRetention, "chain %s: watermark %d is past consumer %q, which acknowledged %d at most", row.Chain, row.WatermarkSeq, c.Name, asked)
 		}
 	}
 	if !k.sim.retained {
-		k.violated("03 §9", "chain %s: watermark %d although all policies keep everything", row.Chain, row.WatermarkSeq)
+		k.violated(ruleRetention, "chain %s: watermark %d although all policies keep everything", row.Chain, row.WatermarkSeq)
 	}
 }
 

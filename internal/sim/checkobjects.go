@@ -28,7 +28,7 @@ func (k *checker) mayDelete(v memory.View, key string) {
 	}
 	parsed, err := segment.ParseKey(key)
 	if err != nil {
-		k.violated("K15", "delete of %q: %v", key, err)
+		k.violated("key-format", "delete of %q: %v", key, err)
 		return
 	}
 	switch parsed.Kind {
@@ -41,11 +41,11 @@ func (k *checker) mayDelete(v memory.View, key string) {
 		k.headSays(parsed)
 	case segment.KeyStream, segment.KeyPack:
 		if in := v.Intent(key); (in == nil || in.State == catalog.IntentStanding) && !k.sim.back.condemned(key) {
-			k.violated("03 §8", "delete of %s, which is neither condemned nor burned", key)
+			k.violated(ruleCondemn, "delete of %s, which is neither condemned nor burned", key)
 		}
 	case segment.KeyTrim:
 	default:
-		k.violated("02", "delete of the record %s", key)
+		k.violated("format", "delete of the record %s", key)
 	}
 }
 

@@ -19,7 +19,7 @@ func (k *checker) published(slot segment.Key) {
 		}
 	}
 	if ok && slot.ID > row.AbsorbedEnd {
-		k.violated("03 §2", "chain %s: slot %d was published while %d is not absorbed", slot.Chain, slot.ID, row.AbsorbedEnd)
+		k.violated(rulePublish, "chain %s: slot %d was published while %d is not absorbed", slot.Chain, slot.ID, row.AbsorbedEnd)
 	}
 }
 
@@ -60,15 +60,15 @@ func (k *checker) burned(v memory.View, c *call) {
 func (k *checker) headSays(slot segment.Key) {
 	body, _, ok := k.sim.mem.body(segment.HeadKey(slot.Chain))
 	if !ok {
-		k.violated("03 §7", "delete of slot %d of chain %s, which has no head", slot.ID, slot.Chain)
+		k.violated(ruleSlotTrim, "delete of slot %d of chain %s, which has no head", slot.ID, slot.Chain)
 		return
 	}
 	head, err := segment.DecodeHead(body)
 	switch {
 	case err != nil:
-		k.violated("02", "head of chain %s: %v", slot.Chain, err)
+		k.violated("format", "head of chain %s: %v", slot.Chain, err)
 	case slot.ID >= head.Condemned:
-		k.violated("03 §7", "delete of slot %d of chain %s, whose head says condemned %d", slot.ID, slot.Chain, head.Condemned)
+		k.violated(ruleSlotTrim, "delete of slot %d of chain %s, whose head says condemned %d", slot.ID, slot.Chain, head.Condemned)
 	}
 }
 
@@ -87,7 +87,7 @@ func (k *checker) displaced(c segment.Chain, r slotRow) {
 			others = others || k.owners[termOf{c, term}] != rec.machine.name
 		}
 		if !others {
-			k.violated("03 §3", "%q, acknowledged at %s seq %d by %s in term %d, lost its seq, and no other machine owned the chain since", short(rec.payload), c, r.seq, rec.machine.name, rec.term)
+			k.violated(ruleTakeover, "%q, acknowledged at %s seq %d by %s in term %d, lost its seq, and no other machine owned the chain since", short(rec.payload), c, r.seq, rec.machine.name, rec.term)
 		}
 	}
 }

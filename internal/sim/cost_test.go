@@ -3,6 +3,7 @@ package sim_test
 import (
 	"context"
 	"io"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -50,7 +51,7 @@ func TestI9Notices(t *testing.T) {
 	cfg := sim.Calm(1)
 	cfg.Hooks.Requests = func(_ string, d objstore.Driver) objstore.Driver { return wasteful{d} }
 	r := run(t, cfg)
-	found := strings.Join(r.Findings, "\n")
+	found := fmt.Sprint(r.Findings)
 	for _, what := range []string{"PUT-like requests", "GETs of slots", "GETs of objects"} {
 		if !strings.Contains(found, what) {
 			t.Errorf("wasted %s were not noticed: %s", what, found)

@@ -64,7 +64,7 @@
 //	Disk     a writer's wal.FS, below the fdatasync steps
 //	Skip     guards that catalog/memory does not ask
 //
-// and Run says in Result.Findings what it noticed, each with the rule's name before a colon.
+// and Run says in Result.Findings what it noticed, each with the Rule it violates.
 // Roles are w1 w2 … a1 a2 … r1 … f1 … op1 op2 …, and "end" for whoever runs after the faults. The
 // checks look at the real bucket and catalog behind the hooks. Run needs a bubble, and
 // Prepare before the first one of a process:

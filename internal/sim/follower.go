@@ -70,7 +70,7 @@ func (p *process) server() (http.Handler, error) {
 func (p *process) runFollower() {
 	h, err := p.server()
 	if err != nil {
-		p.sim.check.violated("start", "%s: %v", p.name, err)
+		p.sim.check.violated(ruleStart, "%s: %v", p.name, err)
 		return
 	}
 	f := p.sim.follower(p.name)

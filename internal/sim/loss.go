@@ -53,7 +53,7 @@ func (s *Sim) eventCopyLost() {
 // take takes a key out of a bucket. s.applying is held.
 func (s *Sim) take(b *bucket, key string) {
 	if _, err := b.Delete(context.Background(), []string{key}); err != nil {
-		s.check.violated("start", "take %s: %v", key, err)
+		s.check.violated(ruleStart, "take %s: %v", key, err)
 	}
 	b.gone[key], b.taken[key] = true, true
 }

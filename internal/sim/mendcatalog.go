@@ -28,7 +28,7 @@ func (s *Sim) mendCatalog() error {
 			b.overtaken = true
 			return nil
 		}
-		s.check.violated("03 §0", "while the catalog was rolled back behind the head of chain %s, the head of chain %s went on, so that the newest copy is behind it", b.known[0], behind[0])
+		s.check.violated(ruleRollback, "while the catalog was rolled back behind the head of chain %s, the head of chain %s went on, so that the newest copy is behind it", b.known[0], behind[0])
 	}
 	switch {
 	case len(b.known) > 0, b.refused && b.deletes == 0 && len(behind) == 0:
@@ -75,7 +75,7 @@ func (s *Sim) toldOf() error {
 		}
 	})
 	if !told {
-		s.check.violated("03 §0", "the row of chain %s is behind its head, and nobody was told", s.back.known[0])
+		s.check.violated(ruleRollback, "the row of chain %s is behind its head, and nobody was told", s.back.known[0])
 	}
 	return nil
 }

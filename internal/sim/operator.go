@@ -20,7 +20,7 @@ func (s *Sim) operate(what string, tries int, command func(ctx context.Context, 
 	s.lives["op"]++
 	p, err := s.newProcess(name)
 	if err != nil {
-		s.check.violated("start", "%s: %v", name, err)
+		s.check.violated(ruleStart, "%s: %v", name, err)
 		return
 	}
 	s.note(name, what, "")

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog/memory"
@@ -13,7 +12,7 @@ import (
 type Plant struct {
 	Name string
 	// Rules are those that may notice it, as findings name them.
-	Rules []string
+	Rules []Rule
 	// plant wires it, with a state of its own for each run.
 	plant func(cfg *Config)
 	// tune makes what the bug needs frequent; nil: the run is as it is. The run without the
@@ -42,8 +41,8 @@ func (p Plant) In(cfg Config) Config {
 // Caught gives the finding that noticed the bug, by a rule that should have.
 func (p Plant) Caught(r *Result) (finding string, ok bool) {
 	for _, f := range r.Findings {
-		if rule, _, _ := strings.Cut(f, ": "); slices.Contains(p.Rules, rule) {
-			return f, true
+		if slices.Contains(p.Rules, f.Rule) {
+			return f.String(), true
 		}
 	}
 	return "", false
@@ -57,18 +56,18 @@ func Plants() []Plant {
 
 // guardPlants are guards that the catalog does not ask; memory.Guard says what goes wrong.
 func guardPlants() []Plant {
-	skip := func(name string, rules []string, guards ...memory.Guard) Plant {
+	skip := func(name string, rules []Rule, guards ...memory.Guard) Plant {
 		return Plant{Name: name, Rules: rules, plant: func(cfg *Config) { cfg.skip(guards...) }}
 	}
 	return []Plant{
-		skip("delete without grace", []string{"I4"}, memory.ReadGrace),
-		skip("judge without condemn", []string{"03 §8"}, memory.Condemned),
-		skip("commit whatever became of its intent", []string{"I2"}, memory.CommitIntent).in(impatience),
-		skip("commit over refs that changed", []string{"I1", "I2"}, memory.CommitRefs).in(crowd),
-		skip("key re-used after burning", []string{"I2", "referee"}, memory.BurnedKey).in(impatience),
-		skip("commit without watchers", []string{"I3", "I5"}, memory.Watch),
-		skip("walk by first seq", []string{"I1"}, memory.FirstSeq),
-		skip("trim lowers live_from", []string{"I6"}, memory.LiveFrom),
+		skip("delete without grace", []Rule{"I4"}, memory.ReadGrace),
+		skip("judge without condemn", []Rule{ruleCondemn}, memory.Condemned),
+		skip("commit whatever became of its intent", []Rule{"I2"}, memory.CommitIntent).in(impatience),
+		skip("commit over refs that changed", []Rule{"I1", "I2"}, memory.CommitRefs).in(crowd),
+		skip("key re-used after burning", []Rule{"I2", "referee"}, memory.BurnedKey).in(impatience),
+		skip("commit without watchers", []Rule{"I3", "I5"}, memory.Watch),
+		skip("walk by first seq", []Rule{"I1"}, memory.FirstSeq),
+		skip("trim lowers live_from", []Rule{"I6"}, memory.LiveFrom),
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 func rollbackPlants() []Plant {
 	audits := func(name string) bool { return name[0] == 'a' || name == "end" }
 	above := func(name string, wrap func(c catalog.Catalog) catalog.Catalog) Plant {
-		return Plant{Name: name, Rules: []string{"03 §0"}, tune: rolledBack, plant: func(cfg *Config) {
+		return Plant{Name: name, Rules: []Rule{ruleRollback}, tune: rolledBack, plant: func(cfg *Config) {
 			cfg.Hooks.Above = func(name string, c catalog.Catalog) catalog.Catalog {
 				if !audits(name) {
 					return c
@@ -25,7 +25,7 @@ func rollbackPlants() []Plant {
 		}}
 	}
 	return []Plant{
-		{Name: "an auditor that finds no heads", Rules: []string{"03 §0"}, tune: rolledBack, plant: func(cfg *Config) {
+		{Name: "an auditor that finds no heads", Rules: []Rule{ruleRollback}, tune: rolledBack, plant: func(cfg *Config) {
 			cfg.Hooks.Requests = func(name string, d objstore.Driver) objstore.Driver {
 				if !audits(name) {
 					return d

@@ -14,30 +14,30 @@ import (
 
 // catalogPlants are processes that misread the catalog, or leave a verb out.
 func catalogPlants() []Plant {
-	above := func(name string, rules []string, wrap func(name string, c catalog.Catalog) catalog.Catalog, guards ...memory.Guard) Plant {
+	above := func(name string, rules []Rule, wrap func(name string, c catalog.Catalog) catalog.Catalog, guards ...memory.Guard) Plant {
 		return Plant{Name: name, Rules: rules, plant: func(cfg *Config) {
 			cfg.skip(guards...)
 			cfg.Hooks.Above = wrap
 		}}
 	}
 	return []Plant{
-		above("acknowledge shared before the absorb", []string{"I8"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsLater{Catalog: c} }),
-		above("publish n+1 before n is absorbed", []string{"03 §2"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsLater{Catalog: c} }),
-		above("an unknown outcome of an absorb taken for success", []string{"I8", "03 §2"}, func(_ string, c catalog.Catalog) catalog.Catalog { return absorbsBlindly{c} }),
-		above("absorb brings dead refs back", []string{"I1", "I2"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsAgain{Catalog: c} }, memory.DeadRefs),
-		above("commit without its intent", []string{"I3"}, func(_ string, c catalog.Catalog) catalog.Catalog { return announcesNothing{c} }, memory.CommitIntent),
-		above("trim-check without condemned_at", []string{"I4"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksEarly{c} }, memory.CondemnedAt),
-		above("marker without version", []string{"I1", "I3", "I5"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &resolvesLater{Catalog: c} }, memory.Version).in(crowd),
-		above("reap at the first look", []string{"I4"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksOnce{c} }, memory.Confirmed),
-		above("liveness by first seq", []string{"I2"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksAtFirst{c} }, memory.Named),
-		above("ref retired without its guard", []string{"I1"}, func(_ string, c catalog.Catalog) catalog.Catalog { return walksTooFar{c} }, memory.Retire),
-		above("reap without condemn", []string{"03 §8"}, func(_ string, c catalog.Catalog) catalog.Catalog { return condemnsNothing{c} }),
-		above("retire before the watchers are armed", []string{"I3", "I5"}, func(_ string, c catalog.Catalog) catalog.Catalog { return armsNoWatcher{c} }),
-		above("retention ahead of a consumer", []string{"03 §9"}, func(_ string, c catalog.Catalog) catalog.Catalog { return retainsTooLittle{c} }, memory.Consumer),
-		above("settle keeps the link to the row before a cut", []string{"I7"}, func(_ string, c catalog.Catalog) catalog.Catalog { return linksBeforeCuts{c} }).in(cuts),
-		above("a follower takes every trim for one of rows it had", []string{"I7"}, func(_ string, c catalog.Catalog) catalog.Catalog { return missesNothing{c} }),
-		above("a reader goes on behind a cut", []string{"I7"}, func(_ string, c catalog.Catalog) catalog.Catalog { return readsBehindCuts{c} }),
-		above("restart that fences itself", []string{"03 §3"}, func(name string, c catalog.Catalog) catalog.Catalog {
+		above("acknowledge shared before the absorb", []Rule{"I8"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsLater{Catalog: c} }),
+		above("publish n+1 before n is absorbed", []Rule{rulePublish}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsLater{Catalog: c} }),
+		above("an unknown outcome of an absorb taken for success", []Rule{"I8", rulePublish}, func(_ string, c catalog.Catalog) catalog.Catalog { return absorbsBlindly{c} }),
+		above("absorb brings dead refs back", []Rule{"I1", "I2"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsAgain{Catalog: c} }, memory.DeadRefs),
+		above("commit without its intent", []Rule{"I3"}, func(_ string, c catalog.Catalog) catalog.Catalog { return announcesNothing{c} }, memory.CommitIntent),
+		above("trim-check without condemned_at", []Rule{"I4"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksEarly{c} }, memory.CondemnedAt),
+		above("marker without version", []Rule{"I1", "I3", "I5"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &resolvesLater{Catalog: c} }, memory.Version).in(crowd),
+		above("reap at the first look", []Rule{"I4"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksOnce{c} }, memory.Confirmed),
+		above("liveness by first seq", []Rule{"I2"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksAtFirst{c} }, memory.Named),
+		above("ref retired without its guard", []Rule{"I1"}, func(_ string, c catalog.Catalog) catalog.Catalog { return walksTooFar{c} }, memory.Retire),
+		above("reap without condemn", []Rule{ruleCondemn}, func(_ string, c catalog.Catalog) catalog.Catalog { return condemnsNothing{c} }),
+		above("retire before the watchers are armed", []Rule{"I3", "I5"}, func(_ string, c catalog.Catalog) catalog.Catalog { return armsNoWatcher{c} }),
+		above("retention ahead of a consumer", []Rule{ruleRetention}, func(_ string, c catalog.Catalog) catalog.Catalog { return retainsTooLittle{c} }, memory.Consumer),
+		above("settle keeps the link to the row before a cut", []Rule{"I7"}, func(_ string, c catalog.Catalog) catalog.Catalog { return linksBeforeCuts{c} }).in(cuts),
+		above("a follower takes every trim for one of rows it had", []Rule{"I7"}, func(_ string, c catalog.Catalog) catalog.Catalog { return missesNothing{c} }),
+		above("a reader goes on behind a cut", []Rule{"I7"}, func(_ string, c catalog.Catalog) catalog.Catalog { return readsBehindCuts{c} }),
+		above("restart that fences itself", []Rule{ruleTakeover}, func(name string, c catalog.Catalog) catalog.Catalog {
 			if name[0] != 'w' {
 				return c
 			}

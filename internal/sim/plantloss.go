@@ -11,36 +11,36 @@ import (
 
 // lossPlants are processes that misread a set of two buckets, or give up what is not lost.
 func lossPlants() []Plant {
-	requests := func(name string, rules []string, wrap func(name string, d objstore.Driver) objstore.Driver) Plant {
+	requests := func(name string, rules []Rule, wrap func(name string, d objstore.Driver) objstore.Driver) Plant {
 		return Plant{Name: name, Rules: rules, tune: losses, plant: func(cfg *Config) { cfg.Hooks.Requests = wrap }}
 	}
 	second := func(d objstore.Driver) bool { return d.Name() != (&bucket{}).Name() }
 	return []Plant{
-		requests("the second bucket of a set is never deleted from", []string{"I3", "I5"}, func(_ string, d objstore.Driver) objstore.Driver {
+		requests("the second bucket of a set is never deleted from", []Rule{"I3", "I5"}, func(_ string, d objstore.Driver) objstore.Driver {
 			if !second(d) {
 				return d
 			}
 			return deletesNothing{d}
 		}),
-		requests("reads ask the first bucket of a set alone", []string{"I7"}, func(name string, d objstore.Driver) objstore.Driver {
+		requests("reads ask the first bucket of a set alone", []Rule{"I7"}, func(name string, d objstore.Driver) objstore.Driver {
 			if !second(d) || name[0] != 'r' && name[0] != 'f' {
 				return d
 			}
 			return hasNothing{d}
 		}),
-		requests("a loss proven at the first bucket of a set alone", []string{"accept-loss"}, func(name string, d objstore.Driver) objstore.Driver {
+		requests("a loss proven at the first bucket of a set alone", []Rule{"accept-loss"}, func(name string, d objstore.Driver) objstore.Driver {
 			if !second(d) || name[0] != 'o' {
 				return d
 			}
 			return hasNothing{d}
 		}),
-		requests("a loss proven by a bucket that is away", []string{"accept-loss"}, func(name string, d objstore.Driver) objstore.Driver {
+		requests("a loss proven by a bucket that is away", []Rule{"accept-loss"}, func(name string, d objstore.Driver) objstore.Driver {
 			if name[0] != 'o' {
 				return d
 			}
 			return awayIsGone{d}
 		}),
-		{Name: "accept-loss gives up another object, too", Rules: []string{"I1"}, tune: losses, plant: func(cfg *Config) {
+		{Name: "accept-loss gives up another object, too", Rules: []Rule{"I1"}, tune: losses, plant: func(cfg *Config) {
 			cfg.Hooks.Catalog = func(_ string, c catalog.Catalog) catalog.Catalog { return losesMore{c} }
 		}},
 	}

@@ -13,17 +13,17 @@ import (
 
 // storePlants are processes that misread what the bucket answers, or leave a request out.
 func storePlants() []Plant {
-	requests := func(name string, rules []string, wrap func(d objstore.Driver) objstore.Driver) Plant {
+	requests := func(name string, rules []Rule, wrap func(d objstore.Driver) objstore.Driver) Plant {
 		return Plant{Name: name, Rules: rules, plant: func(cfg *Config) {
 			cfg.Hooks.Requests = func(_ string, d objstore.Driver) objstore.Driver { return wrap(d) }
 		}}
 	}
 	return []Plant{
-		requests("a listing error taken for an empty listing", []string{"I3", "I5"}, func(d objstore.Driver) objstore.Driver { return listsNothing{d} }),
-		requests("bulk-delete per-key errors ignored", []string{"I3"}, func(d objstore.Driver) objstore.Driver { return deletesBlindly{d} }),
-		requests("head not written before the first delete", []string{"03 §7"}, func(d objstore.Driver) objstore.Driver { return writesNoHead{d} }),
-		requests("a 412 taken for one's own object", []string{"I1", "I2", "I8"}, func(d objstore.Driver) objstore.Driver { return existsIsMine{d} }),
-		requests("an unknown outcome of a PUT taken for success", []string{"I2"}, func(d objstore.Driver) objstore.Driver { return putsBlindly{d} }),
+		requests("a listing error taken for an empty listing", []Rule{"I3", "I5"}, func(d objstore.Driver) objstore.Driver { return listsNothing{d} }),
+		requests("bulk-delete per-key errors ignored", []Rule{"I3"}, func(d objstore.Driver) objstore.Driver { return deletesBlindly{d} }),
+		requests("head not written before the first delete", []Rule{ruleSlotTrim}, func(d objstore.Driver) objstore.Driver { return writesNoHead{d} }),
+		requests("a 412 taken for one's own object", []Rule{"I1", "I2", "I8"}, func(d objstore.Driver) objstore.Driver { return existsIsMine{d} }),
+		requests("an unknown outcome of a PUT taken for success", []Rule{"I2"}, func(d objstore.Driver) objstore.Driver { return putsBlindly{d} }),
 	}
 }
 

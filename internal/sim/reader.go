@@ -18,7 +18,7 @@ func (p *process) runReader() {
 	rng := p.rand("reader", 0)
 	r, err := p.newReader(3)
 	if err != nil {
-		p.sim.check.violated("start", "%s: %v", p.name, err)
+		p.sim.check.violated(ruleStart, "%s: %v", p.name, err)
 		return
 	}
 	for p.pause(p.ctx, time.Second+time.Duration(rng.Int64N(int64(8*time.Second)))) {

@@ -170,7 +170,7 @@ func (b *rollback) deleteSince(p *process, f fate, key string) (rules bool) {
 	}
 	b.deletes++
 	if len(b.known) > 0 && (p.immune || f.made.Sub(b.at) > p.sim.lookTime() && p.stalled().Before(b.at)) {
-		p.sim.check.violated("03 §0", "%s deletes %s %v after the catalog was rolled back behind the head of chain %s", p.name, key, time.Since(b.at), b.known[0])
+		p.sim.check.violated(ruleRollback, "%s deletes %s %v after the catalog was rolled back behind the head of chain %s", p.name, key, time.Since(b.at), b.known[0])
 	}
 	return len(b.known) == 0
 }

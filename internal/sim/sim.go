@@ -66,7 +66,7 @@ type Result struct {
 	Rows     int // acknowledged
 	Hash     uint64
 	Coverage Coverage
-	Findings []string
+	Findings []Finding
 	Tail     []string
 	// RolledBack: the catalog went back before the run ended.
 	RolledBack bool
@@ -77,8 +77,8 @@ type Result struct {
 // no head that goes on. Rows of the commits that were lost, and terms that were given out twice,
 // are an operator's to look at (docs/operations.md).
 func (r *Result) Unhealed() bool {
-	return r.RolledBack && len(r.Findings) > 0 && !slices.ContainsFunc(r.Findings, func(f string) bool {
-		return strings.HasPrefix(f, "03 ") || strings.HasPrefix(f, "start")
+	return r.RolledBack && len(r.Findings) > 0 && !slices.ContainsFunc(r.Findings, func(f Finding) bool {
+		return f.Rule.holdsAfterRollback()
 	})
 }
 
@@ -87,7 +87,11 @@ func (r *Result) Err() error {
 	if len(r.Findings) == 0 {
 		return nil
 	}
-	return fmt.Errorf("seed %d, step %d:\n  %s\nthe last steps:\n%s", r.Seed, r.Steps, strings.Join(r.Findings, "\n  "), strings.Join(r.Tail, "\n"))
+	var lines []string
+	for _, f := range r.Findings {
+		lines = append(lines, f.String())
+	}
+	return fmt.Errorf("seed %d, step %d:\n  %s\nthe last steps:\n%s", r.Seed, r.Steps, strings.Join(lines, "\n  "), strings.Join(r.Tail, "\n"))
 }
 
 // Prepare is called once, before the first bubble of a process.
@@ -149,7 +153,7 @@ func (s *Sim) build() {
 	}
 	s.direct = true
 	if err := s.found(); err != nil {
-		s.check.violated("start", "found the deployment: %v", err)
+		s.check.violated(ruleStart, "found the deployment: %v", err)
 	}
 	s.direct = false
 }
@@ -241,7 +245,7 @@ func (s *Sim) start() {
 func (s *Sim) begin(name string) {
 	p, err := s.newProcess(name)
 	if err != nil {
-		s.check.violated("start", "%s: %v", name, err)
+		s.check.violated(ruleStart, "%s: %v", name, err)
 		return
 	}
 	s.processes[name] = p
