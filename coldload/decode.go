@@ -24,17 +24,18 @@ type span struct {
 	rows  uint64
 	sum   uint64
 	last  segment.Seq
+	batch segment.Batch // scratch
 }
 
 func (s *span) begin(ref *catalog.Ref, next segment.Seq) {
-	*s = span{ref: ref, whole: next <= ref.First}
+	*s = span{ref: ref, whole: next <= ref.First, batch: s.batch}
 }
 
 // deliver yields the rows of one decoded chunk that lie in the span and between
 // next and to. It returns the seq after the last row it saw in the span, and
 // false if the caller's loop is over.
 func (s *span) deliver(raw []byte, next, to segment.Seq, yield func(Row) bool) (segment.Seq, bool, error) {
-	for batch, err := range segment.Frames(raw) {
+	for batch, err := range segment.FramesInto(raw, &s.batch) {
 		if err != nil {
 			return next, false, s.corrupt(next, err.Error())
 		}

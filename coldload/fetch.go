@@ -124,6 +124,9 @@ func (r *Reader) start(ctx context.Context, lender *buffers, pieces []piece, ahe
 	return p
 }
 
+// bufferLimit leaves space for the decoders' second buffers, so that they are reused too.
+func (p *pipeline) bufferLimit() int64 { return p.room + p.room/2 }
+
 // grown is the read-ahead after f is delivered.
 func (p *pipeline) grown(ahead int64, f *fetched) int64 {
 	return min(ahead+aheadGrowth*f.group.cost(), p.room)
@@ -175,7 +178,7 @@ func (p *pipeline) delivered(f *fetched) {
 // fetch reads one range and decodes its chunks.
 func (p *pipeline) fetch(ctx context.Context, g *group) (l loaded, err error) {
 	ref := g.pieces[0].ref
-	body := p.buffers.lend(g.length, p.room)
+	body := p.buffers.lend(g.length, p.bufferLimit())
 	err = twice(func() error {
 		return p.reader.eachBucket(ctx, ref, func(s *objstore.Store) error {
 			if _, err := s.ReadInto(ctx, ref.Key, g.offset, body); err != nil {
@@ -208,7 +211,7 @@ func (p *pipeline) decode(g *group, body []byte) (loaded, error) {
 	compressed := slices.ContainsFunc(g.pieces, func(p piece) bool { return p.chunk.Codec != segment.CodecNone })
 	var free []byte
 	if compressed {
-		free = p.buffers.lend(g.raw, p.room)
+		free = p.buffers.lend(g.raw, p.bufferLimit())
 		l.lent = [][]byte{free}
 	}
 	for i := range g.pieces {

@@ -94,7 +94,11 @@ func (c *Chunk) corrupt(cause error, format string, args ...any) error {
 // Frames yields the batches in a chunk's raw bytes, in order. It verifies each
 // frame's payload CRC, that nothing is left over, and that seqs ascend. Rows
 // alias raw. An error ends the sequence and comes with an empty batch.
-func Frames(raw []byte) iter.Seq2[Batch, error] {
+func Frames(raw []byte) iter.Seq2[Batch, error] { return FramesInto(raw, nil) }
+
+// FramesInto is Frames that decodes each batch into scratch, if that is not nil. A batch's
+// Rows slice is then valid only until the next batch.
+func FramesInto(raw []byte, scratch *Batch) iter.Seq2[Batch, error] {
 	return func(yield func(Batch, error) bool) {
 		var last Seq
 		for off := 0; off < len(raw); {
@@ -103,7 +107,11 @@ func Frames(raw []byte) iter.Seq2[Batch, error] {
 				yield(Batch{}, err)
 				return
 			}
-			b, err := DecodeBatch(f.Payload)
+			b := scratch
+			if b == nil {
+				b = new(Batch)
+			}
+			err = DecodeBatchInto(f.Payload, b)
 			if err == nil && b.First <= last {
 				err = corrupt(0, "batch begins at seq %d after seq %d", b.First, last)
 			}
@@ -111,7 +119,7 @@ func Frames(raw []byte) iter.Seq2[Batch, error] {
 				yield(Batch{}, placed(err, UUID{}, 0, int64(off)))
 				return
 			}
-			if last = b.Last(); !yield(b, nil) {
+			if last = b.Last(); !yield(*b, nil) {
 				return
 			}
 			off += n

@@ -37,8 +37,8 @@ const (
 	// MaxWriterVersion bounds the free text that names an object's writer.
 	MaxWriterVersion = 200
 
-	// ChunkStoredTarget is the stored size that a chunk aims at: large enough to
-	// range-copy (5 MiB and more), small enough to fetch in parallel.
+	// ChunkStoredTarget is the stored size of chunks in older objects, and how much settle
+	// joins before it cuts the result to ChunkReadTarget.
 	ChunkStoredTarget = 8 << 20
 	// ChunkRawMax caps what one chunk decompresses to, and with it the memory of
 	// every reader and mover.

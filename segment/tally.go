@@ -52,13 +52,18 @@ func (t *Tally) Matches(c *Chunk) bool { return *t == c.Tally() }
 func RowSum(r Row) uint64 { return rowSum(&r) }
 
 func rowSum(r *Row) uint64 {
-	var fixed [24]byte
-	le.PutUint64(fixed[:], uint64(r.Seq))
+	// Hashing a short row in one call is faster than three writes to a Digest.
+	var short [512]byte
+	fixed := short[:24]
+	le.PutUint64(fixed, uint64(r.Seq))
 	le.PutUint64(fixed[8:], uint64(r.Time))
 	le.PutUint64(fixed[16:], uint64(len(r.Txn)))
+	if len(fixed)+len(r.Txn)+len(r.Payload) <= len(short) {
+		return xxhash.Sum64(append(append(fixed, r.Txn...), r.Payload...))
+	}
 	var d xxhash.Digest
 	d.Reset()
-	mustWrite(&d, fixed[:])
+	mustWrite(&d, fixed)
 	mustWrite(&d, r.Txn)
 	mustWrite(&d, r.Payload)
 	return d.Sum64()
