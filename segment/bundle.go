@@ -37,7 +37,7 @@ func (b *Bundle) WriteTo(w io.Writer, opt BundleOptions) (*Footer, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := c.flush(); err != nil {
+		if n, err = c.flush(b.order[i:][:n]); err != nil {
 			return nil, err
 		}
 		i += n
@@ -144,14 +144,26 @@ func (c *bundleChunk) read(run []uint32, bytes int64) error {
 	return nil
 }
 
-// flush writes the gathered chunk and makes room for the next.
-func (c *bundleChunk) flush() error {
+// flush writes the chunk gathered from order and makes room for the next. If it compressed
+// much worse than expected, only its first frames are written. flush returns how many were.
+func (c *bundleChunk) flush(order []uint32) (int, error) {
 	s := &c.b.slot
 	meta := Chunk{Stream: c.b.streams[c.stream], Epoch: s.Chain.Epoch, Shard: s.Chain.Shard, Ordinals: c.ordinals}
 	meta.SetTally(c.tally.Tally)
-	if err := c.o.AddChunk(meta, c.raw); err != nil {
-		return fmt.Errorf("bundle segment %d: %w", uint64(s.ID), err)
-	}
+	stored, err := c.o.encode(&meta, c.raw)
 	c.raw, c.ordinals, c.tally = c.raw[:0], nil, tallier{}
-	return nil
+	if err == nil && meta.Stored > ChunkReadTarget*7/4 && len(order) > 1 && c.stream != 0 {
+		n, err := c.fillTo(order[:len(order)-1], 0, rawTarget(c.o.ratio))
+		if err != nil {
+			return 0, err
+		}
+		return c.flush(order[:n])
+	}
+	if err == nil {
+		err = c.o.add(meta, stored)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("bundle segment %d: %w", uint64(s.ID), err)
+	}
+	return len(order), nil
 }

@@ -36,12 +36,20 @@ func (o *ObjectWriter) Offset() int64 { return o.off }
 // AddChunk encodes raw as EncodeChunk does, writes it, and enters it in the
 // table. meta says what the rows are; the rest is filled in here.
 func (o *ObjectWriter) AddChunk(meta Chunk, raw []byte) error {
-	stored, err := EncodeChunk(&o.pack, &meta, raw)
+	stored, err := o.encode(&meta, raw)
 	if err != nil {
 		return err
 	}
-	o.ratio = float64(len(raw)) / float64(len(stored))
 	return o.add(meta, stored)
+}
+
+// encode is EncodeChunk that records the compression ratio.
+func (o *ObjectWriter) encode(meta *Chunk, raw []byte) ([]byte, error) {
+	stored, err := EncodeChunk(&o.pack, meta, raw)
+	if err == nil {
+		o.ratio = float64(len(raw)) / float64(len(stored))
+	}
+	return stored, err
 }
 
 // AddStored writes a chunk whose bytes are stored already, with its checksums

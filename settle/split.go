@@ -80,7 +80,7 @@ func (m *mover) trySplit(whole segment.Chunk, raw []byte, target int64) (parts [
 		parts, stored = append(parts, p), stored+p.meta.Stored+entryBytes
 		allowed := whole.Stored * (whole.Raw - int64(len(raw))) / whole.Raw * (100 + splitLossPercent) / 100
 		if len(raw) > 0 {
-			allowed += target / 8 // parts differ in how well they compress
+			allowed += target // parts differ in how well they compress
 		}
 		if stored > allowed {
 			return nil, nil
