@@ -95,6 +95,15 @@ func (s *shardLog) verdictOf(ctx context.Context, q Quarantine) (*verdict, error
 	if err != nil {
 		return nil, err
 	}
+	// A verdict is final. One based on a catalog that lost commits during these reads would
+	// list published rows, and salvage would append them a second time.
+	after, err := s.catalog.Chain(ctx, s.chain)
+	if err != nil {
+		return nil, fmt.Errorf("read the chain row: %w", err)
+	}
+	if after.AbsorbedEnd < row.AbsorbedEnd {
+		return nil, fmt.Errorf("%w: chain %s lost slots while %s was checked: %s", ErrRolledBack, s.chain, q.Dir, rolledBackNext)
+	}
 	v = &verdict{Version: verdictVersion, ID: uuid.New(), Since: s.now().UTC(), Left: leftOvers(dir.all, through)}
 	if err := s.auditAside(ctx, q, v); err != nil {
 		return nil, err
