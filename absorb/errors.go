@@ -39,7 +39,7 @@ type GuardError struct {
 }
 
 func (e *GuardError) Error() string {
-	return fmt.Sprintf("%s: the chain wants %s, the slot has %s", e.Guard, e.Want, e.Have)
+	return fmt.Sprintf("%s: the chain expects %s, the slot has %s", e.Guard, e.Want, e.Have)
 }
 
 // HigherTermError names both terms.
@@ -49,7 +49,7 @@ type HigherTermError struct {
 }
 
 func (e *HigherTermError) Error() string {
-	return fmt.Sprintf("%v: %s was written in term %d, the catalog says %d: a later owner is at work, or the catalog lost terms",
+	return fmt.Sprintf("%v: %s was written in term %d, but the catalog has term %d: a newer owner is running, or the catalog was rolled back",
 		ErrHigherTerm, e.Key, e.Slot, e.Row)
 }
 

@@ -39,7 +39,7 @@ func Mend(ctx context.Context, cat MendCatalog, b Bucket, rows []catalog.ChainRo
 		n, err := mendBucket(ctx, cat, b, to, rows)
 		made += n
 		if err != nil {
-			errs = append(errs, fmt.Errorf("mend the copies in %s: %w", to.Name(), err))
+			errs = append(errs, fmt.Errorf("repair the copies in %s: %w", to.Name(), err))
 		}
 	}
 	return made, errors.Join(errs...)

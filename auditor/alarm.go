@@ -34,7 +34,7 @@ func (a *Auditor) alarm(ctx context.Context, d catalog.Duty, met error) {
 	}
 	if err != nil || detail == "" {
 		if err != nil && ctx.Err() == nil {
-			a.Logger.Warn("a missing object was not told of yet", "key", key, "error", err)
+			a.Logger.Warn("could not report a missing object", "key", key, "error", err)
 		}
 		a.quiet(key) // the next pass that meets it looks anew
 		return
@@ -59,7 +59,7 @@ func (a *Auditor) lookAtLost(ctx context.Context) {
 	}
 	for _, key := range keys[:min(len(keys), maxLostLooks)] {
 		if detail, err := a.lostOf(ctx, key); err == nil && detail == "" {
-			a.Logger.Info("an object is lost no more", "key", key)
+			a.Logger.Info("a missing object has been restored", "key", key)
 			a.quiet(key)
 		}
 	}
@@ -93,9 +93,9 @@ func (a *Auditor) tellRolledBack(ctx context.Context, met error) {
 	if more != "" {
 		first += fmt.Sprintf(" (and %d more)", strings.Count(more, "\n")+1)
 	}
-	a.Logger.Error("deletes stop: the catalog was rolled back", "error", first)
-	if err := a.Catalog.Audit(ctx, "rolled-back", "auditor", "no delete until it is mended: "+first); err != nil {
-		a.Logger.Warn("that the catalog was rolled back could not be recorded", "error", err)
+	a.Logger.Error("deletes suspended: the catalog was rolled back", "error", first)
+	if err := a.Catalog.Audit(ctx, "rolled-back", "auditor", "deletes are suspended until the catalog is restored: "+first); err != nil {
+		a.Logger.Warn("could not record the catalog rollback alarm", "error", err)
 		a.quiet(HoldRolledBack)
 	}
 }
@@ -162,8 +162,8 @@ func (a *Auditor) lostOf(ctx context.Context, key string) (string, error) {
 		}
 	}
 	r := &live[0]
-	return fmt.Sprintf("no bucket of class %s has this object, but %d live refs name it, the first of stream %q, rows %v to %v: reads of them end in ErrLost. "+
-		"Restore the object, or give the rows up: strandline accept-loss '%s' '%s'", r.Class, len(live), r.Stream, r.FirstPos(), r.LastPos(), key, r.Stream), nil
+	return fmt.Sprintf("the object is missing from every bucket of class %s, but %d live refs point to it, starting with stream %q, rows %v to "+
+		"%v. Reads of these rows fail. Restore the object, or mark the rows as lost: strandline accept-loss '%s' '%s'", r.Class, len(live), r.Stream, r.FirstPos(), r.LastPos(), key, r.Stream), nil
 }
 
 // alarmed says whether key was told of, and notes it.

@@ -88,10 +88,10 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		return nil, err
 	}
 	if d.ID == "" || d.Catalog == nil || d.Settler == nil || d.Logger == nil || d.Clock == nil || len(d.Classes) == 0 {
-		return nil, errors.New("auditor: Deps has an empty field: give all but Budget and Wait")
+		return nil, errors.New("auditor: all Deps fields except Budget and Wait are required")
 	}
 	if d.Budget != nil && d.Budget.deps.ID != d.ID {
-		return nil, fmt.Errorf("auditor: the budget is that of auditor %q, not of %q: give each its own", d.Budget.deps.ID, d.ID)
+		return nil, fmt.Errorf("auditor: the budget belongs to auditor %q, not %q: each needs its own", d.Budget.deps.ID, d.ID)
 	}
 	if d.Wait == nil {
 		d.Wait = wait

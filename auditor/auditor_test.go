@@ -276,7 +276,7 @@ func TestRolledBackCatalogStopsTheReap(t *testing.T) {
 	if len(x.Settled()) != 1 {
 		t.Fatal("deleted on a catalog that was rolled back")
 	}
-	if told := x.Audited("rolled-back"); len(told) != 1 || !strings.Contains(told[0].Detail, "no delete") || !strings.Contains(told[0].Detail, x.Chain.String()) {
+	if told := x.Audited("rolled-back"); len(told) != 1 || !strings.Contains(told[0].Detail, "deletes are suspended") || !strings.Contains(told[0].Detail, x.Chain.String()) {
 		t.Errorf("told %d times: %+v", len(told), told)
 	}
 	_, err = x.Store.PutIfMatch(t.Context(), headKey, body, info.ETag) // the newer catalog is back

@@ -49,7 +49,7 @@ type Limits struct {
 // Validate refuses what cannot be meant.
 func (l Limits) Validate() error {
 	if l.Bytes < 0 || l.Requests < 0 {
-		return fmt.Errorf("auditor: budgets of %d bytes and %d requests a second: give positive ones, or 0 for no bound", l.Bytes, l.Requests)
+		return fmt.Errorf("auditor: budgets of %d bytes and %d requests per second: must be positive, or 0 for no limit", l.Bytes, l.Requests)
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func NewBudget(d BudgetDeps, l Limits) (*Budget, error) {
 		return nil, err
 	}
 	if d.ID == "" || d.Catalog == nil || d.Clock == nil {
-		return nil, errors.New("auditor: BudgetDeps has an empty field: give ID, Catalog and Clock")
+		return nil, errors.New("auditor: BudgetDeps requires ID, Catalog and Clock")
 	}
 	if d.Wait == nil {
 		d.Wait = wait

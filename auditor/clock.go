@@ -38,7 +38,7 @@ func judgeClock(s clockState, r reading, grace time.Duration) (clockState, strin
 		step := max(passed-most, least-passed, 0)
 		if step > clockTolerance(grace) {
 			s.heldUntil = r.after.Add(grace)
-			s.why = fmt.Sprintf("the database's clock passed %v while this process saw %v to %v", passed, least, most)
+			s.why = fmt.Sprintf("the database's clock advanced %v while this process measured %v to %v", passed, least, most)
 		}
 	}
 	s.last = r
@@ -52,7 +52,7 @@ type write struct{ store, before, after time.Time }
 func judgeStore(s clockState, w write, now time.Time, grace time.Duration) (clockState, string) {
 	if skew := max(w.store.Sub(w.after), w.before.Sub(w.store)); skew > clockTolerance(grace)+storeResolution {
 		s.heldUntil = now.Add(grace)
-		s.why = fmt.Sprintf("the store's clock says %s, the database's %s", w.store.UTC().Format(time.RFC3339), w.after.UTC().Format(time.RFC3339))
+		s.why = fmt.Sprintf("the store's clock reads %s, the database's %s", w.store.UTC().Format(time.RFC3339), w.after.UTC().Format(time.RFC3339))
 	}
 	return s.verdict(now)
 }

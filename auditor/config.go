@@ -89,20 +89,20 @@ func (c Config) Validate() error {
 			errs = append(errs, fmt.Errorf("auditor: "+format, args...))
 		}
 	}
-	refuse(c.Interval < 0, "interval %v: give a positive one", c.Interval)
-	refuse(c.Lease < 0 || c.Lease > 0 && c.Lease < time.Second, "lease %v: give 1s or more", c.Lease)
-	refuse(c.Batch < 0 || c.Batch > orphan.BatchMax, "batch %d: give 1 to %d", c.Batch, orphan.BatchMax)
-	refuse(c.Concurrency < 0, "concurrency %d: give 1 or more", c.Concurrency)
+	refuse(c.Interval < 0, "interval %v: must be positive", c.Interval)
+	refuse(c.Lease < 0 || c.Lease > 0 && c.Lease < time.Second, "lease %v: must be 1s or more", c.Lease)
+	refuse(c.Batch < 0 || c.Batch > orphan.BatchMax, "batch %d: must be 1 to %d", c.Batch, orphan.BatchMax)
+	refuse(c.Concurrency < 0, "concurrency %d: must be 1 or more", c.Concurrency)
 	refuse(c.Backoff < 0 || c.BackoffMax < 0 || c.BackoffMax > 0 && c.BackoffMax < c.Backoff,
-		"back-off %v up to %v: give positive, ascending ones", c.Backoff, c.BackoffMax)
-	refuse(c.AbsorbEvery < 0, "absorb-every %v: give a positive one", c.AbsorbEvery)
-	refuse(c.RetentionEvery < 0, "retention-every %v: give a positive one", c.RetentionEvery)
-	refuse(c.SweepEvery < 0, "sweep-every %v: give a positive one", c.SweepEvery)
+		"back-off %v up to %v: must be positive and ascending", c.Backoff, c.BackoffMax)
+	refuse(c.AbsorbEvery < 0, "absorb-every %v: must be positive", c.AbsorbEvery)
+	refuse(c.RetentionEvery < 0, "retention-every %v: must be positive", c.RetentionEvery)
+	refuse(c.SweepEvery < 0, "sweep-every %v: must be positive", c.SweepEvery)
 	refuse(c.GCMaxAge < 0 || c.GCMaxAge > maxGCMaxAge, "gc-max-age %v: use a duration from 0 to 100 years", c.GCMaxAge)
-	refuse(c.GCLeast < 0, "gc-least %d: give a positive number of bytes", c.GCLeast)
-	refuse(c.ConsumerHoldMax < 0, "consumer-hold-max %d: give a positive number of bytes", c.ConsumerHoldMax)
+	refuse(c.GCLeast < 0, "gc-least %d: must be a positive number of bytes", c.GCLeast)
+	refuse(c.ConsumerHoldMax < 0, "consumer-hold-max %d: must be a positive number of bytes", c.ConsumerHoldMax)
 	for _, d := range c.Duties {
-		refuse(!known(d), "duty %q: known are %v", d, dutyNames())
+		refuse(!known(d), "duty %q: must be one of %v", d, dutyNames())
 	}
 	return errors.Join(errs...)
 }

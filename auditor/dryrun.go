@@ -40,11 +40,11 @@ func (a *Auditor) dryDuty(ctx context.Context, d catalog.Duty, now time.Time) er
 		switch {
 		case m.Due.After(now) && (d == catalog.DutySweep || d == catalog.DutyReclaim): // watches no single object
 		case m.Due.After(now):
-			a.del.Stays(m.Class, m.ID, string(d)+" looks at it at "+m.Due.UTC().Format(time.RFC3339))
+			a.del.Stays(m.Class, m.ID, string(d)+" checks it at "+m.Due.UTC().Format(time.RFC3339))
 		case len(due) < a.cfg.Batch:
 			due = append(due, m)
 		default:
-			a.del.Stays(m.Class, m.ID, string(d)+" looks at it in a later batch")
+			a.del.Stays(m.Class, m.ID, string(d)+" checks it in a later batch")
 		}
 	})
 	if err != nil {

@@ -157,7 +157,7 @@ func (g *gate) checkHead(ctx context.Context, class segment.Class, chain segment
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, headPatience, fmt.Errorf("the bucket of class %s did not answer within %v", class, headPatience))
+	ctx, cancel := context.WithTimeoutCause(ctx, headPatience, fmt.Errorf("the bucket of class %s did not respond within %v", class, headPatience))
 	defer cancel()
 	return reap.CheckHead(ctx, set.First(), g.cat, chain)
 }

@@ -79,6 +79,6 @@ func (g *guard) say(ctx context.Context, before time.Time, why string, grace tim
 	if why == "" || g.state.heldUntil.Equal(before) {
 		return nil
 	}
-	g.log.Error("deletes stop for one grace: check the clocks (NTP) of the database, the store and this machine", "why", why, "grace", grace)
-	return g.cat.Audit(ctx, "clock", "auditor", why+": no delete for one grace: check the clocks")
+	g.log.Error("deletes suspended for one grace period: check the clocks (NTP) of the database, the store and this machine", "why", why, "grace", grace)
+	return g.cat.Audit(ctx, "clock", "auditor", why+": deletes suspended for one grace period: check the clocks")
 }

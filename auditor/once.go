@@ -36,7 +36,7 @@ func (a *Auditor) Once(ctx context.Context, o OnceOptions) (Summary, error) {
 	if a.cfg.Sweep {
 		a.scanWanted.Store(true)
 		if err := a.sweepNow(ctx); err != nil {
-			return a.Summary(), fmt.Errorf("make the sweep due: %w", err)
+			return a.Summary(), fmt.Errorf("schedule the sweep: %w", err)
 		}
 	}
 	a.forget()
@@ -65,7 +65,7 @@ func (a *Auditor) leaveBudget(ctx context.Context) {
 		return
 	}
 	if _, err := a.Catalog.RegisterAuditor(ctx, a.ID, time.Nanosecond); err != nil {
-		a.Logger.Debug("the auditor's lease runs out by itself", "error", err)
+		a.Logger.Debug("could not release the auditor's lease; it will expire", "error", err)
 	}
 }
 

@@ -43,7 +43,7 @@ func (a *Auditor) pass(ctx context.Context, d duty) (int, error) {
 		a.clear(d.name, "")
 	}
 	if err != nil && ctx.Err() == nil { // a stop that cuts a duty short is nothing to be alarmed at
-		a.Logger.Error("duty failed", "duty", name, "error", err)
+		a.Logger.Error("background job failed", "duty", name, "error", err)
 	}
 	a.ledger.note(name, func(s *DutySummary) {
 		if err == nil {
@@ -107,7 +107,7 @@ func (a *Auditor) takeUpTo(ctx context.Context, d catalog.Duty, limit int) ([]ca
 			markers = append(markers, m)
 			continue
 		}
-		a.putBack(ctx, m, errors.New("it came up again and again without a change"))
+		a.putBack(ctx, m, errors.New("the task ran repeatedly without making progress"))
 	}
 	if len(markers) == 0 || !gatedPass(d) {
 		return markers, nil // that nothing is due costs no look
@@ -157,7 +157,7 @@ func (a *Auditor) putBack(ctx context.Context, m catalog.Marker, cause error) {
 	if ctx.Err() != nil {
 		return // it was cut short by a stop, and comes up again
 	}
-	a.Logger.Warn("marker failed", "duty", string(m.Duty), "id", m.ID, "attempts", m.Attempts+1, "error", cause)
+	a.Logger.Warn("queued task failed", "duty", string(m.Duty), "id", m.ID, "attempts", m.Attempts+1, "error", cause)
 	a.alarm(ctx, m.Duty, cause)
 	a.postpone(ctx, m, cause)
 }

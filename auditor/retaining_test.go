@@ -245,7 +245,7 @@ func TestDryRunOfRetention(t *testing.T) {
 	}
 	var told []string
 	for _, l := range sum.DryRun {
-		if strings.Contains(l.Reason, "rise from seq 20 to 30") || strings.Contains(l.Reason, "up to seq 20 are retired first") {
+		if strings.Contains(l.Reason, "rise from seq 20 to 30") || strings.Contains(l.Reason, "up to seq 20 must be removed") {
 			told = append(told, l.Key)
 		}
 	}

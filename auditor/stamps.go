@@ -14,7 +14,7 @@ import (
 
 // ErrNotOurs: a bucket was emptied or replaced since the start, or is another
 // deployment's. No delete follows.
-var ErrNotOurs = errors.New("the bucket is not the one that this catalog belongs to")
+var ErrNotOurs = errors.New("the bucket does not belong to this catalog")
 
 // stampsFresh bounds the looks at the stamps, whatever they say: a GET a bucket and
 // minute.
@@ -45,7 +45,7 @@ func (g *guard) belongs(ctx context.Context) error {
 	if told || !errors.Is(err, ErrNotOurs) {
 		return err
 	}
-	g.log.Error("deletes stop: a bucket is not ours any more", "error", err)
+	g.log.Error("deletes suspended: a bucket no longer belongs to this deployment", "error", err)
 	return errors.Join(err, g.cat.Audit(ctx, "bucket", "auditor", err.Error()))
 }
 
@@ -74,19 +74,18 @@ const maxStamp = 1 << 20
 func checkStamp(ctx context.Context, store *objstore.Store, want segment.Stamp) error {
 	body, _, err := store.ReadAll(ctx, segment.StampKey(), maxStamp)
 	if errors.Is(err, objstore.ErrNotFound) {
-		return fmt.Errorf("%w: %s has no stamp any more: it was emptied, or another one is mounted or served in its place. "+
-			"Nothing is deleted. Look at --store; if the bucket is lost, stop every writer and restore it, or begin anew with an empty catalog", ErrNotOurs, store.Name())
+		return fmt.Errorf("%w: %s no longer has a deployment ID object: it was emptied or replaced. Deletes are suspended. Check --store; if the "+
+			"bucket is lost, stop every writer and restore it, or start again with an empty catalog", ErrNotOurs, store.Name())
 	}
 	if err != nil {
-		return fmt.Errorf("read the stamp of %s: %w", store.Name(), err)
+		return fmt.Errorf("read the deployment ID object of %s: %w", store.Name(), err)
 	}
 	have, err := segment.DecodeStamp(body)
 	if err != nil {
-		return fmt.Errorf("the stamp of %s: %w", store.Name(), segment.InFile(err, segment.StampKey(), 0))
+		return fmt.Errorf("the deployment ID object of %s: %w", store.Name(), segment.InFile(err, segment.StampKey(), 0))
 	}
 	if have.Deployment != want.Deployment || have.Class != want.Class {
-		return fmt.Errorf("%w: %s is stamped by deployment %s for class %q, the catalog is of %s and wants %q. "+
-			"Nothing is deleted. Stop this auditor and look at --store and --catalog", ErrNotOurs, store.Name(), have.Deployment, have.Class, want.Deployment, want.Class)
+		return fmt.Errorf("%w: %s belongs to deployment %s, class %q, but the catalog expects %s, class %q. Deletes are suspended. Stop this auditor and check --store and --catalog", ErrNotOurs, store.Name(), have.Deployment, have.Class, want.Deployment, want.Class)
 	}
 	return nil
 }

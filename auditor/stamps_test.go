@@ -90,7 +90,7 @@ func TestReplacedBucketStopsDeletes(t *testing.T) {
 		t.Fatalf("%v and %v", x.Settled(), other.Settled())
 	}
 	_, err := x.AuditorOn("a", auditor.Config{}, other.Store, x.DB).Once(x.Ctx(), auditor.OnceOptions{})
-	if !errors.Is(err, auditor.ErrNotOurs) || !strings.Contains(err.Error(), "look at --store") {
+	if !errors.Is(err, auditor.ErrNotOurs) || !strings.Contains(err.Error(), "--store") {
 		t.Fatalf("%v", err)
 	}
 	if len(other.Settled()) != 1 {

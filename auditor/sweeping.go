@@ -52,9 +52,9 @@ func (a *Auditor) sweepAll(ctx context.Context, _ catalog.Marker) error {
 		return err
 	}
 	for _, f := range r.Found {
-		a.Logger.Warn("sweep found a key that nothing watches", "store", f.Store, "key", f.Key, "bytes", f.Size, "why", f.Reason)
+		a.Logger.Warn("sweep found an untracked key", "store", f.Store, "key", f.Key, "bytes", f.Size, "why", f.Reason)
 	}
-	return a.Catalog.Audit(ctx, "sweep", r.Found[0].Key, fmt.Sprintf("%d keys that nothing watches, %d of unknown shape; the first: %s", r.Unwatched, r.Unknown, r.Found[0].Reason))
+	return a.Catalog.Audit(ctx, "sweep", r.Found[0].Key, fmt.Sprintf("%d untracked keys, %d with an unknown format; the first: %s", r.Unwatched, r.Unknown, r.Found[0].Reason))
 }
 
 // sweepChain looks below one chain's trimmed cursor, and keeps its trim journal short.

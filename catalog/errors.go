@@ -53,7 +53,7 @@ func KindOf(err error) error {
 // NewerSchema is what an implementation answers once a newer build has changed the schema
 // under it. what names the catalog.
 func NewerSchema(what string, have, known int64) error {
-	return fmt.Errorf("%w: %w: %s has version %d since a newer strandline migrated it, this build knows %d: it reads and changes nothing any more; end this process and start the newer version",
+	return fmt.Errorf("%w: %w: a newer strandline migrated %s to version %d, but this build supports %d; stop this process and start the newer version",
 		ErrUnavailable, ErrNewer, what, have, known)
 }
 
@@ -73,7 +73,7 @@ type ConflictError struct {
 }
 
 func (e *ConflictError) Error() string {
-	return fmt.Sprintf("%v: %s: %s: want %s, stands %s", e.Kind, e.Verb, e.Guard, e.Want, e.Have)
+	return fmt.Sprintf("%v: %s: %s: want %s, found %s", e.Kind, e.Verb, e.Guard, e.Want, e.Have)
 }
 
 func (e *ConflictError) Unwrap() error { return e.Kind }

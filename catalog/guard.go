@@ -51,13 +51,13 @@ func checkAcquire(row *ChainRow, a *Acquire, now time.Time) error {
 	case a.Lease <= 0:
 		return Invalid(verb, "lease %v", a.Lease)
 	case row.Closed:
-		return Conflict(verb, "chain open", "an open chain", "closed: its epoch is over, write to the newest one")
+		return Conflict(verb, "chain open", "an open chain", "closed: its epoch has ended, write to the newest one")
 	case row.Term != a.Expect:
 		return Conflict(verb, "term", a.Expect, row.Term)
 	case a.Resume && row.Owner != a.Owner:
 		return Conflict(verb, "owner", a.Owner, row.Owner)
 	case !a.Resume && !a.Steal && row.Owner != a.Owner && now.Before(row.LeaseEnd):
-		return Conflict(verb, "lease", "ended, or steal", fmt.Sprintf("owner %s until %s", row.Owner, row.LeaseEnd.Format(time.RFC3339)))
+		return Conflict(verb, "lease", "an expired lease, or --steal", fmt.Sprintf("owner %s until %s", row.Owner, row.LeaseEnd.Format(time.RFC3339)))
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func CheckAbsorb(row *ChainRow, a *Absorb, look Absorbing, now time.Time) (alrea
 	case a.CallerTerm != 0 && a.CallerTerm < row.Term, a.CallerTerm == row.Term && a.CallerTerm != 0 && a.CallerOwner != row.Owner:
 		return false, conflict(ErrFenced, verb, "caller's term", a.CallerTerm, row.Term)
 	case a.CallerTerm > row.Term:
-		return false, Conflict(verb, "caller's term", a.CallerTerm, fmt.Sprintf("%d: the catalog lost terms, acquire above what stands in the bucket", row.Term))
+		return false, Conflict(verb, "caller's term", a.CallerTerm, fmt.Sprintf("%d: the catalog lost terms; acquire a term above the highest in the bucket", row.Term))
 	}
 	if a.Void {
 		return false, checkVoid(row, a, now)
@@ -126,7 +126,7 @@ func checkContinues(row *ChainRow, s *SlotRow) error {
 func checkVoid(row *ChainRow, a *Absorb, now time.Time) error {
 	owner := a.CallerOwner != segment.UUID{} && a.CallerOwner == row.Owner && a.CallerTerm == row.Term
 	if !owner && now.Before(row.LeaseEnd) {
-		return Conflict("AbsorbSlot", "right to void", "the chain's owner, or a lease that is over",
+		return Conflict("AbsorbSlot", "right to void", "the chain's owner, or an expired lease",
 			fmt.Sprintf("owner %s until %s", row.Owner, row.LeaseEnd.Format(time.RFC3339)))
 	}
 	return nil
@@ -149,13 +149,13 @@ func checkAbsorbed(row *ChainRow, a *Absorb, look Absorbing) error {
 			term.First != 0 && term.First <= s.ID && s.ID <= term.Last && !a.Void {
 			return nil
 		}
-		return conflict(ErrFenced, verb, "slot at position", s.UUID, fmt.Sprintf("nothing any more: position %d was trimmed", s.ID))
+		return conflict(ErrFenced, verb, "slot at position", s.UUID, fmt.Sprintf("nothing: position %d was trimmed", s.ID))
 	}
 	if stood.UUID != s.UUID || stood.Digest != s.Digest {
 		return conflict(ErrFenced, verb, "slot at position", fmt.Sprintf("%s digest %016x", s.UUID, s.Digest), fmt.Sprintf("%s digest %016x", stood.UUID, stood.Digest))
 	}
 	if stood.Void && !a.Void {
-		return conflict(ErrVoid, verb, "slot at position", "absorbed with its rows", "absorbed as void: its rows never entered the history")
+		return conflict(ErrVoid, verb, "slot at position", "absorbed with its rows", "absorbed as void: its rows never became part of the log")
 	}
 	if a.Void && !stood.Void {
 		return Conflict(verb, "slot at position", "void", "absorbed with its rows")
@@ -183,7 +183,7 @@ func ValidateAbsorb(a *Absorb) error {
 	case s.Bytes < 0:
 		return Invalid(verb, "%d bytes", s.Bytes)
 	case s.Void:
-		return Invalid(verb, "the slot row says void: the request's Void decides")
+		return Invalid(verb, "the slot row must not be void; set the request's Void instead")
 	case a.Void:
 		return nil // its refs are not looked at
 	case s.Term == 0:

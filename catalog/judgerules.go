@@ -21,9 +21,9 @@ func AnnounceIntent(a *Announce, look Announcing, now time.Time) (Intent, error)
 	standing := look.Standing
 	switch {
 	case !look.Leased:
-		return Intent{}, Conflict(verb, "lease", fmt.Sprintf("%s held by %s", Serves(a.Holder), a.Holder.Owner), "not held, or over")
+		return Intent{}, Conflict(verb, "lease", fmt.Sprintf("%s held by %s", Serves(a.Holder), a.Holder.Owner), "not held, or expired")
 	case look.Named:
-		return Intent{}, Conflict(verb, "ref", "no ref that names "+a.Key, "a ref does: derive the next revision")
+		return Intent{}, Conflict(verb, "ref", "no ref to "+a.Key, "a ref exists: derive the next revision")
 	case standing == nil:
 	case standing.State != IntentStanding:
 		return Intent{}, Conflict(verb, "state", "a key never used", fmt.Sprintf("%s is %s: derive the next revision", a.Key, standing.State))
@@ -68,7 +68,7 @@ func CheckIntent(verb string, in *Intent, key, nonce string) error {
 	case in == nil:
 		return Conflict(verb, "intent", fmt.Sprintf("%s under nonce %s", key, nonce), "none")
 	case in.State != IntentStanding || in.Nonce != nonce:
-		return Conflict(verb, "intent", fmt.Sprintf("%s standing under nonce %s", key, nonce), fmt.Sprintf("%s under nonce %s", in.State, in.Nonce))
+		return Conflict(verb, "intent", fmt.Sprintf("%s pending under nonce %s", key, nonce), fmt.Sprintf("%s under nonce %s", in.State, in.Nonce))
 	}
 	return nil
 }
@@ -165,13 +165,13 @@ func CondemnKey(m MarkerRef, look Judging, now time.Time) (*Intent, error) {
 	case stands.Version != m.Version:
 		return nil, Conflict(verb, "marker", fmt.Sprintf("version %d", m.Version), fmt.Sprintf("version %d", stands.Version))
 	case !stands.Confirmed:
-		return nil, Conflict(verb, "marker", "confirmed", "unconfirmed: armed since")
+		return nil, Conflict(verb, "marker", "confirmed", "unconfirmed: rescheduled since")
 	case now.Before(ripe):
 		return nil, Conflict(verb, "grace", ripe.Format(time.RFC3339Nano), now.Format(time.RFC3339Nano))
 	case look.Named > 0:
 		return nil, Conflict(verb, "refs", "none names "+m.ID, fmt.Sprintf("%d do", look.Named))
 	case in != nil && in.State == IntentStanding:
-		return nil, Conflict(verb, "intent", "none standing", "one under nonce "+in.Nonce)
+		return nil, Conflict(verb, "intent", "none pending", "one under nonce "+in.Nonce)
 	case in != nil:
 		return nil, nil
 	}

@@ -68,7 +68,7 @@ func (k SafetyMargin) Change(s *Settings, v time.Duration, now time.Time) (Margi
 // Initialised: a deployment was named; what to do if none was.
 func (s *Settings) Initialised() error {
 	if s.Deployment == (segment.UUID{}) {
-		return fmt.Errorf("%w: this catalog was never initialised; start a writer or `strandline up`, which founds a deployment in it", ErrNotFound)
+		return fmt.Errorf("%w: this catalog was never initialised; start a writer or `strandline up`, which creates a deployment in it", ErrNotFound)
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func VoidSlot(key string) (segment.Key, error) {
 
 // DescribeVoidLoss says in the audit table which void slot was given up.
 func DescribeVoidLoss(k segment.Key) string {
-	return fmt.Sprintf("void slot %d of chain %s: the rows in it are given up", k.ID, k.Chain)
+	return fmt.Sprintf("void slot %d of chain %s: its rows were marked lost", k.ID, k.Chain)
 }
 
 // AuditLoss is the audit table's kind of what an operator gave up.
@@ -81,14 +81,14 @@ func DescribeLoss(lost []Ref) string {
 		rows += lost[i].Rows
 	}
 	first, last := &lost[0], &lost[len(lost)-1]
-	return fmt.Sprintf("stream %s: %d rows in %d refs, %s to %s, are given up", first.Stream, rows, len(lost), first.FirstPos(), last.LastPos())
+	return fmt.Sprintf("stream %s: %d rows in %d refs, %s to %s, were marked lost", first.Stream, rows, len(lost), first.FirstPos(), last.LastPos())
 }
 
 // NothingToLose is AcceptLoss's answer where neither a ref nor a void slot's marker
 // stands: nothing to give up, or a second call after a lost answer.
 func NothingToLose(key, stream string) error {
 	if stream == "" {
-		return fmt.Errorf("%w: %s is no void slot that waits for a word; name the stream whose rows are lost", ErrNotFound, key)
+		return fmt.Errorf("%w: %s is not a void slot awaiting accept-loss; specify the stream whose rows are lost", ErrNotFound, key)
 	}
-	return fmt.Errorf("%w: no ref of stream %q names %s: trimmed, rewritten, or given up before; `strandline explain` says which", ErrNotFound, stream, key)
+	return fmt.Errorf("%w: no ref of stream %q points to %s: it was trimmed, rewritten or already marked lost; see `strandline explain`", ErrNotFound, stream, key)
 }

@@ -52,7 +52,7 @@ func (r *Retention) floor() int64 {
 func ValidateRetention(verb string, r *Retention) error {
 	switch {
 	case r.Mode != "" && r.Mode != RetentionKeep && r.Mode != RetentionInterest:
-		return Invalid(verb, "retention mode %q; %q and %q may be", string(r.Mode), RetentionKeep, RetentionInterest)
+		return Invalid(verb, "retention mode %q; must be %q or %q", string(r.Mode), RetentionKeep, RetentionInterest)
 	case r.Bytes < 0 || r.Age < 0 || r.SegmentBytes < 0:
 		return Invalid(verb, "retention of %d bytes, age %v, segments of %d bytes", r.Bytes, r.Age, r.SegmentBytes)
 	}

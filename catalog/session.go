@@ -28,7 +28,7 @@ func Within(ctx context.Context, s Session) context.Context {
 // counts: stands is the session that the transaction runs in, and is asked where one is bound.
 func CheckSession(ctx context.Context, verb string, stands func() Session) error {
 	if want, _ := ctx.Value(sessionKey{}).(Session); want != "" && want != stands() {
-		return fmt.Errorf("%w: %w: %s: the database is not the one that was looked at: it was restarted, failed over or replaced", ErrUnavailable, ErrSessionEnded, verb)
+		return fmt.Errorf("%w: %w: %s: the database was restarted, failed over or replaced since it was last checked", ErrUnavailable, ErrSessionEnded, verb)
 	}
 	return nil
 }

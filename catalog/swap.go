@@ -42,7 +42,7 @@ func ValidateRun(run *Run) error {
 	case n.StreamID != first.StreamID || n.Chain != first.Chain:
 		return Invalid(verb, "output of stream %d chain %s for %s", n.StreamID, n.Chain, first.describe())
 	case n.First < first.First || n.First > first.Last || n.Last < n.First || n.Last > run.Expect[len(run.Expect)-1].Last:
-		return Invalid(verb, "output %d to %d does not lie in the run, %s and on", n.First, n.Last, first.describe())
+		return Invalid(verb, "output %d to %d is outside the run starting at %s", n.First, n.Last, first.describe())
 	}
 	for i := range run.Expect {
 		e := &run.Expect[i]

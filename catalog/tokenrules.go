@@ -11,7 +11,7 @@ var (
 	// ErrForked: the history went on without the rows that a token stands behind.
 	ErrForked = errors.New("catalog: history forked")
 	// ErrNoPosition: a token that this deployment cannot have handed out.
-	ErrNoPosition = errors.New("no position of this deployment")
+	ErrNoPosition = errors.New("not a position in this deployment")
 )
 
 // ForkedError says where. It matches ErrForked.
@@ -22,8 +22,8 @@ type ForkedError struct {
 }
 
 func (e *ForkedError) Error() string {
-	return fmt.Sprintf("%v: position %s is behind rows of term %d that never reached the shared tier; from seq %d on the chain is term %d's: "+
-		"read again from seq %d, and take back what was made of rows from there on", ErrForked, e.Token, e.Token.Term, e.Forked, e.Term, e.Forked)
+	return fmt.Sprintf("%v: position %s follows rows of term %d that never reached the bucket; from seq %d the log belongs to term %d: read "+
+		"again from seq %d, and discard results derived from the replaced rows", ErrForked, e.Token, e.Token.Term, e.Forked, e.Term, e.Forked)
 }
 
 // Unwrap makes errors.Is(err, ErrForked) true.
@@ -36,7 +36,7 @@ type NoPositionError struct {
 }
 
 func (e *NoPositionError) Error() string {
-	return fmt.Sprintf("%s is %v: %s; give a token as append or pull handed it out, or a bare seq", e.Token, ErrNoPosition, e.Never)
+	return fmt.Sprintf("%s is %v: %s; use a token returned by append or pull, or a plain seq", e.Token, ErrNoPosition, e.Never)
 }
 
 // Unwrap makes errors.Is(err, ErrNoPosition) true.

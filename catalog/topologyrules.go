@@ -26,7 +26,7 @@ func ValidateTopology(t *Topology) error {
 	case t.Epoch == 0:
 		return Invalid("EnsureTopology", "epochs begin at 1")
 	case t.Shards == 0 || t.Shards > MaxShards:
-		return Invalid("EnsureTopology", "%d shards, 1 to %d may be", t.Shards, MaxShards)
+		return Invalid("EnsureTopology", "%d shards, must be 1 to %d", t.Shards, MaxShards)
 	case t.Class == segment.Class("") || len(t.Buckets) == 0:
 		return Invalid("EnsureTopology", "class %q, %d buckets", t.Class, len(t.Buckets))
 	case !t.State.known():
@@ -94,14 +94,14 @@ func CheckTopologyStep(have *Topology, from, to TopologyState, chains []ChainRow
 	case [2]TopologyState{TopologyClosing, TopologyClosed}:
 		return noneOf(verb, "chains closed", "every chain closed", open)
 	}
-	return Invalid(verb, "no step leads from %q to %q", string(from), string(to))
+	return Invalid(verb, "invalid transition from %q to %q", string(from), string(to))
 }
 
 func noneOf(verb, guard, want string, chains []segment.Chain) error {
 	if len(chains) == 0 {
 		return nil
 	}
-	return Conflict(verb, guard, want, fmt.Sprintf("%d that are not, as chain %s", len(chains), chains[0]))
+	return Conflict(verb, guard, want, fmt.Sprintf("%d still open, such as chain %s", len(chains), chains[0]))
 }
 
 // Feeding lists the shards of an epoch with from shards whose streams may belong to
@@ -147,7 +147,7 @@ func InheritConsumers(before, next *Topology, chains []ChainRow) (begin []ChainR
 	for _, s := range cut {
 		said = append(said, AuditRow{
 			Kind: "consumers", Subject: segment.Chain{Epoch: next.Epoch, Shard: s}.String(),
-			Detail: fmt.Sprintf("more than %d consumers of epoch %d: the others hold nothing back here", segment.MaxConsumers, before.Epoch),
+			Detail: fmt.Sprintf("more than %d consumers in epoch %d: the rest do not block retention here", segment.MaxConsumers, before.Epoch),
 		})
 	}
 	return begin, said

@@ -271,7 +271,7 @@ func (w *walk) mine(ref *catalog.LiveRef, at place) (bool, error) {
 		return false, nil
 	}
 	if _, ok := w.classes[string(ref.Class)]; !ok {
-		return false, fmt.Errorf("refs name objects of class %q, for which no store is given; give one with --store", ref.Class)
+		return false, fmt.Errorf("refs point to objects of class %q, which has no store configured; add it with --store", ref.Class)
 	}
 	if string(ref.Class) != at.class {
 		return false, nil

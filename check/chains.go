@@ -26,7 +26,7 @@ func (w *walk) chainRows(context.Context) error {
 func insane(row *catalog.ChainRow) (whys []string) {
 	bad := func(format string, args ...any) { whys = append(whys, fmt.Sprintf(format, args...)) }
 	if err := catalog.CheckCursors(row); err != nil {
-		bad("its cursors are not in order: trimmed %d, condemned %d, rewritten %d, absorbed_end %d; bring the newest copy of the catalog back",
+		bad("its cursors are not in order: trimmed %d, condemned %d, rewritten %d, absorbed_end %d; restore the newest copy of the catalog",
 			row.Trimmed, row.Condemned, row.Rewritten, row.AbsorbedEnd)
 	}
 	if row.LastTerm > row.Term {
@@ -44,7 +44,7 @@ func insane(row *catalog.ChainRow) (whys []string) {
 			bad("consumer %q has acknowledged row %d, the last is %d", c.Name, c.Cursor, max(row.NextSeq, 1)-1)
 		}
 		if seen[c.Name] {
-			bad("consumer %q stands in it twice", c.Name)
+			bad("consumer %q is listed twice", c.Name)
 		}
 		seen[c.Name] = true
 	}

@@ -26,7 +26,7 @@ func (w *walk) copyMissing(ctx context.Context, at place, k seen) error {
 	there, err := stands(ctx, at.store, k.key, err)
 	switch {
 	case err != nil:
-		return fmt.Errorf("look for the copy of %s: %w", k.key, err)
+		return fmt.Errorf("check for the copy of %s: %w", k.key, err)
 	case there:
 		return nil
 	}

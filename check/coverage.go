@@ -15,7 +15,7 @@ import (
 // can be told: which rows lie before its first is in the chunk, not in the footer.
 func coverage(f *segment.Footer, ref *catalog.Ref) string {
 	if f.Kind != kindOfRef[ref.Kind] {
-		return fmt.Sprintf("its object is a %s, the ref says %s", f.Kind, ref.Kind)
+		return fmt.Sprintf("its object is a %s, the ref records %s", f.Kind, ref.Kind)
 	}
 	var rows, sum, whole uint64
 	var first, last segment.Seq
@@ -42,7 +42,7 @@ func coverage(f *segment.Footer, ref *catalog.Ref) string {
 	case last < ref.Last:
 		return fmt.Sprintf("its footer covers rows %d to %d only", first, last)
 	case cut && (rows < ref.Rows || whole > ref.Rows), !cut && (rows != ref.Rows || sum != ref.RowSum):
-		return fmt.Sprintf("its footer says %d rows of sum %016x, the ref %d of %016x", rows, sum, ref.Rows, ref.RowSum)
+		return fmt.Sprintf("its footer records %d rows of sum %016x, the ref %d of %016x", rows, sum, ref.Rows, ref.RowSum)
 	}
 	return misplaced(ref, found, only)
 }
@@ -67,10 +67,10 @@ func misplaced(ref *catalog.Ref, found int, c *segment.Chunk) string {
 		return ""
 	}
 	if found != 1 {
-		return fmt.Sprintf("its footer has %d chunks there, the ref says one", found)
+		return fmt.Sprintf("its footer has %d chunks there, the ref records one", found)
 	}
 	if c.Offset != ref.Offset || c.Stored != ref.Stored || c.Raw != ref.Raw || c.Codec != ref.Codec || c.CRC != ref.CRC || c.Sum != ref.Sum {
-		return fmt.Sprintf("its footer has the chunk at byte %d (%d stored, %d raw, %s, digest %016x), the ref at %d (%d, %d, %s, %016x): readers go by the ref",
+		return fmt.Sprintf("its footer has the chunk at byte %d (%d stored, %d raw, %s, digest %016x), the ref at %d (%d, %d, %s, %016x): readers use the ref",
 			c.Offset, c.Stored, c.Raw, c.Codec, c.Sum, ref.Offset, ref.Stored, ref.Raw, ref.Codec, ref.Sum)
 	}
 	return ""

@@ -172,7 +172,7 @@ func (d *digging) decode(chunk int, stored []byte) (err error) {
 			return err
 		}
 		if batch.Stream != c.Stream {
-			return fmt.Errorf("a frame of stream %q stands in it", batch.Stream)
+			return fmt.Errorf("it contains a frame of stream %q", batch.Stream)
 		}
 		for i := range batch.Rows {
 			row := &batch.Rows[i]
@@ -185,7 +185,7 @@ func (d *digging) decode(chunk int, stored []byte) (err error) {
 		}
 	}
 	if all.Raw = int64(len(raw)); !all.Matches(c) {
-		return fmt.Errorf("it holds %d rows, %d to %d, of sum %016x, its footer says %d, %d to %d, of %016x",
+		return fmt.Errorf("it holds %d rows, %d to %d, of sum %016x, its footer records %d, %d to %d, of %016x",
 			all.Rows, all.First, all.Last, all.RowSum, c.Rows, c.First, c.Last, c.RowSum)
 	}
 	return nil
@@ -224,7 +224,7 @@ func (d *digging) sums() {
 		cut := ref.Straddles(ref.LiveFrom)
 		if t.Last != ref.Last || !cut && (t.Rows != ref.Rows || t.RowSum != ref.RowSum) {
 			d.faults = append(d.faults, fault{ref, ref.First, ref.Last, fmt.Sprintf(
-				"it holds %d rows of sum %016x up to row %d, the ref says %d of %016x up to %d", t.Rows, t.RowSum, t.Last, ref.Rows, ref.RowSum, ref.Last)})
+				"it holds %d rows of sum %016x up to row %d, the ref records %d of %016x up to %d", t.Rows, t.RowSum, t.Last, ref.Rows, ref.RowSum, ref.Last)})
 		}
 	}
 }

@@ -60,7 +60,7 @@ func notForgotten(ctx context.Context, cat catalog.Deployment, set objstore.Set,
 	for _, store := range set {
 		err := sameEpoch(ctx, store, &record)
 		if errors.Is(err, ErrNotMine) {
-			return fmt.Errorf("the record of epoch %d in %s, which the catalog does not have: was the catalog rolled back? Bring its newest copy back, or make the epoch as the record says: %w",
+			return fmt.Errorf("the record of epoch %d in %s is not in the catalog, which may have been rolled back; restore its newest copy, or create the epoch to match the record: %w",
 				t.Epoch, store.Name(), err)
 		}
 		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
@@ -96,7 +96,7 @@ func sameEpoch(ctx context.Context, store *objstore.Store, want *segment.Topolog
 		return err
 	}
 	if have.Shards != want.Shards || have.Class != want.Class || have.Settle != want.Settle || !slices.Equal(have.Buckets, want.Buckets) {
-		return fmt.Errorf("%w: it says %d shards, class %s, buckets %q, settle %t; the catalog %d, %s, %q, %t; check --store and --catalog", ErrNotMine,
+		return fmt.Errorf("%w: it records %d shards, class %s, buckets %q, settle %t; the catalog %d, %s, %q, %t; check --store and --catalog", ErrNotMine,
 			have.Shards, have.Class, have.Buckets, have.Settle, want.Shards, want.Class, want.Buckets, want.Settle)
 	}
 	return nil

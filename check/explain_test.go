@@ -397,7 +397,7 @@ func TestExplainWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{
-		slotKey(1) + ": rewritten", segment.StreamKey("a", 1, 1, 7) + " may have held it", segment.StreamKey("a", 1, 1, 9) + " may have held it: burned",
+		slotKey(1) + ": compacted", segment.StreamKey("a", 1, 1, 7) + " may have held it", segment.StreamKey("a", 1, 1, 9) + " may have held it: burned",
 		segment.PackKey(x.Chain, 1, 2, 3) + " may have held it", objectOfA + ", revision 0, serves it now",
 	}
 	if len(e.Row.Way) != len(want) {
@@ -473,7 +473,7 @@ func TestExplainFacts(t *testing.T) {
 	}
 	fatal(x, x.Catalog.Audit(t.Context(), "damage", slotKey(2), "of the other"))
 	e, err := explainer.Key(t.Context(), slotKey(1))
-	if err != nil || len(e.Key.Audit) != 1 || !strings.Contains(e.Text(), "damage: of the one (said 3 times)") {
+	if err != nil || len(e.Key.Audit) != 1 || !strings.Contains(e.Text(), "damage: of the one (repeated 3 times)") {
 		t.Errorf("%+v, %v", e, err)
 	}
 }

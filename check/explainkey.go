@@ -106,7 +106,7 @@ func (x *Explainer) gather(ctx context.Context, key string) (*KeyFacts, error) {
 		f.key, f.Kind = k, k.Kind.String()
 	}
 	if err := objstore.CheckKey(key); err != nil {
-		return nil, fmt.Errorf("%w: %q is no key: %w", ErrNothing, key, err)
+		return nil, fmt.Errorf("%w: %q is not a key: %w", ErrNothing, key, err)
 	}
 	var footer *segment.Footer
 	for _, step := range []func(context.Context, *KeyFacts) error{
@@ -142,7 +142,7 @@ func (x *Explainer) copies(ctx context.Context, f *KeyFacts) (footer *segment.Fo
 			c := Copy{Class: class, Bucket: store.Name(), Deciding: i == 0}
 			info, err := store.Head(ctx, f.Key)
 			if err != nil && !errors.Is(err, objstore.ErrNotFound) {
-				return nil, fmt.Errorf("look for %s in %s: %w", f.Key, store.Name(), err)
+				return nil, fmt.Errorf("check for %s in %s: %w", f.Key, store.Name(), err)
 			}
 			if err == nil {
 				c.Exists, c.Bytes, c.Put = true, info.Size, info.Modified

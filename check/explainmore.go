@@ -128,7 +128,7 @@ func (x *Explainer) audited(ctx context.Context, f *KeyFacts) error {
 			line := fmt.Sprintf("%s: %s: %s", relative(f.Now, r.Time), r.Kind, r.Detail)
 			if last != nil && last.Kind == r.Kind && last.Detail == r.Detail {
 				again++
-				f.Audit[len(f.Audit)-1] = fmt.Sprintf("%s (said %d times)", line, again)
+				f.Audit[len(f.Audit)-1] = fmt.Sprintf("%s (repeated %d times)", line, again)
 				continue
 			}
 			last, again = r, 1

@@ -103,7 +103,7 @@ func (x *Explainer) Row(ctx context.Context, q RowQuestion) (*Explanation, error
 	f := &RowFacts{Stream: q.Stream, Way: []string{}}
 	s, err := x.Catalog.Stream(ctx, q.Stream)
 	if errors.Is(err, catalog.ErrNotFound) {
-		return nil, fmt.Errorf("%w: %q: no such stream; rows just appended show once their segment is published; see strandline streams", ErrNothing, q.Stream)
+		return nil, fmt.Errorf("%w: %q: no such stream; new rows appear once their segment is published; see strandline streams", ErrNothing, q.Stream)
 	}
 	if err != nil {
 		return nil, err
@@ -144,7 +144,7 @@ func (x *Explainer) position(ctx context.Context, f *RowFacts, q *RowQuestion) e
 			q.Pos = p.LiveFrom
 		}
 	default:
-		return fmt.Errorf("%w: position %q: give first, last, a seq, EPOCH.SEQ or a token like e1.t3.4711", ErrNothing, q.Word)
+		return fmt.Errorf("%w: position %q: use first, last, a seq, EPOCH.SEQ or a token like e1.t3.4711", ErrNothing, q.Word)
 	}
 	f.Epoch, f.Seq = q.Pos.Epoch, q.Pos.Seq
 	return nil

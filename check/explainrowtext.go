@@ -12,7 +12,7 @@ func explainRow(f *RowFacts) *Explanation {
 	f.whereabouts(e)
 	switch {
 	case f.Forked != "":
-		e.is(IsForked, "the history went on without it")
+		e.is(IsForked, "the log diverged from this position after a takeover")
 		e.next("%s", f.Forked)
 	case f.Tip.Less(f.pos()):
 		f.beyondIs(e)
@@ -22,7 +22,7 @@ func explainRow(f *RowFacts) *Explanation {
 		f.unservedIs(e)
 	case f.Ref.Kind == string(catalog.RefLost):
 		e.is(IsLost, "accepted as lost by an operator: readers get a clear error for rows %d to %d", f.Ref.First, f.Ref.Last)
-		e.next("nothing brings it back; the audit table says who gave it up and why")
+		e.next("this is permanent; the audit table records the loss and its reason")
 	default:
 		f.servedIs(e)
 	}
@@ -50,7 +50,7 @@ func (f *RowFacts) whereabouts(e *Explanation) {
 }
 
 func (f *RowFacts) beyondIs(e *Explanation) {
-	e.is(BeyondTip, "no such row in the shared tier: the stream's last is %s", f.Tip)
+	e.is(BeyondTip, "no such row in the bucket: the stream's last row is %s", f.Tip)
 	c := f.Chain
 	if c == nil {
 		return
@@ -59,11 +59,11 @@ func (f *RowFacts) beyondIs(e *Explanation) {
 	case f.Epoch == f.Tip.Epoch && f.Seq < c.NextSeq:
 		e.next("nothing: the chain is absorbed up to seq %d, so this seq is another stream's", c.NextSeq-1)
 	case c.Closed:
-		e.next("nothing: the chain is closed, no row of it comes any more")
+		e.next("nothing: the chain is closed and accepts no more rows")
 	case f.Now.Before(c.LeaseEnd):
-		e.next("if it was acknowledged as local, its owner %s (%s) has it on its disk until it publishes: read it there, by GET /v1/streams/STREAM/rows", c.Owner, firstText(c.Address, "no address"))
+		e.next("if it was acknowledged with ack=local, it is on the disk of owner %s (%s) until published: read it there with GET /v1/streams/STREAM/rows", c.Owner, firstText(c.Address, "no address"))
 	default:
-		e.next("no owner lives (the lease ended %s): a row that was acknowledged as local is on the disk of owner %s, and comes when that directory is opened again", relative(f.Now, c.LeaseEnd), c.Owner)
+		e.next("no writer is running (the lease ended %s): a row acknowledged with ack=local is on the disk of owner %s, and is published when a writer starts on that directory", relative(f.Now, c.LeaseEnd), c.Owner)
 	}
 }
 
@@ -74,9 +74,9 @@ func (f *RowFacts) givenUpIs(e *Explanation) {
 	case byStream && f.Deleted:
 		e.is(IsDeleted, "the stream was deleted (strandline rm); readers skip it")
 	case byStream:
-		e.is(IsTrimmed, "given up by a trim of its stream (live from %s); readers skip it", f.Own)
+		e.is(IsTrimmed, "deleted by a trim of its stream (live from %s); readers skip it", f.Own)
 	default:
-		e.is(IsTrimmed, "given up by retention: its chain's watermark is %d; readers skip it", f.Chain.Watermark)
+		e.is(IsTrimmed, "deleted by retention: its chain's watermark is %d; readers skip it", f.Chain.Watermark)
 	}
 	debt := f.Teardown
 	if !byStream {
@@ -85,11 +85,11 @@ func (f *RowFacts) givenUpIs(e *Explanation) {
 	switch {
 	case f.Ref == nil && len(f.Remains) > 0:
 	case f.Ref == nil:
-		e.next("nothing: no ref of it stands any more")
+		e.next("nothing: no ref to it remains")
 	case debt != nil:
-		e.next("%s retires its ref to %s: %s", debt.Duty, f.Ref.Key, debt.when(f.Now))
+		e.next("%s removes its ref to %s: %s", debt.Duty, f.Ref.Key, debt.when(f.Now))
 	default:
-		e.next("%s still names it, for it holds live rows, too, or the walk is about to retire the ref", f.Ref.Key)
+		e.next("%s is still referenced, because it also holds live rows or the ref is about to be removed", f.Ref.Key)
 	}
 	if f.Object != nil {
 		f.Object.reapNext(e)
@@ -100,9 +100,9 @@ func (f *RowFacts) givenUpIs(e *Explanation) {
 // unservedIs: no ref covers the position, though it is live.
 func (f *RowFacts) unservedIs(e *Explanation) {
 	if f.NextGiven {
-		e.is(NoRow, "no ref of its epoch serves it or comes behind it")
-		e.why("the stream's next rows were of a newer epoch, whose chain gave them up")
-		e.next("nothing, if the epoch's rows end before it: seqs count a chain's rows, and this one is another stream's")
+		e.is(NoRow, "no ref in its epoch covers or follows it")
+		e.why("the stream's next rows were in a newer epoch and have expired")
+		e.next("nothing, if the stream's rows in this epoch end before it: seqs are shared by a shard's streams, and this one is another stream's")
 		return
 	}
 	if f.Next != nil && f.NextAfter.Less(f.pos()) {
@@ -110,11 +110,11 @@ func (f *RowFacts) unservedIs(e *Explanation) {
 		if f.NextAfter.Seq > 0 {
 			e.why("the row before is %s", f.NextAfter)
 		}
-		e.next("nothing: seqs count a chain's rows, and this one is another stream's")
+		e.next("nothing: seqs are shared by a shard's streams, and this one is another stream's")
 		return
 	}
-	e.is(IsMissing, "no ref serves it, and the stream's refs do not link over it")
-	e.next("run strandline fsck for the rows concerned; bring the newest copy of the catalog back (a rebuild from the bucket comes with a later release)")
+	e.is(IsMissing, "no ref covers it, and the stream's refs have a gap there")
+	e.next("run strandline fsck to list the affected rows, then restore the newest copy of the catalog (see docs/recovery.md)")
 }
 
 // servedIs: a ref covers the position.
@@ -130,22 +130,22 @@ func (f *RowFacts) servedIs(e *Explanation) {
 	case f.Read == nil && f.Dense:
 		e.is(IsLive, "served by %s %s", r.Kind, r.Key)
 	case f.Read == nil:
-		e.is(IsLive, "if it is a row of this stream, which only reading tells (--read): its %s %s serves %s rows in seqs %d to %d", r.Kind, r.Key, commas(int64(r.Rows)), r.First, r.Last)
+		e.is(IsLive, "if it is a row of this stream (check with --read): its %s %s serves %s rows in seqs %d to %d", r.Kind, r.Key, commas(int64(r.Rows)), r.First, r.Last)
 	case f.Read.Unread:
 		e.is(IsUnreadable, "the bytes of its chunk could not be read")
 		e.why("%s", f.Read.Broken)
 		f.Object.unreadNext(e)
 		return
 	case f.Read.Broken != "":
-		e.is(IsDamaged, "no bucket gives its chunk whole")
+		e.is(IsDamaged, "no bucket has a valid copy of its chunk")
 		e.why("%s", f.Read.Broken)
-		e.next("bring %s back from a copy or a backup of the bucket; strandline fsck --deep says which rows are concerned", r.Key)
-		e.next("if there is none: strandline accept-loss %s %q gives them up", r.Key, f.Stream)
+		e.next("restore %s from a replica or backup; strandline fsck --deep lists the affected rows", r.Key)
+		e.next("if there is no backup: strandline accept-loss %s %q marks them as lost", r.Key, f.Stream)
 		return
 	case !f.Read.Found:
 		e.is(NoRow, "the stream has no row there: the chunk was read, and the seq is another stream's")
 	default:
-		e.is(IsLive, "read whole from %s", f.Read.Bucket)
+		e.is(IsLive, "read and verified from %s", f.Read.Bucket)
 		e.why("its time is %s, its payload %s bytes%s; all %s rows of the chunk decode", f.Read.Time.Format("2006-01-02T15:04:05.000Z07:00"), commas(int64(f.Read.Payload)), f.txnText(), commas(int64(f.Read.Rows)))
 	}
 	f.objectNext(e)
@@ -162,13 +162,13 @@ func (f *RowFacts) txnText() string {
 func (f *RowFacts) objectServes(e *Explanation) bool {
 	switch {
 	case f.Object == nil || !f.Object.exists():
-		e.is(IsMissing, "a ref says that %s serves it, and no bucket has that object", f.Ref.Key)
+		e.is(IsMissing, "a ref points to %s, but no bucket has that object", f.Ref.Key)
 	case !f.Object.sound() && f.Object.unread():
 		e.is(IsUnreadable, "%s serves it, and its bytes could not be read", f.Ref.Key)
 		f.Object.places(e)
 		f.Object.unreadNext(e)
 	case !f.Object.sound():
-		e.is(IsDamaged, "%s serves it, and is not what was put there", f.Ref.Key)
+		e.is(IsDamaged, "%s holds it, but is corrupt", f.Ref.Key)
 		f.Object.places(e)
 	case f.Chunk == nil:
 		e.is(NoRow, "no chunk of %s holds the seq: it is another stream's", f.Ref.Key)
@@ -181,7 +181,7 @@ func (f *RowFacts) objectServes(e *Explanation) bool {
 		return true
 	}
 	if e.Situation.Bad() {
-		e.next("strandline explain %s tells what to do", f.Ref.Key)
+		e.next("run strandline explain %s for the next step", f.Ref.Key)
 	}
 	return false
 }

@@ -26,7 +26,7 @@ func explainKey(f *KeyFacts) (*Explanation, error) {
 		f.otherIs(e)
 	}
 	if e.Situation == "" {
-		return nil, fmt.Errorf("%w: %s: no bucket has it and the catalog does not know it; look at its spelling, or at the bucket that --dir or --store names; of a row: strandline explain STREAM POS", ErrNothing, f.Key)
+		return nil, fmt.Errorf("%w: %s is not in any bucket or in the catalog; check the key and --dir or --store; for a row, use strandline explain STREAM POS", ErrNothing, f.Key)
 	}
 	if f.Dead != nil && f.exists() && (f.LiveRefs > 0 || e.Situation == WaitsForTrim) {
 		e.next("it %s", deadlineText(f.Dead.Deadline, f.Now, f.ReadGrace))
@@ -63,9 +63,9 @@ func (f *KeyFacts) unread() bool {
 
 // unreadNext is what to do about bytes that could not be read.
 func (f *KeyFacts) unreadNext(e *Explanation) {
-	e.next("ask again: a store that was away for a moment gives it then; if it is always this object, look at the store's disks and at its own log, and have it heal")
-	e.next("or bring it back under the same key from a copy or a backup of the bucket, then run strandline fsck")
-	e.next("if there is none: strandline accept-loss %s %s --unreadable gives its rows up, if reads of it are cut short each time", f.Key, f.streamWord())
+	e.next("retry in case the failure is temporary; if this object keeps failing, check the store's disks and logs and repair it there")
+	e.next("or restore it under the same key from a replica or backup, then run strandline fsck")
+	e.next("if there is no backup and every read is truncated: strandline accept-loss %s %s --unreadable marks its rows as lost", f.Key, f.streamWord())
 }
 
 // places says where it stands.
@@ -74,12 +74,12 @@ func (f *KeyFacts) places(e *Explanation) {
 		if !c.Exists {
 			continue
 		}
-		e.why("it is in %s, %s bytes, put %s", c.Bucket, commas(c.Bytes), relative(f.Now, c.Put))
+		e.why("it is in %s, %s bytes, written %s", c.Bucket, commas(c.Bytes), relative(f.Now, c.Put))
 		if c.Broken != "" {
-			e.why("its bytes there are no whole object: %s", c.Broken)
+			e.why("that copy is not a valid object: %s", c.Broken)
 		}
 		if c.Unread != "" {
-			e.why("its bytes there could not be read: %s", c.Unread)
+			e.why("that copy could not be read: %s", c.Unread)
 		}
 	}
 	if f.Uploads > 0 {
@@ -90,10 +90,10 @@ func (f *KeyFacts) places(e *Explanation) {
 // named says who names it.
 func (f *KeyFacts) named(e *Explanation) {
 	if f.RefsTotal == 0 {
-		e.why("no ref names it")
+		e.why("no ref points to it")
 		return
 	}
-	e.why("named by %s of %s, %d live, %d dead; %s", count(f.RefsTotal, "ref"), count(f.Streams, "stream"), f.LiveRefs, f.RefsTotal-f.LiveRefs, count(int(f.LiveRows), "live row"))
+	e.why("referenced by %s of %s, %d live, %d dead; %s", count(f.RefsTotal, "ref"), count(f.Streams, "stream"), f.LiveRefs, f.RefsTotal-f.LiveRefs, count(int(f.LiveRows), "live row"))
 	const shown = 5
 	for i, r := range f.Refs {
 		if i == shown {
@@ -130,14 +130,14 @@ func (f *KeyFacts) damagedIs(e *Explanation) bool {
 	}
 	switch {
 	case !f.exists():
-		e.is(IsMissing, "it is gone, and %s of %s need it", count(int(f.LiveRows), "live row"), count(f.Streams, "stream"))
-		e.next("nothing of ours deletes what a ref names: look for a lifecycle rule, or for who else has access to the bucket")
+		e.is(IsMissing, "it is missing, and %s of %s need it", count(int(f.LiveRows), "live row"), count(f.Streams, "stream"))
+		e.next("Strandline never deletes a referenced object: check for a lifecycle rule or another user of the bucket")
 	case !f.sound() && f.unread():
 		e.is(IsUnreadable, "its bytes could not be read, and %s of %s need it", count(int(f.LiveRows), "live row"), count(f.Streams, "stream"))
 		f.unreadNext(e)
 		return true
 	case !f.sound():
-		e.is(IsDamaged, "it is not what was put there, and %s of %s need it", count(int(f.LiveRows), "live row"), count(f.Streams, "stream"))
+		e.is(IsDamaged, "it is corrupt, and %s of %s need it", count(int(f.LiveRows), "live row"), count(f.Streams, "stream"))
 	default:
 		for _, r := range f.Refs {
 			if r.Trouble != "" {
@@ -149,8 +149,8 @@ func (f *KeyFacts) damagedIs(e *Explanation) bool {
 	if e.Situation == "" {
 		return false
 	}
-	e.next("bring it back under the same key from a copy or a backup of the bucket, then run strandline fsck")
-	e.next("if there is none: strandline accept-loss %s %s gives its rows up, so that readers get a clear answer", f.Key, f.streamWord())
+	e.next("restore it under the same key from a replica or backup, then run strandline fsck")
+	e.next("if there is no backup: strandline accept-loss %s %s marks its rows as lost, so that readers get a clear error", f.Key, f.streamWord())
 	return true
 }
 
@@ -174,23 +174,23 @@ func (f *KeyFacts) settledIs(e *Explanation) {
 	case f.LiveRefs > 0:
 		f.liveIs(e)
 	case f.RefsTotal > 0:
-		e.is(DeadNamed, "every ref that names it lies below live_from; they are retired, then its graces run")
-		e.next("the teardown of its stream, or the reclaim of its chain, retires them and arms its reap-check one read grace (%s) out", spanText(f.ReadGrace))
+		e.is(DeadNamed, "all its rows are deleted; its grace periods start once their refs are removed")
+		e.next("the teardown or reclaim job removes the refs and schedules a reap-check one read grace (%s) later", spanText(f.ReadGrace))
 		f.reapNext(e)
 	case f.Intent != nil:
 		f.intentIs(e)
 	case f.marker(catalog.DutyReapCheck) != nil && f.exists():
-		e.is(DeadWaiting, "no ref names it, and the reap waits for its graces")
+		e.is(DeadWaiting, "it is unreferenced and will be deleted after its grace periods")
 		f.reapNext(e)
 	case f.marker(catalog.DutyReapCheck) != nil:
-		e.is(GoneBurned, "it is not there, and no ref names it; the reap-check that stands finds nothing and ends")
+		e.is(GoneBurned, "it does not exist and is unreferenced; the pending reap-check has nothing to do")
 		f.reapNext(e)
 	case f.marker(catalog.DutyGC) != nil:
-		e.is(DeadWaiting, "no ref names it; the gc that is owed finds nothing to move and has it reaped")
-		e.next("gc arms its reap-check, one read grace (%s) out: %s", spanText(f.ReadGrace), f.marker(catalog.DutyGC).when(f.Now))
+		e.is(DeadWaiting, "it is unreferenced; the pending gc will schedule its deletion")
+		e.next("gc schedules its reap-check one read grace (%s) later: %s", spanText(f.ReadGrace), f.marker(catalog.DutyGC).when(f.Now))
 	default:
-		e.is(IsLeaked, "neither a ref, an intent nor a marker watches it")
-		e.next("strandline auditor --once --sweep has it reaped, once it is older than the orphan grace (%s)", spanText(f.OrphanGrace))
+		e.is(IsLeaked, "the catalog does not track it: it has no ref, intent or marker")
+		e.next("strandline auditor --once --sweep schedules its deletion once it is older than the orphan grace (%s)", spanText(f.OrphanGrace))
 	}
 }
 
@@ -198,7 +198,7 @@ func (f *KeyFacts) liveIs(e *Explanation) {
 	if f.DeadBytes > 0 {
 		e.is(PartlyDead, "readers need it, and %s of its %s bytes of rows are dead", commas(f.DeadBytes), commas(f.LiveBytes+f.DeadBytes))
 		if f.marker(catalog.DutyGC) == nil && f.Dead == nil {
-			e.next("gc rewrites it once at least half of it and 64 MiB (unless --gc-least says otherwise) are dead, when a reap-check looks; otherwise after --gc-max-age")
+			e.next("gc rewrites it once at least half of it and --gc-least bytes (default 64 MiB) are dead, or otherwise after --gc-max-age")
 		}
 	} else {
 		e.is(IsLive, "readers need all of it")
@@ -210,13 +210,13 @@ func (f *KeyFacts) liveIs(e *Explanation) {
 // owedNext says what the movers owe it.
 func (f *KeyFacts) owedNext(e *Explanation) {
 	if m := f.marker(catalog.DutyGC); m != nil {
-		e.next("gc moves what is live into a new revision, then this one dies: %s", m.when(f.Now))
+		e.next("gc copies its live rows to a new revision, then this one is deleted: %s", m.when(f.Now))
 	}
 	if m := f.marker(catalog.DutyTailFill); m != nil {
-		e.next("tail-fill folds the rows that follow into a new revision, then this one dies: %s", m.when(f.Now))
+		e.next("tail-fill merges it with newer rows into a new revision, then this one is deleted: %s", m.when(f.Now))
 	}
 	if m := f.marker(catalog.DutyPackMerge); m != nil {
-		e.next("pack-merge makes one pack of up to eight of generation %d, this one perhaps among them: %s", f.Generation, m.when(f.Now))
+		e.next("pack-merge may merge it with other packs of generation %d: %s", f.Generation, m.when(f.Now))
 	}
 }
 
@@ -226,7 +226,7 @@ func (f *KeyFacts) reapNext(e *Explanation) {
 	switch {
 	case m == nil:
 	case f.LiveRefs > 0:
-		e.next("a reap-check looks at it and lets it stand: %s", m.when(f.Now))
+		e.next("a reap-check will check it and keep it: %s", m.when(f.Now))
 	case m.Confirmed:
 		e.next("confirmed dead %s; deleted at the earliest %s (read grace %s), by any auditor: its reap-check is %s",
 			relative(f.Now, m.Due.Add(-f.ReadGrace)), relative(f.Now, m.Due), spanText(f.ReadGrace), m.when(f.Now))

@@ -13,7 +13,7 @@ func (f *KeyFacts) slotIs(e *Explanation) {
 	if c == nil {
 		if f.exists() {
 			e.is(NotOurs, "a slot of chain %s, which the catalog does not have: was it rolled back, or is this another deployment's bucket?", f.key.Chain)
-			e.next("it is never touched; hold the catalog against the bucket with strandline fsck")
+			e.next("it is never modified or deleted; run strandline fsck to compare the catalog with the bucket")
 		}
 		return
 	}
@@ -44,11 +44,11 @@ func (f *KeyFacts) aheadIs(e *Explanation) {
 	c := f.Chain
 	switch {
 	case c.Closed && f.exists():
-		e.is(NotOurs, "it lies beyond the end of a closed chain: nobody absorbs it, and nothing deletes it")
-		e.next("its rows were never acknowledged as shared; strandline salvage on its writer's directory has them")
+		e.is(NotOurs, "it is beyond the end of a closed chain, so it is never registered or deleted")
+		e.next("its rows were never acknowledged as shared; recover them with strandline salvage on its writer's directory")
 		return
 	case f.exists():
-		e.is(NotAbsorbed, "published, and not absorbed yet: it is no history until then")
+		e.is(NotAbsorbed, "published but not yet registered in the catalog, so not yet part of the log")
 	case f.Uploads > 0:
 		e.is(NotAbsorbed, "an owner is publishing it")
 	default:
@@ -58,17 +58,17 @@ func (f *KeyFacts) aheadIs(e *Explanation) {
 		e.next("its owner %s (term %d, %s) absorbs it; its lease ends %s", c.Owner, c.Term, firstText(c.Address, "no address"), relative(f.Now, c.LeaseEnd))
 		return
 	}
-	e.next("no owner lives (the lease ended %s): the auditor's absorb-check absorbs what stands there, or the next owner", relative(f.Now, c.LeaseEnd))
+	e.next("no writer is running (the lease ended %s): the auditor's absorb-check or the next owner will register it", relative(f.Now, c.LeaseEnd))
 }
 
 // trimmedIs explains a position below trimmed.
 func (f *KeyFacts) trimmedIs(e *Explanation) {
 	if !f.exists() {
-		e.is(IsTrimmed, "its rows were moved or given up, and it was deleted")
-		e.next("nothing; where a row of it is now: strandline explain STREAM POS")
+		e.is(IsTrimmed, "its rows were compacted or expired, and it was deleted")
+		e.next("nothing; to locate one of its rows: strandline explain STREAM POS")
 		return
 	}
-	e.is(IsLeaked, "a stray: its chain is trimmed beyond it, so it landed after the delete, and is of no history")
+	e.is(IsLeaked, "a stray upload that arrived after its position was deleted; it is not part of the log")
 	e.next("the daily sweep of its chain deletes it once it is older than a read grace (%s); at once with strandline auditor --once --sweep", spanText(f.ReadGrace))
 }
 
@@ -81,27 +81,27 @@ func (f *KeyFacts) standingIs(e *Explanation) {
 		f.condemnedIs(e, check)
 	case f.damagedIs(e):
 	case settle != nil && f.Slot != nil && f.Slot.Void:
-		e.is(IsParked, "it was absorbed as void: it could not pass the chain's guards (%s), and it may hold rows, so it waits for a person", firstText(settle.LastError, "no reason recorded"))
-		e.next("look at it with strandline inspect; strandline accept-loss %s lets it go. Until then this chain's slots from here on stay", f.Key)
+		e.is(IsParked, "it was registered as void because it failed validation (%s); it may hold rows, so an operator must decide", firstText(settle.LastError, "no reason recorded"))
+		e.next("examine it with strandline inspect; strandline accept-loss %s allows its deletion. Until then, this chain's later slots are kept too", f.Key)
 	case settle != nil:
-		e.is(OwesSettle, "its rows are to be moved into settled objects; until then it serves them")
+		e.is(OwesSettle, "it serves its rows until they are compacted")
 		if at := settle.Due; f.Now.Before(at) || settle.LastError != "" {
-			e.next("settle: %s; other streams' rows of it move meanwhile", settle.when(f.Now))
+			e.next("settle: %s; its other streams are still compacted", settle.when(f.Now))
 		} else {
-			e.next("settle takes it once the chain's earliest slot is settle-age old (10m unless set otherwise) or enough transit stands: its marker is %s", settle.when(f.Now))
+			e.next("it is compacted once the chain's slots reach --settle-age (default 10m) or --settle-bytes: its marker is %s", settle.when(f.Now))
 		}
 		f.holders(e)
 	case !f.exists():
-		e.is(IsMissing, "it is gone, and its chain has not condemned it; no live row needs it, but something else deletes in this bucket")
-		e.next("look for a lifecycle rule, or for who else has access to the bucket")
+		e.is(IsMissing, "it is missing but was never marked for deletion; no live row needs it, but something else is deleting from this bucket")
+		e.next("check for a lifecycle rule or another user of the bucket")
 	case id < c.Rewritten:
-		e.is(WaitsForTrim, "its rows are served by settled objects; nothing holds it any more")
+		e.is(WaitsForTrim, "its rows have been compacted, and it is no longer needed")
 		if c.Condemned > c.Trimmed {
-			e.next("the slots condemned before it go first, at the earliest %s; then it is condemned, and deleted one read grace (%s) after that", relative(f.Now, c.CondemnedAt.Add(f.ReadGrace)), spanText(f.ReadGrace))
+			e.next("earlier slots are deleted first, at the earliest %s; then it is marked for deletion and deleted one read grace (%s) later", relative(f.Now, c.CondemnedAt.Add(f.ReadGrace)), spanText(f.ReadGrace))
 		}
 		f.checkNext(e, check)
 	default:
-		e.is(WaitsForTrim, "no ref names it any more; it stands until its chain's trim has passed everything before it")
+		e.is(WaitsForTrim, "it is unreferenced, and is kept until all earlier slots of its chain can be deleted")
 		f.holders(e)
 		f.checkNext(e, check)
 	}
@@ -110,13 +110,13 @@ func (f *KeyFacts) standingIs(e *Explanation) {
 func (f *KeyFacts) condemnedIs(e *Explanation, check *MarkerFact) {
 	gone := f.Chain.CondemnedAt.Add(f.ReadGrace)
 	if f.exists() {
-		e.is(IsCondemned, "no ref names it, and its last grace runs since %s", relative(f.Now, f.Chain.CondemnedAt))
-		e.next("deleted at the earliest %s (read grace %s after it was condemned), by any auditor's trim-check", relative(f.Now, gone), spanText(f.ReadGrace))
+		e.is(IsCondemned, "it is unreferenced, and its final grace period began %s", relative(f.Now, f.Chain.CondemnedAt))
+		e.next("deleted at the earliest %s (read grace %s after it was marked for deletion), by any auditor's trim-check", relative(f.Now, gone), spanText(f.ReadGrace))
 	} else {
-		e.is(IsTrimmed, "condemned %s, and deleted; its chain's trimmed cursor passes it next", relative(f.Now, f.Chain.CondemnedAt))
+		e.is(IsTrimmed, "marked for deletion %s, and deleted; its chain's trimmed cursor advances next", relative(f.Now, f.Chain.CondemnedAt))
 	}
 	if f.LiveRefs > 0 {
-		e.next("but %s still name it: the trim-check refuses to go on; run strandline fsck", count(f.LiveRefs, "live ref"))
+		e.next("but %s still point to it, which blocks the trim-check; run strandline fsck", count(f.LiveRefs, "live ref"))
 	}
 	f.checkNext(e, check)
 }
@@ -125,7 +125,7 @@ func (f *KeyFacts) checkNext(e *Explanation, check *MarkerFact) {
 	if check != nil {
 		e.next("the chain's trim-check: %s", check.when(f.Now))
 	} else {
-		e.next("no trim-check of its chain stands: the next settle, or a consumer that moves, arms it")
+		e.next("no trim-check is queued for its chain: the next compaction or consumer acknowledgement schedules one")
 	}
 }
 
@@ -133,7 +133,7 @@ func (f *KeyFacts) checkNext(e *Explanation, check *MarkerFact) {
 func (f *KeyFacts) holders(e *Explanation) {
 	c, id := f.Chain, f.key.ID
 	if c.Owes != 0 && c.Owes < id {
-		e.next("slot %d of the chain owes a settle first: %s", c.Owes, c.OwesBy.when(f.Now))
+		e.next("slot %d of the chain must be compacted first: %s", c.Owes, c.OwesBy.when(f.Now))
 	}
 	if f.Slot == nil {
 		return
@@ -145,10 +145,11 @@ func (f *KeyFacts) holders(e *Explanation) {
 		}
 	}
 	if slowest != nil && slowest.Cursor+1 < f.Slot.Next {
-		e.next("durable consumer %q is at seq %d and holds it, at most consumer-hold-max bytes behind: it acknowledges, or strandline consumers rm removes it", slowest.Name, slowest.Cursor)
+		e.next("durable consumer %q is at seq %d and still needs it; it is kept, within --consumer-hold-max, until the consumer "+
+			"acknowledges it or is deleted with strandline consumers rm", slowest.Name, slowest.Cursor)
 	}
 	if !c.Settles && id > c.WatermarkID {
-		e.next("its epoch does not settle (settle=off): it serves its rows until retention gives them up; the watermark is %d", c.Watermark)
+		e.next("compaction is off for its epoch (--settle=false): it serves its rows until they expire; the watermark is %d", c.Watermark)
 	}
 }
 

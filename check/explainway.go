@@ -33,7 +33,7 @@ func (x *Explainer) rowWay(ctx context.Context, f *RowFacts, q *RowQuestion) err
 			steps[key] = what
 		}
 		if err := x.reapChecks(ctx, prefix, func(m *catalog.Marker) {
-			note(m.ID, "may have held it, and is to be looked at by a reap-check "+markerFact(m).when(f.Now))
+			note(m.ID, "may have held it, and has a reap-check "+markerFact(m).when(f.Now))
 		}); err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func (f *RowFacts) servedBy() string {
 
 func (f *RowFacts) serves() string {
 	if f.pos().Less(f.LiveFrom) {
-		return "still holds it, and serves it to nobody"
+		return "still holds it, but is no longer read"
 	}
 	return "serves it now"
 }
@@ -69,19 +69,19 @@ func (f *RowFacts) serves() string {
 // slotStep is the row's first stop.
 func (f *RowFacts) slotStep() string {
 	if f.Slot == nil {
-		return "its segment is not known any more: its slot was trimmed, and the row of it forgotten"
+		return "its segment is unknown: the slot and its catalog record were deleted"
 	}
 	what := f.serves()
 	switch c := f.Chain; {
 	case f.Slot.ID < c.Trimmed:
-		what = "trimmed: deleted (slot rows below trimmed may stand for several slots)"
+		what = "trimmed: deleted (this record may cover several deleted slots)"
 	case f.Slot.ID < c.Condemned:
 		what = "condemned " + relative(f.Now, c.CondemnedAt)
 	case f.servedBy() == f.SlotKey:
 	case c.Owes != 0 && c.Owes <= f.Slot.ID:
-		what = "stands for other rows"
+		what = "kept for other rows"
 	default:
-		what = "rewritten, waits for its trim"
+		what = "compacted, awaiting deletion"
 	}
 	return fmt.Sprintf("segment %s, slot %s: %s", f.Slot.UUID, f.SlotKey, what)
 }

@@ -85,7 +85,7 @@ func (w *walk) tell(ctx context.Context, at place, f seen, faults []fault) error
 		sound := copies.validIn[refIDOf(bad.ref)]
 		switch {
 		case sound == "" && copies.unreadable[refIDOf(bad.ref)]:
-			w.unreadable(UnreadableItem{Key: f.key, Bucket: at.store.Name(), Why: bad.why + "; whether another bucket of its set has the rows could not be read"})
+			w.unreadable(UnreadableItem{Key: f.key, Bucket: at.store.Name(), Why: bad.why + "; the other buckets of its set could not be read"})
 		case sound != "" && !told:
 			told = true
 			w.rotten(RottenItem{Key: f.key, Bucket: at.store.Name(), Why: bad.why, SoundIn: sound})

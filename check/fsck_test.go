@@ -368,12 +368,12 @@ func TestFooterAgainstRefs(t *testing.T) {
 		"rows":          {func(r *catalog.Ref) { r.Rows++ }, "rows of sum"},
 		"covers less":   {func(r *catalog.Ref) { r.Last++ }, "covers rows"},
 		"begins before": {func(r *catalog.Ref) { r.First--; r.Rows++ }, "rows of sum"},
-		"offset":        {func(r *catalog.Ref) { r.Offset += 4 }, "readers go by the ref"},
-		"stored":        {func(r *catalog.Ref) { r.Stored-- }, "readers go by the ref"},
-		"crc":           {func(r *catalog.Ref) { r.CRC++ }, "readers go by the ref"},
-		"digest":        {func(r *catalog.Ref) { r.Sum++ }, "readers go by the ref"},
-		"codec":         {func(r *catalog.Ref) { r.Codec ^= 1 }, "readers go by the ref"},
-		"raw":           {func(r *catalog.Ref) { r.Raw++ }, "readers go by the ref"},
+		"offset":        {func(r *catalog.Ref) { r.Offset += 4 }, "readers use the ref"},
+		"stored":        {func(r *catalog.Ref) { r.Stored-- }, "readers use the ref"},
+		"crc":           {func(r *catalog.Ref) { r.CRC++ }, "readers use the ref"},
+		"digest":        {func(r *catalog.Ref) { r.Sum++ }, "readers use the ref"},
+		"codec":         {func(r *catalog.Ref) { r.Codec ^= 1 }, "readers use the ref"},
+		"raw":           {func(r *catalog.Ref) { r.Raw++ }, "readers use the ref"},
 	} {
 		r, err := check.Fsck(t.Context(), &skewed{Catalog: x.Catalog, ref: c.ref}, x.Classes, check.Config{})
 		if err != nil {

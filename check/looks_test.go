@@ -91,7 +91,7 @@ func TestOneChunkRefs(t *testing.T) {
 	x := tier(t)
 	x.Settle(1)
 	body, chunks := twoChunks(t, x.Rows["z z"])
-	want := span(x, "z z", "has 2 chunks there, the ref says one")
+	want := span(x, "z z", "has 2 chunks there, the ref records one")
 	replace(x, want.Key, body)
 	sums := func(n uint32) *skewed {
 		return &skewed{Catalog: x.Catalog, ref: func(r *catalog.Ref) {

@@ -152,11 +152,11 @@ func (p *lossProof) span(ctx context.Context, ref *catalog.LiveRef) error {
 				err = p.same(ctx, store, ref, why)
 			}
 			if err != nil {
-				return fmt.Errorf("%w; what cannot be asked for is not lost: try again when %s answers%s", err, store.Name(), p.hint(ctx, store, err))
+				return fmt.Errorf("%w; cannot verify the loss: try again when %s responds%s", err, store.Name(), p.hint(ctx, store, err))
 			}
 			p.loss.Looks = append(p.loss.Looks, LossLook{store.Name(), why})
 			if found.whole() {
-				return fmt.Errorf("%w: rows %d to %d of stream %q stand whole in %s, in %s: nothing is given up; if readers fail there, run fsck --deep",
+				return fmt.Errorf("%w: rows %d to %d of stream %q are intact in %s, in %s: nothing was changed; if reads fail there, run fsck --deep",
 					ErrNotLost, first, ref.Last, ref.Stream, p.key, store.Name())
 			}
 		}
@@ -210,7 +210,7 @@ func ProveVoid(ctx context.Context, cat LossCatalog, classes objstore.Classes, k
 	case unsound(err) || errors.Is(err, objstore.ErrNotFound):
 		loss.Looks = append(loss.Looks, LossLook{set[0].Name(), fmt.Sprintf("%s; what it holds is not known: %v", m.LastError, err)})
 	default:
-		return nil, fmt.Errorf("%w; nobody can say what would be given up: try again when %s answers", err, set[0].Name())
+		return nil, fmt.Errorf("%w; cannot determine which rows would be lost: try again when %s responds", err, set[0].Name())
 	}
 	return loss, nil
 }

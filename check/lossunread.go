@@ -14,7 +14,7 @@ import (
 const unreadLooks = 3
 
 // ErrNotSame: the looks at an object did not all end in the same way.
-var ErrNotSame = errors.New("check: reads do not always end in the same way")
+var ErrNotSame = errors.New("check: repeated reads gave different results")
 
 // ProveUnreadable is ProveLoss on an operator's word that the reads of these bytes fail for
 // good: one that is cut short counts as lost bytes if it ends so at each of three looks at a
@@ -57,10 +57,10 @@ func (p *lossProof) same(ctx context.Context, store *objstore.Store, ref *catalo
 	}
 	p.hows[id] = how
 	if _, _, err := store.ReadAll(ctx, segment.StampKey(), maxRecord); err != nil {
-		return fmt.Errorf("read the bucket's stamp: %w", err)
+		return fmt.Errorf("read the bucket's deployment ID object: %w", err)
 	}
 	if _, err := store.Head(ctx, p.key); err != nil && !errors.Is(err, objstore.ErrNotFound) && !unsound(err) {
-		return fmt.Errorf("look for %s: %w", p.key, err)
+		return fmt.Errorf("check for %s: %w", p.key, err)
 	}
 	return nil
 }
@@ -69,11 +69,11 @@ func (p *lossProof) same(ctx context.Context, store *objstore.Store, ref *catalo
 func (p *lossProof) hint(ctx context.Context, store *objstore.Store, err error) string {
 	switch {
 	case !p.unread && cutShort(err):
-		return "; if its reads are cut short again and again while the bucket's other objects are read, accept-loss --unreadable takes your word for it"
+		return "; if its reads are always truncated while other objects are readable, use accept-loss --unreadable"
 	case p.onlyThis(ctx, store, err):
-		return "; the bucket's other objects are read, so this may not pass by itself. A store that answers with a fault may have the bytes: no word of yours gives them up while it stands. " +
-			"Heal the object with the store's own tools, or restore it under its key from a backup; only if it is known to be gone for good, delete it with those tools in every bucket of its class: " +
-			"accept-loss finds it gone then"
+		return "; other objects are readable, so the failure may be permanent. The store may still have the data, so the loss cannot be " +
+			"accepted while the object exists. Repair it with the store's own tools or restore it from a backup. If it is " +
+			"unrecoverable, delete it from every bucket of its class and run accept-loss again"
 	}
 	return ""
 }

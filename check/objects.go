@@ -53,16 +53,16 @@ func judge(s standing) finding {
 	case segment.KeyDoctor:
 		return judgeProbe(s)
 	default:
-		return finding{state: Unknown, why: "not a key that Strandline forms"}
+		return finding{state: Unknown, why: "not a Strandline key"}
 	}
 }
 
 // judgeProbe: a doctor removes its keys itself; what a killed one left, a later one.
 func judgeProbe(s standing) finding {
 	if s.old {
-		return finding{state: Pending, why: "left by a doctor that was stopped: run `strandline doctor`, or start a writer or an auditor"}
+		return finding{state: Pending, why: "left by an interrupted doctor run: run `strandline doctor`, or start a writer or an auditor"}
 	}
-	return finding{waiting: true, why: "a doctor is at work"}
+	return finding{waiting: true, why: "in use by a running doctor"}
 }
 
 func judgeSlot(s standing) finding {
@@ -72,28 +72,28 @@ func judgeSlot(s standing) finding {
 	case s.key.ID < s.chain.Trimmed:
 		return finding{state: Leaked, why: fmt.Sprintf("a stray below the chain's trimmed position %d", s.chain.Trimmed)}
 	case s.key.ID >= s.chain.AbsorbedEnd && s.stray:
-		return finding{state: Pending, why: "a copy of what the first bucket of the set does not have: nobody absorbs it, it goes when its position is trimmed"}
+		return finding{state: Pending, why: "a copy of a slot that the primary bucket does not have: it is deleted when its position is trimmed"}
 	case s.key.ID >= s.chain.AbsorbedEnd && s.chain.Closed:
-		return finding{state: Unknown, why: "a slot beyond the end of a closed chain: nobody absorbs it"}
+		return finding{state: Unknown, why: "a slot beyond the end of a closed chain: it is never registered"}
 	case s.key.ID >= s.chain.AbsorbedEnd:
 		return finding{waiting: true, why: "published, not absorbed yet"}
 	default:
-		return finding{waiting: true, why: "waits for its settle or for its trim"}
+		return finding{waiting: true, why: "awaiting compaction or deletion"}
 	}
 }
 
 func judgeSettled(s standing) finding {
 	switch {
 	case s.intent != nil && s.intent.State == catalog.IntentStanding && s.young:
-		return finding{waiting: true, why: "a job is making it"}
+		return finding{waiting: true, why: "a job is writing it"}
 	case s.intent != nil && s.intent.State == catalog.IntentBurned:
-		return finding{state: Pending, why: "landed after its key was burned; the orphan judge's last look deletes it"}
+		return finding{state: Pending, why: "uploaded after its key was tombstoned; the final orphan check deletes it"}
 	case s.intent != nil:
-		return finding{state: Pending, why: "under an intent; the orphan judge sees to it"}
+		return finding{state: Pending, why: "an uncommitted upload; the orphan check handles it"}
 	case s.watched != "":
 		return finding{state: Pending, why: fmt.Sprintf("dead; its %s is due after the grace", s.watched)}
 	default:
-		return finding{state: Leaked, why: "nothing watches it"}
+		return finding{state: Leaked, why: "not tracked by the catalog"}
 	}
 }
 
@@ -191,7 +191,7 @@ func closedEpochs(tops []catalog.Topology, rows []catalog.ChainRow) error {
 	}
 	for i := range rows {
 		if closed[rows[i].Epoch] && !rows[i].Closed {
-			return fmt.Errorf("%w: epoch %d is closed, its chain %s is not: bring the newest copy of the catalog back (a rebuild from the bucket comes with a later release)",
+			return fmt.Errorf("%w: epoch %d is closed but its chain %s is not: restore the newest copy of the catalog (see docs/recovery.md)",
 				catalog.ErrCorrupt, rows[i].Epoch, rows[i].Chain)
 		}
 	}

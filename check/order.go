@@ -31,7 +31,7 @@ func ordered(ctx context.Context, cat StampCatalog, classes objstore.Classes) er
 		decides := tops[i].Buckets[0]
 		is := func(s *objstore.Store) bool { return s.Name() == decides }
 		if !is(set[0]) && slices.ContainsFunc(set[1:], is) {
-			return fmt.Errorf("%w: class %s: %s is given first, but %s decides (epoch %d); give --store %s= with the buckets in the order that topology show prints",
+			return fmt.Errorf("%w: class %s: %s is listed first, but the primary is %s (epoch %d); list the buckets in --store %s= in the order of topology show --json",
 				ErrNotMine, class, set[0].Name(), decides, tops[i].Epoch, class)
 		}
 	}

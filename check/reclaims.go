@@ -48,11 +48,11 @@ func (w *walk) reclaim(ctx context.Context, c segment.Chain) error {
 			return err
 		}
 		if owed {
-			w.givenUp(&dead, Pending, "its refs up to the watermark of chain "+c.String()+" are given up; reclaim retires them")
+			w.givenUp(&dead, Pending, "its refs up to the watermark of chain "+c.String()+" have expired; reclaim will remove them")
 			return nil
 		}
 	}
-	w.givenUp(&dead, Leaked, "its refs up to the watermark of chain "+c.String()+" are given up, and no reclaim stands that retires them")
+	w.givenUp(&dead, Leaked, "its refs up to the watermark of chain "+c.String()+" have expired, but no reclaim is queued to remove them")
 	return nil
 }
 

@@ -19,13 +19,13 @@ func (o *object) otherThan(row *catalog.SlotRow) string {
 	s := o.footer.Slot
 	switch {
 	case s == nil:
-		return fmt.Sprintf("it is a %s, a slot was absorbed there", o.footer.Kind)
+		return fmt.Sprintf("it is a %s, but the catalog expects a slot", o.footer.Kind)
 	case s.Chain != row.Chain || s.ID != row.ID:
 		return fmt.Sprintf("it is slot %d of chain %s", s.ID, s.Chain)
 	case s.UUID != row.UUID || s.Digest != row.Digest:
-		return fmt.Sprintf("it is segment %s of digest %016x, absorbed was %s of %016x", s.UUID, s.Digest, row.UUID, row.Digest)
+		return fmt.Sprintf("it is segment %s of digest %016x, but the catalog has %s of %016x", s.UUID, s.Digest, row.UUID, row.Digest)
 	case s.Term != row.Term || s.Next != row.Next:
-		return fmt.Sprintf("it is of term %d and ends before seq %d, absorbed was term %d before seq %d", s.Term, s.Next, row.Term, row.Next)
+		return fmt.Sprintf("it is of term %d and ends before seq %d, but the catalog has term %d before seq %d", s.Term, s.Next, row.Term, row.Next)
 	}
 	return o.metaOther(row)
 }
@@ -37,7 +37,7 @@ func (o *object) metaOther(row *catalog.SlotRow) string {
 	if err != nil || meta.UUID == row.UUID && meta.Digest == row.Digest {
 		return ""
 	}
-	return fmt.Sprintf("its metadata says segment %s of digest %016x, absorbed was %s of %016x", meta.UUID, meta.Digest, row.UUID, row.Digest)
+	return fmt.Sprintf("its metadata has segment %s of digest %016x, but the catalog has %s of %016x", meta.UUID, meta.Digest, row.UUID, row.Digest)
 }
 
 // restingSlot looks into an absorbed slot that no ref names. Its rows are served from
@@ -75,7 +75,7 @@ func (w *walk) restingSlot(ctx context.Context, at place, f seen) error {
 }
 
 // noOwner is what a rotten slot means that no live row needs.
-const noOwner = "; no live row needs it, but no owner can fill its disk from it"
+const noOwner = "; no live row needs it, but a new owner cannot download it"
 
 // digResting reads every chunk of a slot that no ref names.
 func (w *walk) digResting(ctx context.Context, at place, key string, f *segment.Footer) (why string, err error) {
@@ -123,9 +123,9 @@ func (w *walk) slotMissing(ctx context.Context, at place, f seen) error {
 			return err // its settle marker waits for the pass that resolves it
 		}
 	}
-	why := "it is gone, and its chain has not condemned it: something else deletes in this bucket (a lifecycle rule?); every live row of it is served by settled objects"
+	why := "it is missing but was never marked for deletion: something else is deleting from this bucket (a lifecycle rule?); its live rows are safe in compacted objects"
 	if owed {
-		why = "it is gone and still owes a settle, though no live row of it is left: something else deletes in this bucket (a lifecycle rule?)"
+		why = "it disappeared before compaction, though it has no live rows: something else is deleting from this bucket (a lifecycle rule?)"
 	}
 	w.rotten(RottenItem{Key: f.key, Bucket: at.store.Name(), Why: why})
 	return nil

@@ -36,8 +36,8 @@ func TestSlotsAgainstRows(t *testing.T) {
 		change func(s *catalog.SlotRow)
 		why    string
 	}{
-		"uuid":   {func(s *catalog.SlotRow) { s.UUID = uuid.Nil }, "absorbed was"},
-		"digest": {func(s *catalog.SlotRow) { s.Digest++ }, "absorbed was"},
+		"uuid":   {func(s *catalog.SlotRow) { s.UUID = uuid.Nil }, "but the catalog has"},
+		"digest": {func(s *catalog.SlotRow) { s.Digest++ }, "but the catalog has"},
 		"term":   {func(s *catalog.SlotRow) { s.Term++ }, "term"},
 		"end":    {func(s *catalog.SlotRow) { s.Next++ }, "ends before seq"},
 	} {
@@ -101,7 +101,7 @@ func TestRestingSlots(t *testing.T) {
 	garbage(t, must(t, x), "")
 	rotten(deep(t, x), "chunk at byte")
 	x.Delete(key)
-	rotten(must(t, x), "has not condemned it")
+	rotten(must(t, x), "never marked for deletion")
 	// From condemned on the trim-check deletes it.
 	x.CondemnSlots()
 	garbage(t, must(t, x), "")
@@ -125,7 +125,7 @@ func TestMissingSlotThatOwes(t *testing.T) {
 	r := walk(t, x, &owing{slotRows{x.Catalog, func(s *catalog.SlotRow) { s.Void = true }}}, check.Config{})
 	damaged(t, r, check.DamageItem{First: 1, Last: 24, Key: segment.SlotKey(x.Chain, 1), Why: "void"})
 	r = walk(t, x, &owing{slotRows{x.Catalog, func(*catalog.SlotRow) {}}}, check.Config{})
-	if r.Verdict != check.Rotten || !strings.Contains(r.Rotten[0].Why, "still owes a settle") {
+	if r.Verdict != check.Rotten || !strings.Contains(r.Rotten[0].Why, "before compaction") {
 		t.Fatalf("%+v", *r)
 	}
 }
@@ -165,7 +165,7 @@ func TestLostSlotWaits(t *testing.T) {
 			x.Walk(name)
 		}
 		x.Delete(key)
-		if r := must(t, x); r.RottenTotal != 1 || r.Rotten[0].Key != key || !strings.Contains(r.Rotten[0].Why, "still owes a settle") {
+		if r := must(t, x); r.RottenTotal != 1 || r.Rotten[0].Key != key || !strings.Contains(r.Rotten[0].Why, "before compaction") {
 			t.Fatalf("slot %d: %+v", id, *r)
 		}
 	}

@@ -28,7 +28,7 @@ var (
 type UnstampedError struct{ Store string }
 
 func (e *UnstampedError) Error() string {
-	return fmt.Sprintf("%v: %s has no stamp; is this the right --store?", ErrNotMine, e.Store)
+	return fmt.Sprintf("%v: %s has no deployment ID object; is this the right --store?", ErrNotMine, e.Store)
 }
 
 func (e *UnstampedError) Unwrap() error { return ErrNotMine }
@@ -125,7 +125,7 @@ func ensureStamp(ctx context.Context, cat StampCatalog, store *objstore.Store, w
 
 // stampBucket puts a bucket's stamp and returns the one that stands.
 func stampBucket(ctx context.Context, cat StampCatalog, store *objstore.Store, want segment.Stamp) (segment.Stamp, error) {
-	refused := refuseUsed(ctx, objstore.Classes{string(want.Class): {store}}, "it has no stamp, but holds objects")
+	refused := refuseUsed(ctx, objstore.Classes{string(want.Class): {store}}, "it has no deployment ID object, but holds objects")
 	if refused == nil {
 		refused = refuseEmptied(ctx, cat, want.Class, store.Name())
 	}
@@ -149,7 +149,7 @@ func stampBucket(ctx context.Context, cat StampCatalog, store *objstore.Store, w
 	}
 	have, found, err := readStamp(ctx, store) // of another process of ours, or of another deployment
 	if err == nil && !found {
-		err = fmt.Errorf("%w: the stamp of %s is there and is not; look at the bucket", objstore.ErrConflict, store.Name())
+		err = fmt.Errorf("%w: the deployment ID object of %s is reported as both present and missing; check the bucket", objstore.ErrConflict, store.Name())
 	}
 	return have, err
 }
@@ -194,7 +194,7 @@ func Stamp(ctx context.Context, store *objstore.Store) (stamp segment.Stamp, put
 		return segment.Stamp{}, time.Time{}, false, nil
 	}
 	if err != nil {
-		return segment.Stamp{}, time.Time{}, false, fmt.Errorf("the stamp of %s: %w", store.Name(), err)
+		return segment.Stamp{}, time.Time{}, false, fmt.Errorf("the deployment ID object of %s: %w", store.Name(), err)
 	}
 	return stamp, info.Modified, true, nil
 }
@@ -217,8 +217,7 @@ func readRecord(ctx context.Context, store *objstore.Store, key string, decode f
 func compare(deployment segment.UUID, class string, stamp segment.Stamp, where string) error {
 	switch {
 	case stamp.Deployment != deployment:
-		return fmt.Errorf("%w: %s is stamped by deployment %s, the catalog is of %s; "+
-			"check --store and --catalog", ErrNotMine, where, stamp.Deployment, deployment)
+		return fmt.Errorf("%w: %s belongs to deployment %s, but the catalog to %s; check --store and --catalog", ErrNotMine, where, stamp.Deployment, deployment)
 	case string(stamp.Class) != class:
 		return fmt.Errorf("%w: %s serves class %q, but is given as %q; check --store", ErrNotMine, where, stamp.Class, class)
 	}

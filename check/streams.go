@@ -94,7 +94,7 @@ func (w *walk) tip(ctx context.Context, p catalog.Plan, from, last segment.Pos) 
 		w.hole(name, from, last, tip, "no ref serves the end of the stream")
 	case len(p.Refs) > 0 && tip.Less(last):
 		ref := p.Refs[len(p.Refs)-1]
-		w.span(&ref, fmt.Sprintf("its refs end at %s, the stream says that its last row is %s", last, tip))
+		w.span(&ref, fmt.Sprintf("its refs end at %s, but the stream's last row is %s", last, tip))
 	}
 	if len(p.Refs) == 0 || p.Refs[len(p.Refs)-1].Epoch != tip.Epoch {
 		return nil

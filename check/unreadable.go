@@ -33,7 +33,7 @@ func (w *walk) pass(ctx context.Context, at place, key string, err error) error 
 		return err
 	}
 	if other := answers(ctx, at.store); other != nil {
-		return fmt.Errorf("%w; nor does the bucket answer: %w", err, other)
+		return fmt.Errorf("%w; the bucket is not responding either: %w", err, other)
 	}
 	w.unreadable(UnreadableItem{Key: key, Bucket: at.store.Name(), Why: err.Error()})
 	return errPassed

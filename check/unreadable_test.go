@@ -71,7 +71,7 @@ func unread(t *testing.T, r *check.Report, keys ...string) {
 		t.Fatalf("want %q: %+v", keys, r.Unreadable)
 	}
 	for i, key := range keys {
-		if u := r.Unreadable[i]; u.Key != key || u.Bucket == "" || !strings.Contains(u.Why, "cut short") {
+		if u := r.Unreadable[i]; u.Key != key || u.Bucket == "" || !strings.Contains(u.Why, "truncated") {
 			t.Errorf("want %q: %+v", key, u)
 		}
 	}
@@ -165,7 +165,7 @@ func TestExplainUnreadable(t *testing.T) {
 	says := func(e *check.Explanation, err error) {
 		t.Helper()
 		if err != nil || e.Situation != check.IsUnreadable || !strings.Contains(e.Text(), "could not be read") ||
-			!strings.Contains(e.Text(), "cut short") || !strings.Contains(e.Text(), "backup") {
+			!strings.Contains(e.Text(), "truncated") || !strings.Contains(e.Text(), "backup") {
 			t.Fatalf("%v: %+v", err, e)
 		}
 	}
@@ -223,7 +223,7 @@ func TestUnreadableLoss(t *testing.T) {
 	}
 	c.stamped = nil
 	c.at[segment.StampKey()] = 0
-	if loss, err := prove(); loss != nil || !errors.Is(err, objstore.ErrShort) || !strings.Contains(err.Error(), "stamp") {
+	if loss, err := prove(); loss != nil || !errors.Is(err, objstore.ErrShort) || !strings.Contains(err.Error(), "deployment ID object") {
 		t.Fatalf("%+v, %v", loss, err)
 	}
 	delete(c.at, segment.StampKey())
@@ -258,7 +258,7 @@ func TestLossOfAFaultyObject(t *testing.T) {
 			return check.ProveUnreadable(t.Context(), x.Catalog, x.Classes, object, "a")
 		},
 	}
-	const advice = "delete it with those tools in every bucket"
+	const advice = "delete it from every bucket"
 	for name, prove := range prove {
 		c.ill = map[string]bool{object: true}
 		if loss, err := prove(); loss != nil || !errors.Is(err, objstore.ErrUnavailable) || !strings.Contains(err.Error(), advice) || strings.Contains(err.Error(), "--unreadable") {

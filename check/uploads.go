@@ -69,10 +69,10 @@ func (w *walk) uploadsIn(ctx context.Context, store *objstore.Store) error {
 func strayUpload(bucket string, u objstore.Upload) GarbageItem {
 	g := GarbageItem{
 		Key: u.Key, Bucket: bucket, State: Pending, Upload: u.ID,
-		Why: "an unfinished upload that nothing names; the auditor's sweep aborts it",
+		Why: "an untracked unfinished upload; the auditor's sweep aborts it",
 	}
 	if _, err := segment.ParseKey(u.Key); err != nil {
-		g.State, g.Why = Unknown, "an unfinished upload to a key that Strandline does not form"
+		g.State, g.Why = Unknown, "an unfinished upload to a key that is not Strandline's"
 	}
 	return g
 }

@@ -72,7 +72,7 @@ type batchState struct {
 // NewBatcher makes one; Close it to wait for what is under way.
 func (c *Client) NewBatcher(cfg BatcherConfig) (*Batcher, error) {
 	if cfg.Append.Key != "" || cfg.Append.Producer != "" || cfg.Rows < 0 || cfg.Bytes < 0 || cfg.Posts < 0 {
-		return nil, fmt.Errorf("%w: a Batcher has no Key or Producer, and no negative bounds", ErrConfig)
+		return nil, fmt.Errorf("%w: a Batcher cannot have a Key, a Producer or negative limits", ErrConfig)
 	}
 	if cfg.Rows == 0 {
 		cfg.Rows = DefaultBatchRows

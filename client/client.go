@@ -137,10 +137,10 @@ func (c Config) withDefaults() Config {
 func (c *Config) check() error {
 	var errs []error
 	if c.AnswerTime < 0 || c.Silence < 0 || c.CompressFrom < 0 {
-		errs = append(errs, fmt.Errorf("%w: AnswerTime, Silence and CompressFrom are not negative", ErrConfig))
+		errs = append(errs, fmt.Errorf("%w: AnswerTime, Silence and CompressFrom must not be negative", ErrConfig))
 	}
 	if c.Encoding != Zstd && c.Encoding != Gzip && c.Encoding != Identity {
-		errs = append(errs, fmt.Errorf("%w: encoding %q: give zstd, gzip or identity", ErrConfig, c.Encoding))
+		errs = append(errs, fmt.Errorf("%w: encoding %q: use zstd, gzip or identity", ErrConfig, c.Encoding))
 	}
 	return errors.Join(errs...)
 }
@@ -149,7 +149,7 @@ func (c *Config) check() error {
 func baseOf(text string) (string, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		return "", fmt.Errorf("%w: server %q: give a URL like http://127.0.0.1:8420", ErrConfig, redacted(u, text))
+		return "", fmt.Errorf("%w: server %q: use a URL like http://127.0.0.1:8420", ErrConfig, redacted(u, text))
 	}
 	return strings.TrimSuffix(text, "/"), nil
 }

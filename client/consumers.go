@@ -77,7 +77,7 @@ func (c *Client) Ack(ctx context.Context, chain segment.Chain, name, position st
 	seq := position
 	if epoch, tail, ok := strings.Cut(position, "."); ok && !strings.HasPrefix(position, "e") {
 		if chain.Epoch != 0 && epoch != strconv.FormatUint(uint64(chain.Epoch), 10) {
-			return Consumer{}, fmt.Errorf("%s: %w: position %s is of another epoch than %d", q.op, ErrConfig, position, chain.Epoch)
+			return Consumer{}, fmt.Errorf("%s: %w: position %s is in a different epoch from %d", q.op, ErrConfig, position, chain.Epoch)
 		}
 		q.query.Set("epoch", epoch)
 		seq = tail

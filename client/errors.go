@@ -45,21 +45,21 @@ var (
 	ErrUnavailable = errors.New("unavailable")
 	// ErrPartial: of an append without key and producer the first Problem.Durable.Rows rows are
 	// durable, and the others were refused for want of room. It is not repeated: append the others.
-	ErrPartial = errors.New("a part of the append was taken")
+	ErrPartial = errors.New("the append was partly applied")
 )
 
 // What the client finds itself.
 var (
 	// ErrUnreachable: no server answered.
-	ErrUnreachable = errors.New("no server answers")
+	ErrUnreachable = errors.New("no server responded")
 	// ErrUnknown: it was sent and may have been carried out, but no answer says so.
 	ErrUnknown = errors.New("outcome unknown")
 	// ErrCut: an answer ended before it was whole, again and again without a new row.
-	ErrCut = errors.New("the answer was cut")
+	ErrCut = errors.New("the response was truncated")
 	// ErrOrder: a server sent a row that was delivered before, or belongs before one that was.
 	ErrOrder = errors.New("row out of order")
 	// ErrAnswer: an answer that is not what the routes give; is the URL a Strandline server's?
-	ErrAnswer = errors.New("answer not understood")
+	ErrAnswer = errors.New("invalid response")
 	// ErrConfig: a Config or an argument that cannot work.
 	ErrConfig = errors.New("invalid configuration")
 	// ErrClosed: the Batcher was closed.

@@ -109,7 +109,7 @@ func (l *lines) next() (Row, error) {
 	}
 	var w wireLine
 	if err := json.Unmarshal(text, &w); err != nil {
-		return Row{}, fmt.Errorf("%w: %s: a line that is no JSON: %.100q", ErrAnswer, l.a.server, text)
+		return Row{}, fmt.Errorf("%w: %s: invalid JSON line: %.100q", ErrAnswer, l.a.server, text)
 	}
 	if w.End {
 		_, _ = l.in.Peek(1) // reading the end of the body lets the connection be reused

@@ -83,7 +83,7 @@ func trusted(owner, namedBy string) (string, error) {
 		return "", fmt.Errorf("%w: owner %q has a path", ErrAnswer, owner)
 	}
 	if strings.HasPrefix(namedBy, "https://") && u.Scheme != "https" {
-		return "", fmt.Errorf("%w: %s names the owner %s, which is not https: give the writers an --advertise of https", ErrAnswer, namedBy, owner)
+		return "", fmt.Errorf("%w: %s redirects to the owner %s, which is not https: set the writers' --advertise to an https URL", ErrAnswer, namedBy, owner)
 	}
 	return base, nil
 }

@@ -57,7 +57,7 @@ func (r *reading) run(ctx context.Context) error {
 		if !on {
 			return fmt.Errorf("%s: %w", r.q.op, err)
 		}
-		r.log.Debug("going on behind the last row", "op", r.q.op, "server", a.server, "last", r.last.Position(), "err", err)
+		r.log.Debug("resuming after the last row", "op", r.q.op, "server", a.server, "last", r.last.Position(), "err", err)
 		r.tell(&r.q, err)
 		if !sleep(ctx, pause) {
 			return fmt.Errorf("%s: %w", r.q.op, context.Cause(ctx))

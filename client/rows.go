@@ -69,7 +69,7 @@ func (c *Client) Rows(ctx context.Context, stream string, o ReadOptions) iter.Se
 		path: "/v1/streams/" + segmentOf(stream) + "/rows", place: readsOf(stream),
 	}
 	if stream == "" {
-		return failing(fmt.Errorf("%s: %w: a stream has a name", q.op, ErrConfig))
+		return failing(fmt.Errorf("%s: %w: a stream name is required", q.op, ErrConfig))
 	}
 	return c.read(ctx, q, o)
 }
@@ -127,9 +127,9 @@ func (c *Client) read(ctx context.Context, q call, o ReadOptions) iter.Seq2[Row,
 func (o *ReadOptions) check() error {
 	switch {
 	case o.From != "" && o.After != "":
-		return fmt.Errorf("%w: give From or After, not both", ErrConfig)
+		return fmt.Errorf("%w: use From or After, not both", ErrConfig)
 	case o.Follow && o.To != "":
-		return fmt.Errorf("%w: a Follow has no end: leave To out, or end the range at the row", ErrConfig)
+		return fmt.Errorf("%w: To cannot be used with Follow", ErrConfig)
 	case o.Limit < 0:
 		return fmt.Errorf("%w: Limit %d", ErrConfig, o.Limit)
 	}

@@ -79,7 +79,7 @@ func piecesOf(ref *catalog.Ref, f *segment.Footer, from segment.Seq) ([]piece, e
 	if len(out) == 0 || last < ref.Last {
 		return nil, &ReadError{
 			Stream: ref.Stream, At: segment.Pos{Epoch: ref.Epoch, Seq: last + 1}, Key: ref.Key, Kind: ErrCorrupt,
-			Detail: fmt.Sprintf("its footer covers the stream only up to seq %d, the ref says %d", last, ref.Last),
+			Detail: fmt.Sprintf("its footer covers the stream only up to seq %d, the ref records %d", last, ref.Last),
 		}
 	}
 	out[len(out)-1].ends = true
@@ -171,4 +171,4 @@ func (e *badChunk) Unwrap() error { return e.err }
 // goneError: no object stands at the key.
 type goneError struct{ key string }
 
-func (e *goneError) Error() string { return "object " + e.key + " is gone" }
+func (e *goneError) Error() string { return "object " + e.key + " is missing" }

@@ -50,9 +50,9 @@ func (e *ReadError) Error() string {
 	}
 	switch {
 	case errors.Is(e.Kind, ErrTrimmed), e.Accepted():
-		s += fmt.Sprintf("; read from %s on", e.First)
+		s += fmt.Sprintf("; read from %s", e.First)
 	case errors.Is(e.Kind, ErrDeleted):
-		s += fmt.Sprintf("; rows that are appended again stand from %s on", e.First)
+		s += fmt.Sprintf("; new rows start at %s", e.First)
 	case errors.Is(e.Kind, ErrLost), errors.Is(e.Kind, ErrCorrupt):
 		s += "; run strandline fsck to see what else is affected"
 	}
@@ -98,7 +98,7 @@ func (e *ScanError) Error() string {
 	}
 	switch {
 	case errors.Is(e.Kind, ErrTrimmed), e.Accepted():
-		s += fmt.Sprintf("; scan from %d on", e.First)
+		s += fmt.Sprintf("; scan from %d", e.First)
 	case errors.Is(e.Kind, ErrLost), errors.Is(e.Kind, ErrCorrupt):
 		s += "; run strandline fsck to see what else is affected"
 	}

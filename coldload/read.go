@@ -161,7 +161,7 @@ func (rd *reading) again(cause error) error {
 	if errors.As(cause, &gone) {
 		return &ReadError{
 			Stream: rd.stream, At: rd.next, Key: gone.key, Kind: ErrLost,
-			Detail: "the catalog names an object that is not there",
+			Detail: "the catalog references a missing object",
 		}
 	}
 	return &ReadError{

@@ -274,7 +274,7 @@ func (sc *scan) again(cause error) error {
 	}
 	var gone *goneError
 	if errors.As(cause, &gone) {
-		return &ScanError{Chain: sc.chain, At: sc.next, Key: gone.key, Kind: ErrLost, Detail: "the catalog names an object that is not there"}
+		return &ScanError{Chain: sc.chain, At: sc.next, Key: gone.key, Kind: ErrLost, Detail: "the catalog references a missing object"}
 	}
 	return &ScanError{
 		Chain: sc.chain, At: sc.next, Kind: objstore.ErrUnavailable, Err: cause,

@@ -84,7 +84,7 @@ func (sc *scan) slotRefs(ctx context.Context, slot *catalog.SlotRow, class segme
 		return nil, sc.inScan(err)
 	}
 	if f.Slot == nil || f.Slot.UUID != slot.UUID || f.Slot.Digest != slot.Digest {
-		return nil, &ScanError{Chain: sc.chain, At: sc.next, Key: ref.Key, Kind: ErrCorrupt, Detail: "it is not the slot that was absorbed there"}
+		return nil, &ScanError{Chain: sc.chain, At: sc.next, Key: ref.Key, Kind: ErrCorrupt, Detail: "it does not match the slot registered in the catalog"}
 	}
 	if body != nil {
 		sc.chunks.putBody(ref.Key, slotBody{body, ref.Last})

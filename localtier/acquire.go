@@ -66,7 +66,7 @@ func (s *shardLog) inherit(ctx context.Context, row catalog.ChainRow) error {
 		return err
 	}
 	// That it was absorbed is in the catalog; what became of it is for fsck to say.
-	return s.catalog.Audit(ctx, "damage", s.chain.String(), "producers are forgotten: "+err.Error())
+	return s.catalog.Audit(ctx, "damage", s.chain.String(), "producer state was lost: "+err.Error())
 }
 
 // absorbStanding is step 2: every slot that stands from absorbed_end on. A slot of a
@@ -83,7 +83,7 @@ func (s *shardLog) absorbStanding(ctx context.Context, row catalog.ChainRow) (ca
 			continue
 		}
 		if err != nil {
-			return row, s.takeoverError("absorb what stands", err)
+			return row, s.takeoverError("absorb published slots", err)
 		}
 		return s.catalog.Chain(ctx, s.chain)
 	}
@@ -107,7 +107,7 @@ func (s *shardLog) climb(ctx context.Context, row catalog.ChainRow, over segment
 // takeoverError tells a chain that somebody else took meanwhile from the rest.
 func (s *shardLog) takeoverError(doing string, err error) error {
 	if errors.Is(err, catalog.ErrFenced) {
-		return s.refuse(ErrHeld, err, "another writer took the chain while this one did; start again to take part")
+		return s.refuse(ErrHeld, err, "another writer acquired the chain at the same time; restart this writer")
 	}
 	return fmt.Errorf("%s: %w", doing, err)
 }

@@ -104,8 +104,8 @@ func (s *shardLog) notReleased(err error) error {
 		return nil
 	}
 	return &ShardError{
-		Chain: s.chain, Dir: s.dir, Doing: "give up the lease (all rows are published)", Err: err,
-		Next: fmt.Sprintf("it ends by itself at %s; another writer can have the chain then, and a start on this directory has it at once", s.lease.end().Format(time.RFC3339)),
+		Chain: s.chain, Dir: s.dir, Doing: "release the lease (all rows are published)", Err: err,
+		Next: fmt.Sprintf("it expires at %s; another writer can take over then, or a restart on this directory can immediately", s.lease.end().Format(time.RFC3339)),
 	}
 }
 

@@ -67,7 +67,7 @@ func (w *Writer) RemoveConsumer(ctx context.Context, shard segment.Shard, name s
 	}
 	_, err = s.changeConsumer(ctx, consumerRequest{name: name, decide: func(cursor segment.Seq, stands bool) (change, error) {
 		if !stands {
-			return change{}, fmt.Errorf("%w: chain %s has none of the name %q; strandline consumers ls %d --epoch %d lists those that stand",
+			return change{}, fmt.Errorf("%w: chain %s has no consumer %q; see strandline consumers ls %d --epoch %d",
 				ErrNoConsumer, s.chain, name, s.chain.Shard, s.chain.Epoch)
 		}
 		return change{segment.KindConsumerRemove, cursor}, nil
@@ -126,7 +126,7 @@ func (s *shardLog) createConsumer(ctx context.Context, name string, after segmen
 			return change{cursor: cursor}, nil
 		}
 		if !s.carried.room() {
-			return change{}, fmt.Errorf("%w: chain %s has %d: remove one that nobody uses", ErrTooManyConsumers, s.chain, segment.MaxConsumers)
+			return change{}, fmt.Errorf("%w: chain %s has %d: delete an unused one", ErrTooManyConsumers, s.chain, segment.MaxConsumers)
 		}
 		st := s.wal.State()
 		if st.Open && s.carried.removedIn(name, st.Segment) {
@@ -231,7 +231,7 @@ func (s *shardLog) controlRefusal() error {
 	if _, bytes := s.unpublished(); bytes > s.cfg.MaxUnpublished+controlRoom {
 		return &BackpressureError{
 			Chain: s.chain, RetryAfter: retryPublish,
-			Reason: fmt.Sprintf("%d bytes wait to be published, the cap is %d", bytes, s.cfg.MaxUnpublished),
+			Reason: fmt.Sprintf("%d bytes are waiting to be published, the limit is %d", bytes, s.cfg.MaxUnpublished),
 		}
 	}
 	return nil

@@ -28,7 +28,7 @@ const pullBytes = 16 << 20
 // them: the consumer has no row to acknowledge, and would block retention.
 func (w *Writer) Pull(ctx context.Context, shard segment.Shard, name string, limit int) ([]ShardRow, error) {
 	if limit < 1 {
-		return nil, fmt.Errorf("%w: a pull of %d rows: give 1 or more", ErrInvalid, limit)
+		return nil, fmt.Errorf("%w: a pull of %d rows: must be 1 or more", ErrInvalid, limit)
 	}
 	s, err := w.served(ctx, shard)
 	if err != nil {

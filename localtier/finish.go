@@ -47,6 +47,6 @@ func (s *shardLog) auditStop(ctx context.Context, why error) {
 		kind = "fenced"
 	}
 	if err := s.catalog.Audit(ctx, kind, s.chain.String(), why.Error()); err != nil {
-		s.log.Warn("the stop could not be recorded", "chain", s.chain.String(), "error", fmt.Errorf("audit: %w", err))
+		s.log.Warn("could not record why the shard stopped", "chain", s.chain.String(), "error", fmt.Errorf("audit: %w", err))
 	}
 }

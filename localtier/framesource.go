@@ -38,7 +38,7 @@ func (s *frameSource) batch(off uint32, b *segment.Batch, first segment.Seq) err
 	}
 	n := segment.FrameLen(head)
 	if n > min(segment.FrameHeaderBytes+segment.MaxFrameBytes, s.file.Size()-at) {
-		return misread(s.file, s.id, at, "a length of %d, which cannot be", n)
+		return misread(s.file, s.id, at, "invalid length %d", n)
 	}
 	buf, err := s.read(at, n)
 	if err != nil {
@@ -49,7 +49,7 @@ func (s *frameSource) batch(off uint32, b *segment.Batch, first segment.Seq) err
 		return misread(s.file, s.id, at, "%v", err)
 	}
 	if frame.Kind != segment.KindBatch {
-		return misread(s.file, s.id, at, "a %s stands where rows of stream %q were", frame.Kind, stream)
+		return misread(s.file, s.id, at, "found a %s instead of rows of stream %q", frame.Kind, stream)
 	}
 	if err := segment.DecodeBatchInto(frame.Payload, b); err != nil {
 		return segment.InFile(err, segment.FileName(s.id), s.id)

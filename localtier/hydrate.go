@@ -184,7 +184,7 @@ func (s *shardLog) restoreOne(ctx context.Context, slot catalog.SlotRow, end *hy
 		return nil
 	case errors.Is(err, wal.ErrOrder):
 		// Given up, or adopted, since it was planned.
-		s.log.Info("slot is not wanted here any more", "chain", s.chain.String(), "position", slot.ID, "reason", err)
+		s.log.Info("slot is no longer needed locally", "chain", s.chain.String(), "position", slot.ID, "reason", err)
 		return nil
 	case segment.IsStructural(err), errors.Is(err, absorb.ErrStructural):
 		s.log.Error("slot cannot be restored", "chain", s.chain.String(), "position", slot.ID, "error", err)

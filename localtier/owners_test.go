@@ -305,7 +305,7 @@ func TestRolledBack(t *testing.T) {
 	}
 	w.put(segment.HeadKey(row.Chain), head, nil)
 	_, err = w.tryOpen("a")
-	if !errors.Is(err, ErrRolledBack) || !strings.Contains(err.Error(), "rebuild") {
+	if !errors.Is(err, ErrRolledBack) || !strings.Contains(err.Error(), "docs/recovery.md") {
 		t.Errorf("%v", err)
 	}
 	if after := w.chain(0); after.Term != row.Term {

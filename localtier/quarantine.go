@@ -112,7 +112,7 @@ func aside(fsys wal.FS, dir string) ([]Quarantine, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list what is in quarantine: %w", err)
+		return nil, fmt.Errorf("list the quarantine: %w", err)
 	}
 	slices.Sort(names)
 	var out []Quarantine
@@ -232,7 +232,7 @@ func readVerdict(fsys wal.FS, dir string) (*verdict, error) {
 		return nil, &segment.CorruptionError{File: path, Reason: err.Error()}
 	}
 	if v.Version != verdictVersion || v.ID == uuid.Nil {
-		return nil, &segment.CorruptionError{File: path, Reason: fmt.Sprintf("version %d, id %s; this build knows version %d", v.Version, v.ID, verdictVersion)}
+		return nil, &segment.CorruptionError{File: path, Reason: fmt.Sprintf("version %d, id %s; this build supports version %d", v.Version, v.ID, verdictVersion)}
 	}
 	return v, nil
 }

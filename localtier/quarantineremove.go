@@ -26,7 +26,7 @@ func removeAside(ctx context.Context, fsys wal.FS, q Quarantine) error {
 	root, name := filepath.Split(filepath.Clean(q.Dir))
 	root = filepath.Clean(root)
 	if _, ok := parseAside(name); !ok || filepath.Base(root) != quarantineDir {
-		return fmt.Errorf("%w: %s is no quarantined directory: give one that `strandline quarantine ls` shows", ErrInvalid, q.Dir)
+		return fmt.Errorf("%w: %s is not a quarantined directory: see `strandline quarantine ls`", ErrInvalid, q.Dir)
 	}
 	lock, err := lockAside(fsys, q.Dir)
 	if err != nil {

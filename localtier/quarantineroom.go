@@ -70,7 +70,7 @@ func (w *Writer) Quarantined() (int64, error) {
 	if now := w.opts.Now(); a.asked.IsZero() || now.Sub(a.asked) >= asideEvery {
 		n, err := asideBytes(w.opts.fs(), w.opts.Dir)
 		if err != nil {
-			return 0, fmt.Errorf("weigh what is in quarantine: %w", err)
+			return 0, fmt.Errorf("measure the quarantine: %w", err)
 		}
 		a.asked, a.bytes = now, n
 	}

@@ -22,7 +22,7 @@ import (
 //	            what was proven absorbed; nothing left, no directory
 
 // errSetAside: the directory is in quarantine and a fresh one is open; look again.
-var errSetAside = errors.New("the directory was set aside")
+var errSetAside = errors.New("the directory was quarantined")
 
 // setAside moves the shard's directory to quarantine and opens a fresh one in its place.
 // It returns errSetAside.
@@ -31,7 +31,7 @@ func (s *shardLog) setAside(ctx context.Context, why error) error {
 	if err != nil {
 		return err
 	}
-	s.log.Warn("shard directory set aside", "chain", s.chain.String(), "writer", s.owner.String(), "to", to, "reason", why)
+	s.log.Warn("shard directory quarantined", "chain", s.chain.String(), "writer", s.owner.String(), "to", to, "reason", why)
 	// A crash here leaves no directory: the next start makes one, empty, and acquires.
 	if err := s.at(StepSetAside); err != nil {
 		return err
@@ -55,7 +55,7 @@ func (s *shardLog) moveAside(ctx context.Context) (to string, err error) {
 	log := s.wal
 	s.wal = nil
 	if err := log.Close(); err != nil {
-		return "", fmt.Errorf("close the log before it is set aside: %w", err)
+		return "", fmt.Errorf("close the log before it is quarantined: %w", err)
 	}
 	// The log's lock went with it. Whoever takes the directory in this gap keeps it, and
 	// whoever had it meanwhile may have changed what was decided on.
@@ -67,18 +67,18 @@ func (s *shardLog) moveAside(ctx context.Context) (to string, err error) {
 	// opened it before looks again, once it has the lock, whether it still stands here.
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	if after, err := s.segmentFiles(); err != nil || !slices.Equal(before, after) {
-		return "", s.refuse(wal.ErrLocked, err, "another process had the directory a moment ago: start again")
+		return "", s.refuse(wal.ErrLocked, err, "another process just used the directory: start again")
 	}
 	root := filepath.Join(filepath.Dir(s.dir), quarantineDir)
 	if err := s.fs().MkdirAll(root); err != nil {
-		return "", fmt.Errorf("make the quarantine: %w", err)
+		return "", fmt.Errorf("create the quarantine directory: %w", err)
 	}
 	if to, err = s.freeName(root); err != nil {
 		return "", err
 	}
 	// A crash before this leaves the directory as it was found, and the same decision.
 	if err := s.fs().Rename(s.dir, to); err != nil {
-		return "", fmt.Errorf("set %s aside: %w; move it aside by hand to keep its rows, and start with an empty one", s.dir, err)
+		return "", fmt.Errorf("quarantine %s: %w; move it elsewhere to keep its rows, and start with an empty directory", s.dir, err)
 	}
 	// A power cut here may show it at either place, whole: files are reached by one name.
 	return to, errors.Join(s.fs().SyncDir(root), s.fs().SyncDir(filepath.Dir(s.dir)))
@@ -127,7 +127,7 @@ func (s *shardLog) freeName(root string) (string, error) {
 
 // leaveClosed is what a writer does with a chain that has ended: set aside what it has.
 func (s *shardLog) leaveClosed(ctx context.Context, row catalog.ChainRow) error {
-	closed := s.refuse(ErrChainClosed, nil, "its epoch is over: write to the open one (`strandline topology show`)")
+	closed := s.refuse(ErrChainClosed, nil, "its epoch has ended: write to the open one (`strandline topology show`)")
 	if s.wal.State().Segment == 0 {
 		return closed
 	}
@@ -135,7 +135,7 @@ func (s *shardLog) leaveClosed(ctx context.Context, row catalog.ChainRow) error 
 	if err != nil {
 		return errors.Join(closed, err)
 	}
-	s.log.Info("directory of an ended chain set aside", "chain", s.chain.String(), "to", to, "term", row.Term)
+	s.log.Info("quarantined the directory of a closed chain", "chain", s.chain.String(), "to", to, "term", row.Term)
 	// A crash here leaves it unjudged: the next start of any epoch judges it.
 	if err := s.at(StepSetAside); err != nil {
 		return errors.Join(closed, err)
@@ -152,7 +152,7 @@ func (s *shardLog) leaveHeld(ctx context.Context, row catalog.ChainRow, d decisi
 		if err != nil {
 			return errors.Join(held, err)
 		}
-		s.log.Warn("shard directory set aside", "chain", s.chain.String(), "writer", s.owner.String(), "to", to, "reason", s.whyLeftover(row))
+		s.log.Warn("shard directory quarantined", "chain", s.chain.String(), "writer", s.owner.String(), "to", to, "reason", s.whyLeftover(row))
 		if err := s.at(StepSetAside); err != nil {
 			return errors.Join(held, err)
 		}

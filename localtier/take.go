@@ -107,12 +107,12 @@ func (s *shardLog) fits(ctx context.Context, row catalog.ChainRow) (decision, er
 	local, st := s.wal.Sealed(), s.wal.State()
 	d := decide(row, s.owner, local, st)
 	if st.Segment != 0 && row.Owner == uuid.Nil {
-		return d, s.refuse(ErrLeftover, errors.New("the catalog says that nobody ever owned the chain"),
-			"is it this directory's catalog? If it is, move the directory aside to keep its rows, and start with an empty one")
+		return d, s.refuse(ErrLeftover, errors.New("the catalog has no record of an owner for the chain"),
+			"check that --catalog matches this directory; if it does, move the directory elsewhere to keep its rows, and start with an empty one")
 	}
 	// A term has one owner, so the second is as clear as the first.
 	if st.Segment != 0 && (st.Start.Term > row.Term || st.Start.Term == row.Term && row.Owner != s.owner) {
-		return d, s.refuse(ErrRolledBack, fmt.Errorf("local segments are of term %d of writer %s, the catalog says term %d of writer %s",
+		return d, s.refuse(ErrRolledBack, fmt.Errorf("local segments are of term %d of writer %s, the catalog records term %d of writer %s",
 			st.Start.Term, s.owner, row.Term, row.Owner), rolledBackNext)
 	}
 	return d, s.held(ctx, row, d)
@@ -135,7 +135,7 @@ func (s *shardLog) held(ctx context.Context, row catalog.ChainRow, d decision) e
 	}
 	cause := fmt.Errorf("writer %s (%s) until %s", row.Owner, row.Address, row.LeaseEnd.Format(time.RFC3339))
 	if row.Owner == s.owner {
-		cause = fmt.Errorf("%w; this directory bears that writer's name and does not continue the chain: an old copy?", cause)
+		cause = fmt.Errorf("%w; this directory has that writer's ID but does not continue the chain: is it an old copy?", cause)
 	}
 	return s.refuse(ErrHeld, cause, heldNext)
 }
@@ -168,8 +168,7 @@ func (s *shardLog) look(ctx context.Context) (catalog.ChainRow, error) {
 	return row, nil
 }
 
-const rolledBackNext = "no rows are taken, since positions already used would be used again: " +
-	"bring the catalog back to its newest state (a rebuild from the bucket comes with a later release)"
+const rolledBackNext = "appends are rejected to avoid reusing positions: restore the newest copy of the catalog (see docs/recovery.md)"
 
 // linksTo says whether local segments continue the chain at absorbed_end, and which
 // of them is the last absorbed one (0: none of them is).
@@ -202,11 +201,11 @@ func (s *shardLog) whyLeftover(row catalog.ChainRow) error {
 	if row.Owner != s.owner {
 		return fmt.Errorf("writer %s took the chain (term %d), this directory is writer %s", row.Owner, row.Term, s.owner)
 	}
-	return fmt.Errorf("the chain goes on after segment %s at seq %d, which no local segment does: an old copy of the directory", row.LastUUID, row.NextSeq)
+	return fmt.Errorf("the chain continues after segment %s at seq %d, but no local segment does: this is an old copy of the directory", row.LastUUID, row.NextSeq)
 }
 
 func (s *shardLog) refuse(kind, cause error, next string) error {
-	return &ShardError{Chain: s.chain, Dir: s.dir, Doing: "take the chain", Kind: kind, Err: cause, Next: next}
+	return &ShardError{Chain: s.chain, Dir: s.dir, Doing: "acquire the chain", Kind: kind, Err: cause, Next: next}
 }
 
 // movedOn says that the chain row changed, or may have, between a look and the

@@ -86,7 +86,7 @@ func (w *Writer) watchLoop(ctx context.Context) {
 		t, err := w.topology(ctx)
 		switch {
 		case err != nil && ctx.Err() == nil:
-			w.opts.Logger.Warn("the topology will be read again", "error", err)
+			w.opts.Logger.Warn("cannot read the topology; retrying", "error", err)
 		case err == nil && t.State != catalog.TopologyOpen:
 			w.finishEpoch(ctx, t.State)
 			return
@@ -154,7 +154,7 @@ func (s *shardLog) letEpochGo(ctx context.Context) {
 		defer cancel()
 		s.closeBy = s.leave(ctx, nil)
 	})
-	s.log.Info("chain given back at the end of its epoch", "chain", s.chain.String(), "error", s.closeBy)
+	s.log.Info("chain released at the end of its epoch", "chain", s.chain.String(), "error", s.closeBy)
 }
 
 // reconcileEnded sets aside, under dir, what chains of other epochs left that have ended
@@ -164,7 +164,7 @@ func reconcileEnded(ctx context.Context, o Options) {
 	fsys := o.fs()
 	names, err := fsys.ReadDir(o.Dir)
 	if err != nil {
-		o.Logger.Warn("directories of ended epochs cannot be looked for", "dir", o.Dir, "error", err)
+		o.Logger.Warn("cannot list directories of closed epochs", "dir", o.Dir, "error", err)
 		return
 	}
 	for _, name := range names {
@@ -173,7 +173,7 @@ func reconcileEnded(ctx context.Context, o Options) {
 			continue
 		}
 		if err := reconcileOne(ctx, o, chain); err != nil && !errors.Is(err, ErrChainClosed) {
-			o.Logger.Warn("directory of another epoch stays where it is", "dir", filepath.Join(o.Dir, name), "error", err)
+			o.Logger.Warn("leaving a directory of another epoch in place", "dir", filepath.Join(o.Dir, name), "error", err)
 		}
 	}
 	judgeOthers(ctx, o)
@@ -184,7 +184,7 @@ func reconcileEnded(ctx context.Context, o Options) {
 func judgeOthers(ctx context.Context, o Options) {
 	entries, err := aside(o.fs(), o.Dir)
 	if err != nil {
-		o.Logger.Warn("the quarantine cannot be looked through", "dir", o.Dir, "error", err)
+		o.Logger.Warn("cannot list the quarantine", "dir", o.Dir, "error", err)
 		return
 	}
 	done := make(map[segment.Chain]bool)
@@ -197,7 +197,7 @@ func judgeOthers(ctx context.Context, o Options) {
 		other := o
 		other.Topology.Epoch = q.Chain.Epoch
 		if err := newShard(other, absorb.Bucket{}, q.Chain.Shard).judgeAside(ctx); err != nil {
-			o.Logger.Warn("what lies in quarantine stays unjudged", "chain", q.Chain.String(), "error", err)
+			o.Logger.Warn("cannot compare quarantined rows with the log", "chain", q.Chain.String(), "error", err)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (s *shardLog) forgetUpload(id string) {
 		return
 	}
 	if err := s.fs().Remove(s.uploadPath(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.log.Warn("record of an ended upload stays", "chain", s.chain.String(), "error", err)
+		s.log.Warn("cannot delete the record of a finished upload", "chain", s.chain.String(), "error", err)
 	}
 }
 
@@ -58,12 +58,12 @@ func (s *shardLog) abortLeftovers(ctx context.Context) {
 	}
 	names, err := s.fs().ReadDir(filepath.Join(s.dir, uploadsDir))
 	if err != nil {
-		s.log.Warn("records of uploads cannot be listed", "chain", s.chain.String(), "error", err)
+		s.log.Warn("cannot list upload records", "chain", s.chain.String(), "error", err)
 		return
 	}
 	for _, name := range names {
 		if err := s.abortLeftover(ctx, filepath.Join(s.dir, uploadsDir, name)); err != nil {
-			s.log.Warn("an unfinished upload stays", "chain", s.chain.String(), "record", name, "error", err)
+			s.log.Warn("cannot abort an unfinished upload", "chain", s.chain.String(), "record", name, "error", err)
 		}
 	}
 }

@@ -39,12 +39,12 @@ func (s *shardLog) judge(ctx context.Context, seg wal.SealedSegment, at segment.
 	case errors.Is(err, objstore.ErrNotFound):
 		return s.fenced(errVanished.Error())
 	case err != nil:
-		return fmt.Errorf("look at the slot that stands at position %d: %w", at, err)
+		return fmt.Errorf("check the slot at position %d: %w", at, err)
 	}
 	if slot := found.Footer.Slot; slot.Term < row.LastTerm || s.neverBegan(row, slot) {
 		return s.void(ctx, overtaken(found, row, s.term))
 	}
-	return s.fenced(fmt.Sprintf("%v: segment %s of term %d, where %s of term %d was to go", taken, found.Footer.Slot.UUID, found.Footer.Slot.Term, seg.UUID, seg.Term))
+	return s.fenced(fmt.Sprintf("%v: segment %s of term %d, where %s of term %d was expected", taken, found.Footer.Slot.UUID, found.Footer.Slot.Term, seg.UUID, seg.Term))
 }
 
 // void absorbs what cannot be absorbed, as the chain's present owner.

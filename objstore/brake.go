@@ -96,7 +96,7 @@ func (s *Store) unbraked(ctx context.Context, op Op, key string) error {
 		if end, ok := ctx.Deadline(); d > left || ok && end.Sub(now) < d {
 			return &Error{
 				Op: string(op), Key: key, Kind: ErrUnavailable, RetryAfter: until.Sub(now), Throttled: true,
-				Err: errors.New("the store is overloaded, so that this was not sent: try again later, or send less at once"),
+				Err: errors.New("not sent because the store is overloaded: try again later, or reduce concurrency"),
 			}
 		}
 		if err := s.cfg.Sleep(ctx, d); err != nil {

@@ -86,22 +86,22 @@ func (c Config) withDefaults() Config {
 func (c Config) Validate() error {
 	var errs []error
 	if c.Attempts < 0 {
-		errs = append(errs, fmt.Errorf("attempts %d: give 1 or more", c.Attempts))
+		errs = append(errs, fmt.Errorf("attempts %d: must be 1 or more", c.Attempts))
 	}
 	if c.Backoff < 0 || c.Backoff > MaxBackoff {
-		errs = append(errs, fmt.Errorf("backoff %v: give 0 to %v", c.Backoff, MaxBackoff))
+		errs = append(errs, fmt.Errorf("backoff %v: must be 0 to %v", c.Backoff, MaxBackoff))
 	}
 	if c.CallTimeout < 0 {
-		errs = append(errs, fmt.Errorf("call timeout %v: give a positive one", c.CallTimeout))
+		errs = append(errs, fmt.Errorf("call timeout %v: must be positive", c.CallTimeout))
 	}
 	if c.TotalTimeout < c.CallTimeout {
-		errs = append(errs, fmt.Errorf("total timeout %v: give at least the call timeout, %v", c.TotalTimeout, c.CallTimeout))
+		errs = append(errs, fmt.Errorf("total timeout %v: must be at least the call timeout, %v", c.TotalTimeout, c.CallTimeout))
 	}
 	if c.PartSize < 0 || c.PartSize > maxPart {
-		errs = append(errs, fmt.Errorf("part size %d: give 1 to %d", c.PartSize, int64(maxPart)))
+		errs = append(errs, fmt.Errorf("part size %d: must be 1 to %d", c.PartSize, int64(maxPart)))
 	}
 	if c.Concurrency < 0 {
-		errs = append(errs, fmt.Errorf("concurrency %d: give 1 or more", c.Concurrency))
+		errs = append(errs, fmt.Errorf("concurrency %d: must be 1 or more", c.Concurrency))
 	}
 	if len(errs) == 0 {
 		return nil

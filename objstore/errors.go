@@ -12,7 +12,7 @@ var (
 	// ErrNotFound: the bucket answered that no object (or no upload) stands there.
 	ErrNotFound = errors.New("not found")
 	// ErrExists: a create-once write met an object that is not this call's own.
-	ErrExists = errors.New("exists already")
+	ErrExists = errors.New("already exists")
 	// ErrPrecondition: an If-Match did not hold.
 	ErrPrecondition = errors.New("precondition failed")
 	// ErrConflict: a concurrent operation was in the way (HTTP 409). It is not
@@ -30,7 +30,7 @@ var (
 	ErrRange = errors.New("range not satisfiable")
 	// ErrShort: a body ended before the promised number of bytes. Never a verdict
 	// about the object: read again.
-	ErrShort = errors.New("body cut short")
+	ErrShort = errors.New("body truncated")
 	// ErrInvalid: the request cannot be right (key, size, part number).
 	ErrInvalid = errors.New("invalid request")
 	// ErrUnsupported: the store cannot do this (see Capabilities).

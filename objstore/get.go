@@ -99,7 +99,7 @@ func (s *Store) ReadAll(ctx context.Context, key string, limit int64) ([]byte, I
 	var out []byte
 	f := fill{s: s, key: key, size: -1, plan: func(size int64) (int64, []byte, error) {
 		if size > limit {
-			return 0, nil, &Error{Op: "get", Key: key, Kind: ErrInvalid, Err: fmt.Errorf("%d bytes, the caller takes %d: read it by ranges", size, limit)}
+			return 0, nil, &Error{Op: "get", Key: key, Kind: ErrInvalid, Err: fmt.Errorf("%d bytes, the limit is %d: read it by ranges", size, limit)}
 		}
 		out = make([]byte, size)
 		return 0, out, nil
@@ -180,7 +180,7 @@ func (f *fill) once(ctx context.Context, r Range) (err error) {
 		return err
 	}
 	if want := f.off + int64(f.got); r.Offset >= 0 && r.Offset != want {
-		return f.short(fmt.Errorf("asked from %d, need from %d", r.Offset, want))
+		return f.short(fmt.Errorf("requested from %d, need from %d", r.Offset, want))
 	}
 	n, err := io.ReadFull(body, f.buf[f.got:])
 	f.got += n
@@ -207,7 +207,7 @@ func (f *fill) identify(ctx context.Context, info Info) error {
 			return err
 		}
 		if info.ETag != "" && info.ETag != head.ETag {
-			return f.short(errors.New("the object changed while its size was asked"))
+			return f.short(errors.New("the object changed while its size was being read"))
 		}
 		info.Size = head.Size
 	}
@@ -234,7 +234,7 @@ func (f *fill) drain(body io.Reader) error {
 	if n, _ := io.ReadFull(body, one[:]); n > 0 {
 		f.got = 0
 		return &Error{Op: "get", Key: f.key, Kind: ErrUnsupported, Err: errors.New(
-			"the store sent more than the range asked for: it ignores Range, run doctor on it")}
+			"the store sent more than the requested range: it ignores Range, run doctor on it")}
 	}
 	return nil
 }

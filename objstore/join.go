@@ -172,7 +172,7 @@ func (w *Writer) copyPart(number int, src CopySource) (Part, error) {
 		return Part{}, err
 	}
 	if part.Size != 0 && part.Size != src.Length {
-		return Part{}, &Error{Op: string(OpCopyPart), Key: w.key, Kind: ErrShort, Err: errors.New("the store copied another length than asked")}
+		return Part{}, &Error{Op: string(OpCopyPart), Key: w.key, Kind: ErrShort, Err: errors.New("the store copied a different length than requested")}
 	}
 	w.s.stats.bytesCopied.Add(src.Length)
 	return w.sane(part, number, src.Length)

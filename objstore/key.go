@@ -28,7 +28,7 @@ func badKey(key string) string {
 		return "empty"
 	}
 	if len(key) > maxKey {
-		return fmt.Sprintf("%d bytes, the most is %d", len(key), maxKey)
+		return fmt.Sprintf("%d bytes, the limit is %d", len(key), maxKey)
 	}
 	for part := range strings.SplitSeq(key, "/") {
 		switch {
@@ -37,7 +37,7 @@ func badKey(key string) string {
 		case part == "." || part == "..":
 			return "a dot segment"
 		case len(part) > maxSegment:
-			return fmt.Sprintf("a segment of %d bytes, the most is %d", len(part), maxSegment)
+			return fmt.Sprintf("a segment of %d bytes, the limit is %d", len(part), maxSegment)
 		}
 	}
 	return badBytes(key)

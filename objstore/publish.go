@@ -105,9 +105,9 @@ func (s *Store) readBack(ctx context.Context, p publication, cause, unknown erro
 	case err == nil && p.etag == "":
 		// Create-once: whatever stands came before every attempt of ours, or ours
 		// stood and was deleted, which never-reused keys rule out.
-		return Info{}, &Error{Op: string(p.op), Key: p.key, Kind: ErrExists, Err: errors.New("another writer's object stands there")}, true
+		return Info{}, &Error{Op: string(p.op), Key: p.key, Kind: ErrExists, Err: errors.New("another writer's object already exists")}, true
 	case err == nil:
-		return Info{}, p.verdict(&Error{Op: string(p.op), Key: p.key, Kind: ErrPrecondition, Err: errors.New("another write came first: read it and decide anew")}, unknown), true
+		return Info{}, p.verdict(&Error{Op: string(p.op), Key: p.key, Kind: ErrPrecondition, Err: errors.New("another write came first: read it and retry")}, unknown), true
 	case errors.Is(err, ErrNotFound) && errors.Is(cause, ErrAmbiguous):
 		return Info{}, nil, false
 	case errors.Is(err, ErrNotFound):

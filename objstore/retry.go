@@ -89,7 +89,7 @@ func again(op Op, err error) bool {
 }
 
 // errAsked ends a loop whose store asked for more time than the loop may take.
-var errAsked = errors.New("the store asks for a longer pause than a call may make")
+var errAsked = errors.New("the store's retry delay exceeds the call's time limit")
 
 // pause sleeps before attempt n+1: full jitter over a doubling window, so that
 // clients throttled together do not come back together, behind what the store asked

@@ -67,7 +67,7 @@ func (d *Deleter) Dry() bool { return d.dry }
 func (d *Deleter) Slots(ctx context.Context, class segment.Class, keys []string) ([]objstore.DeleteResult, error) {
 	for _, key := range keys {
 		if k, err := segment.ParseKey(key); err != nil || k.Kind != segment.KeySlot {
-			return nil, fmt.Errorf("%w: %s is no slot: nothing was deleted", objstore.ErrInvalid, key)
+			return nil, fmt.Errorf("%w: %s is not a slot: nothing was deleted", objstore.ErrInvalid, key)
 		}
 	}
 	return d.keys(ctx, class, keys)
@@ -78,7 +78,7 @@ func (d *Deleter) Slots(ctx context.Context, class segment.Class, keys []string)
 func (d *Deleter) TrimRecords(ctx context.Context, class segment.Class, keys []string) ([]objstore.DeleteResult, error) {
 	for _, key := range keys {
 		if k, err := segment.ParseKey(key); err != nil || k.Kind != segment.KeyTrim {
-			return nil, fmt.Errorf("%w: %s is no trim record: nothing was deleted", objstore.ErrInvalid, key)
+			return nil, fmt.Errorf("%w: %s is not a trim record: nothing was deleted", objstore.ErrInvalid, key)
 		}
 	}
 	return d.keys(ctx, class, keys)

@@ -216,17 +216,17 @@ func plan(now time.Time, s catalog.Settings, intent catalog.Intent, refs int) (O
 	grace := s.OrphanGrace.Deleting(now, catalog.DefaultOrphanGrace)
 	switch {
 	case intent.State == catalog.IntentBurned && lookDue(now, intent) > 0:
-		return TooYoung, "burned; its last look is not due"
+		return TooYoung, "tombstoned; its final check is not due"
 	case intent.State != catalog.IntentStanding:
 		return WouldJudge, "its intent is " + string(intent.State)
 	case refs > 0:
-		return IsNamed, "a ref names it"
+		return IsNamed, "a ref points to it"
 	case now.Before(intent.Announced.Add(grace)):
 		return TooYoung, "its intent is younger than the orphan grace"
 	case now.Before(intent.Deadline):
 		return TooYoung, "its job's deadline has not passed"
 	}
-	return WouldJudge, "nothing names it and its job is over"
+	return WouldJudge, "it is unreferenced and its job has ended"
 }
 
 // settled says whether key is one that this package may let die.

@@ -34,7 +34,7 @@ func look(ctx context.Context, store TailStore, key string) (Finding, error) {
 	case errors.Is(err, objstore.ErrCorrupt):
 		return Partial, nil // the store's own record of it does not validate
 	case err != nil && !errors.Is(err, objstore.ErrNotFound):
-		return "", fmt.Errorf("look at %s: %w", key, err)
+		return "", fmt.Errorf("check %s: %w", key, err)
 	case err == nil && info.Size < segment.TrailerBytes:
 		return Partial, nil
 	}
@@ -48,7 +48,7 @@ func look(ctx context.Context, store TailStore, key string) (Finding, error) {
 	case segment.IsStructural(err):
 		return Partial, nil
 	}
-	return "", fmt.Errorf("look at %s: %w", key, err)
+	return "", fmt.Errorf("check %s: %w", key, err)
 }
 
 // readTail reads and decodes the footer, to tell an object from an upload that

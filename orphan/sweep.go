@@ -137,7 +137,7 @@ func (s *Sweeper) seeUploads(ctx context.Context, store *objstore.Store, seen vi
 		k, err := segment.ParseKey(u.Key)
 		if err != nil {
 			r.Unknown++
-			r.found(Found{store.Name(), u.Key, 0, "an unfinished upload to a key of unknown shape"})
+			r.found(Found{store.Name(), u.Key, 0, "an unfinished upload to a key of unknown format"})
 			continue
 		}
 		_, err = s.cat.Intent(ctx, u.Key)
@@ -158,14 +158,14 @@ func (s *Sweeper) act(ctx context.Context, aborts []strayUpload, orphans []stray
 	var errs []error
 	for _, u := range aborts {
 		if s.del.Dry() {
-			s.del.WouldGo("", u.Key, "an unfinished upload older than the orphan grace that nothing names")
+			s.del.WouldGo("", u.Key, "an untracked unfinished upload older than the orphan grace")
 			continue
 		}
 		errs = append(errs, abortOne(ctx, u.store, u.Key, u.ID, &r.Aborts))
 	}
 	for _, o := range orphans {
 		if s.del.Dry() || !s.reclaim {
-			s.del.Stays(o.class, o.key, "nothing watches it: pass --sweep to reclaim it")
+			s.del.Stays(o.class, o.key, "not tracked by the catalog: pass --sweep to delete it")
 			continue
 		}
 		// Crash here: the rest is found by the next sweep.

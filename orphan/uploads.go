@@ -68,7 +68,7 @@ func abortUploads(ctx context.Context, store UploadStore, key string, recorded [
 	if len(left) == 0 && err == nil && len(errs) == 0 {
 		return a, nil
 	}
-	return a, errors.Join(append(errs, err, fmt.Errorf("%s: %d unfinished uploads stand after %d rounds of aborts: they are aborted again", key, len(left), abortRounds))...)
+	return a, errors.Join(append(errs, err, fmt.Errorf("%s: %d unfinished uploads remain after %d rounds of aborts; will retry", key, len(left), abortRounds))...)
 }
 
 // uploadsOf lists the uploads of exactly this key (K38: a prefix matches others).

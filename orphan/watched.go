@@ -22,7 +22,7 @@ func (s *Sweeper) seeKeys(ctx context.Context, store *objstore.Store, class segm
 		k, perr := segment.ParseKey(info.Key)
 		if perr != nil {
 			r.Unknown++
-			r.found(Found{store.Name(), info.Key, info.Size, "a key of unknown shape: not ours to touch"})
+			r.found(Found{store.Name(), info.Key, info.Size, "not a Strandline key: it is never modified or deleted"})
 			continue
 		}
 		reason, err := s.unwatched(ctx, k, info, seen)
@@ -68,7 +68,7 @@ func (s *Sweeper) unwatched(ctx context.Context, k segment.Key, info objstore.In
 		if info.Modified.After(seen.old) {
 			return "", nil // one may be at work
 		}
-		return "left by a doctor that was stopped: the next strandline doctor takes it along", nil
+		return "left by an interrupted doctor run: the next strandline doctor deletes it", nil
 	}
 	if info.Modified.After(seen.old) {
 		return "", nil
@@ -77,7 +77,7 @@ func (s *Sweeper) unwatched(ctx context.Context, k segment.Key, info objstore.In
 	if err != nil || watched {
 		return "", err
 	}
-	return "neither a ref, an intent nor a marker names it", nil
+	return "it has no ref, intent or marker", nil
 }
 
 // watched asks in the order of an object's life: intent, ref, marker, burned

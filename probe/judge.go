@@ -47,7 +47,7 @@ func judge(key string, footer *segment.Footer, refs []catalog.LiveRef, gcLeast i
 	}
 	// A live ref that meets no chunk names bytes that are not there.
 	if j := slices.Index(met, false); j >= 0 && !dead(&refs[j]) {
-		return "", t, &DamageError{Key: key, Reason: fmt.Sprintf("a ref of stream %q, rows %v to %v, meets no chunk of its footer", refs[j].Stream, refs[j].FirstPos(), refs[j].LastPos())}
+		return "", t, &DamageError{Key: key, Reason: fmt.Sprintf("a ref of stream %q, rows %v to %v, matches no chunk of its footer", refs[j].Stream, refs[j].FirstPos(), refs[j].LastPos())}
 	}
 	return t.verdict(gcLeast), t, nil
 }
@@ -108,7 +108,7 @@ func checkRefs(key string, kind segment.ObjectKind, class segment.Class, refs []
 		r := &refs[i]
 		switch {
 		case r.Key != key:
-			return &RefsError{Key: key, Err: fmt.Errorf("the catalog answered with a ref of %s", r.Key)}
+			return &RefsError{Key: key, Err: fmt.Errorf("the catalog returned a ref of %s", r.Key)}
 		case r.Kind != want:
 			return &RefsError{Key: key, Err: fmt.Errorf("a ref of kind %q names it, want %q: does a newer version run on this catalog?", r.Kind, want)}
 		case r.Class != class:

@@ -31,7 +31,7 @@ func (r *Reaper) bury(ctx context.Context, m catalog.Marker) (Outcome, error) {
 	case !errors.Is(err, catalog.ErrNotFound):
 		return "", fmt.Errorf("bury %s: %w", m.ID, err)
 	}
-	if err := r.cat.Audit(ctx, "gone", m.ID, "no object stands there and no delete of ours explains it; no ref names it"); err != nil {
+	if err := r.cat.Audit(ctx, "gone", m.ID, "an unreferenced object is missing, but Strandline did not delete it"); err != nil {
 		return "", err
 	}
 	return GoneAlone, r.cat.Resolve(ctx, m.MarkerRef)

@@ -93,7 +93,7 @@ func readJournal(ctx context.Context, store *objstore.Store, chain segment.Chain
 		}
 		rec, err := segment.DecodeTrim(body)
 		if err == nil && (rec.N != k.N || rec.Chain() != chain) {
-			err = &segment.CorruptionError{File: info.Key, Reason: fmt.Sprintf("it says that it is record %d of chain %s", rec.N, rec.Chain())}
+			err = &segment.CorruptionError{File: info.Key, Reason: fmt.Sprintf("it identifies itself as record %d of chain %s", rec.N, rec.Chain())}
 		}
 		if err != nil {
 			return nil, segment.InFile(err, info.Key, 0)

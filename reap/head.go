@@ -107,7 +107,7 @@ func writeHead(ctx context.Context, store HeadStore, cat HeadCatalog, chain segm
 		}
 		last = err
 	}
-	return time.Time{}, fmt.Errorf("write head of %s, %d times in vain: %w", chain, headTries, last)
+	return time.Time{}, fmt.Errorf("write head of %s failed %d times: %w", chain, headTries, last)
 }
 
 // putHead replaces the head whose ETag was read, or creates it.

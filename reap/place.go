@@ -37,7 +37,7 @@ func placeOf(ctx context.Context, cat topologies, classes objstore.Classes, chai
 		return place{}, err
 	}
 	if n := len(top.Buckets); n > 0 && n != len(set) {
-		return place{}, fmt.Errorf("%w: epoch %d was made with %d buckets of class %s, %d are configured: give --store %s all of them",
+		return place{}, fmt.Errorf("%w: epoch %d was made with %d buckets of class %s, %d are configured: list all of them in --store %s",
 			objstore.ErrInvalid, chain.Epoch, n, top.Class, len(set), top.Class)
 	}
 	return place{chain: chain, class: top.Class, set: set}, nil

@@ -19,13 +19,13 @@ const (
 func planReap(v probe.Verdict, confirmed bool) (action, string) {
 	switch {
 	case v == probe.Gone:
-		return doBury, "no object stands there"
+		return doBury, "the object does not exist"
 	case v == probe.Reapable && confirmed:
-		return doCondemn, "all dead, and was a grace ago"
+		return doCondemn, "it has had no live rows for a full grace period"
 	case v == probe.Reapable:
-		return doConfirm, "all dead; seen so for the first time, a grace has to pass"
+		return doConfirm, "it has no live rows; its grace period starts now"
 	case v == probe.GCWorthy:
-		return doGC, "live spans stand; enough is dead for a rewrite"
+		return doGC, "it has live rows, and enough dead ones for a rewrite"
 	}
-	return doResolve, "live spans stand"
+	return doResolve, "it has live rows"
 }

@@ -39,9 +39,9 @@ func planTrim(p catalog.TrimPlan) (right slotRight, why string, err error) {
 	c := &p.Chain
 	switch {
 	case c.Condemned == c.Trimmed:
-		return slotRight{}, "none is condemned", nil
+		return slotRight{}, "no slot is marked for deletion", nil
 	case !p.Due:
-		return slotRight{}, "condemned at " + c.CondemnedAt.UTC().Format("15:04:05.000") + ", its grace runs", nil
+		return slotRight{}, "marked for deletion at " + c.CondemnedAt.UTC().Format("15:04:05.000") + ", waiting for its grace period", nil
 	case len(p.Named) > 0:
 		return slotRight{}, "", &NamedError{Ref: p.Named[0]}
 	case len(p.Slots) == 0:

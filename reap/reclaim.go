@@ -192,7 +192,7 @@ func (r *Reclaimer) dryRun(ctx context.Context, at place, rep *ReclaimReport) er
 	for i := range refs {
 		if ref := &refs[i]; ref.Key != "" && !seen[ref.Key] {
 			seen[ref.Key] = true
-			r.del.Stays(ref.Class, ref.Key, fmt.Sprintf("its refs up to seq %d are retired first; then a grace has to pass", rep.Watermark))
+			r.del.Stays(ref.Class, ref.Key, fmt.Sprintf("its refs up to seq %d must be removed first, followed by a grace period", rep.Watermark))
 		}
 	}
 	return nil

@@ -82,7 +82,7 @@ func (r *Reaper) recheck(ctx context.Context, sp *spool) ([]orphan.Right, map[st
 			continue
 		}
 		res.Outcome = Dropped
-		res.Err = &probe.DamageError{Key: right.Key(), Reason: fmt.Sprintf("condemned, yet a ref of stream %q names it: it is kept", refs[0].Stream)}
+		res.Err = &probe.DamageError{Key: right.Key(), Reason: fmt.Sprintf("marked for deletion, but kept because stream %q still references it", refs[0].Stream)}
 		if err := r.cat.Audit(ctx, "damage", right.Key(), res.Err.Error()); err != nil {
 			res.Err = errors.Join(res.Err, err)
 		}

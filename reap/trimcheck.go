@@ -238,7 +238,7 @@ func (t *Trimmer) dryRun(ctx context.Context, at place) (TrimReport, error) {
 		t.del.Stays(at.class, segment.SlotKey(at.chain, plan.Chain.Trimmed), why)
 	}
 	for _, key := range right.keys() {
-		t.del.WouldGo(at.class, key, "condemned a grace ago")
+		t.del.WouldGo(at.class, key, "marked for deletion, and its grace period has passed")
 	}
 	return r, nil
 }

@@ -28,7 +28,7 @@ func (r *reader) fail(format string, args ...any) {
 // take returns the next n bytes, aliasing the input, or nil after an error.
 func (r *reader) take(n uint64) []byte {
 	if n > uint64(len(r.b)) {
-		r.fail("ends early: %d more bytes wanted, %d left", n, len(r.b))
+		r.fail("ends early: %d more bytes expected, %d left", n, len(r.b))
 		return nil
 	}
 	p := r.b[:n:n]

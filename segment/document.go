@@ -36,7 +36,7 @@ func encodeDocument(v any) ([]byte, error) {
 func decodeDocument(b []byte, v any, what string, version int) error {
 	n := len(b) - digestTail
 	if n < 1 || string(b[n:n+len(digestField)]) != digestField || !bytes.HasSuffix(b, []byte("\"}\n")) {
-		return corrupt(0, "%s: %d bytes are no document that ends in its digest", what, len(b))
+		return corrupt(0, "%s: %d bytes do not form a document ending in its digest", what, len(b))
 	}
 	body := append(bytes.Clone(b[:n]), '}')
 	digest := string(b[n+len(digestField) : n+len(digestField)+16])

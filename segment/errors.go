@@ -16,7 +16,7 @@ var (
 	ErrShortObject = errors.New("object shorter than a trailer")
 	// ErrTailRead: a read of an object's last bytes gave other bytes than were asked
 	// for. It says nothing about the object; the read may be made again.
-	ErrTailRead = errors.New("read of an object's tail went wrong")
+	ErrTailRead = errors.New("invalid read of an object's tail")
 	// ErrTooLarge: beyond a limit of limits.go; nothing was encoded.
 	ErrTooLarge = errors.New("too large")
 	// ErrName: a stream, consumer or producer name that is refused.
@@ -24,7 +24,7 @@ var (
 	// ErrVersion: a format version that this build does not know.
 	ErrVersion = errors.New("unknown format version")
 	// ErrUnknownKey: a key of no shape that this build writes. Reported, never touched.
-	ErrUnknownKey = errors.New("key of unknown shape")
+	ErrUnknownKey = errors.New("key of unknown format")
 	// ErrInvalid: a value that the format cannot hold, found before encoding. A
 	// mistake of the caller.
 	ErrInvalid = errors.New("invalid value")
@@ -57,7 +57,7 @@ func (e *CorruptionError) Error() string {
 	if e.Err != nil {
 		fmt.Fprintf(&b, ": %v", e.Err)
 	}
-	b.WriteString("; nothing was changed: look at it with `strandline inspect`, then restore these bytes from a good copy")
+	b.WriteString("; nothing was changed: examine it with `strandline inspect`, then restore these bytes from a good copy")
 	return b.String()
 }
 

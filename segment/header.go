@@ -24,16 +24,16 @@ func AppendHeader(dst []byte, u UUID) []byte {
 // ParseHeader reads the first 24 bytes of b.
 func ParseHeader(b []byte) (Header, error) {
 	if len(b) < HeaderBytes {
-		return Header{}, corrupt(0, "segment header is %d bytes, %d wanted", len(b), HeaderBytes)
+		return Header{}, corrupt(0, "segment header is %d bytes, %d expected", len(b), HeaderBytes)
 	}
 	if string(b[:4]) != segmentMagic {
-		return Header{}, corrupt(0, "segment magic is %q, %q wanted", b[:4], segmentMagic)
+		return Header{}, corrupt(0, "segment magic is %q, %q expected", b[:4], segmentMagic)
 	}
 	if v := le.Uint16(b[4:]); v != segmentVersion {
 		return Header{}, badVersion(4, "segment", uint64(v), segmentVersion)
 	}
 	if f := le.Uint16(b[6:]); f != 0 {
-		return Header{}, corrupt(6, "segment header flags are %#x, 0 wanted", f)
+		return Header{}, corrupt(6, "segment header flags are %#x, 0 expected", f)
 	}
 	return Header{UUID: UUID(b[8:24])}, nil
 }

@@ -61,7 +61,7 @@ func ParseMeta(meta map[string]string) (SlotMeta, error) {
 func parseLength(s string) (int64, error) {
 	n, err := strconv.ParseInt(s, 10, 64)
 	if err == nil && (n < 0 || strconv.FormatInt(n, 10) != s) {
-		err = fmt.Errorf("%q is no plain decimal number", s)
+		err = fmt.Errorf("%q is not a plain decimal number", s)
 	}
 	return n, err
 }

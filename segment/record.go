@@ -91,10 +91,10 @@ func EncodeStamp(s Stamp) ([]byte, error) {
 // DecodeStamp reads meta/strandline.
 func DecodeStamp(b []byte) (Stamp, error) {
 	var s Stamp
-	if err := decodeDocument(b, &s, "bucket stamp", stampVersion); err != nil {
+	if err := decodeDocument(b, &s, "bucket deployment ID object", stampVersion); err != nil {
 		return Stamp{}, err
 	}
-	return s, checkDocument("bucket stamp", s.check())
+	return s, checkDocument("bucket deployment ID object", s.check())
 }
 
 // TopologyRecord is an epoch as it was created: its constants, and the state it
@@ -175,7 +175,7 @@ func (t *TrimRecord) check() error {
 			return errors.Join(ErrInvalid, err)
 		}
 		if i > 0 && t.Streams[i-1].Name >= s.Name {
-			return invalid("stream %q stands after %q", s.Name, t.Streams[i-1].Name)
+			return invalid("stream %q is listed after %q", s.Name, t.Streams[i-1].Name)
 		}
 	}
 	return nil

@@ -23,7 +23,7 @@ type Tail struct {
 func JudgeTail(r io.ReaderAt, size int64, u UUID, end, known int64) (Tail, error) {
 	t := Tail{End: end, Cut: max(0, size-end)}
 	if known > end {
-		e := corrupt(end, "no valid frame, yet index.json knows this segment to be %d bytes long", known)
+		e := corrupt(end, "no valid frame, but index.json records this segment as %d bytes long", known)
 		e.UUID = u
 		return t, e
 	}
@@ -80,7 +80,7 @@ func judgeEnd(r io.ReaderAt, size int64, u UUID, end int64) (ours bool, frame in
 	f, invalid := perr.(*InvalidFrameError) //nolint:errorlint // ParseFrame gives nothing else
 	switch {
 	case !invalid:
-		return true, 0, placed(corrupt(0, "a valid frame stands where the log was said to end"), u, 0, end)
+		return true, 0, placed(corrupt(0, "a valid frame follows the recorded end of the log"), u, 0, end)
 	case f.Fault.Written():
 		// The header's CRC is right: this was written so, by a newer build or by a
 		// fault in one. It is no torn write, and cutting it would lose it.

@@ -93,7 +93,7 @@ func (r *restorer) measureChunk(i int) error {
 	c := &r.f.Chunks[i]
 	return r.eachFrame(i, func(ord uint32, frame []byte) error {
 		if int64(ord) >= int64(len(r.ends)) || r.ends[ord] != 0 {
-			return c.corrupt(nil, "frame %d of %d stands twice or not at all", ord, len(r.ends))
+			return c.corrupt(nil, "frame %d of %d is duplicated or missing", ord, len(r.ends))
 		}
 		r.ends[ord] = uint32(len(frame))
 		return nil
@@ -192,7 +192,7 @@ func (r *restorer) prove(w io.ReaderAt) error {
 		return unsealed(err, s)
 	}
 	if s.Sealed() == nil || s.Digest() != want.Digest || s.UUID() != want.UUID {
-		return placed(corrupt(0, "restored segment %s has digest %016x (sealed: %t), %016x of %s wanted",
+		return placed(corrupt(0, "restored segment %s has digest %016x (sealed: %t), %016x of %s expected",
 			s.UUID(), s.Digest(), s.Sealed() != nil, want.Digest, want.UUID), want.UUID, want.ID, 0)
 	}
 	return nil

@@ -30,7 +30,7 @@ func (t Token) Pos() Pos { return Pos{t.Epoch, t.Seq} }
 // compared and stored as text must not have two.
 func ParseToken(s string) (Token, error) {
 	bad := func() (Token, error) {
-		return Token{}, fmt.Errorf("%w: position %q is no token: give e<epoch>.t<term>.<seq> in decimal, e.g. e1.t3.4711, as it was handed out", ErrInvalid, s)
+		return Token{}, fmt.Errorf("%w: position %q is not a token: expected e<epoch>.t<term>.<seq> in decimal, such as e1.t3.4711", ErrInvalid, s)
 	}
 	epoch, rest, ok := strings.Cut(s, ".t")
 	if !ok || !strings.HasPrefix(epoch, "e") {

@@ -50,16 +50,16 @@ func ParseTrailer(b []byte, objectLen int64) (Trailer, error) {
 	b = b[len(b)-TrailerBytes:]
 	at := objectLen - TrailerBytes
 	if string(b[44:48]) != trailerMagic {
-		return Trailer{}, corrupt(at+44, "object magic is %q, %q wanted", b[44:48], trailerMagic)
+		return Trailer{}, corrupt(at+44, "object magic is %q, %q expected", b[44:48], trailerMagic)
 	}
 	if v := le.Uint16(b[40:]); v != trailerVersion {
 		return Trailer{}, badVersion(at+40, "object", uint64(v), trailerVersion)
 	}
 	if f := le.Uint16(b[42:]); f != 0 {
-		return Trailer{}, corrupt(at+42, "trailer flags are %#x, 0 wanted", f)
+		return Trailer{}, corrupt(at+42, "trailer flags are %#x, 0 expected", f)
 	}
 	if v := le.Uint64(b[32:]); v != 0 {
-		return Trailer{}, corrupt(at+32, "reserved field is %#x, 0 wanted", v)
+		return Trailer{}, corrupt(at+32, "reserved field is %#x, 0 expected", v)
 	}
 	t := Trailer{
 		FooterOffset: int64(le.Uint64(b)),
@@ -69,7 +69,7 @@ func ParseTrailer(b []byte, objectLen int64) (Trailer, error) {
 		FooterSum:    le.Uint64(b[24:]),
 	}
 	if t.ObjectLen != objectLen || t.FooterOffset < 0 || t.FooterOffset != at-int64(t.FooterLen) {
-		return Trailer{}, corrupt(at, "trailer says footer of %d bytes at %d in an object of %d bytes, which has %d",
+		return Trailer{}, corrupt(at, "trailer records footer of %d bytes at %d in an object of %d bytes, which has %d",
 			t.FooterLen, t.FooterOffset, t.ObjectLen, objectLen)
 	}
 	return t, nil

@@ -114,7 +114,7 @@ func decompress(dst, stored []byte, want int64) ([]byte, error) {
 		return nil, fmt.Errorf("zstd header: %w", err)
 	}
 	if h.Skippable || !h.HasFCS || h.FrameContentSize != uint64(want) {
-		return nil, fmt.Errorf("zstd frame says %d bytes (given: %t), the chunk table %d", h.FrameContentSize, h.HasFCS, want)
+		return nil, fmt.Errorf("zstd frame records %d bytes (given: %t), the chunk table %d", h.FrameContentSize, h.HasFCS, want)
 	}
 	if want > int64(len(stored)/zstdBlockMin)*zstdBlockMax {
 		return nil, fmt.Errorf("%d stored bytes cannot hold %d", len(stored), want)
@@ -129,7 +129,7 @@ func decompress(dst, stored []byte, want int64) ([]byte, error) {
 		return nil, fmt.Errorf("zstd: %w", err)
 	}
 	if int64(len(raw)) != want {
-		return nil, fmt.Errorf("zstd gave %d bytes, the chunk table says %d", len(raw), want)
+		return nil, fmt.Errorf("zstd gave %d bytes, the chunk table records %d", len(raw), want)
 	}
 	return raw, nil
 }

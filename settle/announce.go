@@ -17,7 +17,7 @@ var (
 	// holder's. The job derives the next revision.
 	errKeyRefused = errors.New("key refused")
 	// errDeadline: half the orphan grace has passed since the job announced itself.
-	errDeadline = errors.New("the job's deadline has passed: it gives up, and starts anew later; if it never gets done, raise --budget-bytes, or the orphan grace: half of it is the deadline")
+	errDeadline = errors.New("the job passed its deadline and will be retried; if this persists, raise --budget-bytes or the orphan grace (the deadline is half of it)")
 )
 
 // announced is a job whose intent stands under its nonce.
@@ -99,7 +99,7 @@ func (m *mover) drop(ctx context.Context, a *announced) {
 			return
 		}
 		if err := m.Catalog.DropUpload(ctx, a.key, a.nonce, id); err != nil {
-			m.Logger.Debug("an upload stays on its intent for the judge", "key", a.key, "upload", id, "error", err)
+			m.Logger.Debug("leaving an unfinished upload for orphan cleanup", "key", a.key, "upload", id, "error", err)
 		}
 	}
 }

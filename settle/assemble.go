@@ -57,7 +57,7 @@ func (m *mover) assemble(ctx context.Context, a *announced) (*assembled, error) 
 // giveUp aborts an upload; its error is told and changes no verdict.
 func giveUp(w *objstore.Writer, err error) error {
 	if aerr := w.Abort(); aerr != nil {
-		return fmt.Errorf("%w (its upload stands for the judge: %s)", err, aerr.Error())
+		return fmt.Errorf("%w (its upload is left for orphan cleanup: %s)", err, aerr.Error())
 	}
 	return err
 }

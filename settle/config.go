@@ -124,16 +124,16 @@ func (c Config) Validate() error {
 		}
 	}
 	refuse(c.StreamObjectMin < 0 || c.StreamObjectMin > segment.ChunkRawMax,
-		"stream-object-min %d: give 1 to %d (a pack's member is encoded in memory)", c.StreamObjectMin, int64(segment.ChunkRawMax))
-	refuse(c.BatchMax < 0, "batch-max %d: give a positive number of bytes", c.BatchMax)
-	refuse(c.TailTarget < 0, "tail-target %d: give a positive number of bytes", c.TailTarget)
-	refuse(c.PackFan < 0 || c.PackFan == 1 || c.PackFan > maxPackFan, "pack-fan %d: give 2 to %d", c.PackFan, maxPackFan)
-	refuse(c.Lease < 0 || c.Lease > 0 && c.Lease < time.Second, "lease %v: give 1s or more", c.Lease)
+		"stream-object-min %d: must be 1 to %d (a pack's member is encoded in memory)", c.StreamObjectMin, int64(segment.ChunkRawMax))
+	refuse(c.BatchMax < 0, "batch-max %d: must be a positive number of bytes", c.BatchMax)
+	refuse(c.TailTarget < 0, "tail-target %d: must be a positive number of bytes", c.TailTarget)
+	refuse(c.PackFan < 0 || c.PackFan == 1 || c.PackFan > maxPackFan, "pack-fan %d: must be 2 to %d", c.PackFan, maxPackFan)
+	refuse(c.Lease < 0 || c.Lease > 0 && c.Lease < time.Second, "lease %v: must be 1s or more", c.Lease)
 	refuse(c.Backoff < 0 || c.BackoffMax < 0 || c.BackoffMax > 0 && c.BackoffMax < c.Backoff,
-		"back-off %v up to %v: give positive, ascending ones", c.Backoff, c.BackoffMax)
-	refuse(c.FetchBytes < 0 || c.WorkBytes < 0, "fetch %d and work %d bytes: give positive numbers", c.FetchBytes, c.WorkBytes)
+		"back-off %v up to %v: must be positive and ascending", c.Backoff, c.BackoffMax)
+	refuse(c.FetchBytes < 0 || c.WorkBytes < 0, "fetch %d and work %d bytes: must be positive", c.FetchBytes, c.WorkBytes)
 	refuse(c.Workers < 0 || c.Outputs < 0 || c.Fetches < 0,
-		"workers %d, outputs %d, fetches %d: give 1 or more", c.Workers, c.Outputs, c.Fetches)
+		"workers %d, outputs %d, fetches %d: must be 1 or more", c.Workers, c.Outputs, c.Fetches)
 	refuse(len(c.Writer) > segment.MaxWriterVersion, "writer version of %d bytes: at most %d", len(c.Writer), segment.MaxWriterVersion)
 	return errors.Join(errs...)
 }

@@ -156,7 +156,7 @@ func (m *mover) holds(ctx context.Context, key string, chunks []segment.Chunk, f
 		}
 		stored, _, err := m.dest.ReadRange(ctx, key, c.Offset, c.Stored)
 		if err != nil {
-			return sum, fmt.Errorf("read what stands at %s: %w", key, err)
+			return sum, fmt.Errorf("read the object at %s: %w", key, err)
 		}
 		raw, err := segment.DecodeChunk(c, stored)
 		if err != nil {

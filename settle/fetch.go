@@ -206,7 +206,7 @@ func (o *object) prove(f *fetched, b []byte, where string) error {
 		}
 		if got := xxhash.Sum64(b[p.off-f.off:][:p.n]); got != p.sum {
 			return segment.InFile(&segment.CorruptionError{
-				Offset: p.off, Reason: fmt.Sprintf("stored bytes in %s have digest %016x, %016x wanted", where, got, p.sum),
+				Offset: p.off, Reason: fmt.Sprintf("stored bytes in %s have digest %016x, %016x expected", where, got, p.sum),
 			}, o.key, 0)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // errLeaseLost ends a pass: another settler works on this chain, or serves this marker.
-var errLeaseLost = errors.New("the lease of this duty is another's: leave it to that one")
+var errLeaseLost = errors.New("another auditor holds this job's lease")
 
 // lease is the one lease of a duty on a chain or a marker, renewed while a batch is under
 // way. A stalled process loses it; what it does afterwards the commits refuse.

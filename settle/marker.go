@@ -98,7 +98,7 @@ func (s *Settler) pay(ctx context.Context, m catalog.Marker, lease *lease) (Repo
 	if err != nil {
 		return rep, err
 	}
-	s.Logger.Info("served a marker", "duty", string(m.Duty), "id", m.ID, "rows", rep.Rows, "outputs", rep.Outputs,
+	s.Logger.Info("rewrite task completed", "duty", string(m.Duty), "id", m.ID, "rows", rep.Rows, "outputs", rep.Outputs,
 		"through", rep.Through, "server_side", rep.ServerSide, "members_failed", len(rep.Failures))
 	if len(rep.Failures) > 0 {
 		return rep, nil // it stands, with the reason that its caller gives it

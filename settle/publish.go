@@ -10,7 +10,7 @@ import (
 )
 
 // errJudged: the upload is gone and no object stands at the key.
-var errJudged = errors.New("the orphan judge took this job's upload: it gives up")
+var errJudged = errors.New("job cancelled: orphan cleanup aborted its upload")
 
 // durable is what stands at the job's key.
 type durable struct {
@@ -55,12 +55,12 @@ func (m *mover) publish(ctx context.Context, a *announced, o *outcome) (*durable
 func (m *mover) winner(ctx context.Context, a *announced, b *assembled, cause error) (*durable, error) {
 	f, info, err := readTail(ctx, m.dest, a.key)
 	if err != nil {
-		err = fmt.Errorf("publish %s: %w; reading what stands there: %w", a.key, cause, err)
+		err = fmt.Errorf("publish %s: %w; reading it back: %w", a.key, cause, err)
 		m.note(ctx, a.key, err)
 		return nil, err
 	}
 	if f.Kind != a.job.kind {
-		err := &segment.CorruptionError{File: a.key, Reason: fmt.Sprintf("a %s object stands where a %s was to be", f.Kind, a.job.kind)}
+		err := &segment.CorruptionError{File: a.key, Reason: fmt.Sprintf("found a %s object, expected a %s", f.Kind, a.job.kind)}
 		m.note(ctx, a.key, err)
 		return nil, err
 	}

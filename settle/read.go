@@ -231,6 +231,6 @@ func sameRows(r *catalog.Ref, t *segment.Tally) error {
 		return nil
 	}
 	return &segment.CorruptionError{Offset: r.Offset, Reason: fmt.Sprintf(
-		"stream %q: %d rows %d to %d with sum %016x, the ref says %d rows %d to %d with sum %016x",
+		"stream %q: %d rows %d to %d with sum %016x, the ref records %d rows %d to %d with sum %016x",
 		r.Stream, t.Rows, t.First, t.Last, t.RowSum, r.Rows, r.First, r.Last, r.RowSum)}
 }

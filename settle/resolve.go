@@ -41,7 +41,7 @@ func (s *Settler) resolve(ctx context.Context, chain segment.Chain, slots []cata
 }
 
 // errWalk is why a slot without live rows waits.
-var errWalk = errors.New("its last refs are dead and wait for the walk of a trim or teardown")
+var errWalk = errors.New("its remaining refs are deleted and waiting for teardown")
 
 // causes gives the first reason why a slot, by key, still owes its settle.
 func causes(outs []*outcome) map[string]error {
@@ -69,7 +69,7 @@ func (s *Settler) postpone(ctx context.Context, slots []catalog.StandingSlot, ca
 			return context.Cause(ctx)
 		}
 		in := objstore.Backoff(slot.Marker.Attempts, s.cfg.Backoff, s.cfg.BackoffMax, why)
-		s.Logger.Warn("a slot's settle is put off", "chain", catalog.ChainID(slot.Chain), "segment", uint64(slot.ID), "in", in, "cause", why)
+		s.Logger.Warn("compaction of a slot was postponed", "chain", catalog.ChainID(slot.Chain), "segment", uint64(slot.ID), "in", in, "cause", why)
 		err := s.Catalog.Postpone(ctx, slot.Marker.MarkerRef, in, cut(why.Error()))
 		switch {
 		case err == nil, errors.Is(err, catalog.ErrConflict), errors.Is(err, catalog.ErrNotFound):
@@ -77,7 +77,7 @@ func (s *Settler) postpone(ctx context.Context, slots []catalog.StandingSlot, ca
 		case errors.Is(err, catalog.ErrAmbiguous):
 			// Put off or due: either way it is looked at again.
 		default:
-			return fmt.Errorf("put off slot %d: %w", slot.ID, err)
+			return fmt.Errorf("postpone slot %d: %w", slot.ID, err)
 		}
 	}
 	return nil

@@ -90,7 +90,7 @@ func New(d Deps, cfg Config) (*Settler, error) {
 		return nil, err
 	}
 	if d.Catalog == nil || d.Clock == nil || d.Logger == nil || d.NewNonce == nil || d.NewUUID == nil {
-		return nil, errors.New("settle: Deps has a nil field: give all of them")
+		return nil, errors.New("settle: all Deps fields are required")
 	}
 	if _, err := d.Classes.Set(string(segment.ClassStandard)); err != nil {
 		return nil, fmt.Errorf("settle: outputs are of class %s: %w", segment.ClassStandard, err)
@@ -186,7 +186,7 @@ func (s *Settler) batch(ctx context.Context, chain segment.Chain, lease *lease) 
 	if err != nil {
 		return rep, fmt.Errorf("settle %s: %w", chain, err)
 	}
-	s.Logger.Info("settled a batch", "chain", chain.String(), "slots", rep.Slots, "resolved", rep.Resolved,
+	s.Logger.Info("compacted a batch", "chain", chain.String(), "slots", rep.Slots, "resolved", rep.Resolved,
 		"rows", rep.Rows, "raw_bytes", rep.RawBytes, "stored_bytes", rep.StoredBytes, "outputs", rep.Outputs,
 		"members_failed", len(rep.Failures))
 	return rep, nil

@@ -41,7 +41,7 @@ func (s *Settler) owedTail(ctx context.Context, id string, o order) (debt, error
 		return debt{idle: IdleTail}, nil
 	}
 	if err != nil {
-		return debt{}, fmt.Errorf("read the refs behind it: %w", err)
+		return debt{}, fmt.Errorf("read the following refs: %w", err)
 	}
 	return planTail(id, plan.Refs, first.LiveFrom, o), nil
 }

@@ -13,7 +13,7 @@ import (
 func (t *tx) row(c segment.Chain) (catalog.ChainRow, error) {
 	r, ok := t.chain.get(c)
 	if !ok {
-		return catalog.ChainRow{}, fmt.Errorf("%w: chain %s; its topology makes it", catalog.ErrNotFound, c)
+		return catalog.ChainRow{}, fmt.Errorf("%w: chain %s; create its topology first", catalog.ErrNotFound, c)
 	}
 	return copyChain(r), catalog.CheckCursors(r)
 }

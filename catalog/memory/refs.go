@@ -28,7 +28,7 @@ func (t *tx) live(r *catalog.Ref) (catalog.LiveRef, error) {
 	s, ok := t.stream.get(r.StreamID)
 	row, okChain := t.chain.get(r.Chain)
 	if !ok || !okChain || r.Kind == "" {
-		return catalog.LiveRef{}, fmt.Errorf("%w: ref %s of stream %d names no object, stream or chain that stands; run fsck", catalog.ErrCorrupt, r.FirstPos(), r.StreamID)
+		return catalog.LiveRef{}, fmt.Errorf("%w: ref %s of stream %d points to a missing object, stream or chain; run fsck", catalog.ErrCorrupt, r.FirstPos(), r.StreamID)
 	}
 	return catalog.LiveRef{Ref: *r, LiveFrom: catalog.EffectiveLiveFrom(s.LiveFrom, r.Chain, row.WatermarkSeq)}, nil
 }

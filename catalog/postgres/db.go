@@ -85,7 +85,7 @@ var schemaName = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,62}$`)
 func Open(ctx context.Context, opt Options) (*DB, error) {
 	opt = withDefaults(opt)
 	if !schemaName.MatchString(opt.Schema) {
-		return nil, catalog.Invalid("Open", "schema %q: lower-case letters, digits and _ may be", opt.Schema)
+		return nil, catalog.Invalid("Open", "schema %q: use only lower-case letters, digits and _", opt.Schema)
 	}
 	config, err := poolConfig(&opt)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 
 // errMoved: a row that was read without a lock is not what stands any more. Nothing
 // happened; the verb is run again and decides anew.
-var errMoved = errors.New("a row moved while the verb ran")
+var errMoved = errors.New("a row changed during the transaction")
 
 // SQLSTATE codes that decide something.
 const (
@@ -133,21 +133,21 @@ func mapError(doing string, err error) error {
 func nextStep(kind, err error) string {
 	switch code := codeOf(err); {
 	case errors.Is(kind, catalog.ErrCorrupt):
-		return "; stop all processes, keep a copy of the database, restore it or run rebuild"
+		return "; stop all processes, keep a copy of the database, and restore it from a backup (see docs/recovery.md)"
 	case errors.Is(kind, catalog.ErrNoSpace):
-		return "; make room on the disk of PostgreSQL"
+		return "; free disk space on the PostgreSQL server"
 	case code == codeReadOnly, readOnlyServer(err):
-		return "; no server of the DSN takes writes: promote one, or name the primary, and look for default_transaction_read_only"
+		return "; no server in the DSN accepts writes: promote one or add the primary, and check default_transaction_read_only"
 	case noSession(err):
-		return "; PostgreSQL begins no session: look at its log, and at the room on its disk"
+		return "; PostgreSQL is not accepting sessions: check its log and free disk space"
 	case code == codeTooMany:
-		return "; raise max_connections, or lower the pools' size"
+		return "; raise max_connections, or lower --catalog-max-conns"
 	case code == codeLockTimeout, code == codeCanceled:
-		return "; the server was too slow or a lock was held for too long: look at pg_stat_activity"
+		return "; the server was too slow or a lock was held for too long: check pg_stat_activity"
 	case noTLS(err):
-		return "; check that sslmode and sslrootcert of the DSN fit the server"
+		return "; check the DSN's sslmode and sslrootcert"
 	case gone(err):
-		return "; check that PostgreSQL runs and that the DSN names all its hosts"
+		return "; check that PostgreSQL is running and that the DSN lists all its hosts"
 	}
 	return ""
 }
@@ -157,9 +157,9 @@ func refusedFor(err error) string {
 	var connect *pgconn.ConnectError
 	switch code := codeOf(err); {
 	case code == codePassword:
-		return "; give the password of the DSN's user in PGPASSWORD, PGPASSFILE or ~/.pgpass, or correct the user"
+		return "; set the password in PGPASSWORD, PGPASSFILE or ~/.pgpass, or correct the user"
 	case code == codeNoLogin:
-		return "; correct the DSN's user, or let it in: its role needs LOGIN, and pg_hba.conf a line for it"
+		return "; correct the DSN's user, or grant it LOGIN and add it to pg_hba.conf"
 	case code == codeNoDatabase:
 		return "; correct the DSN's database, or create it if this deployment is a new one"
 	case code == codeNoRight:

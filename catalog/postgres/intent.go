@@ -49,7 +49,7 @@ func (t *tx) askClaim(in *catalog.Intent) *claimed {
 func (c *claimed) stood() (*catalog.Intent, error) {
 	switch {
 	case c.in == nil:
-		return nil, fmt.Errorf("%w: an intent went away", errMoved)
+		return nil, fmt.Errorf("%w: an intent disappeared", errMoved)
 	case c.fresh:
 		return nil, nil
 	}

@@ -41,9 +41,9 @@ func (d *DB) LeaseDuty(ctx context.Context, h catalog.Holder, lease time.Duratio
 			return err
 		}
 		if !found {
-			return fmt.Errorf("%w: the lease of %s went away", errMoved, catalog.Serves(h))
+			return fmt.Errorf("%w: the lease of %s disappeared", errMoved, catalog.Serves(h))
 		}
-		return catalog.Conflict("LeaseDuty", "lease of "+catalog.Serves(h), "free, or over", fmt.Sprintf("%s until %s", owner, column.At(end).Format(time.RFC3339)))
+		return catalog.Conflict("LeaseDuty", "lease of "+catalog.Serves(h), "free, or expired", fmt.Sprintf("%s until %s", owner, column.At(end).Format(time.RFC3339)))
 	})
 }
 

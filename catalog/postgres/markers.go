@@ -155,7 +155,7 @@ func (t *tx) refuseSettle(m catalog.MarkerRef) error {
 		return err
 	}
 	if stands {
-		return catalog.Invalid("Resolve", "settle marker %s: its slot stands, use ResolveSettled", m.ID)
+		return catalog.Invalid("Resolve", "settle marker %s: its slot still exists, use ResolveSettled", m.ID)
 	}
 	return nil
 }

@@ -137,7 +137,7 @@ func TestTakesNoWrites(t *testing.T) {
 	d.goneFor = 100 * time.Millisecond
 	run(t, dsn, "DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET default_transaction_read_only = on', current_database()); END $$")
 	d.pool.Reset()
-	if _, err := d.Now(t.Context()); !errors.Is(err, catalog.ErrUnavailable) || !strings.Contains(err.Error(), "takes writes") {
+	if _, err := d.Now(t.Context()); !errors.Is(err, catalog.ErrUnavailable) || !strings.Contains(err.Error(), "accepts writes") {
 		t.Error(err)
 	}
 }

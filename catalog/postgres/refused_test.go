@@ -28,7 +28,7 @@ func TestRefused(t *testing.T) {
 	}{
 		"password":  {func(u *url.URL) { u.User = url.UserPassword("asker", refusedWrong) }, "PGPASSWORD", nil},
 		"user":      {func(u *url.URL) { u.User = url.UserPassword("nobody", refusedOwn) }, "correct the user", nil},
-		"no login":  {func(u *url.URL) { u.User = url.UserPassword("idle", refusedOwn) }, "needs LOGIN", nil},
+		"no login":  {func(u *url.URL) { u.User = url.UserPassword("idle", refusedOwn) }, "LOGIN", nil},
 		"database":  {func(u *url.URL) { u.Path = "/none" }, "correct the DSN's database", nil},
 		"right":     {func(*url.URL) {}, "CREATE on the database", nil},
 		"parameter": {func(u *url.URL) { set(u, "nonsense", "1") }, "correct the DSN's parameters", nil},

@@ -194,9 +194,9 @@ func (d *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	}
 	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
 		if d.pool.Stat().AcquiredConns() < d.pool.Config().MaxConns {
-			return nil, fmt.Errorf("%w: no server of the DSN answered for %v; check that PostgreSQL runs and can be reached: %w", catalog.ErrUnavailable, d.acquireWait, err)
+			return nil, fmt.Errorf("%w: no server in the DSN responded for %v; check that PostgreSQL is running and reachable: %w", catalog.ErrUnavailable, d.acquireWait, err)
 		}
-		return nil, fmt.Errorf("%w: all %d connections were busy for %v; raise the pool's size, or look at pg_stat_activity for what holds them",
+		return nil, fmt.Errorf("%w: all %d connections were busy for %v; raise --catalog-max-conns, or check pg_stat_activity",
 			catalog.ErrUnavailable, d.pool.Config().MaxConns, d.acquireWait)
 	}
 	return c, err

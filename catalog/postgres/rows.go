@@ -19,7 +19,7 @@ type maybeChain struct {
 
 func (m *maybeChain) get(c segment.Chain) (catalog.ChainRow, error) {
 	if !m.found {
-		return m.row, fmt.Errorf("%w: chain %s; its topology makes it", catalog.ErrNotFound, c)
+		return m.row, fmt.Errorf("%w: chain %s; create its topology first", catalog.ErrNotFound, c)
 	}
 	return m.row, nil
 }

@@ -86,7 +86,7 @@ func migrateOn(ctx context.Context, db *sql.DB, schema string, from fs.FS) error
 
 // newer refuses what this build does not know.
 func newer(schema string, have int64) error {
-	return fmt.Errorf("%w: schema %s of the catalog has version %d, this build knows %d: a newer strandline wrote it; run that version or a newer one",
+	return fmt.Errorf("%w: schema %s of the catalog has version %d, this build supports %d: a newer strandline wrote it; run that version or a newer one",
 		catalog.ErrInvalid, schema, have, int64(schemaVersion))
 }
 

@@ -22,7 +22,7 @@ func standing(ctx context.Context, config *pgx.ConnConfig, schema string, readOn
 		case err == nil && have > schemaVersion:
 			return newer(schema, have)
 		case err == nil && readOnly && have != schemaVersion:
-			return fmt.Errorf("%w: schema %s of the catalog has version %d, this build reads %d: start a writer or an auditor of this version once, which brings it up",
+			return fmt.Errorf("%w: schema %s of the catalog has version %d, this build reads %d: start a writer or an auditor of this version once to migrate it",
 				catalog.ErrInvalid, schema, have, schemaVersion)
 		case err == nil || catalog.KindOf(err) != nil || !gone(err):
 			return mapError("open", err)

@@ -36,7 +36,7 @@ func (d *DB) EnsureTopology(ctx context.Context, want catalog.Topology) (out cat
 		return out, err
 	}
 	if want.Epoch > math.MaxInt32 {
-		return out, catalog.Invalid("EnsureTopology", "epoch %d, at most %d may be", want.Epoch, math.MaxInt32)
+		return out, catalog.Invalid("EnsureTopology", "epoch %d exceeds the maximum of %d", want.Epoch, math.MaxInt32)
 	}
 	err = d.write(ctx, "EnsureTopology", func(t *tx) error {
 		var have []catalog.Topology

@@ -187,7 +187,7 @@ func (w *committer) saved(t *tx, fn func(*tx) error) (own, whole error, dirty bo
 	}
 	if own = fn(t); own != nil {
 		if err := t.control("ROLLBACK TO verb"); err != nil {
-			return mapError("verb", own), mapError("a verb of the group lost the transaction", errors.Join(own, err)), false
+			return mapError("verb", own), mapError("another operation in the batch aborted the transaction", errors.Join(own, err)), false
 		}
 	}
 	if err := t.control("RELEASE verb"); err != nil {
@@ -249,7 +249,7 @@ func (w *committer) prepare(ctx context.Context, path string) (err error) {
 		return mapError("journal mode", err)
 	}
 	if mode != "wal" {
-		return fmt.Errorf("%w: journal mode is %q, this file system does not take wal: put the catalog on a local disk", catalog.ErrInvalid, mode)
+		return fmt.Errorf("%w: journal mode is %q, this file system does not support WAL: put the catalog on a local disk", catalog.ErrInvalid, mode)
 	}
 	if err := w.c.pragma(ctx, fmt.Sprintf("wal_autocheckpoint = %d", checkpointPages)); err != nil {
 		return err
@@ -280,7 +280,7 @@ func migrate(ctx context.Context, c *conn, from int) error {
 
 func checkVersion(path string, v int) error {
 	if v > schemaVersion {
-		return fmt.Errorf("%w: catalog %s has schema %d, this build knows %d: a newer strandline wrote it; run that version or a newer one", catalog.ErrInvalid, path, v, schemaVersion)
+		return fmt.Errorf("%w: catalog %s has schema %d, this build supports %d: a newer strandline wrote it; run that version or a newer one", catalog.ErrInvalid, path, v, schemaVersion)
 	}
 	return nil
 }

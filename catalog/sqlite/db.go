@@ -103,7 +103,7 @@ func (d *DB) checkPath() error {
 	}
 	d.opt.Path, d.newer.path = abs, abs
 	if _, err := os.Stat(abs); errors.Is(err, os.ErrNotExist) && !d.opt.Create {
-		return fmt.Errorf("%w: catalog %s; check the path, or start a writer or `strandline up`, which makes it", catalog.ErrNotFound, abs)
+		return fmt.Errorf("%w: catalog %s; check the path, or start a writer or `strandline up`, which creates it", catalog.ErrNotFound, abs)
 	} else if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("%w: catalog %s: %w", catalog.ErrUnavailable, abs, err)
 	}
@@ -170,10 +170,10 @@ func (d *DB) openReader(ctx context.Context) (*conn, error) {
 		err = checkVersion(d.opt.Path, v)
 	}
 	if err == nil && v == 0 {
-		err = fmt.Errorf("%w: catalog %s is empty: whoever makes it is not done yet, or it is no catalog", catalog.ErrNotFound, d.opt.Path)
+		err = fmt.Errorf("%w: catalog %s is empty: it is still being created, or is not a catalog", catalog.ErrNotFound, d.opt.Path)
 	}
 	if err == nil && v < schemaVersion {
-		err = fmt.Errorf("%w: catalog %s has schema %d, this build reads %d; open it once for writing to bring it up", catalog.ErrInvalid, d.opt.Path, v, schemaVersion)
+		err = fmt.Errorf("%w: catalog %s has schema %d, this build reads %d; open it once for writing to migrate it", catalog.ErrInvalid, d.opt.Path, v, schemaVersion)
 	}
 	if err == nil {
 		err = c.pragma(ctx, "query_only = 1")
@@ -195,7 +195,7 @@ func (d *DB) explainReadOnly(err error) error {
 	if ctxErr(err) {
 		return err // the caller's doing, not the file's
 	}
-	return fmt.Errorf("%w: reading %s needs a -shm file beside it, and this user may not write in that directory: run as one who may, or read a copy (%s)",
+	return fmt.Errorf("%w: reading %s needs a -shm file in its directory, which is not writable: run as a user with write access, or read a copy (%s)",
 		catalog.ErrUnavailable, d.opt.Path, err.Error())
 }
 

@@ -15,7 +15,7 @@ func checkFS(dir string) error {
 		return fmt.Errorf("%w: file system of %s: %w", catalog.ErrUnavailable, dir, err)
 	}
 	if name := networkFS(int64(st.Type) & 0xffffffff); name != "" { //nolint:unconvert // int32 on some architectures
-		return fmt.Errorf("%w: %s is on %s: SQLite's locks do not hold there; put the catalog on a local disk, or use postgres://",
+		return fmt.Errorf("%w: %s is on %s, where SQLite locking is unreliable; put the catalog on a local disk, or use postgres://",
 			catalog.ErrInvalid, dir, name)
 	}
 	return nil

@@ -151,7 +151,7 @@ func (t *tx) refuseSettle(m catalog.MarkerRef) error {
 		return err
 	}
 	if n > 0 {
-		return catalog.Invalid("Resolve", "settle marker %s: its slot stands, use ResolveSettled", m.ID)
+		return catalog.Invalid("Resolve", "settle marker %s: its slot still exists, use ResolveSettled", m.ID)
 	}
 	return nil
 }
@@ -250,7 +250,7 @@ func (d *DB) LeaseDuty(ctx context.Context, h catalog.Holder, lease time.Duratio
 		if _, err := t.one("SELECT owner, lease_end FROM lease WHERE duty = ? AND id = ?", []any{string(h.Duty), h.ID}, &owner, &end); err != nil {
 			return err
 		}
-		return catalog.Conflict("LeaseDuty", "lease of "+catalog.Serves(h), "free, or over", fmt.Sprintf("%s until %s", owner, column.At(end).Format(time.RFC3339)))
+		return catalog.Conflict("LeaseDuty", "lease of "+catalog.Serves(h), "free, or expired", fmt.Sprintf("%s until %s", owner, column.At(end).Format(time.RFC3339)))
 	})
 }
 

@@ -48,7 +48,7 @@ func (t *tx) chain(c segment.Chain) (catalog.ChainRow, error) {
 		return err
 	}, int64(c.Epoch), int64(c.Shard))
 	if err == nil && !found {
-		err = fmt.Errorf("%w: chain %s; its topology makes it", catalog.ErrNotFound, c)
+		err = fmt.Errorf("%w: chain %s; create its topology first", catalog.ErrNotFound, c)
 	}
 	return row, err
 }

@@ -46,13 +46,13 @@ func TestSessionOfAFile(t *testing.T) {
 		t.Errorf("a write within it: %v", err)
 	}
 	// Nor does what is bound to no session go on in a file that nobody else sees.
-	if _, err := d.Chains(ctx); !errors.Is(err, catalog.ErrUnavailable) || !strings.Contains(err.Error(), "end this process") {
+	if _, err := d.Chains(ctx); !errors.Is(err, catalog.ErrUnavailable) || !strings.Contains(err.Error(), "restart the process") {
 		t.Errorf("a read in the file before: %v", err)
 	}
 	if err := d.Audit(ctx, "test", "", ""); !errors.Is(err, catalog.ErrUnavailable) {
 		t.Errorf("a write in it: %v", err)
 	}
-	if s, err := d.Session(ctx); !errors.Is(err, catalog.ErrUnavailable) || !strings.Contains(err.Error(), "end this process") {
+	if s, err := d.Session(ctx); !errors.Is(err, catalog.ErrUnavailable) || !strings.Contains(err.Error(), "restart the process") {
 		t.Errorf("the session now: %q, %v", s, err)
 	}
 	if err := os.Rename(path+".newest", path); err != nil {

@@ -126,7 +126,7 @@ func TestAcceptLoss(t *testing.T) {
 		t.Helper()
 		return cli(t, "", append([]string{"accept-loss", "--dir", dir}, args...)...)
 	}
-	lose(slots[1], "s", "--yes").want(t, exitFailed, "not lost", "stand whole")
+	lose(slots[1], "s", "--yes").want(t, exitFailed, "not lost", "are intact")
 	bucket := filepath.Join(dir, "bucket")
 	if err := os.Remove(objectFile(dir, slots[1])); err != nil {
 		t.Fatal(err)
@@ -143,10 +143,10 @@ func TestAcceptLoss(t *testing.T) {
 	if err := os.Rename(bucket+"-away", bucket); err != nil {
 		t.Fatal(err)
 	}
-	lose(slots[1], "s").want(t, exitUsage, "not in the bucket", "2 rows would be given up", "--yes")
-	lose(slots[1], "s", "--yes", "--dry-run").want(t, exitOK, "2 rows would be given up")
+	lose(slots[1], "s").want(t, exitUsage, "not in the bucket", "2 rows would be marked lost", "--yes")
+	lose(slots[1], "s", "--yes", "--dry-run").want(t, exitOK, "2 rows would be marked lost")
 	lose(slots[1], "u", "--yes").want(t, exitFailed, "no ref of stream \"u\"")
-	lose(slots[1], "--yes").want(t, exitFailed, "name the stream")
+	lose(slots[1], "--yes").want(t, exitFailed, "specify the stream")
 	lose(slots[1], "", "--yes").want(t, exitUsage, "empty")
 	if r := fsckOf(t, dir, exitDamage); r.LostTotal != 0 || r.DamageTotal == 0 {
 		t.Fatalf("%+v", r)
@@ -161,7 +161,7 @@ func TestAcceptLoss(t *testing.T) {
 	if err := json.Unmarshal([]byte(got.out), &out); err != nil || !out.Accepted || out.Rows != 2 || len(out.Spans) != 1 || out.Key != slots[1] {
 		t.Fatalf("%v: %+v", err, out)
 	}
-	lose(slots[1], "s", "--yes").want(t, exitFailed, "given up before")
+	lose(slots[1], "s", "--yes").want(t, exitFailed, "already marked lost")
 	cat := cli(t, "", "cat", "s", "--dir", dir)
 	cat.want(t, exitDamage, "accepted as lost")
 	if cat.out != before.out {
@@ -231,14 +231,14 @@ func TestAcceptLossVoid(t *testing.T) {
 		t.Fatalf("slots that stand: %v", left)
 	}
 	lose(key, "s", "--yes").want(t, exitFailed, "no ref of stream")
-	lose(slots[0], "--yes").want(t, exitFailed, "name the stream")
+	lose(slots[0], "--yes").want(t, exitFailed, "specify the stream")
 	lose(key).want(t, exitUsage, "its tail is none", "what it holds is not known", "--yes")
 	auditOnce(t, dir)
 	if _, err := os.Stat(objectFile(dir, key)); err != nil {
 		t.Fatal("it went without a word", err)
 	}
-	lose(key, "--yes").want(t, exitOK, "are given up")
-	lose(key, "--yes").want(t, exitFailed, "no void slot")
+	lose(key, "--yes").want(t, exitOK, "marked lost")
+	lose(key, "--yes").want(t, exitFailed, "not a void slot")
 	auditOnce(t, dir).want(t, exitOK)
 	if left := keysUnder(t, bucketOf(t, dir), "seg/"); len(left) != 0 {
 		t.Fatalf("slots that stand: %v", left)
@@ -306,7 +306,7 @@ func TestAcceptLossSound(t *testing.T) {
 	if r := fsckOf(t, dir, exitOK); r.LostTotal != 0 {
 		t.Fatalf("given up at the first word: %+v", r)
 	}
-	lose("--yes", "--with-sound-rows").want(t, exitOK, fmt.Sprintf("%d rows are given up", all))
+	lose("--yes", "--with-sound-rows").want(t, exitOK, fmt.Sprintf("%d rows marked lost", all))
 	if r := fsckOf(t, dir, exitFailed); r.LostTotal != 1 || r.DamageTotal != 0 { // the object is pending garbage
 		t.Fatalf("%+v", r)
 	}

@@ -42,7 +42,7 @@ func (f *accessFlags) exposed(flag, address string) error {
 	if missing == "" {
 		return nil
 	}
-	return fmt.Errorf("%s %s is not loopback, and %s; or give --allow-remote, if what is in front of it does that", flag, address, missing)
+	return fmt.Errorf("%s %s is not loopback, and %s; or pass --allow-remote if a proxy provides authentication and TLS", flag, address, missing)
 }
 
 // missing is what would make an address that is not loopback safe; empty: nothing.
@@ -54,11 +54,11 @@ func (f *accessFlags) missing(address string) string {
 	authenticated, encrypted := f.tokens != "" || f.tls.ClientCA != "", f.tls.Cert != ""
 	switch {
 	case !authenticated && !encrypted:
-		return "there is neither authentication nor TLS: give --token-file or --tls-client-ca, and --tls-cert with --tls-key"
+		return "there is neither authentication nor TLS: use --token-file or --tls-client-ca, and --tls-cert with --tls-key"
 	case !authenticated:
-		return "there is no authentication: give --token-file or --tls-client-ca"
+		return "there is no authentication: use --token-file or --tls-client-ca"
 	case !encrypted:
-		return "tokens would go over the network in the clear: give --tls-cert and --tls-key"
+		return "tokens would be sent in the clear: set --tls-cert and --tls-key"
 	}
 	return ""
 }
@@ -101,11 +101,11 @@ func (o *openAccess) Close() error {
 // say tells at the start who can reach an address, and loudly if that is everybody.
 func (f *accessFlags) say(log *slog.Logger, address string) {
 	if missing := f.missing(address); missing != "" {
-		log.Warn("SERVING EVERYBODY WHO REACHES THIS ADDRESS, since --allow-remote was given", "address", address, "missing", missing)
+		log.Warn("--allow-remote is set: serving a non-loopback address without authentication or without TLS", "address", address, "missing", missing)
 		return
 	}
 	if f.tokens == "" && f.tls.ClientCA == "" {
-		log.Info("no authentication: every user of this machine, and nobody else, can call", "address", address)
+		log.Info("no authentication: any user on this machine can connect", "address", address)
 	}
 }
 

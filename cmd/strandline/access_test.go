@@ -303,7 +303,7 @@ func TestExposed(t *testing.T) {
 		"nothing":        {nil, "neither authentication nor TLS"},
 		"tokens only":    {tokens, "in the clear"},
 		"TLS only":       {served, "no authentication"},
-		"half a pair":    {served[:2], "come together"},
+		"half a pair":    {served[:2], "set together"},
 		"CA alone":       {[]string{"--tls-client-ca", m.ca.File}, "needs a certificate"},
 		"no such tokens": {append([]string{"--token-file", k.file + "x"}, served...), "no such file"},
 		"no such cert":   {append([]string{"--tls-cert", "/dev/null/none", "--tls-key", m.key}, tokens...), "not a directory"},

@@ -116,7 +116,7 @@ func (c *caller) transport(t *http.Transport) http.RoundTripper {
 }
 
 // errPlainToken: whoever listens on the way would be the caller from then on.
-var errPlainToken = errors.New("a token is not sent over http:// to an address that is not loopback: use https://, or give --allow-plain-token if nobody can listen on the way")
+var errPlainToken = errors.New("refusing to send a token over http:// to a non-loopback address: use https://, or --allow-plain-token on a trusted network")
 
 // guardedTransport sends no token in the clear, whoever named the address: a flag, the
 // catalog, an answer.

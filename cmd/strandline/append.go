@@ -30,20 +30,18 @@ func (a *app) appendCommand() *cobra.Command {
 	var o appendFlags
 	cmd := &cobra.Command{
 		Use:   "append [STREAM]",
-		Short: "Append standard input, a row a line, and print the seqs it got",
-		Long: "Rows are acknowledged when they are durable (--ack local: on the writer's disk; shared: in the bucket too). Any writer will do\n" +
-			"as --server: it says who owns the stream. Rows go in batches of at most 1 MiB, each under a number of its own, so that one whose\n" +
-			"answer was lost is sent again without coming in twice. Ctrl-C waits a moment for the batches under way, and what is acknowledged\n" +
-			"is printed in any case.\n" +
-			"With --key-field each line is a JSON object and goes to the stream named by that field, the whole line as payload.\n" +
-			"With --producer the input is one append under the producer's own number: if the command dies, say the same again, and\n" +
-			"it is answered with what the first attempt got. The next append to the same shard takes the next number: with a producer\n" +
-			"name of its own for each stream that is one more each time. A new epoch (topology set --shards) knows no numbers yet: what\n" +
-			"is said again across its beginning may be there twice; look with cat first.",
+		Short: "Append standard input to a stream, one row per line",
+		Long: "Prints the positions of the acknowledged rows. --server can be any writer; requests are redirected to the stream's " +
+			"owner. Rows are sent in numbered batches of up to 1 MiB, so automatic retries do not create duplicates. Ctrl-C waits " +
+			"briefly for batches in flight.\n\n" +
+			"With --key-field, each line must be a JSON object. The whole line is appended to the stream named by that field.\n\n" +
+			"With --producer and --sequence, the whole input is one idempotent append: running the same command again returns the " +
+			"original result. Increase the sequence by one for each append to the same shard, or use one producer name per stream. " +
+			"Sequences do not carry over to a new epoch, so check with cat before retrying across a change of shard count.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == (o.keyField != "") {
-				return usage("give either STREAM or --key-field; usage: %s", cmd.UseLine())
+				return usage("use either STREAM or --key-field; usage: %s", cmd.UseLine())
 			}
 			o.waitForWriter = cmd.Flags().Changed("retry-for")
 			o.once = cmd.Flags().Changed("producer") || cmd.Flags().Changed("sequence")
@@ -54,21 +52,21 @@ func (a *app) appendCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	o.register(f, "http://127.0.0.1:8420", "URL of a writer; several with commas between")
-	f.StringVar(&o.keyField, "key-field", "", "route NDJSON by this field")
-	f.StringVar(&o.ack, "ack", "", "local or shared (default: the writer's)")
+	o.register(f, "http://127.0.0.1:8420", "comma-separated writer URLs")
+	f.StringVar(&o.keyField, "key-field", "", "append each JSON line to the stream named by this field")
+	f.StringVar(&o.ack, "ack", "", "acknowledge once rows are on the writer's disk (local) or in the bucket (shared) (default: the writer's --ack)")
 	f.DurationVar(&o.retryFor, "retry-for", commandPatience, "how long to retry each batch while its writer is unreachable; if given, also waits for a writer at startup")
-	f.StringVar(&o.producer.ID, "producer", "", "name of an idempotent producer; with --sequence")
-	f.Uint64Var(&o.producer.Sequence, "sequence", 0, "the producer's own number of this append, one more each time in a shard; with --producer")
+	f.StringVar(&o.producer.ID, "producer", "", "producer name for an idempotent append; requires --sequence")
+	f.Uint64Var(&o.producer.Sequence, "sequence", 0, "sequence number of this append, per producer and shard; requires --producer")
 	return cmd
 }
 
 func checkProducer(cmd *cobra.Command, p localtier.Producer, keyField string) error {
 	switch {
 	case !cmd.Flags().Changed("producer") || !cmd.Flags().Changed("sequence"):
-		return usage("--producer and --sequence come together")
+		return usage("--producer and --sequence must be used together")
 	case keyField != "":
-		return usage("--producer numbers one append to one stream: give STREAM, not --key-field")
+		return usage("--producer applies to a single stream: use STREAM, not --key-field")
 	}
 	if err := segment.CheckProducer(p.ID); err != nil {
 		return usage("--producer: %w", err)
@@ -79,7 +77,7 @@ func checkProducer(cmd *cobra.Command, p localtier.Producer, keyField string) er
 func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	ack := client.Ack(o.ack)
 	if ack != client.AckDefault && ack != client.AckLocal && ack != client.AckShared {
-		return usage("--ack %q: give local or shared", o.ack)
+		return usage("--ack %q: use local or shared", o.ack)
 	}
 	c, err := a.appendClient(o)
 	if err != nil {
@@ -105,7 +103,7 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 		flushing, cancel := graced(ctx, finishTime)
 		defer cancel()
 		if flushErr := c.Flush(flushing); flushErr != nil {
-			err = errors.Join(err, fmt.Errorf("the rows are on the writers' disks, not known to be in the bucket: %w", flushErr))
+			err = errors.Join(err, fmt.Errorf("the rows are on the writers' disks, but their upload to the bucket is not confirmed: %w", flushErr))
 		}
 	}
 	if err != nil && len(ap.results) == 0 && ctx.Err() == nil {
@@ -114,7 +112,7 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	// What was acknowledged is said even if a later batch was not.
 	said := a.printAppended(ap, o.keyField != "")
 	if err != nil {
-		err = fmt.Errorf("%w; acknowledged before it: %s", asked(err), countOf(ap.rows(), "row"))
+		err = fmt.Errorf("%w; acknowledged before the error: %s", asked(err), countOf(ap.rows(), "row"))
 	}
 	return firstOf(err, said)
 }

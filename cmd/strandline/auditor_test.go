@@ -11,9 +11,9 @@ import (
 // TestAuditorRefusesFlags that cannot be meant.
 func TestAuditorRefusesFlags(t *testing.T) {
 	for _, c := range []struct{ flag, value, says string }{
-		{"--budget-bytes", "1KiB", "give 1MiB or more, or 0"},
-		{"--budget-requests", "-1", "or 0 for no bound"},
-		{"--gc-least", "0", "--gc-least 0: give 1 or more"},
+		{"--budget-bytes", "1KiB", "1MiB or more, or 0"},
+		{"--budget-requests", "-1", "or 0 for no limit"},
+		{"--gc-least", "0", "--gc-least 0: must be 1 or more"},
 		{"--tail-fill-target", "0", "--tail-fill-target"},
 		{"--stream-object-min", "0", "--stream-object-min"},
 		{"--pack-merge-fan", "1", "pack-fan 1"},
@@ -40,7 +40,7 @@ func TestAuditorServesThePolicies(t *testing.T) {
 	}
 	cli(t, "", append(audit, "--dry-run")...).want(t, exitOK, "pack-merge: ", "would move into")
 	cli(t, "", append(audit, "--budget-bytes", "1MiB", "--budget-requests", "100")...).
-		want(t, exitOK, "pack-merge", "rewritten 1", "share of one of", "/s", "requests/s")
+		want(t, exitOK, "pack-merge", "rewritten 1", "budget (shared by", "/s", "requests/s")
 	cli(t, "", "fsck", "--dir", dir).want(t, exitOK, "clean")
 }
 
@@ -50,7 +50,7 @@ func TestAuditorDryRunSeedsNothing(t *testing.T) {
 	up := startUp(t, dir, "--shards", "1")
 	up.end(t)
 	dry := []string{"auditor", "--dir", dir, "--dry-run", "--auditor-read-grace", "1s", "--auditor-orphan-grace", "10s"}
-	cli(t, "", dry...).want(t, exitUsage, "give --once, too")
+	cli(t, "", dry...).want(t, exitUsage, "requires --once")
 	cli(t, "", append(dry, "--once")...).want(t, exitOK)
 	cli(t, "", "status", "--dir", dir).want(t, exitOK, "read grace 10m0s, orphan grace 1h0m0s")
 }

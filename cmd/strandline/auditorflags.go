@@ -70,14 +70,14 @@ func (f *auditorFlags) validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	refuse(f.settleAge < 0, "--settle-age %v: give 0 or more", f.settleAge)
+	refuse(f.settleAge < 0, "--settle-age %v: must be 0 or more", f.settleAge)
 	refuse(f.gcMaxAge < 0, "--gc-max-age %v: use 0 or more", f.gcMaxAge)
-	refuse(f.budgetReqs < 0, "--budget-requests %d: give 1 or more, or 0 for no bound", f.budgetReqs)
+	refuse(f.budgetReqs < 0, "--budget-requests %d: must be 1 or more, or 0 for no limit", f.budgetReqs)
 	for _, l := range []struct {
 		name string
 		d    time.Duration
 	}{{"auditor-lease", f.config.Lease}, {"settle-lease", f.settleLease}} {
-		refuse(l.d < time.Second || l.d > maxLease, "--%s %v: give 1s to 1h", l.name, l.d)
+		refuse(l.d < time.Second || l.d > maxLease, "--%s %v: must be 1s to 1h", l.name, l.d)
 	}
 	for _, n := range []struct {
 		name string
@@ -88,9 +88,9 @@ func (f *auditorFlags) validate() error {
 		{"stream-object-min", int64(f.objectMin)},
 		{"pack-merge-fan", int64(f.packFan)},
 	} {
-		refuse(n.n <= 0, "--%s %d: give 1 or more", n.name, n.n) // the packages' word for their defaults
+		refuse(n.n <= 0, "--%s %d: must be 1 or more", n.name, n.n) // the packages' word for their defaults
 	}
-	refuse(f.budgetBytes != 0 && f.budgetBytes < leastBudget, "--budget-bytes %v: give 1MiB or more, or 0 for no bound", &f.budgetBytes)
+	refuse(f.budgetBytes != 0 && f.budgetBytes < leastBudget, "--budget-bytes %v: must be 1MiB or more, or 0 for no limit", &f.budgetBytes)
 	errs = append(errs, settings.Margins{ReadGrace: f.readGrace, OrphanGrace: f.orphanGrace}.Validate())
 	f.config.GCMaxAge = max(f.gcMaxAge, time.Nanosecond) // zero would select the default
 	f.config.GCLeast = int64(f.gcLeast)
@@ -113,7 +113,7 @@ func (f *auditorFlags) affords(ctx context.Context, cat catalog.Deployment, log 
 		OrphanGrace: s.OrphanGrace.Reading(now, catalog.DefaultOrphanGrace), // as jobs take it
 	}
 	if err := m.CheckBudget(int64(f.budgetBytes)); err != nil {
-		log.Warn("jobs that move full slots will give up", "error", err)
+		log.Warn("compaction of full segments will time out", "error", err)
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ const awayPatience = 10 * time.Second
 // a call that needs it costs that call a while.
 const awayEvery = 5 * time.Second
 
-var errAway = fmt.Errorf("no answer within %v", awayPatience)
+var errAway = fmt.Errorf("no response within %v", awayPatience)
 
 // awayPause is how long the call that begins a look waits for it: a bucket that takes
 // connections and stays silent is not waited for by those whom the others serve.
@@ -141,9 +141,9 @@ func (a *away) look(looking chan struct{}) {
 	defer close(looking)
 	switch {
 	case err == nil:
-		a.say(slog.LevelInfo, "a bucket that was away at the start is here: it is used from now on", nil)
+		a.say(slog.LevelInfo, "a bucket that was unreachable at startup is now in use", nil)
 	case !errors.Is(err, objstore.ErrUnavailable) && !told(a.err, err):
-		a.say(slog.LevelError, "a bucket that was away at the start is not fit to be used", err)
+		a.say(slog.LevelError, "a bucket that was unreachable at startup failed its checks and is not used", err)
 	}
 	a.looking, a.err, a.next = nil, err, time.Now().Add(awayEvery)
 }
@@ -272,7 +272,7 @@ func (b *backendFlags) opener(t *tier, spec classSpec, m mode) func(ctx context.
 	return func(ctx context.Context, i int) (driver objstore.Driver, err error) {
 		raw := spec.urls[i]
 		mayBeAway := len(spec.urls) > 1 && (m == modeCold || m == modeWrite && b.patient && i > 0)
-		err = b.waiting("the store "+objstore.Shown(raw)+" to answer", func() (err error) {
+		err = b.waiting("the store "+objstore.Shown(raw)+" to respond", func() (err error) {
 			if mayBeAway {
 				driver, err = b.openOrAway(ctx, t, spec.class, raw)
 			} else {
@@ -304,7 +304,7 @@ func (b *backendFlags) openOrAway(ctx context.Context, t *tier, class, raw strin
 	a.hold = func(ctx context.Context, d objstore.Driver) (objstore.Capabilities, error) {
 		return b.held(ctx, t, class, d)
 	}
-	a.say(slog.LevelWarn, "a bucket of the set is away: going on with the others, and copies are owed to it until it answers", err)
+	a.say(slog.LevelWarn, "a bucket is unreachable; continuing with the others and copying to it when it returns", err)
 	return a, nil
 }
 
@@ -328,7 +328,7 @@ func (b *backendFlags) held(ctx context.Context, t *tier, class string, d objsto
 func dial(ctx context.Context, raw string) (objstore.Driver, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
-		return nil, usage("--store: %q is no URL", objstore.Shown(raw))
+		return nil, usage("--store: %q is not a URL", objstore.Shown(raw))
 	}
 	switch u.Scheme {
 	case "minio":

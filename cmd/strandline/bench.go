@@ -119,10 +119,10 @@ func (s storeBench) options() (storebench.Options, error) {
 	o := storebench.Options{Quick: s.quick, Rounds: s.rounds}
 	var errs []error
 	if s.url == "" {
-		errs = append(errs, fmt.Errorf("--store is missing; give %s", storeURLs))
+		errs = append(errs, fmt.Errorf("--store is missing; use %s", storeURLs))
 	}
 	if s.rounds < 0 || s.rounds > maxRounds {
-		errs = append(errs, fmt.Errorf("--rounds %d: give 1 to %d", s.rounds, maxRounds))
+		errs = append(errs, fmt.Errorf("--rounds %d: must be 1 to %d", s.rounds, maxRounds))
 	}
 	if s.only != "" {
 		re, err := regexp.Compile(s.only)
@@ -141,7 +141,7 @@ func (s storeBench) options() (storebench.Options, error) {
 func bareClients(ctx context.Context, raw string) (out []storebench.Contender, err error) {
 	u, err := url.Parse(raw)
 	if err != nil {
-		return nil, usage("--store: %q is no URL", objstore.Shown(raw))
+		return nil, usage("--store: %q is not a URL", objstore.Shown(raw))
 	}
 	for _, defaults := range []bool{false, true} {
 		var c storebench.Contender
@@ -199,7 +199,7 @@ func (a *app) printBench(r storebench.Report) error {
 		return err
 	}
 	notes := append([]string{
-		fmt.Sprintf("%s, medians of %d rounds; speed and CPU are ours over the bare client's, of the same round.", r.Store, r.Rounds),
+		fmt.Sprintf("%s, medians of %d rounds; speed and CPU are ratios to the bare client in the same round.", r.Store, r.Rounds),
 	}, r.Notes...)
 	_, err := fmt.Fprintln(a.out, strings.Join(notes, "\n"))
 	return err

@@ -95,7 +95,7 @@ func (s auditorBench) options() (auditbench.Options, error) {
 	o.Dir, o.RawBytes, o.Move, o.Batch = s.dir, int64(s.raw), int64(s.move), int64(s.batch)
 	var errs []error
 	if s.url == "" {
-		errs = append(errs, fmt.Errorf("--store is missing; give %s", storeURLs))
+		errs = append(errs, fmt.Errorf("--store is missing; use %s", storeURLs))
 	}
 	if s.only != "" {
 		re, err := regexp.Compile(s.only)

@@ -17,7 +17,7 @@ func TestBenchAuditor(t *testing.T) {
 		"bench", "auditor", "--store", "standard=file://" + dir, "--dir", catalogs, "--quick", "--only", "^(debt|reap)$",
 		"--objects", "7", "--standing", "3", "--debt", "2",
 	}
-	cli(t, "", args...).want(t, exitOK, "reap", "7 objects", "debt among", "30 objects", "sizes too small to say", "the store's driver")
+	cli(t, "", args...).want(t, exitOK, "reap", "7 objects", "debt among", "30 objects", "sample too small", "the store's driver")
 	r := cli(t, "", append(args, "--json")...)
 	r.want(t, exitOK)
 	var got auditbench.Report

@@ -19,7 +19,7 @@ func (a *app) printAuditorBench(r auditbench.Report) error {
 			return err
 		}
 	}
-	notes := append([]string{fmt.Sprintf("%s, %d cores, medians of %d rounds, peaks of all; MB and GB are decimal, of raw rows.", r.Store, r.Cores, r.Rounds)}, r.Notes...)
+	notes := append([]string{fmt.Sprintf("%s, %d cores, medians of %d rounds, peaks over all rounds; MB and GB are decimal and uncompressed.", r.Store, r.Cores, r.Rounds)}, r.Notes...)
 	_, err := fmt.Fprintln(a.out, strings.Join(notes, "\n"))
 	return err
 }
@@ -45,7 +45,7 @@ func moveRows(moves []auditbench.Move) [][]string {
 	if len(moves) == 0 {
 		return nil
 	}
-	rows := [][]string{{"rewrite", "stored", "through us", "by the store", "share", "stored MB/s", "CPU s", "PUT-like", "GET", "peak heap", "peak resident"}}
+	rows := [][]string{{"rewrite", "stored", "client-side", "server-side", "share", "stored MB/s", "CPU s", "PUT-like", "GET", "peak heap", "peak resident"}}
 	for _, m := range moves {
 		rows = append(rows, append([]string{
 			m.Policy, bytesText(m.Bytes), bytesText(m.ThroughBytes), bytesText(m.ServerSideBytes), percent(m.ServerSideShare),
@@ -112,7 +112,7 @@ func expectedRows(list []auditbench.Expected) [][]string {
 		fate := "not reached"
 		switch {
 		case !e.Binding:
-			fate = "sizes too small to say"
+			fate = "sample too small"
 		case e.Reached:
 			fate = "reached"
 		}

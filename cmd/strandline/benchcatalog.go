@@ -53,7 +53,8 @@ func (a *app) benchCatalog(ctx context.Context, s catalogBench) error {
 		return err
 	}
 	if o.Postgres == "" {
-		report.Notes = append(report.Notes, "PostgreSQL was not measured: give --catalog postgres://user@host/database, or run `go run ./internal/catalogbench/both` in a checkout, which starts a server of its own.")
+		report.Notes = append(report.Notes, "PostgreSQL was not measured: use --catalog postgres://user@host/database, or run `go run ./internal/catalogbench/both` "+
+			"in a checkout, which starts a server of its own.")
 	}
 	if a.json {
 		return a.printJSON(report)
@@ -66,7 +67,7 @@ func (s catalogBench) options() (catalogbench.Options, error) {
 	if s.url != "" {
 		u, err := url.Parse(s.url)
 		if err != nil || u.Scheme != "postgres" && u.Scheme != "postgresql" {
-			return o, usage("--catalog: give postgres://user@host/database (SQLite is measured in a throw-away file under --dir)")
+			return o, usage("--catalog: use postgres://user@host/database (SQLite is measured in a throw-away file under --dir)")
 		}
 		o.Postgres = s.url
 	}
@@ -77,7 +78,7 @@ func (s catalogBench) options() (catalogbench.Options, error) {
 	case "postgres":
 		o.NoSQLite = true
 	default:
-		return o, usage("--only %q: give sqlite or postgres", s.only)
+		return o, usage("--only %q: use sqlite or postgres", s.only)
 	}
 	if err := o.Validate(); err != nil {
 		return o, usage("%w", err)
@@ -102,7 +103,8 @@ func (a *app) printCatalogBench(r catalogbench.Report) error {
 		}
 	}
 	notes := append([]string{
-		fmt.Sprintf("%d cores, medians of %d rounds. A verb's rows are in its name; RenewChain is 16 clients at once. growth: seconds over those at the\nfewest refs. of bare: rows a second over those of a bare insert of the same rows into the same table, in the same run.", r.Cores, r.Rounds),
+		fmt.Sprintf("%d cores, medians of %d rounds. Operation names include their row count; RenewChain uses 16 concurrent clients.\n"+
+			"growth: time relative to the smallest catalog. of bare: throughput relative to a plain insert of the same rows.", r.Cores, r.Rounds),
 	}, r.Notes...)
 	_, err := fmt.Fprintln(a.out, strings.Join(notes, "\n"))
 	return err
@@ -143,7 +145,7 @@ func standingRows(d *catalogbench.Database) [][]string {
 	if len(d.Sizes) == 0 {
 		return nil
 	}
-	rows := [][]string{{d.Name, "filled in s", "refs/s", "B a ref with indexes", "B of everything"}}
+	rows := [][]string{{d.Name, "filled in s", "refs/s", "bytes per ref with indexes", "bytes overall"}}
 	for _, s := range d.Sizes {
 		rows = append(rows, []string{
 			countText(int64(s.Refs)) + " refs", figure(s.FillSeconds, 1), countText(int64(s.FillPerSec)), figure(s.BytesPerRef, 0), figure(s.TotalPerRef, 0),

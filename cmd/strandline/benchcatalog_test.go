@@ -25,7 +25,7 @@ func TestBenchCatalog(t *testing.T) {
 		_ = cmd.Run() // how it ended is the code
 		return result{cmd.ProcessState.ExitCode(), out.String(), errs.String()}
 	}
-	bench().want(t, exitOK, "AbsorbSlot 1,000", "10,000 refs", "RenewChain x16", "a bare insert", "PostgreSQL was not measured: give --catalog")
+	bench().want(t, exitOK, "AbsorbSlot 1,000", "10,000 refs", "RenewChain x16", "a bare insert", "PostgreSQL was not measured: use --catalog")
 	r := bench("--json")
 	r.want(t, exitOK)
 	var got catalogbench.Report
@@ -39,10 +39,10 @@ func TestBenchCatalog(t *testing.T) {
 
 func TestBenchCatalogRefuses(t *testing.T) {
 	cli(t, "", "bench", "catalog", "--refs", "20000,10000", "--rounds", "-1").want(t, exitUsage, "ascending", "rounds")
-	cli(t, "", "bench", "catalog", "--only", "mysql").want(t, exitUsage, "give sqlite or postgres")
+	cli(t, "", "bench", "catalog", "--only", "mysql").want(t, exitUsage, "sqlite or postgres")
 	cli(t, "", "bench", "catalog", "--only", "postgres").want(t, exitUsage, "give the URL of a PostgreSQL database")
 	r := cli(t, "", "bench", "catalog", "--catalog", "mysql://me:hush-hush@h/db")
-	r.want(t, exitUsage, "give postgres://")
+	r.want(t, exitUsage, "use postgres://")
 	if strings.Contains(r.out+r.err, "hush-hush") {
 		t.Error("the password is shown")
 	}

@@ -62,18 +62,18 @@ func (f *cacheFlags) validate() ([]classSpec, error) {
 	f.config.Bytes = int64(f.bytes)
 	errs := []error{f.config.Validate(), f.access.validate(), f.watch.validate()}
 	if f.bytes == 0 {
-		errs = append(errs, errors.New("--cache-bytes 0: give 64MiB or more"))
+		errs = append(errs, errors.New("--cache-bytes 0: must be 64MiB or more"))
 	}
 	if f.config.MaxAge == 0 {
-		errs = append(errs, errors.New("--max-age 0: give a positive one"))
+		errs = append(errs, errors.New("--max-age 0: must be positive"))
 	}
 	if _, _, err := net.SplitHostPort(f.listen); err != nil {
-		errs = append(errs, fmt.Errorf("--listen %q: give HOST:PORT", f.listen))
+		errs = append(errs, fmt.Errorf("--listen %q: use HOST:PORT", f.listen))
 	} else if !f.remote {
 		errs = append(errs, f.access.exposed("--listen", f.listen))
 	}
 	if len(f.stores) == 0 {
-		errs = append(errs, errors.New("give the buckets it serves: --store CLASS=URL"))
+		errs = append(errs, errors.New("--store CLASS=URL is required"))
 	}
 	specs, err := parseClasses(f.stores)
 	errs = append(errs, err)
@@ -140,7 +140,7 @@ func (f *cacheFlags) openInstance(open *openAccess, buckets map[string]*objstore
 func (a *app) listenForRanges(f *cacheFlags, open *openAccess) (net.Listener, error) {
 	listener, err := net.Listen("tcp", f.listen)
 	if err != nil {
-		return nil, fmt.Errorf("serve HTTP: %w; give another --listen", err)
+		return nil, fmt.Errorf("serve HTTP: %w; use another --listen", err)
 	}
 	f.access.say(f.config.Logger, listener.Addr().String())
 	scheme := "http"
@@ -180,9 +180,9 @@ func bucketID(ctx context.Context, store *objstore.Store, class string, alone bo
 	case err != nil:
 		return "", err
 	case !found:
-		return "", fmt.Errorf("%w: %s has no stamp; start its writer first, or look at --store", check.ErrNoDeployment, store.Name())
+		return "", fmt.Errorf("%w: %s has no deployment ID object; start a writer first, or check --store", check.ErrNoDeployment, store.Name())
 	case string(stamp.Class) != class:
-		return "", fmt.Errorf("the stamp of %s: %w: it serves class %q, but is given as %q; check --store", store.Name(), check.ErrNotMine, stamp.Class, class)
+		return "", fmt.Errorf("the deployment ID object of %s: %w: it serves class %q, but is given as %q; check --store", store.Name(), check.ErrNotMine, stamp.Class, class)
 	}
 	return wire.Bucket(stamp.Deployment.String(), class, put, store.Name(), alone), nil
 }

@@ -82,7 +82,7 @@ func TestObjectCache(t *testing.T) {
 		t.Errorf("without the cache:\n%s", got)
 	}
 	r := cli(t, "", append([]string{"cat", "s3", "--dir", dir}, through...)...)
-	if r.want(t, exitOK, "row 3"); !strings.Contains(r.err, "an instance of the object cache failed") {
+	if r.want(t, exitOK, "row 3"); !strings.Contains(r.err, "object cache instance failed") {
 		t.Errorf("nothing says that the cache is away: %q", r.err)
 	}
 }
@@ -93,7 +93,7 @@ func TestObjectCacheRefusals(t *testing.T) {
 	startUp(t, dir, "--shards", "1").end(t)
 	startCache(t, bucket, scratch)
 	serve := []string{"cache", "--listen", "127.0.0.1:0", "--store", "standard=" + bucket, "--cache-dir"}
-	cli(t, "", append(serve, scratch)...).want(t, exitFenced, "--cache-dir of its own")
+	cli(t, "", append(serve, scratch)...).want(t, exitFenced, "its own --cache-dir")
 	cli(t, "", "cache", "--cache-bytes", "1MiB", "--listen", "8091", "--max-age", "0s").
 		want(t, exitUsage, "--cache-dir", "--listen", "--store", "--max-age", "67108864 or more")
 	cli(t, "", "cache", "--cache-dir", scratch, "--store", "express="+bucket).want(t, exitFailed, "express", "check --store")

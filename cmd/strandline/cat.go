@@ -132,7 +132,7 @@ func position(flag, text string, epoch segment.Epoch) (place, error) {
 	if text == "" {
 		return place{}, nil
 	}
-	bad := usage("%s %q: give SEQ, EPOCH.SEQ or a token like e1.t3.4711", flag, text)
+	bad := usage("%s %q: use SEQ, EPOCH.SEQ or a token like e1.t3.4711", flag, text)
 	if strings.HasPrefix(text, "e") {
 		tok, err := segment.ParseToken(text)
 		if err != nil || tok.Seq == 0 {
@@ -185,7 +185,7 @@ func span(tops []catalog.Topology, from, to string) (first, last place, err erro
 // inOrder refuses a --to below --from: nothing is there, however long one waits.
 func inOrder(first, last place) error {
 	if last.pos != (segment.Pos{}) && last.pos.Less(first.pos) {
-		return usage("--to %s lies before --from %s: give the first position as --from, the last as --to", last.pos, first.pos)
+		return usage("--to %s is before --from %s; swap them", last.pos, first.pos)
 	}
 	return nil
 }
@@ -204,5 +204,5 @@ func checkPlace(ctx context.Context, t *tier, stream string, p place) error {
 
 // noSuchStream is what the catalog's "not found" means to whoever named a stream.
 func noSuchStream(name string) error {
-	return fmt.Errorf("%q: no such stream; rows just appended show once their segment is published, or at once with append --ack shared; see strandline streams", name)
+	return fmt.Errorf("%q: no such stream; new rows appear once their segment is uploaded, or immediately with append --ack shared; see strandline streams", name)
 }

@@ -42,10 +42,10 @@ func (r *readFlags) register(f *pflag.FlagSet) {
 
 func (r *readFlags) check() (err error) {
 	if r.follow && r.to != "" {
-		return usage("--follow has no end: leave --to out")
+		return usage("--follow and --to cannot be used together")
 	}
 	if r.owner && r.server == "" {
-		return usage("--owner: give a --server that knows it")
+		return usage("--owner requires --server")
 	}
 	r.since, err = since(r.sinceText, time.Now())
 	return err
@@ -64,7 +64,7 @@ func since(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, usage("--since %q: give a duration like 10m, or a time like 2026-01-02T15:04:05Z", text)
+	return time.Time{}, usage("--since %q: use a duration like 10m, or a time like 2026-01-02T15:04:05Z", text)
 }
 
 // planRefs are looked at in one query.

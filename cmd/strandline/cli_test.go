@@ -417,7 +417,7 @@ func TestDay(t *testing.T) {
 	cli(t, "", "cat", "day", "--dir", dir).want(t, exitOK, "three\n")
 	for _, name := range []string{"a/b", "gone"} {
 		r := cli(t, "", "cat", name, "--dir", dir)
-		if r.want(t, exitFailed, "stream deleted", "stand from 1."); strings.Contains(r.err, " at 0.0") || r.out != "" {
+		if r.want(t, exitFailed, "stream deleted", "start at 1."); strings.Contains(r.err, " at 0.0") || r.out != "" {
 			t.Errorf("%+v", r)
 		}
 	}
@@ -454,7 +454,7 @@ func TestDamage(t *testing.T) {
 	}
 	cli(t, "", "cat", "s", "--dir", dir).want(t, exitDamage, "seg/", "fsck")
 	cli(t, "", "fsck", "--dir", dir).want(t, exitOK, "clean") // the footer is whole
-	cli(t, "", "fsck", "--dir", dir, "--no-footers").want(t, exitOK, "read 0 footers", "not looked into")
+	cli(t, "", "fsck", "--dir", dir, "--no-footers").want(t, exitOK, "read 0 footers", "not read")
 	cli(t, "", "fsck", "--dir", dir, "--deep").want(t, exitDamage, "damage", `stream "s" epoch 1 rows 1 to 1000`, "chunk at byte", "explain")
 	cli(t, "", "fsck", "--dir", dir, "--settled").want(t, exitFailed, "unsettled", "owed     settle")
 	cli(t, "", "fsck", "--dir", dir, "--deep", "--no-footers").want(t, exitUsage, "--no-footers")

@@ -50,7 +50,7 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 	return client.Config{
 		HTTP: &http.Client{Transport: unsent{me.transport(t)}}, Token: me.token, Patience: commandPatience,
 		OnRetry: func(op string, err error) {
-			fmt.Fprintf(a.err, "%sstrandline: %s: waiting, and trying again: %v\n", clear, op, err)
+			fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %v\n", clear, op, err)
 		},
 	}, nil
 }
@@ -122,11 +122,11 @@ func asked(err error) error {
 	case errors.As(err, &shaken):
 		return fmt.Errorf("%w; %s", err, afterHandshake(shaken))
 	case errors.As(err, &cert):
-		return fmt.Errorf("%w; give the authority that signed it by --ca, and the host by a name that it holds", err)
+		return fmt.Errorf("%w; pass the server's CA with --ca, and use a host name from its certificate", err)
 	case errors.Is(err, http.ErrSchemeMismatch):
-		return fmt.Errorf("%w; it speaks without TLS: give its URL with http://", err)
+		return fmt.Errorf("%w; the server does not use TLS: use an http:// URL", err)
 	case errors.Is(err, client.ErrUnknown):
-		return fmt.Errorf("%w; look with cat before you say it again", err)
+		return fmt.Errorf("%w; check with cat before retrying", err)
 	case errors.Is(err, client.ErrUnreachable):
 		return fmt.Errorf("%w; is strandline up or writer running there?", err)
 	}
@@ -137,11 +137,11 @@ func asked(err error) error {
 func afterHandshake(e *client.HandshakeError) string {
 	switch {
 	case e.NoCertificate():
-		return "it lets in only who shows a certificate: give --client-cert and --client-key, signed by an authority of its --tls-client-ca"
+		return "the server requires a client certificate: set --client-cert and --client-key, signed by a CA in its --tls-client-ca"
 	case e.BadCertificate():
-		return "it does not take this caller's certificate: give --client-cert and --client-key that are valid now and signed by an authority of its --tls-client-ca"
+		return "the server rejected the client certificate: --client-cert and --client-key must be valid now and signed by a CA in its --tls-client-ca"
 	default:
-		return "it and this caller have no TLS version in common, or it serves another name than the URL's, or it wants a certificate: then give --client-cert and --client-key"
+		return "check the TLS version and the URL's host name; if the server requires a client certificate, set --client-cert and --client-key"
 	}
 }
 

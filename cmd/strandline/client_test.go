@@ -20,7 +20,7 @@ func TestAskedWithoutTLS(t *testing.T) {
 	defer plain.Close()
 	cli(t, "x\n", "append", "s", "--server", over.URL).want(t, exitUnavailable, "--ca")
 	r := cli(t, "x\n", "append", "s", "--server", "https"+strings.TrimPrefix(plain.URL, "http"))
-	r.want(t, exitUnavailable, "with http://")
+	r.want(t, exitUnavailable, "an http:// URL")
 	if strings.Contains(r.err, "outcome unknown") {
 		t.Error(r.err)
 	}

@@ -77,7 +77,7 @@ func (a *app) configOf(cmd *cobra.Command, args []string, only bool) error {
 		return err
 	}
 	if len(own) > 0 && path == "" {
-		return usage("flags after -- are those of one command: strandline config COMMAND -- %s", strings.Join(own, " "))
+		return usage("flags after -- require a command: strandline config COMMAND -- %s", strings.Join(own, " "))
 	}
 	if faults := a.faults(a.checked(path)); faults != nil {
 		if only || path != "" {
@@ -173,9 +173,9 @@ func derivedOf(flags *pflag.FlagSet) []derived {
 	m := settings.Margins{ReadGrace: read, OrphanGrace: orphan}
 	say := func(d time.Duration) string { return d.String() }
 	return []derived{
-		{"plan TTL", say(m.PlanTTL()), "half of the read grace that is in the catalog"},
+		{"plan TTL", say(m.PlanTTL()), "half of the catalog's read grace"},
 		{"footer lifetime", say(m.FooterLife()), "fixed, because objects are immutable"},
-		{"job deadline", say(m.JobDeadline()), "half of the orphan grace that is in the catalog"},
+		{"job deadline", say(m.JobDeadline()), "half of the catalog's orphan grace"},
 	}
 }
 

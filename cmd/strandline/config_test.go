@@ -153,7 +153,7 @@ func TestConfigCheck(t *testing.T) {
 	t.Setenv("STRANDLINE_BATCH_WINDOUW", "1s")
 	for _, args := range [][]string{{"config", "--check"}, {"config", "--check", "--json"}} {
 		cli(t, "", args...).want(t, exitUsage, "STRANDLINE_BATCH_WINDOW?", path+":1: segment-sise", "did you mean segment-size?",
-			"strandline auditor: --auditor-orphan-grace 1h0m0s: give at least the read grace", "strandline auditor: --auditor-lease 0s: give 1s to 1h",
+			"strandline auditor: --auditor-orphan-grace 1h0m0s: must be at least the read grace", "strandline auditor: --auditor-lease 0s: must be 1s to 1h",
 			"strandline auditor: --budget-bytes", "strandline writer: segment-age is 1ms")
 	}
 	cli(t, "", "streams", "--dir", t.TempDir()).want(t, exitUsage, "segment-sise", "WINDOUW") // each command says what is wrong with the file
@@ -194,7 +194,7 @@ func TestAuditorRefusals(t *testing.T) {
 	startUp(t, data, "--auditor-read-grace", "1s", "--auditor-orphan-grace", "1m").end(t)
 	// The flag's hour would do; the catalog's minute is what counts.
 	cli(t, "", "auditor", "--dir", data, "--once", "--budget-bytes", "1MiB").want(t, exitOK, "orphan grace of 1m0s", "--budget-bytes 5MiB", "orphan grace of 4m16s")
-	if r := cli(t, "", "auditor", "--dir", data, "--once", "--budget-bytes", "5MiB"); r.code != exitOK || strings.Contains(r.err, "give up") {
+	if r := cli(t, "", "auditor", "--dir", data, "--once", "--budget-bytes", "5MiB"); r.code != exitOK || strings.Contains(r.err, "will time out") {
 		t.Errorf("%+v", r)
 	}
 }

@@ -16,13 +16,13 @@ import (
 func (a *app) consumersCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "consumers",
-		Short: "Durable consumers of a shard: list, create, pull, acknowledge, remove",
-		Long: "A durable consumer reads a shard in order at its own pace. Its cursor is what it acknowledged last, survives restarts and\n" +
-			"takeovers, and holds back what retention gives up. pull shows the rows after the cursor and moves nothing; ack moves it.\n" +
-			"All of it is the owner's to answer: its address comes from the catalog, or give --server; another process that is asked\n" +
-			"leads to the owner. Exit 5: nobody serves the shard now.\n\n" +
-			"After topology set --shards the chains of the old epoch are closed: pull and ack what is left there with --epoch, then go\n" +
-			"on with a consumer on the new shards.",
+		Short: "Manage durable consumers and read rows through them",
+		Long: "A consumer is a named cursor on one shard. The cursor is the last acknowledged position and survives restarts and " +
+			"takeovers. Retention never deletes rows that a consumer has not acknowledged.\n\n" +
+			"Requests go to the shard's owner, found through the catalog or --server. Exit code 5 means that no writer is serving the" +
+			" shard.\n\n" +
+			"After changing the shard count, pull and acknowledge the rest of the old epoch with --epoch, then continue on the new " +
+			"shards.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -34,7 +34,7 @@ func (a *app) consumersCommand() *cobra.Command {
 func parseShard(text string) (segment.Shard, error) {
 	n, err := strconv.ParseUint(text, 10, 32)
 	if err != nil {
-		return 0, usage("shard %q: give its number, from 0", text)
+		return 0, usage("shard %q: use a shard number, starting at 0", text)
 	}
 	return segment.Shard(n), nil
 }
@@ -77,7 +77,7 @@ type consumerCall func(ctx context.Context, c *client.Client, chain segment.Chai
 func (a *app) consumersLs() *cobra.Command {
 	var s shardFlags
 	cmd := &cobra.Command{
-		Use: "ls SHARD", Short: "List a shard's consumers with their cursors", Args: cobra.ExactArgs(1),
+		Use: "ls SHARD", Short: "List a shard's consumers with their cursors and lag", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			shard, err := parseShard(args[0])
 			if err != nil {
@@ -111,14 +111,14 @@ func (a *app) consumersCreate() *cobra.Command {
 	var s shardFlags
 	var after string
 	cmd := a.consumerCommand(&cobra.Command{
-		Use: "create SHARD NAME", Short: "Create a consumer, or show the one that stands",
-		Long: "It begins at the oldest row that the shard has not given up, or behind --after, which is clamped to the shard's last row\n" +
-			"(and said, with --json as \"clamped\"). (pull creates one, too.)",
+		Use: "create SHARD NAME", Short: "Create a consumer if it does not exist",
+		Long: "The consumer starts at the oldest retained row, or after the position in --after. A position outside the shard's rows is" +
+			" clamped, and the output reports this. An existing consumer is unchanged.",
 		Args: cobra.ExactArgs(2),
 	}, &s, func(ctx context.Context, c *client.Client, chain segment.Chain, args []string) (client.MadeConsumer, error) {
 		return c.CreateConsumer(ctx, chain, args[1], after)
 	}, func(c client.MadeConsumer) string { return standing(c, after) })
-	cmd.Flags().StringVar(&after, "after", "", "begin behind this seq or token (default: at the oldest row)")
+	cmd.Flags().StringVar(&after, "after", "", "start after this sequence number or token (default: start at the oldest row)")
 	return cmd
 }
 
@@ -126,15 +126,15 @@ func (a *app) consumersCreate() *cobra.Command {
 func standing(c client.MadeConsumer, after string) string {
 	switch {
 	case c.Stood && after != "":
-		return fmt.Sprintf("stood before, and stays where it was (--after %s is for new ones; ack moves it)", after)
+		return fmt.Sprintf("already exists (--after %s was ignored; use ack to move it)", after)
 	case c.Stood:
-		return "stood before"
+		return "already exists"
 	case !c.Clamped:
 		return "created"
 	}
 	// The writer read it as a position already.
 	if p, err := position("--after", after, 0); err == nil && p.pos.Seq < c.Cursor {
-		return fmt.Sprintf("created, clamped to the first row that stands (those behind --after %s were given up)", after)
+		return fmt.Sprintf("created, clamped to the oldest retained row (the rows following --after %s have expired)", after)
 	}
 	return fmt.Sprintf("created, clamped to the shard's last row (--after %s is beyond it)", after)
 }
@@ -142,9 +142,9 @@ func standing(c client.MadeConsumer, after string) string {
 func (a *app) consumersAck() *cobra.Command {
 	var s shardFlags
 	cmd := a.consumerCommand(&cobra.Command{
-		Use: "ack SHARD NAME POS", Short: "Acknowledge the rows up to a position: a seq, or a token as pull prints it",
-		Long: "The cursor never goes back: a lower position changes nothing. A token also proves that the shard's history did not go on\n" +
-			"without the row (then: exit 1, with the seq to read again from).",
+		Use: "ack SHARD NAME POS", Short: "Acknowledge rows up to and including a position",
+		Long: "POS is a sequence number or a token printed by pull. The cursor never moves backwards. With a token, the command exits 1" +
+			" if the log diverged after a takeover, and prints where to resume.",
 		Args: cobra.ExactArgs(3),
 	}, &s, func(ctx context.Context, c *client.Client, chain segment.Chain, args []string) (client.MadeConsumer, error) {
 		got, err := c.Ack(ctx, chain, args[1], args[2])
@@ -176,8 +176,8 @@ func ackEpoch(text string) (segment.Epoch, error) {
 func (a *app) consumersRm() *cobra.Command {
 	var s shardFlags
 	cmd := &cobra.Command{
-		Use: "rm SHARD NAME", Short: "Remove a consumer and forget its cursor",
-		Long: "What only it held back may be given up by the next run of retention.", Args: cobra.ExactArgs(2),
+		Use: "rm SHARD NAME", Short: "Delete a consumer and its cursor",
+		Long: "Rows that were kept only for this consumer may be deleted the next time retention runs.", Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			shard, err := parseConsumer(args)
 			if err != nil {
@@ -203,8 +203,9 @@ func (a *app) consumersPull() *cobra.Command {
 	var s shardFlags
 	var limit int
 	cmd := &cobra.Command{
-		Use: "pull SHARD NAME", Short: "Show the rows after a consumer's cursor: token, stream and payload",
-		Long: "The cursor stays where it is until ack. A consumer that does not stand is created. With --json a JSON object a row.",
+		Use: "pull SHARD NAME", Short: "Print the rows after a consumer's cursor",
+		Long: "Prints each row's token, stream and payload, or one object per row with --json. The cursor does not move until you run " +
+			"ack. Creates the consumer if it does not exist.",
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			shard, err := parseConsumer(args)
@@ -212,7 +213,7 @@ func (a *app) consumersPull() *cobra.Command {
 				return err
 			}
 			if limit < 1 || limit > httpapi.MaxPull {
-				return usage("--limit %d: give 1 to %d", limit, httpapi.MaxPull)
+				return usage("--limit %d: must be 1 to %d", limit, httpapi.MaxPull)
 			}
 			s.look = func(ctx context.Context, t *tier) error {
 				return a.noteUnread(ctx, t, segment.Epoch(s.epoch), shard, args[1])
@@ -237,6 +238,6 @@ func (a *app) consumersPull() *cobra.Command {
 		},
 	}
 	s.register(cmd.Flags())
-	cmd.Flags().IntVar(&limit, "limit", 1000, fmt.Sprintf("rows, at most %d", httpapi.MaxPull))
+	cmd.Flags().IntVar(&limit, "limit", 1000, fmt.Sprintf("maximum number of rows, up to %d", httpapi.MaxPull))
 	return cmd
 }

@@ -104,7 +104,7 @@ func (a *app) examine(ctx context.Context, class, raw string, accept bool) (*exa
 	var denied *objstore.Error
 	if errors.As(err, &denied) && errors.Is(denied, objstore.ErrDenied) && denied.Op == string(objstore.OpList) && strings.Contains(err.Error(), "AccessDenied") {
 		// Not for a wrong key or an untrusted certificate.
-		err = fmt.Errorf("%w (to be examined, a bucket needs s3:ListBucket)", err)
+		err = fmt.Errorf("%w (doctor needs the s3:ListBucket permission)", err)
 	}
 	if err != nil {
 		return nil, err

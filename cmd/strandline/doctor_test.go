@@ -34,7 +34,7 @@ func TestDoctorOnADirectory(t *testing.T) {
 	startUp(t, dir).end(t)
 	before := files(t, dir)
 	cli(t, "", "doctor", "--dir", dir).want(t, exitOK,
-		"standard=file://", "CHECK", "create-once-race ", "conditional-complete true", "fit: all that is required holds", " requests in ")
+		"standard=file://", "CHECK", "create-once-race ", "conditional-complete true", "Bucket checks passed", " requests in ")
 	r := cli(t, "", "doctor", "--json", "--store", "express=file://"+filepath.Join(dir, "bucket"))
 	r.want(t, exitOK)
 	var reports []struct {
@@ -94,7 +94,7 @@ func TestDoctorUnreachable(t *testing.T) {
 		{"--store", "express=" + fit, "--store", "standard=minio://" + host + "/bucket?tls=false"},
 		{"--store", "express=minio://" + host + "/bucket?tls=false," + fit},
 	} {
-		cli(t, "", with([]string{"doctor"}, stores...)...).want(t, exitUnavailable, "connection refused", "check that the store runs", "express="+fit, "fit: all that is required holds")
+		cli(t, "", with([]string{"doctor"}, stores...)...).want(t, exitUnavailable, "connection refused", "check that the store is running", "express="+fit, "Bucket checks passed")
 	}
 }
 
@@ -110,18 +110,18 @@ func TestK37VersionedBucket(t *testing.T) {
 	}
 	bucket := s.NewBucket(t)
 	store := "standard=minio://" + s.Endpoint + "/" + bucket + "?tls=false"
-	cli(t, "", "doctor", "--store", store).want(t, exitOK, "fit: all that is required holds", "list-uploads false")
+	cli(t, "", "doctor", "--store", store).want(t, exitOK, "Bucket checks passed", "list-uploads false")
 	if err := owner.EnableVersioning(t.Context(), bucket); err != nil {
 		t.Fatal(err)
 	}
-	cli(t, "", "doctor", "--store", store).want(t, exitFailed, "versioning is Enabled", "BREAKS: versioning", "NOT FIT: 1 required")
+	cli(t, "", "doctor", "--store", store).want(t, exitFailed, "versioning is Enabled", "BREAKS: versioning", "FAILED: 1 required")
 	cli(t, "", "doctor", "--store", store, "--accept-versioned").want(t, exitOK, "note:   versioning")
 
 	dir := t.TempDir()
 	tier := []string{"--dir", dir, "--store", store, "--catalog", "sqlite://" + filepath.Join(dir, "catalog.db")}
 	for _, command := range []string{"up", "writer"} {
 		cli(t, "", with([]string{command, "--http", "127.0.0.1:0"}, tier...)...).want(t, exitFailed,
-			"versioning is Enabled", "deletes free nothing", "strandline doctor --store 'standard=minio://")
+			"versioning is Enabled", "deletes do not free storage", "strandline doctor --store 'standard=minio://")
 	}
 	if n := objectsIn(t, owner, bucket); n != 0 {
 		t.Errorf("refused starts left %d objects", n)
@@ -129,7 +129,7 @@ func TestK37VersionedBucket(t *testing.T) {
 	start(t, with(with([]string{"writer", "--accept-versioned"}, tier...))...).end(t)
 	cli(t, "", with([]string{"auditor", "--once"}, tier...)...).want(t, exitFailed, "versioning is Enabled")
 	cli(t, "", with([]string{"auditor", "--once", "--dry-run"}, tier...)...).want(t, exitFailed, "versioning is Enabled")
-	cli(t, "", with([]string{"auditor", "--once", "--accept-versioned"}, tier...)...).want(t, exitOK, "not proven at the start", "accepted by --accept-versioned")
+	cli(t, "", with([]string{"auditor", "--once", "--accept-versioned"}, tier...)...).want(t, exitOK, "did not complete at startup", "accepted by --accept-versioned")
 	cli(t, "", with([]string{"fsck"}, tier...)...).want(t, exitOK, "clean")
 }
 
@@ -175,10 +175,10 @@ func TestProving(t *testing.T) {
 		wrap          func(objstore.Driver) objstore.Driver
 		refused, logs string
 	}{
-		"fit":    {func(d objstore.Driver) objstore.Driver { return d }, "", "the store does what is relied on"},
+		"fit":    {func(d objstore.Driver) objstore.Driver { return d }, "", "bucket checks passed"},
 		"K34":    {func(d objstore.Driver) objstore.Driver { return forgetful{d} }, "complete-once", ""},
-		"slow":   {func(d objstore.Driver) objstore.Driver { return stuck{d} }, "", "not proven at the start"},
-		"modest": {func(d objstore.Driver) objstore.Driver { return modest{d} }, "", "the store does what is relied on"},
+		"slow":   {func(d objstore.Driver) objstore.Driver { return stuck{d} }, "", "did not complete at startup"},
+		"modest": {func(d objstore.Driver) objstore.Driver { return modest{d} }, "", "bucket checks passed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -243,10 +243,10 @@ func TestDoctorTellsOpenFromBroken(t *testing.T) {
 		a.printCannot(e)
 		return out.String()
 	}
-	if s := said(doctor.OK, doctor.Failed); !strings.Contains(s, "OPEN:   check-1") || !strings.Contains(s, "NOT PROVEN: 1 ") || strings.Contains(s, "BREAKS") {
+	if s := said(doctor.OK, doctor.Failed); !strings.Contains(s, "OPEN:   check-1") || !strings.Contains(s, "INCOMPLETE: 1 ") || strings.Contains(s, "BREAKS") {
 		t.Error(s)
 	}
-	if s := said(doctor.Failed, doctor.Missing); !strings.Contains(s, "BREAKS: check-1") || !strings.Contains(s, "NOT FIT: 1 ") || !strings.Contains(s, "OPEN:   check-0") {
+	if s := said(doctor.Failed, doctor.Missing); !strings.Contains(s, "BREAKS: check-1") || !strings.Contains(s, "FAILED: 1 ") || !strings.Contains(s, "OPEN:   check-0") {
 		t.Error(s)
 	}
 }

@@ -108,20 +108,20 @@ func (a *app) printCannot(e examined) {
 	}
 	fmt.Fprintf(a.out, "%s requests in %v: %s\n", countText(e.Total()), e.Took.Round(10*time.Millisecond), strings.Join(spent, ", "))
 	if e.Swept > 0 {
-		fmt.Fprintf(a.out, "removed %d leftovers of an earlier doctor\n", e.Swept)
+		fmt.Fprintf(a.out, "deleted %d test objects from an earlier run\n", e.Swept)
 	}
 	for _, left := range e.Left {
-		fmt.Fprintf(a.out, "left behind, a later doctor removes it: %s\n", left)
+		fmt.Fprintf(a.out, "could not delete; the next doctor run will retry: %s\n", left)
 	}
 	switch {
 	case !e.whole:
-		fmt.Fprintf(a.out, "no verdict: the examination ended early\n\n")
+		fmt.Fprintf(a.out, "no verdict: the checks ended early\n\n")
 	case len(against) == 0 && len(open) > 0:
-		fmt.Fprintf(a.out, "NOT PROVEN: %d required could not be tried to the end: %s; run it again when the store answers steadily\n\n", len(open), strings.Join(open, ", "))
+		fmt.Fprintf(a.out, "Bucket checks INCOMPLETE: %d required checks did not finish: %s; run doctor again when the store is stable\n\n", len(open), strings.Join(open, ", "))
 	case len(against) > 0:
-		fmt.Fprintf(a.out, "NOT FIT: %d required do not hold: %s\n\n", len(against), strings.Join(against, ", "))
+		fmt.Fprintf(a.out, "Bucket checks FAILED: %d required checks did not pass: %s\n\n", len(against), strings.Join(against, ", "))
 	default:
-		fmt.Fprintf(a.out, "fit: all that is required holds\n\n")
+		fmt.Fprintf(a.out, "Bucket checks passed\n\n")
 	}
 }
 

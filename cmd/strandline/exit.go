@@ -88,7 +88,7 @@ func interrupted(ctx context.Context, err error) error {
 	if errors.As(err, &told) || !errors.Is(err, context.Canceled) && !errors.Is(err, context.Cause(ctx)) {
 		return err
 	}
-	return &exitError{code: exitFailed, err: fmt.Errorf("interrupted before it was done: %w", context.Cause(ctx))}
+	return &exitError{code: exitFailed, err: fmt.Errorf("interrupted before completion: %w", context.Cause(ctx))}
 }
 
 // ambiguous says that something may have happened: whoever reads it has to look.

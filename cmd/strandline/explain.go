@@ -68,7 +68,7 @@ func explain(ctx context.Context, t *tier, args []string, read bool) (*check.Exp
 			return nil, err
 		}
 		if at.pos.Seq == 0 {
-			return nil, usage("POS %q: seqs begin at 1; give first for the first live row", args[1])
+			return nil, usage("POS %q: sequence numbers start at 1; use first for the first live row", args[1])
 		}
 		q.Pos, q.Token = at.pos, at.token
 	}
@@ -82,7 +82,7 @@ func explainKey(ctx context.Context, x *check.Explainer, key string) (*check.Exp
 		return e, err
 	}
 	if _, serr := x.Catalog.Stream(ctx, key); serr == nil {
-		return nil, usage("%q is a stream: give a position, too, as in strandline explain %s last", key, key)
+		return nil, usage("%q is a stream: add a position, as in strandline explain %s last", key, key)
 	}
 	return nil, err
 }

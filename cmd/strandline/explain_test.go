@@ -55,7 +55,7 @@ func TestExplain(t *testing.T) {
 	}
 
 	explain("nope", "1").want(t, exitFailed, "no such stream", "strandline streams")
-	explain("hello").want(t, exitFailed, "no bucket has it", "STREAM POS")
+	explain("hello").want(t, exitFailed, "not in any bucket", "STREAM POS")
 	explain("s").want(t, exitUsage, "is a stream", "explain s last")
 	for _, bad := range []string{"0", "x", "e1.t7.7", "9.1", ""} {
 		explain("s", bad).want(t, exitUsage)

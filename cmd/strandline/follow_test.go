@@ -190,7 +190,7 @@ func TestAppendInterrupted(t *testing.T) {
 	}
 	// The rows are there a moment before their answer is.
 	time.AfterFunc(200*time.Millisecond, cancel)
-	if got := <-code; got != exitFailed || !strings.Contains(out.String(), "2 rows, seq 1 to 2") || !strings.Contains(errs.String(), "acknowledged before it: 2 rows") {
+	if got := <-code; got != exitFailed || !strings.Contains(out.String(), "2 rows, seq 1 to 2") || !strings.Contains(errs.String(), "acknowledged before the error: 2 rows") {
 		t.Errorf("exit %d: %s%s", got, &out, &errs)
 	}
 }
@@ -227,7 +227,7 @@ func TestReadByServer(t *testing.T) {
 	cli(t, "", with([]string{"cat", "a/b", "--from", "1"}, server...)...).want(t, exitFailed, "trimmed")
 	cli(t, "", with([]string{"trim", "a/b", "99999"}, server...)...).want(t, exitFailed, "tip")
 	cli(t, "", with([]string{"rm", "big"}, server...)...).want(t, exitOK, "deleted")
-	cli(t, "", with([]string{"cat", "big"}, server...)...).want(t, exitFailed, "stream deleted", "stand from 1.")
+	cli(t, "", with([]string{"cat", "big"}, server...)...).want(t, exitFailed, "stream deleted", "start at 1.")
 	cli(t, "", with([]string{"cat", "none"}, server...)...).want(t, exitFailed, "no-such-stream")
 	cli(t, "", with([]string{"cat", "a/b", "--from", "x"}, server...)...).want(t, exitUsage, "token")
 	cli(t, "", "cat", "a/b", "--owner").want(t, exitUsage, "--server")

@@ -28,7 +28,7 @@ func whenFounded(open func(context.Context) (*tier, error), log *slog.Logger) fu
 				return t, err
 			}
 			if !said {
-				log.Warn("no deployment here yet: waiting for a writer to found it", "error", err, "at_most", foundingPatience.String())
+				log.Warn("no deployment here yet: waiting for a writer to create it", "error", err, "at_most", foundingPatience.String())
 				said = true
 			}
 			select {

@@ -23,9 +23,9 @@ func TestAuditorWaitsForItsDeployment(t *testing.T) {
 		t.Helper()
 		eventually(t, "it says "+text, func() bool { return strings.Contains(said.String(), text) })
 	}
-	until(errs, "waiting for a writer to found it")
+	until(errs, "waiting for a writer to create it")
 	startUp(t, dir)
-	until(errs, "the store does what is relied on")
+	until(errs, "bucket checks passed")
 	until(out, "listening on ") // a stop before it has started is an interrupted start, and no end of a service
 	stop()
 	if code := <-done; code != exitOK {
@@ -44,7 +44,7 @@ func TestInterruptedIsNotUnavailable(t *testing.T) {
 	for _, args := range [][]string{{"cat", "s"}, {"scan", "0"}, {"status"}, {"fsck"}, {"streams"}} {
 		var out, errs bytes.Buffer
 		code := run(ctx, append(args, "--dir", dir), streams{in: strings.NewReader(""), out: &out, err: &errs})
-		if code != exitFailed || strings.Contains(errs.String(), "-shm") || !strings.Contains(errs.String(), "interrupted before it was done") {
+		if code != exitFailed || strings.Contains(errs.String(), "-shm") || !strings.Contains(errs.String(), "interrupted before completion") {
 			t.Errorf("%s: exit %d: %s", args[0], code, &errs)
 		}
 	}

@@ -35,9 +35,9 @@ func (a *app) fsckCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case cfg.Sample < 0:
-				return usage("--sample %d: give 1 for all, or N for one object in N", cfg.Sample)
+				return usage("--sample %d: use 1 for all, or N for one object in N", cfg.Sample)
 			case noFooters && (cfg.Deep || cfg.Sample > 1):
-				return usage("--no-footers looks into no object: it goes with neither --deep nor --sample")
+				return usage("--no-footers cannot be used with --deep or --sample")
 			case noFooters:
 				cfg.Sample = -1
 			}
@@ -101,7 +101,7 @@ func (a *app) printReport(r *check.Report) error {
 	for _, o := range r.Rotten {
 		sound := ""
 		if o.SoundIn != "" {
-			sound = "; its rows are sound in " + o.SoundIn
+			sound = "; a valid copy of its rows is in " + o.SoundIn
 		}
 		fmt.Fprintf(a.out, "rotten   %s: %s%s%s\n", o.Key, o.Why, in(o.Bucket), sound)
 	}
@@ -118,7 +118,7 @@ func (a *app) printReport(r *check.Report) error {
 		fmt.Fprintf(a.out, "owed     %s %s: %s%s\n", o.What, o.ID, o.Why, in(o.Bucket))
 	}
 	if r.MissingTotal > 0 {
-		fmt.Fprintf(a.out, "missing  %s copies of slots, which the auditor makes; --json names them\n", countText(r.MissingTotal))
+		fmt.Fprintf(a.out, "missing  %s copies of slots, which the auditor will restore; --json lists them\n", countText(r.MissingTotal))
 	}
 	a.printDead(r.Dead)
 	return a.printSum(r)
@@ -145,7 +145,7 @@ func (a *app) printSum(r *check.Report) error {
 		looked += fmt.Sprintf(" and %s (%s)", countOf(r.Chunks, "chunk"), bytesText(r.ChunkBytes))
 	}
 	if r.Skipped > 0 {
-		looked += fmt.Sprintf(", %s not looked into", countOf(r.Skipped, "object"))
+		looked += fmt.Sprintf(", %s not read", countOf(r.Skipped, "object"))
 	}
 	fmt.Fprintf(a.out, "%s: %s, %s; %s in %s; read %s; %s waiting (%s)\n",
 		r.Verdict, countOf(r.Objects, "object"), bytesText(r.Bytes), countOf(r.Refs, "ref"), countOf(r.Streams, "stream"), looked,
@@ -159,15 +159,15 @@ func (a *app) printSum(r *check.Report) error {
 func nextStep(r *check.Report) string {
 	switch {
 	case r.DamageTotal > 0:
-		return "\nnext: strandline explain KEY tells of each; bring the object back from a copy or a backup of the bucket, or say accept-loss"
+		return "\nnext: run strandline explain KEY for each object; restore it from a replica or backup, or run strandline accept-loss"
 	case r.RottenTotal > 0:
-		return "\nnext: strandline explain KEY tells of each; copy the sound object over the rotten one"
+		return "\nnext: run strandline explain KEY for each object; overwrite the corrupt copy with a valid one"
 	case r.UnreadableTotal > 0:
-		return "\nnext: run fsck again; if it is always the same objects, strandline explain KEY tells of each and what to do"
+		return "\nnext: run fsck again; if the same objects fail, run strandline explain KEY for each"
 	case r.LeakedTotal > 0:
-		return "\nnext: strandline auditor --once --sweep reclaims what leaked"
+		return "\nnext: strandline auditor --once --sweep deletes leaked objects"
 	case r.OwedTotal > 0 && r.GarbageTotal == 0:
-		return "\nnext: strandline auditor --once does what is due (with --settle-age 0 young slots, too), the rest waits for its grace; strandline status has the errors of markers"
+		return "\nnext: strandline auditor --once runs due work (add --settle-age 0 to compact recent slots); the rest waits for its grace; strandline status shows failing jobs"
 	}
 	return ""
 }

@@ -69,7 +69,7 @@ func (a *app) inspectFile(path string, list int) (err error) {
 		return err
 	}
 	if info.IsDir() {
-		return usage("%s is a directory; give a file of it", path)
+		return usage("%s is a directory; specify a file", path)
 	}
 	head := make([]byte, segment.HeaderBytes)
 	if _, err := f.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
@@ -104,7 +104,7 @@ func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string
 	store := set.First()
 	info, err := store.Head(ctx, key)
 	if errors.Is(err, objstore.ErrNotFound) {
-		return fmt.Errorf("%w; strandline status counts what is there", err)
+		return fmt.Errorf("%w; strandline status --verbose shows object counts", err)
 	}
 	if err != nil {
 		return err

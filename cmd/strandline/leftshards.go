@@ -88,7 +88,7 @@ func (s *service) watchLeft(ctx context.Context) error {
 		}
 		now := s.now.Load()
 		if _, err := s.left(ctx, now.top, now.writer.Status()); err != nil && ctx.Err() == nil {
-			s.log.Warn("whether this disk has rows of other shards could not be told", "error", err)
+			s.log.Warn("cannot check this disk for rows of other shards", "error", err)
 		}
 	}
 }
@@ -106,19 +106,19 @@ func (s *service) leftBehind() (shards int, rows uint64) {
 }
 
 // nextForLeft is what an operator does about it.
-const nextForLeft = "no process publishes them: start a writer with this --dir and --shards that include the shard (beside this one, or instead of it); " +
-	"if another writer has the chain by now, that start sets the rows aside for strandline salvage. Do not delete the directory"
+const nextForLeft = "start a writer with this --dir and with --shards that include the shard; if another writer now owns it, the rows are " +
+	"quarantined for strandline salvage. Do not delete the directory"
 
 // sayLeft tells the log, a line a shard.
 func sayLeft(log *slog.Logger, left []leftShard, err error) {
 	if err != nil {
-		log.Warn("whether this disk has rows of other shards could not be told", "error", err)
+		log.Warn("cannot check this disk for rows of other shards", "error", err)
 	}
 	for _, l := range left {
 		args := []any{"epoch", l.Epoch, "shard", l.Shard, "rows", l.Rows, "dir", l.Dir}
 		if l.Error != "" {
 			args = append(args, "error", l.Error)
 		}
-		log.Error("this disk has acknowledged rows of a shard that this process was not started with, and the bucket has not", append(args, "next", nextForLeft)...)
+		log.Error("this disk has acknowledged, unpublished rows of a shard that this process does not own", append(args, "next", nextForLeft)...)
 	}
 }

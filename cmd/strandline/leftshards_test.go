@@ -36,7 +36,7 @@ func TestLeftShards(t *testing.T) {
 		}
 		return st.Left
 	}
-	const loud = "acknowledged rows of a shard that this process was not started with"
+	const loud = "rows of a shard that this process does not own"
 	all := startProcess(t, binary, args...)
 	cli(t, "one\ntwo\n", "append", stream, "--server", all.url).want(t, exitOK)
 	if err := all.kill(); exitOf(err) != -1 {

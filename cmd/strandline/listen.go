@@ -71,7 +71,7 @@ func (l *listenFlags) validate() error {
 		_, _, err := net.SplitHostPort(l.http)
 		switch {
 		case err != nil:
-			errs = append(errs, fmt.Errorf("--http %q: give HOST:PORT", l.http))
+			errs = append(errs, fmt.Errorf("--http %q: use HOST:PORT", l.http))
 		case !l.remote:
 			errs = append(errs, l.access.exposed("--http", l.http))
 		}
@@ -79,18 +79,18 @@ func (l *listenFlags) validate() error {
 	switch u, err := url.Parse(l.advertise); {
 	case l.advertise == "":
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil:
-		errs = append(errs, errors.New("--advertise: give a URL like http://writer-0:8420, without a name or password in it"))
+		errs = append(errs, errors.New("--advertise: use a URL like http://writer-0:8420, without a user name or password"))
 	case u.Scheme == "http" && l.access.tls.Cert != "":
-		errs = append(errs, fmt.Errorf("--advertise %s: with --tls-cert it begins with https://", l.advertise))
+		errs = append(errs, fmt.Errorf("--advertise %s: must start with https:// when --tls-cert is set", l.advertise))
 	}
 	if l.shutdown <= 0 || l.shutdown > maxShutdown {
-		errs = append(errs, fmt.Errorf("--shutdown-timeout %v: give a positive one, 1h at most", l.shutdown))
+		errs = append(errs, fmt.Errorf("--shutdown-timeout %v: must be positive and at most 1h", l.shutdown))
 	}
 	switch {
 	case l.drainDelay < 0 || l.drainDelay > maxDrainDelay:
-		errs = append(errs, fmt.Errorf("--drain-delay %v: give 0 to 5m", l.drainDelay))
+		errs = append(errs, fmt.Errorf("--drain-delay %v: must be 0 to 5m", l.drainDelay))
 	case l.drainDelay >= l.shutdown:
-		errs = append(errs, fmt.Errorf("--drain-delay %v: give less than --shutdown-timeout, %v: what comes after it needs time, too", l.drainDelay, l.shutdown))
+		errs = append(errs, fmt.Errorf("--drain-delay %v: must be less than --shutdown-timeout (%v)", l.drainDelay, l.shutdown))
 	}
 	return errors.Join(errs...)
 }
@@ -110,7 +110,7 @@ func (l *listenFlags) address(ctx context.Context) (string, error) {
 	var lc net.ListenConfig
 	free, err := lc.Listen(ctx, "tcp", net.JoinHostPort(host, "0"))
 	if err != nil {
-		return "", fmt.Errorf("serve HTTP: %w; give another --http", err)
+		return "", fmt.Errorf("serve HTTP: %w; use another --http", err)
 	}
 	return free.Addr().String(), free.Close()
 }
@@ -244,13 +244,13 @@ func (h *httpService) stop(ctx context.Context, server *http.Server, endParts fu
 		}
 	}
 	close(h.stopping.drains)
-	out.step("requests under way were waited for")
+	out.step("waiting for requests in flight")
 	wait := endParts() // they drain beside the server
 	err := out.leave(h.drain(bound, server))
-	out.step("what runs beside the server was waited for")
+	out.step("waiting for background tasks")
 	wait() // after it nobody opens another writer
 	if h.finish != nil {
-		out.step("what is only here was published, and the leases were given up")
+		out.step("publishing pending rows and releasing leases")
 		err = errors.Join(err, out.leave(h.finish(bound)))
 	}
 	return err

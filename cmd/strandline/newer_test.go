@@ -51,7 +51,7 @@ func TestNewerSchemaWhileServing(t *testing.T) {
 	for name, r := range services {
 		eventually(t, name+" says that the schema is newer", func() bool {
 			code, text := ready(r)
-			return code == http.StatusServiceUnavailable && strings.Contains(text, "a newer strandline migrated it") && strings.Contains(text, "start the newer version")
+			return code == http.StatusServiceUnavailable && strings.Contains(text, "a newer strandline migrated") && strings.Contains(text, "start the newer version")
 		})
 	}
 	cli(t, "row\n", "append", "s", "--server", writer.url, "--ack", "local").want(t, exitOK)

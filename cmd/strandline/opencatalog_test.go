@@ -39,7 +39,7 @@ func TestCatalogURL(t *testing.T) {
 			t.Errorf("%s: the password is shown: %s%s", raw, r.out, r.err)
 		}
 	}
-	cli(t, "", "status", "--store", "standard=file:///nowhere", "--catalog", "postgres://h/db", "--catalog-max-conns", "1").want(t, exitUsage, "give 2 to 1000")
+	cli(t, "", "status", "--store", "standard=file:///nowhere", "--catalog", "postgres://h/db", "--catalog-max-conns", "1").want(t, exitUsage, "2 to 1000")
 }
 
 // TestPostgresNoDeployment: a database in which nothing was founded is told, and left empty.
@@ -148,14 +148,14 @@ func TestAuditorWaitsForStamps(t *testing.T) {
 			}
 		}
 	}
-	says("waiting for a writer to found it")
+	says("waiting for a writer to create it")
 	if err := os.WriteFile(stamp, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	says("the store does what is relied on")
+	says("bucket checks passed")
 	stop()
 	// It was let in; the signal may come before its first pass.
-	if code := <-done; code != exitOK && !strings.Contains(errs.String(), "interrupted before it was done") {
+	if code := <-done; code != exitOK && !strings.Contains(errs.String(), "interrupted before completion") {
 		t.Errorf("exit %d: %s", code, errs)
 	}
 }

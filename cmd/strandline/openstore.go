@@ -28,7 +28,7 @@ type classSpec struct {
 func parseStores(flags []string) ([]classSpec, error) {
 	specs, err := parseClasses(flags)
 	if err == nil && !slices.ContainsFunc(specs, func(s classSpec) bool { return s.class == string(segment.ClassStandard) }) {
-		err = usage("--store: the class standard is missing; give --store standard=URL")
+		err = usage("--store: the class standard is missing; use --store standard=URL")
 	}
 	return specs, err
 }
@@ -40,7 +40,7 @@ func parseClasses(flags []string) ([]classSpec, error) {
 	for _, flag := range flags {
 		class, urls, ok := strings.Cut(flag, "=")
 		if !ok || class == "" || strings.Contains(class, ":") {
-			return nil, usage("--store %q: give CLASS=URL, for example standard=file:///data/bucket", objstore.Shown(flag))
+			return nil, usage("--store %q: use CLASS=URL, for example standard=file:///data/bucket", objstore.Shown(flag))
 		}
 		if seen[class] {
 			return nil, usage("--store: class %q is given twice; list the buckets of a class with commas", class)
@@ -73,7 +73,7 @@ func openClass(ctx context.Context, t *tier, spec classSpec, open func(ctx conte
 		t.closers = append(t.closers, store.Close)
 		// A copy in the bucket itself is none, and nothing would ever say so.
 		if slices.ContainsFunc(t.classes[spec.class], func(s *objstore.Store) bool { return s.Name() == store.Name() }) {
-			return usage("--store %s: %s is given twice; give another bucket for the copies, or none", spec.class, store.Name())
+			return usage("--store %s: %s is given twice; each replica needs a different bucket", spec.class, store.Name())
 		}
 		t.classes[spec.class] = append(t.classes[spec.class], store)
 	}
@@ -91,12 +91,12 @@ func storeConfig(d objstore.Driver) objstore.Config {
 func openDriver(ctx context.Context, raw string, m mode) (objstore.Driver, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
-		return nil, usage("--store: %q is no URL", objstore.Shown(raw))
+		return nil, usage("--store: %q is not a URL", objstore.Shown(raw))
 	}
 	switch u.Scheme {
 	case "file":
 		if u.Host != "" || u.Path == "" {
-			return nil, usage("--store %q: give file:///absolute/dir", objstore.Shown(raw))
+			return nil, usage("--store %q: use file:///absolute/dir", objstore.Shown(raw))
 		}
 		return fsstore.Open(u.Path, fsstore.Options{Create: m == modeCreate})
 	case "minio":
@@ -112,6 +112,6 @@ func openDriver(ctx context.Context, raw string, m mode) (objstore.Driver, error
 		}
 		return s3store.Open(ctx, cfg)
 	default:
-		return nil, usage("--store %q: the scheme is file, minio or s3", objstore.Shown(raw))
+		return nil, usage("--store %q: the scheme must be file, minio or s3", objstore.Shown(raw))
 	}
 }

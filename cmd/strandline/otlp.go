@@ -28,10 +28,10 @@ type otlpFlags struct {
 }
 
 func (o *otlpFlags) register(f *pflag.FlagSet) {
-	f.StringVar(&o.grpc, "otlp-grpc", "", "address to take OTLP logs on over gRPC, like 127.0.0.1:4317; empty: over HTTP only, at POST /v1/logs")
-	f.StringVar(&o.attribute, "otlp-stream-attribute", otlp.DefaultAttribute, "attribute that names the stream of a log record: the resource's, else the scope's, else the record's")
-	f.StringVar(&o.stream, "otlp-default-stream", otlp.DefaultStream, "stream of the records that have no such attribute")
-	f.StringVar(&o.ack, "otlp-ack", "", "when OTLP requests are acknowledged: local or shared (default: as --ack)")
+	f.StringVar(&o.grpc, "otlp-grpc", "", "listen address for OTLP logs over gRPC, such as 127.0.0.1:4317 (default: only HTTP, at POST /v1/logs)")
+	f.StringVar(&o.attribute, "otlp-stream-attribute", otlp.DefaultAttribute, "attribute that names a log record's stream; looked up on the resource, then the scope, then the record")
+	f.StringVar(&o.stream, "otlp-default-stream", otlp.DefaultStream, "stream for log records without the stream attribute")
+	f.StringVar(&o.ack, "otlp-ack", "", "acknowledgement level for OTLP requests: local or shared (default: same as --ack)")
 	f.BoolVar(&o.deduplicate, "otlp-deduplicate", false, "treat an OTLP request that equals a recent one as a retry and store it once; can drop real repeats")
 	f.BoolVar(&o.keepRepeats, "otlp-keep-repeats", true, "store equal OTLP requests again, unless --otlp-deduplicate is set; false also turns deduplication on")
 	o.caller.register(f)
@@ -44,19 +44,19 @@ func (o *otlpFlags) validate(listen *listenFlags) error {
 		_, _, err := net.SplitHostPort(o.grpc)
 		switch {
 		case err != nil:
-			errs = append(errs, fmt.Errorf("--otlp-grpc %q: give HOST:PORT", o.grpc))
+			errs = append(errs, fmt.Errorf("--otlp-grpc %q: use HOST:PORT", o.grpc))
 		case !listen.remote:
 			errs = append(errs, listen.access.exposed("--otlp-grpc", o.grpc))
 		}
 	}
 	if o.attribute == "" {
-		errs = append(errs, errors.New("--otlp-stream-attribute: give the attribute's name"))
+		errs = append(errs, errors.New("--otlp-stream-attribute must not be empty"))
 	}
 	if err := segment.CheckStream(o.stream); err != nil {
 		errs = append(errs, fmt.Errorf("--otlp-default-stream: %w", err))
 	}
 	if o.ack != "" && o.ack != string(localtier.AckLocal) && o.ack != string(localtier.AckShared) {
-		errs = append(errs, fmt.Errorf("--otlp-ack %q: give local or shared", o.ack))
+		errs = append(errs, fmt.Errorf("--otlp-ack %q: use local or shared", o.ack))
 	}
 	return errors.Join(append(errs, o.caller.validate())...)
 }
@@ -122,7 +122,7 @@ func (l *logs) listen(ctx context.Context) (func(context.Context) error, error) 
 	var lc net.ListenConfig
 	listener, err := lc.Listen(ctx, "tcp", s.flags.otlp.grpc)
 	if err != nil {
-		return nil, fmt.Errorf("take OTLP over gRPC: %w; give another --otlp-grpc", err)
+		return nil, fmt.Errorf("serve OTLP over gRPC: %w; use another --otlp-grpc", err)
 	}
 	guarding, scheme := otlp.Guarding{}, "grpc"
 	if a := s.around.access; a.tls != nil {
@@ -139,7 +139,7 @@ func (l *logs) listen(ctx context.Context) (func(context.Context) error, error) 
 	server := otlp.NewServer(l.Receiver, guarding)
 	return func(ctx context.Context) error {
 		if err := otlp.Serve(ctx, server, listener, min(drainTime, s.flags.listen.shutdown/2)); err != nil {
-			return fmt.Errorf("take OTLP over gRPC: %w", err)
+			return fmt.Errorf("serve OTLP over gRPC: %w", err)
 		}
 		return nil
 	}, nil
@@ -196,7 +196,7 @@ func forwarded(err error) error {
 		return fmt.Errorf("%w: %w", otlp.ErrNever, err)
 	}
 	if p.Code == "unauthenticated" || p.Code == "forbidden" {
-		err = fmt.Errorf("%w; give this writer a token with scope append by --token-from", err)
+		err = fmt.Errorf("%w; set this writer's --token-from to a token with scope append", err)
 	}
 	slow := p.Code == "backpressure" || p.Code == "busy" || p.Code == "disk-full" // what this writer answers 429 itself
 	return &otlp.LaterError{After: p.RetryAfter, Slow: slow, Err: fmt.Errorf("forwarded: %w", err)}

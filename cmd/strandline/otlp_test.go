@@ -325,7 +325,7 @@ func TestOTLPUsage(t *testing.T) {
 	taken := freeAddress(t)
 	up := startUp(t, dir, "--otlp-grpc", taken)
 	defer up.end(t)
-	cli(t, "", "up", "--dir", t.TempDir(), "--http", "127.0.0.1:0", "--otlp-grpc", taken).want(t, exitFailed, "give another --otlp-grpc")
+	cli(t, "", "up", "--dir", t.TempDir(), "--http", "127.0.0.1:0", "--otlp-grpc", taken).want(t, exitFailed, "use another --otlp-grpc")
 }
 
 func TestOTLPKeepsRepeatsByDefault(t *testing.T) {

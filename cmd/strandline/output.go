@@ -88,7 +88,7 @@ type sizeFlag int64
 func (s *sizeFlag) Set(text string) error {
 	n, err := humanize.ParseBytes(text)
 	if err != nil || n > 1<<62 {
-		return fmt.Errorf("%q is no size; write it like 64MiB", text)
+		return fmt.Errorf("%q is not a size; use a value like 64MiB", text)
 	}
 	*s = sizeFlag(n)
 	return nil

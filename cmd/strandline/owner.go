@@ -64,7 +64,7 @@ func (o *ownerFlags) validate() error {
 	o.writer.ConsumerHoldMax, o.writer.QuarantineMax = int64(o.consumerHold), int64(o.quarantineMax)
 	errs := []error{o.backend.validate(), o.writer.Validate(), o.listen.validate(), o.otlp.validate(&o.listen)}
 	if o.listen.http == "" {
-		errs = append(errs, errors.New("--http: give the address to take rows on"))
+		errs = append(errs, errors.New("--http: a listen address is required"))
 	}
 	// A zero field means the default to the packages; to whoever typed it, it is wrong.
 	for _, f := range []struct {
@@ -83,7 +83,7 @@ func (o *ownerFlags) validate() error {
 		{"retention-every", o.writer.RetentionEvery == 0},
 	} {
 		if f.zero {
-			errs = append(errs, fmt.Errorf("--%s 0: give a positive one", f.name))
+			errs = append(errs, fmt.Errorf("--%s 0: must be positive", f.name))
 		}
 	}
 	if o.writer.MinFreeDisk == 0 {

@@ -91,7 +91,7 @@ func (a *app) ownerOf(ctx context.Context, t *tier, caller *callerFlags, chain s
 	}
 	if !live(&row, now) {
 		return nil, &exitError{code: exitUnavailable, err: fmt.Errorf(
-			"nobody serves shard %d of epoch %d now: start its writer; strandline status shows what the catalog knows of it", chain.Shard, top.Epoch)}
+			"no writer is serving shard %d of epoch %d: start one; see strandline status", chain.Shard, top.Epoch)}
 	}
 	return a.newClient(row.Address, caller)
 }
@@ -107,7 +107,7 @@ func epochOf(tops []catalog.Topology, epoch segment.Epoch) (catalog.Topology, er
 	if top := catalog.EpochIn(tops, epoch); top != nil {
 		return *top, nil
 	}
-	return catalog.Topology{}, usage("--epoch %d: there is none; see strandline topology show", epoch)
+	return catalog.Topology{}, usage("--epoch %d: no such epoch; see strandline topology show", epoch)
 }
 
 // catalogClient asks this process: what a reader's HTTP surface says of catalog and bucket.

@@ -27,7 +27,7 @@ func free(ctx context.Context, ports ...port) (err error) {
 		}
 		held, lerr := lc.Listen(ctx, "tcp", p.address)
 		if lerr != nil {
-			return fmt.Errorf("%s %s: %w; nothing was opened or made: stop who listens there, or give another %s", p.flag, p.address, lerr, p.flag)
+			return fmt.Errorf("%s %s: %w; nothing was opened or created: stop the process using that address, or use another %s", p.flag, p.address, lerr, p.flag)
 		}
 		defer func() { err = errors.Join(err, held.Close()) }()
 	}

@@ -24,7 +24,7 @@ func (p *proving) register(f *pflag.FlagSet) {
 }
 
 // errUnfit: a store was proven to lack what Strandline relies on.
-var errUnfit = errors.New("the store is not fit for Strandline")
+var errUnfit = errors.New("the bucket failed required checks")
 
 // on lets the start of b prove every bucket, all at once and each for 2 s at most. What is
 // proven missing is refused. What could not be proven in time, or was denied, is a warning:
@@ -57,13 +57,13 @@ func prove(ctx context.Context, class string, store *objstore.Store, opts doctor
 		return fmt.Errorf("proving %s: %w", store.Name(), err)
 	}
 	for _, r := range report.Unproven() {
-		log.Warn("not proven at the start; run strandline doctor", "store", store.Name(), "check", r.Check, "outcome", r.Outcome, "detail", r.Detail, "breaks", r.Breaks)
+		log.Warn("a bucket check did not complete at startup; run strandline doctor", "store", store.Name(), "check", r.Check, "outcome", r.Outcome, "detail", r.Detail, "breaks", r.Breaks)
 	}
 	if refused := report.Refused(); len(refused) > 0 {
 		return unfit(class, store.Name(), refused)
 	}
 	store.Narrow(report.Capabilities)
-	log.Info("the store does what is relied on", "store", store.Name(), "requests", report.Total(), "took", report.Took)
+	log.Info("bucket checks passed", "store", store.Name(), "requests", report.Total(), "took", report.Took)
 	return nil
 }
 
@@ -71,8 +71,8 @@ func prove(ctx context.Context, class string, store *objstore.Store, opts doctor
 func unfit(class, name string, refused []doctor.Result) error {
 	errs := make([]error, 0, len(refused)+1)
 	for _, r := range refused {
-		errs = append(errs, fmt.Errorf("%s: %s: %s; it breaks: %s", name, r.Check, r.Detail, r.Breaks))
+		errs = append(errs, fmt.Errorf("%s: %s: %s; impact: %s", name, r.Check, r.Detail, r.Breaks))
 	}
-	errs = append(errs, fmt.Errorf("see all of it with: strandline doctor --store '%s=%s'", class, name))
+	errs = append(errs, fmt.Errorf("for details, run: strandline doctor --store '%s=%s'", class, name))
 	return fmt.Errorf("%w:\n%w", errUnfit, errors.Join(errs...))
 }

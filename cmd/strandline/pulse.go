@@ -31,7 +31,7 @@ type pulse struct {
 const lookTime = 10 * time.Second
 
 // errNotReached is why a process is not ready.
-var errNotReached = errors.New("catalog or bucket not reached")
+var errNotReached = errors.New("catalog or bucket unreachable")
 
 func newPulse(look func(ctx context.Context) error, every time.Duration, patience func() time.Duration) *pulse {
 	p := &pulse{look: look, every: every, patience: patience, clock: time.Now}
@@ -82,9 +82,9 @@ func (p *pulse) ready() error {
 	}
 	err := p.err
 	if err == nil {
-		err = errors.New("the latest look has not ended yet")
+		err = errors.New("the latest check has not finished")
 	}
-	return fmt.Errorf("%w for %v: %w; what this process serves goes on by itself once they answer", errNotReached, age.Round(time.Second), err)
+	return fmt.Errorf("%w for %v: %w; service resumes automatically when they respond", errNotReached, age.Round(time.Second), err)
 }
 
 // answers says whether the catalog answers, and of each class a bucket with the right stamp.
@@ -115,9 +115,9 @@ func mine(ctx context.Context, store *objstore.Store, deployment segment.UUID) e
 	case err != nil:
 		return err
 	case !found:
-		return fmt.Errorf("%w: %s has no stamp any more; look at the bucket", check.ErrNotMine, store.Name())
+		return fmt.Errorf("%w: %s no longer has a deployment ID object; check the bucket", check.ErrNotMine, store.Name())
 	case stamp.Deployment != deployment:
-		return fmt.Errorf("%w: %s has the stamp of %s now; look at the bucket", check.ErrNotMine, store.Name(), stamp.Deployment)
+		return fmt.Errorf("%w: %s now belongs to deployment %s; check the bucket", check.ErrNotMine, store.Name(), stamp.Deployment)
 	}
 	return nil
 }

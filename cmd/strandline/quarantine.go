@@ -116,7 +116,7 @@ func chosen(ctx context.Context, dir, name string) (localtier.Quarantine, error)
 			return q, nil
 		}
 	}
-	return localtier.Quarantine{}, fmt.Errorf("%s is nothing that was set aside; see strandline quarantine ls", name)
+	return localtier.Quarantine{}, fmt.Errorf("%s is not a quarantined directory; see strandline quarantine ls", name)
 }
 
 func (a *app) quarantineRm() *cobra.Command {
@@ -141,7 +141,7 @@ func (a *app) quarantineRm() *cobra.Command {
 				return err
 			}
 			if !yes && !dryRun {
-				return usage("nothing was removed: give --yes if those rows may go")
+				return usage("nothing was deleted: pass --yes to permanently delete those rows")
 			}
 			return nil
 		},
@@ -159,18 +159,18 @@ func (a *app) printRemoved(q *localtier.Quarantine, removed bool) error {
 			Removed bool `json:"removed"`
 		}{quarantineOf(q), removed})
 	}
-	verb := "would go"
+	verb := "would be deleted"
 	if removed {
-		verb = "are gone"
+		verb = "deleted"
 	}
-	what := fmt.Sprintf("%s in %s (%s) that the history does not have", countOf(q.Rows, "row"), countOf(q.Segments, "segment"), bytesText(q.Bytes))
+	what := fmt.Sprintf("%s in %s (%s) missing from the log", countOf(q.Rows, "row"), countOf(q.Segments, "segment"), bytesText(q.Bytes))
 	switch {
 	case q.Damage != "":
 		what = fmt.Sprintf("%s that cannot be read (%s)", bytesText(q.Bytes), q.Damage)
 	case !q.Judged:
-		what = fmt.Sprintf("%s (%s), of which nobody knows yet which ones the history has", countOf(q.Rows, "row"), bytesText(q.Bytes))
+		what = fmt.Sprintf("%s (%s), not yet compared with the log,", countOf(q.Rows, "row"), bytesText(q.Bytes))
 	case q.Salvaged:
-		what = fmt.Sprintf("%s (%s), all of them appended again by salvage,", countOf(q.Rows, "row"), bytesText(q.Bytes))
+		what = fmt.Sprintf("%s (%s), all salvaged,", countOf(q.Rows, "row"), bytesText(q.Bytes))
 	}
 	_, err := fmt.Fprintf(a.out, "%s: %s %s\n", q.Dir, what, verb)
 	return err

@@ -87,7 +87,7 @@ func TestReader(t *testing.T) {
 	if got := readRows(t, r.url, mine); len(got) != 3 {
 		t.Errorf("%v", got)
 	}
-	cli(t, "x\n", "append", mine, "--server", r.url).want(t, exitFailed, "takes no rows")
+	cli(t, "x\n", "append", mine, "--server", r.url).want(t, exitFailed, "is read-only")
 }
 
 // TestReaderGoesOnToTheNextEpoch: the shard of a stream is the new epoch's.
@@ -249,7 +249,7 @@ func TestAppendToNobodysShard(t *testing.T) {
 	w := startWriter(t, tier, t.TempDir(), "--shards", "0-2")
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	said := &saying{text: "waiting, and trying again", then: stop}
+	said := &saying{text: "retrying:", then: stop}
 	code := run(ctx, []string{"append", streamOf(4, 3), "--server", w.url}, streams{in: strings.NewReader("x\n"), out: io.Discard, err: said})
 	if code == exitOK || ctx.Err() == nil {
 		t.Errorf("it did not wait: exit %d", code)

@@ -28,7 +28,7 @@ func TestReaderStartsWithTheFirstBucketSilent(t *testing.T) {
 
 	first := "minio://" + silent.Addr().String() + "/bucket?tls=false"
 	reader := serve(t, with([]string{"reader", "--http", "127.0.0.1:0", "--store", "standard=" + first + "," + second}, cat...)...)
-	if said := reader.errs.String(); !strings.Contains(said, "a bucket of the set is away") {
+	if said := reader.errs.String(); !strings.Contains(said, "a bucket is unreachable") {
 		t.Errorf("nothing says that the bucket is away: %s", said)
 	}
 	if code, text := get(t, http.MethodGet, reader.url+"/v1/streams/s/rows?from=1", ""); code != http.StatusOK || !strings.Contains(text, "two") {

@@ -44,7 +44,7 @@ func (w servingWriter) room() error {
 		return err
 	}
 	if free < w.least {
-		return fmt.Errorf("%w: %s has %s left, --min-free-disk is %s: appends are refused until there is more room%s", errFullDisk, w.dir, bytesText(free), bytesText(w.least), w.also())
+		return fmt.Errorf("%w: %s has %s left, --min-free-disk is %s: appends are rejected until space is freed%s", errFullDisk, w.dir, bytesText(free), bytesText(w.least), w.also())
 	}
 	return nil
 }
@@ -54,5 +54,5 @@ func (w servingWriter) also() string {
 	if w.beside.held() == "" {
 		return ""
 	}
-	return ", and settled objects wait for it, too"
+	return ", and compaction is paused"
 }

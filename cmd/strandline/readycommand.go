@@ -38,10 +38,10 @@ func (a *app) readyCommand() *cobra.Command {
 func (a *app) ready(ctx context.Context, r *readyFlags) error {
 	u, err := url.Parse(r.server)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return usage("--server: give a URL like http://%s", defaultHTTP)
+		return usage("--server: use a URL like http://%s", defaultHTTP)
 	}
 	if r.timeout <= 0 {
-		return usage("--timeout %v: give a positive one", r.timeout)
+		return usage("--timeout %v: must be positive", r.timeout)
 	}
 	me, err := r.caller.open()
 	if err != nil {
@@ -79,7 +79,7 @@ func askReady(c *http.Client, req *http.Request) (string, error) {
 		Holds                 []string
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxReadyBytes)).Decode(&said); err != nil {
-		return "", fmt.Errorf("%s, and no answer of strandline's: %w", resp.Status, err)
+		return "", fmt.Errorf("%s, and the response is not from Strandline: %w", resp.Status, err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		return "", fmt.Errorf("%v: %v", said.Title, said.Detail)

@@ -21,7 +21,7 @@ func TestReadyCommand(t *testing.T) {
 			w.WriteHeader(503)
 			_, _ = w.Write([]byte(`{"status":503,"title":"not ready","detail":"poisoned"}`))
 		}, exitUnavailable, "", "poisoned"},
-		"no answer": {func(w http.ResponseWriter) { _, _ = w.Write([]byte("<html>")) }, exitUnavailable, "", "no answer of strandline's"},
+		"no answer": {func(w http.ResponseWriter) { _, _ = w.Write([]byte("<html>")) }, exitUnavailable, "", "not from Strandline"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -107,14 +107,14 @@ func (r *reshard) set(ctx context.Context, f *topologyFlags) error {
 	}
 	if len(tops) == 0 {
 		if !f.given("shards") {
-			return fmt.Errorf("this deployment has no epoch yet: give --shards, or start strandline up or writer")
+			return fmt.Errorf("this deployment has no epoch yet: use --shards, or start strandline up or writer")
 		}
 		top, err := f.next(firstTopology(r.tier), r.tier.classes)
 		if err != nil {
 			return err
 		}
 		if r.say != nil {
-			r.say("found the first epoch with %s, class %s", countOf(top.Shards, "shard"), top.Class)
+			r.say("create the first epoch with %s, class %s", countOf(top.Shards, "shard"), top.Class)
 			return nil
 		}
 		if top, err = check.EnsureEpoch(ctx, r.tier.catalog, r.tier.classes, top); err != nil {
@@ -257,7 +257,7 @@ func (r *reshard) letGo(ctx context.Context, top catalog.Topology) (held bool, e
 			if ctx.Err() != nil {
 				return false, context.Cause(ctx)
 			}
-			r.log.Warn("owners did not let go in time: their chains are taken over", "epoch", top.Epoch, "chains", len(owners), "first", owners[0].Address)
+			r.log.Warn("writers did not release their shards within --drain; taking them over", "epoch", top.Epoch, "chains", len(owners), "first", owners[0].Address)
 			return true, nil
 		}
 	}

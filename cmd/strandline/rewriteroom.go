@@ -100,14 +100,14 @@ func (r *rewriteRoom) say(free int64) {
 	before := r.why
 	r.why = ""
 	if free < r.least {
-		r.why = fmt.Sprintf("%s had %s left, --min-free-disk is %s: nothing is settled, merged or filled up until there is more room; deletes go on",
+		r.why = fmt.Sprintf("%s had %s left, --min-free-disk is %s: compaction is paused until space is freed; deletes continue",
 			r.dir, bytesText(free), bytesText(r.least))
 	}
 	switch {
 	case before == "" && r.why != "":
-		r.log.Warn("rewriting is held: the bucket is on the disk of --dir, which is nearly full", "why", r.why)
+		r.log.Warn("compaction paused: the bucket is on the disk of --dir, which is nearly full", "why", r.why)
 	case before != "" && r.why == "":
-		r.log.Info("rewriting goes on: the disk has room again", "dir", r.dir, "free", free)
+		r.log.Info("compaction resumed: the disk has free space again", "dir", r.dir, "free", free)
 	}
 }
 
@@ -125,7 +125,7 @@ func (r *rewriteRoom) held() string {
 func freeOf(dir string) (int64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, fmt.Errorf("how full is %s: %w", dir, err)
+		return 0, fmt.Errorf("check free space of %s: %w", dir, err)
 	}
 	return int64(st.Bavail) * int64(st.Bsize), nil //nolint:gosec,unconvert // no disk passes an int64; the types differ by platform
 }

@@ -63,7 +63,7 @@ func TestRewriteRoom(t *testing.T) {
 		free = c.free
 		held(c.free, c.want...)
 	}
-	if log := said.String(); strings.Count(log, "rewriting is held") != 1 || strings.Count(log, "rewriting goes on") != 1 {
+	if log := said.String(); strings.Count(log, "compaction paused") != 1 || strings.Count(log, "compaction resumed") != 1 {
 		t.Errorf("said: %s", log)
 	}
 	free, failed = 0, errors.New("statfs")
@@ -95,7 +95,7 @@ func TestUpKeepsItsDiskFree(t *testing.T) {
 		}
 		return json.Unmarshal([]byte(text), &st) == nil && strings.Contains(st.Held, "--min-free-disk is 4")
 	})
-	if code, text := get(t, http.MethodGet, up.url+"/readyz", ""); code != http.StatusServiceUnavailable || !strings.Contains(text, "settled objects wait for it, too") {
+	if code, text := get(t, http.MethodGet, up.url+"/readyz", ""); code != http.StatusServiceUnavailable || !strings.Contains(text, "compaction is paused") {
 		t.Errorf("%d %s", code, text)
 	}
 	if _, text := get(t, http.MethodGet, up.url+"/metrics", ""); !strings.Contains(text, "strandline_rewriting_held 1") {
@@ -106,7 +106,7 @@ func TestUpKeepsItsDiskFree(t *testing.T) {
 		began, n := seriesOf(scraped(t, up.url), "strandline_duty_last_success_timestamp_seconds", "duty=settle")
 		return n == 1 && began > seen
 	})
-	if n := settled(); n != 0 || !strings.Contains(up.errs.String(), "rewriting is held") {
+	if n := settled(); n != 0 || !strings.Contains(up.errs.String(), "compaction paused") {
 		t.Errorf("%d packs: %s", n, up.errs)
 	}
 	up.end(t)

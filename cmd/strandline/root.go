@@ -129,7 +129,7 @@ func (a *app) logger() (*slog.Logger, error) { return a.loggerFrom(slog.LevelDeb
 func (a *app) loggerFrom(least slog.Level) (*slog.Logger, error) {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(a.logLevel)); err != nil {
-		return nil, usage("--log-level %q: give debug, info, warn or error", a.logLevel)
+		return nil, usage("--log-level %q: use debug, info, warn or error", a.logLevel)
 	}
 	opts := &slog.HandlerOptions{Level: max(level, least)}
 	if isTerminal(a.err) {

@@ -36,7 +36,7 @@ func (a *app) salvageCommand() *cobra.Command {
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if (len(args) == 1) == f.all {
-				return usage("give either DIRECTORY or --all; usage: %s", cmd.UseLine())
+				return usage("use either DIRECTORY or --all; usage: %s", cmd.UseLine())
 			}
 			t, err := f.backend.open(cmd.Context(), modeWrite)
 			if err != nil {
@@ -140,16 +140,16 @@ func (a *app) printSalvaged(out []salvaged, dryRun bool) error {
 		case s.Err != "":
 			said += ", then it failed"
 		case s.State == "gone":
-			said = "gone meanwhile: the chain has all of it, or it was removed"
+			said = "no longer exists: its rows are in the log, or it was deleted"
 		case s.Sent == 0:
-			said = "its rows were appended again before"
+			said = "already salvaged"
 		}
 		if _, err := fmt.Fprintf(a.out, "%s: %s\n", s.Dir, said); err != nil {
 			return err
 		}
 	}
 	if len(out) == 0 {
-		_, err := fmt.Fprintln(a.out, "nothing was set aside")
+		_, err := fmt.Fprintln(a.out, "nothing is quarantined")
 		return err
 	}
 	return nil

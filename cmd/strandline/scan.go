@@ -64,7 +64,7 @@ func within(chain segment.Chain, from, to string) (first, last place, err error)
 	}
 	for _, p := range []place{first, last} {
 		if p.pos != (segment.Pos{}) && p.pos.Epoch != chain.Epoch {
-			return first, last, usage("position %s is of another epoch than the shard's %d: give --epoch", p.pos, chain.Epoch)
+			return first, last, usage("position %s is from another epoch than the shard's (%d): set --epoch", p.pos, chain.Epoch)
 		}
 	}
 	return first, last, inOrder(first, last)

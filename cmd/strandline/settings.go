@@ -135,7 +135,7 @@ func (e *serviceError) Unwrap() error { return e.err }
 func (b *backendFlags) validate() error {
 	var errs []error
 	if b.maxConns < leastMaxConns || b.maxConns > mostMaxConns {
-		errs = append(errs, fmt.Errorf("--catalog-max-conns %d: give %d to %d", b.maxConns, leastMaxConns, mostMaxConns))
+		errs = append(errs, fmt.Errorf("--catalog-max-conns %d: must be %d to %d", b.maxConns, leastMaxConns, mostMaxConns))
 	}
 	if len(b.stores) > 0 {
 		_, err := parseStores(b.stores)

@@ -46,7 +46,7 @@ func TestStartsWithTheSecondBucketAway(t *testing.T) {
 	cli(t, "", with([]string{"writer", "--dir", filepath.Join(dir, "other"), "--http", "127.0.0.1:0", "--catalog", "sqlite://" + filepath.Join(dir, "new.db")},
 		"--store", "standard=file://"+filepath.Join(dir, "new")+","+second)...).want(t, exitUnavailable) // a founder needs all
 	up = start(t, writer...)
-	if said := up.errs.String(); !strings.Contains(said, "copies are owed to it") {
+	if said := up.errs.String(); !strings.Contains(said, "copying to it when it returns") {
 		t.Errorf("nothing says that the bucket is away: %s", said)
 	}
 	cli(t, "two\n", "append", "s", "--server", up.url, "--ack", "shared").want(t, exitOK)
@@ -58,9 +58,9 @@ func TestStartsWithTheSecondBucketAway(t *testing.T) {
 		r := cli(t, "", with([]string{"fsck"}, tier...)...)
 		return r.code == exitOK && strings.Contains(r.out, "clean") && !strings.Contains(r.out, "copies")
 	})
-	eventually(t, "the auditor uses it", func() bool { return strings.Contains(aud.errs.String(), "used from now on") })
+	eventually(t, "the auditor uses it", func() bool { return strings.Contains(aud.errs.String(), "is now in use") })
 	// The auditor may have made the copies before the writer looked again.
-	eventually(t, "the writer uses it", func() bool { return strings.Contains(up.errs.String(), "used from now on") })
+	eventually(t, "the writer uses it", func() bool { return strings.Contains(up.errs.String(), "is now in use") })
 	r := cli(t, "", with([]string{"cat", "s"}, tier...)...)
 	if r.want(t, exitOK); r.out != "one\ntwo\n" {
 		t.Errorf("%q", r.out)
@@ -81,7 +81,7 @@ func TestSaysWhatItWaitsFor(t *testing.T) {
 	stop, done := runUntil(t, errs, "writer", "--dir", dir, "--http", "127.0.0.1:0", "--catalog", "sqlite://"+filepath.Join(dir, "catalog.db"),
 		"--store", "standard=minio://"+silent.Addr().String()+"/bucket?tls=false")
 	eventually(t, "it says what it waits for", func() bool {
-		return strings.Contains(errs.String(), "waiting at the start") && strings.Contains(errs.String(), "the store minio://"+silent.Addr().String()+"/bucket to answer")
+		return strings.Contains(errs.String(), "startup is waiting") && strings.Contains(errs.String(), "the store minio://"+silent.Addr().String()+"/bucket to answer")
 	})
 	stop()
 	<-done
@@ -101,7 +101,7 @@ func TestSaysThatTheCatalogIsHeld(t *testing.T) {
 	}
 	errs := &lockedBuffer{}
 	stop, done := runUntil(t, errs, "up", "--dir", dir, "--http", "127.0.0.1:0")
-	eventually(t, "it says what it waits for", func() bool { return strings.Contains(errs.String(), "waiting at the start") })
+	eventually(t, "it says what it waits for", func() bool { return strings.Contains(errs.String(), "startup is waiting") })
 	if err := unix.Flock(int(held.Fd()), unix.LOCK_UN); err != nil {
 		t.Fatal(err)
 	}

@@ -95,7 +95,7 @@ func (s *service) watched() telemetry.Sources {
 }
 
 // errRecovering: the local logs are being read.
-var errRecovering = errors.New("recovery is not over yet")
+var errRecovering = errors.New("recovery is in progress")
 
 // ready is what /readyz says, but for the way out, which is told by it alone.
 func (s *service) ready() error {

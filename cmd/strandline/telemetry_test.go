@@ -157,7 +157,7 @@ func TestTelemetryPushOfAProcess(t *testing.T) {
 	if took := time.Since(began); took > 15*time.Second {
 		t.Errorf("the end took %v", took)
 	}
-	if n := strings.Count(away.errs.String(), "telemetry is not pushed"); n == 0 || n > 2 {
+	if n := strings.Count(away.errs.String(), "telemetry export failed"); n == 0 || n > 2 {
 		t.Errorf("said %d times: %s", n, away.errs)
 	}
 }

@@ -126,13 +126,13 @@ func (f *topologyFlags) validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	bad(!f.changesEpoch() && !f.setsRetention(), "give --shards, --class or --settle, or what is to be retained: --retention interest and limits, or --retention keep")
-	bad(f.given("shards") && (f.shards < 1 || f.shards > catalog.MaxShards), "--shards %d: give 1 to %d", f.shards, catalog.MaxShards)
-	bad(f.given("retention") && f.mode != string(catalog.RetentionKeep) && f.mode != string(catalog.RetentionInterest), "--retention %q: give keep or interest", f.mode)
-	bad(f.age < 0, "--retain-age %v: give 0 or more", f.age)
-	bad(f.given("retain-segment-size") && f.size < 1, "--retain-segment-size %d: give a positive one", int64(f.size))
-	bad(f.given("min-retained-segments") && f.least < 1, "--min-retained-segments 0: one is the least, or a shard could give up its newest rows")
-	bad(f.drain < 0, "--drain %v: give 0 or more", f.drain)
+	bad(!f.changesEpoch() && !f.setsRetention(), "nothing to change: set --shards, --class, --settle, --retention or a retention limit")
+	bad(f.given("shards") && (f.shards < 1 || f.shards > catalog.MaxShards), "--shards %d: must be 1 to %d", f.shards, catalog.MaxShards)
+	bad(f.given("retention") && f.mode != string(catalog.RetentionKeep) && f.mode != string(catalog.RetentionInterest), "--retention %q: use keep or interest", f.mode)
+	bad(f.age < 0, "--retain-age %v: must be 0 or more", f.age)
+	bad(f.given("retain-segment-size") && f.size < 1, "--retain-segment-size %d: must be positive", int64(f.size))
+	bad(f.given("min-retained-segments") && f.least < 1, "--min-retained-segments 0: must be at least 1, so that a shard keeps its newest rows")
+	bad(f.drain < 0, "--drain %v: must be 0 or more", f.drain)
 	if err := errors.Join(errs...); err != nil {
 		return usage("%w", err)
 	}
@@ -158,7 +158,7 @@ func (f *topologyFlags) policy(r catalog.Retention) (catalog.Retention, error) {
 		}
 	}
 	if r.Keeps() && f.setsRetention() && !f.given("retention") {
-		return r, usage("the chains keep everything: limits count only with --retention interest")
+		return r, usage("retention limits need --retention interest")
 	}
 	return r, nil
 }

@@ -76,7 +76,7 @@ func TestRetentionSet(t *testing.T) {
 		{[]string{"--retention", "keep"}, []string{"set the retention of epoch 1: keep"}},
 		{[]string{"--shards", "3"}, []string{}},
 		{[]string{"--shards", "5", "--retention", "keep"}, []string{
-			"make epoch 2 with 5 shards, class standard (file://" + filepath.Join(dir, "bucket") + "), settle true, gives up: keep", "close epoch 1: 3 shards, 0 of them with a living writer, which has 30s to let go", "open epoch 2",
+			"create epoch 2 with 5 shards, class standard (file://" + filepath.Join(dir, "bucket") + "), settle true, gives up: keep", "close epoch 1: 3 shards, 0 of them with a running writer, which has 30s to finish uploading", "open epoch 2",
 			"set the retention of epoch 1: keep",
 		}},
 	} {
@@ -114,7 +114,7 @@ func TestReshard(t *testing.T) {
 	}
 	cli(t, "", with([]string{"consumers", "pull", "0", "c"}, tier...)...).want(t, exitOK, "one")
 	dry := cli(t, "", with([]string{"topology", "set", "--shards", "6", "--dry-run"}, tier...)...)
-	dry.want(t, exitOK, "would make epoch 2 with 6 shards", "4 of them with a living writer", "would open epoch 2")
+	dry.want(t, exitOK, "would create epoch 2 with 6 shards", "4 of them with a running writer", "would open epoch 2")
 	if e := epochs(t, tier...); len(e) != 1 {
 		t.Fatalf("a dry run did something: %+v", e)
 	}
@@ -166,7 +166,7 @@ func TestShardsThatNobodyTakes(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	r := cli(t, "", with([]string{"topology", "set", "--shards", "8"}, tier...)...)
-	if r.want(t, exitOK); !strings.Contains(r.err, "no living writer has shards 4-7 of epoch 2") || !strings.Contains(r.err, "strandline writer --shards 4-7") {
+	if r.want(t, exitOK); !strings.Contains(r.err, "no writer is running for shards 4-7 of epoch 2") || !strings.Contains(r.err, "strandline writer --shards 4-7") {
 		t.Errorf("topology set says nothing of shards that nobody has: %s", r.err)
 	}
 	cli(t, "", with([]string{"status"}, tier...)...).want(t, exitOK, "No writer is running for shards 4-7 of epoch 2", "--shards 4-7")
@@ -290,8 +290,8 @@ func TestReshardTakesOver(t *testing.T) {
 	cli(t, "", with([]string{"salvage", q[0].Dir, "--dir", disk}, tier...)...).want(t, exitOK, "1 row appended again")
 	cli(t, "", with([]string{"salvage", "--all", "--dir", disk, "--json"}, tier...)...).want(t, exitOK, `"sent": 0`, "salvaged")
 	cli(t, "", "quarantine", "rm", q[0].Dir).want(t, exitUsage, "--yes", "appended again")
-	cli(t, "", "quarantine", "rm", q[0].Dir, "--dry-run").want(t, exitOK, "would go")
-	cli(t, "", "quarantine", "rm", q[0].Dir, "--yes").want(t, exitOK, "are gone")
+	cli(t, "", "quarantine", "rm", q[0].Dir, "--dry-run").want(t, exitOK, "would be deleted")
+	cli(t, "", "quarantine", "rm", q[0].Dir, "--yes").want(t, exitOK, "salvaged, deleted")
 	cli(t, "", "quarantine", "rm", q[0].Dir, "--yes").want(t, exitFailed, "quarantine ls")
 	if ls := cli(t, "", "quarantine", "ls", "--dir", disk, "--json"); strings.TrimSpace(ls.out) != "[]" {
 		t.Errorf("%+v", ls)

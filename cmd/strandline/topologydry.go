@@ -20,7 +20,7 @@ func (a *app) printWould(w wouldDo) error {
 		return a.printJSON(w)
 	}
 	if len(w.Would) == 0 {
-		w.Would = []string{"change nothing: the topology is so already"}
+		w.Would = []string{"change nothing: the topology already matches"}
 	}
 	for _, step := range w.Would {
 		if _, err := fmt.Fprintf(a.out, "would %s\n", step); err != nil {
@@ -32,7 +32,7 @@ func (a *app) printWould(w wouldDo) error {
 
 // saySteps is the dry run of a change.
 func (r *reshard) saySteps(ctx context.Context, tops []catalog.Topology, next catalog.Topology) error {
-	r.say("make epoch %d with %s, class %s (%s), settle %t, gives up: %s",
+	r.say("create epoch %d with %s, class %s (%s), settle %t, retention: %s",
 		next.Epoch, countOf(next.Shards, "shard"), next.Class, strings.Join(next.Buckets, ", "), next.Settle, retentionOf(next.Retention))
 	var errs []error
 	for _, old := range tops {
@@ -41,7 +41,7 @@ func (r *reshard) saySteps(ctx context.Context, tops []catalog.Topology, next ca
 		}
 		owners, err := r.owners(ctx, old)
 		errs = append(errs, err)
-		r.say("close epoch %d: %s, %d of them with a living writer, which has %v to let go", old.Epoch, countOf(old.Shards, "shard"), len(owners), r.drain)
+		r.say("close epoch %d: %s, %d of them with a running writer, which has %v to finish uploading", old.Epoch, countOf(old.Shards, "shard"), len(owners), r.drain)
 	}
 	r.say("open epoch %d", next.Epoch)
 	return errors.Join(errs...)

@@ -53,11 +53,11 @@ func untakenOf(tops []catalog.Topology, chains []catalog.ChainRow, now time.Time
 
 // String is the finding with the next step.
 func (u *untaken) String() string {
-	shards, subject := shardsText(u.Shards), "no living writer has shard"
+	shards, subject := shardsText(u.Shards), "no writer is running for shard"
 	if len(u.Shards) > 1 {
 		subject += "s"
 	}
-	return fmt.Sprintf("%s %s of epoch %d, and rows of their streams are refused: start a writer that takes them, strandline writer --shards %s",
+	return fmt.Sprintf("%s %s of epoch %d, so appends there are rejected; run: strandline writer --shards %s",
 		subject, shards, u.Epoch, shards)
 }
 

@@ -44,10 +44,10 @@ func (a *app) upCommand() *cobra.Command {
 func (u *upFlags) validate() error {
 	errs := []error{u.owner.validate(), u.auditor.validate()}
 	if u.shards == 0 && u.owner.given("shards") {
-		errs = append(errs, errors.New("--shards 0: give a positive one"))
+		errs = append(errs, errors.New("--shards 0: must be positive"))
 	}
 	if u.shards > catalog.MaxShards {
-		errs = append(errs, fmt.Errorf("--shards %d: give %d at most", u.shards, catalog.MaxShards))
+		errs = append(errs, fmt.Errorf("--shards %d: must be %d at most", u.shards, catalog.MaxShards))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return usage("%w", err)
@@ -82,7 +82,7 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 		return err
 	}
 	var top catalog.Topology
-	err = waiting(log, "the catalog: it does not answer, or another process holds its lock", func() (err error) {
+	err = waiting(log, "the catalog: it is not responding, or another process holds its lock", func() (err error) {
 		top, err = foundEpoch(ctx, t, u.shards)
 		return err
 	})

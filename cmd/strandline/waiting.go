@@ -29,7 +29,7 @@ func waiting(log *slog.Logger, what string, do func() error) error {
 		for begun := time.Now(); ; {
 			select {
 			case <-timer.C:
-				log.Warn("waiting at the start", "for", what, "since", time.Since(begun).Round(time.Second).String())
+				log.Warn("startup is waiting", "for", what, "since", time.Since(begun).Round(time.Second).String())
 				timer.Reset(sayEvery)
 			case <-done:
 				return

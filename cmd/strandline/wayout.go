@@ -64,20 +64,19 @@ func (o *wayOut) leave(err error) error {
 	o.mu.Lock()
 	o.left = errors.Join(o.left, err)
 	o.mu.Unlock()
-	o.log.Warn("the way out leaves something undone", "error", err, "next", nextStart)
+	o.log.Warn("graceful shutdown was incomplete", "error", err, "next", nextStart)
 	return err
 }
 
 // nextStart holds for every service: those without a disk of their own left nothing on it.
-const nextStart = "nothing acknowledged is lost: rows that are not published are on this disk, and the next start with the same --dir goes on with them; " +
-	"a lease that was not given up ends by itself, and does not stand in the way of that start"
+const nextStart = "nothing acknowledged is lost: unpublished rows are on this disk, and the next start with the same --dir uploads them; an unreleased lease does not block that start"
 
 // cut is how a way out ends that took all of its time.
 func (o *wayOut) cut() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.log.Error("the way out took all of its time and is cut", "while", o.doing, "limit", o.limit.String(), "next", nextStart)
-	err := fmt.Errorf("--shutdown-timeout %v was over while %s: the rest of the way out was left; %s", o.limit, o.doing, nextStart)
+	o.log.Error("graceful shutdown timed out", "while", o.doing, "limit", o.limit.String(), "next", nextStart)
+	err := fmt.Errorf("--shutdown-timeout %v expired while %s; %s", o.limit, o.doing, nextStart)
 	return &exitError{code: exitUnavailable, err: errors.Join(o.left, err)}
 }
 

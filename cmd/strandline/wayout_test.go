@@ -38,7 +38,7 @@ func TestStopWithTheCatalogHeld(t *testing.T) {
 	if code != exitUnavailable {
 		t.Errorf("exit %d", code)
 	}
-	for _, text := range []string{"stay unpublished in " + dir, "is cut", "the next start with the same --dir goes on"} {
+	for _, text := range []string{"stay unpublished in " + dir, "timed out", "the next start with the same --dir"} {
 		if !strings.Contains(u.log.String(), text) {
 			t.Errorf("nothing says %q: %s", text, u.log)
 		}
@@ -72,7 +72,7 @@ func TestPortIsTakenByAnother(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "tier")
 			flag := args[len(args)-2]
-			cli(t, "", append(args, "--dir", dir)...).want(t, exitFailed, "give another "+flag, "nothing was opened or made")
+			cli(t, "", append(args, "--dir", dir)...).want(t, exitFailed, "use another "+flag, "nothing was opened or created")
 			if _, err := os.Stat(dir); !os.IsNotExist(err) {
 				t.Errorf("it made %s: %v", dir, err)
 			}

@@ -58,13 +58,13 @@ func (w *writerFlags) validate() error {
 	}
 	byIndex := w.given("shard-index") || w.given("shard-count")
 	if byIndex && w.shards != "" {
-		errs = append(errs, errors.New("give --shards, or --shard-index and --shard-count, not both"))
+		errs = append(errs, errors.New("use --shards, or --shard-index and --shard-count, not both"))
 	}
 	switch {
 	case w.given("shard-index") != w.given("shard-count"):
-		errs = append(errs, errors.New("--shard-index and --shard-count come together"))
+		errs = append(errs, errors.New("--shard-index and --shard-count must be used together"))
 	case byIndex && w.index >= w.count:
-		errs = append(errs, fmt.Errorf("--shard-index %d of --shard-count %d: give an index below the count", w.index, w.count))
+		errs = append(errs, fmt.Errorf("--shard-index %d of --shard-count %d: use an index below the count", w.index, w.count))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return usage("%w", err)
@@ -96,7 +96,7 @@ func parseShards(text string) ([]segment.Shard, error) {
 	if text == "" {
 		return nil, nil
 	}
-	bad := fmt.Errorf("--shards %q: give numbers and ranges like 0-3,7, below %d", text, catalog.MaxShards)
+	bad := fmt.Errorf("--shards %q: use numbers and ranges like 0-3,7, below %d", text, catalog.MaxShards)
 	var out []segment.Shard
 	for part := range strings.SplitSeq(text, ",") {
 		low, high, isRange := strings.Cut(part, "-")
@@ -148,7 +148,7 @@ func (a *app) writerUntil(ctx context.Context, w *writerFlags, log *slog.Logger)
 		return err
 	}
 	var top catalog.Topology
-	err = waiting(log, "the catalog: it does not answer, or another process holds its lock", func() (err error) {
+	err = waiting(log, "the catalog: it is not responding, or another process holds its lock", func() (err error) {
 		top, err = foundEpoch(ctx, t, 0)
 		return err
 	})

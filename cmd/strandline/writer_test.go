@@ -76,7 +76,7 @@ func TestWriterUsage(t *testing.T) {
 		args  []string
 		texts []string
 	}{
-		"all faults":   {[]string{"--shards", "x", "--shard-index", "3", "--segment-age", "1ms", "--http", "0.0.0.0:1", "--advertise", "here"}, []string{"--shards", "not both", "come together", "age", "loopback", "--advertise"}},
+		"all faults":   {[]string{"--shards", "x", "--shard-index", "3", "--segment-age", "1ms", "--http", "0.0.0.0:1", "--advertise", "here"}, []string{"--shards", "not both", "used together", "age", "loopback", "--advertise"}},
 		"index":        {[]string{"--shard-index", "2", "--shard-count", "2"}, []string{"below the count"}},
 		"too high":     {[]string{"--shards", "9"}, []string{"0 to 3"}},
 		"no share":     {[]string{"--shard-index", "7", "--shard-count", "8"}, []string{"none of the 4 shards"}},
@@ -108,7 +108,7 @@ func TestWritersShare(t *testing.T) {
 		cli(t, "one\ntwo\n", "append", name, "--server", mine.url).want(t, exitOK, "2 rows")
 		cli(t, "three\n", "append", name, "--server", other.url).want(t, exitOK, "1 row,")
 		cli(t, "", "consumers", "create", fmt.Sprint(s), "c", "--server", other.url).want(t, exitOK, "created")
-		cli(t, "", with([]string{"consumers", "create", fmt.Sprint(s), "c"}, tier...)...).want(t, exitOK, "stood before, cursor 0")
+		cli(t, "", with([]string{"consumers", "create", fmt.Sprint(s), "c"}, tier...)...).want(t, exitOK, "already exists, cursor 0")
 	}
 	st := cli(t, "", with([]string{"status", "--verbose"}, tier...)...)
 	st.want(t, exitOK, "WRITER OF", "serving", "CONSUMER", "WATERMARK", "RETENTION")
@@ -128,7 +128,7 @@ func TestWritersShare(t *testing.T) {
 			t.Errorf("scan %d: %+v", s, r)
 		}
 	}
-	cli(t, "", with([]string{"consumers", "ls", "0"}, tier...)...).want(t, exitUnavailable, "nobody serves shard 0")
+	cli(t, "", with([]string{"consumers", "ls", "0"}, tier...)...).want(t, exitUnavailable, "no writer is serving shard 0")
 	cli(t, "", with([]string{"fsck"}, tier...)...).want(t, exitOK, "clean")
 }
 
@@ -265,7 +265,7 @@ func TestConsumersCLI(t *testing.T) {
 		return cli(t, "", with(with([]string{"consumers"}, args...), d...)...)
 	}
 	cons("create", "0", "late", "--after", "3").want(t, exitOK, "created, cursor 3", "1 row behind")
-	cons("create", "0", "late", "--after", "1").want(t, exitOK, "stood before", "stays", "cursor 3")
+	cons("create", "0", "late", "--after", "1").want(t, exitOK, "already exists", "ignored", "cursor 3")
 	cons("create", "0", "late", "--json").want(t, exitOK, `"stood": true`)
 	cons("create", "0", "eager", "--after", "99").want(t, exitOK, "clamped to the shard's last row", "--after 99", "cursor 4")
 	cons("rm", "0", "eager").want(t, exitOK)
@@ -287,7 +287,7 @@ func TestConsumersCLI(t *testing.T) {
 	cons("ls", "0").want(t, exitOK, "proj", "late")
 	cons("ls", "7").want(t, exitUsage, "0 to 0")
 	cons("rm", "0", "late").want(t, exitOK, "removed")
-	if r := cons("rm", "0", "late"); r.code != exitFailed || !strings.Contains(r.err, `none of the name "late"`) || !strings.Contains(r.err, "strandline consumers ls 0") || strings.Contains(r.err, "create") {
+	if r := cons("rm", "0", "late"); r.code != exitFailed || !strings.Contains(r.err, `no consumer "late"`) || !strings.Contains(r.err, "strandline consumers ls 0") || strings.Contains(r.err, "create") {
 		t.Errorf("%+v", r)
 	}
 	if r := cons("ls", "0", "--json"); !strings.Contains(r.out, `"name": "proj"`) || strings.Contains(r.out, "late") {

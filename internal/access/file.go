@@ -66,9 +66,9 @@ func readFile(path string) (text []byte, err error) {
 	}
 	switch {
 	case !info.Mode().IsRegular():
-		return nil, fmt.Errorf("%s is no file", path)
+		return nil, fmt.Errorf("%s is not a regular file", path)
 	case info.Mode().Perm()&0o002 != 0:
-		return nil, fmt.Errorf("everybody on this machine may write %s, and so let themselves in: chmod o-w it", path)
+		return nil, fmt.Errorf("%s is world-writable, so any local user could add a token: run chmod o-w on it", path)
 	}
 	text, err = io.ReadAll(io.LimitReader(f, maxFileBytes+1))
 	if err == nil && len(text) > maxFileBytes {
@@ -95,9 +95,9 @@ func parse(text []byte) ([]Entry, error) {
 			continue
 		case err != nil:
 		case names[e.Name] != 0:
-			err = fmt.Errorf("the name of line %d again: give each token its own, so that the log tells who it was", names[e.Name])
+			err = fmt.Errorf("duplicate name (first used on line %d): each token needs its own name", names[e.Name])
 		case hashes[e.Hash] != 0:
-			err = fmt.Errorf("the token of line %d again: a token has one line", hashes[e.Hash])
+			err = fmt.Errorf("duplicate token (first used on line %d)", hashes[e.Hash])
 		}
 		if err != nil {
 			errs = append(errs, &LineError{n, err.Error()})
@@ -109,7 +109,7 @@ func parse(text []byte) ([]Entry, error) {
 	switch {
 	case len(errs) > 0:
 	case len(entries) == 0:
-		errs = append(errs, errors.New("there is no token in it: make one with strandline token new"))
+		errs = append(errs, errors.New("the file has no tokens: create one with strandline token new"))
 	case len(entries) > MaxTokens:
 		errs = append(errs, fmt.Errorf("%d tokens: %d at most", len(entries), MaxTokens))
 	}
@@ -125,7 +125,7 @@ func parseLine(line string) (e Entry, empty bool, err error) {
 		return e, true, nil
 	}
 	if len(fields) != 3 {
-		return e, false, fmt.Errorf("%d words: write NAME SCOPES sha256:HASH, as strandline token new prints it", len(fields))
+		return e, false, fmt.Errorf("found %d fields: expected NAME SCOPES sha256:HASH, as printed by strandline token new", len(fields))
 	}
 	e.Name = fields[0]
 	if err := checkName(e.Name); err != nil {
@@ -136,21 +136,21 @@ func parseLine(line string) (e Entry, empty bool, err error) {
 	}
 	digits, ok := strings.CutPrefix(fields[2], hashPrefix)
 	if !ok || len(digits) != 2*len(e.Hash) {
-		return e, false, errors.New("the third word is no sha256: and 64 hex digits: a token itself does not belong here, its hash does (strandline token hash)")
+		return e, false, errors.New("the third field must be sha256: and 64 hex digits, not the token itself (see strandline token hash)")
 	}
 	if _, err := hex.Decode(e.Hash[:], []byte(digits)); err != nil {
-		return e, false, errors.New("the hash has other characters than hex digits")
+		return e, false, errors.New("the hash must contain only hex digits")
 	}
 	return e, false, nil
 }
 
 func checkName(name string) error {
 	if name == "" || len(name) > maxName {
-		return fmt.Errorf("a name of %d characters: 1 to %d", len(name), maxName)
+		return fmt.Errorf("the name has %d characters: must be 1 to %d", len(name), maxName)
 	}
 	for _, c := range []byte(name) {
 		if !tokenChar(c) || c == '+' || c == '~' {
-			return errors.New("a name holds letters, digits and -._/ only")
+			return errors.New("a name may contain only letters, digits and -._/")
 		}
 	}
 	return nil
@@ -162,7 +162,7 @@ func parseScopes(text string) ([]string, error) {
 	for scope := range strings.SplitSeq(text, ",") {
 		switch {
 		case !slices.Contains(scopes, scope):
-			return nil, fmt.Errorf("scopes are %s, joined by commas", strings.Join(scopes, ", "))
+			return nil, fmt.Errorf("scopes must be a comma-separated list of %s", strings.Join(scopes, ", "))
 		case slices.Contains(out, scope):
 			return nil, fmt.Errorf("scope %s is given twice", scope)
 		}

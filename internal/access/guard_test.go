@@ -246,7 +246,7 @@ func TestAppendIsLetFinish(t *testing.T) {
 	r := open(t, one.Line())
 	s := r.serve(t, Append, func(w http.ResponseWriter, req *http.Request) {
 		r.write(t, two.Line())
-		r.log.Until(t, "read again")
+		r.log.Until(t, "reloaded")
 		if req.Context().Err() != nil {
 			t.Error("an append is cut")
 		}

@@ -19,16 +19,16 @@ const realm = `Bearer realm="strandline"`
 
 // problemOf is the answer to a refusal; challenge is its WWW-Authenticate (RFC 6750 §3).
 func problemOf(v verdict, scope string) (p problem, challenge string) {
-	p = problem{Status: http.StatusUnauthorized, Code: "unauthenticated", Title: "authentication is needed"}
+	p = problem{Status: http.StatusUnauthorized, Code: "unauthenticated", Title: "authentication required"}
 	switch v {
 	case lacking:
 		p = problem{
-			Status: http.StatusForbidden, Code: "forbidden", Title: "the token may not do this",
+			Status: http.StatusForbidden, Code: "forbidden", Title: "permission denied",
 			Detail: "this needs scope " + scope + ": use a token that lists it, or have it added in the token file",
 		}
 		return p, realm + `, error="insufficient_scope", scope="` + scope + `"`
 	case unknown:
-		p.Detail = "the token is not known here: it may have been revoked, or belong to another deployment"
+		p.Detail = "unknown token: it may have been revoked, or belong to another deployment"
 		return p, realm + `, error="invalid_token"`
 	case malformed:
 		p.Detail = "send one header Authorization: Bearer TOKEN"

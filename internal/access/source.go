@@ -47,14 +47,14 @@ func (s *Source) Token(context.Context) (string, error) {
 	defer s.mu.Unlock()
 	info, err := os.Stat(s.file)
 	if err != nil {
-		return "", fmt.Errorf("the token to present: %w", err)
+		return "", fmt.Errorf("client token: %w", err)
 	}
 	if s.seen != nil && os.SameFile(info, s.seen) && info.ModTime().Equal(s.seen.ModTime()) && info.Size() == s.seen.Size() {
 		return s.token, nil
 	}
 	token, err := readToken(s.file)
 	if err != nil {
-		return "", fmt.Errorf("the token to present, of %s: %w", s.file, err)
+		return "", fmt.Errorf("client token from %s: %w", s.file, err)
 	}
 	s.token, s.seen = token, info
 	return token, nil
@@ -72,7 +72,7 @@ func readToken(path string) (string, error) {
 	}
 	token := strings.TrimSpace(string(text))
 	if strings.ContainsAny(token, " \t\r\n") {
-		return "", errors.New("it holds more than a token: give the file of what strandline token new printed first, not the token file of a server")
+		return "", errors.New("the file must contain only the token (the first line from strandline token new), not a server's token file")
 	}
 	return token, checkToken(token)
 }

@@ -62,7 +62,7 @@ func HashOf(token string) (Hash, error) {
 func checkToken(token string) error {
 	switch {
 	case len(token) < leastToken:
-		return fmt.Errorf("%w: %d characters: take %d or more, from a random source (strandline token new)", ErrToken, len(token), leastToken)
+		return fmt.Errorf("%w: %d characters: use %d or more, from a random source (strandline token new)", ErrToken, len(token), leastToken)
 	case len(token) > mostToken:
 		return fmt.Errorf("%w: %d characters: %d at most", ErrToken, len(token), mostToken)
 	}

@@ -99,7 +99,7 @@ func (t *Tokens) reload() {
 	t.stats.reloads.Add(1)
 	t.set.Store(&entries)
 	ended := t.revoke()
-	t.log.Info("token file read again", "file", t.path, "tokens", len(entries), "ended", ended)
+	t.log.Info("token file reloaded", "file", t.path, "tokens", len(entries), "ended", ended)
 }
 
 func (t *Tokens) complain(err error, text []byte) {
@@ -111,7 +111,7 @@ func (t *Tokens) complain(err error, text []byte) {
 	}
 	t.text, t.broken, t.said = text, err, time.Now()
 	t.stats.broken.Store(true)
-	t.log.Error("THE TOKEN FILE IS BROKEN: the tokens of the last sound one stay in force, revoked ones too; mend it", "file", t.path, "error", err)
+	t.log.Error("the token file is invalid: the previous tokens stay in effect, including any you meant to revoke; fix the file", "file", t.path, "error", err)
 }
 
 // find is the entry of a presented token; nil: there is none. It looks at every entry, in

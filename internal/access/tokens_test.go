@@ -116,12 +116,12 @@ func TestReload(t *testing.T) {
 	is(first, granted)
 	is(second, unknown)
 	r.write(t, two.Line())
-	r.log.Until(t, "read again")
+	r.log.Until(t, "reloaded")
 	is(first, unknown)
 	is(second, granted)
 
 	r.write(t, "# half a", "two read sha256:00")
-	r.log.Until(t, "BROKEN")
+	r.log.Until(t, "file is invalid")
 	if log := r.log.String(); !strings.Contains(log, "line 2") || !r.Stats().Broken {
 		t.Errorf("a broken file is not told with its line:\n%s", log)
 	}
@@ -150,9 +150,9 @@ func TestMendedAsItWas(t *testing.T) {
 	_, one := entryOf(t, "one", "read")
 	r := open(t, one.Line())
 	r.write(t, "broken")
-	r.log.Until(t, "BROKEN")
+	r.log.Until(t, "file is invalid")
 	r.write(t, one.Line())
-	r.log.Until(t, "read again")
+	r.log.Until(t, "reloaded")
 	if r.Stats().Broken {
 		t.Error("a mended file counts as broken")
 	}
@@ -176,7 +176,7 @@ func TestComplainsAgain(t *testing.T) {
 	said := func(want int) {
 		t.Helper()
 		tokens.reload()
-		if n := strings.Count(log.String(), "BROKEN"); n != want {
+		if n := strings.Count(log.String(), "file is invalid"); n != want {
 			t.Errorf("said %d times, want %d", n, want)
 		}
 	}

@@ -66,17 +66,17 @@ func (o *Options) Validate() error {
 		"batch bytes": o.Batch, "objects": int64(o.Objects), "standing": int64(o.Standing), "debt": int64(o.Debt),
 	} {
 		if v < 0 {
-			errs = append(errs, fmt.Errorf("%s %d: give 1 or more", name, v))
+			errs = append(errs, fmt.Errorf("%s %d: must be 1 or more", name, v))
 		}
 	}
 	for i, n := range o.Streams {
 		if n < 1 || i > 0 && n <= o.Streams[i-1] {
-			errs = append(errs, fmt.Errorf("streams %v: give ascending numbers from 1 on", o.Streams))
+			errs = append(errs, fmt.Errorf("streams %v: use ascending numbers from 1 on", o.Streams))
 			break
 		}
 	}
 	if o.Move > 0 && o.Move < leastMove {
-		errs = append(errs, fmt.Errorf("move bytes %d: give %d or more, some chunks that a store can copy", o.Move, int64(leastMove)))
+		errs = append(errs, fmt.Errorf("move bytes %d: must be %d or more, some chunks that a store can copy", o.Move, int64(leastMove)))
 	}
 	return errors.Join(errs...)
 }

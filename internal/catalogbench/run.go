@@ -37,11 +37,11 @@ const (
 func (o *Options) Validate() error {
 	var errs []error
 	if o.Rounds < 0 || o.Rounds > mostRounds {
-		errs = append(errs, fmt.Errorf("rounds %d: give 1 to %d", o.Rounds, mostRounds))
+		errs = append(errs, fmt.Errorf("rounds %d: must be 1 to %d", o.Rounds, mostRounds))
 	}
 	for i, n := range o.Refs {
 		if n < largeSlot || n > mostRefs || n%largeSlot != 0 || i > 0 && n <= o.Refs[i-1] {
-			errs = append(errs, fmt.Errorf("refs %v: give multiples of %d up to %d, ascending", o.Refs, largeSlot, mostRefs))
+			errs = append(errs, fmt.Errorf("refs %v: use multiples of %d up to %d, ascending", o.Refs, largeSlot, mostRefs))
 			break
 		}
 	}

@@ -271,7 +271,7 @@ func TestCatalogRolledBack(t *testing.T) {
 		now, keys := s.cat.Snapshot(), s.mem.Keys()
 		s.cat.Restore(old)
 
-		if _, err := s.open(disk, nil); !errors.Is(err, localtier.ErrRolledBack) || !strings.Contains(err.Error(), "rebuild") {
+		if _, err := s.open(disk, nil); !errors.Is(err, localtier.ErrRolledBack) || !strings.Contains(err.Error(), "docs/recovery.md") {
 			t.Errorf("a start on a rolled-back catalog: %v", err)
 		}
 		for range 4 {

@@ -26,11 +26,11 @@ func (seen *affine) judge() []Claim {
 // ownerWrites: each append was answered by the shard that the hash names.
 func (seen *affine) ownerWrites() error {
 	if len(seen.acked) == 0 || len(seen.answered) != len(seen.acked) {
-		return fmt.Errorf("%d appends, %d answers", len(seen.acked), len(seen.answered))
+		return fmt.Errorf("%d appends, %d responses", len(seen.acked), len(seen.answered))
 	}
 	for i, e := range seen.acked {
 		if want := segment.ShardOf(e.Stream, seen.shards); seen.answered[i] != want || e.Seq == 0 {
-			return fmt.Errorf("%s was taken by shard %d, the hash says %d", e, seen.answered[i], want)
+			return fmt.Errorf("%s went to shard %d, but hashes to %d", e, seen.answered[i], want)
 		}
 	}
 	return nil
@@ -45,7 +45,7 @@ func (seen *affine) nonownerRefused() error {
 		var no *localtier.NotOwnerError
 		switch {
 		case !errors.As(r.err, &no):
-			return fmt.Errorf("an append to %s where it does not belong ended with: %w", r.stream, orTaken(r.err))
+			return fmt.Errorf("an append to %s at a non-owner returned: %w", r.stream, orTaken(r.err))
 		case no.Shard != segment.ShardOf(r.stream, seen.shards) || no.Owner == "":
 			return fmt.Errorf("the refusal of %s names shard %d at %q", r.stream, no.Shard, no.Owner)
 		}
@@ -61,7 +61,7 @@ func (seen *affine) nonownerRefused() error {
 	return nil
 }
 
-var errTaken = errors.New("it was taken")
+var errTaken = errors.New("it was accepted")
 
 func orTaken(err error) error {
 	if err == nil {
@@ -87,7 +87,7 @@ func (seen *affine) singleWriter() error {
 		writers[o.row] = i
 		for _, e := range o.rows {
 			if s := segment.ShardOf(e.Stream, seen.shards); int(s) != i {
-				return fmt.Errorf("%s of shard %d lies in shard %d", e, s, i)
+				return fmt.Errorf("%s of shard %d is stored in shard %d", e, s, i)
 			}
 		}
 		if err := same(fmt.Sprintf("shard %d", i), seen.ofShard(segment.Shard(i)), o.rows); err != nil {
@@ -139,7 +139,7 @@ func (seen *affine) recovered() error {
 	}
 	for i, next := range seen.next {
 		if want := segment.Seq(len(seen.ofShard(segment.Shard(i)))) + 1; next != want {
-			return fmt.Errorf("shard %d went on with seq %d, not %d", i, next, want)
+			return fmt.Errorf("shard %d continued with seq %d, not %d", i, next, want)
 		}
 	}
 	return nil

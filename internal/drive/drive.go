@@ -21,7 +21,7 @@ const (
 )
 
 // ErrOptions: options that no drive can run with.
-var ErrOptions = errors.New("options of a drive")
+var ErrOptions = errors.New("invalid self-test options")
 
 // The ranges of the options: a drive is a proof, not a load.
 const (
@@ -78,18 +78,18 @@ func (o *Options) Validate(name string) error {
 	if name == GC || name == SharedGC {
 		least = 8
 	}
-	bad(o.Dir == "", "give --dir DIR")
-	bad(o.Events < least || o.Events > MaxEvents, "--events %d: give %d to %d", o.Events, least, MaxEvents)
-	bad(name != Recovery && name != GC && (o.Shards < LeastShards || o.Shards > MaxShards), "--shards %d: give %d to %d", o.Shards, LeastShards, MaxShards)
-	bad(o.SegmentBytes < 64 || o.SegmentBytes > MaxSegmentBytes, "--segment-bytes %d: give 64 to %d", o.SegmentBytes, int64(MaxSegmentBytes))
+	bad(o.Dir == "", "--dir is required")
+	bad(o.Events < least || o.Events > MaxEvents, "--events %d: must be %d to %d", o.Events, least, MaxEvents)
+	bad(name != Recovery && name != GC && (o.Shards < LeastShards || o.Shards > MaxShards), "--shards %d: must be %d to %d", o.Shards, LeastShards, MaxShards)
+	bad(o.SegmentBytes < 64 || o.SegmentBytes > MaxSegmentBytes, "--segment-bytes %d: must be 64 to %d", o.SegmentBytes, int64(MaxSegmentBytes))
 	if name == GC || name == SharedGC {
 		n := int64(o.Events) * payloadBytes / max(o.SegmentBytes, 1)
-		bad(n > MaxSegments, "--events %d in --segment-bytes %d make %d segments, at most %d: give fewer events or larger segments", o.Events, o.SegmentBytes, n, MaxSegments)
+		bad(n > MaxSegments, "--events %d in --segment-bytes %d make %d segments, at most %d: use fewer events or larger segments", o.Events, o.SegmentBytes, n, MaxSegments)
 	}
 	if err := o.passes(name); err != nil {
 		errs = append(errs, err)
 	}
-	bad(o.MinRetained < 1 || o.MinRetained > MaxMinRetained, "--min-retained-segments %d: give 1 to %d", o.MinRetained, MaxMinRetained)
+	bad(o.MinRetained < 1 || o.MinRetained > MaxMinRetained, "--min-retained-segments %d: must be 1 to %d", o.MinRetained, MaxMinRetained)
 	if err := segment.CheckConsumer(o.Consumer); err != nil {
 		errs = append(errs, fmt.Errorf("%w: --consumer: %w", ErrOptions, err))
 	}
@@ -112,11 +112,11 @@ func (o *Options) passes(name string) error {
 	}
 	// So that beside those that stay there is one to give up.
 	segments := int64(max(o.MinRetained, 1)) + 2
-	do := fmt.Sprintf("give --segment-bytes %d or less", max(int64(o.Events)*payloadBytes/segments, 64))
+	do := fmt.Sprintf("use --segment-bytes %d or less", max(int64(o.Events)*payloadBytes/segments, 64))
 	if events := (o.SegmentBytes/payloadBytes + 1) * segments; events <= MaxEvents {
 		do += fmt.Sprintf(", or --events %d or more", max(events, 8))
 	}
-	return fmt.Errorf("%w: --segment-bytes %d: the consumer acknowledges %d of --events %d, which fill no segment of that size, so nothing could be given up: %s",
+	return fmt.Errorf("%w: --segment-bytes %d: the consumer acknowledges %d of --events %d, which fill no segment of that size, so nothing could expire: %s",
 		ErrOptions, o.SegmentBytes, passed, o.Events, do)
 }
 

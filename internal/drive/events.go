@@ -138,11 +138,11 @@ func same(what string, want, got []event) error {
 	}
 	for i := range min(len(want), len(got)) {
 		if want[i] != got[i] {
-			return fmt.Errorf("%s: row %d is %s, acknowledged was %s", what, i, got[i], want[i])
+			return fmt.Errorf("%s: row %d is %s, expected %s", what, i, got[i], want[i])
 		}
 	}
 	if len(want) != len(got) {
-		return fmt.Errorf("%s: %d rows, acknowledged were %d", what, len(got), len(want))
+		return fmt.Errorf("%s: %d rows, expected %d", what, len(got), len(want))
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func gapless(what string, rows []event, first, last segment.Seq) error {
 	}
 	for i, r := range rows {
 		if want := first + segment.Seq(i); r.Seq != want {
-			return fmt.Errorf("%s: seq %d stands where %d must", what, r.Seq, want)
+			return fmt.Errorf("%s: found seq %d, expected %d", what, r.Seq, want)
 		}
 	}
 	if end := rows[len(rows)-1].Seq; end != last {

@@ -114,7 +114,7 @@ func (seen *retained) retain(ctx context.Context, r *replica) error {
 		return fmt.Errorf("retention: %w", err)
 	}
 	if why := got[0].Kept; !got[0].Raised {
-		return fmt.Errorf("retention gave up nothing: %s; give more --events, or a smaller --segment-bytes or --min-retained-segments", why)
+		return fmt.Errorf("retention deleted nothing: %s; use more --events, or a smaller --segment-bytes or --min-retained-segments", why)
 	}
 	seen.watermark = got[0].WatermarkSeq
 	return nil
@@ -181,7 +181,7 @@ func (seen *retained) bounded() error {
 	case seen.watermark == 0 || seen.ack == 0 || seen.watermark > seen.ack:
 		return fmt.Errorf("the watermark is %d, the consumer's cursor %d", seen.watermark, seen.ack)
 	case seen.after >= seen.before:
-		return fmt.Errorf("%d segment files stood before, %d stand now", seen.before, seen.after)
+		return fmt.Errorf("%d segment files before, %d now", seen.before, seen.after)
 	case seen.base != seen.watermark+1:
 		return fmt.Errorf("the directory begins at seq %d, the watermark is %d", seen.base, seen.watermark)
 	}
@@ -215,7 +215,7 @@ func (seen *retained) restartOK() error {
 		return err
 	}
 	if seen.ack == 0 || seen.cursor != seen.ack {
-		return fmt.Errorf("the cursor is %d after the restart, acknowledged was %d", seen.cursor, seen.ack)
+		return fmt.Errorf("the cursor is %d after the restart, expected %d", seen.cursor, seen.ack)
 	}
 	if seen.next != seen.last()+1 {
 		return fmt.Errorf("the first append after the restart got seq %d, not %d", seen.next, seen.last()+1)

@@ -134,7 +134,7 @@ func (seen *recovered) scope() error {
 	for name, got := range seen.scoped {
 		want := ofStream(seen.acked, name)
 		if len(want) != len(got) || len(want) == 0 {
-			return fmt.Errorf("stream %s: %d rows, acknowledged were %d", name, len(got), len(want))
+			return fmt.Errorf("stream %s: %d rows, expected %d", name, len(got), len(want))
 		}
 		for i := range want {
 			if want[i].Seq != got[i].Seq {
@@ -165,7 +165,7 @@ func (seen *recovered) payloads() error {
 
 func (seen *recovered) cursorSurvived() error {
 	if seen.ack == 0 || seen.cursor != seen.ack {
-		return fmt.Errorf("the cursor is %d, acknowledged was %d", seen.cursor, seen.ack)
+		return fmt.Errorf("the cursor is %d, expected %d", seen.cursor, seen.ack)
 	}
 	return nil
 }

@@ -199,12 +199,12 @@ func (seen *sharing) judge() []Claim {
 // published: of every shard slots stand in the bucket, all of them absorbed, up to its last row.
 func (seen *sharing) published() error {
 	if seen.shards == 0 || len(seen.slots) != int(seen.shards) {
-		return fmt.Errorf("slots of %d shards were looked at, not %d", len(seen.slots), seen.shards)
+		return fmt.Errorf("slots of %d shards were checked, not %d", len(seen.slots), seen.shards)
 	}
 	for shard, ids := range seen.slots {
 		row := seen.absorbed[shard]
 		if len(ids) == 0 || len(ids) != int(row.AbsorbedEnd-row.Trimmed) {
-			return fmt.Errorf("shard %d: %d slots stand, %d are absorbed", shard, len(ids), row.AbsorbedEnd-row.Trimmed)
+			return fmt.Errorf("shard %d: %d slots exist, %d are absorbed", shard, len(ids), row.AbsorbedEnd-row.Trimmed)
 		}
 		if n := len(ofShard(seen.acked, seen.shards, shard)); n == 0 || row.NextSeq != segment.Seq(n)+1 {
 			return fmt.Errorf("shard %d: %d rows were acknowledged, the next absorbed is %d", shard, n, row.NextSeq)
@@ -224,10 +224,10 @@ func (seen *sharing) inherited() error {
 		return err
 	}
 	if seen.ack == 0 || seen.cursor != seen.ack {
-		return fmt.Errorf("the consumer's cursor is %d at the new owner, acknowledged was %d", seen.cursor, seen.ack)
+		return fmt.Errorf("the consumer's cursor is %d at the new owner, expected %d", seen.cursor, seen.ack)
 	}
 	if seen.next != segment.Seq(len(want))+1 {
-		return fmt.Errorf("the new owner went on with seq %d, not %d", seen.next, len(want)+1)
+		return fmt.Errorf("the new owner continued with seq %d, not %d", seen.next, len(want)+1)
 	}
 	if len(seen.again) != len(want)+1 {
 		return fmt.Errorf("after the new owner's append the bucket has %d rows of shard 0, not %d", len(seen.again), len(want)+1)

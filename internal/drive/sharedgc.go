@@ -118,7 +118,7 @@ func (seen *pruned) retain(ctx context.Context, r *replica, s *site) error {
 	}
 	seen.watermark, seen.through, seen.end = row.WatermarkSeq, row.WatermarkSegment, row.AbsorbedEnd
 	if own.watermark != seen.watermark {
-		return fmt.Errorf("the owner's run says watermark %d, the catalog %d", own.watermark, seen.watermark)
+		return fmt.Errorf("the owner's run reports watermark %d, the catalog %d", own.watermark, seen.watermark)
 	}
 	return nil
 }

@@ -53,10 +53,10 @@ func (seen *pruned) inherited() error {
 		return fmt.Errorf("the new owner's disk begins at seq %d, the watermark is %d", seen.heirBase, seen.watermark)
 	}
 	if seen.ack == 0 || seen.cursor != seen.ack {
-		return fmt.Errorf("the cursor is %d at the new owner, acknowledged was %d", seen.cursor, seen.ack)
+		return fmt.Errorf("the cursor is %d at the new owner, expected %d", seen.cursor, seen.ack)
 	}
 	if last := seen.acked[len(seen.acked)-1].Seq; seen.next != last+1 {
-		return fmt.Errorf("the new owner went on with seq %d, not %d", seen.next, last+1)
+		return fmt.Errorf("the new owner continued with seq %d, not %d", seen.next, last+1)
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (seen *pruned) sharedPruned() error {
 	}
 	for _, id := range seen.after {
 		if id <= seen.through {
-			return fmt.Errorf("slot %d stands, the watermark's is %d", id, seen.through)
+			return fmt.Errorf("slot %d still exists, the watermark's is %d", id, seen.through)
 		}
 	}
 	for id := seen.through + 1; id < seen.end; id++ {
@@ -82,7 +82,7 @@ func (seen *pruned) sharedPruned() error {
 // bounded: fewer slots than before, and never beyond the consumer.
 func (seen *pruned) bounded() error {
 	if len(seen.after) == 0 || len(seen.after) >= len(seen.before) {
-		return fmt.Errorf("%d slots stood before, %d stand now", len(seen.before), len(seen.after))
+		return fmt.Errorf("%d slots before, %d now", len(seen.before), len(seen.after))
 	}
 	if seen.watermark == 0 || seen.watermark > seen.ack {
 		return fmt.Errorf("the watermark is %d, the consumer's cursor %d", seen.watermark, seen.ack)

@@ -22,7 +22,7 @@ import (
 )
 
 // ErrDir: a directory that is not a drive's.
-var ErrDir = errors.New("directory of a drive")
+var ErrDir = errors.New("self-test directory")
 
 // markFile says that a directory is a drive's, and may be cleared by the next one.
 const markFile = "drive.json"
@@ -150,7 +150,7 @@ func clearDir(dir, name string) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return fmt.Errorf("make --dir: %w", err)
+			return fmt.Errorf("create --dir: %w", err)
 		}
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrDir, err)
@@ -163,7 +163,7 @@ func clearDir(dir, name string) error {
 			continue // until the end: what a crash leaves is still a former drive's
 		}
 		if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
-			return fmt.Errorf("clear the former drive: %w", err)
+			return fmt.Errorf("delete the previous self-test's files: %w", err)
 		}
 	}
 	mark, err := json.Marshal(map[string]string{"drive": name})
@@ -186,11 +186,11 @@ func former(dir string, entries []fs.DirEntry) error {
 		n := e.Name()
 		marked = marked || n == markFile && e.Type().IsRegular()
 		if n != markFile && n != "bucket" && !strings.HasPrefix(n, "catalog.db") && !strings.HasPrefix(n, "disk-") {
-			return fmt.Errorf("%w: %s holds %s, which no drive made; give an empty directory", ErrDir, dir, n)
+			return fmt.Errorf("%w: %s contains %s, which is not from a self-test; use an empty directory", ErrDir, dir, n)
 		}
 	}
 	if !marked {
-		return fmt.Errorf("%w: %s is not empty and has no %s, so no drive made it; give an empty directory", ErrDir, dir, markFile)
+		return fmt.Errorf("%w: %s is not empty and has no %s from an earlier self-test; use an empty directory", ErrDir, dir, markFile)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 // mayFail are the messages that a process may log as an error while a server is away or
 // just back. Any other error, and these at any other time, fail the run.
 var mayFail = map[string]string{
-	"duty failed": "an auditor's duty that met the fault; the next round does it",
+	"background job failed": "an auditor's duty that met the fault; the next round does it",
 }
 
 // judgeLogs looks for errors in what the processes logged.

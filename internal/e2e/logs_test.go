@@ -14,13 +14,13 @@ func TestJudgeLine(t *testing.T) {
 		return `{"time":"` + at.Format(time.RFC3339Nano) + `","level":"` + level + `","msg":"` + msg + `"}`
 	}
 	for text, ok := range map[string]bool{
-		line("INFO", "x", at):                           true,
-		line("WARN", "x", at):                           true,
-		line("ERROR", "duty failed", at):                true,
-		line("ERROR", "duty failed", at.Add(time.Hour)): false,
-		line("ERROR", "an object is lost", at):          false,
-		"panic: nil":                                    false,
-		"1 object":                                      true,
+		line("INFO", "x", at):                                     true,
+		line("WARN", "x", at):                                     true,
+		line("ERROR", "background job failed", at):                true,
+		line("ERROR", "background job failed", at.Add(time.Hour)): false,
+		line("ERROR", "an object is lost", at):                    false,
+		"panic: nil":                                              false,
+		"1 object":                                                true,
 	} {
 		if got := judgeLine(text, w, map[string]int{}); (got == "") != ok {
 			t.Errorf("%s: %q", text, got)

@@ -45,14 +45,14 @@ func appendingOf(r *http.Request) (a appending, err error) {
 	q := r.URL.Query()
 	a.ack = localtier.Ack(q.Get("ack"))
 	if a.ack != localtier.AckDefault && a.ack != localtier.AckLocal && a.ack != localtier.AckShared {
-		return a, fmt.Errorf("%w: ack=%s: give local or shared", errBadRequest, a.ack)
+		return a, fmt.Errorf("%w: ack=%s: use local or shared", errBadRequest, a.ack)
 	}
 	if a.producer, err = producerOf(q); err != nil {
 		return a, err
 	}
 	a.key, err = idempotencyKey(r.Header)
 	if err == nil && a.key != "" && a.producer != (localtier.Producer{}) {
-		err = fmt.Errorf("%w: give %s or producer=, not both: they are two ways to say the same", errBadRequest, idempotencyHeader)
+		err = fmt.Errorf("%w: use %s or producer=, not both", errBadRequest, idempotencyHeader)
 	}
 	return a, err
 }
@@ -120,7 +120,7 @@ func producerOf(q url.Values) (p localtier.Producer, err error) {
 	}
 	text := q.Get("sequence")
 	if p.Sequence, err = strconv.ParseUint(text, 10, 64); err != nil || text[0] == '+' {
-		return p, fmt.Errorf("%w: sequence=%q: give the producer's own number of this append, one more each time", errBadRequest, text)
+		return p, fmt.Errorf("%w: sequence=%q: must be a number that the producer increases by one for each append", errBadRequest, text)
 	}
 	return p, nil
 }

@@ -130,7 +130,7 @@ func (u *unpackers) unpacking(r *http.Request) (src io.ReadCloser, expect, extra
 		}
 		return &unpacked{z, "zstd", func() { u.giveBack(z) }}, 0, zstdRoom, nil
 	}
-	return nil, 0, 0, fmt.Errorf("%w: %q: send %s, or the rows as they are", errEncoding, coding, encodings)
+	return nil, 0, 0, fmt.Errorf("%w: %q: use %s, or no compression", errEncoding, coding, encodings)
 }
 
 func (u *unpackers) zstdReader(r io.Reader) (*zstd.Decoder, error) {
@@ -168,5 +168,5 @@ func unpackError(coding string, err error) error {
 	if errors.Is(err, io.EOF) { // an error of its own, so that it is not taken for the end
 		err = io.ErrUnexpectedEOF
 	}
-	return fmt.Errorf("%w: unpack the %s body: %w", errBadRequest, coding, err)
+	return fmt.Errorf("%w: decompress the %s body: %w", errBadRequest, coding, err)
 }

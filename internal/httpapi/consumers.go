@@ -121,7 +121,7 @@ func (s *server) consumer(ctx context.Context, c segment.Chain, name string) (lo
 }
 
 func noConsumer(c segment.Chain, name string) error {
-	return fmt.Errorf("%w: chain %s has none of the name %q; strandline consumers ls %d --epoch %d lists those that stand",
+	return fmt.Errorf("%w: chain %s has no consumer %q; see strandline consumers ls %d --epoch %d",
 		localtier.ErrNoConsumer, c, name, c.Shard, c.Epoch)
 }
 
@@ -134,7 +134,7 @@ func (s *server) owned(ctx context.Context, c segment.Chain) error {
 	if err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: chain %s is closed: its consumers can be read and acknowledged, not made or removed", errBadRequest, row.Chain)
+	return fmt.Errorf("%w: chain %s is closed: its consumers can be read and acknowledged, not created or deleted", errBadRequest, row.Chain)
 }
 
 // putConsumer makes a consumer that begins behind ?after= (default: at the oldest row),
@@ -174,7 +174,7 @@ func (s *server) given(ctx context.Context, c segment.Chain, name, text string) 
 		return 0, err
 	}
 	if pos != (segment.Pos{}) && pos.Epoch != c.Epoch {
-		return 0, fmt.Errorf("%w: %s=%s is of another epoch than chain %s", errBadRequest, name, text, c)
+		return 0, fmt.Errorf("%w: %s=%s is in a different epoch from chain %s", errBadRequest, name, text, c)
 	}
 	if tok != nil {
 		if err := s.Reader.CheckShard(ctx, c.Shard, *tok); err != nil {
@@ -238,7 +238,7 @@ func (s *server) acked(w http.ResponseWriter, r *http.Request, c *segment.Chain)
 		Seq   *segment.Seq `json:"seq"`
 		Token *string      `json:"token"`
 	}
-	const want = `give {"seq": N} or {"token": "e1.t3.4711"}`
+	const want = `use {"seq": N} or {"token": "e1.t3.4711"}`
 	if err := decodeBody(w, r, maxAckBytes, &in); err != nil {
 		return 0, fmt.Errorf("%w; %s", err, want)
 	}
@@ -253,7 +253,7 @@ func (s *server) acked(w http.ResponseWriter, r *http.Request, c *segment.Chain)
 		return *in.Seq, nil
 	}
 	if !strings.HasPrefix(*in.Token, "e") {
-		return 0, fmt.Errorf("%w: %q is no token: give one as it was handed out, or a seq", errBadRequest, *in.Token)
+		return 0, fmt.Errorf("%w: %q is not a token: use one returned by the server, or a seq", errBadRequest, *in.Token)
 	}
 	if tok, err := segment.ParseToken(*in.Token); err == nil && noEpoch {
 		c.Epoch = min(c.Epoch, tok.Epoch)

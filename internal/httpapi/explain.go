@@ -34,12 +34,12 @@ func questionOf(r *http.Request) (q Question, err error) {
 	v := r.URL.Query()
 	for name := range v {
 		if !slices.Contains([]string{"key", "stream", "pos", "read"}, name) {
-			return q, fmt.Errorf("%w: %s: give key, or stream and pos, and read", errBadRequest, name)
+			return q, fmt.Errorf("%w: %s: the supported parameters are key, stream, pos and read", errBadRequest, name)
 		}
 	}
 	q = Question{Key: v.Get("key"), Stream: v.Get("stream"), Pos: v.Get("pos"), Read: v.Get("read") == "true"}
 	if (q.Key != "") == (q.Stream != "" || q.Pos != "") || q.Key == "" && (q.Stream == "" || q.Pos == "") {
-		return q, fmt.Errorf("%w: give key, or stream and pos (first, last, a seq, EPOCH.SEQ or a token)", errBadRequest)
+		return q, fmt.Errorf("%w: use key, or stream and pos (first, last, a seq, EPOCH.SEQ or a token)", errBadRequest)
 	}
 	return q, nil
 }

@@ -43,7 +43,7 @@ func (f *follower) local(ctx context.Context, t *tail) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: local segments went faster than they could be read; try again", catalog.ErrUnavailable)
+	return fmt.Errorf("%w: local segments were deleted during the read; try again", catalog.ErrUnavailable)
 }
 
 // giveLocal gives the log's rows before next.

@@ -44,7 +44,7 @@ func idempotencyKey(h http.Header) (string, error) {
 		ok = ' ' <= key[i] && key[i] <= '~'
 	}
 	if !ok {
-		return "", fmt.Errorf("%w: %s: give one of 1 to %d printable ASCII characters", errBadRequest, idempotencyHeader, maxKeyBytes)
+		return "", fmt.Errorf("%w: %s: send one value of 1 to %d printable ASCII characters", errBadRequest, idempotencyHeader, maxKeyBytes)
 	}
 	return key, nil
 }
@@ -93,5 +93,5 @@ func keyReused(err error) error {
 	if !errors.Is(err, localtier.ErrSequence) {
 		return err
 	}
-	return fmt.Errorf("%w: nothing was appended: repeat the request with the rows that the key was first sent with, or send these under a key of their own", errKeyReused)
+	return fmt.Errorf("%w: nothing was appended: retry with the original rows, or use a new key for these rows", errKeyReused)
 }

@@ -46,7 +46,7 @@ func mustAccept(h http.Header, kinds ...string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: Accept: %s; there is %s", errAccept, strings.Join(h.Values("Accept"), ", "), strings.Join(kinds, ", "))
+	return fmt.Errorf("%w: Accept: %s; available: %s", errAccept, strings.Join(h.Values("Accept"), ", "), strings.Join(kinds, ", "))
 }
 
 // wantsEvents says whether a follower wants server-sent events: it has to say so by name.
@@ -89,5 +89,5 @@ func mustBeRows(h http.Header) error {
 	case kind == ndjsonType, kind == bytesType, kind == formType, strings.HasPrefix(kind, "text/") && kind != "text/json":
 		return nil
 	}
-	return fmt.Errorf("%w: %.100q; send %s for objects with a payload, text/plain or %s for lines that are the payloads as they are", errMedia, given, ndjsonType, bytesType)
+	return fmt.Errorf("%w: %.100q; send %s for JSON rows with a payload field, or text/plain or %s to store each line as it is", errMedia, given, ndjsonType, bytesType)
 }

@@ -28,7 +28,7 @@ var openAPIJSON = sync.OnceValue(func() []byte {
 			return out
 		}
 	}
-	panic(fmt.Sprintf("the document of the interface: %v", err)) // a test reads it
+	panic(fmt.Sprintf("load the OpenAPI document: %v", err)) // a test reads it
 })
 
 // document serves one, whole.

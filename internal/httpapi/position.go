@@ -30,13 +30,13 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 	q := r.URL.Query()
 	if text := q.Get("follow"); text != "" {
 		if b.follow, err = strconv.ParseBool(text); err != nil {
-			return b, fmt.Errorf("%w: follow=%q: give true or false", errBadRequest, text)
+			return b, fmt.Errorf("%w: follow=%q: use true or false", errBadRequest, text)
 		}
 	}
 	follow := b.follow
 	if id := r.Header.Get(lastEventHeader); follow && id != "" {
 		if !strings.HasPrefix(id, "e") {
-			return b, fmt.Errorf("%w: %s: %q is no token", errBadRequest, lastEventHeader, id)
+			return b, fmt.Errorf("%w: %s: %q is not a token", errBadRequest, lastEventHeader, id)
 		}
 		q.Del("from")
 		q.Set("after", id)
@@ -48,7 +48,7 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 		b.limit = 1
 	}
 	if b.follow = follow; follow && b.to != (segment.Pos{}) {
-		return b, fmt.Errorf("%w: give follow or to, not both: what is followed has no end", errBadRequest)
+		return b, fmt.Errorf("%w: use follow or to, not both", errBadRequest)
 	}
 	return b, nil
 }
@@ -62,13 +62,13 @@ func boundsOf(q url.Values, epoch segment.Epoch) (b bounds, err error) {
 	}
 	if q.Get("after") != "" {
 		if q.Get("from") != "" {
-			return b, fmt.Errorf("%w: give from or after, not both", errBadRequest)
+			return b, fmt.Errorf("%w: use from or after, not both", errBadRequest)
 		}
 		if b.from, b.token, err = positionOf("after", q.Get("after"), epoch); err != nil {
 			return b, err
 		}
 		if b.from.Seq == math.MaxUint64 {
-			return b, fmt.Errorf("%w: after=%d: nothing can be behind it", errBadRequest, b.from.Seq)
+			return b, fmt.Errorf("%w: after=%d: no position can follow it", errBadRequest, b.from.Seq)
 		}
 		b.from = b.from.Next()
 	}
@@ -76,7 +76,7 @@ func boundsOf(q url.Values, epoch segment.Epoch) (b bounds, err error) {
 		return b, err
 	}
 	if b.to != (segment.Pos{}) && b.to.Less(b.from) && q.Get("after") == "" {
-		return b, fmt.Errorf("%w: to=%d lies before from=%d", errBadRequest, b.to.Seq, b.from.Seq)
+		return b, fmt.Errorf("%w: to=%d is before from=%d", errBadRequest, b.to.Seq, b.from.Seq)
 	}
 	if text := q.Get("since"); text != "" {
 		if b.since, err = time.Parse(time.RFC3339Nano, text); err != nil {
@@ -89,7 +89,7 @@ func boundsOf(q url.Values, epoch segment.Epoch) (b bounds, err error) {
 	}
 	if l := q.Get("limit"); l != "" {
 		if b.limit, err = strconv.Atoi(l); err != nil || b.limit < 1 {
-			return b, fmt.Errorf("%w: limit=%q: give a number from 1", errBadRequest, l)
+			return b, fmt.Errorf("%w: limit=%q: use a number from 1", errBadRequest, l)
 		}
 	}
 	return b, nil
@@ -108,11 +108,11 @@ func positionOf(name, text string, epoch segment.Epoch) (segment.Pos, *segment.T
 			return segment.Pos{}, nil, fmt.Errorf("%w: %s: %w", errBadRequest, name, err)
 		}
 		if tok.Seq == 0 && name != "after" {
-			return segment.Pos{}, nil, fmt.Errorf("%w: %s=%s: no row has seq 0; give it to after", errBadRequest, name, tok)
+			return segment.Pos{}, nil, fmt.Errorf("%w: %s=%s: seq 0 is only valid for after", errBadRequest, name, tok)
 		}
 		return tok.Pos(), &tok, nil
 	}
-	bad := fmt.Errorf("%w: %s=%q: give a seq from 1, EPOCH.SEQ, or a token like e1.t3.4711", errBadRequest, name, text)
+	bad := fmt.Errorf("%w: %s=%q: use a seq from 1, EPOCH.SEQ, or a token like e1.t3.4711", errBadRequest, name, text)
 	tail := text
 	if head, rest, two := strings.Cut(text, "."); two {
 		e, err := strconv.ParseUint(head, 10, 32)

@@ -115,9 +115,9 @@ var kinds = []struct {
 var (
 	errBadRequest  = errors.New("bad request")
 	errTooManyRows = errors.New("too many rows")
-	errEpochOver   = errors.New("the epoch is over")
-	errMedia       = errors.New("this content type is not taken here")
-	errAccept      = errors.New("the answer has none of the types that are accepted")
+	errEpochOver   = errors.New("the epoch has ended")
+	errMedia       = errors.New("unsupported content type")
+	errAccept      = errors.New("no acceptable response type")
 	errStopping    = errors.New("this process is stopping")
 	errChainEnded  = errors.New("the chain is closed and all of its rows were sent")
 )
@@ -128,7 +128,7 @@ func problemOf(err error) problem {
 	if errors.As(err, &tooLarge) {
 		return problem{
 			Status: http.StatusRequestEntityTooLarge, Code: "too-large", Title: "body too large",
-			Detail: "a request holds at most " + strconv.FormatInt(tooLarge.Limit, 10) + " bytes; send the rows in several",
+			Detail: "a request is limited to " + strconv.FormatInt(tooLarge.Limit, 10) + " bytes; split the rows across several requests",
 		}
 	}
 	p := problem{Status: http.StatusInternalServerError, Code: "internal", Title: "internal error", Detail: err.Error()}

@@ -21,7 +21,7 @@ type room struct {
 }
 
 // errBusy: no room for this body just now.
-var errBusy = errors.New("too many requests under way")
+var errBusy = errors.New("too many requests in flight")
 
 // grow makes the room hold n bytes in all.
 func (r *room) grow(n int64) error {
@@ -29,7 +29,7 @@ func (r *room) grow(n int64) error {
 		return nil
 	}
 	if !r.of.TryAcquire(n - r.held) {
-		return fmt.Errorf("%w: there is no room for %d bytes more of a body beside those under way (%d bytes in all); send it again, or in several",
+		return fmt.Errorf("%w: cannot buffer %d more bytes of request bodies (the limit is %d bytes); retry, or send smaller requests",
 			errBusy, n-r.held, int64(MaxBodiesBytes))
 	}
 	r.held = n

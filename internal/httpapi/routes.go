@@ -181,9 +181,9 @@ func checkQuery(raw string, known []string) error {
 			if len(known) > 0 {
 				may = strings.Join(known, ", ")
 			}
-			return fmt.Errorf("%w: no such parameter %.64q; this route knows: %s", errBadRequest, name, may)
+			return fmt.Errorf("%w: no such parameter %.64q; this route accepts: %s", errBadRequest, name, may)
 		case len(values) > 1:
-			return fmt.Errorf("%w: %.64s is given %d times; give it once", errBadRequest, name, len(values))
+			return fmt.Errorf("%w: %.64s is given %d times; specify it once", errBadRequest, name, len(values))
 		}
 	}
 	return nil

@@ -50,9 +50,9 @@ func countRows(body []byte) (int, error) {
 	}
 	switch {
 	case lines == 0:
-		return 0, fmt.Errorf("%w: the body has no rows; a row a line", errBadRequest)
+		return 0, fmt.Errorf("%w: the body has no rows; send one row per line", errBadRequest)
 	case lines > MaxRows:
-		return 0, fmt.Errorf("%w: %d rows; a request holds at most %d, send them in several", errTooManyRows, lines, MaxRows)
+		return 0, fmt.Errorf("%w: %d rows; the limit is %d per request, so split them across several", errTooManyRows, lines, MaxRows)
 	}
 	return lines, nil
 }
@@ -90,7 +90,7 @@ type jsonRow struct {
 // row's bytes are the client's.
 func decodeLine(line []byte, row *segment.Row) error {
 	if !utf8.Valid(line) {
-		return errors.New("not UTF-8; give the payload as payload_base64")
+		return errors.New("not UTF-8; use payload_base64")
 	}
 	var in jsonRow
 	d := json.NewDecoder(bytes.NewReader(line))
@@ -101,18 +101,18 @@ func decodeLine(line []byte, row *segment.Row) error {
 		return err
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("something stands behind the row; a row a line")
+		return errors.New("unexpected data after the row; send one row per line")
 	}
 	if err := in.bytes(row); err != nil {
 		return err
 	}
 	if in.Payload != nil && replaced(line, *in.Payload+in.Txn) || in.Payload == nil && replaced(line, in.Txn) {
-		return errors.New("half a surrogate pair; give the payload as payload_base64")
+		return errors.New("incomplete surrogate pair; use payload_base64")
 	}
 	if in.Time != nil {
 		row.Time = in.Time.UnixNano()
 		if !time.Unix(0, row.Time).Equal(*in.Time) || row.Time == noTime {
-			return fmt.Errorf("ts %s: a time is between the years 1678 and 2262", in.Time.Format(time.RFC3339))
+			return fmt.Errorf("ts %s: must be between the years 1678 and 2262", in.Time.Format(time.RFC3339))
 		}
 	}
 	return nil
@@ -122,7 +122,7 @@ func decodeLine(line []byte, row *segment.Row) error {
 func (in *jsonRow) bytes(row *segment.Row) error {
 	switch {
 	case in.Payload != nil && in.Base64 != nil:
-		return errors.New("give payload or payload_base64, not both")
+		return errors.New("use payload or payload_base64, not both")
 	case in.Payload != nil:
 		row.Payload = []byte(*in.Payload)
 	case in.Base64 != nil:
@@ -131,7 +131,7 @@ func (in *jsonRow) bytes(row *segment.Row) error {
 		return errors.New("no payload")
 	}
 	if in.Txn != "" && in.TxnB64 != nil {
-		return errors.New("give txn or txn_base64, not both")
+		return errors.New("use txn or txn_base64, not both")
 	}
 	row.Txn = []byte(in.Txn)
 	if in.TxnB64 != nil {

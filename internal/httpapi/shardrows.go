@@ -96,7 +96,7 @@ func (r *shardReading) run(ctx context.Context) error {
 			return err
 		}
 	}
-	return fmt.Errorf("%w: local segments went faster than they could be read; try again", catalog.ErrUnavailable)
+	return fmt.Errorf("%w: local segments were deleted during the read; try again", catalog.ErrUnavailable)
 }
 
 // local delivers what the owner's files have.

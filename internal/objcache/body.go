@@ -66,7 +66,7 @@ func (b *body) failOver(cause error) error {
 		return short(fmt.Errorf("the instance failed at byte %d (%w), then the store: %w", off, cause, err))
 	}
 	if info.Size >= 0 && info.Size != b.info.Size {
-		return errors.Join(short(fmt.Errorf("the instance said %d bytes, the store says %d", b.info.Size, info.Size)), rest.Close())
+		return errors.Join(short(fmt.Errorf("the instance reported %d bytes, the store %d", b.info.Size, info.Size)), rest.Close())
 	}
 	b.rest = rest
 	return nil

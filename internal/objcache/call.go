@@ -24,7 +24,7 @@ type refusal struct {
 }
 
 func (r *refusal) Error() string {
-	return fmt.Sprintf("the instance answered %d: %s", r.status, r.text)
+	return fmt.Sprintf("the instance returned %d: %s", r.status, r.text)
 }
 
 // otherBucket: the instance serves another bucket than ours, and holds nothing of ours.
@@ -124,7 +124,7 @@ func (d *Driver) post(ctx context.Context, in *instance, path string, keys []str
 		return c.sent, err
 	}
 	if err := json.NewDecoder(c.Body).Decode(out); err != nil {
-		return true, fmt.Errorf("the instance's answer: %w", wire.NoEOF(err))
+		return true, fmt.Errorf("the instance's response: %w", wire.NoEOF(err))
 	}
 	return true, nil
 }

@@ -109,11 +109,11 @@ func (c Config) Validate() error {
 		d    time.Duration
 	}{{"connect timeout", c.ConnectTimeout}, {"answer timeout", c.AnswerTimeout}, {"delete timeout", c.DeleteTimeout}, {"rest", c.Rest}} {
 		if t.d < 0 {
-			errs = append(errs, fmt.Errorf("object cache: %s of %v: give a positive one", t.name, t.d))
+			errs = append(errs, fmt.Errorf("object cache: %s of %v: must be positive", t.name, t.d))
 		}
 	}
 	if c.QueueKeys < 0 {
-		errs = append(errs, fmt.Errorf("object cache: a queue of %d keys: give a positive one", c.QueueKeys))
+		errs = append(errs, fmt.Errorf("object cache: a queue of %d keys: must be positive", c.QueueKeys))
 	}
 	return errors.Join(errs...)
 }
@@ -127,7 +127,7 @@ func address(text string) (string, error) {
 	u, err := url.Parse(full)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.Port() == "" || u.User != nil ||
 		strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" {
-		return "", fmt.Errorf("object cache instance %q: give HOST:PORT, or http:// or https:// before it", objstore.Shown(text))
+		return "", fmt.Errorf("object cache instance %q: use HOST:PORT, optionally with http:// or https://", objstore.Shown(text))
 	}
 	return u.Scheme + "://" + strings.ToLower(u.Host), nil
 }

@@ -92,11 +92,11 @@ func (d *Driver) through(ctx context.Context, in *instance, group []*fate) {
 // exact: an answer that does not name each key in its place is none.
 func exact(set []*fate, fates []wire.Fate) error {
 	if len(fates) != len(set) {
-		return fmt.Errorf("%d keys were sent, %d were answered", len(set), len(fates))
+		return fmt.Errorf("sent %d keys, got %d results", len(set), len(fates))
 	}
 	for i, f := range set {
 		if fates[i].Key != f.key {
-			return fmt.Errorf("key %d is %s, the answer names %s", i, f.key, fates[i].Key)
+			return fmt.Errorf("key %d is %s, the response names %s", i, f.key, fates[i].Key)
 		}
 	}
 	return nil

@@ -96,14 +96,14 @@ func (d *Driver) Close() error {
 // well and broken note what a call showed about an instance.
 func (d *Driver) well(in *instance) {
 	if in.ok() {
-		d.cfg.Logger.Info("an instance of the object cache is back", "instance", in.addr)
+		d.cfg.Logger.Info("an object cache instance has recovered", "instance", in.addr)
 	}
 }
 
 func (d *Driver) broken(in *instance, err error) {
 	d.stats.failures.Add(1)
 	if in.failed() {
-		d.cfg.Logger.Warn("an instance of the object cache failed: the store is asked directly meanwhile", "instance", in.addr, "error", err)
+		d.cfg.Logger.Warn("an object cache instance failed; using the store directly", "instance", in.addr, "error", err)
 	}
 }
 
@@ -135,4 +135,4 @@ func (d *Driver) Stats() Stats {
 }
 
 // errSlow: an instance took longer than it may.
-var errSlow = errors.New("no answer in time")
+var errSlow = errors.New("timed out waiting for a response")

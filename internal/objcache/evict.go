@@ -182,7 +182,7 @@ func (d *Driver) lastCall() {
 		cancel()
 		if left := in.owed.size(); left > 0 {
 			d.stats.dropped.Add(int64(left))
-			d.cfg.Logger.Warn("an instance of the object cache was not told of deletes: it may give these keys until its max-age", "instance", in.addr, "keys", left)
+			d.cfg.Logger.Warn("an object cache instance missed deletes and may serve these keys until its max-age", "instance", in.addr, "keys", left)
 		}
 	}
 }

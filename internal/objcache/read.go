@@ -66,13 +66,13 @@ func (d *Driver) ask(ctx context.Context, in *instance, key string, r objstore.R
 // answered holds the head of an answer against the question.
 func answered(resp *http.Response, key string, r objstore.Range, ifMatch string) (info objstore.Info, off, n int64, err error) {
 	if t := resp.Header.Get("Content-Type"); t != wire.FramesType {
-		return info, 0, 0, fmt.Errorf("this is no instance of the object cache: it answers with %q", t)
+		return info, 0, 0, fmt.Errorf("not an object cache instance: it responded with %q", t)
 	}
 	if info, err = wire.DecodeObject(key, resp.Header.Get(wire.HeaderObject)); err != nil {
 		return info, 0, 0, err
 	}
 	if ifMatch != "" && info.ETag != ifMatch {
-		return info, 0, 0, fmt.Errorf("ETag %s was asked for, %s came", ifMatch, info.ETag)
+		return info, 0, 0, fmt.Errorf("requested ETag %s, got %s", ifMatch, info.ETag)
 	}
 	if off, n, err = r.Resolve(info.Size); err != nil {
 		return info, 0, 0, err

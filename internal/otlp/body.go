@@ -84,7 +84,7 @@ func decompressor(encodings []string, in io.Reader) (io.Reader, error) {
 			return out, nil
 		}
 	}
-	return nil, &refusal{http.StatusUnsupportedMediaType, fmt.Sprintf("content encoding %.100q: give gzip, zstd, or none", encodings)}
+	return nil, &refusal{http.StatusUnsupportedMediaType, fmt.Sprintf("content encoding %.100q: use gzip, zstd, or none", encodings)}
 }
 
 func bodyFault(err error) error {

@@ -27,7 +27,7 @@ func (r *Receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	if err != nil || form != asProtobuf && form != asJSON {
-		fail(w, asJSON, &refusal{http.StatusUnsupportedMediaType, fmt.Sprintf("content type %.100q: give %s or %s",
+		fail(w, asJSON, &refusal{http.StatusUnsupportedMediaType, fmt.Sprintf("content type %.100q: use %s or %s",
 			req.Header.Get("Content-Type"), asProtobuf, asJSON)})
 		return
 	}

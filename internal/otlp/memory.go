@@ -21,7 +21,7 @@ const (
 	elementBytes = 256
 )
 
-var errBusy = errors.New("too many requests under way")
+var errBusy = errors.New("too many requests in flight")
 
 // share is what one request holds of MaxMemory.
 type share struct {

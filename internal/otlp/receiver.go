@@ -71,7 +71,7 @@ func New(d Deps) (*Receiver, error) {
 		d.Stream = DefaultStream
 	}
 	if err := segment.CheckStream(d.Stream); err != nil {
-		return nil, fmt.Errorf("stream of records that name none: %w", err)
+		return nil, fmt.Errorf("default stream: %w", err)
 	}
 	if d.Logger == nil {
 		d.Logger = slog.New(slog.DiscardHandler)
@@ -140,7 +140,7 @@ func decode(body []byte, mine *share) (plogotlp.ExportRequest, error) {
 		return in, malformed("%v", err)
 	}
 	if c.records > MaxRecords {
-		return in, tooLarge("%d records; a request holds at most %d, send them in several", c.records, MaxRecords)
+		return in, tooLarge("%d records; the limit is %d per request, so split them across several", c.records, MaxRecords)
 	}
 	if err := mine.grow(int64(len(body)) + elementBytes*int64(c.elements)); err != nil {
 		return in, err
@@ -178,7 +178,7 @@ func (r *Receiver) complain(ctx context.Context, err error) {
 	if errors.As(err, &no) || ctx.Err() != nil || !r.complains.Allow() {
 		return
 	}
-	r.Logger.Warn("logs were not taken; their sender is told to send them again", "error", err)
+	r.Logger.Warn("logs were rejected with a retryable error", "error", err)
 }
 
 // answer is the response of a request that was taken.

@@ -19,7 +19,7 @@ import (
 
 // ErrNever is of rows that can never be taken, whoever is asked: their sender is told to
 // drop them. An Append that learned so from another process wraps it.
-var ErrNever = errors.New("rows that can never be taken")
+var ErrNever = errors.New("rows permanently rejected")
 
 // LaterError is of a process that answered when to come again.
 type LaterError struct {
@@ -103,7 +103,7 @@ func verdictOf(err error) verdict {
 		v.after = max(v.after, epoch.RetryAfter)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		v.text = "the rows are not durable in time; send them again: " + v.text
+		v.text = "timed out waiting for the rows to become durable; retry: " + v.text
 	}
 	return v
 }

@@ -206,7 +206,7 @@ func TestSlowAppend(t *testing.T) {
 		if took := time.Since(began); took != appendTimeout {
 			t.Errorf("it took %v", took)
 		}
-		if w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" || !strings.Contains(statusOf(t, w).GetMessage(), "send them again") {
+		if w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" || !strings.Contains(statusOf(t, w).GetMessage(), "; retry") {
 			t.Error(w.Code, w.Header(), w.Body)
 		}
 	})

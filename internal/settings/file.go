@@ -40,7 +40,7 @@ func (p place) String() string { return fmt.Sprintf("%s:%d", p.path, p.line) }
 func read(path string) ([]entry, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("the settings file: %w; look at --config and STRANDLINE_CONFIG", err)
+		return nil, fmt.Errorf("read the settings file: %w; check --config and STRANDLINE_CONFIG", err)
 	}
 	defer func() { _ = f.Close() }() // only read
 	text, err := io.ReadAll(io.LimitReader(f, maxFile+1))
@@ -48,7 +48,7 @@ func read(path string) ([]entry, error) {
 		return nil, fmt.Errorf("the settings file: %w", err)
 	}
 	if len(text) > maxFile {
-		return nil, fmt.Errorf("the settings file %s has more than 1 MiB; is it the right one?", path)
+		return nil, fmt.Errorf("the settings file %s is larger than 1 MiB; check --config", path)
 	}
 	return parse(path, text)
 }
@@ -62,7 +62,7 @@ func parse(path string, text []byte) ([]entry, error) {
 		return nil, nil
 	}
 	if n := documents(text); n > 1 {
-		return nil, fmt.Errorf("%s holds %d YAML documents; give one", path, n)
+		return nil, fmt.Errorf("%s contains %d YAML documents; only one is allowed", path, n)
 	}
 	root := doc.Content[0]
 	if root.Kind == yaml.ScalarNode && root.Tag == "!!null" {
@@ -94,11 +94,11 @@ func entries(path string, m *yaml.Node) ([]entry, error) {
 		key, val := m.Content[i], resolved(m.Content[i+1])
 		e := entry{key: key.Value, at: place{path, key.Line}}
 		if key.Kind != yaml.ScalarNode || key.Tag == "!!merge" || key.Tag == "!!null" {
-			errs = append(errs, fmt.Errorf("%v: a key has to be a flag's name or a command's", e.at))
+			errs = append(errs, fmt.Errorf("%v: a key must be a flag or command name", e.at))
 			continue
 		}
 		if before, twice := seen[e.key]; twice {
-			errs = append(errs, fmt.Errorf("%v: %s stands here a second time, first in line %d; leave one", e.at, e.key, before.line))
+			errs = append(errs, fmt.Errorf("%v: duplicate key %s (first defined on line %d)", e.at, e.key, before.line))
 			continue
 		}
 		seen[e.key] = e.at
@@ -124,14 +124,14 @@ func (e *entry) fill(path string, val *yaml.Node) (err error) {
 		for _, item := range val.Content {
 			item = resolved(item)
 			if item.Kind != yaml.ScalarNode || item.Tag == "!!null" {
-				return fmt.Errorf("%s:%d: %s: an item of the list has to be a plain value", path, item.Line, e.key)
+				return fmt.Errorf("%s:%d: %s: list items must be plain values", path, item.Line, e.key)
 			}
 			e.values = append(e.values, value{item.Value, place{path, item.Line}})
 		}
 		return nil
 	default:
 		if val.Tag == "!!null" {
-			return fmt.Errorf("%s:%d: %s has no value; give one, or take the line away", path, e.at.line, e.key)
+			return fmt.Errorf("%s:%d: %s has no value; set one or remove the line", path, e.at.line, e.key)
 		}
 		e.values = []value{{val.Value, place{path, val.Line}}}
 		return nil

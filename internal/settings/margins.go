@@ -36,13 +36,13 @@ const (
 func (m Margins) Validate() error {
 	var errs []error
 	if m.ReadGrace < LeastReadGrace {
-		errs = append(errs, fmt.Errorf("--auditor-read-grace %v: give %v or more", m.ReadGrace, LeastReadGrace))
+		errs = append(errs, fmt.Errorf("--auditor-read-grace %v: must be %v or more", m.ReadGrace, LeastReadGrace))
 	}
 	if m.OrphanGrace < LeastOrphanGrace {
-		errs = append(errs, fmt.Errorf("--auditor-orphan-grace %v: give %v or more", m.OrphanGrace, LeastOrphanGrace))
+		errs = append(errs, fmt.Errorf("--auditor-orphan-grace %v: must be %v or more", m.OrphanGrace, LeastOrphanGrace))
 	}
 	if m.OrphanGrace < m.ReadGrace {
-		errs = append(errs, fmt.Errorf("--auditor-orphan-grace %v: give at least the read grace, %v: an output is readable by plans that long", m.OrphanGrace, m.ReadGrace))
+		errs = append(errs, fmt.Errorf("--auditor-orphan-grace %v: must be at least the read grace (%v)", m.OrphanGrace, m.ReadGrace))
 	}
 	return errors.Join(errs...)
 }
@@ -72,6 +72,7 @@ func (m Margins) CheckBudget(bytes int64) error {
 		return nil
 	}
 	mib := int64(1 << 20)
-	return fmt.Errorf("--budget-bytes %d: with an orphan grace of %v a job has %v, and a slot of 64MiB passes through an auditor twice: give --budget-bytes %dMiB or more, or an orphan grace of %v or more",
+	return fmt.Errorf("--budget-bytes %d is too low: with an orphan grace of %v, a job has %v to read and write a 64MiB slot; use "+
+		"--budget-bytes %dMiB or more, or an orphan grace of %v or more",
 		bytes, m.OrphanGrace, m.JobDeadline(), (m.LeastBudget()+mib-1)/mib, LeastOrphanGraceFor(bytes))
 }

@@ -21,7 +21,7 @@ func meant(name string, known []string) string {
 	if k, ok := nearest(name, known); ok {
 		return fmt.Sprintf("; did you mean %s?", k)
 	}
-	return "; strandline config lists what there is"
+	return "; strandline config lists all settings"
 }
 
 // distance is the number of letters to insert, drop, change, or swap with their neighbour.

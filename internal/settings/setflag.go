@@ -34,11 +34,11 @@ func bare(err error) error {
 	}
 	switch kind := invalid.GetFlag().Value.Type(); kind {
 	case "bool":
-		return fmt.Errorf("%q: give true or false", invalid.GetValue())
+		return fmt.Errorf("%q: use true or false", invalid.GetValue())
 	case "duration":
-		return fmt.Errorf("%q: give a duration like 10m or 250ms", invalid.GetValue())
+		return fmt.Errorf("%q: use a duration like 10m or 250ms", invalid.GetValue())
 	case "int", "int64", "uint32", "uint64", "int32", "uint":
-		return fmt.Errorf("%q: give a whole number", invalid.GetValue())
+		return fmt.Errorf("%q: use a whole number", invalid.GetValue())
 	default:
 		return fmt.Errorf("%q: %w", invalid.GetValue(), invalid.Unwrap())
 	}

@@ -44,7 +44,7 @@ func shownURL(text string) string {
 	cut := strings.LastIndexAny(head, "= ") + 1
 	u, err := url.Parse(text[cut:])
 	if err != nil {
-		return text[:scheme] + "://(set, and no URL)"
+		return text[:scheme] + "://(set, but not a valid URL)"
 	}
 	out := text[cut:]
 	rest, query, asked := strings.Cut(out, "?")

@@ -90,6 +90,7 @@ func owning() []Knob {
 		{Name: "otlp-default-stream", Unit: unitWord, Class: Tunable, Range: "a stream name", Above: "~audit/0"},
 		{Name: "otlp-ack", Unit: unitWord, Class: Tunable, Range: "local, shared", Above: "maybe"},
 		{Name: "otlp-keep-repeats", Unit: unitBool, Class: Tunable},
+		{Name: "otlp-deduplicate", Unit: unitBool, Class: Tunable},
 		{Name: "hydrate-all", Unit: unitBool, Class: Tunable},
 		{Name: "ack-after-lease", Unit: unitBool, Class: Tunable},
 	}

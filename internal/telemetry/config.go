@@ -36,7 +36,7 @@ func (c Config) Validate() error {
 		u, err := url.Parse(c.OTLP)
 		switch {
 		case err != nil, u.Host == "", !knownScheme(u.Scheme):
-			errs = append(errs, errors.New("--telemetry-otlp: give a URL like http://collector:4318 or grpc://collector:4317 (https, grpcs with TLS)"))
+			errs = append(errs, errors.New("--telemetry-otlp: use a URL like http://collector:4318 or grpc://collector:4317 (https, grpcs with TLS)"))
 		case u.User != nil || u.RawQuery != "" || u.Fragment != "":
 			errs = append(errs, errors.New("--telemetry-otlp: no user, query or fragment in the URL; credentials go into OTEL_EXPORTER_OTLP_HEADERS"))
 		case strings.HasPrefix(u.Scheme, "grpc") && u.Path != "" && u.Path != "/":
@@ -44,7 +44,7 @@ func (c Config) Validate() error {
 		}
 	}
 	if c.Interval != 0 && (c.Interval < time.Second || c.Interval > time.Hour) {
-		errs = append(errs, fmt.Errorf("--telemetry-interval %v: give 1s to 1h", c.Interval))
+		errs = append(errs, fmt.Errorf("--telemetry-interval %v: must be 1s to 1h", c.Interval))
 	}
 	return errors.Join(errs...)
 }

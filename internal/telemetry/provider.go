@@ -95,7 +95,7 @@ func (p *Provider) resource(ctx context.Context) *resource.Resource {
 	}
 	res, err := resource.New(ctx, resource.WithAttributes(attrs...), resource.WithTelemetrySDK(), resource.WithFromEnv())
 	if err != nil {
-		p.cfg.Logger.Warn("OTEL_RESOURCE_ATTRIBUTES is not taken", "error", err)
+		p.cfg.Logger.Warn("ignoring invalid OTEL_RESOURCE_ATTRIBUTES", "error", err)
 	}
 	return res
 }

@@ -97,13 +97,13 @@ func (p *Provider) said(name string) func(error) {
 		if err == nil {
 			s.ok.Add(1)
 			if s.away.Swap(false) {
-				p.cfg.Logger.Info("telemetry is pushed again", "signal", name)
+				p.cfg.Logger.Info("telemetry export has recovered", "signal", name)
 			}
 			return
 		}
 		s.failed.Add(1)
 		if !s.away.Swap(true) && !p.push.closing.Load() {
-			p.cfg.Logger.Warn("telemetry is not pushed: rows are not affected, and GET /metrics goes on; look at --telemetry-otlp and at the collector",
+			p.cfg.Logger.Warn("telemetry export failed; rows and GET /metrics are unaffected; check --telemetry-otlp and the collector",
 				"signal", name, "error", err)
 		}
 	}

@@ -282,7 +282,7 @@ func TestPushAway(t *testing.T) {
 			if took := time.Since(began); took >= pushTimeout {
 				t.Errorf("the end took %v", took)
 			}
-			if n := strings.Count(logged.String(), "telemetry is not pushed"); n > 2 { // one a signal
+			if n := strings.Count(logged.String(), "telemetry export failed"); n > 2 { // one a signal
 				t.Errorf("%d lines: %s", n, logged.String())
 			}
 		})
@@ -299,7 +299,7 @@ func TestPushSaysOnce(t *testing.T) {
 	}
 	say(nil)
 	say(nil)
-	if a, b := strings.Count(logged.String(), "is not pushed"), strings.Count(logged.String(), "is pushed again"); a != 1 || b != 1 {
+	if a, b := strings.Count(logged.String(), "export failed"), strings.Count(logged.String(), "export has recovered"); a != 1 || b != 1 {
 		t.Errorf("%d and %d lines: %s", a, b, logged.String())
 	}
 }

@@ -18,7 +18,7 @@ type Client struct {
 // Validate reports every fault at once.
 func (c Client) Validate() error {
 	if (c.Cert == "") != (c.Key == "") {
-		return errors.New("a client certificate and its key come together")
+		return errors.New("a client certificate and its key must be set together")
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func pair(certName, keyName string, cert, key []byte) (*tls.Certificate, error) 
 	// It leaves out what it cannot read: a chain whose end is not written yet would be served
 	// without its intermediates, and believed by nobody.
 	if whole, n := blocks(cert), bytes.Count(cert, []byte(pemBegin)); whole != n {
-		return nil, fmt.Errorf("certificate %s: %d of its %d parts are whole: it is cut or garbled", certName, whole, n)
+		return nil, fmt.Errorf("certificate %s: only %d of its %d parts are valid: it is truncated or corrupt", certName, whole, n)
 	}
 	return &p, nil
 }
@@ -85,7 +85,7 @@ func authorities(name string, text []byte) (*x509.CertPool, error) {
 		}
 		n++
 		if block.Type != "CERTIFICATE" {
-			return nil, fmt.Errorf("%s: block %d is a %s: give certificates only", name, n, block.Type)
+			return nil, fmt.Errorf("%s: block %d is a %s: use certificates only", name, n, block.Type)
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
@@ -94,10 +94,10 @@ func authorities(name string, text []byte) (*x509.CertPool, error) {
 		pool.AddCert(cert)
 	}
 	if bytes.Contains(rest, []byte(pemBegin)) {
-		return nil, fmt.Errorf("%s: certificate %d is cut or garbled", name, n+1)
+		return nil, fmt.Errorf("%s: certificate %d is truncated or corrupt", name, n+1)
 	}
 	if n == 0 {
-		return nil, fmt.Errorf("%s: there is no certificate in it: give them as PEM", name)
+		return nil, fmt.Errorf("%s: no certificate found; expected PEM", name)
 	}
 	return pool, nil
 }

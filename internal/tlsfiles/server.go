@@ -22,7 +22,7 @@ type Config struct {
 func (c Config) Validate() error {
 	switch {
 	case (c.Cert == "") != (c.Key == ""):
-		return errors.New("a certificate and its key come together")
+		return errors.New("a certificate and its key must be set together")
 	case c.Cert == "" && c.ClientCA != "":
 		return errors.New("a client CA needs a certificate and a key to serve TLS with")
 	}
@@ -115,7 +115,7 @@ func (s *Server) use(texts [3][]byte) error {
 	}
 	end := expires(cert)
 	if left := time.Until(end); left < soon {
-		s.log.Warn("the certificate ends soon, or has ended: renew it", "file", s.cfg.Cert, "expires", end)
+		s.log.Warn("the certificate has expired or expires soon: renew it", "file", s.cfg.Cert, "expires", end)
 	}
 	s.ends.Store(end.Unix())
 	// Tickets of a session are good for one of these configs only: a client CA that is gone
@@ -141,7 +141,7 @@ func (s *Server) reload() {
 		return
 	}
 	s.seen, s.broken = seen, nil
-	s.log.Info("TLS files read again", "cert", s.cfg.Cert, "expires", s.Expires())
+	s.log.Info("TLS files reloaded", "cert", s.cfg.Cert, "expires", s.Expires())
 }
 
 func (s *Server) complain(err error, seen sums) {
@@ -152,5 +152,5 @@ func (s *Server) complain(err error, seen sums) {
 		s.failed.Add(1)
 	}
 	s.seen, s.broken, s.said = seen, err, time.Now()
-	s.log.Error("THE TLS FILES ARE BROKEN: the last sound ones stay in force; mend them", "error", err)
+	s.log.Error("the TLS files are invalid: the previous ones stay in effect; fix the files", "error", err)
 }

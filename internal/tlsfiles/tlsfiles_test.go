@@ -94,7 +94,7 @@ func TestRenewal(t *testing.T) {
 	serves("first")
 	first := s.Expires()
 	a.Issue(t, dir, "second", 60*day)
-	log.Until(t, "read again")
+	log.Until(t, "reloaded")
 	serves("second")
 	if !s.Expires().After(first) {
 		t.Errorf("expires %v, before %v", s.Expires(), first)
@@ -102,13 +102,13 @@ func TestRenewal(t *testing.T) {
 	if err := os.WriteFile(key, []byte("half a key"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	log.Until(t, "BROKEN")
+	log.Until(t, "files are invalid")
 	serves("second")
 	if s.Failures() == 0 {
 		t.Error("no failure is counted")
 	}
 	a.Issue(t, dir, "third", 2*day)
-	log.Until(t, "ends soon")
+	log.Until(t, "expires soon")
 	serves("third")
 	if text, _ := os.ReadFile(key); strings.Contains(log.String(), strings.Split(string(text), "\n")[1]) {
 		t.Error("the log shows the key")
@@ -159,11 +159,11 @@ func TestClients(t *testing.T) {
 	lets(old, false)
 	lets(none, false)
 	trust(others)
-	log.Until(t, "read again")
+	log.Until(t, "reloaded")
 	lets(theirs, true)
 	lets(mine, false)
 	trust()
-	log.Until(t, "BROKEN")
+	log.Until(t, "files are invalid")
 	lets(theirs, true)
 	lets(mine, false)
 }

@@ -44,7 +44,7 @@ func (l *Log) adoptNewest(p position) error {
 		return &failure{op: "fdatasync a copy of", path: path, err: dropAside(l.fs, path, err), final: true}
 	}
 	if err := promote(l.fs, path); err != nil {
-		return &failure{op: "put a copy in the place of", path: path, err: errors.Join(err, f.Close()), final: true}
+		return &failure{op: "rename a copy over", path: path, err: errors.Join(err, f.Close()), final: true}
 	}
 	l.file, l.digest, l.filled = f, digest, filled
 	l.mu.Lock()
@@ -61,7 +61,7 @@ func (l *Log) checkVouched(p position, sum prefixDigest) error {
 	}
 	return &segment.CorruptionError{
 		File: segmentPath(l.dir, p.start.ID), Segment: p.start.ID, UUID: p.uuid, Offset: segment.HeaderBytes,
-		Reason: fmt.Sprintf("the first %d bytes have digest %s, index.json vouched for %s: reopen with a replay to find the frame", p.end, sum, l.vouched),
+		Reason: fmt.Sprintf("the first %d bytes have digest %s, index.json records %s: reopen with a replay to find the frame", p.end, sum, l.vouched),
 	}
 }
 
@@ -136,12 +136,12 @@ func keepTorn(fsys FS, dir string, id segment.ID, cut []byte) error {
 	path := tornPath(dir, id)
 	old, err := ReadFile(fsys, path, segment.TornKeepMax)
 	if err != nil && !vanished(err) {
-		return fmt.Errorf("read what was kept aside before: %w", err)
+		return fmt.Errorf("read the previously saved tail: %w", err)
 	}
 	room := segment.TornKeepMax - len(old)
 	kept := append(old, cut[:min(len(cut), room)]...)
 	if err := ReplaceFile(fsys, path, kept); err != nil {
-		return fmt.Errorf("keep a cut tail aside: %w", err)
+		return fmt.Errorf("save the truncated tail: %w", err)
 	}
 	return nil
 }

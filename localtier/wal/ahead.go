@@ -38,10 +38,10 @@ func (l *Log) fillAhead(end, n int64) error {
 		return nil
 	}
 	if terr := l.file.Truncate(end); terr != nil {
-		return fmt.Errorf("%w; and the end behind the frames: %w", err, terr)
+		return fmt.Errorf("%w; writing the end marker: %w", err, terr)
 	}
 	if err = l.freed(err); !errors.Is(err, ErrFull) {
-		l.cfg.Logger.Warn("zeros ahead of the writer were refused", "err", err, "dir", l.dir)
+		l.cfg.Logger.Warn("segment preallocation failed", "err", err, "dir", l.dir)
 	}
 	l.filled = l.cfg.SegmentBytes // no more of them in this segment
 	return nil

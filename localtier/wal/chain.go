@@ -171,13 +171,13 @@ func checkMissing(all []standing, covered segment.ID, s sidecars) error {
 		if s.reclaim.Segment > 0 {
 			return &segment.CorruptionError{
 				Segment: s.reclaim.Segment, File: segment.ReclaimFile,
-				Reason: "reclaim.json gives up all that stands here: the newest segment is never reclaimed",
+				Reason: "reclaim.json covers every local segment, but the newest segment is never reclaimed",
 			}
 		}
 		if s.checkpoint != nil && s.checkpoint.Offset > segment.HeaderBytes {
 			return &segment.CorruptionError{
 				UUID: s.checkpoint.UUID, Offset: s.checkpoint.Offset, File: segment.CheckpointFile,
-				Reason: "CHECKPOINT names a segment and no segment stands here: the newest is never unlinked",
+				Reason: "CHECKPOINT names a segment, but the directory has none: the newest is never deleted",
 			}
 		}
 		return nil
@@ -197,7 +197,7 @@ func checkMissing(all []standing, covered segment.ID, s sidecars) error {
 
 func checkStart(s, first standing) error {
 	if s.start.ID != s.id {
-		return damage(s, segment.HeaderBytes, "SegmentStart says segment %d", s.start.ID)
+		return damage(s, segment.HeaderBytes, "SegmentStart records segment %d", s.start.ID)
 	}
 	if s.start.Chain != first.start.Chain {
 		return damage(s, segment.HeaderBytes, "SegmentStart is of chain %s, the log of %s", s.start.Chain, first.start.Chain)

@@ -52,7 +52,7 @@ func (l *Log) stands(o Offset) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: checkpoint at byte %d of segment %d (%s), which does not stand here that far", ErrOrder, o.Byte, o.Segment, o.UUID)
+	return fmt.Errorf("%w: checkpoint at byte %d of segment %d (%s), which is beyond the local data", ErrOrder, o.Byte, o.Segment, o.UUID)
 }
 
 // writeCheckpoint holds side.

@@ -13,11 +13,11 @@ var (
 	ErrLocked = errors.New("shard directory is in use")
 	// ErrPoisoned: an fdatasync failed, or a write that could not be rolled back.
 	// Nothing is acknowledged until the directory is opened again.
-	ErrPoisoned = errors.New("log is poisoned by a failed write or fsync; close it, look at the disk, and open it again")
+	ErrPoisoned = errors.New("log is poisoned by a failed write or fsync; check the disk, then restart the writer or reopen the log")
 	// ErrFull: the disk is full. Nothing was acknowledged, nothing is lost.
-	ErrFull = errors.New("disk is full; free space on it, and appends go on (a start that met it: start again)")
+	ErrFull = errors.New("disk is full; free space and appends resume (if this happened at startup, start again)")
 	// ErrBackpressure: two segments' worth of bytes wait for the disk already.
-	ErrBackpressure = errors.New("too many bytes wait for the disk; try again shortly")
+	ErrBackpressure = errors.New("too much data is waiting to be written to disk; try again shortly")
 	// ErrClosed: the log was closed.
 	ErrClosed = errors.New("log is closed")
 	// ErrNoSegment: the directory has no segment yet.
@@ -25,10 +25,10 @@ var (
 	// ErrNoIdentity: segments stand in a directory that has no IDENTITY file.
 	ErrNoIdentity = errors.New("directory has segments and no IDENTITY file; restore IDENTITY from where the segments came from, or open an empty directory")
 	// ErrNotFound: no such segment in this directory.
-	ErrNotFound = errors.New("no such local segment; read it from the shared tier")
+	ErrNotFound = errors.New("no such local segment; read it from the bucket")
 	// ErrOrder: a segment or checkpoint that does not follow what stands. A
 	// mistake of the caller.
-	ErrOrder = errors.New("does not follow what stands in the log")
+	ErrOrder = errors.New("does not continue the log")
 )
 
 // LockedError names who has the directory. It matches ErrLocked.

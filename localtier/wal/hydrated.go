@@ -70,14 +70,14 @@ func (l *Log) mayAdopt(id segment.ID) error {
 	there, size := findSegment(l.sealed, l.durable, id)
 	switch {
 	case size != 0:
-		return fmt.Errorf("%w: segment %d stands here as %s", ErrOrder, id, there)
+		return fmt.Errorf("%w: segment %d already exists as %s", ErrOrder, id, there)
 	case id == 0 || id >= l.durable.start.ID:
 		return fmt.Errorf("%w: segment %d is not below the newest, %d", ErrOrder, id, l.durable.start.ID)
 	case id <= l.reclaimed.Segment:
 		return fmt.Errorf("%w: segment %d is reclaimed, through %d", ErrOrder, id, l.reclaimed.Segment)
 	case !l.hasCheck || id > l.checkpoint.Segment:
 		// Only there may a crash leave a gap.
-		return fmt.Errorf("%w: segment %d lies above CHECKPOINT, which is at segment %d", ErrOrder, id, l.checkpoint.Segment)
+		return fmt.Errorf("%w: segment %d is above CHECKPOINT, which is at segment %d", ErrOrder, id, l.checkpoint.Segment)
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func proveSegment(ctx context.Context, f File, s standing) (_ SealedSegment, err
 	case s.seal == nil:
 		return SealedSegment{}, damage(s, sc.Offset(), "it does not end in a Seal")
 	case s.start.ID != s.id:
-		return SealedSegment{}, damage(s, segment.HeaderBytes, "SegmentStart says segment %d", s.start.ID)
+		return SealedSegment{}, damage(s, segment.HeaderBytes, "SegmentStart records segment %d", s.start.ID)
 	}
 	return s.sealed(s.info.Size), nil
 }
@@ -184,7 +184,7 @@ func linksUp(sealed []SealedSegment, newest position, s SealedSegment) error {
 			next && (after.Prev != before.UUID || after.Base != before.Next) {
 			return &segment.CorruptionError{
 				File: s.Path, Segment: s.ID, UUID: s.UUID, Offset: segment.HeaderBytes,
-				Reason: fmt.Sprintf("segment %d of chain %s (%s after %s, base %d, next %d, term %d) does not fit segment %d of %s (%s after %s, base %d, next %d, term %d), which stands here",
+				Reason: fmt.Sprintf("segment %d of chain %s (%s after %s, base %d, next %d, term %d) does not fit segment %d of %s (%s after %s, base %d, next %d, term %d), which is on disk",
 					s.ID, s.Chain, s.UUID, s.Prev, s.Base, s.Next, s.Term, x.ID, x.Chain, x.UUID, x.Prev, x.Base, x.Next, x.Term),
 			}
 		}

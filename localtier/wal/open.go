@@ -26,7 +26,7 @@ func Open(ctx context.Context, dir string, cfg Config, sink Sink) (*Log, error) 
 	}
 	cfg = cfg.withDefaults()
 	if err := cfg.FS.MkdirAll(dir); err != nil {
-		return nil, fmt.Errorf("make shard directory: %w", classify(err))
+		return nil, fmt.Errorf("create shard directory: %w", classify(err))
 	}
 	lock, err := cfg.FS.Lock(filepath.Join(dir, segment.LockFile))
 	if err != nil {
@@ -163,9 +163,9 @@ func (l *Log) moveHeadlessAside(r *recovery, s standing) error {
 		}
 	}
 	if err := l.fs.Remove(s.path); err != nil {
-		return fmt.Errorf("take a headless segment away: %w", err)
+		return fmt.Errorf("move a segment without a header: %w", err)
 	}
-	l.cfg.Logger.Warn("newest segment file had no beginning and was moved aside",
+	l.cfg.Logger.Warn("the newest segment file had no header and was moved aside",
 		"segment", s.id, "bytes", s.info.Size, "reason", s.head, "dir", l.dir)
 	return l.fs.SyncDir(l.dir)
 }
@@ -173,11 +173,11 @@ func (l *Log) moveHeadlessAside(r *recovery, s standing) error {
 // cutTail keeps the torn tail aside; adoption leaves it out of the new file.
 func (l *Log) cutTail(t segment.Tail) error {
 	if len(t.Kept) == 0 {
-		l.cfg.Logger.Info("log was not closed: its file goes on behind the last frame, with nothing of it",
+		l.cfg.Logger.Info("log was not closed cleanly; only unused space follows the last frame",
 			"segment", l.durable.start.ID, "offset", t.End, "bytes", t.Cut, "dir", l.dir)
 		return nil
 	}
-	l.cfg.Logger.Warn("torn tail cut: an interrupted write that was never acknowledged",
+	l.cfg.Logger.Warn("truncated a torn tail: an interrupted write that was never acknowledged",
 		"segment", l.durable.start.ID, "offset", t.End, "bytes", t.Cut, "kept", len(t.Kept), "dir", l.dir)
 	return keepTorn(l.fs, l.dir, l.durable.start.ID, t.Kept)
 }

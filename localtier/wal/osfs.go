@@ -47,7 +47,7 @@ func (o osFS) MkdirAll(dir string) error {
 	dir = filepath.Clean(dir)
 	if info, err := os.Stat(dir); err == nil {
 		if !info.IsDir() {
-			return &fs.PathError{Op: "mkdir", Path: dir, Err: errors.New("a file stands there")}
+			return &fs.PathError{Op: "mkdir", Path: dir, Err: errors.New("a file already exists there")}
 		}
 		return nil
 	}

@@ -24,7 +24,7 @@ func clockChecks() []check {
 		{
 			name: "clock-close", run: clockWithin(closeSkew),
 			proves: "this machine's clock and the store's differ by less than 5 seconds",
-			breaks: "ages in logs and status are off; no delete depends on it (graces go by the catalog's clock)",
+			breaks: "ages in logs and status are inaccurate; deletes use the catalog's clock and are unaffected",
 		},
 	}
 }
@@ -36,7 +36,7 @@ func clockWithin(limit time.Duration) func(context.Context, *trial) error {
 			return err
 		}
 		if got.Date.IsZero() {
-			return skips("the store's answers carry no date")
+			return skips("the store's responses carry no date")
 		}
 		skew := skewOf(got.Date, t.settings.before, t.settings.after)
 		if skew.Abs() >= limit {

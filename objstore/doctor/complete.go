@@ -22,18 +22,18 @@ func completeChecks() []check {
 		},
 		{
 			name: "complete-once", required: true, needs: append(needs, actListUploads), run: completeOnce, lacks: noComplete,
-			proves: "a complete with If-None-Match on a standing key is refused, and changes nothing",
-			breaks: "I2, I8: a settled object that refs name, or an owner's slot, is overwritten without a word",
+			proves: "a complete with If-None-Match on an existing key is refused, and changes nothing",
+			breaks: "a live object could be silently overwritten",
 		},
 		{
 			name: "complete-race", required: true, needs: needs, run: completeRace, lacks: noComplete,
-			proves: fmt.Sprintf("of %d PUTs and %d completes at once exactly one wins", racers/2, racers/2),
-			breaks: "I8: two movers, or two owners, both publish one key; refs name bytes that are not there",
+			proves: fmt.Sprintf("exactly one of %d PUTs and %d completes on the same key succeeds", racers/2, racers/2),
+			breaks: "two processes could publish the same key, leaving refs to data that does not exist",
 		},
 		{
 			name: "complete-replace", needs: needs, run: completeReplace,
 			proves: "a complete with a stale If-Match is refused",
-			breaks: "nothing: no protocol replaces by an upload",
+			breaks: "nothing: Strandline never replaces an object with a multipart upload",
 		},
 	}
 }
@@ -43,7 +43,7 @@ func noComplete(c *objstore.Capabilities) { c.ConditionalComplete = false }
 // conditional skips what the driver does not declare.
 func (t *trial) conditional() error {
 	if !t.d.Capabilities().ConditionalComplete {
-		return skips("the driver does not declare it: outputs are written with one PUT")
+		return skips("not supported by the driver: objects are written with one PUT")
 	}
 	return nil
 }
@@ -63,12 +63,12 @@ func complete(ctx context.Context, t *trial) error {
 		}
 		return err
 	}
-	if err := t.holds(ctx, key, body, "an upload was completed, and the object is not its parts"); err != nil {
+	if err := t.holds(ctx, key, body, "a completed object does not match its parts"); err != nil {
 		return err
 	}
 	info, err := t.d.Head(ctx, key)
 	if err == nil && info.Meta[probeMeta] != "kept" {
-		err = lies("the metadata given when an upload began is not that of its object: %v", info.Meta)
+		err = lies("a completed object does not have the upload's metadata: %v", info.Meta)
 	}
 	return err
 }
@@ -86,7 +86,7 @@ func completeOnce(ctx context.Context, t *trial) error {
 		return err
 	}
 	_, err = t.d.Complete(ctx, key, id, parts, once)
-	if err := refusedAs(err, objstore.ErrExists, "If-None-Match is ignored on a complete: it replaced a standing object"); err != nil {
+	if err := refusedAs(err, objstore.ErrExists, "If-None-Match is ignored on a complete: it replaced an existing object"); err != nil {
 		return err
 	}
 	if err := t.holds(ctx, key, first, "the complete was refused, and changed the object"); err != nil {
@@ -96,7 +96,7 @@ func completeOnce(ctx context.Context, t *trial) error {
 	if err != nil {
 		return err
 	}
-	t.detail = "the refused upload is gone by itself"
+	t.detail = "the store removes the rejected upload"
 	if alive {
 		t.detail = "the refused upload stays until it is aborted"
 	}

@@ -23,13 +23,13 @@ func copyChecks() []check {
 	return []check{
 		{
 			name: "range-copy", needs: needs, run: rangeCopy, lacks: noRangeCopy,
-			proves: "a range of an object becomes a part within the store",
-			breaks: "settled bytes go through the auditor: slower, and billed as traffic",
+			proves: "a byte range can be copied server-side into a part",
+			breaks: "compacted data passes through the auditor, which is slower and billed as traffic",
 		},
 		{
 			name: "range-copy-stale", needs: needs, run: rangeCopyStale, lacks: noRangeCopy,
-			proves: "a copy whose source is not the version named is refused",
-			breaks: "I2: a settled object holds bytes that its refs do not describe",
+			proves: "a copy with a stale source ETag is rejected",
+			breaks: "a compacted object could contain the wrong data",
 		},
 		{
 			name: "range-copy-small", needs: needs, run: rangeCopySmall, lacks: func(c *objstore.Capabilities) { c.MinCopy = max(c.MinCopy, s3MinCopy) },
@@ -85,7 +85,7 @@ func (t *trial) copied(ctx context.Context, src objstore.CopySource, want []byte
 
 func (t *trial) copies() error {
 	if !t.d.Capabilities().RangeCopy {
-		return skips("the driver does not declare it: bytes are read and written again")
+		return skips("not supported by the driver: data is downloaded and uploaded again")
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func rangeCopySmall(ctx context.Context, t *trial) error {
 		return err
 	}
 	if t.d.Capabilities().MinCopy > smallCopy {
-		t.detail = "it can, but the driver does not rely on it"
+		t.detail = "supported, but not used by the driver"
 	}
 	return t.copied(ctx, objstore.CopySource{Key: src.Key, ETag: src.ETag, Offset: 100, Length: 1000}, body[100:1100])
 }
@@ -166,7 +166,7 @@ func unequalParts(ctx context.Context, t *trial) error {
 		return err
 	}
 	want := bytes.Join([][]byte{body[:least], body[:least+smallCopy], body[:smallCopy-1]}, nil)
-	return t.holds(ctx, key, want, "an upload of unequal parts is not its parts, one after the other")
+	return t.holds(ctx, key, want, "an object uploaded in unequal parts does not match them")
 }
 
 // piece is a part that begins as the source does: the first two copied, where that can be.

@@ -23,22 +23,22 @@ func createOnceChecks() []check {
 		{
 			name: "create-once", required: true, needs: []string{actPut, actGet}, run: createOnce,
 			proves: "a second PUT with If-None-Match is refused, and changes nothing",
-			breaks: "I8: two owners of a chain overwrite each other's slots; acknowledged rows vanish",
+			breaks: "two writers could overwrite each other's segments and lose acknowledged rows",
 		},
 		{
 			name: "create-once-race", required: true, needs: []string{actPut, actGet}, run: createOnceRace,
-			proves: fmt.Sprintf("of %d PUTs at once exactly one wins, and the object is its", racers),
-			breaks: "I8: a stalled owner and its successor both publish one position; the rows of one are lost",
+			proves: fmt.Sprintf("exactly one of %d concurrent PUTs succeeds, and its data is stored", racers),
+			breaks: "a stalled writer and its successor could publish the same position and lose rows",
 		},
 		{
 			name: "replace", required: true, needs: []string{actPut, actGet}, run: replace,
 			proves: "a PUT with If-Match replaces exactly that version; a stale one is refused",
-			breaks: "I6: a chain's head in rw/ goes back, and rebuild and the start trust it",
+			breaks: "a chain's checkpoint in rw/ could move backwards and hide a catalog rollback",
 		},
 		{
 			name: "replace-race", required: true, needs: []string{actPut, actGet}, run: replaceRace,
-			proves: fmt.Sprintf("%d writers that count up by If-Match lose no step", racers),
-			breaks: "I6: of two writers of a head one is lost unnoticed",
+			proves: fmt.Sprintf("%d concurrent If-Match increments lose no update", racers),
+			breaks: "a concurrent update to a chain's checkpoint could be lost",
 		},
 		{
 			name: "replace-absent", needs: []string{actPut}, run: replaceAbsent,
@@ -54,7 +54,7 @@ func createOnce(ctx context.Context, t *trial) error {
 		return err
 	}
 	_, err := t.put(ctx, key, []byte("second"), once)
-	if err := refusedAs(err, objstore.ErrExists, "If-None-Match is ignored: a second PUT of the key was taken"); err != nil {
+	if err := refusedAs(err, objstore.ErrExists, "If-None-Match is ignored: a second PUT of the key was accepted"); err != nil {
 		return err
 	}
 	return t.holds(ctx, key, first, "the second PUT was refused, and changed the object")
@@ -86,11 +86,11 @@ func replace(ctx context.Context, t *trial) error {
 		}
 		return err
 	}
-	if err := t.holds(ctx, key, second, "If-Match with the object's own ETag was taken, and replaced nothing"); err != nil {
+	if err := t.holds(ctx, key, second, "If-Match with the object's own ETag was accepted, and replaced nothing"); err != nil {
 		return err
 	}
 	_, err = t.put(ctx, key, []byte("third"), objstore.PutOptions{IfMatch: v1.ETag})
-	if err := refusedAs(err, objstore.ErrPrecondition, "If-Match is ignored: a PUT with a stale ETag was taken"); err != nil {
+	if err := refusedAs(err, objstore.ErrPrecondition, "If-Match is ignored: a PUT with a stale ETag was accepted"); err != nil {
 		return err
 	}
 	return t.holds(ctx, key, second, "a PUT with a stale ETag was refused, and changed the object")
@@ -106,7 +106,7 @@ func replaceRace(ctx context.Context, t *trial) error {
 	}
 	n, _, err := t.counter(ctx, key)
 	if err == nil && n != racers {
-		err = lies("%d writers counted up by If-Match, each was told that it did, and the counter says %d", racers, n)
+		err = lies("%d If-Match increments succeeded, but the counter is %d", racers, n)
 	}
 	return err
 }
@@ -124,7 +124,7 @@ func (t *trial) increment(ctx context.Context, key string, i int) error {
 			return err
 		}
 	}
-	return fmt.Errorf("a writer did not get through in %d tries", maxCAS)
+	return fmt.Errorf("a writer did not succeed in %d attempts", maxCAS)
 }
 
 func (t *trial) counter(ctx context.Context, key string) (n int, etag string, err error) {

@@ -15,18 +15,18 @@ func deleteChecks() []check {
 	return []check{
 		{
 			name: "abort-twice", required: true, needs: []string{actPut, actAbort}, run: abortTwice,
-			proves: "an upload is aborted, again without harm, and cannot be completed after",
-			breaks: "the orphan judge's word is not the last: an upload it aborted publishes an object later",
+			proves: "aborting an upload is idempotent and prevents its completion",
+			breaks: "an aborted upload could still create an object",
 		},
 		{
 			name: "bulk-delete", required: true, needs: []string{actPut, actGet, actDelete}, run: bulkDelete,
-			proves: "one call deletes as many keys as declared, absent ones too, and tells the fate of each",
-			breaks: "I5: keys that were reported as deleted stand, unwatched and billed",
+			proves: "a bulk delete accepts a full batch, including absent keys, and reports each result",
+			breaks: "objects reported as deleted could remain, untracked and billed",
 		},
 		{
 			name: "delete-visible", required: true, needs: []string{actPut, actGet, actDelete}, run: deleteVisible,
-			proves: "what is deleted is gone for reads, and what is created in its place is what they give",
-			breaks: "I7: readers are served dead bytes from a cache in the way",
+			proves: "reads immediately reflect deleting and recreating a key",
+			breaks: "a cache could serve deleted data to readers",
 		},
 	}
 }
@@ -73,11 +73,11 @@ func bulkDelete(ctx context.Context, t *trial) error {
 		return err
 	}
 	if len(results) != n {
-		return lies("a delete of %d keys tells the fate of %d", n, len(results))
+		return lies("a delete of %d keys returned %d results", n, len(results))
 	}
 	for i, r := range results {
 		if r.Key != keys[i] {
-			return lies("a delete tells the fate of other keys than it was asked for")
+			return lies("a delete returned results for keys that were not requested")
 		}
 		if r.Err != nil {
 			return fmt.Errorf("of %d keys: %w", n, r.Err)
@@ -85,7 +85,7 @@ func bulkDelete(ctx context.Context, t *trial) error {
 	}
 	for _, key := range keys[:present] {
 		_, err := t.d.Head(ctx, key)
-		if err := refusedAs(err, objstore.ErrNotFound, "a key that was reported as deleted stands"); err != nil {
+		if err := refusedAs(err, objstore.ErrNotFound, "a key that was reported as deleted still exists"); err != nil {
 			return err
 		}
 	}
@@ -97,7 +97,7 @@ func deleteVisible(ctx context.Context, t *trial) error {
 	if _, err := t.make(ctx, key, []byte("first")); err != nil {
 		return err
 	}
-	if err := t.holds(ctx, key, []byte("first"), "a read does not give what was just written"); err != nil {
+	if err := t.holds(ctx, key, []byte("first"), "a read does not return what was just written"); err != nil {
 		return err
 	}
 	if err := t.remove(ctx, key); err != nil {
@@ -110,5 +110,5 @@ func deleteVisible(ctx context.Context, t *trial) error {
 	if _, err := t.make(ctx, key, second); err != nil {
 		return err
 	}
-	return t.holds(ctx, key, second, "a key that was deleted and created anew reads as it was")
+	return t.holds(ctx, key, second, "a deleted and recreated key returns its old contents")
 }

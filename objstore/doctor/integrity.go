@@ -17,18 +17,18 @@ func integrityChecks() []check {
 	return []check{
 		{
 			name: "metadata", required: true, needs: needs, run: metadata,
-			proves: "metadata comes back as it was given, from HEAD and from GET",
-			breaks: "a write whose answer was lost cannot be told from another's: every lost answer stays unknown",
+			proves: "HEAD and GET return metadata unchanged",
+			breaks: "the outcome of a write cannot be determined if its response is lost",
 		},
 		{
 			name: "head", required: true, needs: needs, run: head,
-			proves: "HEAD tells size and ETag, and that a key is absent",
-			breaks: "fencing and the orphan judge look by HEAD",
+			proves: "HEAD reports size, ETag and missing keys",
+			breaks: "fencing and orphan cleanup, which rely on HEAD",
 		},
 		{
 			name: "checksum", needs: needs, run: checksum,
-			proves: "a body that changed on the way is refused",
-			breaks: "a byte flipped on the way is found by the first reader, not by the writer that still has it",
+			proves: "a body corrupted in transit is rejected",
+			breaks: "corruption in transit is only detected on read, when the writer may no longer have the data",
 		},
 	}
 }
@@ -45,11 +45,11 @@ func metadata(ctx context.Context, t *trial) error {
 		return err
 	}
 	if got := info.Meta[probeMeta]; got != value {
-		return lies("HEAD gives %q for metadata written as %q", got, value)
+		return lies("HEAD returns %q for metadata written as %q", got, value)
 	}
 	_, info, err = t.read(ctx, key, objstore.Whole, "")
 	if err == nil && info.Meta[probeMeta] != value {
-		err = lies("GET gives %q for metadata written as %q", info.Meta[probeMeta], value)
+		err = lies("GET returns %q for metadata written as %q", info.Meta[probeMeta], value)
 	}
 	return err
 }
@@ -67,7 +67,7 @@ func head(ctx context.Context, t *trial) error {
 	case err != nil:
 		return err
 	case info.Size != int64(len(tenBytes)) || info.ETag != put.ETag:
-		return lies("HEAD tells %d bytes and ETag %q, the PUT wrote %d and answered %q", info.Size, info.ETag, len(tenBytes), put.ETag)
+		return lies("HEAD reports %d bytes and ETag %q, the PUT wrote %d and returned %q", info.Size, info.ETag, len(tenBytes), put.ETag)
 	}
 	_, err = t.d.Head(ctx, t.key("absent"))
 	return refusedAs(err, objstore.ErrNotFound, "HEAD finds a key that is not there")
@@ -79,14 +79,14 @@ func checksum(ctx context.Context, t *trial) error {
 	_, err := t.d.Put(ctx, key, body, 10_000, objstore.PutOptions{})
 	switch {
 	case !body.changed:
-		return skips("the driver reads a body once: nothing can change between its checksum and its sending")
+		return skips("the driver reads a body once, so it cannot change after its checksum is computed")
 	case err == nil:
 		return lacks("a body that changed after its checksum was taken is stored")
 	case errors.Is(err, objstore.ErrDenied), errors.Is(err, objstore.ErrAmbiguous):
 		return err
 	}
 	_, _, err = t.read(ctx, key, objstore.Whole, "")
-	return refusedAs(err, objstore.ErrNotFound, "a body was refused for its checksum, and stands")
+	return refusedAs(err, objstore.ErrNotFound, "a body with a bad checksum was rejected but still stored")
 }
 
 // changing is a body that reads differently in every pass but the first.

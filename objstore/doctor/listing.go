@@ -15,38 +15,38 @@ func listingChecks() []check {
 		{
 			name: "list-after-write", required: true, needs: append(needs, actDelete), run: listAfterWrite,
 			proves: "a listing shows what was just written, and not what was just deleted",
-			breaks: "rebuild and the orphan sweep miss objects, and a takeover misses slots",
+			breaks: "the orphan sweep misses objects, and a takeover misses slots",
 		},
 		{
 			name: "list-order", needs: needs, run: listOrder, lacks: func(c *objstore.Capabilities) { c.OrderedList = false },
 			proves: "listings come in bytewise order",
-			breaks: "fsck and the stray duty hold a bucket's keys in memory to sort them",
+			breaks: "fsck and the sweep must sort the bucket's keys in memory",
 		},
 		{
 			name: "list-start-after", needs: needs, run: listStartAfter, lacks: func(c *objstore.Capabilities) { c.StartAfter = false },
 			proves: "a listing begins after a given key",
-			breaks: "whatever resumes in a listing reads it from its start",
+			breaks: "a resumed listing restarts from the beginning",
 		},
 		{
 			name: "list-pages", required: true, needs: needs, run: listPages,
-			proves: "pages follow one another without a key lost or told twice",
-			breaks: "fsck, sweep and rebuild see a part of the bucket",
+			proves: "pagination neither skips nor repeats keys",
+			breaks: "fsck and the sweep see only part of the bucket",
 		},
 		{
 			name: "list-prefix", required: true, needs: needs, run: listPrefix,
-			proves: "the prefix p/1/ does not hit p/10/",
-			breaks: "tearing down one stream tears down its neighbour",
+			proves: "the prefix p/1/ does not match p/10/",
+			breaks: "deleting one stream could delete another's objects",
 		},
 		{
 			name: "uploads-by-key", required: true, needs: []string{actPut, actListUploads, actAbort}, run: uploadsByKey,
 			proves: "an unfinished upload is listed under its exact key, until it is aborted",
-			breaks: "the orphan judge cannot see a dead upload; its parts are billed for ever",
+			breaks: "abandoned uploads cannot be found and are billed indefinitely",
 		},
 		{
 			name: "uploads-by-prefix", needs: []string{actPut, actListUploads, actAbort}, run: uploadsByPrefix,
 			lacks:  func(c *objstore.Capabilities) { c.ListUploads = false },
 			proves: "unfinished uploads are listed by prefix",
-			breaks: "uploads whose key nobody remembers are not found: set a lifecycle rule that aborts them",
+			breaks: "untracked uploads are not found: add a lifecycle rule that aborts them",
 		},
 	}
 }
@@ -87,7 +87,7 @@ func listAfterWrite(ctx context.Context, t *trial) error {
 		return lies("after a write of one key the listing shows %d", len(list))
 	}
 	if o := list[0]; o.Size != put.Size || o.ETag != put.ETag {
-		return lies("the listing tells %d bytes and ETag %q, the PUT wrote %d and answered %q", o.Size, o.ETag, put.Size, put.ETag)
+		return lies("the listing reports %d bytes and ETag %q, the PUT wrote %d and returned %q", o.Size, o.ETag, put.Size, put.ETag)
 	}
 	if err := t.remove(ctx, key); err != nil {
 		return err
@@ -132,7 +132,7 @@ func names(keys []string, prefix string) string {
 
 func listStartAfter(ctx context.Context, t *trial) error {
 	if !t.d.Capabilities().StartAfter {
-		return skips("the driver does not declare it")
+		return skips("not supported by the driver")
 	}
 	prefix, want, err := t.books(ctx)
 	if err != nil {

@@ -41,14 +41,14 @@ func actionOf(op objstore.Op) string {
 func permissions() []check {
 	return []check{
 		{name: actPut, required: true, proves: "the credentials may write", breaks: "nothing can be published: a writer's disk fills"},
-		{name: actGet, required: true, proves: "the credentials may read", breaks: "nothing can be read, and no lost answer read back"},
-		{name: actList, required: true, proves: "the credentials may list", breaks: "takeover, sweep and fsck, and an absent key is told as denied"},
-		{name: actDelete, required: true, proves: "the credentials may delete", breaks: "the auditor frees nothing (a writer does without it)"},
-		{name: actAbort, required: true, proves: "the credentials may abort uploads", breaks: "the parts of lost races are billed until a lifecycle rule drops them"},
-		{name: actListUploads, required: true, proves: "the credentials may list unfinished uploads", breaks: "the orphan judge cannot see what to abort"},
-		{name: actVersioning, proves: "the credentials may ask whether versions are kept", breaks: "a versioned bucket goes unnoticed"},
-		{name: actLock, proves: "the credentials may ask for an object lock", breaks: "a locked bucket goes unnoticed until the first delete"},
-		{name: actLifecycle, proves: "the credentials may ask for lifecycle rules", breaks: "a rule that expires live objects goes unnoticed"},
+		{name: actGet, required: true, proves: "the credentials may read", breaks: "rows cannot be read, and writes cannot be verified"},
+		{name: actList, required: true, proves: "the credentials may list", breaks: "takeover, sweep and fsck fail, and missing keys appear as access denied"},
+		{name: actDelete, required: true, proves: "the credentials may delete", breaks: "the auditor cannot free storage (writers do not need this permission)"},
+		{name: actAbort, required: true, proves: "the credentials may abort uploads", breaks: "abandoned uploads are billed until a lifecycle rule removes them"},
+		{name: actListUploads, required: true, proves: "the credentials may list unfinished uploads", breaks: "the auditor cannot find abandoned uploads"},
+		{name: actVersioning, proves: "the credentials may read the versioning setting", breaks: "a versioned bucket goes unnoticed"},
+		{name: actLock, proves: "the credentials may read the object lock setting", breaks: "a locked bucket goes unnoticed until the first delete"},
+		{name: actLifecycle, proves: "the credentials may read lifecycle rules", breaks: "a rule that expires live objects goes unnoticed"},
 	}
 }
 
@@ -58,7 +58,7 @@ func (s *session) permit(c check) Result {
 	defer s.d.mu.Unlock()
 	denied, asked := s.d.actions[c.name]
 	if !asked {
-		return judge(c, skips("no answer told"))
+		return judge(c, skips("not applicable: no request tested this permission"))
 	}
 	return judge(c, denied)
 }

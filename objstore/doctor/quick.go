@@ -43,7 +43,7 @@ func Quick(ctx context.Context, d objstore.Driver, opts Options) (_ Report, err 
 		q.conclude(unwritten)
 	} else {
 		q.prove(limited)
-		q.conclude(errors.New("it was not come to: the write before it did not succeed"))
+		q.conclude(errors.New("not run: the preceding write failed"))
 	}
 	left := q.cleanup(ctx, opts.Limit/4)
 	if ctx.Err() != nil {
@@ -87,7 +87,7 @@ func (q *quick) unwritten() error {
 	for name, end := range q.ends {
 		var v *verdict
 		if name != lifecycleExpiryCheck && errors.As(end, &v) && v.lie {
-			return skips("not asked: the bucket is refused already")
+			return skips("not run: the bucket has already failed a check")
 		}
 	}
 	return nil
@@ -120,12 +120,12 @@ const (
 
 func (q *quick) again(ctx context.Context, key string) error {
 	_, err := q.put(ctx, key, []byte(bySecondPut), once)
-	return refusedAs(err, objstore.ErrExists, "If-None-Match is ignored: a second PUT of the key was taken")
+	return refusedAs(err, objstore.ErrExists, "If-None-Match is ignored: a second PUT of the key was accepted")
 }
 
 func (q *quick) stale(ctx context.Context, key string) error {
 	_, err := q.put(ctx, key, []byte(byStalePut), objstore.PutOptions{IfMatch: neverETag})
-	return refusedAs(err, objstore.ErrPrecondition, "If-Match is ignored: a PUT with a stale ETag was taken")
+	return refusedAs(err, objstore.ErrPrecondition, "If-Match is ignored: a PUT with a stale ETag was accepted")
 }
 
 func (q *quick) byUpload(ctx context.Context, key string) error {
@@ -138,7 +138,7 @@ func (q *quick) byUpload(ctx context.Context, key string) error {
 	}
 	_, err = q.d.Complete(ctx, key, id, parts, once)
 	if err == nil {
-		return lies("If-None-Match is ignored on a complete: it replaced a standing object")
+		return lies("If-None-Match is ignored on a complete: it replaced an existing object")
 	}
 	// An abort that fails is tried again by the cleanup.
 	_ = q.d.Abort(ctx, key, id)
@@ -187,7 +187,7 @@ func (q *quick) deleted(ctx context.Context, key string) error {
 		return err
 	}
 	_, err := q.d.Head(ctx, key)
-	return refusedAs(err, objstore.ErrNotFound, "a key that was reported as deleted stands")
+	return refusedAs(err, objstore.ErrNotFound, "a key that was reported as deleted still exists")
 }
 
 // conclude turns the ends into results. What was not reached ends as unreached says.

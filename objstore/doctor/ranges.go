@@ -13,23 +13,23 @@ func rangeChecks() []check {
 	return []check{
 		{
 			name: "range-middle", required: true, needs: needs, run: rangeMiddle,
-			proves: "a range gives exactly its bytes, and the size of the whole object",
-			breaks: "I7: every read by range fails its checksum",
+			proves: "a range read returns the requested bytes and the object's size",
+			breaks: "every range read fails its checksum",
 		},
 		{
 			name: "range-suffix", required: true, needs: needs, run: rangeSuffix,
-			proves: "the last bytes are read without knowing the size, also if they are more than there are",
-			breaks: "no footer can be found: nothing settles, nothing is probed",
+			proves: "a suffix range works, even if it is longer than the object",
+			breaks: "footers cannot be read, which stops compaction and garbage collection",
 		},
 		{
 			name: "range-beyond", required: true, needs: needs, run: rangeBeyond,
 			proves: "a range beyond the end is refused",
-			breaks: "I7: a truncated object reads as a whole one",
+			breaks: "a truncated object could appear complete",
 		},
 		{
 			name: "get-if-match", required: true, needs: needs, run: getIfMatch,
-			proves: "a read of a version that is not there any more is refused",
-			breaks: "I7: a read that goes on after a cut may go on in other bytes",
+			proves: "a read with a stale ETag is rejected",
+			breaks: "a resumed read could continue in a different version of the object",
 		},
 	}
 }
@@ -44,9 +44,9 @@ func (t *trial) span(ctx context.Context, key string, r objstore.Range, want []b
 	case err != nil:
 		return err
 	case !bytes.Equal(got, want):
-		return lies("the range %+v of %q is answered with %.20q", r, tenBytes, got)
+		return lies("the range %+v of %q returned %.20q", r, tenBytes, got)
 	case info.Size != int64(len(tenBytes)):
-		return lies("a range tells a size of %d for an object of %d bytes", info.Size, len(tenBytes))
+		return lies("a range reports a size of %d for an object of %d bytes", info.Size, len(tenBytes))
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func rangeBeyond(ctx context.Context, t *trial) error {
 		return err
 	}
 	_, _, err := t.read(ctx, key, objstore.Range{Offset: 100, Length: 10}, "")
-	return refusedAs(err, objstore.ErrRange, "a range beyond the end is answered with success")
+	return refusedAs(err, objstore.ErrRange, "a range read beyond the end succeeded")
 }
 
 func getIfMatch(ctx context.Context, t *trial) error {
@@ -90,7 +90,7 @@ func getIfMatch(ctx context.Context, t *trial) error {
 	}
 	if _, _, err := t.read(ctx, key, objstore.Range{Offset: 0, Length: 5}, info.ETag); err != nil {
 		if errors.Is(err, objstore.ErrPrecondition) {
-			return lacks("a read with the ETag that the PUT answered is refused: %v", err)
+			return lacks("a read with the ETag that the PUT returned is refused: %v", err)
 		}
 		return err
 	}

@@ -24,23 +24,23 @@ func settingsChecks() []check {
 	return []check{
 		{
 			name: "versioning", needs: []string{actVersioning}, run: versioning,
-			proves: "the bucket keeps no versions",
-			breaks: "deletes free nothing: every object ever written stays billed",
+			proves: "bucket versioning is off",
+			breaks: "deletes do not free storage: every object ever written is still billed",
 		},
 		{
 			name: "object-lock", needs: []string{actLock}, run: objectLock,
 			proves: "the bucket has no object lock",
-			breaks: "deletes are refused or hide a version: the auditor frees nothing",
+			breaks: "deletes are rejected or only hide a version, so no storage is freed",
 		},
 		{
 			name: lifecycleExpiryCheck, needs: []string{actLifecycle}, run: lifecycleExpiry,
-			proves: "no lifecycle rule takes our objects away",
-			breaks: "I1, I2: objects that refs name are deleted, or moved where they cannot be read",
+			proves: "no lifecycle rule expires or archives Strandline's objects",
+			breaks: "live objects are deleted, or moved to a class that cannot be read",
 		},
 		{
 			name: "abort-rule", needs: []string{actLifecycle}, run: abortRule,
 			proves: "a lifecycle rule aborts unfinished uploads",
-			breaks: "advice: while no auditor runs, the parts of dead uploads are billed",
+			breaks: "advice: abandoned uploads are billed while no auditor runs",
 		},
 	}
 }
@@ -61,7 +61,7 @@ func (s *session) ask(ctx context.Context) (objstore.Settings, error) {
 	}
 	inspector, ok := s.d.Driver.(objstore.Inspector)
 	if !ok {
-		return objstore.Settings{}, skips("the driver cannot ask for the bucket's settings")
+		return objstore.Settings{}, skips("the driver cannot read the bucket's settings")
 	}
 	a.before = s.opts.Clock()
 	a.settings, a.err = inspector.Settings(ctx)
@@ -101,7 +101,7 @@ func (t *trial) accepted(what string) error {
 	if t.opts.AcceptVersioned {
 		return lacks("%s; accepted by --accept-versioned", what)
 	}
-	return lies("%s; use a bucket without, or accept it with --accept-versioned", what)
+	return lies("%s; use another bucket, or pass --accept-versioned", what)
 }
 
 func versioning(ctx context.Context, t *trial) error {
@@ -133,7 +133,7 @@ func lifecycleExpiry(ctx context.Context, t *trial) error {
 		found = append(found, fmt.Sprintf("rule %q: %s under %q", e.Rule, e.Action, e.Prefix))
 	}
 	if len(found) > 0 {
-		return lies("%s; remove it, or give Strandline a prefix that it does not cover", strings.Join(found, ", "))
+		return lies("%s; remove it, or use a prefix that it does not cover", strings.Join(found, ", "))
 	}
 	return nil
 }
@@ -144,7 +144,7 @@ func abortRule(ctx context.Context, t *trial) error {
 		return err
 	}
 	if got.AbortsAfter == 0 {
-		return lacks("no rule: the auditor's sweep aborts what is older than the orphan grace; a rule of 7 days is a net under it")
+		return lacks("no rule: the auditor aborts uploads older than the orphan grace; add a 7-day rule as a fallback")
 	}
 	t.detail = fmt.Sprintf("after %d days", int(got.AbortsAfter.Hours()/24))
 	return nil

@@ -79,7 +79,7 @@ func (s *session) remove(ctx context.Context, key string) error {
 	case err != nil:
 		return err
 	case len(results) != 1:
-		return lies("deleting one key, the driver speaks of %d", len(results))
+		return lies("deleting one key returned %d results", len(results))
 	}
 	return results[0].Err
 }
@@ -140,9 +140,9 @@ func winnerOf(errs []error) (winner int, unclear, err error) {
 	}
 	switch {
 	case won > 1:
-		err = lies("%d of %d racers were told that they won", won, len(errs))
+		err = lies("%d of %d competing writes succeeded", won, len(errs))
 	case won == 0 && unclear == nil:
-		err = errors.New("nobody won, and nothing says why")
+		err = errors.New("no competing write succeeded, and no error explains why")
 	case won == 0:
 		err = unclear
 	}
@@ -155,7 +155,7 @@ func (t *trial) theirs(ctx context.Context, key string, errs []error, body func(
 	if err != nil {
 		return err
 	}
-	err = t.holds(ctx, key, body(winner), "the object is not that of the racer who was told that it won")
+	err = t.holds(ctx, key, body(winner), "the object does not match the write that succeeded")
 	if err != nil && unclear != nil {
 		return unclear // it may be that of a racer whose answer was lost
 	}

@@ -83,7 +83,7 @@ func (d *Driver) openPart(key, id string, p objstore.Part) (*os.File, record, er
 		return nil, record{}, fsError(string(op), key, err)
 	}
 	if r.info(key).ETag != p.ETag {
-		return nil, record{}, errors.Join(invalid(op, key, "part %d is another than the one listed", p.Number), f.Close())
+		return nil, record{}, errors.Join(invalid(op, key, "part %d does not match the one listed", p.Number), f.Close())
 	}
 	return f, r, nil
 }

@@ -14,7 +14,7 @@ import (
 func (d *Driver) Delete(ctx context.Context, keys []string) ([]objstore.DeleteResult, error) {
 	const op = objstore.OpDelete
 	if len(keys) > maxDelete {
-		return nil, invalid(op, keys[0], "%d keys, the most is %d a call: use Store.Delete", len(keys), maxDelete)
+		return nil, invalid(op, keys[0], "%d keys, the limit is %d per call: use Store.Delete", len(keys), maxDelete)
 	}
 	out := make([]objstore.DeleteResult, len(keys))
 	dirs := map[string]error{}

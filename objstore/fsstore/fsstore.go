@@ -103,7 +103,7 @@ func (d *Driver) layOut(create bool) error {
 
 func (d *Driver) missing(what string) error {
 	return &objstore.Error{Op: "open", Key: d.root, Kind: objstore.ErrNotFound, Err: fmt.Errorf(
-		"%s: check the path and that its file system is mounted, `strandline up` makes that of a new deployment only", what)}
+		"%s: check the path and that its file system is mounted; `strandline up` only creates the bucket for a new deployment", what)}
 }
 
 // makeDurable makes path and its missing parents, each durable in its parent.
@@ -153,7 +153,7 @@ func (d *Driver) sweep() error {
 func (d *Driver) stands(op objstore.Op, key string) error {
 	if _, err := os.Stat(filepath.Join(d.root, tmpDir)); err != nil {
 		return &objstore.Error{Op: string(op), Key: key, Kind: objstore.ErrUnavailable, Err: fmt.Errorf(
-			"the bucket's directory is not what it was (%w): is its file system mounted?", err)}
+			"the bucket's directory has changed (%w): is its file system mounted?", err)}
 	}
 	return nil
 }

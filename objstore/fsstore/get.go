@@ -54,7 +54,7 @@ func (b *body) Read(p []byte) (int, error) {
 	n, err := b.f.ReadAt(p[:min(int64(len(p)), b.left)], b.off)
 	b.off, b.left = b.off+int64(n), b.left-int64(n)
 	if errors.Is(err, io.EOF) {
-		err = &objstore.Error{Op: "get", Key: b.key, Kind: objstore.ErrShort, Err: fmt.Errorf("%d bytes are missing: was the file cut?", b.left)}
+		err = &objstore.Error{Op: "get", Key: b.key, Kind: objstore.ErrShort, Err: fmt.Errorf("%d bytes are missing: was the file truncated?", b.left)}
 	}
 	return n, fsError("get", b.key, err)
 }

@@ -17,7 +17,7 @@ import (
 func (d *Driver) List(ctx context.Context, prefix, startAfter, token string, limit int) (objstore.Page, error) {
 	const op = objstore.OpList
 	if limit <= 0 || limit > 1000 {
-		return objstore.Page{}, invalid(op, prefix, "a page of %d: give 1 to 1,000", limit)
+		return objstore.Page{}, invalid(op, prefix, "a page of %d: must be 1 to 1,000", limit)
 	}
 	page, err := d.walk(prefix, max(startAfter, token)).page(ctx, limit)
 	if err == nil {

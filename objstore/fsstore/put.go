@@ -201,7 +201,7 @@ func (d *Driver) replace(ctx context.Context, op objstore.Op, key, tmp string, o
 func (d *Driver) match(op objstore.Op, key, etag string) error {
 	f, r, err := d.open(op, key)
 	if errors.Is(err, objstore.ErrNotFound) {
-		return &objstore.Error{Op: string(op), Key: key, Kind: objstore.ErrPrecondition, Err: errors.New("nothing stands there")}
+		return &objstore.Error{Op: string(op), Key: key, Kind: objstore.ErrPrecondition, Err: errors.New("the object does not exist")}
 	}
 	if err != nil {
 		return err

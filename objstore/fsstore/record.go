@@ -74,7 +74,7 @@ func (r record) tail() ([]byte, error) {
 	}
 	m := len(b)
 	if m > maxMeta {
-		return nil, fmt.Errorf("metadata of %d bytes, the most is %d", m, maxMeta)
+		return nil, fmt.Errorf("metadata of %d bytes, the limit is %d", m, maxMeta)
 	}
 	b = append(b, footerMagic...)
 	b = binary.LittleEndian.AppendUint64(b, uint64(r.size))

@@ -158,7 +158,7 @@ func (d *Driver) source(key string, src objstore.CopySource) (*os.File, error) {
 // of the same number.
 func (d *Driver) addPart(op objstore.Op, key, id string, p objstore.Part, write func(*os.File) error) (objstore.Part, error) {
 	if p.Number < 1 || p.Number > 10_000 {
-		return objstore.Part{}, invalid(op, key, "part number %d: give 1 to 10,000", p.Number)
+		return objstore.Part{}, invalid(op, key, "part number %d: must be 1 to 10,000", p.Number)
 	}
 	r := d.newRecord(p.Size, nil)
 	tmp, err := d.writeTemp(op, r, false, write)

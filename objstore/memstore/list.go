@@ -17,7 +17,7 @@ func (d *Driver) List(ctx context.Context, prefix, startAfter, token string, lim
 		return objstore.Page{}, fail(objstore.OpList, prefix, objstore.ErrUnavailable, "%w", err)
 	}
 	if limit <= 0 || limit > 1000 {
-		return objstore.Page{}, fail(objstore.OpList, prefix, objstore.ErrInvalid, "a page of %d: give 1 to 1,000", limit)
+		return objstore.Page{}, fail(objstore.OpList, prefix, objstore.ErrInvalid, "a page of %d: must be 1 to 1,000", limit)
 	}
 	if err := d.checkPrefix(objstore.OpList, prefix); err != nil {
 		return objstore.Page{}, err

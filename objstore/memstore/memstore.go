@@ -232,7 +232,7 @@ func (d *Driver) Head(ctx context.Context, key string) (objstore.Info, error) {
 // Delete implements objstore.Driver.
 func (d *Driver) Delete(ctx context.Context, keys []string) ([]objstore.DeleteResult, error) {
 	if len(keys) > d.opts.MaxDelete {
-		return nil, fail(objstore.OpDelete, keys[0], objstore.ErrInvalid, "%d keys, the most is %d a call", len(keys), d.opts.MaxDelete)
+		return nil, fail(objstore.OpDelete, keys[0], objstore.ErrInvalid, "%d keys, the limit is %d a call", len(keys), d.opts.MaxDelete)
 	}
 	out := make([]objstore.DeleteResult, 0, len(keys))
 	for _, key := range keys {

@@ -54,7 +54,7 @@ func (d *Driver) UploadPart(ctx context.Context, key, id string, number int, bod
 
 func (d *Driver) addPart(op objstore.Op, key, id string, number int, b []byte) (objstore.Part, error) {
 	if number < 1 || number > 10_000 {
-		return objstore.Part{}, fail(op, key, objstore.ErrInvalid, "part number %d: give 1 to 10,000", number)
+		return objstore.Part{}, fail(op, key, objstore.ErrInvalid, "part number %d: must be 1 to 10,000", number)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

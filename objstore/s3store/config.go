@@ -77,7 +77,7 @@ func (c Config) validate() error {
 		errs = append(errs, errors.New("the store's URL names no bucket: "+form.Want))
 	}
 	if (c.AccessKey == "") != (c.SecretKey == "") {
-		errs = append(errs, errors.New("access key and secret key come together or not at all"))
+		errs = append(errs, errors.New("access key and secret key must be set together"))
 	}
 	return errors.Join(errs...)
 }

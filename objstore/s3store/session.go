@@ -132,7 +132,7 @@ func (s *sessions) renew(ctx context.Context, old held) (aws.Credentials, error)
 func read(out *s3.CreateSessionOutput, now time.Time) (aws.Credentials, time.Duration, error) {
 	c := out.Credentials
 	if c == nil || c.AccessKeyId == nil || c.SecretAccessKey == nil || c.SessionToken == nil || c.Expiration == nil {
-		return aws.Credentials{}, 0, errors.New("the answer to CreateSession holds no credentials")
+		return aws.Credentials{}, 0, errors.New("the response to CreateSession holds no credentials")
 	}
 	if at, ok := awsmiddleware.GetServerTime(out.ResultMetadata); ok {
 		now = at

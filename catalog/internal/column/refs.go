@@ -40,7 +40,7 @@ func Ref(scan Scan, name any, more ...any) (catalog.LiveRef, error) {
 	r.Rows, r.RowSum, r.Bytes = uint64(v[16]), uint64(v[17]), v[18]
 	r.MinTime, r.MaxTime = v[19], v[20]
 	if r.Kind == "" || liveEpoch < 0 || watermark < 0 {
-		return l, fmt.Errorf("%w: ref %s of stream %d names no object, stream or chain that stands; run fsck", catalog.ErrCorrupt, r.FirstPos(), r.StreamID)
+		return l, fmt.Errorf("%w: ref %s of stream %d points to a missing object, stream or chain; run fsck", catalog.ErrCorrupt, r.FirstPos(), r.StreamID)
 	}
 	l.LiveFrom = catalog.EffectiveLiveFrom(segment.Pos{Epoch: segment.Epoch(liveEpoch), Seq: segment.Seq(liveSeq)}, r.Chain, segment.Seq(watermark))
 	return l, nil

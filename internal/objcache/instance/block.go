@@ -86,7 +86,7 @@ var buffers = sync.Pool{New: func() any {
 }}
 
 // errPoisoned: a file that does not hold what the index says.
-var errPoisoned = errors.New("a cached block is not what it was")
+var errPoisoned = errors.New("a cached block is corrupt")
 
 // readFile reads a block's file into buf and holds every byte of it against the index.
 func (b *block) readFile(root string, buf []byte) ([]byte, error) {

@@ -78,13 +78,13 @@ func (c Config) withDefaults() Config {
 func (c Config) Validate() error {
 	var errs []error
 	if c.Dir == "" {
-		errs = append(errs, errors.New("no directory: give --cache-dir"))
+		errs = append(errs, errors.New("--cache-dir is required"))
 	}
 	if c.Bytes != 0 && c.Bytes < LeastBytes {
-		errs = append(errs, fmt.Errorf("a cache of %d bytes: give %d or more", c.Bytes, LeastBytes))
+		errs = append(errs, fmt.Errorf("a cache of %d bytes: must be %d or more", c.Bytes, LeastBytes))
 	}
 	if c.MaxAge < 0 {
-		errs = append(errs, fmt.Errorf("a max-age of %v: give a positive one", c.MaxAge))
+		errs = append(errs, fmt.Errorf("a max-age of %v: must be positive", c.MaxAge))
 	}
 	return errors.Join(errs...)
 }

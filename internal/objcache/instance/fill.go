@@ -174,7 +174,7 @@ func (c *Cache) fetch(ctx context.Context, f *fill) error {
 		return ErrChanged
 	}
 	if info.Size < 0 {
-		return &objstore.Error{Op: "get", Key: info.Key, Kind: objstore.ErrUnsupported, Err: errors.New("the store does not say how large the object is")}
+		return &objstore.Error{Op: "get", Key: info.Key, Kind: objstore.ErrUnsupported, Err: errors.New("the store did not report the object's size")}
 	}
 	off, n, err := r.Resolve(info.Size)
 	if err != nil {
@@ -202,7 +202,7 @@ func readExactly(body io.Reader, n int64) ([]byte, error) {
 		return nil, err
 	}
 	if more, _ := io.ReadFull(body, data[n:n+1]); more > 0 {
-		return nil, errors.New("the store sent more than the range asked for")
+		return nil, errors.New("the store sent more than the requested range")
 	}
 	return data, nil
 }

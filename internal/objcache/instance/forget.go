@@ -105,7 +105,7 @@ func (c *Cache) forget(o *object) []*block {
 // purge forgets an object whose content is not the one that was cached.
 func (c *Cache) purge(o *object) {
 	c.stats.changed.Add(1)
-	c.cfg.Logger.Error("an object changed under its key: all that was cached of it is dropped", "bucket", o.bucket, "key", o.key)
+	c.cfg.Logger.Error("an object changed; its cached blocks were evicted", "bucket", o.bucket, "key", o.key)
 	c.mu.Lock()
 	dead := c.forget(o)
 	c.mu.Unlock()

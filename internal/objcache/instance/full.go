@@ -42,7 +42,7 @@ func (c *Cache) shrink() {
 	if !less {
 		return
 	}
-	c.cfg.Logger.Warn("the disk is full below --cache-bytes: the cache holds less from here on", "cache_bytes", c.cfg.Bytes, "now", bound)
+	c.cfg.Logger.Warn("the disk filled up before --cache-bytes was reached; shrinking the cache", "cache_bytes", c.cfg.Bytes, "now", bound)
 	c.policy.SetMaximum(policyWeight(bound))
 	c.policy.CleanUp()
 }

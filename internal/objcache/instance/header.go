@@ -26,7 +26,7 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // errHeader: not a header that this build writes.
-var errHeader = errors.New("no header of a cached block")
+var errHeader = errors.New("invalid cached block header")
 
 // description says what a file holds.
 type description struct {

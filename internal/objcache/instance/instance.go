@@ -135,7 +135,7 @@ func (c *Cache) use(bucket, key string) (*object, error) {
 		return nil, err
 	}
 	if c.cfg.Keys != nil && !c.cfg.Keys(key) {
-		return nil, &objstore.Error{Op: "cache", Key: key, Kind: objstore.ErrInvalid, Err: errors.New("not a key that is cached: ask the store")}
+		return nil, &objstore.Error{Op: "cache", Key: key, Kind: objstore.ErrInvalid, Err: errors.New("this kind of key is not cached: read it from the store")}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

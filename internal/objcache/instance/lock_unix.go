@@ -23,7 +23,7 @@ func lockFile(path string) (io.Closer, error) {
 		return f, nil
 	}
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		err = fmt.Errorf("%w: %s is locked by another process; give each instance a --cache-dir of its own", ErrLocked, path)
+		err = fmt.Errorf("%w: %s is locked by another process; each instance needs its own --cache-dir", ErrLocked, path)
 	}
 	return nil, errors.Join(err, f.Close())
 }

@@ -157,7 +157,7 @@ func (rd *Reading) block(ctx context.Context, n int64) ([]byte, *objstore.Info, 
 		}
 		rd.drop()
 	}
-	return nil, nil, &objstore.Error{Op: "get", Key: rd.obj.key, Kind: objstore.ErrUnavailable, Err: errors.New("its blocks come and go")}
+	return nil, nil, &objstore.Error{Op: "get", Key: rd.obj.key, Kind: objstore.ErrUnavailable, Err: errors.New("its blocks were repeatedly evicted during the read")}
 }
 
 // fromFile gives a block's content, or nil if its file does not have it any more.
@@ -174,7 +174,7 @@ func (rd *Reading) fromFile(b *block) []byte {
 	}
 	if !errors.Is(err, os.ErrNotExist) { // evicted between the look and the read
 		rd.c.stats.poisoned.Add(1)
-		rd.c.cfg.Logger.Warn("a cached block is dropped: it is read from the store again", "file", b.name(), "error", err)
+		rd.c.cfg.Logger.Warn("evicted a cached block; reading it from the store again", "file", b.name(), "error", err)
 	}
 	rd.c.discard(b)
 	rd.c.policy.Invalidate(b.seq)

@@ -77,7 +77,7 @@ func admit(slots chan struct{}, next http.HandlerFunc) http.Handler {
 			next(w, r)
 		default:
 			w.Header().Set("Retry-After", "1")
-			fail(w, problem{Status: http.StatusServiceUnavailable, Code: "busy", Title: "too many requests under way"})
+			fail(w, problem{Status: http.StatusServiceUnavailable, Code: "busy", Title: "too many requests in flight"})
 		}
 	})
 }

@@ -16,7 +16,7 @@ const FrameBytes = 256 << 10
 const frameHeader = 8
 
 // ErrFrame: a body that is not the frames it has to be. It says nothing about the object.
-var ErrFrame = errors.New("frames of the object cache went wrong")
+var ErrFrame = errors.New("invalid object cache frame")
 
 // castagnoli is a constant table; nothing writes to it.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -137,7 +137,7 @@ func refusals(t *testing.T, open Opener) {
 		{http.StatusBadRequest, "AuthorizationHeaderMalformed", objstore.ErrInvalid, "region"},
 		{http.StatusBadRequest, "EntityTooSmall", objstore.ErrInvalid, ""},
 		{http.StatusNotImplemented, "NotImplemented", objstore.ErrUnsupported, ""},
-		{http.StatusInsufficientStorage, "XMinioStorageFull", objstore.ErrNoSpace, "make room"},
+		{http.StatusInsufficientStorage, "XMinioStorageFull", objstore.ErrNoSpace, "free space"},
 	} {
 		for _, c := range calls() {
 			if c.name == "head" {

@@ -36,7 +36,7 @@ type Answer struct {
 
 func (a *Answer) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "the store answered %d", a.Status)
+	fmt.Fprintf(&b, "the store returned %d", a.Status)
 	if a.Code != "" {
 		fmt.Fprintf(&b, " %s", a.Code)
 	}
@@ -68,7 +68,7 @@ func DeleteResults(ex *Exchange, asked []string, space Space) ([]objstore.Delete
 	if err := xml.Unmarshal(ex.Document(), &doc); err != nil {
 		return nil, &objstore.Error{
 			Op: string(objstore.OpDelete), Key: first(asked), Kind: objstore.ErrAmbiguous,
-			Err: fmt.Errorf("reading the answer: %w", err),
+			Err: fmt.Errorf("reading the response: %w", err),
 		}
 	}
 	fate := make(map[string]error, len(asked))
@@ -79,7 +79,7 @@ func DeleteResults(ex *Exchange, asked []string, space Space) ([]objstore.Delete
 	for _, d := range doc.Deleted {
 		if d.Key != "" && !ours[d.Key] {
 			return nil, &objstore.Error{Op: string(objstore.OpDelete), Key: space.Strip(d.Key), Kind: objstore.ErrCorrupt, Err: fmt.Errorf(
-				"the store deleted this key, which was not asked: bytes changed on the way; reach the store over TLS, run strandline fsck and delete again")}
+				"the store deleted this key although it was not requested: the request was corrupted in transit; use TLS, run strandline fsck and delete again")}
 		}
 		fate[d.Key] = nil
 	}
@@ -93,7 +93,7 @@ func DeleteResults(ex *Exchange, asked []string, space Space) ([]objstore.Delete
 		if !told {
 			err = &objstore.Error{
 				Op: string(objstore.OpDelete), Key: key, Kind: objstore.ErrAmbiguous,
-				Err: fmt.Errorf("the store's answer does not name this key: delete it again"),
+				Err: fmt.Errorf("the store's response does not name this key: delete it again"),
 			}
 		}
 		out[i].Err = err

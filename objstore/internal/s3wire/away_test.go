@@ -20,9 +20,9 @@ func TestAwayHint(t *testing.T) {
 		err  error
 		says string
 	}{
-		"refused":   {refused, "check that the store runs"},
+		"refused":   {refused, "check that the store is running"},
 		"no name":   {unnamed, "correct the host"},
-		"silent":    {context.DeadlineExceeded, "check that the store runs"},
+		"silent":    {context.DeadlineExceeded, "check that the store is running"},
 		"cancelled": {context.Canceled, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

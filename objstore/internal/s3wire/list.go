@@ -61,7 +61,7 @@ func ReadPage(ex *Exchange, prefix string, space Space) (Page, error) {
 	}
 	if doc.IsTruncated {
 		if doc.NextContinuationToken == "" {
-			return Page{}, unreadable(fmt.Errorf("it is cut and names no continuation"))
+			return Page{}, unreadable(fmt.Errorf("it is truncated but has no continuation token"))
 		}
 		page.Token = doc.NextContinuationToken
 	}

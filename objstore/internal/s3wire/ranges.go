@@ -40,7 +40,7 @@ func ReadExtent(h http.Header, status int, r objstore.Range) (Extent, error) {
 	var e Extent
 	length, err := strconv.ParseInt(h.Get("Content-Length"), 10, 64)
 	if err != nil || length < 0 {
-		return e, fmt.Errorf("the answer does not say its length")
+		return e, fmt.Errorf("the response has no content length")
 	}
 	e = Extent{Offset: 0, Length: length, Total: length}
 	if cr := h.Get("Content-Range"); cr != "" && status == http.StatusPartialContent {
@@ -48,12 +48,12 @@ func ReadExtent(h http.Header, status int, r objstore.Range) (Extent, error) {
 			return e, err
 		}
 		if e.Length != length {
-			return e, fmt.Errorf("the answer holds %d bytes and says %q", length, cr)
+			return e, fmt.Errorf("the response has %d bytes but reports %q", length, cr)
 		}
 	}
 	off, n, err := r.Resolve(e.Total)
 	if err != nil || off != e.Offset || n != e.Length {
-		return e, fmt.Errorf("asked for %+v of %d bytes, the answer holds %d at %d", r, e.Total, e.Length, e.Offset)
+		return e, fmt.Errorf("asked for %+v of %d bytes, the response holds %d at %d", r, e.Total, e.Length, e.Offset)
 	}
 	return e, nil
 }

@@ -47,9 +47,9 @@ func awayHint(err error) string {
 	case errors.Is(err, context.Canceled):
 		return ""
 	case errors.As(err, &name):
-		return "correct the host in the store's URL, or look at this machine's name service"
+		return "correct the host in the store's URL, or check DNS"
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &dial):
-		return "no connection was had: check that the store runs, and its URL's host and port"
+		return "cannot connect: check that the store is running, and the host and port in its URL"
 	}
 	return ""
 }

@@ -77,7 +77,7 @@ func Confirm(key string, get func(objstore.Range) (io.ReadCloser, objstore.Info,
 	case errors.Is(err, objstore.ErrRange):
 		return objstore.Info{}, &objstore.Error{
 			Op: string(objstore.OpHead), Key: key, Kind: objstore.ErrUnavailable,
-			Err: errors.New("it was absent and is an empty object now: ask again"),
+			Err: errors.New("it was absent and is an empty object now: try again"),
 		}
 	default:
 		return objstore.Info{}, err

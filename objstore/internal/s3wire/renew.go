@@ -113,6 +113,6 @@ func (ex *Exchange) judgeExpiry() (hint string, kind error) {
 	case errors.Is(ex.renewal, context.Canceled), errors.Is(ex.renewal, context.DeadlineExceeded):
 		return "the credentials have expired, and the call ended while newer ones were fetched", objstore.ErrUnavailable
 	default:
-		return "the credentials have expired, and their source gives no newer ones: renew them there", objstore.ErrDenied
+		return "the credentials have expired, and their source has no newer ones: renew them there", objstore.ErrDenied
 	}
 }

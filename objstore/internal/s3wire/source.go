@@ -43,12 +43,12 @@ func (e *SourceError) Error() string {
 
 // NoCredentials is the error when no source is configured, and names the sources.
 func NoCredentials(ways, detail string) *SourceError {
-	return &SourceError{Source: "nowhere", Kind: objstore.ErrDenied, Detail: detail, Next: "give them by one of " + ways}
+	return &SourceError{Source: "nowhere", Kind: objstore.ErrDenied, Detail: detail, Next: "provide them through one of " + ways}
 }
 
 // Refused is the failure of a source that answered no. code may be empty.
 func Refused(source string, status int, code string) *SourceError {
-	e := &SourceError{Source: source, Kind: objstore.ErrDenied, Detail: "it refused", Next: "check the role, its trust and the token"}
+	e := &SourceError{Source: source, Kind: objstore.ErrDenied, Detail: "it refused", Next: "check the role, its trust policy and the token"}
 	if status >= 500 || status == 429 || code == "Throttling" || code == "SlowDown" || code == "IDPCommunicationError" {
 		e.Kind, e.Next = objstore.ErrUnavailable, "try again later"
 	}
@@ -64,7 +64,7 @@ func Refused(source string, status int, code string) *SourceError {
 // Unreached is the failure of a source from which no answer came. Only what is known to
 // hold no secret is told of err.
 func Unreached(source string, err error) *SourceError {
-	e := &SourceError{Source: source, Kind: objstore.ErrUnavailable, Detail: "no usable answer", Next: "check that it is reachable from here"}
+	e := &SourceError{Source: source, Kind: objstore.ErrUnavailable, Detail: "no usable response", Next: "check that it is reachable from here"}
 	var (
 		op   *net.OpError
 		path *os.PathError
@@ -75,9 +75,9 @@ func Unreached(source string, err error) *SourceError {
 	case errors.As(err, &path):
 		e.Kind, e.Detail, e.Next = objstore.ErrDenied, path.Error(), "check the file and who may read it"
 	case errors.As(err, &bad), errors.As(err, &name):
-		e.Kind, e.Detail, e.Next = objstore.ErrDenied, "its certificate is not trusted", "name its authority with AWS_CA_BUNDLE=FILE"
+		e.Kind, e.Detail, e.Next = objstore.ErrDenied, "its certificate is not trusted", "set its CA with AWS_CA_BUNDLE=FILE"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		e.Detail = "no answer in time"
+		e.Detail = "timed out waiting for a response"
 	case errors.As(err, &op):
 		e.Detail = op.Error()
 	}

@@ -159,7 +159,7 @@ func inspect(ex *Exchange, resp *http.Response) error {
 		return inspectRefusal(ex, resp)
 	}
 	if isHTML(resp.Header) {
-		return fmt.Errorf("the answer %d is an HTML page: is a proxy or a login page in the way of the store?", resp.StatusCode)
+		return fmt.Errorf("the response %d is an HTML page: is a proxy or login page in front of the store?", resp.StatusCode)
 	}
 	want := documentOf(ex.Op)
 	if want == "" {
@@ -167,7 +167,7 @@ func inspect(ex *Exchange, resp *http.Response) error {
 	}
 	body, err := readDocument(resp)
 	if err != nil {
-		return fmt.Errorf("reading the answer %d: %w", resp.StatusCode, err)
+		return fmt.Errorf("reading the response %d: %w", resp.StatusCode, err)
 	}
 	switch got := rootOf(body); got {
 	case want:
@@ -176,11 +176,11 @@ func inspect(ex *Exchange, resp *http.Response) error {
 	case "Error":
 		// AWS may send 200 first and find the error later.
 		ex.refused(parseError(body))
-		return fmt.Errorf("the answer %d holds an error", resp.StatusCode)
+		return fmt.Errorf("the response %d holds an error", resp.StatusCode)
 	case "":
-		return fmt.Errorf("the answer %d is empty or no XML, not a %s", resp.StatusCode, want)
+		return fmt.Errorf("the response %d is empty or not XML; expected a %s", resp.StatusCode, want)
 	default:
-		return fmt.Errorf("the answer %d is a %.40q, not a %s", resp.StatusCode, got, want)
+		return fmt.Errorf("the response %d is a %.40q, not a %s", resp.StatusCode, got, want)
 	}
 }
 
@@ -191,10 +191,10 @@ func inspectRefusal(ex *Exchange, resp *http.Response) error {
 	body, err := readDocument(resp)
 	if err != nil && resp.StatusCode == http.StatusBadRequest && resp.Request.URL.Scheme == "http" {
 		// A TLS server may hang up before its words have arrived.
-		return fmt.Errorf("reading the answer %d: %w: %s", resp.StatusCode, err, plainHint)
+		return fmt.Errorf("reading the response %d: %w: %s", resp.StatusCode, err, plainHint)
 	}
 	if err != nil {
-		return fmt.Errorf("reading the answer %d: %w", resp.StatusCode, err)
+		return fmt.Errorf("reading the response %d: %w", resp.StatusCode, err)
 	}
 	switch {
 	case rootOf(body) == "Error":

@@ -54,21 +54,21 @@ func judgeHandshake(err error) (hint string, kind error) {
 	)
 	switch {
 	case errors.As(err, &name):
-		return "the store's certificate is for other names: reach it by one of them, or give it a certificate for this one", objstore.ErrDenied
+		return "the store's certificate is for other names: use one of them, or issue a certificate for this host", objstore.ErrDenied
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return "the store's certificate is out of date, or this machine's clock is wrong", objstore.ErrDenied
 	case errors.As(err, &cert), errors.As(err, &auth):
-		return "the store's certificate is not trusted: name its authority with ca=FILE or AWS_CA_BUNDLE", objstore.ErrDenied
+		return "the store's certificate is not trusted: set its CA with ca=FILE or AWS_CA_BUNDLE", objstore.ErrDenied
 	case errors.As(err, &rec), strings.Contains(err.Error(), "server gave HTTP response to HTTPS client"):
 		return "the store does not speak TLS here: use tls=false or an http endpoint", objstore.ErrInvalid
 	case errors.As(err, &alert):
-		return "the store broke the TLS handshake off: does it ask for a client certificate, or an older TLS than 1.2?", objstore.ErrDenied
+		return "the store aborted the TLS handshake: it may require a client certificate, or a TLS version older than 1.2", objstore.ErrDenied
 	}
 	return "", nil
 }
 
 // plainHint is what a plain request may have met that was hung up on.
-const plainHint = "if the store speaks TLS here, leave tls=false away or use an https endpoint"
+const plainHint = "if the store uses TLS, remove tls=false or use an https endpoint"
 
 // hungUp tells a connection that was closed in place of an answer.
 func hungUp(err error) bool {

@@ -146,7 +146,7 @@ func CollectUploads(space Space, prefix, server string, page func(full string, a
 			if got.Next == at || got.Next == (UploadMark{}) {
 				return nil, &objstore.Error{
 					Op: string(objstore.OpListUploads), Key: prefix, Kind: objstore.ErrUnavailable,
-					Err: fmt.Errorf("the store's listing does not move on from %q", at.Key),
+					Err: fmt.Errorf("the store's listing does not advance from %q", at.Key),
 				}
 			}
 			at = got.Next

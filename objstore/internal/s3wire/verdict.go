@@ -96,7 +96,7 @@ func (ex *Exchange) judgeStatus() (hint string, kind error) {
 		if hint := ex.skewed(time.Now()); hint != "" {
 			return hint, objstore.ErrDenied
 		}
-		return "check the credentials and what they may do in this bucket", objstore.ErrDenied
+		return "check the credentials and their permissions on this bucket", objstore.ErrDenied
 	case http.StatusConflict:
 		return "", objstore.ErrConflict
 	case http.StatusRequestedRangeNotSatisfiable:
@@ -104,7 +104,7 @@ func (ex *Exchange) judgeStatus() (hint string, kind error) {
 	case http.StatusTooManyRequests:
 		return "", objstore.ErrUnavailable
 	case http.StatusInsufficientStorage:
-		return "make room in the store", objstore.ErrNoSpace
+		return "free space in the store", objstore.ErrNoSpace
 	case http.StatusMethodNotAllowed, http.StatusNotImplemented:
 		return "", objstore.ErrUnsupported
 	case http.StatusServiceUnavailable:
@@ -115,7 +115,7 @@ func (ex *Exchange) judgeStatus() (hint string, kind error) {
 	case http.StatusNotFound:
 		// Not a verdict about the key: a store says NoSuchKey. This is a proxy's page,
 		// or a code that we do not know.
-		return "the answer does not say what was not found: check the endpoint", ex.unknown()
+		return "the response does not say what was not found: check the endpoint", ex.unknown()
 	case http.StatusMovedPermanently, http.StatusTemporaryRedirect, http.StatusPermanentRedirect, http.StatusFound:
 		return "the bucket is elsewhere: check region and endpoint", objstore.ErrInvalid
 	}
@@ -155,7 +155,7 @@ func kindOfCode(op objstore.Op, code string) (hint string, kind error) {
 		return "this machine's clock and the store's differ by more than 15 minutes: set the clock", objstore.ErrDenied
 	case "AccessDenied", "SignatureDoesNotMatch", "InvalidAccessKeyId", "XAdminUserNotFound",
 		"ExpiredToken", "InvalidToken", "InvalidSecurity", "AccountProblem", "AllAccessDisabled", "InvalidObjectState", "AuthorizationQueryParametersError":
-		return "check the credentials and what they may do in this bucket", objstore.ErrDenied
+		return "check the credentials and their permissions on this bucket", objstore.ErrDenied
 	case codeSpeaksTLS:
 		return plainHint, objstore.ErrInvalid
 	case "AuthorizationHeaderMalformed", "PermanentRedirect", "IllegalLocationConstraintException":
@@ -166,10 +166,10 @@ func kindOfCode(op objstore.Op, code string) (hint string, kind error) {
 		return "", objstore.ErrUnavailable
 	// The bytes changed or were cut on the way; the store did not take them.
 	case "BadDigest", "InvalidDigest", "XAmzContentChecksumMismatch", "XAmzContentSHA256Mismatch", "IncompleteBody", "MalformedXML":
-		return "the bytes changed on the way: if it stays so, check the network and this machine's memory", objstore.ErrUnavailable
+		return "data was corrupted in transit: if this persists, check the network and this machine's memory", objstore.ErrUnavailable
 
 	case "XMinioStorageFull", "QuotaExceeded", "XMinioAdminBucketQuotaExceeded":
-		return "make room in the store", objstore.ErrNoSpace
+		return "free space in the store", objstore.ErrNoSpace
 	case "NotImplemented", "MethodNotAllowed", "APINotSupported":
 		return "", objstore.ErrUnsupported
 	case "InternalError":
