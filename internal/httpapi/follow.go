@@ -31,10 +31,6 @@ const (
 	followPause = 20 * time.Millisecond
 	// followPatience is how long a follower tries on when catalog or store do not answer.
 	followPatience = 30 * time.Second
-	// sliceTime is how long one follower reads from the bucket while others wait to.
-	sliceTime = 10 * time.Second
-	// slicePatience is how long it may wait for its client meanwhile, in all.
-	slicePatience = time.Second
 )
 
 var (
@@ -45,8 +41,13 @@ var (
 // follower is one request that goes on.
 type follower struct {
 	*server
-	src source
-	out *outlet
+	src  source
+	out  *outlet
+	feed *feed
+
+	began   time.Time
+	since   time.Time // lets the first read of the bucket skip older rows
+	current bool      // it kept up with the bucket in its last round
 
 	// pos: all rows before it were given, or there are none for this follower. Zero: it
 	// begins at the first live row, whichever that is by then.
@@ -81,7 +82,12 @@ func (s *server) followed(w http.ResponseWriter, r *http.Request, src source, b 
 		return
 	}
 	defer s.tips.hold(src.key())()
-	f := &follower{server: s, src: src, pos: b.from, left: b.limit, minTime: b.cold().MinTime(), out: newOutlet(w, r, sse)}
+	feed, leave := s.feeds.join(src.key())
+	defer leave()
+	f := &follower{
+		server: s, src: src, feed: feed, began: time.Now(), since: b.since,
+		pos: b.from, left: b.limit, minTime: b.cold().MinTime(), out: newOutlet(w, r, sse),
+	}
 	if b.token != nil {
 		f.claim, f.given = b.token, b.token.Pos()
 	}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -10,58 +11,103 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// absorbed gives what the bucket has. fresh: as of now, not of the last look.
+// absorbed sends the rows in the bucket, up to the tip as of the last poll, or as of now if fresh.
 func (f *follower) absorbed(ctx context.Context, fresh bool) error {
-	for {
-		more, err := f.slice(ctx, fresh)
-		if late := f.out.join(); err == nil {
-			err = late
+	t, err := f.tip(ctx, fresh)
+	if err != nil && (!errors.Is(err, catalog.ErrNotFound) || !f.src.mayCome()) {
+		return err
+	}
+	if t.closed && !f.pos.Less(t.next) {
+		return errChainEnded
+	}
+	for f.pos.Less(t.next) {
+		p, err := f.nextPage(ctx, t.next)
+		f.current = false
+		if err != nil {
+			err = f.passed(ctx, err)
+		} else {
+			err = f.sendPage(p)
 		}
-		if err != nil || !more {
+		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 			return err
+		}
+	}
+	// New rows are read without a time bound, so that all followers can share them.
+	f.current, f.since = time.Since(f.round) < loadTime, time.Time{}
+	return nil
+}
+
+// nextPage returns the page with the follower's position. It reflects all trims made before the
+// request began or more than trimCheckEvery ago.
+func (f *follower) nextPage(ctx context.Context, before segment.Pos) (*page, error) {
+	liveAt := time.Now().Add(-trimCheckEvery)
+	if liveAt.Before(f.began) {
+		liveAt = f.began
+	}
+	key := pageKey{f.pos, coldload.Bounds{Since: f.since}.MinTime()}
+	for {
+		p := f.feed.page(ctx, key, func() *load { return f.newLoad(before) })
+		if err := f.awaitPage(ctx, p); errors.Is(err, errLoadStopped) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		if live, err := f.feed.isLive(ctx, p, liveAt); live || err != nil {
+			return p, err
+		}
+		f.feed.discard(p.load)
+	}
+}
+
+func (f *follower) newLoad(before segment.Pos) *load {
+	l := &load{
+		feed: f.feed, src: f.src, catalog: f.Catalog, before: before, since: f.since, wake: make(chan struct{}, 1),
+		lane: lane{f.places.catchUps, &f.places.queuedCatchUps},
+	}
+	if f.current {
+		l.lane = lane{f.places.tipLoads, &f.places.queuedTipLoads}
+	}
+	return l
+}
+
+// awaitPage sends heartbeats until a page is ready, and returns its error.
+func (f *follower) awaitPage(ctx context.Context, p *page) error {
+	for {
+		select {
+		case <-p.ready:
+			return p.err
+		case <-time.After(time.Until(f.out.beatAt())):
+			if err := f.out.beat(); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return context.Cause(ctx)
 		}
 	}
 }
 
-// slice is a part of it, with a place of those who read from the bucket. It ends when the
-// client does not take its rows: others wait for the place.
-func (f *follower) slice(ctx context.Context, fresh bool) (more bool, err error) {
-	t, err := f.tip(ctx, fresh)
+// sendPage sends the rows of a page that the follower wants, in runs of consecutive rows.
+func (f *follower) sendPage(p *page) error {
+	wanted := func(i int) bool { return f.left > 0 && !p.pos(i).Less(f.pos) && p.rows[i].time >= f.minTime }
+	given := f.given
+	for i := 0; i < len(p.rows); i++ {
+		first := i
+		for ; i < len(p.rows) && wanted(i); i++ {
+			f.given = p.pos(i)
+			f.left--
+		}
+		if err := f.out.pageRows(p, p.rows[first:i]); err != nil {
+			return err
+		}
+	}
+	f.pos = p.next
 	switch {
-	case errors.Is(err, catalog.ErrNotFound) && f.src.mayCome():
-		return false, nil
-	case err != nil:
-		return false, err
-	case !f.pos.Less(t.next):
-		if t.closed {
-			err = errChainEnded
-		}
-		return false, err
+	case f.left == 0:
+		return errEnough
+	case f.given == given:
+		return nil
 	}
-	if err := f.place(ctx); err != nil {
-		return false, err
-	}
-	defer func() { <-f.places.catchUps }()
-	f.out.patience = slicePatience
-	end := time.Now().Add(sliceTime)
-	terms := map[segment.Epoch]segment.Term{}
-	for row, err := range f.src.cold(ctx, f.pos, t.next) {
-		if err != nil {
-			return f.passed(ctx, err)
-		}
-		term, err := f.term(ctx, terms, row.Epoch)
-		if err != nil {
-			return false, err
-		}
-		if err := f.give(&row, term); err != nil {
-			return false, err
-		}
-		if f.out.late() || time.Now().After(end) {
-			return true, nil
-		}
-	}
-	f.pos = later(f.pos, t.next)
-	return false, nil
+	return f.out.push()
 }
 
 func (f *follower) tip(ctx context.Context, fresh bool) (tip, error) {
@@ -71,65 +117,22 @@ func (f *follower) tip(ctx context.Context, fresh bool) (tip, error) {
 	return f.tips.look(ctx, f.src.key(), f.src.tip)
 }
 
-// place waits until few enough read from the bucket.
-func (f *follower) place(ctx context.Context) error {
-	for {
-		beat := time.NewTimer(time.Until(f.out.beatAt()))
-		select {
-		case f.places.catchUps <- struct{}{}:
-			beat.Stop()
-			return nil
-		case <-beat.C:
-			if err := f.out.beat(); err != nil {
-				return err
-			}
-		case <-ctx.Done():
-			beat.Stop()
-			return context.Cause(ctx)
-		}
-	}
-}
-
 // passed: a trim is no loss if it gave up nothing that this follower had not seen.
-func (f *follower) passed(ctx context.Context, err error) (more bool, _ error) {
+func (f *follower) passed(ctx context.Context, err error) error {
 	if !errors.Is(err, coldload.ErrTrimmed) && !errors.Is(err, coldload.ErrDeleted) {
-		return false, err
+		return err
 	}
 	if gone := (*coldload.ReadError)(nil); f.pos == (segment.Pos{}) && errors.As(err, &gone) {
 		f.pos = gone.First // it asked for what is live, and waits for rows that come again
-		return true, nil
+		return nil
 	}
 	next, ok, planErr := f.src.passed(ctx, f.pos)
 	if planErr != nil {
-		return false, planErr
+		return planErr
 	}
 	if !ok {
-		return false, err
+		return err
 	}
 	f.pos = later(f.pos, next)
-	return true, nil
-}
-
-// term is the one that a row from the bucket gets its token of: the newest that had begun
-// when the row was absorbed, or later. So nobody can fork before the row.
-func (f *follower) term(ctx context.Context, known map[segment.Epoch]segment.Term, epoch segment.Epoch) (segment.Term, error) {
-	if term, ok := known[epoch]; ok {
-		return term, nil
-	}
-	chain, err := f.src.chain(ctx, epoch)
-	if err != nil {
-		return 0, err
-	}
-	rows, err := f.Catalog.Terms(ctx, chain)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return 0, err
-	}
-	var term segment.Term
-	for i := range rows {
-		if rows[i].First != 0 {
-			term = max(term, rows[i].Term)
-		}
-	}
-	known[epoch] = term
-	return term, nil
+	return nil
 }

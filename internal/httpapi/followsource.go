@@ -27,8 +27,8 @@ type source interface {
 	tip(ctx context.Context) (tip, error)
 	mayCome() bool
 	// cold yields what the bucket has from a position to before another, local what the tail
-	// has from a seq to another, inclusive.
-	cold(ctx context.Context, from, before segment.Pos) iter.Seq2[coldload.ShardRow, error]
+	// has from a seq to another, inclusive. cold may omit rows before since.
+	cold(ctx context.Context, from, before segment.Pos, since time.Time) iter.Seq2[coldload.ShardRow, error]
 	local(ctx context.Context, t *tail, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error]
 	// failsOnTrim is whether a trimmed row ends the follow; otherwise it is omitted.
 	failsOnTrim() bool
@@ -76,11 +76,10 @@ func (s *server) shardsOf(ctx context.Context, e segment.Epoch) (uint32, error) 
 // streamSource follows a stream.
 type streamSource struct {
 	*server
-	name  string
-	since time.Time // cold may omit earlier rows
+	name string
 }
 
-func (s *streamSource) key() string { return "stream " + s.name }
+func (s *streamSource) key() string { return streamKeyPrefix + s.name }
 
 func (s *streamSource) owner() *tail {
 	t := s.Tail.now.Load()
@@ -101,18 +100,15 @@ func (s *streamSource) chain(ctx context.Context, e segment.Epoch) (segment.Chai
 
 func (s *streamSource) tip(ctx context.Context) (tip, error) {
 	st, err := s.Catalog.Stream(ctx, s.name)
-	if err != nil || st.Last == (segment.Pos{}) {
-		return tip{}, err
-	}
-	return tip{next: st.Last.Next()}, nil
+	return streamTip(&st), err
 }
 
 // mayCome: a stream begins with its first append.
 func (s *streamSource) mayCome() bool { return true }
 
-func (s *streamSource) cold(ctx context.Context, from, before segment.Pos) iter.Seq2[coldload.ShardRow, error] {
+func (s *streamSource) cold(ctx context.Context, from, before segment.Pos, since time.Time) iter.Seq2[coldload.ShardRow, error] {
 	before.Seq--
-	return s.named(coldRows(ctx, s.Reader, s.name, from, coldload.Bounds{To: before, Since: s.since}))
+	return s.named(coldRows(ctx, s.Reader, s.name, from, coldload.Bounds{To: before, Since: since}))
 }
 
 func (s *streamSource) local(ctx context.Context, t *tail, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error] {
@@ -165,8 +161,7 @@ func (s *streamSource) passed(ctx context.Context, pos segment.Pos) (next segmen
 // chainSource follows a chain.
 type chainSource struct {
 	*server
-	of    segment.Chain
-	since time.Time // cold may omit earlier rows
+	of segment.Chain
 }
 
 func (s *chainSource) key() string { return "chain " + s.of.String() }
@@ -193,9 +188,9 @@ func (s *chainSource) tip(ctx context.Context) (tip, error) {
 // mayCome: chains come with their epoch, all at once.
 func (s *chainSource) mayCome() bool { return false }
 
-func (s *chainSource) cold(ctx context.Context, from, before segment.Pos) iter.Seq2[coldload.ShardRow, error] {
+func (s *chainSource) cold(ctx context.Context, from, before segment.Pos, since time.Time) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
-		b := coldload.Bounds{To: segment.Pos{Epoch: before.Epoch, Seq: before.Seq - 1}, Since: s.since}
+		b := coldload.Bounds{To: segment.Pos{Epoch: before.Epoch, Seq: before.Seq - 1}, Since: since}
 		for row, err := range coldScan(ctx, s.Reader, s.of, from.Seq, b) {
 			if err == nil && row.Seq >= before.Seq || !yield(row, err) {
 				return

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,8 +28,12 @@ const (
 	// MaxFollowers at once: they stay, so they have places of their own and take none from
 	// those who append.
 	MaxFollowers = 256
-	// maxCatchUps is how many followers read from the bucket at once; the others wait.
+	// maxReaderFollowers applies instead without a writer, where followers share their reads.
+	maxReaderFollowers = 16_384
+	// maxCatchUps and maxTipLoads limit concurrent reads of the bucket for followers. Reads of new
+	// rows have their own limit, so that they never queue behind a backlog.
 	maxCatchUps = 8
+	maxTipLoads = 32
 
 	maxHeaderBytes    = 64 << 10
 	readHeaderTimeout = 10 * time.Second
@@ -46,13 +51,14 @@ const (
 
 // places are the requests that may be under way, by what they do to a process.
 type places struct {
-	unary, reads, follows, catchUps, lingers chan struct{}
+	unary, reads, follows, catchUps, tipLoads, lingers chan struct{}
+	queuedCatchUps, queuedTipLoads                     atomic.Int64
 }
 
 func newPlaces() places {
 	return places{
 		unary: make(chan struct{}, MaxRequests), reads: make(chan struct{}, MaxReads), follows: make(chan struct{}, MaxFollowers),
-		catchUps: make(chan struct{}, maxCatchUps), lingers: make(chan struct{}, MaxRequests),
+		catchUps: make(chan struct{}, maxCatchUps), tipLoads: make(chan struct{}, maxTipLoads), lingers: make(chan struct{}, MaxRequests),
 	}
 }
 

@@ -38,11 +38,16 @@ func (o *rowWriter) write() error {
 	if len(o.buf) == 0 {
 		return nil
 	}
-	_ = o.control.SetWriteDeadline(time.Now().Add(writeTime)) // a test's recorder has none
-	_, err := o.w.Write(o.buf)
+	err := o.send(o.buf)
 	if o.buf = o.buf[:0]; cap(o.buf) > 4*outletBytes {
 		o.buf = nil // one large row is no reason to keep as much
 	}
+	return err
+}
+
+func (o *rowWriter) send(b []byte) error {
+	_ = o.control.SetWriteDeadline(time.Now().Add(writeTime)) // a test's recorder has none
+	_, err := o.w.Write(b)
 	o.gone = o.gone || err != nil
 	return err
 }
@@ -62,10 +67,6 @@ type outlet struct {
 	events bool
 	begun  bool
 	last   time.Time // of the last write
-	// patience is how long row may still wait for the client; zero: until it takes, or
-	// writeTime. A write that passes it goes on in under, and the outlet is late until join.
-	patience time.Duration
-	under    chan error
 }
 
 func newOutlet(w http.ResponseWriter, r *http.Request, events bool) *outlet {
@@ -101,59 +102,55 @@ func (o *outlet) row(row *coldload.ShardRow, tok segment.Token) error {
 	}
 	token := tok.String()
 	if o.events {
-		o.buf = append(o.buf, "id: "...)
-		o.buf = append(o.buf, token...)
-		o.buf = append(o.buf, "\nevent: row\ndata: "...)
+		o.beginEvent(token)
 	}
 	o.buf = appendLine(o.buf, row, token)
 	if o.events {
 		o.buf = append(o.buf, '\n')
 	}
-	switch {
-	case len(o.buf) < outletBytes:
+	if len(o.buf) < outletBytes {
 		return nil
-	case o.patience > 0:
-		return o.pushWithin()
 	}
 	return o.flush()
 }
 
-// pushWithin is push, for no longer than patience, of which it takes what it took.
-func (o *outlet) pushWithin() error {
-	began := time.Now()
-	under := make(chan error, 1)
-	go func() { under <- o.push() }() // join waits for it
-	late := time.NewTimer(o.patience)
-	defer late.Stop()
-	select {
-	case err := <-under:
-		o.patience = max(o.patience-time.Since(began), 1)
-		return err
-	case <-late.C:
-		o.under = under
-		return nil
-	}
+func (o *outlet) beginEvent(token string) {
+	o.buf = append(o.buf, "id: "...)
+	o.buf = append(o.buf, token...)
+	o.buf = append(o.buf, "\nevent: row\ndata: "...)
 }
 
-// late says that a write is under way still: no row is taken until join.
-func (o *outlet) late() bool { return o.under != nil }
-
-// join waits for the write that is under way, if one is, which the client has writeTime for.
-func (o *outlet) join() error {
-	o.patience = 0
-	if o.under == nil {
+// pageRows writes consecutive rows straight from a shared page, without a copy per follower.
+func (o *outlet) pageRows(p *page, rows []pageRow) error {
+	if len(rows) == 0 {
 		return nil
 	}
-	err := <-o.under
-	o.under = nil
-	return err
+	if !o.begun {
+		o.head()
+	}
+	if !o.events {
+		return o.writeShared(p.lines[rows[0].start:rows[len(rows)-1].end])
+	}
+	for _, row := range rows {
+		o.beginEvent(segment.Token{Epoch: p.chain.Epoch, Term: p.term, Seq: row.seq}.String())
+		if err := o.writeShared(p.lines[row.start:row.end]); err != nil {
+			return err
+		}
+		o.buf = append(o.buf, '\n')
+	}
+	return nil
+}
+
+// writeShared writes what is buffered, then b.
+func (o *outlet) writeShared(b []byte) error {
+	if err := o.write(); err != nil {
+		return err
+	}
+	return o.send(b)
 }
 
 // flush sends what is gathered on its way.
 func (o *outlet) flush() error {
-	if err := o.join(); err != nil {
-		return err
-	}
 	if len(o.buf) == 0 {
 		return nil
 	}
@@ -188,7 +185,6 @@ func (o *outlet) beat() error {
 
 // fail ends the answer with why it goes on no more.
 func (o *outlet) fail(p problem) {
-	_ = o.join() // the client may be gone
 	p.RequestID = requestID(o.w)
 	if o.events {
 		o.buf = append(o.buf, "event: error\ndata: "...)

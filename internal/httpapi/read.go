@@ -63,7 +63,7 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if b.follow {
-		s.follow(w, r, &streamSource{server: s, name: stream, since: b.since}, b)
+		s.follow(w, r, &streamSource{server: s, name: stream}, b)
 		return
 	}
 	s.reading(func(w http.ResponseWriter, r *http.Request) {

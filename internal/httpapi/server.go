@@ -112,6 +112,7 @@ type server struct {
 	places places
 	unpack unpackers
 	tips   tips
+	feeds  feeds
 	epochs epochs
 	checks checks
 
@@ -135,9 +136,11 @@ func newServer(d Deps) *server {
 		d.Bodies = NewBodies()
 	}
 	s := &server{Deps: d, places: newPlaces()}
-	s.tips.every = d.FollowPoll
+	s.tips.every, s.tips.catalog = d.FollowPoll, d.Catalog
 	if d.Writer != nil {
 		s.Tail.set(d.Writer, d.Epoch, d.Shards)
+	} else {
+		s.places.follows = make(chan struct{}, maxReaderFollowers)
 	}
 	return s
 }

@@ -66,7 +66,7 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, c segment.Cha
 		return fmt.Errorf("%w: the token is of another epoch than the shard's %d: give epoch=", errBadRequest, c.Epoch)
 	}
 	if b.follow {
-		s.follow(w, r, &chainSource{server: s, of: c, since: b.since}, b)
+		s.follow(w, r, &chainSource{server: s, of: c}, b)
 		return nil
 	}
 	s.reading(func(w http.ResponseWriter, r *http.Request) {

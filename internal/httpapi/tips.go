@@ -2,12 +2,15 @@ package httpapi
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -24,12 +27,11 @@ type tip struct {
 	closed bool
 }
 
-// tips are the looks at the catalog of those who follow what other processes write: one
-// verb every so often for each stream (or chain) that is followed, however many follow it.
-// The looks at different streams are spread over the time between two.
+// tips polls the catalog for followers, once per interval for each chain and once for all streams.
 type tips struct {
-	every time.Duration
-	asked atomic.Int64 // verbs
+	catalog catalog.StreamGetter
+	every   time.Duration
+	asked   atomic.Int64 // verbs
 
 	mu    sync.Mutex
 	began time.Time
@@ -39,10 +41,24 @@ type tips struct {
 // look is the last one at a stream or chain.
 type look struct {
 	users int
-	turn  int64
-	done  chan struct{} // closed once tip and err stand; nil: nobody looked yet
-	tip   tip
-	err   error
+	poll  *poll // nil before the first
+}
+
+// poll is one query, for one chain or for many streams.
+type poll struct {
+	turn int64
+	done chan struct{} // closed once tips and err are set
+	tips map[string]tip
+	err  error
+}
+
+const streamKeyPrefix = "stream "
+
+func streamTip(st *catalog.Stream) tip {
+	if st.Last == (segment.Pos{}) {
+		return tip{}
+	}
+	return tip{next: st.Last.Next()}
 }
 
 // hold keeps a place for a follower's looks until it is let go.
@@ -67,6 +83,9 @@ func (t *tips) hold(key string) (letGo func()) {
 
 // turn is the number of the present turn to look, and how long it is to the next.
 func (t *tips) turn(key string) (turn int64, left time.Duration) {
+	if strings.HasPrefix(key, streamKeyPrefix) {
+		key = streamKeyPrefix // streams are polled together
+	}
 	since := time.Since(t.began) + time.Duration(xxhash.Sum64String(key)%uint64(t.every)) //nolint:gosec // below every
 	return int64(since / t.every), t.every - since%t.every
 }
@@ -75,32 +94,56 @@ func (t *tips) turn(key string) (turn int64, left time.Duration) {
 func (t *tips) look(ctx context.Context, key string, ask func(context.Context) (tip, error)) (tip, error) {
 	t.mu.Lock()
 	turn, _ := t.turn(key)
-	l := t.of[key]
-	if l.done == nil || l.turn != turn {
-		l.turn, l.done = turn, make(chan struct{})
-		done := l.done
+	p := t.of[key].poll
+	if p != nil && p.turn == turn {
 		t.mu.Unlock()
-		// For all who wait: it does not end with the one who asks.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tipTime)
-		defer cancel()
-		t.asked.Add(1)
-		got, err := ask(ctx)
-		t.mu.Lock()
-		if l.done == done {
-			l.tip, l.err = got, err
+		select {
+		case <-p.done:
+			return p.tips[key], p.err
+		case <-ctx.Done():
+			return tip{}, context.Cause(ctx)
 		}
-		t.mu.Unlock()
-		close(done)
-		return got, err
 	}
-	done := l.done
+	p = &poll{turn: turn, done: make(chan struct{}), tips: map[string]tip{}}
+	streams := t.assign(key, p)
 	t.mu.Unlock()
-	select {
-	case <-done:
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		return l.tip, l.err
-	case <-ctx.Done():
-		return tip{}, context.Cause(ctx)
+	defer close(p.done)
+	// For all who wait: it does not end with the one who asks.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tipTime)
+	defer cancel()
+	t.asked.Add(1)
+	if len(streams) > 1 {
+		p.err = t.findStreams(ctx, streams, p.tips)
+	} else {
+		p.tips[key], p.err = ask(ctx)
 	}
+	return p.tips[key], p.err
+}
+
+// assign makes p the poll of key. For a stream that was polled before, p also covers all other
+// such streams, and assign returns their names. The caller holds mu.
+func (t *tips) assign(key string, p *poll) (streams []string) {
+	if l := t.of[key]; l.poll == nil || !strings.HasPrefix(key, streamKeyPrefix) {
+		l.poll = p
+		return nil
+	}
+	for key, l := range t.of {
+		if name, ok := strings.CutPrefix(key, streamKeyPrefix); ok && l.poll != nil && l.poll.turn != p.turn {
+			l.poll, streams = p, append(streams, name)
+		}
+	}
+	return streams
+}
+
+func (t *tips) findStreams(ctx context.Context, names []string, into map[string]tip) error {
+	for names := range slices.Chunk(names, catalog.MaxPage) {
+		streams, err := catalog.FindStreams(ctx, t.catalog, names)
+		if err != nil {
+			return err
+		}
+		for i := range streams {
+			into[streamKeyPrefix+streams[i].Name] = streamTip(&streams[i])
+		}
+	}
+	return nil
 }
