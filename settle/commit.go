@@ -60,6 +60,12 @@ func (m *mover) runs(ctx context.Context, a *announced, d *durable) ([]catalog.R
 			continue
 		}
 		runs = append(runs, mine...)
+		if len(mine) > 0 {
+			// A job with a run to commit is not tried under another key, so free its read plan.
+			for _, r := range mem.runs {
+				r.chunks = nil
+			}
+		}
 	}
 	return runs, failed
 }

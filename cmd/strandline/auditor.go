@@ -100,6 +100,9 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 	}
 	r.proving.on(&r.backend, log, r.flags.config.DryRun)
 	r.backend.cache.log, r.backend.patient = log, !r.once
+	// An auditor passes over each ref once and gains little from the default cache, which takes
+	// 320 MiB when full: the driver allocates twice the size of each page.
+	r.backend.sqliteCacheBytes = 32 << 20
 	open := func(ctx context.Context) (*tier, error) { return r.backend.open(ctx, modeWrite) }
 	if !r.once {
 		open = whenFounded(open, log)

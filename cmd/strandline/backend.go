@@ -23,6 +23,8 @@ type backendFlags struct {
 	catalog string
 	// maxConns bounds the connections to PostgreSQL
 	maxConns int
+	// sqliteCacheBytes is the page cache of a SQLite catalog; 0 is the default.
+	sqliteCacheBytes int64
 	// prove is asked about the stores before anything is written to them; nil: not asked.
 	prove func(ctx context.Context, classes objstore.Classes) error
 	cache throughCache

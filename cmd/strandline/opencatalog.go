@@ -53,7 +53,7 @@ func (b *backendFlags) openSQLite(ctx context.Context, m mode) (catalog.Catalog,
 	if err != nil || u.Scheme != "sqlite" || u.Host != "" || u.Path == "" {
 		return nil, usage("--catalog %q: give %s", shownCatalog(b.catalog), catalogURLs)
 	}
-	db, err := sqlite.Open(ctx, sqlite.Options{Path: u.Path, ReadOnly: m.readsOnly(), Create: m == modeCreate})
+	db, err := sqlite.Open(ctx, sqlite.Options{Path: u.Path, ReadOnly: m.readsOnly(), Create: m == modeCreate, CacheBytes: b.sqliteCacheBytes})
 	if err != nil {
 		return nil, err // not the nil *sqlite.DB in an interface
 	}
