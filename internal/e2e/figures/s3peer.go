@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -126,7 +127,8 @@ func (d *deployment) bulkRoundTrip(ctx context.Context, job peerJob) (write, rea
 	if err != nil {
 		return nil, nil, err
 	}
-	data := randomBytes(job.Rows * job.RowBytes)
+	// Like log lines, the rows have no newline. The client would send other rows in base64.
+	data := bytes.ReplaceAll(randomBytes(job.Rows*job.RowBytes), []byte{'\n'}, []byte{' '})
 	write, err = d.measure(w, func() error { return errors.Join(w.appendBulk(ctx, data, job.RowBytes), w.client.Flush(ctx)) })
 	if err = errors.Join(err, w.shutdown(), d.prepare(ctx, "auditor", "--once", "--settle-age", "0s")); err != nil {
 		return nil, nil, err
