@@ -30,7 +30,7 @@ func (t *tx) status() (catalog.Status, error) {
 	if _, err = t.one("SELECT COUNT(*) FROM auditor WHERE lease_end > ?", []any{column.Nanos(t.now)}, &out.Auditors); err != nil {
 		return out, err
 	}
-	if err = t.query("SELECT o.kind, COUNT(*) FROM ref r JOIN object o ON o.id = r.object GROUP BY o.kind", func(scan column.Scan) error {
+	if err = t.query("SELECT o.kind, SUM(r.n) FROM (SELECT object, COUNT(*) AS n FROM ref GROUP BY object) r JOIN object o ON o.id = r.object GROUP BY o.kind", func(scan column.Scan) error {
 		var kind string
 		var n int64
 		err := scan(&kind, &n)

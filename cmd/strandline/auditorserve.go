@@ -54,7 +54,7 @@ func (s *auditService) run(ctx context.Context) error {
 	deps := httpapi.Deps{
 		Catalog: s.tier.catalog, Logger: s.log, Explain: s.tier.answer, Stopping: stop.drains,
 		Status: func(ctx context.Context) (any, error) {
-			st, err := statusOf(ctx, s.tier)
+			st, err := statusOf(ctx, s.tier, true)
 			return auditorStatus{st, s.aud.Summary()}, err
 		},
 		ReadyCheck: func(context.Context) error { return p.ready() },

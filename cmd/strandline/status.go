@@ -26,7 +26,7 @@ type statusOut struct {
 	Refs           map[string]int64       `json:"refs"`
 	Markers        map[string]markersOut  `json:"markers"`
 	Intents        map[string]int64       `json:"intents"`
-	Objects        map[string]check.Count `json:"objects"`
+	Objects        map[string]check.Count `json:"objects,omitzero"` // nil unless the buckets were listed
 	Auditors       int                    `json:"auditors"`
 	Epochs         []epochOut             `json:"epochs"`
 	Alarms         []alarmOut             `json:"alarms"` // the latest of the audit table
@@ -78,7 +78,7 @@ type markersOut struct {
 func (a *app) statusCommand() *cobra.Command {
 	var b backendFlags
 	var caller callerFlags
-	var verbose bool
+	var verbose, noObjects bool
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show whether the deployment is healthy and what to do if not",
@@ -92,7 +92,7 @@ func (a *app) statusCommand() *cobra.Command {
 				return err
 			}
 			defer func() { err = closing(err, t) }()
-			st, err := statusOf(cmd.Context(), t)
+			st, err := statusOf(cmd.Context(), t, (a.json || verbose) && !noObjects)
 			if err != nil {
 				return err
 			}
@@ -109,10 +109,12 @@ func (a *app) statusCommand() *cobra.Command {
 	b.register(cmd.Flags())
 	caller.register(cmd.Flags())
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "also show internal cursors, object counts and queued tasks")
+	cmd.Flags().BoolVar(&noObjects, "no-objects", false, "with --json or --verbose, omit the object counts, which cost one LIST request per 1,000 objects")
 	return cmd
 }
 
-func statusOf(ctx context.Context, t *tier) (*statusOut, error) {
+// statusOf reads the catalog. With objects it also lists every bucket to count them.
+func statusOf(ctx context.Context, t *tier, objects bool) (*statusOut, error) {
 	st, err := t.catalog.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -141,7 +143,9 @@ func statusOf(ctx context.Context, t *tier) (*statusOut, error) {
 	if out.Alarms, err = recentAlarms(ctx, t.catalog); err != nil {
 		return nil, err
 	}
-	out.Objects, err = check.Census(ctx, t.classes)
+	if objects {
+		out.Objects, err = check.Census(ctx, t.classes)
+	}
 	return out, err
 }
 

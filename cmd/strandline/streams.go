@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -65,60 +64,6 @@ func (a *app) streamsCommand() *cobra.Command {
 
 // askServer is what --server means to commands that need none.
 const askServer = "use these comma-separated server URLs instead of the catalog and bucket"
-
-func (a *app) listStreams(ctx context.Context, t *tier, prefix string) error {
-	lines, after := []streamLine{}, ""
-	for {
-		page, err := t.catalog.Streams(ctx, after, pageOfStreams)
-		if err != nil {
-			return err
-		}
-		for i := range page {
-			if after = page[i].Name; strings.HasPrefix(after, prefix) {
-				lines = append(lines, lineOfStream(&page[i]))
-			}
-		}
-		if len(page) < pageOfStreams {
-			return a.printStreams(lines)
-		}
-	}
-}
-
-// pageOfStreams is how many are asked for at once.
-const pageOfStreams = 1000
-
-func (a *app) listStreamsFrom(ctx context.Context, from *clientFlags, prefix string) error {
-	c, err := a.newClient(from.server, &from.caller)
-	if err != nil {
-		return err
-	}
-	lines := []streamLine{}
-	for s, err := range c.Streams(ctx, prefix) {
-		if err != nil {
-			return asked(err)
-		}
-		lines = append(lines, streamLine{
-			Name: s.Name, LiveFrom: positionOut(s.LiveFrom), Last: positionOut(s.Last), Deleted: s.Deleted,
-			Created: s.Created.UTC().Format(createdForm),
-		})
-	}
-	return a.printStreams(lines)
-}
-
-func (a *app) printStreams(lines []streamLine) error {
-	if a.json {
-		return a.printJSON(lines)
-	}
-	rows := [][]string{{"STREAM", "LIVE FROM", "LAST", "STATE"}}
-	for _, l := range lines {
-		state := "live"
-		if l.Deleted {
-			state = "deleted"
-		}
-		rows = append(rows, []string{l.Name, segment.Pos(l.LiveFrom).String(), segment.Pos(l.Last).String(), state})
-	}
-	return table(a.out, rows)
-}
 
 func (a *app) trimCommand() *cobra.Command {
 	var b backendFlags

@@ -56,7 +56,7 @@ func (s *server) list(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var lines [][]byte
-	err = s.eachStream(r.Context(), q.Get("prefix"), q.Get("after"), func(st *catalog.Stream) (bool, error) {
+	err = EachStream(r.Context(), s.Catalog, q.Get("prefix"), q.Get("after"), func(st *catalog.Stream) (bool, error) {
 		line, err := json.Marshal(StreamOut{
 			Stream: st.Name, LiveFrom: Position(st.LiveFrom), Last: Position(st.Last), Deleted: st.Deleted, Created: st.Created.UTC(),
 		})
@@ -90,13 +90,19 @@ func limitOf(text string, standard, most int) (int, error) {
 	return n, nil
 }
 
-// eachStream pages through the names. The catalog lists what comes behind a name, so the
+// StreamLister is the part of the catalog that EachStream needs.
+type StreamLister interface {
+	Stream(ctx context.Context, name string) (catalog.Stream, error)
+	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
+}
+
+// EachStream pages through the names. The catalog lists what comes behind a name, so the
 // prefix itself, which may be one, is looked up.
-func (s *server) eachStream(ctx context.Context, prefix, after string, f func(*catalog.Stream) (more bool, err error)) error {
+func EachStream(ctx context.Context, cat StreamLister, prefix, after string, f func(*catalog.Stream) (more bool, err error)) error {
 	if after < prefix {
 		after = prefix
 		if prefix != "" {
-			st, err := s.Catalog.Stream(ctx, prefix)
+			st, err := cat.Stream(ctx, prefix)
 			if err == nil {
 				var more bool
 				if more, err = f(&st); err == nil && !more {
@@ -109,7 +115,7 @@ func (s *server) eachStream(ctx context.Context, prefix, after string, f func(*c
 		}
 	}
 	for {
-		page, err := s.Catalog.Streams(ctx, after, listPage)
+		page, err := cat.Streams(ctx, after, listPage)
 		if err != nil {
 			return err
 		}
