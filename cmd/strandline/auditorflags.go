@@ -22,6 +22,7 @@ type auditorFlags struct {
 	readGrace   time.Duration
 	orphanGrace time.Duration
 	settleAge   time.Duration
+	expressAge  time.Duration
 	settleBytes sizeFlag
 	budgetBytes sizeFlag
 	budgetReqs  int64
@@ -42,6 +43,7 @@ func (f *auditorFlags) register(fs *pflag.FlagSet) {
 	fs.DurationVar(&f.readGrace, "auditor-read-grace", catalog.DefaultReadGrace, "minimum delay before deleting an unreferenced object; ignored once set in the catalog (see strandline grace)")
 	fs.DurationVar(&f.orphanGrace, "auditor-orphan-grace", catalog.DefaultOrphanGrace, "minimum delay before deleting an uncommitted upload; ignored once set in the catalog (see strandline grace)")
 	fs.DurationVar(&f.settleAge, "settle-age", settle.DefaultSettleAge, "compact a shard when its oldest published segment reaches this age")
+	fs.DurationVar(&f.expressAge, "express-max-age", settle.DefaultExpressMaxAge, "compact segments of class express into standard storage at this age, if it is less than --settle-age")
 	fs.Var(&f.settleBytes, "settle-bytes", "compact a shard when its published segments reach this total size")
 	fs.Var(&f.budgetBytes, "budget-bytes", "compaction bandwidth limit in bytes per second, shared by all auditors; 0 is unlimited")
 	fs.Int64Var(&f.budgetReqs, "budget-requests", 0, "compaction request limit per second, shared by all auditors; 0 is unlimited")
@@ -71,7 +73,8 @@ func (f *auditorFlags) validate() error {
 		}
 	}
 	refuse(f.settleAge < 0, "--settle-age %v: must be 0 or more", f.settleAge)
-	refuse(f.gcMaxAge < 0, "--gc-max-age %v: use 0 or more", f.gcMaxAge)
+	refuse(f.gcMaxAge < 0, "--gc-max-age %v: must be 0 or more", f.gcMaxAge)
+	refuse(f.expressAge < 0, "--express-max-age %v: must be 0 or more", f.expressAge)
 	refuse(f.budgetReqs < 0, "--budget-requests %d: must be 1 or more, or 0 for no limit", f.budgetReqs)
 	for _, l := range []struct {
 		name string
@@ -122,6 +125,9 @@ func (f *auditorFlags) settling() settle.Config {
 	c := settle.Config{
 		SettleAge: f.settleAge, SettleBytes: int64(f.settleBytes), StreamObjectMin: int64(f.objectMin),
 		TailTarget: int64(f.tailTarget), PackFan: f.packFan, Lease: f.settleLease,
+	}
+	if c.ExpressMaxAge = f.expressAge; c.ExpressMaxAge == 0 {
+		c.ExpressMaxAge = -1
 	}
 	if c.SettleAge == 0 {
 		c.SettleAge = -1 // the package's word for "at once"

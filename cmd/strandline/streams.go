@@ -195,7 +195,8 @@ func (a *app) schedulePurge(ctx context.Context, t *tier, s *catalog.Stream) err
 }
 
 func (a *app) printPurging(stream string) error {
-	_, err := fmt.Fprintf(a.out, "Deleted stream %q and scheduled its purge. A running auditor removes the rows in about two read graces; see strandline status.\n", stream)
+	_, err := fmt.Fprintf(a.out, "Deleted stream %q and scheduled its purge. A running auditor removes the rows in about two read graces;\n"+
+		"see strandline status. A stopped writer removes its local copies when it next runs.\n", stream)
 	return err
 }
 

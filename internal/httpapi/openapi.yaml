@@ -90,6 +90,11 @@ paths:
       - $ref: "#/components/parameters/stream"
     delete:
       operationId: deleteStream
+      parameters:
+        - name: purge
+          in: query
+          description: Remove the rows from storage now instead of after --gc-max-age. Also works on a stream that is already deleted.
+          schema: {type: boolean, default: false}
       summary: Give up all of a stream's rows; appending again goes on above
       responses:
         "200":
@@ -514,6 +519,7 @@ components:
         stream: {type: string}
         live_from: {$ref: "#/components/schemas/Position"}
         deleted: {type: boolean}
+        purging: {type: boolean, description: The purge is scheduled; an auditor carries it out.}
     Consumer:
       type: object
       required: [shard, name, cursor, lag]

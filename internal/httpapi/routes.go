@@ -78,7 +78,7 @@ func (s *server) table() []route {
 		unary("POST", rowsPattern, ScopeAppend, s.append, "ack", "producer", "sequence"),
 		rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "limit", "follow"),
 		unary("POST", streamPattern+"/trim", ScopeAdmin, s.trim),
-		unary("DELETE", streamPattern, ScopeAdmin, s.remove),
+		unary("DELETE", streamPattern, ScopeAdmin, s.remove, "purge"),
 		giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit")),
 		unary("GET", "/v1/shards", ScopeRead, s.served),
 		rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "limit", "follow", "epoch"),

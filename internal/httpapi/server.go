@@ -105,6 +105,7 @@ type Deps struct {
 type Trimmer interface {
 	TrimStream(ctx context.Context, name string, pos segment.Pos) (catalog.Stream, error)
 	DeleteStream(ctx context.Context, name string) (catalog.Stream, error)
+	Arm(ctx context.Context, d catalog.Duty, id string, class segment.Class, in time.Duration) error
 }
 
 type server struct {

@@ -36,6 +36,7 @@ type Trimmed struct {
 	Stream   string   `json:"stream"`
 	LiveFrom Position `json:"live_from"`
 	Deleted  bool     `json:"deleted,omitempty"`
+	Purging  bool     `json:"purging,omitempty"`
 }
 
 // Limits of a list.
@@ -231,12 +232,23 @@ func (s *server) flushed(ctx context.Context, stream string) (bool, error) {
 // remove is flush, then trim through the tip, then listed as deleted. Another process's
 // rows that are not absorbed yet can only be flushed there.
 func (s *server) remove(w http.ResponseWriter, r *http.Request) {
+	q := r.URL.Query()
+	purge, err := strconv.ParseBool(q.Get("purge"))
+	if err != nil && q.Has("purge") {
+		s.fail(w, r, fmt.Errorf("%w: purge=%q: use true or false", errBadRequest, q.Get("purge")))
+		return
+	}
 	st, err := s.removed(r.Context(), r.PathValue("stream"))
+	if err == nil && purge {
+		if err = s.Trimmer.Arm(r.Context(), catalog.DutyPurge, catalog.StreamID(st.ID), "", 0); err != nil {
+			err = fmt.Errorf("stream %q is deleted, but its purge was not scheduled; repeat the request: %w", st.Name, err)
+		}
+	}
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	reply(w, http.StatusOK, Trimmed{Stream: st.Name, LiveFrom: Position(st.LiveFrom), Deleted: true})
+	reply(w, http.StatusOK, Trimmed{Stream: st.Name, LiveFrom: Position(st.LiveFrom), Deleted: true, Purging: purge})
 }
 
 func (s *server) removed(ctx context.Context, stream string) (st catalog.Stream, err error) {

@@ -79,6 +79,9 @@ func TestTrimAndDelete(t *testing.T) {
 		}
 	}
 	s.append("a", "5")
+	if w, p := ask(t, s, true, "DELETE", "/v1/streams/a?purge=soon", ""); w.Code != 400 {
+		t.Errorf("an invalid purge value: %d %+v", w.Code, p)
+	}
 	if n := s.count("a"); n != 1 {
 		t.Errorf("%d rows after appending again", n)
 	}

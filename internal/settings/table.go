@@ -101,6 +101,7 @@ func auditing() []Knob {
 		{Name: "auditor-read-grace", Unit: unitDuration, Class: Invariant, Range: "at most the orphan grace", Least: "1s", Below: "999ms", Above: "2h"},
 		{Name: "auditor-orphan-grace", Unit: unitDuration, Class: Invariant, Range: "at least the read grace", Least: "5s", Below: "4s", Above: "5m"},
 		{Name: "settle-age", Unit: unitDuration, Class: Tunable, Least: "0s", Below: "-1s"},
+		{Name: "express-max-age", Unit: unitDuration, Class: Tunable, Least: "0s", Below: "-1s"},
 		{Name: "settle-bytes", Unit: unitSize, Class: Tunable},
 		{Name: "budget-bytes", Unit: unitRate, Class: Invariant, Range: "0 is unlimited; the same for all auditors", Least: "1MiB", Below: "1023KiB"},
 		{Name: "budget-requests", Unit: unitCount + " a second", Class: Invariant, Range: "0 is unlimited; the same for all auditors", Least: "0", Below: "-1"},
