@@ -3,8 +3,9 @@ SHELL := /bin/bash
 GO    ?= go
 STORE ?= file
 SEEDS ?= 2000
-# Packages and tests at once: they wait for processes and disks more than they compute. More cores: make test JOBS=16
-JOBS ?= 4
+# Packages, and tests per package, that run at once. Most wait for processes, disks and leases more
+# than they compute, except under the race detector. With more than two cores: make test JOBS=16
+JOBS ?= $(if $(filter test-packages,$@),6,4)
 # The commit whose API, command line and data must stay compatible.
 RELEASE := de0f72b
 RELEASED := .cache/released-$(RELEASE)
@@ -16,8 +17,11 @@ GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS)
 # SQLite's engine is C translated to Go. Its memory is outside the Go heap, where the race detector
 # sees nothing, so it is not instrumented. Its database/sql driver is.
 RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sqlite=-d=checkptr=0
-# These packages test a separate, uninstrumented binary. make test runs them.
+# make test runs everything that the race pass omits. These packages and TestSIGKILL exercise a separate,
+# uninstrumented binary. The other tests are deterministic sweeps over code that TestSim and
+# TestPowerCutsWithSpareFiles run under the detector.
 NO_RACE_PKGS = /internal/(demo|pgha|soak)$$
+NO_RACE_TESTS = ^Test(SIGKILL|Plants|OneSeedOneRun|PowerCutAtEveryStepWithSpareFiles)$$
 
 .PHONY: help build tools test test-packages test-sim checks race lint vulncheck api-check macos-check released-data
 .PHONY: fmt fuzz bench bench-local bench-s3 bench-check deploy-check demo sim soak soak-real e2e clean
@@ -44,7 +48,7 @@ checks: ## everything that CI runs after make test
 	@tools/stages race deploy-check bench-check -- lint api-check macos-check
 
 race: ## the tests of every package that runs the product in-process, or of PKGS, with the race detector
-	GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) $$($(GO) list -e $(PKGS) | grep -vE '$(NO_RACE_PKGS)')
+	GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)' $$($(GO) list -e $(PKGS) | grep -vE '$(NO_RACE_PKGS)')
 
 lint: ## gofumpt and golangci-lint, including vet and staticcheck
 	./tools/lint/run

@@ -444,7 +444,7 @@ func TestFaultAtEveryStepWithSpareFiles(t *testing.T) {
 // TestPowerCutsAtRandomMoments with spare files, zeros ahead and housekeeping.
 func TestPowerCutsWithSpareFiles(t *testing.T) {
 	seeds := 300
-	if testing.Short() {
+	if testing.Short() || raceEnabled {
 		seeds = 40
 	}
 	for seed := range uint64(seeds) {
