@@ -72,11 +72,11 @@ func (s *shardLog) leaseRefusalAt(now time.Time) error {
 
 // admit checks an append before anything is written, and cuts its rows into frames,
 // which it appends to `to`.
-func (s *shardLog) admit(to [][]segment.Row, stream string, rows []segment.Row) ([][]segment.Row, int64, error) {
+func (s *shardLog) admit(to [][]segment.Row, q *request) ([][]segment.Row, int64, error) {
 	if err := s.progress.refusal(); err != nil {
 		return nil, 0, err
 	}
-	frames, size, err := s.admitRows(to, stream, rows)
+	frames, size, err := s.admitRows(to, q)
 	if err != nil {
 		// A poisoned log comes before any other reason. If there is none, it says so
 		// itself when it is given the frames.
@@ -88,20 +88,16 @@ func (s *shardLog) admit(to [][]segment.Row, stream string, rows []segment.Row) 
 	return frames, size, nil
 }
 
-func (s *shardLog) admitRows(to [][]segment.Row, stream string, rows []segment.Row) ([][]segment.Row, int64, error) {
+func (s *shardLog) admitRows(to [][]segment.Row, q *request) ([][]segment.Row, int64, error) {
 	now := s.now()
 	if err := s.leaseRefusalAt(now); err != nil {
 		return nil, 0, err
 	}
-	if len(rows) == 0 {
+	if len(q.rows) == 0 {
 		return nil, 0, fmt.Errorf("%w: an append without rows", ErrInvalid)
 	}
-	for i := range rows {
-		if rows[i].Time == 0 {
-			rows[i].Time = now.UnixNano()
-		}
-	}
-	frames, size, err := cutFrames(to, stream, rows)
+	q.stamp(now.UnixNano())
+	frames, size, err := cutFrames(to, q.stream, q.rows)
 	if err != nil {
 		return nil, 0, err
 	}

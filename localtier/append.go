@@ -12,21 +12,21 @@ import (
 
 // append is 03 §1 for one shard: admit, number and queue, wait for the disk,
 // answer as asked.
-func (s *shardLog) append(ctx context.Context, stream string, rows []segment.Row, ack Ack) (Result, error) {
-	ack, err := s.ackMode(ack)
+func (s *shardLog) append(ctx context.Context, q *request) (Result, error) {
+	ack, err := s.ackMode(q.Ack)
 	if err != nil {
 		return Result{}, err
 	}
 	var one [1][]segment.Row // on the stack: nearly every append is one frame
-	frames, size, err := s.admit(one[:0], stream, rows)
+	frames, size, err := s.admit(one[:0], q)
 	if err != nil {
 		return Result{}, err
 	}
-	first, queued, err := s.enqueue(ctx, Producer{}, stream, frames, size)
+	first, queued, err := s.enqueue(ctx, q, frames, size)
 	if err != nil {
 		return Result{}, s.partly(ctx, first, frames, queued, err)
 	}
-	res, err := s.answer(ctx, queued.last, ack, first, len(rows))
+	res, err := s.answer(ctx, queued.last, ack, first, len(q.rows))
 	if err != nil && isDone(queued.last) && queued.last.Err() != nil {
 		err = s.partly(ctx, first, frames, queued, err)
 	}
@@ -75,7 +75,12 @@ func (r Result) Token(seq segment.Seq) segment.Token {
 // order. It returns the tickets also of the frames before one that was refused: frames become
 // durable in order. An idempotent producer's rows are one frame, and errTaken means
 // that its sequence is not the next one.
-func (s *shardLog) enqueue(ctx context.Context, p Producer, stream string, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
+func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
+	p, stream := q.Producer, q.stream
+	var digest *segment.RowsDigest
+	if p.ID != "" && !q.Keyed {
+		digest = &segment.RowsDigest{Sum: segment.SumRows(stream, q.rows), Assigned: q.assigned}
+	}
 	s.number.Lock()
 	defer s.number.Unlock()
 	if err := ctx.Err(); err != nil {
@@ -97,7 +102,7 @@ func (s *shardLog) enqueue(ctx context.Context, p Producer, stream string, frame
 	for i, rows := range frames {
 		b := segment.Batch{Stream: stream, Rows: rows, Producer: p.ID, Sequence: p.Sequence}
 		// The end of ctx is not looked at again: between two frames it would be too late.
-		ticket, err := s.wal.AppendBatch(context.Background(), &b)
+		ticket, err := s.wal.AppendDigested(context.Background(), &b, digest)
 		if err != nil {
 			return first, queued, s.refusedInLine(err)
 		}
@@ -107,7 +112,7 @@ func (s *shardLog) enqueue(ctx context.Context, p Producer, stream string, frame
 		}
 		s.index.queue(pendingFrame{ticket: ticket, stream: stream, first: b.First, rows: uint32(len(rows)), bytes: int64(segment.BatchBytes(&b))})
 		if p.ID != "" {
-			s.carried.queue(carriedChange{ticket: ticket, kind: segment.KindBatch, producer: segment.Producer{
+			s.carried.queue(carriedChange{ticket: ticket, kind: segment.KindBatch, digest: digest, producer: segment.Producer{
 				ID: p.ID, Sequence: p.Sequence, First: b.First, Last: b.Last(),
 			}})
 		}

@@ -41,10 +41,11 @@ type carriedChange struct {
 	kind     segment.Kind     // KindBatch: of a producer
 	consumer segment.Consumer // as it stands after the frame
 	producer segment.Producer
+	digest   *segment.RowsDigest // of the producer's rows; nil if keyed
 }
 
 // restart takes the state that a log, a SegmentStart or a chain row gives.
-func (c *carried) restart(consumers []segment.Consumer, producers []segment.Producer) {
+func (c *carried) restart(consumers []segment.Consumer, producers []segment.Producer, digests ...segment.RowsDigest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cursors = make(map[string]segment.Seq, len(consumers))
@@ -52,19 +53,47 @@ func (c *carried) restart(consumers []segment.Consumer, producers []segment.Prod
 		c.cursors[x.Name] = x.Cursor
 	}
 	c.producers = segment.NewProducers(producers)
+	c.producers.AddDigests(digests...)
 	c.pending = nil
 	c.cursorOf, c.producerOf = make(map[string]*carriedChange), make(map[string]*carriedChange)
 	c.consumersN = len(c.cursors)
 	c.removed = make(map[string]segment.ID)
 }
 
-// lists is what a SegmentStart says that is queued now: consumers by name, producers
-// least recently used first.
-func (c *carried) lists() ([]segment.Consumer, []segment.Producer) {
+// fill sets the consumers, producers and digests of a SegmentStart that is queued now.
+func (c *carried) fill(start *segment.Start) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	start.Consumers = c.queuedConsumers()
+	if start.ProducersFrom != 0 {
+		return
+	}
+	start.Producers = c.queuedProducers()
+	for _, p := range start.Producers {
+		if ch := c.producerOf[p.ID]; ch != nil {
+			if ch.digest != nil {
+				start.Digests = append(start.Digests, *ch.digest)
+			}
+		} else if d, ok := c.producers.Digest(p); ok {
+			start.Digests = append(start.Digests, d)
+		}
+	}
+}
+
+// digest returns the digest of a durable append. current is false if that is no longer
+// its producer's last one.
+func (c *carried) digest(p segment.Producer) (d segment.RowsDigest, found, current bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.settle()
+	last, _ := c.producers.Get(p.ID)
+	d, found = c.producers.Digest(p)
+	return d, found, last == p
+}
+
+func (c *carried) queuedConsumers() []segment.Consumer {
 	if len(c.pending) == 0 {
-		return segment.ListConsumers(c.cursors), c.listProducers()
+		return segment.ListConsumers(c.cursors)
 	}
 	cursors := make(map[string]segment.Seq, c.consumersN)
 	for name, cursor := range c.cursors {
@@ -75,7 +104,7 @@ func (c *carried) lists() ([]segment.Consumer, []segment.Producer) {
 			segment.ApplyConsumer(cursors, ch.kind, ch.consumer)
 		}
 	}
-	return segment.ListConsumers(cursors), c.queuedProducers()
+	return segment.ListConsumers(cursors)
 }
 
 func (c *carried) listProducers() []segment.Producer {
@@ -104,6 +133,9 @@ func (c *carried) queuedProducers() []segment.Producer {
 func (ch *carriedChange) apply(cursors map[string]segment.Seq, producers *segment.Producers) {
 	if ch.kind == segment.KindBatch {
 		segment.ApplyProducer(producers, ch.producer)
+		if ch.digest != nil {
+			producers.AddDigests(*ch.digest)
+		}
 		return
 	}
 	segment.ApplyConsumer(cursors, ch.kind, ch.consumer)

@@ -39,7 +39,7 @@ func checkStarts(t *testing.T, log *wal.Log) (consumers []segment.Consumer, prod
 					if got, want := fmt.Sprint(start.Consumers), fmt.Sprint(segment.ListConsumers(cursors)); got != want {
 						t.Errorf("segment %d begins with consumers %s, the frames before it say %s", id, got, want)
 					}
-					if got, want := fmt.Sprint(start.Producers), fmt.Sprint(known.List()); got != want {
+					if got, want := fmt.Sprint(start.Producers), fmt.Sprint(known.List()); start.ProducersFrom == 0 && got != want {
 						t.Errorf("segment %d begins with producers %s, the frames before it say %s", id, got, want)
 					}
 				}
@@ -47,7 +47,9 @@ func checkStarts(t *testing.T, log *wal.Log) (consumers []segment.Consumer, prod
 				for _, c := range start.Consumers {
 					cursors[c.Name] = c.Cursor
 				}
-				known = segment.NewProducers(start.Producers)
+				if start.ProducersFrom == 0 {
+					known = segment.NewProducers(start.Producers)
+				}
 			case segment.KindBatch:
 				if p, ok, err := segment.BatchProducer(f.Payload); err != nil {
 					t.Fatal(err)
@@ -160,4 +162,9 @@ func cursorText(cs []ConsumerStatus) string {
 		out = append(out, fmt.Sprintf("%s:%d", c.Name, c.Cursor))
 	}
 	return strings.Join(out, " ")
+}
+
+func (c *carried) lists() ([]segment.Consumer, []segment.Producer) {
+	start := producerTable(c)
+	return start.Consumers, start.Producers
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
@@ -26,41 +27,78 @@ func (c *carried) fromSlot(ctx context.Context, b absorb.Bucket, row catalog.Cha
 	if err != nil && !segment.IsStructural(err) {
 		return fmt.Errorf("read the chain's producers: %w", err)
 	}
-	c.restart(row.Consumers, producers)
+	c.restart(row.Consumers, producers.List(), producers.Digests()...)
 	return err
 }
 
 // producerWalk bounds how many void slots and fences are passed on the way back.
 const producerWalk = 64
 
-// lastProducers walks back from absorbed_end to the last slot that has something to
-// say: void slots are none of the history, and a fence adds nothing to what stands
-// before it, unless it was given it.
-func lastProducers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow) ([]segment.Producer, error) {
-	want := row.LastUUID
-	var damage error
-	lowest := max(row.Trimmed, 1, row.AbsorbedEnd-min(row.AbsorbedEnd, producerWalk))
-	for id := row.AbsorbedEnd - 1; id >= lowest && want != (segment.UUID{}); id-- {
-		slot, err := absorb.Read(ctx, b, row.Chain, id)
-		switch {
-		case errors.Is(err, objstore.ErrNotFound):
-			return nil, nil // trimmed meanwhile
-		case segment.IsStructural(err):
-			damage = errors.Join(damage, err) // unless it is a void one
-			continue
-		case err != nil:
-			return nil, err
-		case slot.Footer.Slot.UUID != want:
-			continue // void
-		}
-		p := slotProducers{store: b.Set.First(), slot: slot, last: make(map[string]producerAt)}
-		known, err := p.read(ctx)
-		if err != nil || known != nil || !slot.Footer.Slot.Fence {
-			return known, err
-		}
-		want, damage = slot.Footer.Slot.Prev, nil
+// producerReads is how many slots a shard reads at once on the way back to a snapshot.
+const producerReads = 16
+
+// lastProducers rebuilds the producer table from the chain's slots. With an error, it
+// holds the producers of the slots after the one that failed.
+func lastProducers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow) (*segment.Producers, error) {
+	slots, err := slotsSinceSnapshot(ctx, b, row)
+	table := segment.NewProducers(nil)
+	for _, p := range slices.Backward(slots) {
+		p.applyTo(table)
 	}
-	return nil, damage
+	return table, err
+}
+
+// slotsSinceSnapshot reads slots, newest first, back to one that has the producer table or
+// is deleted. It skips void slots, and fences that were not given the table.
+func slotsSinceSnapshot(ctx context.Context, b absorb.Bucket, row catalog.ChainRow) (slots []*slotProducers, damage error) {
+	want, lowest := row.LastUUID, max(row.Trimmed, 1)
+	var fetched []*slotProducers
+	remaining, skipped := segment.ID(1), 0
+	for id := row.AbsorbedEnd - 1; id >= lowest && want != (segment.UUID{}) && skipped < producerWalk; id-- {
+		if len(fetched) == 0 {
+			fetched = fetchProducers(ctx, b, row.Chain, id, min(remaining, id-lowest+1, producerReads))
+		}
+		p := fetched[0]
+		fetched = fetched[1:]
+		switch {
+		case p.slot.Footer == nil && segment.IsStructural(p.err):
+			damage = errors.Join(damage, p.err) // unless it is a void one
+		case p.slot.Footer != nil && p.slot.Footer.Slot.UUID != want: // void
+		case errors.Is(p.err, objstore.ErrNotFound):
+			return slots, nil // trimmed meanwhile
+		case p.err != nil:
+			return slots, p.err
+		case p.sinceSnapshot > 0:
+			slots, remaining = append(slots, p), p.sinceSnapshot
+			want, damage = p.slot.Footer.Slot.Prev, nil
+			continue
+		case p.slot.Footer.Slot.Fence && len(p.start) == 0:
+			want, damage = p.slot.Footer.Slot.Prev, nil
+		default:
+			return append(slots, p), nil
+		}
+		skipped++
+	}
+	return slots, damage
+}
+
+// fetchProducers reads n slots concurrently, from position last downwards.
+func fetchProducers(ctx context.Context, b absorb.Bucket, chain segment.Chain, last, n segment.ID) []*slotProducers {
+	out := make([]*slotProducers, n)
+	var wg sync.WaitGroup
+	for i := range n {
+		p := &slotProducers{store: b.Set.First(), last: make(map[string]producerAt)}
+		out[i] = p
+		wg.Go(func() {
+			var slot absorb.Standing
+			if slot, p.err = absorb.Read(ctx, b, chain, last-i); p.err == nil {
+				p.slot = slot
+				p.err = p.read(ctx)
+			}
+		})
+	}
+	wg.Wait()
+	return out
 }
 
 // slotProducers gathers the producers of one slot. A slot is a permutation of its
@@ -70,6 +108,10 @@ type slotProducers struct {
 	slot  absorb.Standing
 	start []segment.Producer
 	last  map[string]producerAt
+
+	digests       []segment.RowsDigest
+	sinceSnapshot segment.ID // segments; 0 if start is the table
+	err           error      // of reading the slot
 }
 
 type producerAt struct {
@@ -79,21 +121,18 @@ type producerAt struct {
 
 // read goes through the slot chunk by chunk; one is held at a time, and the window
 // that it came from.
-func (p *slotProducers) read(ctx context.Context) ([]segment.Producer, error) {
+func (p *slotProducers) read(ctx context.Context) error {
 	chunks := slotChunks{ctx: ctx, store: p.store, key: p.slot.Key, footer: p.slot.Footer}
 	for i := range p.slot.Footer.Chunks {
 		raw, err := chunks.raw(i)
-		if errors.Is(err, objstore.ErrNotFound) {
-			return nil, nil // trimmed meanwhile
-		}
 		if err == nil {
 			err = p.chunk(&p.slot.Footer.Chunks[i], raw)
 		}
 		if err != nil {
-			return nil, segment.InFile(err, p.slot.Key, p.slot.Footer.Slot.ID)
+			return segment.InFile(err, p.slot.Key, p.slot.Footer.Slot.ID)
 		}
 	}
-	return p.merged(), nil
+	return nil
 }
 
 // chunk takes in the frames of one chunk. The first one begins with the file's header.
@@ -113,7 +152,16 @@ func (p *slotProducers) chunk(c *segment.Chunk, raw []byte) error {
 			if err != nil {
 				return err
 			}
-			p.start = start.Producers
+			p.start, p.digests = start.Producers, start.Digests
+			if start.ProducersFrom != 0 {
+				p.sinceSnapshot = start.ID - start.ProducersFrom
+			}
+		case segment.KindDigest:
+			d, err := segment.DecodeDigest(f.Payload)
+			if err != nil {
+				return err
+			}
+			p.digests = append(p.digests, d)
 		case segment.KindBatch:
 			x, ok, err := segment.BatchProducer(f.Payload)
 			if err != nil {
@@ -149,6 +197,14 @@ func (p *slotProducers) byUse() []producerAt {
 	}
 	slices.SortFunc(out, func(a, b producerAt) int { return cmp.Compare(a.ordinal, b.ordinal) })
 	return out
+}
+
+// applyTo advances a table from before the slot to after it.
+func (p *slotProducers) applyTo(table *segment.Producers) {
+	for _, x := range p.merged() {
+		segment.ApplyProducer(table, x)
+	}
+	table.AddDigests(p.digests...)
 }
 
 // merged applies the batches, in the segment's order, to what its SegmentStart says.

@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -11,9 +12,11 @@ import (
 
 // Defaults, each with its reason.
 const (
-	// DefaultSharedWindow is how long a shared acknowledgement may wait for company:
+	// DefaultSharedWindow is the minimum interval between a shard's early seals:
 	// each early seal costs a PUT and a transaction.
 	DefaultSharedWindow = 250 * time.Millisecond
+	// DefaultPublishRate lets eight shards seal once per default window.
+	DefaultPublishRate = 32
 	// DefaultLeaseTime is how long appends survive a catalog that is away.
 	DefaultLeaseTime = 5 * time.Minute
 	// DefaultMaxUnpublished bounds the disk that a bucket outage can take.
@@ -27,8 +30,8 @@ const (
 	DefaultConsumerHold = 8 << 30
 	// DefaultMaxStreams bounds a slot's footer and the transaction that absorbs it.
 	DefaultMaxStreams = 50_000
-	// DefaultPublishing keeps the memory of publishing within two uploads, whatever
-	// the number of shards; two cores compress no more at once anyway.
+	// DefaultPublishing keeps the memory of publishing within four segments of the
+	// default size, whatever the number of shards.
 	DefaultPublishing = 2
 	// DefaultHydrating is small since each slot that is restored holds up to 64 MiB of raw
 	// chunks in memory.
@@ -51,8 +54,12 @@ type Config struct {
 	WAL wal.Config
 	// Ack is what AckDefault means; AckLocal if it is zero.
 	Ack Ack
-	// SharedWindow seals early for shared acknowledgements (at most 10 s).
+	// SharedWindow is the minimum interval between a shard's early seals for shared
+	// acknowledgements (at most 10 s). An idle shard seals at once.
 	SharedWindow time.Duration
+	// PublishRate limits the early seals per second of all shards together. Seals by size,
+	// age, stream count and Flush are not counted.
+	PublishRate int
 	// LeaseTime is the life of the lease (1 s to 1 h), renewed three times in it.
 	LeaseTime time.Duration
 	// AckAfterLease goes on with local acknowledgements after the lease has run out.
@@ -70,7 +77,7 @@ type Config struct {
 	ConsumerHoldMax int64
 	// MaxStreams seals a segment that holds so many streams.
 	MaxStreams int
-	// Publishing is how many shards build and send a slot at once.
+	// Publishing bounds the large segments that all shards upload at once, in units of 128 MiB.
 	Publishing int
 	// Hydrating is how many slots all shards restore at once.
 	Hydrating int
@@ -85,12 +92,15 @@ type Config struct {
 	// TopologyEvery is how often the writer looks whether its epoch goes on.
 	TopologyEvery time.Duration
 	// Backoff is the publisher's first pause after a failure, doubled with full jitter
-	// up to MaxBackoff.
+	// up to MaxBackoff. If MaxBackoff is zero, an unreachable bucket or catalog is polled
+	// about once per second.
 	Backoff, MaxBackoff time.Duration
 	// Jitter picks a pause of up to a window of the back-off; nil: at random.
 	Jitter func(window time.Duration) time.Duration
 	// WriterVersion is recorded in the footers of slots.
 	WriterVersion string
+
+	outageBackoff time.Duration // replaces MaxBackoff where a retry is cheap
 }
 
 // minConsumerHold is a segment of the default size: with less, every consumer reads
@@ -100,6 +110,7 @@ const minConsumerHold = 64 << 20
 func (c Config) withDefaults() Config {
 	set(&c.Ack, AckLocal)
 	set(&c.SharedWindow, DefaultSharedWindow)
+	set(&c.PublishRate, DefaultPublishRate)
 	set(&c.LeaseTime, DefaultLeaseTime)
 	set(&c.MaxUnpublished, DefaultMaxUnpublished)
 	set(&c.MinFreeDisk, DefaultMinFreeDisk)
@@ -112,6 +123,7 @@ func (c Config) withDefaults() Config {
 	set(&c.RetentionEvery, DefaultRetentionEvery)
 	set(&c.TopologyEvery, DefaultTopologyEvery)
 	set(&c.Backoff, DefaultBackoff)
+	set(&c.outageBackoff, cmp.Or(c.MaxBackoff, max(c.Backoff, time.Second)))
 	set(&c.MaxBackoff, DefaultMaxBackoff)
 	set(&c.WriterVersion, "strandline")
 	return c
@@ -135,6 +147,7 @@ func (c Config) Validate() error {
 	}
 	bad(c.Ack != AckLocal && c.Ack != AckShared, "ack %q: give local or shared", c.Ack)
 	bad(c.SharedWindow < 0 || c.SharedWindow > 10*time.Second, "shared window %v: give 0 to 10s", c.SharedWindow)
+	bad(c.PublishRate < 1, "publish rate %d: must be at least 1 per second", c.PublishRate)
 	bad(c.LeaseTime < time.Second || c.LeaseTime > time.Hour, "lease time %v: give 1s to 1h", c.LeaseTime)
 	bad(c.MaxUnpublished < 2*segment.MinSegmentBytes, "unpublished cap %d: give at least two segments (%d)", c.MaxUnpublished, 2*segment.MinSegmentBytes)
 	bad(c.Housekeeping < time.Second || c.Housekeeping > time.Hour, "housekeeping %v: give 1s to 1h", c.Housekeeping)

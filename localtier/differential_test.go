@@ -292,7 +292,11 @@ func (d *duel) opAppendAs() {
 		p.Sequence, again = last.Sequence, true
 		n := int(last.Last - last.First + 1)
 		if rows = slices.Repeat(rows, n)[:n]; pick == 0 {
-			rows, want = append(rows, rows[0]), ErrSequence // others under its number
+			rows, want = append(rows, rows[:d.rng.IntN(2)]...), ErrSequence // others under its number
+			break
+		}
+		for i := range rows {
+			rows[i] = m.rows[int(last.First)-1+i].Row
 		}
 	case pick == 3 && last.Sequence > 1:
 		p.Sequence, want = last.Sequence-1, ErrSequence

@@ -62,8 +62,8 @@
 // the file. A seq is found in O(log n), of the shard as of one stream.
 //
 // What else a shard holds in memory: at most two segments of bytes that wait for the disk
-// (localtier/wal), 10,000 consumers and 10,000 producers, one slot while it is published
-// (Config.Publishing at a time in a writer) or brought back (Config.Hydrating), and one pull
+// (localtier/wal), 10,000 consumers and 10,000 producers, slots while they are published
+// (bounded per writer, see uploadahead.go) or brought back (Config.Hydrating), and one pull
 // of 16 MiB for each that is under way. On disk: Config.MaxUnpublished of what the bucket
 // does not have, Config.ConsumerHoldMax of what it has, and the spare files of the log.
 //

@@ -61,6 +61,9 @@ func (w *Writer) evict(ctx context.Context, done map[segment.Shard]evictState) e
 		if s == nil || s.chain != row.Chain || row.Condemned <= 1 {
 			continue
 		}
+		if err := s.renewSnapshot(ctx, row); err != nil {
+			errs = append(errs, fmt.Errorf("shard %d: write the producer table: %w", row.Shard, err))
+		}
 		state := evictState{condemned: row.Condemned}
 		state.hydrated, _ = s.hydrated.read()
 		if s.cfg.HydrateAll {

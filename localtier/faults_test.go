@@ -342,12 +342,13 @@ func TestSharedWaiterLearnsOfPoison(t *testing.T) {
 	disk := &sickFS{FS: osFS()}
 	a := w.open("a", func(o *Options) {
 		o.Config.WAL.FS = disk
-		o.Config.SharedWindow = 200 * time.Millisecond
+		o.Config.SharedWindow = time.Second
 	})
+	w.mustAppend(a, "other", AckShared, "starts the window")
 	s := a.shards[0]
 	got := make(chan error, 1)
 	go func() { got <- w.append(a, "s", AckShared, "one") }()
-	eventually(t, s, "the row is durable", func() bool { return s.wal.State().DurableNext == 2 })
+	eventually(t, s, "the row is durable", func() bool { return s.wal.State().DurableNext == 3 })
 	disk.fail(true)
 	if err := <-got; !errors.Is(err, wal.ErrPoisoned) || !strings.Contains(err.Error(), "durable") {
 		t.Errorf("%v", err)

@@ -31,6 +31,7 @@ func (s *shardLog) housekeep(ctx context.Context) {
 	removed, err := s.wal.Housekeep(ctx, s.retainFloor())
 	if n := len(removed); n > 0 {
 		s.index.forget(removed[n-1])
+		s.boundSpares()
 		s.log.Debug("unlinked local segments", "chain", s.chain.String(), "segments", n, "through", removed[n-1])
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, wal.ErrClosed) {

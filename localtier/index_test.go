@@ -74,13 +74,13 @@ func TestPendingKeepsNothing(t *testing.T) {
 	a := w.open("a")
 	s := a.shards[0]
 	rows := []segment.Row{{Payload: []byte("row"), Time: 1}}
-	_, first, err := s.enqueue(t.Context(), Producer{}, "s", [][]segment.Row{rows}, 100)
+	_, first, err := s.enqueue(t.Context(), &request{stream: "s"}, [][]segment.Row{rows}, 100)
 	if err != nil {
 		t.Fatal(err)
 	}
 	last := first
 	for range 3 * keptPending {
-		if _, last, err = s.enqueue(t.Context(), Producer{}, "s", [][]segment.Row{rows}, 100); err != nil {
+		if _, last, err = s.enqueue(t.Context(), &request{stream: "s"}, [][]segment.Row{rows}, 100); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -10,9 +10,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -23,6 +26,7 @@ type shardLog struct {
 	cfg     Config
 	catalog Catalog
 	bucket  absorb.Bucket
+	classes objstore.Classes
 	address string
 	steal   bool
 	log     *slog.Logger
@@ -39,11 +43,12 @@ type shardLog struct {
 	term  segment.Term
 	seen  catalog.ChainRow // before it was taken
 
-	carried  carried
-	lease    lease
-	progress progress
-	index    index
-	disk     freeDisk
+	carried   carried
+	snapshots snapshotFloor
+	lease     lease
+	progress  progress
+	index     index
+	disk      freeDisk
 
 	number  sync.Mutex // orders numbering in the log with queueing in index.pending
 	stalled time.Time  // number: when a write was taken back; zero if none was
@@ -56,14 +61,15 @@ type shardLog struct {
 
 	sealMu     sync.Mutex
 	sealWanted segment.ID    // sealMu: the newest segment that a shared acknowledgement waits for
-	sealBy     time.Time     // sealMu: when the first of those that wait is served
 	sealSoon   chan struct{} // sealWanted grew; capacity 1
 	sealAtOnce chan struct{} // capacity 1
 
-	placed *placed       // the publisher's own
-	silent bool          // likewise: the bucket did not answer the last slot that was sent
-	turns  chan struct{} // shared by the writer's shards; capacity Config.Publishing
-	fetch  chan struct{} // likewise, for hydration; capacity Config.Hydrating
+	placed  *placed        // the publisher's own
+	silent  bool           // likewise: the bucket did not answer the last slot that was sent
+	early   []*earlyUpload // likewise, in order
+	failing bool           // likewise: the last attempt failed, so nothing is uploaded ahead
+	limits  *limits        // shared by the writer's shards
+	fetch   chan struct{}  // likewise, for hydration; capacity Config.Hydrating
 
 	end     context.CancelFunc // stops the goroutines below
 	running sync.WaitGroup
@@ -76,15 +82,24 @@ type shardLog struct {
 	closeBy    error // result of the first close
 }
 
-// sharedTurns bound the memory of a writer, whatever the number of its shards.
-type sharedTurns struct{ publish, fetch chan struct{} }
+// limits bound the resources of a writer, whatever the number of its shards.
+type limits struct {
+	uploads uploadBudget
+	seals   *rate.Limiter
+	fetch   chan struct{}
+	spares  spareKeepers
+}
+
+func newLimits(c Config) *limits {
+	return &limits{uploads: newUploadBudget(c.Publishing), seals: newSealBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating)}
+}
 
 // openShard recovers a shard's directory and looks whether it may have its chain. It
 // takes nothing yet: a directory that is refused one chain must not have taken
 // others from their living owner by then.
-func openShard(ctx context.Context, o Options, b absorb.Bucket, shard segment.Shard, shared sharedTurns) (*shardLog, error) {
+func openShard(ctx context.Context, o Options, b absorb.Bucket, shard segment.Shard, shared *limits) (*shardLog, error) {
 	s := newShard(o, b, shard)
-	s.turns, s.fetch = shared.publish, shared.fetch
+	s.limits, s.fetch = shared, shared.fetch
 	if err := s.recover(ctx); err != nil {
 		return nil, s.opening("recover the directory", s.tellDamage(ctx, err))
 	}
@@ -128,7 +143,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 	}
 	s := &shardLog{
 		chain: chain, dir: filepath.Join(o.Dir, chain.String()), cfg: o.Config,
-		catalog: o.Catalog, bucket: b, address: o.Address, steal: o.Steal,
+		catalog: o.Catalog, bucket: b, classes: o.Classes, address: o.Address, steal: o.Steal,
 		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry,
 	}
 	s.lease = lease{life: o.Config.LeaseTime, now: o.Now}
@@ -144,7 +159,7 @@ func (s *shardLog) recover(ctx context.Context) error {
 	cfg := s.cfg.WAL
 	cfg.Logger, cfg.Now = s.log, s.now
 	cfg.NextStart = func(start *segment.Start) error { s.fillStart(start); return nil }
-	cfg.OnSealed = s.sealedNow
+	cfg.OnSealed, cfg.SnapshotUsable = s.sealedNow, s.snapshots.usable
 	log, err := wal.Open(ctx, s.dir, cfg, nil)
 	if err != nil {
 		return err
@@ -174,7 +189,8 @@ func (s *shardLog) prepare() error {
 		return err
 	}
 	s.index.begin(s.wal)
-	s.carried.restart(s.wal.Carried())
+	consumers, producers := s.wal.Carried()
+	s.carried.restart(consumers, producers, s.wal.Digests()...)
 	return nil
 }
 
@@ -191,6 +207,7 @@ func (s *shardLog) opening(doing string, err error) error {
 func (s *shardLog) serve() {
 	ctx, end := context.WithCancel(context.Background())
 	s.end = end
+	s.boundSpares()
 	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealLoop} {
 		s.running.Go(func() { loop(ctx) })
 	}

@@ -24,6 +24,8 @@ type parcel struct {
 	sealed time.Time
 	fence  bool
 	closed bool // the fence that ends the chain
+	// proceed, if not nil, delays the request that publishes until it is closed.
+	proceed <-chan struct{}
 }
 
 // pack verifies a sealed segment file frame by frame and plans its slot.
@@ -66,10 +68,19 @@ func (s *shardLog) place(ctx context.Context, p parcel) (absorb.Standing, error)
 // send streams the bundle into a create-once write.
 func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.Footer, error) {
 	w := s.bucket.Set.First().NewWriter(ctx, p.key, objstore.UploadOptions{
-		Meta:           p.meta.Map(),
-		OnCreate:       func(id string) error { return s.recordUpload(p.key, id) },
-		OnDone:         s.forgetUpload,
-		BeforeComplete: func(context.Context) error { return s.at(StepSent) },
+		Meta:     p.meta.Map(),
+		OnCreate: func(id string) error { return s.recordUpload(p.key, id) },
+		OnDone:   s.forgetUpload,
+		BeforeComplete: func(ctx context.Context) error {
+			if p.proceed != nil {
+				select {
+				case <-p.proceed:
+				case <-ctx.Done():
+					return context.Cause(ctx)
+				}
+			}
+			return s.at(StepSent)
+		},
 	})
 	footer, err := p.bundle.WriteTo(w, segment.BundleOptions{
 		Object: uuid.New(), Created: s.now().UnixNano(), Writer: s.cfg.WriterVersion,
@@ -120,9 +131,10 @@ func (s *shardLog) fenceParcel(id segment.ID, base segment.Seq, prev segment.UUI
 	now := s.now()
 	start := segment.Start{
 		Chain: s.chain, ID: id, Base: base, Term: s.term, Prev: prev,
-		Created: now.UnixNano(), Consumers: consumers,
+		Created: now.UnixNano(),
 	}
-	_, start.Producers = s.carried.lists()
+	s.carried.fill(&start)
+	start.Consumers = consumers
 	file, err := fenceFile(u, &start)
 	if err != nil {
 		return parcel{}, err

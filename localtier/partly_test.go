@@ -115,7 +115,7 @@ func TestHalfOfAnAppendInLine(t *testing.T) {
 			s := a.shards[0]
 			disk.stall.Store(true)
 			frames := [][]segment.Row{{{Time: 1}, {Time: 2}}, {{Time: 3}}, {{Time: 4}}}
-			first, queued, err := s.enqueue(t.Context(), Producer{}, "s", frames[:2], 200)
+			first, queued, err := s.enqueue(t.Context(), &request{stream: "s"}, frames[:2], 200)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -26,11 +26,11 @@ var errTaken = errors.New("not the producer's next sequence")
 // sequence again, on whatever process has the chain by then, is answered with the first
 // result, under the present term; also while the first is still under way, whose
 // outcome it then waits for; and if that was not to be, the rows are appended now. A
-// number belongs to its rows for ever: of other rows under it, only another count is
-// noticed, and refused.
+// retry has the same stream, payloads, transaction IDs and times. Rows that got the writer's
+// time may be retried with that time or with none.
 //
 // *SequenceError: a sequence before the last one, whose result is forgotten, one with
-// a gap before it, or the last one with another count of rows. A shard remembers the last append of its segment.MaxProducers most
+// a gap before it, or the last one with different rows. A shard remembers the last append of its segment.MaxProducers most
 // recently used producers; a retry is no use. One that it does not know, new or
 // forgotten, may begin anywhere: so may a retry whose producer was forgotten, and its
 // rows are there twice. Producers outlive a restart, and a takeover as far as the chain's
@@ -39,26 +39,13 @@ var errTaken = errors.New("not the producer's next sequence")
 // All rows must fit one frame (else ErrTooLarge), so that a retry after a crash finds
 // all or none. Everything else is as Append says.
 func (w *Writer) AppendAs(ctx context.Context, p Producer, stream string, rows []segment.Row, ack Ack) (Result, error) {
-	if p == (Producer{}) {
-		return w.Append(ctx, stream, rows, ack)
-	}
-	if err := segment.CheckProducer(p.ID); err != nil {
-		return Result{}, fmt.Errorf("producer: %w", err)
-	}
-	s, err := w.route(ctx, stream)
-	if err != nil {
-		return Result{}, err
-	}
-	ctx, done := s.traced(ctx, Traced{Step: TraceAppend, Stream: stream, Rows: len(rows)})
-	res, err := s.appendAs(ctx, p, stream, rows, ack)
-	done(err)
-	return res, err
+	return w.AppendWith(ctx, stream, rows, AppendOptions{Producer: p, Ack: ack, ExactTimes: isSalvage(p)})
 }
 
 // appendAs appends unless the sequence was taken: then it answers for who took it.
 // Each round waits for another attempt's outcome, or is the last.
-func (s *shardLog) appendAs(ctx context.Context, p Producer, stream string, rows []segment.Row, ack Ack) (Result, error) {
-	ack, err := s.ackMode(ack)
+func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
+	ack, err := s.ackMode(q.Ack)
 	if err != nil {
 		return Result{}, err
 	}
@@ -67,10 +54,12 @@ func (s *shardLog) appendAs(ctx context.Context, p Producer, stream string, rows
 			return Result{}, err
 		}
 		var res Result
-		if s.nextOf(p) {
-			res, err = s.appendNext(ctx, p, stream, rows, ack)
+		if s.nextOf(q.Producer) {
+			if res, err = s.appendNext(ctx, q, ack); err != nil {
+				q.unstamp()
+			}
 		} else {
-			res, err = s.appendAgain(ctx, p, len(rows), ack)
+			res, err = s.appendAgain(ctx, q, ack)
 		}
 		if !errors.Is(err, errTaken) {
 			return res, err
@@ -86,8 +75,8 @@ func (s *shardLog) nextOf(p Producer) bool {
 }
 
 // appendNext is the append; errTaken if another attempt was faster.
-func (s *shardLog) appendNext(ctx context.Context, p Producer, stream string, rows []segment.Row, ack Ack) (Result, error) {
-	frames, size, err := s.admit(nil, stream, rows)
+func (s *shardLog) appendNext(ctx context.Context, q *request, ack Ack) (Result, error) {
+	frames, size, err := s.admit(nil, q)
 	if err != nil {
 		return Result{}, err
 	}
@@ -96,16 +85,17 @@ func (s *shardLog) appendNext(ctx context.Context, p Producer, stream string, ro
 		return Result{}, fmt.Errorf("%w: one append of an idempotent producer has to fit a frame of %d bytes: append fewer rows at once",
 			ErrTooLarge, segment.MaxFrameBytes)
 	}
-	first, queued, err := s.enqueue(ctx, p, stream, frames, size)
+	first, queued, err := s.enqueue(ctx, q, frames, size)
 	if err != nil {
 		return Result{}, err
 	}
-	return s.answer(ctx, queued.last, ack, first, len(rows))
+	return s.answer(ctx, queued.last, ack, first, len(q.rows))
 }
 
 // appendAgain answers a sequence that is not the next one, once what the answer rests
 // on is durable. errTaken: it turned out not to be, or is not taken; look again.
-func (s *shardLog) appendAgain(ctx context.Context, p Producer, rows int, ack Ack) (Result, error) {
+func (s *shardLog) appendAgain(ctx context.Context, q *request, ack Ack) (Result, error) {
+	p := q.Producer
 	last, known, pending := s.carried.producer(p.ID)
 	if !known {
 		return Result{}, errTaken
@@ -125,7 +115,11 @@ func (s *shardLog) appendAgain(ctx context.Context, p Producer, rows int, ack Ac
 		return Result{}, errTaken
 	case p.Sequence != last.Sequence:
 		return Result{}, &SequenceError{Chain: s.chain, Producer: p.ID, Sequence: p.Sequence, Expect: last.Sequence + 1}
-	case segment.Seq(rows) != last.Last-last.First+1:
+	}
+	switch same, err := s.isRetry(ctx, q, last); {
+	case err != nil:
+		return Result{}, err
+	case !same:
 		// Other rows: their answer would acknowledge what was never written.
 		return Result{}, &SequenceError{Chain: s.chain, Producer: p.ID, Sequence: p.Sequence, Expect: last.Sequence + 1, Others: true}
 	}
@@ -139,6 +133,21 @@ func (s *shardLog) appendAgain(ctx context.Context, p Producer, rows int, ack Ac
 		s.onRetry(p.ID, int(last.Last-last.First)+1) //nolint:gosec // the rows of one frame
 	}
 	return s.result(last.First, last.Last), nil
+}
+
+// isRetry reports whether q has the rows of a durable append. It returns errTaken if the
+// producer has appended again meanwhile.
+func (s *shardLog) isRetry(ctx context.Context, q *request, last segment.Producer) (bool, error) {
+	if sameCount := segment.Seq(len(q.rows)) == last.Last-last.First+1; !sameCount || q.Keyed {
+		return sameCount, nil
+	}
+	switch d, found, current := s.carried.digest(last); {
+	case !current:
+		return false, errTaken
+	case found:
+		return q.matches(d), nil
+	}
+	return s.matchesStored(ctx, q, last)
 }
 
 // segmentOf is a segment whose absorb has the producer's rows in the shared tier: theirs,

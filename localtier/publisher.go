@@ -18,6 +18,9 @@ import (
 // look again and go on at once.
 var errAgain = errors.New("the position moved")
 
+// errProbe means that the bucket is still down, so no slot was built.
+var errProbe = errors.New("the bucket is still unreachable")
+
 // placed remembers the slot that stands while its absorb is being tried again, so
 // that a catalog outage does not upload it anew each time.
 type placed struct {
@@ -26,10 +29,12 @@ type placed struct {
 	standing absorb.Standing
 }
 
-// publishLoop publishes sealed segments strictly in order: slot n+1 is not sent
+// publishLoop publishes sealed segments strictly in order: slot n+1 is not completed
 // before slot n is absorbed. Failures are tried again with back-off; segments queue
 // locally meanwhile, and backpressure bounds them.
 func (s *shardLog) publishLoop(ctx context.Context) {
+	defer s.cancelEarly()
+	var logged time.Time
 	doubt := true // the chain row is to be read again before anything is sent
 	for tries := 0; ; {
 		seg, ok := s.nextSealed(ctx)
@@ -40,9 +45,10 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 		err := s.publish(tctx, seg, doubt)
 		done(err)
 		doubt = doubtful(err)
+		s.failing = err != nil && !errors.Is(err, errProbe)
 		switch {
 		case err == nil:
-			tries = 0
+			tries, logged = 0, time.Time{}
 			continue
 		case ctx.Err() != nil || errors.Is(err, errCut):
 			return
@@ -50,14 +56,32 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 			s.stopAndTell(ctx, err)
 			return
 		case errors.Is(err, errAgain):
+			s.cancelEarly()
 			continue
 		}
-		s.note(fmt.Sprintf("publish segment %d", seg.ID), err)
-		if !pause(ctx, backoff(s.cfg, tries, err)) {
+		// Retries can be a second apart on every shard, so not all of them are logged.
+		if doing := fmt.Sprintf("publish segment %d", seg.ID); time.Since(logged) >= s.cfg.MaxBackoff {
+			s.note(doing, err)
+			logged = time.Now()
+		} else {
+			s.record(doing, err)
+		}
+		s.cancelEarly()
+		if !pause(ctx, s.retryDelay(seg, tries, err)) {
 			return
 		}
 		tries++
 	}
+}
+
+// retryDelay is the pause after a failed publish. During an outage it stays short, so that
+// the end is noticed soon, unless each attempt has to build a large slot.
+func (s *shardLog) retryDelay(seg wal.SealedSegment, tries int, err error) time.Duration {
+	cfg := s.cfg
+	if errors.Is(err, errProbe) || errors.Is(err, catalog.ErrUnavailable) || s.silent && seg.Bytes <= smallSlot {
+		cfg.MaxBackoff = cfg.outageBackoff
+	}
+	return backoff(cfg, tries, err)
 }
 
 // doubtful says that the chain row may not be what we last saw. A plain
@@ -160,7 +184,7 @@ func (s *shardLog) standing(ctx context.Context, seg wal.SealedSegment, at segme
 		return absorb.Standing{}, err
 	}
 	tctx, done := s.traced(ctx, Traced{Step: TracePlace, Segment: seg.ID, Position: at})
-	standing, err := s.build(tctx, seg, at)
+	standing, err := s.upload(tctx, seg, at)
 	done(err)
 	s.silent = errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, objstore.ErrAmbiguous)
 	if err == nil {
@@ -187,18 +211,14 @@ func (s *shardLog) answers(ctx context.Context, at segment.ID) error {
 	}
 	_, err := s.bucket.Set.First().Head(ctx, segment.SlotKey(s.chain, at))
 	if errors.Is(err, objstore.ErrUnavailable) {
-		return fmt.Errorf("the bucket does not answer yet: %w", err)
+		return fmt.Errorf("%w: %w", errProbe, err)
 	}
 	return nil //nolint:nilerr // see above
 }
 
 // build bundles the sealed file and places it. Nothing is sent below absorbed_end:
 // at is the row's.
-func (s *shardLog) build(ctx context.Context, seg wal.SealedSegment, at segment.ID) (_ absorb.Standing, err error) {
-	if err := s.turn(ctx); err != nil {
-		return absorb.Standing{}, err
-	}
-	defer s.turnOver()
+func (s *shardLog) build(ctx context.Context, seg wal.SealedSegment, at segment.ID, proceed <-chan struct{}) (_ absorb.Standing, err error) {
 	f, err := s.wal.OpenSegment(seg.ID)
 	if errors.Is(err, wal.ErrNotFound) {
 		return absorb.Standing{}, s.halted("publish", err)
@@ -217,21 +237,9 @@ func (s *shardLog) build(ctx context.Context, seg wal.SealedSegment, at segment.
 	if err := s.at(StepBuilt); err != nil {
 		return absorb.Standing{}, err
 	}
+	p.proceed = proceed
 	return s.place(ctx, p)
 }
-
-// turn waits until fewer than Config.Publishing shards build and send: each holds a
-// raw chunk and the parts of an upload in memory.
-func (s *shardLog) turn(ctx context.Context) error {
-	select {
-	case s.turns <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-func (s *shardLog) turnOver() { <-s.turns }
 
 // unreadable tells damage of a sealed file, which halts, from a read that failed.
 func (s *shardLog) unreadable(ctx context.Context, seg wal.SealedSegment, err error) error {

@@ -140,6 +140,12 @@ func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segm
 	if err := s.wal.StartSegment(ctx, s.startAfter(st)); err != nil {
 		return fmt.Errorf("begin a segment of term %d: %w", s.term, err)
 	}
+	if st.Start.ProducersFrom != 0 {
+		// Publish this snapshot, because renewSnapshot watches only the newest segment.
+		if _, err := s.wal.SealEmpty(ctx); err != nil {
+			return fmt.Errorf("seal the producer table: %w", err)
+		}
+	}
 	return nil
 }
 
@@ -157,7 +163,7 @@ func (s *shardLog) startAfter(st wal.State) segment.Start {
 // itself.
 func (s *shardLog) fillStart(start *segment.Start) {
 	start.Term = s.term
-	start.Consumers, start.Producers = s.carried.lists()
+	s.carried.fill(start)
 }
 
 // checkpointThrough brings CHECKPOINT up to what the chain row says is absorbed: a

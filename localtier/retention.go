@@ -219,6 +219,7 @@ func (s *shardLog) reclaimLocal(ctx context.Context, row catalog.ChainRow) (int,
 	gone, err := s.wal.Reclaim(ctx, r)
 	if n := len(gone); n > 0 {
 		s.index.forget(gone[n-1])
+		s.boundSpares()
 	}
 	if errors.Is(err, wal.ErrClosed) {
 		err = nil

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/google/uuid"
+
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -26,6 +28,14 @@ type salvageProgress struct {
 	Verdict segment.UUID `json:"verdict"`
 	Frames  uint64       `json:"frames"` // acknowledged, from the first on
 	Done    bool         `json:"done"`
+}
+
+const salvagePrefix = "salvage/"
+
+// isSalvage reports whether Salvage made the producer. Its rows all have their times.
+func isSalvage(p Producer) bool {
+	id, ok := strings.CutPrefix(p.ID, salvagePrefix)
+	return ok && uuid.Validate(id) == nil
 }
 
 // Salvager appends one frame's rows; Writer.AppendAs is one, or a client of it. A
@@ -120,7 +130,7 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver) (err error) {
 	if sc.UUID() != l.UUID {
 		return &segment.CorruptionError{File: path, Segment: l.ID, UUID: sc.UUID(), Reason: fmt.Sprintf("the verdict is about segment %s", l.UUID)}
 	}
-	j.producer, j.next = "salvage/"+l.UUID.String(), make(map[segment.Shard]uint64)
+	j.producer, j.next = salvagePrefix+l.UUID.String(), make(map[segment.Shard]uint64)
 	for {
 		frame, err := sc.Next()
 		if errors.Is(err, io.EOF) {
@@ -165,8 +175,9 @@ func (j *salvageJob) batch(ctx context.Context, b segment.Batch, base segment.Se
 	err := j.send(ctx, Producer{ID: j.producer, Sequence: sequence}, b.Stream, b.Rows)
 	var seq *SequenceError
 	switch {
-	case errors.As(err, &seq) && seq.Taken():
-		// A run before this one got it in, and was cut before it could say so.
+	case errors.As(err, &seq) && seq.Taken() && sequence+1 != seq.Expect:
+		// A run before this one got it in, and was cut before it could say so. The producer's
+		// last sequence is refused only if its rows differ, which is an error.
 	case err != nil:
 		return err
 	default:

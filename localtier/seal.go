@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -12,7 +14,16 @@ import (
 // The log seals by size and age. Two more reasons are known here only: a shared
 // acknowledgement that waits, and a segment with very many streams.
 
-// wantSeal asks for segment id to be sealed within the shared window.
+// newSealBudget paces the early seals of a writer. Each shard holds at most one
+// reservation and they are served in order, so active shards get equal shares. A small
+// burst lets a few idle shards seal together. The refill is lower by one burst per five
+// seconds, so that the burst does not take the average above the limit.
+func newSealBudget(perSecond int) *rate.Limiter {
+	burst := max(1, perSecond/8)
+	return rate.NewLimiter(rate.Limit(float64(perSecond)-float64(burst)/5), burst)
+}
+
+// wantSeal requests an early seal of segment id.
 func (s *shardLog) wantSeal(id segment.ID) {
 	s.sealMu.Lock()
 	defer s.sealMu.Unlock()
@@ -22,16 +33,8 @@ func (s *shardLog) wantSeal(id segment.ID) {
 	s.sealWanted = id
 	select {
 	case s.sealSoon <- struct{}{}:
-		s.sealBy = time.Now().Add(s.cfg.SharedWindow)
 	default: // the loop is about to look anyway
 	}
-}
-
-// sealsBy is when who asked first is to be served.
-func (s *shardLog) sealsBy() time.Time {
-	s.sealMu.Lock()
-	defer s.sealMu.Unlock()
-	return s.sealBy
 }
 
 // wantSealNow asks for the open segment to be sealed at once.
@@ -42,48 +45,69 @@ func (s *shardLog) wantSealNow() {
 	}
 }
 
+// sealLoop seals early for shared acknowledgements once three conditions hold: the shard
+// has no slot queued, its last early seal is a shared window ago, and the writer's budget
+// allows it. Until then rows accumulate in the open segment.
 func (s *shardLog) sealLoop(ctx context.Context) {
+	var notBefore time.Time
+	reserved := false
 	for {
+		var due <-chan time.Time
+		wanted, queueChanged := s.sealState()
+		switch wait := time.Until(notBefore); {
+		case !wanted || queueChanged != nil:
+			// A reservation is not saved for later: that would allow unbounded bursts.
+			reserved = reserved && wait > 0
+			if reserved {
+				due = time.After(wait)
+			}
+		case wait > 0:
+			due = time.After(wait)
+		case !reserved:
+			now := time.Now()
+			notBefore, reserved = now.Add(s.limits.seals.ReserveN(now, 1).DelayFrom(now)), true
+			continue
+		default:
+			notBefore, reserved = time.Now().Add(s.cfg.SharedWindow), false
+			if !s.seal(ctx) {
+				notBefore = notBefore.Add(stallPause)
+				due = time.After(time.Until(notBefore))
+			}
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.sealAtOnce:
 			s.seal(ctx)
 		case <-s.sealSoon:
-			if !s.sealWindow(ctx, s.sealsBy()) {
-				return
-			}
-			s.sealMu.Lock()
-			id := s.sealWanted
-			s.sealMu.Unlock()
-			// Sealed by size or age meanwhile: the rows wait for nothing.
-			if st := s.wal.State(); st.Open && st.Segment <= id {
-				s.seal(ctx)
-			}
+		case <-queueChanged:
+		case <-due:
 		}
 	}
 }
 
-// sealWindow waits for company, and seals at once what cannot wait: asked for after the
-// window it would be another segment.
-func (s *shardLog) sealWindow(ctx context.Context, end time.Time) bool {
-	t := time.NewTimer(time.Until(end))
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return false
-		case <-s.sealAtOnce:
-			s.seal(ctx)
-		case <-t.C:
-			return true
-		}
+// sealState reports whether a shared acknowledgement waits for the open segment. If it
+// does and a slot is queued, queueChanged is closed when the queue may have changed.
+func (s *shardLog) sealState() (wanted bool, queueChanged <-chan struct{}) {
+	s.sealMu.Lock()
+	id := s.sealWanted
+	s.sealMu.Unlock()
+	if st := s.wal.State(); !st.Open || st.Segment > id || s.wal.Err() != nil {
+		return false, nil
 	}
+	p := &s.progress
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.sealed) > 0 {
+		return true, p.changed
+	}
+	return true, nil
 }
 
-func (s *shardLog) seal(ctx context.Context) {
+func (s *shardLog) seal(ctx context.Context) (ok bool) {
 	_, err := s.wal.Seal(ctx)
 	if err != nil && ctx.Err() == nil && !errors.Is(err, wal.ErrClosed) {
 		s.note("seal a segment", err)
 	}
+	return err == nil
 }

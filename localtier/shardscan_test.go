@@ -39,7 +39,7 @@ func TestReadShard(t *testing.T) {
 	w.mustAppend(a, "x", AckLocal, "a", "b")
 	w.mustAppend(a, "y", AckLocal, "c")
 	// A system record, as nothing writes yet.
-	_, queued, err := s.enqueue(t.Context(), Producer{}, segment.AuditStream(0), [][]segment.Row{{{Payload: []byte("audit")}}}, 100)
+	_, queued, err := s.enqueue(t.Context(), &request{stream: segment.AuditStream(0)}, [][]segment.Row{{{Payload: []byte("audit")}}}, 100)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -67,6 +67,7 @@ func (s *shardLog) begin(row catalog.ChainRow, absorbed segment.ID, local []wal.
 	p := &s.progress
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	s.snapshots.raise(row.Condemned)
 	early := p.sealed // sealed by age since the log was opened; maybe not in local
 	p.row, p.absorbed, p.sealed = row, absorbed, nil
 	p.sealedBytes.Store(0)
@@ -122,13 +123,17 @@ func (s *shardLog) stoppedBy() error {
 
 // note remembers a failure that will be tried again.
 func (s *shardLog) note(doing string, err error) {
-	err = fmt.Errorf("%s: %w", doing, err)
+	s.record(doing, err)
+	s.log.Warn("shard will try again", "chain", s.chain.String(), "error", fmt.Errorf("%s: %w", doing, err))
+}
+
+// record is note without the log line.
+func (s *shardLog) record(doing string, err error) {
 	p := &s.progress
 	p.mu.Lock()
-	p.lastErr, p.lastErrAt, p.lastDoing = err, s.now(), doing
+	defer p.mu.Unlock()
+	p.lastErr, p.lastErrAt, p.lastDoing = fmt.Errorf("%s: %w", doing, err), s.now(), doing
 	p.broadcast()
-	p.mu.Unlock()
-	s.log.Warn("shard will try again", "chain", s.chain.String(), "error", err)
 }
 
 // mended takes the last failure back if it was of this.
@@ -168,6 +173,7 @@ func (s *shardLog) chainMoved(row catalog.ChainRow) {
 		row.WatermarkSeq, row.WatermarkSegment = p.row.WatermarkSeq, p.row.WatermarkSegment
 	}
 	p.row = row
+	s.snapshots.raise(row.Condemned)
 	p.broadcast()
 }
 

@@ -25,7 +25,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	segment.KeepCoders(64) // one per shard of the tests in virtual time
+	goleak.VerifyTestMain(m)
+}
 
 // world is a bucket, a catalog and the directories of some writers.
 type world struct {
@@ -100,7 +103,7 @@ func (w *world) options(dir string) Options {
 		Topology: w.topo, Address: dir + ":8420",
 		Config: Config{
 			Backoff: time.Millisecond, MaxBackoff: 4 * time.Millisecond, SharedWindow: time.Millisecond,
-			LeaseTime: time.Hour, MinFreeDisk: -1, Housekeeping: time.Hour,
+			PublishRate: 1 << 20, LeaseTime: time.Hour, MinFreeDisk: -1, Housekeeping: time.Hour,
 		},
 		Logger: slog.New(slog.NewTextHandler(testWriter{w.t}, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}

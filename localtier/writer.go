@@ -86,11 +86,11 @@ func (w *Writer) serve() {
 // openAll recovers every shard's directory; all fit, or none is left open.
 func openAll(ctx context.Context, o Options, b absorb.Bucket) ([]*shardLog, error) {
 	opened := make([]*shardLog, len(o.Shards))
-	turns := sharedTurns{make(chan struct{}, o.Config.Publishing), make(chan struct{}, o.Config.Hydrating)}
+	limits := newLimits(o.Config)
 	var g errgroup.Group
 	for i, shard := range o.Shards {
 		g.Go(func() (err error) {
-			opened[i], err = openShard(ctx, o, b, shard, turns)
+			opened[i], err = openShard(ctx, o, b, shard, limits)
 			return err
 		})
 	}
@@ -169,14 +169,7 @@ func (w *Writer) notOwner(ctx context.Context, stream string, shard segment.Shar
 // *BackpressureError, ErrInvalid, ErrClosed. Anything else (a fence, a lost lease,
 // a poisoned log, the end of ctx) leaves it unknown whether the rows will be there.
 func (w *Writer) Append(ctx context.Context, stream string, rows []segment.Row, ack Ack) (Result, error) {
-	s, err := w.route(ctx, stream)
-	if err != nil {
-		return Result{}, err
-	}
-	ctx, done := s.traced(ctx, Traced{Step: TraceAppend, Stream: stream, Rows: len(rows)})
-	res, err := s.append(ctx, stream, rows, ack)
-	done(err)
-	return res, err
+	return w.AppendWith(ctx, stream, rows, AppendOptions{Ack: ack})
 }
 
 // Flush seals what is open and waits until every shard's rows are absorbed.

@@ -13,7 +13,7 @@ func crcUpdate(crc uint32, p []byte) uint32 { return crc32.Update(crc, castagnol
 
 // kindCRCs are the CRCs of each kind and the pad of three zeros behind it. A constant
 // table; nothing writes to it.
-var kindCRCs = func() (t [KindConsumerRemove + 1]uint32) {
+var kindCRCs = func() (t [KindDigest + 1]uint32) {
 	for k := range t {
 		t[k] = crcUpdate(0, []byte{byte(k), 0, 0, 0})
 	}

@@ -17,9 +17,10 @@ const (
 	KindAck            Kind = 0x05
 	KindSeal           Kind = 0x06
 	KindConsumerRemove Kind = 0x07
+	KindDigest         Kind = 0x08
 )
 
-func (k Kind) known() bool { return k == KindBatch || (k >= KindStart && k <= KindConsumerRemove) }
+func (k Kind) known() bool { return k == KindBatch || (k >= KindStart && k <= KindDigest) }
 
 func (k Kind) String() string {
 	switch k {
@@ -35,6 +36,8 @@ func (k Kind) String() string {
 		return "seal"
 	case KindConsumerRemove:
 		return "consumer-remove"
+	case KindDigest:
+		return "digest"
 	}
 	return fmt.Sprintf("kind(%#02x)", uint8(k))
 }

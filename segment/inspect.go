@@ -129,7 +129,17 @@ func frameDetail(f Frame) string {
 		if err != nil {
 			return problem(err)
 		}
-		return fmt.Sprintf("chain %s, segment %d, term %d, base seq %d", st.Chain, st.ID, st.Term, st.Base)
+		s := fmt.Sprintf("chain %s, segment %d, term %d, base seq %d", st.Chain, st.ID, st.Term, st.Base)
+		if st.ProducersFrom != 0 {
+			s += fmt.Sprintf(", producer table in segment %d", st.ProducersFrom)
+		}
+		return s
+	case KindDigest:
+		d, err := DecodeDigest(f.Payload)
+		if err != nil {
+			return problem(err)
+		}
+		return fmt.Sprintf("%016x, of the append at seq %d", d.Sum, d.First)
 	case KindSeal:
 		seal, err := DecodeSeal(f.Payload)
 		if err != nil {

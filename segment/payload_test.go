@@ -133,7 +133,7 @@ func TestStartRefusals(t *testing.T) {
 		}
 	}
 	v := bytes.Clone(p)
-	v[0] = 2
+	v[0] = 3
 	if _, err := DecodeStart(v); !errors.Is(err, ErrVersion) || !errors.Is(err, ErrCorrupt) {
 		t.Errorf("version: %v", err)
 	}

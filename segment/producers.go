@@ -9,6 +9,9 @@ import "container/list"
 type Producers struct {
 	byID map[string]*list.Element // of *Producer
 	used list.List                // least recently used first
+
+	digests map[Seq]RowsDigest // by the append's first row
+	idBytes int
 }
 
 // NewProducers takes over what a SegmentStart or index.json carries, least
@@ -28,6 +31,38 @@ func (s *Producers) Get(id string) (Producer, bool) {
 		return Producer{}, false
 	}
 	return *e.Value.(*Producer), true
+}
+
+// AddDigests records digests of appends. Each is dropped with its producer's entry.
+func (s *Producers) AddDigests(digests ...RowsDigest) {
+	for _, d := range digests {
+		if s.digests == nil {
+			s.digests = make(map[Seq]RowsDigest, len(digests))
+		}
+		s.digests[d.First] = d
+	}
+}
+
+// Digest returns the digest of p's append, if one is recorded.
+func (s *Producers) Digest(p Producer) (RowsDigest, bool) {
+	d, ok := s.digests[p.First]
+	return d, ok
+}
+
+// Digests returns the recorded digests in the order of List.
+func (s *Producers) Digests() (out []RowsDigest) {
+	for e := s.used.Front(); e != nil && len(out) < len(s.digests); e = e.Next() {
+		if d, ok := s.Digest(*e.Value.(*Producer)); ok {
+			out = append(out, d)
+		}
+	}
+	return out
+}
+
+// Size estimates the bytes that the table takes in a SegmentStart.
+func (s *Producers) Size() int {
+	const numberBytes, digestBytes = 12, 20
+	return s.idBytes + s.Len()*numberBytes + len(s.digests)*digestBytes
 }
 
 // Len is how many are remembered.
@@ -50,6 +85,9 @@ func (s *Producers) List() []Producer {
 // recently used one. Beyond MaxProducers the least recently used is forgotten.
 func ApplyProducer(s *Producers, p Producer) {
 	if e, ok := s.byID[p.ID]; ok {
+		if old := e.Value.(*Producer).First; old != p.First {
+			delete(s.digests, old)
+		}
 		*e.Value.(*Producer) = p
 		s.used.MoveToBack(e)
 		return
@@ -57,10 +95,13 @@ func ApplyProducer(s *Producers, p Producer) {
 	if s.byID == nil {
 		s.byID = make(map[string]*list.Element)
 	}
+	s.idBytes += len(p.ID)
 	s.byID[p.ID] = s.used.PushBack(&p)
 	if s.used.Len() > MaxProducers {
 		oldest := s.used.Front()
 		delete(s.byID, oldest.Value.(*Producer).ID)
+		delete(s.digests, oldest.Value.(*Producer).First)
+		s.idBytes -= len(oldest.Value.(*Producer).ID)
 		s.used.Remove(oldest)
 	}
 }

@@ -197,6 +197,9 @@ func (s *Scanner) accept(f *Frame) error {
 		}
 		s.next = h.last() + 1
 		f.rows = rowsAt{h.first, uint32(h.rows), uint32(r.off)}
+	case KindDigest:
+		_, err := DecodeDigest(f.Payload)
+		return err
 	case KindSeal:
 		return s.acceptSeal(f.Payload)
 	default:

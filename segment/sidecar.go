@@ -101,17 +101,18 @@ func DecodeReclaim(b []byte) (Reclaim, error) {
 // without reading its log. It is a cache, believed only if it matches the newest
 // segment exactly; its length is also a witness in recovery (JudgeTail).
 type Index struct {
-	Version   int        `json:"version"`
-	NextSeq   Seq        `json:"next_seq"`
-	Segment   ID         `json:"segment"`
-	UUID      UUID       `json:"uuid"`
-	Term      Term       `json:"term"`
-	Bytes     int64      `json:"bytes"`
-	Frames    uint32     `json:"frames"`
-	Digest    string     `json:"prefix_digest"` // XxHash64 of those bytes, 16 hex; "" if not known
-	Sealed    bool       `json:"sealed"`
-	Consumers []Consumer `json:"consumers"`
-	Producers []Producer `json:"producers"` // least recently used first
+	Version   int          `json:"version"`
+	NextSeq   Seq          `json:"next_seq"`
+	Segment   ID           `json:"segment"`
+	UUID      UUID         `json:"uuid"`
+	Term      Term         `json:"term"`
+	Bytes     int64        `json:"bytes"`
+	Frames    uint32       `json:"frames"`
+	Digest    string       `json:"prefix_digest"` // XxHash64 of those bytes, 16 hex; "" if not known
+	Sealed    bool         `json:"sealed"`
+	Consumers []Consumer   `json:"consumers"`
+	Producers []Producer   `json:"producers"` // least recently used first
+	Digests   []RowsDigest `json:"digests,omitempty"`
 }
 
 const indexVersion = 1

@@ -17,7 +17,11 @@ type Start struct {
 	Prev      UUID  // the segment before it; zero for the first
 	Created   int64 // Unix nanoseconds
 	Consumers []Consumer
-	Producers []Producer // least recently used first
+	Producers []Producer   // least recently used first
+	Digests   []RowsDigest // of the producers' last appends, where known
+	// ProducersFrom, if not 0, is the last segment whose Start has the producer table.
+	// This one omits it: the table is that one plus the appends since.
+	ProducersFrom ID
 }
 
 // Seal is the last frame of a sealed segment.
@@ -28,11 +32,12 @@ type Seal struct {
 }
 
 const (
-	startVersion     = 1
-	sealVersion      = 1
-	sealBytes        = 24
-	minConsumerBytes = 3 // name length, one byte of it, cursor
-	minProducerBytes = 5
+	startVersion      = 1
+	startVersionTable = 2 // adds ProducersFrom and Digests; written only if one is set
+	sealVersion       = 1
+	sealBytes         = 24
+	minConsumerBytes  = 3 // name length, one byte of it, cursor
+	minProducerBytes  = 5
 )
 
 // AppendStart appends a SegmentStart frame's payload. Consumers are written by
@@ -48,7 +53,10 @@ func AppendStart(dst []byte, s *Start) ([]byte, error) {
 	if err := checkProducers(s.Producers); err != nil {
 		return dst, err
 	}
-	dst = append(dst, startVersion, 0, 0, 0)
+	if err := s.checkTable(); err != nil {
+		return dst, err
+	}
+	dst = append(dst, s.version(), 0, 0, 0)
 	dst = le.AppendUint32(dst, uint32(s.Chain.Epoch))
 	dst = le.AppendUint32(dst, uint32(s.Chain.Shard))
 	dst = le.AppendUint64(dst, uint64(s.ID))
@@ -64,13 +72,54 @@ func AppendStart(dst []byte, s *Start) ([]byte, error) {
 		dst = binary.AppendUvarint(dst, uint64(p.First))
 		dst = binary.AppendUvarint(dst, uint64(p.Last-p.First))
 	}
+	if s.version() == startVersionTable {
+		dst = binary.AppendUvarint(dst, uint64(s.ProducersFrom))
+		dst = binary.AppendUvarint(dst, uint64(len(s.Digests)))
+		for _, d := range s.Digests {
+			dst = AppendDigest(dst, d)
+		}
+	}
 	return dst, nil
+}
+
+func (s *Start) version() byte {
+	if s.ProducersFrom != 0 || len(s.Digests) > 0 {
+		return startVersionTable
+	}
+	return startVersion
+}
+
+func (s *Start) checkTable() error {
+	if s.ProducersFrom >= s.ID || s.ProducersFrom != 0 && len(s.Producers) > 0 || len(s.Digests) > len(s.Producers) {
+		return invalid("segment %d has %d producers and %d digests, and refers to the table of segment %d",
+			s.ID, len(s.Producers), len(s.Digests), s.ProducersFrom)
+	}
+	return nil
+}
+
+// readTable reads the fields that version 2 adds.
+func (s *Start) readTable(r *reader) {
+	s.ProducersFrom = ID(r.uvarint())
+	for n := r.count(minDigestBytes, "digests"); n > 0 && r.err == nil; n-- {
+		s.Digests = append(s.Digests, readDigest(r))
+	}
+	switch err := s.checkTable(); {
+	case r.err != nil:
+	case err != nil:
+		r.fail("%v", err)
+	case s.version() != startVersionTable:
+		r.fail("version 2 with only the fields of version 1")
+	}
 }
 
 // DecodeStart reads a SegmentStart frame's payload.
 func DecodeStart(p []byte) (Start, error) {
 	r := newReader(p, "segment start")
-	readVersion(&r, startVersion)
+	version := byte(startVersion)
+	if len(p) > 0 && p[0] >= startVersionTable {
+		version = startVersionTable
+	}
+	readVersion(&r, version)
 	s := Start{
 		Chain:   Chain{Epoch(r.u32()), Shard(r.u32())},
 		ID:      ID(r.u64()),
@@ -84,6 +133,9 @@ func DecodeStart(p []byte) (Start, error) {
 	}
 	s.Consumers = readConsumers(&r)
 	s.Producers = readProducers(&r)
+	if version == startVersionTable {
+		s.readTable(&r)
+	}
 	return s, r.done()
 }
 

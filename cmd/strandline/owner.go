@@ -42,10 +42,11 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	f.DurationVar(&o.writer.WAL.BatchWindow, "batch-window", 0, "time to wait for more appends before each fsync, 0 to 10s")
 	o.writer.WAL.Preallocate, o.writer.WAL.SpareFiles = wal.PreallocateAuto, wal.DefaultSpareFiles
 	f.StringVar((*string)(&o.writer.WAL.Preallocate), "preallocate", string(wal.PreallocateAuto), "auto preallocates and reuses segment files; use off on copy-on-write file systems (btrfs, zfs)")
-	f.IntVar(&o.writer.WAL.SpareFiles, "spare-files", wal.DefaultSpareFiles, "old segment files kept for reuse per shard, 1 to 64")
+	f.IntVar(&o.writer.WAL.SpareFiles, "spare-files", wal.DefaultSpareFiles, "old segment files kept for reuse by each of the two most recently busy shards, 1 to 64")
 	f.BoolVar(&o.writer.WAL.FullFsync, "full-fsync", false, "on macOS, flush the drive's cache on every fsync")
 	f.DurationVar(&o.writer.Housekeeping, "housekeeping", localtier.DefaultHousekeeping, "interval between cleanups of local segments that are already uploaded, 1s to 1h")
-	f.DurationVar(&o.writer.SharedWindow, "shared-window", localtier.DefaultSharedWindow, "time to batch appends with ack=shared before uploading them")
+	f.DurationVar(&o.writer.SharedWindow, "shared-window", localtier.DefaultSharedWindow, "minimum interval between a shard's uploads for ack=shared; an idle shard uploads at once")
+	f.IntVar(&o.writer.PublishRate, "publish-rate", localtier.DefaultPublishRate, "maximum uploads per second for ack=shared, over all shards of this writer")
 	f.DurationVar(&o.writer.LeaseTime, "lease-time", localtier.DefaultLeaseTime, "shard lease duration, which is how long appends continue while the catalog is unreachable, 1s to 1h")
 	f.Var((*sizeFlag)(&o.writer.MinFreeDisk), "min-free-disk", "reject appends when free disk space is below this size")
 	o.consumerHold, o.quarantineMax = localtier.DefaultConsumerHold, localtier.DefaultQuarantineMax
@@ -77,6 +78,7 @@ func (o *ownerFlags) validate() error {
 		{"preallocate", o.writer.WAL.Preallocate == ""},
 		{"housekeeping", o.writer.Housekeeping == 0},
 		{"shared-window", o.writer.SharedWindow == 0},
+		{"publish-rate", o.writer.PublishRate == 0},
 		{"lease-time", o.writer.LeaseTime == 0},
 		{"consumer-hold-max", o.consumerHold == 0},
 		{"quarantine-max", o.quarantineMax == 0},

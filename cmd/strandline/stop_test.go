@@ -71,7 +71,7 @@ func TestStopInOrder(t *testing.T) {
 	tier := shared(t)
 	w := startProcess(t, binary, with([]string{"writer", "--dir", t.TempDir(), "--http", "127.0.0.1:0", "--drain-delay", "3s", "--segment-age", "1h", "--shared-window", "10s"}, tier...)...)
 	wantReady(t, w.url, http.StatusOK, "ready")
-	cli(t, "one\n", "append", "s", "--server", w.url).want(t, exitOK)
+	cli(t, "one\n", "append", "s", "--ack", "shared", "--server", w.url).want(t, exitOK)
 	waits := make(chan result, 1) // for an early seal, which comes only with the stop
 	go func() { waits <- cli(t, "two\n", "append", "s", "--ack", "shared", "--server", w.url) }()
 	if err := w.cmd.Process.Signal(syscall.SIGTERM); err != nil {

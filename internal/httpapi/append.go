@@ -1,11 +1,11 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
-	"time"
 
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -92,20 +92,21 @@ func (s *server) appended(r *http.Request) (res localtier.Result, n int, err err
 	if err != nil {
 		return res, 0, err
 	}
-	if a.key != "" {
-		a.producer = producerOfKey(a.stream, a.key, rows)
+	res, err = s.appendRows(r.Context(), a, rows)
+	return res, len(rows), err
+}
+
+// appendRows leaves missing times to the writer, which needs to see them to verify a retry.
+func (s *server) appendRows(ctx context.Context, a appending, rows []segment.Row) (localtier.Result, error) {
+	o := localtier.AppendOptions{Ack: a.ack, Producer: a.producer, Keyed: a.key != "", ExactTimes: true}
+	if o.Keyed {
+		o.Producer = producerOfKey(a.stream, a.key, rows)
 	}
-	now := time.Now().UnixNano()
-	for i := range rows {
-		if rows[i].Time == noTime {
-			rows[i].Time = now
-		}
-	}
-	res, err = s.Writer.AppendAs(r.Context(), a.producer, a.stream, rows, a.ack)
-	if a.key != "" {
+	res, err := s.Writer.AppendWith(ctx, a.stream, rows, o)
+	if o.Keyed {
 		err = keyReused(err)
 	}
-	return res, len(rows), err
+	return res, err
 }
 
 // producerOf reads ?producer=ID&sequence=N: a retry with the same number is answered

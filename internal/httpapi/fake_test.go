@@ -33,11 +33,11 @@ type writer struct {
 	consumers
 }
 
-func (w *writer) AppendAs(ctx context.Context, p localtier.Producer, stream string, rows []segment.Row, ack localtier.Ack) (localtier.Result, error) {
-	if p != (localtier.Producer{}) {
+func (w *writer) AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error) {
+	if p := o.Producer; p != (localtier.Producer{}) {
 		w.producer = p
 	}
-	return w.append(ctx, stream, rows, ack)
+	return w.append(ctx, stream, rows, o.Ack)
 }
 
 // ReadShard takes the next step of the script, as Read does; all rows are of stream s.

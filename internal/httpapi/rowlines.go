@@ -6,19 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"mime"
 	"strings"
 	"time"
 	"unicode/utf8"
 	"unsafe"
 
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
 // noTime is of rows that say none: they get the time of their append. A row may not say
 // it, for no time that JSON has lies there.
-const noTime = math.MinInt64
+const noTime = localtier.NoTime
 
 // rowBytes is what a row takes beside its payload.
 const rowBytes = int64(unsafe.Sizeof(segment.Row{}))

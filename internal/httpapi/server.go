@@ -19,8 +19,8 @@ import (
 
 // Writer is what appends, consumers and the local tail of reads need.
 type Writer interface {
-	// AppendAs with the zero Producer is a plain append.
-	AppendAs(ctx context.Context, p localtier.Producer, stream string, rows []segment.Row, ack localtier.Ack) (localtier.Result, error)
+	// AppendWith with the zero Producer is a plain append.
+	AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error)
 	Read(ctx context.Context, stream string, from, to segment.Seq) iter.Seq2[segment.Row, error]
 	// Flush returns when every row acknowledged so far is published and absorbed.
 	Flush(ctx context.Context) error

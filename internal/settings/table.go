@@ -80,6 +80,7 @@ func owning() []Knob {
 		{Name: "full-fsync", Unit: unitBool, Class: Tunable, Range: "macOS only"},
 		{Name: "housekeeping", Unit: unitDuration, Class: Tunable, Least: "1s", Most: "1h", Below: "999ms", Above: "61m"},
 		{Name: "shared-window", Unit: unitDuration, Class: Tunable, Range: "above 0", Most: "10s", Below: "0s", Above: "10001ms"},
+		{Name: "publish-rate", Unit: unitCount, Class: Tunable, Least: "1", Below: "0"},
 		{Name: "lease-time", Unit: unitDuration, Class: Tunable, Least: "1s", Most: "1h", Below: "999ms", Above: "61m"},
 		{Name: "min-free-disk", Unit: unitSize, Class: Tunable, Range: "0 disables the check"},
 		{Name: "consumer-hold-max", Unit: unitSize, Class: Tunable, Least: "64MiB", Below: "63MiB"},

@@ -20,6 +20,7 @@ type run struct {
 	rows      segment.Seq
 	consumers []consumerChange
 	producers []segment.Producer
+	digests   []segment.RowsDigest
 
 	done chan struct{} // closed once err is final
 	err  error         // nil: all of it is durable
@@ -77,6 +78,13 @@ func (t Ticket) Err() error { return t.run.err }
 // kept of b. What does not fit a frame is segment.ErrTooLarge; a full queue is
 // ErrBackpressure; both leave the log as it was.
 func (l *Log) AppendBatch(ctx context.Context, b *segment.Batch) (Ticket, error) {
+	return l.AppendDigested(ctx, b, nil)
+}
+
+// AppendDigested is AppendBatch that also records the digest of a producer's batch, if d
+// is not nil, and sets d.First. The digest frame comes first, in the same segment and
+// write, so a batch that survives a crash has its digest.
+func (l *Log) AppendDigested(ctx context.Context, b *segment.Batch, d *segment.RowsDigest) (Ticket, error) {
 	if err := ctx.Err(); err != nil {
 		return Ticket{}, context.Cause(ctx)
 	}
@@ -84,7 +92,15 @@ func (l *Log) AppendBatch(ctx context.Context, b *segment.Batch) (Ticket, error)
 	defer l.mu.Unlock()
 	b.First = l.head.next
 	n := segment.BatchBytes(b)
-	r, err := l.room(n)
+	extra := 0
+	if d != nil {
+		extra = maxDigestFrameBytes
+	}
+	r, err := l.room(n, extra)
+	if err == nil && d != nil {
+		d.First = b.First
+		err = l.enqueueDigest(r, *d)
+	}
 	if err != nil {
 		return Ticket{}, err
 	}
@@ -98,6 +114,17 @@ func (l *Log) AppendBatch(ctx context.Context, b *segment.Batch) (Ticket, error)
 		r.producers = append(r.producers, segment.Producer{ID: b.Producer, Sequence: b.Sequence, First: b.First, Last: b.Last()})
 	}
 	return t, err
+}
+
+const maxDigestFrameBytes = segment.FrameHeaderBytes + 10 + 8 + 10
+
+func (l *Log) enqueueDigest(r *run, d segment.RowsDigest) error {
+	buf, mark := segment.BeginFrame(r.buf)
+	_, err := l.enqueue(r, segment.AppendDigest(buf, d), mark, segment.KindDigest, 0)
+	if err == nil {
+		r.digests = append(r.digests, d)
+	}
+	return err
 }
 
 // AppendConsumer queues a ConsumerCreate, Ack or ConsumerRemove frame.
@@ -116,7 +143,7 @@ func (l *Log) AppendConsumer(ctx context.Context, kind segment.Kind, c segment.C
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r, err := l.room(len(payload))
+	r, err := l.room(len(payload), 0)
 	if err != nil {
 		return Ticket{}, err
 	}
@@ -156,9 +183,9 @@ func (l *Log) enqueue(r *run, buf []byte, mark int, kind segment.Kind, rows int)
 }
 
 // room returns the run that a frame of n payload bytes goes into, rotating first
-// if it would not fit: a frame never straddles segments.
-func (l *Log) room(n int) (*run, error) {
-	size := int64(segment.FrameHeaderBytes + n)
+// if it would not fit: a frame never straddles segments. extra bytes of other frames go with it.
+func (l *Log) room(n, extra int) (*run, error) {
+	size := int64(segment.FrameHeaderBytes + n + extra)
 	switch {
 	case l.closing:
 		return nil, ErrClosed

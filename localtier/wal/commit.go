@@ -177,6 +177,7 @@ func (l *Log) advance(r *run, end int64) {
 	for _, c := range r.consumers {
 		segment.ApplyConsumer(l.carried.consumers, c.kind, c.Consumer)
 	}
+	l.carried.producers.AddDigests(r.digests...)
 	for _, p := range r.producers {
 		segment.ApplyProducer(l.carried.producers, p)
 	}
@@ -200,7 +201,7 @@ func (l *Log) recycle(r *run) {
 	if cap(r.marks) > 0 && len(l.spareMarks) < spareBuffers {
 		l.spareMarks = append(l.spareMarks, r.marks[:0])
 	}
-	r.buf, r.marks, r.consumers, r.producers, r.opening = nil, nil, nil, nil, nil
+	r.buf, r.marks, r.consumers, r.producers, r.digests, r.opening = nil, nil, nil, nil, nil, nil
 	if l.inflight == r {
 		l.inflight = nil
 	}
@@ -240,7 +241,10 @@ func (l *Log) finishSegment(r *run, seal segment.Seal) error {
 		l.cfg.OnSealed(s)
 	}
 	l.done(r)
-	l.writeIndex()
+	// With a large producer table, that is left to the timer.
+	if d.start.ProducersFrom == 0 {
+		l.writeIndex()
+	}
 	if cerr != nil {
 		// The bytes are fsynced, the descriptor is gone either way.
 		l.cfg.Logger.Warn("close of a sealed segment failed", "path", s.Path, "err", cerr)

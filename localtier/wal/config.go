@@ -73,6 +73,11 @@ type Config struct {
 	// the appending goroutine, before the frame that needed the segment, under the
 	// log's mutex: it must not call the log. An error fails that append.
 	NextStart func(*segment.Start) error
+	// SnapshotUsable, if set, lets the log omit a large producer table from most
+	// SegmentStarts. It reports whether a new segment may still refer to the table in the
+	// given one. NextStart then finds ProducersFrom set and must add no producers. It is
+	// called under the log's mutex.
+	SnapshotUsable func(segment.ID) bool
 	// OnSealed is told of each segment whose Seal is durable, in order, on the
 	// committer's goroutine and before those who wait for that Seal, or for a frame
 	// of its run, are woken: it must not block and must not call the log. nil tells

@@ -45,7 +45,7 @@ func list(fsys FS, dir string) (listing, error) {
 // Other people's unfinished files are theirs to remove.
 func isOurs(name string) bool {
 	switch name {
-	case segment.IdentityFile, segment.CheckpointFile, segment.ReclaimFile, segment.IndexFile:
+	case segment.IdentityFile, segment.CheckpointFile, segment.ReclaimFile, segment.IndexFile, producersFile:
 		return true
 	}
 	if stem, ok := strings.CutSuffix(name, ".torn"); ok {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/strandline/strandline/segment"
 )
@@ -27,7 +28,16 @@ func (l *Log) Housekeep(ctx context.Context, retain segment.ID) ([]segment.ID, e
 	if closing {
 		return nil, ErrClosed
 	}
-	return l.removeSegments(ctx, plan)
+	if len(plan) == 0 {
+		return nil, nil
+	}
+	needed, saveErr := l.saveProducers(plan[len(plan)-1].ID)
+	if saveErr != nil {
+		// The disk may be full: still free what recovery does not need.
+		plan = slices.DeleteFunc(plan, func(s SealedSegment) bool { return s.ID >= needed })
+	}
+	removed, err := l.removeSegments(ctx, plan)
+	return removed, errors.Join(saveErr, err)
 }
 
 // removeSegments unlinks segments that nothing needs here any more, oldest first,

@@ -59,12 +59,7 @@ func (l *Log) writeIndexHeld() {
 	l.mu.Lock()
 	l.indexTimer = nil
 	final := l.poison != nil
-	x := segment.Index{
-		NextSeq: l.durable.next, Segment: l.durable.start.ID, UUID: l.durable.uuid,
-		Term: l.durable.start.Term, Bytes: l.durable.end, Frames: l.durable.frames,
-		Sealed: !l.durable.open, Digest: l.prefix.String(),
-	}
-	x.Consumers, x.Producers = l.carried.lists()
+	x := l.durableIndex()
 	l.mu.Unlock()
 	if final || x.Segment == 0 {
 		return
@@ -75,6 +70,18 @@ func (l *Log) writeIndexHeld() {
 		return
 	}
 	l.metrics.indexWrites.Add(1)
+}
+
+// durableIndex describes the durable end of the log. The caller holds mu.
+func (l *Log) durableIndex() segment.Index {
+	x := segment.Index{
+		NextSeq: l.durable.next, Segment: l.durable.start.ID, UUID: l.durable.uuid,
+		Term: l.durable.start.Term, Bytes: l.durable.end, Frames: l.durable.frames,
+		Sealed: !l.durable.open, Digest: l.prefix.String(),
+	}
+	x.Consumers, x.Producers = l.carried.lists()
+	x.Digests = l.carried.digests()
+	return x
 }
 
 func (l *Log) replaceIndex(x *segment.Index) error {

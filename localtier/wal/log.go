@@ -91,6 +91,8 @@ type Log struct {
 	age        *time.Timer // of head's segment, nil if none runs
 	indexTimer *time.Timer // a write of index.json is due, nil if none is
 
+	replayBytes int64 // of the segments since the last producer snapshot, or since Open
+
 	reclaimed segment.Reclaim         // as committed in reclaim.json
 	adopting  map[segment.ID]struct{} // ids that Adopt is at
 	readers   map[segment.ID]int      // open SegmentReaders

@@ -13,7 +13,7 @@ import (
 // what stands at or below it is a leftover, unlinked at the next call or open and
 // never read. Seed 000's write-forward needs no write of its own: the newest
 // segment's SegmentStart is durable, is never reclaimed, and repeats all that the
-// reclaimed ones knew of consumers and producers.
+// reclaimed ones knew of consumers and producers, unless saveProducers has to.
 //
 // It never goes back: at or below the last point it commits nothing and only
 // unlinks what still stands. ErrOrder: r reaches the newest segment, or beyond
@@ -36,6 +36,9 @@ func (l *Log) Reclaim(ctx context.Context, r segment.Reclaim) ([]segment.ID, err
 	case err != nil:
 		return nil, err
 	default:
+		if _, err := l.saveProducers(r.Segment); err != nil {
+			return nil, err
+		}
 		if err := l.writeReclaim(r); err != nil {
 			return nil, err
 		}

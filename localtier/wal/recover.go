@@ -126,6 +126,9 @@ func (r *recovery) replay(ctx context.Context) error {
 	if r.sink == nil && r.trustIndex() {
 		return nil
 	}
+	if err := r.restoreProducers(ctx, &r.newest.start); err != nil {
+		return err
+	}
 	return r.replayNewest(ctx)
 }
 
@@ -137,9 +140,15 @@ func (r *recovery) endAtOlder(ctx context.Context) error {
 		return nil
 	}
 	r.end = endOf(r.older[n-1])
-	if r.sink != nil {
+	if r.sink != nil && r.end.start.ProducersFrom == 0 {
 		return nil
 	}
+	if err := r.restoreProducers(ctx, &r.end.start); err != nil {
+		return err
+	}
+	sink := r.sink // it has had this segment already
+	r.sink = nil
+	defer func() { r.sink = sink }()
 	return r.replayOlder(ctx, r.older[n-1]) // for what it carries
 }
 

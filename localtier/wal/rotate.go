@@ -38,6 +38,7 @@ func (l *Log) queueNext() error {
 		Prev:    l.head.uuid,
 		Created: l.cfg.Now().UnixNano(),
 	}
+	start.ProducersFrom = l.producersFrom(start.ID)
 	if err := l.cfg.NextStart(&start); err != nil {
 		return fmt.Errorf("start of segment %d: %w", start.ID, err)
 	}
@@ -261,7 +262,7 @@ func (l *Log) adoptNext(f File, o *opening) {
 	l.mu.Lock()
 	l.durable = position{start: o.start, uuid: o.uuid, open: true, end: int64(len(o.bytes)), frames: 1, next: o.start.Base}
 	l.prefix = prefixDigest{l.digest.Sum64(), true}
-	l.carried = carriedBy(o.start)
+	l.carried.begin(o.start)
 	l.mu.Unlock()
 	l.metrics.segments.Add(1)
 }

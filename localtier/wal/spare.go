@@ -195,6 +195,13 @@ func (l *Log) addSpares(spares []spareFile) {
 	l.metrics.recycled.Add(int64(len(spares)))
 }
 
+// Spares returns the number of spare files.
+func (l *Log) Spares() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.spares)
+}
+
 // DropSpares removes the spare files, to give their space back: a full disk does
 // it by itself. They come again with the next segments that are housekept.
 func (l *Log) DropSpares() error {

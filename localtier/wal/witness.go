@@ -51,7 +51,7 @@ func (r *recovery) trustIndex() bool {
 	}
 	r.end = position{start: s.start, uuid: s.uuid, open: !x.Sealed, end: x.Bytes, frames: x.Frames, next: x.NextSeq}
 	r.tail = segment.Tail{End: x.Bytes}
-	r.carried = carriedFrom(x.Consumers, x.Producers)
+	r.carried = carriedFrom(x.Consumers, x.Producers, x.Digests)
 	r.trusted = true
 	return true
 }

@@ -1,0 +1,141 @@
+package localtier
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
+)
+
+// Appends made by releases that stored no digest are verified by reading their rows.
+
+// planner is the part of the catalog that locates rows in the bucket.
+type planner interface {
+	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
+}
+
+// comparison counts the stored rows in [from, last.Last] that equal a request's.
+type comparison struct {
+	q     *request
+	last  segment.Producer
+	from  segment.Seq
+	equal int
+}
+
+func (c *comparison) add(row segment.Row) {
+	if row.Seq < c.from || row.Seq > c.last.Last {
+		return
+	}
+	want := &c.q.rows[row.Seq-c.last.First]
+	// Those releases also replaced an explicit time of 0.
+	sameTime := want.Time == row.Time || want.Time == c.q.noTime() || want.Time == 0
+	if sameTime && bytes.Equal(want.Txn, row.Txn) && bytes.Equal(want.Payload, row.Payload) {
+		c.equal++
+	}
+}
+
+func (c *comparison) same() bool {
+	return c.from > c.last.Last || c.equal == int(c.last.Last-c.from)+1
+}
+
+// matchesStored compares a request with the rows of an append of the same length. Rows
+// that were deleted since cannot be compared and count as equal.
+func (s *shardLog) matchesStored(ctx context.Context, q *request, last segment.Producer) (bool, error) {
+	c := comparison{q: q, last: last, from: last.First}
+	err := s.read(ctx, q.stream, last.First, last.Last, func(_ string, row segment.Row) bool {
+		c.add(row)
+		return true
+	})
+	var notLocal *NotLocalError
+	if errors.As(err, &notLocal) {
+		c.equal = 0
+		err = s.compareShared(ctx, &c)
+	}
+	if err != nil {
+		return false, fmt.Errorf("read the last append of producer %q to verify the retry: %w", last.ID, err)
+	}
+	return c.same(), nil
+}
+
+func (s *shardLog) compareShared(ctx context.Context, c *comparison) error {
+	const maxRefs = 1000 // far more than one append is ever split into
+	cat, ok := s.catalog.(planner)
+	if !ok {
+		c.from = c.last.Last + 1
+		return nil
+	}
+	from, to := segment.Pos{Epoch: s.chain.Epoch, Seq: c.from}, segment.Pos{Epoch: s.chain.Epoch, Seq: c.last.Last}
+	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: c.q.stream, From: from, To: to, Limit: maxRefs})
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil // the append was to another stream
+	}
+	if err != nil {
+		return err
+	}
+	if from.Less(plan.LiveFrom) {
+		c.from = plan.LiveFrom.Seq
+	}
+	for i := range plan.Refs {
+		if ref := &plan.Refs[i]; ref.Kind != catalog.RefLost {
+			if err := s.compareRef(ctx, c, ref); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (s *shardLog) compareRef(ctx context.Context, c *comparison, ref *catalog.Ref) error {
+	set, err := s.classes.Set(string(ref.Class))
+	if err != nil {
+		return err
+	}
+	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
+		tail, info, err := set.First().ReadSuffix(ctx, ref.Key, n)
+		return tail, info.Size, err
+	})
+	if err != nil {
+		return err
+	}
+	from, to := max(c.from, ref.First), min(c.last.Last, ref.Last)
+	var wanted segment.Footer
+	for _, chunk := range footer.Chunks {
+		if chunk.Stream == ref.Stream && chunk.Epoch == ref.Epoch && chunk.Last >= from && chunk.First <= to {
+			wanted.Chunks = append(wanted.Chunks, chunk)
+		}
+	}
+	chunks := slotChunks{ctx: ctx, store: set.First(), key: ref.Key, footer: &wanted}
+	for i := range wanted.Chunks {
+		raw, err := chunks.raw(i)
+		if err == nil {
+			err = c.addChunk(raw, from, to)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *comparison) addChunk(raw []byte, from, to segment.Seq) error {
+	for len(raw) > 0 {
+		f, n, err := segment.ParseChunkFrame(raw)
+		if err != nil {
+			return err
+		}
+		rows := f.Rows()
+		for row := (segment.Row{}); rows.Next(&row); {
+			if from <= row.Seq && row.Seq <= to {
+				c.add(row)
+			}
+		}
+		if err := rows.Err(); err != nil {
+			return err
+		}
+		raw = raw[n:]
+	}
+	return nil
+}

@@ -1,0 +1,103 @@
+package localtier
+
+import (
+	"context"
+	"fmt"
+	"math"
+
+	"github.com/strandline/strandline/segment"
+)
+
+// NoTime marks a row that gets the writer's time when AppendOptions.ExactTimes is set.
+const NoTime = math.MinInt64
+
+// AppendOptions are the options of Writer.AppendWith.
+type AppendOptions struct {
+	Ack Ack
+	// Producer makes the append idempotent, as described at AppendAs.
+	Producer Producer
+	// Keyed declares that Producer is derived from a digest of the request, so that equal
+	// producers and sequences imply equal rows. The writer stores no digest of its own.
+	Keyed bool
+	// ExactTimes stores a Time of 0 as 1970-01-01T00:00:00Z. Only rows with NoTime get
+	// the writer's time.
+	ExactTimes bool
+}
+
+// AppendWith is the general form of Append and AppendAs.
+func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (res Result, err error) {
+	if o.Producer != (Producer{}) {
+		if err := segment.CheckProducer(o.Producer.ID); err != nil {
+			return Result{}, fmt.Errorf("producer: %w", err)
+		}
+	}
+	s, err := w.route(ctx, stream)
+	if err != nil {
+		return Result{}, err
+	}
+	ctx, done := s.traced(ctx, Traced{Step: TraceAppend, Stream: stream, Rows: len(rows)})
+	q := request{AppendOptions: o, stream: stream, rows: rows}
+	if o.Producer.ID == "" {
+		res, err = s.append(ctx, &q)
+	} else {
+		res, err = s.appendAs(ctx, &q)
+	}
+	done(err)
+	return res, err
+}
+
+// request is one append.
+type request struct {
+	AppendOptions
+	stream string
+	rows   []segment.Row
+
+	// For producers only: which rows stamp changed, and the time it gave them.
+	stamped  []bool
+	assigned int64
+}
+
+// noTime is the Time of rows that have none.
+func (q *request) noTime() int64 {
+	if q.ExactTimes {
+		return NoTime
+	}
+	return 0
+}
+
+// stamp sets the time of the rows that have none.
+func (q *request) stamp(now int64) {
+	none := q.noTime()
+	for i := range q.rows {
+		if q.rows[i].Time != none {
+			continue
+		}
+		q.rows[i].Time = now
+		if q.Producer.ID != "" {
+			if q.stamped == nil {
+				q.stamped = make([]bool, len(q.rows))
+			}
+			q.stamped[i], q.assigned = true, now
+		}
+	}
+}
+
+// unstamp undoes stamp, so that the same slice is the same request when it is retried.
+func (q *request) unstamp() {
+	for i, stamped := range q.stamped {
+		if stamped {
+			q.rows[i].Time = q.noTime()
+		}
+	}
+	q.stamped, q.assigned = nil, 0
+}
+
+// matches reports whether the request would have stored the rows that d describes.
+func (q *request) matches(d segment.RowsDigest) bool {
+	q.stamp(d.Assigned)
+	defer q.unstamp()
+	if q.stamped != nil && d.Assigned == 0 {
+		return false // every original row had an explicit time
+	}
+	return segment.SumRows(q.stream, q.rows) == d.Sum
+}

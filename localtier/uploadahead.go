@@ -1,0 +1,118 @@
+package localtier
+
+import (
+	"context"
+	"slices"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// publishingUnit is the memory for large uploads per Config.Publishing.
+	publishingUnit = 128 << 20
+	// maxUploadCost is the part buffers of one upload, however large its segment is.
+	maxUploadCost = 80 << 20
+	// Segments up to smallSlot have their own budget, so that shared acknowledgements do
+	// not wait for another shard's backlog. At minUploadCost each, 128 are in flight.
+	smallSlot     = 1 << 20
+	smallBudget   = 32 << 20
+	minUploadCost = 256 << 10
+	// maxAhead is how many slots a shard uploads in addition to the next one.
+	maxAhead = 3
+)
+
+// uploadBudget bounds the segment bytes that a writer's shards upload at once.
+type uploadBudget struct{ small, large *semaphore.Weighted }
+
+func newUploadBudget(publishing int) uploadBudget {
+	return uploadBudget{semaphore.NewWeighted(smallBudget), semaphore.NewWeighted(int64(min(publishing, 1<<20)) * publishingUnit)}
+}
+
+func (b uploadBudget) of(seg wal.SealedSegment) (pool *semaphore.Weighted, cost int64) {
+	if seg.Bytes <= smallSlot {
+		return b.small, max(seg.Bytes, minUploadCost)
+	}
+	return b.large, min(seg.Bytes, maxUploadCost)
+}
+
+// earlyUpload is a slot whose parts are sent while earlier slots are being published. The
+// request that makes it visible waits until all of those are absorbed.
+type earlyUpload struct {
+	uuid    segment.UUID
+	at      segment.ID
+	proceed chan struct{}
+	cancel  context.CancelFunc
+
+	done     chan struct{} // closed once standing and err are set
+	standing absorb.Standing
+	err      error
+}
+
+// upload places the first queued segment and starts on the ones after it. Only the
+// publisher calls it.
+func (s *shardLog) upload(ctx context.Context, seg wal.SealedSegment, at segment.ID) (absorb.Standing, error) {
+	if len(s.early) > 0 && s.early[0].uuid == seg.UUID && s.early[0].at == at {
+		u := s.early[0]
+		s.early = slices.Delete(s.early, 0, 1)
+		close(u.proceed)
+		s.uploadAhead(ctx, at)
+		<-u.done
+		if u.err == nil {
+			s.uploadAhead(ctx, at) // with the budget that u released
+		}
+		return u.standing, u.err
+	}
+	// Waiting for budget while early uploads hold some could deadlock.
+	s.cancelEarly()
+	pool, cost := s.limits.uploads.of(seg)
+	if err := pool.Acquire(ctx, cost); err != nil {
+		return absorb.Standing{}, err
+	}
+	defer pool.Release(cost)
+	s.uploadAhead(ctx, at)
+	return s.build(ctx, seg, at, nil)
+}
+
+// uploadAhead starts the large segments that follow the one at position at, using only
+// budget that no other shard is waiting for.
+func (s *shardLog) uploadAhead(ctx context.Context, at segment.ID) {
+	if s.failing {
+		return
+	}
+	p := &s.progress
+	p.mu.Lock()
+	queued := slices.Clone(p.sealed[:min(len(p.sealed), 1+maxAhead)])
+	p.mu.Unlock()
+	for i := 1 + len(s.early); i < len(queued); i++ {
+		seg := queued[i]
+		pool, cost := s.limits.uploads.of(seg)
+		if seg.Bytes <= smallSlot || !pool.TryAcquire(cost) {
+			return
+		}
+		ctx, cancel := context.WithCancel(ctx)
+		u := &earlyUpload{uuid: seg.UUID, at: at + segment.ID(i), proceed: make(chan struct{}), cancel: cancel, done: make(chan struct{})}
+		s.early = append(s.early, u)
+		go func() {
+			defer close(u.done)
+			defer pool.Release(cost)
+			defer cancel()
+			// A crash here leaves a recorded, incomplete upload, which the next start aborts.
+			u.standing, u.err = s.build(ctx, seg, u.at, u.proceed)
+		}()
+	}
+}
+
+// cancelEarly aborts the early uploads and waits for them.
+func (s *shardLog) cancelEarly() {
+	for _, u := range s.early {
+		u.cancel()
+	}
+	for _, u := range s.early {
+		<-u.done
+	}
+	s.early = nil
+}
