@@ -15,6 +15,12 @@ import (
 // reviewEvery is how stale Summary.Dead may be about the work of other auditors.
 const reviewEvery = time.Minute
 
+// slotPatience is how long past its deadline a slot may wait for a running settle or
+// teardown before status reports it.
+const slotPatience = time.Minute
+
+var errSlotPending = errors.New("waiting for an earlier slot to be settled")
+
 // drainer is the part of *settle.Settler that empties slots ahead of their schedule.
 type drainer interface {
 	Drain(ctx context.Context, chain segment.Chain, through segment.ID, owner string) (settle.Report, error)
@@ -74,7 +80,15 @@ func (a *Auditor) enforceDeadline(ctx context.Context, m catalog.Marker, grace t
 		return false, err
 	}
 	if key.Kind == segment.KeySlot {
-		return a.expireSlots(ctx, m, key, grace)
+		progress, err = a.expireSlots(ctx, m, key, grace)
+		switch {
+		case !errors.Is(err, errSlotPending):
+			return progress, err
+		case a.rest(record.Deadline.Add(slotPatience)) > 0:
+			return false, a.leave(ctx, m, a.cfg.Backoff)
+		}
+		a.postpone(ctx, m, err)
+		return false, nil
 	}
 	return a.expireObject(ctx, m, record.Key, grace)
 }
@@ -138,8 +152,7 @@ func (a *Auditor) expireSlots(ctx context.Context, m catalog.Marker, last segmen
 	if progress {
 		return true, a.leave(ctx, m, 0)
 	}
-	a.postpone(ctx, m, fmt.Errorf("waiting for an earlier slot to be settled; see strandline explain %s", segment.SlotKey(last.Chain, row.Rewritten)))
-	return false, nil
+	return false, fmt.Errorf("%w; see strandline explain %s", errSlotPending, segment.SlotKey(last.Chain, row.Rewritten))
 }
 
 // drain settles one batch of the slots up to last.
