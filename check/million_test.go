@@ -276,3 +276,7 @@ func (m *million) bill(t testing.TB, c objstore.Counters) {
 		t.Errorf("other requests: %v", c.Requests)
 	}
 }
+
+func (*million) MarkersOf(context.Context, catalog.Duty, string, int) ([]catalog.Marker, error) {
+	return nil, nil
+}
