@@ -35,7 +35,7 @@ type deployment struct {
 
 // deploy runs work on a new deployment with a SQLite catalog.
 func (b *s3Bench) deploy(ctx context.Context, shards int, work func(context.Context, *deployment) error) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, b.timeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, b.timeout, fmt.Errorf("the scenario exceeded -timeout %v", b.timeout))
 	defer cancel()
 	d := &deployment{s3Bench: b, shards: shards, http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1024}}}
 	if d.dir, err = os.MkdirTemp(b.root, "bench-*"); err != nil {
@@ -62,7 +62,7 @@ func (b *s3Bench) deploy(ctx context.Context, shards int, work func(context.Cont
 		return err
 	}
 	defer d.bare.Close()
-	return work(ctx, d)
+	return errors.Join(work(ctx, d), context.Cause(ctx))
 }
 
 // env is the whole environment of a process, so that the user's settings do not reach it.

@@ -9,10 +9,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/objstore/faultproxy"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -116,12 +119,22 @@ func manyFollowers(ctx context.Context, d *deployment) error {
 		// Deliveries vary by up to one interval of the reader's catalog poll.
 		d.row("delay that a stalled follower adds to others", with-without, "s", atMost(1), c)
 	}
+	// The GET column includes the servers' periodic bucket checks. This rule only counts.
+	var slotGets atomic.Int64
+	d.proxy.Add(&faultproxy.Rule{
+		Method: http.MethodGet,
+		Key:    func(key string) bool { return strings.HasPrefix(key, segment.SlotPrefix(segment.Chain{Epoch: 1})) },
+		When: func(int) bool {
+			slotGets.Add(1)
+			return false
+		},
+	})
 	count := d.scaled(10_000)
 	c, slowest, err := trial("many", count, 0, smallRow)
 	if err != nil {
 		return err
 	}
-	d.row(fmt.Sprintf("%d followers of one stream", count), float64(c.Reads)/slots, "GET/slot", atMost(1), c)
+	d.row(fmt.Sprintf("%d followers of one stream", count), float64(slotGets.Load())/slots, "GET/slot", atMost(1), c)
 	d.row("  reader memory", c.peakMiB(), "MiB", atMost(1024), nil)
 	d.row("  slowest delivery", slowest, "s", target{}, nil)
 	return nil

@@ -183,6 +183,7 @@ func smallSlots(ctx context.Context, d *deployment) error {
 		return fmt.Errorf("the auditor made %d GETs for %d slots", c.Reads, settled)
 	}
 	d.row(fmt.Sprintf("settle of %d small slots, with startup", settled), float64(settled)/c.wall, "slots/s", atLeast(500), c)
+	d.row("  CPU", c.cpu, "s", target{}, nil)
 	d.row("  an auditor run with nothing to settle", idle.wall, "s", target{}, idle)
 	return nil
 }
