@@ -40,7 +40,7 @@ func (s *span) deliver(raw []byte, next, to segment.Seq, yield func(Row) bool) (
 			return next, false, s.corrupt(next, err.Error())
 		}
 		if batch.Stream != s.ref.Stream {
-			return next, false, s.corrupt(next, fmt.Sprintf("a frame of stream %q stands in its chunk", batch.Stream))
+			return next, false, s.corrupt(next, fmt.Sprintf("its chunk contains a frame of stream %q", batch.Stream))
 		}
 		for i := range batch.Rows {
 			row := &batch.Rows[i]
@@ -70,10 +70,10 @@ func (s *span) deliver(raw []byte, next, to segment.Seq, yield func(Row) bool) (
 // end compares what was seen with what the catalog says of the span.
 func (s *span) end(next segment.Seq) error {
 	if s.last != s.ref.Last {
-		return s.corrupt(next, fmt.Sprintf("its rows end at seq %d, the ref says %d", s.last, s.ref.Last))
+		return s.corrupt(next, fmt.Sprintf("its rows end at seq %d, the ref records %d", s.last, s.ref.Last))
 	}
 	if s.whole && (s.rows != s.ref.Rows || s.sum != s.ref.RowSum) {
-		return s.corrupt(next, fmt.Sprintf("it holds %d rows of sum %016x, the ref says %d of %016x", s.rows, s.sum, s.ref.Rows, s.ref.RowSum))
+		return s.corrupt(next, fmt.Sprintf("it holds %d rows of sum %016x, the ref records %d of %016x", s.rows, s.sum, s.ref.Rows, s.ref.RowSum))
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func (p *progress) refusal() error {
 func (s *shardLog) poisoned(err error) error {
 	return &ShardError{
 		Chain: s.chain, Dir: s.dir, Doing: "append", Err: err,
-		Next: "nothing is acknowledged until the writer is started again: look at the disk first",
+		Next: "appends are rejected until the writer restarts: check the disk first",
 	}
 }
 
@@ -66,7 +66,7 @@ func (s *shardLog) leaseRefusalAt(now time.Time) error {
 	}
 	return &ShardError{
 		Chain: s.chain, Dir: s.dir, Doing: "acknowledge", Kind: ErrLeaseLost,
-		Next: fmt.Sprintf("it ended at %s; appends go on once the catalog answers a renewal", s.lease.end().Format(time.RFC3339)),
+		Next: fmt.Sprintf("it expired at %s; appends resume once the catalog renews it", s.lease.end().Format(time.RFC3339)),
 	}
 }
 
@@ -121,17 +121,17 @@ func (s *shardLog) pressure(now time.Time, size int64) error {
 	// Far below the cap the log is not asked.
 	if s.progress.sealedBytes.Load()+openMost*s.segmentBytes() > s.cfg.MaxUnpublished-size {
 		if _, bytes := s.unpublished(); bytes+size > s.cfg.MaxUnpublished {
-			return full(retryPublish, "%d bytes wait to be published, the cap is %d", bytes, s.cfg.MaxUnpublished)
+			return full(retryPublish, "%d bytes are waiting to be published, the limit is %d", bytes, s.cfg.MaxUnpublished)
 		}
 	}
 	free, err := s.disk.leftAt(now)
 	if err != nil {
-		return fmt.Errorf("ask for free disk space: %w", err)
+		return fmt.Errorf("check free disk space: %w", err)
 	}
 	if free < s.cfg.MinFreeDisk {
 		return &BackpressureError{
 			Chain: s.chain, Full: true, RetryAfter: retryDisk,
-			Reason: fmt.Sprintf("%d bytes are free on the disk of %s, and --min-free-disk keeps %d", free, s.dir, s.cfg.MinFreeDisk),
+			Reason: fmt.Sprintf("%d bytes are free on the disk of %s, and --min-free-disk reserves %d", free, s.dir, s.cfg.MinFreeDisk),
 		}
 	}
 	return nil

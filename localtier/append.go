@@ -39,7 +39,7 @@ func (s *shardLog) ackMode(ack Ack) (Ack, error) {
 		ack = s.cfg.Ack
 	}
 	if ack != AckLocal && ack != AckShared {
-		return ack, fmt.Errorf("%w: acknowledgement %q: give local or shared", ErrInvalid, ack)
+		return ack, fmt.Errorf("%w: acknowledgement %q: use local or shared", ErrInvalid, ack)
 	}
 	return ack, nil
 }

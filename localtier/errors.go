@@ -21,7 +21,7 @@ var (
 	ErrDiskFull = errors.New("disk full")
 	// ErrPartial: a PartialError. The first rows of the append are durable, the rest is refused
 	// with one of the kinds above, which is then true of the rest.
-	ErrPartial = errors.New("a part of the append was taken")
+	ErrPartial = errors.New("the append was partly applied")
 	// ErrTooLarge: a row that no frame can hold. Nothing was written.
 	ErrTooLarge = errors.New("row too large")
 	// ErrInvalid: a request that cannot be right. Nothing was written.
@@ -31,7 +31,7 @@ var (
 	ErrFenced = errors.New("fenced")
 	// ErrLeaseLost: the lease ran out and could not be renewed; another process may
 	// own the chain. Appends go on once the catalog answers.
-	ErrLeaseLost = errors.New("lease ran out")
+	ErrLeaseLost = errors.New("lease expired")
 	// ErrHalted: the shard stopped on damage; a person has to look.
 	ErrHalted = errors.New("shard halted")
 	// ErrClosed: the writer is closing or closed.
@@ -44,7 +44,7 @@ var (
 	ErrRolledBack = errors.New("catalog was rolled back")
 	// ErrLeftover: the directory holds segments, and the catalog knows nothing of a writer
 	// that may have made them.
-	ErrLeftover = errors.New("directory is of no writer that the catalog knows")
+	ErrLeftover = errors.New("directory belongs to a writer unknown to the catalog")
 	// ErrUnpublished: closed with segments that the shared tier does not hold.
 	ErrUnpublished = errors.New("segments left unpublished")
 	// ErrNotLocal: rows below what this directory still has: read them from the bucket.
@@ -54,7 +54,7 @@ var (
 	// ErrNoConsumer: the shard has no such durable consumer.
 	ErrNoConsumer = errors.New("no such consumer")
 	// ErrQuarantine: more lies in quarantine than Config.QuarantineMax.
-	ErrQuarantine = errors.New("quarantine is over its cap")
+	ErrQuarantine = errors.New("quarantine exceeds its size limit")
 	// ErrUnjudged: it is not known yet which rows of a quarantined directory the chain has.
 	ErrUnjudged = errors.New("not judged yet")
 	// ErrTooManyConsumers: the shard has as many as a segment can carry.
@@ -78,9 +78,9 @@ func (e *NotOwnerError) Error() string {
 	case e.Owner != "":
 		return fmt.Sprintf("%s is not served here; its owner is %s", what, e.Owner)
 	case e.Nobody:
-		return fmt.Sprintf("%s is taken by no process yet: start one that takes it, `strandline writer --shards %d`", what, e.Shard)
+		return fmt.Sprintf("%s has no writer yet: start one with `strandline writer --shards %d`", what, e.Shard)
 	}
-	return what + " is not served here; its owner is unknown: ask the catalog with `strandline status`"
+	return what + " is not served here; its owner is unknown: see `strandline status`"
 }
 
 func (e *NotOwnerError) Unwrap() error { return ErrNotOwner }
@@ -95,10 +95,10 @@ type BackpressureError struct {
 
 func (e *BackpressureError) Error() string {
 	if e.Full {
-		return fmt.Sprintf("chain %s takes no rows for now: %s; free space there (`du -sh` shows what fills it, `strandline quarantine ls` what was set aside): "+
-			"appends go on by themselves then, reads and publishing go on meanwhile, and nothing acknowledged is lost", e.Chain, e.Reason)
+		return fmt.Sprintf("chain %s is temporarily rejecting appends: %s; free disk space (see `du -sh` and `strandline quarantine ls`) and appends"+
+			" resume automatically; reads and uploads continue, and nothing acknowledged is lost", e.Chain, e.Reason)
 	}
-	return fmt.Sprintf("chain %s takes no rows for now: %s; try again in %v", e.Chain, e.Reason, e.RetryAfter)
+	return fmt.Sprintf("chain %s is temporarily rejecting appends: %s; try again in %v", e.Chain, e.Reason, e.RetryAfter)
 }
 
 // Unwrap lets errors.Is find the kinds.
@@ -120,8 +120,7 @@ type FencedError struct {
 }
 
 func (e *FencedError) Error() string {
-	return fmt.Sprintf("chain %s: fenced in term %d: %s; %d segments (%d bytes) that were not published stay in %s: "+
-		"start this writer again: it sets them aside, and `strandline salvage` appends their rows anew", e.Chain, e.Term, e.Reason, e.Left, e.Bytes, e.Dir)
+	return fmt.Sprintf("chain %s: fenced in term %d: %s; %d unpublished segments (%d bytes) remain in %s: restart this writer to quarantine them, then run `strandline salvage`", e.Chain, e.Term, e.Reason, e.Left, e.Bytes, e.Dir)
 }
 
 func (e *FencedError) Unwrap() error { return ErrFenced }
@@ -193,7 +192,7 @@ type NotLocalError struct {
 }
 
 func (e *NotLocalError) Error() string {
-	return fmt.Sprintf("chain %s: local rows begin at seq %d; read what is before it from the bucket", e.Chain, e.First)
+	return fmt.Sprintf("chain %s: local rows begin at seq %d; read earlier rows from the bucket", e.Chain, e.First)
 }
 
 func (e *NotLocalError) Unwrap() error { return ErrNotLocal }
@@ -213,16 +212,16 @@ func (e *SequenceError) Taken() bool { return e.Sequence < e.Expect }
 
 func (e *SequenceError) Error() string {
 	// Whoever numbers over all of its streams meets this at the second shard.
-	const perShard = "numbers count per shard: who appends to streams of several shards numbers each shard's appends by itself"
+	const perShard = "sequences are per shard: a producer must number each shard's appends separately"
 	if e.Others {
-		return fmt.Sprintf("chain %s has other rows of producer %q under sequence %d, and none of these: a number belongs to its rows for ever; begin a new producer with them (%s)",
+		return fmt.Sprintf("chain %s already has different rows from producer %q with sequence %d; nothing was appended: use a new producer for these rows (%s)",
 			e.Chain, e.Producer, e.Sequence, perShard)
 	}
 	if e.Taken() {
-		return fmt.Sprintf("chain %s has appends of producer %q up to sequence %d: %d was taken before, and where its rows are is forgotten; go on with %d (%s)",
+		return fmt.Sprintf("chain %s has appends from producer %q up to sequence %d: %d was already used and its result is no longer stored; continue with %d (%s)",
 			e.Chain, e.Producer, e.Expect-1, e.Sequence, e.Expect, perShard)
 	}
-	return fmt.Sprintf("chain %s has appends of producer %q up to sequence %d, not the ones before %d: append again from %d on (%s)",
+	return fmt.Sprintf("chain %s has appends from producer %q up to sequence %d, so there is a gap before %d: resend from %d (%s)",
 		e.Chain, e.Producer, e.Expect-1, e.Sequence, e.Expect, perShard)
 }
 
@@ -238,7 +237,7 @@ type EpochError struct {
 }
 
 func (e *EpochError) Error() string {
-	return fmt.Sprintf("epoch %d is %s and takes no more rows: append again in %v, on the epoch that follows it", e.Epoch, e.State, e.RetryAfter)
+	return fmt.Sprintf("epoch %d is %s and no longer accepts rows: retry in %v to append to the next epoch", e.Epoch, e.State, e.RetryAfter)
 }
 
 func (e *EpochError) Unwrap() error { return ErrBackpressure }
@@ -251,7 +250,7 @@ type QuarantineError struct {
 }
 
 func (e *QuarantineError) Error() string {
-	return fmt.Sprintf("%d bytes lie in %s, the cap is %d: rows that never entered the history; append them again with `strandline salvage`, or give them up with `strandline quarantine rm`",
+	return fmt.Sprintf("%d bytes are quarantined in %s, the limit is %d: append the rows again with `strandline salvage`, or delete them with `strandline quarantine rm`",
 		e.Bytes, e.Dir, e.Max)
 }
 

@@ -20,7 +20,7 @@ import (
 func (s *shardLog) judgeAside(ctx context.Context) error {
 	dir := filepath.Dir(s.dir)
 	if err := sweepRemoved(s.fs(), dir); err != nil {
-		s.log.Warn("what was removed from quarantine still takes room", "dir", dir, "error", err)
+		s.log.Warn("could not free the disk space of a deleted quarantine directory", "dir", dir, "error", err)
 	}
 	entries, err := aside(s.fs(), dir)
 	if err != nil {
@@ -219,13 +219,13 @@ func (s *shardLog) auditAside(ctx context.Context, q Quarantine, v *verdict) err
 	for _, l := range v.Left {
 		rows += uint64(l.Next - l.Base)
 	}
-	detail := fmt.Sprintf("the directory of writer %s did not continue the chain; the chain has all of its rows, and it is removed", q.Writer)
+	detail := fmt.Sprintf("the directory of writer %s was superseded; all its rows are in the log, so it was deleted", q.Writer)
 	if rows > 0 {
-		detail = fmt.Sprintf("the directory of writer %s did not continue the chain: %d rows in %d segments, from seq %d of term %d on, never entered it and lie in %s: append them again with `strandline salvage`",
+		detail = fmt.Sprintf("the directory of writer %s diverged from the log: %d rows in %d segments, from seq %d of term %d, are quarantined in %s: append them again with `strandline salvage`",
 			q.Writer, rows, len(v.Left), v.Left[0].Base, v.Left[0].Term, q.Dir)
 	}
 	if err := s.catalog.Audit(ctx, "quarantine", s.chain.String(), detail); err != nil {
-		return fmt.Errorf("record what was set aside: %w", err)
+		return fmt.Errorf("record the quarantine: %w", err)
 	}
 	return nil
 }

@@ -114,7 +114,7 @@ func openShard(ctx context.Context, o Options, b absorb.Bucket, shard segment.Sh
 		}
 	}
 	if err != nil {
-		return nil, errors.Join(s.opening("take the chain", err), s.closeLog())
+		return nil, errors.Join(s.opening("acquire the chain", err), s.closeLog())
 	}
 	return s, nil
 }
@@ -130,7 +130,7 @@ func (s *shardLog) closeLog() error {
 // own takes the chain and serves it (03 §3).
 func (s *shardLog) own(ctx context.Context) error {
 	if err := s.take(ctx); err != nil {
-		return errors.Join(s.opening("take the chain", err), s.closeLog())
+		return errors.Join(s.opening("acquire the chain", err), s.closeLog())
 	}
 	s.serve()
 	return nil
@@ -215,7 +215,7 @@ func (s *shardLog) serve() {
 	hydrating, endHydrate := context.WithCancel(ctx)
 	s.endHydrate = endHydrate
 	s.hydrating.Go(func() { s.hydrate(hydrating) })
-	s.log.Info("shard serves", "chain", s.chain.String(), "term", s.term, "next_seq", s.wal.State().Next, "owner", s.owner.String())
+	s.log.Info("shard is serving", "chain", s.chain.String(), "term", s.term, "next_seq", s.wal.State().Next, "owner", s.owner.String())
 }
 
 // at is where tests cut; nil in production.

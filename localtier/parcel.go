@@ -44,11 +44,11 @@ type occupiedError struct {
 	info objstore.Info
 }
 
-func (e *occupiedError) Error() string { return "another slot stands at " + e.key }
+func (e *occupiedError) Error() string { return "another slot exists at " + e.key }
 
 // errVanished: the position refused a slot as taken, and then nothing stood there.
 // Whatever it was has been trimmed, so the chain is far ahead of this writer.
-var errVanished = errors.New("the position was taken, and its slot is gone already")
+var errVanished = errors.New("the position was already used, and its slot has been deleted")
 
 // place is step 1 and the first look of step 2: put the slot create-once, and find
 // out whose slot stands. nil: mine, by this or an earlier attempt. *occupiedError and

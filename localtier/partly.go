@@ -42,8 +42,8 @@ type PartialError struct {
 }
 
 func (e *PartialError) Error() string {
-	return fmt.Sprintf("the first %d of the append's %d rows are durable, as seqs %d to %d, and the rest was not taken: append the rest alone, all again would be there twice "+
-		"(with a producer or a key an append is taken whole or not at all): %v", e.Durable, e.Rows, e.First, e.Last, e.Err)
+	return fmt.Sprintf("the first %d of the append's %d rows are durable, as seqs %d to %d, and the rest were rejected: resend only the rest to "+
+		"avoid duplicates (appends with a producer or key are atomic): %v", e.Durable, e.Rows, e.First, e.Last, e.Err)
 }
 
 // Unwrap lets errors.Is find the kind and the cause.

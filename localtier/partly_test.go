@@ -82,7 +82,7 @@ func TestHalfOfAnAppend(t *testing.T) {
 				t.Fatalf("%d frames are durable: %v", c.durable, err)
 			case c.durable > 0 && (half.Durable != c.durable || half.Rows != 3 || half.First != 1 || half.Last != segment.Seq(c.durable) || half.Epoch != 1):
 				t.Fatalf("%+v", half)
-			case c.durable > 0 && !strings.Contains(err.Error(), "append the rest alone"):
+			case c.durable > 0 && !strings.Contains(err.Error(), "resend only the rest"):
 				t.Errorf("nobody learns what to do: %v", err)
 			}
 			disk.left.Store(1 << 40)

@@ -142,7 +142,7 @@ func (s *shardLog) publish(ctx context.Context, seg wal.SealedSegment, doubt boo
 		return s.finish(ctx, seg)
 	}
 	if row.LastUUID != seg.Prev || row.NextSeq != seg.Base {
-		return s.halted("publish", fmt.Errorf("segment %d follows %s at seq %d, the chain stands at %s and seq %d",
+		return s.halted("publish", fmt.Errorf("segment %d follows %s at seq %d, the chain is at %s and seq %d",
 			seg.ID, seg.Prev, seg.Base, row.LastUUID, row.NextSeq))
 	}
 	standing, err := s.standing(ctx, seg, row.AbsorbedEnd)

@@ -60,7 +60,7 @@ func (s *shardLog) takeBack(ctx context.Context, before catalog.ChainRow) error 
 	case links:
 		return s.goOn(ctx, row, absorbed)
 	case lostSlots(row, local, st):
-		return s.refuse(ErrRolledBack, fmt.Errorf("local segments begin at seq %d, and the catalog's chain ends at %d, all that stands in the bucket absorbed",
+		return s.refuse(ErrRolledBack, fmt.Errorf("local segments begin at seq %d, and the catalog's chain ends at %d after absorbing every slot in the bucket",
 			st.Start.Base, row.NextSeq-1), rolledBackNext)
 	}
 	return s.letGo(ctx, row)
@@ -71,7 +71,7 @@ func (s *shardLog) takeBack(ctx context.Context, before catalog.ChainRow) error 
 func (s *shardLog) letGo(ctx context.Context, row catalog.ChainRow) error {
 	// First the lease: a fresh directory is another writer, and would wait for it.
 	if err := s.catalog.ReleaseChain(ctx, s.chain, s.owner, s.term); err != nil {
-		return s.takeoverError("give the chain back", err)
+		return s.takeoverError("release the chain", err)
 	}
 	// A crash here: the same decision again, without a lease in its way.
 	if err := s.at(StepLetGo); err != nil {
@@ -94,7 +94,7 @@ func (s *shardLog) passOver(ctx context.Context, row catalog.ChainRow, local []w
 		case errors.Is(err, objstore.ErrNotFound), errors.As(err, &finding):
 			return row, nil // nothing, or nothing of a taker's
 		case err != nil:
-			return row, fmt.Errorf("look at the slot that stands at position %d: %w", row.AbsorbedEnd, err)
+			return row, fmt.Errorf("check the slot at position %d: %w", row.AbsorbedEnd, err)
 		case !s.neverBegan(row, found.Footer.Slot):
 			return row, nil
 		}

@@ -66,7 +66,7 @@ func (w *Writer) topology(ctx context.Context) (catalog.Topology, error) {
 func (w *Writer) retainLoop(ctx context.Context) {
 	for pause(ctx, w.opts.Config.RetentionEvery) {
 		if _, err := w.Retain(ctx); err != nil && ctx.Err() == nil {
-			w.opts.Logger.Warn("retention will try again", "error", err)
+			w.opts.Logger.Warn("retention failed; retrying", "error", err)
 		}
 	}
 }
@@ -202,7 +202,7 @@ func (s *shardLog) watermarkMoved(row catalog.ChainRow) {
 // adoptWatermark is step 1 at a start. A disk that refuses costs room, not truth.
 func (s *shardLog) adoptWatermark(ctx context.Context, row catalog.ChainRow) {
 	if _, err := s.reclaimLocal(ctx, row); err != nil {
-		s.note("give up what the watermark has passed", err)
+		s.note("delete expired segments", err)
 	}
 }
 

@@ -79,7 +79,7 @@ func salvage(ctx context.Context, fsys wal.FS, q Quarantine, shards uint32, send
 		return 0, err
 	}
 	if v == nil {
-		return 0, fmt.Errorf("salvage %s: %w: start a writer on %s, which finds out what of it the chain has", q.Dir, ErrUnjudged, filepath.Dir(filepath.Dir(q.Dir)))
+		return 0, fmt.Errorf("salvage %s: %w: start a writer on %s to determine which rows are missing from the log", q.Dir, ErrUnjudged, filepath.Dir(filepath.Dir(q.Dir)))
 	}
 	p, err := readProgress(fsys, q.Dir)
 	if err != nil {

@@ -124,7 +124,7 @@ func (s *shardLog) stoppedBy() error {
 // note remembers a failure that will be tried again.
 func (s *shardLog) note(doing string, err error) {
 	s.record(doing, err)
-	s.log.Warn("shard will try again", "chain", s.chain.String(), "error", fmt.Errorf("%s: %w", doing, err))
+	s.log.Warn("shard operation failed; retrying", "chain", s.chain.String(), "error", fmt.Errorf("%s: %w", doing, err))
 }
 
 // record is note without the log line.
@@ -156,7 +156,7 @@ func (s *shardLog) fenced(reason string) *FencedError {
 func (s *shardLog) halted(doing string, err error) *ShardError {
 	return &ShardError{
 		Chain: s.chain, Dir: s.dir, Doing: doing, Kind: ErrHalted, Err: err,
-		Next: "no rows are taken and nothing local was changed: find the cause, then start the writer again",
+		Next: "appends are rejected and local data is unchanged: fix the cause, then restart the writer",
 	}
 }
 

@@ -131,7 +131,7 @@ func (o Options) complete() (Options, error) {
 	}
 	o.Shards = slices.Compact(slices.Sorted(slices.Values(o.Shards)))
 	if n := len(o.Shards); n == 0 || uint32(o.Shards[n-1]) >= o.Topology.Shards {
-		return o, fmt.Errorf("%w: shards %v of %d: give some of 0 to %d", ErrInvalid, o.Shards, o.Topology.Shards, int64(o.Topology.Shards)-1)
+		return o, fmt.Errorf("%w: shards %v of %d: each must be 0 to %d", ErrInvalid, o.Shards, o.Topology.Shards, int64(o.Topology.Shards)-1)
 	}
 	return o, nil
 }

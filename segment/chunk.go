@@ -48,10 +48,10 @@ func DecodeChunkInto(dst []byte, c *Chunk, stored []byte) (raw []byte, err error
 	}
 	crc, sum := checksums(stored)
 	if crc != c.CRC {
-		return nil, c.corrupt(nil, "stored bytes have CRC %08x, %08x wanted", crc, c.CRC)
+		return nil, c.corrupt(nil, "stored bytes have CRC %08x, %08x expected", crc, c.CRC)
 	}
 	if sum != c.Sum {
-		return nil, c.corrupt(nil, "stored bytes have digest %016x, %016x wanted", sum, c.Sum)
+		return nil, c.corrupt(nil, "stored bytes have digest %016x, %016x expected", sum, c.Sum)
 	}
 	switch c.Codec {
 	case CodecNone:

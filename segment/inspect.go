@@ -168,7 +168,7 @@ func (d *SegmentDescription) Text() string {
 		line(&b, "digest", d.Digest)
 	}
 	if d.Room > 0 {
-		line(&b, "room", fmt.Sprintf("%d bytes to be written over behind the last frame", d.Room))
+		line(&b, "room", fmt.Sprintf("%d reusable bytes after the last frame", d.Room))
 	}
 	line(&b, "PROBLEM", d.Problem)
 	for _, f := range d.List {

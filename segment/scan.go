@@ -169,7 +169,7 @@ func (s *Scanner) headerFits(b []byte) bool {
 // truncating leaves in a recycled file, from a frame that was written there.
 func (s *Scanner) afterSeal(invalid *InvalidFrameError) error {
 	if invalid == nil {
-		return placed(corrupt(0, "a frame of this segment stands after its Seal"), s.uuid, s.start.ID, s.off)
+		return placed(corrupt(0, "a frame of this segment follows its Seal"), s.uuid, s.start.ID, s.off)
 	}
 	return &InvalidFrameError{Offset: s.off, Fault: FaultAfterSeal}
 }
@@ -215,7 +215,7 @@ func (s *Scanner) acceptSeal(payload []byte) error {
 		return err
 	}
 	if want := (Seal{Frames: s.frames, Next: s.next, Digest: s.Digest()}); seal != want {
-		return corrupt(0, "Seal says %d frames, next seq %d, digest %016x; the file holds %d, %d, %016x",
+		return corrupt(0, "Seal records %d frames, next seq %d, digest %016x; the file holds %d, %d, %016x",
 			seal.Frames, seal.Next, seal.Digest, want.Frames, want.Next, want.Digest)
 	}
 	s.seal = &seal

@@ -56,16 +56,16 @@ func EncodeCheckpoint(c Checkpoint) []byte {
 // corruption: taking it for absent would publish rows twice.
 func DecodeCheckpoint(b []byte) (Checkpoint, error) {
 	if len(b) != CheckpointBytes {
-		return Checkpoint{}, corrupt(0, "checkpoint is %d bytes, %d wanted", len(b), CheckpointBytes)
+		return Checkpoint{}, corrupt(0, "checkpoint is %d bytes, %d expected", len(b), CheckpointBytes)
 	}
 	if string(b[:4]) != checkpointMagic {
-		return Checkpoint{}, corrupt(0, "checkpoint magic is %q, %q wanted", b[:4], checkpointMagic)
+		return Checkpoint{}, corrupt(0, "checkpoint magic is %q, %q expected", b[:4], checkpointMagic)
 	}
 	if v := le.Uint16(b[4:]); v != checkpointVersion {
 		return Checkpoint{}, badVersion(4, "checkpoint", uint64(v), checkpointVersion)
 	}
 	if f := le.Uint16(b[6:]); f != 0 {
-		return Checkpoint{}, corrupt(6, "checkpoint flags are %#x, 0 wanted", f)
+		return Checkpoint{}, corrupt(6, "checkpoint flags are %#x, 0 expected", f)
 	}
 	c := Checkpoint{UUID: UUID(b[8:24]), Offset: int64(le.Uint64(b[24:]))}
 	if c.Offset < HeaderBytes || c.Offset > MaxSegmentBytes {

@@ -147,7 +147,7 @@ func readVersion(r *reader, want byte) {
 		return
 	}
 	if p := r.take(3); p != nil && p[0]|p[1]|p[2] != 0 {
-		r.fail("reserved bytes are % x, 0 wanted", p)
+		r.fail("reserved bytes are % x, 0 expected", p)
 	}
 }
 
@@ -218,7 +218,7 @@ func readConsumers(r *reader) []Consumer {
 			r.fail("consumer: %v", err)
 		}
 		if i > 0 && cs[i-1].Name >= c.Name {
-			r.fail("consumer %q stands after %q", c.Name, cs[i-1].Name)
+			r.fail("consumer %q is listed after %q", c.Name, cs[i-1].Name)
 		}
 		cs = append(cs, c)
 	}

@@ -102,8 +102,8 @@ func (m *mover) note(ctx context.Context, key string, err error) {
 	if ctx.Err() != nil || !damaged || errors.Is(err, objstore.ErrAmbiguous) {
 		return
 	}
-	m.Logger.Error("settle met corruption; nothing was swapped", "key", key, "error", err)
+	m.Logger.Error("compaction found corruption; nothing was committed", "key", key, "error", err)
 	if aerr := m.Catalog.Audit(ctx, "corruption", key, err.Error()); aerr != nil {
-		m.Logger.Error("the corruption is not in the audit table", "key", key, "error", aerr)
+		m.Logger.Error("could not record the corruption in the audit table", "key", key, "error", aerr)
 	}
 }

@@ -45,7 +45,7 @@ func (c *Catalog) AcquireChain(ctx context.Context, a catalog.Acquire) (row cata
 		k := termKey{row.Chain, row.Term}
 		if _, stands := t.term.get(k); stands {
 			// A slot of a term that the catalog never gave was absorbed before it was.
-			return fmt.Errorf("%w: term %d of chain %s stands already; run fsck", catalog.ErrCorrupt, row.Term, row.Chain)
+			return fmt.Errorf("%w: term %d of chain %s already exists; run fsck", catalog.ErrCorrupt, row.Term, row.Chain)
 		}
 		t.term.set(k, &catalog.TermRow{Chain: row.Chain, Term: row.Term, Owner: row.Owner})
 		return t.putChain(&row)

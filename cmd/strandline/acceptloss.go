@@ -32,7 +32,7 @@ func (a *app) acceptLossCommand() *cobra.Command {
 			stream := ""
 			if len(args) == 2 {
 				if stream = args[1]; stream == "" {
-					return usage("STREAM is empty; leave it out for a void slot")
+					return usage("STREAM is empty; omit it for a void slot")
 				}
 			}
 			m := modeRead
@@ -61,7 +61,7 @@ func (a *app) acceptLoss(ctx context.Context, t *tier, f lossFlags, of [2]string
 	var err error
 	switch {
 	case of[1] == "" && f.unreadable:
-		return usage("--unreadable goes with a STREAM")
+		return usage("--unreadable requires a STREAM")
 	case f.unreadable:
 		loss, err = check.ProveUnreadable(ctx, t.catalog, t.classes, of[0], of[1])
 	case of[1] == "":
@@ -87,9 +87,9 @@ func (a *app) acceptLoss(ctx context.Context, t *tier, f lossFlags, of [2]string
 	case accepted || f.dryRun:
 		return nil
 	case loss.SoundRows > 0 && !f.withSound:
-		return usage("nothing was given up: %s of those rows can still be read; copy them, then give --with-sound-rows as well as --yes", countText(int64(loss.SoundRows)))
+		return usage("nothing was changed: %s of those rows can still be read; copy them, then pass --with-sound-rows and --yes", countText(int64(loss.SoundRows)))
 	default:
-		return usage("nothing was given up: give --yes if those rows may go")
+		return usage("nothing was changed: pass --yes to permanently mark those rows as lost")
 	}
 }
 
@@ -107,13 +107,13 @@ func (a *app) printLoss(l *check.Loss, accepted bool) error {
 	if l.Stream != "" {
 		inStream = fmt.Sprintf(" of stream %q", l.Stream)
 	}
-	verb := "would be given up"
+	verb := "would be marked lost"
 	if accepted {
-		verb = "are given up"
+		verb = "marked lost"
 	}
 	for i := range l.Spans {
 		s := &l.Spans[i]
-		fmt.Fprintf(a.out, "rows %s to %s: %s%s, of %s to %s\n", segment.Pos{Epoch: s.Epoch, Seq: s.First}, segment.Pos{Epoch: s.Epoch, Seq: s.Last},
+		fmt.Fprintf(a.out, "rows %s to %s: %s%s, dated %s to %s\n", segment.Pos{Epoch: s.Epoch, Seq: s.First}, segment.Pos{Epoch: s.Epoch, Seq: s.Last},
 			countOf(s.Rows, "row"), inStream, timeText(s.MinTime), timeText(s.MaxTime))
 		for _, r := range s.Sound {
 			fmt.Fprintf(a.out, "  rows %d to %d (%s) can still be read: strandline cat '%s' --from %s --to %s\n", r.First, r.Last, countText(int64(r.Rows)),
@@ -134,9 +134,9 @@ func lookLines(looks []check.LossLook) (lines []string) {
 		switch n := times[look]; n {
 		case 0: // said
 		case 1:
-			lines = append(lines, fmt.Sprintf("looked at %s: %s", look.Bucket, look.Why))
+			lines = append(lines, fmt.Sprintf("checked %s: %s", look.Bucket, look.Why))
 		default:
-			lines = append(lines, fmt.Sprintf("looked at %s %d times, each time: %s", look.Bucket, n, look.Why))
+			lines = append(lines, fmt.Sprintf("checked %s %d times, each time: %s", look.Bucket, n, look.Why))
 		}
 		delete(times, look)
 	}

@@ -68,13 +68,13 @@ type auditorRun struct {
 func (r *auditorRun) validate() error {
 	errs := []error{r.backend.validate(), r.listen.validate(), r.flags.validate()}
 	if r.flags.config.DryRun && !r.once {
-		errs = append(errs, errors.New("--dry-run looks at what is due now: give --once, too"))
+		errs = append(errs, errors.New("--dry-run requires --once"))
 	}
 	if r.flags.given("linger") && !r.once {
-		errs = append(errs, errors.New("--linger is how long --once waits: give --once, too, or leave it out"))
+		errs = append(errs, errors.New("--linger requires --once"))
 	}
 	if r.linger < 0 {
-		errs = append(errs, fmt.Errorf("--linger %v: give 0 or more", r.linger))
+		errs = append(errs, fmt.Errorf("--linger %v: must be 0 or more", r.linger))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return usage("%w", err)
@@ -178,7 +178,7 @@ func (a *app) printSummary(t *tier, s auditor.Summary) error {
 			Requests map[string]int64 `json:"requests"`
 		}{s, requestsOf(t)})
 	}
-	rows := [][]string{{"DUTY", "RUNS", "FAILED", "ITEMS", "SECONDS", "MOVED", "OLDEST DEBT", "OUTCOMES", "KEPT"}}
+	rows := [][]string{{"DUTY", "RUNS", "FAILED", "ITEMS", "SECONDS", "MOVED", "OLDEST DUE", "OUTCOMES", "KEPT"}}
 	for _, name := range sorted(s.Duties) {
 		d := s.Duties[name]
 		rows = append(rows, []string{
@@ -191,7 +191,7 @@ func (a *app) printSummary(t *tier, s auditor.Summary) error {
 	for _, line := range s.DryRun {
 		fate := "stays"
 		if line.Goes {
-			fate = "would go"
+			fate = "would be deleted"
 		}
 		fmt.Fprintf(a.out, "%-8s %s: %s\n", fate, line.Key, line.Reason)
 	}
@@ -199,7 +199,7 @@ func (a *app) printSummary(t *tier, s auditor.Summary) error {
 		fmt.Fprintf(a.out, "deletes are held: %s\n", s.Held)
 	}
 	if b := s.Budget; b != nil {
-		fmt.Fprintf(a.out, "budget: share of one of %d auditors: %s, %s; waited %.0f s for it\n", b.Auditors,
+		fmt.Fprintf(a.out, "budget (shared by %d auditors): %s, %s; throttled for %.0f s\n", b.Auditors,
 			perSecond(b.BytesPerSecond, bytesText(int64(b.BytesPerSecond))), perSecond(b.Requests, fmt.Sprintf("%.1f requests", b.Requests)), b.WaitedSeconds)
 	}
 	return nil
@@ -207,7 +207,7 @@ func (a *app) printSummary(t *tier, s auditor.Summary) error {
 
 func perSecond(share float64, text string) string {
 	if share == 0 {
-		return "no bound"
+		return "unlimited"
 	}
 	return text + "/s"
 }
@@ -217,7 +217,7 @@ func movedText(d *auditor.DutySummary) string {
 	if d.Through+d.ServerSide == 0 {
 		return "-"
 	}
-	return fmt.Sprintf("%s, %s in the store", bytesText(d.Through), bytesText(d.ServerSide))
+	return fmt.Sprintf("%s, %s server-side", bytesText(d.Through), bytesText(d.ServerSide))
 }
 
 func debtText(d *auditor.DutySummary) string {

@@ -92,7 +92,7 @@ func (b *backendFlags) open(ctx context.Context, m mode) (_ *tier, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := b.waiting("the catalog "+shownCatalog(b.catalog)+": it does not answer, or another process holds its lock", func() error { return b.openCatalog(ctx, t, m) }); err != nil {
+	if err := b.waiting("the catalog "+shownCatalog(b.catalog)+": it is not responding, or another process holds its lock", func() error { return b.openCatalog(ctx, t, m) }); err != nil {
 		return nil, err
 	}
 	stores, err := storeMode(ctx, t, m)
@@ -105,7 +105,7 @@ func (b *backendFlags) open(ctx context.Context, m mode) (_ *tier, err error) {
 			return nil, err
 		}
 	}
-	if err := b.waiting("the stamps of the buckets, and the proofs of what they can do", func() error { return b.stamped(ctx, t, m) }); err != nil {
+	if err := b.waiting("the bucket identity and capability checks", func() error { return b.stamped(ctx, t, m) }); err != nil {
 		return t, err
 	}
 	t.reads = t.classes
@@ -173,7 +173,7 @@ func (b *backendFlags) complete() error {
 		}
 	}
 	if len(b.stores) == 0 || b.catalog == "" {
-		return usage("--store and --catalog come together; or give --dir DIR")
+		return usage("--store and --catalog must be used together; or use --dir DIR")
 	}
 	return nil
 }
@@ -185,7 +185,7 @@ func (b *backendFlags) layout(m mode) error {
 	}
 	if m == modeCreate {
 		if err := os.MkdirAll(b.dir, 0o755); err != nil {
-			return fmt.Errorf("make --dir: %w; give a directory that can be made", err)
+			return fmt.Errorf("create --dir: %w; choose a writable location", err)
 		}
 		return nil
 	}

@@ -344,7 +344,7 @@ func TestFullDiskPasses(t *testing.T) {
 			acked++
 			return false
 		}
-		if code != http.StatusInsufficientStorage || header.Get("Retry-After") == "" || !strings.Contains(answer, `"disk-full"`) || !strings.Contains(answer, "appends go on by themselves") {
+		if code != http.StatusInsufficientStorage || header.Get("Retry-After") == "" || !strings.Contains(answer, `"disk-full"`) || !strings.Contains(answer, "appends resume") {
 			t.Fatalf("a full disk is answered %d %v: %s", code, header, answer)
 		}
 		return true

@@ -185,7 +185,7 @@ func (a *app) printKnobs(out []commandOut) error {
 			fmt.Fprintln(a.out)
 		}
 		fmt.Fprintf(a.out, "strandline %s\n", c.Command)
-		rows := [][]string{{"KNOB", "VALUE", "FROM", "UNIT", "RANGE", "CLASS"}}
+		rows := [][]string{{"SETTING", "VALUE", "FROM", "UNIT", "RANGE", "CLASS"}}
 		for _, k := range c.Knobs {
 			from := settings.Source{Kind: k.From, Where: k.Where}.String()
 			rows = append(rows, []string{k.Name, cmp.Or(k.Value, `""`), from, k.Unit, cmp.Or(k.Range, "-"), string(k.Class)})

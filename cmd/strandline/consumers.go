@@ -143,7 +143,8 @@ func (a *app) consumersAck() *cobra.Command {
 	var s shardFlags
 	cmd := a.consumerCommand(&cobra.Command{
 		Use: "ack SHARD NAME POS", Short: "Acknowledge rows up to and including a position",
-		Long: "POS is a sequence number or a token printed by pull. The cursor never moves backwards. With a token, the command exits 1" +
+		Long: "POS is SEQ, EPOCH.SEQ or a token printed by pull. After a change of shard count, an ambiguous SEQ exits 2.\n\n" +
+			"The cursor never moves backwards. With a token, the command exits 1" +
 			" if the log diverged after a takeover, and prints where to resume.",
 		Args: cobra.ExactArgs(3),
 	}, &s, func(ctx context.Context, c *client.Client, chain segment.Chain, args []string) (client.MadeConsumer, error) {

@@ -51,7 +51,7 @@ func (m mode) readsOnly() bool { return m == modeRead || m == modeCold }
 func (b *backendFlags) openSQLite(ctx context.Context, m mode) (catalog.Catalog, error) {
 	u, err := url.Parse(b.catalog)
 	if err != nil || u.Scheme != "sqlite" || u.Host != "" || u.Path == "" {
-		return nil, usage("--catalog %q: give %s", shownCatalog(b.catalog), catalogURLs)
+		return nil, usage("--catalog %q: use %s", shownCatalog(b.catalog), catalogURLs)
 	}
 	db, err := sqlite.Open(ctx, sqlite.Options{Path: u.Path, ReadOnly: m.readsOnly(), Create: m == modeCreate, CacheBytes: b.sqliteCacheBytes})
 	if err != nil {
@@ -69,7 +69,7 @@ func isPostgres(raw string) bool {
 
 func (b *backendFlags) openPostgres(ctx context.Context, m mode) (catalog.Catalog, error) {
 	if b.maxConns < leastMaxConns || b.maxConns > mostMaxConns {
-		return nil, usage("--catalog-max-conns %d: give %d to %d", b.maxConns, leastMaxConns, mostMaxConns)
+		return nil, usage("--catalog-max-conns %d: must be %d to %d", b.maxConns, leastMaxConns, mostMaxConns)
 	}
 	db, err := postgres.Open(ctx, postgres.Options{DSN: b.catalog, MaxConns: b.maxConns, ReadOnly: m.readsOnly(), MustExist: m != modeCreate})
 	if errors.Is(err, catalog.ErrInvalid) {

@@ -254,7 +254,7 @@ func TestAppendToNobodysShard(t *testing.T) {
 	if code == exitOK || ctx.Err() == nil {
 		t.Errorf("it did not wait: exit %d", code)
 	}
-	for _, text := range []string{"shard 3", "taken by no process", "strandline writer --shards 3"} {
+	for _, text := range []string{"shard 3", "has no writer", "strandline writer --shards 3"} {
 		if line, _, _ := strings.Cut(said.String(), "\n"); !strings.Contains(line, text) {
 			t.Errorf("the first line does not say %q: %s", text, line)
 		}

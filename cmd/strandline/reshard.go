@@ -188,13 +188,13 @@ func (r *reshard) change(ctx context.Context, tops []catalog.Topology, next cata
 	}
 	for _, old := range tops {
 		if err := r.close(ctx, old); err != nil {
-			return fmt.Errorf("close epoch %d: %w; run the same command again to go on", old.Epoch, err)
+			return fmt.Errorf("close epoch %d: %w; run the same command again to resume", old.Epoch, err)
 		}
 	}
 	// Crash here: every lower epoch is closed, and the next run only opens.
 	_, err := r.tier.catalog.SetTopologyState(ctx, next.Epoch, catalog.TopologyOpening, catalog.TopologyOpen)
 	if err != nil {
-		return fmt.Errorf("open epoch %d: %w; run the same command again to go on", next.Epoch, err)
+		return fmt.Errorf("open epoch %d: %w; run the same command again to resume", next.Epoch, err)
 	}
 	r.log.Info("the new epoch is open", "epoch", next.Epoch, "shards", next.Shards)
 	return nil

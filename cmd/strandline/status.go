@@ -267,7 +267,7 @@ func objectLines(st *statusOut) [][]string {
 
 // dutyLines are the table of what is owed: markers by duty, and announced objects by state.
 func dutyLines(st *statusOut) [][]string {
-	lines := [][]string{{"DUTY", "STANDING", "DUE NOW", "FIRST DUE", "ATTEMPTS", "LAST ERROR"}}
+	lines := [][]string{{"DUTY", "QUEUED", "DUE NOW", "FIRST DUE", "ATTEMPTS", "LAST ERROR"}}
 	for _, duty := range sorted(st.Markers) {
 		m := st.Markers[duty]
 		oldest := "-"

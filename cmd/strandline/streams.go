@@ -160,7 +160,7 @@ func (a *app) rmCommand() *cobra.Command {
 			}
 			defer func() { err = closing(err, t) }()
 			if err := a.flushOwner(cmd.Context(), t, &at.caller, args[0]); err != nil {
-				fmt.Fprintf(a.err, "strandline: rows that the owner has not published yet stay: %v\n", err)
+				fmt.Fprintf(a.err, "strandline: warning: rows that the owner has not published yet were not deleted: %v\n", err)
 			}
 			s, err := t.catalog.DeleteStream(cmd.Context(), args[0])
 			if errors.Is(err, catalog.ErrNotFound) {

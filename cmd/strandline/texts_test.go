@@ -36,7 +36,7 @@ func TestLogDurations(t *testing.T) {
 func TestLookLines(t *testing.T) {
 	gone, bad := check.LossLook{Bucket: "one", Why: "gone"}, check.LossLook{Bucket: "two", Why: "bad"}
 	got := lookLines([]check.LossLook{gone, bad, gone, {Bucket: "two", Why: "worse"}})
-	want := []string{"looked at one 2 times, each time: gone", "looked at two: bad", "looked at two: worse"}
+	want := []string{"checked one 2 times, each time: gone", "checked two: bad", "checked two: worse"}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q", got)
 	}
@@ -49,7 +49,7 @@ func TestDutyLines(t *testing.T) {
 	for d, want := range map[time.Duration]string{90 * time.Second: "in 1m30s", 300 * time.Millisecond: "now", -3 * time.Second: "since 3s"} {
 		at := now.Add(d)
 		lines := dutyLines(&statusOut{Time: now, Markers: map[string]markersOut{"settle": {Standing: 2, Due: 1, Oldest: &at}}})
-		if head := strings.Join(lines[0], "|"); head != "DUTY|STANDING|DUE NOW|FIRST DUE|ATTEMPTS|LAST ERROR" || lines[1][3] != want {
+		if head := strings.Join(lines[0], "|"); head != "DUTY|QUEUED|DUE NOW|FIRST DUE|ATTEMPTS|LAST ERROR" || lines[1][3] != want {
 			t.Errorf("%s: %q, want %q", head, lines[1], want)
 		}
 	}

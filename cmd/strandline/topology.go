@@ -69,17 +69,15 @@ func (a *app) topologySet() *cobra.Command {
 	f := &topologyFlags{}
 	cmd := &cobra.Command{
 		Use: "set", Short: "Change shard count, storage class, compaction or retention",
-		Long: "Another --shards, --class or --settle makes a new epoch: the present one stops taking rows (appends are told to come again), its writers get\n" +
-			"--drain to publish what they have and let go, each of its chains is closed, and the new epoch opens; running writers go on\n" +
-			"with their share of it. It may be stopped at any point and run again with the same flags, and goes on where it was.\n" +
-			"After --drain chains are taken over: what their owner did not publish by then goes to its quarantine.\n" +
-			"On a catalog and a bucket that are empty it founds the deployment.\n\n" +
-			"--retention interest gives up what every durable consumer of a shard has acknowledged; if limits are set, of that only what\n" +
-			"lies beyond one of them (the tightest decides). Without a consumer the limits alone decide; without limits and consumers\n" +
-			"forever goes. keep (the default) keeps everything. A limit that is not given stays as it is; 0 takes it away. Retention\n" +
-			"never goes past a consumer and always leaves --min-retained-segments. What was given up stays given up.\n\n" +
-			"A new epoch's shards begin with the consumers of the shards that feed them, before their first row: pull and acknowledge\n" +
-			"what is left of the old epoch first (consumers pull --epoch E), then the new one's; remove there who is not coming back.",
+		Long: "Changing --shards, --class or --settle starts a new epoch. Appends get a retryable error while writers upload their rows" +
+			" and switch to it. Rows not uploaded within --drain are quarantined. If interrupted, run the same command again to " +
+			"resume. On an empty catalog and bucket, this creates the deployment.\n\n" +
+			"--retention keep, the default, keeps rows forever. --retention interest permanently deletes rows that every consumer of " +
+			"the shard has acknowledged and that exceed any one of the limits, if limits are set. Without consumers only the limits " +
+			"apply; with neither, nothing is deleted. Limits never override a consumer, and --min-retained-segments are always kept. " +
+			"Omitted limits are unchanged, and 0 removes a limit. The policy applies to all epochs, and older epochs expire first.\n\n" +
+			"New shards inherit the consumers of the shards they replace. Finish the old epoch first with consumers pull --epoch, and" +
+			" delete consumers that you no longer need.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.setTopology(cmd.Context(), f) },
 	}

@@ -46,7 +46,7 @@ func (o *Options) Validate() error {
 		}
 	}
 	if o.NoSQLite && o.Postgres == "" {
-		errs = append(errs, errors.New("nothing to measure: give the URL of a PostgreSQL database, or do not leave SQLite out"))
+		errs = append(errs, errors.New("nothing to measure: set a PostgreSQL URL, or include SQLite"))
 	}
 	return errors.Join(errs...)
 }

@@ -172,7 +172,7 @@ func (s *chainSource) chainIn(*tail) segment.Chain { return s.of }
 
 func (s *chainSource) chain(_ context.Context, e segment.Epoch) (segment.Chain, error) {
 	if e != s.of.Epoch && e != s.Epoch {
-		return s.of, fmt.Errorf("%w: epoch %s is not the one of chain %s", errBadRequest, strconv.FormatUint(uint64(e), 10), s.of)
+		return s.of, fmt.Errorf("%w: epoch %s does not match chain %s", errBadRequest, strconv.FormatUint(uint64(e), 10), s.of)
 	}
 	return s.of, nil
 }

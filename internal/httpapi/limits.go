@@ -99,7 +99,7 @@ func (s *server) reading(next http.HandlerFunc) http.Handler {
 
 func busy(w http.ResponseWriter) {
 	w.Header().Set("Retry-After", "1")
-	writeProblem(w, problem{Status: http.StatusServiceUnavailable, Code: "busy", Title: "too many requests under way"})
+	writeProblem(w, problem{Status: http.StatusServiceUnavailable, Code: "busy", Title: "too many requests in flight"})
 }
 
 // writeWithin bounds the writes of an answer from now on. What cannot be bounded is a
@@ -143,7 +143,7 @@ type pacedBody struct {
 }
 
 // errBodyTime: the body came too slowly.
-var errBodyTime = errors.New("the body came too slowly")
+var errBodyTime = errors.New("the request body arrived too slowly")
 
 func (b *pacedBody) until(t time.Time) { _ = b.control.SetReadDeadline(t) } // a test's recorder has none
 
@@ -160,7 +160,7 @@ func (b *pacedBody) Read(p []byte) (int, error) {
 	var late interface{ Timeout() bool }
 	switch {
 	case errors.As(err, &late) && late.Timeout():
-		return n, fmt.Errorf("%w: %d bytes in %v; send at least %d a second: %w", errBodyTime, b.n, time.Since(b.began).Round(time.Second), bodyRate, err)
+		return n, fmt.Errorf("%w: %d bytes in %v; send at least %d bytes per second: %w", errBodyTime, b.n, time.Since(b.began).Round(time.Second), bodyRate, err)
 	case err != nil:
 		// The server reads on to notice a client that goes away, and that has no deadline:
 		// HTTP/1 clears it itself before it does.

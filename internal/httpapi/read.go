@@ -214,7 +214,7 @@ func (m *mixed) run(ctx context.Context) error {
 			return err
 		}
 	}
-	return fmt.Errorf("%w: local segments went faster than they could be read; try again", catalog.ErrUnavailable)
+	return fmt.Errorf("%w: local segments were deleted during the read; try again", catalog.ErrUnavailable)
 }
 
 // unknown is the answer if neither bucket nor writer has the stream.

@@ -31,13 +31,13 @@ func (s *server) chainOf(r *http.Request) (segment.Chain, error) {
 	text := r.PathValue("shard")
 	n, err := strconv.ParseUint(text, 10, 32)
 	if err != nil || strings.HasPrefix(text, "+") {
-		return c, fmt.Errorf("%w: shard %q: give its number", errBadRequest, text)
+		return c, fmt.Errorf("%w: shard %q: must be a shard number", errBadRequest, text)
 	}
 	c.Shard = segment.Shard(n)
 	if text := r.URL.Query().Get("epoch"); text != "" {
 		e, err := strconv.ParseUint(text, 10, 32)
 		if err != nil || e == 0 {
-			return c, fmt.Errorf("%w: epoch=%q: give a number from 1", errBadRequest, text)
+			return c, fmt.Errorf("%w: epoch=%q: use a number from 1", errBadRequest, text)
 		}
 		c.Epoch = segment.Epoch(e)
 	}
@@ -63,7 +63,7 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, c segment.Cha
 		return err
 	}
 	if b.from != (segment.Pos{}) && b.from.Epoch != c.Epoch || b.to != (segment.Pos{}) && b.to.Epoch != c.Epoch {
-		return fmt.Errorf("%w: the token is of another epoch than the shard's %d: give epoch=", errBadRequest, c.Epoch)
+		return fmt.Errorf("%w: the token is not from epoch %d: set epoch=", errBadRequest, c.Epoch)
 	}
 	if b.follow {
 		s.follow(w, r, &chainSource{server: s, of: c}, b)

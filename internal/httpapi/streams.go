@@ -86,7 +86,7 @@ func limitOf(text string, standard, most int) (int, error) {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 || n > most {
-		return 0, fmt.Errorf("%w: limit=%q: give 1 to %d", errBadRequest, text, most)
+		return 0, fmt.Errorf("%w: limit=%q: must be 1 to %d", errBadRequest, text, most)
 	}
 	return n, nil
 }
@@ -173,7 +173,7 @@ func (s *server) trimmed(w http.ResponseWriter, r *http.Request) (st catalog.Str
 }
 
 // errNoTrimmer: this process only reads, and nobody is known who owns the stream's shard.
-var errNoTrimmer = errors.New("this process gives up no rows; ask a writer")
+var errNoTrimmer = errors.New("this server cannot delete rows; send the request to a writer")
 
 func (s *server) mayTrim(ctx context.Context, stream string) error {
 	if err := segment.CheckStream(stream); err != nil || s.Trimmer != nil {
@@ -187,7 +187,7 @@ func belowOf(w http.ResponseWriter, r *http.Request) (string, error) {
 	var in struct {
 		Below json.RawMessage `json:"below"`
 	}
-	const want = `give {"below": "SEQ or TOKEN"}, the first position that stays`
+	const want = `send {"below": "SEQ or TOKEN"} with the first position to keep`
 	if err := decodeBody(w, r, maxTrimBody, &in); err != nil {
 		return "", fmt.Errorf("%w; %s", err, want)
 	}
@@ -214,7 +214,7 @@ func decodeBody(w http.ResponseWriter, r *http.Request, most int64, to any) erro
 		return fmt.Errorf("%w: read the body: %w", errBadRequest, err)
 	}
 	if d.More() {
-		return fmt.Errorf("%w: read the body: something stands behind the document", errBadRequest)
+		return fmt.Errorf("%w: read the body: unexpected data after the JSON document", errBadRequest)
 	}
 	return nil
 }

@@ -94,7 +94,7 @@ func Run(ctx context.Context, store *objstore.Store, o Options) (_ Report, err e
 		return report, err
 	}
 	if len(o.Bare) == 0 {
-		report.Notes = append(report.Notes, "no bare client to measure beside: this kind of store has none")
+		report.Notes = append(report.Notes, "this kind of store has no bare client to compare with")
 	}
 	all := append([]Contender{ours(store)}, o.Bare...)
 	report.Cells, err = b.table(ctx, all)

@@ -132,7 +132,7 @@ func (l *Log) AppendConsumer(ctx context.Context, kind segment.Kind, c segment.C
 	switch kind {
 	case segment.KindConsumerCreate, segment.KindAck, segment.KindConsumerRemove:
 	default:
-		return Ticket{}, fmt.Errorf("%w: %v is no consumer frame", segment.ErrInvalid, kind)
+		return Ticket{}, fmt.Errorf("%w: %v is not a consumer frame", segment.ErrInvalid, kind)
 	}
 	if err := ctx.Err(); err != nil {
 		return Ticket{}, context.Cause(ctx)

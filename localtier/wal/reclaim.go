@@ -63,7 +63,7 @@ func (l *Log) mayReclaim(r segment.Reclaim) error {
 		return order("seq %d is reclaimed already", l.reclaimed.Seq)
 	}
 	if r.Segment >= l.durable.start.ID {
-		return order("the newest segment is %d, and it stays: it knows the chain's last id and carries its consumers", l.durable.start.ID)
+		return order("the newest segment is %d, and it must be kept: it holds the chain's last ID and its consumers", l.durable.start.ID)
 	}
 	for _, s := range l.sealed {
 		switch {

@@ -105,7 +105,7 @@ func (r *recovery) judgeHeadless(s standing) error {
 		err := segment.JudgeHeadless(f, s.info.Size)
 		if err == nil && r.side.index != nil && r.side.index.Segment == s.id {
 			// The witness: this segment had its SegmentStart fsynced once.
-			return damage(s, 0, "no whole SegmentStart, yet index.json knows segment %d to be %d bytes long", s.id, r.side.index.Bytes)
+			return damage(s, 0, "no complete SegmentStart, but index.json records segment %d as %d bytes long", s.id, r.side.index.Bytes)
 		}
 		return segment.InFile(err, s.path, s.id)
 	})
@@ -162,7 +162,7 @@ func (r *recovery) replayOlder(ctx context.Context, s standing) error {
 	return r.withFile(s.path, func(f File) error {
 		sc, err := r.scan(ctx, f, s, 0)
 		if err != nil && r.housekept(s) {
-			return fmt.Errorf("segment %d was housekept while it was read, look again: %w", s.id, fs.ErrNotExist)
+			return fmt.Errorf("segment %d was deleted during the read; try again: %w", s.id, fs.ErrNotExist)
 		}
 		if err != nil {
 			return structural(s, err)

@@ -57,7 +57,7 @@ func (l *Log) loadSpares(names []string) error {
 		path := filepath.Join(l.dir, name)
 		size, err := FileSize(l.fs, path)
 		if err != nil {
-			return fmt.Errorf("look at a spare file: %w", err)
+			return fmt.Errorf("check a spare file: %w", err)
 		}
 		if len(l.spares) < l.cfg.spareFiles() && size >= l.cfg.tune.spareMin {
 			l.spares = append(l.spares, spareFile{path, size})

@@ -27,7 +27,7 @@ func (r *recovery) checkNewestKnown() error {
 	}
 	return &segment.CorruptionError{
 		File: segmentPath(r.dir, x.Segment), Segment: x.Segment, UUID: x.UUID,
-		Reason: fmt.Sprintf("the newest segment is missing: index.json knows %d bytes of it, the last that stands is segment %d", x.Bytes, last),
+		Reason: fmt.Sprintf("the newest segment is missing: index.json records %d bytes of it, the last on disk is segment %d", x.Bytes, last),
 	}
 }
 
