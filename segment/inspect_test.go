@@ -19,7 +19,7 @@ func TestDescribeSegment(t *testing.T) {
 	open := smallSegment(t).b
 	longer := append(bytes.Clone(open), make([]byte, 4096)...)
 	d = mustDo(DescribeSegment(bytes.NewReader(longer), int64(len(longer)), 3))(t)
-	if d.Sealed || d.Problem != "" || d.Room != 4096 || d.Valid != int64(len(open)) || !strings.Contains(d.Text(), "4096 bytes to be written over") {
+	if d.Sealed || d.Problem != "" || d.Room != 4096 || d.Valid != int64(len(open)) || !strings.Contains(d.Text(), "4096 reusable bytes") {
 		t.Errorf("an open segment with zeros behind it: %+v", d)
 	}
 	for what, c := range map[string]struct {

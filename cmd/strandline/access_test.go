@@ -223,8 +223,8 @@ func TestMutualTLS(t *testing.T) {
 	other := tlstest.NewAuthority(t, "another's")
 	cert, key := other.Issue(t, t.TempDir(), "client", time.Hour)
 	for says, flags := range map[string][]string{
-		"shows a certificate":       {"--ca", m.ca.File},
-		"this caller's certificate": {"--ca", m.ca.File, "--client-cert", cert, "--client-key", key},
+		"requires a client certificate":   {"--ca", m.ca.File},
+		"rejected the client certificate": {"--ca", m.ca.File, "--client-cert", cert, "--client-key", key},
 	} {
 		for _, args := range [][]string{{"append", "s"}, {"cat", "s"}, {"trim", "s", "1"}, {"rm", "s"}} {
 			r := cli(t, "never\n", append(append(args, "--server", up.url), flags...)...)
@@ -398,7 +398,7 @@ func TestTokenCommand(t *testing.T) {
 		t.Errorf("%q: %v", asJSON.out, err)
 	}
 	cli(t, "hunter2\n", "token", "hash", "x", "--scopes", "read").want(t, exitUsage, "22 or more")
-	cli(t, "", "token", "new", "x").want(t, exitUsage, "scopes are append, read, admin")
+	cli(t, "", "token", "new", "x").want(t, exitUsage, "append, read, admin")
 	cli(t, "", "token", "new", "a b", "--scopes", "read").want(t, exitUsage, "name")
 	cli(t, "", "token", "new").want(t, exitUsage)
 	cli(t, "", "append", "s", "--token-from", "/dev/null/none", "--server", "http://127.0.0.1:1").want(t, exitUsage, "--token-from", "not a directory")

@@ -44,7 +44,7 @@ func (s *auditService) run(ctx context.Context) error {
 	around.shown(s.tier)
 	listener, err := net.Listen("tcp", s.flags.http)
 	if err != nil {
-		return fmt.Errorf("serve HTTP: %w; give another --http", err)
+		return fmt.Errorf("serve HTTP: %w; use another --http", err)
 	}
 	stop := newStopping()
 	grace := &readGrace{catalog: s.tier.catalog, value: catalog.DefaultReadGrace}

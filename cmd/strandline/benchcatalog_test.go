@@ -40,7 +40,7 @@ func TestBenchCatalog(t *testing.T) {
 func TestBenchCatalogRefuses(t *testing.T) {
 	cli(t, "", "bench", "catalog", "--refs", "20000,10000", "--rounds", "-1").want(t, exitUsage, "ascending", "rounds")
 	cli(t, "", "bench", "catalog", "--only", "mysql").want(t, exitUsage, "sqlite or postgres")
-	cli(t, "", "bench", "catalog", "--only", "postgres").want(t, exitUsage, "give the URL of a PostgreSQL database")
+	cli(t, "", "bench", "catalog", "--only", "postgres").want(t, exitUsage, "set a PostgreSQL URL")
 	r := cli(t, "", "bench", "catalog", "--catalog", "mysql://me:hush-hush@h/db")
 	r.want(t, exitUsage, "use postgres://")
 	if strings.Contains(r.out+r.err, "hush-hush") {

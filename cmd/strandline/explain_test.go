@@ -37,7 +37,7 @@ func TestExplain(t *testing.T) {
 	const slot = "seg/00000001.00000000.0000000000000001"
 	explain(slot).want(t, exitOK, "owes-settle", "1,000 live rows", "settle-age")
 	for _, pos := range []string{"first", "1.7", "7", "e1.t1.7"} {
-		explain("s", pos, "--read").want(t, exitOK, "live: read whole", slot, "payload 17 bytes")
+		explain("s", pos, "--read").want(t, exitOK, "live: read and verified", slot, "payload 17 bytes")
 	}
 	for _, pos := range []string{"last", "tip"} {
 		explain("s", pos).want(t, exitOK, "row 1.1000", "live: served by slot")

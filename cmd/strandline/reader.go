@@ -56,10 +56,10 @@ func (a *app) readerCommand() *cobra.Command {
 func (r *readerFlags) validate() error {
 	errs := []error{r.backend.validate(), r.listen.validate()}
 	if r.listen.http == "" {
-		errs = append(errs, errors.New("--http: give the address to serve reads on"))
+		errs = append(errs, errors.New("--http: a listen address is required"))
 	}
 	if r.poll < minFollowPoll || r.poll > maxFollowPoll {
-		errs = append(errs, fmt.Errorf("--follow-poll %v: give %v to %v", r.poll, minFollowPoll, maxFollowPoll))
+		errs = append(errs, fmt.Errorf("--follow-poll %v: must be %v to %v", r.poll, minFollowPoll, maxFollowPoll))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return usage("%w", err)
@@ -140,7 +140,7 @@ func (s *readService) run(ctx context.Context) (err error) {
 	}
 	listener, err := net.Listen("tcp", s.flags.listen.http)
 	if err != nil {
-		return fmt.Errorf("serve HTTP: %w; give another --http", err)
+		return fmt.Errorf("serve HTTP: %w; use another --http", err)
 	}
 	s.sayListening(s.around.scheme(), listener.Addr())
 	err = serveHTTP(ctx, &httpService{
@@ -153,7 +153,7 @@ func (s *readService) run(ctx context.Context) (err error) {
 }
 
 // errNoEpoch: a founder is between its two steps, or stopped there.
-var errNoEpoch = errors.New("the deployment has no epoch yet; start a writer, it goes on with founding it")
+var errNoEpoch = errors.New("the deployment has no epoch yet; start a writer to finish creating it")
 
 // firstEpoch waits a while for the epoch that routes need.
 func (s *readService) firstEpoch(ctx context.Context) error {

@@ -116,7 +116,7 @@ func TestReadinessOfReaderAndAuditor(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, p := range []*running{reader, auditor} {
-		wantReady(t, p.url, http.StatusServiceUnavailable, "not reached for")
+		wantReady(t, p.url, http.StatusServiceUnavailable, "unreachable for")
 	}
 	if err := server.Restart(t.Context()); err != nil {
 		t.Fatal(err)

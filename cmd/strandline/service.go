@@ -131,7 +131,7 @@ func (s *service) show(in *logs) {
 func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.Listener, part func(context.Context) error, err error) {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
-		return nil, nil, fmt.Errorf("serve HTTP: %w; give another --http", err)
+		return nil, nil, fmt.Errorf("serve HTTP: %w; use another --http", err)
 	}
 	s.sayListening(s.around.scheme(), listener.Addr())
 	if part, err = in.listen(ctx); err != nil {
@@ -143,7 +143,7 @@ func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.
 // begin opens the writer of an epoch and puts its routes in place.
 func (s *service) begin(ctx context.Context, top catalog.Topology, address string) error {
 	var w *localtier.Writer
-	err := waiting(s.log, "the recovery of the local log, and the chains' leases", func() (err error) {
+	err := waiting(s.log, "local log recovery and the shard leases", func() (err error) {
 		w, err = s.open(ctx, top, address)
 		return err
 	})
@@ -174,7 +174,7 @@ func (s *service) begin(ctx context.Context, top catalog.Topology, address strin
 
 func (s *service) openWriter(ctx context.Context, top catalog.Topology, address string) (*localtier.Writer, error) {
 	if s.tier.dir == "" {
-		return nil, usage("give --dir for the writer's segments")
+		return nil, usage("--dir is required for the writer's segments")
 	}
 	shards, err := s.shards(top)
 	if err != nil {
@@ -200,10 +200,10 @@ func (s *service) epochs(ctx context.Context, epoch segment.Epoch, address strin
 			return nil
 		case <-w.Over():
 		}
-		s.log.Info("the epoch is over", "epoch", epoch)
+		s.log.Info("the epoch has ended", "epoch", epoch)
 		if err := s.closeWriter(ctx, w); err != nil {
 			// What it could not publish stays on this disk, and is set aside once the next epoch serves.
-			s.log.Warn("the epoch ended with rows that are only here", "epoch", epoch, "error", err)
+			s.log.Warn("the epoch ended with unpublished rows on this disk", "epoch", epoch, "error", err)
 		}
 		top, err := s.nextOpen(ctx, epoch) // the same one, if the change was given up
 		if err == nil {

@@ -81,7 +81,7 @@ func TestSaysWhatItWaitsFor(t *testing.T) {
 	stop, done := runUntil(t, errs, "writer", "--dir", dir, "--http", "127.0.0.1:0", "--catalog", "sqlite://"+filepath.Join(dir, "catalog.db"),
 		"--store", "standard=minio://"+silent.Addr().String()+"/bucket?tls=false")
 	eventually(t, "it says what it waits for", func() bool {
-		return strings.Contains(errs.String(), "startup is waiting") && strings.Contains(errs.String(), "the store minio://"+silent.Addr().String()+"/bucket to answer")
+		return strings.Contains(errs.String(), "startup is waiting") && strings.Contains(errs.String(), "the store minio://"+silent.Addr().String()+"/bucket to respond")
 	})
 	stop()
 	<-done

@@ -135,7 +135,15 @@ func (a *app) printTrimmed(got client.Trimmed, done string) error {
 	if a.json {
 		return a.printJSON(got)
 	}
-	_, err := fmt.Fprintf(a.out, "%s: %s, live from %s\n", got.Stream, done, segment.Pos(got.LiveFrom))
+	return a.printDeletion(got.Stream, done, segment.Pos(got.LiveFrom))
+}
+
+// printDeletion reports the result of trim or rm.
+func (a *app) printDeletion(stream, done string, liveFrom segment.Pos) error {
+	if done == "trimmed" {
+		done += ", live from " + liveFrom.String()
+	}
+	_, err := fmt.Fprintf(a.out, "%s: %s\n", stream, done)
 	return err
 }
 
@@ -251,6 +259,5 @@ func (a *app) printStream(s *catalog.Stream, done string) error {
 	if a.json {
 		return a.printJSON(lineOfStream(s))
 	}
-	_, err := fmt.Fprintf(a.out, "%s: %s, live from %s, last %s\n", s.Name, done, s.LiveFrom, s.Last)
-	return err
+	return a.printDeletion(s.Name, done, s.LiveFrom)
 }

@@ -86,6 +86,19 @@ type jsonRow struct {
 	TxnB64  []byte     `json:"txn_base64"`
 }
 
+// describeJSONError replaces the decoder's message for a wrong type, which names Go types.
+func describeJSONError(err error) error {
+	const hint = "send text/plain to store JSON lines as they are"
+	var wrong *json.UnmarshalTypeError
+	switch {
+	case !errors.As(err, &wrong):
+		return err
+	case wrong.Field == "":
+		return errors.New("a row must be a JSON object; " + hint)
+	}
+	return fmt.Errorf("%q must be a string; %s", wrong.Field, hint)
+}
+
 // decodeLine reads one NDJSON row, however it is written. What JSON would change silently is refused: a
 // row's bytes are the client's.
 func decodeLine(line []byte, row *segment.Row) error {
@@ -98,7 +111,7 @@ func decodeLine(line []byte, row *segment.Row) error {
 	if err := d.Decode(&in); errors.Is(err, io.EOF) {
 		return errors.New("an empty line")
 	} else if err != nil {
-		return err
+		return describeJSONError(err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return errors.New("unexpected data after the row; send one row per line")

@@ -156,8 +156,8 @@ func (s *server) sameOrigin(next http.Handler) http.Handler {
 	p := http.NewCrossOriginProtection()
 	p.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		writeProblem(w, problem{
-			Status: http.StatusForbidden, Code: "cross-origin", Title: "request of another site",
-			Detail: "a browser says that another site's page made this request; such requests may only read",
+			Status: http.StatusForbidden, Code: "cross-origin", Title: "cross-site request",
+			Detail: "cross-site browser requests may only read",
 		})
 	}))
 	return p.Handler(next)
@@ -177,7 +177,7 @@ func straight(next http.Handler) http.Handler {
 }
 
 func noRoute(w http.ResponseWriter, r *http.Request) {
-	writeProblem(w, problem{Status: http.StatusNotFound, Code: "no-such-route", Title: "no such route", Detail: r.Method + " " + r.URL.Path + " is not served here: GET /v1/openapi.json lists the routes; an auditor has none for rows"})
+	writeProblem(w, problem{Status: http.StatusNotFound, Code: "no-such-route", Title: "no such route", Detail: r.Method + " " + r.URL.Path + " is not served here: GET /v1/openapi.json lists the routes; an auditor does not serve rows"})
 }
 
 // stray answers what no route takes. ServeMux takes the one segment "%2F" for a
@@ -210,7 +210,7 @@ func (s *server) stray(w http.ResponseWriter, r *http.Request) {
 func only(allow string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Allow", allow)
-		writeProblem(w, problem{Status: http.StatusMethodNotAllowed, Code: "no-such-method", Title: "no such method here", Detail: r.Method + " is not for this route; it takes " + allow})
+		writeProblem(w, problem{Status: http.StatusMethodNotAllowed, Code: "no-such-method", Title: "method not allowed", Detail: r.Method + " is not allowed on this route; use " + allow})
 	}
 }
 

@@ -30,7 +30,7 @@ func (s *Set) fromFile(content []entry) []error {
 func (s *Set) section(e *entry, path string) []error {
 	below := s.below(path)
 	if len(below) == 0 {
-		return []error{s.unknown(e, append(s.names(), s.tops()...), "unknown command section")}
+		return []error{s.unknown(e, append(s.names(), s.tops()...), "not a command, and flags cannot have nested keys")}
 	}
 	var errs []error
 	for i := range e.section {
