@@ -41,6 +41,10 @@ type feed struct {
 	loads   map[*load]struct{}
 	running sync.WaitGroup
 	trims   feedTrims
+
+	// open ends when the process stops. One goroutine watches for that on behalf of all followers.
+	open  context.Context
+	close context.CancelFunc
 }
 
 // pageKey is the read that a page begins: rows before minTime may be missing from it.
@@ -93,7 +97,7 @@ func (p *page) covers(k pageKey) bool {
 }
 
 // join returns a source's feed. The last follower to leave stops its loads and frees its pages.
-func (c *feeds) join(key string) (_ *feed, leave func()) {
+func (c *feeds) join(key string, stopping <-chan struct{}) (_ *feed, leave func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byKey == nil {
@@ -101,7 +105,7 @@ func (c *feeds) join(key string) (_ *feed, leave func()) {
 	}
 	f := c.byKey[key]
 	if f == nil {
-		f = &feed{cache: c, pages: map[pageKey]*page{}, loads: map[*load]struct{}{}, trims: feedTrims{lock: make(chan struct{}, 1)}}
+		f = c.newFeed(stopping)
 		c.byKey[key] = f
 	}
 	f.users++
@@ -119,8 +123,22 @@ func (c *feeds) join(key string) (_ *feed, leave func()) {
 			c.remove(p)
 		}
 		c.mu.Unlock()
+		f.close()
 		f.running.Wait()
 	}
+}
+
+func (c *feeds) newFeed(stopping <-chan struct{}) *feed {
+	f := &feed{cache: c, pages: map[pageKey]*page{}, loads: map[*load]struct{}{}, trims: feedTrims{lock: make(chan struct{}, 1)}}
+	f.open, f.close = context.WithCancel(context.Background())
+	f.running.Go(func() {
+		select {
+		case <-stopping:
+			f.close()
+		case <-f.open.Done():
+		}
+	})
+	return f
 }
 
 // remove takes a page out of the cache, if it is there. The caller holds mu.

@@ -82,7 +82,7 @@ func (s *server) followed(w http.ResponseWriter, r *http.Request, src source, b 
 		return
 	}
 	defer s.tips.hold(src.key())()
-	feed, leave := s.feeds.join(src.key())
+	feed, leave := s.feeds.join(src.key(), s.Stopping)
 	defer leave()
 	f := &follower{
 		server: s, src: src, feed: feed, began: time.Now(), since: b.since,
@@ -92,7 +92,7 @@ func (s *server) followed(w http.ResponseWriter, r *http.Request, src source, b 
 		f.claim, f.given = b.token, b.token.Pos()
 	}
 	s.sayOwner(r.Context(), w, src)
-	ctx, end := s.untilStop(r.Context())
+	ctx, end := feed.untilStop(r.Context())
 	defer end()
 	if err = f.run(ctx); errors.Is(err, errEnough) {
 		err = f.out.end()
@@ -109,21 +109,12 @@ func (s *server) followed(w http.ResponseWriter, r *http.Request, src source, b 
 }
 
 // untilStop ends with the request, or when the process begins to stop.
-func (s *server) untilStop(ctx context.Context) (_ context.Context, end func()) {
+func (f *feed) untilStop(ctx context.Context) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	if s.Stopping == nil {
-		return ctx, func() { cancel(nil) }
-	}
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		select {
-		case <-s.Stopping:
-			cancel(fmt.Errorf("%w: follow on at another, or here in a moment, after the last token", errStopping))
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, func() { cancel(nil); <-ended }
+	unwatch := context.AfterFunc(f.open, func() {
+		cancel(fmt.Errorf("%w: follow on at another, or here in a moment, after the last token", errStopping))
+	})
+	return ctx, func() { unwatch(); cancel(nil) }
 }
 
 // sayOwner tells a client who serves it, and where it would be served sooner.
