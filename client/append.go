@@ -99,15 +99,9 @@ func (c *Client) appendCall(stream string, rows []segment.Row, o AppendOptions) 
 	q := &call{
 		op: "append to " + strconv.Quote(stream), method: http.MethodPost,
 		path: "/v1/streams/" + segmentOf(stream) + "/rows", query: url.Values{},
-		header: http.Header{"Content-Type": {b.kind}}, body: b.bytes, plain: b.plain,
 		place: appendsOf(stream), repeat: !o.AtMostOnce,
 	}
-	if b.encoding != Identity {
-		q.header.Set("Content-Encoding", string(b.encoding))
-	}
-	if o.Ack != AckDefault {
-		q.query.Set("ack", string(o.Ack))
-	}
+	q.setRows(b, o.Ack)
 	switch {
 	case o.Producer != "":
 		q.query.Set("producer", o.Producer)
@@ -119,6 +113,17 @@ func (c *Client) appendCall(stream string, rows []segment.Row, o AppendOptions) 
 		q.header.Set("Idempotency-Key", o.Key)
 	}
 	return q, nil
+}
+
+// setRows gives an append its body and acknowledgement mode.
+func (q *call) setRows(b body, ack Ack) {
+	q.header, q.body, q.plain = http.Header{"Content-Type": {b.kind}}, b.bytes, b.plain
+	if b.encoding != Identity {
+		q.header.Set("Content-Encoding", string(b.encoding))
+	}
+	if ack != AckDefault {
+		q.query.Set("ack", string(ack))
+	}
 }
 
 // maxKey bounds an Idempotency-Key.

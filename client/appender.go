@@ -32,13 +32,20 @@ func (a *Appender) Append(ctx context.Context, rows []segment.Row) (Appended, er
 	if a.options.AtMostOnce {
 		return a.client.Append(ctx, a.stream, rows, a.options)
 	}
-	got, err := a.next(ctx, rows)
+	a.advance()
+	return a.send(ctx, rows)
+}
+
+// send appends under the current sequence.
+func (a *Appender) send(ctx context.Context, rows []segment.Row) (Appended, error) {
+	got, err := a.attempt(ctx, rows)
 	if a.behind(err) {
 		// The owner's disk went with numbers that were acknowledged locally: its heir knows
 		// less of this producer, and refuses the gap. It has none of these rows, and nobody
 		// else can bring any into the history, so they are a new producer's.
 		a.producer = ""
-		got, err = a.next(ctx, rows)
+		a.advance()
+		got, err = a.attempt(ctx, rows)
 	}
 	if err != nil {
 		a.producer = "" // whether the number is taken is not known
@@ -46,11 +53,15 @@ func (a *Appender) Append(ctx context.Context, rows []segment.Row) (Appended, er
 	return got, err
 }
 
-func (a *Appender) next(ctx context.Context, rows []segment.Row) (Appended, error) {
+// advance takes the next sequence.
+func (a *Appender) advance() {
 	if a.producer == "" {
 		a.producer, a.sequence = "appender-"+uuid.NewString(), 0
 	}
 	a.sequence++
+}
+
+func (a *Appender) attempt(ctx context.Context, rows []segment.Row) (Appended, error) {
 	o := a.options
 	o.Producer, o.Sequence = a.producer, a.sequence
 	return a.client.Append(ctx, a.stream, rows, o)

@@ -38,11 +38,16 @@ type bodies struct {
 
 // of encodes rows, compressed if that pays. from is the least size that is tried.
 func (b *bodies) of(rows []segment.Row, exact bool, from int, plain bool) (body, error) {
+	return b.encoded(from, plain, func(dst []byte) (string, []byte) { return encodeRows(dst, rows, exact) })
+}
+
+// encoded builds a body from the bytes and content type that encode returns.
+func (b *bodies) encoded(from int, plain bool, encode func(dst []byte) (string, []byte)) (body, error) {
 	room, _ := b.room.Get().(*[]byte)
 	if room == nil {
 		room = new([]byte)
 	}
-	kind, raw := encodeRows((*room)[:0], rows, exact)
+	kind, raw := encode((*room)[:0])
 	if plain || b.encoding == Identity || len(raw) < from {
 		return body{kind: kind, bytes: raw, encoding: Identity}, nil
 	}
@@ -56,7 +61,7 @@ func (b *bodies) of(rows []segment.Row, exact bool, from int, plain bool) (body,
 	*room = raw
 	b.room.Put(room)
 	return body{kind: kind, bytes: small, encoding: b.encoding, plain: func() ([]byte, error) {
-		_, again := encodeRows(nil, rows, exact)
+		_, again := encode(nil)
 		return again, nil
 	}}, nil
 }
@@ -86,7 +91,11 @@ func (b *bodies) pack(raw []byte) ([]byte, error) {
 
 // encodeRows writes raw lines if that loses nothing, else NDJSON.
 func encodeRows(dst []byte, rows []segment.Row, exact bool) (kind string, out []byte) {
-	if !exact && allRaw(rows) {
+	return encodeRowsAs(dst, rows, !exact && allRaw(rows), exact)
+}
+
+func encodeRowsAs(dst []byte, rows []segment.Row, raw, exact bool) (kind string, out []byte) {
+	if raw {
 		for i := range rows {
 			dst = append(append(dst, rows[i].Payload...), '\n')
 		}

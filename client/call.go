@@ -42,6 +42,8 @@ type answer struct {
 	body   []byte        // of a document, whole
 	lines  io.ReadCloser // of a call that streams
 	cut    context.CancelFunc
+
+	uncertain bool // an earlier attempt may have been carried out
 }
 
 // close ends an answer that streams, for good.

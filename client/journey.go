@@ -39,7 +39,8 @@ func (c *Client) do(ctx context.Context, q *call) (*answer, error) {
 	j.round()
 	for {
 		a, err := c.attempt(ctx, q, j.at)
-		if err == nil && a.status == http.StatusOK {
+		if err == nil && (a.status == http.StatusOK || a.status == http.StatusMultiStatus && q.path == multiPath) {
+			a.uncertain = j.lost != nil
 			c.remember(q.place, j.at)
 			return a, nil
 		}

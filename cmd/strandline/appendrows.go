@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/localtier"
@@ -36,7 +34,7 @@ type appender struct {
 	route   func(line []byte) (string, error)
 	ack     client.Ack
 	results map[string]*appended
-	streams map[string]*client.Appender
+	streams *client.MultiAppender
 
 	// producer of an input that is one append; zero: none.
 	producer localtier.Producer
@@ -47,7 +45,7 @@ type appender struct {
 func (ap *appender) run(ctx context.Context, a *app) error {
 	bar := a.progress(-1, "appending")
 	defer func() { _ = bar.Finish() }() // a bar that cannot be drawn is no reason to fail
-	ap.streams = map[string]*client.Appender{}
+	ap.streams = ap.client.NewMultiAppender(client.AppendOptions{Ack: ap.ack})
 	most := batchBytes
 	if ap.producer.ID != "" {
 		most = httpapi.MaxBodyBytes // one append, or a retry could not be told from it
@@ -97,52 +95,23 @@ func (ap *appender) take(ctx context.Context, c chunk) error {
 	return errors.Join(c.err, ap.post(ctx, streams))
 }
 
-// post sends one batch a stream, several streams at once.
+// post appends each stream's rows and records what was acknowledged.
 func (ap *appender) post(ctx context.Context, streams map[string][]segment.Row) error {
-	type sent struct {
-		stream string
-		res    client.Appended
-		err    error
-	}
-	out := make(chan sent, len(streams))
-	var g errgroup.Group
-	g.SetLimit(postsAtOnce)
-	for stream, rows := range streams {
-		send := ap.sender(stream)
-		g.Go(func() error {
-			res, err := send(ctx, rows)
-			out <- sent{stream, res, err}
-			return nil
-		})
-	}
-	_ = g.Wait() // results carry the errors
-	close(out)
-	var errs []error
-	for s := range out {
-		if s.err != nil {
-			errs = append(errs, s.err)
-			continue
+	if ap.producer.ID == "" {
+		acked, err := ap.streams.Append(ctx, streams)
+		for _, res := range acked {
+			ap.record(res.Stream, res)
 		}
-		ap.record(s.stream, s.res)
+		return err
 	}
-	return errors.Join(errs...)
-}
-
-// sender is how a stream's batches are sent: under the number that was given, or under those of
-// an Appender of its own.
-func (ap *appender) sender(stream string) func(context.Context, []segment.Row) (client.Appended, error) {
-	if ap.producer.ID != "" {
-		o := client.AppendOptions{Ack: ap.ack, Producer: ap.producer.ID, Sequence: ap.producer.Sequence}
-		return func(ctx context.Context, rows []segment.Row) (client.Appended, error) {
-			return ap.client.Append(ctx, stream, rows, o)
+	for stream, rows := range streams { // at most one
+		res, err := ap.client.Append(ctx, stream, rows, client.AppendOptions{Ack: ap.ack, Producer: ap.producer.ID, Sequence: ap.producer.Sequence})
+		if err != nil {
+			return err
 		}
+		ap.record(stream, res)
 	}
-	s := ap.streams[stream]
-	if s == nil {
-		s = ap.client.NewAppender(stream, client.AppendOptions{Ack: ap.ack})
-		ap.streams[stream] = s
-	}
-	return s.Append
+	return nil
 }
 
 func (ap *appender) record(stream string, res client.Appended) {

@@ -35,10 +35,17 @@ type appending struct {
 }
 
 func appendingOf(r *http.Request) (a appending, err error) {
-	a.stream = r.PathValue("stream")
-	if err := segment.CheckStream(a.stream); err != nil {
+	stream := r.PathValue("stream")
+	if err := segment.CheckStream(stream); err != nil {
 		return a, err
 	}
+	a, err = appendOptionsOf(r)
+	a.stream = stream
+	return a, err
+}
+
+// appendOptionsOf reads everything but the stream.
+func appendOptionsOf(r *http.Request) (a appending, err error) {
 	if err := mustBeRows(r.Header); err != nil {
 		return a, err
 	}
@@ -70,11 +77,15 @@ func (s *server) append(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
-	reply(w, http.StatusOK, Appended{
-		Stream: r.PathValue("stream"), Epoch: res.Epoch, Shard: res.Shard, Term: res.Term,
+	reply(w, http.StatusOK, appendedOf(r.PathValue("stream"), res, rows))
+}
+
+func appendedOf(stream string, res localtier.Result, rows int) *Appended {
+	return &Appended{
+		Stream: stream, Epoch: res.Epoch, Shard: res.Shard, Term: res.Term,
 		First: res.First, Last: res.Last, Rows: rows,
 		FirstToken: res.Token(res.First).String(), LastToken: res.Token(res.Last).String(),
-	})
+	}
 }
 
 func (s *server) appended(r *http.Request) (res localtier.Result, n int, err error) {

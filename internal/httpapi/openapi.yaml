@@ -68,6 +68,34 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/rows"}
         default: {$ref: "#/components/responses/problem"}
+  /v1/rows:
+    post:
+      operationId: appendMany
+      summary: Append to up to 1,000 streams
+      description: Each stream's append succeeds or fails on its own. A malformed body appends nothing.
+      parameters:
+        - name: ack
+          in: query
+          schema: {type: string, enum: [local, shared]}
+        - name: Idempotency-Key
+          in: header
+          description: Applies to each stream's append, so that the request can be retried. Cannot be combined with producers.
+          schema: {type: string, minLength: 1, maxLength: 200}
+        - name: Content-Encoding
+          in: header
+          schema: {type: string}
+      requestBody:
+        required: true
+        description: For each stream, a header line (schema AppendHeader) and then its rows, written as in a single-stream append of this content type.
+        content:
+          application/x-ndjson: {schema: {type: string}}
+          application/octet-stream: {schema: {type: string}}
+          application/x-www-form-urlencoded: {schema: {type: string}}
+          "text/*": {schema: {type: string}}
+      responses:
+        "200": {$ref: "#/components/responses/appendResults"}
+        "207": {$ref: "#/components/responses/appendResults"}
+        default: {$ref: "#/components/responses/problem"}
   /v1/streams/{stream}/trim:
     parameters:
       - $ref: "#/components/parameters/stream"
@@ -386,6 +414,25 @@ components:
       description: with follow, goes before from and after
       schema: {type: string}
   responses:
+    appendResults:
+      description: One result per append, in request order. The status is 207 if any is an error.
+      headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [shards, results]
+            properties:
+              shards: {type: integer, minimum: 1, description: The number of shards in the current epoch.}
+              results:
+                type: array
+                items:
+                  oneOf:
+                    - $ref: "#/components/schemas/Appended"
+                    - type: object
+                      required: [error]
+                      properties:
+                        error: {$ref: "#/components/schemas/Problem"}
     problem:
       description: an error; the code is stable
       headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
@@ -468,6 +515,16 @@ components:
         rows: {type: integer, minimum: 1}
         first_token: {$ref: "#/components/schemas/Token"}
         last_token: {$ref: "#/components/schemas/Token"}
+    AppendHeader:
+      description: A stream or producer may appear only once in a request.
+      type: object
+      required: [stream, rows]
+      additionalProperties: false
+      properties:
+        stream: {type: string, minLength: 1}
+        rows: {type: integer, minimum: 1}
+        producer: {type: string, minLength: 1, maxLength: 200}
+        sequence: {type: integer, minimum: 0}
     RowIn:
       description: a line of an NDJSON body; one of payload and payload_base64
       type: object

@@ -76,6 +76,7 @@ func (s *server) table() []route {
 	}
 	return s.without([]route{
 		unary("POST", rowsPattern, ScopeAppend, s.append, "ack", "producer", "sequence"),
+		unary("POST", "/v1/rows", ScopeAppend, s.appendMany, "ack"),
 		rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "limit", "follow"),
 		unary("POST", streamPattern+"/trim", ScopeAdmin, s.trim),
 		unary("DELETE", streamPattern, ScopeAdmin, s.remove, "purge"),

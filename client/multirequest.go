@@ -1,0 +1,110 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/strandline/strandline/segment"
+)
+
+const multiPath = "/v1/rows"
+
+// multiResponse has one result for each append of the request, in order.
+type multiResponse struct {
+	Shards  uint32 `json:"shards"`
+	Results []struct {
+		Appended
+		Error *Problem `json:"error"`
+	} `json:"results"`
+}
+
+// post sends one multi-stream request and returns the appends that belong to another owner.
+// Those that it leaves without a result, such as a lone one, are for single-stream requests.
+func (m *MultiAppender) post(ctx context.Context, owner string, appends []*pendingAppend) (moved []*pendingAppend, _ error) {
+	if len(appends) == 1 {
+		return nil, nil
+	}
+	q, err := m.request(appends)
+	if err != nil {
+		return nil, err
+	}
+	if q.place = place("appends/" + owner); owner != "" {
+		m.client.remember(q.place, owner)
+	}
+	a, err := m.client.do(ctx, q)
+	for _, p := range appends {
+		p.uncertain = p.uncertain || errors.Is(err, ErrUnknown) || err == nil && a.uncertain
+	}
+	if p := (*Problem)(nil); errors.As(err, &p) && ctx.Err() == nil {
+		switch p.Status {
+		case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusForbidden: // an older server, or a proxy set up for one
+			m.unsupported[owner] = true
+			return nil, nil
+		case http.StatusRequestEntityTooLarge: // a proxy's limit
+			return nil, nil
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if moved, err = m.record(a, appends); err != nil {
+		return nil, fmt.Errorf("%s: %w: %w", q.op, ErrUnknown, err)
+	}
+	return moved, nil
+}
+
+func (m *MultiAppender) request(appends []*pendingAppend) (*call, error) {
+	c, exact := m.client, m.options.ExactTimes
+	raw := !exact && !slices.ContainsFunc(appends, func(p *pendingAppend) bool { return !allRaw(p.rows) })
+	b, err := c.body.encoded(c.cfg.CompressFrom, c.plain.Load(), func(dst []byte) (kind string, _ []byte) {
+		for _, p := range appends {
+			dst = appendString(append(dst, `{"stream":`...), []byte(p.to.stream))
+			dst = fmt.Appendf(dst, `,"rows":%d,"producer":"%s","sequence":%d}`+"\n", len(p.rows), p.to.producer, p.to.sequence)
+			kind, dst = encodeRowsAs(dst, p.rows, raw, exact)
+		}
+		return kind, dst
+	})
+	if err != nil {
+		return nil, err
+	}
+	q := &call{op: fmt.Sprintf("append to %d streams", len(appends)), method: http.MethodPost, path: multiPath, query: url.Values{}, repeat: true}
+	q.setRows(b, m.options.Ack)
+	return q, nil
+}
+
+// record stores a response's results and learns the shards' owners from it.
+func (m *MultiAppender) record(a *answer, appends []*pendingAppend) (moved []*pendingAppend, _ error) {
+	var resp multiResponse
+	if err := a.into(&resp); err != nil {
+		return nil, err
+	}
+	if len(resp.Results) != len(appends) || resp.Shards == 0 {
+		return nil, fmt.Errorf("%w: %s did not return a result for each stream: %.200q", ErrAnswer, a.server, a.body)
+	}
+	if resp.Shards != m.shards {
+		m.shards = resp.Shards
+		clear(m.owners)
+	}
+	for i, p := range appends {
+		shard := segment.ShardOf(p.to.stream, m.shards)
+		switch res := &resp.Results[i]; {
+		case res.Error == nil && (res.Stream != p.to.stream || !res.places(len(p.rows))):
+			return nil, fmt.Errorf("%w: %s returned no position for stream %q", ErrAnswer, a.server, p.to.stream)
+		case res.Error == nil:
+			p.result, m.owners[shard] = res.Appended, a.server
+			m.client.tookRows(a.server)
+		case errors.Is(res.Error, ErrNotOwner):
+			delete(m.owners, shard)
+			if owner, err := trusted(res.Error.Owner, a.server); err == nil {
+				m.owners[shard], moved = owner, append(moved, p)
+			}
+		case res.Error.Status >= http.StatusInternalServerError && !slices.Contains(wroteNothing, res.Error.Code):
+			p.uncertain = true
+		}
+	}
+	return moved, nil
+}

@@ -1,0 +1,206 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"mime"
+	"net/http"
+	"sync"
+	"unicode/utf8"
+
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// maxAppends keeps a request well within the segment.MaxProducers that a shard remembers, so
+	// that all of it can be retried.
+	maxAppends = 1000
+	// appendOverhead is the memory for an append's goroutine and result.
+	appendOverhead = 8 << 10
+	// maxAppendHeader fits a stream and a producer name with every byte escaped.
+	maxAppendHeader = 4 << 10
+)
+
+// appendHeader is the line before each stream's rows in the body of POST /v1/rows.
+type appendHeader struct {
+	Stream   string  `json:"stream"`
+	Rows     int     `json:"rows"`
+	Producer string  `json:"producer"`
+	Sequence *uint64 `json:"sequence"`
+}
+
+// streamAppend is one stream's part of the request.
+type streamAppend struct {
+	stream   string
+	producer localtier.Producer
+	rows     []segment.Row
+}
+
+// appendResult holds either the rows' position or an error.
+type appendResult struct {
+	*Appended
+	Error *problem `json:"error,omitempty"`
+}
+
+type appendResults struct {
+	Shards  uint32         `json:"shards"`
+	Results []appendResult `json:"results"`
+}
+
+// appendMany runs independent appends to many streams. A malformed body appends nothing.
+// Otherwise each append has its own result, and the status is 200 only if all succeeded.
+func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
+	results, err := s.runAppends(r)
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	status := http.StatusOK
+	logged := map[string]bool{}
+	for _, res := range results {
+		if p := res.Error; p != nil {
+			status, p.RequestID = http.StatusMultiStatus, requestID(w)
+			if !logged[p.Code] {
+				logged[p.Code] = true
+				s.log(w, r, *p, errors.New(p.Detail))
+			}
+		}
+	}
+	reply(w, status, appendResults{Shards: max(s.Shards, 1), Results: results})
+}
+
+func (s *server) runAppends(r *http.Request) ([]appendResult, error) {
+	common, err := appendOptionsOf(r)
+	if err != nil {
+		return nil, err
+	}
+	body, held, done, err := s.body(r)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	lines, err := countRows(body)
+	if err != nil {
+		return nil, err
+	}
+	if err := held.grow(held.held + int64(lines)*rowBytes + int64(2*len(body)+min(lines/2, maxAppends)*appendOverhead)); err != nil {
+		return nil, err
+	}
+	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // validated above
+	appends, err := parseAppends(body, kind == ndjsonType, common.key != "")
+	if err != nil {
+		return nil, err
+	}
+	return s.appendEach(r.Context(), common, appends), nil
+}
+
+// appendEach runs the appends concurrently, so that they share fsyncs and slots.
+func (s *server) appendEach(ctx context.Context, common appending, appends []streamAppend) []appendResult {
+	results := make([]appendResult, len(appends))
+	refusals := map[segment.Shard]*problem{}
+	var running sync.WaitGroup
+	for i, one := range appends {
+		shard := segment.ShardOf(one.stream, max(s.Shards, 1))
+		if _, known := refusals[shard]; !known {
+			refusals[shard] = s.refuseShard(ctx, shard, one.stream)
+		}
+		if results[i].Error = refusals[shard]; results[i].Error != nil {
+			continue
+		}
+		running.Go(func() {
+			a := common
+			a.stream, a.producer = one.stream, one.producer
+			res, err := s.appendRows(ctx, a, one.rows)
+			if err != nil {
+				p := problemOf(err)
+				results[i].Error = &p
+				return
+			}
+			results[i].Appended = appendedOf(one.stream, res, len(one.rows))
+		})
+	}
+	running.Wait()
+	return results
+}
+
+// refuseShard returns the error for all appends to a stream's shard, or nil if it is served here.
+func (s *server) refuseShard(ctx context.Context, shard segment.Shard, stream string) *problem {
+	if s.Writer != nil && s.Tail.owner(segment.Chain{Epoch: s.Epoch, Shard: shard}) != nil {
+		return nil
+	}
+	err := s.servedElsewhere(ctx, stream)
+	var notOwner *localtier.NotOwnerError
+	if errors.As(err, &notOwner) {
+		notOwner.Stream = ""
+	}
+	p := problemOf(cmp.Or[error](err, &localtier.NotOwnerError{Shard: shard, Nobody: true}))
+	return &p
+}
+
+// parseAppends splits a body into appends. Their rows refer to the body, and may change it.
+func parseAppends(body []byte, ndjson, keyed bool) ([]streamAppend, error) {
+	var appends []streamAppend
+	streams, producers := map[string]bool{}, map[string]bool{}
+	for line := 1; len(body) > 0; {
+		if len(appends) == maxAppends {
+			return nil, fmt.Errorf("%w: a request holds at most %d streams; send several requests", errTooManyRows, maxAppends)
+		}
+		a, rest, err := cutAppend(body, ndjson)
+		switch {
+		case err != nil:
+		case streams[a.stream] || producers[a.producer.ID]:
+			err = fmt.Errorf("%w: its stream or producer appears twice in the request; merge the appends or send them separately", errBadRequest)
+		case keyed && a.producer.ID != "":
+			err = fmt.Errorf("%w: give %s or producer, not both", errBadRequest, idempotencyHeader)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("the append with its header on line %d: %w", line, err)
+		}
+		streams[a.stream], producers[a.producer.ID] = true, a.producer.ID != ""
+		appends, body, line = append(appends, a), rest, line+1+len(a.rows)
+	}
+	return appends, nil
+}
+
+// cutAppend parses the first header line and its rows.
+func cutAppend(body []byte, ndjson bool) (a streamAppend, rest []byte, err error) {
+	line, body, _ := bytes.Cut(body, []byte{'\n'})
+	h, err := parseAppendHeader(line)
+	if err != nil {
+		return a, nil, err
+	}
+	rest = body
+	for n := range h.Rows {
+		if len(rest) == 0 {
+			return a, nil, fmt.Errorf("%w: the body ends after %d of its %d rows; correct \"rows\"", errBadRequest, n, h.Rows)
+		}
+		_, rest, _ = bytes.Cut(rest, []byte{'\n'})
+	}
+	if a.stream = h.Stream; h.Sequence != nil {
+		a.producer = localtier.Producer{ID: h.Producer, Sequence: *h.Sequence}
+	}
+	a.rows, err = parseRows(ndjson, body, h.Rows)
+	return a, rest, err
+}
+
+func parseAppendHeader(line []byte) (h appendHeader, err error) {
+	const want = `give a line of UTF-8 like {"stream":"orders","rows":2}, then that many rows`
+	d := json.NewDecoder(bytes.NewReader(line[:min(len(line), maxAppendHeader)]))
+	d.DisallowUnknownFields()
+	switch err := d.Decode(&h); {
+	case err != nil:
+		return h, fmt.Errorf("%w: %w; %s", errBadRequest, err, want)
+	case h.Rows < 1, len(bytes.TrimSpace(line[d.InputOffset():])) > 0, !utf8.Valid(line), replaced(line, h.Stream+h.Producer):
+		return h, fmt.Errorf("%w: %s", errBadRequest, want)
+	case (h.Producer == "") != (h.Sequence == nil):
+		return h, fmt.Errorf("%w: give both producer and sequence, or neither", errBadRequest)
+	case h.Producer != "":
+		return h, cmp.Or(segment.CheckStream(h.Stream), segment.CheckProducer(h.Producer))
+	}
+	return h, segment.CheckStream(h.Stream)
+}
