@@ -53,8 +53,8 @@ func (s *auditService) run(ctx context.Context) error {
 	}, auditorLooks, func() time.Duration { return auditorPatience(grace.get()) })
 	deps := httpapi.Deps{
 		Catalog: s.tier.catalog, Logger: s.log, Explain: s.tier.answer, Stopping: stop.drains,
-		Status: func(ctx context.Context) (any, error) {
-			st, err := statusOf(ctx, s.tier, true)
+		Status: func(ctx context.Context, objects bool) (any, error) {
+			st, err := statusOf(ctx, s.tier, objects)
 			return auditorStatus{st, s.aud.Summary()}, err
 		},
 		ReadyCheck: func(context.Context) error { return p.ready() },

@@ -153,8 +153,8 @@ func (s *service) begin(ctx context.Context, top catalog.Topology, address strin
 	deps := httpapi.Deps{
 		Writer: s.serving(w), Reader: s.reader, Catalog: s.tier.catalog, Trimmer: s.tier.catalog,
 		Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail, Bodies: s.bodies,
-		Status: func(ctx context.Context) (any, error) {
-			st, err := statusOf(ctx, s.tier, true)
+		Status: func(ctx context.Context, objects bool) (any, error) {
+			st, err := statusOf(ctx, s.tier, objects)
 			if err == nil {
 				st.Shards, st.RewritingHeld = shardsOf(w), s.room.held()
 				st.Left, err = s.left(ctx, top, w.Status())

@@ -282,7 +282,7 @@ func TestRoutes(t *testing.T) {
 	if rec, p := do(t, h, "GET", "/readyz", "", nil); rec.Code != 503 || p.Code != "not-ready" {
 		t.Errorf("%d %+v", rec.Code, p)
 	}
-	bad := Handler(Deps{Status: func(context.Context) (any, error) { return nil, errors.New("no") }})
+	bad := Handler(Deps{Status: func(context.Context, bool) (any, error) { return nil, errors.New("no") }})
 	if rec, p := do(t, bad, "GET", "/v1/status", "", nil); rec.Code != 500 || p.Code != "internal" {
 		t.Errorf("%d %+v", rec.Code, p)
 	}

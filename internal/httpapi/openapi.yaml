@@ -270,6 +270,11 @@ paths:
     get:
       operationId: status
       summary: The deployment at a glance
+      parameters:
+        - name: objects
+          in: query
+          description: With false, omit the object counts, which cost one LIST request per 1,000 objects in the bucket.
+          schema: {type: boolean, default: true}
       responses:
         "200": {$ref: "#/components/responses/document"}
         default: {$ref: "#/components/responses/problem"}

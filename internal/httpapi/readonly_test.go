@@ -83,7 +83,7 @@ func TestTrimWhereNothingIsGivenUp(t *testing.T) {
 // TestWithoutAReader: an auditor has no rows to serve, and says so of their paths.
 func TestWithoutAReader(t *testing.T) {
 	h := Handler(Deps{
-		Catalog: &bucket{}, Epoch: 1, Shards: 1, Status: func(context.Context) (any, error) { return 1, nil },
+		Catalog: &bucket{}, Epoch: 1, Shards: 1, Status: func(context.Context, bool) (any, error) { return 1, nil },
 		Explain: func(context.Context, Question) (any, error) { return 1, nil }, Metrics: http.NotFoundHandler(),
 	})
 	served := map[string]bool{"/v1/status": true, "/v1/explain": true, "/healthz": true, "/readyz": true, "/metrics": true, "/v1/openapi.json": true, "/v1/openapi.yaml": true}

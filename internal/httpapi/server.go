@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"iter"
 	"log/slog"
 	"net/http"
@@ -60,8 +62,8 @@ type Deps struct {
 	Epoch   segment.Epoch // the writer's, and that of bare seqs
 	Shards  uint32        // of that epoch
 	// Status is of the whole deployment; Served of this process's shards only, and costs
-	// no request. Served may be nil.
-	Status func(ctx context.Context) (any, error)
+	// no request. Served may be nil. Status lists the buckets only if objects is true.
+	Status func(ctx context.Context, objects bool) (any, error)
 	Served func() any
 	// Explain answers questions about keys and rows; nil: there is no such route.
 	Explain func(ctx context.Context, q Question) (any, error)
@@ -236,7 +238,13 @@ func (s *server) flush(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *server) status(w http.ResponseWriter, r *http.Request) {
-	st, err := s.Status(r.Context())
+	text := cmp.Or(r.URL.Query().Get("objects"), "true")
+	objects, err := strconv.ParseBool(text)
+	if err != nil {
+		s.fail(w, r, fmt.Errorf("%w: objects=%q: use true or false", errBadRequest, text))
+		return
+	}
+	st, err := s.Status(r.Context(), objects)
 	if err != nil {
 		s.fail(w, r, err)
 		return
