@@ -91,7 +91,7 @@ func (f *topologyFlags) register(fs *pflag.FlagSet) {
 	fs.Uint32Var(&f.shards, "shards", 0, "number of shards")
 	fs.StringVar(&f.class, "class", "", "storage class for newly published segments; compacted objects always use standard")
 	fs.BoolVar(&f.settle, "settle", true, "compact published segments; with --settle=false they are kept as they are until they expire")
-	fs.StringVar(&f.mode, "retention", "", "keep (never expire rows) or interest (delete consumed rows beyond the --retain limits)")
+	fs.StringVar(&f.mode, "retention", "", "keep (never expire rows) or interest (delete consumed rows beyond the retention limits)")
 	fs.Uint64Var(&f.rows, "retain-rows", 0, "keep the newest N rows per shard; older rows expire once all consumers acknowledge them")
 	fs.Var(&f.bytes, "retain-bytes", "keep this many bytes per shard, such as 10GiB")
 	fs.DurationVar(&f.age, "retain-age", 0, "keep rows for this long after their segment is sealed, such as 168h")

@@ -174,7 +174,7 @@ func TestPackageDocsNameFiles(t *testing.T) {
 // subcommands are the names in the binary's source: each file declares its own.
 func subcommands(t *testing.T) []string {
 	t.Helper()
-	var names []string
+	names := []string{"completion", "help"} // added by cobra
 	for _, m := range regexp.MustCompile(`\bUse:\s+"([a-z-]+)`).FindAllStringSubmatch(commandSource(t), -1) {
 		names = append(names, m[1])
 	}
