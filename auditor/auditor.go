@@ -62,8 +62,9 @@ type Auditor struct {
 	judge    *orphan.Judge
 	sweeper  *orphan.Sweeper
 
-	deadChanged atomic.Bool // a dead-bytes record changed since Summary.Dead was read
-	scanWanted  atomic.Bool // scan for dead bytes even if no scan is due
+	appliedGrace atomic.Int64 // the read grace that applyShorterGrace last ran for
+	deadChanged  atomic.Bool  // a dead-bytes record changed since Summary.Dead was read
+	scanWanted   atomic.Bool  // scan for dead bytes even if no scan is due
 
 	mu       sync.Mutex // failures, chains, ensured, looked, retained, reviewed, met, told
 	failures map[string]error

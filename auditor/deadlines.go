@@ -31,7 +31,7 @@ type drainer interface {
 func (a *Auditor) runGC(ctx context.Context) (int, error) {
 	var errs []error
 	if !a.restsFrom(&a.reviewed, reviewEvery) {
-		errs = append(errs, a.reviewRecords(ctx), a.scanIfDue(ctx))
+		errs = append(errs, a.applyShorterGrace(ctx), a.reviewRecords(ctx), a.scanIfDue(ctx))
 	}
 	worked := 0
 	for _, step := range []func(context.Context) (int, error){a.runPurges, a.runDeadlines, a.runRewrites(catalog.DutyGC)} {

@@ -182,6 +182,17 @@ func TestFrequentTrimsDoNotPostponeTheDeadline(t *testing.T) {
 	}
 }
 
+func TestPurgeDoesNotWaitForAnEarlierLongerGrace(t *testing.T) {
+	e := newErasure(audittest.New(t, memstore.Options{}), 256)
+	e.Must(e.DB.Arm(e.Ctx(), catalog.DutyTrimCheck, catalog.ChainID(e.Chain), "", 100*audittest.ReadGrace))
+	e.remove()
+	e.purge("gone")
+	e.audit(auditor.Config{})
+	if left := e.holders(); len(left) > 0 {
+		t.Errorf("still stored in %v", left)
+	}
+}
+
 func TestPurgeRewritesOnlyObjectsOfItsStream(t *testing.T) {
 	e := newErasure(audittest.New(t, memstore.Options{}), 256)
 	e.SettleAll()
