@@ -12,12 +12,16 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-const (
-	// alarmWindow is how long an alarm affects the verdict. Alarms are never cleared.
-	alarmWindow = 24 * time.Hour
-	// overdueAfter is the delay at which due work indicates a backlog rather than a burst.
-	overdueAfter = time.Hour
-)
+// alarmWindow is how long an alarm affects the verdict. Alarms are never cleared.
+const alarmWindow = 24 * time.Hour
+
+// overdueAfter is the delay at which due work indicates a backlog rather than a burst.
+func overdueAfter(duty string) time.Duration {
+	if duty == string(catalog.DutySettle) {
+		return 24 * time.Hour // due from upload, but waits for --settle-age, which only the auditor knows
+	}
+	return time.Hour
+}
 
 // problem is one reason why a deployment is not healthy, with the operator's next step.
 type problem struct{ what, next string }
@@ -159,7 +163,7 @@ func (st *statusOut) auditorProblems() (out []problem) {
 		switch m := st.Markers[duty]; {
 		case m.LastError != "":
 			out = append(out, problem{fmt.Sprintf("The %s job is failing: %s", duty, m.LastError), "Check the auditor's log, then run: strandline fsck"})
-		case st.Auditors > 0 && m.Oldest != nil && st.Time.Sub(*m.Oldest) > overdueAfter:
+		case st.Auditors > 0 && m.Oldest != nil && st.Time.Sub(*m.Oldest) > overdueAfter(duty):
 			out = append(out, problem{
 				fmt.Sprintf("The %s job is %v overdue.", duty, st.Time.Sub(*m.Oldest).Round(time.Minute)),
 				"Check the auditor's log and budgets, then run: strandline auditor --once --dry-run",

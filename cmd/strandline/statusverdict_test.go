@@ -12,7 +12,7 @@ import (
 
 func TestStatusVerdict(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	old := now.Add(-48 * time.Hour)
+	recent, old := now.Add(-2*time.Hour), now.Add(-48*time.Hour)
 	for name, tc := range map[string]struct {
 		change  func(*statusOut)
 		healthy bool
@@ -23,6 +23,7 @@ func TestStatusVerdict(t *testing.T) {
 		"embedded writer": {func(s *statusOut) { s.Shards = nil }, true, "unknown"},
 		"old alarm":       {func(s *statusOut) { s.Alarms = []alarmOut{{Time: old, Kind: "lost"}} }, true, "1 shard"},
 		"work due":        {func(s *statusOut) { s.Markers["gc"] = markersOut{Due: 1, Oldest: &now} }, true, "1 shard"},
+		"long settle age": {func(s *statusOut) { s.Markers["settle"] = markersOut{Due: 1, Oldest: &recent} }, true, "1 shard"},
 		"salvaged":        {func(s *statusOut) { s.Quarantine = []quarantineOut{{State: "salvaged"}} }, true, "1 shard"},
 		"alarm":           {func(s *statusOut) { s.Alarms = []alarmOut{{Time: now, Kind: "lost"}} }, false, "strandline fsck"},
 		"resharding":      {func(s *statusOut) { s.Epochs[0].State = catalog.TopologyClosing }, false, "strandline topology set"},
@@ -57,7 +58,11 @@ func TestStatusOfDeployment(t *testing.T) {
 		cli(t, "x\n", "append", stream, "--ack", "shared", "--server", up.url).want(t, exitOK)
 	}
 	cli(t, "", "rm", "deleted", "--dir", dir).want(t, exitOK)
-	r := cli(t, "", "status", "--dir", dir)
+	var r result
+	eventually(t, "the auditor has registered", func() bool {
+		r = cli(t, "", "status", "--dir", dir)
+		return !strings.Contains(r.out, "No auditor")
+	})
 	if !strings.HasPrefix(r.out, "Healthy. 2 shards, 1 stream, all rows uploaded.\n") || strings.Contains(r.out, "CONDEMNED") {
 		t.Errorf("%+v", r)
 	}
