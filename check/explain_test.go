@@ -303,7 +303,7 @@ func plain(text string) string {
 		{`[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}`, "UUID"},
 		{`[1-9][0-9,]* bytes`, "N bytes"},
 		{`at byte [1-9][0-9,]*`, "at byte N"},
-		{`CRC [0-9a-f]+, [0-9a-f]+ wanted`, "CRC N, N wanted"},
+		{`CRC [0-9a-f]+, [0-9a-f]+ expected`, "CRC N, N expected"},
 		{`are live, [1-9][0-9,]* dead`, "are live, N dead"},
 		{`and [0-9,]+ of its N`, "and N of its N"},
 		{`object shorter than a trailer: [1-9][0-9]* bytes`, "object shorter than a trailer: N bytes"},

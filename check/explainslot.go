@@ -145,7 +145,7 @@ func (f *KeyFacts) holders(e *Explanation) {
 		}
 	}
 	if slowest != nil && slowest.Cursor+1 < f.Slot.Next {
-		e.next("durable consumer %q is at seq %d and still needs it; it is kept, within --consumer-hold-max, until the consumer "+
+		e.next("durable consumer %q is at seq %d and still needs it; it is kept, up to the auditor's size limit, until the consumer "+
 			"acknowledges it or is deleted with strandline consumers rm", slowest.Name, slowest.Cursor)
 	}
 	if !c.Settles && id > c.WatermarkID {

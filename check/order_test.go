@@ -45,7 +45,7 @@ func TestOrderOfBuckets(t *testing.T) {
 		}
 	}
 	err := start(classes(b, a))
-	if !errors.Is(err, check.ErrNotMine) || !strings.Contains(err.Error(), "mem:a decides") {
+	if !errors.Is(err, check.ErrNotMine) || !strings.Contains(err.Error(), "the primary is mem:a") {
 		t.Fatalf("the wrong order: %v", err)
 	}
 }

@@ -74,7 +74,7 @@ func (c *Client) Append(ctx context.Context, stream string, rows []segment.Row, 
 	// Whoever acknowledged is asked by Flush.
 	c.tookRows(a.server)
 	if err = a.into(&out); err == nil && !out.places(len(rows)) {
-		err = fmt.Errorf("%w: %s does not say where the rows stand: %.200q", ErrAnswer, a.server, a.body)
+		err = fmt.Errorf("%w: %s did not return the rows' positions: %.200q", ErrAnswer, a.server, a.body)
 	}
 	if err != nil {
 		return Appended{}, fmt.Errorf("%s: %w: %w", q.op, ErrUnknown, err)
@@ -134,17 +134,17 @@ func (o *AppendOptions) check(stream string, rows []segment.Row) error {
 	case len(rows) == 0:
 		return fmt.Errorf("%w: no rows", ErrConfig)
 	case o.Ack != AckDefault && o.Ack != AckLocal && o.Ack != AckShared:
-		return fmt.Errorf("%w: ack %q: give local or shared", ErrConfig, o.Ack)
+		return fmt.Errorf("%w: ack %q: use local or shared", ErrConfig, o.Ack)
 	case o.Key != "" && o.Producer != "", o.AtMostOnce && (o.Key != "" || o.Producer != ""):
-		return fmt.Errorf("%w: give one of Key, Producer and AtMostOnce", ErrConfig)
+		return fmt.Errorf("%w: set at most one of Key, Producer and AtMostOnce", ErrConfig)
 	case o.Producer == "" && o.Sequence != 0:
-		return fmt.Errorf("%w: a Sequence is a Producer's", ErrConfig)
+		return fmt.Errorf("%w: Sequence requires Producer", ErrConfig)
 	case len(o.Key) > maxKey:
-		return fmt.Errorf("%w: a Key has at most %d bytes", ErrConfig, maxKey)
+		return fmt.Errorf("%w: Key must be at most %d bytes", ErrConfig, maxKey)
 	}
 	for _, b := range []byte(o.Key) {
 		if b <= ' ' || b > '~' {
-			return fmt.Errorf("%w: Key %q: give printable ASCII", ErrConfig, o.Key)
+			return fmt.Errorf("%w: Key %q: use printable ASCII", ErrConfig, o.Key)
 		}
 	}
 	if o.Producer != "" {

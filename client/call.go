@@ -110,7 +110,7 @@ func (c *Client) answerTime(ctx context.Context, q *call) (context.Context, cont
 }
 
 // errSlow ends an attempt that took AnswerTime.
-var errSlow = errors.New("no answer in time")
+var errSlow = errors.New("timed out waiting for a response")
 
 // errToken: the caller's Token failed; asking another server is no help.
 var errToken = errors.New("token")

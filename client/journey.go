@@ -261,7 +261,7 @@ func (j *journey) ended(ctx context.Context, last error) error {
 // named adds what was being done, and that it may have been.
 func (j *journey) named(err error) error {
 	if j.lost != nil && j.q.method != http.MethodGet {
-		return fmt.Errorf("%s: %w: it may have been carried out: %w", j.q.op, ErrUnknown, err)
+		return fmt.Errorf("%s: %w: it may have been applied: %w", j.q.op, ErrUnknown, err)
 	}
 	return fmt.Errorf("%s: %w", j.q.op, err)
 }

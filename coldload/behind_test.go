@@ -63,7 +63,7 @@ func TestReadGoesOnBehindALoss(t *testing.T) {
 				if !errors.Is(err, coldload.ErrLost) || !errors.As(err, &re) || re.At != at(c.at) || re.First != at(c.first) {
 					t.Fatalf("want a loss at %s that goes on at %s, got %v", at(c.at), at(c.first), err)
 				}
-				if !strings.Contains(err.Error(), "read from "+re.First.String()+" on") {
+				if !strings.HasSuffix(err.Error(), "read from "+re.First.String()) {
 					t.Errorf("a person does not learn where to go on: %v", err)
 				}
 				got, err = collect(t.Context(), r, "a", re.First, segment.Pos{})

@@ -26,7 +26,7 @@ func (c *Catalog) LeaseDuty(ctx context.Context, h catalog.Holder, lease time.Du
 	return c.write(ctx, "LeaseDuty", func(t *tx) error {
 		k := markerKey{h.Duty, h.ID}
 		if l, ok := t.lease.get(k); ok && l.owner != h.Owner && t.now.Before(l.end) {
-			return catalog.Conflict("LeaseDuty", "lease of "+catalog.Serves(h), "free, or over", fmt.Sprintf("%s until %s", l.owner, l.end.Format(time.RFC3339)))
+			return catalog.Conflict("LeaseDuty", "lease of "+catalog.Serves(h), "free, or expired", fmt.Sprintf("%s until %s", l.owner, l.end.Format(time.RFC3339)))
 		}
 		t.lease.set(k, leaseRow{h.Owner, t.now.Add(lease)})
 		return nil

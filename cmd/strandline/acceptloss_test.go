@@ -168,7 +168,7 @@ func TestAcceptLoss(t *testing.T) {
 		t.Errorf("rows before the loss: %q, they were %q", cat.out, before.out)
 	}
 	behind := fmt.Sprintf("1.%d", out.Spans[0].Last+1)
-	if !strings.Contains(cat.err, "read from "+behind+" on") {
+	if !strings.Contains(cat.err, "read from "+behind+"\n") {
 		t.Errorf("it does not say where to go on: %s", cat.err)
 	}
 	rest := cli(t, "", "cat", "s", "--dir", dir, "--from", behind)

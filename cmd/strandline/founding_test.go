@@ -74,7 +74,7 @@ func TestAppendWithoutAnAnswer(t *testing.T) {
 	defer server.Close()
 	var out, errs bytes.Buffer
 	code := run(ctx, []string{"append", "s", "--server", server.URL}, streams{in: strings.NewReader("a\n"), out: &out, err: &errs})
-	if code != exitUnavailable || !strings.Contains(errs.String(), "may have been carried out") {
+	if code != exitUnavailable || !strings.Contains(errs.String(), "may have been applied") {
 		t.Errorf("exit %d: %s", code, &errs)
 	}
 	server.Close()

@@ -26,8 +26,8 @@ func TestCatalogURL(t *testing.T) {
 		code int
 		text string
 	}{
-		"mysql://me:" + secret + "@h/db":                          {exitUsage, "give sqlite:///path/catalog.db"},
-		"sqlite://host/path":                                      {exitUsage, "give sqlite:///path/catalog.db"},
+		"mysql://me:" + secret + "@h/db":                          {exitUsage, "sqlite:///path/catalog.db"},
+		"sqlite://host/path":                                      {exitUsage, "sqlite:///path/catalog.db"},
 		"postgres://me:" + secret + "@127.0.0.1:port/db":          {exitUsage, "invalid port"},
 		"postgres://me:" + secret + "%zz@127.0.0.1/db":            {exitUsage, "--catalog"},
 		"postgres://me:" + secret + "@127.0.0.1/db?sslmode=some":  {exitUsage, "sslmode"},

@@ -76,7 +76,7 @@ func TestRetentionSet(t *testing.T) {
 		{[]string{"--retention", "keep"}, []string{"set the retention of epoch 1: keep"}},
 		{[]string{"--shards", "3"}, []string{}},
 		{[]string{"--shards", "5", "--retention", "keep"}, []string{
-			"create epoch 2 with 5 shards, class standard (file://" + filepath.Join(dir, "bucket") + "), settle true, gives up: keep", "close epoch 1: 3 shards, 0 of them with a running writer, which has 30s to finish uploading", "open epoch 2",
+			"create epoch 2 with 5 shards, class standard (file://" + filepath.Join(dir, "bucket") + "), settle true, retention: keep", "close epoch 1: 3 shards, 0 of them with a running writer, which has 30s to finish uploading", "open epoch 2",
 			"set the retention of epoch 1: keep",
 		}},
 	} {
@@ -289,7 +289,7 @@ func TestReshardTakesOver(t *testing.T) {
 	cli(t, "", with([]string{"salvage", "--all", "--dry-run", "--dir", disk}, tier...)...).want(t, exitOK, "1 row would be appended")
 	cli(t, "", with([]string{"salvage", q[0].Dir, "--dir", disk}, tier...)...).want(t, exitOK, "1 row appended again")
 	cli(t, "", with([]string{"salvage", "--all", "--dir", disk, "--json"}, tier...)...).want(t, exitOK, `"sent": 0`, "salvaged")
-	cli(t, "", "quarantine", "rm", q[0].Dir).want(t, exitUsage, "--yes", "appended again")
+	cli(t, "", "quarantine", "rm", q[0].Dir).want(t, exitUsage, "--yes", "all salvaged")
 	cli(t, "", "quarantine", "rm", q[0].Dir, "--dry-run").want(t, exitOK, "would be deleted")
 	cli(t, "", "quarantine", "rm", q[0].Dir, "--yes").want(t, exitOK, "salvaged, deleted")
 	cli(t, "", "quarantine", "rm", q[0].Dir, "--yes").want(t, exitFailed, "quarantine ls")

@@ -110,7 +110,7 @@ func TestGCOptionsThatJudgeNothing(t *testing.T) {
 		var given, acked, events int
 		var size, least int64
 		_, text, _ := strings.Cut(err.Error(), "--segment-bytes ")
-		if _, err := fmt.Sscanf(text, "%d: the consumer acknowledges %d of --events %d, which fill no segment of that size, so nothing could be given up: give --segment-bytes %d or less, or --events %d or more",
+		if _, err := fmt.Sscanf(text, "%d: the consumer acknowledges %d of --events %d, which fill no segment of that size, so nothing could expire: use --segment-bytes %d or less, or --events %d or more",
 			&given, &acked, &events, &size, &least); err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}

@@ -112,7 +112,7 @@ func (s *server) followed(w http.ResponseWriter, r *http.Request, src source, b 
 func (f *feed) untilStop(ctx context.Context) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	unwatch := context.AfterFunc(f.open, func() {
-		cancel(fmt.Errorf("%w: follow on at another, or here in a moment, after the last token", errStopping))
+		cancel(fmt.Errorf("%w: reconnect to this or another server and resume after the last token", errStopping))
 	})
 	return ctx, func() { unwatch(); cancel(nil) }
 }

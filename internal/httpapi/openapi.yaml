@@ -4,8 +4,8 @@ info:
   version: "1"
   summary: Append rows to streams, read and follow them.
   description: |
-    Rows go to the owner of their stream's shard; any process reads. Every error is a
-    problem+json document with a stable code; docs/http.md tells each route with an example.
+    Send appends to the owner of the stream's shard, and reads to any writer or reader. Every error is a
+    problem+json document with a stable code; docs/http.md describes each route with an example.
 servers:
   - url: http://127.0.0.1:8420
 security:
@@ -17,30 +17,30 @@ paths:
       - $ref: "#/components/parameters/stream"
     post:
       operationId: append
-      summary: Append the rows of one body, all of them or none
+      summary: Append rows to a stream
       parameters:
         - name: ack
           in: query
-          description: durable on the owner's disk, or published and absorbed
+          description: Acknowledge once the rows are on the owner's disk (local) or in the bucket (shared).
           schema: {type: string, enum: [local, shared]}
         - name: producer
           in: query
-          description: an idempotent producer's name
+          description: Producer name for an idempotent append.
           schema: {type: string, minLength: 1, maxLength: 200}
         - name: sequence
           in: query
-          description: the producer's own number of this append, one more each time
+          description: Sequence number of this append. The producer increases it by one for each append to a shard.
           schema: {type: string, pattern: "^[0-9]+$"}
         - name: Idempotency-Key
           in: header
-          description: names this append, so that it may be sent again; not together with producer
+          description: Unique key that makes this append safe to retry. Cannot be combined with producer.
           schema: {type: string, minLength: 1, maxLength: 200}
         - name: Content-Encoding
           in: header
           schema: {type: string}
       requestBody:
         required: true
-        description: a row a line; NDJSON if it says so, else the lines are the payloads; any other type is refused (415)
+        description: One row per line, as NDJSON objects or raw payloads depending on Content-Type. Unsupported types return 415.
         content:
           application/x-ndjson: {schema: {type: string}}
           application/octet-stream: {schema: {type: string}}
@@ -48,7 +48,7 @@ paths:
           "text/*": {schema: {type: string}}
       responses:
         "200":
-          description: where the rows stand
+          description: The positions of the appended rows.
           headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Appended"}}
@@ -101,14 +101,14 @@ paths:
       - $ref: "#/components/parameters/stream"
     post:
       operationId: trimStream
-      summary: Give up a stream's rows below a position
+      summary: Permanently delete a stream's rows before a position
       requestBody:
         required: true
         content:
           application/json: {schema: {$ref: "#/components/schemas/Trim"}}
       responses:
         "200":
-          description: from where on the stream lives
+          description: The stream's first retained position.
           headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Trimmed"}}
@@ -123,10 +123,10 @@ paths:
           in: query
           description: Remove the rows from storage now instead of after --gc-max-age. Also works on a stream that is already deleted.
           schema: {type: boolean, default: false}
-      summary: Give up all of a stream's rows; appending again goes on above
+      summary: Permanently delete all of a stream's rows; positions are not reused
       responses:
         "200":
-          description: from where on the stream would live
+          description: The lowest position that later appends can have.
           headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Trimmed"}}
@@ -141,7 +141,7 @@ paths:
           schema: {type: string}
         - name: after
           in: query
-          description: the last name of the page before
+          description: The last name on the previous page.
           schema: {type: string}
         - name: limit
           in: query
@@ -149,7 +149,7 @@ paths:
         - $ref: "#/components/parameters/endMarker"
       responses:
         "200":
-          description: a stream a line (schema StreamOut)
+          description: One stream per line (schema StreamOut).
           headers: {Strandline-End-Marker: {$ref: "#/components/headers/endMarker"}, X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/x-ndjson: {schema: {type: string}}
@@ -157,10 +157,10 @@ paths:
   /v1/shards:
     get:
       operationId: listShards
-      summary: The shards that this process serves
+      summary: List the shards that this server owns
       responses:
         "200":
-          description: their state
+          description: The state of each shard.
           headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/json: {schema: {type: [array, "null"], items: {type: object}}}
@@ -171,7 +171,7 @@ paths:
       - $ref: "#/components/parameters/epoch"
     get:
       operationId: readShard
-      summary: Read a shard, all of its streams in one order, or follow it
+      summary: Read or follow all streams of a shard in order
       parameters:
         - $ref: "#/components/parameters/from"
         - $ref: "#/components/parameters/after"
@@ -190,10 +190,10 @@ paths:
       - $ref: "#/components/parameters/epoch"
     get:
       operationId: listConsumers
-      summary: The durable consumers of a shard
+      summary: List a shard's consumers
       responses:
         "200":
-          description: by name
+          description: The consumers, sorted by name.
           headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Consumer"}}}
@@ -205,24 +205,24 @@ paths:
       - $ref: "#/components/parameters/epoch"
     get:
       operationId: getConsumer
-      summary: One durable consumer
+      summary: Get a consumer
       responses:
         "200": {$ref: "#/components/responses/consumer"}
         default: {$ref: "#/components/responses/problem"}
     put:
       operationId: makeConsumer
-      summary: Make a durable consumer, or find the one that stands
+      summary: Create a consumer if it does not exist
       parameters:
         - name: after
           in: query
-          description: begins behind this position; without it at the oldest row
+          description: Start after this position. By default the consumer starts at the oldest row.
           schema: {type: string}
       responses:
         "200": {$ref: "#/components/responses/consumer"}
         default: {$ref: "#/components/responses/problem"}
     delete:
       operationId: removeConsumer
-      summary: Remove a durable consumer
+      summary: Delete a consumer
       responses:
         "200": {$ref: "#/components/responses/done"}
         default: {$ref: "#/components/responses/problem"}
@@ -250,7 +250,7 @@ paths:
     post:
       operationId: pullConsumer
       description: Trimmed and deleted rows are omitted. If only such rows follow the cursor, the pull moves the cursor past them.
-      summary: The rows behind a consumer's cursor, each with the token to acknowledge
+      summary: Read the rows after a consumer's cursor, with the tokens to acknowledge them
       parameters:
         - name: limit
           in: query
@@ -262,14 +262,14 @@ paths:
   /v1/flush:
     post:
       operationId: flush
-      summary: Return when all that was acknowledged here is published and absorbed
+      summary: Wait until all rows acknowledged by this server are in the bucket and catalog
       responses:
         "200": {$ref: "#/components/responses/done"}
         default: {$ref: "#/components/responses/problem"}
   /v1/status:
     get:
       operationId: status
-      summary: The deployment at a glance
+      summary: Get the deployment's status
       parameters:
         - name: objects
           in: query
@@ -281,7 +281,7 @@ paths:
   /v1/explain:
     get:
       operationId: explain
-      summary: Why an object stands or is dead, or where a row lives
+      summary: Show why an object exists or where a row is stored
       parameters:
         - {name: key, in: query, schema: {type: string}}
         - {name: stream, in: query, schema: {type: string}}
@@ -301,7 +301,7 @@ paths:
           application/json: {schema: {type: object}}
       responses:
         default:
-          description: as the OTLP specification says
+          description: The response defined by the OTLP specification.
   /v1/openapi.json:
     get:
       operationId: openapiJSON
@@ -315,7 +315,7 @@ paths:
       summary: This document as YAML
       responses:
         "200":
-          description: as it is kept
+          description: The OpenAPI document.
           headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/yaml: {schema: {}}
@@ -323,14 +323,14 @@ paths:
   /metrics:
     get:
       operationId: metrics
-      summary: The Prometheus scrape
+      summary: Get Prometheus metrics
       responses:
         default:
-          description: in the format that was asked for
+          description: Metrics in the requested format.
   /healthz:
     get:
       operationId: healthz
-      summary: The process lives
+      summary: Liveness check
       security: []
       responses:
         "200": {$ref: "#/components/responses/done"}
@@ -338,7 +338,7 @@ paths:
   /readyz:
     get:
       operationId: readyz
-      summary: Requests should come here
+      summary: Readiness check
       security: []
       responses:
         "200": {$ref: "#/components/responses/ready"}
@@ -348,13 +348,13 @@ components:
     token:
       type: http
       scheme: bearer
-      description: scopes append, read and admin; x-scope names each route's
+      description: The scopes are append, read and admin. Each route lists its required scope in x-scope.
   headers:
     endMarker:
       description: Confirms the request header. A body that then ends with neither the marker nor an error line was truncated.
       schema: {type: boolean}
     requestId:
-      description: the client's, if it gave one of 1 to 128 letters, digits, dots, underscores and hyphens, else a new one
+      description: The client's request ID if it is 1 to 128 letters, digits, dots, underscores or hyphens; otherwise a generated ID.
       schema: {type: string, pattern: "^[A-Za-z0-9._-]{1,128}$"}
   parameters:
     stream:
@@ -376,22 +376,22 @@ components:
     epoch:
       name: epoch
       in: query
-      description: a closed epoch; without it the one that is served
+      description: A closed epoch. Defaults to the current epoch.
       schema: {type: integer, minimum: 1, maximum: 4294967295}
     from:
       name: from
       in: query
-      description: the first position, inclusive; a seq of the served epoch, EPOCH.SEQ, or a token like e1.t3.4711, which is held against the history
+      description: The first position, inclusive. A seq in the current epoch, EPOCH.SEQ, or a token such as e1.t3.4711. A token is rejected if the log diverged from it.
       schema: {type: string, minLength: 1}
     after:
       name: after
       in: query
-      description: the position before the first, likewise
+      description: Start after this position. Same format as from.
       schema: {type: string, minLength: 1}
     to:
       name: to
       in: query
-      description: the last position, inclusive, likewise; not with follow
+      description: The last position, inclusive. Same format as from. Cannot be combined with follow.
       schema: {type: string, minLength: 1}
     since:
       name: since
@@ -401,12 +401,12 @@ components:
     rowLimit:
       name: limit
       in: query
-      description: at most so many rows
+      description: Maximum number of rows.
       schema: {type: integer, minimum: 1}
     follow:
       name: follow
       in: query
-      description: goes on with rows as they come; server-sent events if text/event-stream is accepted
+      description: Keep waiting for new rows. Uses server-sent events if the client accepts text/event-stream.
       schema: {type: boolean}
     endMarker:
       name: Strandline-End-Marker
@@ -416,7 +416,7 @@ components:
     lastEventId:
       name: Last-Event-ID
       in: header
-      description: with follow, goes before from and after
+      description: With follow, overrides from and after.
       schema: {type: string}
   responses:
     appendResults:
@@ -439,37 +439,37 @@ components:
                       properties:
                         error: {$ref: "#/components/schemas/Problem"}
     problem:
-      description: an error; the code is stable
+      description: An error. Match on its code, which is stable.
       headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
       content:
         application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}
     rows:
-      description: a row a line (schema Line); a last line {"error" Problem} says that it is not complete
+      description: One row per line (schema Line). A final line with an error field (schema Problem) means the response is incomplete.
       headers:
         X-Request-Id: {$ref: "#/components/headers/requestId"}
         Strandline-End-Marker: {$ref: "#/components/headers/endMarker"}
         Strandline-Served-By:
-          description: whether the shard's owner answers, which has what is not in the bucket yet
+          description: Whether the response comes from the shard's owner, which also has rows not uploaded yet.
           schema: {type: string, enum: [owner_resident, non_owner_cold_load]}
         Strandline-Term:
           description: the owner's term
           schema: {type: string, pattern: "^[0-9]+$"}
         Strandline-Epoch:
-          description: the epoch of bare seqs
+          description: The epoch that plain sequence numbers refer to.
           schema: {type: string, pattern: "^[0-9]+$"}
         Strandline-Owner:
-          description: of a follow that another process would serve sooner, its address
+          description: When following, the address of a server that would deliver rows sooner.
           schema: {type: string}
       content:
         application/x-ndjson: {schema: {type: string}}
         text/event-stream: {schema: {type: string}}
     consumer:
-      description: as it stands
+      description: The consumer's current state.
       headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
       content:
         application/json: {schema: {$ref: "#/components/schemas/Consumer"}}
     ready:
-      description: the process is ready; holds names why an auditor deletes nothing
+      description: The server is ready. If deletes are suspended, holds lists the reasons.
       headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
       content:
         application/json:
@@ -481,7 +481,7 @@ components:
               status: {type: string}
               holds: {type: array, items: {type: string}}
     done:
-      description: it is so
+      description: Success.
       headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
       content:
         application/json:
@@ -492,7 +492,7 @@ components:
             properties:
               status: {type: string}
     document:
-      description: a document for people and tools, which gains members
+      description: A JSON document. Later versions may add fields.
       headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
       content:
         application/json: {schema: {type: object}}
@@ -531,7 +531,7 @@ components:
         producer: {type: string, minLength: 1, maxLength: 200}
         sequence: {type: integer, minimum: 0}
     RowIn:
-      description: a line of an NDJSON body; one of payload and payload_base64
+      description: One line of an NDJSON body. Set either payload or payload_base64.
       type: object
       additionalProperties: false
       properties:
@@ -571,7 +571,7 @@ components:
       additionalProperties: false
       properties:
         below:
-          description: the first position that stays
+          description: The first position to keep.
           type: [string, integer]
     Trimmed:
       type: object
@@ -658,13 +658,13 @@ components:
         owner: {type: string}
         first: {$ref: "#/components/schemas/Seq"}
         from:
-          description: first with its epoch, as a read's from takes it (trimmed, deleted; lost, where an operator accepted the loss)
+          description: The position at which to resume, in the format of the from parameter (codes trimmed and deleted, and lost after accept-loss).
           type: string
           pattern: "^[0-9]+\\.[0-9]+$"
         forked: {$ref: "#/components/schemas/Seq"}
         expect: {$ref: "#/components/schemas/Seq"}
         durable:
-          description: the first rows of a refused append, which are durable all the same (disk-full, backpressure; without a producer and a key); only the rest may be sent again
+          description: The leading rows of a rejected append that were stored anyway (disk-full or backpressure, without a producer or key). Resend only the rest.
           type: object
           required: [rows, epoch, first, last]
           properties:
