@@ -13,22 +13,24 @@ import (
 // round trip.
 func (t *tx) across(c column.Cut, after *catalog.Ref, n int) (refs []catalog.Ref, more bool, err error) {
 	const (
-		inner = ` AND (x.last, x.stream) > ($3::int8, $4::int8) AND x.last <= $5 AND x.first <= $6
+		inner = ` AND (x.last, x.stream) > ($3::int8, $4::int8) AND x.first <= $6
  AND (NOT $7 OR EXISTS (SELECT 1 FROM object k WHERE k.id = x.object AND k.kind IN ('stream', 'pack')))
  ORDER BY x.last, x.stream LIMIT $8) r` + refJoins
-		short = "SELECT " + refCols + " FROM (SELECT x.* FROM ref x WHERE x.epoch = $1::int8 AND x.shard = $2::int8 AND x.last - x.first < 4096" + inner
-		long  = "SELECT " + refCols + " FROM (SELECT x.* FROM ref x WHERE x.epoch = $1::int8 AND x.shard = $2::int8 AND x.last - x.first >= 4096 AND length(to_hex(x.last - x.first)) = $9" + inner
+		chain = "(SELECT x.* FROM ref x WHERE x.epoch = $1::int8 AND x.shard = $2::int8"
+		short = "SELECT " + refCols + " FROM " + chain + " AND x.last - x.first < 4096 AND x.last <= $5" + inner
+		long  = "SELECT " + refCols + " FROM unnest($5::int8[], $9::int4[]) d(reach, digits) CROSS JOIN LATERAL " + chain +
+			" AND x.last - x.first >= 4096 AND length(to_hex(x.last - x.first)) = d.digits AND x.last <= d.reach" + inner
 	)
-	from, stream := c.Behind(after)
-	var live []catalog.LiveRef
-	for digits := column.LongDigits - 1; digits <= column.MaxDigits; digits++ {
-		args := []any{int64(c.Epoch), int64(c.Shard), from, stream, c.Reach(digits), column.Seq(c.At), c.Settled, int64(n + 1)}
-		if digits < column.LongDigits {
-			t.askRefs(&live, short, args...)
-		} else {
-			t.askRefs(&live, long, append(args, int32(digits))...)
-		}
+	var reaches []int64
+	var classes []int32
+	for digits := column.LongDigits; digits <= column.MaxDigits; digits++ {
+		reaches, classes = append(reaches, c.Reach(digits)), append(classes, int32(digits))
 	}
+	from, stream := c.Behind(after)
+	epoch, shard, at, limit := int64(c.Epoch), int64(c.Shard), column.Seq(c.At), int64(n+1)
+	var live []catalog.LiveRef
+	t.askRefs(&live, short, epoch, shard, from, stream, c.Reach(column.LongDigits-1), at, c.Settled, limit)
+	t.askRefs(&live, long, epoch, shard, from, stream, reaches, at, c.Settled, limit, classes)
 	if err := t.flush(); err != nil {
 		return nil, false, err
 	}
