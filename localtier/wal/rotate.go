@@ -120,7 +120,7 @@ func (l *Log) queueStart(s segment.Start) (*run, error) {
 	}
 	r, err := l.queueOpening(s)
 	if err == nil {
-		r.opening.fresh = true
+		r.opening.fresh = s.ID > 1 // no rows precede the first segment
 		l.hurryUp()
 	}
 	return r, err
