@@ -86,10 +86,10 @@ func (a *Auditor) recordProbes(ctx context.Context, results []reap.Result) error
 	if err != nil {
 		return err
 	}
-	return forEach(ctx, a.cfg.Concurrency, results, func(r reap.Result) error {
+	succeeded := slices.DeleteFunc(slices.Clone(results), func(r reap.Result) bool { return r.Err != nil })
+	return forEach(ctx, a.cfg.Concurrency, succeeded, func(r reap.Result) error {
 		dead := r.Tally.DeadBytes + r.Tally.CutBytes
 		switch {
-		case r.Err != nil:
 		case r.Tally.LiveChunks > 0 && dead > 0:
 			return a.recordDead(ctx, r.Marker.ID, deadFinding{atLeast: dead, exact: true})
 		case len(some) > 0 && (r.Outcome == reap.Reaped || r.Outcome == reap.GoneBefore || r.Outcome == reap.GoneAlone):

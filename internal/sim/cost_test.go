@@ -2,8 +2,8 @@ package sim_test
 
 import (
 	"context"
-	"io"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
