@@ -158,24 +158,41 @@ func (s *shardLog) condemnedEnd(ctx context.Context, row *catalog.ChainRow) (seg
 // rollPast opens an empty segment if id is the newest, which can never be unlinked.
 // The next append goes into it, so a running writer publishes no additional slot.
 func (s *shardLog) rollPast(ctx context.Context, id segment.ID) error {
+	_, err := s.roll(ctx, id)
+	return err
+}
+
+// roll opens a segment after id, if that is still the newest. Appends are not blocked
+// while it waits for the disk.
+func (s *shardLog) roll(ctx context.Context, id segment.ID) (rolled bool, err error) {
 	if s.wal.State().Segment != id || s.stoppedBy() != nil {
-		return nil
+		return false, nil
 	}
+	ticket, queued, err := s.queueRoll(id)
+	if !queued {
+		return false, err
+	}
+	if _, err := ticket.Wait(context.WithoutCancel(ctx)); err != nil {
+		return false, s.notDurable("the new segment", ticket, err)
+	}
+	return true, nil
+}
+
+func (s *shardLog) queueRoll(id segment.ID) (ticket wal.Ticket, queued bool, err error) {
 	s.number.Lock()
 	defer s.number.Unlock()
 	if s.shutBy != nil {
-		return nil
+		return ticket, false, nil
 	}
 	if err := s.unstall(); err != nil {
-		return err
+		return ticket, false, err
 	}
 	st := s.wal.State()
 	if st.Segment != id {
-		return nil // an append opened one
+		return ticket, false, nil // an append opened one
 	}
-	err := s.wal.StartSegment(context.WithoutCancel(ctx), s.startAfter(st))
-	if err != nil {
+	if ticket, err = s.wal.QueueSegment(s.startAfter(st)); err != nil {
 		s.stall(err)
 	}
-	return err
+	return ticket, err == nil, err
 }

@@ -35,24 +35,15 @@ func (f *snapshotFloor) usable(id segment.ID) bool { return uint64(id) >= f.cond
 // depends on a condemned slot and will outlast it.
 func (s *shardLog) renewSnapshot(ctx context.Context, row *catalog.ChainRow) error {
 	s.snapshots.raise(row.Condemned)
-	s.number.Lock()
-	defer s.number.Unlock()
 	st := s.wal.State()
 	from := st.Start.ProducersFrom
 	allCondemned := row.Condemned >= row.AbsorbedEnd && row.LastUUID == st.UUID
-	if from == 0 || s.snapshots.usable(from) || allCondemned || s.shutBy != nil || s.progress.over.Load() {
+	if from == 0 || s.snapshots.usable(from) || allCondemned || s.progress.over.Load() {
 		return nil
 	}
-	if err := s.unstall(); err != nil {
-		return err
-	}
-	ctx = context.WithoutCancel(ctx)
-	err := s.wal.StartSegment(ctx, s.startAfter(s.wal.State()))
-	if err == nil {
-		_, err = s.wal.SealEmpty(ctx)
-	}
-	if err != nil {
-		s.stall(err)
+	rolled, err := s.roll(ctx, st.Segment)
+	if rolled {
+		_, err = s.wal.SealEmpty(context.WithoutCancel(ctx))
 	}
 	return err
 }

@@ -127,6 +127,15 @@ func (l *Log) enqueueDigest(r *run, d segment.RowsDigest) error {
 	return err
 }
 
+// QueueSegment is StartSegment without the wait, for a log that already has a segment.
+func (l *Log) QueueSegment(s segment.Start) (Ticket, error) {
+	if l.State().Segment == 0 {
+		return Ticket{}, ErrNoSegment
+	}
+	r, err := l.queueStart(s)
+	return Ticket{run: r}, err
+}
+
 // AppendConsumer queues a ConsumerCreate, Ack or ConsumerRemove frame.
 func (l *Log) AppendConsumer(ctx context.Context, kind segment.Kind, c segment.Consumer) (Ticket, error) {
 	switch kind {
