@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/httpapi"
 )
 
 // alarmOut is something that the system found and an operator should hear of.
@@ -31,7 +32,7 @@ const (
 
 // recentAlarms are the latest alarms, oldest first.
 func recentAlarms(ctx context.Context, cat catalog.Inspector) ([]alarmOut, error) {
-	last, err := lastAudit(ctx, cat)
+	last, err := httpapi.LastEvent(ctx, cat)
 	if err != nil {
 		return nil, err
 	}
@@ -46,39 +47,6 @@ func recentAlarms(ctx context.Context, cat catalog.Inspector) ([]alarmOut, error
 		}
 	}
 	return out[max(0, len(out)-alarmsShown):], nil
-}
-
-// lastAudit is the seq of the last audit row, found by halving: the table is read
-// forwards only, and may be long.
-func lastAudit(ctx context.Context, cat catalog.Inspector) (int64, error) {
-	beyond := func(seq int64) (bool, error) {
-		rows, err := cat.AuditRows(ctx, seq, 1)
-		return len(rows) == 0, err
-	}
-	low, high := int64(0), int64(1) // a row is beyond low or there is none; none is beyond high in the end
-	for {
-		none, err := beyond(high)
-		if err != nil {
-			return 0, err
-		}
-		if none {
-			break
-		}
-		low, high = high, 2*high
-	}
-	for low < high {
-		middle := low + (high-low)/2
-		none, err := beyond(middle)
-		if err != nil {
-			return 0, err
-		}
-		if none {
-			high = middle
-		} else {
-			low = middle + 1
-		}
-	}
-	return high, nil
 }
 
 func (a *app) printAlarms(alarms []alarmOut) {

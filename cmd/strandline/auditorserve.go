@@ -13,12 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/httpapi"
 )
 
-// auditorStatus is /v1/status of an auditor: the deployment, and what this process did.
-type auditorStatus struct {
-	*statusOut
-	Audit auditor.Summary `json:"auditor"`
-}
-
 // auditorLooks is how often an auditor's pulse is taken; what it may miss is its grace, and
 // where that is short, one look: the last good one is as old as a turn before the next.
 const auditorLooks = 10 * time.Second
@@ -51,11 +45,15 @@ func (s *auditService) run(ctx context.Context) error {
 	p := newPulse(func(ctx context.Context) error {
 		return errors.Join(grace.read(ctx), s.tier.answers(ctx))
 	}, auditorLooks, func() time.Duration { return auditorPatience(grace.get()) })
+	activity := &activityLog{auditor: s.aud}
 	deps := httpapi.Deps{
 		Catalog: s.tier.catalog, Logger: s.log, Explain: s.tier.answer, Stopping: stop.drains,
 		Status: func(ctx context.Context, objects bool) (any, error) {
 			st, err := statusOf(ctx, s.tier, objects)
-			return auditorStatus{st, s.aud.Summary()}, err
+			if err != nil {
+				return nil, err
+			}
+			return st.served(activity, p.ready()), nil
 		},
 		ReadyCheck: func(context.Context) error { return p.ready() },
 		// Not unready for these: a restart or another process would hold them, too.
@@ -68,6 +66,6 @@ func (s *auditService) run(ctx context.Context) error {
 	s.sayListening(around.scheme(), listener.Addr())
 	return serveHTTP(ctx, &httpService{
 		flags: s.flags, around: around, log: s.log, listener: listener, stopping: stop, handler: httpapi.Handler(deps),
-		parts: []func(context.Context) error{auditing(s.aud), p.run},
+		parts: []func(context.Context) error{auditing(s.aud), p.run, activity.run},
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/console"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/objcache/instance"
 	"github.com/strandline/strandline/internal/objcache/wire"
@@ -204,7 +205,7 @@ const requestTimeout = 30 * time.Second
 // serveCache serves until ctx ends. Reads that are cut then are finished by their
 // clients at the bucket.
 func serveCache(ctx context.Context, routes http.Handler, l net.Listener, log *slog.Logger) error {
-	server := httpapi.NewServer(routes, log)
+	server := httpapi.NewServer(console.Handler(routes), log)
 	server.ReadTimeout = requestTimeout
 	g, running := errgroup.WithContext(ctx)
 	g.Go(func() error {

@@ -97,6 +97,10 @@ func examples() map[string][]string {
 			"strandline fsck",
 			"strandline fsck --deep --sample 10",
 		},
+		"events": {
+			"strandline events --limit 20",
+			"strandline events --before 4711 --json",
+		},
 		"explain": {
 			"strandline explain orders last --read",
 			`strandline explain "$KEY"`,

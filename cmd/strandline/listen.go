@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline/strandline/internal/console"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/otlp"
 )
@@ -202,7 +203,7 @@ func serveHTTP(ctx context.Context, h *httpService) error {
 	}
 	h.flags.out.step("serving")
 	h.flags.access.say(h.log, h.listener.Addr().String())
-	server := httpapi.NewServer(h.stopping.readiness(h.handler), h.log)
+	server := httpapi.NewServer(h.stopping.readiness(console.Handler(h.handler)), h.log)
 	if h.around.tls != nil {
 		h.listener = tls.NewListener(h.listener, h.around.tls)
 	}

@@ -185,7 +185,13 @@ func (s *readService) refresh(ctx context.Context) error {
 	}
 	deps := httpapi.Deps{
 		Reader: s.reader, Catalog: s.tier.catalog, Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail,
-		Status:     func(ctx context.Context, objects bool) (any, error) { return statusOf(ctx, s.tier, objects) },
+		Status: func(ctx context.Context, objects bool) (any, error) {
+			st, err := statusOf(ctx, s.tier, objects)
+			if err != nil {
+				return nil, err
+			}
+			return st.served(nil, s.pulse.ready()), nil
+		},
 		Explain:    s.tier.answer,
 		FollowPoll: s.flags.poll,
 		ReadyCheck: func(context.Context) error { return s.pulse.ready() },

@@ -78,7 +78,7 @@ func (a *app) root() *cobra.Command {
 	addGroup(root, "Write and read", a.appendCommand(), a.catCommand(), a.scanCommand(), a.streamsCommand(), a.consumersCommand())
 	addGroup(root, "Delete data", a.trimCommand(), a.rmCommand())
 	addGroup(root, "Configure", a.topologyCommand(), a.graceCommand(), a.configCommand(), a.tokenCommand(), a.completionCommand())
-	addGroup(root, "Monitor and diagnose", a.statusCommand(), a.readyCommand(), a.doctorCommand(), a.fsckCommand(), a.explainCommand(), a.inspectCommand())
+	addGroup(root, "Monitor and diagnose", a.statusCommand(), a.eventsCommand(), a.readyCommand(), a.doctorCommand(), a.fsckCommand(), a.explainCommand(), a.inspectCommand())
 	addGroup(root, "Recover", a.quarantineCommand(), a.salvageCommand(), a.acceptLossCommand())
 	addGroup(root, "Test and benchmark", a.driveCommand(), a.benchCommand())
 	strictArgs(root)

@@ -33,8 +33,9 @@ type service struct {
 	open func(ctx context.Context, top catalog.Topology, address string) (*localtier.Writer, error)
 
 	// audited is the auditor beside the writer; nil: none.
-	audited *auditor.Auditor
-	room    *rewriteRoom // of its rewriting; nil: it looks at no disk
+	audited  *auditor.Auditor
+	activity *activityLog
+	room     *rewriteRoom // of its rewriting; nil: it looks at no disk
 
 	reader   *coldload.Reader
 	around   *surroundings
@@ -134,6 +135,9 @@ func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.
 		return nil, nil, fmt.Errorf("serve HTTP: %w; use another --http", err)
 	}
 	s.sayListening(s.around.scheme(), listener.Addr())
+	if s.audited != nil {
+		s.log.Info("web console", "url", fmt.Sprintf("%s://%s/", s.around.scheme(), listener.Addr()))
+	}
 	if part, err = in.listen(ctx); err != nil {
 		return nil, nil, errors.Join(err, listener.Close())
 	}
@@ -155,11 +159,12 @@ func (s *service) begin(ctx context.Context, top catalog.Topology, address strin
 		Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail, Bodies: s.bodies,
 		Status: func(ctx context.Context, objects bool) (any, error) {
 			st, err := statusOf(ctx, s.tier, objects)
-			if err == nil {
-				st.Shards, st.RewritingHeld = shardsOf(w), s.room.held()
-				st.Left, err = s.left(ctx, top, w.Status())
+			if err != nil {
+				return nil, err
 			}
-			return st, err
+			st.Shards, st.RewritingHeld = shardsOf(w), s.room.held()
+			st.Left, err = s.left(ctx, top, w.Status())
+			return st.served(s.activity, w.Ready()), err
 		},
 		Served:   func() any { return shardsOf(w) },
 		Explain:  s.tier.answer,

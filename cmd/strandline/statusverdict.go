@@ -26,9 +26,13 @@ func overdueAfter(duty string) time.Duration {
 // problem is one reason why a deployment is not healthy, with the operator's next step.
 type problem struct{ what, next string }
 
+func (st *statusOut) problems() []problem {
+	return slices.Concat(st.alarmProblems(), st.ownerProblems(), st.shardProblems(), st.auditorProblems(), st.quarantineProblems())
+}
+
 // verdict is the first paragraph of status.
 func (st *statusOut) verdict() string {
-	problems := slices.Concat(st.alarmProblems(), st.ownerProblems(), st.shardProblems(), st.auditorProblems(), st.quarantineProblems())
+	problems := st.problems()
 	if len(problems) == 0 {
 		return fmt.Sprintf("Healthy. %s, %s, %s.\n", countOf(st.openShards(), "shard"), countOf(st.Streams-st.DeletedStreams, "stream"), st.uploadText())
 	}

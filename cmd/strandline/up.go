@@ -102,7 +102,8 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 		return err
 	}
 	s := &service{app: a, flags: &u.owner, tier: t, log: log, shards: allShards, audited: aud, room: u.auditor.room}
-	return s.run(ctx, top, auditing(aud))
+	s.activity = &activityLog{auditor: aud}
+	return s.run(ctx, top, auditing(aud), s.activity.run)
 }
 
 // allShards: `up` owns what there is.

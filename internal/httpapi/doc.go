@@ -32,6 +32,7 @@
 //	outlet.go      NDJSON and server-sent events
 //
 //	ready.go       /healthz and /readyz
+//	events.go, storage.go, objects.go, streamdetails.go   listings from the catalog alone
 //	explain.go     GET /v1/explain: why an object stands or is dead, where a row lives
 //
 // It holds nothing: an acknowledgement is the writer's, a row the reader's.

@@ -143,6 +143,10 @@ paths:
           in: query
           description: The last name on the previous page.
           schema: {type: string}
+        - name: details
+          in: query
+          description: Add each stream's shard and estimated size, at one catalog query per stream.
+          schema: {type: boolean, default: false}
         - name: limit
           in: query
           schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}
@@ -287,6 +291,36 @@ paths:
         - {name: stream, in: query, schema: {type: string}}
         - {name: pos, in: query, schema: {type: string}}
         - {name: read, in: query, schema: {type: string, enum: ["true", "false"]}}
+      responses:
+        "200": {$ref: "#/components/responses/document"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/events:
+    get:
+      operationId: listEvents
+      summary: List the catalog's audit table, newest first
+      description: "Returns `{events: [{id, time, kind, subject, detail}], next?}`."
+      parameters:
+        - {name: before, in: query, description: The previous page's next., schema: {type: integer, minimum: 0}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses:
+        "200": {$ref: "#/components/responses/document"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/storage:
+    get:
+      operationId: storage
+      summary: Get the estimated live bytes and each shard's last settled position
+      description: "Returns `{live_bytes, shards: [{epoch, shard, settled_seq}]}`. Scans the catalog's refs and makes no bucket request."
+      responses:
+        "200": {$ref: "#/components/responses/document"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/objects:
+    get:
+      operationId: listObjects
+      summary: List data objects by key, including those that await deletion
+      description: "Returns `{objects: [{key, kind, live_bytes, dead_bytes, rewrite_by?}], next?}`. Sizes are estimates from the catalog."
+      parameters:
+        - {name: after, in: query, description: The previous page's next., schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
       responses:
         "200": {$ref: "#/components/responses/document"}
         default: {$ref: "#/components/responses/problem"}
@@ -565,6 +599,14 @@ components:
         last: {$ref: "#/components/schemas/Position"}
         deleted: {type: boolean}
         created: {type: string, format: date-time}
+        details:
+          type: object
+          required: [shard, rows, bytes]
+          properties:
+            shard: {type: integer}
+            rows: {type: integer}
+            bytes: {type: integer}
+            partial: {type: boolean, description: Only the first 1000 refs were counted.}
     Trim:
       type: object
       required: [below]

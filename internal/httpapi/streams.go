@@ -24,11 +24,12 @@ type Position struct {
 
 // StreamOut is a stream as listed.
 type StreamOut struct {
-	Stream   string    `json:"stream"`
-	LiveFrom Position  `json:"live_from"`
-	Last     Position  `json:"last"` // absorbed
-	Deleted  bool      `json:"deleted"`
-	Created  time.Time `json:"created"`
+	Stream   string         `json:"stream"`
+	LiveFrom Position       `json:"live_from"`
+	Last     Position       `json:"last"` // absorbed
+	Deleted  bool           `json:"deleted"`
+	Created  time.Time      `json:"created"`
+	Details  *StreamDetails `json:"details,omitempty"`
 }
 
 // Trimmed is the answer to a trim and to a delete.
@@ -56,11 +57,22 @@ func (s *server) list(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
+	details, err := strconv.ParseBool(cmp.Or(q.Get("details"), "false"))
+	if err != nil {
+		s.fail(w, r, fmt.Errorf("%w: details=%.64q: use true or false", errBadRequest, q.Get("details")))
+		return
+	}
 	var lines [][]byte
-	err = EachStream(r.Context(), s.Catalog, q.Get("prefix"), q.Get("after"), func(st *catalog.Stream) (bool, error) {
-		line, err := json.Marshal(StreamOut{
+	err = EachStream(r.Context(), s.Catalog, q.Get("prefix"), q.Get("after"), func(st *catalog.Stream) (_ bool, err error) {
+		out := StreamOut{
 			Stream: st.Name, LiveFrom: Position(st.LiveFrom), Last: Position(st.Last), Deleted: st.Deleted, Created: st.Created.UTC(),
-		})
+		}
+		if details {
+			if out.Details, err = s.detailsOf(r.Context(), st); err != nil {
+				return false, err
+			}
+		}
+		line, err := json.Marshal(out)
 		lines = append(lines, line)
 		return len(lines) < limit, err
 	})

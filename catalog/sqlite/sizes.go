@@ -1,0 +1,30 @@
+package sqlite
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/internal/column"
+)
+
+// LiveBytes implements catalog.Sizer.
+func (d *DB) LiveBytes(ctx context.Context) (n int64, err error) {
+	err = d.read(ctx, "LiveBytes", func(t *tx) error {
+		return t.query(column.AllLiveBytes, func(scan column.Scan) error { return scan(&n) })
+	})
+	return n, err
+}
+
+// LiveObjects implements catalog.Sizer.
+func (d *DB) LiveObjects(ctx context.Context, afterKey string, limit int) (out []catalog.LiveObject, err error) {
+	err = d.read(ctx, "LiveObjects", func(t *tx) error {
+		out = nil
+		return t.query(column.LiveObjects+" AND o.key > ? ORDER BY o.key LIMIT ?", func(scan column.Scan) error {
+			var o catalog.LiveObject
+			err := scan(&o.Key, &o.LiveBytes)
+			out = append(out, o)
+			return err
+		}, afterKey, catalog.PageSize(limit))
+	})
+	return out, err
+}

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/internal/httpapi"
+)
+
+func (a *app) eventsCommand() *cobra.Command {
+	var b backendFlags
+	var before int64
+	var limit int
+	cmd := &cobra.Command{
+		Use:   "events",
+		Short: "List takeovers, alarms and other recorded events",
+		Long: "Lists the catalog's audit table, newest first. It keeps the latest 100,000 events. " +
+			"Routine compactions and deletes are not recorded there; the auditor's web console shows them.",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if limit < 1 || limit > httpapi.MaxPage {
+				return usage("--limit %d: must be 1 to %d", limit, httpapi.MaxPage)
+			}
+			if before < 0 {
+				return usage("--before %d: use an event ID", before)
+			}
+			t, err := b.open(cmd.Context(), modeRead)
+			if err != nil {
+				return err
+			}
+			defer func() { err = closing(err, t) }()
+			page, err := httpapi.Events(cmd.Context(), t.catalog, before, limit)
+			if err != nil {
+				return err
+			}
+			return a.printEvents(page)
+		},
+	}
+	b.register(cmd.Flags())
+	cmd.Flags().Int64Var(&before, "before", 0, "list events with IDs below this one")
+	cmd.Flags().IntVar(&limit, "limit", httpapi.DefaultPage, "maximum number of events, 1 to 1000")
+	return cmd
+}
+
+func (a *app) printEvents(page httpapi.EventPage) error {
+	if a.json {
+		return a.printJSON(page)
+	}
+	oneLine := func(s string) string { return strings.Join(strings.FieldsFunc(s, unicode.IsControl), " ") }
+	lines := [][]string{{"ID", "TIME", "KIND", "SUBJECT", "DETAIL"}}
+	for _, e := range page.Events {
+		lines = append(lines, []string{num(e.ID), e.Time.Format(time.RFC3339), e.Kind, oneLine(e.Subject), oneLine(e.Detail)})
+	}
+	if err := table(a.out, lines); err != nil || page.Next == 0 {
+		return err
+	}
+	_, err := fmt.Fprintf(a.err, "For older events, add --before %d\n", page.Next)
+	return err
+}

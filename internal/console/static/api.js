@@ -1,0 +1,108 @@
+// The HTTP client. Paths are relative, so that the console works under a proxy's prefix.
+import { withQuery } from "./dom.js";
+import { sum } from "./format.js";
+
+const SILENCE_MS = 40_000; // a follow sends a heartbeat every 15 s
+
+export class Disconnected extends Error {}
+
+export class Problem extends Error {
+  constructor(body) {
+    super(body.detail || body.title);
+    this.body = body;
+  }
+}
+
+export const token = {
+  get: () => sessionStorage.getItem("token"),
+  set: (value) => sessionStorage.setItem("token", value),
+  clear: () => sessionStorage.removeItem("token"),
+};
+
+async function* chunks(path, params, signal) {
+  const headers = { "Strandline-End-Marker": "true" };
+  if (token.get()) headers.Authorization = `Bearer ${token.get()}`;
+  const request = new AbortController();
+  const watch = () => setTimeout(() => request.abort(), SILENCE_MS);
+  let timer = watch();
+  try {
+    const response = await fetch(withQuery(path, params), { headers, cache: "no-store", signal: AbortSignal.any([signal, request.signal]) });
+    if (!response.ok) {
+      const { status } = response;
+      const body = await response.json().catch(() => null);
+      if (!body && status >= 502) throw new Error(`the proxy returned ${status}`);
+      throw new Problem({ title: `The server returned ${status}`, ...body, status });
+    }
+    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+    for (let part; !(part = await reader.read()).done; ) {
+      clearTimeout(timer);
+      timer = watch();
+      yield part.value;
+    }
+  } catch (error) {
+    throw error instanceof Problem ? error : new Disconnected(error.message);
+  } finally {
+    clearTimeout(timer);
+    request.abort();
+  }
+}
+
+export class Client {
+  constructor(signal) {
+    this.signal = signal;
+  }
+
+  async text(path, params) {
+    return (await Array.fromAsync(chunks(path, params, this.signal))).join("");
+  }
+
+  async json(path, params) {
+    return JSON.parse(await this.text(path, params));
+  }
+
+  // Yields the values of an NDJSON response, and throws if it is incomplete.
+  async *lines(path, params) {
+    let rest = "";
+    for await (const chunk of chunks(path, params, this.signal)) {
+      const lines = chunk.split("\n");
+      lines[0] = rest + lines[0];
+      rest = lines.pop();
+      for (const line of lines.filter(Boolean)) {
+        const value = JSON.parse(line);
+        if (value.error) throw new Problem(value.error);
+        if (value.end) return;
+        yield value;
+      }
+    }
+    throw new Disconnected("the response was truncated");
+  }
+
+  streams(params) {
+    return Array.fromAsync(this.lines("v1/streams", { ...params, details: true }));
+  }
+
+  // Returns the status, with this writer's newer view of its shards merged into the chains.
+  async status() {
+    const status = await this.json("v1/status", { objects: "false" }); // counting objects would list the bucket
+    const owned = new Map(status.shards.map((s) => [`${s.epoch}.${s.shard}.${s.term}`, s]));
+    for (const chain of status.chains) {
+      chain.local = owned.get(`${chain.epoch}.${chain.shard}.${chain.term}`);
+      chain.uploaded = Math.max(chain.next_seq - 1, 0);
+      chain.last = Math.max((chain.local?.next_seq ?? 0) - 1, chain.uploaded);
+      chain.consumers = chain.local?.consumers ?? chain.consumers;
+      chain.label = status.epochs.length > 1 ? `${chain.shard} (epoch ${chain.epoch})` : `${chain.shard}`;
+    }
+    status.epoch = status.epochs.at(-1);
+    status.current = status.chains.filter((chain) => chain.epoch === status.epoch?.epoch);
+    return status;
+  }
+
+  async metrics() {
+    const text = await this.text("metrics");
+    const series = (name) => [...text.matchAll(new RegExp(`^${name}(\\{.*\\})? (\\S+)$`, "gm"))];
+    return {
+      role: series("strandline_build_info")[0]?.[1].match(/command="(\w+)"/)[1],
+      total: (name, label = "") => sum(series(name), ([, labels = "", value]) => (labels.includes(label) ? Number(value) : 0)),
+    };
+  }
+}

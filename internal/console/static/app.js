@@ -1,0 +1,80 @@
+// Routing, sign-in and themes. A view's whole state is in the URL fragment.
+import { token } from "./api.js";
+import { auditor } from "./auditor.js";
+import { card, code, field, form, h, link, note } from "./dom.js";
+import { overview } from "./overview.js";
+import { Page } from "./page.js";
+import { explain, storage } from "./storage.js";
+import { stream, streams } from "./streams.js";
+
+const views = new Map(Object.entries({ overview, streams, stream, storage, explain, auditor }));
+const parents = { stream: "streams", explain: "storage" };
+const unavailable = { auditor: ["streams"], cache: ["streams", "storage", "auditor"] };
+const $ = (selector) => document.querySelector(selector);
+let page, role;
+
+function show(...content) {
+  $("main").replaceChildren(h("div", { class: "region" }, content));
+  $("main").focus({ preventScroll: true });
+  $("#sign-out").hidden = !token.get();
+  document.title = `${$("h1")?.textContent ?? "Console"} · Strandline`;
+  scrollTo(0, 0);
+}
+
+function signIn(status) {
+  page.close();
+  const rejected = token.get() && (status === 403 ? "This token does not have the read scope." : "The server rejected this token.");
+  token.clear();
+  const submit = (values) => {
+    token.set(values.token.trim());
+    route();
+  };
+  show(h("h1", {}, "Sign in"), card(null,
+    note("Enter a token with the ", code("read"), " scope. It is kept in this tab only."),
+    form(submit, field("Token", { name: "token", type: "password", required: "", pattern: "[ -~]+" }), h("button", {}, "Sign in")),
+    rejected && h("p", { class: "error", role: "alert" }, rejected)));
+  $("input").focus();
+}
+
+function route() {
+  const [, path, query] = location.hash.match(/^#?([^?]*)(.*)$/);
+  const name = path || "overview";
+  page?.close();
+  page = new Page(Object.fromEntries(new URLSearchParams(query)), signIn);
+  if (!role) {
+    return show(page.once(async () => {
+      role = (await page.api.metrics()).role ?? "server";
+      $("#role").textContent = `${role} · ${location.host}`;
+      route();
+    }));
+  }
+  const tab = parents[name] ?? name;
+  for (const a of document.querySelectorAll("nav a")) {
+    a.hidden = unavailable[role]?.includes(a.hash.slice(1));
+    a.ariaCurrent = a.hash === `#${tab}` ? "page" : null;
+  }
+  if (!views.has(name) || unavailable[role]?.includes(tab)) {
+    return show(h("h1", {}, "Not available"), note(`This ${role} process has no such view. `, link("Open the overview", "overview"), "."));
+  }
+  show(views.get(name)(page, role));
+}
+
+const root = document.documentElement;
+root.dataset.theme = localStorage.getItem("theme") ?? "";
+$("#theme").addEventListener("click", () => {
+  const dark = root.dataset.theme ? root.dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
+  root.dataset.theme = dark ? "light" : "dark";
+  localStorage.setItem("theme", root.dataset.theme);
+});
+$("#sign-out").addEventListener("click", () => {
+  token.clear();
+  route();
+});
+addEventListener("keydown", (event) => {
+  if (event.key === "/" && event.target.tagName !== "INPUT" && $("input")) {
+    event.preventDefault();
+    $("input").focus();
+  }
+});
+addEventListener("hashchange", route);
+route();

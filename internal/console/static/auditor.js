@@ -1,0 +1,103 @@
+import { badge, card, code, h, list, note, pager, table } from "./dom.js";
+import { bytes, count, number, relative } from "./format.js";
+
+const DUTIES = {
+  "settle": "Compact uploaded slots",
+  "pack-merge": "Merge small packs",
+  "tail-fill": "Merge the ends of streams",
+  "teardown": "Release rows of trimmed and deleted streams",
+  "reclaim": "Release rows expired by retention",
+  "gc": "Rewrite objects that hold deleted rows",
+  "dead-bytes": "Enforce rewrite deadlines",
+  "purge": "Purge deleted streams",
+  "trim-check": "Delete compacted slots",
+  "reap-check": "Delete objects with no live rows",
+  "orphan": "Clean up unfinished uploads and deleted keys",
+  "sweep": "Look for untracked objects",
+};
+
+// By kind: the badge's tone, and a sentence in which % is the subject.
+const EVENTS = {
+  "takeover": ["", "A writer took over %."],
+  "fenced": ["warn", "The writer of % was replaced and stopped."],
+  "quarantine": ["warn", "Unpublished rows of % were quarantined."],
+  "void": ["warn", "An invalid slot was skipped: %."],
+  "orphan": ["", "Deleted %, left by an unfinished job."],
+  "sweep": ["warn", "Found untracked objects, starting with %."],
+  "gone": ["warn", "Something else deleted the unreferenced object %."],
+  "loss": ["warn", "An operator accepted the loss of %."],
+  "lost": ["bad", "The object % has live rows but is missing."],
+  "damage": ["bad", "Found damage in %."],
+  "corruption": ["bad", "Found corrupt data in %."],
+  "clock": ["bad", "Deletion was paused because a clock jumped."],
+  "bucket": ["bad", "A bucket failed its deployment check."],
+  "rolled-back": ["bad", "The catalog is older than the bucket."],
+};
+
+const when = (time, status) => h("time", { title: time }, relative(time, status.time));
+
+function backlog(status) {
+  const rows = Object.keys({ ...DUTIES, ...status.markers }).map((duty) => {
+    const { standing = 0, due = 0, oldest_due: oldest, last_error: error } = status.markers[duty] ?? {};
+    return [h("b", {}, duty), h("div", { class: "prose" }, DUTIES[duty], error && h("div", { class: "error" }, error)),
+      number(standing), number(due), oldest ? when(oldest, status) : "–"];
+  });
+  return card("Backlog", table(["Duty", "Purpose", ">Queued", ">Due", ">Oldest task due"], rows),
+    note("Settle tasks are due on upload, but wait for a full batch or ", code("--settle-age"), "."));
+}
+
+function slowConsumers(status) {
+  const blocking = status.chains.flatMap((chain) => {
+    const expires = status.epochs.find((e) => e.epoch === chain.epoch)?.retention.mode === "interest";
+    const [slowest] = chain.consumers.toSorted((a, b) => b.lag - a.lag);
+    return slowest?.lag > 0 && (expires || chain.rewritten < chain.absorbed_end) ? [{ chain, expires, ...slowest }] : [];
+  }).sort((a, b) => b.lag - a.lag);
+  const shown = blocking.slice(0, 5).map((c) => ["Consumer ", code(c.name), ` has not acknowledged ${count(c.lag, "row")} of shard ${c.chain.label}. `,
+    c.expires ? "Retention cannot delete them." : "Their slots can be kept after compaction."]);
+  return [...shown, blocking.length > shown.length && `Consumers also lag on ${count(blocking.length - shown.length, "other shard")}.`];
+}
+
+function blockers(status) {
+  const { dead, auditor: own } = status;
+  const condemned = status.chains.reduce((n, chain) => n + chain.condemned - chain.trimmed, 0);
+  const checks = status.markers["reap-check"]?.standing;
+  const reasons = [
+    !status.auditors && ["No auditor is running. Run ", code("strandline auditor"), "."],
+    own?.holds && `This auditor has paused deletion: ${own.held || own.holds.join(", ")}.`,
+    status.rewriting_held && `Compaction is paused: ${status.rewriting_held}.`,
+    ...Object.entries(status.markers).map(([duty, m]) => m.last_error && `The ${duty} job is failing; see the backlog.`),
+    ...slowConsumers(status),
+    dead.objects && [`${bytes(dead.bytes)} of deleted rows remain in ${count(dead.objects, "object")}. The next rewrite is due `,
+      when(dead.next_deadline, status), ". For a stream that is already deleted, ", code("strandline rm --purge"), " skips the wait."],
+    condemned && `The read grace (${status.read_grace}) delays the deletion of ${count(condemned, "slot")}.`,
+    checks && `The auditor must check ${count(checks, "object")} twice, one read grace (${status.read_grace}) apart, before deleting.`,
+  ].filter(Boolean);
+  return card("What blocks deletion", reasons.length ? list(reasons) : note("No blockers found."),
+    !own && note("An auditor's own console also shows whether it has paused deletion."));
+}
+
+function activity(status) {
+  const rows = (status.activity ?? []).map((a) => [when(a.time, status), h("div", { class: "prose" }, a.text)]);
+  return card("Recent compactions and deletes", h("div", { class: "short" },
+    table(["When", "Work of this process"], rows, status.auditor ? "None since this process started." : "Shown by each auditor's own console.")));
+}
+
+function eventRow(event, status) {
+  const chain = event.subject.match(/^([0-9a-f]{8})\.([0-9a-f]{8})$/);
+  const subject = chain ? `shard ${parseInt(chain[2], 16)} of epoch ${parseInt(chain[1], 16)}` : event.subject;
+  const [tone, text] = EVENTS[event.kind] ?? ["", "Recorded for %."];
+  return [when(event.time, status), badge(event.kind, tone),
+    h("div", { class: "prose" }, text.replace("%", () => subject), h("div", { class: "muted" }, event.detail))];
+}
+
+export function auditor(page) {
+  return [h("h1", {}, "Auditor"), page.poll(async () => {
+    const { before } = page.params;
+    const [status, { events, next }] = await Promise.all([page.api.status(), page.api.json("v1/events", { before, limit: 25 })]);
+    return [
+      !before && [h("div", { class: "columns" }, blockers(status), activity(status)), backlog(status)],
+      card("Takeovers and alarms", table(["When", "Kind", "Event"], events.map((e) => eventRow(e, status)), "No events recorded."),
+        pager("auditor", page.params, "before", next)),
+    ];
+  })];
+}

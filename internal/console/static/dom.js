@@ -1,0 +1,69 @@
+// Element builders. Strings always become text nodes.
+
+const present = (value) => value !== undefined && value !== null && value !== false;
+
+function fill(element, attributes, children) {
+  for (const [name, value] of Object.entries(attributes)) {
+    if (present(value)) element.setAttribute(name, value);
+  }
+  element.append(...children.flat(Infinity).filter(present));
+  return element;
+}
+
+export const h = (tag, attributes = {}, ...children) => fill(document.createElement(tag), attributes, children);
+export const svg = (tag, attributes, ...children) =>
+  fill(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes, children);
+
+// Updates target's children in place, so that a refresh keeps focus, selection and scroll position.
+export function patch(target, ...children) {
+  const wanted = [...h("div", {}, children).childNodes];
+  wanted.forEach((next, i) => {
+    const old = target.childNodes[i];
+    if (!old) target.append(next);
+    else if (old.isEqualNode(next)) return;
+    else if (old.cloneNode().isEqualNode(next.cloneNode())) patch(old, ...next.childNodes);
+    else old.replaceWith(next);
+  });
+  while (target.childNodes.length > wanted.length) target.lastChild.remove();
+}
+
+export function withQuery(path, params = {}) {
+  const query = new URLSearchParams(Object.entries(params).filter(([, v]) => present(v) && v !== "")).toString();
+  return query ? `${path}?${query}` : path;
+}
+
+export const link = (text, view, params, style) => h("a", { href: withQuery(`#${view}`, params), class: style }, text);
+export const code = (text) => h("code", {}, text);
+export const note = (...text) => h("p", { class: "muted" }, text);
+export const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, text);
+export const card = (title, ...body) => h("section", { class: "card" }, title && h("h2", {}, title), body);
+export const list = (items) => h("ul", {}, items.map((item) => h("li", {}, item)));
+export const tiles = (...items) => h("div", { class: "tiles" }, items);
+export const tile = (label, value, detail) =>
+  h("div", { class: "card tile" }, h("span", {}, label), h("strong", {}, value), h("span", { class: "muted" }, detail));
+export const field = (label, attributes) => h("label", {}, label, h("input", { autocomplete: "off", spellcheck: "false", ...attributes }));
+
+// A heading that starts with ">" marks a right-aligned column.
+export function table(headings, rows, empty) {
+  if (!rows.length) return note(empty);
+  const labels = headings.map((text) => text.replace(/^>/, ""));
+  const align = (i) => ({ class: headings[i].startsWith(">") && "number" });
+  return h("div", { class: "scroll" }, h("table", {},
+    h("thead", {}, h("tr", {}, labels.map((text, i) => h("th", align(i), text)))),
+    h("tbody", {}, rows.map((row) => h("tr", {}, row.map((cell, i) => h("td", { ...align(i), "data-label": labels[i] }, cell)))))));
+}
+
+export function pager(view, params, cursor, next) {
+  return h("div", { class: "pager" },
+    params[cursor] ? link("First page", view, { ...params, [cursor]: null }, "button") : null,
+    next ? link("Next page", view, { ...params, [cursor]: next }, "button") : null);
+}
+
+export function form(submit, ...children) {
+  const element = h("form", {}, children);
+  element.addEventListener("submit", (event) => {
+    event.preventDefault();
+    submit(Object.fromEntries(new FormData(element)));
+  });
+  return element;
+}

@@ -1,0 +1,34 @@
+export const number = (n, digits = 0) => n.toLocaleString("en-US", { maximumFractionDigits: digits });
+export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
+export const dollars = (n) => n.toLocaleString("en-US", { style: "currency", currency: "USD" });
+export const position = (p) => `${p.epoch}.${p.seq}`;
+export const sum = (items, value) => items.reduce((total, item) => total + value(item), 0);
+export const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : ".");
+
+export function bytes(n) {
+  const power = Math.min(5, Math.floor(Math.log2(Math.max(n, 1)) / 10));
+  return `${number(n / 1024 ** power, power ? 1 : 0)} ${["B", "KiB", "MiB", "GiB", "TiB", "PiB"][power]}`;
+}
+
+export function duration(seconds) {
+  const [size, unit] = [[86400, "days"], [3600, "h"], [60, "min"]].find(([size]) => seconds >= 2 * size) ?? [1, "s"];
+  return `${number(seconds / size)} ${unit}`;
+}
+
+// now is the catalog's time, because the browser's clock may differ.
+export function relative(time, now) {
+  const seconds = (Date.parse(time) - Date.parse(now)) / 1000;
+  if (Math.abs(seconds) < 1) return "now";
+  return seconds > 0 ? `in ${duration(seconds)}` : `${duration(-seconds)} ago`;
+}
+
+export function retention(policy) {
+  if (policy?.mode !== "interest") return "Forever";
+  const limits = [
+    policy.rows && count(policy.rows, "row"),
+    policy.bytes && bytes(policy.bytes),
+    policy.age,
+    policy.segments && count(policy.segments, "segment"),
+  ];
+  return limits.filter(Boolean).join(" or ") || "Until consumed";
+}

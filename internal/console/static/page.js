@@ -1,0 +1,76 @@
+import { Client, Disconnected } from "./api.js";
+import { h, note, patch } from "./dom.js";
+import { sentence } from "./format.js";
+
+const REFRESH_MS = 2000;
+const IDLE_FACTOR = 10; // slow queries are repeated less often, which bounds the load on the catalog
+
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+
+// Page runs the requests of one view, retries them, and stops them when the user leaves.
+export class Page {
+  #controller = new AbortController();
+  api = new Client(this.#controller.signal);
+
+  constructor(params, signIn) {
+    this.params = params;
+    this.signIn = signIn;
+  }
+
+  get closed() {
+    return this.#controller.signal.aborted;
+  }
+
+  close() {
+    this.#controller.abort();
+  }
+
+  // Returns an element that shows the result of load, refreshed while the tab is visible.
+  poll(load, placeholder) {
+    return this.#region(load, true, placeholder);
+  }
+
+  // Like poll, but only retries transient failures. Use it for anything that reads the bucket.
+  once(load, placeholder) {
+    return this.#region(load, false, placeholder);
+  }
+
+  #region(load, repeat, placeholder = note("Loading…")) {
+    const error = h("div", { class: "card error", role: "alert", hidden: "" });
+    const body = h("div", { class: "region", "aria-busy": "true" }, placeholder);
+    this.#run(load, repeat, body, error);
+    return h("div", { class: "region" }, error, body);
+  }
+
+  async #run(load, repeat, body, error) {
+    const offline = document.getElementById("offline");
+    let previous = 0;
+    while (!this.closed) {
+      const started = performance.now();
+      let delay = REFRESH_MS;
+      try {
+        if (!repeat) error.hidden = true;
+        patch(body, await load());
+        body.removeAttribute("aria-busy");
+        offline.hidden = error.hidden = true;
+        if (!repeat) return;
+        const took = performance.now() - started;
+        delay = Math.max(delay, IDLE_FACTOR * Math.min(took, previous)); // one slow response does not count
+        previous = took;
+      } catch (failure) {
+        if (this.closed) return;
+        const status = failure.body?.status;
+        offline.hidden = !(failure instanceof Disconnected);
+        if (status === 401 || status === 403) return this.signIn(status);
+        if (offline.hidden) {
+          patch(error, sentence(failure.message));
+          error.hidden = false;
+          if (body.hasAttribute("aria-busy")) patch(body);
+          if (!repeat && status !== 503) return;
+        }
+      }
+      await sleep(delay);
+      while (document.hidden && !this.closed) await sleep(500);
+    }
+  }
+}

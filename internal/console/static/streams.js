@@ -1,0 +1,111 @@
+import { badge, card, code, field, form, h, link, note, pager, table, tile, tiles, withQuery } from "./dom.js";
+import { bytes, count, number, position, retention } from "./format.js";
+import { firstRow } from "./overview.js";
+import { payload } from "./payload.js";
+
+const PAGE = 50;
+const TAIL_ROWS = 200;
+const TAIL_BYTES = 32 << 20;
+
+const consumersOf = (status, s) => status.current.find((chain) => chain.shard === s.details.shard)?.consumers ?? [];
+const atLeast = (s) => (s.details.partial ? "≥ " : "");
+const lag = (consumers) => (consumers.length ? count(Math.max(...consumers.map((c) => c.lag)), "row") : "–");
+
+export function streams(page) {
+  const { prefix, after } = page.params;
+  const search = form((values) => (location.hash = withQuery("streams", values)),
+    field("Name prefix", { name: "prefix", type: "search", value: prefix, placeholder: "Press / to search" }), h("button", {}, "Search"));
+  return [h("h1", {}, "Streams"), search, page.poll(async () => {
+    const [status, found] = await Promise.all([page.api.status(), page.api.streams({ prefix, after, limit: PAGE + 1 })]);
+    const rows = found.slice(0, PAGE).map((s) => [
+      [link(s.stream, "stream", { name: s.stream }, "name"), s.deleted && [" ", badge("deleted")]],
+      atLeast(s) + number(s.details.rows), atLeast(s) + bytes(s.details.bytes), position(s.last),
+      s.details.shard, retention(status.epoch.retention), lag(consumersOf(status, s)),
+    ]);
+    return firstRow(status) ?? card(null,
+      table(["Stream", ">Rows", ">Stored size", ">Last position", ">Shard", ">Shard retention", ">Shard consumer lag"], rows,
+        ["No streams found. ", prefix && link(`Open “${prefix}” anyway`, "stream", { name: prefix })]),
+      note("Counts and sizes cover uploaded rows, and are estimates after a trim. Retention and consumers belong to the shard, so lag includes its other streams."),
+      pager("streams", page.params, "after", found.length > PAGE && found[PAGE - 1].stream));
+  })];
+}
+
+async function lookUp(page) {
+  return (await page.api.streams({ prefix: page.params.name, limit: 1 })).find((s) => s.stream === page.params.name);
+}
+
+async function summary(page) {
+  const [status, s] = await Promise.all([page.api.status(), lookUp(page)]);
+  if (!s) return note("No rows of this stream have been uploaded yet.");
+  const consumers = consumersOf(status, s);
+  const policy = status.epoch.retention;
+  return tiles(
+    tile("Uploaded rows", s.deleted ? "Deleted" : atLeast(s) + number(s.details.rows), `Last position ${position(s.last)}`),
+    tile("Stored size", atLeast(s) + bytes(s.details.bytes), "Estimated, after compression"),
+    tile(`Retention of shard ${s.details.shard}`, retention(policy),
+      policy.mode === "interest" ? `Keeps unconsumed rows and the newest ${bytes(policy.min_segments * policy.segment_bytes)}` : "Applies to all its streams"),
+    tile(`Consumer lag of shard ${s.details.shard}`, lag(consumers),
+      consumers.map((c) => `${c.name}: ${number(c.lag)}`).join(", ") || "No consumers"));
+}
+
+const rowsPath = (name) => `v1/streams/${encodeURIComponent(name)}/rows`;
+const rowSize = (row) => (row.payload ?? row.payload_base64 ?? "").length;
+const rowElement = (row) => h("div", { class: "row" },
+  link(position(row), "explain", { stream: row.stream, pos: position(row) }),
+  h("time", { class: "muted", title: row.ts }, new Date(row.ts).toISOString().replace("T", " ")),
+  payload(row));
+
+async function browse(page) {
+  const { name, from, after, since } = page.params;
+  const rows = [];
+  let last, gap;
+  try {
+    for await (const row of page.api.lines(rowsPath(name), { from: after ? null : from, after, since, limit: PAGE })) {
+      rows.push(rowElement(row));
+      last = position(row);
+    }
+  } catch (error) {
+    if (!error.body?.from) throw error;
+    gap = note(`${error.message}. `, link(`Continue at ${error.body.from}`, "stream", { name, since, from: error.body.from }));
+  }
+  return card("Rows", rows, gap ?? (!rows.length && note("No rows in this range.")),
+    pager("stream", page.params, "after", rows.length === PAGE && last));
+}
+
+function tail(page) {
+  const shown = h("div");
+  let start, timer, queue = [], queued = 0;
+  // Rows are drawn in batches, so that a fast stream does not freeze the tab.
+  const draw = () => {
+    shown.prepend(...queue.reverse().map(rowElement));
+    while (shown.children.length > TAIL_ROWS) shown.lastChild.remove();
+    [queue, queued, timer] = [[], 0, null];
+  };
+  const state = page.once(async () => {
+    if (!start) {
+      const s = await lookUp(page);
+      start = s ? { [s.details.rows ? "from" : "after"]: position(s.last) } : {};
+    }
+    for await (const row of page.api.lines(rowsPath(page.params.name), { ...start, follow: true })) {
+      start = { after: row.token };
+      queue.push(row);
+      queued += rowSize(row);
+      while (queue.length > 1 && (queue.length > TAIL_ROWS || queued > TAIL_BYTES)) queued -= rowSize(queue.shift());
+      timer ??= setTimeout(draw, 200);
+    }
+  }, note(`Waiting for new rows. Shows the latest ${TAIL_ROWS}, newest first.`));
+  return card("Live tail", state, shown);
+}
+
+export function stream(page) {
+  const { name, from, since, tail: live } = page.params;
+  if (!name) return streams(page);
+  const top = [h("h1", { class: "name" }, name), page.poll(() => summary(page))];
+  if (name === "." || name === "..") return [top, note("Browsers cannot put this name in a URL path. Use ", code(`strandline cat ${name}`), ".")];
+  return [top,
+    form((values) => (location.hash = withQuery("stream", { name, ...values })),
+      field("From position", { name: "from", value: from, placeholder: "1.200" }),
+      field("Since", { name: "since", value: since, placeholder: "10m or 2026-01-02T15:04:05Z" }),
+      h("button", {}, "Browse"), link(live ? "Stop live tail" : "Live tail", "stream", { name, tail: !live }, "button")),
+    live ? tail(page) : page.once(() => browse(page))];
+}
