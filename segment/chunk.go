@@ -8,6 +8,10 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
+// minCompressed is the smallest chunk that is compressed. A smaller one is mostly frame header
+// and rarely shrinks, while each attempt pays for building zstd's tables.
+const minCompressed = 128
+
 // EncodeChunk makes the stored bytes of a chunk: raw compressed, if that saves at
 // least 12 %, else raw itself. meta says what the rows are; Raw, Stored, Codec, CRC
 // and Sum are filled in here, Offset is not. The bytes alias raw or *room, which is
@@ -17,9 +21,10 @@ func EncodeChunk(room *[]byte, meta *Chunk, raw []byte) (stored []byte, err erro
 		return nil, fmt.Errorf("%w: chunk of %d raw bytes, 1 to %d", ErrTooLarge, len(raw), ChunkRawMax)
 	}
 	stored, meta.Codec = raw, CodecNone
-	*room = compress(*room, raw)
-	if saves(len(*room), len(raw)) {
-		stored, meta.Codec = *room, CodecZstd
+	if len(raw) >= minCompressed {
+		if *room = compress(*room, raw); saves(len(*room), len(raw)) {
+			stored, meta.Codec = *room, CodecZstd
+		}
 	}
 	meta.Raw, meta.Stored = int64(len(raw)), int64(len(stored))
 	meta.CRC, meta.Sum = checksums(stored)

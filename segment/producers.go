@@ -1,6 +1,9 @@
 package segment
 
-import "container/list"
+import (
+	"container/list"
+	"slices"
+)
 
 // Producers is what a chain remembers of its idempotent producers: the last
 // append of each, in the order of use, MaxProducers at most. It is the same
@@ -51,6 +54,7 @@ func (s *Producers) Digest(p Producer) (RowsDigest, bool) {
 
 // Digests returns the recorded digests in the order of List.
 func (s *Producers) Digests() (out []RowsDigest) {
+	out = slices.Grow(out, len(s.digests))
 	for e := s.used.Front(); e != nil && len(out) < len(s.digests); e = e.Next() {
 		if d, ok := s.Digest(*e.Value.(*Producer)); ok {
 			out = append(out, d)

@@ -3,6 +3,7 @@ package sqlite
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
@@ -144,13 +145,19 @@ func (t *tx) absorbRefs(a *catalog.Absorb, row *catalog.ChainRow) (inserted, dea
 	if len(a.Refs) == 0 {
 		return 0, 0, nil
 	}
-	streams, err := t.upsertStreams(a)
+	streams, added, err := t.slotStreams(a)
 	if err != nil {
 		return 0, 0, err
 	}
 	live, dead, err := catalog.PlaceRefs(a, row, streams)
 	if err != nil {
 		return 0, 0, err
+	}
+	if err := t.createStreams(added, a.Slot.Shard); err != nil {
+		return 0, 0, err
+	}
+	for _, s := range added {
+		delete(streams, s.Name) // inserted with its tip
 	}
 	if err := t.moveTips(streams, a.Slot.Shard); err != nil || len(live) == 0 {
 		return 0, dead, err
@@ -163,26 +170,26 @@ func (t *tx) absorbRefs(a *catalog.Absorb, row *catalog.ChainRow) (inserted, dea
 	return len(live), dead, t.insertRefs(live, func(*catalog.Ref) int64 { return obj })
 }
 
-// upsertStreams returns the slot's streams by name; one name has one id for ever.
-func (t *tx) upsertStreams(a *catalog.Absorb) (map[string]*catalog.Stream, error) {
+// slotStreams returns the slot's streams by name; a name keeps its id permanently. Those in
+// added have the next free ids and are not stored yet.
+func (t *tx) slotStreams(a *catalog.Absorb) (all map[string]*catalog.Stream, added []*catalog.Stream, err error) {
 	names := a.StreamNames()
-	out := make(map[string]*catalog.Stream, len(names))
-	if err := t.streamsNamed(names, out); err != nil {
-		return nil, err
+	all = make(map[string]*catalog.Stream, len(names))
+	if err := t.streamsNamed(names, all); err != nil || len(all) == len(names) {
+		return all, nil, err
 	}
-	missing := names[:0]
+	var id int64 // stable, since the transaction holds the write lock
+	if _, err := t.one("SELECT COALESCE(MAX(id), 0) FROM stream", nil, &id); err != nil {
+		return nil, nil, err
+	}
 	for _, n := range names {
-		if out[n] == nil {
-			missing = append(missing, n)
+		if all[n] == nil {
+			id++
+			s := &catalog.Stream{ID: id, Name: n}
+			all[n], added = s, append(added, s)
 		}
 	}
-	if len(missing) == 0 {
-		return out, nil
-	}
-	if err := t.createStreams(missing); err != nil {
-		return nil, err
-	}
-	return out, t.streamsNamed(missing, out)
+	return all, added, nil
 }
 
 func (t *tx) streamsNamed(names []string, out map[string]*catalog.Stream) error {
@@ -197,21 +204,28 @@ func (t *tx) streamsNamed(names []string, out map[string]*catalog.Stream) error 
 	}, set)
 }
 
-func (t *tx) createStreams(names []string) error {
-	rows := make([][3]any, len(names))
-	for i, n := range names {
-		hash, err := catalog.StreamHash(n)
-		if err != nil {
+// createStreams inserts new streams with their tips.
+func (t *tx) createStreams(streams []*catalog.Stream, shard segment.Shard) error {
+	const (
+		insert    = "INSERT OR FAIL INTO stream (id, name, live_epoch, live_seq, last_epoch, last_seq, last_shard, deleted, created, hash) VALUES "
+		values    = "(?,?,0,0,?,?,?,0,?,?)"
+		perInsert = 25
+	)
+	var args []any
+	for batch := range slices.Chunk(streams, perInsert) {
+		args = args[:0]
+		for _, s := range batch {
+			hash, err := catalog.StreamHash(s.Name)
+			if err != nil {
+				return err
+			}
+			args = append(args, s.ID, s.Name, int64(s.Last.Epoch), int64(s.Last.Seq), int64(shard), column.Nanos(t.now), hash)
+		}
+		if err := t.exec(insert+values+strings.Repeat(","+values, len(batch)-1), args...); err != nil {
 			return err
 		}
-		rows[i] = [3]any{n, hash, 0}
 	}
-	set, err := column.JSON(rows)
-	if err != nil {
-		return err
-	}
-	return t.exec(`INSERT OR FAIL INTO stream (name, live_epoch, live_seq, last_epoch, last_seq, last_shard, deleted, created, hash)
- SELECT j.value ->> 0, 0, 0, 0, 0, 0, 0, ?2, j.value ->> 1 FROM json_each(?1) j`, set, column.Nanos(t.now))
+	return nil
 }
 
 // moveTips writes the streams' last positions, in one statement.
