@@ -18,6 +18,8 @@ function open(store) {
   const settings = Settings.default();
   settings.set("min_filter_keys", String(2 ** 32 - 1));
   if (job.flushMillis) settings.set("flush_interval", `"${job.flushMillis}ms"`);
+  // A compaction would compete with the scan; Strandline is also scanned without one running.
+  if (job.mode === "scan") settings.set("compactor_options", "null");
   const builder = new DbBuilder(job.path, store);
   builder.with_settings(settings);
   builder.with_sst_block_size("Block64Kib");
