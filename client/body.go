@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"encoding/base64"
+	"slices"
 	"sync"
 	"time"
 	"unicode/utf8"
@@ -95,6 +96,11 @@ func encodeRows(dst []byte, rows []segment.Row, exact bool) (kind string, out []
 }
 
 func encodeRowsAs(dst []byte, rows []segment.Row, raw, exact bool) (kind string, out []byte) {
+	size := len(rows) // exact for raw lines, a lower bound for NDJSON
+	for i := range rows {
+		size += len(rows[i].Payload)
+	}
+	dst = slices.Grow(dst, size)
 	if raw {
 		for i := range rows {
 			dst = append(append(dst, rows[i].Payload...), '\n')

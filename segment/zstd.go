@@ -21,6 +21,10 @@ const (
 var (
 	zstdEncoders = coders[*zstd.Encoder]{pool: sync.Pool{New: func() any { return newEncoder() }}}
 	zstdDecoders = coders[*zstd.Decoder]{pool: sync.Pool{New: func() any { return newDecoder() }}}
+
+	// zstdMatchers are for input that looks random. They find repeats as zstdEncoders do, but
+	// do not try entropy coding on a block without any.
+	zstdMatchers = coders[*zstd.Encoder]{pool: sync.Pool{New: func() any { return newMatcher() }}}
 )
 
 // coders is a pool, with some that it keeps for good if KeepCoders says so.
@@ -58,6 +62,7 @@ func (c *coders[T]) put(v T) {
 // one that was made inside a bubble is no use to the next. It is called once, before them.
 func KeepCoders(n int) {
 	zstdEncoders.fill(n, newEncoder, func(e *zstd.Encoder) { e.EncodeAll([]byte{0}, nil) })
+	zstdMatchers.fill(n, newMatcher, func(e *zstd.Encoder) { e.EncodeAll([]byte{0}, nil) })
 	zstdDecoders.fill(n, newDecoder, func(*zstd.Decoder) {})
 }
 
@@ -77,10 +82,14 @@ func (c *coders[T]) fill(n int, build func() T, first func(T)) {
 // of hex or base64. Level: measured in BenchmarkZstd;
 // SpeedFastest keeps settle above its goal of 150 MB/s on half a machine, and
 // the next level saves a few per cent more at less than two thirds of the speed.
-func newEncoder() *zstd.Encoder {
+func newEncoder() *zstd.Encoder { return encoderWith(zstd.WithAllLitEntropyCompression(true)) }
+
+func newMatcher() *zstd.Encoder { return encoderWith(zstd.WithAllLitEntropyCompression(false)) }
+
+func encoderWith(option zstd.EOption) *zstd.Encoder {
 	return must(zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest),
 		zstd.WithWindowSize(zstdWindow), zstd.WithEncoderCRC(false), zstd.WithLowerEncoderMem(true),
-		zstd.WithSingleSegment(true), zstd.WithAllLitEntropyCompression(true)))
+		zstd.WithSingleSegment(true), option))
 }
 
 // newDecoder makes a decoder for DecodeAll that never writes beyond the room it
@@ -101,9 +110,33 @@ func must[T any](v T, err error) T {
 
 // compress appends raw, compressed, to dst[:0].
 func compress(dst, raw []byte) []byte {
-	e := zstdEncoders.get()
-	defer zstdEncoders.put(e)
+	encoders := &zstdEncoders
+	if looksRandom(raw) {
+		encoders = &zstdMatchers
+	}
+	e := encoders.get()
+	defer encoders.put(e)
 	return e.EncodeAll(raw, dst[:0])
+}
+
+// looksRandom reports whether raw is large and a sample of it uses all byte values about
+// equally, as compressed or encrypted rows do.
+func looksRandom(raw []byte) bool {
+	const samples = 4096
+	if len(raw) < zstdBlockMax {
+		return false
+	}
+	var counts [256]int
+	for i := range uint32(samples) {
+		// Steps of the golden ratio cover raw evenly without locking onto a row length.
+		counts[raw[uint64(i*0x9e3779b9)*uint64(len(raw))>>32]]++
+	}
+	squares := 0
+	for _, n := range counts {
+		squares += n * n
+	}
+	// Two samples are equal less than once in 224 times: over 7.8 bits of entropy per byte.
+	return squares < samples*samples/224
 }
 
 // decompress decodes stored, which must give exactly want bytes. It allocates

@@ -85,7 +85,7 @@ var errBodySize error = &http.MaxBytesError{Limit: MaxBodyBytes}
 // readAll reads src to its end. The buffer grows as bytes come, not as they are announced: a
 // client that announces many and sends none holds none.
 func readAll(src io.Reader, buf []byte, expect int, grow func(n int) error) ([]byte, error) {
-	const least, step = 4 << 10, 1 << 20
+	const least, step = 4 << 10, 1<<20 + 64<<10 // a batch of 1 MiB and its line ends
 	for {
 		if len(buf) == cap(buf) {
 			next := min(max(2*cap(buf), least), MaxBodyBytes+1)

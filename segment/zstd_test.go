@@ -1,0 +1,36 @@
+package segment
+
+import (
+	"bytes"
+	"encoding/base64"
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+func TestCompressionShortcutsKeepSavings(t *testing.T) {
+	noise := make([]byte, 4*zstdBlockMax)
+	if _, err := rand.NewChaCha8([32]byte{}).Read(noise); err != nil {
+		t.Fatal(err)
+	}
+	text := base64.StdEncoding.AppendEncode(nil, noise)
+	for name, c := range map[string]struct {
+		raw    []byte
+		random bool
+		codec  Codec
+	}{
+		"noise":            {noise, true, CodecNone},
+		"repeated noise":   {bytes.Repeat(noise[:32749], 16), true, CodecZstd},
+		"base64":           {text, false, CodecZstd},
+		"noise, then text": {slices.Concat(noise[:zstdBlockMax], text), false, CodecZstd},
+	} {
+		var meta Chunk
+		stored, err := EncodeChunk(new([]byte), &meta, c.raw)
+		if err != nil || meta.Codec != c.codec || looksRandom(c.raw) != c.random {
+			t.Errorf("%s: codec %s, looks random %t, error %v", name, meta.Codec, looksRandom(c.raw), err)
+		}
+		if raw, err := DecodeChunk(&meta, stored); err != nil || !bytes.Equal(raw, c.raw) {
+			t.Errorf("%s does not decode to its input: %v", name, err)
+		}
+	}
+}
