@@ -3,6 +3,7 @@ package localtier
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/semaphore"
 
@@ -59,8 +60,7 @@ func (s *shardLog) upload(ctx context.Context, seg wal.SealedSegment, at segment
 		u := s.early[0]
 		s.early = slices.Delete(s.early, 0, 1)
 		close(u.proceed)
-		s.uploadAhead(ctx, at)
-		<-u.done
+		s.uploadAheadUntil(ctx, at, u.done)
 		if u.err == nil {
 			s.uploadAhead(ctx, at) // with the budget that u released
 		}
@@ -74,7 +74,30 @@ func (s *shardLog) upload(ctx context.Context, seg wal.SealedSegment, at segment
 	}
 	defer pool.Release(cost)
 	s.uploadAhead(ctx, at)
+	if seg.Bytes > smallSlot {
+		// The watcher owns s.early until this function returns.
+		var watcher sync.WaitGroup
+		built := make(chan struct{})
+		watcher.Go(func() { s.uploadAheadUntil(ctx, at, built) })
+		defer watcher.Wait()
+		defer close(built)
+	}
 	return s.build(ctx, seg, at, nil)
+}
+
+// uploadAheadUntil starts segments as they are sealed, until done is closed.
+func (s *shardLog) uploadAheadUntil(ctx context.Context, at segment.ID, done <-chan struct{}) {
+	for {
+		s.progress.mu.Lock()
+		changed := s.progress.changed
+		s.progress.mu.Unlock()
+		s.uploadAhead(ctx, at)
+		select {
+		case <-changed:
+		case <-done:
+			return
+		}
+	}
 }
 
 // uploadAhead starts the large segments that follow the one at position at, using only

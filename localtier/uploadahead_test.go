@@ -3,6 +3,7 @@ package localtier
 import (
 	"crypto/rand"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -12,7 +13,7 @@ import (
 )
 
 func TestBacklogIsUploadedAheadAndCompletedInOrder(t *testing.T) {
-	for _, event := range []string{"none", "failure", "takeover"} {
+	for _, event := range []string{"none", "failure", "takeover", "sealed during an upload"} {
 		t.Run(event, func(t *testing.T) {
 			var w *world
 			var created, completes atomic.Int64
@@ -41,13 +42,18 @@ func TestBacklogIsUploadedAheadAndCompletedInOrder(t *testing.T) {
 			w.mustAppend(a, "s", AckLocal, "blocks the queue")
 			mustSeal(t, s)
 			payload := make([]byte, smallSlot)
-			for range 6 {
+			release := sync.OnceFunc(func() { close(queued) })
+			for i := range 6 {
+				if i == 1 && event == "sealed during an upload" {
+					release()
+					eventually(t, s, "the first upload is completing", func() bool { return completes.Load() == 1 })
+				}
 				_, err := rand.Read(payload)
 				noError(t, err)
 				w.mustAppend(a, "s", AckLocal, string(payload))
 				mustSeal(t, s)
 			}
-			close(queued)
+			release()
 			eventually(t, s, "several uploads are in flight", func() bool { return created.Load() == 1+maxAhead })
 			var want error
 			if event == "takeover" {
