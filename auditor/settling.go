@@ -1,8 +1,12 @@
 package auditor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -14,6 +18,10 @@ import (
 // other chains have their turn.
 const maxBatches = 16
 
+// smallBacklog is the slot bytes up to which a chain is settled concurrently with others. Its
+// batch mostly waits for the bucket and needs little memory.
+const smallBacklog = 2 << 20
+
 // runSettle settles every chain with standing slots, batch by batch. One chain's
 // failure pauses that chain only.
 func (a *Auditor) runSettle(ctx context.Context) (int, error) {
@@ -21,20 +29,38 @@ func (a *Auditor) runSettle(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	worked := 0
+	// A limited budget sizes batches for one settle at a time; see Config.Movers.
+	concurrent := a.cfg.Concurrency > 1 && (a.Budget == nil || a.Budget.limits == Limits{})
+	var worked atomic.Int64
+	var small errgroup.Group
+	small.SetLimit(a.cfg.Concurrency)
 	for i := range rows {
 		row := &rows[i]
-		if ctx.Err() != nil {
-			return worked, context.Cause(ctx)
+		if err = context.Cause(ctx); err != nil {
+			break
 		}
 		if !owesSettle(row) || a.paused(row.Chain) {
 			continue
 		}
-		n, err := a.settleChain(ctx, row.Chain)
-		worked += n
-		a.pauseChain(ctx, row.Chain, err)
+		run := func() {
+			n, err := a.settleChain(ctx, row.Chain)
+			worked.Add(int64(n))
+			a.pauseChain(ctx, row.Chain, err)
+		}
+		if !concurrent || row.TransitBytes > smallBacklog {
+			run()
+			continue
+		}
+		small.Go(func() error {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			run()
+			return nil
+		})
 	}
-	return worked, nil
+	err = cmp.Or(small.Wait(), err)
+	return int(worked.Load()), err
 }
 
 // owesSettle: absorbed slots that the trim-check has not seen rewritten.
