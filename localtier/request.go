@@ -40,6 +40,7 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 	if o.Producer.ID == "" {
 		res, err = s.append(ctx, &q)
 	} else {
+		q := q // only this copy escapes to the heap
 		res, err = s.appendAs(ctx, &q)
 	}
 	done(err)
