@@ -68,6 +68,26 @@ const (
 // Bad says whether the situation is one that fsck calls damage.
 func (s Situation) Bad() bool { return s == IsMissing || s == IsDamaged }
 
+// label is the situation as text output shows it. JSON has the constant's value.
+func (s Situation) label() string {
+	switch s {
+	case OwesSettle:
+		return "awaiting compaction"
+	case WaitsForTrim:
+		return "awaiting deletion"
+	case DeadNamed:
+		return "no live rows"
+	case BeingMade:
+		return "being written"
+	case LandedLate:
+		return "late upload"
+	case NotAbsorbed:
+		return "not registered"
+	default:
+		return string(s)
+	}
+}
+
 // Explanation is what a tired operator reads. Its fields are part of the interface.
 type Explanation struct {
 	Subject   string    `json:"subject"`
@@ -97,7 +117,7 @@ func (e *Explanation) next(format string, args ...any) {
 // Text is the explanation on a terminal.
 func (e *Explanation) Text() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s\n%s: %s\n", e.Subject, e.Situation, e.Summary)
+	fmt.Fprintf(&b, "%s\n%s: %s\n", e.Subject, e.Situation.label(), e.Summary)
 	for _, part := range []struct {
 		head  string
 		lines []string
@@ -183,6 +203,9 @@ func markerFact(m *catalog.Marker) *MarkerFact {
 // when says when a duty looks, and what went wrong before.
 func (m *MarkerFact) when(now time.Time) string {
 	s := "due " + relative(now, m.Due)
+	if waited := now.Sub(m.Due); waited >= time.Second {
+		s = "pending for " + spanText(waited)
+	}
 	if now.Before(m.HeldUntil) && m.Holder != "" {
 		s += fmt.Sprintf(", held by auditor %s until %s", m.Holder, relative(now, m.HeldUntil))
 	}

@@ -133,6 +133,8 @@ func (x *Explainer) stores(ctx context.Context, key string, f *RowFacts) (bool, 
 func (f *RowFacts) remainsNext(e *Explanation) {
 	for _, r := range f.Remains {
 		switch {
+		case r.Key == f.SlotKey && (!r.Deadline.IsZero() || f.Slot.ID < f.Chain.Rewritten):
+			e.next("the row is still stored in %s, which %s", r.Key, slotDeletionText(f.Chain, f.Slot.ID, r.Deadline, f.Now, f.readGrace))
 		case !r.Deadline.IsZero():
 			e.next("the row is still stored in %s, which %s", r.Key, deadlineText(r.Deadline, f.Now, f.readGrace))
 		case !r.reapAt.IsZero():
@@ -152,4 +154,17 @@ func deadlineText(deadline, now time.Time, grace time.Duration) string {
 		when = "reached its deadline at " + deadline.Format(time.RFC3339) + ": an auditor rewrites it"
 	}
 	return fmt.Sprintf("%s, and it leaves the bucket two read graces (%s) after the rewrite", when, spanText(2*grace))
+}
+
+// slotDeletionText says when a slot that stores deleted rows leaves the bucket.
+func slotDeletionText(c *ChainFact, id segment.ID, deadline, now time.Time, grace time.Duration) string {
+	switch {
+	case id < c.Condemned:
+		return "is marked for deletion: an auditor deletes it after " + c.CondemnedAt.Add(grace).UTC().Format(time.RFC3339)
+	case id < c.Rewritten:
+		return fmt.Sprintf("is no longer needed: an auditor deletes it within about two read graces (%s)", spanText(2*grace))
+	case deadline.After(now):
+		return fmt.Sprintf("is deleted at the latest about three read graces (%s) after %s (--gc-max-age)", spanText(3*grace), deadline.Format(time.RFC3339))
+	}
+	return fmt.Sprintf("has been queued for removal since %s: an auditor deletes it within about three read graces (%s) once no live row needs it", deadline.Format(time.RFC3339), spanText(3*grace))
 }

@@ -13,7 +13,7 @@ func (f *KeyFacts) intentIs(e *Explanation) {
 	judge := f.marker(catalog.DutyOrphan)
 	look := "the orphan check runs no earlier than " + relative(f.Now, in.JudgedAt)
 	if judge != nil {
-		look += ": its marker is " + judge.when(f.Now)
+		look += ": the task is " + judge.when(f.Now)
 	}
 	switch catalog.IntentState(in.State) {
 	case catalog.IntentStanding:

@@ -28,7 +28,7 @@ func explainRow(f *RowFacts) *Explanation {
 	}
 	if e.Situation != BeyondTip && e.Situation != NoRow && e.Situation != IsForked {
 		for _, step := range f.Way {
-			e.why("way: %s", step)
+			e.why("storage history: %s", step)
 		}
 	}
 	return e
@@ -192,6 +192,6 @@ func (f *RowFacts) objectNext(e *Explanation) {
 	if err != nil {
 		return
 	}
-	e.why("its object (%s): %s", of.Situation, of.Summary)
+	e.why("its object (%s): %s", of.Situation.label(), of.Summary)
 	e.Next = append(e.Next, of.Next...)
 }

@@ -29,7 +29,11 @@ func explainKey(f *KeyFacts) (*Explanation, error) {
 		return nil, fmt.Errorf("%w: %s is not in any bucket or in the catalog; check the key and --dir or --store; for a row, use strandline explain STREAM POS", ErrNothing, f.Key)
 	}
 	if f.Dead != nil && f.exists() && (f.LiveRefs > 0 || e.Situation == WaitsForTrim) {
-		e.next("it %s", deadlineText(f.Dead.Deadline, f.Now, f.ReadGrace))
+		when := deadlineText(f.Dead.Deadline, f.Now, f.ReadGrace)
+		if f.key.Kind == segment.KeySlot && f.Chain != nil {
+			when = slotDeletionText(f.Chain, f.key.ID, f.Dead.Deadline, f.Now, f.ReadGrace)
+		}
+		e.next("it %s", when)
 	}
 	for _, line := range f.Audit {
 		e.why("recorded %s", line)

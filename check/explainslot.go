@@ -17,7 +17,8 @@ func (f *KeyFacts) slotIs(e *Explanation) {
 		}
 		return
 	}
-	e.why("chain %s: trimmed %d, condemned %d, rewritten %d, absorbed_end %d; this is position %d", c.Chain, c.Trimmed, c.Condemned, c.Rewritten, c.AbsorbedEnd, id)
+	e.why("this is slot %d of chain %s; slots deleted: %s; marked for deletion: %s; no longer needed: %s; kept: %s", id, c.Chain,
+		slotRange(1, c.Trimmed), slotRange(c.Trimmed, c.Condemned), slotRange(c.Condemned, c.Rewritten), slotRange(c.Rewritten, c.AbsorbedEnd))
 	if s := f.Slot; s != nil {
 		e.why("absorbed as segment %s, rows %s of the chain, written under term %d by owner %s, sealed %s", s.UUID, s.rows(), s.Term, s.Owner, relative(f.Now, s.Sealed))
 	}
@@ -30,6 +31,17 @@ func (f *KeyFacts) slotIs(e *Explanation) {
 		f.named(e)
 		f.standingIs(e)
 	}
+}
+
+// slotRange formats the slots in [first, end).
+func slotRange(first, end segment.ID) string {
+	switch {
+	case end <= first:
+		return "none"
+	case end == first+1:
+		return fmt.Sprintf("%d", first)
+	}
+	return fmt.Sprintf("%d to %d", first, end-1)
 }
 
 func (s *SlotFact) rows() string {
@@ -88,7 +100,7 @@ func (f *KeyFacts) standingIs(e *Explanation) {
 		if at := settle.Due; f.Now.Before(at) || settle.LastError != "" {
 			e.next("settle: %s; its other streams are still compacted", settle.when(f.Now))
 		} else {
-			e.next("it is compacted once the chain's slots reach --settle-age (default 10m) or --settle-bytes: its marker is %s", settle.when(f.Now))
+			e.next("it is compacted once the chain's slots reach --settle-age (default 10m) or --settle-bytes: the task is %s", settle.when(f.Now))
 		}
 		f.holders(e)
 	case !f.exists():
