@@ -121,7 +121,8 @@ func (c *Client) Trim(ctx context.Context, stream, below string) (Trimmed, error
 
 // Purge is Delete, and also schedules the removal of the rows from storage without waiting
 // for the auditor's --gc-max-age. It works on a stream that is already deleted. It returns
-// before the rows are removed, which takes a running auditor about two read graces.
+// before the rows are removed, which takes a running auditor about three read graces
+// (30 minutes by default).
 // A server too old to purge refuses the request and deletes nothing.
 func (c *Client) Purge(ctx context.Context, stream string) (Trimmed, error) {
 	return document[Trimmed](ctx, c, &call{

@@ -147,7 +147,8 @@ func (s *shardLog) leaveClosed(ctx context.Context, row catalog.ChainRow) error 
 // here never links again, so its rows are set aside now, to be salvaged to that owner.
 // They would have to wait for the owner's end, or to fence it, otherwise.
 func (s *shardLog) leaveHeld(ctx context.Context, row catalog.ChainRow, d decision, held error) error {
-	if d.way == waySetAside && row.Owner != s.owner {
+	replaced := d.way == waySetAside && row.Owner != s.owner
+	if replaced {
 		to, err := s.moveAside(ctx)
 		if err != nil {
 			return errors.Join(held, err)
@@ -161,5 +162,19 @@ func (s *shardLog) leaveHeld(ctx context.Context, row catalog.ChainRow, d decisi
 	if err := s.judgeAside(ctx); err != nil {
 		return errors.Join(held, err)
 	}
+	quarantined, err := aside(s.fs(), filepath.Dir(s.dir))
+	if err != nil {
+		return errors.Join(held, err)
+	}
+	if refusal := (*ShardError)(nil); errors.As(held, &refusal) {
+		switch {
+		case replaced:
+			refusal.Next = "that writer replaced this one, so leave it running; " + salvageNext
+		case len(quarantined) > 0:
+			refusal.Next = salvageNext + "; pass --steal only if that writer has failed"
+		}
+	}
 	return held
 }
+
+const salvageNext = "any unpublished rows are quarantined: with this --dir, run strandline quarantine ls to list them and strandline salvage --all to append them again"

@@ -149,6 +149,9 @@ func fieldOf(line []byte, field string) (string, error) {
 	}
 	var name string
 	if json.Unmarshal(raw, &name) == nil {
+		if httpapi.LossyJSON(raw, name) {
+			return "", fmt.Errorf("field %q is not valid UTF-8 or has an incomplete surrogate pair; convert the input to UTF-8", field)
+		}
 		return name, segment.CheckStream(name)
 	}
 	var number json.Number

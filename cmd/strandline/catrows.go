@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/settings"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -64,7 +65,7 @@ func since(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, usage("--since %q: use a duration like 10m, or a time like 2026-01-02T15:04:05Z", text)
+	return time.Time{}, usage("--since %q: %s, or a time like 2026-01-02T15:04:05Z", text, settings.DurationHint(text))
 }
 
 // planRefs are looked at in one query.
@@ -74,6 +75,7 @@ const planRefs = 4096
 // not known, or there is none. What is behind the last ref is read, too, if it comes meanwhile.
 func beginSince(ctx context.Context, cat catalog.Catalog, stream string, at time.Time) (segment.Pos, error) {
 	var from segment.Pos
+	minTime := coldload.Bounds{Since: at}.MinTime()
 	for {
 		p, err := cat.Plan(ctx, catalog.PlanRequest{Stream: stream, From: from, Limit: planRefs})
 		if errors.Is(err, catalog.ErrNotFound) {
@@ -83,7 +85,7 @@ func beginSince(ctx context.Context, cat catalog.Catalog, stream string, at time
 			return from, err
 		}
 		for i := range p.Refs {
-			if p.Refs[i].MaxTime >= at.UnixNano() {
+			if p.Refs[i].MaxTime >= minTime {
 				return later(p.Refs[i].FirstPos(), p.LiveIn(p.Refs[i].Epoch)), nil
 			}
 		}

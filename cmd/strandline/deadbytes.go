@@ -8,16 +8,20 @@ import (
 )
 
 // printDead reports deleted rows that are still stored, if there are any.
-func (a *app) printDead(d catalog.DeadTotals) {
+func (a *app) printDead(d catalog.DeadTotals, now time.Time) {
 	if d.Objects > 0 {
-		fmt.Fprintf(a.out, "Dead bytes: %s in %s, oldest %s, next deadline %s.\n",
-			bytesText(d.Bytes), countOf(d.Objects, "object"), time.Duration(d.OldestAgeSeconds)*time.Second, d.NextDeadline.Format(time.RFC3339))
+		when := "next removal starts by"
+		if !d.NextDeadline.After(now) {
+			when = "queued for removal by an auditor since"
+		}
+		fmt.Fprintf(a.out, "Dead bytes: %s in %s, oldest %s, %s %s.\n",
+			bytesText(d.Bytes), countOf(d.Objects, "object"), time.Duration(d.OldestAgeSeconds)*time.Second, when, d.NextDeadline.Format(time.RFC3339))
 	}
 }
 
 // printDeletions is the part of status about dead bytes and purges.
 func (a *app) printDeletions(st *statusOut) {
-	a.printDead(st.Dead)
+	a.printDead(st.Dead, st.Time)
 	if n := st.Markers[string(catalog.DutyPurge)].Standing; n > 0 {
 		fmt.Fprintf(a.out, "Purge in progress for %s.\n", countOf(n, "stream"))
 	}

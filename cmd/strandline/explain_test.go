@@ -35,7 +35,7 @@ func TestExplain(t *testing.T) {
 		return cli(t, "", append(append([]string{"explain"}, args...), "--dir", dir)...)
 	}
 	const slot = "seg/00000001.00000000.0000000000000001"
-	explain(slot).want(t, exitOK, "owes-settle", "1,000 live rows", "settle-age")
+	explain(slot).want(t, exitOK, "awaiting compaction", "1,000 live rows", "settle-age")
 	for _, pos := range []string{"first", "1.7", "7", "e1.t1.7"} {
 		explain("s", pos, "--read").want(t, exitOK, "live: read and verified", slot, "payload 17 bytes")
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -120,7 +121,7 @@ func (a *app) printReport(r *check.Report) error {
 	if r.MissingTotal > 0 {
 		fmt.Fprintf(a.out, "missing  %s copies of slots, which the auditor will restore; --json lists them\n", countText(r.MissingTotal))
 	}
-	a.printDead(r.Dead)
+	a.printDead(r.Dead, time.Now())
 	return a.printSum(r)
 }
 

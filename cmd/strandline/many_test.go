@@ -173,10 +173,13 @@ func TestFencedWriter(t *testing.T) {
 	leaveUnpublished(t, tier, disk, name, "one\ntwo\n")
 	b := startWriter(t, tier, t.TempDir(), "--steal")
 	cli(t, "other\n", "append", name, "--server", b.url, "--ack", "shared").want(t, exitOK)
+	for _, advice := range []string{"leave it running", "--steal only if"} {
+		cli(t, "", with([]string{"writer", "--dir", disk, "--shards", "3", "--http", "127.0.0.1:0"}, tier...)...).want(t, exitFenced, "strandline salvage --all", advice)
+	}
 	b.end(t)
 	a := startWriter(t, tier, disk)
 	r := cli(t, "", "quarantine", "ls", "--dir", disk)
-	r.want(t, exitOK, "waits")
+	r.want(t, exitOK, "awaiting salvage")
 	cli(t, "", with([]string{"salvage", "--all", "--dir", disk}, tier...)...).want(t, exitOK, "2 rows appended again")
 	a.end(t)
 	if r := cli(t, "", with([]string{"cat", name}, tier...)...); r.out != "other\none\ntwo\n" {

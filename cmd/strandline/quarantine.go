@@ -89,6 +89,12 @@ func (a *app) printQuarantine(list []localtier.Quarantine) error {
 	rows := [][]string{{"DIRECTORY", "EPOCH", "SHARD", "ROWS", "BYTES", "STATE"}}
 	for _, q := range out {
 		state := q.State
+		switch state {
+		case "waits":
+			state = "awaiting salvage"
+		case "not judged yet":
+			state = "not yet compared with the log"
+		}
 		if q.Damage != "" {
 			state += ": " + q.Damage
 		}

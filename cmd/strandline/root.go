@@ -68,7 +68,7 @@ func (a *app) root() *cobra.Command {
 		if cmd.HasSubCommands() && cmd.Flags().NArg() > 0 {
 			return unknownCommand(cmd, cmd.Flags().Arg(0))
 		}
-		return usage("%w; see %s --help", err, cmd.CommandPath())
+		return usage("%w; see %s --help", settings.FlagError(err), cmd.CommandPath())
 	})
 	f := root.PersistentFlags()
 	f.BoolVar(&a.json, "json", false, "print JSON; errors remain plain text on stderr")

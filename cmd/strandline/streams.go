@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -72,7 +73,9 @@ func (a *app) trimCommand() *cobra.Command {
 		Use:   "trim STREAM POS",
 		Short: "Permanently delete a stream's rows before a position",
 		Long: "POS is SEQ, EPOCH.SEQ or a token, and can be at most one past the last uploaded row. The row at POS is kept. Earlier " +
-			"rows are no longer returned, and the auditor later removes them from the bucket.",
+			"rows are no longer returned, and the auditor later removes them from the bucket.\n\n" +
+			"A bare SEQ is in the current epoch, so all rows of older epochs are deleted too. It is refused if it falls within the " +
+			"stream's live rows in an older epoch: use EPOCH.SEQ.",
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if at.server != "" {
@@ -102,6 +105,11 @@ func (a *app) trim(ctx context.Context, b *backendFlags, stream, below string) (
 		return err
 	}
 	if err := checkPlace(ctx, t, stream, pos); err != nil {
+		return err
+	}
+	if err := httpapi.CheckBareTrim(ctx, t.catalog, stream, below, pos.pos); errors.Is(err, httpapi.ErrAmbiguousSeq) {
+		return usage("%w", err)
+	} else if err != nil {
 		return err
 	}
 	s, err := t.catalog.TrimStream(ctx, stream, pos.pos)
@@ -183,7 +191,7 @@ func (a *app) rmCommand() *cobra.Command {
 			return a.printStream(&s, "deleted")
 		},
 	}
-	cmd.Flags().BoolVar(&purge, "purge", false, "remove the rows from storage now instead of after --gc-max-age; needs a running auditor, and also works on a deleted stream")
+	cmd.Flags().BoolVar(&purge, "purge", false, "remove the rows from storage in about 30 minutes (three read graces) instead of after --gc-max-age; needs a running auditor, and also works on a deleted stream")
 	b.register(cmd.Flags())
 	at.register(cmd.Flags(), "", askServer)
 	return cmd
@@ -203,8 +211,8 @@ func (a *app) schedulePurge(ctx context.Context, t *tier, s *catalog.Stream) err
 }
 
 func (a *app) printPurging(stream string) error {
-	_, err := fmt.Fprintf(a.out, "Deleted stream %q and scheduled its purge. A running auditor removes the rows in about two read graces;\n"+
-		"see strandline status. A stopped writer removes its local copies when it next runs.\n", stream)
+	_, err := fmt.Fprintf(a.out, "Deleted stream %q and scheduled its purge. A running auditor removes the rows in about three read graces\n"+
+		"(30 minutes by default); see strandline status. A stopped writer removes its local copies when it next runs.\n", stream)
 	return err
 }
 

@@ -91,7 +91,7 @@ func (f *topologyFlags) register(fs *pflag.FlagSet) {
 	fs.Uint32Var(&f.shards, "shards", 0, "number of shards")
 	fs.StringVar(&f.class, "class", "", "storage class for newly published segments; compacted objects always use standard")
 	fs.BoolVar(&f.settle, "settle", true, "compact published segments; with --settle=false they are kept as they are until they expire")
-	fs.StringVar(&f.mode, "retention", "", "keep (never expire rows) or interest (delete consumed rows beyond the retention limits)")
+	fs.StringVar(&f.mode, "retention", "", "keep (never expire rows) or interest (delete rows beyond the retention limits, read or not, unless a consumer has yet to acknowledge them)")
 	fs.Uint64Var(&f.rows, "retain-rows", 0, "keep the newest N rows per shard; older rows expire once all consumers acknowledge them")
 	fs.Var(&f.bytes, "retain-bytes", "keep this many bytes per shard, such as 10GiB")
 	fs.DurationVar(&f.age, "retain-age", 0, "keep rows for this long after their segment is sealed, such as 168h")
@@ -217,11 +217,11 @@ func (r retentionOut) String() string {
 	limit(r.Bytes > 0, "beyond %s", bytesText(r.Bytes))
 	limit(r.Age != "", "older than %s", r.Age)
 	limit(r.Segments > 0, "beyond %s", countOf(r.Segments, "segment"))
-	what := "deletes consumed rows"
+	what := "deletes rows"
 	if len(limits) > 0 {
 		what += " " + strings.Join(limits, " or ")
 	}
-	return fmt.Sprintf("%s; always keeps the newest %s of %s per shard", what, countOf(r.MinSegments, "segment"), bytesText(r.SegmentBytes))
+	return fmt.Sprintf("%s, read or not, unless a consumer has yet to acknowledge them; always keeps the newest %s of %s per shard", what, countOf(r.MinSegments, "segment"), bytesText(r.SegmentBytes))
 }
 
 func (a *app) printEpochs(epochs []epochOut) error {

@@ -39,3 +39,25 @@ func TestAckAcrossReshard(t *testing.T) {
 	ack("2.3", nil, 2, 3)
 	ack("4", nil, 2, 4) // the old epoch has no such row
 }
+
+func TestPullFromClosedEpochHasTokens(t *testing.T) {
+	s, ctx := newSite(t, 1), t.Context()
+	c := clientOf(t, sdk.Config{}, s.serveWriter)
+	_, err := c.CreateConsumer(ctx, segment.Chain{}, "c", "")
+	s.must(err)
+	s.append("a", "1")
+	s.takeover(true)
+	s.append("a", "2")
+	s.reshard(1)
+	closed := segment.Chain{Epoch: 1}
+	for row, err := range c.Pull(ctx, closed, "c", 0) {
+		s.must(err)
+		_, err = segment.ParseToken(row.Position())
+		s.must(err)
+		_, err = c.Ack(ctx, segment.Chain{}, "c", row.Position())
+		s.must(err)
+	}
+	if got, err := c.Consumer(ctx, closed, "c"); err != nil || got.Cursor != 2 {
+		t.Errorf("%+v, want cursor 2: %v", got, err)
+	}
+}

@@ -7,10 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"mime"
 	"net/http"
 	"sync"
-	"unicode/utf8"
 
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -96,6 +96,9 @@ func (s *server) runAppends(r *http.Request) ([]appendResult, error) {
 	if err != nil {
 		return nil, err
 	}
+	if s.Writer == nil {
+		return nil, s.taker(r.Context(), appends[0].stream)
+	}
 	return s.appendEach(r.Context(), common, appends), nil
 }
 
@@ -130,7 +133,7 @@ func (s *server) appendEach(ctx context.Context, common appending, appends []str
 
 // refuseShard returns the error for all appends to a stream's shard, or nil if it is served here.
 func (s *server) refuseShard(ctx context.Context, shard segment.Shard, stream string) *problem {
-	if s.Writer != nil && s.Tail.owner(segment.Chain{Epoch: s.Epoch, Shard: shard}) != nil {
+	if s.Tail.owner(segment.Chain{Epoch: s.Epoch, Shard: shard}) != nil {
 		return nil
 	}
 	err := s.servedElsewhere(ctx, stream)
@@ -150,7 +153,7 @@ func parseAppends(body []byte, ndjson, keyed bool) ([]streamAppend, error) {
 		if len(appends) == maxAppends {
 			return nil, fmt.Errorf("%w: a request holds at most %d streams; send several requests", errTooManyRows, maxAppends)
 		}
-		a, rest, err := cutAppend(body, ndjson)
+		a, rest, err := cutAppend(body, line, ndjson)
 		switch {
 		case err != nil:
 		case streams[a.stream] || producers[a.producer.ID]:
@@ -168,7 +171,7 @@ func parseAppends(body []byte, ndjson, keyed bool) ([]streamAppend, error) {
 }
 
 // cutAppend parses the first header line and its rows.
-func cutAppend(body []byte, ndjson bool) (a streamAppend, rest []byte, err error) {
+func cutAppend(body []byte, headerLine int, ndjson bool) (a streamAppend, rest []byte, err error) {
 	line, body, _ := bytes.Cut(body, []byte{'\n'})
 	h, err := parseAppendHeader(line)
 	if err != nil {
@@ -184,7 +187,7 @@ func cutAppend(body []byte, ndjson bool) (a streamAppend, rest []byte, err error
 	if a.stream = h.Stream; h.Sequence != nil {
 		a.producer = localtier.Producer{ID: h.Producer, Sequence: *h.Sequence}
 	}
-	a.rows, err = parseRows(ndjson, body, h.Rows)
+	a.rows, err = parseRows(ndjson, body, headerLine+1, h.Rows)
 	return a, rest, err
 }
 
@@ -192,15 +195,39 @@ func parseAppendHeader(line []byte) (h appendHeader, err error) {
 	const want = `give a line of UTF-8 like {"stream":"orders","rows":2}, then that many rows`
 	d := json.NewDecoder(bytes.NewReader(line[:min(len(line), maxAppendHeader)]))
 	d.DisallowUnknownFields()
+	var wrong *json.UnmarshalTypeError
 	switch err := d.Decode(&h); {
+	case len(bytes.TrimSpace(line)) == 0:
+		return h, fmt.Errorf(`%w: the line is blank; remove it, or count it in the previous header's "rows"`, errBadRequest)
+	case errors.As(err, &wrong):
+		return h, fmt.Errorf("%w: %s; %s", errBadRequest, headerFieldRule(wrong.Field), want)
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return h, fmt.Errorf("%w: the header is incomplete or longer than %d bytes; %s", errBadRequest, maxAppendHeader, want)
 	case err != nil:
 		return h, fmt.Errorf("%w: %w; %s", errBadRequest, err, want)
-	case h.Rows < 1, len(bytes.TrimSpace(line[d.InputOffset():])) > 0, !utf8.Valid(line), replaced(line, h.Stream+h.Producer):
-		return h, fmt.Errorf("%w: %s", errBadRequest, want)
+	case h.Rows < 1:
+		return h, fmt.Errorf("%w: %s; %s", errBadRequest, headerFieldRule("rows"), want)
+	case len(bytes.TrimSpace(line[d.InputOffset():])) > 0:
+		return h, fmt.Errorf("%w: unexpected data after the header; %s", errBadRequest, want)
+	case LossyJSON(line, h.Stream+h.Producer):
+		return h, fmt.Errorf("%w: the header has invalid UTF-8 or an incomplete surrogate pair; %s", errBadRequest, want)
 	case (h.Producer == "") != (h.Sequence == nil):
 		return h, fmt.Errorf("%w: give both producer and sequence, or neither", errBadRequest)
 	case h.Producer != "":
 		return h, cmp.Or(segment.CheckStream(h.Stream), segment.CheckProducer(h.Producer))
 	}
 	return h, segment.CheckStream(h.Stream)
+}
+
+// headerFieldRule describes the valid values of a field, or of the whole header if field is empty.
+func headerFieldRule(field string) string {
+	switch field {
+	case "":
+		return "the header must be a JSON object"
+	case "rows":
+		return `"rows" must be a whole number of at least 1`
+	case "sequence":
+		return `"sequence" must be a whole number of at least 0`
+	}
+	return fmt.Sprintf("%q must be a string", field)
 }

@@ -126,6 +126,33 @@ func TestAppendManyRoute(t *testing.T) {
 	}
 }
 
+func TestAppendManyOnReader(t *testing.T) {
+	s := newSite(t, 2)
+	for _, path := range []string{"/v1/streams/a/rows", "/v1/rows"} {
+		rec, _ := do(t, s.other.Config.Handler, http.MethodPost, path, "text/plain", strings.NewReader(`{"stream":"a","rows":1}`+"\nx\n"))
+		if rec.Code != http.StatusMisdirectedRequest || !strings.Contains(rec.Body.String(), `"owner"`) {
+			t.Errorf("%s: %d %s", path, rec.Code, rec.Body)
+		}
+	}
+}
+
+func TestAppendManyErrorsNameTheCause(t *testing.T) {
+	const first = `{"stream":"a","rows":1}` + "\n" + `{"payload":"x"}` + "\n"
+	for rest, want := range map[string]string{
+		`{"stream":"b","rows":"1"}`:       `"rows" must be a whole number`,
+		`{"stream":"b","rows":0}`:         "at least 1",
+		`{"stream":1,"rows":1}`:           `"stream" must be a string`,
+		`[]`:                              "JSON object",
+		`{"stream":`:                      "incomplete",
+		"\n":                              "blank",
+		`{"stream":"b","rows":1}` + "\nx": "line 4",
+	} {
+		if _, err := parseAppends([]byte(first+rest), true, false); !errors.Is(err, errBadRequest) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", rest, err, want)
+		}
+	}
+}
+
 func FuzzParseAppends(f *testing.F) {
 	f.Add(`{"stream":"a","rows":2}`+"\n\nx", false)
 	f.Add(`{"stream":"a","rows":1,"producer":"p","sequence":0}`+"\n"+`{"payload":"a\nb"}`+"\n"+`{"stream":"b","rows":1}`+"\n"+`{"payload":""}`, true)

@@ -136,17 +136,22 @@ func (l *load) enterEpoch(ctx context.Context, epoch segment.Epoch) (err error) 
 	if l.chain, err = l.src.chain(ctx, epoch); err != nil {
 		return err
 	}
-	terms, err := l.catalog.Terms(ctx, l.chain)
+	l.term, err = absorbedTerm(ctx, l.catalog, l.chain)
+	return err
+}
+
+// absorbedTerm returns the newest term with an absorbed slot. Its history has every absorbed row.
+func absorbedTerm(ctx context.Context, cat Catalog, c segment.Chain) (term segment.Term, _ error) {
+	terms, err := cat.Terms(ctx, c)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return err
+		return 0, err
 	}
-	l.term = 0
 	for i := range terms {
 		if terms[i].First != 0 {
-			l.term = max(l.term, terms[i].Term)
+			term = max(term, terms[i].Term)
 		}
 	}
-	return nil
+	return term, nil
 }
 
 // publish completes the page, and reserves the next unless another load already has.

@@ -72,7 +72,7 @@ paths:
     post:
       operationId: appendMany
       summary: Append to up to 1,000 streams
-      description: Each stream's append succeeds or fails on its own. A malformed body appends nothing.
+      description: Each stream's append succeeds or fails on its own. A malformed body appends nothing. A reader refuses the whole request with 421 or 501.
       parameters:
         - name: ack
           in: query
@@ -102,6 +102,7 @@ paths:
     post:
       operationId: trimStream
       summary: Permanently delete a stream's rows before a position
+      description: A bare seq is in the current epoch. It gets 400 if it falls within the stream's live rows in an older epoch; use EPOCH.SEQ.
       requestBody:
         required: true
         content:
@@ -121,7 +122,7 @@ paths:
       parameters:
         - name: purge
           in: query
-          description: Remove the rows from storage now instead of after --gc-max-age. Also works on a stream that is already deleted.
+          description: Remove the rows from storage in about three read graces (30 minutes by default) instead of after --gc-max-age. Also works on a stream that is already deleted.
           schema: {type: boolean, default: false}
       summary: Permanently delete all of a stream's rows; positions are not reused
       responses:

@@ -24,7 +24,11 @@ func (s *server) pull(w http.ResponseWriter, r *http.Request, c segment.Chain) e
 		if err != nil {
 			return err
 		}
-		s.stream(w, r, limit, rowSeq{rows: s.coldPull(r.Context(), c, got, limit)})
+		term, err := absorbedTerm(r.Context(), s.Catalog, c)
+		if err != nil {
+			return err
+		}
+		s.stream(w, r, limit, rowSeq{rows: s.coldPull(r.Context(), c, got, limit), term: term})
 		return nil
 	}
 	rows, err := s.Writer.Pull(r.Context(), c.Shard, name, limit)

@@ -40,7 +40,7 @@ func rowsOf(contentType string, body []byte, held *room) ([]segment.Row, error) 
 	if err := held.grow(held.held + extra); err != nil {
 		return nil, err
 	}
-	return parseRows(ndjson, body, lines)
+	return parseRows(ndjson, body, 1, lines)
 }
 
 func countRows(body []byte) (int, error) {
@@ -59,8 +59,9 @@ func countRows(body []byte) (int, error) {
 
 // parseRows splits a body: a row a line. As NDJSON a line is {"payload": "...",
 // "ts": RFC 3339, "txn": "..."}, with payload_base64 and txn_base64 for what is no text;
-// otherwise the line is the payload. Rows refer to the body, and may change it.
-func parseRows(ndjson bool, body []byte, lines int) ([]segment.Row, error) {
+// otherwise the line is the payload. Rows refer to the body, and may change it. Errors number
+// the lines from first.
+func parseRows(ndjson bool, body []byte, first, lines int) ([]segment.Row, error) {
 	rows := make([]segment.Row, lines)
 	for n := range rows {
 		line, rest, _ := bytes.Cut(body, []byte{'\n'})
@@ -70,7 +71,7 @@ func parseRows(ndjson bool, body []byte, lines int) ([]segment.Row, error) {
 			rows[n].Payload = line
 		} else if !plainLine(line, &rows[n]) {
 			if err := decodeLine(line, &rows[n]); err != nil {
-				return nil, fmt.Errorf("%w: line %d: %w", errBadRequest, n+1, err)
+				return nil, fmt.Errorf("%w: line %d: %w", errBadRequest, first+n, err)
 			}
 		}
 	}
@@ -158,5 +159,13 @@ func (in *jsonRow) bytes(row *segment.Row) error {
 func replaced(line []byte, text string) bool {
 	const mark = "\uFFFD"
 	n := strings.Count(text, mark)
-	return n > 0 && n > bytes.Count(line, []byte(mark))+bytes.Count(bytes.ToLower(line), []byte(`\ufffd`))
+	if n == 0 {
+		return false
+	}
+	line = bytes.ReplaceAll(line, []byte(`\\`), []byte(" ")) // an escaped backslash starts no escape
+	return n > bytes.Count(line, []byte(mark))+bytes.Count(bytes.ToLower(line), []byte(`\ufffd`))
 }
+
+// LossyJSON reports whether decoding raw into text replaced invalid UTF-8 or half a surrogate
+// pair, which makes distinct inputs equal.
+func LossyJSON(raw []byte, text string) bool { return !utf8.Valid(raw) || replaced(raw, text) }

@@ -173,6 +173,11 @@ func (s *server) trimmed(w http.ResponseWriter, r *http.Request) (st catalog.Str
 	if err != nil {
 		return st, err
 	}
+	if err := CheckBareTrim(r.Context(), s.Catalog, stream, below, pos); errors.Is(err, ErrAmbiguousSeq) {
+		return st, fmt.Errorf("%w: %w", errBadRequest, err)
+	} else if err != nil {
+		return st, err
+	}
 	st, err = s.Trimmer.TrimStream(r.Context(), stream, pos)
 	if !errors.Is(err, catalog.ErrBeyondTip) && !errors.Is(err, catalog.ErrNotFound) {
 		return st, err

@@ -3,6 +3,8 @@ package settings
 import (
 	"errors"
 	"fmt"
+	"regexp"
+	"strconv"
 
 	"github.com/spf13/pflag"
 )
@@ -32,14 +34,45 @@ func bare(err error) error {
 	if !errors.As(err, &invalid) || invalid.Unwrap() == nil {
 		return err
 	}
+	if errors.Is(err, strconv.ErrRange) {
+		return fmt.Errorf("%q: the number is out of range", invalid.GetValue())
+	}
 	switch kind := invalid.GetFlag().Value.Type(); kind {
 	case "bool":
 		return fmt.Errorf("%q: use true or false", invalid.GetValue())
 	case "duration":
-		return fmt.Errorf("%q: use a duration like 10m or 250ms", invalid.GetValue())
-	case "int", "int64", "uint32", "uint64", "int32", "uint":
+		return fmt.Errorf("%q: %s", invalid.GetValue(), DurationHint(invalid.GetValue()))
+	case "float64":
+		return fmt.Errorf("%q: use a number like 0.5", invalid.GetValue())
+	case "intSlice", "int64Slice", "uintSlice":
+		return fmt.Errorf("%q: use whole numbers separated by commas", invalid.GetValue())
+	case "uint", "uint32", "uint64":
+		return fmt.Errorf("%q: use a whole number of at least 0", invalid.GetValue())
+	case "int", "int32", "int64":
 		return fmt.Errorf("%q: use a whole number", invalid.GetValue())
 	default:
 		return fmt.Errorf("%q: %w", invalid.GetValue(), invalid.Unwrap())
 	}
+}
+
+// FlagError rewrites pflag's error for an invalid value to say what the flag accepts.
+func FlagError(err error) error {
+	var invalid *pflag.InvalidValueError
+	if !errors.As(err, &invalid) {
+		return err
+	}
+	return fmt.Errorf("--%s %w", invalid.GetFlag().Name, bare(err))
+}
+
+// DurationHint suggests a replacement for an invalid duration, converting days and weeks to hours.
+func DurationHint(text string) string {
+	if m := regexp.MustCompile(`^([0-9.]{1,6})([dw])$`).FindStringSubmatch(text); m != nil {
+		if n, err := strconv.ParseFloat(m[1], 64); err == nil {
+			if m[2] == "w" {
+				n *= 7
+			}
+			return fmt.Sprintf("the largest unit is hours, so use %.10gh", n*24)
+		}
+	}
+	return "use a duration like 10m or 250ms"
 }

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"syscall"
+)
+
+// signalError is the cancellation cause after the named signal.
+type signalError string
+
+func (e signalError) Error() string { return "stopped by " + string(e) }
+
+func (signalError) Is(target error) bool { return target == context.Canceled }
+
+// signalContext is cancelled by SIGINT or SIGTERM. A second signal ends the process at once.
+func signalContext() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	go func() {
+		defer signal.Stop(signals)
+		select {
+		case sig := <-signals:
+			name := "SIGTERM"
+			if sig == os.Interrupt {
+				name = "Ctrl-C (SIGINT)"
+			}
+			cancel(signalError(name))
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, func() { cancel(nil) }
+}
