@@ -43,7 +43,7 @@ func (a *Auditor) runSettle(ctx context.Context) (int, error) {
 			continue
 		}
 		run := func() {
-			n, err := a.settleChain(ctx, row.Chain)
+			n, err := a.settleChain(ctx, row.Chain, int(row.AbsorbedEnd-row.Rewritten))
 			worked.Add(int64(n))
 			a.pauseChain(ctx, row.Chain, err)
 		}
@@ -68,7 +68,9 @@ func owesSettle(row *catalog.ChainRow) bool {
 	return row.AbsorbedEnd > row.Rewritten || row.TransitBytes > 0
 }
 
-func (a *Auditor) settleChain(ctx context.Context, chain segment.Chain) (int, error) {
+// settleChain ends the chain's turn once it has passed the slots that were pending when the pass
+// began. Otherwise a busy chain with a short settle age would take every batch for a few new slots.
+func (a *Auditor) settleChain(ctx context.Context, chain segment.Chain, pending int) (int, error) {
 	const name = string(catalog.DutySettle)
 	worked := 0
 	for range maxBatches {
@@ -91,6 +93,9 @@ func (a *Auditor) settleChain(ctx context.Context, chain segment.Chain) (int, er
 			return worked + r.Resolved + r.Outputs, fmt.Errorf("settle %s: %d members failed, first stream %q: %w", chain, len(r.Failures), f.Stream, f.Err)
 		}
 		worked += r.Resolved + r.Outputs
+		if pending -= r.Resolved; pending < 0 {
+			break
+		}
 	}
 	return worked, nil
 }

@@ -33,6 +33,32 @@ func (s *blockedSettler) RunOnce(context.Context, segment.Chain, string) (settle
 	return settle.Report{Idle: settle.IdleEmpty}, nil
 }
 
+// busySettler finds two more slots every time.
+type busySettler struct {
+	Settler
+	calls int
+}
+
+func (s *busySettler) RunOnce(context.Context, segment.Chain, string) (settle.Report, error) {
+	s.calls++
+	return settle.Report{Slots: 2, Resolved: 2}, nil
+}
+
+func TestBusyChainEndsItsTurn(t *testing.T) {
+	s := &busySettler{}
+	a, err := New(Deps{
+		ID: "a", Catalog: listedChains{rows: []catalog.ChainRow{{Rewritten: 1, AbsorbedEnd: 6}}},
+		Classes: objstore.Classes{string(segment.ClassStandard): {new(objstore.Store)}},
+		Settler: s, Logger: slog.New(slog.DiscardHandler), Clock: time.Now,
+	}, Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.runSettle(t.Context()); err != nil || s.calls != 3 {
+		t.Errorf("%d batches for 5 pending slots, want 3: %v", s.calls, err)
+	}
+}
+
 func TestOnlySmallBacklogsSettleConcurrently(t *testing.T) {
 	const chains = 10
 	for name, c := range map[string]struct {
