@@ -89,6 +89,12 @@ func TestConsumerOfOlderEpochBlocksRetention(t *testing.T) {
 	eventually(t, "both epochs expire", func() bool { return cli(t, "", "cat", s, "--dir", h.dir).out == "5\n" })
 }
 
+func TestReadFromUnknownEpoch(t *testing.T) {
+	up := startUp(t, t.TempDir())
+	cli(t, "row\n", "append", "s", "--server", up.url).want(t, exitOK)
+	cli(t, "", "cat", "s", "--from", "9.9", "--server", up.url).want(t, exitUsage, "epoch 9")
+}
+
 func TestEveryReadReportsARetentionGap(t *testing.T) {
 	h := newEpochHistory(t)
 	s := streamOf(2, 0)

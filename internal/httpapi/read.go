@@ -233,7 +233,11 @@ func (m *mixed) unknown(otherwise error) error {
 // begin puts a read that comes from before the writer's epoch at its first live position
 // there, which local files do not know: the bucket had all of the epochs before.
 func (m *mixed) begin(ctx context.Context) error {
-	if m.next.Epoch >= m.Epoch {
+	if m.next.Epoch > m.Epoch {
+		_, err := m.shardsOf(ctx, m.next.Epoch) // fails if there is no such epoch
+		return err
+	}
+	if m.next.Epoch == m.Epoch {
 		return nil
 	}
 	p, err := m.Catalog.Plan(ctx, catalog.PlanRequest{Stream: m.stream, From: segment.Pos{Epoch: m.Epoch, Seq: 1}, Limit: 1})
