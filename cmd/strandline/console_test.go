@@ -104,6 +104,24 @@ func TestConsoleInBrowser(t *testing.T) {
 	tab.Until(`/Deleted \d+ objects? with no live rows/.test(document.body.innerText)`)
 }
 
+func TestConsoleAfterReshard(t *testing.T) {
+	tab := browsertest.Start(t)
+	const name = "a\u202ebc"
+	h := newEpochHistory(t)
+	h.epoch(1, name, name)
+	up := startUp(t, h.dir)
+	h.run("consumers", "create", "0", "billing")
+	up.end(t)
+	h.epoch(2, name)
+	up = startUp(t, h.dir)
+	tab.Open(up.url + "/#stream?since=2020-01-02+03:04:05.678Z&name=" + url.QueryEscape(name))
+	tab.See("billing: 3", `a\u202ebc`)
+	tab.Until(`document.querySelectorAll(".row").length === 3`)
+	tab.Click("Auditor")
+	tab.See("A topology change closed shard 0 of epoch 1")
+	tab.Until(`!document.body.innerText.includes("quarantined")`)
+}
+
 func fetchOK(t *testing.T, method, address, token, body string) []byte {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, address, strings.NewReader(body))

@@ -3,6 +3,7 @@ import { withQuery } from "./dom.js";
 import { sum } from "./format.js";
 
 const SILENCE_MS = 40_000; // a follow sends a heartbeat every 15 s
+const STATUS_SILENCE_MS = 15_000; // every view polls the status, so this detects a hung server
 
 export class Disconnected extends Error {}
 
@@ -23,7 +24,7 @@ async function* chunks(path, params, signal) {
   const headers = { "Strandline-End-Marker": "true" };
   if (token.get()) headers.Authorization = `Bearer ${token.get()}`;
   const request = new AbortController();
-  const watch = () => setTimeout(() => request.abort(), SILENCE_MS);
+  const watch = () => setTimeout(() => request.abort(), path === "v1/status" ? STATUS_SILENCE_MS : SILENCE_MS);
   let timer = watch();
   try {
     const response = await fetch(withQuery(path, params), { headers, cache: "no-store", signal: AbortSignal.any([signal, request.signal]) });

@@ -34,6 +34,13 @@ const EVENTS = {
   "rolled-back": ["bad", "The catalog is older than the bucket."],
 };
 
+// Routine steps of a reshard are recorded under the same kinds as takeovers and quarantines.
+function describe({ kind, detail }) {
+  if (kind === "takeover" && detail.endsWith("closes the chain")) return ["", "A topology change closed %."];
+  if (kind === "quarantine" && !detail.includes("salvage")) return ["", "An old directory of % had no unpublished rows."];
+  return EVENTS[kind] ?? ["", "Recorded for %."];
+}
+
 const when = (time, status) => h("time", { title: time }, relative(time, status.time));
 
 function backlog(status) {
@@ -85,7 +92,7 @@ function activity(status) {
 function eventRow(event, status) {
   const chain = event.subject.match(/^([0-9a-f]{8})\.([0-9a-f]{8})$/);
   const subject = chain ? `shard ${parseInt(chain[2], 16)} of epoch ${parseInt(chain[1], 16)}` : event.subject;
-  const [tone, text] = EVENTS[event.kind] ?? ["", "Recorded for %."];
+  const [tone, text] = describe(event);
   return [when(event.time, status), badge(event.kind, tone),
     h("div", { class: "prose" }, text.replace("%", () => subject), h("div", { class: "muted" }, event.detail))];
 }

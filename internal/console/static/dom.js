@@ -2,11 +2,14 @@
 
 const present = (value) => value !== undefined && value !== null && value !== false;
 
+// A direction override would make one name look like another.
+const visible = (child) => (typeof child === "string" ? child.replace(/[\u202d\u202e]/g, (c) => `\\u${c.charCodeAt(0).toString(16)}`) : child);
+
 function fill(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
     if (present(value)) element.setAttribute(name, value);
   }
-  element.append(...children.flat(Infinity).filter(present));
+  element.append(...children.flat(Infinity).filter(present).map(visible));
   return element;
 }
 

@@ -60,6 +60,7 @@ export function storage(page) {
 
 export function explain(page) {
   const { key, stream, pos } = page.params;
+  if (!key && !(stream && pos)) return storage(page);
   return [h("h1", { class: "name" }, key ?? [link(stream, "stream", { name: stream, from: pos }), ` at ${pos}`]), page.once(async () => {
     const answer = await page.api.json("v1/explain", { key, stream, pos });
     const facts = answer.key;

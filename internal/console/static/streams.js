@@ -7,7 +7,21 @@ const PAGE = 50;
 const TAIL_ROWS = 200;
 const TAIL_BYTES = 32 << 20;
 
-const consumersOf = (status, s) => status.current.find((chain) => chain.shard === s.details.shard)?.consumers ?? [];
+const gcd = (a, b) => (b ? gcd(b, a % b) : a);
+
+// Returns the consumers of a stream's shard. Their lag includes the shards of older epochs that feed it.
+function consumersOf(status, s) {
+  const lags = new Map();
+  for (const chain of status.chains) {
+    const { shards } = status.epochs.find((e) => e.epoch === chain.epoch);
+    if ((chain.shard - s.details.shard) % gcd(shards, status.epoch.shards) !== 0) continue;
+    for (const c of chain.consumers) {
+      if (c.lag || chain.epoch === status.epoch.epoch) lags.set(c.name, (lags.get(c.name) ?? 0) + c.lag);
+    }
+  }
+  return Array.from(lags, ([name, lag]) => ({ name, lag }));
+}
+
 const atLeast = (s) => (s.details.partial ? "≥ " : "");
 const lag = (consumers) => (consumers.length ? count(Math.max(...consumers.map((c) => c.lag)), "row") : "–");
 
@@ -25,7 +39,7 @@ export function streams(page) {
     return firstRow(status) ?? card(null,
       table(["Stream", ">Rows", ">Stored size", ">Last position", ">Shard", ">Shard retention", ">Shard consumer lag"], rows,
         ["No streams found. ", prefix && link(`Open “${prefix}” anyway`, "stream", { name: prefix })]),
-      note("Counts and sizes cover uploaded rows, and are estimates after a trim. Retention and consumers belong to the shard, so lag includes its other streams."),
+      note("Counts and sizes cover uploaded rows, and are estimates after a trim. Retention and consumers belong to the shard, so lag includes its other streams and older epochs."),
       pager("streams", page.params, "after", found.length > PAGE && found[PAGE - 1].stream));
   })];
 }
@@ -60,7 +74,7 @@ async function browse(page) {
   const rows = [];
   let last, gap;
   try {
-    for await (const row of page.api.lines(rowsPath(name), { from: after ? null : from, after, since, limit: PAGE })) {
+    for await (const row of page.api.lines(rowsPath(name), { from: after ? null : from, after, since: since?.trim().replace(" ", "T"), limit: PAGE })) {
       rows.push(rowElement(row));
       last = position(row);
     }
@@ -101,7 +115,7 @@ export function stream(page) {
   const { name, from, since, tail: live } = page.params;
   if (!name) return streams(page);
   const top = [h("h1", { class: "name" }, name), page.poll(() => summary(page))];
-  if (name === "." || name === "..") return [top, note("Browsers cannot put this name in a URL path. Use ", code(`strandline cat ${name}`), ".")];
+  if (name === "." || name === "..") return [top, note("Browsers cannot put this name in a URL path. Use ", code(`strandline cat ${name}`), " instead.")];
   return [top,
     form((values) => (location.hash = withQuery("stream", { name, ...values })),
       field("From position", { name: "from", value: from, placeholder: "1.200" }),
