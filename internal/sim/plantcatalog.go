@@ -74,7 +74,8 @@ func (c *absorbsLater) AbsorbSlot(ctx context.Context, a catalog.Absorb) (catalo
 	}
 	c.owed[a.Slot.Chain] = a
 	c.mu.Unlock()
-	if owes && old.Slot.ID < a.Slot.ID {
+	// A repeated call commits the slot too; otherwise a takeover would absorb it forever.
+	if owes && old.Slot.ID <= a.Slot.ID {
 		if _, err := c.Catalog.AbsorbSlot(ctx, old); err != nil {
 			return catalog.Absorbed{}, err
 		}
