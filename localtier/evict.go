@@ -165,7 +165,7 @@ func (s *shardLog) rollPast(ctx context.Context, id segment.ID) error {
 // roll opens a segment after id, if that is still the newest. Appends are not blocked
 // while it waits for the disk.
 func (s *shardLog) roll(ctx context.Context, id segment.ID) (rolled bool, err error) {
-	if s.wal.State().Segment != id || s.stoppedBy() != nil {
+	if s.wal.State().Segment != id || s.isStopped() {
 		return false, nil
 	}
 	ticket, queued, err := s.queueRoll(id)
@@ -177,6 +177,9 @@ func (s *shardLog) roll(ctx context.Context, id segment.ID) (rolled bool, err er
 	}
 	return true, nil
 }
+
+// isStopped reports whether the shard accepts no more writes. The cause was logged when it stopped.
+func (s *shardLog) isStopped() bool { return s.stoppedBy() != nil }
 
 func (s *shardLog) queueRoll(id segment.ID) (ticket wal.Ticket, queued bool, err error) {
 	s.number.Lock()
