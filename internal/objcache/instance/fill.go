@@ -122,10 +122,13 @@ func (c *Cache) run(f *fill) {
 		f.err = fmt.Errorf("%w: %s: read it from the store", ErrChanged, f.obj.key)
 		c.purge(f.obj)
 	}
-	close(f.done)
-	if f.err == nil {
-		c.keep(f)
+	if f.err != nil {
+		c.unmark(f) // first, so that a retry cannot join the failed fill
+		close(f.done)
+		return
 	}
+	close(f.done)
+	c.keep(f)
 	c.unmark(f)
 }
 

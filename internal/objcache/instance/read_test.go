@@ -166,6 +166,16 @@ func TestWhatTheStoreRefuses(t *testing.T) {
 	x.same("seg/a", objstore.Whole) // a failed fill leaves nothing behind
 }
 
+func TestRetryDoesNotJoinFailedFill(t *testing.T) {
+	x := newRig(t, Config{})
+	for attempt := range int64(2000) {
+		_, _, err := x.read("seg/none", objstore.Whole)
+		if s := x.cache.Stats(); !errors.Is(err, objstore.ErrNotFound) || s.Joined != 0 {
+			t.Fatalf("attempt %d: %v, with %d joined fills", attempt, err, s.Joined)
+		}
+	}
+}
+
 // A disk that takes nothing fails no read.
 func TestFullDisk(t *testing.T) {
 	x := newRig(t, Config{})
