@@ -64,12 +64,13 @@ type shardLog struct {
 	sealSoon   chan struct{} // sealWanted grew; capacity 1
 	sealAtOnce chan struct{} // capacity 1
 
-	placed  *placed        // the publisher's own
-	silent  bool           // likewise: the bucket did not answer the last slot that was sent
-	early   []*earlyUpload // likewise, in order
-	failing bool           // likewise: the last attempt failed, so nothing is uploaded ahead
-	limits  *limits        // shared by the writer's shards
-	fetch   chan struct{}  // likewise, for hydration; capacity Config.Hydrating
+	placed  *placed                     // the publisher's own
+	silent  bool                        // likewise: the bucket did not answer the last slot that was sent
+	early   []*earlyUpload              // likewise, in order
+	sending [maxSending]<-chan struct{} // of the latest uploads; closed once their parts are sent
+	failing bool                        // likewise: the last attempt failed, so nothing is uploaded ahead
+	limits  *limits                     // shared by the writer's shards
+	fetch   chan struct{}               // likewise, for hydration; capacity Config.Hydrating
 
 	end     context.CancelFunc // stops the goroutines below
 	running sync.WaitGroup

@@ -24,8 +24,7 @@ type parcel struct {
 	sealed time.Time
 	fence  bool
 	closed bool // the fence that ends the chain
-	// proceed, if not nil, delays the request that publishes until it is closed.
-	proceed <-chan struct{}
+	turn   uploadTurn
 }
 
 // pack verifies a sealed segment file frame by frame and plans its slot.
@@ -68,16 +67,18 @@ func (s *shardLog) place(ctx context.Context, p parcel) (absorb.Standing, error)
 // send streams the bundle into a create-once write.
 func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.Footer, error) {
 	w := s.bucket.Set.First().NewWriter(ctx, p.key, objstore.UploadOptions{
-		Meta:     p.meta.Map(),
-		OnCreate: func(id string) error { return s.recordUpload(p.key, id) },
-		OnDone:   s.forgetUpload,
+		Meta: p.meta.Map(),
+		OnCreate: func(id string) error {
+			if err := s.recordUpload(p.key, id); err != nil {
+				return err
+			}
+			return awaitClosed(ctx, p.turn.send)
+		},
+		OnDone: s.forgetUpload,
 		BeforeComplete: func(ctx context.Context) error {
-			if p.proceed != nil {
-				select {
-				case <-p.proceed:
-				case <-ctx.Done():
-					return context.Cause(ctx)
-				}
+			p.turn.partsSent()
+			if err := awaitClosed(ctx, p.turn.complete); err != nil {
+				return err
 			}
 			return s.at(StepSent)
 		},

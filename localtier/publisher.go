@@ -218,7 +218,8 @@ func (s *shardLog) answers(ctx context.Context, at segment.ID) error {
 
 // build bundles the sealed file and places it. Nothing is sent below absorbed_end:
 // at is the row's.
-func (s *shardLog) build(ctx context.Context, seg wal.SealedSegment, at segment.ID, proceed <-chan struct{}) (_ absorb.Standing, err error) {
+func (s *shardLog) build(ctx context.Context, seg wal.SealedSegment, at segment.ID, turn uploadTurn) (_ absorb.Standing, err error) {
+	defer turn.partsSent()
 	f, err := s.wal.OpenSegment(seg.ID)
 	if errors.Is(err, wal.ErrNotFound) {
 		return absorb.Standing{}, s.halted("publish", err)
@@ -237,7 +238,7 @@ func (s *shardLog) build(ctx context.Context, seg wal.SealedSegment, at segment.
 	if err := s.at(StepBuilt); err != nil {
 		return absorb.Standing{}, err
 	}
-	p.proceed = proceed
+	p.turn = turn
 	return s.place(ctx, p)
 }
 

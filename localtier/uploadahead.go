@@ -24,6 +24,9 @@ const (
 	minUploadCost = 256 << 10
 	// maxAhead is how many slots a shard uploads in addition to the next one.
 	maxAhead = 3
+	// maxSending is how many of those send parts at once. If all did, they would finish together
+	// and leave the network idle while they are completed and the next ones are prepared.
+	maxSending = 2
 )
 
 // uploadBudget bounds the segment bytes that a writer's shards upload at once.
@@ -38,6 +41,39 @@ func (b uploadBudget) of(seg wal.SealedSegment) (pool *semaphore.Weighted, cost 
 		return b.small, max(seg.Bytes, minUploadCost)
 	}
 	return b.large, min(seg.Bytes, maxUploadCost)
+}
+
+// uploadTurn orders an upload among those of its shard. The zero value never waits.
+type uploadTurn struct {
+	send, complete <-chan struct{} // closed when it may send its parts, and publish
+	sent           func()
+}
+
+func (t uploadTurn) partsSent() {
+	if t.sent != nil {
+		t.sent()
+	}
+}
+
+// nextTurn queues an upload behind the one that started maxSending uploads earlier.
+func (s *shardLog) nextTurn(complete <-chan struct{}) uploadTurn {
+	sent := make(chan struct{})
+	turn := uploadTurn{send: s.sending[0], complete: complete, sent: sync.OnceFunc(func() { close(sent) })}
+	s.sending[copy(s.sending[:], s.sending[1:])] = sent
+	return turn
+}
+
+// awaitClosed waits until c is closed, unless it is nil.
+func awaitClosed(ctx context.Context, c <-chan struct{}) error {
+	if c == nil {
+		return nil
+	}
+	select {
+	case <-c:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 // earlyUpload is a slot whose parts are sent while earlier slots are being published. The
@@ -73,6 +109,8 @@ func (s *shardLog) upload(ctx context.Context, seg wal.SealedSegment, at segment
 		return absorb.Standing{}, err
 	}
 	defer pool.Release(cost)
+	clear(s.sending[:])
+	turn := s.nextTurn(nil)
 	s.uploadAhead(ctx, at)
 	if seg.Bytes > smallSlot {
 		// The watcher owns s.early until this function returns.
@@ -82,7 +120,7 @@ func (s *shardLog) upload(ctx context.Context, seg wal.SealedSegment, at segment
 		defer watcher.Wait()
 		defer close(built)
 	}
-	return s.build(ctx, seg, at, nil)
+	return s.build(ctx, seg, at, turn)
 }
 
 // uploadAheadUntil starts segments as they are sealed, until done is closed.
@@ -119,12 +157,13 @@ func (s *shardLog) uploadAhead(ctx context.Context, at segment.ID) {
 		ctx, cancel := context.WithCancel(ctx)
 		u := &earlyUpload{uuid: seg.UUID, at: at + segment.ID(i), proceed: make(chan struct{}), cancel: cancel, done: make(chan struct{})}
 		s.early = append(s.early, u)
+		turn := s.nextTurn(u.proceed)
 		go func() {
 			defer close(u.done)
 			defer pool.Release(cost)
 			defer cancel()
 			// A crash here leaves a recorded, incomplete upload, which the next start aborts.
-			u.standing, u.err = s.build(ctx, seg, u.at, u.proceed)
+			u.standing, u.err = s.build(ctx, seg, u.at, turn)
 		}()
 	}
 }
