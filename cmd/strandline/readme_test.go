@@ -5,16 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/child"
 	"github.com/strandline/strandline/internal/pgserver"
 	"github.com/strandline/strandline/internal/realstore"
 )
@@ -151,7 +152,7 @@ func runScenario(t *testing.T, script string) {
 	if err == nil {
 		return
 	}
-	t.Errorf("%v\n%s", err, out)
+	t.Errorf("%v\n%s", err, lastDistinctLines(string(out), 80))
 	if cmd.Process != nil {
 		if err := syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
 			t.Error(err)
@@ -162,12 +163,20 @@ func runScenario(t *testing.T, script string) {
 // freeAddress is a loopback address that nobody has.
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := child.ReserveAddress()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
+	return address.String()
+}
+
+// lastDistinctLines shortens a script's trace, which is mostly polling loops.
+func lastDistinctLines(trace string, n int) string {
+	var lines []string
+	for line := range strings.Lines(trace) {
+		if !slices.Contains(lines[max(0, len(lines)-6):], line) {
+			lines = append(lines, line)
+		}
 	}
-	return l.Addr().String()
+	return strings.Join(lines[max(0, len(lines)-n):], "")
 }

@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"os"
 	"os/exec"
@@ -20,6 +19,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/strandline/strandline/internal/child"
 )
 
 const (
@@ -169,11 +170,11 @@ func (s *Server) firstRun(ctx context.Context) error {
 }
 
 func freePort() (int, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := child.ReserveAddress()
 	if err != nil {
-		return 0, fmt.Errorf("looking for a free port: %w", err)
+		return 0, err
 	}
-	return l.Addr().(*net.TCPAddr).Port, l.Close()
+	return address.Port, nil
 }
 
 // run starts the process and waits until it answers.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -97,16 +96,16 @@ func start(ctx context.Context, kind Kind, dir string, secure bool) (*Server, er
 }
 
 func (s *Server) choosePort() error {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := child.ReserveAddress()
 	if err != nil {
-		return fmt.Errorf("looking for a free port: %w", err)
+		return err
 	}
-	s.Endpoint = l.Addr().String()
+	s.Endpoint = address.String()
 	s.URL = "http://" + s.Endpoint
 	if s.tls {
 		s.URL = "https://" + s.Endpoint
 	}
-	return l.Close()
+	return nil
 }
 
 // run starts the process and waits until it serves.
