@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -35,9 +36,9 @@ func (a *app) acceptLossCommand() *cobra.Command {
 					return usage("STREAM is empty; omit it for a void slot")
 				}
 			}
-			m := modeRead
+			m := node.ModeRead
 			if f.yes && !f.dryRun {
-				m = modeWrite
+				m = node.ModeWrite
 			}
 			t, err := b.open(cmd.Context(), m)
 			if err != nil {
@@ -63,11 +64,11 @@ func (a *app) acceptLoss(ctx context.Context, t *tier, f lossFlags, of [2]string
 	case of[1] == "" && f.unreadable:
 		return usage("--unreadable requires a STREAM")
 	case f.unreadable:
-		loss, err = check.ProveUnreadable(ctx, t.catalog, t.classes, of[0], of[1])
+		loss, err = check.ProveUnreadable(ctx, t.Catalog, t.Classes, of[0], of[1])
 	case of[1] == "":
-		loss, err = check.ProveVoid(ctx, t.catalog, t.classes, of[0])
+		loss, err = check.ProveVoid(ctx, t.Catalog, t.Classes, of[0])
 	default:
-		loss, err = check.ProveLoss(ctx, t.catalog, t.classes, of[0], of[1])
+		loss, err = check.ProveLoss(ctx, t.Catalog, t.Classes, of[0], of[1])
 	}
 	if err != nil {
 		return err
@@ -76,7 +77,7 @@ func (a *app) acceptLoss(ctx context.Context, t *tier, f lossFlags, of [2]string
 	if accepted {
 		// A crash before or after it is as before it or after it: one transaction, and a
 		// second call says that there is nothing left to give up.
-		if _, err := t.catalog.AcceptLoss(ctx, of[0], of[1]); err != nil {
+		if _, err := t.Catalog.AcceptLoss(ctx, of[0], of[1]); err != nil {
 			return err
 		}
 	}

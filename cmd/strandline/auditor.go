@@ -9,14 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 )
-
-func newUUID() uuid.UUID { return uuid.Must(uuid.NewV7()) }
 
 func (a *app) auditorCommand() *cobra.Command {
 	var r auditorRun
@@ -103,11 +101,11 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 	// An auditor passes over each ref once and gains little from the default cache, which takes
 	// 320 MiB when full: the driver allocates twice the size of each page.
 	r.backend.sqliteCacheBytes = 32 << 20
-	open := func(ctx context.Context) (*tier, error) { return r.backend.open(ctx, modeWrite) }
-	if !r.once {
-		open = whenFounded(open, log)
+	open := node.OpenWhenCreated
+	if r.once {
+		open = node.Open
 	}
-	t, err := open(ctx)
+	t, err := r.backend.openWith(ctx, node.ModeWrite, open)
 	if err != nil {
 		return err
 	}
@@ -116,14 +114,14 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 		return err
 	}
 	if !r.flags.config.DryRun {
-		if err := r.flags.seed(ctx, t.catalog, log); err != nil {
+		if err := r.flags.seed(ctx, t.Catalog, log); err != nil {
 			return err
 		}
 	}
-	if err := r.flags.affords(ctx, t.catalog, log); err != nil {
+	if err := r.flags.affords(ctx, t.Catalog, log); err != nil {
 		return err
 	}
-	aud, err := r.flags.build(t, log)
+	aud, err := r.flags.build(t)
 	if err != nil {
 		return err
 	}
@@ -150,11 +148,11 @@ func (a *app) auditOnce(ctx context.Context, r *auditorRun, t *tier, aud *audito
 }
 
 func defaultLinger(ctx context.Context, t *tier) (time.Duration, error) {
-	settings, err := t.catalog.Settings(ctx)
+	settings, err := t.Catalog.Settings(ctx)
 	if err != nil {
 		return 0, err
 	}
-	now, err := t.catalog.Now(ctx)
+	now, err := t.Catalog.Now(ctx)
 	if err != nil {
 		return 0, err
 	}

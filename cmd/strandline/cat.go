@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -55,7 +56,7 @@ func (a *app) catCommand() *cobra.Command {
 
 // cat copies rows out.
 func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) error {
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err
 	}
@@ -64,19 +65,19 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 		return err
 	}
 	if !r.since.IsZero() && from.pos == (segment.Pos{}) {
-		if from.pos, err = beginSince(ctx, t.catalog, stream, r.since); err != nil {
+		if from.pos, err = beginSince(ctx, t.Catalog, stream, r.since); err != nil {
 			return err
 		}
 	}
 	if r.follow {
-		return a.followCold(t, newest(tops), r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+		return a.followCold(t, node.Newest(tops), r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
 			if from.token == nil && from.pos != (segment.Pos{}) {
 				o.From = from.pos.String()
 			}
 			return c.Rows(ctx, stream, o)
 		})
 	}
-	reader, err := coldload.New(t.catalog, t.reads, coldload.Config{})
+	reader, err := coldload.New(t.Catalog, t.Reads, coldload.Config{})
 	if err != nil {
 		return err
 	}
@@ -161,7 +162,7 @@ func positionIn(tops []catalog.Topology, flag, text string) (place, error) {
 	if len(tops) == 0 { // there is no row to be read either
 		return position(flag, text, 0)
 	}
-	p, err := position(flag, text, newest(tops).Epoch)
+	p, err := position(flag, text, node.Newest(tops).Epoch)
 	if err != nil || p.pos == (segment.Pos{}) {
 		return p, err
 	}
@@ -195,7 +196,7 @@ func checkPlace(ctx context.Context, t *tier, stream string, p place) error {
 	if p.token == nil {
 		return nil
 	}
-	reader, err := coldload.New(t.catalog, t.reads, coldload.Config{})
+	reader, err := coldload.New(t.Catalog, t.Reads, coldload.Config{})
 	if err != nil {
 		return err
 	}

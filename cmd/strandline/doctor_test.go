@@ -21,6 +21,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/realstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/doctor"
@@ -226,7 +227,7 @@ func TestProvingEnds(t *testing.T) {
 	cancel()
 	var b backendFlags
 	(&proving{}).on(&b, slog.New(slog.DiscardHandler), false)
-	if err := b.prove(ctx, objstore.Classes{"standard": {store}}); err == nil || strings.Contains(err.Error(), errUnfit.Error()) {
+	if err := b.prove(ctx, objstore.Classes{"standard": {store}}); err == nil || strings.Contains(err.Error(), node.ErrUnfit.Error()) {
 		t.Errorf("interrupted: %v", err)
 	}
 }

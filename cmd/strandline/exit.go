@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -100,6 +101,10 @@ func exitCode(err error) int {
 	var e *exitError
 	if errors.As(err, &e) {
 		return e.code
+	}
+	var invalid *node.UsageError
+	if errors.As(err, &invalid) {
+		return exitUsage
 	}
 	if code, ok := exitOfClient(err); ok {
 		return code

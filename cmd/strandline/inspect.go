@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -92,12 +93,12 @@ func (a *app) inspectFile(path string, list int) (err error) {
 // inspectKey describes an object of the bucket; the small records are printed as
 // they stand, once they prove valid.
 func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string, list int) (err error) {
-	t, err := b.open(ctx, modeRead)
+	t, err := b.open(ctx, node.ModeRead)
 	if err != nil {
 		return err
 	}
 	defer func() { err = closing(err, t) }()
-	set, err := t.classes.Set(class)
+	set, err := t.Classes.Set(class)
 	if err != nil {
 		return usage("--class: %w", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -48,7 +49,7 @@ func (a *app) withOwner(cmd *cobra.Command, s *shardFlags, shard segment.Shard, 
 		}
 		return asked(f(ctx, c))
 	}
-	t, err := s.backend.open(ctx, modeWrite)
+	t, err := s.backend.open(ctx, node.ModeWrite)
 	if err != nil {
 		return err
 	}
@@ -67,7 +68,7 @@ func (a *app) withOwner(cmd *cobra.Command, s *shardFlags, shard segment.Shard, 
 
 // ownerOf is a client of a chain's living owner. Epoch 0 is the newest.
 func (a *app) ownerOf(ctx context.Context, t *tier, caller *callerFlags, chain segment.Chain) (*client.Client, error) {
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -78,14 +79,14 @@ func (a *app) ownerOf(ctx context.Context, t *tier, caller *callerFlags, chain s
 	if uint32(chain.Shard) >= top.Shards {
 		return nil, usage("shard %d: epoch %d has the shards 0 to %d", chain.Shard, top.Epoch, top.Shards-1)
 	}
-	row, err := t.catalog.Chain(ctx, segment.Chain{Epoch: top.Epoch, Shard: chain.Shard})
+	row, err := t.Catalog.Chain(ctx, segment.Chain{Epoch: top.Epoch, Shard: chain.Shard})
 	if err != nil {
 		return nil, err
 	}
 	if row.Closed {
 		return catalogClient(t, top)
 	}
-	now, err := t.catalog.Now(ctx)
+	now, err := t.Catalog.Now(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +103,7 @@ func epochOf(tops []catalog.Topology, epoch segment.Epoch) (catalog.Topology, er
 		return catalog.Topology{}, fmt.Errorf("this deployment has no epoch yet; start it with strandline up, writer or topology set")
 	}
 	if epoch == 0 {
-		return newest(tops), nil
+		return node.Newest(tops), nil
 	}
 	if top := catalog.EpochIn(tops, epoch); top != nil {
 		return *top, nil
@@ -112,11 +113,11 @@ func epochOf(tops []catalog.Topology, epoch segment.Epoch) (catalog.Topology, er
 
 // catalogClient asks this process: what a reader's HTTP surface says of catalog and bucket.
 func catalogClient(t *tier, top catalog.Topology) (*client.Client, error) {
-	reader, err := coldload.New(t.catalog, t.reads, coldload.Config{})
+	reader, err := coldload.New(t.Catalog, t.Reads, coldload.Config{})
 	if err != nil {
 		return nil, err
 	}
-	h := httpapi.Handler(httpapi.Deps{Reader: reader, Catalog: t.catalog, Epoch: top.Epoch, Shards: top.Shards})
+	h := httpapi.Handler(httpapi.Deps{Reader: reader, Catalog: t.Catalog, Epoch: top.Epoch, Shards: top.Shards})
 	return client.New(client.Config{URL: "http://catalog", HTTP: &http.Client{Transport: inProcess{h}}, Patience: followPatience})
 }
 

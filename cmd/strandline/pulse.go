@@ -89,13 +89,13 @@ func (p *pulse) ready() error {
 
 // answers says whether the catalog answers, and of each class a bucket with the right stamp.
 func (t *tier) answers(ctx context.Context) error {
-	settings, err := t.catalog.Settings(ctx)
+	settings, err := t.Catalog.Settings(ctx)
 	if err != nil {
 		return fmt.Errorf("the catalog: %w", err)
 	}
-	for _, class := range sorted(t.classes) {
+	for _, class := range sorted(t.Classes) {
 		var errs []error
-		for _, store := range t.classes[class] {
+		for _, store := range t.Classes[class] {
 			if err = mine(ctx, store, settings.Deployment); err == nil {
 				break
 			}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -14,13 +15,13 @@ import (
 type servingWriter struct {
 	*localtier.Writer
 	dir    string
-	least  int64        // negative: not checked
-	newer  func() error // nil: nobody looks
-	beside *rewriteRoom // of the auditor beside it; nil: it looks at no disk
+	least  int64             // negative: not checked
+	newer  func() error      // nil: nobody looks
+	beside *node.RewriteRoom // of the auditor beside it; nil: it looks at no disk
 }
 
 func (s *service) serving(w *localtier.Writer) servingWriter {
-	return servingWriter{Writer: w, dir: s.tier.dir, least: s.flags.writer.MinFreeDisk, newer: s.tier.newer, beside: s.room}
+	return servingWriter{Writer: w, dir: s.tier.Dir, least: s.flags.writer.MinFreeDisk, newer: s.tier.newer, beside: s.room}
 }
 
 // errFullDisk is why a writer is not ready.
@@ -39,7 +40,7 @@ func (w servingWriter) room() error {
 	if w.least < 0 {
 		return nil
 	}
-	free, err := freeOf(w.dir)
+	free, err := node.FreeSpace(w.dir)
 	if err != nil {
 		return err
 	}
@@ -51,7 +52,7 @@ func (w servingWriter) room() error {
 
 // also is what else waits for room.
 func (w servingWriter) also() string {
-	if w.beside.held() == "" {
+	if w.beside.Held() == "" {
 		return ""
 	}
 	return ", and compaction is paused"

@@ -71,7 +71,7 @@ func within(chain segment.Chain, from, to string) (first, last place, err error)
 }
 
 func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFlags) error {
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err
 	}
@@ -92,11 +92,11 @@ func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFla
 			return c.ShardRows(ctx, chain, o)
 		})
 	}
-	reader, err := coldload.New(t.catalog, t.reads, coldload.Config{})
+	reader, err := coldload.New(t.Catalog, t.Reads, coldload.Config{})
 	if err != nil {
 		return err
 	}
-	src := httpapi.ShardSource{Cold: reader, Catalog: t.catalog}
+	src := httpapi.ShardSource{Cold: reader, Catalog: t.Catalog}
 	return a.printShard(chain.Shard, r, coldload.Checked(src.RowsWithin(ctx, chain, first.pos.Seq, coldload.Bounds{To: last.pos, Since: r.since}), first.token, func(tok segment.Token) error {
 		return reader.CheckShard(ctx, chain.Shard, tok)
 	}))

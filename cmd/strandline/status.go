@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -40,7 +41,7 @@ type statusOut struct {
 	Silent map[string]string `json:"silent,omitempty"`
 	// Left are the shards that the disk of the writer that was asked (GET /v1/status) has
 	// unpublished rows of, and it was not started with.
-	Left []leftShard `json:"left_behind,omitempty"`
+	Left []node.LeftShard `json:"left_behind,omitempty"`
 	// RewritingHeld is why the auditor of an up settles nothing (GET /v1/status).
 	RewritingHeld string `json:"rewriting_held,omitempty"`
 	// Quarantine of --dir, if it has a writer's directory.
@@ -87,7 +88,7 @@ func (a *app) statusCommand() *cobra.Command {
 			"Exits 0 whenever the status could be read, whatever the verdict. For a health check, use ready.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			t, err := b.open(cmd.Context(), modeRead)
+			t, err := b.open(cmd.Context(), node.ModeRead)
 			if err != nil {
 				return err
 			}
@@ -115,12 +116,12 @@ func (a *app) statusCommand() *cobra.Command {
 
 // statusOf reads the catalog. With objects it also lists every bucket to count them.
 func statusOf(ctx context.Context, t *tier, objects bool) (*statusOut, error) {
-	st, err := t.catalog.Status(ctx)
+	st, err := t.Catalog.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	out := countsOf(&st)
-	rows, err := t.catalog.Chains(ctx)
+	rows, err := t.Catalog.Chains(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -130,21 +131,21 @@ func statusOf(ctx context.Context, t *tier, objects bool) (*statusOut, error) {
 	if out.Epochs, err = epochsOf(ctx, t); err != nil {
 		return nil, err
 	}
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return nil, err
 	}
-	dead, err := catalog.DeadObjects(ctx, t.catalog, "")
+	dead, err := catalog.DeadObjects(ctx, t.Catalog, "")
 	if err != nil {
 		return nil, err
 	}
 	out.Dead = catalog.SumDead(dead, st.Now)
 	out.Untaken = untakenOf(tops, rows, st.Now)
-	if out.Alarms, err = recentAlarms(ctx, t.catalog); err != nil {
+	if out.Alarms, err = recentAlarms(ctx, t.Catalog); err != nil {
 		return nil, err
 	}
 	if objects {
-		out.Objects, err = check.Census(ctx, t.classes)
+		out.Objects, err = check.Census(ctx, t.Classes)
 	}
 	return out, err
 }

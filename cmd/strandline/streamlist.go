@@ -14,7 +14,7 @@ import (
 
 func (a *app) listStreams(ctx context.Context, t *tier, prefix string) error {
 	list := streamList{out: a.out, json: a.json}
-	err := httpapi.EachStream(ctx, t.catalog, prefix, "", func(s *catalog.Stream) (bool, error) {
+	err := httpapi.EachStream(ctx, t.Catalog, prefix, "", func(s *catalog.Stream) (bool, error) {
 		return true, list.add(lineOfStream(s))
 	})
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -49,7 +50,7 @@ func (a *app) streamsCommand() *cobra.Command {
 			if from.server != "" {
 				return a.listStreamsFrom(cmd.Context(), &from, prefix)
 			}
-			t, err := b.open(cmd.Context(), modeRead)
+			t, err := b.open(cmd.Context(), node.ModeRead)
 			if err != nil {
 				return err
 			}
@@ -91,12 +92,12 @@ func (a *app) trimCommand() *cobra.Command {
 
 // trim goes to the catalog itself.
 func (a *app) trim(ctx context.Context, b *backendFlags, stream, below string) (err error) {
-	t, err := b.open(ctx, modeWrite)
+	t, err := b.open(ctx, node.ModeWrite)
 	if err != nil {
 		return err
 	}
 	defer func() { err = closing(err, t) }()
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err
 	}
@@ -107,12 +108,12 @@ func (a *app) trim(ctx context.Context, b *backendFlags, stream, below string) (
 	if err := checkPlace(ctx, t, stream, pos); err != nil {
 		return err
 	}
-	if err := httpapi.CheckBareTrim(ctx, t.catalog, stream, below, pos.pos); errors.Is(err, httpapi.ErrAmbiguousSeq) {
+	if err := httpapi.CheckBareTrim(ctx, t.Catalog, stream, below, pos.pos); errors.Is(err, httpapi.ErrAmbiguousSeq) {
 		return usage("%w", err)
 	} else if err != nil {
 		return err
 	}
-	s, err := t.catalog.TrimStream(ctx, stream, pos.pos)
+	s, err := t.Catalog.TrimStream(ctx, stream, pos.pos)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return noSuchStream(stream)
 	}
@@ -170,7 +171,7 @@ func (a *app) rmCommand() *cobra.Command {
 			if at.server != "" {
 				return a.rmAt(cmd.Context(), &at, args[0], purge)
 			}
-			t, err := b.open(cmd.Context(), modeWrite)
+			t, err := b.open(cmd.Context(), node.ModeWrite)
 			if err != nil {
 				return err
 			}
@@ -178,7 +179,7 @@ func (a *app) rmCommand() *cobra.Command {
 			if err := a.flushOwner(cmd.Context(), t, &at.caller, args[0]); err != nil {
 				fmt.Fprintf(a.err, "strandline: warning: rows that the owner has not published yet were not deleted: %v\n", err)
 			}
-			s, err := t.catalog.DeleteStream(cmd.Context(), args[0])
+			s, err := t.Catalog.DeleteStream(cmd.Context(), args[0])
 			if errors.Is(err, catalog.ErrNotFound) {
 				return noSuchStream(args[0])
 			}
@@ -198,7 +199,7 @@ func (a *app) rmCommand() *cobra.Command {
 }
 
 func (a *app) schedulePurge(ctx context.Context, t *tier, s *catalog.Stream) error {
-	if err := t.catalog.Arm(ctx, catalog.DutyPurge, catalog.StreamID(s.ID), "", 0); err != nil {
+	if err := t.Catalog.Arm(ctx, catalog.DutyPurge, catalog.StreamID(s.ID), "", 0); err != nil {
 		return fmt.Errorf("stream %q is deleted, but its purge was not scheduled; run the same command again: %w", s.Name, err)
 	}
 	if a.json {
@@ -238,16 +239,16 @@ func (a *app) rmAt(ctx context.Context, at *clientFlags, stream string, purge bo
 
 // flushOwner asks the living owner of a stream's shard, if there is one, to publish.
 func (a *app) flushOwner(ctx context.Context, t *tier, caller *callerFlags, stream string) error {
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil || len(tops) == 0 {
 		return err
 	}
-	top := newest(tops)
-	row, err := t.catalog.Chain(ctx, segment.Chain{Epoch: top.Epoch, Shard: segment.ShardOf(stream, top.Shards)})
+	top := node.Newest(tops)
+	row, err := t.Catalog.Chain(ctx, segment.Chain{Epoch: top.Epoch, Shard: segment.ShardOf(stream, top.Shards)})
 	if err != nil {
 		return err
 	}
-	now, err := t.catalog.Now(ctx)
+	now, err := t.Catalog.Now(ctx)
 	if err != nil || !live(&row, now) {
 		return err // nobody serves it: nothing is on its way
 	}

@@ -42,7 +42,7 @@ func unreadBefore(tops []catalog.Topology, chains []catalog.ChainRow, at catalog
 
 // noteUnread tells who pulls from an epoch what waits in those before.
 func (a *app) noteUnread(ctx context.Context, t *tier, epoch segment.Epoch, shard segment.Shard, name string) error {
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (a *app) noteUnread(ctx context.Context, t *tier, epoch segment.Epoch, shar
 	if err != nil || at.Epoch == tops[0].Epoch { // nothing was before
 		return err
 	}
-	chains, err := t.catalog.Chains(ctx)
+	chains, err := t.Catalog.Chains(ctx)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -73,7 +74,7 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 	}
 	u.proving.on(&u.owner.backend, log, false)
 	u.owner.backend.cache.log, u.owner.backend.patient = log, true
-	t, err := u.owner.backend.open(ctx, modeCreate)
+	t, err := u.owner.backend.open(ctx, node.ModeCreate)
 	if err != nil {
 		return err
 	}
@@ -81,23 +82,19 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 	if err := u.owner.listen.telemetry.start(ctx, "up", t, log); err != nil {
 		return err
 	}
-	var top catalog.Topology
-	err = waiting(log, "the catalog: it is not responding, or another process holds its lock", func() (err error) {
-		top, err = foundEpoch(ctx, t, u.shards)
-		return err
-	})
+	top, err := t.Bootstrap(ctx, u.shards)
 	if err != nil {
 		return err
 	}
-	if err := u.auditor.seed(ctx, t.catalog, log); err != nil {
+	if err := u.auditor.seed(ctx, t.Catalog, log); err != nil {
 		return err
 	}
-	if err := u.auditor.affords(ctx, t.catalog, log); err != nil {
+	if err := u.auditor.affords(ctx, t.Catalog, log); err != nil {
 		return err
 	}
-	u.auditor.room = rewriteRoomOf(t, &u.owner.writer, log)
+	u.auditor.room = node.RewriteRoomOf(t.Node, &u.owner.writer, log)
 	u.auditor.config.RetentionEvery = u.owner.writer.RetentionEvery // owners wait for older epochs to expire
-	aud, err := u.auditor.build(t, log)
+	aud, err := u.auditor.build(t)
 	if err != nil {
 		return err
 	}

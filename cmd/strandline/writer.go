@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -139,7 +140,7 @@ func (a *app) writerUntil(ctx context.Context, w *writerFlags, log *slog.Logger)
 	}
 	w.proving.on(&w.owner.backend, log, false)
 	w.owner.backend.cache.log, w.owner.backend.patient = log, true
-	t, err := w.owner.backend.open(ctx, modeCreate)
+	t, err := w.owner.backend.open(ctx, node.ModeCreate)
 	if err != nil {
 		return err
 	}
@@ -147,11 +148,7 @@ func (a *app) writerUntil(ctx context.Context, w *writerFlags, log *slog.Logger)
 	if err := w.owner.listen.telemetry.start(ctx, "writer", t, log); err != nil {
 		return err
 	}
-	var top catalog.Topology
-	err = waiting(log, "the catalog: it is not responding, or another process holds its lock", func() (err error) {
-		top, err = foundEpoch(ctx, t, 0)
-		return err
-	})
+	top, err := t.Bootstrap(ctx, 0)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -268,15 +268,15 @@ func isAway(s *objstore.Store) bool {
 
 // opener opens the i-th bucket of a class. A standing deployment's may be away, but for the
 // only one of a class, and for whoever writes the one that decides, the first (03 §2).
-func (b *backendFlags) opener(t *tier, spec classSpec, m mode) func(ctx context.Context, i int) (objstore.Driver, error) {
+func (c *Config) opener(n *Node, spec ClassSpec, m Mode) func(ctx context.Context, i int) (objstore.Driver, error) {
 	return func(ctx context.Context, i int) (driver objstore.Driver, err error) {
-		raw := spec.urls[i]
-		mayBeAway := len(spec.urls) > 1 && (m == modeCold || m == modeWrite && b.patient && i > 0)
-		err = b.waiting("the store "+objstore.Shown(raw)+" to respond", func() (err error) {
+		raw := spec.URLs[i]
+		mayBeAway := len(spec.URLs) > 1 && (m == ModeCold || m == ModeWrite && c.Patient && i > 0)
+		err = c.waiting("the store "+objstore.Shown(raw)+" to respond", func() (err error) {
 			if mayBeAway {
-				driver, err = b.openOrAway(ctx, t, spec.class, raw)
+				driver, err = c.openOrAway(ctx, n, spec.Class, raw)
 			} else {
-				driver, err = openDriver(ctx, raw, m)
+				driver, err = OpenDriver(ctx, raw, m)
 			}
 			return err
 		})
@@ -284,15 +284,15 @@ func (b *backendFlags) opener(t *tier, spec classSpec, m mode) func(ctx context.
 	}
 }
 
-// openOrAway is openDriver for one of several buckets of a class, the others of which will
+// openOrAway is OpenDriver for one of several buckets of a class, the others of which will
 // do for a while.
-func (b *backendFlags) openOrAway(ctx context.Context, t *tier, class, raw string) (objstore.Driver, error) {
+func (c *Config) openOrAway(ctx context.Context, n *Node, class, raw string) (objstore.Driver, error) {
 	opening, cancel := context.WithCancelCause(ctx)
 	// Not before: a driver may renew its credentials under the context it was opened with.
-	t.closers = append(t.closers, func() error { cancel(nil); return nil })
+	n.OnClose(func() error { cancel(nil); return nil })
 	patience := time.AfterFunc(awayPatience, func() { cancel(errAway) })
 	defer patience.Stop()
-	driver, err := openDriver(opening, raw, modeCold)
+	driver, err := OpenDriver(opening, raw, ModeCold)
 	if !errors.Is(err, objstore.ErrUnavailable) || ctx.Err() != nil {
 		return driver, err
 	}
@@ -300,26 +300,26 @@ func (b *backendFlags) openOrAway(ctx context.Context, t *tier, class, raw strin
 	if derr != nil {
 		return nil, errors.Join(err, derr)
 	}
-	a := newAway(ctx, dialled, err, b.cache.log)
+	a := newAway(ctx, dialled, err, c.Logger)
 	a.hold = func(ctx context.Context, d objstore.Driver) (objstore.Capabilities, error) {
-		return b.held(ctx, t, class, d)
+		return c.held(ctx, n, class, d)
 	}
 	a.say(slog.LevelWarn, "a bucket is unreachable; continuing with the others and copying to it when it returns", err)
 	return a, nil
 }
 
 // held is what a start asks of a bucket: is it this deployment's, and fit?
-func (b *backendFlags) held(ctx context.Context, t *tier, class string, d objstore.Driver) (objstore.Capabilities, error) {
+func (c *Config) held(ctx context.Context, n *Node, class string, d objstore.Driver) (objstore.Capabilities, error) {
 	store, err := objstore.New(d, objstore.Config{Attempts: 1})
 	if err != nil {
 		return objstore.Capabilities{}, err
 	}
 	classes := objstore.Classes{class: {store}}
-	if err := check.Verify(ctx, t.catalog, classes); err != nil {
+	if err := check.Verify(ctx, n.Catalog, classes); err != nil {
 		return objstore.Capabilities{}, err
 	}
-	if b.prove != nil {
-		err = b.prove(ctx, classes)
+	if c.Check != nil {
+		err = c.Check(ctx, classes)
 	}
 	return store.Capabilities(), err
 }
@@ -328,19 +328,19 @@ func (b *backendFlags) held(ctx context.Context, t *tier, class string, d objsto
 func dial(ctx context.Context, raw string) (objstore.Driver, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
-		return nil, usage("--store: %q is not a URL", objstore.Shown(raw))
+		return nil, Usagef("--store: %q is not a URL", objstore.Shown(raw))
 	}
 	switch u.Scheme {
 	case "minio":
 		cfg, err := miniostore.ParseURL(raw)
 		if err != nil {
-			return nil, usage("--store: %w", err)
+			return nil, Usagef("--store: %w", err)
 		}
 		return miniostore.Dial(ctx, cfg)
 	case "s3":
 		cfg, err := s3store.ParseURL(raw)
 		if err != nil {
-			return nil, usage("--store: %w", err)
+			return nil, Usagef("--store: %w", err)
 		}
 		return s3store.Dial(ctx, cfg)
 	default: // a directory is there, or it is not

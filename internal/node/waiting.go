@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"log/slog"
@@ -40,12 +40,12 @@ func waiting(log *slog.Logger, what string, do func() error) error {
 	return do()
 }
 
-func (b *backendFlags) waiting(what string, do func() error) error {
-	return waiting(b.cache.log, what, do)
+func (c *Config) waiting(what string, do func() error) error {
+	return waiting(c.Logger, what, do)
 }
 
-// shownCatalog is a catalog's URL without what may be secret.
-func shownCatalog(raw string) string {
+// ShownCatalog is a catalog's URL without what may be secret.
+func ShownCatalog(raw string) string {
 	u, err := url.Parse(raw)
 	if (err != nil || u.Scheme == "") && strings.ContainsAny(raw, "=@") { // keywords of a driver, and one of them a password
 		return "…"

@@ -1,15 +1,12 @@
-package main
+package node
 
 import (
+	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"log/slog"
-	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/localtier"
@@ -21,10 +18,10 @@ import (
 // gives room goes on; gc, which gives back more than it takes, has half of the bound. It is
 // told once, and it ends by itself.
 func TestRewriteRoom(t *testing.T) {
-	said := &lockedBuffer{}
+	said := &bytes.Buffer{}
 	var free int64
 	var failed error
-	r := &rewriteRoom{dir: "/disk", least: 1000, free: func(string) (int64, error) { return free, failed }, log: slog.New(slog.NewTextHandler(said, nil))}
+	r := &RewriteRoom{dir: "/disk", least: 1000, free: func(string) (int64, error) { return free, failed }, log: slog.New(slog.NewTextHandler(said, nil))}
 	ran := func() (duties []string) {
 		around := r.around(nil)
 		for _, duty := range auditor.DutyNames() {
@@ -47,8 +44,8 @@ func TestRewriteRoom(t *testing.T) {
 				t.Errorf("%d free: %s held: %v", free, duty, isHeld)
 			}
 		}
-		if (r.held() != "") != (len(want) > 0) {
-			t.Errorf("%d free: %q", free, r.held())
+		if (r.Held() != "") != (len(want) > 0) {
+			t.Errorf("%d free: %q", free, r.Held())
 		}
 	}
 	for _, c := range []struct {
@@ -68,50 +65,9 @@ func TestRewriteRoom(t *testing.T) {
 	}
 	free, failed = 0, errors.New("statfs")
 	held(0)
-	if (*rewriteRoom)(nil).held() != "" {
+	if (*RewriteRoom)(nil).Held() != "" {
 		t.Error("no room, and it holds")
 	}
-}
-
-// TestUpKeepsItsDiskFree: with the bucket on the disk of --dir, an up whose disk is below its
-// bound settles nothing, and says so where it is asked; with room, it does.
-func TestUpKeepsItsDiskFree(t *testing.T) {
-	dir := t.TempDir()
-	settled := func() int {
-		found, err := filepath.Glob(filepath.Join(dir, "bucket", "pack", "*", "*"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return len(found)
-	}
-	up := startUp(t, dir, "--settle-age", "1h")
-	cli(t, "row\n", "append", "s", "--server", up.url, "--ack", "shared").want(t, exitOK)
-	up.end(t)
-	up = startUp(t, dir, "--settle-age", "0s", "--min-free-disk", "4096TiB")
-	eventually(t, "the status says that rewriting is held", func() bool {
-		_, text := get(t, http.MethodGet, up.url+"/v1/status", "")
-		var st struct {
-			Held string `json:"rewriting_held"`
-		}
-		return json.Unmarshal([]byte(text), &st) == nil && strings.Contains(st.Held, "--min-free-disk is 4")
-	})
-	if code, text := get(t, http.MethodGet, up.url+"/readyz", ""); code != http.StatusServiceUnavailable || !strings.Contains(text, "compaction is paused") {
-		t.Errorf("%d %s", code, text)
-	}
-	if _, text := get(t, http.MethodGet, up.url+"/metrics", ""); !strings.Contains(text, "strandline_rewriting_held 1") {
-		t.Error("no metric tells of it")
-	}
-	seen := float64(time.Now().UnixNano()) / 1e9
-	eventually(t, "a pass of settle that began since has ended", func() bool {
-		began, n := seriesOf(scraped(t, up.url), "strandline_duty_last_success_timestamp_seconds", "duty=settle")
-		return n == 1 && began > seen
-	})
-	if n := settled(); n != 0 || !strings.Contains(up.errs.String(), "compaction paused") {
-		t.Errorf("%d packs: %s", n, up.errs)
-	}
-	up.end(t)
-	startUp(t, dir, "--settle-age", "0s")
-	eventually(t, "it settles", func() bool { return settled() > 0 })
 }
 
 // TestRewriteRoomOf: a disk is looked at if the bucket shares it with --dir, and a bound is set.
@@ -121,8 +77,8 @@ func TestRewriteRoomOf(t *testing.T) {
 		least int64
 		want  bool
 	}{{"file://" + t.TempDir(), 1, true}, {"file://" + t.TempDir(), -1, false}, {"file:///proc", 1, false}} {
-		tr := &tier{dir: t.TempDir(), classes: storeNamed(t, c.store)}
-		if got := rewriteRoomOf(tr, &localtier.Config{MinFreeDisk: c.least}, slog.New(slog.DiscardHandler)); (got != nil) != c.want {
+		tr := &Node{Dir: t.TempDir(), Classes: storeNamed(t, c.store)}
+		if got := RewriteRoomOf(tr, &localtier.Config{MinFreeDisk: c.least}, slog.New(slog.DiscardHandler)); (got != nil) != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 
 	catmem "github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/internal/objcache/wire"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/memstore"
@@ -218,24 +219,23 @@ func TestAwayBucketIsCachedOnceMet(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tr := &tier{catalog: cat, classes: objstore.Classes{"standard": {both["standard"][0], store}}}
+	tr := &Node{Catalog: cat, Classes: objstore.Classes{"standard": {both["standard"][0], store}}}
 	defer func() {
 		if err := tr.Close(); err != nil {
 			t.Error(err)
 		}
 	}()
-	cache := &throughCache{instances: []string{instance.URL}}
-	if err := cache.wrap(ctx, tr); err != nil {
+	if err := tr.useCache(ctx, objcache.Config{Instances: []string{instance.URL}}); err != nil {
 		t.Fatal(err)
 	}
 	read := func() error {
-		body, _, err := tr.reads["standard"][1].Driver().Get(ctx, slot, objstore.Range{}, "")
+		body, _, err := tr.Reads["standard"][1].Driver().Get(ctx, slot, objstore.Range{}, "")
 		if err == nil {
 			err = body.Close()
 		}
 		return err
 	}
-	for _, side := range []objstore.Classes{tr.classes, tr.reads} {
+	for _, side := range []objstore.Classes{tr.Classes, tr.Reads} {
 		if here, err := answering(side); err != nil || len(here["standard"]) != 1 || !isAway(side["standard"][1]) {
 			t.Errorf("%d buckets answer, %v: want 1", len(here["standard"]), err)
 		}
@@ -249,7 +249,7 @@ func TestAwayBucketIsCachedOnceMet(t *testing.T) {
 	for end := time.Now().Add(time.Minute); isAway(store) && time.Now().Before(end); {
 		_ = read() // begins a look, and may not wait for its end
 	}
-	if err := read(); err != nil || isAway(tr.reads["standard"][1]) {
+	if err := read(); err != nil || isAway(tr.Reads["standard"][1]) {
 		t.Fatalf("once it is back: %v", err)
 	}
 	if want := "GET " + wire.PathObjects + slot; len(asked) == 0 || <-asked != want {

@@ -1,42 +1,33 @@
-package main
+package node
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
-
-	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/segment"
 )
 
-// proving is the doctor's short form at the start of whoever writes or deletes.
-type proving struct {
-	accept bool
-}
+// ErrUnfit: a store was proven to lack what Strandline relies on.
+var ErrUnfit = errors.New("the bucket failed required checks")
 
-func (p *proving) register(f *pflag.FlagSet) {
-	f.BoolVar(&p.accept, "accept-versioned", false, acceptVersionedHelp)
-}
-
-// errUnfit: a store was proven to lack what Strandline relies on.
-var errUnfit = errors.New("the bucket failed required checks")
-
-// on lets the start of b prove every bucket, all at once and each for 2 s at most. What is
+// BucketCheck returns a Config.Check that tests every bucket, all at once and each for 2 s at most. What is
 // proven missing is refused. What could not be proven in time, or was denied, is a warning:
-// a slow store, or a writer that may not delete, is no reason to stand still. readOnly asks
+// a slow store, or a writer that may not delete, is no reason to stand still. opts.ReadOnly asks
 // for settings and writes nothing.
-func (p *proving) on(b *backendFlags, log *slog.Logger, readOnly bool) {
-	opts := doctor.Options{Prefix: segment.DoctorPrefix, AcceptVersioned: p.accept, ReadOnly: readOnly}
-	b.prove = func(ctx context.Context, classes objstore.Classes) error {
+func BucketCheck(opts doctor.Options, log *slog.Logger) func(context.Context, objstore.Classes) error {
+	opts.Prefix = segment.DoctorPrefix
+	return func(ctx context.Context, classes objstore.Classes) error {
 		var wg sync.WaitGroup
 		var mu sync.Mutex
 		var errs []error // of all buckets: each is to be told
-		for _, class := range sorted(classes) {
+		for _, class := range slices.Sorted(maps.Keys(classes)) {
 			for _, store := range classes[class] {
 				wg.Go(func() {
 					err := prove(ctx, class, store, opts, log)
@@ -74,5 +65,5 @@ func unfit(class, name string, refused []doctor.Result) error {
 		errs = append(errs, fmt.Errorf("%s: %s: %s; impact: %s", name, r.Check, r.Detail, r.Breaks))
 	}
 	errs = append(errs, fmt.Errorf("for details, run: strandline doctor --store '%s=%s'", class, name))
-	return fmt.Errorf("%w:\n%w", errUnfit, errors.Join(errs...))
+	return fmt.Errorf("%w:\n%w", ErrUnfit, errors.Join(errs...))
 }

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -7,18 +7,19 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/dustin/go-humanize"
 	"golang.org/x/sys/unix"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/localtier"
 )
 
-// rewriteRoom holds an auditor's rewriting while the disk that its bucket shares with a
+// RewriteRoom holds an auditor's rewriting while the disk that its bucket shares with a
 // writer's segments has less than --min-free-disk left: what it settles would fill the rest,
 // and take the room of the log, and of the catalog. Deletes go on, since they make room. What
 // is held is still owed, so it goes on by itself. A batch that began with more room than that
 // may end with less: --settle-batch-max is its size.
-type rewriteRoom struct {
+type RewriteRoom struct {
 	dir   string
 	least int64
 	free  func(dir string) (int64, error)
@@ -28,15 +29,15 @@ type rewriteRoom struct {
 	why string
 }
 
-// rewriteRoomOf is nil where nothing that is rewritten goes to the disk of --dir, or nobody
+// RewriteRoomOf is nil where nothing that is rewritten goes to the disk of --dir, or nobody
 // wants it checked.
-func rewriteRoomOf(t *tier, cfg *localtier.Config, log *slog.Logger) *rewriteRoom {
+func RewriteRoomOf(n *Node, cfg *localtier.Config, log *slog.Logger) *RewriteRoom {
 	if cfg.MinFreeDisk < 0 {
 		return nil
 	}
-	for _, store := range storesOf(t) {
-		if dir, local := strings.CutPrefix(store.Name(), "file://"); local && sameDisk(dir, t.dir) {
-			return &rewriteRoom{dir: t.dir, least: cfg.MinFreeDisk, free: freeOf, log: log}
+	for _, store := range n.Stores() {
+		if dir, local := strings.CutPrefix(store.Name(), "file://"); local && sameDisk(dir, n.Dir) {
+			return &RewriteRoom{dir: n.Dir, least: cfg.MinFreeDisk, free: FreeSpace, log: log}
 		}
 	}
 	return nil
@@ -51,7 +52,7 @@ func sameDisk(a, b string) bool {
 
 // need is what has to be free for a duty; 0: it writes nothing that counts. gc gives back more
 // than it writes, one grace later, so it may use half of what is kept.
-func (r *rewriteRoom) need(duty string) int64 {
+func (r *RewriteRoom) need(duty string) int64 {
 	switch catalog.Duty(duty) {
 	case catalog.DutySettle, catalog.DutyPackMerge, catalog.DutyTailFill:
 		return r.least
@@ -63,7 +64,7 @@ func (r *rewriteRoom) need(duty string) int64 {
 }
 
 // around is auditor.Deps.Around: next runs a pass, unless it is held.
-func (r *rewriteRoom) around(next aroundDuty) aroundDuty {
+func (r *RewriteRoom) around(next aroundDuty) aroundDuty {
 	return func(ctx context.Context, duty string, run func(context.Context) (int, error)) (int, error) {
 		if r.holds(duty) {
 			return 0, nil
@@ -78,7 +79,7 @@ func (r *rewriteRoom) around(next aroundDuty) aroundDuty {
 // aroundDuty runs a duty's pass.
 type aroundDuty = func(ctx context.Context, duty string, run func(context.Context) (int, error)) (int, error)
 
-func (r *rewriteRoom) holds(duty string) bool {
+func (r *RewriteRoom) holds(duty string) bool {
 	need := r.need(duty)
 	if need == 0 {
 		return false
@@ -94,14 +95,14 @@ func (r *rewriteRoom) holds(duty string) bool {
 }
 
 // say tells of a hold once, and of its end.
-func (r *rewriteRoom) say(free int64) {
+func (r *RewriteRoom) say(free int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before := r.why
 	r.why = ""
 	if free < r.least {
 		r.why = fmt.Sprintf("%s had %s left, --min-free-disk is %s: compaction is paused until space is freed; deletes continue",
-			r.dir, bytesText(free), bytesText(r.least))
+			r.dir, humanize.IBytes(uint64(max(free, 0))), humanize.IBytes(uint64(max(r.least, 0))))
 	}
 	switch {
 	case before == "" && r.why != "":
@@ -111,8 +112,8 @@ func (r *rewriteRoom) say(free int64) {
 	}
 }
 
-// held is why nothing is rewritten; "": it is.
-func (r *rewriteRoom) held() string {
+// Held is why nothing is rewritten; "": it is.
+func (r *RewriteRoom) Held() string {
 	if r == nil {
 		return ""
 	}
@@ -121,8 +122,8 @@ func (r *rewriteRoom) held() string {
 	return r.why
 }
 
-// freeOf is what is left for us on the file system of a directory.
-func freeOf(dir string) (int64, error) {
+// FreeSpace is what is left for us on the file system of a directory.
+func FreeSpace(dir string) (int64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
 		return 0, fmt.Errorf("check free space of %s: %w", dir, err)
