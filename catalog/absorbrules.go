@@ -93,6 +93,10 @@ func DescribeVoid(a *Absorb) string {
 // StreamHash is the hash that stands in the keys of a stream whose name is too long for
 // them, "" of any other.
 func StreamHash(name string) (string, error) {
+	const neverHashed = 48 // bytes, even if each is escaped
+	if len(name) <= neverHashed && segment.CheckStream(name) == nil {
+		return "", nil
+	}
 	k, err := segment.ParseKey(segment.StreamKey(name, 1, 1, 0))
 	if err != nil {
 		return "", Invalid("AbsorbSlot", "stream %q: %v", name, err)

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 )
@@ -16,8 +17,8 @@ type BundleOptions struct {
 	Closed  bool
 }
 
-// WriteTo writes the slot's object, chunk by chunk: it holds one raw chunk and
-// its compressed form, whatever the segment's size. The same bundle may be
+// WriteTo writes the slot's object, chunk by chunk: it holds one raw chunk, its
+// compressed form and at most 8 MiB of the segment. The same bundle may be
 // written again.
 func (b *Bundle) WriteTo(w io.Writer, opt BundleOptions) (*Footer, error) {
 	if (opt.Fence || opt.Closed) && !b.FenceOnly() {
@@ -29,7 +30,11 @@ func (b *Bundle) WriteTo(w io.Writer, opt BundleOptions) (*Footer, error) {
 		slot.ID = opt.ID
 	}
 	f := &Footer{Kind: ObjSlot, Object: opt.Object, Created: opt.Created, Writer: opt.Writer, Slot: &slot}
-	c := bundleChunk{b: b, o: NewObjectWriter(w, f)}
+	src, err := b.source()
+	if err != nil {
+		return nil, err
+	}
+	c := bundleChunk{b: b, src: src, o: NewObjectWriter(w, f)}
 	// The file header leads the first reserved chunk.
 	c.raw = AppendHeader(c.raw, slot.UUID)
 	for i := 0; i < len(b.order); {
@@ -45,9 +50,21 @@ func (b *Bundle) WriteTo(w io.Writer, opt BundleOptions) (*Footer, error) {
 	return c.o.Finish()
 }
 
+// source returns the segment to gather chunks from. A small one with many streams is read
+// whole, since it would otherwise take a system call per frame.
+func (b *Bundle) source() (io.ReaderAt, error) {
+	const maxBytes, minStreams = 8 << 20, 256
+	if b.slot.Length > maxBytes || b.Streams() < minStreams {
+		return b.src, nil
+	}
+	whole := make([]byte, b.slot.Length)
+	return bytes.NewReader(whole), readFull(b.src, whole, 0)
+}
+
 // bundleChunk gathers one chunk of a bundle.
 type bundleChunk struct {
 	b        *Bundle
+	src      io.ReaderAt
 	o        *ObjectWriter
 	raw      []byte
 	stream   uint32
@@ -122,7 +139,7 @@ func (c *bundleChunk) run(order []uint32, target int64, first bool) (n int, byte
 func (c *bundleChunk) read(run []uint32, bytes int64) error {
 	at, off := len(c.raw), int64(c.b.places[run[0]].off)
 	c.raw = append(c.raw, make([]byte, bytes)...)
-	if err := readFull(c.b.src, c.raw[at:], off); err != nil {
+	if err := readFull(c.src, c.raw[at:], off); err != nil {
 		return err
 	}
 	for _, ord := range run {

@@ -21,7 +21,7 @@ const (
 	// that all of it can be retried.
 	maxAppends = 1000
 	// appendOverhead is the memory for an append's goroutine and result.
-	appendOverhead = 8 << 10
+	appendOverhead = 16 << 10
 	// maxAppendHeader fits a stream and a producer name with every byte escaped.
 	maxAppendHeader = 4 << 10
 )
@@ -116,6 +116,7 @@ func (s *server) appendEach(ctx context.Context, common appending, appends []str
 			continue
 		}
 		running.Go(func() {
+			growStack(0)
 			a := common
 			a.stream, a.producer = one.stream, one.producer
 			res, err := s.appendRows(ctx, a, one.rows)
@@ -129,6 +130,15 @@ func (s *server) appendEach(ctx context.Context, common appending, appends []str
 	}
 	running.Wait()
 	return results
+}
+
+// growStack gives a new goroutine the stack that an append needs. Growing it step by step in
+// the middle of the call costs almost as much as the append.
+//
+//go:noinline
+func growStack(i int) byte {
+	var frame [appendOverhead * 3 / 4]byte
+	return frame[i]
 }
 
 // refuseShard returns the error for all appends to a stream's shard, or nil if it is served here.
