@@ -18,6 +18,7 @@ func Run(t *testing.T, open Open) {
 		{"SetRetention", testSetRetention},
 		{"Auditors", testAuditors},
 		{"Audit", testAudit},
+		{"State", testState},
 		{"Acquire", testAcquire},
 		{"Lease", testLease},
 		{"AcquireRace", testAcquireRace},

@@ -71,6 +71,7 @@ type DB struct {
 	readOnly    bool
 	serves      bool                  // Open is done
 	newer       atomic.Pointer[error] // what moment found
+	hasState    atomic.Bool           // the state table is known to exist
 
 	closing sync.RWMutex // held for reading by every verb
 	closed  bool
@@ -108,6 +109,11 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 	d := &DB{pool: pool, schema: opt.Schema, clock: opt.Clock, windowRefs: opt.WindowRefs, acquireWait: opt.AcquireWait, goneFor: goneFor, readOnly: opt.ReadOnly}
 	if _, err := d.Now(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
+	}
+	if !opt.ReadOnly {
+		if err := d.ensureState(ctx); err != nil && !errors.Is(err, catalog.ErrNoState) {
+			return nil, errors.Join(err, d.Close())
+		}
 	}
 	d.serves = true
 	return d, nil

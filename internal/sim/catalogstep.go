@@ -14,7 +14,19 @@ import (
 // newCatalog is c with every verb of the process a step. Close ends nothing: the catalog is
 // everybody's.
 func newCatalog(p *process, c catalog.Catalog) catalog.Catalog {
-	return stepCatalog{verbs.Around(c, p.verb)}
+	steps := verbs.Around(c, p.verb)
+	return withState(stepCatalog{steps}, steps)
+}
+
+// withState gives a wrapper the state store of the catalog it wraps, unless it has its own.
+func withState(wrapper, inner catalog.Catalog) catalog.Catalog {
+	if _, ok := wrapper.(catalog.StateStore); ok {
+		return wrapper
+	}
+	return struct {
+		catalog.Catalog
+		catalog.StateStore
+	}{wrapper, catalog.StateOf(inner)}
 }
 
 type stepCatalog struct{ catalog.Catalog }

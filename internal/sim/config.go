@@ -95,14 +95,14 @@ func (h *Hooks) catalog(name string, c catalog.Catalog) catalog.Catalog {
 	if h.Catalog == nil {
 		return c
 	}
-	return h.Catalog(name, c)
+	return withState(h.Catalog(name, c), c)
 }
 
 func (h *Hooks) above(name string, c catalog.Catalog) catalog.Catalog {
 	if h.Above == nil {
 		return c
 	}
-	return h.Above(name, c)
+	return withState(h.Above(name, c), c)
 }
 
 func (h *Hooks) disk(name string, fs wal.FS) wal.FS {
