@@ -37,6 +37,10 @@ type AppendOptions struct {
 	AtMostOnce bool
 	// ExactTimes sends a Time of 0 as 1970. Without it such a row gets the server's time.
 	ExactTimes bool
+	// IfLast appends only if the stream's last row is at this position, such as
+	// Appended.LastToken or Row.Position, or "none" for an empty stream. Otherwise the error
+	// is ErrCondition. An Appender advances it after each append.
+	IfLast string
 }
 
 // Appended is where an append's rows stand: consecutive seqs from First to Last.
@@ -102,6 +106,9 @@ func (c *Client) appendCall(stream string, rows []segment.Row, o AppendOptions) 
 		place: appendsOf(stream), repeat: !o.AtMostOnce,
 	}
 	q.setRows(b, o.Ack)
+	if o.IfLast != "" {
+		q.query.Set("if_last", o.IfLast) // an older server refuses this, but would ignore If-Match
+	}
 	switch {
 	case o.Producer != "":
 		q.query.Set("producer", o.Producer)

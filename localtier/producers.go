@@ -85,7 +85,7 @@ func (s *shardLog) appendNext(ctx context.Context, q *request, ack Ack) (Result,
 		return Result{}, fmt.Errorf("%w: one append of an idempotent producer has to fit a frame of %d bytes: append fewer rows at once",
 			ErrTooLarge, segment.MaxFrameBytes)
 	}
-	first, queued, err := s.enqueue(ctx, q, frames, size)
+	first, queued, err := s.enqueueIf(ctx, q, frames, size)
 	if err != nil {
 		return Result{}, err
 	}

@@ -22,6 +22,10 @@ type AppendOptions struct {
 	// ExactTimes stores a Time of 0 as 1970-01-01T00:00:00Z. Only rows with NoTime get
 	// the writer's time.
 	ExactTimes bool
+	// IfLast appends only if the stream's last row is at this position: a token, EPOCH.SEQ, a
+	// seq, or "none" for an empty stream. Otherwise the error is a *ConditionError. The rows
+	// must fit one frame. With a Producer, a retry returns the original result.
+	IfLast string
 }
 
 // AppendWith is the general form of Append and AppendAs.
@@ -52,6 +56,7 @@ type request struct {
 	AppendOptions
 	stream string
 	rows   []segment.Row
+	tip    *streamTip // nil without IfLast
 
 	// For producers only: which rows stamp changed, and the time it gave them.
 	stamped  []bool

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/client"
@@ -20,6 +21,7 @@ type appendFlags struct {
 	clientFlags
 
 	keyField, ack string
+	ifLast        string
 	retryFor      time.Duration
 	waitForWriter bool // --retry-for was given
 	producer      localtier.Producer
@@ -36,8 +38,9 @@ func (a *app) appendCommand() *cobra.Command {
 			"briefly for batches in flight.\n\n" +
 			"With --key-field, each line must be a JSON object. The whole line is appended to the stream named by that field.\n\n" +
 			"With --producer and --sequence, the whole input is one idempotent append: running the same command again returns the " +
-			"original result. Increase the sequence by one for each append to the same shard, or use one producer name per stream. " +
-			"Sequences do not carry over to a new epoch, so check with cat before retrying across a change of shard count.",
+			"original result. Increase the sequence by one for each append to the same shard, or use one producer name per stream.\n\n" +
+			"With --if-last, the whole input is one append, stored only if the stream ends at that position. Otherwise the command " +
+			"exits 1 and prints the current position.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == (o.keyField != "") {
@@ -48,6 +51,9 @@ func (a *app) appendCommand() *cobra.Command {
 			if err := checkProducer(cmd, o.producer, o.keyField); o.once && err != nil {
 				return err
 			}
+			if cmd.Flags().Changed("if-last") && (o.ifLast == "" || o.keyField != "") {
+				return usage("--if-last needs a position or none, and applies to a single STREAM")
+			}
 			return a.append(cmd.Context(), &o, args)
 		},
 	}
@@ -55,6 +61,7 @@ func (a *app) appendCommand() *cobra.Command {
 	o.register(f, "http://127.0.0.1:8420", "comma-separated writer URLs")
 	f.StringVar(&o.keyField, "key-field", "", "append each JSON line to the stream named by this field")
 	f.StringVar(&o.ack, "ack", "", "acknowledge once rows are on the writer's disk (local) or in the bucket (shared) (default: the writer's --ack)")
+	f.StringVar(&o.ifLast, "if-last", "", "append only if the stream's last row is at this position; none means an empty stream")
 	f.DurationVar(&o.retryFor, "retry-for", commandPatience, "how long to retry each batch while its writer is unreachable; if given, also waits for a writer at startup")
 	f.StringVar(&o.producer.ID, "producer", "", "producer name for an idempotent append; requires --sequence")
 	f.Uint64Var(&o.producer.Sequence, "sequence", 0, "sequence number of this append, per producer and shard; requires --producer")
@@ -92,6 +99,9 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	}
 	if o.once {
 		ap.producer = o.producer
+	}
+	if ap.ifLast = o.ifLast; o.ifLast != "" && !o.once {
+		ap.producer = localtier.Producer{ID: uuid.NewString(), Sequence: 1}
 	}
 	// Rows of many streams wait for the bucket once, at the end, not each for a slot of its own.
 	shared := o.keyField != "" && ack == client.AckShared
@@ -201,6 +211,6 @@ func (a *app) printAppended(ap *appender, many bool) error {
 
 // tooMuch refuses an input that is to be one append.
 func tooMuch() error {
-	return fmt.Errorf("with --producer the input is one append, of at most %d rows and %d bytes (each row adds %d); nothing was sent: split the input",
+	return fmt.Errorf("with --producer or --if-last the input is one append, of at most %d rows and %d bytes (each row adds %d); nothing was sent: split the input",
 		httpapi.MaxRows, maxLineBytes, frameRowBytes)
 }

@@ -38,6 +38,7 @@ type appender struct {
 
 	// producer of an input that is one append; zero: none.
 	producer localtier.Producer
+	ifLast   string
 }
 
 // run appends the input. The reader of the input ends with it, or with the process: nothing
@@ -105,7 +106,7 @@ func (ap *appender) post(ctx context.Context, streams map[string][]segment.Row) 
 		return err
 	}
 	for stream, rows := range streams { // at most one
-		res, err := ap.client.Append(ctx, stream, rows, client.AppendOptions{Ack: ap.ack, Producer: ap.producer.ID, Sequence: ap.producer.Sequence})
+		res, err := ap.client.Append(ctx, stream, rows, client.AppendOptions{Ack: ap.ack, Producer: ap.producer.ID, Sequence: ap.producer.Sequence, IfLast: ap.ifLast})
 		if err != nil {
 			return err
 		}

@@ -30,6 +30,7 @@ func examples() map[string][]string {
 		"append": {
 			"echo hello | strandline append orders --ack shared",
 			"strandline append --key-field tenant < events.ndjson",
+			"echo paid | strandline append orders --if-last e1.t1.7",
 			"strandline append orders --producer import --sequence 1 < orders.txt",
 		},
 		"cat": {

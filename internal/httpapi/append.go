@@ -32,6 +32,7 @@ type appending struct {
 	ack      localtier.Ack
 	producer localtier.Producer
 	key      string // Idempotency-Key; empty: none
+	ifLast   string
 }
 
 func appendingOf(r *http.Request) (a appending, err error) {
@@ -55,6 +56,9 @@ func appendOptionsOf(r *http.Request) (a appending, err error) {
 		return a, fmt.Errorf("%w: ack=%s: use local or shared", errBadRequest, a.ack)
 	}
 	if a.producer, err = producerOf(q); err != nil {
+		return a, err
+	}
+	if a.ifLast, err = conditionOf(r); err != nil {
 		return a, err
 	}
 	a.key, err = idempotencyKey(r.Header)
@@ -109,7 +113,7 @@ func (s *server) appended(r *http.Request) (res localtier.Result, n int, err err
 
 // appendRows leaves missing times to the writer, which needs to see them to verify a retry.
 func (s *server) appendRows(ctx context.Context, a appending, rows []segment.Row) (localtier.Result, error) {
-	o := localtier.AppendOptions{Ack: a.ack, Producer: a.producer, Keyed: a.key != "", ExactTimes: true}
+	o := localtier.AppendOptions{Ack: a.ack, Producer: a.producer, Keyed: a.key != "", ExactTimes: true, IfLast: a.ifLast}
 	if o.Keyed {
 		o.Producer = producerOfKey(a.stream, a.key, rows)
 	}

@@ -32,12 +32,14 @@ type appendHeader struct {
 	Rows     int     `json:"rows"`
 	Producer string  `json:"producer"`
 	Sequence *uint64 `json:"sequence"`
+	IfLast   *string `json:"if_last,omitempty"`
 }
 
 // streamAppend is one stream's part of the request.
 type streamAppend struct {
 	stream   string
 	producer localtier.Producer
+	ifLast   string
 	rows     []segment.Row
 }
 
@@ -118,7 +120,7 @@ func (s *server) appendEach(ctx context.Context, common appending, appends []str
 		running.Go(func() {
 			growStack(0)
 			a := common
-			a.stream, a.producer = one.stream, one.producer
+			a.stream, a.producer, a.ifLast = one.stream, one.producer, one.ifLast
 			res, err := s.appendRows(ctx, a, one.rows)
 			if err != nil {
 				p := problemOf(err)
@@ -197,6 +199,9 @@ func cutAppend(body []byte, headerLine int, ndjson bool) (a streamAppend, rest [
 	if a.stream = h.Stream; h.Sequence != nil {
 		a.producer = localtier.Producer{ID: h.Producer, Sequence: *h.Sequence}
 	}
+	if h.IfLast != nil {
+		a.ifLast = *h.IfLast
+	}
 	a.rows, err = parseRows(ndjson, body, headerLine+1, h.Rows)
 	return a, rest, err
 }
@@ -221,6 +226,8 @@ func parseAppendHeader(line []byte) (h appendHeader, err error) {
 		return h, fmt.Errorf("%w: unexpected data after the header; %s", errBadRequest, want)
 	case LossyJSON(line, h.Stream+h.Producer):
 		return h, fmt.Errorf("%w: the header has invalid UTF-8 or an incomplete surrogate pair; %s", errBadRequest, want)
+	case h.IfLast != nil && *h.IfLast == "":
+		return h, fmt.Errorf(`%w: "if_last" is empty; give a position, or none for an empty stream`, errBadRequest)
 	case (h.Producer == "") != (h.Sequence == nil):
 		return h, fmt.Errorf("%w: give both producer and sequence, or neither", errBadRequest)
 	case h.Producer != "":

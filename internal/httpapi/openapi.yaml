@@ -27,6 +27,14 @@ paths:
           in: query
           description: Producer name for an idempotent append.
           schema: {type: string, minLength: 1, maxLength: 200}
+        - name: if_last
+          in: query
+          description: Append only if the stream's last row is at this position, or the stream is empty (none). Otherwise 412. Add a key or producer to make it retryable.
+          schema: {type: string, minLength: 1}
+        - name: If-Match
+          in: header
+          description: An alternative to if_last. The position may be quoted.
+          schema: {type: string, minLength: 1}
         - name: sequence
           in: query
           description: Sequence number of this append. The producer increases it by one for each append to a shard.
@@ -565,6 +573,7 @@ components:
         rows: {type: integer, minimum: 1}
         producer: {type: string, minLength: 1, maxLength: 200}
         sequence: {type: integer, minimum: 0}
+        if_last: {type: string, minLength: 1}
     RowIn:
       description: One line of an NDJSON body. Set either payload or payload_base64.
       type: object
@@ -659,6 +668,7 @@ components:
             - chain-closed
             - chain-ended
             - closing
+            - condition-failed
             - corrupt
             - cross-origin
             - deleted
@@ -705,6 +715,9 @@ components:
           type: string
           pattern: "^[0-9]+\\.[0-9]+$"
         forked: {$ref: "#/components/schemas/Seq"}
+        current:
+          description: The stream's last position, or none (condition-failed).
+          type: string
         expect: {$ref: "#/components/schemas/Seq"}
         durable:
           description: The leading rows of a rejected append that were stored anyway (disk-full or backpressure, without a producer or key). Resend only the rest.

@@ -34,6 +34,8 @@ type problem struct {
 	Forked *segment.Seq `json:"forked,omitempty"`
 	// Expect is the sequence that the producer has to go on with (code sequence).
 	Expect *uint64 `json:"expect,omitempty"`
+	// Current is the stream's last position, or "none" (code condition-failed).
+	Current string `json:"current,omitempty"`
 	// Durable are the rows of a refused append that are there all the same (codes disk-full and
 	// backpressure, of an append without a producer and a key).
 	Durable *durable `json:"durable,omitempty"`
@@ -88,6 +90,7 @@ var kinds = []struct {
 	{localtier.ErrChainClosed, http.StatusServiceUnavailable, "chain-closed"},
 	{localtier.ErrRolledBack, http.StatusServiceUnavailable, "rolled-back"},
 	{wal.ErrFull, http.StatusInsufficientStorage, "disk-full"},
+	{localtier.ErrCondition, http.StatusPreconditionFailed, "condition-failed"},
 	{localtier.ErrSequence, http.StatusConflict, "sequence"},
 	{localtier.ErrNoConsumer, http.StatusNotFound, "no-such-consumer"},
 	{localtier.ErrTooManyConsumers, http.StatusConflict, "too-many-consumers"},
@@ -153,6 +156,10 @@ func problemOf(err error) problem {
 	var sequence *localtier.SequenceError
 	if errors.As(err, &sequence) {
 		p.Expect = &sequence.Expect
+	}
+	var condition *localtier.ConditionError
+	if errors.As(err, &condition) {
+		p.Current = condition.Current
 	}
 	var half *localtier.PartialError
 	if errors.As(err, &half) {

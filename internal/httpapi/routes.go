@@ -75,7 +75,7 @@ func (s *server) table() []route {
 		return unary(method, pattern, scope, s.onShard(serve), append(query, "epoch")...)
 	}
 	return s.without([]route{
-		unary("POST", rowsPattern, ScopeAppend, s.append, "ack", "producer", "sequence"),
+		unary("POST", rowsPattern, ScopeAppend, s.append, "ack", "producer", "sequence", "if_last"),
 		unary("POST", "/v1/rows", ScopeAppend, s.appendMany, "ack"),
 		rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "limit", "follow"),
 		unary("POST", streamPattern+"/trim", ScopeAdmin, s.trim),
