@@ -78,6 +78,7 @@ func Run(t *testing.T, open Open) {
 		{"StraddlingPages", testStraddlingPages},
 		{"RefsAcross", testRefsAcross},
 		{"FindStreams", testFindStreams},
+		{"TrimStreams", testTrimStreams},
 		{"StraddlingLong", testStraddlingLong},
 		{"SlotRows", testSlotRows},
 		{"LatePolicy", testLatePolicy},
