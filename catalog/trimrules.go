@@ -67,6 +67,9 @@ func (h *ConsumerHold) Take(in *RewrittenInput, s *SlotRow) (over bool) {
 func NextRewritten(in RewrittenInput) segment.ID {
 	row := &in.Row
 	to := row.AbsorbedEnd
+	if row.Rebuilt() {
+		to-- // keep the closing fence
+	}
 	if !in.Settle && !in.Release {
 		// Nothing is ever rewritten here: slots go when retention gave them up.
 		to = min(to, row.WatermarkSegment+1)
