@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
-	"sync"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -14,6 +12,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/inproc"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
@@ -118,60 +117,5 @@ func catalogClient(t *tier, top catalog.Topology) (*client.Client, error) {
 		return nil, err
 	}
 	h := httpapi.Handler(httpapi.Deps{Reader: reader, Catalog: t.Catalog, Epoch: top.Epoch, Shards: top.Shards})
-	return client.New(client.Config{URL: "http://catalog", HTTP: &http.Client{Transport: inProcess{h}}, Patience: followPatience})
-}
-
-// inProcess answers requests by a handler, while it writes.
-type inProcess struct{ handler http.Handler }
-
-func (p inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
-	pr, pw := io.Pipe()
-	w := &answer{header: http.Header{}, body: pw, begun: make(chan struct{})}
-	go func() {
-		p.handler.ServeHTTP(w, r)
-		w.WriteHeader(http.StatusOK)
-		_ = pw.Close() // a pipe's Close does not fail
-	}()
-	stop := context.AfterFunc(r.Context(), func() { _ = pr.CloseWithError(r.Context().Err()) }) // likewise
-	<-w.begun
-	return &http.Response{
-		StatusCode: w.code, Status: http.StatusText(w.code), Header: w.sent, Request: r,
-		Body: &answerBody{pr, stop}, ContentLength: -1, ProtoMajor: 1, ProtoMinor: 1,
-	}, nil
-}
-
-// answerBody is the reading end of an answer.
-type answerBody struct {
-	*io.PipeReader
-
-	stop func() bool
-}
-
-func (b *answerBody) Close() error {
-	b.stop()
-	return b.PipeReader.Close()
-}
-
-// answer is the writing end: its handler waits for whoever reads.
-type answer struct {
-	header, sent http.Header
-	code         int
-	body         *io.PipeWriter
-	once         sync.Once
-	begun        chan struct{}
-}
-
-func (w *answer) Header() http.Header { return w.header }
-func (w *answer) Flush()              { w.WriteHeader(http.StatusOK) }
-
-func (w *answer) WriteHeader(code int) {
-	w.once.Do(func() {
-		w.code, w.sent = code, w.header.Clone()
-		close(w.begun)
-	})
-}
-
-func (w *answer) Write(b []byte) (int, error) {
-	w.WriteHeader(http.StatusOK)
-	return w.body.Write(b)
+	return client.New(client.Config{URL: "http://catalog", HTTP: &http.Client{Transport: inproc.Transport{Handler: h}}, Patience: followPatience})
 }

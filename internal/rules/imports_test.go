@@ -37,6 +37,7 @@ var mayImport = map[string][]string{
 	"coldload":  {"segment", "objstore", "catalog"},
 	"auditor":   {"segment", "objstore", "catalog", "absorb", "settle", "probe", "reap", "orphan"},
 	"check":     {"segment", "objstore", "catalog"},
+	".":         {"*"},
 	"cmd":       {"*"},
 	"internal":  {"*"},
 }
@@ -85,7 +86,7 @@ func TestImportTable(t *testing.T) {
 // says.
 func TestArchitectureHasTheTable(t *testing.T) {
 	written := map[string]bool{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z]+)/[a-z/]*` \\|.*\\| ([^|]+) \\|$").FindAllStringSubmatch(string(read(t, "docs/architecture.md")), -1) {
+	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z.]+)/[a-z/]*` \\|.*\\| ([^|]+) \\|$").FindAllStringSubmatch(string(read(t, "docs/architecture.md")), -1) {
 		var rooms []string
 		switch m[2] {
 		case "–":
