@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -97,7 +98,7 @@ func (e *Epochs) advance(ctx context.Context) error {
 		}
 		e.Node.log().Warn("cannot open the next epoch; retrying", "error", err)
 		select {
-		case <-time.After(EpochEvery):
+		case <-time.After(cmp.Or(e.Node.Poll, EpochEvery)):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -127,7 +128,7 @@ func (n *Node) WaitOpen(ctx context.Context, least segment.Epoch) (catalog.Topol
 			told = true
 		}
 		select {
-		case <-time.After(EpochEvery):
+		case <-time.After(cmp.Or(n.Poll, EpochEvery)):
 		case <-ctx.Done():
 			return catalog.Topology{}, context.Cause(ctx)
 		}

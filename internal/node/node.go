@@ -28,6 +28,8 @@ type Node struct {
 	Logger *slog.Logger     // nil discards
 	Now    func() time.Time // nil is time.Now
 	NewID  func() string    // names auditors and their jobs; nil generates UUIDs
+	// Poll, if set, replaces EpochEvery and DrainEvery.
+	Poll time.Duration
 
 	closers []func() error
 }

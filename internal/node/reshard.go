@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -198,21 +199,20 @@ const DrainEvery = 200 * time.Millisecond
 // letGo waits until no chain of the epoch has a living owner, for r.Drain at most. held
 // says that some still have.
 func (r *Reshard) letGo(ctx context.Context, top catalog.Topology) (held bool, err error) {
-	bound, cancel := context.WithTimeout(ctx, r.Drain)
-	defer cancel()
-	for {
+	for end := time.Now().Add(r.Drain); ; {
 		owners, err := r.Owners(ctx, top)
 		if err != nil || len(owners) == 0 {
 			return false, err
 		}
-		select {
-		case <-time.After(DrainEvery):
-		case <-bound.Done():
-			if ctx.Err() != nil {
-				return false, context.Cause(ctx)
-			}
+		left := time.Until(end)
+		if left <= 0 {
 			r.Node.log().Warn("writers did not release their shards within --drain; taking them over", "epoch", top.Epoch, "chains", len(owners), "first", owners[0].Address)
 			return true, nil
+		}
+		select {
+		case <-time.After(min(left, cmp.Or(r.Node.Poll, DrainEvery))):
+		case <-ctx.Done():
+			return false, context.Cause(ctx)
 		}
 	}
 }

@@ -32,13 +32,16 @@ type checker struct {
 	voided  map[segment.Chain]bool // a slot of it was absorbed as void
 	changes uint64
 
+	closing map[segment.Epoch]time.Time // when a reshard first marked the epoch closing
+
 	mu       sync.Mutex // findings
 	findings []Finding
 }
 
 func newChecker(s *Sim) *checker {
 	return &checker{
-		sim: s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
+		closing: map[segment.Epoch]time.Time{},
+		sim:     s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
 		rows: map[segment.Chain]catalog.ChainRow{}, live: map[string]segment.Pos{}, trims: map[string]segment.Pos{},
 		asked: map[segment.Chain]segment.Seq{}, removed: map[segment.Chain]bool{}, owners: map[termOf]string{}, doomed: map[string]bool{}, lost: map[string]*content{}, voided: map[segment.Chain]bool{},
 	}
@@ -72,6 +75,7 @@ func (k *checker) after(c *call) {
 	k.changes = changes
 	k.sim.cat.View(func(v memory.View) {
 		k.chains(v)
+		k.resharded(v, c)
 		k.trimmed(v, c)
 		k.burned(v, c)
 		switch c.what {

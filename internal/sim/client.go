@@ -19,8 +19,8 @@ var streamNames = []string{"x", "x1", "x~1", "x/", "x%"}
 const clients = 3
 
 // serve runs clients against a writer until it is to be closed.
-func (p *process) serve(w *localtier.Writer, t catalog.Topology) {
-	ctx, end := context.WithCancel(p.ctx)
+func (p *process) serve(ctx context.Context, w *localtier.Writer, t catalog.Topology) {
+	ctx, end := context.WithCancel(ctx)
 	for i := range clients {
 		n := p.served*clients + i
 		c := &client{p: p, w: w, rng: p.rand("client", n), name: fmt.Sprintf("%s-%d-%d", p.name, p.life, n)}
@@ -44,6 +44,7 @@ func (p *process) watch(ctx context.Context, w *localtier.Writer) {
 			return
 		case <-w.Over():
 			t.Stop()
+			<-ctx.Done() // clients keep trying until the next epoch opens
 			return
 		case <-t.C:
 		}

@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"context"
 	"io"
 	"log/slog"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 )
@@ -23,6 +25,8 @@ type Config struct {
 	Stalls int
 	// Trims are events that give rows of a stream up, likewise.
 	Trims int
+	// Reshards are additional topology changes.
+	Reshards int
 	// Losses are events that lose objects or copies of them, or claim it, likewise.
 	Losses int
 	// Rollback: the catalog loses its last commits.
@@ -73,6 +77,8 @@ type Hooks struct {
 	Above func(name string, c catalog.Catalog) catalog.Catalog
 	// Disk wraps a writer's file system, below its steps.
 	Disk func(name string, fs wal.FS) wal.FS
+	// Reshard runs in place of r.Run.
+	Reshard func(ctx context.Context, r *node.Reshard, c node.Change) error
 	// Skip names guards that the catalog does not ask.
 	Skip map[memory.Guard]bool
 }

@@ -74,6 +74,7 @@ func Wanted() (out []string) {
 			add("crash at ", step)
 		}
 	}
+	add("crash at reshard ", "opening", "closing", "closed 0", "closed")
 	add("duty absorb-check: ", "absorbed")
 	add("duty settle: ", "batch", "outputs", "slots resolved", "members failed")
 	add("duty gc: ", "outputs", "rewritten")

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -126,7 +127,11 @@ func (s *Sim) nextEpoch() error {
 	defer p.end()
 	s.cover.hitLocked(s, "a forgotten epoch made anew")
 	s.back.made++
+	all := s.epochs()
 	for n := range uint32(4) { // as its record says, if it has one
+		if constantsOf(&all[len(all)-1]) == (epochConstants{1 + n%2, n < 2}) {
+			continue // not a change
+		}
 		if err = p.reshard(p.ctx, 1+n%2, n < 2); !errors.Is(err, check.ErrNotMine) {
 			return err
 		}
@@ -141,8 +146,8 @@ func (s *Sim) withWriter(m *machine, do func(*process, *localtier.Writer) error)
 		return err
 	}
 	defer p.end()
-	t, ok := p.openTopology(p.ctx)
-	if !ok {
+	t := node.Newest(s.epochs())
+	if t.State != catalog.TopologyOpen {
 		return errors.New("no epoch is open")
 	}
 	o := p.writerOptions(t)

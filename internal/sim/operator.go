@@ -7,9 +7,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/check"
-	"github.com/strandline/strandline/localtier"
-	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -113,73 +110,4 @@ func (s *Sim) operatorRetention() {
 		}
 		return err
 	})
-}
-
-// operatorReshard makes the next epoch (03 §3, topology change), as `topology set` does.
-func (s *Sim) operatorReshard() {
-	shards := 1 + uint32(s.rng.IntN(2))
-	settle := s.rng.IntN(5) > 0
-	s.operate("reshard", 6, func(ctx context.Context, p *process) error { return p.reshard(ctx, shards, settle) })
-}
-
-func (p *process) reshard(ctx context.Context, shards uint32, settle bool) error {
-	all, err := p.catalog.Topologies(ctx)
-	if err != nil {
-		return err
-	}
-	last := all[len(all)-1]
-	next := last
-	if last.State == catalog.TopologyOpening {
-		all = all[:len(all)-1]
-	} else {
-		next = catalog.Topology{
-			Epoch: last.Epoch + 1, Shards: shards, Class: last.Class, Buckets: last.Buckets, Settle: settle,
-			State: catalog.TopologyOpening, Retention: last.Retention,
-		}
-	}
-	if last.Epoch > 4 && last.State == catalog.TopologyOpen {
-		return nil
-	}
-	if _, err := check.EnsureEpoch(ctx, p.catalog, p.classes, next); err != nil {
-		return err
-	}
-	for _, old := range all {
-		if err := p.closeEpoch(ctx, old); err != nil {
-			return err
-		}
-	}
-	_, err = p.catalog.SetTopologyState(ctx, next.Epoch, catalog.TopologyOpening, catalog.TopologyOpen)
-	return err
-}
-
-// closeEpoch waits for the owners for a while, and takes their chains over.
-func (p *process) closeEpoch(ctx context.Context, t catalog.Topology) (err error) {
-	if t.State == catalog.TopologyOpen {
-		if t, err = p.catalog.SetTopologyState(ctx, t.Epoch, catalog.TopologyOpen, catalog.TopologyClosing); err != nil {
-			return err
-		}
-	}
-	if t.State == catalog.TopologyClosed {
-		return nil
-	}
-	if !p.sim.isDirect() {
-		p.pause(ctx, 8*time.Second+p.jitter(8*time.Second))
-	}
-	for shard := range segment.Shard(t.Shards) {
-		o := p.writerOptionsWithout(t)
-		o.Steal = true
-		if _, err := localtier.CloseChain(ctx, o, shard); err != nil {
-			return err
-		}
-	}
-	_, err = p.catalog.SetTopologyState(ctx, t.Epoch, catalog.TopologyClosing, catalog.TopologyClosed)
-	return err
-}
-
-// writerOptionsWithout are those of an act that has no directory.
-func (p *process) writerOptionsWithout(t catalog.Topology) localtier.Options {
-	return localtier.Options{
-		Catalog: p.catalog, Classes: p.classes, Topology: t, Logger: p.log(), Now: p.now, Cut: p.cut,
-		Config: localtier.Config{WAL: wal.Config{NewUUID: p.newUUID}, LeaseTime: p.sim.cfg.Lease, MinFreeDisk: -1, Jitter: p.jitter},
-	}
 }

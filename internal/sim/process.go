@@ -7,11 +7,13 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -41,6 +43,8 @@ type process struct {
 	immune       bool            // nothing befalls it
 	command      bool            // an operator's: it does not start again by itself
 	machine      *machine        // a writer's
+
+	resharding atomic.Pointer[epochConstants] // what its latest reshard requested
 
 	catalog catalog.Catalog
 	classes objstore.Classes
@@ -201,6 +205,9 @@ func (p *process) cut(step localtier.Step) error {
 
 // rarity makes up for crash points that are seldom passed.
 func rarity(step localtier.Step) int {
+	if strings.HasPrefix(string(step), "reshard ") {
+		return 4
+	}
 	switch step {
 	case localtier.StepTakenBack, localtier.StepLetGo, localtier.StepPlanned, localtier.StepWatermark, localtier.StepReclaimed:
 		return 12
@@ -237,45 +244,68 @@ func (s *Sim) preallocate() wal.Preallocation {
 	return wal.PreallocateOff
 }
 
-// openTopology waits for an epoch that takes rows.
-func (p *process) openTopology(ctx context.Context) (catalog.Topology, bool) {
-	for n := 0; ; n++ {
-		all, err := p.catalog.Topologies(ctx)
-		if err == nil {
-			for i := len(all) - 1; i >= 0; i-- {
-				if all[i].State == catalog.TopologyOpen {
-					return all[i], true
-				}
-			}
-		}
-		if !p.pause(ctx, time.Second+p.jitter(time.Second)) {
-			return catalog.Topology{}, false
+// node is the product's runtime on this process's catalog, buckets, clock and IDs.
+func (p *process) node() *node.Node {
+	return &node.Node{
+		Catalog: p.catalog, Classes: p.classes, Reads: p.classes, Logger: p.log(), Now: p.now,
+		NewID: func() string { return fmt.Sprintf("%s-%d-%d", p.name, p.life, p.nonces.Add(1)) },
+		Poll:  time.Second + p.jitter(time.Second), // each poll uses up a step of the run
+	}
+}
+
+// runWriter restarts the writer whenever it stops, as a supervisor would.
+func (p *process) runWriter() {
+	for p.ctx.Err() == nil {
+		if err := p.runEpochs(); err != nil {
+			p.pause(p.ctx, time.Second+p.jitter(4*time.Second))
 		}
 	}
 }
 
-// runWriter is a writer's main loop: open, serve, and begin anew when its shards
-// stopped or the epoch is over.
-func (p *process) runWriter() {
-	for p.ctx.Err() == nil {
-		t, ok := p.openTopology(p.ctx)
-		if !ok {
-			return
-		}
-		o := p.writerOptions(t)
-		p.served++
-		o.Steal = p.rand("steal", p.served).IntN(8) == 0
-		w, err := localtier.Open(p.ctx, o)
-		p.hit("open " + kindOf(err))
-		if err != nil {
-			p.sim.check.openFailed(p, err)
-			p.pause(p.ctx, time.Second+p.jitter(4*time.Second))
-			continue
-		}
-		p.serve(w, t)
-		ctx, cancel := context.WithTimeout(p.ctx, 20*time.Second)
-		err = w.Close(ctx)
-		cancel()
-		p.hit("close " + kindOf(err))
+// runEpochs runs the product's epoch loop until a shard stops or the process is told to.
+func (p *process) runEpochs() error {
+	ctx, stop := context.WithCancel(p.ctx)
+	defer stop()
+	var last *localtier.Writer
+	var serving sync.WaitGroup
+	stopClients := func() {}
+	epochs := &node.Epochs{
+		Node: p.node(), CloseTimeout: 20 * time.Second,
+		Open: func(ctx context.Context, t catalog.Topology) (*localtier.Writer, error) {
+			stopClients()
+			serving.Wait()
+			return p.openWriter(ctx, t)
+		},
+		Serve: func(ctx context.Context, w *localtier.Writer, t catalog.Topology) {
+			last = w
+			ctx, stopClients = context.WithCancel(ctx)
+			serving.Go(func() {
+				if p.serve(ctx, w, t); ctx.Err() == nil {
+					stop()
+				}
+			})
+		},
 	}
+	if err := epochs.Start(ctx, catalog.Topology{}); err != nil {
+		return err
+	}
+	err := epochs.Run(ctx)
+	stop()
+	serving.Wait()
+	closing, cancel := context.WithTimeout(p.ctx, epochs.CloseTimeout)
+	defer cancel()
+	p.hit("close " + kindOf(last.Close(closing)))
+	return err
+}
+
+func (p *process) openWriter(ctx context.Context, t catalog.Topology) (*localtier.Writer, error) {
+	o := p.writerOptions(t)
+	p.served++
+	o.Steal = p.rand("steal", p.served).IntN(8) == 0
+	w, err := localtier.Open(ctx, o)
+	p.hit("open " + kindOf(err))
+	if err != nil {
+		p.sim.check.openFailed(p, err)
+	}
+	return w, err
 }

@@ -178,9 +178,7 @@ func (s *Sim) found() error {
 	if _, err := check.Ensure(ctx, p.catalog, p.classes); err != nil {
 		return err
 	}
-	_, err = check.EnsureEpoch(ctx, p.catalog, p.classes, catalog.Topology{
-		Epoch: 1, Shards: s.cfg.Shards, Class: segment.ClassStandard, Buckets: s.bucketNames(), Settle: true, State: catalog.TopologyOpen,
-	})
+	_, err = p.node().Bootstrap(ctx, s.cfg.Shards)
 	return err
 }
 
