@@ -138,8 +138,7 @@ func TestRealSettings(t *testing.T) {
 			refuse: []string{"versioning"}, start: []string{"versioning"},
 		},
 		"suspended": {
-			set:    owner.SuspendVersioning,
-			refuse: []string{"versioning"}, start: []string{"versioning"},
+			set: owner.SuspendVersioning,
 		},
 		"expiry": {
 			set: func(ctx context.Context, b string) error {

@@ -3,6 +3,7 @@ package s3wire
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"time"
@@ -81,10 +82,22 @@ func (ex *Exchange) judgeAnswer() (hint string, kind error) {
 	if ex.asked || expired(ex.code) {
 		return ex.judgeExpiry()
 	}
+	if ex.wrongRegion() {
+		return fmt.Sprintf("the bucket is in region %[1]s: set region=%[1]s in the store's URL, and check its endpoint", ex.region), objstore.ErrInvalid
+	}
 	if hint, kind := kindOfCode(ex.Op, ex.code); kind != nil {
 		return hint, kind
 	}
 	return ex.judgeStatus()
+}
+
+// wrongRegion reports whether the response rejects the request's region and names the right one.
+func (ex *Exchange) wrongRegion() bool {
+	switch ex.code {
+	case "AuthorizationHeaderMalformed", "IllegalLocationConstraintException", "InvalidRegion":
+		return ex.region != ""
+	}
+	return ex.region != "" && (ex.status == http.StatusMovedPermanently || ex.status == http.StatusTemporaryRedirect)
 }
 
 func (ex *Exchange) judgeStatus() (hint string, kind error) {
