@@ -36,6 +36,7 @@ type AppendOptions struct {
 	// AtMostOnce sends no key: an append whose answer is lost is ErrUnknown, and not repeated.
 	AtMostOnce bool
 	// ExactTimes sends a Time of 0 as 1970. Without it such a row gets the server's time.
+	// A Time of math.MinInt64 always gets the server's time.
 	ExactTimes bool
 	// IfLast appends only if the stream's last row is at this position, such as
 	// Appended.LastToken or Row.Position, or "none" for an empty stream. Otherwise the error

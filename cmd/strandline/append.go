@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -19,6 +19,8 @@ import (
 // appendFlags are the flags of append.
 type appendFlags struct {
 	clientFlags
+
+	file, format, timeField, txn string
 
 	keyField, ack string
 	ifLast        string
@@ -32,11 +34,14 @@ func (a *app) appendCommand() *cobra.Command {
 	var o appendFlags
 	cmd := &cobra.Command{
 		Use:   "append [STREAM]",
-		Short: "Append standard input to a stream, one row per line",
+		Short: "Append standard input or a file to a stream, by default one row per line",
 		Long: "Prints the positions of the acknowledged rows. --server can be any writer; requests are redirected to the stream's " +
 			"owner. Rows are sent in numbered batches of up to 1 MiB, so automatic retries do not create duplicates. Ctrl-C waits " +
 			"briefly for batches in flight.\n\n" +
-			"With --key-field, each line must be a JSON object. The whole line is appended to the stream named by that field.\n\n" +
+			"With --key-field or --time-field, each row must be a JSON object, and is stored whole. a.b names a nested field, " +
+			"unless the object has a key of that name.\n\n" +
+			"Standard input is not decoded. --file decodes gzip, zstd (with a window of up to 128 MiB) and UTF-16, except with --format raw. " +
+			"A file can have any size, but each decoded row must be under 16 MiB.\n\n" +
 			"With --producer and --sequence, the whole input is one idempotent append: running the same command again returns the " +
 			"original result. Increase the sequence by one for each append to the same shard, or use one producer name per stream.\n\n" +
 			"With --if-last, the whole input is one append, stored only if the stream ends at that position. Otherwise the command " +
@@ -59,6 +64,10 @@ func (a *app) appendCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	o.register(f, "http://127.0.0.1:8420", "comma-separated writer URLs")
+	f.StringVar(&o.file, "file", "", "read and decode this file; - decodes standard input")
+	f.StringVar(&o.format, "format", "lines", "lines, json (one row per value or array element), envelope (the output of cat --ndjson) or raw (the whole input is one row)")
+	f.StringVar(&o.timeField, "time-field", "", "take each row's time from this JSON field: RFC 3339 or a common variant, or Unix seconds to nanoseconds")
+	f.StringVar(&o.txn, "txn", "", "transaction ID to store with each row that has none")
 	f.StringVar(&o.keyField, "key-field", "", "append each JSON line to the stream named by this field")
 	f.StringVar(&o.ack, "ack", "", "acknowledge once rows are on the writer's disk (local) or in the bucket (shared) (default: the writer's --ack)")
 	f.StringVar(&o.ifLast, "if-last", "", "append only if the stream's last row is at this position; none means an empty stream")
@@ -91,10 +100,11 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 		return err
 	}
 	ap := &appender{client: c, results: map[string]*appended{}, ack: ack}
-	ap.route = func([]byte) (string, error) { return args[0], nil }
-	if o.keyField != "" {
-		ap.route = func(line []byte) (string, error) { return fieldOf(line, o.keyField) }
-	} else if err := segment.CheckStream(args[0]); err != nil {
+	if ap.decoder, err = o.decoder(args); err != nil {
+		return err
+	}
+	in, err := a.openAppendSource(o.file, ap.decoder.Format)
+	if err != nil {
 		return err
 	}
 	if o.once {
@@ -108,7 +118,8 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	if shared {
 		ap.ack = client.AckLocal
 	}
-	err = ap.run(ctx, a)
+	err = ap.run(ctx, in)
+	in.close()
 	if shared && len(ap.results) > 0 { // also after a signal or a bad line: the rows are reported as acknowledged
 		flushing, cancel := graced(ctx, finishTime)
 		defer cancel()
@@ -117,6 +128,9 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 		}
 	}
 	if err != nil && len(ap.results) == 0 && ctx.Err() == nil {
+		if bad := (*inputError)(nil); errors.As(err, &bad) && !errors.Is(err, client.ErrUnknown) {
+			return fmt.Errorf("%w; 0 rows were stored", asked(err))
+		}
 		return asked(err)
 	}
 	// What was acknowledged is said even if a later batch was not.
@@ -145,30 +159,6 @@ func (a *app) appendClient(o *appendFlags) (*client.Client, error) {
 		return nil, usage("--server: %w", err)
 	}
 	return c, nil
-}
-
-// fieldOf is the stream a line names: a string, or a number as it is written.
-func fieldOf(line []byte, field string) (string, error) {
-	var object map[string]json.RawMessage
-	if err := json.Unmarshal(line, &object); err != nil {
-		return "", fmt.Errorf("not a JSON object: %w", err)
-	}
-	raw, ok := object[field]
-	if !ok {
-		return "", fmt.Errorf("no field %q", field)
-	}
-	var name string
-	if json.Unmarshal(raw, &name) == nil {
-		if httpapi.LossyJSON(raw, name) {
-			return "", fmt.Errorf("field %q is not valid UTF-8 or has an incomplete surrogate pair; convert the input to UTF-8", field)
-		}
-		return name, segment.CheckStream(name)
-	}
-	var number json.Number
-	if err := json.Unmarshal(raw, &number); err != nil {
-		return "", fmt.Errorf("field %q is neither a string nor a number", field)
-	}
-	return number.String(), segment.CheckStream(number.String())
 }
 
 // appended is what a stream's rows got.
@@ -205,7 +195,7 @@ func (a *app) printAppended(ap *appender, many bool) error {
 		_, err := fmt.Fprintln(a.out, "no rows")
 		return err
 	}
-	_, err := fmt.Fprintf(a.out, "%s: %s, seq %d to %d; the last one is %s\n", all[0].Stream, countOf(rows, "row"), all[0].First, all[0].Last, all[0].LastToken)
+	_, err := fmt.Fprintf(a.out, "%s: %s, seq %d to %d; the last one is %s\n", printable.Name(all[0].Stream), countOf(rows, "row"), all[0].First, all[0].Last, all[0].LastToken)
 	return err
 }
 

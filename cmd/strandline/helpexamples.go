@@ -30,13 +30,19 @@ func examples() map[string][]string {
 		"append": {
 			"echo hello | strandline append orders --ack shared",
 			"strandline append --key-field tenant < events.ndjson",
+			"strandline append events --file export.json.gz --format json --time-field meta.time",
 			"echo paid | strandline append orders --if-last e1.t1.7",
 			"strandline append orders --producer import --sequence 1 < orders.txt",
 		},
 		"cat": {
 			"strandline cat orders",
 			"strandline cat orders --from 100 --to 200 --ndjson",
+			"strandline cat orders --since 7d --until 1d --limit 100",
 			"strandline cat orders --since 10m --follow --server http://127.0.0.1:8420",
+		},
+		"tail": {
+			"strandline tail orders -n 100",
+			"strandline tail -f orders --server http://127.0.0.1:8420 --owner",
 		},
 		"scan": {
 			"strandline scan 0",

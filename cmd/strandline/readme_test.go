@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/child"
+	processes "github.com/strandline/strandline/internal/child"
 	"github.com/strandline/strandline/internal/pgserver"
 	"github.com/strandline/strandline/internal/realstore"
 )
@@ -163,7 +163,7 @@ func runScenario(t *testing.T, script string) {
 // freeAddress is a loopback address that nobody has.
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	address, err := child.ReserveAddress()
+	address, err := processes.ReserveAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

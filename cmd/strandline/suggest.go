@@ -20,8 +20,8 @@ func unknownCommand(cmd *cobra.Command, word string) error {
 func suggestions(cmd *cobra.Command, word string) []string {
 	synonyms := map[string]string{
 		"ls": "streams", "list": "streams", "topics": "streams",
-		"tail": "cat --follow", "follow": "cat --follow",
-		"read": "cat", "get": "cat", "head": "cat",
+		"follow": "cat --follow",
+		"read":   "cat", "get": "cat", "head": "cat --limit",
 		"write": "append", "put": "append", "produce": "append",
 		"consume": "consumers pull", "serve": "up", "start": "up", "run": "up",
 		"health": "status", "check": "fsck", "compact": "auditor --once", "retention": "topology show", "version": "--version",

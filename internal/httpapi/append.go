@@ -47,9 +47,6 @@ func appendingOf(r *http.Request) (a appending, err error) {
 
 // appendOptionsOf reads everything but the stream.
 func appendOptionsOf(r *http.Request) (a appending, err error) {
-	if err := mustBeRows(r.Header); err != nil {
-		return a, err
-	}
 	q := r.URL.Query()
 	a.ack = localtier.Ack(q.Get("ack"))
 	if a.ack != localtier.AckDefault && a.ack != localtier.AckLocal && a.ack != localtier.AckShared {
@@ -76,7 +73,7 @@ func (s *server) append(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, s.taker(r.Context(), r.PathValue("stream")))
 		return
 	}
-	res, rows, err := s.appended(r)
+	res, rows, err := s.appended(w, r)
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -92,8 +89,12 @@ func appendedOf(stream string, res localtier.Result, rows int) *Appended {
 	}
 }
 
-func (s *server) appended(r *http.Request) (res localtier.Result, n int, err error) {
+func (s *server) appended(w http.ResponseWriter, r *http.Request) (res localtier.Result, n int, err error) {
 	a, err := appendingOf(r)
+	if err != nil {
+		return res, 0, err
+	}
+	decoder, err := decoderOf(r)
 	if err != nil {
 		return res, 0, err
 	}
@@ -103,7 +104,8 @@ func (s *server) appended(r *http.Request) (res localtier.Result, n int, err err
 	}
 	// The writer keeps none of the rows' bytes after its return.
 	defer done()
-	rows, err := rowsOf(r.Header.Get("Content-Type"), body, held)
+	rows, err := rowsOf(&decoder, body, held)
+	noteAssumedUTC(w, decoder.AssumedUTC)
 	if err != nil {
 		return res, 0, err
 	}

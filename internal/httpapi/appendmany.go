@@ -8,10 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"mime"
 	"net/http"
 	"sync"
 
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -77,6 +77,10 @@ func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *server) runAppends(r *http.Request) ([]appendResult, error) {
+	envelopes, err := hasEnvelopes(r.Header)
+	if err != nil {
+		return nil, err
+	}
 	common, err := appendOptionsOf(r)
 	if err != nil {
 		return nil, err
@@ -93,8 +97,7 @@ func (s *server) runAppends(r *http.Request) ([]appendResult, error) {
 	if err := held.grow(held.held + int64(lines)*rowBytes + int64(2*len(body)+min(lines/2, maxAppends)*appendOverhead)); err != nil {
 		return nil, err
 	}
-	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // validated above
-	appends, err := parseAppends(body, kind == ndjsonType, common.key != "")
+	appends, err := parseAppends(body, envelopes, common.key != "")
 	if err != nil {
 		return nil, err
 	}
@@ -224,7 +227,7 @@ func parseAppendHeader(line []byte) (h appendHeader, err error) {
 		return h, fmt.Errorf("%w: %s; %s", errBadRequest, headerFieldRule("rows"), want)
 	case len(bytes.TrimSpace(line[d.InputOffset():])) > 0:
 		return h, fmt.Errorf("%w: unexpected data after the header; %s", errBadRequest, want)
-	case LossyJSON(line, h.Stream+h.Producer):
+	case rowformat.LossyJSON(line, h.Stream+h.Producer):
 		return h, fmt.Errorf("%w: the header has invalid UTF-8 or an incomplete surrogate pair; %s", errBadRequest, want)
 	case h.IfLast != nil && *h.IfLast == "":
 		return h, fmt.Errorf(`%w: "if_last" is empty; give a position, or none for an empty stream`, errBadRequest)

@@ -39,6 +39,18 @@ paths:
           in: query
           description: Sequence number of this append. The producer increases it by one for each append to a shard.
           schema: {type: string, pattern: "^[0-9]+$"}
+        - name: format
+          in: query
+          description: Overrides Content-Type. lines stores each line, json each value or element of an array, envelope each line's payload, ts and txn, and raw the whole body as one row.
+          schema: {type: string, enum: [lines, json, envelope, raw]}
+        - name: time_field
+          in: query
+          description: Field of each JSON event that holds its time, such as meta.time. Accepts RFC 3339, its common variants and Unix seconds to nanoseconds.
+          schema: {type: string}
+        - name: txn
+          in: query
+          description: Transaction ID for rows that have none.
+          schema: {type: string}
         - name: Idempotency-Key
           in: header
           description: Unique key that makes this append safe to retry. Cannot be combined with producer.
@@ -48,8 +60,9 @@ paths:
           schema: {type: string}
       requestBody:
         required: true
-        description: One row per line, as NDJSON objects or raw payloads depending on Content-Type. Unsupported types return 415.
+        description: Without format, JSON is one row per value or array element, NDJSON is either envelopes or events without a payload field, and text is one row per line. An ambiguous body returns 400, and any other type 415.
         content:
+          application/json: {schema: {}}
           application/x-ndjson: {schema: {type: string}}
           application/octet-stream: {schema: {type: string}}
           application/x-www-form-urlencoded: {schema: {type: string}}
@@ -57,7 +70,9 @@ paths:
       responses:
         "200":
           description: The positions of the appended rows.
-          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/requestId"}
+            Strandline-Assumed-Zone: {$ref: "#/components/headers/assumedZone"}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Appended"}}
         default: {$ref: "#/components/responses/problem"}
@@ -69,6 +84,9 @@ paths:
         - $ref: "#/components/parameters/after"
         - $ref: "#/components/parameters/to"
         - $ref: "#/components/parameters/since"
+        - $ref: "#/components/parameters/until"
+        - $ref: "#/components/parameters/tail"
+        - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
         - $ref: "#/components/parameters/lastEventId"
@@ -190,6 +208,8 @@ paths:
         - $ref: "#/components/parameters/after"
         - $ref: "#/components/parameters/to"
         - $ref: "#/components/parameters/since"
+        - $ref: "#/components/parameters/until"
+        - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
         - $ref: "#/components/parameters/lastEventId"
@@ -393,6 +413,9 @@ components:
       scheme: bearer
       description: The scopes are append, read and admin. Each route lists its required scope in x-scope.
   headers:
+    assumedZone:
+      description: Present if a time in the request had no zone.
+      schema: {type: string, enum: [UTC]}
     endMarker:
       description: Confirms the request header. A body that then ends with neither the marker nor an error line was truncated.
       schema: {type: boolean}
@@ -424,7 +447,7 @@ components:
     from:
       name: from
       in: query
-      description: The first position, inclusive. A seq in the current epoch, EPOCH.SEQ, or a token such as e1.t3.4711. A token is rejected if the log diverged from it.
+      description: The first position, inclusive. A seq in the current epoch, EPOCH.SEQ, or a token such as e1.t3.4711. A token is rejected if the log diverged from it. For a stream, now starts after its last row.
       schema: {type: string, minLength: 1}
     after:
       name: after
@@ -439,8 +462,23 @@ components:
     since:
       name: since
       in: query
-      description: Omit rows whose ts is earlier than this RFC 3339 time, or older than this duration (for example 10m). Omitted rows do not count toward limit.
+      description: Omit rows whose ts is earlier than this date or time, or older than this duration (for example 10m or 7d). Omitted rows do not count toward limit.
       schema: {type: string, minLength: 1}
+    until:
+      name: until
+      in: query
+      description: Omit rows whose ts is this time or later, written as for since. Cannot be combined with follow.
+      schema: {type: string, minLength: 1}
+    tail:
+      name: tail
+      in: query
+      description: Start at the last rows that the other parameters select. 0, like from=now, starts after the last row.
+      schema: {type: integer, minimum: 0}
+    readFormat:
+      name: format
+      in: query
+      description: Formats other than envelope return only payloads, as lines, concatenated (raw), as compact JSON lines or as OTLP/JSON lines. They cannot be followed, have no end marker, and abort the connection on a late error.
+      schema: {type: string, enum: [envelope, lines, raw, json, otlp-json], default: envelope}
     rowLimit:
       name: limit
       in: query
@@ -491,6 +529,10 @@ components:
       headers:
         X-Request-Id: {$ref: "#/components/headers/requestId"}
         Strandline-End-Marker: {$ref: "#/components/headers/endMarker"}
+        Strandline-Assumed-Zone: {$ref: "#/components/headers/assumedZone"}
+        Strandline-Resume:
+          description: When following with tail or from=now, the query parameter to use instead when reconnecting before the first row.
+          schema: {type: string}
         Strandline-Served-By:
           description: Whether the response comes from the shard's owner, which also has rows not uploaded yet.
           schema: {type: string, enum: [owner_resident, non_owner_cold_load]}
@@ -501,10 +543,12 @@ components:
           description: The epoch that plain sequence numbers refer to.
           schema: {type: string, pattern: "^[0-9]+$"}
         Strandline-Owner:
-          description: When following, the address of a server that would deliver rows sooner.
+          description: With follow or tail, the address of a server that would deliver rows sooner.
           schema: {type: string}
       content:
         application/x-ndjson: {schema: {type: string}}
+        application/jsonl: {}
+        application/octet-stream: {schema: {type: string, format: binary}}
         text/event-stream: {schema: {type: string}}
     consumer:
       description: The consumer's current state.

@@ -62,16 +62,24 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
+	noteAssumedUTC(w, b.assumedUTC)
 	if b.follow {
 		s.follow(w, r, &streamSource{server: s, name: stream}, b)
 		return
 	}
 	s.reading(func(w http.ResponseWriter, r *http.Request) {
 		s.servedBy(w, segment.Chain{Epoch: s.Epoch, Shard: segment.ShardOf(stream, max(s.Shards, 1))})
+		if b.fromEnd {
+			s.sayOwner(r.Context(), w, &streamSource{server: s, name: stream})
+			if err := s.seekEnd(r.Context(), w, stream, &b); err != nil {
+				s.fail(w, r, err)
+				return
+			}
+		}
 		rows := coldload.Checked(s.rows(r.Context(), stream, b.from, b.cold()), b.token, func(tok segment.Token) error {
 			return s.Reader.Check(r.Context(), stream, tok)
 		})
-		s.stream(w, r, b.limit, rowSeq{rows: rows})
+		s.sendRows(w, r, &b, rows)
 	}).ServeHTTP(w, r)
 }
 

@@ -75,14 +75,14 @@ func (s *server) table() []route {
 		return unary(method, pattern, scope, s.onShard(serve), append(query, "epoch")...)
 	}
 	return s.without([]route{
-		unary("POST", rowsPattern, ScopeAppend, s.append, "ack", "producer", "sequence", "if_last"),
+		unary("POST", rowsPattern, ScopeAppend, s.append, "ack", "producer", "sequence", "if_last", "format", "time_field", "txn"),
 		unary("POST", "/v1/rows", ScopeAppend, s.appendMany, "ack"),
-		rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "limit", "follow"),
+		rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow"),
 		unary("POST", streamPattern+"/trim", ScopeAdmin, s.trim),
 		unary("DELETE", streamPattern, ScopeAdmin, s.remove, "purge"),
 		giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit", "details")),
 		unary("GET", "/v1/shards", ScopeRead, s.served),
-		rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "limit", "follow", "epoch"),
+		rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "until", "format", "limit", "follow", "epoch"),
 		onShard("GET", shardPattern+"/consumers", ScopeRead, s.listConsumers),
 		onShard("GET", consumerPattern, ScopeRead, s.getConsumer),
 		onShard("PUT", consumerPattern, ScopeRead, s.putConsumer, "after"),

@@ -26,6 +26,7 @@ const root = "../.."
 var mayImport = map[string][]string{
 	"segment":   {},
 	"client":    {"segment"},
+	"otlpjson":  {"internal"},
 	"objstore":  {},
 	"catalog":   {"segment"},
 	"absorb":    {"segment", "objstore", "catalog"},
