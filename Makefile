@@ -23,7 +23,7 @@ RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sql
 NO_RACE_PKGS = /internal/(demo|pgha|soak)$$
 NO_RACE_TESTS = ^Test(SIGKILL|Plants|OneSeedOneRun|PowerCutAtEveryStepWithSpareFiles)$$
 
-.PHONY: help build tools test test-packages test-sim checks race lint vulncheck api-check macos-check released-data
+.PHONY: help build release tools test test-packages test-sim checks race lint vulncheck api-check macos-check released-data
 .PHONY: fmt fuzz bench bench-local bench-s3 bench-check deploy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -31,6 +31,9 @@ help: ## list the targets
 
 build: ## build bin/strandline
 	$(GO) build -trimpath -o bin/strandline ./cmd/strandline
+
+release: ## build the release archives in dist/ without publishing them (needs goreleaser)
+	goreleaser release --snapshot --clean
 
 tools: ## build the pinned servers and programs that tests use (slow the first time)
 	@for tool in gotestsum minio versitygw collector telemetrygen; do $(GO) run ./internal/realstore/toolbin $$tool >/dev/null || exit; done
