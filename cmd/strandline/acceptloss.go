@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -118,7 +119,7 @@ func (a *app) printLoss(l *check.Loss, accepted bool) error {
 			countOf(s.Rows, "row"), inStream, timeText(s.MinTime), timeText(s.MaxTime))
 		for _, r := range s.Sound {
 			fmt.Fprintf(a.out, "  rows %d to %d (%s) can still be read: strandline cat '%s' --from %s --to %s\n", r.First, r.Last, countText(int64(r.Rows)),
-				l.Stream, segment.Pos{Epoch: s.Epoch, Seq: r.First}, segment.Pos{Epoch: s.Epoch, Seq: r.Last})
+				printable.Name(l.Stream), segment.Pos{Epoch: s.Epoch, Seq: r.First}, segment.Pos{Epoch: s.Epoch, Seq: r.Last})
 		}
 	}
 	_, err := fmt.Fprintf(a.out, "%s: %s %s\n", l.Key, countOf(l.Rows, "row"), verb)

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -184,7 +185,7 @@ func chainOf(r *catalog.ChainRow) chainOut {
 }
 
 func (a *app) printStatus(st *statusOut, verbose bool) error {
-	fmt.Fprint(a.out, st.verdict())
+	fmt.Fprint(a.out, printable.Text(st.verdict()))
 	a.printDeletions(st)
 	fmt.Fprintf(a.out, "\ndeployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, countOf(st.Auditors, "auditor"))
 	tables := [][][]string{shardLines(st), consumerLines(st), quarantineLines(st)}
