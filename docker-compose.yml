@@ -30,23 +30,25 @@ x-strandline: &strandline
 
 services:
   minio:
-    # The last community image. If it cannot be pulled, see docs/deployment.md.
-    image: quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z
+    build: tools/minio
     command: ["server", "/data", "--address", ":9000"]
     environment:
       MINIO_ROOT_USER: strandline
       MINIO_ROOT_PASSWORD: strandline-secret
     volumes: ["minio:/data"]
     healthcheck:
-      test: ["CMD", "mc", "ready", "local"]
+      test: ["CMD", "curl", "-sf", "http://127.0.0.1:9000/minio/health/cluster"]
       interval: 5s
       timeout: 5s
       retries: 20
 
   bucket:
-    image: quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z
+    build: tools/minio
     entrypoint: ["/bin/sh", "-c"]
-    command: ["mc alias set s http://minio:9000 strandline strandline-secret && mc mb --ignore-existing s/strandline"]
+    command: # 409 means that the bucket exists
+      - >-
+        curl -sS --retry 10 -o /dev/null -w '%{http_code}' --aws-sigv4 aws:amz:us-east-1:s3 -u strandline:strandline-secret
+        -X PUT http://minio:9000/strandline | grep -E '^(200|409)'
     depends_on:
       minio: {condition: service_healthy}
 

@@ -58,6 +58,7 @@ spec:
             - {name: config, mountPath: /etc/strandline/strandline.yaml, subPath: strandline.yaml, readOnly: true}
             - {name: access, mountPath: /etc/strandline/access, readOnly: true}
             - {name: caller, mountPath: /etc/strandline/caller, readOnly: true}
+            - {name: database-ca, mountPath: /etc/strandline/database, readOnly: true}
             - {name: tls, mountPath: /etc/strandline/tls, readOnly: true}
             - {name: log, mountPath: /var/lib/strandline}
             - {name: tmp, mountPath: /tmp}
@@ -65,6 +66,7 @@ spec:
         - {name: config, configMap: {name: strandline}}
         - {name: access, secret: {secretName: strandline-access}}
         - {name: caller, secret: {secretName: strandline-caller}}
+        - {name: database-ca, secret: {secretName: strandline-database-ca}}
         - {name: tls, secret: {secretName: strandline-tls}}
         - {name: tmp, emptyDir: {sizeLimit: 1Gi}}
   volumeClaimTemplates:

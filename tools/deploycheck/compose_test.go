@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -68,6 +69,8 @@ func checkCompose(f *faults, p *types.Project) {
 	for name, s := range p.Services {
 		if s.Build == nil {
 			checkPinned(f, name, s.Image)
+		} else if _, err := os.Stat(filepath.Join(s.Build.Context, s.Build.Dockerfile)); err != nil {
+			f.add(name, "has no Dockerfile: %v", err)
 		}
 		if s.HealthCheck != nil && (s.HealthCheck.Disable || len(s.HealthCheck.Test) < 2) {
 			f.add(name, "its health check asks nothing")
@@ -266,7 +269,7 @@ func TestCompose(t *testing.T) {
 		checkCompose(&f, p)
 		var all []*member
 		for _, name := range slices.Sorted(maps.Keys(p.Services)) {
-			if s := p.Services[name]; s.Build != nil {
+			if s := p.Services[name]; s.Build != nil && s.Build.Context == p.WorkingDir {
 				m := &member{bin: bin, project: p, name: name, service: s}
 				m.check(&f)
 				all = append(all, m)

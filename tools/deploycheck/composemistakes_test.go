@@ -16,14 +16,14 @@ func composeMistakes() []mutation {
 		{"POSTGRES_DB: strandline", "POSTGRES_DB: ${NAME", "invalid interpolation format"},
 		// What is waited for.
 		{`test: ["CMD", "pg_isready"`, `test: ["NONE"] #`, "asks nothing"},
-		{"    healthcheck:\n      test: [\"CMD\", \"mc\", \"ready\", \"local\"]\n      interval: 5s\n      timeout: 5s\n      retries: 20\n", "", "minio is healthy, which has no health check"},
+		{"    healthcheck:\n      test: [\"CMD\", \"curl\", \"-sf\", \"http://127.0.0.1:9000/minio/health/cluster\"]\n      interval: 5s\n      timeout: 5s\n      retries: 20\n", "", "minio is healthy, which has no health check"},
 		{"    entrypoint: [\"/bin/sh\", \"-c\"]\n", "    entrypoint: [\"/bin/sh\", \"-c\"]\n    restart: always\n", "bucket ends, which is started again"},
 		{"bucket: {condition: service_completed_successfully}", "bucket: {condition: service_started}", "only waits"},
 		{"    bucket: {condition: service_completed_successfully}\n", "", "does not wait for minio"},
 		{"postgres: {condition: service_healthy}", "minio: {condition: service_healthy}", "does not wait for postgres"},
 		// Images, ports, volumes.
 		{"postgres:15.14-bookworm", "postgres", "is not pinned"},
-		{"minio:RELEASE.2025-09-07T16-13-09Z", "minio:latest", "is not pinned"},
+		{"build: tools/minio", "build: tools/mini", "has no Dockerfile"},
 		{`"127.0.0.1:8421:8420"`, `"8421:8420"`, "beyond this machine"},
 		{`"127.0.0.1:8421:8420"`, `"127.0.0.1:8421:8421"`, "publishes 8421"},
 		{"  writer-1: {}\n", "  writer-1: {}\n  writer-2: {}\n", "volume writer-2 is mounted nowhere"},

@@ -39,6 +39,8 @@ func manifestMistakes() []mutation {
 		{config, "drain-delay: 10s", "drain-dely: 10s", "drain-dely"},
 		{config, "drain-delay: 10s", "drain-delay: 10m", "--drain-delay"},
 		{config, "    tls-cert: /etc/strandline/tls/tls.crt\n", "", "tls-cert"},
+		{config, "database/ca.crt", "database/ca.pem", "database CA"},
+		{config, "catalog-max-conns: 8", "catalog-max-conns: 16", "exceed PostgreSQL"},
 		{config, "sslmode=verify-full", "sslmode=disable", "without TLS"},
 		{config, "?region=eu-central-1", "?tls=false", "without TLS"},
 		{config, "    token-file: /etc/strandline/access/tokens\n", "    allow-remote: true\n", "has no --token-file"},

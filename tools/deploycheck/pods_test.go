@@ -54,6 +54,7 @@ func (p *pod) check(f *faults) {
 		checkVariables(f, p.name, line, fmt.Sprint(c.Args, c.Env))
 		p.checkPorts(f, c, k)
 		p.checkEncrypted(f, k)
+		p.checkDatabase(f, k, files)
 		p.checkFiles(f, c, k, files)
 		grace := time.Duration(*orDefault(spec.TerminationGracePeriodSeconds, 30)) * time.Second
 		if least := k.duration("shutdown-timeout"); grace <= least {
