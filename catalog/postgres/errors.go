@@ -136,7 +136,7 @@ func nextStep(kind, err error) string {
 		return "; stop all processes, keep a copy of the database, and restore it from a backup (see docs/recovery.md)"
 	case errors.Is(kind, catalog.ErrNoSpace):
 		return "; free disk space on the PostgreSQL server"
-	case code == codeReadOnly, readOnlyServer(err):
+	case code == codeReadOnly, errors.Is(err, pgconn.ErrReadOnlyConnection):
 		return "; no server in the DSN accepts writes: promote one or add the primary, and check default_transaction_read_only"
 	case noSession(err):
 		return "; PostgreSQL is not accepting sessions: check its log and free disk space"
@@ -175,13 +175,6 @@ func refusedFor(err error) string {
 func noTLS(err error) bool {
 	var connect *pgconn.ConnectError
 	return codeOf(err) == "" && errors.As(err, &connect) && strings.Contains(err.Error(), "tls error: ")
-}
-
-// readOnlyServer: the driver asked a server that answered, and takes no writes. It has no
-// kind for that.
-func readOnlyServer(err error) bool {
-	var connect *pgconn.ConnectError
-	return errors.As(err, &connect) && strings.Contains(err.Error(), "ValidateConnect failed: read only connection")
 }
 
 func ctxErr(err error) bool {

@@ -42,7 +42,7 @@ func TestStateUpgrade(t *testing.T) {
 	if _, err := reader.GetState(ctx, "k"); err != nil {
 		t.Errorf("read after the upgrade: %v", err)
 	}
-	if version, err := versionOf(ctx, owner.pool.Config().ConnConfig, DefaultSchema); err != nil || version != 1 {
-		t.Errorf("schema %d, %v; released builds accept only 1", version, err)
+	if found, err := inspectServer(ctx, owner.pool.Config().ConnConfig, DefaultSchema, false); err != nil || found.version != 1 {
+		t.Errorf("schema %d, %v; released builds accept only 1", found.version, err)
 	}
 }
