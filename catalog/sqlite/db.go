@@ -23,6 +23,8 @@ type Options struct {
 	ReadOnly bool
 	// Create makes the file if it is missing; without it, ErrNotFound.
 	Create bool
+	// FullFsync flushes the drive's cache at every commit. It only has an effect on macOS.
+	FullFsync bool
 	// Clock is the database's clock; nil is time.Now.
 	Clock func() time.Time
 	// CacheBytes bounds the writer's page cache (default 128 MiB). Rows that scatter
@@ -209,6 +211,9 @@ func (d *DB) connect(ctx context.Context, cache int64) (*conn, error) {
 	for _, p := range []string{
 		fmt.Sprintf("cache_size = %d", max(cache/pageBytes, 64)),
 		"temp_store = MEMORY", "synchronous = FULL", "trusted_schema = 0",
+		fmt.Sprintf("fullfsync = %t", d.opt.FullFsync),
+		// A checkpoint by any process overwrites commits that another made with FullFsync.
+		"checkpoint_fullfsync = 1",
 	} {
 		if err := c.pragma(ctx, p); err != nil {
 			return nil, errors.Join(err, c.close())

@@ -105,7 +105,11 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 	if r.once {
 		open = node.Open
 	}
-	t, err := r.backend.openWith(ctx, node.ModeWrite, open)
+	mode := node.ModeWrite
+	if r.flags.config.DryRun {
+		mode = node.ModeRead
+	}
+	t, err := r.backend.openWith(ctx, mode, open)
 	if err != nil {
 		return err
 	}
@@ -140,6 +144,11 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 func (a *app) auditOnce(ctx context.Context, r *auditorRun, t *tier, aud *auditor.Auditor) (err error) {
 	if !r.flags.given("linger") {
 		if r.linger, err = defaultLinger(ctx, t); err != nil {
+			return err
+		}
+	}
+	if !r.flags.config.DryRun {
+		if err := t.RetryFailedCompactions(ctx, r.flags.config.Duties); err != nil {
 			return err
 		}
 	}

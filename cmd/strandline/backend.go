@@ -16,9 +16,11 @@ import (
 
 // backendFlags say where bucket and catalog are.
 type backendFlags struct {
-	dir     string
-	stores  []string
-	catalog string
+	dir       string
+	stores    []string
+	catalog   string
+	schema    string
+	fullFsync bool
 	// maxConns bounds the connections to PostgreSQL
 	maxConns int
 	// sqliteCacheBytes is the page cache of a SQLite catalog; 0 is the default.
@@ -35,6 +37,7 @@ func (b *backendFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&b.dir, "dir", "", "data directory holding bucket/, catalog.db and writer/ (default: strandline-data, unless --store and --catalog are set)")
 	f.StringArrayVar(&b.stores, "store", nil, "buckets of a storage class, as CLASS=URL[,URL…]: "+node.StoreURLs)
 	f.StringVar(&b.catalog, "catalog", "", "catalog: "+node.CatalogURLs)
+	f.StringVar(&b.schema, "catalog-schema", "", "PostgreSQL schema that holds the catalog (default: strandline)")
 	f.IntVar(&b.maxConns, "catalog-max-conns", node.DefaultMaxConns, "maximum PostgreSQL connections for this process, 2 to 1000")
 }
 
@@ -51,6 +54,7 @@ func (b *backendFlags) config() (node.Config, error) {
 	cache, err := b.cache.config()
 	return node.Config{
 		Dir: b.dir, Stores: b.stores, Catalog: b.catalog, MaxConns: b.maxConns, SQLiteCacheBytes: b.sqliteCacheBytes,
+		CatalogSchema: b.schema, FullFsync: b.fullFsync,
 		Check: b.prove, Cache: cache, Patient: b.patient, Logger: b.cache.log,
 	}, err
 }

@@ -116,7 +116,8 @@ func examples() map[string][]string {
 			`strandline accept-loss "$KEY" orders --dry-run`,
 			`strandline accept-loss "$KEY" orders --yes`,
 		},
-		"doctor": {"strandline doctor --store standard=s3://logs/prod"},
+		"migrate-bucket": {"strandline migrate-bucket --to s3://logs/prod"},
+		"doctor":         {"strandline doctor --store standard=s3://logs/prod"},
 		"inspect": {
 			`strandline inspect "$KEY"`,
 			"strandline inspect ./downloaded-object --list 100",

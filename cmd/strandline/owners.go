@@ -19,7 +19,8 @@ import (
 
 // shardFlags find whoever answers for a shard.
 type shardFlags struct {
-	backend backendFlags
+	readOnly bool // the command needs no write access to the catalog
+	backend  backendFlags
 	clientFlags
 
 	epoch uint32
@@ -48,7 +49,11 @@ func (a *app) withOwner(cmd *cobra.Command, s *shardFlags, shard segment.Shard, 
 		}
 		return asked(f(ctx, c))
 	}
-	t, err := s.backend.open(ctx, node.ModeWrite)
+	mode := node.ModeWrite
+	if s.readOnly {
+		mode = node.ModeRead
+	}
+	t, err := s.backend.open(ctx, mode)
 	if err != nil {
 		return err
 	}

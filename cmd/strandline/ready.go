@@ -14,14 +14,15 @@ import (
 // until its lease is over (03 §1), and can publish none of it.
 type servingWriter struct {
 	*localtier.Writer
-	dir    string
-	least  int64             // negative: not checked
-	newer  func() error      // nil: nobody looks
-	beside *node.RewriteRoom // of the auditor beside it; nil: it looks at no disk
+	dir     string
+	least   int64             // negative: not checked
+	newer   func() error      // nil: nobody looks
+	beside  *node.RewriteRoom // of the auditor beside it; nil: it looks at no disk
+	buckets func() error      // why uploads are suspended; may be nil
 }
 
 func (s *service) serving(w *localtier.Writer) servingWriter {
-	return servingWriter{Writer: w, dir: s.tier.Dir, least: s.flags.writer.MinFreeDisk, newer: s.tier.newer, beside: s.room}
+	return servingWriter{Writer: w, dir: s.tier.Dir, least: s.flags.writer.MinFreeDisk, newer: s.tier.newer, beside: s.room, buckets: s.tier.BucketsVerified}
 }
 
 // errFullDisk is why a writer is not ready.
@@ -30,6 +31,9 @@ var errFullDisk = errors.New("the disk is full")
 // Ready is nil while every shard takes rows.
 func (w servingWriter) Ready() error {
 	err := errors.Join(w.Writer.Ready(), w.room())
+	if w.buckets != nil {
+		err = errors.Join(err, w.buckets())
+	}
 	if w.newer != nil {
 		err = errors.Join(err, w.newer())
 	}

@@ -85,7 +85,10 @@ func (a *app) setTopology(ctx context.Context, f *topologyFlags) (err error) {
 
 // open creates the catalog where a first epoch is to begin.
 func (f *topologyFlags) open(ctx context.Context) (*tier, error) {
-	if f.changesEpoch() && !f.dryRun {
+	if f.dryRun {
+		return f.backend.open(ctx, node.ModeRead)
+	}
+	if f.changesEpoch() {
 		return f.backend.open(ctx, node.ModeCreate)
 	}
 	return f.backend.open(ctx, node.ModeWrite)

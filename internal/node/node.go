@@ -31,7 +31,8 @@ type Node struct {
 	// Poll, if set, replaces EpochEvery and DrainEvery.
 	Poll time.Duration
 
-	closers []func() error
+	closers    []func() error
+	unverified []*unverified // see BucketsVerified
 }
 
 // OnClose registers a function for Close, which calls them in reverse order.

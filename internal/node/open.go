@@ -22,6 +22,10 @@ type Config struct {
 	Stores   []string // each CLASS=URL[,URL…]
 	Catalog  string   // see CatalogURLs
 	MaxConns int      // limit on PostgreSQL connections
+	// CatalogSchema is the PostgreSQL schema; empty is the default.
+	CatalogSchema string
+	// FullFsync makes a SQLite catalog flush the drive's cache on macOS.
+	FullFsync bool
 	// SQLiteCacheBytes is the page cache of a SQLite catalog; 0 is the default.
 	SQLiteCacheBytes int64
 	// Check runs before anything is written to the buckets. It may be nil. See BucketCheck.
@@ -89,28 +93,23 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 
 // stamped proves the stores and holds their stamps against the catalog, or sets them.
 func (c *Config) stamped(ctx context.Context, n *Node, m Mode) error {
+	if m == ModeCreate {
+		if err := c.checkBuckets(ctx, n); err != nil {
+			return err
+		}
+	}
 	classes, err := answering(n.Classes)
 	if err != nil {
 		return err
 	}
 	if m == ModeCreate {
-		if err := c.proven(ctx, classes); err != nil {
-			return err
-		}
 		_, err := check.Ensure(ctx, n.Catalog, classes)
 		return err
 	}
 	if err := check.Verify(ctx, n.Catalog, classes); err != nil {
 		return err
 	}
-	return c.proven(ctx, classes)
-}
-
-func (c *Config) proven(ctx context.Context, classes objstore.Classes) error {
-	if c.Check == nil {
-		return nil
-	}
-	return c.Check(ctx, classes)
+	return c.checkBuckets(ctx, n)
 }
 
 // storeMode is m, but that a deployment with an epoch has its buckets: one that is missing

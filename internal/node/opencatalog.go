@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,7 +36,11 @@ func (c *Config) OpenCatalog(ctx context.Context, m Mode) (catalog.Catalog, erro
 	}
 	cat, err := open(ctx, m)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, catalog.ErrNotFound) {
-		return nil, fmt.Errorf("%w: no catalog at %s; start one with strandline up or strandline writer", check.ErrNoDeployment, ShownCatalog(c.Catalog))
+		where := ShownCatalog(c.Catalog)
+		if IsPostgres(c.Catalog) {
+			where += " (--catalog-schema " + cmp.Or(c.CatalogSchema, postgres.DefaultSchema) + ")"
+		}
+		return nil, fmt.Errorf("%w: no catalog at %s; start one with strandline up or strandline writer", check.ErrNoDeployment, where)
 	}
 	return cat, err
 }
@@ -48,7 +53,10 @@ func (c *Config) openSQLite(ctx context.Context, m Mode) (catalog.Catalog, error
 	if err != nil || u.Scheme != "sqlite" || u.Host != "" || u.Path == "" {
 		return nil, Usagef("--catalog %q: use %s", ShownCatalog(c.Catalog), CatalogURLs)
 	}
-	db, err := sqlite.Open(ctx, sqlite.Options{Path: u.Path, ReadOnly: m.readsOnly(), Create: m == ModeCreate, CacheBytes: c.SQLiteCacheBytes})
+	if c.CatalogSchema != "" {
+		return nil, Usagef("--catalog-schema needs a postgres:// --catalog")
+	}
+	db, err := sqlite.Open(ctx, sqlite.Options{Path: u.Path, ReadOnly: m.readsOnly(), Create: m == ModeCreate, CacheBytes: c.SQLiteCacheBytes, FullFsync: c.FullFsync})
 	if err != nil {
 		return nil, err // not the nil *sqlite.DB in an interface
 	}
@@ -66,7 +74,9 @@ func (c *Config) openPostgres(ctx context.Context, m Mode) (catalog.Catalog, err
 	if c.MaxConns < LeastMaxConns || c.MaxConns > MostMaxConns {
 		return nil, Usagef("--catalog-max-conns %d: must be %d to %d", c.MaxConns, LeastMaxConns, MostMaxConns)
 	}
-	db, err := postgres.Open(ctx, postgres.Options{DSN: c.Catalog, MaxConns: c.MaxConns, ReadOnly: m.readsOnly(), MustExist: m != ModeCreate})
+	db, err := postgres.Open(ctx, postgres.Options{
+		DSN: c.Catalog, Schema: c.CatalogSchema, Logger: c.Logger, MaxConns: c.MaxConns, ReadOnly: m.readsOnly(), MustExist: m != ModeCreate,
+	})
 	if errors.Is(err, catalog.ErrInvalid) {
 		return nil, Usagef("--catalog %s: %w", ShownCatalog(c.Catalog), err)
 	}

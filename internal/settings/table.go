@@ -36,6 +36,7 @@ func common() []Knob {
 		{Name: "dir", Unit: unitDir, Class: Invariant, Range: "one per writer, kept across restarts"},
 		{Name: "store", Unit: "CLASS=URL[,URL…]", Class: Invariant, Range: "the same buckets in the same order for every process"},
 		{Name: "catalog", Unit: unitURL, Class: Invariant, Range: "the same for every process"},
+		{Name: "catalog-schema", Unit: unitWord, Class: Invariant, Range: "PostgreSQL only; the same for every process"},
 		{Name: "catalog-max-conns", Unit: unitCount, Class: Tunable, Range: "PostgreSQL only", Least: "2", Most: "1000", Below: "1", Above: "1001"},
 		{Name: "object-cache-instances", Unit: "HOST:PORT,…", Class: Invariant, Range: "the same for every process"},
 		{Name: "accept-versioned", Unit: unitBool, Class: Tunable},

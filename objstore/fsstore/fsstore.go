@@ -133,7 +133,7 @@ func (d *Driver) partOfAnotherBucket(key string) bool {
 
 func (d *Driver) missing(what string) error {
 	return &objstore.Error{Op: "open", Key: d.root, Kind: objstore.ErrNotFound, Err: fmt.Errorf(
-		"%s: check the path and that its file system is mounted; `strandline up` only creates the bucket for a new deployment", what)}
+		"%s: check the path and that its file system is mounted, or pass --store if the bucket was moved; `strandline up` only creates the bucket for a new deployment", what)}
 }
 
 // makeDurable makes path and its missing parents, each durable in its parent.
