@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 )
 
 // Status decodes GET /v1/status of a server into out: the whole deployment's.
@@ -63,7 +64,9 @@ func (c *Client) Flush(ctx context.Context) error {
 		// Only this very server can say so.
 		one := &Client{cfg: c.cfg, urls: []string{s}, http: c.http, log: c.log, owners: map[place]string{}}
 		one.reached.Store(true)
-		if _, err := one.do(ctx, flushCall(anywhere)); err != nil {
+		q := flushCall(anywhere)
+		q.direct = !slices.Contains(c.urls, s) // a configured URL may be a balancer
+		if _, err := one.do(ctx, q); err != nil {
 			c.tookRows(s) // still owed
 			errs = append(errs, fmt.Errorf("%s: %w", s, err))
 		}

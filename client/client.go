@@ -78,6 +78,8 @@ type Client struct {
 	// reached says that some server answered once.
 	reached atomic.Bool
 
+	forwarding forwarding
+
 	mu     sync.Mutex
 	owners map[place]string    // where a place was served last
 	took   map[string]struct{} // servers that acknowledged rows since the last Flush

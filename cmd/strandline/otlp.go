@@ -4,15 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/http"
-	"sync"
-	"time"
 
 	"github.com/spf13/pflag"
+	"google.golang.org/grpc/metadata"
 
-	callers "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/otlp"
 	"github.com/strandline/strandline/localtier"
@@ -67,7 +64,7 @@ type logs struct {
 
 	service *service
 	ack     localtier.Ack
-	others  forwarder
+	others  logsTransport
 }
 
 // openLogs wires the receiver; nothing is served by it yet.
@@ -77,7 +74,8 @@ func (s *service) openLogs() (*logs, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &logs{service: s, ack: localtier.Ack(o.ack), others: forwarder{caller: caller, ack: callers.Ack(o.ack), owners: map[string]*callers.Client{}}}
+	s.peers = s.newPeers(*caller)
+	l := &logs{service: s, ack: localtier.Ack(o.ack), others: logsTransport{peerTransport(*caller), caller.token}}
 	l.Receiver, err = otlp.New(otlp.Deps{
 		Append: l.append, Ready: l.ready, Attribute: o.attribute, Stream: o.stream, KeepRepeats: o.keepRepeats && !o.deduplicate, Logger: s.log,
 	})
@@ -102,12 +100,7 @@ func (l *logs) append(ctx context.Context, b otlp.Batch) error {
 	if b.Identity != "" {
 		p = localtier.Producer{ID: b.Identity, Sequence: onlyAppend}
 	}
-	_, err := l.service.now.Load().writer.AppendAs(ctx, p, b.Stream, b.Rows, l.ack)
-	var other *localtier.NotOwnerError
-	if errors.As(err, &other) {
-		return l.others.append(ctx, other, b)
-	}
-	return err
+	return forwarded(l.service.peers.Append(ctx, l.others, b.Stream, b.Rows, localtier.AppendOptions{Ack: l.ack, Producer: p}))
 }
 
 // onlyAppend is the sequence of a producer's one append.
@@ -145,49 +138,35 @@ func (l *logs) listen(ctx context.Context) (func(context.Context) error, error) 
 	}, nil
 }
 
-// forwarder appends at the owners of other shards.
-type forwarder struct {
-	caller *caller
-	ack    callers.Ack
-
-	mu     sync.Mutex
-	owners map[string]*callers.Client
+// ServeHTTP makes the caller's token available in the same way as gRPC does.
+func (l *logs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	ctx := metadata.NewIncomingContext(r.Context(), metadata.MD{"authorization": r.Header.Values("Authorization")})
+	l.Receiver.ServeHTTP(w, r.WithContext(ctx))
 }
 
-const (
-	// forwardTime bounds one append at another process: the sender waits for it, and is
-	// better told to come again.
-	forwardTime = 10 * time.Second
-	// maxOwners bounds the clients that are kept; a deployment of more writers makes new ones.
-	maxOwners = 256
-)
+// logsTransport forwards logs with the writer's own token if it has one, or else the caller's.
+type logsTransport struct {
+	next  http.RoundTripper
+	token func(context.Context) (string, error)
+}
 
-// append goes to the owner that the catalog names, and where that one says that it went
-// since: as far as the client follows, for forwardTime.
-func (f *forwarder) append(ctx context.Context, to *localtier.NotOwnerError, b otlp.Batch) error {
-	if to.Owner == "" {
-		return to
+func (t logsTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header["Authorization"] = metadata.ValueFromIncomingContext(r.Context(), "authorization")
+	if t.token != nil {
+		token, err := t.token(r.Context())
+		if err != nil {
+			return nil, errors.Join(err, r.Body.Close())
+		}
+		r.Header.Set("Authorization", "Bearer "+token)
 	}
-	c, err := f.client(to.Owner)
-	if err != nil {
-		return fmt.Errorf("forward to the owner of shard %d: %w", to.Shard, err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, forwardTime)
-	defer cancel()
-	o := callers.AppendOptions{Ack: f.ack}
-	if b.Identity != "" {
-		o.Producer, o.Sequence = b.Identity, onlyAppend
-	}
-	// A crash from here on: the owner may have the rows. The sender was told nothing, and
-	// sends them again under the same identity.
-	_, err = c.Append(ctx, b.Stream, b.Rows, o)
-	return forwarded(err)
+	return t.next.RoundTrip(r)
 }
 
 // forwarded says of another process's refusal whether the rows may be sent again. Only what
 // is certainly their own fault is not: a process of another version may refuse more.
 func forwarded(err error) error {
-	var p *callers.Problem
+	var p *httpapi.OwnerError
 	if !errors.As(err, &p) {
 		return err
 	}
@@ -200,29 +179,4 @@ func forwarded(err error) error {
 	}
 	slow := p.Code == "backpressure" || p.Code == "busy" || p.Code == "disk-full" // what this writer answers 429 itself
 	return &otlp.LaterError{After: p.RetryAfter, Slow: slow, Err: fmt.Errorf("forwarded: %w", err)}
-}
-
-func (f *forwarder) client(owner string) (*callers.Client, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if c := f.owners[owner]; c != nil {
-		return c, nil
-	}
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.MaxIdleConnsPerHost = postsAtOnce
-	c, err := callers.New(callers.Config{
-		URL: owner, Token: f.caller.token, Patience: -1, // its sender has the patience
-		HTTP: &http.Client{Transport: f.caller.transport(transport)},
-	})
-	if err != nil {
-		return nil, err
-	}
-	for old := range maps.Keys(f.owners) {
-		if len(f.owners) < maxOwners {
-			break
-		}
-		delete(f.owners, old)
-	}
-	f.owners[owner] = c
-	return c, nil
 }

@@ -40,6 +40,7 @@ type service struct {
 	stopping stopping
 	tail     httpapi.Tail // where followers find the writer of the next epoch
 	bodies   *httpapi.Bodies
+	peers    *httpapi.Peers
 	onRetry  func(producer string, rows int)
 	now      atomic.Pointer[serving]
 	lastLeft atomic.Pointer[[]node.LeftShard] // what the last look found
@@ -142,7 +143,7 @@ func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.
 func (s *service) begin(ctx context.Context, w *localtier.Writer, top catalog.Topology) {
 	deps := httpapi.Deps{
 		Writer: s.serving(w), Reader: s.reader, Catalog: s.tier.Catalog, Trimmer: s.tier.Catalog,
-		Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail, Bodies: s.bodies,
+		Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail, Bodies: s.bodies, Peers: s.peers,
 		Status: func(ctx context.Context, objects bool) (any, error) {
 			st, err := statusOf(ctx, s.tier, objects)
 			if err != nil {

@@ -28,6 +28,9 @@ type Appended struct {
 
 // appending is what an append's request says beside its rows.
 type appending struct {
+	header    http.Header       // the request's, for forwarding
+	transport http.RoundTripper // nil: that of the Peers
+
 	stream   string
 	ack      localtier.Ack
 	producer localtier.Producer
@@ -48,6 +51,7 @@ func appendingOf(r *http.Request) (a appending, err error) {
 // appendOptionsOf reads everything but the stream.
 func appendOptionsOf(r *http.Request) (a appending, err error) {
 	q := r.URL.Query()
+	a.header = r.Header
 	a.ack = localtier.Ack(q.Get("ack"))
 	if a.ack != localtier.AckDefault && a.ack != localtier.AckLocal && a.ack != localtier.AckShared {
 		return a, fmt.Errorf("%w: ack=%s: use local or shared", errBadRequest, a.ack)
@@ -109,7 +113,7 @@ func (s *server) appended(w http.ResponseWriter, r *http.Request) (res localtier
 	if err != nil {
 		return res, 0, err
 	}
-	res, err = s.appendRows(r.Context(), a, rows)
+	res, err = s.appendRouted(r.Context(), a, rows)
 	return res, len(rows), err
 }
 

@@ -67,6 +67,7 @@ func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
 	for _, res := range results {
 		if p := res.Error; p != nil {
 			status, p.RequestID = http.StatusMultiStatus, requestID(w)
+			s.offerForwarding(w, p)
 			if !logged[p.Code] {
 				logged[p.Code] = true
 				s.log(w, r, *p, errors.New(p.Detail))
@@ -104,6 +105,9 @@ func (s *server) runAppends(r *http.Request) ([]appendResult, error) {
 	if s.Writer == nil {
 		return nil, s.taker(r.Context(), appends[0].stream)
 	}
+	if s.forwards(r.Header) {
+		return s.appendEverywhere(r.Context(), common, appends), nil
+	}
 	return s.appendEach(r.Context(), common, appends), nil
 }
 
@@ -120,18 +124,7 @@ func (s *server) appendEach(ctx context.Context, common appending, appends []str
 		if results[i].Error = refusals[shard]; results[i].Error != nil {
 			continue
 		}
-		running.Go(func() {
-			growStack(0)
-			a := common
-			a.stream, a.producer, a.ifLast = one.stream, one.producer, one.ifLast
-			res, err := s.appendRows(ctx, a, one.rows)
-			if err != nil {
-				p := problemOf(err)
-				results[i].Error = &p
-				return
-			}
-			results[i].Appended = appendedOf(one.stream, res, len(one.rows))
-		})
+		running.Go(func() { results[i] = s.appendOne(ctx, common, one) })
 	}
 	running.Wait()
 	return results
@@ -144,6 +137,16 @@ func (s *server) appendEach(ctx context.Context, common appending, appends []str
 func growStack(i int) byte {
 	var frame [appendOverhead * 3 / 4]byte
 	return frame[i]
+}
+
+func (s *server) appendOne(ctx context.Context, a appending, one streamAppend) appendResult {
+	a.stream, a.producer, a.ifLast = one.stream, one.producer, one.ifLast
+	res, err := s.appendRouted(ctx, a, one.rows)
+	if err != nil {
+		p := problemOf(err)
+		return appendResult{Error: &p}
+	}
+	return appendResult{Appended: appendedOf(one.stream, res, len(one.rows))}
 }
 
 // refuseShard returns the error for all appends to a stream's shard, or nil if it is served here.

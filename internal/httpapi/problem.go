@@ -127,6 +127,12 @@ var (
 
 // problemOf maps an error onto its answer.
 func problemOf(err error) problem {
+	if failed := (*peerError)(nil); errors.As(err, &failed) {
+		return failed.problem()
+	}
+	if refused := (*OwnerError)(nil); errors.As(err, &refused) {
+		return refused.problem
+	}
 	var tooLarge *http.MaxBytesError
 	if errors.As(err, &tooLarge) {
 		return problem{
@@ -186,7 +192,11 @@ func firstLeft(err error) segment.Pos {
 }
 
 func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
+	if retriedElsewhere(r, err) {
+		return
+	}
 	p := problemOf(err)
+	s.offerForwarding(w, &p)
 	s.log(w, r, p, err)
 	switch p.Status {
 	case http.StatusServiceUnavailable, http.StatusInsufficientStorage:

@@ -90,6 +90,8 @@ type Deps struct {
 	// Bodies is the memory of appends under way: one for all Handlers that a process makes, as
 	// Tail is. nil: a Handler's own.
 	Bodies *Bodies
+	// Peers forwards requests for other writers' shards; nil: they get 421.
+	Peers *Peers
 	// FollowPoll is how often a follower asks the catalog for what other processes absorbed; 0: 1 s.
 	FollowPoll time.Duration
 	// ReadyCheck says whether catalog and store answer, for a process without a Writer; it is
@@ -120,6 +122,7 @@ type server struct {
 	checks checks
 
 	deliveries deliveries
+	handlers   map[Route]http.Handler // without guard and forwarding
 }
 
 // Handler serves the routes.
@@ -144,6 +147,13 @@ func newServer(d Deps) *server {
 		s.Tail.set(d.Writer, d.Epoch, d.Shards)
 	} else {
 		s.places.follows = make(chan struct{}, maxReaderFollowers)
+	}
+	if d.Peers != nil {
+		s.handlers = map[Route]http.Handler{}
+		for _, r := range s.table() {
+			s.handlers[r.Route] = s.asked(r)
+		}
+		d.Peers.current.Store(s)
 	}
 	return s
 }
@@ -224,17 +234,6 @@ func NewServer(h http.Handler, logger *slog.Logger) *http.Server {
 		ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}
-}
-
-// flush makes what was acknowledged locally survive this disk, too.
-func (s *server) flush(w http.ResponseWriter, r *http.Request) {
-	if s.Writer != nil {
-		if err := s.Writer.Flush(r.Context()); err != nil {
-			s.fail(w, r, err)
-			return
-		}
-	}
-	reply(w, http.StatusOK, map[string]string{"status": "flushed"})
 }
 
 func (s *server) status(w http.ResponseWriter, r *http.Request) {
