@@ -60,6 +60,7 @@ func (e *NoPositionError) Unwrap() error { return ErrNoPosition }
 // The term of a rebuild is later than every other, including those that only the lost catalog
 // knew. A row of term 0 covers the rows whose terms a rebuild could not recover.
 func CheckToken(terms []TermRow, tok segment.Token) error {
+	tok.Term, _, _ = tok.Term.SplitShard()
 	var end segment.Seq // of the token's history
 	var later *TermRow  // the earliest later term that has begun
 	var newest segment.Term

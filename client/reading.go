@@ -64,6 +64,9 @@ func (r *reading) run(ctx context.Context) error {
 		if !on {
 			return fmt.Errorf("%s: %w", r.q.op, err)
 		}
+		if _, _, moved := r.last.Term.SplitShard(); moved && r.pulls {
+			return nil // rows of another shard cannot be resumed by epoch; the next pull has the rest
+		}
 		r.log.Debug("resuming after the last row", "op", r.q.op, "server", a.server, "last", r.last.Position(), "err", err)
 		r.tell(&r.q, err)
 		if !sleep(ctx, pause) {

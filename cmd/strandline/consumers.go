@@ -21,8 +21,8 @@ func (a *app) consumersCommand() *cobra.Command {
 			"takeovers. Retention never deletes rows that a consumer has not acknowledged.\n\n" +
 			"Requests go to the shard's owner, found through the catalog or --server. Exit code 5 means that no writer is serving the" +
 			" shard.\n\n" +
-			"After changing the shard count, pull and acknowledge the rest of the old epoch with --epoch, then continue on the new " +
-			"shards.",
+			"After a change of shard count, pull returns the remaining rows of earlier epochs first, and lag includes them. " +
+			"Use --epoch to work on one epoch only.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -156,6 +156,11 @@ func (a *app) consumersAck() *cobra.Command {
 		epoch, err := ackEpoch(args[2])
 		if err != nil {
 			return err
+		}
+		if tok, err := segment.ParseToken(args[2]); err == nil {
+			if _, shard, ok := tok.Term.SplitShard(); ok {
+				args[0] = num(shard)
+			}
 		}
 		if s.epoch == 0 {
 			s.epoch = uint32(epoch) // the shard may not exist in the open epoch

@@ -42,6 +42,9 @@ func unreadBefore(tops []catalog.Topology, chains []catalog.ChainRow, at catalog
 
 // noteUnread tells who pulls from an epoch what waits in those before.
 func (a *app) noteUnread(ctx context.Context, t *tier, epoch segment.Epoch, shard segment.Shard, name string) error {
+	if epoch == 0 {
+		return nil // the pull returns those rows first
+	}
 	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err

@@ -47,6 +47,7 @@ type Reader interface {
 type Catalog interface {
 	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
 	ShardCatalog
+	Chains(ctx context.Context) ([]catalog.ChainRow, error)
 	AckClosed(ctx context.Context, c segment.Chain, consumer string, seq segment.Seq) (catalog.ChainRow, error)
 	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
 	// Terms and Topologies say which token a row has, and which chain an epoch has for a stream.
