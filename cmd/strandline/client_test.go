@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/otlp"
 )

@@ -137,7 +137,7 @@ func TestReshard(t *testing.T) {
 	old := with([]string{"--epoch", "1"}, tier...)
 	cli(t, "", with([]string{"consumers", "ack", "0", "c", "1"}, old...)...).want(t, exitOK, "cursor 1")
 	cli(t, "", with([]string{"consumers", "ls", "0"}, old...)...).want(t, exitOK, "c")
-	cli(t, "", with([]string{"consumers", "rm", "0", "c"}, old...)...).want(t, exitUsage, "closed")
+	cli(t, "", with([]string{"consumers", "rm", "0", "c"}, old...)...).want(t, exitOK, "removed")
 	cli(t, "", with([]string{"scan", "0"}, old...)...).want(t, exitOK, "one")
 	cli(t, "", with([]string{"fsck"}, tier...)...).want(t, exitOK, "clean")
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -28,8 +29,9 @@ type Appended struct {
 
 // appending is what an append's request says beside its rows.
 type appending struct {
-	header    http.Header       // the request's, for forwarding
-	transport http.RoundTripper // nil: that of the Peers
+	header      http.Header       // the request's, for forwarding
+	transport   http.RoundTripper // nil: that of the Peers
+	peerTimeout time.Duration     // 0: unaryTime
 
 	stream   string
 	ack      localtier.Ack

@@ -73,6 +73,8 @@ func (p *Peers) flushOwners(ctx context.Context, header http.Header) ([]segment.
 	g.Go(func() error { return s.Writer.Flush(ctx) })
 	for owner, chains := range others {
 		g.Go(func() error {
+			ctx, stop := p.whileOwner(ctx, chains[0], owner)
+			defer stop()
 			_, err := callPeer[flushResult](ctx, p, owner, peerCall{method: http.MethodPost, target: "/v1/flush", header: header})
 			if failed := (*peerError)(nil); !errors.As(err, &failed) || !failed.redirect {
 				return err

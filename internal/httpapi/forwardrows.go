@@ -27,13 +27,16 @@ import (
 // singleForwards limits the single-stream requests that one multi-stream request causes at once.
 const singleForwards = 64
 
+// logsTimeout bounds one forwarded OTLP append. Its sender retries.
+const logsTimeout = 10 * time.Second
+
 // Append stores rows at their stream's owner, which it reaches through transport. A zero time
 // becomes the owner's time. The owner's refusal is an *OwnerError.
 func (p *Peers) Append(ctx context.Context, transport http.RoundTripper, stream string, rows []segment.Row, o localtier.AppendOptions) error {
 	for i := range rows {
 		rows[i].Time = cmp.Or(rows[i].Time, noTime)
 	}
-	a := appending{stream: stream, ack: o.Ack, producer: o.Producer, header: http.Header{}, transport: transport}
+	a := appending{stream: stream, ack: o.Ack, producer: o.Producer, header: http.Header{}, transport: transport, peerTimeout: logsTimeout}
 	_, err := p.current.Load().appendRouted(ctx, a, rows)
 	return err
 }
@@ -74,6 +77,8 @@ func (p *Peers) deliverRows(ctx context.Context, a appending, rows []segment.Row
 			return err
 		},
 		remote: func(ctx context.Context, owner string) error {
+			ctx, cancel := context.WithTimeout(ctx, cmp.Or(a.peerTimeout, unaryTime))
+			defer cancel()
 			got, err := callPeer[Appended](ctx, p, owner, call)
 			if err == nil && got.Rows != len(rows) {
 				return &peerError{owner: owner, cause: errNoPositions, sent: true}

@@ -4,7 +4,8 @@ info:
   version: "1"
   summary: Append rows to streams, read and follow them.
   description: |
-    Send appends to the owner of the stream's shard, and reads to any writer or reader. Every error is a
+    Send any request to any writer, which forwards it to the shard's owner unless the request has the
+    header `Strandline-Forward: false`. Readers serve published rows. Every error is a
     problem+json document with a stable code; docs/http.md describes each route with an example.
 servers:
   - url: http://127.0.0.1:8420
@@ -295,9 +296,27 @@ paths:
   /v1/flush:
     post:
       operationId: flush
-      summary: Wait until all rows acknowledged by this server are in the bucket and catalog
+      summary: Wait until all rows acknowledged by any writer are in the bucket and catalog
+      parameters:
+        - name: Strandline-Forward
+          in: header
+          description: With false, flush only this writer.
+          schema: {type: string}
       responses:
-        "200": {$ref: "#/components/responses/done"}
+        "200":
+          description: Success.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [status]
+                properties:
+                  status: {type: string}
+                  skipped:
+                    description: Shards that have no owner, or one that this writer is not set up to call.
+                    type: array
+                    items: {type: integer, minimum: 0}
         default: {$ref: "#/components/responses/problem"}
   /v1/status:
     get:
@@ -442,7 +461,7 @@ components:
     epoch:
       name: epoch
       in: query
-      description: A closed epoch. Defaults to the current epoch.
+      description: One epoch. Defaults to the current one; consumer requests then also cover unread rows of earlier epochs.
       schema: {type: integer, minimum: 1, maximum: 4294967295}
     from:
       name: from
@@ -543,7 +562,7 @@ components:
           description: The epoch that plain sequence numbers refer to.
           schema: {type: string, pattern: "^[0-9]+$"}
         Strandline-Owner:
-          description: With follow or tail, the address of a server that would deliver rows sooner.
+          description: The owner that served a forwarded request. With follow or tail, the address of a server that would deliver rows sooner.
           schema: {type: string}
       content:
         application/x-ndjson: {schema: {type: string}}
