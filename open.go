@@ -18,6 +18,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore/doctor"
@@ -111,7 +112,7 @@ func (db *DB) open(ctx context.Context, o Options) error {
 		return err
 	}
 	db.node = n
-	reader, err := coldload.New(n.Catalog, n.Reads, coldload.Config{})
+	reader, err := coldload.New(n.Catalog, n.Reads, memlimit.Current().Reader())
 	if err != nil {
 		return err
 	}

@@ -29,6 +29,7 @@ type listenFlags struct {
 	remote     bool
 	drainDelay time.Duration
 	shutdown   time.Duration
+	memory     sizeFlag
 	access     accessFlags
 	telemetry  telemetryFlags
 	out        *wayOut // of the service that runs; within makes it
@@ -50,6 +51,7 @@ func (l *listenFlags) register(f *pflag.FlagSet, address string) {
 	f.BoolVar(&l.remote, "allow-remote", false, "allow a non-loopback address without authentication or TLS, for use behind a proxy that provides them")
 	f.DurationVar(&l.drainDelay, "drain-delay", 0, "how long /readyz fails before the listener closes on shutdown, so load balancers can react, 0 to 5m")
 	f.DurationVar(&l.shutdown, "shutdown-timeout", defaultShutdown, "time limit for graceful shutdown, 1ms to 1h")
+	f.Var(&l.memory, memoryLimitFlag, "memory available to this process, from which its buffers are sized (default: from GOMEMLIMIT or the container's limit)")
 	l.access.register(f)
 	l.telemetry.register(f)
 }
@@ -83,6 +85,9 @@ func (l *listenFlags) validate() error {
 		errs = append(errs, errors.New("--advertise: use a URL like http://writer-0:8420, without a user name or password"))
 	case u.Scheme == "http" && l.access.tls.Cert != "":
 		errs = append(errs, fmt.Errorf("--advertise %s: must start with https:// when --tls-cert is set", l.advertise))
+	}
+	if l.memory != 0 && l.memory < minMemoryLimit {
+		errs = append(errs, fmt.Errorf("--memory-limit %s: must be at least 128MiB", &l.memory))
 	}
 	if l.shutdown <= 0 || l.shutdown > maxShutdown {
 		errs = append(errs, fmt.Errorf("--shutdown-timeout %v: must be positive and at most 1h", l.shutdown))

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/node"
 )
 
@@ -126,7 +127,7 @@ type readService struct {
 }
 
 func (s *readService) run(ctx context.Context) (err error) {
-	if s.reader, err = coldload.New(s.tier.Catalog, s.tier.Reads, coldload.Config{}); err != nil {
+	if s.reader, err = coldload.New(s.tier.Catalog, s.tier.Reads, memlimit.Current().Reader()); err != nil {
 		return err
 	}
 	s.pulse = newPulse(s.tier.answers, readerLooks, func() time.Duration { return readerPatience })

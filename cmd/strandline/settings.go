@@ -75,6 +75,7 @@ func (a *app) configure(cmd *cobra.Command, args []string) error {
 		err = nil
 	}
 	a.set = set
+	applyMemoryFlag(cmd.Flags())
 	if err != nil {
 		return usage("%w", err)
 	}

@@ -5,18 +5,28 @@ import (
 	"fmt"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/strandline/strandline/internal/memlimit"
 )
 
-// Bodies is the memory that appends under way take in a process, MaxBodiesBytes in all: one
+// Bodies is the memory that appends under way take in a process, MaxBodiesBytes at most: one
 // for all Handlers that it makes, one after another.
-type Bodies struct{ free *semaphore.Weighted }
+type Bodies struct{ free *bodyPool }
 
-// NewBodies holds nothing yet.
-func NewBodies() *Bodies { return &Bodies{semaphore.NewWeighted(MaxBodiesBytes)} }
+// NewBodies is sized from the memory limit of the process.
+func NewBodies() *Bodies { return &Bodies{newBodyPool(memlimit.Current().Share(4, MaxBodiesBytes))} }
+
+// bodyPool admits a request that needs more than its size only while it is otherwise empty.
+type bodyPool struct {
+	*semaphore.Weighted
+	size int64
+}
+
+func newBodyPool(size int64) *bodyPool { return &bodyPool{semaphore.NewWeighted(size), size} }
 
 // room is what one request holds of it.
 type room struct {
-	of   *semaphore.Weighted
+	of   *bodyPool
 	held int64
 }
 
@@ -25,12 +35,12 @@ var errBusy = errors.New("too many requests in flight")
 
 // grow makes the room hold n bytes in all.
 func (r *room) grow(n int64) error {
-	if n <= r.held {
+	if n = min(n, r.of.size); n <= r.held {
 		return nil
 	}
 	if !r.of.TryAcquire(n - r.held) {
 		return fmt.Errorf("%w: cannot buffer %d more bytes of request bodies (the limit is %d bytes); retry, or send smaller requests",
-			errBusy, n-r.held, int64(MaxBodiesBytes))
+			errBusy, n-r.held, r.of.size)
 	}
 	r.held = n
 	return nil

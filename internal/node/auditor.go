@@ -33,7 +33,7 @@ func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
 	settler, err := settle.New(settle.Deps{
 		Catalog: n.Catalog, Classes: n.Classes, Clock: n.now, Logger: n.log(),
 		NewNonce: n.newID, NewUUID: func() uuid.UUID { return uuid.Must(uuid.NewV7()) }, Budget: budget, Trace: cfg.Trace,
-	}, cfg.Settle)
+	}, n.heap.Settler(cfg.Settle))
 	if err != nil {
 		return nil, err
 	}

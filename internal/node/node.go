@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 )
@@ -31,6 +32,7 @@ type Node struct {
 	// Poll, if set, replaces EpochEvery and DrainEvery.
 	Poll time.Duration
 
+	heap       memlimit.Heap // set by Open
 	closers    []func() error
 	unverified []*unverified // see BucketsVerified
 }
@@ -65,6 +67,7 @@ func (n *Node) Stores() (all []*objstore.Store) {
 func (n *Node) WriterOptions(top catalog.Topology) localtier.Options {
 	return localtier.Options{
 		Dir: filepath.Join(n.Dir, WriterDir), Catalog: n.Catalog, Classes: n.Classes, Topology: top, Logger: n.Logger, Now: n.Now,
+		Config: n.heap.Writer(localtier.Config{}, top.Shards),
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/objstore"
 )
@@ -53,7 +54,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	if err := c.Complete(); err != nil {
 		return nil, err
 	}
-	n := &Node{Dir: c.Dir, Classes: objstore.Classes{}, Logger: c.Logger}
+	n := &Node{heap: memlimit.Current(), Dir: c.Dir, Classes: objstore.Classes{}, Logger: c.Logger}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.Close())

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/memlimit"
 )
 
 // CatalogURLs is what --catalog takes, for help texts and errors.
@@ -56,7 +57,11 @@ func (c *Config) openSQLite(ctx context.Context, m Mode) (catalog.Catalog, error
 	if c.CatalogSchema != "" {
 		return nil, Usagef("--catalog-schema needs a postgres:// --catalog")
 	}
-	db, err := sqlite.Open(ctx, sqlite.Options{Path: u.Path, ReadOnly: m.readsOnly(), Create: m == ModeCreate, CacheBytes: c.SQLiteCacheBytes, FullFsync: c.FullFsync})
+	cacheBytes := c.SQLiteCacheBytes
+	if heap := memlimit.Current(); heap != 0 {
+		cacheBytes = heap.Share(18, cmp.Or(cacheBytes, 128<<20))
+	}
+	db, err := sqlite.Open(ctx, sqlite.Options{Path: u.Path, ReadOnly: m.readsOnly(), Create: m == ModeCreate, CacheBytes: cacheBytes, FullFsync: c.FullFsync})
 	if err != nil {
 		return nil, err // not the nil *sqlite.DB in an interface
 	}

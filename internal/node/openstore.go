@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
 	"github.com/strandline/strandline/objstore/miniostore"
@@ -96,10 +97,11 @@ func openClass(ctx context.Context, n *Node, spec ClassSpec, open func(ctx conte
 
 // storeConfig: one that is known to be away is not asked again and again.
 func storeConfig(d objstore.Driver) objstore.Config {
+	cfg := memlimit.Current().Store()
 	if _, is := d.(*away); is {
-		return objstore.Config{Attempts: 1}
+		cfg.Attempts = 1
 	}
-	return objstore.Config{}
+	return cfg
 }
 
 // OpenDriver opens the bucket at a URL; see StoreURLs.

@@ -28,7 +28,7 @@ type health struct {
 func check(srv any, stream grpc.ServerStream) error {
 	h := srv.(*health)
 	return admit(h.places, func() error {
-		mine := &share{all: semaphore.NewWeighted(maxCheckBytes)}
+		mine := &share{limits: limits{body: maxCheckBytes, decoded: maxCheckBytes, pool: maxCheckBytes}, all: semaphore.NewWeighted(maxCheckBytes)}
 		in, req := &raw{mine: mine}, &healthpb.HealthCheckRequest{}
 		if err := receive(stream, in, h.within); err != nil {
 			return err
