@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"
@@ -49,12 +50,12 @@ type Deps struct {
 // Auditor runs the duties. Run and Once may not overlap in one value.
 type Auditor struct {
 	Deps
-	cfg    Config
-	duties []duty
-	ledger *ledger
-	guard  *guard
-	gate   *gate
-	del    *orphan.Deleter
+	cfg     Config
+	duties  []duty
+	ledger  *ledger
+	guard   *guard
+	monitor *witness.Monitor
+	del     *orphan.Deleter
 
 	absorber absorb.Checker
 	trimmer  *reap.Trimmer
@@ -99,16 +100,13 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 	}
 	cfg = cfg.withDefaults()
 	guard := &guard{cat: d.Catalog, classes: d.Classes, clock: d.Clock, log: d.Logger}
-	gate := newGate(d.Catalog, d.Classes, d.Clock)
-	d.Catalog = gated{d.Catalog, gate.through}
-	var a *Auditor
-	del := orphan.NewDeleter(d.Classes).Asking(gate.through, func(ctx context.Context) error { return a.still(ctx) })
+	del := orphan.NewDeleter(d.Classes)
 	if cfg.DryRun {
 		del = orphan.NewDryRun(d.Classes)
 	}
-	a = &Auditor{
+	a := &Auditor{
 		Deps: d, cfg: cfg, ledger: newLedger(), del: del,
-		guard: guard, gate: gate,
+		guard: guard, monitor: witness.NewMonitor(d.Catalog, d.Classes),
 		absorber: absorb.Checker{Catalog: d.Catalog, Classes: d.Classes},
 		trimmer:  reap.NewTrimmer(d.Catalog, d.Classes, del, cfg.ConsumerHoldMax),
 		reaper:   reap.New(d.Catalog, d.Classes, del, cfg.GCLeast),
@@ -116,8 +114,8 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		sweeper:  orphan.NewSweeper(d.Catalog, d.Classes, del, cfg.Sweep),
 		failures: map[string]error{}, chains: map[segment.Chain]pause{}, met: map[catalog.MarkerRef]int{}, told: map[string]bool{},
 	}
-	if !cfg.DryRun { // it tells of it in the catalog
-		gate.note = a.noteHeads
+	if !cfg.DryRun {
+		del.Asking(a.witnessed, a.still).Confirming(a.confirmDelete)
 	}
 	a.duties = a.wire()
 	return a, nil

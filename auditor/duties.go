@@ -104,19 +104,6 @@ func (a *Auditor) runReap(ctx context.Context) (int, error) {
 	return done, a.recordProbes(ctx, results)
 }
 
-// refuse puts all markers of a pass back that may not delete.
-func (a *Auditor) refuse(ctx context.Context, markers []catalog.Marker, cause error) error {
-	reason := "heads unread"
-	if errors.Is(cause, catalog.ErrRolledBack) {
-		reason = "rolled back"
-	}
-	for _, m := range markers {
-		a.putBack(ctx, m, cause)
-		a.ledger.keep(string(m.Duty), reason, 1)
-	}
-	return cause
-}
-
 // runOrphan judges the due intents.
 func (a *Auditor) runOrphan(ctx context.Context) (int, error) {
 	markers, err := a.take(ctx, catalog.DutyOrphan)

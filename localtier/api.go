@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -64,6 +65,8 @@ type Options struct {
 	// Cut is asked at every step; an error stops the shard there as a crash would.
 	// For tests and the simulator; nil otherwise.
 	Cut func(Step) error
+
+	witness *witness.Witness // set by complete; shared by all shards
 }
 
 // Step names a crash point of this package.

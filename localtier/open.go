@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -27,6 +28,7 @@ type shardLog struct {
 	catalog Catalog
 	bucket  absorb.Bucket
 	classes objstore.Classes
+	witness *witness.Witness
 	address string
 	steal   bool
 	log     *slog.Logger
@@ -42,6 +44,10 @@ type shardLog struct {
 	owner segment.UUID // of the directory
 	term  segment.Term
 	seen  catalog.ChainRow // before it was taken
+
+	unregistered int         // slots found after seen's end
+	unconfirmed  atomic.Bool // the witness must advance before the next upload
+	lapsed       atomic.Bool // the lease expired since the witness was last checked
 
 	carried   carried
 	snapshots snapshotFloor
@@ -144,7 +150,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 	}
 	s := &shardLog{
 		chain: chain, dir: filepath.Join(o.Dir, chain.String()), cfg: o.Config,
-		catalog: o.Catalog, bucket: b, classes: o.Classes, address: o.Address, steal: o.Steal,
+		catalog: o.Catalog, bucket: b, classes: o.Classes, address: o.Address, steal: o.Steal, witness: o.witness,
 		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry,
 	}
 	s.lease = lease{life: o.Config.LeaseTime, now: o.Now}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -136,6 +137,9 @@ func (s *shardLog) publish(ctx context.Context, seg wal.SealedSegment, doubt boo
 			return err
 		}
 	}
+	if err := s.reconfirm(ctx); err != nil {
+		return err
+	}
 	row := s.chainRow()
 	if row.LastUUID == seg.UUID {
 		// Absorbed already: by an attempt whose answer was lost, or by another who may.
@@ -161,18 +165,19 @@ func (s *shardLog) publish(ctx context.Context, seg wal.SealedSegment, doubt boo
 // lookAgain reads the chain row after whatever may mean that somebody else was
 // there: at start, after a conflict, an unknown outcome, or a 404.
 func (s *shardLog) lookAgain(ctx context.Context) error {
+	seen := s.chainRow()
 	row, err := s.catalog.Chain(ctx, s.chain)
 	if err != nil {
 		return fmt.Errorf("read the chain row: %w", err)
 	}
+	if row.Term < s.term {
+		return witness.Stale("this writer owns chain %s in term %d, but the catalog's last term is %d", s.chain, s.term, row.Term)
+	}
 	if row.Owner != s.owner || row.Term != s.term {
 		return s.fenced(fmt.Sprintf("writer %s owns the chain in term %d", row.Owner, row.Term))
 	}
-	if seen := s.chainRow(); row.AbsorbedEnd < seen.AbsorbedEnd {
-		return s.halted("publish", fmt.Errorf("%w: absorbed_end was %d and is %d now", ErrRolledBack, seen.AbsorbedEnd, row.AbsorbedEnd))
-	}
 	s.chainMoved(row)
-	return nil
+	return s.replay(ctx, seen, row)
 }
 
 // standing makes sure that the segment's slot stands at the position.

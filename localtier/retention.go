@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -59,7 +60,7 @@ func (w *Writer) topology(ctx context.Context) (catalog.Topology, error) {
 			return t, nil
 		}
 	}
-	return catalog.Topology{}, fmt.Errorf("%w: epoch %d is not in the catalog any more: %s", ErrRolledBack, w.opts.Topology.Epoch, rolledBackNext)
+	return catalog.Topology{}, witness.Stale("it no longer has epoch %d", w.opts.Topology.Epoch)
 }
 
 // retainLoop is retention's schedule. What it does not manage it says, and tries again.
@@ -124,20 +125,11 @@ func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []
 	if _, row, ok := plan(); !ok {
 		return row, false, nil
 	}
-	// A row that was rolled back behind its head, and by its watermark alone, would catch up
-	// with it by what this owner remembers: nobody knew then that commits were lost, and what
-	// else was lost with them would be deleted. The commit below is made in the session that was
-	// looked at, or not at all: it may be sent again, behind a fail-over.
-	session, err := s.catalog.Session(ctx)
-	if err != nil {
-		return catalog.ChainRow{}, false, fmt.Errorf("read the catalog's session: %w", err)
-	}
-	ctx = catalog.Within(ctx, session)
 	if err := s.checkOlderEpochs(ctx); err != nil {
 		return catalog.ChainRow{}, false, err
 	}
-	if row, err := s.look(ctx); err != nil {
-		return row, false, err
+	if _, err := witness.CheckHead(ctx, s.catalog, s.bucket.Set.First(), s.chain); err != nil {
+		return catalog.ChainRow{}, false, err
 	}
 	s.cursors.Lock()
 	defer s.cursors.Unlock()

@@ -54,6 +54,9 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 
 func (s *shardLog) closeChain(ctx context.Context) (catalog.ChainRow, error) {
 	var row catalog.ChainRow
+	if err := s.witness.Check(ctx); err != nil {
+		return row, err
+	}
 	err := errSetAside
 	for range takeAttempts {
 		if !movedOn(err) && !errors.Is(err, errSetAside) {

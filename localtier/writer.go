@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -44,6 +45,9 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	}
 	set, err := o.Classes.Set(string(o.Topology.Class))
 	if err != nil {
+		return nil, err
+	}
+	if err := o.witness.Poll(ctx, o.Now()); err != nil {
 		return nil, err
 	}
 	fit, err := openAll(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})
@@ -77,7 +81,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 func (w *Writer) serve() {
 	ctx, end := context.WithCancel(context.Background())
 	w.end = end
-	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop} {
+	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop} {
 		w.running.Go(func() { loop(ctx) })
 	}
 	w.running.Go(func() { reconcileEnded(ctx, w.opts) })
@@ -124,6 +128,7 @@ func (o Options) complete() (Options, error) {
 	if o.Topology.State != catalog.TopologyOpen {
 		return o, fmt.Errorf("%w: epoch %d is %s: open the writer on an open epoch", ErrInvalid, o.Topology.Epoch, o.Topology.State)
 	}
+	o.witness = witness.New(o.Catalog, o.Classes)
 	if o.Shards == nil {
 		for i := range o.Topology.Shards {
 			o.Shards = append(o.Shards, segment.Shard(i))

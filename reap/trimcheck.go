@@ -117,7 +117,7 @@ func (t *Trimmer) deleteDue(ctx context.Context, at place, r *TrimReport) error 
 		if err != nil || why != "" {
 			return err
 		}
-		if !headWritten {
+		if !headWritten && !r.seen.condemns(plan.Chain.Condemned) {
 			// Crash before it: nothing is deleted yet. After it: the bucket alone says
 			// what may be missing, which a rebuild relies on.
 			if err := t.writeHead(ctx, at, r); err != nil {

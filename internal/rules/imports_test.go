@@ -69,7 +69,7 @@ func TestImportTable(t *testing.T) {
 		}
 		for _, imported := range importsOf(t, file) {
 			target, ours := strings.CutPrefix(imported, module+"/")
-			if !ours || slices.Contains(allowed, "*") || testHelper(dir, target) {
+			if !ours || slices.Contains(allowed, "*") || testHelper(dir, target) || target == "internal/witness" && slices.Contains(allowed, "catalog") {
 				continue
 			}
 			targetRoom, _, _ := strings.Cut(target, "/")

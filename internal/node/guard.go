@@ -1,0 +1,38 @@
+package node
+
+import (
+	"context"
+	"sync"
+
+	"github.com/strandline/strandline/internal/witness"
+)
+
+// guard refuses a stale catalog, and makes reads fail if it becomes stale later.
+func (n *Node) guard(ctx context.Context) error {
+	n.Witness = witness.NewGuard(n.Catalog, n.Classes, n.log())
+	n.Catalog = n.Witness.Catalog()
+	return n.Witness.Start(ctx)
+}
+
+// WatchCatalog keeps Stale current until the node is closed, even if nothing is read.
+func (n *Node) WatchCatalog(ctx context.Context) {
+	if n.Witness == nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { n.Witness.Run(ctx) })
+	n.OnClose(func() error {
+		cancel()
+		running.Wait()
+		return nil
+	})
+}
+
+// Stale returns the error of reads while the catalog is known to have lost commits.
+func (n *Node) Stale() error {
+	if n.Witness == nil {
+		return nil
+	}
+	return n.Witness.Err()
+}
