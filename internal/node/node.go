@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/memlimit"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 )
@@ -25,6 +26,9 @@ type Node struct {
 	Classes objstore.Classes
 	Reads   objstore.Classes // for cold reads: the same buckets, perhaps through the object cache
 	Dir     string           // empty if the process has no data directory
+
+	// Witness guards the reads of Catalog. Only Open sets it.
+	Witness *witness.Guard
 
 	Logger *slog.Logger     // nil discards
 	Now    func() time.Time // nil is time.Now
