@@ -49,6 +49,9 @@ type Options struct {
 	Topology catalog.Topology
 	// Shards to own; nil for all of the topology.
 	Shards []segment.Shard
+	// Auto shares the epoch's shards with the other automatic writers, instead of owning Shards.
+	// The writer then gains and loses shards while it runs, and may have none. See Writer.Leave.
+	Auto bool
 	// Address is where clients reach this writer; others are told it.
 	Address string
 	// Steal takes chains whose owner's lease still lives.

@@ -40,6 +40,9 @@
 //	           carried.go is what every SegmentStart repeats of them and of producers
 //	aside      quarantine.go lists, quarantineremove.go gives up, quarantineroom.go weighs,
 //	           salvage.go appends again
+//	assign     auto.go joins and leaves the automatic writers; autoloop.go and autojobs.go act
+//	           on internal/assign; automove.go takes and hands over; autoclaim.go records
+//	           local acknowledgements; shardset.go is the changing set of shards
 //	end        close.go: seal, publish, absorb, release; topology.go: the same for an epoch,
 //	           and the closing of a chain
 //

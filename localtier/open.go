@@ -49,6 +49,8 @@ type shardLog struct {
 	unconfirmed  atomic.Bool // the witness must advance before the next upload
 	lapsed       atomic.Bool // the lease expired since the witness was last checked
 
+	auto *autoShard // nil unless Options.Auto
+
 	carried   carried
 	snapshots snapshotFloor
 	lease     lease

@@ -69,8 +69,8 @@ func (w *Writer) routeRead(ctx context.Context, stream string) (*shardLog, error
 		return nil, err
 	}
 	shard := segment.ShardOf(stream, w.opts.Topology.Shards)
-	if s := w.shards[shard]; s != nil {
-		return s, nil
+	if s, err := w.awaitShard(ctx, shard); s != nil || err != nil {
+		return s, err
 	}
 	return nil, &NotOwnerError{Stream: stream, Shard: shard}
 }

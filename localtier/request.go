@@ -35,7 +35,7 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 			return Result{}, fmt.Errorf("producer: %w", err)
 		}
 	}
-	s, err := w.route(ctx, stream)
+	s, err := w.beginAppend(ctx, stream, o.Ack)
 	if err != nil {
 		return Result{}, err
 	}
@@ -47,6 +47,7 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 		q := q // only this copy escapes to the heap
 		res, err = s.appendAs(ctx, &q)
 	}
+	err = s.endAppend(ctx, o.Ack, err)
 	done(err)
 	return res, err
 }

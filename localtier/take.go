@@ -200,6 +200,9 @@ func movedOn(err error) bool {
 
 // acquireTerm is the compare-and-set on the term, of resume and acquire alike.
 func (s *shardLog) acquireTerm(ctx context.Context, row catalog.ChainRow, resume bool) (catalog.ChainRow, error) {
+	if err := s.claimTerm(ctx, row); err != nil {
+		return row, err
+	}
 	asked := s.now()
 	got, err := s.catalog.AcquireChain(ctx, catalog.Acquire{
 		Chain: s.chain, Owner: s.owner, Address: s.address, Lease: s.cfg.LeaseTime,

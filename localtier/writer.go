@@ -21,9 +21,11 @@ import (
 // Writer owns shards of one epoch and appends to them. It is safe for concurrent
 // use.
 type Writer struct {
-	opts   Options
-	shards map[segment.Shard]*shardLog // never changed after Open
-	order  []segment.Shard
+	opts     Options
+	shards   map[segment.Shard]*shardLog // changed after Open only by auto, under shardsMu
+	order    []segment.Shard
+	shardsMu sync.RWMutex
+	auto     *assigner // nil unless Options.Auto
 
 	end     context.CancelFunc // stops the loops below
 	running sync.WaitGroup     // retention, and the look at the topology
@@ -49,6 +51,9 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	}
 	if err := o.witness.Poll(ctx, o.Now()); err != nil {
 		return nil, err
+	}
+	if o.Auto {
+		return openAuto(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})
 	}
 	fit, err := openAll(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})
 	if err != nil {
@@ -129,6 +134,9 @@ func (o Options) complete() (Options, error) {
 		return o, fmt.Errorf("%w: epoch %d is %s: open the writer on an open epoch", ErrInvalid, o.Topology.Epoch, o.Topology.State)
 	}
 	o.witness = witness.New(o.Catalog, o.Classes)
+	if o.Auto && (o.Shards != nil || o.Steal) {
+		return o, fmt.Errorf("%w: Options.Auto cannot be combined with Shards or Steal", ErrInvalid)
+	}
 	if o.Shards == nil {
 		for i := range o.Topology.Shards {
 			o.Shards = append(o.Shards, segment.Shard(i))
@@ -147,8 +155,8 @@ func (w *Writer) route(ctx context.Context, stream string) (*shardLog, error) {
 		return nil, err
 	}
 	shard := segment.ShardOf(stream, w.opts.Topology.Shards)
-	if s := w.shards[shard]; s != nil {
-		return s, nil
+	if s, err := w.awaitShard(ctx, shard); s != nil || err != nil {
+		return s, err
 	}
 	return nil, w.notOwner(ctx, stream, shard)
 }
@@ -179,14 +187,23 @@ func (w *Writer) Append(ctx context.Context, stream string, rows []segment.Row, 
 
 // Flush seals what is open and waits until every shard's rows are absorbed.
 func (w *Writer) Flush(ctx context.Context) error {
-	return w.each(func(s *shardLog) error { return s.flush(ctx) })
+	return w.each(func(s *shardLog) error {
+		err := s.flush(ctx)
+		if err != nil && s.handover() != nil {
+			// A handover removes the shard only after publishing its rows.
+			if now, waitErr := w.awaitShard(ctx, s.chain.Shard); waitErr == nil && now != s {
+				return nil
+			}
+		}
+		return err
+	})
 }
 
 // Status of every shard, by number.
 func (w *Writer) Status() []ShardStatus {
-	out := make([]ShardStatus, 0, len(w.order))
-	for _, n := range w.order {
-		out = append(out, w.shards[n].status())
+	out := make([]ShardStatus, 0)
+	for _, s := range w.held() {
+		out = append(out, s.status())
 	}
 	return out
 }
@@ -194,13 +211,16 @@ func (w *Writer) Status() []ShardStatus {
 // Ready is nil while every shard takes rows, and what was set aside is within its cap
 // (*QuarantineError).
 func (w *Writer) Ready() error {
-	return errors.Join(w.each(func(s *shardLog) error { return s.refusal() }), w.quarantineRefusal())
+	return errors.Join(w.each(func(s *shardLog) error { return s.refusal() }), w.quarantineRefusal(), w.auto.refusal())
 }
 
 // Close ends the writer as on SIGTERM: no more appends, then seal, publish, absorb,
 // release. It is bounded by ctx; what could not be published stays in the
 // directories and is told as a *LeftError. The second Close does nothing.
 func (w *Writer) Close(ctx context.Context) error {
+	if w.auto != nil {
+		return w.auto.close(ctx)
+	}
 	w.stopLoops()
 	return w.each(func(s *shardLog) error { return s.close(ctx) })
 }
@@ -208,7 +228,7 @@ func (w *Writer) Close(ctx context.Context) error {
 // stopLoops ends what is done beside serving, and may wait on a bucket that is away.
 func (w *Writer) stopLoops() {
 	w.end()
-	for _, s := range w.shards {
+	for _, s := range w.held() {
 		s.endHydrate()
 	}
 	w.running.Wait()
@@ -216,12 +236,11 @@ func (w *Writer) stopLoops() {
 
 // each runs f on all shards at once and joins the errors.
 func (w *Writer) each(f func(*shardLog) error) error {
-	errs := make([]error, len(w.order))
+	held := w.held()
+	errs := make([]error, len(held))
 	var g errgroup.Group
-	for i, n := range w.order {
-		if s := w.shards[n]; s != nil {
-			g.Go(func() error { errs[i] = f(s); return nil })
-		}
+	for i, s := range held {
+		g.Go(func() error { errs[i] = f(s); return nil })
 	}
 	_ = g.Wait() // the functions return nil; their errors are in errs
 	return errors.Join(errs...)

@@ -72,6 +72,9 @@ func TestImportTable(t *testing.T) {
 			if !ours || slices.Contains(allowed, "*") || testHelper(dir, target) || target == "internal/witness" && slices.Contains(allowed, "catalog") {
 				continue
 			}
+			if dir == "localtier" && target == "internal/assign" {
+				continue
+			}
 			targetRoom, _, _ := strings.Cut(target, "/")
 			if targetRoom == room && narrower[dir] == nil {
 				continue
