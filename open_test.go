@@ -103,6 +103,30 @@ func TestReshardUnderLoad(t *testing.T) {
 	}
 }
 
+// A limit bypasses the direct read from the bucket, so both paths must agree.
+func TestDirectReadMatchesClient(t *testing.T) {
+	t.Parallel()
+	db := open(t, strandline.Options{Dir: t.TempDir()})
+	for _, o := range []strandline.AppendOptions{{Ack: "shared"}, {}} {
+		_, err := db.AppendRows(t.Context(), "s", []strandline.Record{{Payload: []byte("a")}, {Txn: []byte("b")}}, o)
+		noError(t, err)
+	}
+	read := func(o strandline.ReadOptions) (out []string) {
+		for row, err := range db.Rows(t.Context(), "s", o) {
+			out = append(out, fmt.Sprint(row, err == nil))
+		}
+		return out
+	}
+	for _, start := range []string{"", "2", "1.0", "0.1", "1.1", "1.2", "1.3", "1.9", "2.1", "1.1x", "e1.t1.1", "e1.t1.2", "e1.t9.1", "1.18446744073709551615"} {
+		for _, o := range []strandline.ReadOptions{{From: start}, {After: start}, {From: start, After: "1.1"}} {
+			got := read(o)
+			if o.Limit = 100; !slices.Equal(got, read(o)) {
+				t.Errorf("%+v: read %v, want %v", o, got, read(o))
+			}
+		}
+	}
+}
+
 func TestErrors(t *testing.T) {
 	t.Parallel()
 	ctx, dir := t.Context(), t.TempDir()

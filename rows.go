@@ -54,7 +54,12 @@ func (db *DB) AppendRows(ctx context.Context, stream string, rows []Record, o Ap
 // Rows yields a stream's rows in order, each once, or ends with an error. The caller may keep
 // them. A writable DB includes rows that are not in the bucket yet.
 func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[Row, error] {
-	return db.client.Rows(ctx, stream, o)
+	return func(yield func(Row, error) bool) {
+		rest := o
+		if db.readPublished(ctx, stream, &rest, yield) {
+			db.client.Rows(ctx, stream, rest)(yield)
+		}
+	}
 }
 
 // Trim permanently deletes a stream's rows before a position, as Row.Position or Appended gives it.
