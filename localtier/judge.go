@@ -96,7 +96,7 @@ func (s *shardLog) verdictOf(ctx context.Context, q Quarantine) (*verdict, error
 	if err := s.confirm(ctx, row); err != nil {
 		return nil, err
 	}
-	through, err := s.proof(ctx, dir)
+	left, err := s.unpublishedRows(ctx, row, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func (s *shardLog) verdictOf(ctx context.Context, q Quarantine) (*verdict, error
 	if err := s.witness.Poll(ctx, s.now()); err != nil {
 		return nil, err
 	}
-	v = &verdict{Version: verdictVersion, ID: uuid.New(), Since: s.now().UTC(), Left: leftOvers(dir.all, through)}
+	v = &verdict{Version: verdictVersion, ID: uuid.New(), Since: s.now().UTC(), Left: left}
 	if err := s.auditAside(ctx, q, v); err != nil {
 		return nil, err
 	}

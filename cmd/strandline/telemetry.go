@@ -48,10 +48,10 @@ func (f *telemetryFlags) start(ctx context.Context, command string, t *tier, log
 	if t.Catalog == nil {
 		return nil
 	}
-	if pooled, ok := t.Catalog.(catalog.Pooled); ok {
+	if pooled, ok := t.Direct.(catalog.Pooled); ok {
 		t.pool = pooled.Pool
 	}
-	if versioned, ok := t.Catalog.(catalog.Versioned); ok {
+	if versioned, ok := t.Direct.(catalog.Versioned); ok {
 		t.newer = versioned.Newer
 	}
 	t.Catalog = p.Catalog(t.Catalog)

@@ -21,6 +21,7 @@ type batch struct {
 	trims    map[string]segment.Pos
 	state    map[string]int64 // versions; 0 for a deleted record
 	lost     []catalog.Ref
+	chains   []segment.Chain        // closed ones whose consumers changed
 	settings []func(*Settings) bool // whether a change is in effect
 }
 
@@ -35,7 +36,7 @@ func Batch(ctx context.Context, fn func(context.Context) error) error {
 	}
 	b := &batch{trims: map[string]segment.Pos{}, state: map[string]int64{}}
 	failed := fn(context.WithValue(ctx, batchKey{}, b))
-	if len(b.trims)+len(b.state)+len(b.lost)+len(b.settings) == 0 {
+	if len(b.trims)+len(b.state)+len(b.lost)+len(b.chains)+len(b.settings) == 0 {
 		return failed
 	}
 	err := b.journal.write(ctx, false, func(e *entry) error { return b.fill(ctx, e) })
@@ -79,7 +80,7 @@ func change[T any](ctx context.Context, j *Journal, commit func() (T, error), no
 }
 
 func (b *batch) fill(ctx context.Context, e *entry) error {
-	for _, add := range []func(context.Context, *entry) error{b.addSettings, b.addTrims, b.addLosses, b.addState} {
+	for _, add := range []func(context.Context, *entry) error{b.addSettings, b.addTrims, b.addLosses, b.addState, b.addChains} {
 		if err := add(ctx, e); err != nil {
 			return err
 		}
@@ -148,6 +149,19 @@ func (b *batch) addState(ctx context.Context, e *entry) error {
 			return errUndone
 		}
 		if err := e.addState(State{Key: []byte(key), Value: r.Value, Deleted: deleted}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *batch) addChains(ctx context.Context, e *entry) error {
+	for _, chain := range b.chains {
+		row, err := e.cat.Chain(ctx, chain)
+		if err == nil {
+			err = e.addChain(&row)
+		}
+		if err != nil {
 			return err
 		}
 	}

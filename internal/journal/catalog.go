@@ -116,3 +116,8 @@ func (c *journaled) seed(ctx context.Context, m catalog.SafetyMargin, commit fun
 	}
 	return change(ctx, c.j, commit, note)
 }
+
+func (c *journaled) SetClosedConsumer(ctx context.Context, chain segment.Chain, name string, exists bool) (catalog.ChainRow, error) {
+	commit := func() (catalog.ChainRow, error) { return c.Forwarder.SetClosedConsumer(ctx, chain, name, exists) }
+	return change(ctx, c.j, commit, func(b *batch, _ catalog.ChainRow) { b.chains = append(b.chains, chain) })
+}

@@ -6,6 +6,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/internal/journal"
 	"github.com/strandline/strandline/settle"
 )
 
@@ -40,7 +41,11 @@ func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
 	if cfg.Room != nil {
 		cfg.Around = cfg.Room.around(cfg.Around)
 	}
+	cat := n.Catalog
+	if !cfg.Duties.DryRun {
+		cat, cfg.Around = journal.New(cat, n.Classes).AuditorCatalog(), n.maintainingJournal(cfg.Around)
+	}
 	return auditor.New(auditor.Deps{
-		ID: id, Catalog: n.Catalog, Classes: n.Classes, Settler: settler, Budget: budget, Logger: n.log(), Clock: n.now, Around: cfg.Around,
+		ID: id, Catalog: cat, Classes: n.Classes, Settler: settler, Budget: budget, Logger: n.log(), Clock: n.now, Around: cfg.Around,
 	}, cfg.Duties)
 }

@@ -23,6 +23,7 @@ const WriterDir = "writer"
 // Node is an opened deployment. Set its fields before sharing it between goroutines.
 type Node struct {
 	Catalog catalog.Catalog
+	Direct  catalog.Catalog // without wrappers, for catalog.Pooled and catalog.Versioned
 	Classes objstore.Classes
 	Reads   objstore.Classes // for cold reads: the same buckets, perhaps through the object cache
 	Dir     string           // empty if the process has no data directory

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/journal"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/objstore"
@@ -88,6 +89,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	if err := c.waiting("the bucket identity and capability checks", func() error { return c.stamped(ctx, n, m) }); err != nil {
 		return n, err
 	}
+	n.Direct, n.Catalog = n.Catalog, journal.New(n.Catalog, n.Classes).Catalog()
 	n.Reads = n.Classes
 	return n, n.useCache(ctx, c.Cache)
 }
