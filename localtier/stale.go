@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -61,10 +62,10 @@ func (s *shardLog) reconfirm(ctx context.Context) error {
 	return err
 }
 
-// checkAfterLapse runs before a shared acknowledgement. While the lease was expired, another
+// checkAfterLapse runs before a shared acknowledgement. While this one was frozen or cut off, another
 // writer may have owned the chain, and a restored catalog would no longer say so.
 func (s *shardLog) checkAfterLapse(ctx context.Context) error {
-	if s.lease.good() && !s.lapsed.Swap(false) {
+	if s.lease.good() && !s.lapsed.Swap(false) && !s.witness.Overdue(s.now()) {
 		return nil
 	}
 	err := s.witness.Check(ctx)
@@ -105,12 +106,42 @@ func (s *shardLog) continued(ctx context.Context, fence *segment.Slot) (bool, er
 	return err == nil && next.Footer.Slot.Prev == fence.UUID, err
 }
 
+// witnessEvery is how often a writer polls the catalog for lost commits.
+const witnessEvery = 5 * time.Second
+
 // witnessLoop stops all shards once the catalog is found to be stale.
 func (w *Writer) witnessLoop(ctx context.Context) {
-	for pause(ctx, w.opts.Config.LeaseTime/6) {
+	for pause(ctx, witnessEvery) {
 		if err := w.opts.witness.Poll(ctx, w.opts.Now()); witness.IsStale(err) {
 			_ = w.each(func(s *shardLog) error { s.stopAndTell(ctx, err); return nil }) // cannot fail
 			return
 		}
+		w.replayLost(ctx)
 	}
+}
+
+// replayLost spares readers the wait for an idle shard's next lease renewal.
+func (w *Writer) replayLost(ctx context.Context) {
+	cat, ok := w.opts.Catalog.(witness.Catalog)
+	if !ok {
+		return
+	}
+	rows, err := cat.Chains(ctx)
+	if err != nil {
+		return // the lease renewal reports an outage
+	}
+	ends := make(map[segment.Chain]segment.ID, len(rows))
+	for i := range rows {
+		ends[rows[i].Chain] = rows[i].AbsorbedEnd
+	}
+	_ = w.each(func(s *shardLog) error { // other failures are retried by the next poll
+		if s.stoppedBy() != nil || ends[s.chain] >= s.chainRow().AbsorbedEnd {
+			return nil
+		}
+		err := s.lookAgain(ctx)
+		if witness.IsStale(err) {
+			s.stopAndTell(ctx, err)
+		}
+		return err
+	})
 }

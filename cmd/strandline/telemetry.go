@@ -55,12 +55,17 @@ func (f *telemetryFlags) start(ctx context.Context, command string, t *tier, log
 		t.newer = versioned.Newer
 	}
 	t.Catalog = p.Catalog(t.Catalog)
+	t.WatchCatalog(ctx)
 	return nil
 }
 
 // watched is what every process has to be looked at.
 func (t *tier) watched() telemetry.Sources {
-	return telemetry.Sources{Stores: func() []*objstore.Store { return t.Stores() }, Pool: t.pool}
+	src := telemetry.Sources{Stores: func() []*objstore.Store { return t.Stores() }, Pool: t.pool}
+	if t.Catalog != nil {
+		src.Stale = t.Stale
+	}
+	return src
 }
 
 // audited adds what an auditor has.

@@ -21,6 +21,15 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is failing its /readyz check.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinenotready
+      - alert: StrandlineCatalogStale
+        expr: >-
+          max(strandline_catalog_stale) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The catalog has lost commits. Stop all processes and run strandline rebuild.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinecatalogstale
       - alert: StrandlineLogPoisoned
         expr: >-
           strandline_wal_poisoned > 0

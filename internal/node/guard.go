@@ -3,13 +3,20 @@ package node
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/strandline/strandline/internal/witness"
 )
 
+// standbyLag is how far a PostgreSQL standby may lag before its readers call it stale.
+const standbyLag = 3 * time.Second
+
 // guard refuses a stale catalog, and makes reads fail if it becomes stale later.
-func (n *Node) guard(ctx context.Context) error {
+func (n *Node) guard(ctx context.Context, mayBeStandby bool) error {
 	n.Witness = witness.NewGuard(n.Catalog, n.Classes, n.log())
+	if mayBeStandby {
+		n.Witness.Lag = standbyLag
+	}
 	n.Catalog = n.Witness.Catalog()
 	return n.Witness.Start(ctx)
 }

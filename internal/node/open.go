@@ -89,7 +89,11 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	if err := c.waiting("the bucket identity and capability checks", func() error { return c.stamped(ctx, n, m) }); err != nil {
 		return n, err
 	}
-	n.Direct, n.Catalog = n.Catalog, journal.New(n.Catalog, n.Classes).Catalog()
+	n.Direct = n.Catalog
+	if err := n.guard(ctx, m.readsOnly() && IsPostgres(c.Catalog)); err != nil {
+		return n, err
+	}
+	n.Catalog = journal.New(n.Catalog, n.Classes).Catalog()
 	n.Reads = n.Classes
 	return n, n.useCache(ctx, c.Cache)
 }

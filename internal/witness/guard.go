@@ -86,7 +86,7 @@ func NewGuard(cat catalog.Catalog, classes objstore.Classes, log *slog.Logger) *
 func (g *Guard) Start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if err := g.Poll(ctx, time.Now()); IsStale(err) {
+	if err := g.pollWitness(ctx, time.Now()); IsStale(err) {
 		return err
 	}
 	return nil

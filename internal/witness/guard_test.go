@@ -61,6 +61,21 @@ func TestRunningReaderNoticesARestore(t *testing.T) {
 	})
 }
 
+func TestStandbyMayLagBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		g := s.guard(1)
+		g.Lag = 3 * time.Second
+		standby := s.cat.Snapshot()
+		s.must(s.process().Advance(t.Context()))
+		primary := s.cat.Snapshot()
+		s.cat.Restore(standby)
+		time.AfterFunc(5*time.Second, func() { s.cat.Restore(primary) })
+		s.stale(g.Start(t.Context()))
+		s.must(g.Start(t.Context()))
+	})
+}
+
 func TestReadsContinueDuringABucketOutage(t *testing.T) {
 	s := newSite(t)
 	s.fault = func(faultstore.Call) faultstore.Fault { return faultstore.Fault{Kind: faultstore.NotApplied} }

@@ -30,6 +30,10 @@ type Monitor struct {
 	cat     Catalog
 	classes objstore.Classes
 
+	// Lag is how long the catalog gets to catch up before it is called stale, if it may be a
+	// standby. Set it before the first check.
+	Lag time.Duration
+
 	scanning turn
 	verified map[segment.Chain]segment.Head // the cursors last seen; guarded by scanning
 
@@ -77,7 +81,7 @@ func (m *Monitor) scan(ctx context.Context, now time.Time, wanted func(segment.C
 		return nil, err
 	}
 	defer m.scanning.release()
-	if err = m.Poll(ctx, now); err == nil {
+	if err = m.pollWitness(ctx, now); err == nil {
 		tails, err = m.scanChains(ctx, wanted)
 	}
 	m.verdict.Lock()
@@ -153,5 +157,37 @@ func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c s
 	if err != nil {
 		return Tail{}, err
 	}
-	return CheckChain(ctx, m.cat, set.First(), c, 2)
+	tail, err := CheckChain(ctx, m.cat, set.First(), c, 2)
+	if !IsStale(err) && tail.Incomplete() == nil {
+		return tail, err
+	}
+	if !m.await(ctx, func() bool {
+		row, err := m.cat.Chain(ctx, c)
+		return err == nil && catalog.CheckHead(cursors(&row), tail.Row) != nil
+	}) {
+		return tail, err
+	}
+	tail, err = CheckChain(ctx, m.cat, set.First(), c, 2)
+	return Tail{Row: tail.Row}, err // a standby that advances may stay a few slots behind
+}
+
+func (m *Monitor) pollWitness(ctx context.Context, now time.Time) error {
+	err := m.Poll(ctx, now)
+	if IsStale(err) && m.await(ctx, func() bool {
+		_, err := m.readRecord(ctx, m.lastPublished().Mark)
+		return err == nil
+	}) {
+		return nil
+	}
+	return err
+}
+
+// await reports whether a catalog that was healthy so far catches up within Lag.
+func (m *Monitor) await(ctx context.Context, caughtUp func() bool) bool {
+	for end := time.Now().Add(m.Lag); m.Err() == nil && time.Now().Before(end) && sleep(ctx, m.Lag/30); {
+		if caughtUp() {
+			return true
+		}
+	}
+	return false
 }

@@ -22,10 +22,11 @@ type Witness struct {
 	store *objstore.Store
 	turn  turn // held while advancing
 
-	mu        sync.Mutex
-	published object    // the newest version seen in the bucket
-	polled    Mark      // the catalog's mark at the last Poll
-	checked   time.Time // when Poll last read the bucket; zero if it must do so again
+	mu          sync.Mutex
+	published   object    // the newest version seen in the bucket
+	polled      Mark      // the catalog's mark at the last Poll
+	checked     time.Time // when Poll last read the bucket; zero if it must do so again
+	unsupported bool
 }
 
 // New returns the witness of a catalog, given as any of its interfaces.
@@ -122,10 +123,10 @@ func (w *Witness) Poll(ctx context.Context, now time.Time) error {
 	r, err := w.readRecord(ctx, w.lastPublished().Mark)
 	w.mu.Lock()
 	due := !r.Includes(w.polled) || now.Sub(w.checked).Abs() >= checkEvery
-	if err != nil || due {
+	if err != nil || !r.Includes(w.polled) {
 		w.checked = time.Time{}
 	}
-	w.polled = r.Mark
+	w.polled, w.unsupported = r.Mark, errors.Is(err, catalog.ErrNoState)
 	w.mu.Unlock()
 	if err != nil || !due {
 		return unlessUnsupported(err)
@@ -137,6 +138,13 @@ func (w *Witness) Poll(ctx context.Context, now time.Time) error {
 	defer w.mu.Unlock()
 	w.checked = now
 	return nil
+}
+
+// Overdue reports whether Poll has failed, or has not been called for too long to be trusted.
+func (w *Witness) Overdue(now time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.unsupported && now.Sub(w.checked).Abs() > 2*checkEvery
 }
 
 // Advance returns once the bucket holds a mark that was committed during the call. From then

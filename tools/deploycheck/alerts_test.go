@@ -22,6 +22,7 @@ func one(name, labels, values string) string { return name + labels + "} " + val
 // stories has one of each alert; TestAlertsFire fails for an alert without.
 var stories = map[string]story{
 	"StrandlineDown":           {[]string{`up{job="strandline",instance="w"} 0` + constant}, []string{`up{job="strandline",instance="w"} 1` + constant}},
+	"StrandlineCatalogStale":   {[]string{`strandline_catalog_stale{instance="r"} 1` + constant}, []string{`strandline_catalog_stale{instance="r"} 0` + constant}},
 	"StrandlineNotReady":       {[]string{`strandline_ready{instance="w"} 0` + constant}, []string{`strandline_ready{instance="w"} 1` + constant}},
 	"StrandlineLogPoisoned":    {[]string{one("strandline_wal_poisoned", shard, "1"+constant)}, []string{one("strandline_wal_poisoned", shard, "0"+constant)}},
 	"StrandlineShardFenced":    {states("fenced"), states("serving")},
