@@ -20,6 +20,7 @@ import (
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/segment"
@@ -117,6 +118,7 @@ func (db *DB) open(ctx context.Context, o Options) error {
 		return err
 	}
 	db.deps = httpapi.Deps{Reader: reader, Catalog: n.Catalog, Logger: o.Logger, Tail: new(httpapi.Tail), Bodies: httpapi.NewBodies()}
+	db.deps.Streams = streamops.New(n.Catalog, n.Reads, reader)
 	db.client, err = client.New(client.Config{
 		URL: "http://" + embeddedHost, HTTP: &http.Client{Transport: transport{db}}, Encoding: client.Identity,
 	})

@@ -35,6 +35,7 @@ type Deps struct {
 	Catalog catalog.Catalog
 	Classes objstore.Classes
 	Settler Settler
+	Expirer Expirer // nil: retention rules are not applied
 	Logger  *slog.Logger
 	// Budget is the one that Settler spends from; nil: no bound.
 	Budget *Budget
@@ -67,12 +68,13 @@ type Auditor struct {
 	deadChanged  atomic.Bool  // a dead-bytes record changed since Summary.Dead was read
 	scanWanted   atomic.Bool  // scan for dead bytes even if no scan is due
 
-	mu       sync.Mutex // failures, chains, ensured, looked, retained, reviewed, met, told
+	mu       sync.Mutex // failures, chains, ensured, looked, retained, expired, reviewed, met, told
 	failures map[string]error
 	chains   map[segment.Chain]pause
 	ensured  time.Time
 	looked   time.Time // of the absorb-check
 	retained time.Time // of the retention
+	expired  time.Time // of the retention rules
 	reviewed time.Time // of the dead-bytes records
 	met      map[catalog.MarkerRef]int
 	told     map[string]bool // keys, and what else was told of; true: an object that is lost

@@ -55,6 +55,9 @@ func (a *Auditor) runTrim(ctx context.Context) (int, error) {
 
 func (a *Auditor) trimOne(ctx context.Context, m catalog.Marker) error {
 	const name = string(catalog.DutyTrimCheck)
+	if err := a.recordArrivals(ctx, m); err != nil {
+		return err
+	}
 	r, err := a.trimmer.RunOnce(ctx, m)
 	a.ledger.count(name, "slots deleted", r.Deleted)
 	a.ledger.count(name, "slots condemned", r.Condemned)

@@ -19,8 +19,10 @@ var (
 	ErrChainEnded = errors.New("chain ended")
 	// ErrNoStream: no row of the stream is known.
 	ErrNoStream = errors.New("no such stream")
-	// ErrNoConsumer: no consumer of this name.
+	// ErrNoConsumer: no consumer or cursor of this name.
 	ErrNoConsumer = errors.New("no such consumer")
+	// ErrNoRule: no retention rule has this prefix.
+	ErrNoRule = errors.New("no such retention rule")
 	// ErrSequence: not the producer's next sequence, which is Problem.Expect.
 	ErrSequence = errors.New("out of sequence")
 	// ErrCondition: the stream ends at Problem.Current, not at AppendOptions.IfLast.
@@ -84,5 +86,5 @@ var kinds = map[string]error{
 	"idempotency-key-reused": ErrKeyReused, "invalid-request": ErrInvalid, "invalid-name": ErrInvalid,
 	"too-large": ErrTooLarge, "beyond-tip": ErrBeyondTip, "unauthenticated": ErrUnauthenticated,
 	"forbidden": ErrForbidden, "fenced": ErrFenced, "lost": ErrDamage, "corrupt": ErrDamage,
-	"condition-failed": ErrCondition,
+	"condition-failed": ErrCondition, "no-such-rule": ErrNoRule,
 }

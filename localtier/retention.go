@@ -115,10 +115,14 @@ func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []
 	if err != nil {
 		return catalog.ChainRow{}, false, fmt.Errorf("read the catalog's clock: %w", err)
 	}
+	rules, _, err := catalog.ReadPrefixRules(ctx, catalog.StateOf(s.catalog))
+	if err != nil {
+		return catalog.ChainRow{}, false, err
+	}
 	plan := func() (catalog.Watermark, catalog.ChainRow, bool) {
 		row := s.chainRow()
 		mark, ok := catalog.PlanRetention(catalog.RetentionInput{
-			Row: row, Policy: policy, Slots: slots, Local: s.carried.holding(), Now: now,
+			Row: row, Policy: policy, Slots: slots, Local: s.carried.holding(), Now: now, MinAge: rules.Longest(),
 		})
 		return mark, row, ok
 	}

@@ -29,7 +29,7 @@ func (a *app) auditorCommand() *cobra.Command {
 			"  tail-fill     merge a stream's newest objects\n" +
 			"  gc            rewrite objects without their deleted rows\n" +
 			"  teardown      remove the catalog references of deleted rows\n" +
-			"  reclaim       release rows that retention has expired\n" +
+			"  reclaim       apply retention rules and release expired rows\n" +
 			"  trim-check    delete published segments that are no longer needed\n" +
 			"  reap-check    delete compacted objects that have no live rows\n" +
 			"  orphan        delete the uploads of jobs that never committed\n" +
@@ -43,6 +43,9 @@ func (a *app) auditorCommand() *cobra.Command {
 	r.flags.register(fs)
 	r.proving.register(fs)
 	r.listen.register(fs, "")
+	r.flags.config.ConsumerHoldMax = auditor.DefaultConsumerHoldMax
+	fs.Var((*sizeFlag)(&r.flags.config.ConsumerHoldMax), "consumer-hold-max", "maximum size of the already compacted segments kept in the bucket per shard for lagging consumers, at least 64MiB")
+	fs.DurationVar(&r.flags.config.RetentionEvery, "retention-every", auditor.DefaultRetentionEvery, "interval between retention runs")
 	fs.BoolVar(&r.once, "once", false, "exit when no more work is due")
 	fs.DurationVar(&r.linger, "linger", 0, "with --once, also wait for work due within this time (default: 3 read graces, at most 5s)")
 	fs.BoolVar(&r.flags.config.DryRun, "dry-run", false, "with --once, print what would be deleted or rewritten without changing anything")
@@ -70,6 +73,12 @@ func (r *auditorRun) validate() error {
 	}
 	if r.flags.given("linger") && !r.once {
 		errs = append(errs, errors.New("--linger requires --once"))
+	}
+	if hold := sizeFlag(r.flags.config.ConsumerHoldMax); hold < 64<<20 {
+		errs = append(errs, fmt.Errorf("--consumer-hold-max %v: must be 64MiB or more", &hold))
+	}
+	if every := r.flags.config.RetentionEvery; every < 10*time.Millisecond {
+		errs = append(errs, fmt.Errorf("--retention-every %v: must be 10ms or more", every))
 	}
 	if r.linger < 0 {
 		errs = append(errs, fmt.Errorf("--linger %v: must be 0 or more", r.linger))

@@ -43,10 +43,15 @@ func (r *readFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&r.to, "to", "", "last position to read (inclusive)")
 	f.StringVar(&r.sinceText, "since", "", "only rows at or after this time: a duration such as 10m or 7d, a date, or a time such as 2026-01-02T15:04:05Z")
 	f.StringVar(&r.untilText, "until", "", "only rows before this time, written as for --since")
+	f.BoolVar(&r.owner, "owner", false, "with --server, read from the shard's owner to include rows not uploaded yet")
+	r.registerOutput(f)
+}
+
+// registerOutput adds the flags that consume shares.
+func (r *readFlags) registerOutput(f *pflag.FlagSet) {
 	f.IntVar(&r.limit, "limit", 0, "stop after this many rows")
 	f.StringVar(&r.formatText, "format", string(rowformat.Lines), "lines, raw (no separators), json (compacted payloads), envelope (same as --ndjson) or otlp-json")
 	f.BoolVarP(&r.follow, "follow", "f", false, "keep waiting for new rows")
-	f.BoolVar(&r.owner, "owner", false, "with --server, read from the shard's owner to include rows not uploaded yet")
 	f.BoolVar(&r.ndjson, "ndjson", false, "print one JSON object per row: stream, epoch, seq, ts, txn, payload")
 }
 

@@ -18,7 +18,7 @@ func (a *app) consumersCommand() *cobra.Command {
 		Use:   "consumers",
 		Short: "Manage durable consumers and read rows through them",
 		Long: "A consumer is a named cursor on one shard. The cursor is the last acknowledged position and survives restarts and " +
-			"takeovers. Retention never deletes rows that a consumer has not acknowledged.\n\n" +
+			"takeovers. Shard retention waits for it; retention rules by prefix do not. To consume one stream, see consume.\n\n" +
 			"Requests go to the shard's owner, found through the catalog or --server. Exit code 5 means that no writer is serving the" +
 			" shard.\n\n" +
 			"After a change of shard count, pull returns the remaining rows of earlier epochs first, and lag includes them. " +

@@ -50,13 +50,31 @@ func examples() map[string][]string {
 		},
 		"streams": {
 			"strandline streams",
+			"strandline streams --long",
 			"strandline streams --prefix tenant- --json",
 		},
-		"trim": {"strandline trim orders 100"},
+		"trim": {"strandline trim orders 100", "strandline trim orders --before 30d"},
 		"rm": {
 			"strandline rm orders",
 			"strandline rm orders --purge",
+			"strandline rm --prefix test/",
 		},
+		"retention": {"strandline retention set logs/ --age 7d", "strandline retention ls"},
+		"retention set": {
+			"strandline retention set logs/ --age 7d --dry-run",
+			"strandline retention set logs/audit/ --age 1y",
+			"strandline retention set logs/legal/ --age forever",
+		},
+		"retention ls": {"strandline retention ls"},
+		"retention rm": {"strandline retention rm logs/audit/"},
+		"consume": {
+			"strandline consume orders --name billing --limit 100",
+			"strandline consume orders --name billing --follow --server http://127.0.0.1:8420",
+		},
+		"cursors":       {"strandline cursors ls", "strandline cursors reset orders billing"},
+		"cursors ls":    {"strandline cursors ls", "strandline cursors ls orders --json"},
+		"cursors reset": {"strandline cursors reset orders billing", "strandline cursors reset orders billing --to end"},
+		"cursors rm":    {"strandline cursors rm orders billing"},
 		"consumers": {
 			"strandline consumers pull 0 billing",
 			"strandline consumers ack 0 billing 100",

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/inproc"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -121,6 +122,9 @@ func catalogClient(t *tier, top catalog.Topology) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := httpapi.Handler(httpapi.Deps{Reader: reader, Catalog: t.Catalog, Epoch: top.Epoch, Shards: top.Shards})
+	h := httpapi.Handler(httpapi.Deps{
+		Reader: reader, Catalog: t.Catalog, Epoch: top.Epoch, Shards: top.Shards,
+		Trimmer: t.Catalog, Streams: streamops.New(t.Catalog, t.Reads, reader),
+	})
 	return client.New(client.Config{URL: "http://catalog", HTTP: &http.Client{Transport: inproc.Transport{Handler: h}}, Patience: followPatience})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streamops"
 )
 
 // readerFlags are the knobs of `reader`.
@@ -199,6 +200,7 @@ func (s *readService) refresh(ctx context.Context) error {
 		ReadyCheck: func(context.Context) error { return s.pulse.ready() },
 		Stopping:   s.stopping.drains,
 	}
+	deps.Streams = streamops.New(s.tier.Catalog, s.tier.Reads, s.reader)
 	s.around.fill(&deps)
 	routes := httpapi.Handler(deps)
 	s.routes.Store(&routes)

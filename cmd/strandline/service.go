@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -157,6 +158,7 @@ func (s *service) begin(ctx context.Context, w *localtier.Writer, top catalog.To
 		Explain:  s.tier.answer,
 		Stopping: s.stopping.drains,
 	}
+	deps.Streams = streamops.New(s.tier.Catalog, s.tier.Reads, s.reader)
 	s.around.fill(&deps)
 	s.now.Store(&serving{w, top, httpapi.Handler(deps)})
 	left, err := s.left(ctx, top, w.Status())

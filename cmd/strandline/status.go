@@ -32,6 +32,8 @@ type statusOut struct {
 	Auditors       int                    `json:"auditors"`
 	Epochs         []epochOut             `json:"epochs"`
 	Alarms         []alarmOut             `json:"alarms"` // the latest of the audit table
+	// RetentionRules counts the rules by prefix, which override the epochs' retention.
+	RetentionRules int `json:"retention_rules,omitempty"`
 	// Dead are the deleted rows that are still stored.
 	Dead catalog.DeadTotals `json:"dead"`
 	// Untaken are the shards of the open epoch that no living writer has; nil: each is taken.
@@ -140,6 +142,11 @@ func statusOf(ctx context.Context, t *tier, objects bool) (*statusOut, error) {
 	if err != nil {
 		return nil, err
 	}
+	rules, _, err := catalog.ReadPrefixRules(ctx, catalog.StateOf(t.Catalog))
+	if err != nil {
+		return nil, err
+	}
+	out.RetentionRules = len(rules)
 	out.Dead = catalog.SumDead(dead, st.Now)
 	out.Untaken = untakenOf(tops, rows, st.Now)
 	if out.Alarms, err = recentAlarms(ctx, t.Catalog); err != nil {
@@ -196,6 +203,9 @@ func (a *app) printStatus(st *statusOut, verbose bool) error {
 	fmt.Fprintln(a.out)
 	if err := a.printEpochs(st.Epochs); err != nil {
 		return err
+	}
+	if st.RetentionRules > 0 {
+		fmt.Fprintf(a.out, "Retention is overridden for matching streams by %s; see strandline retention ls.\n", countOf(st.RetentionRules, "rule"))
 	}
 	for _, lines := range tables {
 		if err := a.section(lines); err != nil {

@@ -44,6 +44,9 @@ func (a *app) upCommand() *cobra.Command {
 // validate reports every fault at once.
 func (u *upFlags) validate() error {
 	errs := []error{u.owner.validate(), u.auditor.validate()}
+	if u.owner.given("consumer-hold-max") { // the bucket has a higher default than the disk
+		u.auditor.config.ConsumerHoldMax = int64(u.owner.consumerHold)
+	}
 	if u.shards == 0 && u.owner.given("shards") {
 		errs = append(errs, errors.New("--shards 0: must be positive"))
 	}

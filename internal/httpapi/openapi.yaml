@@ -128,7 +128,7 @@ paths:
       - $ref: "#/components/parameters/stream"
     post:
       operationId: trimStream
-      summary: Permanently delete a stream's rows before a position
+      summary: Permanently delete a stream's rows before a position or a time
       description: A bare seq is in the current epoch. It gets 400 if it falls within the stream's live rows in an older epoch; use EPOCH.SEQ.
       requestBody:
         required: true
@@ -171,9 +171,13 @@ paths:
           in: query
           description: The last name on the previous page.
           schema: {type: string}
+        - name: cursors
+          in: query
+          description: Like details, and also add up to 100 cursors per stream with their estimated lag.
+          schema: {type: boolean, default: false}
         - name: details
           in: query
-          description: Add each stream's shard and estimated size, at one catalog query per stream.
+          description: Add each stream's shard, size, last write and retention rule, at one catalog query per stream.
           schema: {type: boolean, default: false}
         - name: limit
           in: query
@@ -185,6 +189,160 @@ paths:
           headers: {Strandline-End-Marker: {$ref: "#/components/headers/endMarker"}, X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/x-ndjson: {schema: {type: string}}
+        default: {$ref: "#/components/responses/problem"}
+    delete:
+      operationId: deleteStreams
+      summary: Permanently delete all streams with a name prefix
+      description: All writers upload their pending rows first. It is not atomic; after an error, repeat the request.
+      parameters:
+        - name: prefix
+          in: query
+          required: true
+          description: Literal text, not a pattern.
+          schema: {type: string, minLength: 1}
+        - $ref: "#/components/parameters/dryRun"
+        - name: purge
+          in: query
+          description: Also purge each stream, including those that are already deleted.
+          schema: {type: boolean, default: false}
+      responses:
+        "200":
+          description: The number of streams.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/PrefixDeleted"}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/retention:
+    get:
+      operationId: listRetentionRules
+      summary: List the retention rules
+      responses:
+        "200":
+          description: The rules, by prefix.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/RetentionRule"}}}
+        default: {$ref: "#/components/responses/problem"}
+    put:
+      operationId: setRetentionRule
+      summary: Create or replace a retention rule
+      description: The longest matching prefix applies. An auditor permanently deletes older rows without waiting for consumers.
+      parameters:
+        - $ref: "#/components/parameters/rulePrefix"
+        - name: age
+          in: query
+          required: true
+          description: How long to keep rows after they arrive, such as 12h, 7d or 1y, or forever.
+          schema: {type: string}
+        - $ref: "#/components/parameters/dryRun"
+      responses:
+        "200":
+          description: The rule.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/RetentionRule"}}
+        default: {$ref: "#/components/responses/problem"}
+    delete:
+      operationId: deleteRetentionRule
+      summary: Delete a retention rule
+      description: Its streams fall back to the next shorter prefix, or to their shard's retention.
+      parameters:
+        - $ref: "#/components/parameters/rulePrefix"
+        - $ref: "#/components/parameters/dryRun"
+      responses:
+        "200":
+          description: The rule's prefix.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/RetentionRule"}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/cursors:
+    get:
+      operationId: listCursors
+      summary: List stream cursors with their lag
+      parameters:
+        - name: stream
+          in: query
+          description: Defaults to all streams.
+          schema: {type: string}
+        - name: after
+          in: query
+          description: The next field of the previous page.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum number of cursors.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      responses:
+        "200":
+          description: Cursors by stream and name.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/CursorPage"}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/streams/{stream}/cursors/{name}:
+    parameters:
+      - $ref: "#/components/parameters/stream"
+      - $ref: "#/components/parameters/name"
+    put:
+      operationId: resetCursor
+      summary: Create or move a cursor
+      parameters:
+        - name: to
+          in: query
+          description: The next row to consume. One of start, end or a position.
+          schema: {type: string, default: start}
+      responses:
+        "200":
+          description: The cursor's next position.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Cursor"}}
+        default: {$ref: "#/components/responses/problem"}
+    delete:
+      operationId: deleteCursor
+      summary: Delete a cursor
+      responses:
+        "200": {$ref: "#/components/responses/done"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/streams/{stream}/cursors/{name}/pull:
+    parameters:
+      - $ref: "#/components/parameters/stream"
+      - $ref: "#/components/parameters/name"
+    post:
+      operationId: pullCursor
+      summary: Read the rows after a cursor without moving it
+      description: Creates the cursor at the first live row if necessary. Fails with trimmed or deleted if unacknowledged rows were deleted, until the cursor is reset.
+      parameters:
+        - name: limit
+          in: query
+          description: Maximum number of rows.
+          schema: {type: integer, minimum: 1, maximum: 100000, default: 1000}
+        - name: after
+          in: query
+          description: Continue an interrupted pull after this token, instead of at the cursor.
+          schema: {type: string}
+        - $ref: "#/components/parameters/endMarker"
+      responses:
+        "200": {$ref: "#/components/responses/rows"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/streams/{stream}/cursors/{name}/ack:
+    parameters:
+      - $ref: "#/components/parameters/stream"
+      - $ref: "#/components/parameters/name"
+    post:
+      operationId: ackCursor
+      summary: Advance a cursor past a row
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/CursorAck"}}
+      responses:
+        "200":
+          description: The cursor's next position.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Cursor"}}
         default: {$ref: "#/components/responses/problem"}
   /v1/shards:
     get:
@@ -498,6 +656,18 @@ components:
       in: query
       description: Formats other than envelope return only payloads, as lines, concatenated (raw), as compact JSON lines or as OTLP/JSON lines. They cannot be followed, have no end marker, and abort the connection on a late error.
       schema: {type: string, enum: [envelope, lines, raw, json, otlp-json], default: envelope}
+    rulePrefix:
+      name: prefix
+      in: query
+      required: true
+      allowEmptyValue: true
+      description: Literal text, not a pattern. The empty prefix matches every stream.
+      schema: {type: string}
+    dryRun:
+      name: dry_run
+      in: query
+      description: Report what would be deleted, and change nothing.
+      schema: {type: boolean, default: false}
     rowLimit:
       name: limit
       in: query
@@ -680,14 +850,73 @@ components:
             rows: {type: integer}
             bytes: {type: integer}
             partial: {type: boolean, description: Only the first 1000 refs were counted.}
+            estimated: {type: boolean, description: A partly trimmed row range was prorated.}
+            last_write: {type: string, format: date-time, description: When the last uploaded row arrived.}
+            retention: {$ref: "#/components/schemas/RetentionRule"}
+            cursors: {type: array, items: {$ref: "#/components/schemas/Cursor"}}
+    RetentionRule:
+      type: object
+      required: [prefix]
+      additionalProperties: false
+      properties:
+        prefix: {type: string}
+        age: {type: string}
+        expiring:
+          description: In a dry run, an estimate of what would expire now.
+          type: object
+          required: [streams, rows, bytes]
+          properties:
+            streams: {type: integer}
+            rows: {type: integer}
+            bytes: {type: integer}
+    Cursor:
+      description: next is the first position that is not acknowledged; epoch 0 is the start. Only listings have the optional fields.
+      type: object
+      required: [stream, name, next]
+      additionalProperties: false
+      properties:
+        stream: {type: string}
+        name: {type: string}
+        next: {$ref: "#/components/schemas/Position"}
+        lag: {type: integer, description: Live rows from next on. Only the stream's owner counts rows not uploaded yet.}
+        estimated: {type: boolean}
+        trimmed: {type: boolean, description: Unacknowledged rows were deleted. Reset the cursor.}
+        updated: {type: string, format: date-time}
+    CursorPage:
+      type: object
+      required: [cursors]
+      additionalProperties: false
+      properties:
+        cursors: {type: array, items: {$ref: "#/components/schemas/Cursor"}}
+        next: {type: string}
+    CursorAck:
+      type: object
+      required: [token]
+      additionalProperties: false
+      properties:
+        token: {type: string, description: The token or EPOCH.SEQ of the last processed row.}
+    PrefixDeleted:
+      type: object
+      required: [prefix, streams, sample]
+      additionalProperties: false
+      properties:
+        prefix: {type: string}
+        streams: {type: integer}
+        sample: {type: array, items: {type: string}, description: The first ten names.}
+        skipped_shards: {type: array, items: {type: integer}, description: Shards whose writer could not be asked to upload. Rows on its disk were not deleted.}
+        dry_run: {type: boolean}
+        purging: {type: boolean}
     Trim:
       type: object
-      required: [below]
+      oneOf: [{required: [below]}, {required: [before]}]
       additionalProperties: false
       properties:
         below:
           description: The first position to keep.
           type: [string, integer]
+        before:
+          description: A time, or a duration ago such as 7d. Deletes the rows up to the first whose ts is this time or later. A time without a zone is UTC.
+          type: string
     Trimmed:
       type: object
       required: [stream, live_from]
@@ -750,6 +979,7 @@ components:
             - no-such-consumer
             - no-such-method
             - no-such-route
+            - no-such-rule
             - no-such-stream
             - not-acceptable
             - not-owner

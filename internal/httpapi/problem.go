@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -94,6 +95,10 @@ var kinds = []struct {
 	{localtier.ErrSequence, http.StatusConflict, "sequence"},
 	{localtier.ErrNoConsumer, http.StatusNotFound, "no-such-consumer"},
 	{localtier.ErrTooManyConsumers, http.StatusConflict, "too-many-consumers"},
+	{streamops.ErrInvalid, http.StatusBadRequest, "invalid-request"},
+	{streamops.ErrNoRule, http.StatusNotFound, "no-such-rule"},
+	{streamops.ErrNoCursor, http.StatusNotFound, "no-such-consumer"},
+	{streamops.ErrTooManyCursors, http.StatusConflict, "too-many-consumers"},
 	{catalog.ErrForked, http.StatusConflict, "forked"},
 	{coldload.ErrTrimmed, http.StatusGone, "trimmed"},
 	{coldload.ErrDeleted, http.StatusGone, "deleted"},

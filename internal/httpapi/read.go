@@ -97,9 +97,14 @@ func streamRows(stream string, rows iter.Seq2[coldload.Row, error]) iter.Seq2[co
 type rowSeq struct {
 	rows iter.Seq2[coldload.ShardRow, error]
 	term segment.Term
+	// termIn replaces term for rows of several epochs.
+	termIn func(segment.Epoch) segment.Term
 }
 
 func (q *rowSeq) token(row *coldload.ShardRow) string {
+	if q.termIn != nil {
+		q.term = q.termIn(row.Epoch)
+	}
 	if q.term == 0 {
 		return ""
 	}

@@ -8,13 +8,16 @@ import (
 	"iter"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -85,6 +88,9 @@ type Deps struct {
 	Metrics http.Handler
 	// Trimmer serves trim and delete; nil: they answer 501 read-only.
 	Trimmer Trimmer
+	// Streams serves retention rules, cursors, stream details and bulk deletion; nil: there are
+	// no such routes. Changes also need a Trimmer.
+	Streams *streamops.Manager
 	// Tail is where followers find the process's writer when an epoch ends and another begins:
 	// one for all Handlers that a process makes, one after another. nil: a Handler's own.
 	Tail *Tail
@@ -202,11 +208,10 @@ func (s *server) stray(w http.ResponseWriter, r *http.Request) {
 	}
 	var allow []string
 	for _, t := range s.table() {
-		if !strings.EqualFold(r.URL.EscapedPath(), strings.Replace(t.Pattern, "{stream}", "%2F", 1)) || t.off {
+		if t.off || !matchPath(r, t.Pattern) {
 			continue
 		}
 		if t.Method == method {
-			r.SetPathValue("stream", "/")
 			s.around(t).ServeHTTP(w, r)
 			return
 		}
@@ -217,6 +222,18 @@ func (s *server) stray(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	only(strings.Join(allow, ", "))(w, r)
+}
+
+// matchPath reports whether the request's path fits a pattern, and sets the values of its wildcards.
+func matchPath(r *http.Request, pattern string) bool {
+	return slices.EqualFunc(strings.Split(pattern, "/"), strings.Split(r.URL.EscapedPath(), "/"), func(want, got string) bool {
+		if !strings.HasPrefix(want, "{") {
+			return want == got
+		}
+		value, err := url.PathUnescape(got)
+		r.SetPathValue(strings.Trim(want, "{}"), value)
+		return err == nil
+	})
 }
 
 // only refuses other methods than a route has.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/settle"
 )
 
@@ -47,5 +48,6 @@ func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
 	}
 	return auditor.New(auditor.Deps{
 		ID: id, Catalog: cat, Classes: n.Classes, Settler: settler, Budget: budget, Logger: n.log(), Clock: n.now, Around: cfg.Around,
+		Expirer: streamops.New(n.Catalog, n.Classes, nil),
 	}, cfg.Duties)
 }
