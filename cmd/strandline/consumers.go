@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -64,7 +65,7 @@ func (a *app) consumerCommand(cmd *cobra.Command, s *shardFlags, call consumerCa
 			if a.json {
 				return a.printJSON(got)
 			}
-			_, err = fmt.Fprintf(a.out, "consumer %s of shard %d: %s, cursor %d, %s behind\n", got.Name, shard, done(got), got.Cursor, countOf(got.Lag, "row"))
+			_, err = fmt.Fprintf(a.out, "consumer %s of shard %d: %s, cursor %d, %s behind\n", printable.Name(got.Name), shard, done(got), got.Cursor, countOf(got.Lag, "row"))
 			return err
 		})
 	}
@@ -196,7 +197,7 @@ func (a *app) consumersRm() *cobra.Command {
 				if a.json {
 					return a.printJSON(map[string]any{"shard": shard, "name": args[1], "status": "removed"})
 				}
-				_, err := fmt.Fprintf(a.out, "consumer %s of shard %d: removed\n", args[1], shard)
+				_, err := fmt.Fprintf(a.out, "consumer %s of shard %d: removed\n", printable.Name(args[1]), shard)
 				return err
 			})
 		},

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/otlp"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -21,6 +22,7 @@ type otlpFlags struct {
 	grpc, attribute, stream  string
 	ack                      string
 	keepRepeats, deduplicate bool
+	maxBody                  sizeFlag
 	caller                   callerFlags
 }
 
@@ -29,6 +31,8 @@ func (o *otlpFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&o.attribute, "otlp-stream-attribute", otlp.DefaultAttribute, "attribute that names a log record's stream; looked up on the resource, then the scope, then the record")
 	f.StringVar(&o.stream, "otlp-default-stream", otlp.DefaultStream, "stream for log records without the stream attribute")
 	f.StringVar(&o.ack, "otlp-ack", "", "acknowledgement level for OTLP requests: local or shared (default: same as --ack)")
+	o.maxBody = otlp.MaxBodyBytes
+	f.Var(&o.maxBody, "otlp-max-body", "largest OTLP request after decompression, over HTTP and gRPC, 1KiB to 256MiB")
 	f.BoolVar(&o.deduplicate, "otlp-deduplicate", false, "treat an OTLP request that equals a recent one as a retry and store it once; can drop real repeats")
 	f.BoolVar(&o.keepRepeats, "otlp-keep-repeats", true, "store equal OTLP requests again, unless --otlp-deduplicate is set; false also turns deduplication on")
 	o.caller.register(f)
@@ -45,6 +49,9 @@ func (o *otlpFlags) validate(listen *listenFlags) error {
 		case !listen.remote:
 			errs = append(errs, listen.access.exposed("--otlp-grpc", o.grpc))
 		}
+	}
+	if o.maxBody < 1<<10 || o.maxBody > 256<<20 {
+		errs = append(errs, fmt.Errorf("--otlp-max-body %s: must be 1KiB to 256MiB", &o.maxBody))
 	}
 	if o.attribute == "" {
 		errs = append(errs, errors.New("--otlp-stream-attribute must not be empty"))
@@ -78,6 +85,7 @@ func (s *service) openLogs() (*logs, error) {
 	l := &logs{service: s, ack: localtier.Ack(o.ack), others: logsTransport{peerTransport(*caller), caller.token}}
 	l.Receiver, err = otlp.New(otlp.Deps{
 		Append: l.append, Ready: l.ready, Attribute: o.attribute, Stream: o.stream, KeepRepeats: o.keepRepeats && !o.deduplicate, Logger: s.log,
+		BodyBytes: int64(o.maxBody), MemoryBytes: memlimit.Current().Share(4, otlp.MaxMemory),
 	})
 	return l, err
 }

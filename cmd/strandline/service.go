@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
@@ -108,7 +109,7 @@ func (s *service) equip() (in *logs, err error) {
 	}
 	s.show(in)
 	s.onRetry = in.CountRetry
-	s.reader, err = coldload.New(s.tier.Catalog, s.tier.Reads, coldload.Config{})
+	s.reader, err = coldload.New(s.tier.Catalog, s.tier.Reads, memlimit.Current().Reader())
 	return in, err
 }
 
@@ -175,7 +176,7 @@ func (s *service) openWriter(ctx context.Context, top catalog.Topology, address 
 	}
 	o := s.tier.WriterOptions(top)
 	o.Shards, o.Address, o.Steal = shards, s.flags.listen.advertised(address, s.around), s.flags.steal
-	o.Config, o.Trace, o.OnRetry = s.flags.writer, s.tier.watch.Appends(), s.onRetry
+	o.Config, o.Trace, o.OnRetry = memlimit.Current().Writer(s.flags.writer, top.Shards), s.tier.watch.Appends(), s.onRetry
 	return localtier.Open(ctx, o)
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -59,7 +60,7 @@ func (a *app) noteUnread(ctx context.Context, t *tier, epoch segment.Epoch, shar
 	}
 	for _, u := range unreadBefore(tops, chains, at, shard, name) {
 		fmt.Fprintf(a.err, "strandline: note: consumer %s has %s unread in shard %d of epoch %d, which come before these: strandline consumers pull %d %s --epoch %d\n",
-			name, countOf(u.rows, "row"), u.chain.Shard, u.chain.Epoch, u.chain.Shard, name, u.chain.Epoch)
+			printable.Name(name), countOf(u.rows, "row"), u.chain.Shard, u.chain.Epoch, u.chain.Shard, printable.Name(name), u.chain.Epoch)
 	}
 	return nil
 }

@@ -281,15 +281,18 @@ func (s *server) served(w http.ResponseWriter, _ *http.Request) {
 func (s *server) logs(w http.ResponseWriter, r *http.Request) {
 	held := &room{of: s.Bodies.free}
 	defer held.release()
-	n := r.ContentLength
-	if n < 0 || n > MaxBodyBytes {
-		n = MaxBodyBytes
+	n, limit := r.ContentLength, int64(MaxBodyBytes)
+	if logs, ok := s.Logs.(interface{ BodyLimit() int64 }); ok {
+		limit = logs.BodyLimit()
+	}
+	if n < 0 || n > limit {
+		n = limit
 	}
 	if err := held.grow(n); err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, MaxBodyBytes)
+	r.Body = http.MaxBytesReader(w, r.Body, limit)
 	s.Logs.ServeHTTP(w, r)
 }
 

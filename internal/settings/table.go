@@ -92,6 +92,7 @@ func owning() []Knob {
 		{Name: "otlp-stream-attribute", Unit: unitWord, Class: Tunable, Range: "an attribute name"},
 		{Name: "otlp-default-stream", Unit: unitWord, Class: Tunable, Range: "a stream name", Above: "~audit/0"},
 		{Name: "otlp-ack", Unit: unitWord, Class: Tunable, Range: "local, shared", Above: "maybe"},
+		{Name: "otlp-max-body", Unit: unitSize, Class: Tunable, Least: "1KiB", Most: "256MiB", Below: "1023", Above: "257MiB"},
 		{Name: "otlp-keep-repeats", Unit: unitBool, Class: Tunable},
 		{Name: "otlp-deduplicate", Unit: unitBool, Class: Tunable},
 		{Name: "hydrate-all", Unit: unitBool, Class: Tunable},
