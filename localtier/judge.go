@@ -36,6 +36,8 @@ func (s *shardLog) judgeAside(ctx context.Context) error {
 		case errors.As(err, &locked), errors.Is(err, fs.ErrNotExist):
 			// Its owner still dies, or somebody salvages from it or removed it.
 			s.log.Info("quarantined directory is in use", "dir", q.Dir, "error", err)
+		case errors.Is(err, wal.ErrFull):
+			s.log.Warn("the disk is full; a quarantined directory will be checked at the next start", "dir", q.Dir, "error", err)
 		case segment.IsStructural(err):
 			// A person has to look; the chain goes on without it.
 			s.log.Error("quarantined directory is damaged", "dir", q.Dir, "error", err)

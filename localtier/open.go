@@ -37,6 +37,7 @@ type shardLog struct {
 	trace   func(context.Context, Traced) (context.Context, func(error)) // nil: none
 
 	onRetry func(producer string, rows int) // may be nil
+	denied  atomic.Pointer[ShardError]      // set from a denied upload until the next success
 	corrupt atomic.Int64                    // finds of damage in local files
 
 	// Set while opening, read-only after.

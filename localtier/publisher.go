@@ -45,6 +45,7 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 		tctx, done := s.traced(ctx, Traced{Step: TracePublish, Segment: seg.ID, Bytes: seg.Bytes, Rows: int(seg.Next - seg.Base)})
 		err := s.publish(tctx, seg, doubt)
 		done(err)
+		s.trackDenial(err)
 		doubt = doubtful(err)
 		s.failing = err != nil && !errors.Is(err, errProbe)
 		switch {
@@ -73,6 +74,29 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 		}
 		tries++
 	}
+}
+
+// trackDenial keeps the writer unready while the bucket denies its uploads. Unlike an outage,
+// that does not end without an operator.
+func (s *shardLog) trackDenial(err error) {
+	switch {
+	case err == nil:
+		s.denied.Store(nil)
+	case errors.Is(err, objstore.ErrDenied):
+		s.denied.Store(&ShardError{
+			Chain: s.chain, Dir: s.dir, Doing: "upload", Err: err,
+			Next: "rows stay on this disk until uploads are allowed: run strandline doctor",
+		})
+	}
+}
+
+// ready is nil while the shard accepts rows and may upload them.
+func (s *shardLog) ready() error {
+	err := s.refusal()
+	if denied := s.denied.Load(); err == nil && denied != nil {
+		return denied
+	}
+	return err
 }
 
 // retryDelay is the pause after a failed publish. During an outage it stays short, so that

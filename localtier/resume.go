@@ -137,7 +137,7 @@ func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segm
 	}
 	local := s.wal.Sealed()
 	s.begin(row, absorbed, local)
-	if err := s.checkpointThrough(ctx, absorbed, local); err != nil {
+	if err := s.checkpointThrough(ctx, absorbed, local); err != nil && !errors.Is(err, wal.ErrFull) { // housekeeping retries it
 		return err
 	}
 	s.adoptWatermark(ctx, row)
@@ -145,6 +145,20 @@ func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segm
 	if !st.Open {
 		return nil // the next append opens a segment, of this term
 	}
+	err := s.startTerm(ctx, st)
+	if errors.Is(err, wal.ErrFull) && s.wal.Err() == nil {
+		// Publishing needs no new segment. The first append that fits opens one.
+		s.log.Warn("the disk is full; publishing existing rows, and rejecting appends until space is freed", "chain", s.chain.String(), "error", err)
+		if st.Frames > 1 {
+			s.wantSeal(st.Segment)
+		}
+		return nil
+	}
+	return err
+}
+
+// startTerm seals the previous term's open segment and opens the next one.
+func (s *shardLog) startTerm(ctx context.Context, st wal.State) error {
 	if err := s.wal.StartSegment(ctx, s.startAfter(st)); err != nil {
 		return fmt.Errorf("begin a segment of term %d: %w", s.term, err)
 	}

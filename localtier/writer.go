@@ -208,10 +208,10 @@ func (w *Writer) Status() []ShardStatus {
 	return out
 }
 
-// Ready is nil while every shard takes rows, and what was set aside is within its cap
+// Ready is nil while every shard takes rows and may upload them, and what was set aside is within its cap
 // (*QuarantineError).
 func (w *Writer) Ready() error {
-	return errors.Join(w.each(func(s *shardLog) error { return s.refusal() }), w.quarantineRefusal(), w.auto.refusal())
+	return errors.Join(w.each((*shardLog).ready), w.quarantineRefusal(), w.auto.refusal())
 }
 
 // Close ends the writer as on SIGTERM: no more appends, then seal, publish, absorb,

@@ -40,7 +40,8 @@ func (l *Log) adoptInPlace(path string, p position) error {
 }
 
 // withLastBlock runs a write that needs at most one new block. On a full disk it deletes the spare
-// files and index.json, which is a cache, and tries again.
+// files and index.json, which is a cache, and tries again. The last resort is the block that holds
+// the PID in LOCK, which only messages use.
 func (l *Log) withLastBlock(write func() error) error {
 	err := l.freed(write())
 	if !errors.Is(err, ErrFull) {
@@ -50,6 +51,13 @@ func (l *Log) withLastBlock(write func() error) error {
 	defer l.index.Unlock()
 	if rerr := l.fs.Remove(filepath.Join(l.dir, segment.IndexFile)); rerr != nil && !vanished(rerr) {
 		return errors.Join(err, rerr)
+	}
+	if err = classify(write()); !errors.Is(err, ErrFull) {
+		return err
+	}
+	lock, lerr := l.fs.OpenWrite(filepath.Join(l.dir, segment.LockFile))
+	if lerr != nil || errors.Join(lock.Truncate(0), lock.Close()) != nil {
+		return err
 	}
 	return write()
 }
