@@ -63,7 +63,7 @@ func manifestMistakes() []mutation {
 		{writer, "port: http, scheme", "port: https, scheme", "asks port https"},
 		{writer, "port: http, scheme", "port: otlp, scheme", "asks port otlp"},
 		{reader, "scheme: HTTPS", "scheme: HTTP", "asks over HTTP what is served over HTTPS"},
-		{reader, "          livenessProbe: {httpGet", "          startupProbe: {httpGet", "liveness: asks nothing"},
+		{reader, "          livenessProbe: {httpGet", "          # livenessProbe: {httpGet", "liveness: asks nothing"},
 		// Selectors, names, budgets.
 		{writer, "  selector: {app.kubernetes.io/name: strandline, " + component + "writer}", "  selector: {app.kubernetes.io/name: strandline, " + component + "writers}", "takes the pods of []"},
 		{writer, "  selector: {app.kubernetes.io/name: strandline, " + component + "writer}", "  selector: {app.kubernetes.io/name: strandline}", "takes the pods of"},
