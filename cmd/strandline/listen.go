@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -129,6 +130,18 @@ func (l *listenFlags) advertised(address string, around *surroundings) string {
 	return around.scheme() + "://" + address
 }
 
+// withHostName replaces a wildcard host, so that identical writers advertise different addresses.
+func withHostName(address string) string {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil || host != "" && !net.ParseIP(host).IsUnspecified() {
+		return address
+	}
+	if name, err := os.Hostname(); err == nil {
+		return net.JoinHostPort(name, port)
+	}
+	return address
+}
+
 // surroundings stand around and beside a process's routes; each is nil where it is off.
 type surroundings struct {
 	guard   func(scope string, next http.Handler) http.Handler
@@ -168,6 +181,8 @@ type httpService struct {
 	handler  http.Handler
 	stopping stopping
 	parts    []func(ctx context.Context) error
+	// leave hands shards to other writers while requests are still served; nil: nothing.
+	leave func(ctx context.Context)
 	// flush publishes what requests wait for, while they drain; nil: nothing.
 	flush func(ctx context.Context) error
 	// finish comes last, when no request and no part is left; nil: nothing.
@@ -243,9 +258,14 @@ func (h *httpService) stop(ctx context.Context, server *http.Server, endParts fu
 	defer cancel()
 	close(h.stopping.unready)
 	h.log.Info("stopping", "drain_delay", h.flags.drainDelay, "at_most", h.flags.shutdown)
+	noticed := time.After(h.flags.drainDelay)
+	if h.leave != nil {
+		out.step("handing shards to other writers")
+		h.leave(bound)
+	}
 	if ctx.Err() != nil && h.flags.drainDelay > 0 { // asked to: others have to notice. A fault has no time for that.
 		select {
-		case <-time.After(h.flags.drainDelay):
+		case <-noticed:
 		case <-bound.Done():
 		}
 	}

@@ -29,6 +29,7 @@ type service struct {
 	log   *slog.Logger
 	// shards are those of an epoch that this process owns; nil: all.
 	shards func(catalog.Topology) ([]segment.Shard, error)
+	auto   bool // --shards auto
 	// open opens the writer; nil: openWriter. Tests look at what is served meanwhile.
 	open func(ctx context.Context, top catalog.Topology, address string) (*localtier.Writer, error)
 
@@ -91,6 +92,7 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
 		handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.now.Load().routes.ServeHTTP(w, r) }),
 		parts:   append(parts, s.watchLeft, epochs.Run),
+		leave:   func(ctx context.Context) { s.now.Load().writer.Leave(ctx) },
 		flush:   func(ctx context.Context) error { return s.now.Load().writer.Flush(ctx) },
 		finish:  func(ctx context.Context) error { return s.now.Load().writer.Close(ctx) },
 	})
@@ -175,6 +177,9 @@ func (s *service) openWriter(ctx context.Context, top catalog.Topology, address 
 		return nil, err
 	}
 	o := s.tier.WriterOptions(top)
+	if o.Auto = s.auto; o.Auto {
+		address = withHostName(address)
+	}
 	o.Shards, o.Address, o.Steal = shards, s.flags.listen.advertised(address, s.around), s.flags.steal
 	o.Config, o.Trace, o.OnRetry = memlimit.Current().Writer(s.flags.writer, top.Shards), s.tier.watch.Appends(), s.onRetry
 	return localtier.Open(ctx, o)

@@ -38,6 +38,8 @@ type statusOut struct {
 	Dead catalog.DeadTotals `json:"dead"`
 	// Untaken are the shards of the open epoch that no living writer has; nil: each is taken.
 	Untaken *untaken `json:"untaken,omitempty"`
+	// Members are the writers started with --shards auto.
+	Members []memberOut `json:"members,omitempty"`
 	// Shards as their writers see them, each asked over HTTP: those that answered.
 	Shards []shardOut `json:"shards"`
 	// Silent are the addresses of living writers that did not answer, and why.
@@ -149,6 +151,9 @@ func statusOf(ctx context.Context, t *tier, objects bool) (*statusOut, error) {
 	out.RetentionRules = len(rules)
 	out.Dead = catalog.SumDead(dead, st.Now)
 	out.Untaken = untakenOf(tops, rows, st.Now)
+	if out.Members, err = membersOf(ctx, t.Catalog, tops); err != nil {
+		return nil, err
+	}
 	if out.Alarms, err = recentAlarms(ctx, t.Catalog); err != nil {
 		return nil, err
 	}
@@ -195,7 +200,7 @@ func (a *app) printStatus(st *statusOut, verbose bool) error {
 	fmt.Fprint(a.out, printable.Text(st.verdict()))
 	a.printDeletions(st)
 	fmt.Fprintf(a.out, "\ndeployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, countOf(st.Auditors, "auditor"))
-	tables := [][][]string{shardLines(st), consumerLines(st), quarantineLines(st)}
+	tables := [][][]string{memberLines(st), shardLines(st), consumerLines(st), quarantineLines(st)}
 	if verbose {
 		fmt.Fprintf(a.out, "%s, %s deleted\n", countOf(st.Streams, "stream"), countText(st.DeletedStreams))
 		tables = append(tables, chainLines(st), writerLines(st), objectLines(st), dutyLines(st))

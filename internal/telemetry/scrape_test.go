@@ -94,8 +94,9 @@ func value(t *testing.T, families map[string]*dto.MetricFamily, name string, lab
 // shards is a writer at one moment.
 type shards []localtier.ShardStatus
 
-func (s shards) Status() []localtier.ShardStatus { return s }
-func (s shards) Quarantined() (int64, error)     { return 77, nil }
+func (s shards) Status() []localtier.ShardStatus  { return s }
+func (s shards) Quarantined() (int64, error)      { return 77, nil }
+func (s shards) Assignment() localtier.Assignment { return localtier.Assignment{} }
 
 // everything is a source of each kind, with a number in each place.
 func everything(t *testing.T, now time.Time) Sources {

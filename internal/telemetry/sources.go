@@ -42,6 +42,7 @@ type Sources struct {
 type Shards interface {
 	Status() []localtier.ShardStatus
 	Quarantined() (int64, error)
+	Assignment() localtier.Assignment
 }
 
 // Disk is where a writer's segments are, and when it is full.

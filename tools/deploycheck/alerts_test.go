@@ -29,6 +29,14 @@ var stories = map[string]story{
 	"StrandlineShardHalted":    {states("halted"), states("fenced")},
 	"StrandlineLeaseLost":      {states("lease-lost"), states("serving")},
 	"StrandlineShardOwnerless": {[]string{`strandline_chains{state="ownerless"} 1` + constant, `strandline_chains{state="owned"} 3` + constant}, []string{`strandline_chains{state="ownerless"} 0` + constant, `strandline_chains{state="owned"} 4` + constant}},
+	"StrandlineFailoverWaiting": {
+		[]string{`strandline_shards_waiting{instance="w"} 2` + constant},
+		[]string{`strandline_shards_waiting{instance="w"} 0` + constant},
+	},
+	"StrandlineFailoverRepeated": {
+		[]string{`strandline_shard_failovers_total{instance="w"} 0+1` + constant, `strandline_writers_live{instance="w"} 2` + constant},
+		[]string{`strandline_shard_failovers_total{instance="w"} 9` + constant, `strandline_writers_live{instance="w"} 2` + constant},
+	},
 	"StrandlineRowsOnOneDisk": {
 		[]string{one("strandline_cursor_lag_seconds", shard+`,cursor="absorbed"`, "0+30"+constant)},
 		[]string{one("strandline_cursor_lag_seconds", shard+`,cursor="absorbed"`, "10"+constant), one("strandline_cursor_lag_seconds", shard+`,cursor="rewritten"`, "900"+constant)},
