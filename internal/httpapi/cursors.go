@@ -83,7 +83,15 @@ func (s *server) pullCursor(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
-	rows := coldload.Checked(s.rows(ctx, stream, b.from, b.cold()), b.token, func(tok segment.Token) error {
+	unread := func(yield func(coldload.ShardRow, error) bool) {
+		for row, err := range s.rows(ctx, stream, b.from, b.cold()) {
+			// The cursor can be at the end of a stream that has no uploaded row yet.
+			if errors.Is(err, catalog.ErrNotFound) || !yield(row, err) {
+				return
+			}
+		}
+	}
+	rows := coldload.Checked(unread, b.token, func(tok segment.Token) error {
 		return s.Reader.Check(ctx, stream, tok)
 	})
 	s.stream(w, r, b.limit, rowSeq{rows: rows, termIn: s.termsOf(ctx, stream)})

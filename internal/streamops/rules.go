@@ -40,6 +40,9 @@ func FormatAge(age time.Duration) string {
 	if age == Forever {
 		return "forever"
 	}
+	if year := 365 * 24 * time.Hour; age%year == 0 {
+		return fmt.Sprintf("%dy", age/year)
+	}
 	return timetext.FormatDuration(age)
 }
 
