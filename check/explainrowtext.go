@@ -114,7 +114,7 @@ func (f *RowFacts) unservedIs(e *Explanation) {
 		return
 	}
 	e.is(IsMissing, "no ref covers it, and the stream's refs have a gap there")
-	e.next("run strandline fsck to list the affected rows, then restore the newest copy of the catalog (see docs/recovery.md)")
+	e.next("run strandline fsck to list the affected rows, then run strandline rebuild (see docs/recovery.md)")
 }
 
 // servedIs: a ref covers the position.

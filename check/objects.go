@@ -191,7 +191,7 @@ func closedEpochs(tops []catalog.Topology, rows []catalog.ChainRow) error {
 	}
 	for i := range rows {
 		if closed[rows[i].Epoch] && !rows[i].Closed {
-			return fmt.Errorf("%w: epoch %d is closed but its chain %s is not: restore the newest copy of the catalog (see docs/recovery.md)",
+			return fmt.Errorf("%w: epoch %d is closed but its chain %s is not: run strandline rebuild (see docs/recovery.md)",
 				catalog.ErrCorrupt, rows[i].Epoch, rows[i].Chain)
 		}
 	}

@@ -133,7 +133,7 @@ func mapError(doing string, err error) error {
 func nextStep(kind, err error) string {
 	switch code := codeOf(err); {
 	case errors.Is(kind, catalog.ErrCorrupt):
-		return "; stop all processes, keep a copy of the database, and restore it from a backup (see docs/recovery.md)"
+		return "; stop all processes, keep a copy of the database, and run strandline rebuild (see docs/recovery.md)"
 	case errors.Is(kind, catalog.ErrNoSpace):
 		return "; free disk space on the PostgreSQL server"
 	case code == codeReadOnly, errors.Is(err, pgconn.ErrReadOnlyConnection):

@@ -162,6 +162,9 @@ func (a *app) auditOnce(ctx context.Context, r *auditorRun, t *tier, aud *audito
 		}
 	}
 	sum, err := aud.Once(ctx, auditor.OnceOptions{Linger: r.linger})
+	if err == nil && !r.flags.config.DryRun {
+		err = t.MaintainJournal(ctx)
+	}
 	return firstOf(err, a.printSummary(t, sum))
 }
 

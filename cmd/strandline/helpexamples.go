@@ -130,6 +130,10 @@ func examples() map[string][]string {
 			"strandline explain orders last --read",
 			`strandline explain "$KEY"`,
 		},
+		"rebuild": {
+			`strandline rebuild --dry-run`,
+			`strandline rebuild --dir strandline-data --yes`,
+		},
 		"accept-loss": {
 			`strandline accept-loss "$KEY" orders --dry-run`,
 			`strandline accept-loss "$KEY" orders --yes`,

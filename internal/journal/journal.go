@@ -127,9 +127,10 @@ const slotsPerEntry = 64
 // exportPart is the first part number of an export, above those of any entry.
 const exportPart = 1 << 31
 
-// Export reads a catalog that may be stale into encoded records, by key, and changes nothing.
-// They rank directly after the last entry that this catalog wrote.
-func Export(ctx context.Context, cat catalog.Catalog) (map[string][]byte, error) {
+// Export reads a catalog into encoded records, by key, and changes nothing. If the catalog is
+// current, they rank after its last entry. Otherwise they rank first in its generation, because
+// a stale catalog may have taken entry numbers a second time.
+func Export(ctx context.Context, cat catalog.Catalog, current bool) (map[string][]byte, error) {
 	generation, err := catalog.Generation(ctx, catalog.StateOf(cat))
 	if err != nil {
 		return nil, err
@@ -140,6 +141,9 @@ func Export(ctx context.Context, cat catalog.Catalog) (map[string][]byte, error)
 	}
 	if generation > 0 && n == 0 {
 		return nil, errors.New("it was left by an interrupted rebuild")
+	}
+	if !current {
+		n = 0
 	}
 	records := map[string][]byte{}
 	e := &entry{cat: cat, put: func(part uint32, r *Record) (err error) {

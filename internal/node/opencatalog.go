@@ -41,7 +41,7 @@ func (c *Config) OpenCatalog(ctx context.Context, m Mode) (catalog.Catalog, erro
 		if IsPostgres(c.Catalog) {
 			where += " (--catalog-schema " + cmp.Or(c.CatalogSchema, postgres.DefaultSchema) + ")"
 		}
-		return nil, fmt.Errorf("%w: no catalog at %s; start one with strandline up or strandline writer", check.ErrNoDeployment, where)
+		return nil, fmt.Errorf("%w: no catalog at %s; start one with strandline up or strandline writer, or recover a lost one with strandline rebuild", check.ErrNoDeployment, where)
 	}
 	return cat, err
 }

@@ -95,7 +95,8 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-// BenchmarkRebuild loads SQLite. Its peak memory is in addition to the bucket.
+// BenchmarkRebuild loads SQLite. Its CPU time excludes the listing, for which memstore sorts
+// all keys per page. Its memory is an upper bound: the bucket shares the heap and delays collections.
 func BenchmarkRebuild(b *testing.B) {
 	for _, objects := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprint(objects), func(b *testing.B) {
@@ -104,7 +105,15 @@ func BenchmarkRebuild(b *testing.B) {
 			peak := usage.WatchResident()
 			for b.Loop() {
 				cat := must(sqlite.Open(b.Context(), sqlite.Options{Path: filepath.Join(b.TempDir(), "catalog.db"), Create: true}))
-				must(must(rebuild.Run(b.Context(), options(classes, cat))), cat.Close())
+				o := options(classes, cat)
+				start, _ := usage.CPU()
+				o.Progress = func(step string, _, _ int) {
+					if step == "Reading records" {
+						listed, _ := usage.CPU()
+						before += listed - start
+					}
+				}
+				must(must(rebuild.Run(b.Context(), o)), cat.Close())
 			}
 			after, _ := usage.CPU()
 			b.ReportMetric(float64(peak()>>20), "peak-MiB")

@@ -52,12 +52,13 @@ type Options struct {
 // run is one rebuild.
 type run struct {
 	Options
-	buckets    []*bucket // the first standard bucket comes first
-	deployment segment.UUID
-	generation uint32
-	mark       witness.Mark
-	exported   map[string][]byte // journal records from Previous
-	notes      []string          // about the buckets and Previous
+	buckets         []*bucket // the first standard bucket comes first
+	deployment      segment.UUID
+	generation      uint32
+	mark            witness.Mark
+	previousCurrent bool              // Previous had lost no commits
+	exported        map[string][]byte // journal records from Previous
+	notes           []string          // about the buckets and Previous
 
 	mu sync.Mutex // guards contents and Progress during concurrent steps
 	*contents

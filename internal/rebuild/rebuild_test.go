@@ -102,6 +102,24 @@ func TestSettingsAndDeletionsSurviveWithoutAnAuditor(t *testing.T) {
 	})
 }
 
+func TestStaleCatalogDoesNotOverrideTheJournal(t *testing.T) {
+	onSite(t, func(s *site) {
+		stale := memory.New(memory.Options{})
+		must(stale.Init(s.ctx, must(s.Catalog.Settings(s.ctx)).Deployment))
+		must(stale.SeedReadGrace(s.ctx, time.Second))
+		must(s.Catalog.SetReadGrace(s.ctx, time.Hour))
+		for range 20 { // each attempt takes an entry number
+			if err := journal.New(stale, s.Classes).Maintain(s.ctx); !errors.Is(err, catalog.ErrRolledBack) {
+				s.Fatal(err)
+			}
+		}
+		s.rebuild(func(o *rebuild.Options) { o.Previous = stale })
+		if got := must(s.Catalog.Settings(s.ctx)).ReadGrace.Value; got != time.Hour {
+			s.Errorf("read grace %v", got)
+		}
+	})
+}
+
 func TestRetentionContinues(t *testing.T) {
 	onSite(t, func(s *site) {
 		keep := func(rows uint64) {

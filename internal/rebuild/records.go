@@ -35,6 +35,9 @@ func readRecord[T any](ctx context.Context, store *objstore.Store, key string, d
 			break
 		}
 	}
+	if errors.Is(err, segment.ErrVersion) {
+		err = fmt.Errorf("%s was written by a newer strandline; use that version", key)
+	}
 	return v, etag, err
 }
 
@@ -45,7 +48,7 @@ func (r *run) readPrevious(ctx context.Context) error {
 	r.progress("Reading the previous catalog", 0, 0)
 	s, err := r.Previous.Settings(ctx)
 	if err == nil && s.Deployment == r.deployment {
-		r.exported, err = journal.Export(ctx, r.Previous)
+		r.exported, err = journal.Export(ctx, r.Previous, r.previousCurrent)
 	}
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		r.notes = append(r.notes, fmt.Sprintf("The previous catalog was not used: %v.", err))

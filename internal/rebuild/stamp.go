@@ -91,6 +91,7 @@ func (r *run) checkPrevious(ctx context.Context) error {
 		return fmt.Errorf("%w: %s belongs to deployment %s, but the catalog to %s; check --store and --catalog",
 			check.ErrNotMine, r.buckets[0].Name(), r.deployment, s.Deployment)
 	}
+	r.previousCurrent = witness.New(r.Previous, r.Classes).Check(ctx) == nil
 	return nil
 }
 
