@@ -48,7 +48,7 @@ func judge(s standing) finding {
 			return finding{state: Unknown, why: "a record of an epoch that the catalog does not have: was the catalog rolled back?"}
 		}
 		return finding{}
-	case segment.KeyStamp, segment.KeyWitness, segment.KeyJournal:
+	case segment.KeyStamp, segment.KeyWitness, segment.KeyJournal, segment.KeyProducers:
 		return finding{}
 	case segment.KeyDoctor:
 		return judgeProbe(s)

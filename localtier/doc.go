@@ -25,13 +25,14 @@
 //	           chain has)
 //	append     writer.go routes, admit.go refuses, append.go numbers and queues (pending.go),
 //	           partly.go says what of a refused append is durable,
+//	           condition.go checks IfLast, ancestors.go has the producers of earlier epochs,
 //	           producers.go answers retries, ack.go answers; seal.go seals early for those
 //	           who wait
 //	publish    publisher.go is the loop; parcel.go the bundle and its create-once PUT
 //	           (uploads.go remembers those that have not ended), verdict.go what a 412
 //	           means, and the absorb; copies.go the copies that a bucket missed;
 //	           finish.go the CHECKPOINT
-//	keep       lease.go; hydrate.go brings slots back (slotchunks.go); housekeep.go unlinks
+//	keep       lease.go; hydrate.go brings slots back; housekeep.go unlinks
 //	           what is published, and not held (holds.go); retention.go gives up
 //	read       index.go and frames.go: where rows lie; scan.go and pass.go read a segment
 //	           through for it; read.go and framesource.go a stream, shardscan.go a shard;

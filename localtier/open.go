@@ -53,6 +53,7 @@ type shardLog struct {
 	auto *autoShard // nil unless Options.Auto
 
 	carried   carried
+	ancestors []ancestorEpoch // newest first; read-only after opening
 	snapshots snapshotFloor
 	lease     lease
 	progress  progress
@@ -98,6 +99,7 @@ type limits struct {
 	seals   *rate.Limiter
 	fetch   chan struct{}
 	spares  spareKeepers
+	closed  closedTables
 }
 
 func newLimits(c Config) *limits {
@@ -125,6 +127,9 @@ func openShard(ctx context.Context, o Options, b absorb.Bucket, shard segment.Sh
 	}
 	if err != nil {
 		return nil, errors.Join(s.opening("acquire the chain", err), s.closeLog())
+	}
+	if err := s.loadAncestors(ctx, o.Topology.Shards); err != nil {
+		return nil, errors.Join(s.opening("read the producers of earlier epochs", err), s.closeLog())
 	}
 	return s, nil
 }

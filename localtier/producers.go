@@ -33,8 +33,7 @@ var errTaken = errors.New("not the producer's next sequence")
 // a gap before it, or the last one with different rows. A shard remembers the last append of its segment.MaxProducers most
 // recently used producers; a retry is no use. One that it does not know, new or
 // forgotten, may begin anywhere: so may a retry whose producer was forgotten, and its
-// rows are there twice. Producers outlive a restart, and a takeover as far as the chain's
-// last slot still stands.
+// rows are there twice. Producers survive restarts, takeovers and changes of epoch.
 //
 // All rows must fit one frame (else ErrTooLarge), so that a retry after a crash finds
 // all or none. Everything else is as Append says.
@@ -53,7 +52,10 @@ func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
 		if err := s.refusal(); err != nil {
 			return Result{}, err
 		}
-		var res Result
+		res, err := s.retryOfAncestor(ctx, q)
+		if err != nil || res.Last != 0 {
+			return res, err
+		}
 		if s.nextOf(q.Producer) {
 			if res, err = s.appendNext(ctx, q, ack); err != nil {
 				q.unstamp()

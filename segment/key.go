@@ -30,6 +30,9 @@ const (
 	// JournalPrefix holds the catalog state that a rebuild cannot derive from data objects.
 	JournalPrefix = MetaPrefix + "journal/"
 
+	// ProducersPrefix holds the producer tables of chains whose slots were deleted.
+	ProducersPrefix = MetaPrefix + "producers/"
+
 	stampKey   = MetaPrefix + "strandline"
 	witnessKey = MetaPrefix + "witness"
 )
@@ -54,13 +57,14 @@ const (
 	KeyDoctor
 	KeyWitness
 	KeyJournal
+	KeyProducers
 )
 
 func (k KeyKind) String() string {
-	if k < KeySlot || k > KeyJournal {
+	if k < KeySlot || k > KeyProducers {
 		return fmt.Sprintf("key(%d)", uint8(k))
 	}
-	return [...]string{"slot", "head", "stamp", "topology", "trim", "stream", "pack", "doctor", "witness", "journal"}[k-KeySlot]
+	return [...]string{"slot", "head", "stamp", "topology", "trim", "stream", "pack", "doctor", "witness", "journal", "producers"}[k-KeySlot]
 }
 
 // Key is a parsed key. Which fields count depends on Kind.
@@ -86,6 +90,9 @@ func SlotPrefix(c Chain) string { return SegPrefix + c.String() + "." }
 
 // HeadKey is where a chain's head stands, the only object that is ever replaced.
 func HeadKey(c Chain) string { return RWPrefix + c.String() }
+
+// ProducersKey is the key of a chain's ProducerRecord.
+func ProducersKey(c Chain) string { return ProducersPrefix + c.String() }
 
 // StampKey is where a bucket says whose it is.
 func StampKey() string { return stampKey }
@@ -202,6 +209,8 @@ func (k Key) String() string {
 		return TrimKey(k.Chain, k.N)
 	case KeyPack:
 		return PackKey(k.Chain, k.ID, k.LastID, k.Revision)
+	case KeyProducers:
+		return ProducersKey(k.Chain)
 	case KeyWitness:
 		return witnessKey
 	case KeyJournal:

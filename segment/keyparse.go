@@ -22,6 +22,8 @@ func ParseKey(s string) (Key, error) {
 		k.N = p.hex(16)
 		p.must(".")
 		k.ID = ID(p.hex(8))
+	case p.lit(ProducersPrefix):
+		k = Key{Kind: KeyProducers, Chain: p.chain()}
 	case p.lit(DoctorPrefix):
 		k = Key{Kind: KeyDoctor, Probe: p.probe()}
 	case p.lit(SegPrefix):

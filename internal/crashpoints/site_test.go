@@ -55,7 +55,7 @@ func onSite(t *testing.T, test func(t *testing.T, s *site)) {
 			CheckDelete:    s.checkDelete,
 			MayReadDeleted: func(string) bool { return true },
 			Mutable: func(key string) bool {
-				return strings.HasPrefix(key, "rw/") || strings.HasPrefix(key, "seg/") || key == "meta/witness"
+				return strings.HasPrefix(key, "rw/") || strings.HasPrefix(key, "seg/") || key == "meta/witness" || strings.HasPrefix(key, "meta/producers/")
 			},
 		})
 		s.seed()

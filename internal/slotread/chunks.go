@@ -1,4 +1,4 @@
-package localtier
+package slotread
 
 import (
 	"context"
@@ -13,8 +13,8 @@ import (
 // streams are.
 const chunkWindow = 16 << 20
 
-// slotChunks reads a slot's chunks, many at a time.
-type slotChunks struct {
+// Chunks reads a slot's chunks, many at a time.
+type Chunks struct {
 	ctx    context.Context // of one walk through the slot
 	store  *objstore.Store
 	key    string
@@ -23,8 +23,13 @@ type slotChunks struct {
 	window []byte
 }
 
-// raw is the raw bytes of chunk i, the caller's to keep.
-func (c *slotChunks) raw(i int) ([]byte, error) {
+// NewChunks reads the chunks that footer lists.
+func NewChunks(ctx context.Context, store *objstore.Store, key string, footer *segment.Footer) *Chunks {
+	return &Chunks{ctx: ctx, store: store, key: key, footer: footer}
+}
+
+// Raw is the raw bytes of chunk i, the caller's to keep.
+func (c *Chunks) Raw(i int) ([]byte, error) {
 	chunk := &c.footer.Chunks[i]
 	if chunk.Offset < c.from || chunk.End() > c.from+int64(len(c.window)) {
 		if err := c.read(i); err != nil {
@@ -40,7 +45,7 @@ func (c *slotChunks) raw(i int) ([]byte, error) {
 }
 
 // read fills the window with chunk i and as many after it as fit.
-func (c *slotChunks) read(i int) error {
+func (c *Chunks) read(i int) error {
 	first, end := &c.footer.Chunks[i], c.footer.Chunks[i].End()
 	for _, next := range c.footer.Chunks[i+1:] {
 		if next.End()-first.Offset > chunkWindow {
@@ -56,9 +61,9 @@ func (c *slotChunks) read(i int) error {
 	return nil
 }
 
-// start is the segment's SegmentStart: the first frame of the first chunk.
-func (c *slotChunks) start() (segment.Start, error) {
-	raw, err := c.raw(0)
+// Start is the segment's SegmentStart: the first frame of the first chunk.
+func (c *Chunks) Start() (segment.Start, error) {
+	raw, err := c.Raw(0)
 	if err != nil {
 		return segment.Start{}, err
 	}
