@@ -32,8 +32,8 @@ func (a *app) writerCommand() *cobra.Command {
 		Use:   "writer",
 		Short: "Run a server that accepts appends for some or all shards",
 		Long: "Writers share --catalog and --store, and each needs its own --dir. A writer owns all shards unless you set --shards, or " +
-			"--shard-index I with --shard-count N to own the shards whose number modulo N is I. Appends for other shards return 421 " +
-			"with the owner's address. Run strandline auditor alongside the writers.\n\n" +
+			"--shard-index I with --shard-count N to own the shards whose number modulo N is I. Requests for other shards are forwarded " +
+			"to their owner. Run strandline auditor alongside the writers.\n\n" +
 			"Creates a deployment with 4 shards on first start; use topology set --shards for another count. Requests are served once" +
 			" recovery completes. SIGTERM uploads pending rows and releases the leases. When the shard count changes, the writer " +
 			"continues with its share of the new epoch.",

@@ -88,7 +88,7 @@ spec:
     - {name: http, port: 8420, targetPort: http}
     - {name: otlp, port: 4317, targetPort: otlp}
 ---
-# Rows in: any writer sends you to the owner of a stream's shard (421), and forwards OTLP records.
+# Rows in: any writer forwards a request to the owner of the stream's shard.
 apiVersion: v1
 kind: Service
 metadata:

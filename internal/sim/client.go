@@ -107,6 +107,7 @@ func (c *client) append(ctx context.Context) {
 	if rng.IntN(2) == 0 {
 		c.told[number]++
 		as = localtier.Producer{ID: fmt.Sprintf("%s-%d-%d", c.name, c.gave, number), Sequence: c.told[number]}
+		s.sending(as, recs)
 		tries += rng.IntN(4)
 	}
 	for try := range tries {

@@ -8,9 +8,11 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/backlog"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
 )
 
 // Config of a run. Default fills it for a seed; everything that happens follows from it.
@@ -79,6 +81,8 @@ type Hooks struct {
 	Disk func(name string, fs wal.FS) wal.FS
 	// Reshard runs in place of r.Run.
 	Reshard func(ctx context.Context, r *node.Reshard, c node.Change) error
+	// Backlog changes which closed chains a consumer of c reads.
+	Backlog func(p *backlog.Plan, c segment.Chain)
 	// Skip names guards that the catalog does not ask.
 	Skip map[memory.Guard]bool
 }

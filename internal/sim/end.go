@@ -47,11 +47,16 @@ func (s *Sim) settleAll() {
 	s.check.kept()
 	s.check.erased()
 	s.check.cost()
+	s.checkContinuity()
 }
 
 // endProcess is one that nothing befalls.
 func (s *Sim) endProcess(m *machine) (*process, error) {
-	p, err := s.newProcess("end")
+	name := "end"
+	if m != nil && m.name == emptyMachine {
+		name = m.name
+	}
+	p, err := s.newProcess(name)
 	if err != nil {
 		return nil, err
 	}

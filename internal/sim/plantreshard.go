@@ -48,7 +48,7 @@ func reshardPlants() []Plant {
 		plant("that resumes a different change", ruleReshard, Hooks{Reshard: resumesAnyChange}),
 		plant("without a record in the bucket", ruleReshard, Hooks{Requests: func(name string, d objstore.Driver) objstore.Driver {
 			if strings.HasPrefix(name, "op") {
-				return dropsEpochRecords{d}
+				return dropsRecords{d, segment.TopologyPrefix}
 			}
 			return d
 		}}),
@@ -83,10 +83,13 @@ func (c skipsState) SetTopologyState(ctx context.Context, e segment.Epoch, from,
 	return t, nil
 }
 
-type dropsEpochRecords struct{ objstore.Driver }
+type dropsRecords struct {
+	objstore.Driver
+	prefix string
+}
 
-func (d dropsEpochRecords) Put(ctx context.Context, key string, body io.ReadSeeker, size int64, o objstore.PutOptions) (objstore.Info, error) {
-	if strings.HasPrefix(key, segment.TopologyPrefix) {
+func (d dropsRecords) Put(ctx context.Context, key string, body io.ReadSeeker, size int64, o objstore.PutOptions) (objstore.Info, error) {
+	if strings.HasPrefix(key, d.prefix) {
 		return objstore.Info{Key: key, Size: size}, nil
 	}
 	return d.Driver.Put(ctx, key, body, size, o)
