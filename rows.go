@@ -32,6 +32,8 @@ var (
 	ErrNoStream = client.ErrNoStream
 	// ErrTrimmed means that the requested rows were deleted.
 	ErrTrimmed = client.ErrTrimmed
+	// ErrCondition means that the stream does not end at AppendOptions.IfLast.
+	ErrCondition = client.ErrCondition
 )
 
 // Append stores one row per payload, up to 16 MiB in all, and returns once they are durable on

@@ -72,7 +72,7 @@ func (s *Sweeper) unwatched(ctx context.Context, k segment.Key, info objstore.In
 			return "the catalog has no such chain: was it rolled back?", nil
 		}
 		return "", nil
-	case segment.KeyStamp, segment.KeyTopology, segment.KeyWitness, segment.KeyJournal:
+	case segment.KeyStamp, segment.KeyTopology, segment.KeyWitness, segment.KeyJournal, segment.KeyProducers:
 		return "", nil
 	case segment.KeyDoctor:
 		if info.Modified.After(seen.old) {

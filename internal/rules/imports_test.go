@@ -34,7 +34,7 @@ var mayImport = map[string][]string{
 	"settle":    {"segment", "objstore", "catalog"},
 	"probe":     {"segment", "objstore", "catalog"},
 	"orphan":    {"segment", "objstore", "catalog"},
-	"reap":      {"segment", "objstore", "catalog", "probe", "orphan"},
+	"reap":      {"segment", "objstore", "catalog", "absorb", "probe", "orphan"},
 	"coldload":  {"segment", "objstore", "catalog"},
 	"auditor":   {"segment", "objstore", "catalog", "absorb", "settle", "probe", "reap", "orphan"},
 	"check":     {"segment", "objstore", "catalog"},
@@ -73,6 +73,9 @@ func TestImportTable(t *testing.T) {
 				continue
 			}
 			if dir == "localtier" && target == "internal/assign" {
+				continue
+			}
+			if target == "internal/slotread" && slices.Contains(allowed, "absorb") {
 				continue
 			}
 			targetRoom, _, _ := strings.Cut(target, "/")
