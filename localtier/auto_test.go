@@ -300,6 +300,13 @@ func TestAutoMovesNothing(t *testing.T) {
 			f.expectRows(1, 0, a, b)
 		})
 	}
+	withStandby(t, "clock step", AckShared, func(f *fleet, _, b *fleetWriter) {
+		f.ahead.Store(int64(time.Hour))
+		f.after(3*time.Second, "[0]", b)
+		if row, err := f.cat.Chain(f.Context(), segment.Chain{Epoch: 1}); err != nil || time.Until(row.LeaseEnd) < time.Hour {
+			f.Errorf("the lease was not renewed: %v, %v", row.LeaseEnd, err)
+		}
+	})
 	withStandby(t, "bucket outage", AckLocal, func(f *fleet, a, b *fleetWriter) {
 		a.noBucket.Store(true)
 		b.noBucket.Store(true)

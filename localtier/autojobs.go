@@ -23,6 +23,7 @@ const (
 	jobGive  jobKind = "hand the shard over"
 	jobDrop  jobKind = "close the fenced shard"
 	jobClaim jobKind = "update the shard's claim"
+	jobRenew jobKind = renewing
 	jobTidy  jobKind = "clean up the shard's old directory"
 )
 
@@ -115,6 +116,14 @@ func (a *assigner) maintain(v *assign.View) {
 		case stopped != nil || stored.Row.Term != s.term || stored.Row.Owner != s.owner:
 		case !stored.Current(), stored.Claim.Local && idle, !stored.Claim.Local && s.auto.local.Load():
 			a.launch(jobKey{n, jobClaim}, func(ctx context.Context) error { return s.syncClaim(ctx, idle) })
+		case !v.Now.Before(stored.Row.LeaseEnd):
+			// The database clock jumped. Other writers do not forward to an expired lease.
+			a.launch(jobKey{n, jobRenew}, func(ctx context.Context) error {
+				ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+				defer cancel()
+				_, err := s.catalog.RenewChain(ctx, s.chain, s.owner, s.term, s.cfg.LeaseTime)
+				return err
+			})
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (w *Writer) Retain(ctx context.Context) (map[segment.Shard]RetainOutcome, e
 		return nil, err
 	}
 	var mu sync.Mutex
-	out := make(map[segment.Shard]RetainOutcome, len(w.order))
+	out := make(map[segment.Shard]RetainOutcome)
 	err = w.each(func(s *shardLog) error {
 		got, err := s.retainOnce(ctx, t.Retention)
 		mu.Lock()

@@ -23,7 +23,6 @@ import (
 type Writer struct {
 	opts     Options
 	shards   map[segment.Shard]*shardLog // changed after Open only by auto, under shardsMu
-	order    []segment.Shard
 	shardsMu sync.RWMutex
 	auto     *assigner // nil unless Options.Auto
 
@@ -59,7 +58,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{opts: o, shards: make(map[segment.Shard]*shardLog), order: o.Shards, over: make(chan struct{})}
+	w := &Writer{opts: o, shards: make(map[segment.Shard]*shardLog), over: make(chan struct{})}
 	var g errgroup.Group // no shared cancel: a half-made fence of one shard is not another's fault
 	owned := make([]bool, len(fit))
 	for i, s := range fit {

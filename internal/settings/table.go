@@ -69,7 +69,7 @@ func listening() []Knob {
 func owning() []Knob {
 	return []Knob{
 		{Name: "shards", Unit: unitCount, Class: Invariant, Range: "change it later with topology set", Least: "1", Below: "0", Most: "65536", Above: "65537", Commands: []string{"up"}},
-		{Name: "shards", Unit: "0-3,7", Class: Tunable, Range: "numbers and ranges below 65536", Above: "65536", Commands: []string{"writer"}},
+		{Name: "shards", Unit: "0-3,7", Class: Tunable, Range: "auto, or numbers and ranges below 65536", Above: "65536", Commands: []string{"writer"}},
 		{Name: "shard-index", Unit: unitCount, Class: Tunable, Range: "below --shard-count", Above: "1"},
 		{Name: "shard-count", Unit: unitCount, Class: Tunable, Range: "together with --shard-index", Above: "1"},
 		{Name: "steal", Unit: unitBool, Class: Tunable},
