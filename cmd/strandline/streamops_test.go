@@ -37,7 +37,11 @@ func TestRulesAndCursorsSurvive(t *testing.T) {
 		func() {},                     // restart
 		func() { disk = t.TempDir() }, // takeover
 		func() { direct("topology", "set", "--shards", "2").want(t, exitOK) },
-		// REBUILD
+		func() {
+			direct("auditor", "--once", "--linger", "0s").want(t, exitOK) // copies the cursors to the bucket
+			d.catalog = "sqlite://" + filepath.Join(t.TempDir(), "new.db")
+			direct("rebuild", "--yes", "--assume-stopped").want(t, exitOK)
+		},
 	} {
 		event()
 		w := start(t, d.writerArgs(disk)...)
