@@ -36,6 +36,8 @@ type Options struct {
 	Stores []string
 	// Catalog is a sqlite:// or postgres:// URL.
 	Catalog string
+	// CatalogSchema is the PostgreSQL schema of the catalog. The default is "strandline".
+	CatalogSchema string
 	// Shards is the shard count of a new deployment (default 4). An existing one keeps its own.
 	Shards int
 	// ReadOnly reads published rows from the bucket and changes nothing.
@@ -77,7 +79,7 @@ func Open(ctx context.Context, o Options) (*DB, error) {
 }
 
 func (o Options) config() (node.Config, error) {
-	cfg := node.Config{Dir: o.Dir, Catalog: o.Catalog, MaxConns: node.DefaultMaxConns, Logger: o.Logger, Patient: true}
+	cfg := node.Config{Dir: o.Dir, Catalog: o.Catalog, CatalogSchema: o.CatalogSchema, MaxConns: node.DefaultMaxConns, Logger: o.Logger, Patient: true}
 	switch {
 	case o.Dir == "" && !o.ReadOnly:
 		return cfg, errors.New("set Options.Dir to a directory for the local log")

@@ -28,7 +28,7 @@ type Options struct {
 	// MustExist opens a catalog that stands: ErrNotFound, and nothing made, where there is no
 	// schema. ReadOnly is that, brings no schema up, and refuses every writing verb.
 	MustExist, ReadOnly bool
-	// MaxConns bounds the pool (default 16). A verb holds one connection, and waits for one
+	// MaxConns bounds the pool (default 16, or 4 behind a pooler). A verb holds one connection, and waits for one
 	// as long as AcquireWait (default 10 s).
 	MaxConns    int
 	AcquireWait time.Duration
@@ -86,7 +86,7 @@ var schemaName = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,62}$`)
 // Open connects, refuses a server that does not keep what it acknowledged, and brings the
 // schema up to this build's.
 func Open(ctx context.Context, opt Options) (*DB, error) {
-	defaultSchema := opt.Schema == ""
+	defaultSchema, defaultConns := opt.Schema == "", opt.MaxConns <= 0
 	opt = withDefaults(opt)
 	if !schemaName.MatchString(opt.Schema) {
 		return nil, catalog.Invalid("Open", "schema %q: use only lower-case letters, digits and _", opt.Schema)
@@ -108,6 +108,9 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 	}
 	if found.pooled {
 		sharePooler(config, opt.AcquireWait)
+		if defaultConns {
+			config.MaxConns = pooledMaxConns
+		}
 	}
 	if !opt.ReadOnly {
 		if err := migrate(ctx, config.ConnConfig, opt.Schema, migrations); err != nil {

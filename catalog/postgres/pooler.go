@@ -12,6 +12,9 @@ import (
 	"github.com/strandline/strandline/catalog"
 )
 
+// pooledMaxConns lets five busy processes share PgBouncer's default pool without waiting.
+const pooledMaxConns = 4
+
 var errTransactionPooling = fmt.Errorf("%w: the connection pooler is in transaction or statement mode, which loses session settings that Strandline needs; "+
 	"set pool_mode = session for this database or user in PgBouncer, or connect to PostgreSQL directly", catalog.ErrInvalid)
 

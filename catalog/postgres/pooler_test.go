@@ -40,8 +40,12 @@ func TestPgBouncerWithFewerConnectionsThanProcesses(t *testing.T) {
 	direct := pgserver.NewDatabase(t)
 	openWithStreams(t, Options{DSN: direct}, 3)
 	pooled := pgserver.PgBouncer(t, direct, "default_pool_size = 3")
-	for range 4 {
-		wantStreams(t, openWith(t, Options{DSN: pooled, ReadOnly: true}), 3)
+	for given, want := range map[int]int32{0: pooledMaxConns, 2: 2, 8: 8, 16: 16} {
+		d := openWith(t, Options{DSN: pooled, ReadOnly: true, MaxConns: given})
+		wantStreams(t, d, 3)
+		if got := d.pool.Config().MaxConns; got != want {
+			t.Errorf("MaxConns %d: the pool has %d, want %d", given, got, want)
+		}
 	}
 }
 

@@ -22,7 +22,8 @@ type backendFlags struct {
 	schema    string
 	fullFsync bool
 	// maxConns bounds the connections to PostgreSQL
-	maxConns int
+	maxConns     int
+	maxConnsFlag *pflag.Flag
 	// sqliteCacheBytes is the page cache of a SQLite catalog; 0 is the default.
 	sqliteCacheBytes int64
 	// prove is asked about the stores before anything is written to them; nil: not asked.
@@ -38,7 +39,8 @@ func (b *backendFlags) register(f *pflag.FlagSet) {
 	f.StringArrayVar(&b.stores, "store", nil, "buckets of a storage class, as CLASS=URL[,URL…]: "+node.StoreURLs)
 	f.StringVar(&b.catalog, "catalog", "", "catalog: "+node.CatalogURLs)
 	f.StringVar(&b.schema, "catalog-schema", "", "PostgreSQL schema that holds the catalog (default: strandline)")
-	f.IntVar(&b.maxConns, "catalog-max-conns", node.DefaultMaxConns, "maximum PostgreSQL connections for this process, 2 to 1000")
+	f.IntVar(&b.maxConns, "catalog-max-conns", node.DefaultMaxConns, "maximum PostgreSQL connections for this process, 2 to 1000; behind a pooler the default is 4")
+	b.maxConnsFlag = f.Lookup("catalog-max-conns")
 }
 
 // tier is an opened deployment with its telemetry.
@@ -54,7 +56,7 @@ func (b *backendFlags) config() (node.Config, error) {
 	cache, err := b.cache.config()
 	return node.Config{
 		Dir: b.dir, Stores: b.stores, Catalog: b.catalog, MaxConns: b.maxConns, SQLiteCacheBytes: b.sqliteCacheBytes,
-		CatalogSchema: b.schema, FullFsync: b.fullFsync,
+		CatalogSchema: b.schema, FullFsync: b.fullFsync, MaxConnsSet: b.maxConnsFlag != nil && b.maxConnsFlag.Changed,
 		Check: b.prove, Cache: cache, Patient: b.patient, Logger: b.cache.log,
 	}, err
 }

@@ -27,7 +27,11 @@ func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 	}
 	tg.flush = func(ctx context.Context, t *tier) error { return a.flushOwners(ctx, t, &tg.at.caller) }
 	run := func(o client.DeleteOptions) (got client.PrefixDeleted, err error) {
-		err = a.withTarget(ctx, tg, node.ModeWrite, func(c *client.Client) (err error) {
+		mode := node.ModeWrite
+		if o.DryRun {
+			mode = node.ModeRead
+		}
+		err = a.withTarget(ctx, tg, mode, func(c *client.Client) (err error) {
 			got, err = c.DeletePrefix(ctx, f.prefix, o)
 			return err
 		})

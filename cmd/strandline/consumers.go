@@ -76,7 +76,7 @@ func (a *app) consumerCommand(cmd *cobra.Command, s *shardFlags, call consumerCa
 type consumerCall func(ctx context.Context, c *client.Client, chain segment.Chain, args []string) (client.MadeConsumer, error)
 
 func (a *app) consumersLs() *cobra.Command {
-	var s shardFlags
+	s := shardFlags{readOnly: true}
 	cmd := &cobra.Command{
 		Use: "ls SHARD", Short: "List a shard's consumers with their cursors and lag", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -207,7 +207,7 @@ func (a *app) consumersRm() *cobra.Command {
 }
 
 func (a *app) consumersPull() *cobra.Command {
-	var s shardFlags
+	s := shardFlags{readOnly: true}
 	var limit int
 	cmd := &cobra.Command{
 		Use: "pull SHARD NAME", Short: "Print the rows after a consumer's cursor",

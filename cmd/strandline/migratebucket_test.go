@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/pgserver"
 	"github.com/strandline/strandline/internal/realstore"
 )
 
@@ -106,4 +107,11 @@ func TestGrowFromADirectoryToS3(t *testing.T) {
 	cli(t, "", with([]string{"auditor", "--once", "--linger", "0s", "--settle-age", "0s"}, moved...)...).want(t, exitOK)
 	cli(t, "", with([]string{"cat", "Orders"}, moved...)...).want(t, exitOK, "one\ntwo\nthree\n")
 	cli(t, "", with([]string{"fsck", "--deep"}, moved...)...).want(t, exitOK)
+
+	t.Run("and to PostgreSQL", func(t *testing.T) {
+		shared := with(moved, "--catalog", pgserver.NewDatabase(t))
+		cli(t, "", with([]string{"rebuild", "--yes", "--assume-stopped"}, shared...)...).want(t, exitOK)
+		appendOnce(t, "four", shared...)
+		cli(t, "", with([]string{"cat", "Orders"}, shared...)...).want(t, exitOK, "one\ntwo\nthree\nfour\n")
+	})
 }

@@ -14,6 +14,7 @@ func TestCatalogSchemaThroughPgBouncer(t *testing.T) {
 		{"cat", "Orders"},
 		{"streams"},
 		{"status"},
+		{"rm", "--prefix", "Ord", "--dry-run"},
 		{"events"},
 		{"fsck", "--deep"},
 		{"topology", "show"},

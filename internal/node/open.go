@@ -24,6 +24,8 @@ type Config struct {
 	Stores   []string // each CLASS=URL[,URL…]
 	Catalog  string   // see CatalogURLs
 	MaxConns int      // limit on PostgreSQL connections
+	// MaxConnsSet means that the user chose MaxConns. The default is lower behind a pooler.
+	MaxConnsSet bool
 	// CatalogSchema is the PostgreSQL schema; empty is the default.
 	CatalogSchema string
 	// FullFsync makes a SQLite catalog flush the drive's cache on macOS.

@@ -79,8 +79,12 @@ func (c *Config) openPostgres(ctx context.Context, m Mode) (catalog.Catalog, err
 	if c.MaxConns < LeastMaxConns || c.MaxConns > MostMaxConns {
 		return nil, Usagef("--catalog-max-conns %d: must be %d to %d", c.MaxConns, LeastMaxConns, MostMaxConns)
 	}
+	maxConns := c.MaxConns
+	if maxConns == DefaultMaxConns && !c.MaxConnsSet {
+		maxConns = 0
+	}
 	db, err := postgres.Open(ctx, postgres.Options{
-		DSN: c.Catalog, Schema: c.CatalogSchema, Logger: c.Logger, MaxConns: c.MaxConns, ReadOnly: m.readsOnly(), MustExist: m != ModeCreate,
+		DSN: c.Catalog, Schema: c.CatalogSchema, Logger: c.Logger, MaxConns: maxConns, ReadOnly: m.readsOnly(), MustExist: m != ModeCreate,
 	})
 	if errors.Is(err, catalog.ErrInvalid) {
 		return nil, Usagef("--catalog %s: %w", ShownCatalog(c.Catalog), err)
