@@ -51,6 +51,7 @@ func (p *process) watch(ctx context.Context, w *localtier.Writer) {
 		for _, st := range w.Status() {
 			switch st.State {
 			case localtier.StateFenced, localtier.StateHalted, localtier.StateClosed:
+				p.outcome(w.Ready())
 				p.hit("shard " + string(st.State))
 				return
 			}

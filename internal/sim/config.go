@@ -33,6 +33,12 @@ type Config struct {
 	Losses int
 	// Rollback: the catalog loses its last commits.
 	Rollback bool
+	// Drop: the catalog is destroyed.
+	Drop bool
+	// failoverAt names the operation whose commit the rollback loses, failoverSteps later.
+	// If it is empty, both are drawn from the seed.
+	failoverAt    string
+	failoverSteps int
 
 	Writers, Auditors, Readers, Followers int
 	Shards                                uint32
@@ -83,6 +89,8 @@ type Hooks struct {
 	Reshard func(ctx context.Context, r *node.Reshard, c node.Change) error
 	// Backlog changes which closed chains a consumer of c reads.
 	Backlog func(p *backlog.Plan, c segment.Chain)
+	// NoJournal leaves changes out of the recovery journal.
+	NoJournal bool
 	// Skip names guards that the catalog does not ask.
 	Skip map[memory.Guard]bool
 }
@@ -126,7 +134,7 @@ func (h *Hooks) disk(name string, fs wal.FS) wal.FS {
 func Default(seed uint64) Config {
 	return Config{
 		Seed: seed, Steps: 3000, Span: 6 * time.Minute, Events: 24,
-		Writers: 2, Auditors: 2, Readers: 1, Followers: 1, Shards: 1 + uint32(seed%2), Buckets: 1 + int(seed%3/2), Rollback: seed%7 == 3,
+		Writers: 2, Auditors: 2, Readers: 1, Followers: 1, Shards: 1 + uint32(seed%2), Buckets: 1 + int(seed%3/2), Rollback: seed%7 == 3, Drop: seed%7 == 6,
 		ReadGrace: 20 * time.Second, OrphanGrace: time.Minute, Lease: 15 * time.Second,
 		SegmentAge: 2 * time.Second, Pace: 4 * time.Second, PartSize: 2 << 10,
 		Rates: DefaultRates().scaled(seed),

@@ -32,6 +32,7 @@ type record struct {
 	seq   segment.Seq
 
 	inHistory bool
+	destroyed bool          // with both its object and its catalog entry
 	was       bool          // until the catalog was rolled back
 	in        segment.Chain // where, and at
 	at        segment.Seq

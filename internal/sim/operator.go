@@ -13,12 +13,19 @@ import (
 // operate runs one command of the operator's, as a process of its own, until it worked or
 // was tried often enough: an operator runs a command again.
 func (s *Sim) operate(what string, tries int, command func(ctx context.Context, p *process) error) {
+	if !s.recovery.halted {
+		s.command(what, tries, command)
+	}
+}
+
+// command starts the process of an operator's command.
+func (s *Sim) command(what string, tries int, command func(ctx context.Context, p *process) error) *process {
 	name := fmt.Sprintf("op%d", s.lives["op"]+1)
 	s.lives["op"]++
 	p, err := s.newProcess(name)
 	if err != nil {
 		s.check.violated(ruleStart, "%s: %v", name, err)
-		return
+		return nil
 	}
 	s.note(name, what, "")
 	p.command = true
@@ -26,7 +33,7 @@ func (s *Sim) operate(what string, tries int, command func(ctx context.Context, 
 	s.running.Go(func() {
 		for n := 0; n < tries && p.ctx.Err() == nil; n++ {
 			err := command(p.ctx, p)
-			p.hit("operator " + what + " " + kindOf(err))
+			p.hit("operator " + what + " " + p.outcome(err))
 			if err == nil {
 				break
 			}
@@ -36,6 +43,7 @@ func (s *Sim) operate(what string, tries int, command func(ctx context.Context, 
 		defer s.mu.Unlock()
 		p.finished = true
 	})
+	return p
 }
 
 // operatorTrim gives up a stream's rows below a position of its history.
@@ -50,7 +58,10 @@ func (s *Sim) operatorTrim() {
 		if !ok {
 			return nil
 		}
-		_, err := p.catalog.TrimStream(ctx, stream, at)
+		trimmed, err := p.catalog.TrimStream(ctx, stream, at)
+		if err == nil {
+			s.check.trimAcknowledged(trimmed)
+		}
 		if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, catalog.ErrBeyondTip) {
 			return nil
 		}
@@ -75,6 +86,9 @@ func (s *Sim) operatorRemove() {
 	stream := streamNames[s.rng.IntN(len(streamNames))]
 	s.operate("rm", 3, func(ctx context.Context, p *process) error {
 		deleted, err := p.catalog.DeleteStream(ctx, stream)
+		if err == nil {
+			s.check.trimAcknowledged(deleted)
+		}
 		if err == nil && s.cfg.purges() {
 			return p.catalog.Arm(ctx, catalog.DutyPurge, catalog.StreamID(deleted.ID), "", 0)
 		}

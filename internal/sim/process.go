@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/journal"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
@@ -28,21 +29,23 @@ type process struct {
 	ctx  context.Context
 	end  context.CancelFunc
 
-	dead         bool            // Sim.mu
-	stalledUntil time.Time       // Sim.mu
-	counts       map[string]int  // Sim.mu; calls by identity
-	uuids        map[string]int  // Sim.mu; made, by directory
-	served       int             // the main loop's own: how often it opened a writer
-	nonces       atomic.Int64    // given out
-	stepped      time.Duration   // Sim.mu; what its clock is ahead
-	finished     bool            // Sim.mu; of a command
-	doomed       string          // Sim.mu; the crash point that it is held at
-	held         []chan struct{} // Sim.mu; those that are held there, until it is dead
-	reading      time.Time       // since when the read under way reads; its loop's own
-	audits       bool            // an auditor works in it
-	immune       bool            // nothing befalls it
-	command      bool            // an operator's: it does not start again by itself
-	machine      *machine        // a writer's
+	dead          bool            // Sim.mu
+	stalledUntil  time.Time       // Sim.mu
+	counts        map[string]int  // Sim.mu; calls by identity
+	uuids         map[string]int  // Sim.mu; made, by directory
+	served        int             // the main loop's own: how often it opened a writer
+	nonces        atomic.Int64    // given out
+	stepped       time.Duration   // Sim.mu; what its clock is ahead
+	finished      bool            // Sim.mu; of a command
+	doomed        string          // Sim.mu; the crash point that it is held at
+	held          []chan struct{} // Sim.mu; those that are held there, until it is dead
+	readEra       int             // how often the catalog had been replaced when the current read began
+	rebuilds      bool
+	witnessFailed atomic.Bool // a fault hit one of its requests for the witness
+	audits        bool        // an auditor works in it
+	immune        bool        // nothing befalls it
+	command       bool        // an operator's: it does not start again by itself
+	machine       *machine    // a writer's
 
 	resharding atomic.Pointer[epochConstants] // what its latest reshard requested
 
@@ -54,7 +57,7 @@ type process struct {
 // newProcess wires a process; it does nothing yet.
 func (s *Sim) newProcess(name string) (*process, error) {
 	s.lives[name]++
-	p := &process{sim: s, name: name, life: s.lives[name], reading: time.Now(), counts: map[string]int{}, uuids: map[string]int{}}
+	p := &process{sim: s, name: name, life: s.lives[name], readEra: len(s.back.former), counts: map[string]int{}, uuids: map[string]int{}}
 	p.ctx, p.end = context.WithCancel(context.Background())
 	var set objstore.Set
 	for _, b := range s.buckets {
@@ -66,6 +69,9 @@ func (s *Sim) newProcess(name string) (*process, error) {
 	}
 	p.catalog = s.cfg.Hooks.above(p.name, newCatalog(p, s.cfg.Hooks.catalog(p.name, s.cat)))
 	p.classes = objstore.Classes{string(segment.ClassStandard): set}
+	if !s.cfg.Hooks.NoJournal {
+		p.catalog = journal.New(p.catalog, p.classes).Catalog()
+	}
 	return p, nil
 }
 
@@ -303,7 +309,7 @@ func (p *process) openWriter(ctx context.Context, t catalog.Topology) (*localtie
 	p.served++
 	o.Steal = p.rand("steal", p.served).IntN(8) == 0
 	w, err := localtier.Open(ctx, o)
-	p.hit("open " + kindOf(err))
+	p.hit("open " + p.outcome(err))
 	if err != nil {
 		p.sim.check.openFailed(p, err)
 	}

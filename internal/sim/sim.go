@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -51,6 +50,9 @@ type Sim struct {
 	lives     map[string]int
 	processes map[string]*process // by role
 	back      rollback
+	recovery  recovery
+	rebuilt   bool
+	dropDue   bool                  // the catalog is yet to be dropped
 	followers map[string]*following // by role; Sim.mu
 	machines  map[string]*machine
 	running   sync.WaitGroup
@@ -68,18 +70,6 @@ type Result struct {
 	Coverage Coverage
 	Findings []Finding
 	Tail     []string
-	// RolledBack: the catalog went back before the run ended.
-	RolledBack bool
-}
-
-// Unhealed says that what was broken is no more than a rolled-back catalog may leave behind. What 03
-// promises of one is that it is told, and that nothing more is lost by what follows: no delete,
-// no head that goes on. Rows of the commits that were lost, and terms that were given out twice,
-// are an operator's to look at (docs/operations.md).
-func (r *Result) Unhealed() bool {
-	return r.RolledBack && len(r.Findings) > 0 && !slices.ContainsFunc(r.Findings, func(f Finding) bool {
-		return f.Rule.holdsAfterRollback()
-	})
 }
 
 // Err is nil if no rule was broken.
@@ -125,7 +115,7 @@ func Run(cfg Config) Result {
 func (s *Sim) result() Result {
 	r := Result{
 		Seed: s.cfg.Seed, Steps: s.steps, Virtual: time.Since(s.trace.began), Hash: s.trace.hash, Coverage: s.cover,
-		Findings: s.check.findings, RolledBack: s.back.happened(),
+		Findings: s.check.findings,
 	}
 	for _, rec := range s.model.records {
 		if rec.acked != "" {
@@ -167,16 +157,16 @@ func (s *Sim) found() error {
 	if _, err := s.cat.Init(ctx, uuid.New()); err != nil {
 		return err
 	}
-	if !s.cfg.gracesUnset {
-		if _, err := s.cat.SeedReadGrace(ctx, s.cfg.ReadGrace); err != nil {
-			return err
-		}
-		if _, err := s.cat.SeedOrphanGrace(ctx, s.cfg.OrphanGrace); err != nil {
-			return err
-		}
-	}
 	if _, err := check.Ensure(ctx, p.catalog, p.classes); err != nil {
 		return err
+	}
+	if !s.cfg.gracesUnset {
+		if _, err := p.catalog.SeedReadGrace(ctx, s.cfg.ReadGrace); err != nil {
+			return err
+		}
+		if _, err := p.catalog.SeedOrphanGrace(ctx, s.cfg.OrphanGrace); err != nil {
+			return err
+		}
 	}
 	_, err = p.node().Bootstrap(ctx, s.cfg.Shards)
 	return err
