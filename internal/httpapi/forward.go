@@ -67,7 +67,7 @@ func (s *server) atOwner(route Route, next http.Handler) http.Handler {
 		var err error
 		switch {
 		case r.Header.Get(forwardHeader) == forwardDone:
-			if !here || f.serve(s) != nil {
+			if !s.serves(r.Context(), c) || f.serve(s) != nil {
 				err = &localtier.NotOwnerError{Shard: c.Shard}
 			}
 		case !s.forwards(r.Header), here && appends: // appendRouted handles a move without copying the body

@@ -190,6 +190,9 @@ func TestRequestsWaitForTheNextOwner(t *testing.T) {
 	_, stream := nameOnShard("s", 1)
 	a.expect("POST "+stream+"/rows", "x", http.StatusOK, `"last":1`)
 	a.site.must(b.writer.Close(t.Context()))
+	for _, p := range []*peer{a, b} {
+		p.expect("GET "+stream+"/rows", "", http.StatusOK, endLine, endMarkerHeader, "true")
+	}
 	var waiting sync.WaitGroup
 	for _, p := range []*peer{a, b} {
 		waiting.Go(func() { p.expect("POST "+stream+"/rows", "x", http.StatusOK, `"rows":1`) })

@@ -167,7 +167,7 @@ func (p *Peers) deliver(ctx context.Context, d delivery) error {
 
 func (p *Peers) attempt(ctx context.Context, s *server, d delivery, maxAge time.Duration) (owner string, err error) {
 	c := d.chain(s)
-	if s.Tail.owner(c) != nil || uint32(c.Shard) >= s.Shards || c.Epoch < s.Epoch {
+	if s.serves(ctx, c) || uint32(c.Shard) >= s.Shards || c.Epoch < s.Epoch {
 		// A replaced owner can learn of its successor before it stops.
 		if err := d.local(s); !errors.Is(err, localtier.ErrNotOwner) {
 			return "", err
@@ -185,13 +185,32 @@ func (p *Peers) attempt(ctx context.Context, s *server, d delivery, maxAge time.
 	if !d.fallback || owner != "" && (!errors.As(err, &failed) || failed.sent && !d.repeatable) {
 		return owner, err
 	}
-	if now, lookupErr := p.owner(ctx, c, 0); lookupErr != nil || now != owner && now != "" {
+	if now, lookupErr := p.owner(ctx, c, 0); lookupErr != nil || now != owner && now != "" || p.superseded(c) {
 		return owner, localtier.ErrNotOwner
 	}
 	if localErr := d.local(s); !unapplied(localErr) {
 		return owner, localErr
 	}
 	return owner, err
+}
+
+// serves reports whether this writer has a chain and has not released it at the end of its epoch.
+func (s *server) serves(ctx context.Context, c segment.Chain) bool {
+	if s.Tail.owner(c) == nil {
+		return false
+	}
+	_, _, err := s.Writer.LocalShard(ctx, c.Shard)
+	return !unapplied(err)
+}
+
+// superseded reports whether a later epoch has writers, whose rows a read of c's epoch would miss.
+func (p *Peers) superseded(c segment.Chain) bool {
+	for other, address := range p.owners.Load().addresses {
+		if other.Epoch > c.Epoch && address != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // holds records a failed delivery and reports whether to keep waiting.

@@ -221,6 +221,12 @@ func (m *mixed) run(ctx context.Context) error {
 			}
 		case err == nil:
 			return m.unknown(nil)
+		case m.Peers != nil && unapplied(err):
+			// The shard may have been handed over during this read, which publishes its rows.
+			if err := m.cold(ctx); err != nil || m.over {
+				return err
+			}
+			return m.unknown(err)
 		case errors.Is(err, localtier.ErrNotOwner):
 			return m.unknown(err) // its owner may know it
 		default:
