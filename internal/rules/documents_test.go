@@ -61,7 +61,7 @@ func TestComposeParses(t *testing.T) {
 	}
 	ours := 0
 	for name, s := range file.Services {
-		if s.Build == "" {
+		if s.Build != "." {
 			continue
 		}
 		ours++
