@@ -34,7 +34,9 @@ type shardLog struct {
 	log     *slog.Logger
 	now     func() time.Time
 	cut     func(Step) error
-	trace   func(context.Context, Traced) (context.Context, func(error)) // nil: none
+
+	lastSent atomic.Pointer[slotSummary]
+	trace    func(context.Context, Traced) (context.Context, func(error)) // nil: none
 
 	onRetry func(producer string, rows int) // may be nil
 	denied  atomic.Pointer[ShardError]      // set from a denied upload until the next success

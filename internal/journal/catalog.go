@@ -2,6 +2,7 @@ package journal
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -39,7 +40,14 @@ func (c *journaled) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (
 }
 
 func (c *journaled) AcceptLoss(ctx context.Context, key, stream string) ([]catalog.Ref, error) {
-	commit := func() ([]catalog.Ref, error) { return c.j.cat.AcceptLoss(ctx, key, stream) }
+	commit := func() ([]catalog.Ref, error) {
+		// The operator cannot repeat this if its entry fails, so make a checkpoint due.
+		_, err := catalog.StateOf(c.j.cat).UpdateState(ctx, catalog.StateChange{Key: progressKey, Delete: true, Expect: catalog.AnyVersion})
+		if err != nil && !errors.Is(err, catalog.ErrNoState) {
+			return nil, err
+		}
+		return c.j.cat.AcceptLoss(ctx, key, stream)
+	}
 	return change(ctx, c.j, commit, func(b *batch, lost []catalog.Ref) { b.lost = append(b.lost, lost...) })
 }
 

@@ -14,9 +14,11 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/journal"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/rebuild"
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -123,6 +125,7 @@ func TestLostSlotCanBeSalvaged(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.slot("early", "a")
 		s.slot("a", "a")
+		s.stop() // so the next slot has no summary of this one
 		s.slot("a", "late")
 		s.stop()
 		s.delete(segment.SlotKey(firstChain, 2))
@@ -133,6 +136,40 @@ func TestLostSlotCanBeSalvaged(t *testing.T) {
 		if rows := s.quarantined(); rows != 2 {
 			s.Errorf("%d rows to salvage, want 2", rows)
 		}
+	})
+}
+
+func TestNextSlotNamesTheStreamsOfALostOne(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.slot("around", "ends")
+		s.slot("begins", "ends", "only", "begins")
+		s.slot("around", "begins")
+		s.stop()
+		s.delete(segment.SlotKey(firstChain, 2))
+		s.expectMissing(s.rebuild(), "begins:3-6", "ends:4-4", "only:5-5")
+		s.drain()
+		for _, name := range []string{"begins", "ends", "only"} {
+			s.expectLost(name)
+		}
+		s.checkStream("around")
+	})
+}
+
+func TestLossAcceptedDuringAnOutageIsRecordedLater(t *testing.T) {
+	onSite(t, func(s *site) {
+		key := s.threeObjects()[1]
+		readOnly := newStore(faultstore.Wrap(s.store.Driver(), func(c faultstore.Call) (f faultstore.Fault) {
+			if c.Op == objstore.OpPut {
+				f = faultstore.Fault{Kind: faultstore.NotApplied, Err: objstore.ErrDenied}
+			}
+			return f
+		}))
+		if _, err := journal.New(s.Direct, objstore.Classes{"standard": {readOnly}}).Catalog().AcceptLoss(s.ctx, key, "big"); !errors.Is(err, objstore.ErrDenied) {
+			s.Fatal(err)
+		}
+		s.compact()
+		s.rebuild()
+		s.expectLost("big")
 	})
 }
 

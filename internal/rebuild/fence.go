@@ -39,6 +39,11 @@ func (r *run) closeChains(ctx context.Context) error {
 	}
 	for _, c := range r.ordered {
 		r.traceHistory(c)
+		for _, h := range c.holes {
+			if err := r.describeHole(ctx, c, h); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

@@ -2,12 +2,15 @@ package rebuild
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -86,6 +89,35 @@ func (c *chain) closeHole(open *hole, first segment.Seq) {
 		c.holes = append(c.holes, *open)
 	}
 	*open = hole{}
+}
+
+// describeHole learns the streams of a hole's last slot from the metadata of the next one.
+func (r *run) describeHole(ctx context.Context, c *chain, h hole) error {
+	next := c.slots[h.to+1]
+	if h.size() == 0 || next == nil || next.slot == nil || next.slot.Prev != h.uuid || next.byRebuild {
+		return nil
+	}
+	info, err := next.copies[0].Head(ctx, next.key)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return errVanished
+	}
+	if err != nil {
+		return err
+	}
+	chunks, err := segment.ParseSummary(info.Meta[segment.MetaPreviousRows])
+	if err != nil {
+		r.damaged(next.key, err.Error())
+	}
+	in := interval{h.next, h.next}
+	for i := range chunks {
+		if k := &chunks[i]; k.Last < h.next && segment.ShardOf(k.Stream, c.top.Shards) == c.Shard {
+			t := r.track(k.Stream, c.Chain)
+			t.spans = append(t.spans, span{first: k.First, last: k.Last, rows: k.Rows, key: segment.SlotKey(c.Chain, h.to)})
+			in.first -= segment.Seq(k.Rows)
+		}
+	}
+	c.described = append(c.described, in)
+	return nil
 }
 
 // seqAfter estimates the first seq after a deleted slot.

@@ -76,7 +76,9 @@ func onSite(t *testing.T, test func(*site), replicas ...*objstore.Store) {
 	})
 }
 
-func (s *site) use(cat catalog.Catalog) { s.Catalog = journal.New(cat, s.Classes).Catalog() }
+func (s *site) use(cat catalog.Catalog) {
+	s.Direct, s.Catalog = cat, journal.New(cat, s.Classes).Catalog()
+}
 
 func (s *site) ok(err error) {
 	s.Helper()
