@@ -10,8 +10,8 @@ import (
 // harnesses exist for tests, as do their subpackages and every package whose name ends in "test".
 var harnesses = []string{
 	"internal/auditbench/both", "internal/catalogbench/both", "internal/child", "internal/cluster", "internal/crashpoints",
-	"internal/demo", "internal/e2e", "internal/payload", "internal/pgha", "internal/pgserver", "internal/powercut",
-	"internal/realstore", "internal/rules", "internal/sim", "internal/soak", "internal/vulncheck",
+	"internal/demo", "internal/e2e", "internal/payload", "internal/pgserver", "internal/powercut",
+	"internal/realstore", "internal/rules", "internal/sim", "internal/vulncheck",
 	"objstore/faultproxy", "objstore/faultstore",
 }
 
