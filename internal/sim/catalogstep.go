@@ -23,10 +23,7 @@ func withState(wrapper, inner catalog.Catalog) catalog.Catalog {
 	if _, ok := wrapper.(catalog.StateStore); ok {
 		return wrapper
 	}
-	return struct {
-		catalog.Catalog
-		catalog.StateStore
-	}{wrapper, catalog.StateOf(inner)}
+	return statefulCatalog{wrapper, catalog.StateOf(inner)}
 }
 
 type stepCatalog struct{ catalog.Catalog }
@@ -36,6 +33,7 @@ func (stepCatalog) Close() error { return nil }
 
 // verb makes one verb.
 func (p *process) verb(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+	p.delayTaker(ctx, v.Name)
 	if err := ctx.Err(); err != nil {
 		return notAsked(ctx, v.Name)
 	}

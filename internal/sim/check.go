@@ -33,6 +33,8 @@ type checker struct {
 
 	closing map[segment.Epoch]time.Time // when a reshard first marked the epoch closing
 
+	preempted []termOf // terms that an automatic writer ended without waiting for the lease
+
 	mu       sync.Mutex // findings
 	findings []Finding
 }
@@ -169,6 +171,7 @@ func (k *checker) acknowledged(p *process, recs []*record, res localtier.Result,
 			h.waiting[r.seq] = append(h.waiting[r.seq], r)
 		}
 	}
+	k.stranded(recs)
 }
 
 func short(s string) string { return s[:min(len(s), 20)] }

@@ -53,7 +53,9 @@ func (p *process) watch(ctx context.Context, w *localtier.Writer) {
 			case localtier.StateFenced, localtier.StateHalted, localtier.StateClosed:
 				p.outcome(w.Ready())
 				p.hit("shard " + string(st.State))
-				return
+				if st.State != localtier.StateFenced || !p.automatic() {
+					return
+				}
 			}
 		}
 		if p.closing() {
@@ -90,7 +92,7 @@ func (c *client) append(ctx context.Context) {
 	number := rng.IntN(len(streamNames))
 	stream := streamNames[number]
 	ack := localtier.AckLocal
-	if rng.IntN(5) < 2 {
+	if s.wantsShared(rng) {
 		ack = localtier.AckShared
 	}
 	n := 1 + rng.IntN(3)

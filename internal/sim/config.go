@@ -52,6 +52,9 @@ type Config struct {
 	PartSize int64
 	Rates    Rates
 
+	// auto: writers share the shards among themselves.
+	auto     bool
+	incident incident // nil: none
 	// calm: nothing goes wrong, and what it costs is counted.
 	calm bool
 	// gracesUnset leaves the catalog without graces, as a deployment with no flags has it.

@@ -37,6 +37,7 @@
 //	catalogstep.go   the catalog's verbs as steps
 //	disk.go          the writers' disks; diskfault.go what befalls them
 //	process.go       lives of processes; kill; kind.go their errors by kind
+//	auto.go          automatic writers, and the rules for their takeovers; autoincident.go scripted faults
 //	client.go        what is appended, acknowledged, consumed
 //	audit.go         auditors; reader.go readers and I7; operator.go the operator
 //	follower.go      clients that follow a stream over HTTP, with pauses

@@ -67,7 +67,7 @@ func (s *Sim) newProcess(name string) (*process, error) {
 		}
 		set = append(set, store)
 	}
-	p.catalog = s.cfg.Hooks.above(p.name, newCatalog(p, s.cfg.Hooks.catalog(p.name, s.cat)))
+	p.catalog = s.cfg.Hooks.above(p.name, newCatalog(p, s.cfg.Hooks.catalog(p.name, p.checkAssignment(s.cat))))
 	p.classes = objstore.Classes{string(segment.ClassStandard): set}
 	if !s.cfg.Hooks.NoJournal {
 		p.catalog = journal.New(p.catalog, p.classes).Catalog()
@@ -307,7 +307,8 @@ func (p *process) runEpochs() error {
 func (p *process) openWriter(ctx context.Context, t catalog.Topology) (*localtier.Writer, error) {
 	o := p.writerOptions(t)
 	p.served++
-	o.Steal = p.rand("steal", p.served).IntN(8) == 0
+	o.Auto = p.automatic()
+	o.Steal = !o.Auto && p.rand("steal", p.served).IntN(8) == 0
 	w, err := localtier.Open(ctx, o)
 	p.hit("open " + p.outcome(err))
 	if err != nil {

@@ -43,6 +43,7 @@ type Sim struct {
 	cover       Coverage
 	terms       map[string]bool // roles that are asked to end in order
 	catalogAway time.Time
+	localFrom   time.Time     // when an incident switches clients to local acknowledgements
 	stepped     time.Duration // what the database's clock is ahead
 
 	// The scheduler's own.
@@ -227,6 +228,7 @@ func (s *Sim) start() {
 		s.begin(fmt.Sprintf("f%d", i+1))
 	}
 	s.drawEvents()
+	s.drawIncident()
 }
 
 // begin starts a process of a role.
