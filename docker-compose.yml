@@ -2,9 +2,9 @@
 #
 #   docker compose up --build
 #
-# The writers listen on 127.0.0.1:8421 and 8422, and the reader on 8423. From the host, retry a 421 on
-# the other writer's port. There is no encryption or authentication, and the passwords are in this
-# file. For production, see docs/deployment.md.
+# Each writer gets a port from 8431 up (see `docker compose ps`) and accepts requests for any stream.
+# The reader listens on 127.0.0.1:8423. There is no encryption or authentication, and the passwords
+# are in this file. For production, see docs/deployment.md.
 name: strandline
 
 x-strandline: &strandline
@@ -69,17 +69,12 @@ services:
     <<: *strandline
     command: ["auditor"]
 
-  writer-0:
+  writer:
     <<: *strandline
-    command: ["writer", "--dir=/var/lib/strandline", "--shard-index=0", "--shard-count=2", "--advertise=http://writer-0:8420"]
-    ports: ["127.0.0.1:8421:8420"]
-    volumes: ["writer-0:/var/lib/strandline"]
-
-  writer-1:
-    <<: *strandline
-    command: ["writer", "--dir=/var/lib/strandline", "--shard-index=1", "--shard-count=2", "--advertise=http://writer-1:8420"]
-    ports: ["127.0.0.1:8422:8420"]
-    volumes: ["writer-1:/var/lib/strandline"]
+    command: ["writer", "--dir=/var/lib/strandline", "--shards=auto"]
+    deploy: {replicas: 2}
+    ports: ["127.0.0.1:8431-8446:8420"]
+    volumes: ["/var/lib/strandline"] # anonymous, so that each replica has its own
 
   reader:
     <<: *strandline
@@ -89,5 +84,3 @@ services:
 volumes:
   minio: {}
   postgres: {}
-  writer-0: {}
-  writer-1: {}

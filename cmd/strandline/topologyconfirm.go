@@ -1,14 +1,12 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
@@ -31,24 +29,10 @@ func (a *app) confirmReshard(ctx context.Context, cat catalog.Catalog, closing [
 				shardList(down[address]), top.Epoch, address)
 		}
 	}
-	if !warned || dryRun || !isTerminal(a.in) || !isTerminal(a.err) {
-		return nil
-	}
-	fmt.Fprint(a.err, "Reshard anyway? [y/N] ")
-	answer := make(chan string, 1)
-	go func() {
-		line, _ := bufio.NewReader(a.in).ReadString('\n') // no input means no
-		answer <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case line := <-answer:
-		if line == "y" || line == "yes" {
-			return nil
-		}
+	if warned && !dryRun && isTerminal(a.in) && isTerminal(a.err) && !a.confirmed(ctx, "Reshard anyway?") {
 		return errors.New("reshard cancelled; nothing was changed")
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
+	return nil
 }
 
 // shardsAtRisk lists, by address, the shards whose owner is down and not known to have published

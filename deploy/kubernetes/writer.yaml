@@ -1,6 +1,5 @@
-# A writer owns the shards whose number modulo --shard-count is its pod index, and keeps unpublished
-# rows on its own volume. A pod that loses the volume loses those rows, and takes its shards back
-# once the old lease expires. Scale to zero before changing replicas and STRANDLINE_SHARD_COUNT.
+# Writers share the shards among themselves: to scale, change replicas. Each keeps its unpublished
+# rows on its own volume. See docs/writers.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -35,14 +34,13 @@ spec:
           args:
             - writer
             - --config=/etc/strandline/strandline.yaml
+            - --shards=auto
             - --dir=/var/lib/strandline
             - --advertise=https://$(POD_NAME).strandline-writer.$(POD_NAMESPACE).svc:8420
             - --otlp-grpc=0.0.0.0:4317
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
-            - {name: STRANDLINE_SHARD_INDEX, valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}}
-            - {name: STRANDLINE_SHARD_COUNT, value: "3"}
           envFrom: [{secretRef: {name: strandline-env}}]
           ports:
             - {name: http, containerPort: 8420}
