@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -199,7 +200,7 @@ func TestNames(t *testing.T) {
 func TestCodes(t *testing.T) {
 	want := map[string]int{
 		"busy": 503, "request-timeout": 408, "unsupported-encoding": 415, "unsupported-media-type": 415, "not-acceptable": 406, "read-only": 501,
-		"idempotency-key-reused": 409, "chain-ended": 410, "unauthenticated": 401, "condition-failed": 412,
+		"idempotency-key-reused": 409, "chain-ended": 410, "unauthenticated": 401, "condition-failed": 412, "no-such-rule": 404,
 		"epoch-over": 503, "sequence": 409, "no-such-consumer": 404, "too-many-consumers": 409, "forked": 409,
 		"invalid-name": 400, "invalid-request": 400, "too-large": 413, "not-owner": 421, "backpressure": 503, "fenced": 503,
 		"lease-lost": 503, "closing": 503, "poisoned": 503, "halted": 503, "chain-closed": 503, "rolled-back": 503, "disk-full": 507,
@@ -350,7 +351,7 @@ func TestAdmission(t *testing.T) {
 	finish(MaxRequests)
 	// Bodies count by what came of them, with their rows; what is announced and does not come
 	// takes no room.
-	srv.Bodies.free = &bodyPool{semaphore.NewWeighted(8 << 20), MaxBodiesBytes}
+	srv.Bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(8 << 20), Size: MaxBodiesBytes}
 	big := strings.Repeat(strings.Repeat("a", 1023)+"\n", 1500)
 	run(2, big)
 	if _, p := do(t, h, "POST", "/v1/streams/s/rows", "", strings.NewReader(big)); p.Code != "busy" {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
@@ -60,7 +61,7 @@ func FuzzBody(f *testing.F) {
 			d.Format, d.Detect = rowformat.Envelope, true
 		}
 		given := bytes.Clone(body) // rows may change it
-		rows, err := rowsOf(d, given, &room{of: &bodyPool{semaphore.NewWeighted(1 << 40), MaxBodiesBytes}})
+		rows, err := rowsOf(d, given, &room{of: &memlimit.Pool{Weighted: semaphore.NewWeighted(1 << 40), Size: MaxBodiesBytes}})
 		if err != nil {
 			if len(rows) > 0 {
 				t.Fatal("rows beside an error")

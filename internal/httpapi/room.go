@@ -4,29 +4,21 @@ import (
 	"errors"
 	"fmt"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/strandline/strandline/internal/memlimit"
 )
 
 // Bodies is the memory that appends under way take in a process, MaxBodiesBytes at most: one
 // for all Handlers that it makes, one after another.
-type Bodies struct{ free *bodyPool }
+type Bodies struct{ free *memlimit.Pool }
 
 // NewBodies is sized from the memory limit of the process.
-func NewBodies() *Bodies { return &Bodies{newBodyPool(memlimit.Current().Share(4, MaxBodiesBytes))} }
-
-// bodyPool admits a request that needs more than its size only while it is otherwise empty.
-type bodyPool struct {
-	*semaphore.Weighted
-	size int64
+func NewBodies() *Bodies {
+	return &Bodies{memlimit.NewPool(memlimit.Current().Share(4, MaxBodiesBytes))}
 }
-
-func newBodyPool(size int64) *bodyPool { return &bodyPool{semaphore.NewWeighted(size), size} }
 
 // room is what one request holds of it.
 type room struct {
-	of   *bodyPool
+	of   *memlimit.Pool
 	held int64
 }
 
@@ -35,12 +27,12 @@ var errBusy = errors.New("too many requests in flight")
 
 // grow makes the room hold n bytes in all.
 func (r *room) grow(n int64) error {
-	if n = min(n, r.of.size); n <= r.held {
+	if n <= r.held {
 		return nil
 	}
-	if !r.of.TryAcquire(n - r.held) {
+	if !r.of.Grow(r.held, n) {
 		return fmt.Errorf("%w: cannot buffer %d more bytes of request bodies (the limit is %d bytes); retry, or send smaller requests",
-			errBusy, n-r.held, r.of.size)
+			errBusy, n-r.held, r.of.Size)
 	}
 	r.held = n
 	return nil
@@ -49,7 +41,7 @@ func (r *room) grow(n int64) error {
 // shrink gives back what is held beyond n bytes.
 func (r *room) shrink(n int64) {
 	if n < r.held {
-		r.of.Release(r.held - n)
+		r.of.Shrink(r.held, n)
 		r.held = n
 	}
 }

@@ -4,20 +4,34 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/strandline/strandline/internal/memlimit"
 )
 
-func TestBodyLargerThanThePoolRunsAlone(t *testing.T) {
-	var got taken
-	bodies := &Bodies{newBodyPool(1 << 20)}
-	h := Handler(Deps{Epoch: 1, Shards: 1, Writer: taking(&got), Bodies: bodies})
-	other := &room{of: bodies.free}
-	if err := other.grow(1); err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []int{http.StatusServiceUnavailable, http.StatusOK, http.StatusOK} {
-		if w, _ := do(t, h, "POST", "/v1/streams/s/rows", "", strings.NewReader(strings.Repeat("x", 2<<20))); w.Code != want {
-			t.Errorf("got %d %s, want %d", w.Code, w.Body, want)
+func TestBodyLargerThanThePoolIsNotStarved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var got taken
+		bodies := &Bodies{memlimit.NewPool(1 << 20)}
+		h := Handler(Deps{Epoch: 1, Shards: 1, Writer: taking(&got), Bodies: bodies})
+		for _, c := range []struct {
+			otherBytes int64
+			otherTime  time.Duration
+			want       int
+		}{
+			{4 << 10, time.Hour, http.StatusOK},
+			{256 << 10, time.Second, http.StatusOK},
+			{256 << 10, time.Hour, http.StatusServiceUnavailable},
+		} {
+			other := &room{of: bodies.free}
+			if err := other.grow(c.otherBytes); err != nil {
+				t.Fatal(err)
+			}
+			time.AfterFunc(c.otherTime, other.release)
+			if w, _ := do(t, h, "POST", "/v1/streams/s/rows", "", strings.NewReader(strings.Repeat("x", 2<<20))); w.Code != c.want {
+				t.Errorf("%+v: got %d %s", c, w.Code, w.Body)
+			}
 		}
-		other.release()
-	}
+	})
 }

@@ -3,7 +3,7 @@ package otlp
 import (
 	"errors"
 
-	"golang.org/x/sync/semaphore"
+	"github.com/strandline/strandline/internal/memlimit"
 )
 
 const (
@@ -27,7 +27,7 @@ var errBusy = errors.New("too many requests in flight")
 type limits struct {
 	body, rows int64 // of one request
 	decoded    int64 // memory of one request
-	pool       int64 // memory of all requests; a request that needs more runs alone
+	pool       int64 // memory of all requests
 }
 
 func limitsOf(body, pool int64) limits {
@@ -41,7 +41,7 @@ func (l limits) calls() int64 { return min(max(2*l.pool/l.body, 2), maxCalls) }
 // share is what one request holds of the pool.
 type share struct {
 	limits
-	all  *semaphore.Weighted
+	all  *memlimit.Pool
 	held int64
 }
 
@@ -50,7 +50,7 @@ func (s *share) grow(n int64) error {
 	if n > s.decoded-s.held {
 		return tooLarge("the request would take more than %d bytes decoded; send fewer records at once", s.decoded)
 	}
-	if !s.all.TryAcquire(min(s.held+n, s.pool) - min(s.held, s.pool)) {
+	if !s.all.Grow(s.held, s.held+n) {
 		return errBusy
 	}
 	s.held += n
@@ -58,6 +58,6 @@ func (s *share) grow(n int64) error {
 }
 
 func (s *share) release() {
-	s.all.Release(min(s.held, s.pool))
+	s.all.Shrink(s.held, 0)
 	s.held = 0
 }

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"go.opentelemetry.io/collector/pdata/plog/plogotlp"
-	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -58,7 +58,7 @@ type Receiver struct {
 	check     time.Duration // checkTime, likewise
 	calls     chan struct{} // places of gRPC calls: maxCalls
 	checks    chan struct{} // and of health checks, which a busy process answers, too: maxChecks
-	memory    *semaphore.Weighted
+	memory    *memlimit.Pool
 	complains *rate.Limiter
 	counters  counters
 }
@@ -85,7 +85,7 @@ func New(d Deps) (*Receiver, error) {
 	}
 	l := limitsOf(cmp.Or(d.BodyBytes, MaxBodyBytes), cmp.Or(d.MemoryBytes, MaxMemory))
 	return &Receiver{
-		Deps: d, limits: l, largest: MaxRecordBytes, message: l.messageTime(), check: checkTime, memory: semaphore.NewWeighted(l.pool),
+		Deps: d, limits: l, largest: MaxRecordBytes, message: l.messageTime(), check: checkTime, memory: memlimit.NewPool(l.pool),
 		calls: make(chan struct{}, l.calls()), checks: make(chan struct{}, maxChecks), complains: rate.NewLimiter(rate.Every(complainEvery), 1),
 	}, nil
 }
