@@ -66,6 +66,12 @@ func (db *DB) Streams(ctx context.Context, prefix string) iter.Seq2[client.Strea
 	return db.client.DescribeStreams(ctx, prefix)
 }
 
+// Delete permanently deletes a stream's rows. Later appends continue at higher positions.
+func (db *DB) Delete(ctx context.Context, stream string) error {
+	_, err := db.client.Delete(ctx, stream)
+	return err
+}
+
 // DeletePrefix permanently deletes all streams whose name starts with prefix, and returns how many.
 func (db *DB) DeletePrefix(ctx context.Context, prefix string, o DeleteOptions) (int, error) {
 	deleted, err := db.client.DeletePrefix(ctx, prefix, o)

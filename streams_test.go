@@ -48,6 +48,9 @@ func TestConsumeAndCleanUp(t *testing.T) {
 			t.Errorf("details: %+v", s.Details)
 		}
 	}
+	_, err = db.Append(ctx, "s2", []byte("kept"))
+	noError(t, err)
+	noError(t, db.Delete(ctx, "s"))
 	if n, err := db.DeletePrefix(ctx, "s", strandline.DeleteOptions{}); rows != 1 || n != 1 || err != nil {
 		t.Errorf("listed %d rows, deleted %d streams: %v", rows, n, err)
 	}

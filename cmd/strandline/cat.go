@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
@@ -44,7 +45,19 @@ func (a *app) tailCommand() *cobra.Command {
 			"use --server with --owner.",
 	}
 	cmd.Flags().IntVarP(&r.tail, "lines", "n", 10, "start this many rows before the end")
+	lines := cmd.Flags().Lookup("lines")
+	lines.Value = tailCount{lines.Value}
 	return a.streamReadCommand(cmd, &r, "lines")
+}
+
+// tailCount refuses +N, which in tail(1) counts from the start.
+type tailCount struct{ pflag.Value }
+
+func (c tailCount) Set(text string) error {
+	if strings.HasPrefix(text, "+") {
+		return errors.New("+N is not supported; use cat --from to start at a position")
+	}
+	return c.Value.Set(text)
 }
 
 // checkTail validates the flag that sets tail, and treats --from now as a tail of no rows.

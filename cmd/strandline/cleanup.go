@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/timetext"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -97,6 +98,9 @@ func (a *app) confirmed(ctx context.Context, question string) bool {
 }
 
 func (a *app) trimBefore(ctx context.Context, tg target, stream, text string) error {
+	if err := timetext.CheckCutoff(text); err != nil {
+		return usage("--before %q: %w", text, err)
+	}
 	before, err := a.moment("--before", text)
 	if err = firstOf(err, segment.CheckStream(stream)); err != nil {
 		return err

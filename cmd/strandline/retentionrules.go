@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -44,6 +45,9 @@ func (a *app) retentionSet() *cobra.Command {
 			return usage("--age %q: %w", *text, err)
 		}
 		rule := client.RetentionRule{Prefix: args[0], Age: streamops.FormatAge(age)}
+		if literal, _, ok := strings.Cut(rule.Prefix, "*"); ok {
+			fmt.Fprintf(a.err, "strandline: warning: * in a prefix is not a wildcard; did you mean %q?\n", literal)
+		}
 		if *dryRun {
 			return a.previewRule(cmd.Context(), tg, rule)
 		}

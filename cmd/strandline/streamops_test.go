@@ -31,6 +31,7 @@ func TestRulesAndCursorsSurvive(t *testing.T) {
 	direct := func(args ...string) result { return cli(t, "", d.args(args...)...) }
 	direct("topology", "set", "--shards", "1").want(t, exitOK)
 	direct("retention", "set", "s", "--age", "168h").want(t, exitOK, "7d")
+	direct("retention", "set", "s*", "--age", "1d", "--dry-run").want(t, exitOK, "wildcard")
 	disk := t.TempDir()
 	for i, event := range []func(){
 		func() {},
@@ -164,6 +165,7 @@ func TestStreamJobsRejectBadInput(t *testing.T) {
 		"rm --yes": "--prefix", "rm a --prefix a": "--prefix", "rm --prefix= --yes": "--prefix", "rm a --dry-run": "--dry-run",
 		"trim a": "--before", "trim a 1 --before 1d": "--before", "trim a --before soon": "--before",
 		"retention set a": "--age", "retention set a --age 0s": "--age", "retention set a --age 7": "--age",
+		"trim a --before 0": "--before", "tail a -n +2": "--lines",
 		"consume a": "--name", "consume a --name c --limit 0": "--limit",
 	} {
 		cli(t, "", with(strings.Fields(line), "--dir", filepath.Join(t.TempDir(), "none"))...).want(t, exitUsage, names)

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -46,9 +47,10 @@ func (s *server) removePrefix(_ http.ResponseWriter, r *http.Request) (out prefi
 	return out, err
 }
 
-func (s *server) trimBefore(ctx context.Context, stream, text string) (st catalog.Stream, err error) {
-	before, _, err := timetext.ParseMoment(text, time.Now())
-	if err != nil {
+func (s *server) trimBefore(ctx context.Context, w http.ResponseWriter, stream, text string) (st catalog.Stream, err error) {
+	before, assumedUTC, err := timetext.ParseMoment(text, time.Now())
+	noteAssumedUTC(w, assumedUTC)
+	if err = cmp.Or(err, timetext.CheckCutoff(text)); err != nil {
 		return st, fmt.Errorf("%w: before=%.64q: %w", errBadRequest, text, err)
 	}
 	if s.Streams == nil {

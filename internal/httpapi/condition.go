@@ -13,13 +13,19 @@ func conditionOf(r *http.Request) (string, error) {
 	for _, tag := range r.Header.Values("If-Match") {
 		given = append(given, strings.Trim(tag, `"`))
 	}
+	for _, tag := range r.Header.Values("If-None-Match") {
+		if tag != "*" {
+			return "", fmt.Errorf("%w: If-None-Match accepts only *, for an empty stream; put a position in If-Match", errBadRequest)
+		}
+		given = append(given, "none")
+	}
 	switch {
 	case len(given) == 0:
 		return "", nil
 	case r.PathValue("stream") == "":
-		return "", fmt.Errorf(`%w: If-Match applies to one stream; put "if_last" in each stream's header line`, errBadRequest)
+		return "", fmt.Errorf(`%w: a condition applies to one stream; put "if_last" in each stream's header line`, errBadRequest)
 	case len(given) > 1 || given[0] == "":
-		return "", fmt.Errorf("%w: give one position, in either if_last or If-Match; use none for an empty stream", errBadRequest)
+		return "", fmt.Errorf("%w: give one condition, in if_last, If-Match or If-None-Match; use none for an empty stream", errBadRequest)
 	}
 	return given[0], nil
 }

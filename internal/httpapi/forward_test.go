@@ -139,6 +139,9 @@ func TestOwnerBoundRoutesAreForwarded(t *testing.T) {
 		t.Errorf("%d rows are unpublished after a flush", n)
 	}
 	a.expect("POST "+stream+"/rows", "x", http.StatusPreconditionFailed, `.3"`, "If-Match", `"1.2"`)
+	a.expect("POST "+stream+"/rows", "x", http.StatusPreconditionFailed, "expected none", "If-None-Match", "*")
+	a.expect("POST "+stream+"/rows", "x", http.StatusBadRequest, "If-None-Match", "If-None-Match", "1.2")
+	a.expect("POST "+stream+"/trim", `{"before":"0"}`, http.StatusBadRequest, "1970")
 	a.expect("POST "+stream+"/rows?if_last=", "x", http.StatusBadRequest, "if_last")
 	a.expect("POST "+stream+"/rows", "x", http.StatusMisdirectedRequest, b.URL, forwardHeader, forwardOff)
 	a.expect("POST "+stream+"/rows", "x", http.StatusMisdirectedRequest, "not-owner", forwardHeader, forwardDone)

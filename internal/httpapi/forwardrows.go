@@ -97,6 +97,7 @@ func (a *appending) call(path string, query url.Values, lines bool) peerCall {
 	header := a.header.Clone()
 	header.Del("Content-Encoding")
 	header.Del("If-Match")
+	header.Del("If-None-Match")
 	header.Set("Content-Type", ndjsonType)
 	if lines {
 		header.Set("Content-Type", "application/octet-stream")

@@ -32,6 +32,10 @@ paths:
           in: query
           description: Append only if the stream's last row is at this position, or the stream is empty (none). Otherwise 412. Add a key or producer to make it retryable.
           schema: {type: string, minLength: 1}
+        - name: If-None-Match
+          in: header
+          description: The same as if_last=none.
+          schema: {type: string, enum: ["*"]}
         - name: If-Match
           in: header
           description: An alternative to if_last. The position may be quoted.
@@ -686,7 +690,7 @@ components:
     lastEventId:
       name: Last-Event-ID
       in: header
-      description: With follow, overrides from and after.
+      description: The id of the last row or start event. With follow, overrides from, after and tail.
       schema: {type: string}
   responses:
     appendResults:

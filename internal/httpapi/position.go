@@ -44,14 +44,11 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 			return b, fmt.Errorf("%w: follow=%q: use true or false", errBadRequest, text)
 		}
 	}
-	follow := b.follow
+	follow, atStart := b.follow, false
 	if id := r.Header.Get(lastEventHeader); follow && id != "" {
-		if !strings.HasPrefix(id, "e") {
-			return b, fmt.Errorf("%w: %s: %q is not a token", errBadRequest, lastEventHeader, id)
+		if atStart, err = resumeAt(q, id); err != nil {
+			return b, err
 		}
-		q.Del("from")
-		q.Del("tail")
-		q.Set("after", id)
 	}
 	if q.Get("from") == "now" {
 		if q.Has("tail") || q.Has("after") {
@@ -62,6 +59,9 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 	}
 	if b, err = boundsOf(q, epoch); err != nil {
 		return b, err
+	}
+	if atStart { // no row was delivered, so a takeover moves the start back instead of failing
+		b.claim, b.token = b.token, nil
 	}
 	if b.fromEnd = q.Has("tail"); b.fromEnd {
 		if b.tail, err = strconv.Atoi(q.Get("tail")); err != nil || b.tail < 0 {
@@ -78,6 +78,23 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 		return b, fmt.Errorf("%w: use follow or to, not both", errBadRequest)
 	}
 	return b, nil
+}
+
+// resumeAt replaces the start in q with an event's id: a row's token, or the value of resumeHeader
+// if it is the start event.
+func resumeAt(q url.Values, id string) (atStart bool, err error) {
+	q.Del("from")
+	q.Del("after")
+	q.Del("tail")
+	switch name, position, ok := strings.Cut(id, "="); {
+	case ok && (name == "from" || name == "after"):
+		q.Set(name, position)
+		return true, nil
+	case strings.HasPrefix(id, "e"):
+		q.Set("after", id)
+		return false, nil
+	}
+	return false, fmt.Errorf("%w: %s: %q is not a token", errBadRequest, lastEventHeader, id)
 }
 
 // boundsOf reads ?from=&after=&to=&limit=. Each position is a seq of the epoch, or a token;

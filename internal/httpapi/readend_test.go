@@ -183,3 +183,54 @@ func TestReadFormats(t *testing.T) {
 	}
 	s.must(res.Body.Close())
 }
+
+func TestEventSourceReconnectsBeforeItsFirstRow(t *testing.T) {
+	for _, c := range []struct{ reader, empty, takeover bool }{{}, {empty: true}, {takeover: true}, {reader: true}, {reader: true, empty: true}} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			s := newSite(t, 1)
+			server := s.owner.URL
+			if !c.empty {
+				s.append("s", "old", "old")
+			}
+			if c.reader {
+				s.flush()
+				server = s.other.URL
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			connect := func(lastID ...string) *following {
+				f, p, err := followed(ctx, server, "/v1/streams/s/rows", url.Values{"from": {"now"}, "after": lastID}, true)
+				if err != nil || p != nil {
+					t.Fatalf("%+v, %v", p, err)
+				}
+				return f
+			}
+			f := connect()
+			f.lines.Scan()
+			id, ok := strings.CutPrefix(f.lines.Text(), "id: ")
+			s.must(f.body.Close())
+			if !ok {
+				t.Fatalf("the response starts with %q, want an id", id)
+			}
+			if c.takeover {
+				s.takeover(false)
+			}
+			s.append("s", "new")
+			s.flush()
+			f = connect(id)
+			mustNext(t, f, "new")
+			s.must(f.body.Close())
+		})
+	}
+}
+
+func TestTrimReportsAssumedZone(t *testing.T) {
+	s := newSite(t, 1)
+	s.append("s", "row")
+	for before, want := range map[string]string{"2001-01-01": "UTC", "2001-01-01T00:00:00Z": ""} {
+		w, _ := do(t, *s.routes.Load(), "POST", "/v1/streams/s/trim", "application/json", strings.NewReader(`{"before":"`+before+`"}`))
+		if got := w.Header().Get(assumedZoneHeader); got != want {
+			t.Errorf("%s: assumed zone %q, want %q (%s)", before, got, want, w.Body)
+		}
+	}
+}

@@ -123,7 +123,7 @@ func (s *server) trimmed(w http.ResponseWriter, r *http.Request) (st catalog.Str
 		return st, err
 	}
 	if before != "" {
-		return s.trimBefore(r.Context(), stream, before)
+		return s.trimBefore(r.Context(), w, stream, before)
 	}
 	pos, tok, err := positionOf("below", below, s.Epoch)
 	if err == nil && tok != nil {

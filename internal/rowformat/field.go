@@ -92,7 +92,7 @@ func lookup(object []byte, path string) (found []byte) {
 	return found
 }
 
-// fieldText returns a field that is a string, or a number as it is written. null is empty.
+// fieldText returns a field that is a string, or a number as it is written.
 func fieldText(object []byte, path string) ([]byte, error) {
 	switch value := lookup(object, path); {
 	case value == nil:
@@ -106,7 +106,7 @@ func fieldText(object []byte, path string) ([]byte, error) {
 	case value[0] == '-' || '0' <= value[0] && value[0] <= '9':
 		return value, nil
 	case value[0] == 'n':
-		return nil, nil
+		return nil, fmt.Errorf("field %q is null; use a string or a number", path)
 	}
 	return nil, fmt.Errorf("field %q is neither a string nor a number", path)
 }

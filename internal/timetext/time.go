@@ -30,6 +30,15 @@ func ParseMoment(text string, now time.Time) (t time.Time, assumedUTC bool, err 
 	return t, assumedUTC, nil
 }
 
+// CheckCutoff refuses a bare zero as the time before which rows are deleted. ParseMoment reads it
+// as a duration, which selects every row, but as a position or a Unix time it would select none.
+func CheckCutoff(text string) error {
+	if n, err := strconv.Atoi(text); err == nil && n == 0 {
+		return errors.New("this could mean now or 1970; use now, a duration with a unit, or a date")
+	}
+	return nil
+}
+
 // ParseTime accepts RFC 3339 and its common variants, HTTP and access log dates, and Unix times.
 // assumedUTC reports that the text has no zone. Zone abbreviations other than UTC and GMT are
 // ambiguous, so they are accepted only after a numeric offset.
