@@ -50,6 +50,21 @@ func TestProducersSurviveSlotDeletionWithoutAWriter(t *testing.T) {
 	}
 }
 
+func TestReplacedOwnerDoesNotRefuseASequence(t *testing.T) {
+	w, ctx := newWorld(t, 1), t.Context()
+	old := w.open("a")
+	defer abandon(t, old)
+	_, err := appendAs(ctx, old, "p", 1, "s", "x", AckShared)
+	noError(t, err)
+	owner := w.open("b", steal)
+	defer w.mustClose(owner)
+	_, err = appendAs(ctx, owner, "p", 2, "s", "x", AckShared)
+	noError(t, err)
+	if _, err := appendAs(ctx, old, "p", 3, "s", "x", AckShared); !errors.Is(err, ErrNotOwner) && !errors.Is(err, ErrFenced) {
+		t.Errorf("got %v, want to be sent to the new owner", err)
+	}
+}
+
 func TestRetryAcrossReshards(t *testing.T) {
 	w, ctx := newWorld(t, 2), t.Context()
 	wr := w.open("a")

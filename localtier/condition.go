@@ -220,12 +220,8 @@ func (s *shardLog) reportMismatch(ctx context.Context, q *request) error {
 		return fmt.Errorf("nothing was appended: publish the end of stream %q: %w", q.stream, cmp.Or(context.Cause(ctx), s.refusal()))
 	}
 	// A replaced owner does not know its successor's producers, and would refuse the winner's retry.
-	row, err := s.catalog.Chain(ctx, s.chain)
-	if err != nil {
-		return fmt.Errorf("read the chain row: %w", err)
-	}
-	if row.Term > s.term {
-		return &NotOwnerError{Stream: q.stream, Shard: s.chain.Shard, Owner: row.Address}
+	if err := s.confirmOwner(ctx, q.stream); err != nil {
+		return err
 	}
 	e := &ConditionError{Stream: q.stream, Expected: q.IfLast, Current: tip.last.String()}
 	switch {

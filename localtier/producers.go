@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,7 +55,7 @@ func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
 		}
 		res, err := s.retryOfAncestor(ctx, q)
 		if err != nil || res.Last != 0 {
-			return res, err
+			return res, s.confirmRefusal(ctx, q.stream, err)
 		}
 		if s.nextOf(q.Producer) {
 			if res, err = s.appendNext(ctx, q, ack); err != nil {
@@ -64,9 +65,30 @@ func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
 			res, err = s.appendAgain(ctx, q, ack)
 		}
 		if !errors.Is(err, errTaken) {
-			return res, err
+			return res, s.confirmRefusal(ctx, q.stream, err)
 		}
 	}
+}
+
+// confirmOwner returns a *NotOwnerError if the chain was taken over without this writer noticing.
+func (s *shardLog) confirmOwner(ctx context.Context, stream string) error {
+	row, err := s.catalog.Chain(ctx, s.chain)
+	if err != nil {
+		return fmt.Errorf("read the chain row: %w", err)
+	}
+	if row.Term > s.term {
+		return &NotOwnerError{Stream: stream, Shard: s.chain.Shard, Owner: row.Address}
+	}
+	return nil
+}
+
+// confirmRefusal lets a *SequenceError through only from the current owner. Clients take it as
+// final, and a replaced owner has not seen the producer's later appends.
+func (s *shardLog) confirmRefusal(ctx context.Context, stream string, err error) error {
+	if !errors.Is(err, ErrSequence) {
+		return err
+	}
+	return cmp.Or(s.confirmOwner(ctx, stream), err)
 }
 
 // nextOf says whether the producer's append is to be made now. The answer holds only

@@ -125,7 +125,7 @@ func (r *rowReader) span() (first, next segment.Seq) {
 func (r *rowReader) run(ctx context.Context, yield func(string, segment.Row) bool) error {
 	first, next := r.span()
 	if r.from < first {
-		return r.notLocal()
+		return &NotLocalError{Chain: r.chain, First: first} // not read again: hydration may lower it
 	}
 	if r.to == 0 || r.to >= next {
 		r.to = next - 1
