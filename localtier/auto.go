@@ -47,6 +47,8 @@ type assigner struct {
 	abort   context.CancelFunc // also cancels the jobs
 	closed  sync.Once
 
+	heard lease // from the last heartbeat that was followed by a check of the claims
+
 	members, waiting     atomic.Int64
 	handovers, failovers atomic.Int64
 	unready              atomic.Pointer[error]
@@ -72,6 +74,7 @@ func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) 
 	w.auto = &assigner{
 		w: w, id: id.String(), chains: chains, bucket: b, limits: newLimits(o.Config), lock: lock, rounds: newRounds(o),
 		started: make(chan error, 1), leave: make(chan struct{}, 1), left: make(chan struct{}), stopped: make(chan struct{}),
+		heard: lease{life: assign.DeadAfter / 2, now: time.Now},
 	}
 	w.auto.start()
 	w.serve()

@@ -246,6 +246,24 @@ func TestAutoFailover(t *testing.T) {
 		noError(f.T, a.Ready())
 		f.expectRows(1, 0, a, b)
 	})
+	withStandby(t, "a replaced owner gives no stale response", AckShared, func(f *fleet, a, b *fleetWriter) {
+		send := func(w *fleetWriter, sequence uint64) error {
+			_, err := w.AppendAs(f.Context(), Producer{ID: "p", Sequence: sequence}, "s", []segment.Row{{}}, AckShared)
+			return err
+		}
+		noError(f.T, send(a, 1))
+		a.noCatalog.Store(true)
+		f.after(14*time.Second, "[1]", b)
+		noError(f.T, send(b, 2))
+		if _, _, err := a.Local(f.Context(), "s"); !errors.Is(err, catalog.ErrUnavailable) {
+			f.Errorf("read: %v", err)
+		}
+		a.auto.heard.extend(time.Now()) // as if the writer had frozen after routing the append
+		a.noCatalog.Store(false)
+		if err := send(a, 3); !errors.Is(err, ErrFenced) && !errors.Is(err, ErrNotOwner) {
+			f.Errorf("append: %v", err)
+		}
+	})
 	for _, verb := range []string{"Chain", "AcquireChain"} { // before and after the taker's claim
 		withStandby(t, "first local append races "+verb, AckShared, func(f *fleet, a, b *fleetWriter) {
 			result := make(chan error, 1)

@@ -62,22 +62,31 @@ func (s *shardLog) claimTerm(ctx context.Context, row catalog.ChainRow) error {
 	return nil
 }
 
-// putClaim replaces the claim of this term. It stops the shard if a later term has taken over.
-func (s *shardLog) putClaim(ctx context.Context, claim assign.Claim) error {
-	state := catalog.StateOf(s.catalog)
-	record, err := state.GetState(ctx, assign.ClaimKey(s.chain))
+// checkClaim returns the claim's version. It stops the shard if a later term has taken over.
+func (s *shardLog) checkClaim(ctx context.Context) (version int64, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	record, err := catalog.StateOf(s.catalog).GetState(ctx, assign.ClaimKey(s.chain))
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return err
+		return 0, err
 	}
 	row, err := s.catalog.Chain(ctx, s.chain)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if stored := (assign.Shard{Row: row, Claim: assign.ClaimOf(record)}); stored.Supersedes(s.term) {
-		return s.superseded()
+		return 0, s.superseded()
 	}
-	claim.Version, claim.Owner, claim.Term = record.Version, s.owner, s.term
-	_, err = state.UpdateState(ctx, claim.Put(s.chain))
+	return record.Version, nil
+}
+
+// putClaim replaces the claim of this term.
+func (s *shardLog) putClaim(ctx context.Context, claim assign.Claim) (err error) {
+	if claim.Version, err = s.checkClaim(ctx); err != nil {
+		return err
+	}
+	claim.Owner, claim.Term = s.owner, s.term
+	_, err = catalog.StateOf(s.catalog).UpdateState(ctx, claim.Put(s.chain))
 	return err
 }
 
@@ -142,6 +151,24 @@ func (s *shardLog) syncClaim(ctx context.Context, idle bool) error {
 	})
 }
 
+// confirm returns s, or nil if it was taken over. The lease does not protect a shard without
+// local rows, so after missed heartbeats only the catalog can tell.
+func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err error) {
+	if a == nil || s == nil {
+		return s, nil
+	}
+	if s.stoppedBy() == nil && !s.auto.local.Load() && !a.heard.good() {
+		_, err = s.checkClaim(ctx)
+	}
+	if errors.Is(s.stoppedBy(), ErrFenced) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("confirm the owner of chain %s: %w", s.chain, err)
+	}
+	return s, nil
+}
+
 // beginAppend finds the stream's shard. Unless it fails, endAppend must follow.
 func (w *Writer) beginAppend(ctx context.Context, stream string, ack Ack) (*shardLog, error) {
 	for {
@@ -175,6 +202,12 @@ func (s *shardLog) endAppend(ctx context.Context, ack Ack, err error) error {
 	defer s.auto.appends.Add(-1)
 	if err == nil && s.acksLocally(ack) {
 		return s.allowLocal(ctx)
+	}
+	if (errors.Is(err, ErrSequence) || errors.Is(err, ErrCondition)) && !s.auto.local.Load() {
+		// Clients treat these as final, so they must not come from a replaced owner.
+		if _, stale := s.checkClaim(ctx); stale != nil {
+			return stale
+		}
 	}
 	return err
 }

@@ -104,11 +104,11 @@ func (a *assigner) maintain(v *assign.View) {
 		stored := &v.Shards[i]
 		n := stored.Row.Shard
 		s := a.w.shard(n)
+		if s != nil && stored.Supersedes(s.term) {
+			_ = s.superseded() // logged, and returned to the requests in flight
+		}
 		if s == nil || a.busy[n] != "" {
 			continue
-		}
-		if stored.Supersedes(s.term) {
-			_ = s.superseded() // logged, and returned to the requests in flight
 		}
 		switch idle, stopped := s.localIdle(), s.stoppedBy(); {
 		case errors.Is(stopped, ErrFenced):

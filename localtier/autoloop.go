@@ -126,6 +126,7 @@ func (a *assigner) round(ctx context.Context) error {
 		return err
 	}
 	a.maintain(view)
+	a.heard.extend(a.beatAt)
 	if a.bucketErr != nil {
 		a.self.Offering = false
 		return a.bucketErr
@@ -161,10 +162,11 @@ func (a *assigner) heartbeat(ctx context.Context) error {
 		return nil
 	}
 	a.beat = nil
+	sent := time.Now()
 	if err := a.update(ctx, put); err != nil {
 		return fmt.Errorf("send the writer's heartbeat: %w", err)
 	}
-	a.beat, a.beatAt = put.Value, time.Now()
+	a.beat, a.beatAt = put.Value, sent
 	return nil
 }
 

@@ -33,7 +33,7 @@ func (w *Writer) awaitShard(ctx context.Context, n segment.Shard) (*shardLog, er
 		s := w.shard(n)
 		ended := s.handover()
 		if ended == nil {
-			return s, nil
+			return w.auto.confirm(ctx, s)
 		}
 		select {
 		case <-ended:
