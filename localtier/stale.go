@@ -112,12 +112,28 @@ const witnessEvery = 5 * time.Second
 // witnessLoop stops all shards once the catalog is found to be stale.
 func (w *Writer) witnessLoop(ctx context.Context) {
 	for pause(ctx, witnessEvery) {
-		if err := w.opts.witness.Poll(ctx, w.opts.Now()); witness.IsStale(err) {
-			_ = w.each(func(s *shardLog) error { s.stopAndTell(ctx, err); return nil }) // cannot fail
-			return
+		switch err := w.opts.witness.Poll(ctx, w.opts.Now()); {
+		case err == nil:
+			w.replayLost(ctx)
+		case witness.IsStale(err):
+			_ = w.each(func(s *shardLog) error { // cannot fail
+				if s.stoppedBy() == nil {
+					s.stopAndTell(ctx, err)
+				}
+				return nil
+			})
 		}
-		w.replayLost(ctx)
 	}
+}
+
+// blameCatalog replaces a symptom of a rollback during Open with its cause.
+func (o Options) blameCatalog(ctx context.Context, err error) error {
+	if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, catalog.ErrConflict) || errors.Is(err, ErrLeftover) {
+		if cause := o.witness.Check(ctx); witness.IsStale(cause) {
+			return cause
+		}
+	}
+	return err
 }
 
 // replayLost spares readers the wait for an idle shard's next lease renewal.

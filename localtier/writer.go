@@ -56,7 +56,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	}
 	fit, err := openAll(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})
 	if err != nil {
-		return nil, err
+		return nil, o.blameCatalog(ctx, err)
 	}
 	w := &Writer{opts: o, shards: make(map[segment.Shard]*shardLog), over: make(chan struct{})}
 	var g errgroup.Group // no shared cancel: a half-made fence of one shard is not another's fault
@@ -75,7 +75,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 		}
 	}
 	if err != nil {
-		return nil, errors.Join(err, w.each(func(s *shardLog) error { return s.giveBack(ctx) }))
+		return nil, errors.Join(o.blameCatalog(ctx, err), w.each(func(s *shardLog) error { return s.giveBack(ctx) }))
 	}
 	w.serve()
 	return w, nil

@@ -131,7 +131,7 @@ func (s *readService) run(ctx context.Context) (err error) {
 	if s.reader, err = coldload.New(s.tier.Catalog, s.tier.Reads, memlimit.Current().Reader()); err != nil {
 		return err
 	}
-	s.pulse = newPulse(s.tier.answers, readerLooks, func() time.Duration { return readerPatience })
+	s.pulse = newPulse(s.tier.readerProbe(), readerLooks, func() time.Duration { return readerPatience })
 	s.stopping = newStopping()
 	if s.tier.watch != nil {
 		src := s.tier.watched()

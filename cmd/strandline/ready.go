@@ -17,12 +17,13 @@ type servingWriter struct {
 	dir     string
 	least   int64             // negative: not checked
 	newer   func() error      // nil: nobody looks
+	stale   func() error      // nil: not checked
 	beside  *node.RewriteRoom // of the auditor beside it; nil: it looks at no disk
 	buckets func() error      // why uploads are suspended; may be nil
 }
 
 func (s *service) serving(w *localtier.Writer) servingWriter {
-	return servingWriter{Writer: w, dir: s.tier.Dir, least: s.flags.writer.MinFreeDisk, newer: s.tier.newer, beside: s.room, buckets: s.tier.BucketsVerified}
+	return servingWriter{Writer: w, dir: s.tier.Dir, least: s.flags.writer.MinFreeDisk, newer: s.tier.newer, beside: s.room, buckets: s.tier.BucketsVerified, stale: s.tier.Stale}
 }
 
 // errFullDisk is why a writer is not ready.
@@ -31,6 +32,9 @@ var errFullDisk = errors.New("the disk is full")
 // Ready is nil while every shard takes rows.
 func (w servingWriter) Ready() error {
 	err := errors.Join(w.Writer.Ready(), w.room())
+	if err == nil && w.stale != nil {
+		err = w.stale()
+	}
 	if w.buckets != nil {
 		err = errors.Join(err, w.buckets())
 	}
