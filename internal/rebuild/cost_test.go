@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/google/uuid"
@@ -93,6 +95,22 @@ func TestRequests(t *testing.T) {
 			t.Error("streams are missing from the catalog")
 		}
 	}
+}
+
+// At 25 ms per round trip, 500 objects per second needs 12.5 objects per round trip.
+func TestSequentialRoundTrips(t *testing.T) {
+	const objects = 1000
+	synctest.Test(t, func(t *testing.T) {
+		slow := faultstore.Wrap(bucketOf(t, objects), func(faultstore.Call) faultstore.Fault {
+			return faultstore.Fault{Before: func() { time.Sleep(time.Millisecond) }}
+		})
+		start := time.Now()
+		must(rebuild.Run(t.Context(), options(objstore.Classes{"standard": {newStore(slow)}}, memory.New(memory.Options{}))))
+		trips := time.Since(start).Milliseconds()
+		if t.Log(trips, "round trips"); trips > objects/20 {
+			t.Errorf("too many for %d objects", objects)
+		}
+	})
 }
 
 // BenchmarkRebuild loads SQLite. Its CPU time excludes the listing, for which memstore sorts
