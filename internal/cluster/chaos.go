@@ -177,7 +177,7 @@ func (c *chaos) rebuildFaults() []fault {
 	backUp()
 	replace := func(with func(context.Context, string) error) {
 		c.overlapping.Wait()
-		c.loseCatalog(func() {
+		c.loseCatalog(c.add("rebuilds", 1)%2 == 0, func() {
 			c.site.catalogGate.Refuse()
 			c.must(with(c.ctx, database))
 			c.site.catalogGate.Open()

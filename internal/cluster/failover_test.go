@@ -57,7 +57,7 @@ func TestLostCommits(t *testing.T) {
 			maps.Copy(packs, now)
 			return len(now) < len(packs) && len(r.objects(segment.RWPrefix)) > 0, nil
 		})
-		r.loseCatalog(func() {
+		r.loseCatalog(true, func() {
 			r.site.standby.CaughtUp(t)
 			r.promoteStaleStandby()
 			r.awaitStaleReports()

@@ -104,17 +104,20 @@ func (r *run) cut(g *Gate, d time.Duration) {
 	r.windows = append(r.windows, window{from, time.Now().Add(15 * time.Second)})
 }
 
-// loseCatalog calls lose under load, then stops every process, rebuilds the catalog and starts
-// the processes on their old disks.
-func (r *run) loseCatalog(lose func()) {
+// loseCatalog calls lose under load, rebuilds the catalog and restarts every process on its old
+// disk. Unless stopFirst is set, the old processes run during the rebuild.
+func (r *run) loseCatalog(stopFirst bool, lose func()) {
 	r.catalogMu.Lock()
 	defer r.catalogMu.Unlock()
 	r.catalogFaults.Add(1)
 	lose()
 	up := running(r.members())
+	if stopFirst {
+		r.must(r.killAll())
+	}
+	r.event("rebuild, processes stopped: %t", stopFirst)
+	r.ok(r.cli("rebuild --yes --assume-stopped=%t", stopFirst))
 	r.must(r.killAll())
-	r.event("rebuild")
-	r.ok(r.cli("rebuild --yes --assume-stopped"))
 	r.connect()
 	clear(r.watch.was)
 	for _, m := range up {

@@ -16,8 +16,8 @@ import (
 // read starts clients that read with the command and over HTTP.
 func (r *run) read() {
 	names, urls := r.ledger.names(), r.urls(r.writers...)
-	if r.sharedOnly { // the ledger cannot tell when a writer serves rows that a takeover will discard
-		urls = r.urls(r.readers...)
+	for _, m := range r.readers {
+		urls = append(urls, m.url())
 	}
 	r.every(r.pace*3/2, func(rng *rand.Rand) { r.readCold(rng, names[rng.IntN(len(names))]) })
 	r.every(r.pace*3, func(rng *rand.Rand) { r.readServer(rng, urls[rng.IntN(len(urls))], names[rng.IntN(len(names))]) })
@@ -109,7 +109,11 @@ func (r *run) readServer(rng *rand.Rand, server, stream string) {
 	}
 	shard := r.ledger.streams[stream].shard
 	era, d, catalogLost := r.ledger.era(shard), r.ledger.demands(stream, e.seq), r.catalogLost()
-	rows, err := r.readHTTP(server, stream, "?from="+e.seq.String())
+	query := "?from=" + e.seq.String()
+	if r.sharedOnly { // a row still in flight may get another position after a takeover
+		query += "&to=" + r.ledger.tip(stream).String()
+	}
+	rows, err := r.readHTTP(server, stream, query)
 	seen := r.sightings("an HTTP read", rows)
 	switch {
 	case err == nil:
