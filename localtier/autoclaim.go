@@ -203,12 +203,6 @@ func (s *shardLog) endAppend(ctx context.Context, ack Ack, err error) error {
 	if err == nil && s.acksLocally(ack) {
 		return s.allowLocal(ctx)
 	}
-	if (errors.Is(err, ErrSequence) || errors.Is(err, ErrCondition)) && !s.auto.local.Load() {
-		// Clients treat these as final, so they must not come from a replaced owner.
-		if _, stale := s.checkClaim(ctx); stale != nil {
-			return stale
-		}
-	}
 	return err
 }
 
