@@ -34,6 +34,17 @@ func (k *checker) writeOff(v memory.View, missing []rebuild.Missing) {
 	}
 }
 
+// producersDestroyed reports whether the run destroyed every copy of a slot that carried the
+// producer state of a row.
+func (k *checker) producersDestroyed(r *record) bool {
+	for _, o := range k.lost {
+		if slot := o.footer.Slot; slot != nil && slot.Chain == r.chain && slot.Next > r.seq {
+			return true
+		}
+	}
+	return false
+}
+
 // refFrom returns a stream's first ref that ends at or after a position, or nil.
 func refFrom(v memory.View, stream string, at segment.Pos) *catalog.Ref {
 	if s := v.Stream(stream); s != nil {

@@ -2,6 +2,7 @@ package witness
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"sync/atomic"
@@ -14,8 +15,10 @@ import (
 )
 
 const (
-	// scanEvery is how long reads rely on a scan.
+	// scanEvery is the pace of Run. Reads rely on a scan only for trustFor, which is less than a
+	// restore or a failover takes. A catalog that pauses for that long may have had one.
 	scanEvery = 2 * time.Second
+	trustFor  = 500 * time.Millisecond
 	// patience bounds a check that cannot complete. Reads then proceed, because a replica
 	// bucket or the cache may serve them, and are not delayed again for retryAfter.
 	patience   = 5 * time.Second
@@ -30,9 +33,10 @@ type Guard struct {
 	raw catalog.Catalog
 	log *slog.Logger
 
-	refreshing turn
-	scope      atomic.Pointer[scope]
-	running    atomic.Bool // Run keeps the verdict current
+	refreshing  turn
+	scope       atomic.Pointer[scope]
+	interrupted atomic.Bool // the catalog failed or paused since the last scan
+	rechecked   time.Time   // when that last made all chains due; guarded by refreshing
 }
 
 // scope is what the last scan covered. It is immutable.
@@ -86,8 +90,12 @@ func NewGuard(cat catalog.Catalog, classes objstore.Classes, log *slog.Logger) *
 func (g *Guard) Start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if err := g.pollWitness(ctx, time.Now()); IsStale(err) {
+	err := g.pollWitness(ctx, time.Now())
+	if IsStale(err) {
 		return err
+	}
+	if err != nil && catalog.KindOf(err) == nil {
+		g.failOpen(&scope{chains: map[segment.Chain]bool{}}, err)
 	}
 	return nil
 }
@@ -113,16 +121,32 @@ func (g *Guard) Catalog() catalog.Catalog {
 		if err := g.admit(ctx, read); err != nil {
 			return err
 		}
-		return do(ctx)
+		err := g.timed(func() error { return do(ctx) })
+		if !g.interrupted.Load() || errors.Is(err, catalog.ErrUnavailable) {
+			return err
+		}
+		// The driver may have waited out a restore and read the restored catalog.
+		if err := g.admit(ctx, read); err != nil {
+			return err
+		}
+		return err
 	})
 }
 
-// Run scans all chains until ctx ends, so that reads need not and Err stays current while idle.
+// timed makes a catalog call and notes whether the catalog was interrupted.
+func (g *Guard) timed(call func() error) error {
+	start := time.Now()
+	err := call()
+	if time.Since(start) > trustFor || errors.Is(err, catalog.ErrUnavailable) && !errors.Is(err, context.Canceled) {
+		g.interrupted.Store(true)
+	}
+	return err
+}
+
+// Run scans all chains until ctx ends, so that Err stays current while idle.
 func (g *Guard) Run(ctx context.Context) {
-	defer g.running.Store(false)
 	for reported := false; g.refreshing.take(ctx) == nil; {
-		g.refresh(ctx, subject{})
-		g.running.Store(true)
+		_ = g.refresh(ctx, subject{}) // the readiness probe reports an outage
 		g.refreshing.release()
 		err := g.Err()
 		if err != nil && !reported {
@@ -137,7 +161,7 @@ func (g *Guard) Run(ctx context.Context) {
 
 func (g *Guard) current(read subject) bool {
 	s := g.scope.Load()
-	return g.Err() == nil && (g.running.Load() || time.Now().Before(s.until) && s.covers(read))
+	return g.Err() == nil && !g.interrupted.Load() && time.Now().Before(s.until) && s.covers(read)
 }
 
 func (g *Guard) admit(ctx context.Context, read subject) error {
@@ -149,40 +173,71 @@ func (g *Guard) admit(ctx context.Context, read subject) error {
 	}
 	defer g.refreshing.release()
 	if !g.current(read) {
-		g.refresh(ctx, read)
+		if err := g.refresh(ctx, read); err != nil {
+			return err
+		}
 	}
 	return g.Err()
 }
 
-// refresh adds the subject to the scope and scans. The caller holds g.refreshing.
-func (g *Guard) refresh(ctx context.Context, read subject) {
-	bounded, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
+// refresh adds the subject to the scope and scans. It fails if the catalog cannot be read. The
+// caller holds g.refreshing.
+func (g *Guard) refresh(ctx context.Context, read subject) error {
 	old := g.scope.Load()
 	s := &scope{all: old.all || read == subject{}, chains: maps.Clone(old.chains)}
-	if !s.all {
-		var err error
-		if s.epochs, err = g.cat.Topologies(bounded); err != nil {
-			return // the read meets the same outage
-		}
-		for _, c := range read.chains(s.epochs) {
-			s.chains[c] = true
-		}
+	if err := g.timed(func() (err error) {
+		s.epochs, err = g.cat.Topologies(ctx)
+		return err
+	}); err != nil {
+		g.interrupted.Store(true)
+		return err
 	}
-	tails, err := g.scan(bounded, time.Now(), s.has)
-	switch {
-	case ctx.Err() != nil, catalog.KindOf(err) != nil && bounded.Err() == nil:
-		return
-	case err != nil && !IsStale(err):
-		s.failed, s.until = true, time.Now().Add(retryAfter)
-		if !old.failed {
-			g.log.Warn("cannot verify that the catalog is current; reads continue", "error", err)
-		}
-	default:
+	for _, c := range read.chains(s.epochs) {
+		s.chains[c] = true
+	}
+	if g.interrupted.Load() {
+		g.distrust(old)
+	}
+	bounded, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	switch tails, err := g.scan(bounded, time.Now(), s.has); {
+	case err == nil, IsStale(err):
 		g.warnUnregistered(bounded, tails)
-		s.until = time.Now().Add(scanEvery)
+		s.until = time.Now().Add(trustFor)
+		g.scope.Store(s)
+	case ctx.Err() != nil:
+		return err
+	case errors.Is(err, catalog.ErrUnavailable):
+		g.interrupted.Store(true)
+		return err
+	default:
+		g.failOpen(s, err)
 	}
-	g.scope.Store(s)
+	return nil
+}
+
+// distrust makes reads wait for a scan that reads the witness and, at most once per retryAfter,
+// every chain again.
+func (g *Guard) distrust(old *scope) {
+	g.scope.Store(&scope{all: old.all, chains: old.chains, failed: old.failed})
+	g.interrupted.Store(false)
+	g.mu.Lock()
+	g.checked = time.Time{}
+	g.mu.Unlock()
+	if time.Since(g.rechecked) > retryAfter {
+		g.rechecked = time.Now()
+		g.scanning <- struct{}{}
+		clear(g.verified)
+		g.scanning.release()
+	}
+}
+
+// failOpen lets reads proceed although the bucket could not be checked.
+func (g *Guard) failOpen(s *scope, cause error) {
+	s.failed, s.until = true, time.Now().Add(retryAfter)
+	if !g.scope.Swap(s).failed {
+		g.log.Warn("cannot verify that the catalog is current; reads continue", "error", cause)
+	}
 }
 
 // warnUnregistered reports chains that end in one slot that no writer is about to register.

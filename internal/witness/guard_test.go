@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/audittest"
+	"github.com/strandline/strandline/internal/verbs"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/objstore/memstore"
@@ -59,6 +60,33 @@ func TestRunningReaderNoticesARestore(t *testing.T) {
 		_, err := g.Catalog().Plan(ctx, catalog.PlanRequest{Stream: "s"})
 		s.stale(err)
 	})
+}
+
+// The reader never saw the lost commit, and the driver hides the outage by waiting.
+func TestFirstReadAfterARestore(t *testing.T) {
+	for _, waiting := range []string{"Topologies", "Plan"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t)
+			s.guard(1)
+			restoreAt := ""
+			cat := witness.NewGuard(verbs.Around(s.cat, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+				if v.Name == restoreAt {
+					restoreAt = ""
+					backup := s.cat.Snapshot()
+					s.must(s.process().Advance(ctx))
+					time.Sleep(time.Second)
+					s.cat.Restore(backup)
+				}
+				return do(ctx)
+			}), s.classes, slog.New(slog.DiscardHandler)).Catalog()
+			_, err := cat.Streams(t.Context(), "", 1)
+			s.must(err)
+			time.Sleep(time.Second)
+			restoreAt = waiting
+			_, err = cat.Plan(t.Context(), catalog.PlanRequest{Stream: "s"})
+			s.stale(err)
+		})
+	}
 }
 
 func TestStandbyMayLagBriefly(t *testing.T) {
