@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/check"
@@ -155,7 +153,7 @@ func (s *Sim) found() error {
 		return err
 	}
 	ctx := context.Background()
-	if _, err := s.cat.Init(ctx, uuid.New()); err != nil {
+	if _, err := s.cat.Init(ctx, p.newUUID("deployment")); err != nil {
 		return err
 	}
 	if _, err := check.Ensure(ctx, p.catalog, p.classes); err != nil {
