@@ -143,6 +143,7 @@ func refusals(t *testing.T, open Opener) {
 		{http.StatusBadRequest, "EntityTooSmall", objstore.ErrInvalid, ""},
 		{http.StatusNotImplemented, "NotImplemented", objstore.ErrUnsupported, ""},
 		{http.StatusInsufficientStorage, "XMinioStorageFull", objstore.ErrNoSpace, "free space"},
+		{http.StatusNotFound, "kms:KeyNotFound", objstore.ErrDenied, "sse-kms-key-id"},
 	} {
 		for _, c := range calls() {
 			if c.name == "head" {

@@ -182,7 +182,9 @@ func kindOfCode(op objstore.Op, code string) (hint string, kind error) {
 		return "data was corrupted in transit: if this persists, check the network and this machine's memory", objstore.ErrUnavailable
 
 	case "XMinioStorageFull", "QuotaExceeded", "XMinioAdminBucketQuotaExceeded":
-		return "free space in the store", objstore.ErrNoSpace
+		return "raise the quota or add free space to the store, but do not delete Strandline's objects by hand", objstore.ErrNoSpace
+	case "kms:KeyNotFound":
+		return "check sse-kms-key-id in the store's URL, and that the KMS key exists", objstore.ErrDenied
 	case "NotImplemented", "MethodNotAllowed", "APINotSupported":
 		return "", objstore.ErrUnsupported
 	case "InternalError":
