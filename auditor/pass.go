@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -203,7 +204,11 @@ func (a *Auditor) fail(d catalog.Duty, id string, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.failures) < maxFailures {
-		a.failures[string(d)+" "+id] = fmt.Errorf("%s %s: %w", d, id, err)
+		task := string(d) + " " + id
+		if !strings.HasPrefix(err.Error(), task+":") {
+			err = fmt.Errorf("%s: %w", task, err)
+		}
+		a.failures[task] = err
 	}
 }
 

@@ -21,7 +21,8 @@ func (a *app) auditorCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "auditor",
 		Short: "Run compaction and garbage collection",
-		Long: "Runs until interrupted, or with --once until no work is due. Any number of auditors can run at the same time. The jobs " +
+		Long: "Runs until interrupted, or with --once until no work is due. A single run fails while a failed task awaits its retry. " +
+			"Any number of auditors can run at the same time. The jobs " +
 			"(duties) are:\n\n" +
 			"  absorb-check  register published segments that the catalog is missing\n" +
 			"  settle        compact published segments into stream objects and packs\n" +
@@ -161,7 +162,7 @@ func (a *app) auditOnce(ctx context.Context, r *auditorRun, t *tier, aud *audito
 			return err
 		}
 	}
-	sum, err := aud.Once(ctx, auditor.OnceOptions{Linger: r.linger})
+	sum, err := aud.Once(ctx, auditor.OnceOptions{Linger: r.linger, ReportBackoff: true})
 	if err == nil && !r.flags.config.DryRun {
 		err = t.MaintainJournal(ctx)
 	}
