@@ -117,7 +117,7 @@ func (a *assigner) round(ctx context.Context) error {
 	defer cancel()
 	dirs, dirErr := a.idleDirs()
 	free, diskErr := a.disk.left()
-	a.self.Unfit = errors.Join(a.bucketErr, dirErr, diskErr) != nil || free < a.disk.least
+	a.self.Unfit = errors.Join(a.bucketErr, dirErr, diskErr) != nil || free < a.disk.least || a.writesSuspended()
 	if err := a.heartbeat(ctx); err != nil {
 		return err
 	}
@@ -146,6 +146,12 @@ func (a *assigner) round(ctx context.Context) error {
 	}
 	a.self.Receiving = a.serving && time.Now().Before(a.receiveUntil) && !a.self.Draining
 	return nil
+}
+
+// writesSuspended reports whether the bucket has yet to pass its startup check.
+func (a *assigner) writesSuspended() bool {
+	d, ok := a.bucket.Set.First().Driver().(interface{ WritesSuspended() bool })
+	return ok && d.WritesSuspended()
 }
 
 // heartbeat updates the member record if it has changed or is due.

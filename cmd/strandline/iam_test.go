@@ -11,6 +11,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/realstore"
 )
 
@@ -49,6 +50,7 @@ func assumeRole(t *testing.T, s *realstore.Server, bucket, role string) *minio.C
 func TestIAMPolicies(t *testing.T) {
 	s := realstore.Own(t, realstore.KindMinio, false)
 	t.Run("allow the life cycle", func(t *testing.T) { lifeCycleUnderPolicies(t, s) })
+	t.Run("restart with uploads denied", func(t *testing.T) { restartWithUploadsDenied(t, s) })
 	bucket := s.NewBucket(t)
 	for role, allowed := range map[string][]string{
 		"reader":  {},
@@ -120,4 +122,39 @@ func lifeCycleUnderPolicies(t *testing.T, s *realstore.Server) {
 	as("reader", "cat", "small").want(t, exitOK, "one\ntwo\n")
 	as("reader", "status")
 	as("reader", "fsck", "--deep")
+}
+
+func restartWithUploadsDenied(t *testing.T, s *realstore.Server) {
+	bucket, dir := s.NewBucket(t), t.TempDir()
+	location := []string{"--dir", dir, "--store", "standard=s3://" + bucket + "/logs?path-style=true&endpoint=" + s.URL}
+	assumeRole(t, s, bucket, "writer")
+	cli(t, "", with([]string{"topology", "set", "--shards", "1"}, location...)...).want(t, exitOK)
+	appendOnce(t, "one", location...)
+
+	assumeRole(t, s, bucket, "reader")
+	w := start(t, with([]string{"writer", "--shutdown-timeout", "200ms"}, location...)...)
+	cli(t, "two\n", "append", "Orders", "--server", w.url).want(t, exitOK)
+	cli(t, "", "ready", "--server", w.url).want(t, exitUnavailable, "AccessDenied")
+
+	standby := start(t, with([]string{"writer", "--shards", "auto", "--dir", t.TempDir(), "--catalog", "sqlite://" + dir + "/catalog.db"}, location[2:]...)...)
+	view, err := assign.Read(t.Context(), openCatalog(t, dir), 1)
+	stopOnError(t, err)
+	if len(view.Members) != 1 {
+		t.Errorf("members: %+v", view.Members)
+	}
+	for _, m := range view.Members {
+		if !m.Unfit {
+			t.Error("a writer that cannot upload asks for shards")
+		}
+	}
+	standby.end(t)
+	w.stop()
+	code := <-w.done
+	if w.done = nil; code != exitUnavailable {
+		t.Errorf("exit %d with an unpublished row", code)
+	}
+
+	assumeRole(t, s, bucket, "writer")
+	appendOnce(t, "three", location...)
+	cli(t, "", with([]string{"cat", "Orders"}, location...)...).want(t, exitOK, "one\ntwo\nthree\n")
 }

@@ -130,30 +130,40 @@ func (u *unverified) recheck(ctx context.Context, log *slog.Logger, check func()
 	}
 }
 
-func (u *unverified) admit(ctx context.Context) error {
+// WritesSuspended lets an automatic writer decline shards that it could not publish.
+func (u *unverified) WritesSuspended() bool { return u.err() != nil }
+
+// admit fails with an *objstore.Error, as drivers do: a writer starts despite only such errors.
+func (u *unverified) admit(ctx context.Context, op objstore.Op, key string) error {
 	select {
 	case <-u.awaited:
 	case <-ctx.Done():
 	}
-	return u.err()
+	err := u.err()
+	for _, kind := range []error{objstore.ErrDenied, objstore.ErrUnavailable} {
+		if errors.Is(err, errUnverified) && errors.Is(err, kind) {
+			return &objstore.Error{Op: string(op), Key: key, Kind: kind, Err: fmt.Errorf("the bucket check failed: %w", err)}
+		}
+	}
+	return err
 }
 
 func (u *unverified) Put(ctx context.Context, key string, body io.ReadSeeker, size int64, opts objstore.PutOptions) (objstore.Info, error) {
-	if err := u.admit(ctx); err != nil {
+	if err := u.admit(ctx, objstore.OpPut, key); err != nil {
 		return objstore.Info{}, err
 	}
 	return u.Driver.Put(ctx, key, body, size, opts)
 }
 
 func (u *unverified) CreateUpload(ctx context.Context, key string, meta map[string]string) (string, error) {
-	if err := u.admit(ctx); err != nil {
+	if err := u.admit(ctx, objstore.OpCreateUpload, key); err != nil {
 		return "", err
 	}
 	return u.Driver.CreateUpload(ctx, key, meta)
 }
 
 func (u *unverified) Delete(ctx context.Context, keys []string) ([]objstore.DeleteResult, error) {
-	if err := u.admit(ctx); err != nil {
+	if err := u.admit(ctx, objstore.OpDelete, ""); err != nil {
 		return nil, err
 	}
 	return u.Driver.Delete(ctx, keys)
