@@ -163,7 +163,7 @@ func refusedFor(err error) string {
 	case code == codeNoDatabase:
 		return "; correct the DSN's database, or create it if this deployment is a new one"
 	case code == codeNoRight:
-		return "; name the user that owns the catalog's schema, or GRANT this one what it lacks (a first start: CREATE on the database)"
+		return "; name the user that owns the catalog's schema, or GRANT this one what it lacks (a first start: CREATE on the database; reading: USAGE on the schema and SELECT on its tables, again after a rebuild)"
 	case code == codeNoParameter && errors.As(err, &connect):
 		return "; correct the DSN's parameters"
 	}
