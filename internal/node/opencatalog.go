@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
@@ -61,11 +62,35 @@ func (c *Config) openSQLite(ctx context.Context, m Mode) (catalog.Catalog, error
 	if heap := memlimit.Current(); heap != 0 {
 		cacheBytes = heap.Share(18, cmp.Or(cacheBytes, 128<<20))
 	}
-	db, err := sqlite.Open(ctx, sqlite.Options{Path: u.Path, ReadOnly: m.readsOnly(), Create: m == ModeCreate, CacheBytes: cacheBytes, FullFsync: c.FullFsync})
+	db, err := sqlite.Open(ctx, sqlite.Options{
+		Path: u.Path, ReadOnly: m.readsOnly(), Create: m == ModeCreate, CacheBytes: cacheBytes, FullFsync: c.FullFsync,
+		ReserveBytes: c.catalogReserve(u.Path),
+	})
 	if err != nil {
 		return nil, err // not the nil *sqlite.DB in an interface
 	}
 	return db, nil
+}
+
+// catalogReserve is the disk space that lets a writer register its rows after the catalog's disk
+// fills up. It is 0 if a bucket shares that disk, because nothing can be uploaded then.
+func (c *Config) catalogReserve(path string) int64 {
+	specs, _ := ParseClasses(c.Stores) // Open reports invalid stores
+	for _, spec := range specs {
+		for _, raw := range spec.URLs {
+			if u, err := url.Parse(raw); err == nil && u.Scheme == "file" && sameDisk(nearestExisting(u.Path), filepath.Dir(path)) {
+				return 0
+			}
+		}
+	}
+	return 4 << 20
+}
+
+func nearestExisting(path string) string {
+	if _, err := os.Stat(path); err == nil || filepath.Dir(path) == path {
+		return path
+	}
+	return nearestExisting(filepath.Dir(path))
 }
 
 // IsPostgres looks at the scheme only: the rest is the driver's to read, several hosts and
