@@ -82,7 +82,10 @@ var byKind = []struct {
 // cancelled call unavailable, which would send people looking at them. What has more to
 // say (rows stay unpublished, a change may have been made) stays as it is.
 func interrupted(ctx context.Context, err error) error {
-	if err == nil || ctx.Err() == nil || exitCode(err) != exitUnavailable || errors.Is(err, localtier.ErrUnpublished) || ambiguous(err) || errors.Is(err, client.ErrUnknown) {
+	if err == nil || ctx.Err() == nil || errors.Is(err, localtier.ErrUnpublished) || ambiguous(err) || errors.Is(err, client.ErrUnknown) {
+		return err
+	}
+	if bare := err.Error() == ctx.Err().Error() || err.Error() == context.Cause(ctx).Error(); !bare && exitCode(err) != exitUnavailable {
 		return err
 	}
 	var told *exitError // by a client of another process: it knows what became of the call
