@@ -273,9 +273,9 @@ func (m *million) bill(t testing.TB, c objstore.Counters) {
 	if lists := (n + 999) / 1000; c.Requests[objstore.OpList] > lists {
 		t.Errorf("%d LISTs, %d are enough", c.Requests[objstore.OpList], lists)
 	}
-	// One for the chain's head, one for each object: its footer, or does it still stand?
-	if c.Requests[objstore.OpGet] > n+1 {
-		t.Errorf("%d GETs, %d are enough", c.Requests[objstore.OpGet], n+1)
+	// One for the chain's head, one for the witness, one for each object: its footer, or does it still stand?
+	if c.Requests[objstore.OpGet] > n+2 {
+		t.Errorf("%d GETs, %d are enough", c.Requests[objstore.OpGet], n+2)
 	}
 	if c.Total() != c.Requests[objstore.OpList]+c.Requests[objstore.OpGet]+c.Requests[objstore.OpListUploads] {
 		t.Errorf("other requests: %v", c.Requests)
