@@ -151,8 +151,8 @@ func (w *Writer) replayLost(ctx context.Context) {
 		ends[rows[i].Chain] = rows[i].AbsorbedEnd
 	}
 	_ = w.each(func(s *shardLog) error { // other failures are retried by the next poll
-		if s.stoppedBy() != nil || ends[s.chain] >= s.chainRow().AbsorbedEnd {
-			return nil
+		if err := s.stoppedBy(); err != nil || ends[s.chain] >= s.chainRow().AbsorbedEnd {
+			return err
 		}
 		err := s.lookAgain(ctx)
 		if witness.IsStale(err) {

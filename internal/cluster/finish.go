@@ -95,7 +95,7 @@ func (r *run) cleanUp() {
 }
 
 func (r *run) judgeAll() {
-r.event("check rows and bucket")
+	r.event("check rows and bucket")
 	r.judgeRows()
 	r.judgeBucket()
 	p := r.cli("fsck --settled --json")

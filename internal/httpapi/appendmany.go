@@ -140,6 +140,7 @@ func growStack(i int) byte {
 }
 
 func (s *server) appendOne(ctx context.Context, a appending, one streamAppend) appendResult {
+	growStack(0)
 	a.stream, a.producer, a.ifLast = one.stream, one.producer, one.ifLast
 	res, err := s.appendRouted(ctx, a, one.rows)
 	if err != nil {

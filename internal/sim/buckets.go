@@ -53,13 +53,6 @@ func (b *bucket) stands(key string) bool {
 	return err == nil
 }
 
-func (s *Sim) bucketNames() (names []string) {
-	for _, b := range s.buckets {
-		names = append(names, b.Name())
-	}
-	return names
-}
-
 // stands says that any bucket has the key.
 func (s *Sim) stands(key string) bool {
 	for _, b := range s.buckets {
