@@ -122,7 +122,8 @@ func (s *Site) startCatalog(ctx context.Context) (err error) {
 	if s.primary, err = pgserver.Open(ctx, pgserver.Options{}); err != nil {
 		return err
 	}
-	s.closers, s.env = append(s.closers, s.primary.Close), append(s.env, "PGPASSWORD="+s.primary.Password())
+	keepLog := func() error { return os.WriteFile(s.Dir("logs/postgres.txt"), []byte(s.primary.Log()), 0o644) }
+	s.closers, s.env = append(s.closers, s.primary.Close, keepLog), append(s.env, "PGPASSWORD="+s.primary.Password())
 	if err := s.primary.Recreate(ctx, database); err != nil {
 		return err
 	}
