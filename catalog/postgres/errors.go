@@ -116,11 +116,15 @@ func kindOf(err error) error {
 
 // mapError gives an error its kind, once, with what was being done. Nothing happened.
 func mapError(doing string, err error) error {
-	if err == nil || catalog.KindOf(err) != nil {
+	if err == nil || catalog.KindOf(err) != nil || errors.Is(err, catalog.ErrRolledBack) {
 		return err
 	}
 	if ctxErr(err) {
 		return fmt.Errorf("%w: %s: %w", catalog.ErrUnavailable, doing, err)
+	}
+	if codeOf(err) == codeNoTable {
+		return fmt.Errorf("%w: %s: %w; if the database was dropped or restored, stop all processes and run `strandline rebuild` (see docs/recovery.md)",
+			catalog.ErrRolledBack, doing, err)
 	}
 	kind := kindOf(err)
 	if kind == nil {

@@ -188,7 +188,7 @@ func (g *Guard) refresh(ctx context.Context, read subject) error {
 	if err := g.timed(func() (err error) {
 		s.epochs, err = g.cat.Topologies(ctx)
 		return err
-	}); err != nil {
+	}); err != nil && !IsStale(err) {
 		g.interrupted.Store(true)
 		return err
 	}
