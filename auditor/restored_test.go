@@ -1,6 +1,7 @@
 package auditor_test
 
 import (
+	"context"
 	"slices"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/audittest"
+	"github.com/strandline/strandline/internal/verbs"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -42,6 +44,27 @@ func TestCompactionSkipsOutputOfALostTrim(t *testing.T) {
 	x.SettleAll()
 	db.Restore(backup)
 	x.SettleAll()
+	x.RunDry()
+	x.MustBeClean()
+}
+
+func TestFailoverBetweenArmingAndRetiringLeaksNothing(t *testing.T) {
+	x := newTier(t)
+	x.Slot(audittest.Write{Stream: "s", Rows: 20, Size: 400})
+	x.RunDry()
+	drop(x, "s")
+	lost := false
+	cat := verbs.Around(x.DB, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+		if v.Name == "ArmWatchers" && !lost {
+			lost = true
+			return nil
+		}
+		return do(ctx)
+	})
+	once(x, x.AuditorOn("a", auditor.Config{Duties: []string{"teardown"}}, x.Store, cat))
+	if !lost || len(x.Markers(catalog.DutyReapCheck)) != 1 {
+		t.Error("the object of the deleted stream has no watcher")
+	}
 	x.RunDry()
 	x.MustBeClean()
 }

@@ -121,6 +121,9 @@ func (s *Sim) adoptRebuilt() {
 	if done.report.Incomplete() && len(s.check.lost) == 0 {
 		s.check.violated(ruleRebuild, "no object was lost, but the rebuild reports %+v", done.report.Missing)
 	}
+	if done.report.Epoch == 0 {
+		s.check.violated(ruleRebuild, "the rebuild found no epoch")
+	}
 	s.replaceCatalog(done.result, done.report.Missing)
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
@@ -87,8 +88,13 @@ func fetchProducers(ctx context.Context, b absorb.Bucket, chain segment.Chain, l
 		p := &slotProducers{store: b.Set.First(), last: make(map[string]producerAt)}
 		out[i] = p
 		wg.Go(func() {
-			var slot absorb.Standing
-			if slot, p.err = absorb.Read(ctx, b, chain, last-i); p.err == nil {
+			slot, err := absorb.Read(ctx, b, chain, last-i)
+			if errors.Is(err, objstore.ErrNotFound) {
+				if replica, copied := findCopy(ctx, b, chain, last-i); replica != nil {
+					p.store, slot, err = replica, copied, nil
+				}
+			}
+			if p.err = err; err == nil {
 				p.slot = slot
 				p.err = p.read(ctx)
 			}
@@ -96,6 +102,21 @@ func fetchProducers(ctx context.Context, b absorb.Bucket, chain segment.Chain, l
 	}
 	wg.Wait()
 	return out
+}
+
+// replicaPatience bounds how long an unreachable replica bucket can delay a takeover.
+const replicaPatience = 2 * time.Second
+
+// findCopy returns a replica bucket that has a slot which the first bucket lost, or nil.
+func findCopy(ctx context.Context, b absorb.Bucket, chain segment.Chain, id segment.ID) (*objstore.Store, absorb.Standing) {
+	ctx, cancel := context.WithTimeout(ctx, replicaPatience)
+	defer cancel()
+	for _, replica := range b.Set[1:] {
+		if slot, err := absorb.Read(ctx, absorb.Bucket{Set: objstore.Set{replica}, Class: b.Class}, chain, id); err == nil {
+			return replica, slot
+		}
+	}
+	return nil, absorb.Standing{}
 }
 
 // slotProducers gathers the producers of one slot. A slot is a permutation of its
