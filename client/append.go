@@ -76,9 +76,10 @@ func (c *Client) Append(ctx context.Context, stream string, rows []segment.Row, 
 	if err != nil {
 		return out, err
 	}
+	err = a.into(&out)
 	// Whoever acknowledged is asked by Flush.
-	c.tookRows(a.server)
-	if err = a.into(&out); err == nil && !out.places(len(rows)) {
+	c.tookRows(a.server, out.Shard)
+	if err == nil && !out.places(len(rows)) {
 		err = fmt.Errorf("%w: %s did not return the rows' positions: %.200q", ErrAnswer, a.server, a.body)
 	}
 	if err != nil {

@@ -3,9 +3,13 @@ package httpapi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -13,15 +17,50 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
+// flushHeader selects the shards to flush. It is a header because the first release rejects
+// unknown query parameters.
+const flushHeader = "Strandline-Flush"
+
+// optionalFlushWait limits the wait for an owner whose failure would not fail the flush.
+const optionalFlushWait = 8 * time.Second
+
+// flushScope selects the other writers that must confirm a flush. The zero value tries all, but
+// requires only those that this writer forwarded changes to: as in the first release, a flush
+// confirms what this writer acknowledged, whatever the state of unrelated writers.
+type flushScope struct {
+	all    bool
+	shards map[segment.Shard]bool // if set, no other shard's owner is called
+}
+
+func parseFlushScope(value string) (flushScope, error) {
+	if value == "" || value == "all" {
+		return flushScope{all: value == "all"}, nil
+	}
+	scope := flushScope{shards: map[segment.Shard]bool{}}
+	for item := range strings.SplitSeq(value, ",") {
+		n, err := strconv.ParseUint(strings.TrimSpace(item), 10, 16)
+		if err != nil {
+			return flushScope{}, fmt.Errorf("%w: %s must be all or a list of shard numbers such as 0,3", errBadRequest, flushHeader)
+		}
+		scope.shards[segment.Shard(n)] = true
+	}
+	return scope, nil
+}
+
 // flushResult is the response to a flush.
 type flushResult struct {
 	Status string `json:"status"`
-	// Skipped shards have no owner, or one that this server is not set up to call.
+	// Skipped shards have no owner, or one that did not confirm the flush and was not required to.
 	Skipped []segment.Shard `json:"skipped,omitempty"`
 }
 
 func (s *server) flush(w http.ResponseWriter, r *http.Request) {
-	skipped, err := s.flushAll(r)
+	scope, err := parseFlushScope(strings.Join(r.Header.Values(flushHeader), ","))
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	skipped, err := s.flushAll(r, scope)
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -29,8 +68,8 @@ func (s *server) flush(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, flushResult{Status: "flushed", Skipped: skipped})
 }
 
-// flushAll publishes the rows of every writer: behind a balancer, any may have the caller's.
-func (s *server) flushAll(r *http.Request) (skipped []segment.Shard, err error) {
+// flushAll publishes the rows of every writer in scope: behind a balancer, any may have the caller's.
+func (s *server) flushAll(r *http.Request, scope flushScope) (skipped []segment.Shard, err error) {
 	if s.Writer == nil {
 		return nil, nil
 	}
@@ -43,7 +82,7 @@ func (s *server) flushAll(r *http.Request) (skipped []segment.Shard, err error) 
 	for n := 1; ; n++ {
 		var failed *peerError
 		var refused *OwnerError
-		skipped, err = s.Peers.flushOwners(ctx, r.Header)
+		skipped, err = s.Peers.flushOwners(ctx, r.Header, scope)
 		moving := errors.Is(err, localtier.ErrClosed) || errors.As(err, &failed) || errors.As(err, &refused) && refused.Code == "closing"
 		if !moving || n == attempts || sleep(ctx, holdPoll<<n) != nil {
 			return skipped, err
@@ -51,7 +90,7 @@ func (s *server) flushAll(r *http.Request) (skipped []segment.Shard, err error) 
 	}
 }
 
-func (p *Peers) flushOwners(ctx context.Context, header http.Header) ([]segment.Shard, error) {
+func (p *Peers) flushOwners(ctx context.Context, header http.Header, scope flushScope) ([]segment.Shard, error) {
 	s := p.current.Load()
 	owners, err := p.readOwners(ctx)
 	if err != nil {
@@ -61,7 +100,7 @@ func (p *Peers) flushOwners(ctx context.Context, header http.Header) ([]segment.
 	others := map[string][]segment.Chain{}
 	for c, owner := range owners {
 		switch {
-		case s.Tail.owner(c) != nil:
+		case s.Tail.owner(c) != nil, scope.shards != nil && !scope.shards[c.Shard]:
 		case owner != "":
 			others[owner] = append(others[owner], c)
 		case c.Epoch == s.Epoch:
@@ -75,8 +114,19 @@ func (p *Peers) flushOwners(ctx context.Context, header http.Header) ([]segment.
 		g.Go(func() error {
 			ctx, stop := p.whileOwner(ctx, chains[0], owner)
 			defer stop()
+			change, forwarded := p.unflushed.Load(owner)
+			required := forwarded || scope.all || scope.shards != nil
+			if !required {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, optionalFlushWait)
+				defer cancel()
+			}
 			_, err := callPeer[flushResult](ctx, p, owner, peerCall{method: http.MethodPost, target: "/v1/flush", header: header})
-			if failed := (*peerError)(nil); !errors.As(err, &failed) || !failed.redirect {
+			if err == nil {
+				p.unflushed.CompareAndDelete(owner, change)
+				return nil
+			}
+			if failed := (*peerError)(nil); required && (!errors.As(err, &failed) || !failed.redirect) {
 				return err
 			}
 			mu.Lock()

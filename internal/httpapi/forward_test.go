@@ -151,6 +151,52 @@ func TestOwnerBoundRoutesAreForwarded(t *testing.T) {
 	a.expect("POST /v1/flush", "", http.StatusServiceUnavailable, b.URL)
 }
 
+func TestFlushWithAnOwnerDown(t *testing.T) {
+	a, b := newPeerPair(t)
+	const flush = "POST /v1/flush"
+	_, remote := nameOnShard("s", 1)
+	a.expect("POST "+remote+"/rows", "x", http.StatusOK, "")
+	a.expect(flush, "", http.StatusOK, `{"status":"flushed"}`)
+	b.Close()
+	a.expect(flush, "", http.StatusOK, `"skipped":[1]`)
+	a.expect(flush, "", http.StatusOK, `{"status":"flushed"}`, flushHeader, "0")
+	for _, scope := range []string{"all", "0, 1"} {
+		a.expect(flush, "", http.StatusServiceUnavailable, b.URL, flushHeader, scope)
+	}
+	for _, scope := range []string{"any", "0,", "-1", "65536"} {
+		a.expect(flush, "", http.StatusBadRequest, flushHeader, flushHeader, scope)
+	}
+}
+
+func TestClientFlushIgnoresUnrelatedOwners(t *testing.T) {
+	a, b := newPeerPair(t)
+	local, _ := nameOnShard("s", 0)
+	_, remote := nameOnShard("s", 1)
+	a.expect("POST "+remote+"/rows", "another client's", http.StatusOK, "")
+	b.Close()
+	c, err := sdk.New(sdk.Config{URL: a.URL, HTTP: a.Client(), Patience: -1})
+	a.site.must(err)
+	a.site.must(c.Flush(t.Context()))
+	_, err = c.NewMultiAppender(sdk.AppendOptions{}).Append(t.Context(), map[string][]segment.Row{local: {{Payload: []byte("x")}}})
+	a.site.must(err)
+	a.site.must(c.Flush(t.Context()))
+	if n := a.writer.Status()[0].Unabsorbed; n != 0 {
+		t.Errorf("%d rows are unpublished after a flush", n)
+	}
+	a.expect("POST /v1/flush", "", http.StatusServiceUnavailable, b.URL)
+}
+
+func FuzzFlushScope(f *testing.F) {
+	for _, seed := range []string{"all", "0, 7", ","} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, value string) {
+		if scope, err := parseFlushScope(value); err == nil && value != "" && scope.all == (len(scope.shards) > 0) {
+			t.Errorf("%q gives %+v, want either all shards or a list", value, scope)
+		}
+	})
+}
+
 func TestMultiStreamAppendIsSplitByOwner(t *testing.T) {
 	a, b := newPeerPair(t)
 	const rows = `{"payload":"a\nb","ts":"1970-01-01T00:00:00Z","txn":"t"}` + "\n" + `{"payload":""}` + "\n"

@@ -458,11 +458,15 @@ paths:
   /v1/flush:
     post:
       operationId: flush
-      summary: Wait until all rows acknowledged by any writer are in the bucket and catalog
+      summary: Wait until acknowledged rows are in the bucket and catalog
       parameters:
         - name: Strandline-Forward
           in: header
           description: With false, flush only this writer.
+          schema: {type: string}
+        - name: Strandline-Flush
+          in: header
+          description: The shards whose owners must confirm the flush, as all or a list such as 0,3. By default, other writers are required only if this one forwarded changes to them.
           schema: {type: string}
       responses:
         "200":
@@ -476,7 +480,7 @@ paths:
                 properties:
                   status: {type: string}
                   skipped:
-                    description: Shards that have no owner, or one that this writer is not set up to call.
+                    description: Shards whose flush is not confirmed.
                     type: array
                     items: {type: integer, minimum: 0}
         default: {$ref: "#/components/responses/problem"}

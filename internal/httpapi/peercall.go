@@ -122,6 +122,9 @@ func (p *Peers) send(ctx context.Context, owner string, c peerCall) (*http.Respo
 		_, _ = readResponse(owner, resp) // only frees the connection
 		return nil, errors.Join(localtier.ErrNotOwner, resp.Body.Close())
 	}
+	if c.method != http.MethodGet && c.method != http.MethodHead && c.target != "/v1/flush" {
+		p.unflushed.Store(owner, p.changes.Add(1))
+	}
 	return resp, nil
 }
 

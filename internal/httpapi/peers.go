@@ -39,6 +39,8 @@ type Peers struct {
 	places    chan struct{}
 	current   atomic.Pointer[server] // of the newest epoch
 	reached   sync.Map               // addresses that have responded
+	unflushed sync.Map               // by address, the number of the last change forwarded since a flush
+	changes   atomic.Uint64
 
 	refreshing chan struct{} // held while owners is replaced
 	owners     atomic.Pointer[ownerTable]
