@@ -21,7 +21,7 @@ func explainRow(f *RowFacts) *Explanation {
 	case f.Ref == nil:
 		f.unservedIs(e)
 	case f.Ref.Kind == string(catalog.RefLost):
-		e.is(IsLost, "accepted as lost by an operator: readers get a clear error for rows %d to %d", f.Ref.First, f.Ref.Last)
+		e.is(IsLost, "accepted as lost by an operator or a rebuild: readers get a clear error for rows %d to %d", f.Ref.First, f.Ref.Last)
 		e.next("this is permanent; the audit table records the loss and its reason")
 	default:
 		f.servedIs(e)

@@ -35,7 +35,7 @@ func (a *app) appendCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "append [STREAM]",
 		Short: "Append standard input or a file to a stream, by default one row per line",
-		Long: "Prints the positions of the acknowledged rows. --server can be any writer; requests are redirected to the stream's " +
+		Long: "Prints the positions of the acknowledged rows. --server can be any writer; requests go to the stream's " +
 			"owner. Rows are sent in numbered batches of up to 1 MiB, so automatic retries do not create duplicates. Ctrl-C waits " +
 			"briefly for batches in flight.\n\n" +
 			"With --key-field or --time-field, each row must be a JSON object, and is stored whole. a.b names a nested field, " +

@@ -130,6 +130,9 @@ func TestLostSlotCanBeSalvaged(t *testing.T) {
 		s.stop()
 		s.delete(segment.SlotKey(firstChain, 2))
 		s.expectMissing(s.rebuild(), ":3-4", "a:3-4")
+		if r := must(check.Fsck(s.ctx, s.Catalog, s.Classes, check.Config{})); r.RottenTotal != 0 || r.LostTotal != 1 {
+			s.Errorf("want one loss and no rotten object: %+v", r)
+		}
 		s.expectLost("a")
 		s.checkStream("early")
 		s.checkStream("late")

@@ -79,7 +79,7 @@ func (r *run) chainPages(c *chain, yield func(*catalog.LoadPage) bool) bool {
 			return false
 		}
 		due := catalog.LoadMarkers{Duty: catalog.DutySettle}
-		parked := catalog.LoadMarkers{Duty: catalog.DutySettle, Reason: "void: a rebuild could not make this slot part of the log"}
+		parked := catalog.LoadMarkers{Duty: catalog.DutySettle, Reason: "void: a rebuild could not make this slot part of the log; restore it and rebuild again, or run strandline accept-loss KEY"}
 		for _, s := range slots {
 			m := catalog.Armed{ID: catalog.SettleID(c.Chain, s.ID), Class: c.top.Class}
 			if o := c.slots[s.ID]; s.Pending {
