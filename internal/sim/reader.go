@@ -75,7 +75,8 @@ func (p *process) read(ctx context.Context, r *coldload.Reader, rng *rand.Rand) 
 // acceptedLoss is an end of a read that says where to go on.
 func acceptedLoss(end error) (*coldload.ReadError, bool) {
 	var e *coldload.ReadError
-	return e, errors.As(end, &e) && e.Accepted()
+	ok := errors.As(end, &e) && e.Accepted()
+	return e, ok
 }
 
 // readFrom draws where to begin, and says how many rows the stream had by then.
@@ -127,7 +128,8 @@ func (k *checker) skipped(v memory.View, p *process, stream string, from, to int
 // readEnd says which errors a read may end in. overtaken: live_from passed the position
 // from which it had yet to give. lost: the row there is one that was lost.
 func (k *checker) readEnd(p *process, stream string, overtaken, lost bool, end error) {
-	_, given := acceptedLoss(end)
+	e, given := acceptedLoss(end)
+	given = given || e != nil && k.lost[e.Key] != nil
 	lost = lost || given && overtaken // it was lost when the read planned, and a trim took it since
 	switch {
 	case (lost || k.sim.back.stale) && errors.Is(end, coldload.ErrLost):
