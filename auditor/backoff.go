@@ -33,6 +33,9 @@ func (a *Auditor) inBackoff(ctx context.Context) error {
 			if m.Attempts == 0 || m.LastError == "" || strings.HasPrefix(m.LastError, waitingPrefix) || !m.Due.After(debts.Now) {
 				return
 			}
+			if a.alreadyDeleted(ctx, m) {
+				return
+			}
 			if failed++; failed == 1 || m.Due.Before(next.Due) {
 				next = m
 			}
@@ -45,4 +48,14 @@ func (a *Auditor) inBackoff(ctx context.Context) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// alreadyDeleted reports whether an orphan task only awaits the daily check of a deleted key.
+// Such a task keeps the error of an attempt from before the delete succeeded.
+func (a *Auditor) alreadyDeleted(ctx context.Context, m catalog.Marker) bool {
+	if m.Duty != catalog.DutyOrphan {
+		return false
+	}
+	intent, err := a.Catalog.Intent(ctx, m.ID)
+	return err == nil && intent.State == catalog.IntentBurned
 }
