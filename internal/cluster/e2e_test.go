@@ -4,7 +4,6 @@ package cluster
 
 import (
 	"flag"
-	"net/http"
 	"slices"
 	"testing"
 	"time"
@@ -27,9 +26,7 @@ func TestEndToEnd(t *testing.T) {
 		victim, survivor := r.writers[1], r.writers[2] // writer i owns shard i
 		r.consume("projector", r.pace)
 		r.follow(r.nameOn(1, "small"), r.client(r.readers...), client.ReadOptions{})
-		published, err := client.New(client.Config{URL: survivor.url(), HTTP: &http.Client{Transport: noForwarding{r.http.Transport}}, Patience: patience})
-		r.must(err)
-		r.follow(r.nameOn(1, "small"), published, client.ReadOptions{})
+		r.follow(r.nameOn(1, "small"), r.client(survivor), client.ReadOptions{})
 		r.follow(r.nameOn(2, "small"), r.client(survivor), client.ReadOptions{Owner: true})
 		r.produce()
 		services := []string{r.nameOn(1, "otlp-grpc"), r.nameOn(0, "otlp-http")}
@@ -93,14 +90,4 @@ func (r *run) compactions(auditors ...*member) (n int) {
 		n += st.Auditor.Duties["settle"].Completed
 	}
 	return n
-}
-
-// noForwarding makes a writer serve other shards from the bucket. A forwarded follower would
-// receive the owner's local rows, and fork when its disk is lost.
-type noForwarding struct{ next http.RoundTripper }
-
-func (t noForwarding) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.Header.Set("Strandline-Forward", "false")
-	return t.next.RoundTrip(r)
 }

@@ -70,7 +70,7 @@ func (s *server) atOwner(route Route, next http.Handler) http.Handler {
 			if !s.serves(r.Context(), c) || f.serve(s) != nil {
 				err = &localtier.NotOwnerError{Shard: c.Shard}
 			}
-		case !s.forwards(r.Header), here && appends: // appendRouted handles a move without copying the body
+		case !s.forwards(r.Header), !here && isFollow(r), here && appends: // appendRouted handles a move without copying the body
 			next.ServeHTTP(w, r)
 		case here:
 			err = f.run(s)
@@ -82,6 +82,16 @@ func (s *server) atOwner(route Route, next http.Handler) http.Handler {
 			s.fail(w, r, err)
 		}
 	})
+}
+
+// isFollow reports whether a request follows rows. A non-owner serves it from the bucket, so it
+// outlives the owner and never receives rows that a lost disk could take back.
+func isFollow(r *http.Request) bool {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		return false
+	}
+	follows, _ := strconv.ParseBool(r.URL.Query().Get("follow")) // the route rejects a bad value
+	return follows
 }
 
 // forwarding is one HTTP request that may be served here or by another writer.
@@ -176,18 +186,9 @@ func (f *forwarding) relay(whileOwner context.Context, owner string) error {
 		}
 		return err
 	}
-	// A former owner can still finish a read, and continue a follow from the bucket.
+	// A former owner can still finish a read.
 	silent.Stop()
 	unwatch()
-	if follows, _ := strconv.ParseBool(f.r.URL.Query().Get("follow")); follows {
-		go func() {
-			select {
-			case <-f.peers.current.Load().Stopping:
-				cancel(errStopping)
-			case <-ctx.Done():
-			}
-		}()
-	}
 	f.writeHeader(owner, resp)
 	f.copyRows(ctx, resp.Body, silent)
 	return nil
@@ -206,10 +207,6 @@ func (f *forwarding) writeHeader(owner string, resp *http.Response) {
 // copyRows passes on a streamed response. If it breaks off, the client gets an error line, or a
 // broken connection in the middle of a row, and never a response that looks complete.
 func (f *forwarding) copyRows(ctx context.Context, rows io.Reader, silent *time.Timer) {
-	prefix, end := "", "\n"
-	if strings.HasPrefix(f.w.Header().Get("Content-Type"), "text/event-stream") {
-		prefix, end = "event: error\ndata: ", "\n\n"
-	}
 	control, buf, betweenRows := http.NewResponseController(f.w), make([]byte, 32<<10), true
 	for control.Flush() == nil {
 		silent.Reset(unaryTime)
@@ -219,7 +216,7 @@ func (f *forwarding) copyRows(ctx context.Context, rows io.Reader, silent *time.
 			return
 		}
 		if n > 0 {
-			betweenRows = bytes.HasSuffix(buf[:n], []byte(end))
+			betweenRows = buf[n-1] == '\n'
 		}
 		if err == nil {
 			continue
@@ -229,7 +226,7 @@ func (f *forwarding) copyRows(ctx context.Context, rows io.Reader, silent *time.
 		}
 		p := problemOf(fmt.Errorf("the response from the shard's owner was interrupted: %w; resume after the last row", cmp.Or(context.Cause(ctx), localtier.ErrClosed)))
 		p.RequestID = requestID(f.w)
-		_, _ = fmt.Fprintf(f.w, "%s%s%s", prefix, errorLine(p), end) // the client may be gone
+		_, _ = fmt.Fprintf(f.w, "%s\n", errorLine(p)) // the client may be gone
 		return
 	}
 	panic(http.ErrAbortHandler)

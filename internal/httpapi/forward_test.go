@@ -117,7 +117,6 @@ func TestOwnerBoundRoutesAreForwarded(t *testing.T) {
 	for i, step := range []struct{ request, body, part string }{
 		{"POST " + stream + "/rows?if_last=none", "one\ntwo", `"last":2`},
 		{"GET " + stream + "/rows", "", "two"},
-		{"GET " + stream + "/rows?follow=true&limit=2", "", "two"},
 		{"GET /v1/shards/1/rows", "", "two"},
 		{"PUT " + consumer, "", `"lag":2`},
 		{"POST " + consumer + "/pull", "", "two"},
@@ -134,6 +133,10 @@ func TestOwnerBoundRoutesAreForwarded(t *testing.T) {
 		if n := b.forwarded.Swap(0); n != 1 || *b.authorization.Load() != token {
 			t.Errorf("%s: forwarded %d times, want once with the caller's token", step.request, n)
 		}
+	}
+	a.expect("GET "+stream+"/rows?follow=true&limit=1", "", http.StatusOK, "three")
+	if n := b.forwarded.Load(); n != 0 {
+		t.Errorf("a follow was forwarded %d times, want it served from the bucket", n)
 	}
 	if n := b.writer.Status()[0].Unabsorbed; n != 0 {
 		t.Errorf("%d rows are unpublished after a flush", n)
