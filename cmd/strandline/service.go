@@ -30,6 +30,8 @@ type service struct {
 	// shards are those of an epoch that this process owns; nil: all.
 	shards func(catalog.Topology) ([]segment.Shard, error)
 	auto   bool // --shards auto
+	// autoAddress is the advertised address, with --shards auto.
+	autoAddress string
 	// open opens the writer; nil: openWriter. Tests look at what is served meanwhile.
 	open func(ctx context.Context, top catalog.Topology, address string) (*localtier.Writer, error)
 
@@ -147,7 +149,7 @@ func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.
 func (s *service) begin(ctx context.Context, w *localtier.Writer, top catalog.Topology) {
 	deps := httpapi.Deps{
 		Writer: s.serving(w), Reader: s.reader, Catalog: s.tier.Catalog, Trimmer: s.tier.Catalog,
-		Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail, Bodies: s.bodies, Peers: s.peers,
+		Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail, Bodies: s.bodies, Peers: s.peers, AutoAddress: s.autoAddress,
 		Status: func(ctx context.Context, objects bool) (any, error) {
 			st, err := statusOf(ctx, s.tier, objects)
 			if err != nil {
@@ -181,6 +183,9 @@ func (s *service) openWriter(ctx context.Context, top catalog.Topology, address 
 		address = withHostName(address)
 	}
 	o.Shards, o.Address, o.Steal = shards, s.flags.listen.advertised(address, s.around), s.flags.steal
+	if s.auto {
+		s.autoAddress = o.Address
+	}
 	o.Config, o.Trace, o.OnRetry = memlimit.Current().Writer(s.flags.writer, top.Shards), s.tier.watch.Appends(), s.onRetry
 	return localtier.Open(ctx, o)
 }

@@ -152,15 +152,20 @@ func (s *server) appendOne(ctx context.Context, a appending, one streamAppend) a
 
 // refuseShard returns the error for all appends to a stream's shard, or nil if it is served here.
 func (s *server) refuseShard(ctx context.Context, shard segment.Shard, stream string) *problem {
-	if s.Tail.owner(segment.Chain{Epoch: s.Epoch, Shard: shard}) != nil {
+	err := s.acrossHandover(ctx, func() error {
+		if s.Tail.owner(segment.Chain{Epoch: s.Epoch, Shard: shard}) != nil {
+			return nil
+		}
+		return cmp.Or[error](s.servedElsewhere(ctx, stream), &localtier.NotOwnerError{Shard: shard, Nobody: true})
+	})
+	if err == nil {
 		return nil
 	}
-	err := s.servedElsewhere(ctx, stream)
 	var notOwner *localtier.NotOwnerError
 	if errors.As(err, &notOwner) {
 		notOwner.Stream = ""
 	}
-	p := problemOf(cmp.Or[error](err, &localtier.NotOwnerError{Shard: shard, Nobody: true}))
+	p := problemOf(err)
 	return &p
 }
 

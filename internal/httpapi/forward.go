@@ -70,6 +70,8 @@ func (s *server) atOwner(route Route, next http.Handler) http.Handler {
 			if !s.serves(r.Context(), c) || f.serve(s) != nil {
 				err = &localtier.NotOwnerError{Shard: c.Shard}
 			}
+		case !s.forwards(r.Header) && s.AutoAddress != "" && !appends && !isFollow(r):
+			err = f.run(s)
 		case !s.forwards(r.Header), !here && isFollow(r), here && appends: // appendRouted handles a move without copying the body
 			next.ServeHTTP(w, r)
 		case here:
@@ -132,6 +134,9 @@ func (f *forwarding) run(s *server) (err error) {
 			return err
 		}
 		held.shrink(int64(cap(f.body)))
+	}
+	if !s.forwards(r.Header) {
+		return s.acrossHandover(r.Context(), func() error { return f.serve(s) })
 	}
 	repeatable := r.Method != http.MethodDelete
 	if f.appends {

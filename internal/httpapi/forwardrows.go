@@ -51,6 +51,12 @@ func (s *server) appendRouted(ctx context.Context, a appending, rows []segment.R
 		case a.header.Get(forwardHeader) == forwardDone:
 			return res, &localtier.NotOwnerError{Shard: s.streamChain(a.stream).Shard}
 		case !s.forwards(a.header):
+			if s.redirectsHere(err) {
+				err = s.acrossHandover(ctx, func() (err error) {
+					res, err = s.appendRows(ctx, a, rows)
+					return err
+				})
+			}
 			return res, err
 		}
 	}

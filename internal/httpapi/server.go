@@ -99,6 +99,8 @@ type Deps struct {
 	Bodies *Bodies
 	// Peers forwards requests for other writers' shards; nil: they get 421.
 	Peers *Peers
+	// AutoAddress is the address that an automatic writer advertises; empty for a static one.
+	AutoAddress string
 	// FollowPoll is how often a follower asks the catalog for what other processes absorbed; 0: 1 s.
 	FollowPoll time.Duration
 	// ReadyCheck says whether catalog and store answer, for a process without a Writer; it is
