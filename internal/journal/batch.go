@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -44,7 +45,13 @@ func Batch(ctx context.Context, fn func(context.Context) error) error {
 		// A rebuild that has started may have listed the journal before this entry.
 		err = b.journal.witness.Check(ctx)
 	}
-	if err != nil {
+	if errors.Is(err, objstore.ErrDenied) {
+		effect := "the change took effect"
+		if len(b.trims) > 0 {
+			effect = "the rows are deleted"
+		}
+		err = fmt.Errorf("%s, but the bucket refused to record it, so a rebuild could undo it; repeat it with write access to the bucket: %w", effect, err)
+	} else if err != nil {
 		err = fmt.Errorf("the change may have taken effect, but is not recorded in the bucket; repeat it: %w", err)
 	}
 	return cmp.Or(failed, err)

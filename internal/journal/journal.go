@@ -19,12 +19,13 @@ const numberKey = "journal/number"
 type Journal struct {
 	cat     catalog.Catalog
 	store   *objstore.Store // nil without a standard class
+	classes objstore.Classes
 	witness *witness.Witness
 }
 
 // New returns the journal of a catalog.
 func New(cat catalog.Catalog, classes objstore.Classes) *Journal {
-	j := &Journal{cat: cat, witness: witness.New(cat, classes)}
+	j := &Journal{cat: cat, classes: classes, witness: witness.New(cat, classes)}
 	if set := classes[string(segment.ClassStandard)]; len(set) > 0 {
 		j.store = set.First()
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -77,7 +78,7 @@ func TestUnrecordedDeleteFails(t *testing.T) {
 		t.Errorf("lost commit: %v", err)
 	}
 	denied = true
-	if _, err := New(x.Catalog, x.Classes).Catalog().DeleteStream(t.Context(), "a"); !errors.Is(err, objstore.ErrDenied) {
+	if _, err := New(x.Catalog, x.Classes).Catalog().DeleteStream(t.Context(), "a"); !errors.Is(err, objstore.ErrDenied) || !strings.Contains(err.Error(), "are deleted") {
 		t.Errorf("denied write: %v", err)
 	}
 }
@@ -124,4 +125,21 @@ func FuzzDecode(f *testing.F) {
 			t.Error("a truncated record was accepted")
 		}
 	})
+}
+
+func TestStaleCatalogDoesNotStartAJournal(t *testing.T) {
+	x := tierWith(t, func(faultstore.Call) faultstore.Fault { return faultstore.Fault{} })
+	x.Slot(tiertest.Write{Stream: "a", Rows: 1})
+	rows, err := x.Catalog.Chains(t.Context())
+	ok(t, err)
+	r := rows[0]
+	head, err := segment.EncodeHead(&segment.Head{
+		Epoch: r.Epoch, Shard: r.Shard, Term: r.Term + 1, AbsorbedEnd: r.AbsorbedEnd, NextSeq: r.NextSeq, Condemned: r.Condemned, Trimmed: r.Trimmed,
+	})
+	ok(t, err)
+	x.Put(segment.HeadKey(r.Chain), head)
+	err = New(x.Catalog, x.Classes).Maintain(t.Context())
+	if keys := x.Keys(segment.KeyJournal); !errors.Is(err, catalog.ErrRolledBack) || len(keys) > 0 {
+		t.Errorf("records %v, error %v", keys, err)
+	}
 }

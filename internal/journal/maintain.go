@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -73,6 +74,13 @@ func (j *Journal) catchUp(ctx context.Context, p progress, now time.Time) (progr
 	last, err := lastNumber(ctx, catalog.StateOf(j.cat))
 	if err != nil {
 		return p, err
+	}
+	if last == 0 {
+		// The first release wrote no witness, so only the chains reveal that its catalog is stale.
+		// A journal started from that catalog would look complete to a rebuild.
+		if err := witness.NewMonitor(j.cat, j.classes).Scan(ctx, now); witness.IsStale(err) {
+			return p, err
+		}
 	}
 	due := p.Checkpointed.IsZero() || slots != p.Slots && now.Sub(p.Checkpointed) >= checkpointAge
 	if !due && last != p.Listed {
