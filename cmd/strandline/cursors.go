@@ -40,7 +40,14 @@ func (a *app) consumeCommand() *cobra.Command {
 			tg.patience = followPatience
 		}
 		err := a.withTarget(ctx, tg, node.ModeWrite, func(c *client.Client) error {
-			return c.Consume(ctx, stream, client.ConsumeOptions{Name: *name, Limit: r.limit, Follow: r.follow}, r.printer(a).batch)
+			out := r.printer(a)
+			return c.Consume(ctx, stream, client.ConsumeOptions{Name: *name, Limit: r.limit, Follow: r.follow}, func(rows []client.Row) error {
+				n, err := out.batch(rows)
+				if err != nil && n > 0 { // Consume acknowledges only whole batches
+					err = errors.Join(err, c.AckCursor(ctx, stream, *name, rows[n-1].Position()))
+				}
+				return err
+			})
 		})
 		if errors.Is(err, client.ErrNoStream) {
 			return noSuchStream(stream)
@@ -50,14 +57,18 @@ func (a *app) consumeCommand() *cobra.Command {
 	return cmd
 }
 
-// batch prints rows and flushes them.
-func (p *rowPrinter) batch(rows []client.Row) error {
+// batch prints rows and flushes them. It returns how many are known to be written.
+func (p *rowPrinter) batch(rows []client.Row) (n int, err error) {
 	for _, row := range rows {
-		if err := p.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Row: row.Row}); err != nil {
-			return err
+		if err = p.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Row: row.Row}); err != nil {
+			break
 		}
+		n++
 	}
-	return p.flush()
+	if err := p.flush(); err != nil {
+		return 0, err
+	}
+	return n, err
 }
 
 func (a *app) cursorsCommand() *cobra.Command {

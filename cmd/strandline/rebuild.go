@@ -138,7 +138,8 @@ func (o rebuildOutput) Text() string {
 		b.WriteString("If you have copies of these objects, put them back and rebuild again before you start an auditor.\n")
 	}
 	if !o.DryRun && o.Epoch > 0 {
-		fmt.Fprintf(&b, "Epoch %d is open with %s. Start the writers on their old directories, then check strandline quarantine ls for unpublished rows.\n",
+		fmt.Fprintf(&b, "Epoch %d is open with %s. Start the writers on their old directories.\n"+
+			"For each directory, strandline quarantine ls --dir DIR then lists unpublished rows, and strandline salvage --all --dir DIR appends them.\n",
 			o.Epoch, countOf(o.Shards, "shard"))
 	}
 	return b.String()

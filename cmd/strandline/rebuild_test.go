@@ -91,3 +91,10 @@ func TestRebuildReportsAMissingObject(t *testing.T) {
 	cli(t, "y\n", d.args("rebuild", "--assume-stopped")...).want(t, exitDamage, `"large"`, key)
 	cli(t, "", d.args("cat", "large")...).want(t, exitDamage)
 }
+
+func TestRebuildHintNamesTheDirectory(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	cli(t, "", "topology", "set", "--shards", "1", "--dir", dir).want(t, exitOK)
+	cli(t, "", "rebuild", "--yes", "--assume-stopped", "--dir", dir).want(t, exitOK, "quarantine ls --dir", "salvage --all --dir")
+}

@@ -208,3 +208,17 @@ func BenchmarkDeletePrefix(b *testing.B) {
 		}
 	}
 }
+
+func TestConsumeStopsAtAnUnprintableRow(t *testing.T) {
+	t.Parallel()
+	w := start(t, newDataSet(t, "sqlite").writerArgs(t.TempDir())...)
+	cli(t, "1\n2\ntext\n3\n", "append", "s", "--server", w.url).want(t, exitOK)
+	for _, want := range []string{"1\n2\n", ""} {
+		r := cli(t, "", "consume", "s", "--name", "c", "--format", "json", "--server", w.url)
+		if r.want(t, exitFailed, "--format"); r.out != want {
+			t.Errorf("printed %q, want %q", r.out, want)
+		}
+	}
+	cli(t, "", "consume", "s", "--name", "c", "--server", w.url).wantOut(t, "text 3")
+	w.end(t)
+}

@@ -44,6 +44,13 @@ func CheckCutoff(text string) error {
 // ambiguous, so they are accepted only after a numeric offset.
 func ParseTime(text string) (t time.Time, assumedUTC bool, err error) {
 	text = strings.ToUpper(strings.TrimSpace(text))
+	// As Unix seconds, these would all fall in August 1970.
+	if len(text) == len("20060102") && isDigits(text) && (text[:2] == "19" || text[:2] == "20") {
+		if t, err = time.Parse("20060102", text); err != nil {
+			return t, false, errTime
+		}
+		return t, true, nil
+	}
 	if t, ok := parseUnix(text); ok {
 		return t, false, nil
 	}

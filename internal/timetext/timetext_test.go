@@ -59,3 +59,15 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestCompactDate(t *testing.T) {
+	if got, assumed, err := ParseTime("20260102"); err != nil || !assumed || !got.Equal(time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)) {
+		t.Errorf("20260102 = %v, %v, %v", got, assumed, err)
+	}
+	if got, _, err := ParseTime("20260230"); err == nil {
+		t.Errorf("30 February was accepted as %v", got)
+	}
+	if got, _, err := ParseTime("86400000"); err != nil || got.Unix() != 86400000 {
+		t.Errorf("86400000 = %v, %v", got, err)
+	}
+}
