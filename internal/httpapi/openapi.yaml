@@ -466,7 +466,7 @@ paths:
           schema: {type: string}
         - name: Strandline-Flush
           in: header
-          description: The shards whose owners must confirm the flush, as all or a list such as 0,3. By default, other writers are required only if this one forwarded changes to them.
+          description: The shards whose owners must confirm the flush, as all or a list such as 0,3. By default, other writers are required only if this process forwarded changes to them since it started, so check skipped in the response.
           schema: {type: string}
       responses:
         "200":
