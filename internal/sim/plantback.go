@@ -115,6 +115,17 @@ type trustsCommits struct {
 	committed sync.Map // chain rows by chain, and true by condemned key
 }
 
+// trusting disables the second read before a delete, which would also stop a missing condemn.
+func trusting(c catalog.Catalog) catalog.Catalog { return &trustsCommits{Forwarder: verbs.Forward(c)} }
+
+func (c *trustsCommits) CondemnIntent(ctx context.Context, m catalog.MarkerRef) (catalog.Verdict, catalog.Intent, error) {
+	verdict, intent, err := c.Forwarder.CondemnIntent(ctx, m)
+	if verdict == catalog.Condemned {
+		c.committed.Store(m.ID, true)
+	}
+	return verdict, intent, err
+}
+
 func (c *trustsCommits) AcquireChain(ctx context.Context, a catalog.Acquire) (catalog.ChainRow, error) {
 	row, err := c.Forwarder.AcquireChain(ctx, a)
 	if err == nil {
