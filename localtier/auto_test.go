@@ -18,6 +18,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/verbs"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -294,6 +295,33 @@ func TestAutoFailover(t *testing.T) {
 	}
 }
 
+// A catalog rollback can lose the record that a shard may hold local rows.
+func TestAutoLocalFlagLost(t *testing.T) {
+	loseFlag := func(f *fleet) {
+		chain := segment.Chain{Epoch: 1}
+		record, err := f.cat.GetState(f.Context(), assign.ClaimKey(chain))
+		noError(f.T, err)
+		claim := assign.ClaimOf(record)
+		claim.Local = false
+		_, err = f.cat.UpdateState(f.Context(), claim.Put(chain))
+		noError(f.T, err)
+	}
+	withStandby(t, "a running owner restores it", AckLocal, func(f *fleet, a, b *fleetWriter) {
+		a.noBucket.Store(true)
+		loseFlag(f)
+		time.Sleep(2 * assign.Heartbeat)
+		a.kill()
+		f.after(fleetLease/2, "[0]", b)
+		f.expectRows(1, 0, f.start("a"), b)
+	})
+	withStandby(t, "a dead owner's rows stay salvageable", AckLocal, func(f *fleet, a, b *fleetWriter) {
+		a.kill()
+		loseFlag(f)
+		f.after(14*time.Second, "[1]", b)
+		f.expectRows(0, 1, f.start("a"), b)
+	})
+}
+
 func cutAt(step Step) func(*Options) {
 	return func(o *Options) {
 		o.Cut = func(at Step) error {
@@ -318,6 +346,16 @@ func TestAutoMovesNothing(t *testing.T) {
 			f.expectRows(1, 0, a, b)
 		})
 	}
+	withStandby(t, "a writer starts after a catalog outage", AckLocal, func(f *fleet, a, b *fleetWriter) {
+		a.noCatalog.Store(true)
+		b.kill()
+		time.Sleep(2 * fleetLease)
+		b = f.start("b")
+		time.Sleep(15 * time.Second)
+		a.noCatalog.Store(false)
+		f.after(fleetLease, "[0]", b)
+		f.expectRows(1, 0, a, b)
+	})
 	withStandby(t, "clock step", AckShared, func(f *fleet, _, b *fleetWriter) {
 		f.ahead.Store(int64(time.Hour))
 		f.after(3*time.Second, "[0]", b)

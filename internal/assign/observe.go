@@ -65,6 +65,9 @@ func (p *Planner) Observe(v *View, now time.Time) (outage bool) {
 			least := time.Duration(0)
 			if s.Member() == "" {
 				least = staticWait
+			} else if !known && !v.Now.Before(s.Row.LeaseEnd) {
+				// The lease may have ended in an outage that this member started too late to see.
+				least = reconnectWait
 			}
 			l = lease{end: s.Row.LeaseEnd, deadline: p.clock + max(least, s.Row.LeaseEnd.Sub(v.Now))}
 		}
