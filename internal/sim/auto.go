@@ -103,7 +103,10 @@ func (c *assignmentChecker) UpdateState(ctx context.Context, changes ...catalog.
 	for chain, row := range k.rows {
 		shard := assign.Shard{Row: row, Claim: old}
 		switch {
-		case assign.ClaimKey(chain) != changes[0].Key || !shard.Current() || claim.Term <= old.Term || row.Address == c.p.name:
+		case assign.ClaimKey(chain) != changes[0].Key:
+		case time.Now().Before(k.pinnedUntil) && (claim.Released || row.Address != c.p.name):
+			k.violated(ruleEarlyMove, "%s moved chain %s away from %s %s too early", c.p.name, chain, row.Address, time.Until(k.pinnedUntil))
+		case !shard.Current() || claim.Term <= old.Term || row.Address == c.p.name:
 		case old.Released:
 			c.p.hit("handover")
 		case !c.silent(old.Member):

@@ -4,12 +4,16 @@ import (
 	"flag"
 	"log/slog"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/strandline/strandline/internal/sim"
 )
 
-var autoSeeds = flag.Uint64("autoseeds", 10, "how many seeds TestAutoWriters runs, starting at -from")
+var (
+	incidentSeeds = flag.Uint64("incidentseeds", 1, "how many seeds TestAutoIncidents runs, starting at -from")
+	autoSeeds     = flag.Uint64("autoseeds", 10, "how many seeds TestAutoWriters runs, starting at -from")
+)
 
 // TestAutoWriters runs automatic assignment under all faults and rules.
 func TestAutoWriters(t *testing.T) {
@@ -32,5 +36,24 @@ func TestAutoWriters(t *testing.T) {
 		if t.Logf("%s: %d", move, coverage[move]); coverage[move] == 0 && *autoSeeds >= 10 {
 			t.Errorf("no seed had a %s", move)
 		}
+	}
+}
+
+// TestAutoIncidents runs the scripted fault of each injected assignment bug, without the bug.
+func TestAutoIncidents(t *testing.T) {
+	for _, p := range sim.Plants() {
+		name, ok := strings.CutPrefix(p.Name, "auto: ")
+		if !ok {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			for n := *from; n < *from+*incidentSeeds; n++ {
+				r := run(t, p.Tuned(sim.Default(n)))
+				if err := r.Err(); err != nil {
+					t.Error(err)
+				}
+				t.Logf("seed %d: %d steps, trace %x", n, r.Steps, r.Hash)
+			}
+		})
 	}
 }

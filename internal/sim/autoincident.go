@@ -9,21 +9,17 @@ import (
 )
 
 // An incident is a scripted fault of a shard's owner. Random faults rarely reach the narrow
-// windows of a takeover, so these runs aim at them.
+// windows of a takeover, so these runs aim at them. It is called with Sim.mu held.
 type incident func(s *Sim, owner *process)
 
-const (
-	incidentAt = 20 * time.Second
-	// takerDelay widens the windows before and after a taker's claim.
-	takerDelay = 4 * time.Second
-)
+const incidentAt = 20 * time.Second
 
 // tune makes a short run of one shard and two writers, with no fault but the incident.
 func (i incident) tune(cfg *Config) {
 	*cfg = cfg.WithAutoWriters()
 	cfg.incident, cfg.Writers, cfg.Shards, cfg.Readers, cfg.Buckets = i, 2, 1, 0, 1
 	cfg.Events, cfg.Rollback, cfg.Drop, cfg.Rates = 0, false, false, Rates{}
-	cfg.Span, cfg.Pace = 80*time.Second, 2*time.Second
+	cfg.Span, cfg.Pace, cfg.takerDelay = 80*time.Second, 2*time.Second, 4*time.Second
 }
 
 func (s *Sim) drawIncident() {
@@ -65,8 +61,8 @@ func failedDrain(s *Sim, owner *process) {
 }
 
 func (p *process) delayTaker(ctx context.Context, verb string) {
-	if p.sim.cfg.incident != nil && p.automatic() && (verb == "Topologies" || verb == "AcquireChain") {
-		p.pause(ctx, takerDelay+p.jitter(time.Millisecond))
+	if p.sim.cfg.takerDelay > 0 && p.automatic() && (verb == "Topologies" || verb == "AcquireChain") {
+		p.pause(ctx, p.sim.cfg.takerDelay+p.jitter(time.Millisecond))
 	}
 }
 

@@ -33,7 +33,8 @@ type checker struct {
 
 	closing map[segment.Epoch]time.Time // when a reshard first marked the epoch closing
 
-	preempted []termOf // terms that an automatic writer ended without waiting for the lease
+	preempted   []termOf  // terms that an automatic writer ended without waiting for the lease
+	pinnedUntil time.Time // a scenario allows no shard to move before this
 
 	mu       sync.Mutex // findings
 	findings []Finding

@@ -55,6 +55,10 @@ type Config struct {
 	// auto: writers share the shards among themselves.
 	auto     bool
 	incident incident // nil: none
+	// takerDelay widens the windows before and after a taker's claim.
+	takerDelay time.Duration
+	// extraStreams raises the number of streams that seals a segment.
+	extraStreams int
 	// calm: nothing goes wrong, and what it costs is counted.
 	calm bool
 	// gracesUnset leaves the catalog without graces, as a deployment with no flags has it.

@@ -47,7 +47,8 @@ type process struct {
 	command       bool        // an operator's: it does not start again by itself
 	machine       *machine    // a writer's
 
-	resharding atomic.Pointer[epochConstants] // what its latest reshard requested
+	resharding atomic.Pointer[epochConstants]   // what its latest reshard requested
+	writer     atomic.Pointer[localtier.Writer] // the last one it served
 
 	catalog catalog.Catalog
 	classes objstore.Classes
@@ -237,7 +238,7 @@ func (p *process) writerOptions(t catalog.Topology) localtier.Options {
 			},
 			SharedWindow: 250 * time.Millisecond, LeaseTime: s.cfg.Lease, MinFreeDisk: -1,
 			Housekeeping: 7 * time.Second, RetentionEvery: 11 * time.Second, TopologyEvery: 3 * time.Second,
-			Backoff: 100 * time.Millisecond, MaxBackoff: 5 * time.Second, Jitter: p.jitter, MaxStreams: 4,
+			Backoff: 100 * time.Millisecond, MaxBackoff: 5 * time.Second, Jitter: p.jitter, MaxStreams: 4 + s.cfg.extraStreams,
 			Hydrating: 1000, // who waits for whose turn would be in the Go scheduler's hands
 		},
 	}
@@ -272,7 +273,6 @@ func (p *process) runWriter() {
 func (p *process) runEpochs() error {
 	ctx, stop := context.WithCancel(p.ctx)
 	defer stop()
-	var last *localtier.Writer
 	var serving sync.WaitGroup
 	stopClients := func() {}
 	epochs := &node.Epochs{
@@ -283,7 +283,7 @@ func (p *process) runEpochs() error {
 			return p.openWriter(ctx, t)
 		},
 		Serve: func(ctx context.Context, w *localtier.Writer, t catalog.Topology) {
-			last = w
+			p.writer.Store(w)
 			ctx, stopClients = context.WithCancel(ctx)
 			serving.Go(func() {
 				if p.serve(ctx, w, t); ctx.Err() == nil {
@@ -300,7 +300,7 @@ func (p *process) runEpochs() error {
 	serving.Wait()
 	closing, cancel := context.WithTimeout(p.ctx, epochs.CloseTimeout)
 	defer cancel()
-	p.hit("close " + kindOf(last.Close(closing)))
+	p.hit("close " + kindOf(p.writer.Load().Close(closing)))
 	return err
 }
 
