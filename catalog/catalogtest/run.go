@@ -56,6 +56,7 @@ func Run(t *testing.T, open Open) {
 		{"CommitUploads", testCommitUploads},
 		{"ResolveSettled", testResolveSettled},
 		{"TailFillArmed", testTailFillArmed},
+		{"TailFillOfInterleavedObjects", testTailFillOfInterleavedObjects},
 		{"TailFillRules", testTailFillRules},
 		{"PackMergeArmed", testPackMergeArmed},
 		{"PackMergeDead", testPackMergeDead},

@@ -95,6 +95,25 @@ func testTailFillArmed(t *testing.T, open Open) {
 	w.Is(err, catalog.ErrInvalid, "")
 }
 
+// testTailFillOfInterleavedObjects commits two runs that each follow a run of the same object.
+func testTailFillOfInterleavedObjects(t *testing.T, open Open) {
+	w := NewWorld(t, open)
+	for range 4 {
+		w.Absorb("a:2")
+	}
+	refs := w.Refs("a")
+	commit := func(next catalog.Next, first, second catalog.Ref) string {
+		run := streamRun("a", first)
+		w.commitNext(next, run, Output(run.New.Key, run.New.Revision, catalog.RefStream, second))
+		return run.New.Key
+	}
+	tail := commit(catalog.Next{}, refs[0], refs[2])
+	commit(catalog.Next{TailTarget: tailTarget}, refs[1], refs[3])
+	if got := w.tailFills(); len(got) != 1 || got[0] != tail {
+		t.Fatalf("tail-fills %v; want only %s", got, tail)
+	}
+}
+
 // testTailFillRules: which tails are worth it.
 func testTailFillRules(t *testing.T, open Open) {
 	fill := catalog.Next{TailTarget: tailTarget}

@@ -64,6 +64,8 @@ func (t *tx) armAll(d catalog.Duty, ms []catalog.Armed, in time.Duration) {
 		return
 	}
 	slices.SortFunc(ms, func(x, y catalog.Armed) int { return cmp.Compare(x.ID, y.ID) })
+	// An upsert fails if it names a row twice.
+	ms = slices.CompactFunc(slices.Clone(ms), func(x, y catalog.Armed) bool { return x.ID == y.ID })
 	ids, classes := make([]string, len(ms)), make([]string, len(ms))
 	for i, m := range ms {
 		ids[i], classes[i] = plain(m.ID), string(m.Class)
