@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -61,7 +60,8 @@ func notForgotten(ctx context.Context, cat catalog.Deployment, set objstore.Set,
 	for _, store := range set {
 		err := sameEpoch(ctx, store, &record)
 		if errors.Is(err, ErrNotMine) {
-			return fmt.Errorf("%w: %w", ErrNotMine, witness.Stale("it lacks epoch %d, which %s records with other settings", t.Epoch, store.Name()))
+			return fmt.Errorf("the record of epoch %d in %s is not in the catalog, which may have been rolled back; restore its newest copy, or create the epoch to match the record: %w",
+				t.Epoch, store.Name(), err)
 		}
 		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			return err

@@ -28,17 +28,12 @@ func (c *Client) NewAppender(stream string, o AppendOptions) *Appender {
 }
 
 // Append is Client.Append. After an error the next call begins with a new number.
-func (a *Appender) Append(ctx context.Context, rows []segment.Row) (got Appended, err error) {
+func (a *Appender) Append(ctx context.Context, rows []segment.Row) (Appended, error) {
 	if a.options.AtMostOnce {
-		got, err = a.client.Append(ctx, a.stream, rows, a.options)
-	} else {
-		a.advance()
-		got, err = a.send(ctx, rows)
+		return a.client.Append(ctx, a.stream, rows, a.options)
 	}
-	if err == nil && a.options.IfLast != "" {
-		a.options.IfLast = got.LastToken
-	}
-	return got, err
+	a.advance()
+	return a.send(ctx, rows)
 }
 
 // send appends under the current sequence.

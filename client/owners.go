@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/strandline/strandline/segment"
@@ -55,20 +56,17 @@ func (c *Client) forgetServer(base string) {
 }
 
 // tookRows notes who has rows that may not be in the bucket yet.
-func (c *Client) tookRows(base string, shard segment.Shard) {
+func (c *Client) tookRows(base string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.took[base] == nil {
-		c.took[base] = shardSet{}
-	}
-	c.took[base][shard] = struct{}{}
+	c.took[base] = struct{}{}
 }
 
 // takers are the servers that acknowledged rows since they were asked for last.
-func (c *Client) takers() map[string]shardSet {
+func (c *Client) takers() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out := maps.Clone(c.took)
+	out := slices.Sorted(maps.Keys(c.took))
 	clear(c.took)
 	return out
 }

@@ -22,9 +22,7 @@ func TestBacklogIsUploadedAheadAndCompletedInOrder(t *testing.T) {
 				return faultstore.Wrap(d, func(c faultstore.Call) (f faultstore.Fault) {
 					switch c.Op {
 					case objstore.OpPut:
-						if c.Key != segment.WitnessKey() {
-							f.Before = func() { <-queued }
-						}
+						f.Before = func() { <-queued }
 					case objstore.OpCreateUpload:
 						created.Add(1)
 					case objstore.OpComplete:

@@ -35,11 +35,7 @@ func (s *shardLog) recordUpload(key, id string) error {
 	if err != nil {
 		return err
 	}
-	err = wal.ReplaceFile(s.fs(), s.uploadPath(id), b)
-	if errors.Is(err, wal.ErrFull) {
-		return nil // publishing is what frees the disk; after a crash, the auditor's sweep aborts the upload
-	}
-	return err
+	return wal.ReplaceFile(s.fs(), s.uploadPath(id), b)
 }
 
 // forgetUpload is called when the upload exists no longer. A record that stays costs

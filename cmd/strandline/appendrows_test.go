@@ -11,8 +11,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-
-	"github.com/strandline/strandline/internal/rowformat"
 )
 
 // TestReadChunks: lines come in order, each once, in chunks within the bound; a line that is
@@ -29,14 +27,17 @@ func TestReadChunks(t *testing.T) {
 	want = append(want, large, "", "last")
 	in.WriteString(large + "\n\nlast") // without an end
 	out := make(chan chunk)
-	go readChunks(t.Context(), &in, rowformat.Lines, batchBytes, out)
+	go readChunks(t.Context(), &in, batchBytes, out)
 	next := 0
 	for c := range out {
-		if c.bytes > batchBytes && len(c.records) > 1 {
-			t.Errorf("line %d: %d lines of %d bytes in one chunk", next+1, len(c.records), c.bytes)
+		if c.first != next+1 {
+			t.Fatalf("a chunk begins at line %d, want %d", c.first, next+1)
 		}
-		for _, line := range c.records {
-			if string(line.Data) != want[next] || line.Line != next+1 {
+		if c.bytes > batchBytes && len(c.lines) > 1 {
+			t.Errorf("line %d: %d lines of %d bytes in one chunk", c.first, len(c.lines), c.bytes)
+		}
+		for _, line := range c.lines {
+			if string(line) != want[next] {
 				t.Fatalf("line %d is not what was written", next+1)
 			}
 			next++
@@ -56,13 +57,13 @@ func TestReadChunks(t *testing.T) {
 	defer w.Close()
 	out = make(chan chunk)
 	ctx, stop := context.WithCancel(t.Context())
-	go readChunks(ctx, r, rowformat.Lines, batchBytes, out)
+	go readChunks(ctx, r, batchBytes, out)
 	for _, text := range []string{"one", "two"} {
 		if _, err := w.WriteString(text + "\n"); err != nil {
 			t.Fatal(err)
 		}
-		if c := <-out; len(c.records) != 1 || string(c.records[0].Data) != text {
-			t.Fatalf("%v", c.records)
+		if c := <-out; len(c.lines) != 1 || string(c.lines[0]) != text {
+			t.Fatalf("%q", c.lines)
 		}
 	}
 	stop()

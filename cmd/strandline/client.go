@@ -13,7 +13,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -51,7 +50,7 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 	return client.Config{
 		HTTP: &http.Client{Transport: unsent{me.transport(t)}}, Token: me.token, Patience: commandPatience,
 		OnRetry: func(op string, err error) {
-			fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %s\n", clear, op, printable.Text(err.Error()))
+			fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %v\n", clear, op, err)
 		},
 	}, nil
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/node"
 )
 
 func (a *app) eventsCommand() *cobra.Command {
@@ -29,12 +28,12 @@ func (a *app) eventsCommand() *cobra.Command {
 			if before < 0 {
 				return usage("--before %d: use an event ID", before)
 			}
-			t, err := b.open(cmd.Context(), node.ModeRead)
+			t, err := b.open(cmd.Context(), modeRead)
 			if err != nil {
 				return err
 			}
 			defer func() { err = closing(err, t) }()
-			page, err := httpapi.Events(cmd.Context(), t.Catalog, before, limit)
+			page, err := httpapi.Events(cmd.Context(), t.catalog, before, limit)
 			if err != nil {
 				return err
 			}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	proc "github.com/strandline/strandline/internal/child"
-	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -28,7 +27,7 @@ func findPayload(dir, text string) error {
 		}
 		return err
 	}
-	return errors.Join(filepath.WalkDir(filepath.Join(dir, "bucket"), visit), filepath.WalkDir(filepath.Join(dir, node.WriterDir), visit))
+	return errors.Join(filepath.WalkDir(filepath.Join(dir, "bucket"), visit), filepath.WalkDir(filepath.Join(dir, writerDir), visit))
 }
 
 func TestPurgeLeavesNoCopy(t *testing.T) {

@@ -15,9 +15,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/memlimit"
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/streamops"
 )
 
 // readerFlags are the knobs of `reader`.
@@ -94,7 +91,7 @@ func (a *app) readerUntil(ctx context.Context, r *readerFlags, log *slog.Logger)
 		return err
 	}
 	r.backend.cache.log = log
-	t, err := r.backend.openWith(ctx, node.ModeCold, node.OpenWhenCreated)
+	t, err := whenFounded(func(ctx context.Context) (*tier, error) { return r.backend.open(ctx, modeCold) }, log)(ctx)
 	if err != nil {
 		return ignoreCancel(ctx, err)
 	}
@@ -128,10 +125,10 @@ type readService struct {
 }
 
 func (s *readService) run(ctx context.Context) (err error) {
-	if s.reader, err = coldload.New(s.tier.Catalog, s.tier.Reads, memlimit.Current().Reader()); err != nil {
+	if s.reader, err = coldload.New(s.tier.catalog, s.tier.reads, coldload.Config{}); err != nil {
 		return err
 	}
-	s.pulse = newPulse(s.tier.readerProbe(), readerLooks, func() time.Duration { return readerPatience })
+	s.pulse = newPulse(s.tier.answers, readerLooks, func() time.Duration { return readerPatience })
 	s.stopping = newStopping()
 	if s.tier.watch != nil {
 		src := s.tier.watched()
@@ -160,13 +157,13 @@ var errNoEpoch = errors.New("the deployment has no epoch yet; start a writer to 
 
 // firstEpoch waits a while for the epoch that routes need.
 func (s *readService) firstEpoch(ctx context.Context) error {
-	for end := time.Now().Add(node.BootstrapTimeout); ; {
+	for end := time.Now().Add(foundingPatience); ; {
 		err := s.refresh(ctx)
 		if !errors.Is(err, errNoEpoch) || time.Now().After(end) {
 			return err
 		}
 		select {
-		case <-time.After(node.BootstrapPoll):
+		case <-time.After(foundingEvery):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -175,19 +172,19 @@ func (s *readService) firstEpoch(ctx context.Context) error {
 
 // refresh takes the newest epoch that is there.
 func (s *readService) refresh(ctx context.Context) error {
-	tops, err := s.tier.Catalog.Topologies(ctx)
+	tops, err := s.tier.catalog.Topologies(ctx)
 	if err != nil {
 		return err
 	}
 	if len(tops) == 0 {
 		return errNoEpoch
 	}
-	top := node.Newest(tops)
+	top := newest(tops)
 	if s.routes.Load() != nil && top.Epoch == s.epoch.Epoch {
 		return nil
 	}
 	deps := httpapi.Deps{
-		Reader: s.reader, Catalog: s.tier.Catalog, Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail,
+		Reader: s.reader, Catalog: s.tier.catalog, Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail,
 		Status: func(ctx context.Context, objects bool) (any, error) {
 			st, err := statusOf(ctx, s.tier, objects)
 			if err != nil {
@@ -200,7 +197,6 @@ func (s *readService) refresh(ctx context.Context) error {
 		ReadyCheck: func(context.Context) error { return s.pulse.ready() },
 		Stopping:   s.stopping.drains,
 	}
-	deps.Streams = streamops.New(s.tier.Catalog, s.tier.Reads, s.reader)
 	s.around.fill(&deps)
 	routes := httpapi.Handler(deps)
 	s.routes.Store(&routes)
@@ -210,7 +206,7 @@ func (s *readService) refresh(ctx context.Context) error {
 
 // follow goes on to the next epoch once it is there.
 func (s *readService) follow(ctx context.Context) error {
-	t := time.NewTicker(node.EpochEvery)
+	t := time.NewTicker(epochEvery)
 	defer t.Stop()
 	for {
 		select {

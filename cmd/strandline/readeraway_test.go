@@ -36,15 +36,11 @@ func TestReaderStartsWithTheFirstBucketSilent(t *testing.T) {
 	}
 	// The first bucket is looked for meanwhile, in vain.
 	answers := `strandline_store_requests_total{op="get",outcome="ok",store="` + second + `"} `
-	seen := ""
-	eventually(t, "a later probe found the second bucket", func() bool {
+	eventually(t, "several looks found the second bucket", func() bool {
 		_, text := get(t, http.MethodGet, reader.url+"/metrics", "")
 		for line := range strings.Lines(text) {
 			if n, found := strings.CutPrefix(strings.TrimSpace(line), answers); found {
-				if seen == "" {
-					seen = n
-				}
-				return n != seen
+				return len(n) > 1 // ten
 			}
 		}
 		return false

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -14,16 +13,14 @@ import (
 // until its lease is over (03 §1), and can publish none of it.
 type servingWriter struct {
 	*localtier.Writer
-	dir     string
-	least   int64             // negative: not checked
-	newer   func() error      // nil: nobody looks
-	stale   func() error      // nil: not checked
-	beside  *node.RewriteRoom // of the auditor beside it; nil: it looks at no disk
-	buckets func() error      // why uploads are suspended; may be nil
+	dir    string
+	least  int64        // negative: not checked
+	newer  func() error // nil: nobody looks
+	beside *rewriteRoom // of the auditor beside it; nil: it looks at no disk
 }
 
 func (s *service) serving(w *localtier.Writer) servingWriter {
-	return servingWriter{Writer: w, dir: s.tier.Dir, least: s.flags.writer.MinFreeDisk, newer: s.tier.newer, beside: s.room, buckets: s.tier.BucketsVerified, stale: s.tier.Stale}
+	return servingWriter{Writer: w, dir: s.tier.dir, least: s.flags.writer.MinFreeDisk, newer: s.tier.newer, beside: s.room}
 }
 
 // errFullDisk is why a writer is not ready.
@@ -32,12 +29,6 @@ var errFullDisk = errors.New("the disk is full")
 // Ready is nil while every shard takes rows.
 func (w servingWriter) Ready() error {
 	err := errors.Join(w.Writer.Ready(), w.room())
-	if err == nil && w.stale != nil {
-		err = w.stale()
-	}
-	if w.buckets != nil {
-		err = errors.Join(err, w.buckets())
-	}
 	if w.newer != nil {
 		err = errors.Join(err, w.newer())
 	}
@@ -48,7 +39,7 @@ func (w servingWriter) room() error {
 	if w.least < 0 {
 		return nil
 	}
-	free, err := node.FreeSpace(w.dir)
+	free, err := freeOf(w.dir)
 	if err != nil {
 		return err
 	}
@@ -60,7 +51,7 @@ func (w servingWriter) room() error {
 
 // also is what else waits for room.
 func (w servingWriter) also() string {
-	if w.beside.Held() == "" {
+	if w.beside.held() == "" {
 		return ""
 	}
 	return ", and compaction is paused"

@@ -14,7 +14,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -159,10 +158,10 @@ func checkReady(ctx context.Context, address string, caller *callerFlags) error 
 
 // quarantineOf looks below --dir.
 func (st *statusOut) quarantineOf(ctx context.Context, t *tier) error {
-	if t.Dir == "" {
+	if t.dir == "" {
 		return nil
 	}
-	dir := filepath.Join(t.Dir, node.WriterDir)
+	dir := filepath.Join(t.dir, writerDir)
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -50,7 +49,7 @@ func (a *app) topologyShow() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "show", Short: "List the epochs with their state, shards and retention", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			t, err := b.open(cmd.Context(), node.ModeRead)
+			t, err := b.open(cmd.Context(), modeRead)
 			if err != nil {
 				return err
 			}

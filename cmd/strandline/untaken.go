@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -119,7 +118,7 @@ func (a *app) noteUntaken(ctx context.Context, cat catalog.Catalog, running bool
 			return nil
 		}
 		select {
-		case <-time.After(node.DrainEvery):
+		case <-time.After(drainEvery):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

@@ -54,9 +54,7 @@ func onSite(t *testing.T, test func(t *testing.T, s *site)) {
 		s.mem = memstore.New(memstore.Options{
 			CheckDelete:    s.checkDelete,
 			MayReadDeleted: func(string) bool { return true },
-			Mutable: func(key string) bool {
-				return strings.HasPrefix(key, "rw/") || strings.HasPrefix(key, "seg/") || key == "meta/witness" || strings.HasPrefix(key, "meta/producers/")
-			},
+			Mutable:        func(key string) bool { return strings.HasPrefix(key, "rw/") || strings.HasPrefix(key, "seg/") },
 		})
 		s.seed()
 		test(t, s)

@@ -4,21 +4,19 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/strandline/strandline/internal/memlimit"
+	"golang.org/x/sync/semaphore"
 )
 
-// Bodies is the memory that appends under way take in a process, MaxBodiesBytes at most: one
+// Bodies is the memory that appends under way take in a process, MaxBodiesBytes in all: one
 // for all Handlers that it makes, one after another.
-type Bodies struct{ free *memlimit.Pool }
+type Bodies struct{ free *semaphore.Weighted }
 
-// NewBodies is sized from the memory limit of the process.
-func NewBodies() *Bodies {
-	return &Bodies{memlimit.NewPool(memlimit.Current().Share(4, MaxBodiesBytes))}
-}
+// NewBodies holds nothing yet.
+func NewBodies() *Bodies { return &Bodies{semaphore.NewWeighted(MaxBodiesBytes)} }
 
 // room is what one request holds of it.
 type room struct {
-	of   *memlimit.Pool
+	of   *semaphore.Weighted
 	held int64
 }
 
@@ -30,9 +28,9 @@ func (r *room) grow(n int64) error {
 	if n <= r.held {
 		return nil
 	}
-	if !r.of.Grow(r.held, n) {
+	if !r.of.TryAcquire(n - r.held) {
 		return fmt.Errorf("%w: cannot buffer %d more bytes of request bodies (the limit is %d bytes); retry, or send smaller requests",
-			errBusy, n-r.held, r.of.Size)
+			errBusy, n-r.held, int64(MaxBodiesBytes))
 	}
 	r.held = n
 	return nil
@@ -41,7 +39,7 @@ func (r *room) grow(n int64) error {
 // shrink gives back what is held beyond n bytes.
 func (r *room) shrink(n int64) {
 	if n < r.held {
-		r.of.Shrink(r.held, n)
+		r.of.Release(r.held - n)
 		r.held = n
 	}
 }

@@ -49,7 +49,7 @@ type site struct {
 
 // counting counts the verbs that followers ask.
 type counting struct {
-	*memory.Catalog
+	catalog.Catalog
 	streams, chains, plans atomic.Int64
 }
 

@@ -26,7 +26,6 @@ const root = "../.."
 var mayImport = map[string][]string{
 	"segment":   {},
 	"client":    {"segment"},
-	"otlpjson":  {"internal"},
 	"objstore":  {},
 	"catalog":   {"segment"},
 	"absorb":    {"segment", "objstore", "catalog"},
@@ -34,11 +33,10 @@ var mayImport = map[string][]string{
 	"settle":    {"segment", "objstore", "catalog"},
 	"probe":     {"segment", "objstore", "catalog"},
 	"orphan":    {"segment", "objstore", "catalog"},
-	"reap":      {"segment", "objstore", "catalog", "absorb", "probe", "orphan"},
+	"reap":      {"segment", "objstore", "catalog", "probe", "orphan"},
 	"coldload":  {"segment", "objstore", "catalog"},
 	"auditor":   {"segment", "objstore", "catalog", "absorb", "settle", "probe", "reap", "orphan"},
 	"check":     {"segment", "objstore", "catalog"},
-	".":         {"*"},
 	"cmd":       {"*"},
 	"internal":  {"*"},
 }
@@ -69,13 +67,7 @@ func TestImportTable(t *testing.T) {
 		}
 		for _, imported := range importsOf(t, file) {
 			target, ours := strings.CutPrefix(imported, module+"/")
-			if !ours || slices.Contains(allowed, "*") || testHelper(dir, target) || target == "internal/witness" && slices.Contains(allowed, "catalog") {
-				continue
-			}
-			if dir == "localtier" && target == "internal/assign" {
-				continue
-			}
-			if target == "internal/slotread" && slices.Contains(allowed, "absorb") {
+			if !ours || slices.Contains(allowed, "*") || testHelper(dir, target) {
 				continue
 			}
 			targetRoom, _, _ := strings.Cut(target, "/")
@@ -93,7 +85,7 @@ func TestImportTable(t *testing.T) {
 // says.
 func TestArchitectureHasTheTable(t *testing.T) {
 	written := map[string]bool{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z.]+)/[a-z/]*` \\|.*\\| ([^|]+) \\|$").FindAllStringSubmatch(string(read(t, "docs/architecture.md")), -1) {
+	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z]+)/[a-z/]*` \\|.*\\| ([^|]+) \\|$").FindAllStringSubmatch(string(read(t, "docs/architecture.md")), -1) {
 		var rooms []string
 		switch m[2] {
 		case "–":

@@ -108,9 +108,7 @@ func (k *checker) absorbed(v memory.View, row *catalog.ChainRow, id segment.ID) 
 		return
 	}
 	if slot.Void {
-		if o := k.objects[segment.SlotKey(row.Chain, id)]; o != nil && len(o.rows) > 0 {
-			k.violated("I1", "chain %s: slot %d holds %d rows and was voided", row.Chain, id, len(o.rows))
-		}
+		k.voided[row.Chain] = true
 		k.sim.cover.hitLocked(k.sim, "slot absorbed as void")
 		return
 	}

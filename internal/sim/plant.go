@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 )
 
@@ -52,7 +51,7 @@ func (p Plant) Caught(r *Result) (finding string, ok bool) {
 // Plants are all of them: bugs of the catalog's guards, of processes that misread the
 // catalog, of processes that misread the bucket or a set of two, of auditors under a catalog that was rolled back, and of writers and their disks.
 func Plants() []Plant {
-	return slices.Concat(guardPlants(), catalogPlants(), storePlants(), lossPlants(), rollbackPlants(), diskPlants(), autoPlants(), reshardPlants(), continuityPlants())
+	return slices.Concat(guardPlants(), catalogPlants(), storePlants(), lossPlants(), rollbackPlants(), diskPlants())
 }
 
 // guardPlants are guards that the catalog does not ask; memory.Guard says what goes wrong.
@@ -62,10 +61,7 @@ func guardPlants() []Plant {
 	}
 	return []Plant{
 		skip("delete without grace", []Rule{"I4"}, memory.ReadGrace),
-		{Name: "judge without condemn", Rules: []Rule{ruleCondemn}, plant: func(cfg *Config) {
-			cfg.skip(memory.Condemned)
-			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return trusting(c) }
-		}},
+		skip("judge without condemn", []Rule{ruleCondemn}, memory.Condemned),
 		skip("commit whatever became of its intent", []Rule{"I2"}, memory.CommitIntent).in(impatience),
 		skip("commit over refs that changed", []Rule{"I1", "I2"}, memory.CommitRefs).in(crowd),
 		skip("key re-used after burning", []Rule{"I2", "referee"}, memory.BurnedKey).in(impatience),

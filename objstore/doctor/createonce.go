@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 
 	"github.com/strandline/strandline/objstore"
@@ -65,7 +64,7 @@ func createOnceRace(ctx context.Context, t *trial) error {
 	for round := range raceRounds {
 		key := t.key(strconv.Itoa(round))
 		errs := atonce.Run(racers, func(i int) error {
-			_, err := t.racePut(ctx, key, named(i), once)
+			_, err := t.put(ctx, key, named(i), once)
 			return err
 		})
 		if err := t.theirs(ctx, key, errs, named); err != nil {
@@ -102,16 +101,12 @@ func replaceRace(ctx context.Context, t *trial) error {
 	if _, err := t.make(ctx, key, []byte("0")); err != nil {
 		return err
 	}
-	errs := atonce.Run(racers, func(i int) error { return t.increment(ctx, key, i) })
-	if slices.Contains(errs, nil) {
-		errs = slices.DeleteFunc(errs, throttled)
-	}
-	if err := errors.Join(errs...); err != nil {
+	if err := errors.Join(atonce.Run(racers, func(i int) error { return t.increment(ctx, key, i) })...); err != nil {
 		return err
 	}
 	n, _, err := t.counter(ctx, key)
-	if err == nil && n != len(errs) {
-		err = lies("%d If-Match increments succeeded, but the counter is %d", len(errs), n)
+	if err == nil && n != racers {
+		err = lies("%d If-Match increments succeeded, but the counter is %d", racers, n)
 	}
 	return err
 }

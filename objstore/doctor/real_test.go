@@ -131,7 +131,6 @@ func TestRealSettings(t *testing.T) {
 		space  string
 		refuse []string // by the long form
 		start  []string // by a start
-		warn   []string
 	}{
 		"plain": {set: func(context.Context, string) error { return nil }},
 		"versioned": {
@@ -139,8 +138,8 @@ func TestRealSettings(t *testing.T) {
 			refuse: []string{"versioning"}, start: []string{"versioning"},
 		},
 		"suspended": {
-			set:  owner.SuspendVersioning,
-			warn: []string{"versioning"},
+			set:    owner.SuspendVersioning,
+			refuse: []string{"versioning"}, start: []string{"versioning"},
 		},
 		"expiry": {
 			set: func(ctx context.Context, b string) error {
@@ -168,8 +167,8 @@ func TestRealSettings(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				refuses(t, quick, c.start, c.warn...)
-				refuses(t, mustRun(t, d), c.refuse, c.warn...)
+				refuses(t, quick, c.start)
+				refuses(t, mustRun(t, d), c.refuse)
 			})
 		}
 	}
@@ -198,7 +197,7 @@ func TestRealLock(t *testing.T) {
 	}
 }
 
-func refuses(t *testing.T, r doctor.Report, want []string, warned ...string) {
+func refuses(t *testing.T, r doctor.Report, want []string) {
 	t.Helper()
 	var got []string
 	for _, res := range r.Refused() {
@@ -208,8 +207,7 @@ func refuses(t *testing.T, r doctor.Report, want []string, warned ...string) {
 		t.Errorf("refused: %v, want %v", got, want)
 	}
 	for _, check := range []string{"versioning", "object-lock", "lifecycle-expiry"} {
-		res, _ := r.Find(check)
-		if res.Outcome != doctor.OK && !slices.Contains(warned, check) && !slices.Contains(want, check) && check != "lifecycle-expiry" {
+		if res, _ := r.Find(check); res.Outcome != doctor.OK && !slices.Contains(want, check) && check != "lifecycle-expiry" {
 			t.Errorf("%s is %s: %s", check, res.Outcome, res.Detail)
 		}
 	}

@@ -31,7 +31,6 @@ type Target struct {
 	CAFile               string
 	Bucket, Prefix       string
 	AccessKey, SecretKey string
-	SSE, SSEKMSKeyID     string
 }
 
 // Opener opens a driver on a target.

@@ -12,7 +12,6 @@ import (
 type errorDocument struct {
 	Code      string
 	Message   string
-	Region    string
 	RequestID string `xml:"RequestId"`
 }
 
