@@ -11,7 +11,7 @@ RELEASE := de0f72b
 RELEASED := .cache/released-$(RELEASE)
 
 # go test starts packages in the order given, so the longest come first.
-PKGS ?= ./cmd/strandline ./internal/soak ./localtier ./localtier/wal ./internal/e2e ./internal/sim ./settle ./auditor ./reap ./objstore/... ./...
+PKGS ?= ./cmd/strandline ./internal/cluster ./localtier ./localtier/wal ./internal/sim ./settle ./auditor ./reap ./objstore/... ./...
 GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS)
 
 # SQLite's engine is C translated to Go. Its memory is outside the Go heap, where the race detector
@@ -20,10 +20,10 @@ RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sql
 # make test runs everything that the race pass omits. These packages and TestSIGKILL exercise a separate,
 # uninstrumented binary. The other tests are deterministic sweeps over code that TestSim and
 # TestPowerCutsWithSpareFiles run under the detector.
-NO_RACE_PKGS = /internal/(demo|pgha|soak)$$
+NO_RACE_PKGS = /internal/(cluster|demo)$$
 NO_RACE_TESTS = ^Test(SIGKILL|Plants|OneSeedOneRun|PowerCutAtEveryStepWithSpareFiles)$$
 
-.PHONY: help build tools test test-packages test-sim checks race lint vulncheck api-check macos-check released-data
+.PHONY: help build release tools test test-packages test-sim checks race lint vulncheck api-check macos-check released-data
 .PHONY: fmt fuzz bench bench-local bench-s3 bench-check deploy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -31,6 +31,9 @@ help: ## list the targets
 
 build: ## build bin/strandline
 	$(GO) build -trimpath -o bin/strandline ./cmd/strandline
+
+release: ## build the release archives in dist/ without publishing them (needs goreleaser)
+	goreleaser release --snapshot --clean
 
 tools: ## build the pinned servers and programs that tests use (slow the first time)
 	@for tool in gotestsum minio versitygw collector telemetrygen; do $(GO) run ./internal/realstore/toolbin $$tool >/dev/null || exit; done
@@ -106,11 +109,11 @@ soak: ## the simulator over random seeds, until stopped or an invariant fails
 	$(GO) test -c -o .cache/sim.test ./internal/sim
 	cd internal/sim && $(CURDIR)/.cache/sim.test -test.run '^TestSim$$' -test.timeout 0 -seeds=0 -from=0
 
-soak-real: ## inject faults into real processes for DURATION (default 10m; SEED=n repeats a run)
-	$(GO) test ./internal/soak -run '^TestSoak$$' -v -count=1 -timeout 0 -soak.duration $(or $(DURATION),10m) -soak.seed $(or $(SEED),0)
+soak-real: ## inject faults into real processes for DURATION (default 10m; see docs/testing.md for MODES, PACE and SEED)
+	$(GO) test ./internal/cluster -run '^TestSoak$$' -v -count=1 -timeout 0 -modes $(or $(MODES),sqlite) -pace $(or $(PACE),400ms) -duration $(or $(DURATION),10m) -seed $(or $(SEED),0)
 
 e2e: ## a longer run of the end-to-end fault test on MinIO and PostgreSQL (HOLD=15s between faults)
-	$(GO) test ./internal/e2e -run '^TestEndToEnd$$' -v -count=1 -timeout 15m -e2e.hold $(or $(HOLD),15s) -e2e.streams 4
+	$(GO) test ./internal/cluster -run '^TestEndToEnd$$' -v -count=1 -timeout 15m -hold $(or $(HOLD),15s)
 
 clean: ## remove what was built
 	rm -rf bin .cache demo

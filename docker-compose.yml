@@ -2,9 +2,9 @@
 #
 #   docker compose up --build
 #
-# The writers listen on 127.0.0.1:8421 and 8422, and the reader on 8423. From the host, retry a 421 on
-# the other writer's port. There is no encryption or authentication, and the passwords are in this
-# file. For production, see docs/deployment.md.
+# Each writer gets a port from 8431 up (see `docker compose ps`) and accepts requests for any stream.
+# The reader listens on 127.0.0.1:8423. There is no encryption or authentication, and the passwords
+# are in this file. For production, see docs/deployment.md.
 name: strandline
 
 x-strandline: &strandline
@@ -30,23 +30,25 @@ x-strandline: &strandline
 
 services:
   minio:
-    # The last community image. If it cannot be pulled, see docs/deployment.md.
-    image: quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z
+    build: tools/minio
     command: ["server", "/data", "--address", ":9000"]
     environment:
       MINIO_ROOT_USER: strandline
       MINIO_ROOT_PASSWORD: strandline-secret
     volumes: ["minio:/data"]
     healthcheck:
-      test: ["CMD", "mc", "ready", "local"]
+      test: ["CMD", "curl", "-sf", "http://127.0.0.1:9000/minio/health/cluster"]
       interval: 5s
       timeout: 5s
       retries: 20
 
   bucket:
-    image: quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z
+    build: tools/minio
     entrypoint: ["/bin/sh", "-c"]
-    command: ["mc alias set s http://minio:9000 strandline strandline-secret && mc mb --ignore-existing s/strandline"]
+    command: # 409 means that the bucket exists
+      - >-
+        curl -sS --retry 10 -o /dev/null -w '%{http_code}' --aws-sigv4 aws:amz:us-east-1:s3 -u strandline:strandline-secret
+        -X PUT http://minio:9000/strandline | grep -E '^(200|409)'
     depends_on:
       minio: {condition: service_healthy}
 
@@ -67,17 +69,12 @@ services:
     <<: *strandline
     command: ["auditor"]
 
-  writer-0:
+  writer:
     <<: *strandline
-    command: ["writer", "--dir=/var/lib/strandline", "--shard-index=0", "--shard-count=2", "--advertise=http://writer-0:8420"]
-    ports: ["127.0.0.1:8421:8420"]
-    volumes: ["writer-0:/var/lib/strandline"]
-
-  writer-1:
-    <<: *strandline
-    command: ["writer", "--dir=/var/lib/strandline", "--shard-index=1", "--shard-count=2", "--advertise=http://writer-1:8420"]
-    ports: ["127.0.0.1:8422:8420"]
-    volumes: ["writer-1:/var/lib/strandline"]
+    command: ["writer", "--dir=/var/lib/strandline", "--shards=auto"]
+    deploy: {replicas: 2}
+    ports: ["127.0.0.1:8431-8446:8420"]
+    volumes: ["/var/lib/strandline"] # anonymous, so that each replica has its own
 
   reader:
     <<: *strandline
@@ -87,5 +84,3 @@ services:
 volumes:
   minio: {}
   postgres: {}
-  writer-0: {}
-  writer-1: {}

@@ -200,7 +200,7 @@ func TestAll(t *testing.T) {
 	w.makeSlot(1, "a")        // never published
 	w.put(w.makeSlot(1, "b")) // stands behind a gap
 	done, err := w.all(w.who)
-	if err != nil || done != (Report{Absorbed: 3}) {
+	if !errors.Is(err, catalog.ErrRolledBack) || done != (Report{Absorbed: 3}) {
 		t.Fatalf("%+v, %v", done, err)
 	}
 	if got := w.plan("a"); got != "[1-2@1 5-6@2]" {
@@ -209,7 +209,7 @@ func TestAll(t *testing.T) {
 	if row := w.row(); row.AbsorbedEnd != 4 || row.NextSeq != 7 {
 		t.Errorf("%+v", row)
 	}
-	if done, err := w.all(w.who); err != nil || done != (Report{}) {
+	if done, err := w.all(Caller{}); err != nil || done != (Report{}) {
 		t.Errorf("again: %+v, %v", done, err)
 	}
 }
@@ -349,7 +349,7 @@ func TestLowerTermIsVoided(t *testing.T) {
 	w.who = w.acquire(uuid.New())
 	w.put(w.makeSlot(2, "a"))
 	prev, next := w.prev, w.next
-	w.put(w.makeSlot(1, "a"))
+	w.put(w.makeSlot(1))
 	w.prev, w.next = prev, next
 	w.put(w.makeSlot(2, "a"))
 	done, err := w.all(w.who)

@@ -19,7 +19,8 @@ type Report struct {
 
 // All absorbs every slot that stands from absorbed_end on, until nothing stands at
 // the next position. A slot that cannot pass the guards is voided: the caller is the
-// chain's present owner (who) or, with a zero Caller, the lease has ended.
+// chain's present owner (who) or, with a zero Caller, the lease has ended. A valid slot
+// with rows is never voided: that is catalog.ErrRolledBack.
 //
 // *HigherTermError stops it; catalog.ErrFenced says that who is the owner no more.
 func All(ctx context.Context, cat Catalog, b Bucket, c segment.Chain, who Caller) (Report, error) {
@@ -53,8 +54,14 @@ func next(ctx context.Context, cat Catalog, b Bucket, row catalog.ChainRow, who 
 		}
 		return true, nil
 	case errors.Is(err, objstore.ErrNotFound):
-		return false, nil
+		if who == (Caller{}) {
+			return false, nil
+		}
+		return pastEnd(ctx, cat, b, row)
 	case errors.As(err, &found):
+		if err := refuseVoid(found); err != nil {
+			return false, err
+		}
 		voided, err := Void(ctx, cat, b, found, who)
 		if err == nil && !voided.Already {
 			done.Voided++

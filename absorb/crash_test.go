@@ -23,7 +23,7 @@ func scene(t *testing.T, wrap func(objstore.Driver) objstore.Driver) *world {
 	w.who = w.acquire(uuid.New())
 	w.put(w.makeSlot(2, "a"))
 	prev, next := w.prev, w.next
-	w.put(w.makeSlot(1, "a"))
+	w.put(w.makeSlot(1))
 	w.prev, w.next = prev, next
 	w.put(w.makeSlot(2, "a"))
 	w.b.Set = objstore.Set{newStore(t, wrap(w.mem)), newStore(t, wrap(memstore.New(memstore.Options{})))}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -49,8 +50,10 @@ type HigherTermError struct {
 }
 
 func (e *HigherTermError) Error() string {
-	return fmt.Sprintf("%v: %s was written in term %d, but the catalog has term %d: a newer owner is running, or the catalog was rolled back",
-		ErrHigherTerm, e.Key, e.Slot, e.Row)
+	return witness.Stale("%s was written in term %d, but the catalog's last term is %d", e.Key, e.Slot, e.Row).Error()
 }
+
+// Is matches catalog.ErrRolledBack: a term is committed before any of its slots is written.
+func (e *HigherTermError) Is(target error) bool { return witness.IsStale(target) }
 
 func (e *HigherTermError) Unwrap() error { return ErrHigherTerm }

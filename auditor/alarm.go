@@ -94,7 +94,7 @@ func (a *Auditor) tellRolledBack(ctx context.Context, met error) {
 		first += fmt.Sprintf(" (and %d more)", strings.Count(more, "\n")+1)
 	}
 	a.Logger.Error("deletes suspended: the catalog was rolled back", "error", first)
-	if err := a.Catalog.Audit(ctx, "rolled-back", "auditor", "deletes are suspended until the catalog is restored: "+first); err != nil {
+	if err := a.Catalog.Audit(ctx, "rolled-back", "auditor", "deletes are suspended until the catalog is rebuilt: "+first); err != nil {
 		a.Logger.Warn("could not record the catalog rollback alarm", "error", err)
 		a.quiet(HoldRolledBack)
 	}
@@ -126,7 +126,7 @@ func (a *Auditor) whole(ctx context.Context) error {
 	if err := a.guard.belongs(ctx); err != nil {
 		return err // heads of another's bucket say nothing
 	}
-	return a.gate.open(ctx)
+	return a.checkWith(ctx, a.monitor.Check)
 }
 
 // lost says which rows are lost with key; "" if none is.

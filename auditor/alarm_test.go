@@ -185,7 +185,7 @@ func TestNoAlarmOnARolledBackCatalog(t *testing.T) {
 	x.Slot(audittest.Write{Stream: "s", Rows: 20, Size: 400})
 	key := segment.SlotKey(x.Chain, 2)
 	store, driver := hiding(x, func(c faultstore.Call) bool { return c.Key == key })
-	if failed := passes(x, x.AuditorOn("a", auditor.Config{}, store, x.DB)); failed != 5 || driver.Hits() == 0 {
+	if failed := passes(x, x.AuditorOn("a", auditor.Config{}, store, x.DB)); failed != 5 || driver.Hits() != 0 {
 		t.Fatalf("%d passes failed, %d looks at nothing", failed, driver.Hits())
 	}
 	if rows := x.Audited("lost"); len(rows) != 0 {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"
@@ -34,6 +35,7 @@ type Deps struct {
 	Catalog catalog.Catalog
 	Classes objstore.Classes
 	Settler Settler
+	Expirer Expirer // nil: retention rules are not applied
 	Logger  *slog.Logger
 	// Budget is the one that Settler spends from; nil: no bound.
 	Budget *Budget
@@ -49,12 +51,12 @@ type Deps struct {
 // Auditor runs the duties. Run and Once may not overlap in one value.
 type Auditor struct {
 	Deps
-	cfg    Config
-	duties []duty
-	ledger *ledger
-	guard  *guard
-	gate   *gate
-	del    *orphan.Deleter
+	cfg     Config
+	duties  []duty
+	ledger  *ledger
+	guard   *guard
+	monitor *witness.Monitor
+	del     *orphan.Deleter
 
 	absorber absorb.Checker
 	trimmer  *reap.Trimmer
@@ -66,12 +68,13 @@ type Auditor struct {
 	deadChanged  atomic.Bool  // a dead-bytes record changed since Summary.Dead was read
 	scanWanted   atomic.Bool  // scan for dead bytes even if no scan is due
 
-	mu       sync.Mutex // failures, chains, ensured, looked, retained, reviewed, met, told
+	mu       sync.Mutex // failures, chains, ensured, looked, retained, expired, reviewed, met, told
 	failures map[string]error
 	chains   map[segment.Chain]pause
 	ensured  time.Time
 	looked   time.Time // of the absorb-check
 	retained time.Time // of the retention
+	expired  time.Time // of the retention rules
 	reviewed time.Time // of the dead-bytes records
 	met      map[catalog.MarkerRef]int
 	told     map[string]bool // keys, and what else was told of; true: an object that is lost
@@ -99,16 +102,13 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 	}
 	cfg = cfg.withDefaults()
 	guard := &guard{cat: d.Catalog, classes: d.Classes, clock: d.Clock, log: d.Logger}
-	gate := newGate(d.Catalog, d.Classes, d.Clock)
-	d.Catalog = gated{d.Catalog, gate.through}
-	var a *Auditor
-	del := orphan.NewDeleter(d.Classes).Asking(gate.through, func(ctx context.Context) error { return a.still(ctx) })
+	del := orphan.NewDeleter(d.Classes)
 	if cfg.DryRun {
 		del = orphan.NewDryRun(d.Classes)
 	}
-	a = &Auditor{
+	a := &Auditor{
 		Deps: d, cfg: cfg, ledger: newLedger(), del: del,
-		guard: guard, gate: gate,
+		guard: guard, monitor: witness.NewMonitor(d.Catalog, d.Classes),
 		absorber: absorb.Checker{Catalog: d.Catalog, Classes: d.Classes},
 		trimmer:  reap.NewTrimmer(d.Catalog, d.Classes, del, cfg.ConsumerHoldMax),
 		reaper:   reap.New(d.Catalog, d.Classes, del, cfg.GCLeast),
@@ -116,8 +116,8 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		sweeper:  orphan.NewSweeper(d.Catalog, d.Classes, del, cfg.Sweep),
 		failures: map[string]error{}, chains: map[segment.Chain]pause{}, met: map[catalog.MarkerRef]int{}, told: map[string]bool{},
 	}
-	if !cfg.DryRun { // it tells of it in the catalog
-		gate.note = a.noteHeads
+	if !cfg.DryRun {
+		del.Asking(a.witnessed, a.still).Confirming(a.confirmDelete)
 	}
 	a.duties = a.wire()
 	return a, nil

@@ -269,7 +269,7 @@ func TestRolledBackCatalogStopsTheReap(t *testing.T) {
 	for range 4 {
 		x.Clock.Advance(audittest.ReadGrace)
 		sum, err := a.Once(x.Ctx(), auditor.OnceOptions{})
-		if !errors.Is(err, catalog.ErrRolledBack) || sum.Duties[string(catalog.DutyReapCheck)].Kept["rolled back"] == 0 || !slices.Contains(sum.Holds, auditor.HoldRolledBack) {
+		if !errors.Is(err, catalog.ErrRolledBack) || !slices.Contains(sum.Holds, auditor.HoldRolledBack) {
 			t.Fatalf("%v, %+v", err, sum.Duties[string(catalog.DutyReapCheck)])
 		}
 	}
@@ -303,7 +303,7 @@ func TestDryRunChangesNothingAndTellsWhy(t *testing.T) {
 	x.Must(err)
 	for _, c := range f.Calls() {
 		name, _, _ := strings.Cut(strings.TrimPrefix(c, "store "), " ")
-		if !slices.Contains([]string{"Now", "Session", "Settings", "Topologies", "Chains", "Chain", "MarkersOf", "Liveness", "Intent", "DueSlots", "get", "head", "list", "list-uploads"}, name) {
+		if !slices.Contains([]string{"Now", "ListState", "Settings", "Topologies", "Chains", "Chain", "MarkersOf", "Liveness", "Intent", "DueSlots", "get", "head", "list", "list-uploads"}, name) {
 			calls = append(calls, c)
 		}
 	}

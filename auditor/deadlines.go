@@ -87,7 +87,7 @@ func (a *Auditor) enforceDeadline(ctx context.Context, m catalog.Marker, grace t
 		case a.rest(record.Deadline.Add(slotPatience)) > 0:
 			return false, a.leave(ctx, m, a.cfg.Backoff)
 		}
-		a.postpone(ctx, m, err)
+		a.postpone(ctx, m, waiting(err))
 		return false, nil
 	}
 	return a.expireObject(ctx, m, record.Key, grace)

@@ -55,6 +55,9 @@ func (a *Auditor) runTrim(ctx context.Context) (int, error) {
 
 func (a *Auditor) trimOne(ctx context.Context, m catalog.Marker) error {
 	const name = string(catalog.DutyTrimCheck)
+	if err := a.recordArrivals(ctx, m); err != nil {
+		return err
+	}
 	r, err := a.trimmer.RunOnce(ctx, m)
 	a.ledger.count(name, "slots deleted", r.Deleted)
 	a.ledger.count(name, "slots condemned", r.Condemned)
@@ -94,7 +97,7 @@ func (a *Auditor) runReap(ctx context.Context) (int, error) {
 		}
 		if r.Outcome == reap.Refused {
 			// As it may be: a teardown still owes the retirement of a dead ref.
-			a.postpone(ctx, r.Marker, r.Err)
+			a.postpone(ctx, r.Marker, waiting(r.Err))
 			continue
 		}
 		if a.settleFate(ctx, r.Marker, r.Err) {
@@ -102,19 +105,6 @@ func (a *Auditor) runReap(ctx context.Context) (int, error) {
 		}
 	}
 	return done, a.recordProbes(ctx, results)
-}
-
-// refuse puts all markers of a pass back that may not delete.
-func (a *Auditor) refuse(ctx context.Context, markers []catalog.Marker, cause error) error {
-	reason := "heads unread"
-	if errors.Is(cause, catalog.ErrRolledBack) {
-		reason = "rolled back"
-	}
-	for _, m := range markers {
-		a.putBack(ctx, m, cause)
-		a.ledger.keep(string(m.Duty), reason, 1)
-	}
-	return cause
 }
 
 // runOrphan judges the due intents.

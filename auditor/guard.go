@@ -13,7 +13,7 @@ import (
 )
 
 // guard decides before each deleting pass whether deletes may go on at all, by the clocks and
-// the buckets' stamps; gate says the rest.
+// the buckets' stamps; stale.go checks the rest.
 type guard struct {
 	cat     catalog.Catalog
 	classes objstore.Classes

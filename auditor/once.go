@@ -19,12 +19,17 @@ type OnceOptions struct {
 	// Linger also waits for markers that come due within this time of the last
 	// thing done (see Linger for the usual value). 0: what is due now.
 	Linger time.Duration
+	// ReportBackoff also returns an error for tasks that failed in an earlier run and are not due yet.
+	ReportBackoff bool
 }
 
 // Once runs what is due until nothing is due, then returns what was done. Its
 // error joins what still stands failed: those markers are postponed, and a later
 // run takes them again. In a dry run it tells what would go, and changes nothing.
 func (a *Auditor) Once(ctx context.Context, o OnceOptions) (Summary, error) {
+	if err := a.checkCatalog(ctx); a.monitor.Stale() != nil {
+		return a.Summary(), err
+	}
 	if a.cfg.DryRun { // it takes no share of the budgets either
 		err := a.dryRun(ctx)
 		return a.Summary(), err
@@ -55,7 +60,11 @@ func (a *Auditor) Once(ctx context.Context, o OnceOptions) (Summary, error) {
 		}
 		a.forget()
 	}
-	return a.finish(ctx)
+	sum, err := a.finish(ctx)
+	if err == nil && o.ReportBackoff {
+		err = a.inBackoff(ctx)
+	}
+	return sum, err
 }
 
 // leaveBudget ends the auditor's lease, so that its share is the others' at once. Should

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -25,6 +26,9 @@ const (
 // pass runs one duty once: guard, run, account. Its error is in the ledger too.
 func (a *Auditor) pass(ctx context.Context, d duty) (int, error) {
 	name := string(d.name)
+	if err := a.monitor.Stale(); err != nil {
+		return 0, err
+	}
 	if d.deletes && !a.cfg.DryRun {
 		if ok, err := a.mayDelete(ctx, d.name); !ok {
 			return 0, err
@@ -109,24 +113,7 @@ func (a *Auditor) takeUpTo(ctx context.Context, d catalog.Duty, limit int) ([]ca
 		}
 		a.putBack(ctx, m, errors.New("the task ran repeatedly without making progress"))
 	}
-	if len(markers) == 0 || !gatedPass(d) {
-		return markers, nil // that nothing is due costs no look
-	}
-	if err := a.gate.open(ctx); err != nil {
-		return nil, a.refuse(ctx, markers, err)
-	}
 	return markers, nil
-}
-
-// gatedPass says whether the markers of a duty go through the gate as a whole: to be refused
-// before work is done in vain, and, as the sweep is daily, to tell of a rollback where nothing
-// else is due. A trim-check has mostly nothing to move, and comes by the gate where it has.
-func gatedPass(d catalog.Duty) bool {
-	switch d {
-	case catalog.DutyReclaim, catalog.DutyReapCheck, catalog.DutyOrphan, catalog.DutySweep:
-		return true
-	}
-	return false
 }
 
 // meet counts how often a marker came up unchanged.
@@ -217,7 +204,11 @@ func (a *Auditor) fail(d catalog.Duty, id string, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.failures) < maxFailures {
-		a.failures[string(d)+" "+id] = fmt.Errorf("%s %s: %w", d, id, err)
+		task := string(d) + " " + id
+		if !strings.HasPrefix(err.Error(), task+":") {
+			err = fmt.Errorf("%s: %w", task, err)
+		}
+		a.failures[task] = err
 	}
 }
 

@@ -17,6 +17,8 @@ func (a *Auditor) runReclaim(ctx context.Context) (int, error) {
 	if err != nil {
 		a.lookAgain(&a.retained)
 	}
+	trims, expiryErr := a.expire(ctx)
+	raised, err = raised+trims, errors.Join(err, expiryErr)
 	markers, terr := a.take(ctx, catalog.DutyReclaim)
 	if terr != nil {
 		return raised, errors.Join(err, terr)
@@ -103,7 +105,11 @@ func (a *Auditor) retainChain(ctx context.Context, row *catalog.ChainRow, epoch 
 	if err != nil {
 		return false, err
 	}
-	in := catalog.RetentionInput{Row: *row, Policy: epoch.Retention, Slots: slots, Now: now}
+	rules, _, err := catalog.ReadPrefixRules(ctx, catalog.StateOf(a.Catalog))
+	if err != nil {
+		return false, err
+	}
+	in := catalog.RetentionInput{Row: *row, Policy: epoch.Retention, Slots: slots, Now: now, MinAge: rules.Longest()}
 	if in.NewerRows, in.NewerBytes, err = order.Newer(ctx, row); err != nil {
 		return false, err
 	}

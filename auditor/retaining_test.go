@@ -74,7 +74,7 @@ func TestRetentionKeeps(t *testing.T) {
 		f := &audittest.Faults{}
 		f.Start()
 		once(x, x.AuditorOn("a", auditor.Config{Duties: []string{"reclaim"}}, f.Store(x), f.Catalog(x)))
-		if w := watermark(x); w != 0 || slices.Contains(f.Calls(), "Chains") {
+		if w := watermark(x); w != 0 || slices.Contains(f.Calls()[slices.Index(f.Calls(), "RegisterAuditor"):], "Chains") {
 			t.Errorf("%+v: watermark %d by %v", r, w, f.Calls())
 		}
 	}
@@ -267,7 +267,7 @@ func TestClosedChainsNeedNoAbsorbCheck(t *testing.T) {
 	f.Start()
 	once(x, x.AuditorOn("a", auditor.Config{Duties: []string{"absorb-check"}}, f.Store(x), f.Catalog(x)))
 	for _, c := range f.Calls() {
-		if strings.HasPrefix(c, "store ") {
+		if strings.Contains(c, segment.SegPrefix) {
 			t.Errorf("asked %s", c)
 		}
 	}

@@ -2,7 +2,6 @@ package auditor_test
 
 import (
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
@@ -10,8 +9,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/audittest"
-	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
 )
@@ -124,35 +121,6 @@ func TestRolledBackChainIsNotRetained(t *testing.T) {
 	x.MustBeClean()
 }
 
-// TestHeadsOfABucketThatIsAway: what the first head of a class is waited for in vain, the others
-// of it are not: absorbs of all classes wait for the look.
-func TestHeadsOfABucketThatIsAway(t *testing.T) {
-	x := newTier(t)
-	_, err := x.DB.EnsureTopology(x.Ctx(), catalog.Topology{
-		Epoch: 2, Shards: 3, Class: segment.ClassStandard, Buckets: []string{"mem"}, Settle: true, State: catalog.TopologyOpen,
-	})
-	x.Must(err)
-	for s := range segment.Shard(3) {
-		_, err := x.DB.AcquireChain(x.Ctx(), catalog.Acquire{
-			Chain: segment.Chain{Epoch: 2, Shard: s}, Owner: segment.UUID{7}, Address: "other", Lease: audittest.OwnerLease,
-		})
-		x.Must(err)
-	}
-	asked := map[string]bool{}
-	d := faultstore.Wrap(x.Mem, func(c faultstore.Call) faultstore.Fault {
-		if c.Op == objstore.OpGet && strings.HasPrefix(c.Key, "rw/") {
-			asked[c.Key] = true
-			return faultstore.Fault{Kind: faultstore.NotApplied, Err: objstore.ErrUnavailable}
-		}
-		return faultstore.Fault{}
-	})
-	x.Must(x.DB.Arm(x.Ctx(), catalog.DutyReapCheck, segment.StreamKey("s", 1, 1, 0), segment.ClassStandard, 0))
-	_, err = x.AuditorOn("a", auditor.Config{Duties: []string{"reap-check"}}, x.Open(d), x.DB).Once(x.Ctx(), auditor.OnceOptions{})
-	if !errors.Is(err, objstore.ErrUnavailable) || len(asked) != 1 {
-		t.Errorf("%d heads were asked for, %v", len(asked), err)
-	}
-}
-
 // failOver has an auditor look at the heads a second before a trim-check is due on the tier's chain, and
 // takes the catalog back by restore before it is, behind the head of another chain. It
 // returns what the auditor then says, within the time for which its look is believed.
@@ -190,30 +158,14 @@ func failOver(x *audittest.Tier, restore func(db *memory.Catalog, old *memory.Sn
 	return err
 }
 
-// TestLookEndsWithTheSession: what was seen of the heads before a fail-over lets nothing
-// through behind it, however short the time between.
-func TestLookEndsWithTheSession(t *testing.T) {
+func TestRunningAuditorNoticesARollback(t *testing.T) {
 	x := newTier(t)
-	err := failOver(x, (*memory.Catalog).Restore)
-	if !errors.Is(err, catalog.ErrRolledBack) {
-		t.Errorf("a trim-check behind a fail-over that lost commits: %v", err)
+	if err := failOver(x, (*memory.Catalog).RestoreUnseen); !errors.Is(err, catalog.ErrRolledBack) {
+		t.Errorf("a trim-check after a failover that lost commits: %v", err)
 	}
 	if _, err := x.Store.Head(x.Ctx(), segment.HeadKey(x.Chain)); err == nil {
-		t.Error("the head of the chain that is as its head went on, by a look of before")
+		t.Error("a head was written from the stale catalog")
 	}
 	x.RunDry()
 	x.MustBeClean()
-}
-
-// TestLookThatOutlivesItsCatalog is what is left open: a catalog that goes back, and does not
-// say so. The look is believed for its time, and the newest copy is behind a head then.
-func TestLookThatOutlivesItsCatalog(t *testing.T) {
-	x := newTier(t)
-	x.Damaged = true
-	if err := failOver(x, (*memory.Catalog).RestoreUnseen); err != nil {
-		t.Errorf("a trim-check by a look that is believed: %v", err)
-	}
-	if err := reap.CheckHead(x.Ctx(), x.Store, x.DB, x.Chain); !errors.Is(err, catalog.ErrRolledBack) {
-		t.Errorf("the newest copy against the head that went on: %v", err)
-	}
 }

@@ -15,6 +15,7 @@ func (a *Auditor) Run(ctx context.Context) error {
 		return errors.New("auditor: a dry run has no schedule: use Once")
 	}
 	slots := make(chan struct{}, a.cfg.Concurrency)
+	a.pollCatalog(ctx)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { a.keepLease(ctx); return nil })
 	for _, d := range a.duties {
@@ -42,6 +43,13 @@ func (a *Auditor) loop(ctx context.Context, d duty, slots chan struct{}) {
 	}
 }
 
+// pollCatalog updates the verdict that pauses all duties. Deletes make their own check.
+func (a *Auditor) pollCatalog(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, a.cfg.Lease/6)
+	defer cancel()
+	_ = a.checkCatalog(ctx) // reported through Summary.Holds
+}
+
 // keepLease renews the auditor's lease, by which budgets are shared, reads the debts, and
 // looks again at what was lost, for no longer than the lease allows. Safety does not rest on it.
 func (a *Auditor) keepLease(ctx context.Context) {
@@ -62,5 +70,6 @@ func (a *Auditor) keepLease(ctx context.Context) {
 		if a.Wait(ctx, a.cfg.Lease/3) != nil {
 			return
 		}
+		a.pollCatalog(ctx)
 	}
 }

@@ -14,7 +14,7 @@ import (
 const (
 	HoldClock      = "clock"           // a clock stepped, or is off: for one grace
 	HoldNotOurs    = "bucket-not-ours" // a bucket has no stamp of this deployment
-	HoldRolledBack = "rolled-back"     // a chain's row is behind its head
+	HoldRolledBack = "rolled-back"     // the catalog has lost commits
 	HoldUnread     = "unread"          // a clock, a stamp or a head could not be read
 )
 
@@ -112,7 +112,7 @@ func (a *Auditor) still(ctx context.Context) error {
 	return err
 }
 
-// noteHeads enters, and tells of, what the gate said.
+// noteHeads enters, and tells of, the result of a check of the catalog.
 func (a *Auditor) noteHeads(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return

@@ -7,9 +7,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// ErrRolledBack: the chain row is behind its head object, which only ever holds
-// what the row had committed before: the catalog lost commits (03 §0).
-var ErrRolledBack = errors.New("catalog: rolled back")
+// ErrRolledBack means that the catalog has lost commits that the bucket records (03 §0).
+var ErrRolledBack = errors.New("the catalog was rolled back")
 
 // CheckHead holds a chain row against the head object of its chain. The head is read
 // first, then the row. On an error: no append and no delete on this chain.
@@ -32,6 +31,6 @@ func CheckHead(head segment.Head, row ChainRow) error {
 	default:
 		return nil
 	}
-	return fmt.Errorf("%w: chain %s: row has %s; stop writers and auditors, then restore the newest copy of the catalog (see docs/recovery.md)",
+	return fmt.Errorf("%w: chain %s: row has %s; stop all processes and run `strandline rebuild` (see docs/recovery.md)",
 		ErrRolledBack, row.Chain, behind)
 }

@@ -98,6 +98,9 @@ type RetentionInput struct {
 	// count toward the limits and the floor.
 	NewerRows  uint64
 	NewerBytes int64
+	// MinAge keeps younger slots whatever the policy allows. A watermark deletes the rows of
+	// every stream, so it must wait for PrefixRules.Longest.
+	MinAge time.Duration
 }
 
 // PlanRetention decides what a chain may give up; false if that is no more than what
@@ -115,7 +118,10 @@ func PlanRetention(in RetentionInput) (Watermark, bool) {
 	if p.Keeps() || !p.limited() && !slowest.OK {
 		return Watermark{}, false
 	}
-	old := agedSlots(&in)
+	old, released := agedSlots(&in, p.Age), len(in.Slots)
+	if in.MinAge > 0 {
+		released = agedSlots(&in, in.MinAge)
+	}
 	left := in.NewerBytes // bytes of the slots behind
 	for i := len(in.Slots) - 1; i >= 0; i-- {
 		s := &in.Slots[i]
@@ -130,7 +136,7 @@ func PlanRetention(in RetentionInput) (Watermark, bool) {
 			p.Rows > 0 && uint64(row.NextSeq-s.Next)+in.NewerRows >= p.Rows ||
 			p.Bytes > 0 && left >= p.Bytes ||
 			p.Segments > 0 && left >= p.fullSegments(p.Segments)
-		if limits && end > 0 && left >= p.floor() && (!slowest.OK || end <= slowest.Seq) {
+		if limits && i < released && end > 0 && left >= p.floor() && (!slowest.OK || end <= slowest.Seq) {
 			return Watermark{Chain: row.Chain, Seq: end, Segment: s.ID}, true
 		}
 		left += max(0, s.Bytes)
@@ -140,11 +146,11 @@ func PlanRetention(in RetentionInput) (Watermark, bool) {
 
 // agedSlots counts the slots from the first on that age alone lets go: up to the first
 // that is younger, or whose seal time nobody knows.
-func agedSlots(in *RetentionInput) int {
-	if in.Policy.Age <= 0 {
+func agedSlots(in *RetentionInput, age time.Duration) int {
+	if age <= 0 {
 		return 0
 	}
-	old := in.Now.Add(-in.Policy.Age)
+	old := in.Now.Add(-age)
 	for i := range in.Slots {
 		if s := &in.Slots[i]; !s.Void && (s.Sealed.IsZero() || s.Sealed.After(old)) {
 			return i

@@ -56,18 +56,26 @@ func (e *NoPositionError) Unwrap() error { return ErrNoPosition }
 // rows beyond it may still be on their way: no fork, however many terms were acquired.
 // A resumed owner publishes the rows of the term before under that term, and begins its
 // own after them: what it acknowledged stays history.
+//
+// The term of a rebuild is later than every other, including those that only the lost catalog
+// knew. A row of term 0 covers the rows whose terms a rebuild could not recover.
 func CheckToken(terms []TermRow, tok segment.Token) error {
+	tok.Term, _, _ = tok.Term.SplitShard()
 	var end segment.Seq // of the token's history
 	var later *TermRow  // the earliest later term that has begun
 	var newest segment.Term
 	acquired := false // the token's own term
+	unknown := false  // some terms were not recovered
 	for i := range terms {
 		t := &terms[i]
 		newest = max(newest, t.Term)
 		acquired = acquired || t.Term == tok.Term
+		rebuild := t.Owner == RebuildOwner()
+		acquired = acquired || rebuild && t.Term < tok.Term
+		unknown = unknown || t.Term == 0 && t.First != 0
 		switch {
 		case t.First == 0: // acquired, nothing absorbed
-		case t.Term <= tok.Term:
+		case t.Term <= tok.Term && !rebuild:
 			end = max(end, t.LastSeq)
 		case later == nil || t.Term < later.Term:
 			later = t
@@ -76,6 +84,8 @@ func CheckToken(terms []TermRow, tok segment.Token) error {
 	switch {
 	case later != nil && tok.Seq > end:
 		// Also of a term whose row is gone: this says from where to read again.
+	case unknown && !acquired:
+		return &NoPositionError{Token: tok, Never: fmt.Sprintf("cannot verify term %d, whose history was not in the bucket when the catalog was rebuilt", tok.Term)}
 	case len(terms) > 0 && !acquired:
 		return &NoPositionError{Token: tok, Never: fmt.Sprintf("its shard never had a term %d, the newest is %d", tok.Term, newest)}
 	default:

@@ -67,6 +67,9 @@ func (h *ConsumerHold) Take(in *RewrittenInput, s *SlotRow) (over bool) {
 func NextRewritten(in RewrittenInput) segment.ID {
 	row := &in.Row
 	to := row.AbsorbedEnd
+	if row.Rebuilt() {
+		to-- // keep the closing fence
+	}
 	if !in.Settle && !in.Release {
 		// Nothing is ever rewritten here: slots go when retention gave them up.
 		to = min(to, row.WatermarkSegment+1)
@@ -161,7 +164,7 @@ func CheckTrimPos(s *Stream, pos segment.Pos) error {
 // CheckCursors: the order that every chain row keeps.
 func CheckCursors(row *ChainRow) error {
 	if row.Trimmed < 1 || row.Trimmed > row.Condemned || row.Condemned > row.Rewritten || row.Rewritten > row.AbsorbedEnd {
-		return fmt.Errorf("%w: chain %s has trimmed %d, condemned %d, rewritten %d, absorbed_end %d: not in order; restore the catalog (see docs/recovery.md)",
+		return fmt.Errorf("%w: chain %s has trimmed %d, condemned %d, rewritten %d, absorbed_end %d: not in order; run strandline rebuild (see docs/recovery.md)",
 			ErrCorrupt, row.Chain, row.Trimmed, row.Condemned, row.Rewritten, row.AbsorbedEnd)
 	}
 	return nil

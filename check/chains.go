@@ -26,7 +26,7 @@ func (w *walk) chainRows(context.Context) error {
 func insane(row *catalog.ChainRow) (whys []string) {
 	bad := func(format string, args ...any) { whys = append(whys, fmt.Sprintf(format, args...)) }
 	if err := catalog.CheckCursors(row); err != nil {
-		bad("its cursors are not in order: trimmed %d, condemned %d, rewritten %d, absorbed_end %d; restore the newest copy of the catalog",
+		bad("its cursors are not in order: trimmed %d, condemned %d, rewritten %d, absorbed_end %d; run strandline rebuild",
 			row.Trimmed, row.Condemned, row.Rewritten, row.AbsorbedEnd)
 	}
 	if row.LastTerm > row.Term {

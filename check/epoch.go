@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -60,8 +61,7 @@ func notForgotten(ctx context.Context, cat catalog.Deployment, set objstore.Set,
 	for _, store := range set {
 		err := sameEpoch(ctx, store, &record)
 		if errors.Is(err, ErrNotMine) {
-			return fmt.Errorf("the record of epoch %d in %s is not in the catalog, which may have been rolled back; restore its newest copy, or create the epoch to match the record: %w",
-				t.Epoch, store.Name(), err)
+			return fmt.Errorf("%w: %w", ErrNotMine, witness.Stale("it lacks epoch %d, which %s records with other settings", t.Epoch, store.Name()))
 		}
 		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			return err

@@ -10,6 +10,14 @@ func (f *KeyFacts) recordIs(e *Explanation) {
 	switch k := f.key; k.Kind {
 	case segment.KeyStamp:
 		e.is(IsRecord, "the deployment ID object: records the bucket's deployment and class")
+	case segment.KeyProducers:
+		e.is(IsRecord, "the producer table of chain %s: used to recognise retries after its slots are deleted", k.Chain)
+	case segment.KeyWitness:
+		e.is(IsRecord, "the witness: used to detect a catalog that has lost commits")
+	case segment.KeyJournal:
+		e.is(IsRecord, "a recovery journal record: settings, deletions and row ranges for strandline rebuild")
+		e.next("the auditor deletes it after writing a newer checkpoint")
+		return
 	case segment.KeyTopology:
 		e.is(IsRecord, "the record of epoch %d: shards, class, buckets", k.Chain.Epoch)
 	case segment.KeyHead:

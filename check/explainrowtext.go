@@ -21,7 +21,7 @@ func explainRow(f *RowFacts) *Explanation {
 	case f.Ref == nil:
 		f.unservedIs(e)
 	case f.Ref.Kind == string(catalog.RefLost):
-		e.is(IsLost, "accepted as lost by an operator: readers get a clear error for rows %d to %d", f.Ref.First, f.Ref.Last)
+		e.is(IsLost, "accepted as lost by an operator or a rebuild: readers get a clear error for rows %d to %d", f.Ref.First, f.Ref.Last)
 		e.next("this is permanent; the audit table records the loss and its reason")
 	default:
 		f.servedIs(e)
@@ -114,7 +114,7 @@ func (f *RowFacts) unservedIs(e *Explanation) {
 		return
 	}
 	e.is(IsMissing, "no ref covers it, and the stream's refs have a gap there")
-	e.next("run strandline fsck to list the affected rows, then restore the newest copy of the catalog (see docs/recovery.md)")
+	e.next("run strandline fsck to list the affected rows, then run strandline rebuild (see docs/recovery.md)")
 }
 
 // servedIs: a ref covers the position.

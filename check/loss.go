@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -73,7 +74,7 @@ func ProveLoss(ctx context.Context, cat LossCatalog, classes objstore.Classes, k
 
 func proveLoss(ctx context.Context, cat LossCatalog, classes objstore.Classes, p *lossProof) (*Loss, error) {
 	key, stream := p.key, p.loss.Stream
-	if err := headsOf(ctx, cat, classes); err != nil {
+	if err := witness.Verify(ctx, cat, classes); err != nil {
 		return nil, err
 	}
 	refs, err := liveOf(ctx, cat, key, stream)
@@ -180,7 +181,7 @@ func ProveVoid(ctx context.Context, cat LossCatalog, classes objstore.Classes, k
 	if err != nil || k.Kind != segment.KeySlot {
 		return nil, catalog.NothingToLose(key, "")
 	}
-	if err := headsOf(ctx, cat, classes); err != nil {
+	if err := witness.Verify(ctx, cat, classes); err != nil {
 		return nil, err
 	}
 	slots, err := cat.Slots(ctx, k.Chain, k.ID, 1)

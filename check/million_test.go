@@ -147,6 +147,11 @@ func (m *million) Chains(context.Context) ([]catalog.ChainRow, error) {
 	return []catalog.ChainRow{{Chain: oneChain, AbsorbedEnd: 1000, Rewritten: 1000, Condemned: 1000, Trimmed: 1000, NextSeq: segment.Seq(m.each) + 1}}, nil
 }
 
+func (m *million) Chain(ctx context.Context, _ segment.Chain) (catalog.ChainRow, error) {
+	rows, err := m.Chains(ctx)
+	return rows[0], err
+}
+
 func (m *million) Topologies(context.Context) ([]catalog.Topology, error) {
 	return []catalog.Topology{{Epoch: 1, Shards: 1, Class: segment.ClassStandard, Settle: true, State: catalog.TopologyOpen}}, nil
 }
@@ -187,7 +192,7 @@ func (m *million) List(_ context.Context, _, _, token string, limit int) (objsto
 
 func (m *million) Get(_ context.Context, key string, r objstore.Range, _ string) (io.ReadCloser, objstore.Info, error) {
 	k, err := segment.ParseKey(key)
-	if err != nil || k.Kind == segment.KeyHead {
+	if err != nil || k.Kind == segment.KeyHead || k.Kind == segment.KeyWitness || k.Kind == segment.KeySlot {
 		return nil, objstore.Info{}, &objstore.Error{Op: "get", Key: key, Kind: objstore.ErrNotFound}
 	}
 	body := []byte("a leaked pack")
@@ -268,9 +273,9 @@ func (m *million) bill(t testing.TB, c objstore.Counters) {
 	if lists := (n + 999) / 1000; c.Requests[objstore.OpList] > lists {
 		t.Errorf("%d LISTs, %d are enough", c.Requests[objstore.OpList], lists)
 	}
-	// One for the chain's head, one for each object: its footer, or does it still stand?
-	if c.Requests[objstore.OpGet] > n+1 {
-		t.Errorf("%d GETs, %d are enough", c.Requests[objstore.OpGet], n+1)
+	// One for the chain's head, one for the witness, one for each object: its footer, or does it still stand?
+	if c.Requests[objstore.OpGet] > n+2 {
+		t.Errorf("%d GETs, %d are enough", c.Requests[objstore.OpGet], n+2)
 	}
 	if c.Total() != c.Requests[objstore.OpList]+c.Requests[objstore.OpGet]+c.Requests[objstore.OpListUploads] {
 		t.Errorf("other requests: %v", c.Requests)

@@ -48,7 +48,7 @@ func judge(s standing) finding {
 			return finding{state: Unknown, why: "a record of an epoch that the catalog does not have: was the catalog rolled back?"}
 		}
 		return finding{}
-	case segment.KeyStamp:
+	case segment.KeyStamp, segment.KeyWitness, segment.KeyJournal, segment.KeyProducers:
 		return finding{}
 	case segment.KeyDoctor:
 		return judgeProbe(s)
@@ -191,7 +191,7 @@ func closedEpochs(tops []catalog.Topology, rows []catalog.ChainRow) error {
 	}
 	for i := range rows {
 		if closed[rows[i].Epoch] && !rows[i].Closed {
-			return fmt.Errorf("%w: epoch %d is closed but its chain %s is not: restore the newest copy of the catalog (see docs/recovery.md)",
+			return fmt.Errorf("%w: epoch %d is closed but its chain %s is not: run strandline rebuild (see docs/recovery.md)",
 				catalog.ErrCorrupt, rows[i].Epoch, rows[i].Chain)
 		}
 	}

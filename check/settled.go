@@ -20,7 +20,7 @@ func heldByDesign(s standing, settles bool) bool {
 	if c == nil || s.key.ID < c.Rewritten || s.key.ID >= c.AbsorbedEnd {
 		return false
 	}
-	return len(c.Consumers) > 0 || !settles && s.key.ID > c.WatermarkSegment
+	return c.Rebuilt() && s.key.ID == c.AbsorbedEnd-1 || len(c.Consumers) > 0 || !settles && s.key.ID > c.WatermarkSegment
 }
 
 // duties whose markers end when their work is done. A sweep's stands always.

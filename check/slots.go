@@ -118,6 +118,9 @@ func (w *walk) slotMissing(ctx context.Context, at place, f seen) error {
 		})
 		return nil
 	}
+	if f.slot.Void && f.slot.Bytes == 0 {
+		return nil // a rebuild found it missing and has reported the loss
+	}
 	if owed {
 		if accepted, err := w.acceptedLost(ctx, f.slot); err != nil || accepted {
 			return err // its settle marker waits for the pass that resolves it

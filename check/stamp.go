@@ -48,13 +48,13 @@ const maxRecord = 1 << 20
 func Verify(ctx context.Context, cat StampCatalog, classes objstore.Classes) error {
 	settings, err := cat.Settings(ctx)
 	if errors.Is(err, catalog.ErrNotFound) {
-		return fmt.Errorf("%w: the catalog is empty; start one with strandline up", ErrNoDeployment)
+		return fmt.Errorf("%w: the catalog is empty; start one with strandline up, or recover a lost catalog with strandline rebuild", ErrNoDeployment)
 	}
 	if err != nil {
 		return err
 	}
 	err = eachBucket(classes, func(class string, store *objstore.Store) error {
-		return verifyStamp(ctx, store, settings.Deployment, class)
+		return verifyStamp(ctx, cat, store, settings.Deployment, class)
 	})
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func Verify(ctx context.Context, cat StampCatalog, classes objstore.Classes) err
 	return ordered(ctx, cat, classes)
 }
 
-func verifyStamp(ctx context.Context, store *objstore.Store, deployment segment.UUID, class string) error {
+func verifyStamp(ctx context.Context, cat StampCatalog, store *objstore.Store, deployment segment.UUID, class string) error {
 	stamp, found, err := readStamp(ctx, store)
 	if err != nil {
 		return err
@@ -70,7 +70,26 @@ func verifyStamp(ctx context.Context, store *objstore.Store, deployment segment.
 	if !found {
 		return &UnstampedError{store.Name()}
 	}
-	return compare(deployment, class, stamp, store.Name())
+	if err := compare(deployment, class, stamp, store.Name()); err != nil {
+		return err
+	}
+	return checkGeneration(ctx, cat, stamp, store.Name())
+}
+
+// checkGeneration refuses a bucket during a rebuild, and a catalog that a rebuild replaced.
+func checkGeneration(ctx context.Context, cat StampCatalog, stamp segment.Stamp, where string) error {
+	if stamp.Rebuilding != "" {
+		return fmt.Errorf("%w: a rebuild from %s has not finished; wait for it, or run strandline rebuild again", catalog.ErrRolledBack, where)
+	}
+	if stamp.Generation == 0 {
+		return nil
+	}
+	generation, err := catalog.Generation(ctx, catalog.StateOf(cat))
+	if err != nil || generation >= stamp.Generation {
+		return err
+	}
+	return fmt.Errorf("%w: this catalog is of generation %d, but %s is of generation %d; point --catalog at the rebuilt catalog, or run strandline rebuild",
+		catalog.ErrRolledBack, generation, where, stamp.Generation)
 }
 
 // Ensure is Verify for whoever may found a deployment: on a first start the
@@ -120,7 +139,10 @@ func ensureStamp(ctx context.Context, cat StampCatalog, store *objstore.Store, w
 			return err
 		}
 	}
-	return compare(want.Deployment, string(want.Class), have, store.Name())
+	if err := compare(want.Deployment, string(want.Class), have, store.Name()); err != nil {
+		return err
+	}
+	return checkGeneration(ctx, cat, have, store.Name())
 }
 
 // stampBucket puts a bucket's stamp and returns the one that stands.
@@ -235,7 +257,7 @@ func refuseUsed(ctx context.Context, classes objstore.Classes, why string) error
 			if strings.HasPrefix(info.Key, segment.DoctorPrefix) {
 				continue
 			}
-			return fmt.Errorf("%w: %s: %s (first key %s); use the catalog that belongs to it, or an empty prefix", ErrNotMine, store.Name(), why, info.Key)
+			return fmt.Errorf("%w: %s: %s (first key %s); use the catalog that belongs to it, or an empty prefix; if that catalog is lost, run strandline rebuild", ErrNotMine, store.Name(), why, info.Key)
 		}
 		return nil
 	})

@@ -67,7 +67,7 @@ func (w *walk) links(ctx context.Context, p catalog.Plan, from, last segment.Pos
 			w.add(func(r *Report) {
 				add(&r.Lost, &r.LostTotal, w.cfg.MaxFindings, DamageItem{
 					Stream: ref.Stream, Epoch: ref.Epoch, First: ref.First, Last: ref.Last,
-					Why: "lost, and accepted as lost by an operator",
+					Why: "lost, and accepted as lost by an operator or a rebuild",
 				})
 			})
 		}

@@ -4,8 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/strandline/strandline/segment"
 )
 
 // Status decodes GET /v1/status of a server into out: the whole deployment's.
@@ -55,20 +61,42 @@ func (c *Client) get(ctx context.Context, op, path string, query url.Values, out
 func (c *Client) Flush(ctx context.Context) error {
 	servers := c.takers()
 	if len(servers) == 0 {
-		_, err := c.do(ctx, flushCall(anywhere))
+		q := flushCall(anywhere)
+		q.direct = true
+		_, err := c.do(ctx, q)
 		return err
 	}
 	var errs []error
-	for _, s := range servers {
+	for _, s := range slices.Sorted(maps.Keys(servers)) {
 		// Only this very server can say so.
 		one := &Client{cfg: c.cfg, urls: []string{s}, http: c.http, log: c.log, owners: map[place]string{}}
 		one.reached.Store(true)
-		if _, err := one.do(ctx, flushCall(anywhere)); err != nil {
-			c.tookRows(s) // still owed
+		q := flushCall(anywhere)
+		q.direct = !slices.Contains(c.urls, s) // a configured URL may be a balancer
+		q.header = http.Header{"Strandline-Flush": {servers[s].flushScope()}}
+		if _, err := one.do(ctx, q); err != nil {
+			for shard := range servers[s] {
+				c.tookRows(s, shard) // still owed
+			}
 			errs = append(errs, fmt.Errorf("%s: %w", s, err))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+type shardSet map[segment.Shard]struct{}
+
+// flushScope names the shards, so that a flush does not depend on the owners of others.
+func (s shardSet) flushScope() string {
+	const maxListed = 1024 // proxies commonly limit a header to 8 KiB
+	if len(s) > maxListed {
+		return "all"
+	}
+	var list []string
+	for _, shard := range slices.Sorted(maps.Keys(s)) {
+		list = append(list, strconv.Itoa(int(shard)))
+	}
+	return strings.Join(list, ",")
 }
 
 func flushCall(at place) *call {

@@ -36,7 +36,12 @@ type AppendOptions struct {
 	// AtMostOnce sends no key: an append whose answer is lost is ErrUnknown, and not repeated.
 	AtMostOnce bool
 	// ExactTimes sends a Time of 0 as 1970. Without it such a row gets the server's time.
+	// A Time of math.MinInt64 always gets the server's time.
 	ExactTimes bool
+	// IfLast appends only if the stream's last row is at this position, such as
+	// Appended.LastToken or Row.Position, or "none" for an empty stream. Otherwise the error
+	// is ErrCondition. An Appender advances it after each append.
+	IfLast string
 }
 
 // Appended is where an append's rows stand: consecutive seqs from First to Last.
@@ -71,9 +76,10 @@ func (c *Client) Append(ctx context.Context, stream string, rows []segment.Row, 
 	if err != nil {
 		return out, err
 	}
+	err = a.into(&out)
 	// Whoever acknowledged is asked by Flush.
-	c.tookRows(a.server)
-	if err = a.into(&out); err == nil && !out.places(len(rows)) {
+	c.tookRows(a.server, out.Shard)
+	if err == nil && !out.places(len(rows)) {
 		err = fmt.Errorf("%w: %s did not return the rows' positions: %.200q", ErrAnswer, a.server, a.body)
 	}
 	if err != nil {
@@ -102,6 +108,9 @@ func (c *Client) appendCall(stream string, rows []segment.Row, o AppendOptions) 
 		place: appendsOf(stream), repeat: !o.AtMostOnce,
 	}
 	q.setRows(b, o.Ack)
+	if o.IfLast != "" {
+		q.query.Set("if_last", o.IfLast) // an older server refuses this, but would ignore If-Match
+	}
 	switch {
 	case o.Producer != "":
 		q.query.Set("producer", o.Producer)
@@ -118,6 +127,7 @@ func (c *Client) appendCall(stream string, rows []segment.Row, o AppendOptions) 
 // setRows gives an append its body and acknowledgement mode.
 func (q *call) setRows(b body, ack Ack) {
 	q.header, q.body, q.plain = http.Header{"Content-Type": {b.kind}}, b.bytes, b.plain
+	q.direct = true
 	if b.encoding != Identity {
 		q.header.Set("Content-Encoding", string(b.encoding))
 	}

@@ -28,12 +28,17 @@ func (c *Client) NewAppender(stream string, o AppendOptions) *Appender {
 }
 
 // Append is Client.Append. After an error the next call begins with a new number.
-func (a *Appender) Append(ctx context.Context, rows []segment.Row) (Appended, error) {
+func (a *Appender) Append(ctx context.Context, rows []segment.Row) (got Appended, err error) {
 	if a.options.AtMostOnce {
-		return a.client.Append(ctx, a.stream, rows, a.options)
+		got, err = a.client.Append(ctx, a.stream, rows, a.options)
+	} else {
+		a.advance()
+		got, err = a.send(ctx, rows)
 	}
-	a.advance()
-	return a.send(ctx, rows)
+	if err == nil && a.options.IfLast != "" {
+		a.options.IfLast = got.LastToken
+	}
+	return got, err
 }
 
 // send appends under the current sequence.

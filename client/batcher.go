@@ -83,6 +83,9 @@ func (c *Client) NewBatcher(cfg BatcherConfig) (*Batcher, error) {
 	if cfg.Posts == 0 {
 		cfg.Posts = DefaultBatchPosts
 	}
+	if cfg.Append.IfLast != "" {
+		return nil, fmt.Errorf("%w: a Batcher does not support IfLast: use Client.Append or an Appender", ErrConfig)
+	}
 	return &Batcher{client: c, cfg: cfg, posts: make(chan struct{}, cfg.Posts), waiting: map[string]*stack{}, idle: map[string]*Appender{}}, nil
 }
 

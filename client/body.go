@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"encoding/base64"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -126,7 +127,7 @@ func allRaw(rows []segment.Row) bool {
 // appendLine writes a row so that it comes back byte for byte.
 func appendLine(dst []byte, r *segment.Row, exact bool) []byte {
 	dst = append(dst, '{')
-	if exact || r.Time != 0 {
+	if (exact || r.Time != 0) && r.Time != math.MinInt64 {
 		dst = append(dst, `"ts":"`...)
 		dst = time.Unix(0, r.Time).UTC().AppendFormat(dst, time.RFC3339Nano)
 		dst = append(dst, `",`...)

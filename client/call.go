@@ -27,6 +27,8 @@ type call struct {
 	body   []byte
 	plain  func() ([]byte, error) // the body as it is, if body is compressed; nil: it is not
 	place  place
+	// direct: a 421 is preferred to forwarding.
+	direct bool
 	// repeat: an attempt whose answer is lost may be made again.
 	repeat bool
 	// streams: the answer's body is read by the caller.
@@ -73,12 +75,18 @@ func (c *Client) attempt(ctx context.Context, q *call, base string) (*answer, er
 		return nil, err
 	}
 	ctx, cut := c.answerTime(ctx, q)
+	if q.repeat { // the timeout can coincide with sending
+		ctx, cut = c.connectTime(ctx, cut, base)
+	}
 	resp, err := c.http.Do(req.WithContext(ctx))
 	if err != nil {
 		defer cut()
 		return nil, attemptError(ctx, err)
 	}
 	c.reached.Store(true)
+	if resp.Header.Get(forwardHeader) == "true" {
+		c.forwarding.offered.Store(true)
+	}
 	a := &answer{server: base, status: resp.StatusCode, header: resp.Header}
 	if q.streams && resp.StatusCode == http.StatusOK {
 		a.lines, a.cut = resp.Body, cut
@@ -128,6 +136,9 @@ func (c *Client) request(ctx context.Context, q *call, base string) (*http.Reque
 		req.Header[name] = v
 	}
 	req.Header.Set(endMarkerHeader, "true")
+	if q.direct && !c.forwarding.wanted() {
+		req.Header.Set(forwardHeader, "false")
+	}
 	if c.cfg.Token == nil {
 		return req, nil
 	}
@@ -154,6 +165,9 @@ func (e *lostError) Unwrap() error { return e.err }
 func attemptError(ctx context.Context, err error) error {
 	if errors.Is(context.Cause(ctx), errSlow) {
 		err = fmt.Errorf("%w: %w", errSlow, err)
+	}
+	if errors.Is(context.Cause(ctx), errNoConnection) {
+		return &lostError{err: errNoConnection}
 	}
 	var held *notSentError
 	if errors.As(err, &held) {

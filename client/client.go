@@ -78,16 +78,18 @@ type Client struct {
 	// reached says that some server answered once.
 	reached atomic.Bool
 
+	forwarding forwarding
+
 	mu     sync.Mutex
 	owners map[place]string    // where a place was served last
-	took   map[string]struct{} // servers that acknowledged rows since the last Flush
+	took   map[string]shardSet // servers that acknowledged rows since the last Flush
 
 	body bodies
 }
 
 // New checks a Config; it asks nobody.
 func New(cfg Config) (*Client, error) {
-	c := &Client{cfg: cfg.withDefaults(), owners: map[place]string{}, took: map[string]struct{}{}}
+	c := &Client{cfg: cfg.withDefaults(), owners: map[place]string{}, took: map[string]shardSet{}}
 	var errs []error
 	for text := range strings.SplitSeq(cfg.URL, ",") {
 		base, err := baseOf(strings.TrimSpace(text))

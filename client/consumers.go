@@ -38,7 +38,7 @@ func consumerPath(c segment.Chain, name string) string {
 func consumerCall(method, what string, chain segment.Chain, name string) *call {
 	return &call{
 		op:     fmt.Sprintf("%s consumer %q of shard %d", what, name, chain.Shard),
-		method: method, path: consumerPath(chain, name), query: epochOf(chain), place: chainPlace(chain), repeat: true,
+		method: method, path: consumerPath(chain, name), query: epochOf(chain), place: chainPlace(chain), repeat: true, direct: true,
 	}
 }
 

@@ -19,10 +19,14 @@ var (
 	ErrChainEnded = errors.New("chain ended")
 	// ErrNoStream: no row of the stream is known.
 	ErrNoStream = errors.New("no such stream")
-	// ErrNoConsumer: no consumer of this name.
+	// ErrNoConsumer: no consumer or cursor of this name.
 	ErrNoConsumer = errors.New("no such consumer")
+	// ErrNoRule: no retention rule has this prefix.
+	ErrNoRule = errors.New("no such retention rule")
 	// ErrSequence: not the producer's next sequence, which is Problem.Expect.
 	ErrSequence = errors.New("out of sequence")
+	// ErrCondition: the stream ends at Problem.Current, not at AppendOptions.IfLast.
+	ErrCondition = errors.New("condition failed")
 	// ErrKeyReused: other rows came under this Idempotency-Key before.
 	ErrKeyReused = errors.New("idempotency key reused")
 	// ErrInvalid: the server refuses the request as it is.
@@ -82,4 +86,5 @@ var kinds = map[string]error{
 	"idempotency-key-reused": ErrKeyReused, "invalid-request": ErrInvalid, "invalid-name": ErrInvalid,
 	"too-large": ErrTooLarge, "beyond-tip": ErrBeyondTip, "unauthenticated": ErrUnauthenticated,
 	"forbidden": ErrForbidden, "fenced": ErrFenced, "lost": ErrDamage, "corrupt": ErrDamage,
+	"condition-failed": ErrCondition, "no-such-rule": ErrNoRule,
 }

@@ -31,6 +31,8 @@ type journey struct {
 	began time.Time
 	wait  backoff
 	lost  error // an attempt that was sent and has no answer
+
+	forwarded bool // viaServer restarted the round
 }
 
 // do makes a call: its answer is no refusal.
@@ -109,8 +111,9 @@ func (j *journey) judge(p *Problem, err error) (time.Duration, bool) {
 // unanswered: nobody there, or the answer is lost.
 func (j *journey) unanswered(err error) (time.Duration, bool) {
 	var lost *lostError
-	if !errors.As(err, &lost) {
-		return 0, false
+	advertised := !slices.Contains(j.urls, j.at)
+	if !errors.As(err, &lost) { // refused on this side
+		return 0, advertised && j.viaServer()
 	}
 	if lost.sent && !j.q.repeat {
 		j.lost = lost
@@ -120,6 +123,9 @@ func (j *journey) unanswered(err error) (time.Duration, bool) {
 		j.lost = lost
 	}
 	j.forgetServer(j.at)
+	if advertised && j.viaServer() {
+		return 0, true
+	}
 	return j.elsewhere()
 }
 
@@ -130,7 +136,7 @@ func (j *journey) sentOn(p *Problem) (time.Duration, bool) {
 	if p.Owner != "" {
 		if owner, err = trusted(p.Owner, j.at); err != nil {
 			p.Detail += ": " + err.Error()
-			return 0, false
+			return 0, j.viaServer()
 		}
 	}
 	// An owner that was asked in this round sent us here: the shard is between two.

@@ -96,7 +96,7 @@ func (m *MultiAppender) record(a *answer, appends []*pendingAppend) (moved []*pe
 			return nil, fmt.Errorf("%w: %s returned no position for stream %q", ErrAnswer, a.server, p.to.stream)
 		case res.Error == nil:
 			p.result, m.owners[shard] = res.Appended, a.server
-			m.client.tookRows(a.server)
+			m.client.tookRows(a.server, shard)
 		case errors.Is(res.Error, ErrNotOwner):
 			delete(m.owners, shard)
 			if owner, err := trusted(res.Error.Owner, a.server); err == nil {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/strandline/strandline/segment"
@@ -56,17 +55,20 @@ func (c *Client) forgetServer(base string) {
 }
 
 // tookRows notes who has rows that may not be in the bucket yet.
-func (c *Client) tookRows(base string) {
+func (c *Client) tookRows(base string, shard segment.Shard) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.took[base] = struct{}{}
+	if c.took[base] == nil {
+		c.took[base] = shardSet{}
+	}
+	c.took[base][shard] = struct{}{}
 }
 
 // takers are the servers that acknowledged rows since they were asked for last.
-func (c *Client) takers() []string {
+func (c *Client) takers() map[string]shardSet {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out := slices.Sorted(maps.Keys(c.took))
+	out := maps.Clone(c.took)
 	clear(c.took)
 	return out
 }

@@ -30,6 +30,8 @@ type Problem struct {
 	Forked *segment.Seq `json:"forked,omitempty"`
 	// Expect is the sequence that the producer has to go on with (ErrSequence).
 	Expect *uint64 `json:"expect,omitempty"`
+	// Current is the stream's last position, or "none" (ErrCondition).
+	Current string `json:"current,omitempty"`
 	// Durable are the first rows of a refused append, which are there all the same (ErrPartial).
 	Durable *Durable `json:"durable,omitempty"`
 	// RequestID is how the server's log calls the request.

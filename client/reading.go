@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
+
+	"github.com/strandline/strandline/segment"
 )
 
 // reading is one range over rows: one answer after another, each behind the last row.
@@ -19,8 +22,9 @@ type reading struct {
 	limit  int    // rows; 0: none
 	pulls  bool   // the rows behind a cursor: asked for again, they begin where they began
 
-	since   time.Time
-	filters bool // the server does not support since, so earlier rows are omitted here
+	since, until time.Time
+	filters      bool // the server does not support time bounds, so they are applied here
+	pinned       bool // the server chose the start; see pinStart
 
 	yield func(Row, error) bool
 	over  bool // the caller's loop ended, or the limit is met
@@ -36,7 +40,7 @@ func (r *reading) run(ctx context.Context) error {
 	for {
 		r.ask()
 		a, err := r.do(ctx, &r.q)
-		if r.filterLocally(err) {
+		if r.filterLocally(err) || r.restartAtFork(err) {
 			continue
 		}
 		if err != nil {
@@ -45,8 +49,11 @@ func (r *reading) run(ctx context.Context) error {
 		if r.toOwner(a) {
 			continue
 		}
+		r.pinStart(a)
 		r.moved = false
-		err = r.deliver(ctx, a)
+		if err = r.deliver(ctx, a); r.restartAtFork(err) {
+			continue
+		}
 		if r.over || err == nil && !r.follow {
 			return nil
 		}
@@ -57,6 +64,9 @@ func (r *reading) run(ctx context.Context) error {
 		if !on {
 			return fmt.Errorf("%s: %w", r.q.op, err)
 		}
+		if _, _, moved := r.last.Term.SplitShard(); moved && r.pulls {
+			return nil // rows of another shard cannot be resumed by epoch; the next pull has the rest
+		}
 		r.log.Debug("resuming after the last row", "op", r.q.op, "server", a.server, "last", r.last.Position(), "err", err)
 		r.tell(&r.q, err)
 		if !sleep(ctx, pause) {
@@ -65,16 +75,49 @@ func (r *reading) run(ctx context.Context) error {
 	}
 }
 
-// filterLocally reports whether to retry without since, which older servers refuse.
+// filterLocally reports whether to retry without time bounds, which older servers refuse.
 func (r *reading) filterLocally(err error) bool {
 	var p *Problem
-	if !r.q.query.Has("since") || !errors.As(err, &p) || p.Status != http.StatusBadRequest {
+	if !r.q.query.Has("since") && !r.q.query.Has("until") || r.q.query.Has("tail") || !errors.As(err, &p) || p.Status != http.StatusBadRequest {
 		return false
 	}
 	r.q.query.Del("since")
+	r.q.query.Del("until")
 	r.q.query.Del("limit")
 	r.filters = true
 	return true
+}
+
+// pinStart replaces a start relative to the end of the stream with the position that the server
+// chose, so that reconnecting before the first row skips nothing.
+func (r *reading) pinStart(a *answer) {
+	if name, position, ok := strings.Cut(a.header.Get("Strandline-Resume"), "="); ok {
+		r.startAt(name, position)
+		r.pinned = true
+	}
+}
+
+func (r *reading) startAt(name, position string) {
+	for _, old := range []string{"tail", "from", "after"} {
+		r.q.query.Del(old)
+	}
+	if position != "" {
+		r.q.query.Set(name, position)
+	}
+}
+
+// restartAtFork reports whether a takeover dropped only rows before a pinned start. The caller
+// has seen none of them, so the read continues with the new owner's first row.
+func (r *reading) restartAtFork(err error) bool {
+	var p *Problem
+	if !r.pinned || r.last.Seq > 0 || !errors.As(err, &p) || p.Forked == nil {
+		return false
+	}
+	token, err := segment.ParseToken(r.q.query.Get("after"))
+	if err == nil {
+		r.startAt("from", segment.Pos{Epoch: token.Epoch, Seq: *p.Forked}.String())
+	}
+	return err == nil
 }
 
 // ownerHeader names the shard's owner, if it is another process than the one that answers.
@@ -107,6 +150,7 @@ func (r *reading) ask() {
 	}
 	if r.last.Seq > 0 && !r.pulls {
 		r.q.query.Del("from")
+		r.q.query.Del("tail")
 		r.q.query.Set("after", r.last.Position())
 	}
 }
@@ -177,7 +221,7 @@ func (r *reading) take(row Row) error {
 	}
 	r.last, r.moved = row, true
 	r.last.Row.Txn, r.last.Row.Payload = nil, nil
-	if time.Unix(0, row.Time).Before(r.since) {
+	if t := time.Unix(0, row.Time); t.Before(r.since) || !r.until.IsZero() && !t.Before(r.until) {
 		return nil
 	}
 	r.rows++

@@ -49,7 +49,15 @@ type ReadOptions struct {
 	Follow bool
 	// Since omits rows with an earlier timestamp; they do not count toward Limit.
 	Since time.Time
+	// Until omits rows with this timestamp or a later one. It cannot be used with Follow.
+	Until time.Time
+	// Tail starts at the last Tail rows that the other options select; Limit counts from there.
+	// It applies to streams only.
+	Tail int
 }
+
+// FromNow as ReadOptions.From starts after the last row of the stream that the server has.
+const FromNow = "now"
 
 // Rows yields a stream's rows in order, each once. The last pair carries an error if the read is
 // not whole; without one, everything up to the tip (or To, or Limit) was delivered. Its row's
@@ -112,11 +120,20 @@ func (c *Client) read(ctx context.Context, q call, o ReadOptions) iter.Seq2[Row,
 	if !o.Since.IsZero() {
 		q.query.Set("since", o.Since.UTC().Format(time.RFC3339Nano))
 	}
+	if !o.Until.IsZero() {
+		q.query.Set("until", o.Until.UTC().Format(time.RFC3339Nano))
+	}
+	if o.Tail > 0 {
+		q.query.Set("tail", strconv.Itoa(o.Tail))
+		if !o.Follow && (o.Limit == 0 || o.Limit > o.Tail) {
+			o.Limit = o.Tail // a resumed read must not run on into newer rows
+		}
+	}
 	if o.Follow {
 		q.query.Set("follow", "true")
 	}
 	return func(yield func(Row, error) bool) {
-		r := &reading{Client: c, q: q, follow: o.Follow, owner: o.Owner, limit: o.Limit, since: o.Since, yield: yield}
+		r := &reading{Client: c, q: q, follow: o.Follow, owner: o.Owner, limit: o.Limit, since: o.Since, until: o.Until, yield: yield}
 		r.q.query = cloned(q.query) // each range over the rows is a read of its own
 		if err := r.run(ctx); err != nil && !r.over {
 			yield(Row{}, err)
@@ -130,6 +147,12 @@ func (o *ReadOptions) check() error {
 		return fmt.Errorf("%w: use From or After, not both", ErrConfig)
 	case o.Follow && o.To != "":
 		return fmt.Errorf("%w: To cannot be used with Follow", ErrConfig)
+	case o.Follow && !o.Until.IsZero():
+		return fmt.Errorf("%w: Until cannot be used with Follow", ErrConfig)
+	case !o.Until.IsZero() && o.Until.Before(o.Since):
+		return fmt.Errorf("%w: Until is before Since", ErrConfig)
+	case o.Tail < 0:
+		return fmt.Errorf("%w: Tail %d is negative", ErrConfig, o.Tail)
 	case o.Limit < 0:
 		return fmt.Errorf("%w: Limit %d", ErrConfig, o.Limit)
 	}

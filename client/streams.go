@@ -30,6 +30,26 @@ type Stream struct {
 	Created  time.Time `json:"created"`
 }
 
+// StreamInfo is a Stream with its details.
+type StreamInfo struct {
+	Stream
+	Details StreamDetails `json:"details"`
+}
+
+// StreamDetails describes a stream's uploaded rows.
+type StreamDetails struct {
+	Rows  int64 `json:"rows"`
+	Bytes int64 `json:"bytes"` // as stored, after compression
+	// Estimated means that a trim makes Rows approximate. Partial means that both are lower bounds.
+	Estimated bool          `json:"estimated,omitempty"`
+	Partial   bool          `json:"partial,omitempty"`
+	Shard     segment.Shard `json:"shard"`
+	// LastWrite is when the last row arrived, whatever its timestamp.
+	LastWrite time.Time `json:"last_write,omitzero"`
+	// Retention is the rule that applies, or nil.
+	Retention *RetentionRule `json:"retention,omitempty"`
+}
+
 // Trimmed is what a trim or a deletion left.
 type Trimmed struct {
 	Stream   string   `json:"stream"`
@@ -46,11 +66,26 @@ const pageOfStreams = 1000
 // error if the list is not whole.
 func (c *Client) Streams(ctx context.Context, prefix string) iter.Seq2[Stream, error] {
 	return func(yield func(Stream, error) bool) {
+		for s, err := range c.listStreams(ctx, prefix, false) {
+			if !yield(s.Stream, err) {
+				return
+			}
+		}
+	}
+}
+
+// DescribeStreams is Streams with details, which cost one catalog query per stream.
+func (c *Client) DescribeStreams(ctx context.Context, prefix string) iter.Seq2[StreamInfo, error] {
+	return c.listStreams(ctx, prefix, true)
+}
+
+func (c *Client) listStreams(ctx context.Context, prefix string, details bool) iter.Seq2[StreamInfo, error] {
+	return func(yield func(StreamInfo, error) bool) {
 		after := ""
 		for {
-			page, err := c.streamsPage(ctx, prefix, after)
+			page, err := c.streamsPage(ctx, prefix, after, details)
 			if err != nil {
-				yield(Stream{}, err)
+				yield(StreamInfo{}, err)
 				return
 			}
 			for i := range page {
@@ -67,13 +102,16 @@ func (c *Client) Streams(ctx context.Context, prefix string) iter.Seq2[Stream, e
 }
 
 // streamsPage is a document: small, and asked for again as a whole.
-func (c *Client) streamsPage(ctx context.Context, prefix, after string) ([]Stream, error) {
+func (c *Client) streamsPage(ctx context.Context, prefix, after string, details bool) ([]StreamInfo, error) {
 	q := &call{
 		op: "list streams", method: http.MethodGet, path: "/v1/streams", place: anywhere, repeat: true,
 		query: url.Values{"limit": {strconv.Itoa(pageOfStreams)}},
 	}
 	if prefix != "" {
 		q.query.Set("prefix", prefix)
+	}
+	if details {
+		q.query.Set("details", "true")
 	}
 	if after != "" {
 		q.query.Set("after", after)
@@ -82,11 +120,11 @@ func (c *Client) streamsPage(ctx context.Context, prefix, after string) ([]Strea
 	if err != nil {
 		return nil, err
 	}
-	var page []Stream
+	var page []StreamInfo
 	d := json.NewDecoder(bytes.NewReader(a.body))
 	for {
 		var line struct {
-			Stream
+			StreamInfo
 			Error json.RawMessage `json:"error"`
 		}
 		switch err := d.Decode(&line); {
@@ -100,7 +138,7 @@ func (c *Client) streamsPage(ctx context.Context, prefix, after string) ([]Strea
 			return nil, fmt.Errorf("%s: %w: stream %q after %q", q.op, ErrOrder, line.Name, after)
 		}
 		after = line.Name
-		page = append(page, line.Stream)
+		page = append(page, line.StreamInfo)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 func accepted(ref *catalog.Ref, from segment.Seq) error {
 	return &ReadError{
 		Stream: ref.Stream, At: segment.Pos{Epoch: ref.Epoch, Seq: max(ref.First, from)}, First: ref.LastPos().Next(),
-		Kind: ErrLost, Detail: "accepted as lost by an operator",
+		Kind: ErrLost, Detail: "accepted as lost by an operator or a rebuild",
 	}
 }
 

@@ -17,6 +17,8 @@ type Bounds struct {
 	Limit int
 	// Since omits rows with an earlier timestamp. Rows need not be in time order.
 	Since time.Time
+	// Until omits rows with this timestamp or a later one.
+	Until time.Time
 }
 
 // MinTime is Since as a row timestamp, clamped to the range that timestamps can have.
@@ -29,6 +31,23 @@ func (b Bounds) MinTime() int64 {
 	}
 	return b.Since.UnixNano()
 }
+
+// MaxTime is the last row timestamp before Until, clamped like MinTime.
+func (b Bounds) MaxTime() int64 {
+	if b.Until.IsZero() {
+		return math.MaxInt64
+	}
+	return Bounds{Since: b.Until.Add(-time.Nanosecond)}.MinTime()
+}
+
+// timeRange is the row timestamps that a read wants, inclusive.
+type timeRange struct{ first, last int64 }
+
+func (b Bounds) times() timeRange { return timeRange{b.MinTime(), b.MaxTime()} }
+
+func (r timeRange) contains(t int64) bool           { return r.covers(t, t) }
+func (r timeRange) covers(first, last int64) bool   { return r.first <= first && last <= r.last }
+func (r timeRange) overlaps(first, last int64) bool { return r.first <= last && first <= r.last }
 
 // rows is Limit, with "no limit" as a number that no read reaches.
 func (b Bounds) rows() int {

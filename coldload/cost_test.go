@@ -108,6 +108,16 @@ func TestDownloadedBytes(t *testing.T) {
 				}
 			})
 			costs("since", 1e6, func(r *coldload.Reader) { same(t, rowsWithin(t, r, "s0", segment.Pos{}, since), s0[len(s0)-10:]) })
+			costs("until", 0, func(r *coldload.Reader) {
+				until := coldload.Bounds{Until: time.Unix(0, s0[0].Time)}
+				same(t, rowsWithin(t, r, "s0", segment.Pos{}, until), nil)
+				sameScan(t, scanWithin(t, r, x, 0, until), nil)
+			})
+			costs("tail", 1e6, func(r *coldload.Reader) {
+				start, n, err := r.TailStart(t.Context(), "s0", segment.Pos{}, coldload.Bounds{}, 15)
+				check(t, err)
+				same(t, rowsWithin(t, r, "s0", start, coldload.Bounds{Limit: n}), s0[len(s0)-15:])
+			})
 			costs("scan since", 1e6, func(r *coldload.Reader) { sameScan(t, scanWithin(t, r, x, 0, since), all[rows:]) })
 		})
 	}

@@ -85,7 +85,7 @@ func (r *Reader) Rows(ctx context.Context, stream string, from, to segment.Pos) 
 func (r *Reader) RowsWithin(ctx context.Context, stream string, from segment.Pos, b Bounds) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		defer r.begin()()
-		rd := &reading{reader: r, stream: stream, next: from, to: b.To, left: b.rows(), minTime: b.MinTime(), yield: yield}
+		rd := &reading{reader: r, stream: stream, next: from, to: b.To, left: b.rows(), times: b.times(), yield: yield}
 		rd.fromStart = from == segment.Pos{}
 		if b.paged() {
 			if p := r.pages.take(pageKey{stream: stream}, from); p != nil {
@@ -107,10 +107,10 @@ type reading struct {
 	yield  func(Row, error) bool
 	over   bool // the caller's loop ended, or to was reached
 
-	left      int   // rows to the limit
-	minTime   int64 // earlier rows are omitted
-	fromStart bool  // it reads from the first live row, and has yielded none yet
-	trimmed   bool  // revalidate found that a trim has overtaken it
+	left      int       // rows to the limit
+	times     timeRange // other rows are omitted
+	fromStart bool      // it reads from the first live row, and has yielded none yet
+	trimmed   bool      // revalidate found that a trim has overtaken it
 
 	plan    planned // the rows of its refs are being delivered
 	stuck   replans
@@ -295,7 +295,7 @@ func (rd *reading) deliver(ctx context.Context, sp *span, pc *piece, raw []byte)
 	var stale error
 	rows := 0
 	n, on, err := sp.deliver(raw, next, to, func(r Row) bool {
-		if r.Time < rd.minTime {
+		if !rd.times.contains(r.Time) {
 			return true
 		}
 		if rows++; rows%clockEvery == 1 {

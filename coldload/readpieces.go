@@ -22,7 +22,7 @@ func (rd *reading) nextRefs(refs []catalog.Ref) (batch, rest []catalog.Ref) {
 func (rd *reading) collect(ctx context.Context, refs []catalog.Ref) ([]piece, error) {
 	var wanted []*catalog.Ref
 	for i := range refs {
-		if refs[i].MaxTime >= rd.minTime {
+		if rd.times.overlaps(refs[i].MinTime, refs[i].MaxTime) {
 			wanted = append(wanted, &refs[i])
 		}
 	}
@@ -44,7 +44,7 @@ func (rd *reading) piecesOf(ref *catalog.Ref, footers footerSet) ([]piece, error
 	if begin := rd.begin(ref); begin.Epoch == ref.Epoch {
 		from = begin.Seq
 	}
-	if ref.Chunks <= 1 || ref.MinTime >= rd.minTime {
+	if ref.Chunks <= 1 || rd.times.covers(ref.MinTime, ref.MaxTime) {
 		ps, err := footers.pieces(ref, from)
 		return upTo(ps, rd.to), err
 	}
@@ -56,7 +56,7 @@ func (rd *reading) piecesOf(ref *catalog.Ref, footers footerSet) ([]piece, error
 	if err != nil {
 		return nil, err
 	}
-	ps = slices.DeleteFunc(upTo(ps, rd.to), func(p piece) bool { return p.last() < from || p.chunk.MaxTime < rd.minTime })
+	ps = slices.DeleteFunc(upTo(ps, rd.to), func(p piece) bool { return p.last() < from || !rd.times.overlaps(p.chunk.MinTime, p.chunk.MaxTime) })
 	for i := range ps {
 		ps[i].alone = true
 	}

@@ -47,7 +47,7 @@ func (r *Reader) ScanWithin(ctx context.Context, chain segment.Chain, from segme
 		defer r.begin()()
 		sc := &scan{
 			reader: r, chain: chain, next: from, yield: yield, trims: catalog.Trims{},
-			bounds: b, left: b.rows(), minTime: b.MinTime(),
+			bounds: b, left: b.rows(), times: b.times(),
 		}
 		if err := sc.told(ctx, sc.run(ctx)); err != nil && !sc.over {
 			yield(ShardRow{}, err)
@@ -73,9 +73,9 @@ type scan struct {
 	byRefs segment.Seq // slots that begin before it are read by their refs (turn)
 	loss   *ScanError  // rows that were accepted as lost and passed; what is there next is sought
 
-	bounds  Bounds
-	left    int   // rows to the limit
-	minTime int64 // earlier rows are omitted
+	bounds Bounds
+	left   int       // rows to the limit
+	times  timeRange // other rows are omitted
 
 	trims   catalog.Trims
 	ttl     time.Duration
@@ -195,7 +195,7 @@ func (sc *scan) plan(ctx context.Context, row *catalog.ChainRow, border segment.
 		return st, fmt.Errorf("scan chain %s: %w", sc.chain, err)
 	}
 	var slots []catalog.SlotRow
-	if sc.minTime == math.MinInt64 { // refs have their rows' times; slots would have to be read
+	if sc.times.covers(math.MinInt64, math.MaxInt64) { // refs have their rows' times; slots would have to be read
 		if slots, err = sc.slotsAt(ctx, row); err != nil {
 			return st, err
 		}

@@ -44,7 +44,7 @@ func (m *merge) expand(ctx context.Context) error {
 	}
 	var wanted []*catalog.Ref
 	for i := range refs {
-		if ref := &refs[i]; m.wants(ref.Stream, ref.Last, ref.MaxTime) {
+		if ref := &refs[i]; m.wants(ref.Stream, ref.Last, ref.MinTime, ref.MaxTime) {
 			wanted = append(wanted, ref)
 		}
 	}
@@ -71,7 +71,7 @@ func (m *merge) enqueue(ps []piece) {
 	var runBytes int64
 	for i := range ps {
 		p := &ps[i]
-		if p.first() > m.st.end || !m.wants(p.ref.Stream, p.last(), p.chunk.MaxTime) {
+		if p.first() > m.st.end || !m.wants(p.ref.Stream, p.last(), p.chunk.MinTime, p.chunk.MaxTime) {
 			continue
 		}
 		if runBytes += p.chunk.Stored; at == 0 || m.bounds.paged() || runBytes > segment.ChunkReadTarget/2 {
@@ -83,8 +83,8 @@ func (m *merge) enqueue(ps []piece) {
 
 // wants reports whether a ref or chunk has to be read. In slots and around accepted losses,
 // rows that are not shown are read too, because a missing seq has a meaning there.
-func (m *merge) wants(stream string, last segment.Seq, maxTime int64) bool {
-	return last >= m.next && (m.st.dense || last >= m.trims[stream] && (maxTime >= m.minTime || len(m.st.lost) > 0))
+func (m *merge) wants(stream string, last segment.Seq, minTime, maxTime int64) bool {
+	return last >= m.next && (m.st.dense || last >= m.trims[stream] && (m.times.overlaps(minTime, maxTime) || len(m.st.lost) > 0))
 }
 
 func (m *merge) firstRef() segment.Seq {

@@ -36,7 +36,7 @@ func (w *window) lossIn(first, last segment.Seq) *ScanError {
 			continue
 		}
 		found = &ScanError{Chain: w.chain, At: at, Kind: ErrLost, Detail: fmt.Sprintf(
-			"rows %d to %d of stream %q were accepted as lost by an operator; other streams are unaffected", ref.First, ref.Last, ref.Stream)}
+			"rows %d to %d of stream %q were accepted as lost by an operator or a rebuild; other streams are unaffected", ref.First, ref.Last, ref.Stream)}
 	}
 	return found
 }

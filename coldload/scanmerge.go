@@ -220,7 +220,7 @@ func (w *window) yield(ctx context.Context) error {
 		}
 		r := &w.rows[i]
 		w.pass(r.Seq)
-		if r.Seq >= w.trims[r.Stream] && r.Time >= w.minTime && !strings.HasPrefix(r.Stream, "~") {
+		if r.Seq >= w.trims[r.Stream] && w.times.contains(r.Time) && !strings.HasPrefix(r.Stream, "~") {
 			if w.loss != nil {
 				return w.loss
 			}

@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -20,8 +21,9 @@ func (s *shardLog) acknowledge(ctx context.Context, end wal.Offset, ack Ack) err
 	}
 	// The lease is asked again after the fsync: a process that was stalled in between
 	// may have lost the chain.
-	if err := s.stoppedBy(); err != nil {
-		return err
+	if s.stoppedBy() != nil {
+		// Returns at once: nil if the shard published the rows before it stopped.
+		return s.waitShared(ctx, cmp.Or(end.Segment, s.wal.State().Segment))
 	}
 	return s.leaseRefusal()
 }

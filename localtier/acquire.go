@@ -30,6 +30,9 @@ func (s *shardLog) acquire(ctx context.Context, before catalog.ChainRow) error {
 	} else {
 		s.carried.restart(row.Consumers, nil) // the epoch before left them
 	}
+	if err := s.confirmTerm(ctx, row); err != nil {
+		return err
+	}
 	start := segment.Start{
 		Chain: s.chain, ID: row.AbsorbedEnd, Base: row.NextSeq, Prev: row.LastUUID, Created: s.now().UnixNano(),
 	}
@@ -69,39 +72,12 @@ func (s *shardLog) inherit(ctx context.Context, row catalog.ChainRow) error {
 	return s.catalog.Audit(ctx, "damage", s.chain.String(), "producer state was lost: "+err.Error())
 }
 
-// absorbStanding is step 2: every slot that stands from absorbed_end on. A slot of a
-// higher term while the row still says that we own the chain means that the catalog
-// lost terms: acquire again, above it.
+// absorbStanding is step 2: every slot that stands from absorbed_end on.
 func (s *shardLog) absorbStanding(ctx context.Context, row catalog.ChainRow) (catalog.ChainRow, error) {
-	for {
-		_, err := absorb.All(ctx, s.catalog, s.bucket, s.chain, s.caller())
-		var higher *absorb.HigherTermError
-		if errors.As(err, &higher) {
-			if row, err = s.climb(ctx, row, higher.Slot); err != nil {
-				return row, err
-			}
-			continue
-		}
-		if err != nil {
-			return row, s.takeoverError("absorb published slots", err)
-		}
-		return s.catalog.Chain(ctx, s.chain)
+	if _, err := absorb.All(ctx, s.catalog, s.bucket, s.chain, s.caller()); err != nil {
+		return row, s.takeoverError("absorb published slots", err)
 	}
-}
-
-// climb acquires until the term is above the one that stands in the bucket.
-func (s *shardLog) climb(ctx context.Context, row catalog.ChainRow, over segment.Term) (catalog.ChainRow, error) {
-	for row.Term <= over {
-		if err := ctx.Err(); err != nil {
-			return row, err
-		}
-		var err error
-		// The row is ours: somebody who took it meanwhile moved the term, and this fails.
-		if row, err = s.acquireTerm(ctx, row, false); err != nil {
-			return row, err
-		}
-	}
-	return row, nil
+	return s.catalog.Chain(ctx, s.chain)
 }
 
 // takeoverError tells a chain that somebody else took meanwhile from the rest.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -48,6 +49,9 @@ type Options struct {
 	Topology catalog.Topology
 	// Shards to own; nil for all of the topology.
 	Shards []segment.Shard
+	// Auto shares the epoch's shards with the other automatic writers, instead of owning Shards.
+	// The writer then gains and loses shards while it runs, and may have none. See Writer.Leave.
+	Auto bool
 	// Address is where clients reach this writer; others are told it.
 	Address string
 	// Steal takes chains whose owner's lease still lives.
@@ -64,6 +68,8 @@ type Options struct {
 	// Cut is asked at every step; an error stops the shard there as a crash would.
 	// For tests and the simulator; nil otherwise.
 	Cut func(Step) error
+
+	witness *witness.Witness // set by complete; shared by all shards
 }
 
 // Step names a crash point of this package.

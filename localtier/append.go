@@ -22,7 +22,7 @@ func (s *shardLog) append(ctx context.Context, q *request) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	first, queued, err := s.enqueue(ctx, q, frames, size)
+	first, queued, err := s.enqueueIf(ctx, q, frames, size)
 	if err != nil {
 		return Result{}, s.partly(ctx, first, frames, queued, err)
 	}
@@ -91,6 +91,11 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	}
 	if p.ID != "" && !s.nextOf(p) {
 		return 0, queued, errTaken
+	}
+	if q.tip != nil {
+		if err := s.confirmTip(ctx, stream, q.tip); err != nil {
+			return 0, queued, err
+		}
 	}
 	// All frames of an append or none: only this lock's holder adds to the queue. Of one
 	// frame the log says so itself.

@@ -242,6 +242,13 @@ func (c *carried) producer(id string) (p segment.Producer, known bool, ch *carri
 	return p, known, nil
 }
 
+func (c *carried) producerCount() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.settle()
+	return c.producers.Len()
+}
+
 // room says whether one more consumer may be made.
 func (c *carried) room() bool {
 	c.mu.Lock()

@@ -95,6 +95,9 @@ func TestBucketSet(t *testing.T) {
 	w.mustClose(a)
 	first := objstore.Set{w.set[0]}
 	for _, key := range w.mem.Keys() {
+		if key == segment.WitnessKey() {
+			continue // only the first bucket has it
+		}
 		if string(second.Dump()[key]) != string(w.mem.Dump()[key]) {
 			t.Errorf("%s differs", key)
 		}

@@ -89,8 +89,8 @@ func (w *Writer) Consumers(ctx context.Context, shard segment.Shard) ([]Consumer
 
 // served finds a shard that is served here.
 func (w *Writer) served(ctx context.Context, shard segment.Shard) (*shardLog, error) {
-	if s := w.shards[shard]; s != nil {
-		return s, nil
+	if s, err := w.awaitShard(ctx, shard); s != nil || err != nil {
+		return s, err
 	}
 	if uint32(shard) >= w.opts.Topology.Shards {
 		return nil, fmt.Errorf("%w: shard %d of %d", ErrInvalid, shard, w.opts.Topology.Shards)

@@ -25,13 +25,14 @@
 //	           chain has)
 //	append     writer.go routes, admit.go refuses, append.go numbers and queues (pending.go),
 //	           partly.go says what of a refused append is durable,
+//	           condition.go checks IfLast, ancestors.go has the producers of earlier epochs,
 //	           producers.go answers retries, ack.go answers; seal.go seals early for those
 //	           who wait
 //	publish    publisher.go is the loop; parcel.go the bundle and its create-once PUT
 //	           (uploads.go remembers those that have not ended), verdict.go what a 412
 //	           means, and the absorb; copies.go the copies that a bucket missed;
 //	           finish.go the CHECKPOINT
-//	keep       lease.go; hydrate.go brings slots back (slotchunks.go); housekeep.go unlinks
+//	keep       lease.go; hydrate.go brings slots back; housekeep.go unlinks
 //	           what is published, and not held (holds.go); retention.go gives up
 //	read       index.go and frames.go: where rows lie; scan.go and pass.go read a segment
 //	           through for it; read.go and framesource.go a stream, shardscan.go a shard;
@@ -40,6 +41,9 @@
 //	           carried.go is what every SegmentStart repeats of them and of producers
 //	aside      quarantine.go lists, quarantineremove.go gives up, quarantineroom.go weighs,
 //	           salvage.go appends again
+//	assign     auto.go joins and leaves the automatic writers; autoloop.go and autojobs.go act
+//	           on internal/assign; automove.go takes and hands over; autoclaim.go records
+//	           local acknowledgements; shardset.go is the changing set of shards
 //	end        close.go: seal, publish, absorb, release; topology.go: the same for an epoch,
 //	           and the closing of a chain
 //

@@ -41,7 +41,7 @@ var (
 	// ErrChainClosed: the chain's epoch has ended.
 	ErrChainClosed = errors.New("chain is closed")
 	// ErrRolledBack: the catalog is older than the bucket says.
-	ErrRolledBack = errors.New("catalog was rolled back")
+	ErrRolledBack = catalog.ErrRolledBack
 	// ErrLeftover: the directory holds segments, and the catalog knows nothing of a writer
 	// that may have made them.
 	ErrLeftover = errors.New("directory belongs to a writer unknown to the catalog")

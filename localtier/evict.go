@@ -24,6 +24,7 @@ type evictCatalog interface {
 
 // evictState is what a shard's eviction depends on. It runs again when this changes.
 type evictState struct {
+	term       segment.Term
 	condemned  segment.ID
 	deletedEnd segment.Seq // with HydrateAll: no row from here on is deleted
 	hydrated   int
@@ -57,14 +58,14 @@ func (w *Writer) evict(ctx context.Context, done map[segment.Shard]evictState) e
 	var errs []error
 	for i := range rows {
 		row := &rows[i]
-		s := w.shards[row.Shard]
+		s := w.shard(row.Shard)
 		if s == nil || s.chain != row.Chain || row.Condemned <= 1 {
 			continue
 		}
 		if err := s.renewSnapshot(ctx, row); err != nil {
 			errs = append(errs, fmt.Errorf("shard %d: write the producer table: %w", row.Shard, err))
 		}
-		state := evictState{condemned: row.Condemned}
+		state := evictState{term: s.term, condemned: row.Condemned}
 		state.hydrated, _ = s.hydrated.read()
 		if s.cfg.HydrateAll {
 			state.deletedEnd = max(deletedEnd[row.Shard], row.WatermarkSeq+1)
@@ -87,8 +88,8 @@ func (w *Writer) chainRows(ctx context.Context) (rows []catalog.ChainRow, err er
 	if cat, ok := w.opts.Catalog.(evictCatalog); ok {
 		return cat.Chains(ctx)
 	}
-	for _, shard := range w.order {
-		rows = append(rows, w.shards[shard].chainRow())
+	for _, s := range w.held() {
+		rows = append(rows, s.chainRow())
 	}
 	return rows, nil
 }

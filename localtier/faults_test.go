@@ -239,6 +239,8 @@ func TestK13(t *testing.T) {
 			// The PUT's answer is lost, and so are those of the Store's own looks after it:
 			// the publisher gets "outcome unknown".
 			switch {
+			case c.Key == segment.WitnessKey():
+				return faultstore.Fault{}
 			case c.Op == objstore.OpPut:
 				puts++
 			case c.Op == objstore.OpHead && heads < 3:
@@ -267,9 +269,17 @@ func TestK31(t *testing.T) {
 	mustSeal(t, wr.shards[0])
 	<-at
 	abandon(t, wr)
-	if n := len(w.mem.Keys()); n != 1 {
-		t.Fatalf("%d objects, one slot was placed", n)
+	if n := len(w.mem.Keys()); n != 2 {
+		t.Fatalf("%d objects, want one slot and the witness", n)
 	}
+	late := true // the earlier attempt arrives only after the restart has checked for it
+	w.set = objstore.Set{newStore(t, faultstore.Wrap(w.mem, func(c faultstore.Call) faultstore.Fault {
+		if c.Op == objstore.OpGet && c.Key == segment.SlotKey(wr.shards[0].chain, 1) && late {
+			late = false
+			return faultstore.Fault{Kind: faultstore.NotApplied, Err: objstore.ErrNotFound}
+		}
+		return faultstore.Fault{}
+	}))}
 	before := w.set.First().Counters()
 	again := w.open("a")
 	w.mustClose(again)

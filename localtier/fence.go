@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -75,14 +73,5 @@ func (s *shardLog) placeFence(ctx context.Context, p parcel) (standing absorb.St
 
 // fenceFile is the fence's segment file.
 func fenceFile(u segment.UUID, start *segment.Start) ([]byte, error) {
-	payload, err := segment.AppendStart(nil, start)
-	if err != nil {
-		return nil, err
-	}
-	file := segment.AppendHeader(nil, u)
-	if file, err = segment.AppendFrame(file, u, int64(len(file)), segment.KindStart, 0, payload); err != nil {
-		return nil, err
-	}
-	seal := segment.AppendSeal(nil, segment.Seal{Frames: 1, Next: start.Base, Digest: xxhash.Sum64(file)})
-	return segment.AppendFrame(file, u, int64(len(file)), segment.KindSeal, uint32(len(file)), seal)
+	return segment.FenceFile(u, start)
 }

@@ -11,6 +11,9 @@ import (
 // finish is step 4, after the absorb: shared acknowledgements go out, CHECKPOINT
 // advances, and the next segment may be sent.
 func (s *shardLog) finish(ctx context.Context, seg wal.SealedSegment) error {
+	if err := s.checkAfterLapse(ctx); err != nil {
+		return err
+	}
 	// Acknowledgements come first: they rest on the catalog, not on CHECKPOINT.
 	s.absorbedThrough(seg)
 	// A crash here leaves CHECKPOINT behind the chain row: resume brings it up.
@@ -45,6 +48,8 @@ func (s *shardLog) auditStop(ctx context.Context, why error) {
 	kind := "damage"
 	if errors.Is(why, ErrFenced) {
 		kind = "fenced"
+	} else if errors.Is(why, ErrRolledBack) {
+		kind = "rolled-back"
 	}
 	if err := s.catalog.Audit(ctx, kind, s.chain.String(), why.Error()); err != nil {
 		s.log.Warn("could not record why the shard stopped", "chain", s.chain.String(), "error", fmt.Errorf("audit: %w", err))

@@ -27,6 +27,13 @@ func (s *shardLog) housekeepLoop(ctx context.Context) {
 }
 
 func (s *shardLog) housekeep(ctx context.Context) {
+	// A full disk may have kept CHECKPOINT from advancing, and no later publish may come.
+	s.progress.mu.Lock()
+	absorbed := s.progress.absorbed
+	s.progress.mu.Unlock()
+	if err := s.checkpointThrough(ctx, absorbed, s.wal.Sealed()); err == nil {
+		s.mended("write CHECKPOINT")
+	}
 	// A reader that begins after this look and loses its segment is sent to the bucket.
 	removed, err := s.wal.Housekeep(ctx, s.retainFloor())
 	if n := len(removed); n > 0 {

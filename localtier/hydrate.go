@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/slotread"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -233,15 +234,15 @@ func (s *shardLog) adoptFrom(ctx context.Context, store *objstore.Store, slot ca
 			Reason: fmt.Sprintf("it holds segment %s (digest %016x), %s (%016x) was absorbed", got.UUID, got.Digest, slot.UUID, slot.Digest),
 		}
 	}
-	chunks := slotChunks{ctx: ctx, store: store, key: found.Key, footer: found.Footer}
-	start, err := chunks.start()
+	chunks := slotread.NewChunks(ctx, store, found.Key, found.Footer)
+	start, err := chunks.Start()
 	if err != nil {
 		return 0, segment.InFile(err, found.Key, slot.ID)
 	}
 	// The file bears the id that it was opened with; a void slot since makes the position
 	// a higher one.
 	return start.ID, s.wal.Adopt(ctx, start.ID, slot.UUID, func(f wal.File) error {
-		if err := segment.RestoreSegment(found.Footer, chunks.raw, f); err != nil {
+		if err := segment.RestoreSegment(found.Footer, chunks.Raw, f); err != nil {
 			return segment.InFile(err, found.Key, slot.ID)
 		}
 		return s.at(StepFetched)

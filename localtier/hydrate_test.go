@@ -88,7 +88,7 @@ func TestHydrate(t *testing.T) {
 	if got, err := readLocal(t, b, "s", 1, 0); err != nil || len(got) != 6 {
 		t.Errorf("%q, %v", got, err)
 	}
-	if gets := w.set.First().Counters().Sub(before).Requests[objstore.OpGet]; gets > 2 {
+	if gets := w.set.First().Counters().Sub(before).Requests[objstore.OpGet]; gets != 3 { // the witness, the head and the end of the chain
 		t.Errorf("%d GETs at a restart", gets)
 	}
 	w.mustClose(b)

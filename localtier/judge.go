@@ -36,6 +36,8 @@ func (s *shardLog) judgeAside(ctx context.Context) error {
 		case errors.As(err, &locked), errors.Is(err, fs.ErrNotExist):
 			// Its owner still dies, or somebody salvages from it or removed it.
 			s.log.Info("quarantined directory is in use", "dir", q.Dir, "error", err)
+		case errors.Is(err, wal.ErrFull):
+			s.log.Warn("the disk is full; a quarantined directory will be checked at the next start", "dir", q.Dir, "error", err)
 		case segment.IsStructural(err):
 			// A person has to look; the chain goes on without it.
 			s.log.Error("quarantined directory is damaged", "dir", q.Dir, "error", err)
@@ -91,20 +93,22 @@ func (s *shardLog) verdictOf(ctx context.Context, q Quarantine) (*verdict, error
 	if n := len(dir.all); n > 0 && !row.Closed && row.LastTerm <= dir.all[n-1].Term {
 		return nil, nil
 	}
-	through, err := s.proof(ctx, dir)
+	// A verdict is final. One based on a catalog that lost commits during these reads would
+	// list published rows, and salvage would append them a second time.
+	if err := s.confirm(ctx, row); err != nil {
+		return nil, err
+	}
+	left, err := s.unpublishedRows(ctx, row, dir)
 	if err != nil {
 		return nil, err
 	}
-	// A verdict is final. One based on a catalog that lost commits during these reads would
-	// list published rows, and salvage would append them a second time.
-	after, err := s.catalog.Chain(ctx, s.chain)
-	if err != nil {
-		return nil, fmt.Errorf("read the chain row: %w", err)
+	if err := s.stillHas(ctx, row); err != nil {
+		return nil, err
 	}
-	if after.AbsorbedEnd < row.AbsorbedEnd {
-		return nil, fmt.Errorf("%w: chain %s lost slots while %s was checked: %s", ErrRolledBack, s.chain, q.Dir, rolledBackNext)
+	if err := s.witness.Poll(ctx, s.now()); err != nil {
+		return nil, err
 	}
-	v = &verdict{Version: verdictVersion, ID: uuid.New(), Since: s.now().UTC(), Left: leftOvers(dir.all, through)}
+	v = &verdict{Version: verdictVersion, ID: uuid.New(), Since: s.now().UTC(), Left: left}
 	if err := s.auditAside(ctx, q, v); err != nil {
 		return nil, err
 	}

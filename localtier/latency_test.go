@@ -61,6 +61,7 @@ func withSlowBucket(t *testing.T, shards uint32, cfg Config, test func(*testing.
 		for n := range segment.Shard(shards) {
 			b.streams = append(b.streams, streamOf(t, n, shards))
 		}
+		b.puts.Add(-1) // opening advances the witness once for all shards
 		test(t, b)
 	})
 }

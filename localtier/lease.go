@@ -52,12 +52,25 @@ const renewing = "renew the lease"
 func (s *shardLog) renewLoop(ctx context.Context) {
 	every := s.cfg.LeaseTime / 3
 	for wait := every; pause(ctx, wait); {
-		asked := s.now()
+		asked, seen := s.now(), s.chainRow()
 		row, err := s.catalog.RenewChain(ctx, s.chain, s.owner, s.term, s.cfg.LeaseTime)
-		switch {
-		case err == nil:
+		if err == nil {
+			if !s.lease.good() {
+				s.lapsed.Store(true)
+			}
 			s.lease.extend(asked)
 			s.chainMoved(row)
+			err = s.replay(ctx, seen, row)
+		} else if errors.Is(err, catalog.ErrFenced) {
+			if why := s.lookAgain(ctx); errors.Is(why, ErrRolledBack) {
+				err = why
+			}
+		}
+		switch {
+		case isFatal(err):
+			s.stopAndTell(ctx, err)
+			return
+		case err == nil:
 			s.mended(renewing) // a shard without rows absorbs nothing that would
 			wait = every
 		case errors.Is(err, catalog.ErrFenced):

@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -27,14 +28,18 @@ type shardLog struct {
 	catalog Catalog
 	bucket  absorb.Bucket
 	classes objstore.Classes
+	witness *witness.Witness
 	address string
 	steal   bool
 	log     *slog.Logger
 	now     func() time.Time
 	cut     func(Step) error
-	trace   func(context.Context, Traced) (context.Context, func(error)) // nil: none
+
+	lastSent atomic.Pointer[slotSummary]
+	trace    func(context.Context, Traced) (context.Context, func(error)) // nil: none
 
 	onRetry func(producer string, rows int) // may be nil
+	denied  atomic.Pointer[ShardError]      // set from a denied upload until the next success
 	corrupt atomic.Int64                    // finds of damage in local files
 
 	// Set while opening, read-only after.
@@ -43,7 +48,14 @@ type shardLog struct {
 	term  segment.Term
 	seen  catalog.ChainRow // before it was taken
 
+	unregistered int         // slots found after seen's end
+	unconfirmed  atomic.Bool // the witness must advance before the next upload
+	lapsed       atomic.Bool // the lease expired since the witness was last checked
+
+	auto *autoShard // nil unless Options.Auto
+
 	carried   carried
+	ancestors []ancestorEpoch // newest first; read-only after opening
 	snapshots snapshotFloor
 	lease     lease
 	progress  progress
@@ -89,6 +101,7 @@ type limits struct {
 	seals   *rate.Limiter
 	fetch   chan struct{}
 	spares  spareKeepers
+	closed  closedTables
 }
 
 func newLimits(c Config) *limits {
@@ -117,6 +130,9 @@ func openShard(ctx context.Context, o Options, b absorb.Bucket, shard segment.Sh
 	if err != nil {
 		return nil, errors.Join(s.opening("acquire the chain", err), s.closeLog())
 	}
+	if err := s.loadAncestors(ctx, o.Topology.Shards); err != nil {
+		return nil, errors.Join(s.opening("read the producers of earlier epochs", err), s.closeLog())
+	}
 	return s, nil
 }
 
@@ -144,7 +160,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 	}
 	s := &shardLog{
 		chain: chain, dir: filepath.Join(o.Dir, chain.String()), cfg: o.Config,
-		catalog: o.Catalog, bucket: b, classes: o.Classes, address: o.Address, steal: o.Steal,
+		catalog: o.Catalog, bucket: b, classes: o.Classes, address: o.Address, steal: o.Steal, witness: o.witness,
 		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry,
 	}
 	s.lease = lease{life: o.Config.LeaseTime, now: o.Now}

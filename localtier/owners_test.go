@@ -367,7 +367,7 @@ func (c backThen) Chain(ctx context.Context, ch segment.Chain) (catalog.ChainRow
 }
 
 // TestLostTerms: the bucket holds a slot of a higher term than the catalog knows.
-// Whoever takes the chain acquires above it.
+// Nobody may take the chain.
 func TestLostTerms(t *testing.T) {
 	w := newWorld(t, 1)
 	a := w.open("a")
@@ -383,13 +383,11 @@ func TestLostTerms(t *testing.T) {
 	if _, err := s.place(t.Context(), p); err != nil {
 		t.Fatal(err)
 	}
-	b := w.open("b", steal)
-	if term := b.Status()[0].Term; term != 6 {
-		t.Errorf("term %d, above 5 is right", term)
+	for _, dir := range []string{"a", "b"} {
+		if _, err := w.tryOpen(dir, steal); !errors.Is(err, ErrRolledBack) || w.chain(0).Term != row.Term {
+			t.Errorf("%s: term %d, %v", dir, w.chain(0).Term, err)
+		}
 	}
-	w.mustAppend(b, "s", AckShared, "two")
-	w.mustClose(b)
-	w.checkStored()
 }
 
 // TestSecondProcess: one process a directory.

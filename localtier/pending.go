@@ -55,6 +55,18 @@ func (q *pendingFrames) push(f pendingFrame) {
 	q.n++
 }
 
+// find returns the Done channel of a stream's newest queued frame, or nil if it has none.
+func (q *pendingFrames) find(stream string) <-chan struct{} {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for i := q.n - 1; i >= 0; i-- {
+		if f := &q.ring[(q.head+i)%len(q.ring)]; f.stream == stream {
+			return f.ticket.Done()
+		}
+	}
+	return nil
+}
+
 // drop takes the oldest away, and all that it held on to; mu is held.
 func (q *pendingFrames) drop() {
 	q.ring[q.head] = pendingFrame{}

@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,8 +34,7 @@ var errTaken = errors.New("not the producer's next sequence")
 // a gap before it, or the last one with different rows. A shard remembers the last append of its segment.MaxProducers most
 // recently used producers; a retry is no use. One that it does not know, new or
 // forgotten, may begin anywhere: so may a retry whose producer was forgotten, and its
-// rows are there twice. Producers outlive a restart, and a takeover as far as the chain's
-// last slot still stands.
+// rows are there twice. Producers survive restarts, takeovers and changes of epoch.
 //
 // All rows must fit one frame (else ErrTooLarge), so that a retry after a crash finds
 // all or none. Everything else is as Append says.
@@ -53,7 +53,10 @@ func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
 		if err := s.refusal(); err != nil {
 			return Result{}, err
 		}
-		var res Result
+		res, err := s.retryOfAncestor(ctx, q)
+		if err != nil || res.Last != 0 {
+			return res, s.confirmRefusal(ctx, q.stream, err)
+		}
 		if s.nextOf(q.Producer) {
 			if res, err = s.appendNext(ctx, q, ack); err != nil {
 				q.unstamp()
@@ -62,9 +65,30 @@ func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
 			res, err = s.appendAgain(ctx, q, ack)
 		}
 		if !errors.Is(err, errTaken) {
-			return res, err
+			return res, s.confirmRefusal(ctx, q.stream, err)
 		}
 	}
+}
+
+// confirmOwner returns a *NotOwnerError if the chain was taken over without this writer noticing.
+func (s *shardLog) confirmOwner(ctx context.Context, stream string) error {
+	row, err := s.catalog.Chain(ctx, s.chain)
+	if err != nil {
+		return fmt.Errorf("read the chain row: %w", err)
+	}
+	if row.Term > s.term {
+		return &NotOwnerError{Stream: stream, Shard: s.chain.Shard, Owner: row.Address}
+	}
+	return nil
+}
+
+// confirmRefusal lets a *SequenceError through only from the current owner. Clients take it as
+// final, and a replaced owner has not seen the producer's later appends.
+func (s *shardLog) confirmRefusal(ctx context.Context, stream string, err error) error {
+	if !errors.Is(err, ErrSequence) {
+		return err
+	}
+	return cmp.Or(s.confirmOwner(ctx, stream), err)
 }
 
 // nextOf says whether the producer's append is to be made now. The answer holds only
@@ -85,7 +109,7 @@ func (s *shardLog) appendNext(ctx context.Context, q *request, ack Ack) (Result,
 		return Result{}, fmt.Errorf("%w: one append of an idempotent producer has to fit a frame of %d bytes: append fewer rows at once",
 			ErrTooLarge, segment.MaxFrameBytes)
 	}
-	first, queued, err := s.enqueue(ctx, q, frames, size)
+	first, queued, err := s.enqueueIf(ctx, q, frames, size)
 	if err != nil {
 		return Result{}, err
 	}

@@ -73,9 +73,12 @@ func lockAside(fsys wal.FS, dir string) (io.Closer, error) {
 	return fsys.Lock(filepath.Join(dir, segment.LockFile))
 }
 
-// removeTree removes a directory with all that is in it.
+// removeTree removes a directory with all that is in it. Another shard may be removing it too.
 func removeTree(fsys wal.FS, dir string) error {
 	names, err := fsys.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -89,5 +92,8 @@ func removeTree(fsys wal.FS, dir string) error {
 			return errors.Join(err, terr)
 		}
 	}
-	return fsys.Remove(dir)
+	if err := fsys.Remove(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }

@@ -69,8 +69,8 @@ func (w *Writer) routeRead(ctx context.Context, stream string) (*shardLog, error
 		return nil, err
 	}
 	shard := segment.ShardOf(stream, w.opts.Topology.Shards)
-	if s := w.shards[shard]; s != nil {
-		return s, nil
+	if s, err := w.awaitShard(ctx, shard); s != nil || err != nil {
+		return s, err
 	}
 	return nil, &NotOwnerError{Stream: stream, Shard: shard}
 }
@@ -125,7 +125,7 @@ func (r *rowReader) span() (first, next segment.Seq) {
 func (r *rowReader) run(ctx context.Context, yield func(string, segment.Row) bool) error {
 	first, next := r.span()
 	if r.from < first {
-		return r.notLocal()
+		return &NotLocalError{Chain: r.chain, First: first} // not read again: hydration may lower it
 	}
 	if r.to == 0 || r.to >= next {
 		r.to = next - 1

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/slotread"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -52,7 +53,7 @@ func (s *shardLog) matchesStored(ctx context.Context, q *request, last segment.P
 	var notLocal *NotLocalError
 	if errors.As(err, &notLocal) {
 		c.equal = 0
-		err = s.compareShared(ctx, &c)
+		err = s.compareShared(ctx, s.chain.Epoch, &c)
 	}
 	if err != nil {
 		return false, fmt.Errorf("read the last append of producer %q to verify the retry: %w", last.ID, err)
@@ -60,14 +61,14 @@ func (s *shardLog) matchesStored(ctx context.Context, q *request, last segment.P
 	return c.same(), nil
 }
 
-func (s *shardLog) compareShared(ctx context.Context, c *comparison) error {
+func (s *shardLog) compareShared(ctx context.Context, epoch segment.Epoch, c *comparison) error {
 	const maxRefs = 1000 // far more than one append is ever split into
 	cat, ok := s.catalog.(planner)
 	if !ok {
 		c.from = c.last.Last + 1
 		return nil
 	}
-	from, to := segment.Pos{Epoch: s.chain.Epoch, Seq: c.from}, segment.Pos{Epoch: s.chain.Epoch, Seq: c.last.Last}
+	from, to := segment.Pos{Epoch: epoch, Seq: c.from}, segment.Pos{Epoch: epoch, Seq: c.last.Last}
 	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: c.q.stream, From: from, To: to, Limit: maxRefs})
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil // the append was to another stream
@@ -75,7 +76,9 @@ func (s *shardLog) compareShared(ctx context.Context, c *comparison) error {
 	if err != nil {
 		return err
 	}
-	if from.Less(plan.LiveFrom) {
+	if to.Less(plan.LiveFrom) {
+		c.from = c.last.Last + 1
+	} else if from.Less(plan.LiveFrom) {
 		c.from = plan.LiveFrom.Seq
 	}
 	for i := range plan.Refs {
@@ -107,9 +110,9 @@ func (s *shardLog) compareRef(ctx context.Context, c *comparison, ref *catalog.R
 			wanted.Chunks = append(wanted.Chunks, chunk)
 		}
 	}
-	chunks := slotChunks{ctx: ctx, store: set.First(), key: ref.Key, footer: &wanted}
+	chunks := slotread.NewChunks(ctx, set.First(), ref.Key, &wanted)
 	for i := range wanted.Chunks {
-		raw, err := chunks.raw(i)
+		raw, err := chunks.Raw(i)
 		if err == nil {
 			err = c.addChunk(raw, from, to)
 		}

@@ -22,6 +22,10 @@ type AppendOptions struct {
 	// ExactTimes stores a Time of 0 as 1970-01-01T00:00:00Z. Only rows with NoTime get
 	// the writer's time.
 	ExactTimes bool
+	// IfLast appends only if the stream's last row is at this position: a token, EPOCH.SEQ, a
+	// seq, or "none" for an empty stream. Otherwise the error is a *ConditionError. The rows
+	// must fit one frame. With a Producer, a retry returns the original result.
+	IfLast string
 }
 
 // AppendWith is the general form of Append and AppendAs.
@@ -31,7 +35,7 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 			return Result{}, fmt.Errorf("producer: %w", err)
 		}
 	}
-	s, err := w.route(ctx, stream)
+	s, err := w.beginAppend(ctx, stream, o.Ack)
 	if err != nil {
 		return Result{}, err
 	}
@@ -43,6 +47,7 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 		q := q // only this copy escapes to the heap
 		res, err = s.appendAs(ctx, &q)
 	}
+	err = s.endAppend(ctx, o.Ack, err)
 	done(err)
 	return res, err
 }
@@ -52,6 +57,7 @@ type request struct {
 	AppendOptions
 	stream string
 	rows   []segment.Row
+	tip    *streamTip // nil without IfLast
 
 	// For producers only: which rows stamp changed, and the time it gave them.
 	stamped  []bool

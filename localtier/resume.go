@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -60,8 +61,8 @@ func (s *shardLog) takeBack(ctx context.Context, before catalog.ChainRow) error 
 	case links:
 		return s.goOn(ctx, row, absorbed)
 	case lostSlots(row, local, st):
-		return s.refuse(ErrRolledBack, fmt.Errorf("local segments begin at seq %d, and the catalog's chain ends at %d after absorbing every slot in the bucket",
-			st.Start.Base, row.NextSeq-1), rolledBackNext)
+		return witness.Stale("local segments begin at seq %d, and the catalog's chain ends at %d after absorbing every slot in the bucket",
+			st.Start.Base, row.NextSeq-1)
 	}
 	return s.letGo(ctx, row)
 }
@@ -98,6 +99,9 @@ func (s *shardLog) passOver(ctx context.Context, row catalog.ChainRow, local []w
 		case !s.neverBegan(row, found.Footer.Slot):
 			return row, nil
 		}
+		if began, err := s.continued(ctx, found.Footer.Slot); began || err != nil {
+			return row, err
+		}
 		done, err := absorb.Void(ctx, s.catalog, s.bucket, overtaken(found, row, s.term), s.caller())
 		if err != nil {
 			return row, s.takeoverError("void a fence that was never absorbed", err)
@@ -107,9 +111,10 @@ func (s *shardLog) passOver(ctx context.Context, row catalog.ChainRow, local []w
 }
 
 // neverBegan says that a slot at absorbed_end is the fence of a term between the last
-// one that has a slot in the chain and ours.
+// one that has a slot in the chain and ours. It can be of our own term if the catalog lost the
+// taker's acquire before the witness recorded it.
 func (s *shardLog) neverBegan(row catalog.ChainRow, slot *segment.Slot) bool {
-	return slot.Fence && !slot.Closed && row.LastTerm < slot.Term && slot.Term < s.term
+	return slot.Fence && !slot.Closed && row.LastTerm < slot.Term && slot.Term <= s.term
 }
 
 // overtaken is the finding on a slot whose term is not the chain's to have any more.
@@ -127,9 +132,12 @@ func overtaken(found absorb.Standing, row catalog.ChainRow, term segment.Term) *
 
 // goOn serves what lies here, in the term just taken.
 func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segment.ID) error {
+	if err := s.confirmTerm(ctx, row); err != nil {
+		return err
+	}
 	local := s.wal.Sealed()
 	s.begin(row, absorbed, local)
-	if err := s.checkpointThrough(ctx, absorbed, local); err != nil {
+	if err := s.checkpointThrough(ctx, absorbed, local); err != nil && !errors.Is(err, wal.ErrFull) { // housekeeping retries it
 		return err
 	}
 	s.adoptWatermark(ctx, row)
@@ -137,6 +145,20 @@ func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segm
 	if !st.Open {
 		return nil // the next append opens a segment, of this term
 	}
+	err := s.startTerm(ctx, st)
+	if errors.Is(err, wal.ErrFull) && s.wal.Err() == nil {
+		// Publishing needs no new segment. The first append that fits opens one.
+		s.log.Warn("the disk is full; publishing existing rows, and rejecting appends until space is freed", "chain", s.chain.String(), "error", err)
+		if st.Frames > 1 {
+			s.wantSeal(st.Segment)
+		}
+		return nil
+	}
+	return err
+}
+
+// startTerm seals the previous term's open segment and opens the next one.
+func (s *shardLog) startTerm(ctx context.Context, st wal.State) error {
 	if err := s.wal.StartSegment(ctx, s.startAfter(st)); err != nil {
 		return fmt.Errorf("begin a segment of term %d: %w", s.term, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -37,7 +38,7 @@ func (w *Writer) Retain(ctx context.Context) (map[segment.Shard]RetainOutcome, e
 		return nil, err
 	}
 	var mu sync.Mutex
-	out := make(map[segment.Shard]RetainOutcome, len(w.order))
+	out := make(map[segment.Shard]RetainOutcome)
 	err = w.each(func(s *shardLog) error {
 		got, err := s.retainOnce(ctx, t.Retention)
 		mu.Lock()
@@ -59,7 +60,7 @@ func (w *Writer) topology(ctx context.Context) (catalog.Topology, error) {
 			return t, nil
 		}
 	}
-	return catalog.Topology{}, fmt.Errorf("%w: epoch %d is not in the catalog any more: %s", ErrRolledBack, w.opts.Topology.Epoch, rolledBackNext)
+	return catalog.Topology{}, witness.Stale("it no longer has epoch %d", w.opts.Topology.Epoch)
 }
 
 // retainLoop is retention's schedule. What it does not manage it says, and tries again.
@@ -114,30 +115,25 @@ func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []
 	if err != nil {
 		return catalog.ChainRow{}, false, fmt.Errorf("read the catalog's clock: %w", err)
 	}
+	rules, _, err := catalog.ReadPrefixRules(ctx, catalog.StateOf(s.catalog))
+	if err != nil {
+		return catalog.ChainRow{}, false, err
+	}
 	plan := func() (catalog.Watermark, catalog.ChainRow, bool) {
 		row := s.chainRow()
 		mark, ok := catalog.PlanRetention(catalog.RetentionInput{
-			Row: row, Policy: policy, Slots: slots, Local: s.carried.holding(), Now: now,
+			Row: row, Policy: policy, Slots: slots, Local: s.carried.holding(), Now: now, MinAge: rules.Longest(),
 		})
 		return mark, row, ok
 	}
 	if _, row, ok := plan(); !ok {
 		return row, false, nil
 	}
-	// A row that was rolled back behind its head, and by its watermark alone, would catch up
-	// with it by what this owner remembers: nobody knew then that commits were lost, and what
-	// else was lost with them would be deleted. The commit below is made in the session that was
-	// looked at, or not at all: it may be sent again, behind a fail-over.
-	session, err := s.catalog.Session(ctx)
-	if err != nil {
-		return catalog.ChainRow{}, false, fmt.Errorf("read the catalog's session: %w", err)
-	}
-	ctx = catalog.Within(ctx, session)
 	if err := s.checkOlderEpochs(ctx); err != nil {
 		return catalog.ChainRow{}, false, err
 	}
-	if row, err := s.look(ctx); err != nil {
-		return row, false, err
+	if _, err := witness.CheckHead(ctx, s.catalog, s.bucket.Set.First(), s.chain); err != nil {
+		return catalog.ChainRow{}, false, err
 	}
 	s.cursors.Lock()
 	defer s.cursors.Unlock()

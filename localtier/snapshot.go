@@ -11,9 +11,7 @@ import (
 // A takeover rebuilds a large producer table from the last slot with a snapshot of it and
 // the slots after that. So when that slot is condemned and later ones are not, the writer
 // publishes a new snapshot, well within the grace before the deletion.
-//
-// BUG: a shard without a running writer gets no new snapshot. If its older slots are then
-// deleted, a takeover recovers only the producers that appended in the remaining slots.
+// Without a running writer, the auditor saves the table instead (slotread.SaveProducers).
 
 // snapshotFloor is the first slot that is not known to be condemned.
 type snapshotFloor struct{ condemned atomic.Uint64 }

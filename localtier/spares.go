@@ -26,6 +26,13 @@ func (k *spareKeepers) add(s *shardLog) (displaced *shardLog) {
 	return displaced
 }
 
+// remove forgets a shard that is about to close.
+func (k *spareKeepers) remove(s *shardLog) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.shards = slices.DeleteFunc(k.shards, func(x *shardLog) bool { return x == s })
+}
+
 // boundSpares enforces the writer's limit after this shard may have gained spare files.
 func (s *shardLog) boundSpares() {
 	if s.wal.Spares() == 0 {

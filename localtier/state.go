@@ -204,5 +204,5 @@ func (s *shardLog) unpublished() (segments int, bytes int64) {
 
 // isFatal says that trying again cannot help.
 func isFatal(err error) bool {
-	return errors.Is(err, ErrFenced) || errors.Is(err, ErrHalted)
+	return errors.Is(err, ErrFenced) || errors.Is(err, ErrHalted) || errors.Is(err, ErrRolledBack)
 }

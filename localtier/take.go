@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
-	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -46,6 +47,9 @@ func (s *shardLog) takeFrom(ctx context.Context, row catalog.ChainRow) error {
 	}
 	switch d.way {
 	case wayResume:
+		if s.unregistered > 0 {
+			return s.takeBack(ctx, row) // the bucket may show that the chain continued elsewhere
+		}
 		return s.resume(ctx, row, d.absorbed)
 	case wayTakeBack:
 		return s.takeBack(ctx, row)
@@ -112,8 +116,8 @@ func (s *shardLog) fits(ctx context.Context, row catalog.ChainRow) (decision, er
 	}
 	// A term has one owner, so the second is as clear as the first.
 	if st.Segment != 0 && (st.Start.Term > row.Term || st.Start.Term == row.Term && row.Owner != s.owner) {
-		return d, s.refuse(ErrRolledBack, fmt.Errorf("local segments are of term %d of writer %s, the catalog records term %d of writer %s",
-			st.Start.Term, s.owner, row.Term, row.Owner), rolledBackNext)
+		return d, witness.Stale("local segments are of term %d of writer %s, the catalog records term %d of writer %s",
+			st.Start.Term, s.owner, row.Term, row.Owner)
 	}
 	return d, s.held(ctx, row, d)
 }
@@ -142,33 +146,12 @@ func (s *shardLog) held(ctx context.Context, row catalog.ChainRow, d decision) e
 
 const heldNext = "stop that writer, wait for its lease to end, or pass --steal"
 
-// look reads the chain as of now: the head in the bucket first, then the row, so
-// that a row behind its head means a catalog that was rolled back (03 §0).
+// look reads the chain's row and compares it with the bucket (03 §0).
 func (s *shardLog) look(ctx context.Context) (catalog.ChainRow, error) {
-	key := segment.HeadKey(s.chain)
-	body, _, err := s.bucket.Set.First().ReadAll(ctx, key, segment.MaxHeadBytes)
-	none := errors.Is(err, objstore.ErrNotFound) // no slot of this chain has gone yet
-	if err != nil && !none {
-		return catalog.ChainRow{}, fmt.Errorf("read the chain's head: %w", err)
-	}
-	row, err := s.catalog.Chain(ctx, s.chain)
-	if err != nil {
-		return row, fmt.Errorf("read the chain row: %w", err)
-	}
-	if none {
-		return row, nil
-	}
-	head, err := segment.DecodeHead(body)
-	if err != nil {
-		return row, segment.InFile(err, key, 0)
-	}
-	if err := catalog.CheckHead(*head, row); err != nil {
-		return row, s.refuse(ErrRolledBack, err, rolledBackNext)
-	}
-	return row, nil
+	tail, err := witness.CheckChain(ctx, s.catalog, s.bucket.Set.First(), s.chain, math.MaxInt)
+	s.unregistered = tail.Unregistered
+	return tail.Row, err
 }
-
-const rolledBackNext = "appends are rejected to avoid reusing positions: restore the newest copy of the catalog (see docs/recovery.md)"
 
 // linksTo says whether local segments continue the chain at absorbed_end, and which
 // of them is the last absorbed one (0: none of them is).
@@ -217,6 +200,9 @@ func movedOn(err error) bool {
 
 // acquireTerm is the compare-and-set on the term, of resume and acquire alike.
 func (s *shardLog) acquireTerm(ctx context.Context, row catalog.ChainRow, resume bool) (catalog.ChainRow, error) {
+	if err := s.claimTerm(ctx, row); err != nil {
+		return row, err
+	}
 	asked := s.now()
 	got, err := s.catalog.AcquireChain(ctx, catalog.Acquire{
 		Chain: s.chain, Owner: s.owner, Address: s.address, Lease: s.cfg.LeaseTime,

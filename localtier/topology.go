@@ -54,6 +54,9 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 
 func (s *shardLog) closeChain(ctx context.Context) (catalog.ChainRow, error) {
 	var row catalog.ChainRow
+	if err := s.witness.Check(ctx); err != nil {
+		return row, err
+	}
 	err := errSetAside
 	for range takeAttempts {
 		if !movedOn(err) && !errors.Is(err, errSetAside) {
@@ -96,8 +99,9 @@ func (w *Writer) watchLoop(ctx context.Context) {
 
 // finishEpoch refuses rows, and gives each chain back once all of it is absorbed.
 func (w *Writer) finishEpoch(ctx context.Context, state catalog.TopologyState) {
+	w.auto.halt(ctx)
 	var all sync.WaitGroup
-	for _, s := range w.shards {
+	for _, s := range w.held() {
 		all.Go(func() {
 			s.refuseEpoch(&EpochError{Epoch: w.opts.Topology.Epoch, State: state, RetryAfter: retryPublish})
 			s.letEpochGo(ctx)

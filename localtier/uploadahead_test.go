@@ -22,7 +22,9 @@ func TestBacklogIsUploadedAheadAndCompletedInOrder(t *testing.T) {
 				return faultstore.Wrap(d, func(c faultstore.Call) (f faultstore.Fault) {
 					switch c.Op {
 					case objstore.OpPut:
-						f.Before = func() { <-queued }
+						if c.Key != segment.WitnessKey() {
+							f.Before = func() { <-queued }
+						}
 					case objstore.OpCreateUpload:
 						created.Add(1)
 					case objstore.OpComplete:

@@ -35,7 +35,11 @@ func (s *shardLog) recordUpload(key, id string) error {
 	if err != nil {
 		return err
 	}
-	return wal.ReplaceFile(s.fs(), s.uploadPath(id), b)
+	err = wal.ReplaceFile(s.fs(), s.uploadPath(id), b)
+	if errors.Is(err, wal.ErrFull) {
+		return nil // publishing is what frees the disk; after a crash, the auditor's sweep aborts the upload
+	}
+	return err
 }
 
 // forgetUpload is called when the upload exists no longer. A record that stays costs

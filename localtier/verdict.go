@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -17,7 +18,7 @@ import (
 //
 //	chain row: not ours any more                   fenced
 //	chain row: absorbed_end moved meanwhile        look again
-//	slot: a term below the last absorbed one's     void, next position (a late fence, a stray)
+//	slot: a term below the last absorbed one's     void, next position (a late fence); stale catalog if it has rows
 //	slot: a fence of a term before ours, later     void, next position (of a taker that never
 //	than the last absorbed one's                   began: the chain was taken back from it)
 //	slot: not decodable, read twice                void, next position
@@ -42,6 +43,13 @@ func (s *shardLog) judge(ctx context.Context, seg wal.SealedSegment, at segment.
 		return fmt.Errorf("check the slot at position %d: %w", at, err)
 	}
 	if slot := found.Footer.Slot; slot.Term < row.LastTerm || s.neverBegan(row, slot) {
+		began, err := s.continued(ctx, slot)
+		if err != nil {
+			return err
+		}
+		if began || slot.Next > slot.Base {
+			return witness.Stale("%s belongs to a history of chain %s that the catalog does not have", found.Key, s.chain)
+		}
 		return s.void(ctx, overtaken(found, row, s.term))
 	}
 	return s.fenced(fmt.Sprintf("%v: segment %s of term %d, where %s of term %d was expected", taken, found.Footer.Slot.UUID, found.Footer.Slot.Term, seg.UUID, seg.Term))
@@ -49,6 +57,7 @@ func (s *shardLog) judge(ctx context.Context, seg wal.SealedSegment, at segment.
 
 // void absorbs what cannot be absorbed, as the chain's present owner.
 func (s *shardLog) void(ctx context.Context, f *absorb.Finding) error {
+	s.unconfirmed.Store(true) // only the catalog records a void
 	done, err := absorb.Void(ctx, s.catalog, s.bucket, f, s.caller())
 	if err != nil {
 		return s.absorbError(err)

@@ -56,7 +56,7 @@ func newWorldOn(t *testing.T, shards uint32, wrap func(objstore.Driver) objstore
 	t.Helper()
 	ctx := t.Context()
 	w := &world{t: t, root: t.TempDir(), acked: map[string][]string{}, recreatable: map[string]bool{}}
-	w.mem = memstore.New(memstore.Options{Mutable: func(key string) bool { return w.recreatable[key] }})
+	w.mem = memstore.New(memstore.Options{Mutable: func(key string) bool { return w.recreatable[key] || key == segment.WitnessKey() }})
 	w.set = objstore.Set{newStore(t, wrap(w.mem))}
 	cat, err := sqlite.Open(ctx, sqlite.Options{Path: filepath.Join(w.root, "catalog.db"), Create: true, CacheBytes: 4 << 20})
 	if err != nil {

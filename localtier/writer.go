@@ -14,15 +14,17 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/segment"
 )
 
 // Writer owns shards of one epoch and appends to them. It is safe for concurrent
 // use.
 type Writer struct {
-	opts   Options
-	shards map[segment.Shard]*shardLog // never changed after Open
-	order  []segment.Shard
+	opts     Options
+	shards   map[segment.Shard]*shardLog // changed after Open only by auto, under shardsMu
+	shardsMu sync.RWMutex
+	auto     *assigner // nil unless Options.Auto
 
 	end     context.CancelFunc // stops the loops below
 	running sync.WaitGroup     // retention, and the look at the topology
@@ -46,11 +48,17 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	fit, err := openAll(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})
-	if err != nil {
+	if err := o.witness.Poll(ctx, o.Now()); err != nil {
 		return nil, err
 	}
-	w := &Writer{opts: o, shards: make(map[segment.Shard]*shardLog), order: o.Shards, over: make(chan struct{})}
+	if o.Auto {
+		return openAuto(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})
+	}
+	fit, err := openAll(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})
+	if err != nil {
+		return nil, o.blameCatalog(ctx, err)
+	}
+	w := &Writer{opts: o, shards: make(map[segment.Shard]*shardLog), over: make(chan struct{})}
 	var g errgroup.Group // no shared cancel: a half-made fence of one shard is not another's fault
 	owned := make([]bool, len(fit))
 	for i, s := range fit {
@@ -67,7 +75,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 		}
 	}
 	if err != nil {
-		return nil, errors.Join(err, w.each(func(s *shardLog) error { return s.giveBack(ctx) }))
+		return nil, errors.Join(o.blameCatalog(ctx, err), w.each(func(s *shardLog) error { return s.giveBack(ctx) }))
 	}
 	w.serve()
 	return w, nil
@@ -77,7 +85,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 func (w *Writer) serve() {
 	ctx, end := context.WithCancel(context.Background())
 	w.end = end
-	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop} {
+	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop} {
 		w.running.Go(func() { loop(ctx) })
 	}
 	w.running.Go(func() { reconcileEnded(ctx, w.opts) })
@@ -124,6 +132,10 @@ func (o Options) complete() (Options, error) {
 	if o.Topology.State != catalog.TopologyOpen {
 		return o, fmt.Errorf("%w: epoch %d is %s: open the writer on an open epoch", ErrInvalid, o.Topology.Epoch, o.Topology.State)
 	}
+	o.witness = witness.New(o.Catalog, o.Classes)
+	if o.Auto && (o.Shards != nil || o.Steal) {
+		return o, fmt.Errorf("%w: Options.Auto cannot be combined with Shards or Steal", ErrInvalid)
+	}
 	if o.Shards == nil {
 		for i := range o.Topology.Shards {
 			o.Shards = append(o.Shards, segment.Shard(i))
@@ -142,8 +154,8 @@ func (w *Writer) route(ctx context.Context, stream string) (*shardLog, error) {
 		return nil, err
 	}
 	shard := segment.ShardOf(stream, w.opts.Topology.Shards)
-	if s := w.shards[shard]; s != nil {
-		return s, nil
+	if s, err := w.awaitShard(ctx, shard); s != nil || err != nil {
+		return s, err
 	}
 	return nil, w.notOwner(ctx, stream, shard)
 }
@@ -174,28 +186,40 @@ func (w *Writer) Append(ctx context.Context, stream string, rows []segment.Row, 
 
 // Flush seals what is open and waits until every shard's rows are absorbed.
 func (w *Writer) Flush(ctx context.Context) error {
-	return w.each(func(s *shardLog) error { return s.flush(ctx) })
+	return w.each(func(s *shardLog) error {
+		err := s.flush(ctx)
+		if err != nil && s.handover() != nil {
+			// A handover removes the shard only after publishing its rows.
+			if now, waitErr := w.awaitShard(ctx, s.chain.Shard); waitErr == nil && now != s {
+				return nil
+			}
+		}
+		return err
+	})
 }
 
 // Status of every shard, by number.
 func (w *Writer) Status() []ShardStatus {
-	out := make([]ShardStatus, 0, len(w.order))
-	for _, n := range w.order {
-		out = append(out, w.shards[n].status())
+	out := make([]ShardStatus, 0)
+	for _, s := range w.held() {
+		out = append(out, s.status())
 	}
 	return out
 }
 
-// Ready is nil while every shard takes rows, and what was set aside is within its cap
+// Ready is nil while every shard takes rows and may upload them, and what was set aside is within its cap
 // (*QuarantineError).
 func (w *Writer) Ready() error {
-	return errors.Join(w.each(func(s *shardLog) error { return s.refusal() }), w.quarantineRefusal())
+	return errors.Join(w.each((*shardLog).ready), w.quarantineRefusal(), w.auto.refusal())
 }
 
 // Close ends the writer as on SIGTERM: no more appends, then seal, publish, absorb,
 // release. It is bounded by ctx; what could not be published stays in the
 // directories and is told as a *LeftError. The second Close does nothing.
 func (w *Writer) Close(ctx context.Context) error {
+	if w.auto != nil {
+		return w.auto.close(ctx)
+	}
 	w.stopLoops()
 	return w.each(func(s *shardLog) error { return s.close(ctx) })
 }
@@ -203,7 +227,7 @@ func (w *Writer) Close(ctx context.Context) error {
 // stopLoops ends what is done beside serving, and may wait on a bucket that is away.
 func (w *Writer) stopLoops() {
 	w.end()
-	for _, s := range w.shards {
+	for _, s := range w.held() {
 		s.endHydrate()
 	}
 	w.running.Wait()
@@ -211,12 +235,11 @@ func (w *Writer) stopLoops() {
 
 // each runs f on all shards at once and joins the errors.
 func (w *Writer) each(f func(*shardLog) error) error {
-	errs := make([]error, len(w.order))
+	held := w.held()
+	errs := make([]error, len(held))
 	var g errgroup.Group
-	for i, n := range w.order {
-		if s := w.shards[n]; s != nil {
-			g.Go(func() error { errs[i] = f(s); return nil })
-		}
+	for i, s := range held {
+		g.Go(func() error { errs[i] = f(s); return nil })
 	}
 	_ = g.Wait() // the functions return nil; their errors are in errs
 	return errors.Join(errs...)

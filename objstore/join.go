@@ -68,7 +68,7 @@ func (c CopySource) check() error {
 
 // copyable asks whether the store would copy a range of this source at all.
 func (w *Writer) copyable(src CopySource) (bool, error) {
-	if !w.caps.RangeCopy || !w.caps.ConditionalComplete || src.Length < w.least() {
+	if !w.caps.RangeCopy || !w.s.Capabilities().RangeCopy || !w.caps.ConditionalComplete || src.Length < w.least() {
 		return false, nil
 	}
 	if w.next > maxParts/2 && src.Length < w.part {
@@ -168,6 +168,9 @@ func (w *Writer) copyPart(number int, src CopySource) (Part, error) {
 		part, err = w.s.driver.CopyPart(ctx, w.key, w.id, number, src)
 		return err
 	})
+	if refusesCopy(err) {
+		return w.uploadInstead(number, src)
+	}
 	if err != nil {
 		return Part{}, err
 	}

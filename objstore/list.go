@@ -13,7 +13,7 @@ import (
 const pageSize = 1000
 
 // List yields the objects whose keys begin with prefix and are greater than
-// startAfter, page after page.
+// startAfter, page after page. Folder markers are omitted.
 //
 // What a caller may rely on: an object that stood before the listing began and was not
 // deleted until its end is yielded, once. One that came or went meanwhile may be. The
@@ -35,8 +35,12 @@ func (s *Store) List(ctx context.Context, prefix, startAfter string) iter.Seq2[I
 			return
 		}
 		asked := s.listable(prefix)
+		from := startAfter
+		if !s.Capabilities().StartAfter {
+			from = "" // the store might apply it in its own order, and skip greater keys
+		}
 		for token := ""; ; {
-			page, err := s.page(ctx, asked, startAfter, token)
+			page, err := s.page(ctx, asked, from, token)
 			if err != nil {
 				yield(Info{}, err)
 				return
@@ -48,6 +52,9 @@ func (s *Store) List(ctx context.Context, prefix, startAfter string) iter.Seq2[I
 				if !strings.HasPrefix(o.Key, prefix) {
 					continue // in the directory, and not under the prefix
 				}
+				if isFolderMarker(o) {
+					continue
+				}
 				if !yield(o, nil) {
 					return
 				}
@@ -58,6 +65,12 @@ func (s *Store) List(ctx context.Context, prefix, startAfter string) iter.Seq2[I
 			token = page.Next
 		}
 	}
+}
+
+// isFolderMarker reports whether o is the empty object that consoles and sync tools create for a
+// folder. The marker of the store's own prefix has the empty key. Neither is a valid key here.
+func isFolderMarker(o Info) bool {
+	return o.Size == 0 && (o.Key == "" || strings.HasSuffix(o.Key, "/"))
 }
 
 // listable is what the store can be asked for to list a prefix.
@@ -84,6 +97,9 @@ func (s *Store) page(ctx context.Context, prefix, startAfter, token string) (Pag
 		if !strings.HasPrefix(o.Key, prefix) { // K38
 			return Page{}, &Error{Op: "list", Key: prefix, Kind: ErrCorrupt, Err: fmt.Errorf("the store listed %q", o.Key)}
 		}
+	}
+	if !slices.IsSortedFunc(page.Objects, func(a, b Info) int { return strings.Compare(a.Key, b.Key) }) {
+		s.unordered.Store(true)
 	}
 	return page, nil
 }

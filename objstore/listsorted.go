@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/heap"
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 )
@@ -21,9 +22,32 @@ const sortWindow = 1 << 18
 // between two of its listings is yielded if it lies behind what was yielded already.
 func (s *Store) ListSorted(ctx context.Context, prefix string) iter.Seq2[Info, error] {
 	if s.Capabilities().OrderedList {
-		return s.List(ctx, prefix, "")
+		return s.listVerifyingOrder(ctx, prefix)
 	}
 	return s.listSorted(ctx, prefix, sortWindow)
+}
+
+// listVerifyingOrder lists a store that is assumed to be ordered. If the first page shows that it
+// is not, the listing is sorted instead. Later, that is only possible for the next call.
+func (s *Store) listVerifyingOrder(ctx context.Context, prefix string) iter.Seq2[Info, error] {
+	return func(yield func(Info, error) bool) {
+		last := ""
+		for o, err := range s.List(ctx, prefix, "") {
+			if err == nil && last == "" && s.unordered.Load() {
+				s.listSorted(ctx, prefix, sortWindow)(yield)
+				return
+			}
+			if err == nil && o.Key < last {
+				s.unordered.Store(true)
+				o, err = Info{}, &Error{Op: string(OpList), Key: prefix, Kind: ErrUnsupported, Err: fmt.Errorf(
+					"the listing is not in order (%q follows %q): add ordered-list=false to the store's URL", o.Key, last)}
+			}
+			if !yield(o, err) || err != nil {
+				return
+			}
+			last = o.Key
+		}
+	}
 }
 
 func (s *Store) listSorted(ctx context.Context, prefix string, window int) iter.Seq2[Info, error] {

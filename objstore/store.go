@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // Store is what the rest of Strandline uses: a Driver with key checks, one retry
@@ -30,6 +31,7 @@ import (
 //	delete.go  Delete (any number of keys, in sets)
 //	upload.go  NewWriter: a create-once body of unknown length
 //	join.go    Writer.CopyRange: server-side ranges among written bytes
+//	copyfallback.go a range that the store refuses to copy
 //	commit.go  Writer.Commit and Writer.Abort: how an upload ends
 //	abort.go   Abort: an upload whose Writer is gone
 //	retry.go   the loop; backoff.go: the pauses of schedules around it, and how long a call may take
@@ -43,6 +45,9 @@ type Store struct {
 	caps   atomic.Pointer[Capabilities] // nil: the driver's own word
 	brake  brake
 	late   error // why a call's overall deadline ended it
+
+	unordered   atomic.Bool               // a listing was out of order
+	copyRefused atomic.Pointer[time.Time] // when the store last refused a range copy
 }
 
 // MetaNonce is the metadata name of the writer's nonce.
@@ -70,12 +75,21 @@ func (s *Store) Driver() Driver { return s.driver }
 // Name is the driver's name.
 func (s *Store) Name() string { return s.driver.Name() }
 
-// Capabilities are the driver's, as far as Narrow has not taken them back.
+// Capabilities are the driver's, less what Narrow or the store's responses have ruled out.
 func (s *Store) Capabilities() Capabilities {
-	if c := s.caps.Load(); c != nil {
-		return *c
+	var c Capabilities
+	if narrowed := s.caps.Load(); narrowed != nil {
+		c = *narrowed
+	} else {
+		c = s.driver.Capabilities()
 	}
-	return s.driver.Capabilities()
+	if s.unordered.Load() {
+		c.OrderedList, c.StartAfter = false, false
+	}
+	if at := s.copyRefused.Load(); at != nil && time.Since(*at) < copyRetryAfter {
+		c.RangeCopy = false
+	}
+	return c
 }
 
 // Narrow sets what the store was found to be able to do, before it is used. It can

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -62,6 +63,7 @@ type Writer struct {
 	done    []Part // by number; mu
 
 	size, through, serverSide int64
+	notCopied                 atomic.Int64 // the part of serverSide that had to be uploaded
 
 	err    error // the first failure; every later call returns it
 	closed bool  // Commit or Abort was called
@@ -84,7 +86,10 @@ func (w *Writer) PartSize() int64 { return w.part }
 
 // Moved says how many bytes went through this process and how many were copied
 // within the store.
-func (w *Writer) Moved() (through, serverSide int64) { return w.through, w.serverSide }
+func (w *Writer) Moved() (through, serverSide int64) {
+	n := w.notCopied.Load()
+	return w.through + n, w.serverSide - n
+}
 
 // Write appends p. It blocks while all buffers are in flight.
 func (w *Writer) Write(p []byte) (int, error) {

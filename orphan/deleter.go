@@ -17,8 +17,9 @@ import (
 type Deleter struct {
 	classes objstore.Classes
 	dry     bool
-	gate    catalog.Gate                    // nil: open
-	ask     func(ctx context.Context) error // nil: deletes may go on
+	gate    catalog.Gate                                   // nil: open
+	ask     func(ctx context.Context) error                // nil: deletes may go on
+	confirm func(ctx context.Context, keys []string) error // nil: deletes go through gate
 
 	mu    sync.Mutex // lines
 	lines []Line
@@ -43,6 +44,13 @@ func NewDeleter(classes objstore.Classes) *Deleter { return &Deleter{classes: cl
 // since the pass began is so seen before it goes (I4).
 func (d *Deleter) Asking(gate catalog.Gate, ask func(ctx context.Context) error) *Deleter {
 	d.gate, d.ask = gate, ask
+	return d
+}
+
+// Confirming makes d pass the keys of each delete request to confirm instead of using the gate.
+// If confirm fails, nothing is deleted.
+func (d *Deleter) Confirming(confirm func(ctx context.Context, keys []string) error) *Deleter {
+	d.confirm = confirm
 	return d
 }
 
@@ -92,17 +100,20 @@ func (d *Deleter) keys(ctx context.Context, class segment.Class, keys []string) 
 	if err != nil {
 		return nil, err
 	}
-	err = d.Through(ctx, func(ctx context.Context) error {
+	send := func(ctx context.Context) error {
 		if d.ask != nil {
 			if err := d.ask(ctx); err != nil {
 				return err
 			}
 		}
-		// A fail-over here: what goes was given up in the catalog that was looked at, and the
-		// newest copy of it says so, too.
 		results, err = set.Delete(ctx, keys)
 		return err
-	})
+	}
+	if d.confirm == nil {
+		err = d.Through(ctx, send)
+	} else if err = d.confirm(ctx, keys); err == nil {
+		err = send(ctx)
+	}
 	return results, err
 }
 

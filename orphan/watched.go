@@ -33,8 +33,18 @@ func (s *Sweeper) seeKeys(ctx context.Context, store *objstore.Store, class segm
 			continue
 		}
 		r.Unwatched++
+		stray := settled(info.Key) && len(out) < maxFound // the next sweep finds the rest
+		if stray && s.reclaim {
+			only, err := s.onlyCopy(ctx, store, info.Key, seen)
+			if err != nil {
+				return nil, fmt.Errorf("sweep %s: %w", info.Key, err)
+			}
+			if only {
+				stray, reason = false, "it is kept because it may hold the only copy of live rows; if the catalog was restored, run `strandline rebuild`"
+			}
+		}
 		r.found(Found{store.Name(), info.Key, info.Size, reason})
-		if settled(info.Key) && len(out) < maxFound { // the next sweep finds the rest
+		if stray {
 			out = append(out, strayKey{info.Key, class})
 		}
 	}
@@ -62,7 +72,7 @@ func (s *Sweeper) unwatched(ctx context.Context, k segment.Key, info objstore.In
 			return "the catalog has no such chain: was it rolled back?", nil
 		}
 		return "", nil
-	case segment.KeyStamp, segment.KeyTopology:
+	case segment.KeyStamp, segment.KeyTopology, segment.KeyWitness, segment.KeyJournal, segment.KeyProducers:
 		return "", nil
 	case segment.KeyDoctor:
 		if info.Modified.After(seen.old) {

@@ -63,11 +63,12 @@ type seenHead struct {
 	etag string
 }
 
-// writeHead is WriteHead through the gate of del. Where any chain's row is behind its head, the
-// newest copy of the catalog is to come back, and would be behind a head that was brought up to
-// the rows of the older one meanwhile: for ever, since a head never goes back. The row is read
-// in the session that the gate looked at, so a fail-over before that read refuses it, and one
-// behind it finds in the head what the newest copy has.
+// condemns reports whether the head already allows deleting the slots before end.
+func (s *seenHead) condemns(end segment.ID) bool {
+	return s != nil && s.head != nil && s.head.Condemned >= end
+}
+
+// writeHead is WriteHead through the gate of del, which advances the witness first.
 func (p place) writeHead(ctx context.Context, del *orphan.Deleter, cat HeadCatalog, seen *seenHead) (written time.Time, err error) {
 	err = del.Through(ctx, func(ctx context.Context) error {
 		written, err = writeHead(ctx, p.set.First(), cat, p.chain, seen)

@@ -67,12 +67,12 @@ const (
 // batches first, then each is walked. One stream's fault stops no other's walk.
 func (w *Walker) RunOnce(ctx context.Context, markers []catalog.Marker) []WalkResult {
 	results := make([]WalkResult, len(markers))
-	streams := make([]catalog.Stream, len(markers))
+	pages := make([]catalog.WalkPage, len(markers))
 	var found []catalog.Stream
 	for i, m := range markers {
 		results[i].Marker = m
-		page, err := w.page(ctx, m, 1)
-		streams[i], results[i].Err = page.Stream, err
+		page, err := w.page(ctx, m, bulkRefs)
+		pages[i], results[i].Err = page, err
 		if err == nil {
 			found = append(found, page.Stream)
 		}
@@ -84,13 +84,22 @@ func (w *Walker) RunOnce(ctx context.Context, markers []catalog.Marker) []WalkRe
 		return results
 	}
 	failed := w.journal(ctx, found)
+	var small []smallWalk
 	for i := range results {
 		res := &results[i]
 		if res.Err == nil {
-			res.Err = failed[streams[i].ID]
+			res.Err = failed[pages[i].Stream.ID]
 		}
-		if res.Err == nil {
-			res.Err = w.walk(ctx, streams[i], res)
+		if res.Err == nil && !pages[i].More {
+			small = append(small, smallWalk{&pages[i], res})
+		}
+	}
+	if len(small) >= bulkStreams {
+		w.walkTogether(ctx, small)
+	}
+	for i := range results {
+		if res := &results[i]; res.Err == nil && res.Outcome == "" {
+			res.Err = w.walk(ctx, pages[i].Stream, res)
 		}
 	}
 	return results

@@ -361,10 +361,16 @@ func TestCutAfterTheRewrittenCursorDerivesItAgain(t *testing.T) {
 // The head is written before the first delete: a cut right before it leaves all.
 func TestHeadComesBeforeTheFirstDelete(t *testing.T) {
 	x := condemned(t, 2)
-	x.Slot(audittest.Write{Stream: "s", Rows: 5, Size: 40}) // the row moves on
+	// The head is as a crash right after the condemn leaves it.
+	old, err := segment.EncodeHead(&segment.Head{Epoch: 1, Term: 1, AbsorbedEnd: 1, NextSeq: 1, Condemned: 1, Trimmed: 1, Nonce: "n"})
+	x.Must(err)
+	info, err := x.Store.Head(x.Ctx(), segment.HeadKey(x.Chain))
+	x.Must(err)
+	_, err = x.Store.PutIfMatch(x.Ctx(), info.Key, old, info.ETag)
+	x.Must(err)
 	f := &audittest.Faults{}
 	f.Start()
-	_, err := faulty(x, f).trimOnce()
+	_, err = faulty(x, f).trimOnce()
 	x.Must(err)
 	calls := f.Calls()
 	put := slices.IndexFunc(calls, func(c string) bool { return strings.HasPrefix(c, "store put rw/") })

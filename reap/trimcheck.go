@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/slotread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/segment"
@@ -107,6 +109,7 @@ func (t *Trimmer) placeOf(ctx context.Context, chain segment.Chain) (place, erro
 
 // deleteDue is step 2, a batch at a time.
 func (t *Trimmer) deleteDue(ctx context.Context, at place, r *TrimReport) error {
+	var saved segment.ID // the producer table does not depend on slots before this
 	for headWritten := false; ; {
 		plan, err := t.cat.DueSlots(ctx, at.chain, trimBatch)
 		if err != nil {
@@ -117,13 +120,19 @@ func (t *Trimmer) deleteDue(ctx context.Context, at place, r *TrimReport) error 
 		if err != nil || why != "" {
 			return err
 		}
-		if !headWritten {
+		if !headWritten && !r.seen.condemns(plan.Chain.Condemned) {
 			// Crash before it: nothing is deleted yet. After it: the bucket alone says
 			// what may be missing, which a rebuild relies on.
 			if err := t.writeHead(ctx, at, r); err != nil {
 				return err
 			}
 			headWritten = true
+		}
+		if saved < plan.Chain.Condemned {
+			if err := slotread.SaveProducers(ctx, absorb.Bucket{Set: at.set, Class: at.class}, plan.Chain); err != nil {
+				return fmt.Errorf("save the producer table: %w", err)
+			}
+			saved = plan.Chain.Condemned
 		}
 		gone, derr := t.deleteSlots(ctx, at.class, right)
 		if gone == 0 {

@@ -27,7 +27,14 @@ const (
 	// removes.
 	DoctorPrefix = MetaPrefix + "doctor/"
 
-	stampKey = MetaPrefix + "strandline"
+	// JournalPrefix holds the catalog state that a rebuild cannot derive from data objects.
+	JournalPrefix = MetaPrefix + "journal/"
+
+	// ProducersPrefix holds the producer tables of chains whose slots were deleted.
+	ProducersPrefix = MetaPrefix + "producers/"
+
+	stampKey   = MetaPrefix + "strandline"
+	witnessKey = MetaPrefix + "witness"
 )
 
 // maxEscapedName is the longest escaped stream name that stands in a key as it
@@ -48,26 +55,29 @@ const (
 	KeyStream
 	KeyPack
 	KeyDoctor
+	KeyWitness
+	KeyJournal
+	KeyProducers
 )
 
 func (k KeyKind) String() string {
-	if k < KeySlot || k > KeyDoctor {
+	if k < KeySlot || k > KeyProducers {
 		return fmt.Sprintf("key(%d)", uint8(k))
 	}
-	return [...]string{"slot", "head", "stamp", "topology", "trim", "stream", "pack", "doctor"}[k-KeySlot]
+	return [...]string{"slot", "head", "stamp", "topology", "trim", "stream", "pack", "doctor", "witness", "journal", "producers"}[k-KeySlot]
 }
 
 // Key is a parsed key. Which fields count depends on Kind.
 type Key struct {
 	Kind       KeyKind
 	Chain      Chain  // all but stamp and doctor; of a stream key and of topology only the epoch
-	ID, LastID ID     // slot: ID; pack: first and last segment
+	ID, LastID ID     // slot: ID; pack: first and last segment; journal: ID is the part
 	Stream     string // stream: the name, "" if the key only has its hash
 	StreamHash string // stream: 32 hex digits of the name's SHA-256 if Stream is ""
 	Fan        string // stream: the three hex digits its directory stands under
 	First      Seq    // stream
-	Revision   uint32 // stream, pack
-	N          uint64 // trim
+	Revision   uint32 // stream, pack; journal: the generation
+	N          uint64 // trim, journal
 	Probe      string // doctor: all after its prefix, the run first
 }
 
@@ -81,8 +91,19 @@ func SlotPrefix(c Chain) string { return SegPrefix + c.String() + "." }
 // HeadKey is where a chain's head stands, the only object that is ever replaced.
 func HeadKey(c Chain) string { return RWPrefix + c.String() }
 
+// ProducersKey is the key of a chain's ProducerRecord.
+func ProducersKey(c Chain) string { return ProducersPrefix + c.String() }
+
 // StampKey is where a bucket says whose it is.
 func StampKey() string { return stampKey }
+
+// WitnessKey is the key of the object that reveals a stale catalog.
+func WitnessKey() string { return witnessKey }
+
+// JournalKey is the key of one part of journal entry n. Keys sort by generation, then by entry.
+func JournalKey(generation uint32, n uint64, part uint32) string {
+	return fmt.Sprintf("%s%08x.%016x.%08x", JournalPrefix, generation, n, part)
+}
 
 // TopologyKey is where an epoch's topology stands.
 func TopologyKey(e Epoch) string { return fmt.Sprintf("%s%08x", TopologyPrefix, uint32(e)) }
@@ -188,6 +209,12 @@ func (k Key) String() string {
 		return TrimKey(k.Chain, k.N)
 	case KeyPack:
 		return PackKey(k.Chain, k.ID, k.LastID, k.Revision)
+	case KeyProducers:
+		return ProducersKey(k.Chain)
+	case KeyWitness:
+		return witnessKey
+	case KeyJournal:
+		return JournalKey(k.Revision, k.N, uint32(k.ID))
 	case KeyDoctor:
 		return DoctorPrefix + k.Probe
 	case KeyStream:

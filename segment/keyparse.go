@@ -14,6 +14,16 @@ func ParseKey(s string) (Key, error) {
 	switch {
 	case s == stampKey:
 		return Key{Kind: KeyStamp}, nil
+	case s == witnessKey:
+		return Key{Kind: KeyWitness}, nil
+	case p.lit(JournalPrefix):
+		k = Key{Kind: KeyJournal, Revision: uint32(p.hex(8))}
+		p.must(".")
+		k.N = p.hex(16)
+		p.must(".")
+		k.ID = ID(p.hex(8))
+	case p.lit(ProducersPrefix):
+		k = Key{Kind: KeyProducers, Chain: p.chain()}
 	case p.lit(DoctorPrefix):
 		k = Key{Kind: KeyDoctor, Probe: p.probe()}
 	case p.lit(SegPrefix):

@@ -68,6 +68,11 @@ type Stamp struct {
 	Version    int   `json:"version"`
 	Deployment UUID  `json:"deployment"`
 	Class      Class `json:"class"`
+	// Generation counts the rebuilds started on this bucket. Releases without rebuild
+	// reject a stamp that has it.
+	Generation uint32 `json:"generation,omitempty"`
+	// Rebuilding identifies the rebuild that has started and not finished.
+	Rebuilding string `json:"rebuilding,omitempty"`
 }
 
 const stampVersion = 1

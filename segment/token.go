@@ -2,6 +2,7 @@ package segment
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 )
@@ -25,6 +26,22 @@ func (t Token) String() string {
 
 // Pos is the token without the term.
 func (t Token) Pos() Pos { return Pos{t.Epoch, t.Seq} }
+
+// termsPerShard is far more than any chain's number of takeovers.
+const termsPerShard = 1_000_000_000
+
+// WithShard adds a shard to a token's term. After a reshard, a consumer may receive rows of
+// another shard, and its acknowledgement has to say which. Existing clients pass on a larger
+// term unchanged, but would reject a new token syntax.
+func (t Term) WithShard(s Shard) Term { return t + (Term(s)+1)*termsPerShard }
+
+// SplitShard undoes WithShard. ok is false for a plain term.
+func (t Term) SplitShard() (plain Term, s Shard, ok bool) {
+	if t < termsPerShard || t/termsPerShard > math.MaxUint32 {
+		return t, 0, false
+	}
+	return t % termsPerShard, Shard(t/termsPerShard - 1), true
+}
 
 // ParseToken is the inverse of Token.String. It accepts the one form only: what is
 // compared and stored as text must not have two.

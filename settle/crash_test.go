@@ -362,11 +362,23 @@ func TestWinnerWithoutTheseRowsIsPassedOver(t *testing.T) {
 	x.stands(t, key, true, true) // for the judge
 }
 
+// An object that starts too late was written after a trim that the catalog has lost.
+func TestWinnerThatStartsTooLateIsPassedOver(t *testing.T) {
+	x := newTier(t)
+	x.slot(write{stream: "s", rows: 100, size: 2000})
+	x.craft(segment.StreamKey("s", 1, 1, 0), segment.ObjStream, "s", x.rows["s"][1:])
+	if rep := x.once(x.settler(now())); rep.Resolved != 1 || len(rep.Failures) != 0 {
+		t.Fatalf("report %+v", rep)
+	}
+	if refs := x.refs(); len(refs) != 1 || refs[0].Key != segment.StreamKey("s", 1, 1, 1) || refs[0].Rows != 100 {
+		t.Errorf("want all rows in the next revision, got %+v", refs)
+	}
+}
+
 func TestWinnerWithOtherRowsIsRefusedLoudly(t *testing.T) {
 	for name, spoil := range map[string]func(rows []segment.Row) []segment.Row{
 		"another payload": func(rows []segment.Row) []segment.Row { rows[7].Payload = []byte("forged"); return rows },
 		"another time":    func(rows []segment.Row) []segment.Row { rows[7].Time++; return rows },
-		"begins too late": func(rows []segment.Row) []segment.Row { return rows[1:] },
 		"a row too many": func(rows []segment.Row) []segment.Row {
 			return append(rows, segment.Row{Seq: rows[len(rows)-1].Seq + 1, Time: 1, Payload: []byte("y")})
 		},

@@ -33,6 +33,9 @@ func (m *mover) describe(ctx context.Context, a *announced, d *durable, mem *mem
 	if len(chunks) == 0 {
 		return catalog.Run{}, errUncovered
 	}
+	if !d.ours && chunks[0].First > r.chunks[0].live.First {
+		return catalog.Run{}, errUncovered // written after a trim that the catalog has lost
+	}
 	c, err := m.covered(ctx, mem, r, chunks[len(chunks)-1].Last)
 	if err != nil {
 		return catalog.Run{}, err

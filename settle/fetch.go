@@ -117,7 +117,7 @@ func coalesce(want []span) []*fetched {
 func (s *sources) fetchAll(ctx context.Context, fetches int) {
 	var g errgroup.Group
 	g.SetLimit(cmp.Or(fetches, smallFetches))
-	inFlight := semaphore.NewWeighted(int64(cmp.Or(fetches, DefaultFetches)) * windowBytes)
+	inFlight := semaphore.NewWeighted(cmp.Or(int64(fetches), min(max(s.memory/windowBytes, 1), DefaultFetches)) * windowBytes)
 	for _, src := range s.list {
 		src.ranges = coalesce(src.want)
 		var largest int64 // a source's ranges are read one after the other

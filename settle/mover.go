@@ -15,6 +15,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
+const revisionsPerGeneration = 1 << 16
+
 // mover moves the jobs of one batch. What its jobs share is here; what one job
 // knows is in announced.
 type mover struct {
@@ -56,6 +58,14 @@ func (s *Settler) move(ctx context.Context, b batch, deadline time.Duration, lea
 	m, err := s.newMover(deadline, lease)
 	if err != nil {
 		return nil, err
+	}
+	generation, err := catalog.Generation(ctx, catalog.StateOf(s.Catalog))
+	if err != nil {
+		return nil, err
+	}
+	for _, j := range b.jobs {
+		// A rebuilt catalog does not know which keys were deleted, and none may be used twice.
+		j.revision = max(j.revision, generation*revisionsPerGeneration)
 	}
 	if err := m.read(ctx, b.jobs); err != nil { // 2
 		return nil, err

@@ -59,7 +59,7 @@ func TestLargeFetchesAreBoundedByBytes(t *testing.T) {
 		x := quickParts(t)
 		d := &blockedGets{Driver: x.mem, release: make(chan struct{})}
 		deps := x.deps(x.open(d), x.db)
-		s := newSources(&deps, &Config{})
+		s := newSources(&deps, &Config{FetchBytes: DefaultFetchBytes})
 		for id := range segment.ID(20) {
 			must(t, s.add(&catalog.Ref{Key: segment.SlotKey(x.chain, id+1), Class: segment.ClassStandard, Stored: 8 << 20}, true))
 		}

@@ -123,11 +123,24 @@ func (c *Catalog) Terms(ctx context.Context, ch segment.Chain) (out []catalog.Te
 
 // AckClosed moves a consumer's cursor on a chain that has no owner any more.
 func (c *Catalog) AckClosed(ctx context.Context, ch segment.Chain, consumer string, seq segment.Seq) (row catalog.ChainRow, err error) {
-	err = c.write(ctx, "AckClosed", func(t *tx) (err error) {
+	return c.changeClosed(ctx, "AckClosed", ch, func(row *catalog.ChainRow) ([]segment.Consumer, bool, error) {
+		return catalog.AckCursor(row, consumer, seq)
+	})
+}
+
+// SetClosedConsumer implements catalog.ClosedConsumers.
+func (c *Catalog) SetClosedConsumer(ctx context.Context, ch segment.Chain, name string, exists bool) (catalog.ChainRow, error) {
+	return c.changeClosed(ctx, "SetClosedConsumer", ch, func(row *catalog.ChainRow) ([]segment.Consumer, bool, error) {
+		return catalog.SetConsumer(row, name, exists)
+	})
+}
+
+func (c *Catalog) changeClosed(ctx context.Context, verb string, ch segment.Chain, change func(*catalog.ChainRow) ([]segment.Consumer, bool, error)) (row catalog.ChainRow, err error) {
+	err = c.write(ctx, verb, func(t *tx) (err error) {
 		if row, err = t.row(ch); err != nil {
 			return err
 		}
-		moved, slowest, err := catalog.AckCursor(&row, consumer, seq)
+		moved, slowest, err := change(&row)
 		if err != nil {
 			return err
 		}

@@ -35,6 +35,7 @@ type tables struct {
 
 	auditor *index[string, int64] // lease end
 	audit   *index[int64, catalog.AuditRow]
+	state   *index[string, catalog.StateRecord]
 
 	all []undoable // every index above
 }
@@ -45,6 +46,7 @@ type scalars struct {
 	lastVersion int64 // of a marker
 	lastStream  int64
 	lastAudit   int64
+	lastState   int64
 }
 
 type undoable interface {
@@ -71,13 +73,14 @@ func newTables() *tables {
 		intent:     newIndex[string, *catalog.Intent](strings.Compare),
 		auditor:    newIndex[string, int64](strings.Compare),
 		audit:      newIndex[int64, catalog.AuditRow](cmp.Compare[int64]),
+		state:      newIndex[string, catalog.StateRecord](strings.Compare),
 	}).listed()
 }
 
 func (t *tables) listed() *tables {
 	t.all = []undoable{
 		t.topology, t.chain, t.term, t.slot, t.owed, t.stream, t.streamName, t.streamHash, t.ref, t.refName, t.refLast, t.refOdd,
-		t.marker, t.markerDue, t.lease, t.intent, t.auditor, t.audit,
+		t.marker, t.markerDue, t.lease, t.intent, t.auditor, t.audit, t.state,
 	}
 	return t
 }
@@ -91,7 +94,7 @@ func (t *tables) clone() *tables {
 		stream: t.stream.clone(), streamName: t.streamName.clone(), streamHash: t.streamHash.clone(),
 		ref: t.ref.clone(), refName: t.refName.clone(), refLast: t.refLast.clone(), refOdd: t.refOdd.clone(),
 		marker: t.marker.clone(), markerDue: t.markerDue.clone(), lease: t.lease.clone(), intent: t.intent.clone(),
-		auditor: t.auditor.clone(), audit: t.audit.clone(),
+		auditor: t.auditor.clone(), audit: t.audit.clone(), state: t.state.clone(),
 	}).listed()
 }
 

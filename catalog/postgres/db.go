@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"regexp"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/strandline/strandline/catalog"
@@ -21,14 +20,15 @@ import (
 type Options struct {
 	// DSN is a URL or a list of key=value, as libpq takes it. Several hosts may be named;
 	// of those the one that takes writes is used (target_session_attrs=read-write, unless
-	// the DSN says otherwise).
+	// the DSN says otherwise). ReadOnly also accepts a primary that this role may only read,
+	// and a standby if it is the only host. A search_path in it is ignored.
 	DSN string
 	// Schema holds everything (default "strandline"); it is created if it is missing.
 	Schema string
 	// MustExist opens a catalog that stands: ErrNotFound, and nothing made, where there is no
 	// schema. ReadOnly is that, brings no schema up, and refuses every writing verb.
 	MustExist, ReadOnly bool
-	// MaxConns bounds the pool (default 16). A verb holds one connection, and waits for one
+	// MaxConns bounds the pool (default 16, or 4 behind a pooler). A verb holds one connection, and waits for one
 	// as long as AcquireWait (default 10 s).
 	MaxConns    int
 	AcquireWait time.Duration
@@ -36,6 +36,8 @@ type Options struct {
 	// lock (default 10 s), both at the server.
 	StatementTimeout time.Duration
 	LockTimeout      time.Duration
+	// Logger receives warnings about the configuration. It may be nil.
+	Logger *slog.Logger
 	// Clock is for tests; nil is the database's.
 	Clock func() time.Time
 	// WindowRefs is for tests: if positive, it replaces catalog.DefaultWindowRefs and
@@ -71,6 +73,7 @@ type DB struct {
 	readOnly    bool
 	serves      bool                  // Open is done
 	newer       atomic.Pointer[error] // what moment found
+	hasState    atomic.Bool           // the state table is known to exist
 
 	closing sync.RWMutex // held for reading by every verb
 	closed  bool
@@ -83,6 +86,7 @@ var schemaName = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,62}$`)
 // Open connects, refuses a server that does not keep what it acknowledged, and brings the
 // schema up to this build's.
 func Open(ctx context.Context, opt Options) (*DB, error) {
+	defaultSchema, defaultConns := opt.Schema == "", opt.MaxConns <= 0
 	opt = withDefaults(opt)
 	if !schemaName.MatchString(opt.Schema) {
 		return nil, catalog.Invalid("Open", "schema %q: use only lower-case letters, digits and _", opt.Schema)
@@ -91,9 +95,21 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
+	found, err := inspectServer(ctx, config.ConnConfig, opt.Schema, defaultSchema)
+	if err != nil {
+		return nil, err
+	}
+	found.warn(&opt)
+	opt.Schema = found.schema
 	if opt.MustExist || opt.ReadOnly {
-		if err := standing(ctx, config.ConnConfig, opt.Schema, opt.ReadOnly); err != nil {
+		if err := standing(opt.Schema, found.version, opt.ReadOnly); err != nil {
 			return nil, err
+		}
+	}
+	if found.pooled {
+		sharePooler(config, opt.AcquireWait)
+		if defaultConns {
+			config.MaxConns = pooledMaxConns
 		}
 	}
 	if !opt.ReadOnly {
@@ -109,6 +125,11 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 	if _, err := d.Now(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
+	if !opt.ReadOnly {
+		if err := d.ensureState(ctx); err != nil && !errors.Is(err, catalog.ErrNoState) {
+			return nil, errors.Join(err, d.Close())
+		}
+	}
 	d.serves = true
 	return d, nil
 }
@@ -116,6 +137,9 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 func withDefaults(opt Options) Options {
 	if opt.Schema == "" {
 		opt.Schema = DefaultSchema
+	}
+	if opt.Logger == nil {
+		opt.Logger = slog.New(slog.DiscardHandler)
 	}
 	if opt.MaxConns <= 0 {
 		opt.MaxConns = defaultMaxConns
@@ -131,69 +155,6 @@ func withDefaults(opt Options) Options {
 	}
 	opt.WindowRefs = max(opt.WindowRefs, 0)
 	return opt
-}
-
-func poolConfig(opt *Options) (*pgxpool.Config, error) {
-	config, err := pgxpool.ParseConfig(opt.DSN)
-	if err != nil {
-		// The driver's error has the DSN without its password.
-		return nil, catalog.Invalid("Open", "DSN: %v", err)
-	}
-	config.MaxConns = int32(min(opt.MaxConns, 1000))
-	c := config.ConnConfig
-	c.Tracer = opt.Tracer
-	if c.ConnectTimeout == 0 {
-		c.ConnectTimeout = connectTimeout
-	}
-	if c.ValidateConnect == nil {
-		c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
-	}
-	if c.RuntimeParams["application_name"] == "" {
-		c.RuntimeParams["application_name"] = "strandline"
-	}
-	c.RuntimeParams["search_path"] = opt.Schema
-	c.RuntimeParams["statement_timeout"] = millis(opt.StatementTimeout)
-	c.RuntimeParams["lock_timeout"] = millis(opt.LockTimeout)
-	c.RuntimeParams["idle_in_transaction_session_timeout"] = millis(idleTimeout)
-	c.OnNotice = hear
-	config.AfterConnect = prepareConn
-	return config, nil
-}
-
-func millis(d time.Duration) string { return strconv.FormatInt(max(1, d.Milliseconds()), 10) }
-
-// prepareConn looks at every new connection, for after a fail-over it leads to another
-// server.
-func prepareConn(ctx context.Context, c *pgx.Conn) error {
-	noticesOf(c).reset(c)
-	var commits string
-	if err := c.QueryRow(ctx, "SHOW synchronous_commit").Scan(&commits); err != nil {
-		return err
-	}
-	if commits != "on" && commits != "remote_apply" {
-		return fmt.Errorf("%w: PostgreSQL has synchronous_commit = %s, so a crash loses what it acknowledged; set it to on (ALTER SYSTEM, ALTER ROLE or ALTER DATABASE … SET synchronous_commit = on)",
-			catalog.ErrInvalid, commits)
-	}
-	// What a session sets for itself stands, whatever ALTER SYSTEM and a reload say later.
-	if _, err := c.Exec(ctx, "SET synchronous_commit = "+commits); err != nil {
-		return err
-	}
-	if err := rememberSession(ctx, c); err != nil {
-		return err
-	}
-	return steadyPlans(ctx, c)
-}
-
-// steadyPlans keeps the planner on the indexes that the verbs are written for. A table
-// that has just been made has no statistics, and a plan that was made for a few rows is
-// kept by the connection while millions come. What an engine does not know it ignores.
-func steadyPlans(ctx context.Context, c *pgx.Conn) error {
-	for _, p := range []string{"enable_seqscan", "enable_hashjoin", "enable_mergejoin", "jit"} {
-		if _, err := c.Exec(ctx, "SET "+p+" = off"); err != nil && codeOf(err) != "42704" {
-			return err
-		}
-	}
-	return nil
 }
 
 // Close waits for verbs under way.

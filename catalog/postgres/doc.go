@@ -49,11 +49,11 @@
 //
 // Decide: the guards stand in package catalog. Keep a transaction open while anything else
 // than the database is waited for. Notice a catalog that lost commits: auditor does. It
-// uses no advisory lock (but while the schema is being brought up), no LISTEN, no types of
-// PostgreSQL alone, so that CockroachDB and YugabyteDB may take its statements; they are
-// not tested here. A pooler between must keep sessions (PgBouncer: pool_mode = session).
+// uses no advisory lock (but while the schema is being brought up) and no LISTEN. A pooler must
+// keep sessions (PgBouncer: pool_mode = session); Open rejects one that does not.
 //
-//	db.go         options, pool, what a connection is asked for and told
+//	db.go         options, Open and Close
+//	connect.go    choice of host, and session settings; pooler.go: PgBouncer
 //	pool.go       how many connections there are, for those who watch
 //	schema.go     migrations, forward only; migrations/*.sql
 //	standing.go   a schema that has to be there already

@@ -116,11 +116,15 @@ func kindOf(err error) error {
 
 // mapError gives an error its kind, once, with what was being done. Nothing happened.
 func mapError(doing string, err error) error {
-	if err == nil || catalog.KindOf(err) != nil {
+	if err == nil || catalog.KindOf(err) != nil || errors.Is(err, catalog.ErrRolledBack) {
 		return err
 	}
 	if ctxErr(err) {
 		return fmt.Errorf("%w: %s: %w", catalog.ErrUnavailable, doing, err)
+	}
+	if codeOf(err) == codeNoTable {
+		return fmt.Errorf("%w: %s: %w; if the database was dropped or restored, stop all processes and run `strandline rebuild` (see docs/recovery.md)",
+			catalog.ErrRolledBack, doing, err)
 	}
 	kind := kindOf(err)
 	if kind == nil {
@@ -133,10 +137,10 @@ func mapError(doing string, err error) error {
 func nextStep(kind, err error) string {
 	switch code := codeOf(err); {
 	case errors.Is(kind, catalog.ErrCorrupt):
-		return "; stop all processes, keep a copy of the database, and restore it from a backup (see docs/recovery.md)"
+		return "; stop all processes, keep a copy of the database, and run strandline rebuild (see docs/recovery.md)"
 	case errors.Is(kind, catalog.ErrNoSpace):
 		return "; free disk space on the PostgreSQL server"
-	case code == codeReadOnly, readOnlyServer(err):
+	case code == codeReadOnly, errors.Is(err, pgconn.ErrReadOnlyConnection):
 		return "; no server in the DSN accepts writes: promote one or add the primary, and check default_transaction_read_only"
 	case noSession(err):
 		return "; PostgreSQL is not accepting sessions: check its log and free disk space"
@@ -163,7 +167,7 @@ func refusedFor(err error) string {
 	case code == codeNoDatabase:
 		return "; correct the DSN's database, or create it if this deployment is a new one"
 	case code == codeNoRight:
-		return "; name the user that owns the catalog's schema, or GRANT this one what it lacks (a first start: CREATE on the database)"
+		return "; name the user that owns the catalog's schema, or GRANT this one what it lacks (a first start: CREATE on the database; reading: USAGE on the schema and SELECT on its tables, again after a rebuild)"
 	case code == codeNoParameter && errors.As(err, &connect):
 		return "; correct the DSN's parameters"
 	}
@@ -175,13 +179,6 @@ func refusedFor(err error) string {
 func noTLS(err error) bool {
 	var connect *pgconn.ConnectError
 	return codeOf(err) == "" && errors.As(err, &connect) && strings.Contains(err.Error(), "tls error: ")
-}
-
-// readOnlyServer: the driver asked a server that answered, and takes no writes. It has no
-// kind for that.
-func readOnlyServer(err error) bool {
-	var connect *pgconn.ConnectError
-	return errors.As(err, &connect) && strings.Contains(err.Error(), "ValidateConnect failed: read only connection")
 }
 
 func ctxErr(err error) bool {

@@ -273,6 +273,7 @@ func TestRestart(t *testing.T) {
 func TestUnreplicated(t *testing.T) {
 	s := pgserver.Start(t, pgserver.Options{})
 	dsn := s.NewDatabase(t)
+	run(t, dsn, "ALTER ROLE CURRENT_USER SET client_min_messages = error") // would hide the warning
 	d := openWith(t, Options{DSN: dsn})
 	prepareChain(t, d)
 	run(t, dsn, "ALTER SYSTEM SET synchronous_standby_names = 'nobody'")

@@ -160,10 +160,13 @@ func certain(err error) bool {
 	var e *pgconn.PgError
 	if errors.As(err, &e) {
 		switch e.Code {
-		case codeReadOnly, codeCanceled, codeIdleInTx, codeTxTimeout, codeIdleSession:
+		case codeReadOnly, codeCanceled, codeIdleInTx, codeIdleSession:
 			return true
 		}
 		return !gone(err) && e.Code[:2] != "57" && e.Code[:2] != "58"
+	}
+	if errors.Is(err, pgconn.ErrConnClosed) {
+		return false // pgx marks this safe to retry even if the connection broke while it read the response
 	}
 	return pgconn.SafeToRetry(err) || errors.Is(err, errMoved) || catalog.KindOf(err) != nil
 }

@@ -38,10 +38,10 @@ const schemaVersion = 1
 func migrate(ctx context.Context, config *pgx.ConnConfig, schema string, from fs.FS) (err error) {
 	config = config.Copy()
 	config.OnNotice = nil // "already exists, skipping"
-	for _, bound := range []string{"statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout"} {
-		delete(config.RuntimeParams, bound)
-	}
-	db := stdlib.OpenDB(*config)
+	db := stdlib.OpenDB(*config, stdlib.OptionAfterConnect(func(ctx context.Context, c *pgx.Conn) error {
+		_, err := c.Exec(ctx, "SET search_path = "+pgx.Identifier{schema}.Sanitize())
+		return err
+	}))
 	defer func() { err = errors.Join(err, db.Close()) }()
 	var away backoff
 	for {
@@ -63,7 +63,7 @@ func migrateOn(ctx context.Context, db *sql.DB, schema string, from fs.FS) error
 		return err
 	}
 	if !stands {
-		if _, err := db.ExecContext(ctx, "CREATE SCHEMA IF NOT EXISTS "+schema); err != nil {
+		if _, err := db.ExecContext(ctx, "CREATE SCHEMA IF NOT EXISTS "+pgx.Identifier{schema}.Sanitize()); err != nil {
 			return err
 		}
 	}

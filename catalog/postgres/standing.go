@@ -12,41 +12,77 @@ import (
 
 // standing demands a schema that an earlier Open made: ErrNotFound without one. readOnly:
 // and of just this build's version, since nobody is going to bring it up.
-func standing(ctx context.Context, config *pgx.ConnConfig, schema string, readOnly bool) error {
+func standing(schema string, have int64, readOnly bool) error {
+	switch {
+	case have == 0:
+		return fmt.Errorf("%w: catalog: the database has no schema %s", catalog.ErrNotFound, schema)
+	case have > schemaVersion:
+		return newer(schema, have)
+	case readOnly && have != schemaVersion:
+		return fmt.Errorf("%w: schema %s of the catalog has version %d, this build reads %d: start a writer or an auditor of this version once to migrate it",
+			catalog.ErrInvalid, schema, have, schemaVersion)
+	}
+	return nil
+}
+
+// serverInfo is what Open learns before it changes anything.
+type serverInfo struct {
+	pooled, fsync bool
+	schema        string
+	version       int64 // 0: the schema has no catalog
+}
+
+func (s serverInfo) warn(opt *Options) {
+	if s.schema != opt.Schema {
+		opt.Logger.Warn("an earlier version created the catalog in another schema, through a pooler that ignored search_path; set --catalog-schema to it", "schema", s.schema)
+	}
+	if !s.fsync && !opt.ReadOnly {
+		opt.Logger.Warn("PostgreSQL has fsync = off, so a power failure can corrupt the catalog; set it to on")
+	}
+}
+
+// inspectServer retries while the server is unreachable.
+func inspectServer(ctx context.Context, config *pgx.ConnConfig, schema string, defaultSchema bool) (serverInfo, error) {
 	var away backoff
 	for {
-		have, err := versionOf(ctx, config, schema)
-		switch {
-		case err == nil && have == 0:
-			return fmt.Errorf("%w: catalog: the database has no schema %s", catalog.ErrNotFound, schema)
-		case err == nil && have > schemaVersion:
-			return newer(schema, have)
-		case err == nil && readOnly && have != schemaVersion:
-			return fmt.Errorf("%w: schema %s of the catalog has version %d, this build reads %d: start a writer or an auditor of this version once to migrate it",
-				catalog.ErrInvalid, schema, have, schemaVersion)
-		case err == nil || catalog.KindOf(err) != nil || !gone(err):
-			return mapError("open", err)
+		info := serverInfo{schema: schema}
+		err := info.read(ctx, config, defaultSchema)
+		if !gone(err) {
+			return info, mapError("open", err)
 		}
 		if wait := away.next(goneFirst, goneWait); away.spent > goneFor || !sleep(ctx, wait) {
-			return mapError("open", err)
+			return info, mapError("open", err)
 		}
 	}
 }
 
-// versionOf is the schema's version, 0 if there is no schema. It makes nothing.
-func versionOf(ctx context.Context, config *pgx.ConnConfig, schema string) (have int64, err error) {
-	config = config.Copy()
-	config.OnNotice = nil // nobody listens yet
+// misplacedSchema finds the catalog that an earlier version created through a pooler that dropped
+// search_path: the default schema exists but is empty, and the tables are on the role's own path.
+const misplacedSchema = `SELECT coalesce((SELECT current_schema()::text
+	WHERE to_regnamespace('` + DefaultSchema + `') IS NOT NULL AND to_regclass('` + DefaultSchema + `.goose_db_version') IS NULL
+	AND (SELECT count(to_regclass(quote_ident(current_schema()) || '.' || name)) = 5
+		FROM unnest(ARRAY['goose_db_version', 'chain', 'ref', 'marker', 'intent']) name)), '` + DefaultSchema + `')`
+
+func (s *serverInfo) read(ctx context.Context, config *pgx.ConnConfig, defaultSchema bool) (err error) {
 	c, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
-		return 0, err
+		return err
 	}
+	ctx, cancel := context.WithTimeout(ctx, defaultStatementTimeout)
+	defer cancel()
 	defer func() { err = errors.Join(err, c.Close(ctx)) }()
-	var stands bool
-	table := pgx.Identifier{schema, "goose_db_version"}.Sanitize()
-	if err := c.QueryRow(ctx, "SELECT to_regclass($1) IS NOT NULL", table).Scan(&stands); err != nil || !stands {
-		return 0, err
+	if s.pooled, err = detectPooler(ctx, c); err != nil {
+		return err
 	}
-	err = c.QueryRow(ctx, "SELECT coalesce(max(version_id), 0) FROM "+table+" WHERE is_applied").Scan(&have)
-	return have, err
+	if defaultSchema {
+		if err := c.QueryRow(ctx, misplacedSchema).Scan(&s.schema); err != nil {
+			return err
+		}
+	}
+	var exists bool
+	table := pgx.Identifier{s.schema, "goose_db_version"}.Sanitize()
+	if err := c.QueryRow(ctx, "SELECT to_regclass($1) IS NOT NULL, current_setting('fsync')::bool", table).Scan(&exists, &s.fsync); err != nil || !exists {
+		return err
+	}
+	return c.QueryRow(ctx, "SELECT coalesce(max(version_id), 0) FROM "+table+" WHERE is_applied").Scan(&s.version)
 }

@@ -39,6 +39,8 @@ type committer struct {
 	newer *newer
 	// sick: a commit failed in a way that leaves the log's pages in doubt.
 	sick bool
+
+	reserve reserve
 }
 
 func newCommitter(c *conn, lock *turnstile, clock func() time.Time, n *newer) *committer {
@@ -100,7 +102,7 @@ func (w *committer) serve(group []*request) {
 		answerAll(group, err)
 		return
 	}
-	errs, err := w.commit(group)
+	errs, err := w.commitWithReserve(group)
 	if uerr := w.lock.unlock(); uerr != nil && err == nil {
 		// Committed. The lock goes with the file at the latest; the next lock() says it.
 		w.sick = true

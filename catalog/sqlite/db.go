@@ -23,6 +23,11 @@ type Options struct {
 	ReadOnly bool
 	// Create makes the file if it is missing; without it, ErrNotFound.
 	Create bool
+	// FullFsync flushes the drive's cache at every commit. It only has an effect on macOS.
+	FullFsync bool
+	// ReserveBytes is the size of a `-reserve` file whose space keeps commits working on a full disk.
+	// 0 means none.
+	ReserveBytes int64
 	// Clock is the database's clock; nil is time.Now.
 	Clock func() time.Time
 	// CacheBytes bounds the writer's page cache (default 128 MiB). Rows that scatter
@@ -124,7 +129,12 @@ func (d *DB) open(ctx context.Context) error {
 	}
 	d.pool = pool
 	if !d.opt.ReadOnly {
-		if err := d.openWriter(ctx); err != nil {
+		spare := reserve{db: d.opt.Path, want: d.opt.ReserveBytes}
+		err := d.openWriter(ctx, spare)
+		for outOfSpace(err) && spare.release(reserveStep) {
+			err = d.openWriter(ctx, spare)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -142,7 +152,7 @@ func (d *DB) open(ctx context.Context) error {
 	return nil
 }
 
-func (d *DB) openWriter(ctx context.Context) error {
+func (d *DB) openWriter(ctx context.Context, spare reserve) error {
 	lock, err := openTurnstile(d.opt.Path)
 	if err != nil {
 		return err
@@ -155,7 +165,8 @@ func (d *DB) openWriter(ctx context.Context) error {
 	if err := w.prepare(ctx, d.opt.Path); err != nil {
 		return errors.Join(err, c.close(), lock.close())
 	}
-	d.writer = w
+	spare.refill()
+	d.writer, w.reserve = w, spare
 	go w.run()
 	return nil
 }
@@ -209,6 +220,9 @@ func (d *DB) connect(ctx context.Context, cache int64) (*conn, error) {
 	for _, p := range []string{
 		fmt.Sprintf("cache_size = %d", max(cache/pageBytes, 64)),
 		"temp_store = MEMORY", "synchronous = FULL", "trusted_schema = 0",
+		fmt.Sprintf("fullfsync = %t", d.opt.FullFsync),
+		// A checkpoint by any process overwrites commits that another made with FullFsync.
+		"checkpoint_fullfsync = 1",
 	} {
 		if err := c.pragma(ctx, p); err != nil {
 			return nil, errors.Join(err, c.close())

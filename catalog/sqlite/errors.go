@@ -44,7 +44,7 @@ func mapError(doing string, err error) error {
 	case kind == nil:
 		return fmt.Errorf("catalog: %s: %w", doing, err)
 	case errors.Is(kind, catalog.ErrCorrupt):
-		return fmt.Errorf("%w: %s: %w; stop all processes, keep the file, and restore the catalog from a backup (see docs/recovery.md)", kind, doing, err)
+		return fmt.Errorf("%w: %s: %w; stop all processes and run strandline rebuild (see docs/recovery.md)", kind, doing, err)
 	case errors.Is(kind, catalog.ErrNoSpace):
 		return fmt.Errorf("%w: %s: %w; free space on the catalog's disk", kind, doing, err)
 	default:

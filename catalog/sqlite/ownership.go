@@ -105,11 +105,24 @@ func (d *DB) Terms(ctx context.Context, c segment.Chain) (out []catalog.TermRow,
 
 // AckClosed moves a consumer's cursor on a chain that has no owner any more.
 func (d *DB) AckClosed(ctx context.Context, c segment.Chain, consumer string, seq segment.Seq) (row catalog.ChainRow, err error) {
-	err = d.write(ctx, "AckClosed", func(t *tx) (err error) {
+	return d.changeClosed(ctx, "AckClosed", c, func(row *catalog.ChainRow) ([]segment.Consumer, bool, error) {
+		return catalog.AckCursor(row, consumer, seq)
+	})
+}
+
+// SetClosedConsumer implements catalog.ClosedConsumers.
+func (d *DB) SetClosedConsumer(ctx context.Context, c segment.Chain, name string, exists bool) (catalog.ChainRow, error) {
+	return d.changeClosed(ctx, "SetClosedConsumer", c, func(row *catalog.ChainRow) ([]segment.Consumer, bool, error) {
+		return catalog.SetConsumer(row, name, exists)
+	})
+}
+
+func (d *DB) changeClosed(ctx context.Context, verb string, c segment.Chain, change func(*catalog.ChainRow) ([]segment.Consumer, bool, error)) (row catalog.ChainRow, err error) {
+	err = d.write(ctx, verb, func(t *tx) (err error) {
 		if row, err = t.chain(c); err != nil {
 			return err
 		}
-		moved, slowest, err := catalog.AckCursor(&row, consumer, seq)
+		moved, slowest, err := change(&row)
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -35,9 +37,9 @@ func (a *app) acceptLossCommand() *cobra.Command {
 					return usage("STREAM is empty; omit it for a void slot")
 				}
 			}
-			m := modeRead
+			m := node.ModeRead
 			if f.yes && !f.dryRun {
-				m = modeWrite
+				m = node.ModeWrite
 			}
 			t, err := b.open(cmd.Context(), m)
 			if err != nil {
@@ -63,11 +65,11 @@ func (a *app) acceptLoss(ctx context.Context, t *tier, f lossFlags, of [2]string
 	case of[1] == "" && f.unreadable:
 		return usage("--unreadable requires a STREAM")
 	case f.unreadable:
-		loss, err = check.ProveUnreadable(ctx, t.catalog, t.classes, of[0], of[1])
+		loss, err = check.ProveUnreadable(ctx, t.Catalog, t.Classes, of[0], of[1])
 	case of[1] == "":
-		loss, err = check.ProveVoid(ctx, t.catalog, t.classes, of[0])
+		loss, err = check.ProveVoid(ctx, t.Catalog, t.Classes, of[0])
 	default:
-		loss, err = check.ProveLoss(ctx, t.catalog, t.classes, of[0], of[1])
+		loss, err = check.ProveLoss(ctx, t.Catalog, t.Classes, of[0], of[1])
 	}
 	if err != nil {
 		return err
@@ -76,7 +78,7 @@ func (a *app) acceptLoss(ctx context.Context, t *tier, f lossFlags, of [2]string
 	if accepted {
 		// A crash before or after it is as before it or after it: one transaction, and a
 		// second call says that there is nothing left to give up.
-		if _, err := t.catalog.AcceptLoss(ctx, of[0], of[1]); err != nil {
+		if _, err := t.Catalog.AcceptLoss(ctx, of[0], of[1]); err != nil {
 			return err
 		}
 	}
@@ -117,7 +119,7 @@ func (a *app) printLoss(l *check.Loss, accepted bool) error {
 			countOf(s.Rows, "row"), inStream, timeText(s.MinTime), timeText(s.MaxTime))
 		for _, r := range s.Sound {
 			fmt.Fprintf(a.out, "  rows %d to %d (%s) can still be read: strandline cat '%s' --from %s --to %s\n", r.First, r.Last, countText(int64(r.Rows)),
-				l.Stream, segment.Pos{Epoch: s.Epoch, Seq: r.First}, segment.Pos{Epoch: s.Epoch, Seq: r.Last})
+				printable.Name(l.Stream), segment.Pos{Epoch: s.Epoch, Seq: r.First}, segment.Pos{Epoch: s.Epoch, Seq: r.Last})
 		}
 	}
 	_, err := fmt.Fprintf(a.out, "%s: %s %s\n", l.Key, countOf(l.Rows, "row"), verb)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/printable"
 )
 
 // alarmOut is something that the system found and an operator should hear of.
@@ -55,6 +56,6 @@ func (a *app) printAlarms(alarms []alarmOut) {
 	}
 	fmt.Fprintln(a.out, "\nlatest alarms:")
 	for _, al := range alarms {
-		fmt.Fprintf(a.out, "  %s %s %s: %s\n", al.Time.Format(time.RFC3339), al.Kind, al.Subject, al.Detail)
+		fmt.Fprintf(a.out, "  %s %s %s: %s\n", al.Time.Format(time.RFC3339), al.Kind, printable.Name(al.Subject), printable.Name(al.Detail))
 	}
 }

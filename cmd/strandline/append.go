@@ -2,15 +2,16 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -19,7 +20,10 @@ import (
 type appendFlags struct {
 	clientFlags
 
+	file, format, timeField, txn string
+
 	keyField, ack string
+	ifLast        string
 	retryFor      time.Duration
 	waitForWriter bool // --retry-for was given
 	producer      localtier.Producer
@@ -30,14 +34,18 @@ func (a *app) appendCommand() *cobra.Command {
 	var o appendFlags
 	cmd := &cobra.Command{
 		Use:   "append [STREAM]",
-		Short: "Append standard input to a stream, one row per line",
-		Long: "Prints the positions of the acknowledged rows. --server can be any writer; requests are redirected to the stream's " +
+		Short: "Append standard input or a file to a stream, by default one row per line",
+		Long: "Prints the positions of the acknowledged rows. --server can be any writer; requests go to the stream's " +
 			"owner. Rows are sent in numbered batches of up to 1 MiB, so automatic retries do not create duplicates. Ctrl-C waits " +
 			"briefly for batches in flight.\n\n" +
-			"With --key-field, each line must be a JSON object. The whole line is appended to the stream named by that field.\n\n" +
+			"With --key-field or --time-field, each row must be a JSON object, and is stored whole. a.b names a nested field, " +
+			"unless the object has a key of that name.\n\n" +
+			"Standard input is not decoded. --file decodes gzip, zstd (with a window of up to 128 MiB) and UTF-16, except with --format raw. " +
+			"A file can have any size, but each decoded row must be under 16 MiB.\n\n" +
 			"With --producer and --sequence, the whole input is one idempotent append: running the same command again returns the " +
-			"original result. Increase the sequence by one for each append to the same shard, or use one producer name per stream. " +
-			"Sequences do not carry over to a new epoch, so check with cat before retrying across a change of shard count.",
+			"original result. Increase the sequence by one for each append to the same shard, or use one producer name per stream.\n\n" +
+			"With --if-last, the whole input is one append, stored only if the stream ends at that position. Otherwise the command " +
+			"exits 1 and prints the current position.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == (o.keyField != "") {
@@ -48,13 +56,21 @@ func (a *app) appendCommand() *cobra.Command {
 			if err := checkProducer(cmd, o.producer, o.keyField); o.once && err != nil {
 				return err
 			}
+			if cmd.Flags().Changed("if-last") && (o.ifLast == "" || o.keyField != "") {
+				return usage("--if-last needs a position or none, and applies to a single STREAM")
+			}
 			return a.append(cmd.Context(), &o, args)
 		},
 	}
 	f := cmd.Flags()
 	o.register(f, "http://127.0.0.1:8420", "comma-separated writer URLs")
+	f.StringVar(&o.file, "file", "", "read and decode this file; - decodes standard input")
+	f.StringVar(&o.format, "format", "lines", "lines, json (one row per value or array element), envelope (the output of cat --ndjson) or raw (the whole input is one row)")
+	f.StringVar(&o.timeField, "time-field", "", "take each row's time from this JSON field: RFC 3339 or a common variant, or Unix seconds to nanoseconds")
+	f.StringVar(&o.txn, "txn", "", "transaction ID to store with each row that has none")
 	f.StringVar(&o.keyField, "key-field", "", "append each JSON line to the stream named by this field")
 	f.StringVar(&o.ack, "ack", "", "acknowledge once rows are on the writer's disk (local) or in the bucket (shared) (default: the writer's --ack)")
+	f.StringVar(&o.ifLast, "if-last", "", "append only if the stream's last row is at this position; none means an empty stream")
 	f.DurationVar(&o.retryFor, "retry-for", commandPatience, "how long to retry each batch while its writer is unreachable; if given, also waits for a writer at startup")
 	f.StringVar(&o.producer.ID, "producer", "", "producer name for an idempotent append; requires --sequence")
 	f.Uint64Var(&o.producer.Sequence, "sequence", 0, "sequence number of this append, per producer and shard; requires --producer")
@@ -84,21 +100,26 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 		return err
 	}
 	ap := &appender{client: c, results: map[string]*appended{}, ack: ack}
-	ap.route = func([]byte) (string, error) { return args[0], nil }
-	if o.keyField != "" {
-		ap.route = func(line []byte) (string, error) { return fieldOf(line, o.keyField) }
-	} else if err := segment.CheckStream(args[0]); err != nil {
+	if ap.decoder, err = o.decoder(args); err != nil {
+		return err
+	}
+	in, err := a.openAppendSource(o.file, ap.decoder.Format)
+	if err != nil {
 		return err
 	}
 	if o.once {
 		ap.producer = o.producer
+	}
+	if ap.ifLast = o.ifLast; o.ifLast != "" && !o.once {
+		ap.producer = localtier.Producer{ID: uuid.NewString(), Sequence: 1}
 	}
 	// Rows of many streams wait for the bucket once, at the end, not each for a slot of its own.
 	shared := o.keyField != "" && ack == client.AckShared
 	if shared {
 		ap.ack = client.AckLocal
 	}
-	err = ap.run(ctx, a)
+	err = ap.run(ctx, in)
+	in.close()
 	if shared && len(ap.results) > 0 { // also after a signal or a bad line: the rows are reported as acknowledged
 		flushing, cancel := graced(ctx, finishTime)
 		defer cancel()
@@ -107,6 +128,9 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 		}
 	}
 	if err != nil && len(ap.results) == 0 && ctx.Err() == nil {
+		if bad := (*inputError)(nil); errors.As(err, &bad) && !errors.Is(err, client.ErrUnknown) {
+			return fmt.Errorf("%w; 0 rows were stored", asked(err))
+		}
 		return asked(err)
 	}
 	// What was acknowledged is said even if a later batch was not.
@@ -135,30 +159,6 @@ func (a *app) appendClient(o *appendFlags) (*client.Client, error) {
 		return nil, usage("--server: %w", err)
 	}
 	return c, nil
-}
-
-// fieldOf is the stream a line names: a string, or a number as it is written.
-func fieldOf(line []byte, field string) (string, error) {
-	var object map[string]json.RawMessage
-	if err := json.Unmarshal(line, &object); err != nil {
-		return "", fmt.Errorf("not a JSON object: %w", err)
-	}
-	raw, ok := object[field]
-	if !ok {
-		return "", fmt.Errorf("no field %q", field)
-	}
-	var name string
-	if json.Unmarshal(raw, &name) == nil {
-		if httpapi.LossyJSON(raw, name) {
-			return "", fmt.Errorf("field %q is not valid UTF-8 or has an incomplete surrogate pair; convert the input to UTF-8", field)
-		}
-		return name, segment.CheckStream(name)
-	}
-	var number json.Number
-	if err := json.Unmarshal(raw, &number); err != nil {
-		return "", fmt.Errorf("field %q is neither a string nor a number", field)
-	}
-	return number.String(), segment.CheckStream(number.String())
 }
 
 // appended is what a stream's rows got.
@@ -195,12 +195,12 @@ func (a *app) printAppended(ap *appender, many bool) error {
 		_, err := fmt.Fprintln(a.out, "no rows")
 		return err
 	}
-	_, err := fmt.Fprintf(a.out, "%s: %s, seq %d to %d; the last one is %s\n", all[0].Stream, countOf(rows, "row"), all[0].First, all[0].Last, all[0].LastToken)
+	_, err := fmt.Fprintf(a.out, "%s: %s, seq %d to %d; the last one is %s\n", printable.Name(all[0].Stream), countOf(rows, "row"), all[0].First, all[0].Last, all[0].LastToken)
 	return err
 }
 
 // tooMuch refuses an input that is to be one append.
 func tooMuch() error {
-	return fmt.Errorf("with --producer the input is one append, of at most %d rows and %d bytes (each row adds %d); nothing was sent: split the input",
+	return fmt.Errorf("with --producer or --if-last the input is one append, of at most %d rows and %d bytes (each row adds %d); nothing was sent: split the input",
 		httpapi.MaxRows, maxLineBytes, frameRowBytes)
 }

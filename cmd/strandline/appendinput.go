@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/rowformat"
 )
 
 const (
@@ -20,13 +22,24 @@ const (
 	drainBytes = 2*batchBytes + blockBytes
 )
 
-// chunk is a run of complete lines.
+// chunk is a run of complete records.
 type chunk struct {
-	lines [][]byte
-	first int   // the number of its first line
-	bytes int   // including line ends
-	err   error // what follows the lines; io.EOF at the end of the input
+	records []rowformat.Record
+	bytes   int    // including line ends
+	err     error  // what follows the records; io.EOF at the end of the input
+	head    []byte // the start of the input, in the first chunk only
 }
+
+// inputError is a fault at a line of the input. The rows before it are valid.
+type inputError struct {
+	line int
+	err  error
+}
+
+func (e *inputError) Error() string { return fmt.Sprintf("line %d: %v", e.line, e.err) }
+func (e *inputError) Unwrap() error { return e.err }
+
+var errLongRow = fmt.Errorf("longer than %d bytes, the limit for a row: split it", maxLineBytes)
 
 // block is the result of one read.
 type block struct {
@@ -54,13 +67,13 @@ func readBlocks(r io.Reader, out chan<- block, done <-chan struct{}) {
 // own. Complete lines are offered at once and accumulate only while the receiver is busy. If most
 // exceeds batchBytes the input is a single append, and is not offered early. The last chunk has
 // an error, which is the cause of ctx after a signal.
-func readChunks(ctx context.Context, r io.Reader, most int, out chan<- chunk) {
+func readChunks(ctx context.Context, r io.Reader, format rowformat.Format, most int, out chan<- chunk) {
 	defer close(out)
 	sending, stop := graced(ctx, finishTime)
 	defer stop()
 	blocks := make(chan block, batchBytes/blockBytes)
 	go readBlocks(r, blocks, sending.Done())
-	s := lineSplitter{most: most, chunk: chunk{first: 1}, drainLeft: drainBytes, pauseLeft: drainPause}
+	s := lineSplitter{most: most, input: rowformat.Splitter{Format: format}, drainLeft: drainBytes, pauseLeft: drainPause}
 	for {
 		full := s.fill()
 		if !full && ctx.Err() != nil {
@@ -70,7 +83,7 @@ func readChunks(ctx context.Context, r io.Reader, most int, out chan<- chunk) {
 		input, output, signal := blocks, out, ctx.Done()
 		if full {
 			input, signal = nil, nil
-		} else if len(s.chunk.lines) == 0 || most > batchBytes || len(blocks) > 0 {
+		} else if len(s.chunk.records) == 0 || most > batchBytes || len(blocks) > 0 {
 			output = nil
 		}
 		select {
@@ -80,7 +93,7 @@ func readChunks(ctx context.Context, r io.Reader, most int, out chan<- chunk) {
 			if s.chunk.err != nil {
 				return
 			}
-			s.chunk = chunk{first: s.chunk.first + len(s.chunk.lines)}
+			s.chunk = chunk{}
 		case <-signal:
 		case <-sending.Done():
 			return
@@ -88,13 +101,16 @@ func readChunks(ctx context.Context, r io.Reader, most int, out chan<- chunk) {
 	}
 }
 
-// lineSplitter moves complete lines from the input to the next chunk.
+// lineSplitter moves complete records from the input to the next chunk.
 type lineSplitter struct {
-	most    int
-	chunk   chunk
-	rest    []byte // input that is in no chunk yet
-	scanned int    // this many bytes of rest have no line end
-	err     error  // what follows rest
+	most  int
+	chunk chunk
+	input rowformat.Splitter
+	read  int   // bytes of input
+	err   error // what follows the input
+
+	next    rowformat.Record
+	hasNext bool // next did not fit the last chunk
 
 	drainLeft int
 	pauseLeft time.Duration
@@ -102,13 +118,17 @@ type lineSplitter struct {
 
 // add takes a block. The last line needs no line end, unless a signal may have cut it short.
 func (s *lineSplitter) add(b block, signal error) {
-	s.rest, s.err = append(s.rest, b.data...), b.err
+	if s.read == len(s.chunk.head) {
+		s.chunk.head = append(s.chunk.head, b.data[:min(len(b.data), rowformat.SniffBytes-s.read)]...)
+	}
+	s.input.Add(b.data)
+	s.read, s.err = s.read+len(b.data), b.err
 	switch {
 	case !errors.Is(b.err, io.EOF):
 	case signal != nil:
 		s.err = signal
-	case len(s.rest) > 0 && s.rest[len(s.rest)-1] != '\n':
-		s.rest = append(s.rest, '\n')
+	default:
+		s.input.Close()
 	}
 }
 
@@ -131,27 +151,41 @@ func (s *lineSplitter) drain(blocks <-chan block, signal error) {
 	s.err = signal
 }
 
-// fill reports whether the chunk can take no more lines.
+// fill reports whether the chunk can take no more records.
 func (s *lineSplitter) fill() bool {
 	c := &s.chunk
 	for c.err == nil {
-		tail, _, complete := bytes.Cut(s.rest[s.scanned:], []byte{'\n'})
-		s.scanned += len(tail)
-		switch n := s.scanned; {
-		case n > maxLineBytes:
-			c.err = fmt.Errorf("longer than %d bytes, the limit for a row: split it", maxLineBytes)
-		case !complete && s.err == nil:
-			return false
-		case !complete && n > 0:
-			c.err = fmt.Errorf("%w; this line is incomplete and was not sent", s.err)
-		case !complete:
-			c.err = s.err
-		case len(c.lines) == httpapi.MaxRows, len(c.lines) > 0 && c.bytes+n+1 > s.most:
-			return true
-		default:
-			c.lines, c.bytes = append(c.lines, s.rest[:n:n]), c.bytes+n+1
-			s.rest, s.scanned = s.rest[n+1:], 0
+		var err error
+		if !s.hasNext {
+			s.next, s.hasNext, err = s.input.Next()
 		}
+		if !s.hasNext {
+			if err = cmp.Or(err, s.endOfRecords()); err == nil {
+				return false
+			}
+			c.err = &inputError{s.input.Line(), err}
+			break
+		}
+		size := len(s.next.Data) + 1
+		if len(c.records) == httpapi.MaxRows || len(c.records) > 0 && c.bytes+size > s.most {
+			break
+		}
+		c.records, c.bytes, s.hasNext = append(c.records, s.next), c.bytes+size, false
 	}
 	return true
+}
+
+// endOfRecords returns why no further record can come, or nil.
+func (s *lineSplitter) endOfRecords() error {
+	longest := maxLineBytes
+	if s.input.Format == rowformat.Envelope {
+		longest = maxEnvelopeBytes
+	}
+	switch n := s.input.Buffered(); {
+	case n > longest:
+		return errLongRow
+	case n > 0 && s.err != nil:
+		return fmt.Errorf("%w; this line is incomplete and was not sent", s.err)
+	}
+	return s.err
 }

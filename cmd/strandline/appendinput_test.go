@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -14,6 +13,7 @@ import (
 	"testing/synctest"
 
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/rowformat"
 )
 
 func TestInputPausedMidLine(t *testing.T) {
@@ -27,13 +27,13 @@ func TestInputPausedMidLine(t *testing.T) {
 		}
 		ctx, signal := context.WithCancel(t.Context())
 		out := make(chan chunk)
-		go readChunks(ctx, r, batchBytes, out)
+		go readChunks(ctx, r, rowformat.Lines, batchBytes, out)
 		write("one\ntwo\nth")
 		synctest.Wait()
 		select {
 		case c := <-out:
-			if len(c.lines) != 2 {
-				t.Errorf("got %q", c.lines)
+			if len(c.records) != 2 {
+				t.Errorf("got %v", c.records)
 			}
 		default:
 			t.Error("complete lines were held back")
@@ -42,8 +42,8 @@ func TestInputPausedMidLine(t *testing.T) {
 		signal()
 		write("four\nfi") // still in the pipe at the signal
 		synctest.Wait()
-		if c := <-out; string(bytes.Join(c.lines, []byte(" "))) != "three four" || !errors.Is(c.err, context.Canceled) {
-			t.Errorf("after the signal: %q, %v", c.lines, c.err)
+		if c := <-out; len(c.records) != 2 || string(c.records[0].Data) != "three" || string(c.records[1].Data) != "four" || !errors.Is(c.err, context.Canceled) {
+			t.Errorf("after the signal: %v, %v", c.records, c.err)
 		}
 	})
 }
@@ -74,11 +74,11 @@ func FuzzReadChunks(f *testing.F) {
 	f.Add("a\n\nbcd\r\nlast", uint8(3))
 	f.Fuzz(func(t *testing.T, in string, most uint8) {
 		out := make(chan chunk)
-		go readChunks(t.Context(), iotest.OneByteReader(strings.NewReader(in)), int(most), out)
+		go readChunks(t.Context(), iotest.OneByteReader(strings.NewReader(in)), rowformat.Lines, int(most), out)
 		var got []byte
 		for c := range out {
-			for _, line := range c.lines {
-				got = append(append(got, line...), '\n')
+			for _, line := range c.records {
+				got = append(append(got, line.Data...), '\n')
 			}
 		}
 		if in != "" && !strings.HasSuffix(in, "\n") {

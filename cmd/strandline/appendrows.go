@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -24,6 +25,8 @@ const (
 	frameHeadBytes = segment.MaxStreamName + segment.MaxProducerName + 51
 	frameRowBytes  = 30
 	maxLineBytes   = segment.MaxFrameBytes - frameHeadBytes - frameRowBytes
+	// maxEnvelopeBytes fits an exported row with every byte escaped.
+	maxEnvelopeBytes = 6*segment.MaxFrameBytes + 4096
 	// finishTime is how long an interrupted append waits for the answers under way.
 	finishTime = 5 * time.Second
 )
@@ -31,21 +34,20 @@ const (
 // appender posts lines in batches, in order within each stream.
 type appender struct {
 	client  *client.Client
-	route   func(line []byte) (string, error)
+	decoder rowformat.Decoder // its Key is the stream
 	ack     client.Ack
 	results map[string]*appended
 	streams *client.MultiAppender
 
 	// producer of an input that is one append; zero: none.
 	producer localtier.Producer
+	ifLast   string
 }
 
 // run appends the input. The reader of the input ends with it, or with the process: nothing
 // ends a read of a terminal.
-func (ap *appender) run(ctx context.Context, a *app) error {
-	bar := a.progress(-1, "appending")
-	defer func() { _ = bar.Finish() }() // a bar that cannot be drawn is no reason to fail
-	ap.streams = ap.client.NewMultiAppender(client.AppendOptions{Ack: ap.ack})
+func (ap *appender) run(ctx context.Context, in *appendSource) error {
+	ap.streams = ap.client.NewMultiAppender(client.AppendOptions{Ack: ap.ack, ExactTimes: ap.sendsEnvelopes()})
 	most := batchBytes
 	if ap.producer.ID != "" {
 		most = httpapi.MaxBodyBytes // one append, or a retry could not be told from it
@@ -54,45 +56,114 @@ func (ap *appender) run(ctx context.Context, a *app) error {
 	sending, cancel := graced(ctx, finishTime)
 	defer cancel()
 	chunks := make(chan chunk)
-	go readChunks(reading, a.in, most, chunks)
+	go readChunks(reading, in.text, ap.decoder.Format, most, chunks)
 	defer func() {
 		stop()
 		for range chunks { //nolint:revive // wait for readChunks
 		}
 	}()
 	for c := range chunks {
-		if ap.producer.ID != "" && (c.err == nil || c.bytes+(frameRowBytes-1)*len(c.lines) > maxLineBytes+frameRowBytes) {
+		in.warnIfEncoded(c.head)
+		if ap.producer.ID != "" && c.err == nil {
 			return tooMuch()
 		}
-		_ = bar.Add(c.bytes) // likewise
-		if err := ap.take(sending, c); err != nil || errors.Is(c.err, io.EOF) {
+		in.showProgress()
+		err := ap.take(sending, c)
+		in.noteAssumedUTC(&ap.decoder)
+		if err != nil || errors.Is(c.err, io.EOF) {
 			return err
 		}
 	}
 	return context.Cause(ctx)
 }
 
+// rowBatch is the rows of one call to the client.
+type rowBatch struct {
+	index        map[string]int // stream to its place in rows; a lookup does not allocate the name
+	rows         [][]segment.Row
+	line         int // of the first row
+	count, bytes int
+}
+
+func (b *rowBatch) add(stream []byte, row segment.Row, line int) error {
+	size := len(row.Payload) + len(row.Txn)
+	if size > maxLineBytes {
+		return errLongRow
+	}
+	if b.count == 0 {
+		b.index, b.line = map[string]int{}, line
+	}
+	i, known := b.index[string(stream)]
+	if !known {
+		name := string(stream)
+		if err := segment.CheckStream(name); err != nil {
+			return err
+		}
+		i = len(b.rows)
+		b.index[name], b.rows = i, append(b.rows, nil)
+	}
+	b.rows[i], b.count, b.bytes = append(b.rows[i], row), b.count+1, b.bytes+size
+	return nil
+}
+
+// fitsAsEnvelopes reports whether the request stays within batchBytes with one more row, even if
+// all are sent in base64 with times. Chunks are sized for plain lines.
+func (b *rowBatch) fitsAsEnvelopes(row *segment.Row) bool {
+	const overhead = 128
+	return (b.bytes+len(row.Payload)+len(row.Txn))*4/3+(b.count+len(b.rows)+1)*overhead <= batchBytes
+}
+
 // take posts a chunk. The lines before one that is refused are whole rows: they are not lost
 // for it, unless the input is one append.
 func (ap *appender) take(ctx context.Context, c chunk) error {
-	if c.err != nil && !errors.Is(c.err, io.EOF) {
-		c.err = fmt.Errorf("line %d: %w", c.first+len(c.lines), c.err)
-	} else {
+	if errors.Is(c.err, io.EOF) {
 		c.err = nil
 	}
-	streams := map[string][]segment.Row{}
-	for i, line := range c.lines {
-		stream, err := ap.route(line)
+	var batch rowBatch
+	single, envelopes := ap.producer.ID != "", ap.sendsEnvelopes()
+	for _, record := range c.records {
+		var row segment.Row
+		ok, err := ap.decoder.Decode(record.Data, &row)
+		if !envelopes {
+			row.Time = 0
+		} else if ok && !single && !batch.fitsAsEnvelopes(&row) {
+			if err := ap.send(ctx, &batch); err != nil {
+				return err
+			}
+			batch = rowBatch{}
+		}
+		if ok {
+			err = batch.add(ap.decoder.Key, row, record.Line)
+		}
 		if err != nil {
-			c.err = fmt.Errorf("line %d: %w", c.first+i, err)
+			c.err = &inputError{record.Line, err}
 			break
 		}
-		streams[stream] = append(streams[stream], segment.Row{Payload: line})
 	}
-	if c.err != nil && ap.producer.ID != "" {
+	switch {
+	case single && c.err != nil:
 		return c.err
+	case single && batch.bytes+frameRowBytes*(batch.count-1) > maxLineBytes:
+		return tooMuch()
 	}
-	return errors.Join(c.err, ap.post(ctx, streams))
+	return errors.Join(c.err, ap.send(ctx, &batch))
+}
+
+// sendsEnvelopes reports whether rows can have more than a payload.
+func (ap *appender) sendsEnvelopes() bool {
+	return ap.decoder.Format == rowformat.Envelope || ap.decoder.TimeField != "" || len(ap.decoder.Txn) > 0
+}
+
+func (ap *appender) send(ctx context.Context, b *rowBatch) error {
+	streams := make(map[string][]segment.Row, len(b.index))
+	for name, i := range b.index {
+		streams[name] = b.rows[i]
+	}
+	err := ap.post(ctx, streams)
+	if err != nil && len(ap.results) > 0 {
+		err = fmt.Errorf("the batch from line %d: %w", b.line, err)
+	}
+	return err
 }
 
 // post appends each stream's rows and records what was acknowledged.
@@ -105,7 +176,9 @@ func (ap *appender) post(ctx context.Context, streams map[string][]segment.Row) 
 		return err
 	}
 	for stream, rows := range streams { // at most one
-		res, err := ap.client.Append(ctx, stream, rows, client.AppendOptions{Ack: ap.ack, Producer: ap.producer.ID, Sequence: ap.producer.Sequence})
+		res, err := ap.client.Append(ctx, stream, rows, client.AppendOptions{
+			Ack: ap.ack, ExactTimes: ap.sendsEnvelopes(), Producer: ap.producer.ID, Sequence: ap.producer.Sequence, IfLast: ap.ifLast,
+		})
 		if err != nil {
 			return err
 		}

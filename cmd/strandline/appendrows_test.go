@@ -11,6 +11,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/strandline/strandline/internal/rowformat"
 )
 
 // TestReadChunks: lines come in order, each once, in chunks within the bound; a line that is
@@ -27,17 +29,14 @@ func TestReadChunks(t *testing.T) {
 	want = append(want, large, "", "last")
 	in.WriteString(large + "\n\nlast") // without an end
 	out := make(chan chunk)
-	go readChunks(t.Context(), &in, batchBytes, out)
+	go readChunks(t.Context(), &in, rowformat.Lines, batchBytes, out)
 	next := 0
 	for c := range out {
-		if c.first != next+1 {
-			t.Fatalf("a chunk begins at line %d, want %d", c.first, next+1)
+		if c.bytes > batchBytes && len(c.records) > 1 {
+			t.Errorf("line %d: %d lines of %d bytes in one chunk", next+1, len(c.records), c.bytes)
 		}
-		if c.bytes > batchBytes && len(c.lines) > 1 {
-			t.Errorf("line %d: %d lines of %d bytes in one chunk", c.first, len(c.lines), c.bytes)
-		}
-		for _, line := range c.lines {
-			if string(line) != want[next] {
+		for _, line := range c.records {
+			if string(line.Data) != want[next] || line.Line != next+1 {
 				t.Fatalf("line %d is not what was written", next+1)
 			}
 			next++
@@ -57,13 +56,13 @@ func TestReadChunks(t *testing.T) {
 	defer w.Close()
 	out = make(chan chunk)
 	ctx, stop := context.WithCancel(t.Context())
-	go readChunks(ctx, r, batchBytes, out)
+	go readChunks(ctx, r, rowformat.Lines, batchBytes, out)
 	for _, text := range []string{"one", "two"} {
 		if _, err := w.WriteString(text + "\n"); err != nil {
 			t.Fatal(err)
 		}
-		if c := <-out; len(c.lines) != 1 || string(c.lines[0]) != text {
-			t.Fatalf("%q", c.lines)
+		if c := <-out; len(c.records) != 1 || string(c.records[0].Data) != text {
+			t.Fatalf("%v", c.records)
 		}
 	}
 	stop()

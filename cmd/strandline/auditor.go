@@ -9,21 +9,20 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 )
-
-func newUUID() uuid.UUID { return uuid.Must(uuid.NewV7()) }
 
 func (a *app) auditorCommand() *cobra.Command {
 	var r auditorRun
 	cmd := &cobra.Command{
 		Use:   "auditor",
 		Short: "Run compaction and garbage collection",
-		Long: "Runs until interrupted, or with --once until no work is due. Any number of auditors can run at the same time. The jobs " +
+		Long: "Runs until interrupted, or with --once until no work is due. A single run fails while a failed task awaits its retry. " +
+			"Any number of auditors can run at the same time. The jobs " +
 			"(duties) are:\n\n" +
 			"  absorb-check  register published segments that the catalog is missing\n" +
 			"  settle        compact published segments into stream objects and packs\n" +
@@ -31,7 +30,7 @@ func (a *app) auditorCommand() *cobra.Command {
 			"  tail-fill     merge a stream's newest objects\n" +
 			"  gc            rewrite objects without their deleted rows\n" +
 			"  teardown      remove the catalog references of deleted rows\n" +
-			"  reclaim       release rows that retention has expired\n" +
+			"  reclaim       apply retention rules and release expired rows\n" +
 			"  trim-check    delete published segments that are no longer needed\n" +
 			"  reap-check    delete compacted objects that have no live rows\n" +
 			"  orphan        delete the uploads of jobs that never committed\n" +
@@ -45,6 +44,9 @@ func (a *app) auditorCommand() *cobra.Command {
 	r.flags.register(fs)
 	r.proving.register(fs)
 	r.listen.register(fs, "")
+	r.flags.config.ConsumerHoldMax = auditor.DefaultConsumerHoldMax
+	fs.Var((*sizeFlag)(&r.flags.config.ConsumerHoldMax), "consumer-hold-max", "maximum size of the already compacted segments kept in the bucket per shard for lagging consumers, at least 64MiB")
+	fs.DurationVar(&r.flags.config.RetentionEvery, "retention-every", auditor.DefaultRetentionEvery, "interval between retention runs")
 	fs.BoolVar(&r.once, "once", false, "exit when no more work is due")
 	fs.DurationVar(&r.linger, "linger", 0, "with --once, also wait for work due within this time (default: 3 read graces, at most 5s)")
 	fs.BoolVar(&r.flags.config.DryRun, "dry-run", false, "with --once, print what would be deleted or rewritten without changing anything")
@@ -72,6 +74,12 @@ func (r *auditorRun) validate() error {
 	}
 	if r.flags.given("linger") && !r.once {
 		errs = append(errs, errors.New("--linger requires --once"))
+	}
+	if hold := sizeFlag(r.flags.config.ConsumerHoldMax); hold < 64<<20 {
+		errs = append(errs, fmt.Errorf("--consumer-hold-max %v: must be 64MiB or more", &hold))
+	}
+	if every := r.flags.config.RetentionEvery; every < 10*time.Millisecond {
+		errs = append(errs, fmt.Errorf("--retention-every %v: must be 10ms or more", every))
 	}
 	if r.linger < 0 {
 		errs = append(errs, fmt.Errorf("--linger %v: must be 0 or more", r.linger))
@@ -103,11 +111,15 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 	// An auditor passes over each ref once and gains little from the default cache, which takes
 	// 320 MiB when full: the driver allocates twice the size of each page.
 	r.backend.sqliteCacheBytes = 32 << 20
-	open := func(ctx context.Context) (*tier, error) { return r.backend.open(ctx, modeWrite) }
-	if !r.once {
-		open = whenFounded(open, log)
+	open := node.OpenWhenCreated
+	if r.once {
+		open = node.Open
 	}
-	t, err := open(ctx)
+	mode := node.ModeWrite
+	if r.flags.config.DryRun {
+		mode = node.ModeRead
+	}
+	t, err := r.backend.openWith(ctx, mode, open)
 	if err != nil {
 		return err
 	}
@@ -116,14 +128,14 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 		return err
 	}
 	if !r.flags.config.DryRun {
-		if err := r.flags.seed(ctx, t.catalog, log); err != nil {
+		if err := r.flags.seed(ctx, t.Catalog, log); err != nil {
 			return err
 		}
 	}
-	if err := r.flags.affords(ctx, t.catalog, log); err != nil {
+	if err := r.flags.affords(ctx, t.Catalog, log); err != nil {
 		return err
 	}
-	aud, err := r.flags.build(t, log)
+	aud, err := r.flags.build(t)
 	if err != nil {
 		return err
 	}
@@ -145,16 +157,24 @@ func (a *app) auditOnce(ctx context.Context, r *auditorRun, t *tier, aud *audito
 			return err
 		}
 	}
-	sum, err := aud.Once(ctx, auditor.OnceOptions{Linger: r.linger})
+	if !r.flags.config.DryRun {
+		if err := t.RetryFailedCompactions(ctx, r.flags.config.Duties); err != nil {
+			return err
+		}
+	}
+	sum, err := aud.Once(ctx, auditor.OnceOptions{Linger: r.linger, ReportBackoff: true})
+	if err == nil && !r.flags.config.DryRun {
+		err = t.MaintainJournal(ctx)
+	}
 	return firstOf(err, a.printSummary(t, sum))
 }
 
 func defaultLinger(ctx context.Context, t *tier) (time.Duration, error) {
-	settings, err := t.catalog.Settings(ctx)
+	settings, err := t.Catalog.Settings(ctx)
 	if err != nil {
 		return 0, err
 	}
-	now, err := t.catalog.Now(ctx)
+	now, err := t.Catalog.Now(ctx)
 	if err != nil {
 		return 0, err
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 )
 
 // TestAuditorRefusesFlags that cannot be meant.
@@ -61,7 +62,7 @@ func TestAlarmsStandInStatus(t *testing.T) {
 	up := startUp(t, dir, "--shards", "1")
 	up.end(t)
 	b := backendFlags{dir: dir}
-	tr, err := b.open(t.Context(), modeWrite)
+	tr, err := b.open(t.Context(), node.ModeWrite)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +71,7 @@ func TestAlarmsStandInStatus(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	if err := tr.catalog.Audit(t.Context(), "bucket", "auditor", "it was emptied"); err != nil {
+	if err := tr.Catalog.Audit(t.Context(), "bucket", "auditor", "it was emptied"); err != nil {
 		t.Fatal(err)
 	}
 	cli(t, "", "status", "--dir", dir).want(t, exitOK, "latest alarms", "bucket auditor: it was emptied")

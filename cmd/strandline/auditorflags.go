@@ -7,11 +7,11 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/settings"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/settle"
@@ -33,9 +33,8 @@ type auditorFlags struct {
 	packFan     int
 	settleLease time.Duration
 	config      auditor.Config
-	room        *rewriteRoom // nil: no disk is looked at
+	room        *node.RewriteRoom // nil: no disk is looked at
 	given       func(name string) bool
-	clock       func() time.Time
 }
 
 func (f *auditorFlags) register(fs *pflag.FlagSet) {
@@ -54,7 +53,7 @@ func (f *auditorFlags) register(fs *pflag.FlagSet) {
 	fs.DurationVar(&f.gcMaxAge, "gc-max-age", auditor.DefaultGCMaxAge, "rewrite an object once it has held deleted rows for this long, however few; 0 rewrites at once")
 	fs.DurationVar(&f.config.Lease, "auditor-lease", auditor.DefaultLease, "time before a failed auditor's tasks and budget share are reassigned")
 	fs.DurationVar(&f.settleLease, "settle-lease", settle.DefaultLease, "time before a failed compaction job is reassigned")
-	f.given, f.clock = fs.Changed, time.Now
+	f.given = fs.Changed
 }
 
 // leastBudget keeps a batch above a megabyte with usual margins; what a job needs at least
@@ -161,29 +160,13 @@ func (f *auditorFlags) seed(ctx context.Context, cat catalog.Deployment, log *sl
 }
 
 // build wires the duties.
-func (f *auditorFlags) build(t *tier, log *slog.Logger) (*auditor.Auditor, error) {
-	id := uuid.NewString()
-	budget, err := auditor.NewBudget(auditor.BudgetDeps{
-		ID: id, Catalog: t.catalog, Clock: f.clock, Lease: f.config.Lease, Movers: f.config.Movers(),
-	}, auditor.Limits{Bytes: int64(f.budgetBytes), Requests: f.budgetReqs})
-	if err != nil {
-		return nil, err
-	}
-	settler, err := settle.New(settle.Deps{
-		Catalog: t.catalog, Classes: t.classes, Clock: f.clock, Logger: log,
-		NewNonce: uuid.NewString, NewUUID: newUUID, Budget: budget, Trace: t.watch.Jobs(),
-	}, f.settling())
-	if err != nil {
-		return nil, err
-	}
-	deps := auditor.Deps{
-		ID: id, Catalog: t.catalog, Classes: t.classes, Settler: settler, Budget: budget, Logger: log, Clock: f.clock,
+func (f *auditorFlags) build(t *tier) (*auditor.Auditor, error) {
+	cfg := node.AuditorConfig{
+		Duties: f.config, Settle: f.settling(), Room: f.room, Trace: t.watch.Jobs(),
+		Limits: auditor.Limits{Bytes: int64(f.budgetBytes), Requests: f.budgetReqs},
 	}
 	if t.watch != nil {
-		deps.Around = t.watch.Duty
+		cfg.Around = t.watch.Duty
 	}
-	if f.room != nil {
-		deps.Around = f.room.around(deps.Around)
-	}
-	return auditor.New(deps, f.config)
+	return t.NewAuditor(cfg)
 }

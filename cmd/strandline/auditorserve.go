@@ -41,13 +41,13 @@ func (s *auditService) run(ctx context.Context) error {
 		return fmt.Errorf("serve HTTP: %w; use another --http", err)
 	}
 	stop := newStopping()
-	grace := &readGrace{catalog: s.tier.catalog, value: catalog.DefaultReadGrace}
+	grace := &readGrace{catalog: s.tier.Catalog, value: catalog.DefaultReadGrace}
 	p := newPulse(func(ctx context.Context) error {
 		return errors.Join(grace.read(ctx), s.tier.answers(ctx))
 	}, auditorLooks, func() time.Duration { return auditorPatience(grace.get()) })
 	activity := &activityLog{auditor: s.aud}
 	deps := httpapi.Deps{
-		Catalog: s.tier.catalog, Logger: s.log, Explain: s.tier.answer, Stopping: stop.drains,
+		Catalog: s.tier.Catalog, Logger: s.log, Explain: s.tier.answer, Stopping: stop.drains,
 		Status: func(ctx context.Context, objects bool) (any, error) {
 			st, err := statusOf(ctx, s.tier, objects)
 			if err != nil {

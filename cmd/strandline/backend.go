@@ -2,27 +2,28 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"net/url"
-	"os"
-	"path/filepath"
+	"log/slog"
 
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/internal/telemetry"
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/objstore/doctor"
 )
 
 // backendFlags say where bucket and catalog are.
 type backendFlags struct {
-	dir     string
-	stores  []string
-	catalog string
+	dir       string
+	stores    []string
+	catalog   string
+	schema    string
+	fullFsync bool
 	// maxConns bounds the connections to PostgreSQL
-	maxConns int
+	maxConns     int
+	maxConnsFlag *pflag.Flag
 	// sqliteCacheBytes is the page cache of a SQLite catalog; 0 is the default.
 	sqliteCacheBytes int64
 	// prove is asked about the stores before anything is written to them; nil: not asked.
@@ -35,168 +36,95 @@ type backendFlags struct {
 
 func (b *backendFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&b.dir, "dir", "", "data directory holding bucket/, catalog.db and writer/ (default: strandline-data, unless --store and --catalog are set)")
-	f.StringArrayVar(&b.stores, "store", nil, "buckets of a storage class, as CLASS=URL[,URL…]: "+storeURLs)
-	f.StringVar(&b.catalog, "catalog", "", "catalog: "+catalogURLs)
-	f.IntVar(&b.maxConns, "catalog-max-conns", defaultMaxConns, "maximum PostgreSQL connections for this process, 2 to 1000")
+	f.StringArrayVar(&b.stores, "store", nil, "buckets of a storage class, as CLASS=URL[,URL…]: "+node.StoreURLs)
+	f.StringVar(&b.catalog, "catalog", "", "catalog: "+node.CatalogURLs)
+	f.StringVar(&b.schema, "catalog-schema", "", "PostgreSQL schema that holds the catalog (default: strandline)")
+	f.IntVar(&b.maxConns, "catalog-max-conns", node.DefaultMaxConns, "maximum PostgreSQL connections for this process, 2 to 1000; behind a pooler the default is 4")
+	b.maxConnsFlag = f.Lookup("catalog-max-conns")
 }
 
-// mode is how a tier is opened.
-type mode int
-
-const (
-	modeRead   mode = iota // reads only, nothing is made
-	modeCold               // likewise, and of a class with several buckets some may be away
-	modeWrite              // changes the catalog or the bucket; the deployment must stand
-	modeCreate             // founds the deployment if there is none
-)
-
-// tier is an opened deployment.
+// tier is an opened deployment with its telemetry.
 type tier struct {
-	catalog catalog.Catalog
-	classes objstore.Classes
-	reads   objstore.Classes // for cold reads: the same buckets, perhaps through the object cache
-	dir     string
-	closers []func() error
+	*node.Node
 
 	watch *telemetry.Provider // nil: a command that serves nothing
 	pool  func() catalog.Pool // of the catalog's connections; nil: it has none
 	newer func() error        // the catalog's schema is none of this build's any more; nil: nobody looks
 }
 
-func (t *tier) Close() error {
-	var errs []error
-	for i := len(t.closers) - 1; i >= 0; i-- {
-		errs = append(errs, t.closers[i]())
-	}
-	return errors.Join(errs...)
+func (b *backendFlags) config() (node.Config, error) {
+	cache, err := b.cache.config()
+	return node.Config{
+		Dir: b.dir, Stores: b.stores, Catalog: b.catalog, MaxConns: b.maxConns, SQLiteCacheBytes: b.sqliteCacheBytes,
+		CatalogSchema: b.schema, FullFsync: b.fullFsync, MaxConnsSet: b.maxConnsFlag != nil && b.maxConnsFlag.Changed,
+		Check: b.prove, Cache: cache, Patient: b.patient, Logger: b.cache.log,
+	}, err
 }
 
-// open opens catalog and stores and holds their stamps against each other (03 §0).
-func (b *backendFlags) open(ctx context.Context, m mode) (_ *tier, err error) {
-	if err := b.complete(); err != nil {
-		return nil, err
-	}
-	t := &tier{dir: b.dir, classes: objstore.Classes{}}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, t.Close())
-		}
-	}()
-	if err := b.layout(m); err != nil {
-		return nil, err
-	}
-	if _, err := b.cache.config(); err != nil {
-		return nil, err
-	}
-	specs, err := parseStores(b.stores)
+func (b *backendFlags) open(ctx context.Context, m node.Mode) (*tier, error) {
+	return b.openWith(ctx, m, node.Open)
+}
+
+func (b *backendFlags) openWith(ctx context.Context, m node.Mode, open func(context.Context, node.Config, node.Mode) (*node.Node, error)) (*tier, error) {
+	cfg, err := b.config()
 	if err != nil {
 		return nil, err
 	}
-	if err := b.waiting("the catalog "+shownCatalog(b.catalog)+": it is not responding, or another process holds its lock", func() error { return b.openCatalog(ctx, t, m) }); err != nil {
-		return nil, err
-	}
-	stores, err := storeMode(ctx, t, m)
+	n, err := open(ctx, cfg, m)
 	if err != nil {
 		return nil, err
 	}
-	for _, spec := range specs {
-		open := b.opener(t, spec, stores)
-		if err := openClass(ctx, t, spec, open); err != nil {
-			return nil, err
-		}
-	}
-	if err := b.waiting("the bucket identity and capability checks", func() error { return b.stamped(ctx, t, m) }); err != nil {
-		return t, err
-	}
-	t.reads = t.classes
-	return t, b.cache.wrap(ctx, t)
+	return &tier{Node: n}, nil
 }
 
-// stamped proves the stores and holds their stamps against the catalog, or sets them.
-func (b *backendFlags) stamped(ctx context.Context, t *tier, m mode) error {
-	classes, err := answering(t.classes)
+// throughCache says where the object cache is (03 §11).
+type throughCache struct {
+	instances []string
+	caller    callerFlags
+	log       *slog.Logger // nil: nothing is said
+}
+
+func (c *throughCache) register(f *pflag.FlagSet) {
+	f.StringSliceVar(&c.instances, "object-cache-instances", nil,
+		"comma-separated cache servers (HOST:PORT or https://HOST:PORT) for bucket reads and deletes; use the same list in every process")
+	c.caller.register(f)
+}
+
+func (c *throughCache) config() (objcache.Config, error) {
+	cfg := objcache.Config{Instances: c.instances, Cacheable: node.Immutable, Logger: c.log}
+	if err := cfg.Validate(); err != nil {
+		return cfg, usage("--object-cache-instances: %w", err)
+	}
+	if len(c.instances) == 0 {
+		return cfg, c.caller.validate()
+	}
+	caller, err := c.caller.open()
 	if err != nil {
-		return err
+		return cfg, err
 	}
-	if m == modeCreate {
-		if err := b.proven(ctx, classes); err != nil {
-			return err
-		}
-		_, err := check.Ensure(ctx, t.catalog, classes)
-		return err
-	}
-	if err := check.Verify(ctx, t.catalog, classes); err != nil {
-		return err
-	}
-	return b.proven(ctx, classes)
+	cfg.Token, cfg.Transport = caller.token, caller.transport
+	return cfg, nil
 }
 
-func (b *backendFlags) proven(ctx context.Context, classes objstore.Classes) error {
-	if b.prove == nil {
-		return nil
+// openCold opens a deployment for a command that prints rows: of the cache only what goes
+// wrong is told.
+func (a *app) openCold(ctx context.Context, b *backendFlags) (_ *tier, err error) {
+	if b.cache.log, err = a.loggerFrom(slog.LevelWarn); err != nil {
+		return nil, err
 	}
-	return b.prove(ctx, classes)
+	return b.open(ctx, node.ModeCold)
 }
 
-// storeMode is m, but that a deployment with an epoch has its buckets: one that is missing
-// is away, and an empty one made in its place would be written to by whoever still runs.
-func storeMode(ctx context.Context, t *tier, m mode) (mode, error) {
-	if m != modeCreate {
-		return m, nil
-	}
-	tops, err := t.catalog.Topologies(ctx)
-	if len(tops) > 0 {
-		m = modeWrite
-	}
-	return m, err
+// proving is the doctor's short form at the start of whoever writes or deletes.
+type proving struct {
+	accept bool
 }
 
-// defaultDir is the deployment of the quick start.
-const defaultDir = "strandline-data"
-
-// complete derives what --dir stands for.
-func (b *backendFlags) complete() error {
-	if b.dir == "" && len(b.stores) == 0 && b.catalog == "" {
-		b.dir = defaultDir
-	}
-	if b.dir != "" {
-		abs, err := filepath.Abs(b.dir)
-		if err != nil {
-			return usage("--dir: %w", err)
-		}
-		b.dir = abs
-		if len(b.stores) == 0 {
-			b.stores = []string{"standard=" + (&url.URL{Scheme: "file", Path: filepath.Join(abs, "bucket")}).String()}
-		}
-		if b.catalog == "" {
-			b.catalog = (&url.URL{Scheme: "sqlite", Path: filepath.Join(abs, "catalog.db")}).String()
-		}
-	}
-	if len(b.stores) == 0 || b.catalog == "" {
-		return usage("--store and --catalog must be used together; or use --dir DIR")
-	}
-	return nil
+func (p *proving) register(f *pflag.FlagSet) {
+	f.BoolVar(&p.accept, "accept-versioned", false, acceptVersionedHelp)
 }
 
-// layout makes the embedded directory, or says that it is not there.
-func (b *backendFlags) layout(m mode) error {
-	if b.dir == "" {
-		return nil
-	}
-	if m == modeCreate {
-		if err := os.MkdirAll(b.dir, 0o755); err != nil {
-			return fmt.Errorf("create --dir: %w; choose a writable location", err)
-		}
-		return nil
-	}
-	info, err := os.Stat(b.dir)
-	switch {
-	case errors.Is(err, os.ErrNotExist):
-		return fmt.Errorf("%w: %s does not exist; start one with strandline up --dir %s", check.ErrNoDeployment, b.dir, b.dir)
-	case err != nil:
-		return fmt.Errorf("--dir: %w", err)
-	case !info.IsDir():
-		return usage("--dir %s is not a directory", b.dir)
-	}
-	return nil
+// on makes b check its buckets when it opens them.
+func (p *proving) on(b *backendFlags, log *slog.Logger, readOnly bool) {
+	b.prove = node.BucketCheck(doctor.Options{AcceptVersioned: p.accept, ReadOnly: readOnly}, log)
 }

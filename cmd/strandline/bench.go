@@ -11,6 +11,7 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/storebench"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/miniostore"
@@ -53,7 +54,7 @@ func (a *app) benchStoreCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.benchStore(cmd.Context(), s) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&s.url, "store", "", "bucket URL: "+storeURLs)
+	f.StringVar(&s.url, "store", "", "bucket URL: "+node.StoreURLs)
 	f.BoolVar(&s.quick, "quick", false, "run every case with only a few operations")
 	f.StringVar(&s.only, "only", "", "run only cases matching this regular expression, such as 'get 8 MiB x16'")
 	f.IntVar(&s.rounds, "rounds", 0, fmt.Sprintf("measurements per case and client (default %d, or %d with --quick)", storebench.DefaultRounds, storebench.QuickRounds))
@@ -94,7 +95,7 @@ func (a *app) benchStore(ctx context.Context, s storeBench) (err error) {
 
 // openMeasured opens a store to be measured.
 func openMeasured(ctx context.Context, url string) (*objstore.Store, error) {
-	driver, err := openDriver(ctx, url, modeCreate) // an empty directory will do
+	driver, err := node.OpenDriver(ctx, url, node.ModeCreate) // an empty directory will do
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +120,7 @@ func (s storeBench) options() (storebench.Options, error) {
 	o := storebench.Options{Quick: s.quick, Rounds: s.rounds}
 	var errs []error
 	if s.url == "" {
-		errs = append(errs, fmt.Errorf("--store is missing; use %s", storeURLs))
+		errs = append(errs, fmt.Errorf("--store is missing; use %s", node.StoreURLs))
 	}
 	if s.rounds < 0 || s.rounds > maxRounds {
 		errs = append(errs, fmt.Errorf("--rounds %d: must be 1 to %d", s.rounds, maxRounds))

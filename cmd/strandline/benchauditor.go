@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/auditbench"
+	"github.com/strandline/strandline/internal/node"
 )
 
 // auditorBench is bench auditor's flags.
@@ -36,7 +37,7 @@ func (a *app) benchAuditorCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	d := auditbench.Defaults()
-	f.StringVar(&s.url, "store", "", "bucket URL: "+storeURLs)
+	f.StringVar(&s.url, "store", "", "bucket URL: "+node.StoreURLs)
 	f.BoolVar(&s.o.Quick, "quick", false, "run a smoke test in seconds; results are not representative")
 	f.StringVar(&s.only, "only", "", "run only parts matching this regular expression: settle, moves, streams, reap, debt")
 	f.StringVar(&s.dir, "dir", "", "directory for temporary files (default: the system temporary directory)")
@@ -95,7 +96,7 @@ func (s auditorBench) options() (auditbench.Options, error) {
 	o.Dir, o.RawBytes, o.Move, o.Batch = s.dir, int64(s.raw), int64(s.move), int64(s.batch)
 	var errs []error
 	if s.url == "" {
-		errs = append(errs, fmt.Errorf("--store is missing; use %s", storeURLs))
+		errs = append(errs, fmt.Errorf("--store is missing; use %s", node.StoreURLs))
 	}
 	if s.only != "" {
 		re, err := regexp.Compile(s.only)

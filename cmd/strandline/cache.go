@@ -13,11 +13,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/console"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/objcache/instance"
-	"github.com/strandline/strandline/internal/objcache/wire"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -59,7 +58,7 @@ func (a *app) cacheCommand() *cobra.Command {
 }
 
 // validate reports every fault at once.
-func (f *cacheFlags) validate() ([]classSpec, error) {
+func (f *cacheFlags) validate() ([]node.ClassSpec, error) {
 	f.config.Bytes = int64(f.bytes)
 	errs := []error{f.config.Validate(), f.access.validate(), f.watch.validate()}
 	if f.bytes == 0 {
@@ -76,7 +75,7 @@ func (f *cacheFlags) validate() ([]classSpec, error) {
 	if len(f.stores) == 0 {
 		errs = append(errs, errors.New("--store CLASS=URL is required"))
 	}
-	specs, err := parseClasses(f.stores)
+	specs, err := node.ParseClasses(f.stores)
 	errs = append(errs, err)
 	if err := errors.Join(errs...); err != nil {
 		return nil, usage("%w", err)
@@ -93,8 +92,8 @@ func (a *app) cache(ctx context.Context, f *cacheFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	f.config.Logger, f.config.Keys = log, immutable
-	t := &tier{classes: objstore.Classes{}}
+	f.config.Logger, f.config.Keys = log, node.Immutable
+	t := &tier{Node: &node.Node{}}
 	defer func() { err = closing(err, t) }()
 	buckets, err := openBuckets(ctx, t, specs)
 	if err != nil {
@@ -107,12 +106,12 @@ func (a *app) cache(ctx context.Context, f *cacheFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	t.closers = append(t.closers, open.Close)
+	t.OnClose(open.Close)
 	c, err := f.openInstance(open, buckets)
 	if err != nil {
 		return err
 	}
-	t.closers = append(t.closers, c.Close)
+	t.OnClose(c.Close)
 	listener, err := a.listenForRanges(f, open)
 	if err != nil {
 		return err
@@ -153,18 +152,15 @@ func (a *app) listenForRanges(f *cacheFlags, open *openAccess) (net.Listener, er
 }
 
 // openBuckets opens the stores and names each as its clients do, by its stamp.
-func openBuckets(ctx context.Context, t *tier, specs []classSpec) (map[string]*objstore.Store, error) {
+func openBuckets(ctx context.Context, t *tier, specs []node.ClassSpec) (map[string]*objstore.Store, error) {
+	if err := t.OpenBuckets(ctx, specs, node.ModeRead); err != nil {
+		return nil, err
+	}
 	buckets := map[string]*objstore.Store{}
 	for _, spec := range specs {
-		open := func(ctx context.Context, i int) (objstore.Driver, error) {
-			return openDriver(ctx, spec.urls[i], modeRead)
-		}
-		if err := openClass(ctx, t, spec, open); err != nil {
-			return nil, err
-		}
-		set := t.classes[spec.class]
+		set := t.Classes[spec.Class]
 		for _, store := range set {
-			id, err := bucketID(ctx, store, spec.class, len(set) == 1)
+			id, err := node.BucketID(ctx, store, spec.Class, len(set) == 1)
 			if err != nil {
 				return nil, err
 			}
@@ -172,20 +168,6 @@ func openBuckets(ctx context.Context, t *tier, specs []classSpec) (map[string]*o
 		}
 	}
 	return buckets, nil
-}
-
-// bucketID is what an instance and its clients call a bucket.
-func bucketID(ctx context.Context, store *objstore.Store, class string, alone bool) (string, error) {
-	stamp, put, found, err := check.Stamp(ctx, store)
-	switch {
-	case err != nil:
-		return "", err
-	case !found:
-		return "", fmt.Errorf("%w: %s has no deployment ID object; start a writer first, or check --store", check.ErrNoDeployment, store.Name())
-	case string(stamp.Class) != class:
-		return "", fmt.Errorf("the deployment ID object of %s: %w: it serves class %q, but is given as %q; check --store", store.Name(), check.ErrNotMine, stamp.Class, class)
-	}
-	return wire.Bucket(stamp.Deployment.String(), class, put, store.Name(), alone), nil
 }
 
 // withMetrics puts the scrape beside an instance's routes.

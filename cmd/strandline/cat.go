@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,15 +10,16 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
 func (a *app) catCommand() *cobra.Command {
-	var b backendFlags
 	var r readFlags
 	cmd := &cobra.Command{
 		Use:   "cat STREAM",
@@ -26,26 +28,73 @@ func (a *app) catCommand() *cobra.Command {
 			" use --server with --owner.\n\n" +
 			"A position is SEQ, EPOCH.SEQ or a token such as e1.t3.4711, as printed by append. --from with a token exits 1 if the log" +
 			" diverged from that position after a takeover.\n\n" +
-			"--since filters by row timestamp; timestamps need not be in order. --follow continues across restarts and takeovers. " +
+			"--since and --until filter by row timestamp; timestamps need not be in order. --tail takes the last rows that match, " +
+			"and --from now starts after the last row. --follow continues across restarts and takeovers. " +
 			"Without --server it polls the catalog every second.",
-		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if err := r.check(); err != nil {
-				return err
-			}
-			if err := segment.CheckStream(args[0]); err != nil && !strings.HasPrefix(args[0], "~") {
-				return err
-			}
-			if r.server != "" {
-				return r.watched(cmd.Context(), a.catFrom(cmd.Context(), args[0], &r))
-			}
-			t, err := a.openCold(cmd.Context(), &b)
-			if err != nil {
-				return err
-			}
-			defer func() { err = closing(err, t) }()
-			return r.watched(cmd.Context(), a.cat(cmd.Context(), t, args[0], &r))
-		},
+	}
+	cmd.Flags().IntVar(&r.tail, "tail", 0, "start this many rows before the end")
+	return a.streamReadCommand(cmd, &r, "tail")
+}
+
+func (a *app) tailCommand() *cobra.Command {
+	r := readFlags{fromEnd: true}
+	cmd := &cobra.Command{
+		Use:   "tail STREAM",
+		Short: "Print a stream's last rows",
+		Long: "The same as cat --tail. Reads from the bucket, where rows appear once they are uploaded. To include the newest rows, " +
+			"use --server with --owner.",
+	}
+	cmd.Flags().IntVarP(&r.tail, "lines", "n", 10, "start this many rows before the end")
+	lines := cmd.Flags().Lookup("lines")
+	lines.Value = tailCount{lines.Value}
+	return a.streamReadCommand(cmd, &r, "lines")
+}
+
+// tailCount refuses +N, which in tail(1) counts from the start.
+type tailCount struct{ pflag.Value }
+
+func (c tailCount) Set(text string) error {
+	if strings.HasPrefix(text, "+") {
+		return errors.New("+N is not supported; use cat --from to start at a position")
+	}
+	return c.Value.Set(text)
+}
+
+// checkTail validates the flag that sets tail, and treats --from now as a tail of no rows.
+func (r *readFlags) checkTail(flag string, given bool) error {
+	switch {
+	case r.tail < 0:
+		return usage("--%s %d: use a number of rows from 0", flag, r.tail)
+	case r.from == client.FromNow && given:
+		return usage("--from now and --%s cannot be used together", flag)
+	case r.from == client.FromNow:
+		r.from, r.tail, r.fromEnd = "", 0, true
+	case given:
+		r.fromEnd = true
+	}
+	return nil
+}
+
+// streamReadCommand adds what cat and tail have in common.
+func (a *app) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFlag string) *cobra.Command {
+	var b backendFlags
+	cmd.Args = cobra.ExactArgs(1)
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if err := firstOf(r.check(a, cmd.Flags()), r.checkTail(tailFlag, cmd.Flags().Changed(tailFlag))); err != nil {
+			return err
+		}
+		if err := segment.CheckStream(args[0]); err != nil && !strings.HasPrefix(args[0], "~") {
+			return err
+		}
+		if r.server != "" {
+			return r.watched(cmd.Context(), a.catFrom(cmd.Context(), args[0], r))
+		}
+		t, err := a.openCold(cmd.Context(), &b)
+		if err != nil {
+			return err
+		}
+		defer func() { err = closing(err, t) }()
+		return r.watched(cmd.Context(), a.cat(cmd.Context(), t, args[0], r))
 	}
 	b.register(cmd.Flags())
 	b.cache.register(cmd.Flags())
@@ -55,7 +104,7 @@ func (a *app) catCommand() *cobra.Command {
 
 // cat copies rows out.
 func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) error {
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err
 	}
@@ -63,32 +112,48 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 	if err != nil {
 		return err
 	}
-	if !r.since.IsZero() && from.pos == (segment.Pos{}) {
-		if from.pos, err = beginSince(ctx, t.catalog, stream, r.since); err != nil {
+	if !r.since.IsZero() && !r.fromEnd && from.pos == (segment.Pos{}) {
+		if from.pos, err = beginSince(ctx, t.Catalog, stream, r.since); err != nil {
 			return err
 		}
 	}
 	if r.follow {
-		return a.followCold(t, newest(tops), r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
-			if from.token == nil && from.pos != (segment.Pos{}) {
+		return a.followCold(t, node.Newest(tops), r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+			if o.From != client.FromNow && from.token == nil && from.pos != (segment.Pos{}) {
 				o.From = from.pos.String()
 			}
 			return c.Rows(ctx, stream, o)
 		})
 	}
-	reader, err := coldload.New(t.catalog, t.reads, coldload.Config{})
+	reader, err := coldload.New(t.Catalog, t.Reads, coldload.Config{})
 	if err != nil {
 		return err
 	}
-	return a.printRows(stream, r, coldload.Checked(reader.RowsWithin(ctx, stream, from.pos, coldload.Bounds{To: to.pos, Since: r.since}), from.token, func(tok segment.Token) error {
+	rows := reader.RowsWithin(ctx, stream, from.pos, r.bounds(to.pos))
+	if r.fromEnd {
+		rows = lastRows(ctx, reader, stream, from.pos, r.bounds(to.pos), r.tail)
+	}
+	return a.printRows(stream, r, coldload.Checked(rows, from.token, func(tok segment.Token) error {
 		return reader.Check(ctx, stream, tok)
 	}))
+}
+
+func lastRows(ctx context.Context, reader *coldload.Reader, stream string, from segment.Pos, b coldload.Bounds, n int) iter.Seq2[coldload.Row, error] {
+	return func(yield func(coldload.Row, error) bool) {
+		start, rows, err := reader.TailStart(ctx, stream, from, b, n)
+		if err != nil {
+			yield(coldload.Row{}, err)
+		} else if rows > 0 {
+			b.Limit = min(cmp.Or(b.Limit, rows), rows)
+			reader.RowsWithin(ctx, stream, start, b)(yield)
+		}
+	}
 }
 
 // printRows prints the rows of a stream. What was read before an error is printed before
 // the error.
 func (a *app) printRows(stream string, r *readFlags, rows iter.Seq2[coldload.Row, error]) error {
-	out := newPayloadPrinter(a, r.ndjson || a.json)
+	out := r.printer(a)
 	for row, err := range rows {
 		if errors.Is(err, catalog.ErrNotFound) {
 			return firstOf(out.flush(), noSuchStream(stream))
@@ -161,7 +226,7 @@ func positionIn(tops []catalog.Topology, flag, text string) (place, error) {
 	if len(tops) == 0 { // there is no row to be read either
 		return position(flag, text, 0)
 	}
-	p, err := position(flag, text, newest(tops).Epoch)
+	p, err := position(flag, text, node.Newest(tops).Epoch)
 	if err != nil || p.pos == (segment.Pos{}) {
 		return p, err
 	}
@@ -195,7 +260,7 @@ func checkPlace(ctx context.Context, t *tier, stream string, p place) error {
 	if p.token == nil {
 		return nil
 	}
-	reader, err := coldload.New(t.catalog, t.reads, coldload.Config{})
+	reader, err := coldload.New(t.Catalog, t.Reads, coldload.Config{})
 	if err != nil {
 		return err
 	}

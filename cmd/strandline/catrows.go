@@ -15,7 +15,8 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/settings"
+	"github.com/strandline/strandline/internal/printable"
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -23,10 +24,15 @@ import (
 type readFlags struct {
 	clientFlags
 
-	from, to, sinceText string
-	ndjson              bool
-	follow, owner       bool
+	from, to, sinceText   string
+	ndjson                bool
+	follow, owner         bool
+	untilText, formatText string
+	limit, tail           int
 
+	fromEnd bool // start tail rows before the end
+	format  rowformat.Format
+	until   time.Time
 	since   time.Time // by sinceText; zero: all
 	streams bool      // the rows are of many streams, and say of which
 }
@@ -35,37 +41,60 @@ func (r *readFlags) register(f *pflag.FlagSet) {
 	r.clientFlags.register(f, "", "read from these comma-separated writer or reader URLs instead of the bucket")
 	f.StringVar(&r.from, "from", "", "first position to read (inclusive)")
 	f.StringVar(&r.to, "to", "", "last position to read (inclusive)")
-	f.StringVar(&r.sinceText, "since", "", "only rows at or after this time: a duration such as 10m, or a time such as 2026-01-02T15:04:05Z")
-	f.BoolVar(&r.follow, "follow", false, "keep waiting for new rows")
+	f.StringVar(&r.sinceText, "since", "", "only rows at or after this time: a duration such as 10m or 7d, a date, or a time such as 2026-01-02T15:04:05Z")
+	f.StringVar(&r.untilText, "until", "", "only rows before this time, written as for --since")
 	f.BoolVar(&r.owner, "owner", false, "with --server, read from the shard's owner to include rows not uploaded yet")
+	r.registerOutput(f)
+}
+
+// registerOutput adds the flags that consume shares.
+func (r *readFlags) registerOutput(f *pflag.FlagSet) {
+	f.IntVar(&r.limit, "limit", 0, "stop after this many rows")
+	f.StringVar(&r.formatText, "format", string(rowformat.Lines), "lines, raw (no separators), json (compacted payloads), envelope (same as --ndjson) or otlp-json")
+	f.BoolVarP(&r.follow, "follow", "f", false, "keep waiting for new rows")
 	f.BoolVar(&r.ndjson, "ndjson", false, "print one JSON object per row: stream, epoch, seq, ts, txn, payload")
 }
 
-func (r *readFlags) check() (err error) {
-	if r.follow && r.to != "" {
+func (r *readFlags) check(a *app, f *pflag.FlagSet) (err error) {
+	switch {
+	case r.follow && r.to != "":
 		return usage("--follow and --to cannot be used together")
-	}
-	if r.owner && r.server == "" {
+	case r.follow && r.untilText != "":
+		return usage("--follow and --until cannot be used together")
+	case r.owner && r.server == "":
 		return usage("--owner requires --server")
+	case f.Changed("limit") && r.limit < 1:
+		return usage("--limit %d: use a number of rows from 1", r.limit)
 	}
-	r.since, err = since(r.sinceText, time.Now())
-	return err
+	if r.since, err = a.moment("--since", r.sinceText); err != nil {
+		return err
+	}
+	if r.until, err = a.moment("--until", r.untilText); err != nil {
+		return err
+	}
+	if !r.until.IsZero() && r.until.Before(r.since) {
+		return usage("--until %q is before --since %q; swap them", r.untilText, r.sinceText)
+	}
+	if r.format, err = rowformat.ParseOutput(r.formatText); err != nil {
+		return usage("--format %q: %w", r.formatText, err)
+	}
+	if f.Changed("format") && r.ndjson && r.format != rowformat.Envelope {
+		return usage("--ndjson means --format envelope; use only one of them")
+	}
+	if !f.Changed("format") && (r.ndjson || a.json) {
+		r.format = rowformat.Envelope
+	}
+	return nil
 }
 
-// since reads a duration back from now, or a time.
-func since(text string, now time.Time) (time.Time, error) {
-	if text == "" {
-		return time.Time{}, nil
-	}
-	if d, err := time.ParseDuration(text); err == nil && d >= 0 {
-		return now.Add(-d), nil
-	}
-	for _, form := range []string{time.RFC3339Nano, time.DateTime, time.DateOnly} {
-		if t, err := time.Parse(form, text); err == nil {
-			return t, nil
-		}
-	}
-	return time.Time{}, usage("--since %q: %s, or a time like 2026-01-02T15:04:05Z", text, settings.DurationHint(text))
+func (r *readFlags) bounds(to segment.Pos) coldload.Bounds {
+	return coldload.Bounds{To: to, Limit: r.limit, Since: r.since, Until: r.until}
+}
+
+func (r *readFlags) printer(a *app) *rowPrinter {
+	p := newPayloadPrinter(a, r.format == rowformat.Envelope)
+	p.format, p.streams = r.format, r.streams && r.format == rowformat.Lines
+	return p
 }
 
 // planRefs are looked at in one query.
@@ -139,7 +168,7 @@ func (a *app) followCold(t *tier, top catalog.Topology, r *readFlags, rows rowSo
 }
 
 func (a *app) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
-	o := client.ReadOptions{Follow: r.follow, Owner: r.owner, Since: r.since}
+	o := client.ReadOptions{Follow: r.follow, Owner: r.owner, Since: r.since, Until: r.until, Limit: r.limit, Tail: r.tail}
 	var err error
 	if o.From, err = wirePosition("--from", r.from); err != nil {
 		return err
@@ -147,8 +176,10 @@ func (a *app) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
 	if o.To, err = wirePosition("--to", r.to); err != nil {
 		return err
 	}
-	out := newPayloadPrinter(a, r.ndjson || a.json)
-	out.streams = r.streams
+	if r.fromEnd && r.tail == 0 {
+		o.From = client.FromNow
+	}
+	out := r.printer(a)
 	for row, err := range rows(c, o) {
 		if err != nil {
 			return firstOf(asked(err), out.flush())
@@ -171,6 +202,8 @@ type rowPrinter struct {
 	out     *bufio.Writer
 	enc     *json.Encoder // nil: for people
 	streams bool
+	format  rowformat.Format
+	escape  bool // stream names are for a terminal, not for a program
 }
 
 // newRowPrinter prints rows of many streams.
@@ -181,7 +214,7 @@ func newRowPrinter(a *app, ndjson bool) *rowPrinter {
 }
 
 func newPayloadPrinter(a *app, ndjson bool) *rowPrinter {
-	p := &rowPrinter{out: bufio.NewWriterSize(a.out, 256<<10)}
+	p := &rowPrinter{out: bufio.NewWriterSize(a.out, 256<<10), escape: isTerminal(a.out)}
 	if ndjson {
 		p.enc = json.NewEncoder(p.out)
 	}
@@ -196,13 +229,22 @@ func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
 		l.Token = token
 		return written(p.enc.Encode(l))
 	}
+	payload, err := p.format.Render(row.Payload)
+	if err != nil {
+		return firstOf(p.flush(), fmt.Errorf("row %s of %q: %w; use another --format", row.Pos(), stream, err))
+	}
+	if p.escape {
+		stream = printable.Name(stream)
+	}
 	if token != "" {
 		_, _ = p.out.WriteString(token + "\t") // a bufio.Writer keeps its first error for the last write
 	}
 	if p.streams {
 		_, _ = p.out.WriteString(stream + "\t") // likewise
 	}
-	_, _ = p.out.Write(row.Payload) // likewise
+	if _, err := p.out.Write(payload); err != nil || p.format == rowformat.Raw {
+		return written(err)
+	}
 	return written(p.out.WriteByte('\n'))
 }
 

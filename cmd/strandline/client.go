@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -50,7 +51,7 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 	return client.Config{
 		HTTP: &http.Client{Transport: unsent{me.transport(t)}}, Token: me.token, Patience: commandPatience,
 		OnRetry: func(op string, err error) {
-			fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %v\n", clear, op, err)
+			fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %s\n", clear, op, printable.Text(err.Error()))
 		},
 	}, nil
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/otlp"
 )
 
@@ -28,7 +28,9 @@ func TestAskedWithoutTLS(t *testing.T) {
 
 // TestForwardedWithoutToken: who runs a writer whose logs another refuses is told how to mend it.
 func TestForwardedWithoutToken(t *testing.T) {
-	err := forwarded(&client.Problem{Status: http.StatusUnauthorized, Code: "unauthenticated"})
+	refusal := &httpapi.OwnerError{}
+	refusal.Code = "unauthenticated"
+	err := forwarded(refusal)
 	var later *otlp.LaterError
 	if !errors.As(err, &later) || !strings.Contains(err.Error(), "--token-from") {
 		t.Error(err)
@@ -40,7 +42,9 @@ func TestForwardedWithoutToken(t *testing.T) {
 func TestForwardedFullDisk(t *testing.T) {
 	for code, slow := range map[string]bool{"disk-full": true, "backpressure": true, "busy": true, "fenced": false} {
 		var later *otlp.LaterError
-		err := forwarded(fmt.Errorf("append: %w", &client.Problem{Status: 507, Code: code, RetryAfter: 7 * time.Second}))
+		refusal := &httpapi.OwnerError{RetryAfter: 7 * time.Second}
+		refusal.Code = code
+		err := forwarded(fmt.Errorf("append: %w", refusal))
 		if !errors.As(err, &later) || later.Slow != slow || later.After != 7*time.Second {
 			t.Errorf("%s: %+v", code, later)
 		}

@@ -36,6 +36,7 @@ func completeFlagValues(cmd *cobra.Command) error {
 	for name, values := range map[string][]string{
 		"ack":         {"local", "shared"},
 		"otlp-ack":    {"local", "shared"},
+		"format":      {"lines", "json", "envelope", "raw"},
 		"log-level":   {"debug", "info", "warn", "error"},
 		"preallocate": {"auto", "off"},
 		"retention":   {"keep", "interest"},

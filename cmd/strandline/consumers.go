@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -18,11 +19,11 @@ func (a *app) consumersCommand() *cobra.Command {
 		Use:   "consumers",
 		Short: "Manage durable consumers and read rows through them",
 		Long: "A consumer is a named cursor on one shard. The cursor is the last acknowledged position and survives restarts and " +
-			"takeovers. Retention never deletes rows that a consumer has not acknowledged.\n\n" +
+			"takeovers. Shard retention waits for it; retention rules by prefix do not. To consume one stream, see consume.\n\n" +
 			"Requests go to the shard's owner, found through the catalog or --server. Exit code 5 means that no writer is serving the" +
 			" shard.\n\n" +
-			"After changing the shard count, pull and acknowledge the rest of the old epoch with --epoch, then continue on the new " +
-			"shards.",
+			"After a change of shard count, pull returns the remaining rows of earlier epochs first, and lag includes them. " +
+			"Use --epoch to work on one epoch only.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -64,7 +65,7 @@ func (a *app) consumerCommand(cmd *cobra.Command, s *shardFlags, call consumerCa
 			if a.json {
 				return a.printJSON(got)
 			}
-			_, err = fmt.Fprintf(a.out, "consumer %s of shard %d: %s, cursor %d, %s behind\n", got.Name, shard, done(got), got.Cursor, countOf(got.Lag, "row"))
+			_, err = fmt.Fprintf(a.out, "consumer %s of shard %d: %s, cursor %d, %s behind\n", printable.Name(got.Name), shard, done(got), got.Cursor, countOf(got.Lag, "row"))
 			return err
 		})
 	}
@@ -75,7 +76,7 @@ func (a *app) consumerCommand(cmd *cobra.Command, s *shardFlags, call consumerCa
 type consumerCall func(ctx context.Context, c *client.Client, chain segment.Chain, args []string) (client.MadeConsumer, error)
 
 func (a *app) consumersLs() *cobra.Command {
-	var s shardFlags
+	s := shardFlags{readOnly: true}
 	cmd := &cobra.Command{
 		Use: "ls SHARD", Short: "List a shard's consumers with their cursors and lag", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -157,6 +158,11 @@ func (a *app) consumersAck() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if tok, err := segment.ParseToken(args[2]); err == nil {
+			if _, shard, ok := tok.Term.SplitShard(); ok {
+				args[0] = num(shard)
+			}
+		}
 		if s.epoch == 0 {
 			s.epoch = uint32(epoch) // the shard may not exist in the open epoch
 		}
@@ -191,7 +197,7 @@ func (a *app) consumersRm() *cobra.Command {
 				if a.json {
 					return a.printJSON(map[string]any{"shard": shard, "name": args[1], "status": "removed"})
 				}
-				_, err := fmt.Fprintf(a.out, "consumer %s of shard %d: removed\n", args[1], shard)
+				_, err := fmt.Fprintf(a.out, "consumer %s of shard %d: removed\n", printable.Name(args[1]), shard)
 				return err
 			})
 		},
@@ -201,7 +207,7 @@ func (a *app) consumersRm() *cobra.Command {
 }
 
 func (a *app) consumersPull() *cobra.Command {
-	var s shardFlags
+	s := shardFlags{readOnly: true}
 	var limit int
 	cmd := &cobra.Command{
 		Use: "pull SHARD NAME", Short: "Print the rows after a consumer's cursor",

@@ -2,16 +2,13 @@
 // subcommand per file. It only wires: flags in, rooms called, results out.
 //
 //	root.go      global flags, environment, exit codes
-//	backend.go   a deployment from flags: catalog, stores, the embedded layout of --dir
+//	backend.go   a deployment from flags: internal/node opens and runs it
 //	output.go    tables for people, JSON for machines, progress on a terminal
 //
 // The other files are a subcommand each, of their name. What several share, beside those:
 //
 //	settings.go        flags, variables and the file (internal/settings); config.go shows them
-//	openstore.go       --store; opencatalog.go --catalog; founding.go, proving.go, away.go, waiting.go: what a start waits for
-//	throughcache.go    stores with the object cache in between
 //	service.go         a process that owns shards: up.go, writer.go, owner.go, nextepoch.go
-//	rewriteroom.go     what an auditor writes to a disk that is nearly full
 //	leftshards.go      rows on its disk of shards that it was not started with
 //	listen.go          HTTP, and the order of the way out, which wayout.go bounds; ready.go, pulse.go: /readyz
 //	ports.go           is anybody listening there already?

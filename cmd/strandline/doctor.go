@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/segment"
@@ -44,20 +45,20 @@ func (a *app) doctorCommand() *cobra.Command {
 }
 
 // buckets are what is to be examined.
-func (f *doctorFlags) buckets() ([]classSpec, error) {
+func (f *doctorFlags) buckets() ([]node.ClassSpec, error) {
 	if len(f.stores) > 0 {
-		return parseClasses(f.stores)
+		return node.ParseClasses(f.stores)
 	}
 	dir := f.dir
 	if dir == "" {
-		dir = defaultDir
+		dir = node.DefaultDir
 	}
 	abs, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, usage("--dir: %w", err)
 	}
 	file := (&url.URL{Scheme: "file", Path: filepath.Join(abs, "bucket")}).String()
-	return []classSpec{{string(segment.ClassStandard), []string{file}}}, nil
+	return []node.ClassSpec{{Class: string(segment.ClassStandard), URLs: []string{file}}}, nil
 }
 
 func (a *app) doctor(ctx context.Context, f *doctorFlags) error {
@@ -68,11 +69,11 @@ func (a *app) doctor(ctx context.Context, f *doctorFlags) error {
 	var found []examined
 	var errs []error // a bucket that is away is no reason to leave the others unexamined
 	for _, spec := range specs {
-		for _, raw := range spec.urls {
+		for _, raw := range spec.URLs {
 			if ctx.Err() != nil {
 				return firstOf(context.Cause(ctx), a.printExamined(found))
 			}
-			e, err := a.examine(ctx, spec.class, raw, f.accept)
+			e, err := a.examine(ctx, spec.Class, raw, f.accept)
 			if e != nil {
 				found = append(found, *e)
 			}
@@ -100,7 +101,7 @@ type examined struct {
 // examine opens a bucket and runs the doctor on it. What was seen before an error is given
 // with it.
 func (a *app) examine(ctx context.Context, class, raw string, accept bool) (*examined, error) {
-	d, err := openDriver(ctx, raw, modeRead)
+	d, err := node.OpenDriver(ctx, raw, node.ModeRead)
 	var denied *objstore.Error
 	if errors.As(err, &denied) && errors.Is(denied, objstore.ErrDenied) && denied.Op == string(objstore.OpList) && strings.Contains(err.Error(), "AccessDenied") {
 		// Not for a wrong key or an untrusted certificate.

@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -21,6 +20,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/realstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/doctor"
@@ -129,7 +129,7 @@ func TestK37VersionedBucket(t *testing.T) {
 	start(t, with(with([]string{"writer", "--accept-versioned"}, tier...))...).end(t)
 	cli(t, "", with([]string{"auditor", "--once"}, tier...)...).want(t, exitFailed, "versioning is Enabled")
 	cli(t, "", with([]string{"auditor", "--once", "--dry-run"}, tier...)...).want(t, exitFailed, "versioning is Enabled")
-	cli(t, "", with([]string{"auditor", "--once", "--accept-versioned"}, tier...)...).want(t, exitOK, "did not complete at startup", "accepted by --accept-versioned")
+	cli(t, "", with([]string{"auditor", "--once", "--accept-versioned"}, tier...)...).want(t, exitOK, "found a problem", "accepted by --accept-versioned")
 	cli(t, "", with([]string{"fsck"}, tier...)...).want(t, exitOK, "clean")
 }
 
@@ -151,14 +151,6 @@ func (f forgetful) Complete(ctx context.Context, key, id string, parts []objstor
 	return f.Driver.Complete(ctx, key, id, parts, objstore.PutOptions{})
 }
 
-// stuck answers no write.
-type stuck struct{ objstore.Driver }
-
-func (stuck) Put(ctx context.Context, key string, _ io.ReadSeeker, _ int64, _ objstore.PutOptions) (objstore.Info, error) {
-	<-ctx.Done()
-	return objstore.Info{}, &objstore.Error{Op: "put", Key: key, Kind: objstore.ErrAmbiguous, Err: ctx.Err()}
-}
-
 // modest declares less than it is asked for.
 type modest struct{ objstore.Driver }
 
@@ -168,8 +160,7 @@ func (m modest) Capabilities() objstore.Capabilities {
 	return c
 }
 
-// TestProving: what is proven missing refuses the start, what could not be proven in time
-// is a warning, and a store that is fit keeps its capabilities.
+// TestProving: what is proven missing refuses the start, and a store that is fit keeps its capabilities.
 func TestProving(t *testing.T) {
 	for name, c := range map[string]struct {
 		wrap          func(objstore.Driver) objstore.Driver
@@ -177,7 +168,6 @@ func TestProving(t *testing.T) {
 	}{
 		"fit":    {func(d objstore.Driver) objstore.Driver { return d }, "", "bucket checks passed"},
 		"K34":    {func(d objstore.Driver) objstore.Driver { return forgetful{d} }, "complete-once", ""},
-		"slow":   {func(d objstore.Driver) objstore.Driver { return stuck{d} }, "", "did not complete at startup"},
 		"modest": {func(d objstore.Driver) objstore.Driver { return modest{d} }, "", "bucket checks passed"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -226,7 +216,7 @@ func TestProvingEnds(t *testing.T) {
 	cancel()
 	var b backendFlags
 	(&proving{}).on(&b, slog.New(slog.DiscardHandler), false)
-	if err := b.prove(ctx, objstore.Classes{"standard": {store}}); err == nil || strings.Contains(err.Error(), errUnfit.Error()) {
+	if err := b.prove(ctx, objstore.Classes{"standard": {store}}); err == nil || strings.Contains(err.Error(), node.ErrUnfit.Error()) {
 		t.Errorf("interrupted: %v", err)
 	}
 }

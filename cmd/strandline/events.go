@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/node"
 )
 
 func (a *app) eventsCommand() *cobra.Command {
@@ -28,12 +29,12 @@ func (a *app) eventsCommand() *cobra.Command {
 			if before < 0 {
 				return usage("--before %d: use an event ID", before)
 			}
-			t, err := b.open(cmd.Context(), modeRead)
+			t, err := b.open(cmd.Context(), node.ModeRead)
 			if err != nil {
 				return err
 			}
 			defer func() { err = closing(err, t) }()
-			page, err := httpapi.Events(cmd.Context(), t.catalog, before, limit)
+			page, err := httpapi.Events(cmd.Context(), t.Catalog, before, limit)
 			if err != nil {
 				return err
 			}

@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -81,7 +82,10 @@ var byKind = []struct {
 // cancelled call unavailable, which would send people looking at them. What has more to
 // say (rows stay unpublished, a change may have been made) stays as it is.
 func interrupted(ctx context.Context, err error) error {
-	if err == nil || ctx.Err() == nil || exitCode(err) != exitUnavailable || errors.Is(err, localtier.ErrUnpublished) || ambiguous(err) || errors.Is(err, client.ErrUnknown) {
+	if err == nil || ctx.Err() == nil || errors.Is(err, localtier.ErrUnpublished) || ambiguous(err) || errors.Is(err, client.ErrUnknown) {
+		return err
+	}
+	if bare := err.Error() == ctx.Err().Error() || err.Error() == context.Cause(ctx).Error(); !bare && exitCode(err) != exitUnavailable {
 		return err
 	}
 	var told *exitError // by a client of another process: it knows what became of the call
@@ -100,6 +104,10 @@ func exitCode(err error) int {
 	var e *exitError
 	if errors.As(err, &e) {
 		return e.code
+	}
+	var invalid *node.UsageError
+	if errors.As(err, &invalid) {
+		return exitUsage
 	}
 	if code, ok := exitOfClient(err); ok {
 		return code

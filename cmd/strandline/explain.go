@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -23,7 +24,7 @@ func (a *app) explainCommand() *cobra.Command {
 			"Changes nothing. Exits 3 if rows are missing or corrupt, and 1 if there is nothing to explain.",
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			t, err := b.open(cmd.Context(), modeRead)
+			t, err := b.open(cmd.Context(), node.ModeRead)
 			if err != nil {
 				return err
 			}
@@ -48,7 +49,7 @@ func (a *app) explainCommand() *cobra.Command {
 
 // explain answers KEY, or STREAM and POS.
 func explain(ctx context.Context, t *tier, args []string, read bool) (*check.Explanation, error) {
-	x := &check.Explainer{Catalog: t.catalog, Classes: t.classes}
+	x := &check.Explainer{Catalog: t.Catalog, Classes: t.Classes}
 	if len(args) == 1 {
 		return explainKey(ctx, x, args[0])
 	}
@@ -59,7 +60,7 @@ func explain(ctx context.Context, t *tier, args []string, read bool) (*check.Exp
 	case "last", "tip":
 		q.Word = check.LastRow
 	default:
-		tops, err := t.catalog.Topologies(ctx)
+		tops, err := t.Catalog.Topologies(ctx)
 		if err != nil {
 			return nil, err
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -282,13 +283,13 @@ func TestSince(t *testing.T) {
 	cli(t, "", "cat", "none", "--since", "1h", "--dir", dir).want(t, exitFailed, "no such stream")
 	var b backendFlags
 	b.dir = dir
-	tier, err := b.open(t.Context(), modeRead)
+	tier, err := b.open(t.Context(), node.ModeRead)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = tier.Close() }() // read only
 	for back, want := range map[time.Duration]segment.Seq{time.Hour: 3, 150 * time.Minute: 2, 5 * time.Minute: 5, time.Second: 5, 24 * time.Hour: 1} {
-		if at, err := beginSince(t.Context(), tier.catalog, "s", now.Add(-back)); err != nil || at.Seq != want {
+		if at, err := beginSince(t.Context(), tier.Catalog, "s", now.Add(-back)); err != nil || at.Seq != want {
 			t.Errorf("since %v begins at %v, want seq %d: %v", back, at, want, err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -23,7 +24,7 @@ func TestFollowEnds(t *testing.T) {
 	for name, args := range map[string][]string{
 		"by a server":     {"cat", "s", "--follow", "--server", up.url},
 		"from the bucket": {"cat", "s", "--follow", "--dir", dir},
-		"a shard":         {"scan", fmt.Sprint(segment.ShardOf("s", defaultShards)), "--follow", "--server", up.url},
+		"a shard":         {"scan", fmt.Sprint(segment.ShardOf("s", node.DefaultShards)), "--follow", "--server", up.url},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, interrupt := context.WithCancel(t.Context())

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/node"
 )
 
 // fsckAtOnce is how many objects fsck looks into at once: footers are small, and a
@@ -55,14 +56,14 @@ func (a *app) fsckCommand() *cobra.Command {
 }
 
 func (a *app) fsck(ctx context.Context, b *backendFlags, cfg check.Config) (err error) {
-	t, err := b.open(ctx, modeRead)
+	t, err := b.open(ctx, node.ModeRead)
 	if err != nil {
 		return err
 	}
 	defer func() { err = closing(err, t) }()
 	bar := a.progress(-1, "objects")
 	cfg.Progress = func(_, bytes int64) { _ = bar.Set64(bytes) } // a bar that cannot be drawn is no reason to stop
-	report, err := check.Fsck(ctx, t.catalog, t.classes, cfg)
+	report, err := check.Fsck(ctx, t.Catalog, t.Classes, cfg)
 	_ = bar.Finish() // likewise
 	if err != nil {
 		return fmt.Errorf("fsck could not finish, no verdict: %w", err)

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 )
 
 type graceFlags struct {
@@ -37,35 +38,35 @@ func (a *app) graceCommand() *cobra.Command {
 }
 
 func (a *app) grace(ctx context.Context, f *graceFlags) (err error) {
-	m := modeRead
+	m := node.ModeRead
 	if f.given("read-grace") || f.given("orphan-grace") {
-		m = modeWrite
+		m = node.ModeWrite
 	}
 	t, err := f.backend.open(ctx, m)
 	if err != nil {
 		return err
 	}
 	defer func() { err = closing(err, t) }()
-	s, err := t.catalog.Settings(ctx)
+	s, err := t.Catalog.Settings(ctx)
 	if err != nil {
 		return err
 	}
-	now, err := t.catalog.Now(ctx)
+	now, err := t.Catalog.Now(ctx)
 	if err != nil {
 		return err
 	}
-	if m == modeWrite {
+	if m == node.ModeWrite {
 		if err := f.check(s, now); err != nil {
 			return err
 		}
 	}
 	if f.given("orphan-grace") {
-		if s.OrphanGrace, err = t.catalog.SetOrphanGrace(ctx, f.orphan); err != nil {
+		if s.OrphanGrace, err = t.Catalog.SetOrphanGrace(ctx, f.orphan); err != nil {
 			return fmt.Errorf("--orphan-grace: %w", err)
 		}
 	}
 	if f.given("read-grace") {
-		if s.ReadGrace, err = t.catalog.SetReadGrace(ctx, f.read); err != nil {
+		if s.ReadGrace, err = t.Catalog.SetReadGrace(ctx, f.read); err != nil {
 			return fmt.Errorf("--read-grace: %w", err)
 		}
 	}

@@ -105,7 +105,7 @@ func TestHelpListsCommonFlagsFirst(t *testing.T) {
 
 func TestSuggestions(t *testing.T) {
 	for typed, want := range map[string]string{
-		"ls": "streams", "ls --dir d": "streams", "tail": "cat --follow", "tail -f s": "cat --follow", "consumers list": "ls",
+		"ls": "streams", "ls --dir d": "streams", "follow": "cat --follow", "follow -f s": "cat --follow", "consumers list": "ls",
 	} {
 		cli(t, "", strings.Fields(typed)...).want(t, exitUsage, "did you mean "+want+"?")
 	}

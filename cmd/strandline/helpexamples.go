@@ -14,7 +14,7 @@ func examples() map[string][]string {
 			"strandline up --dir ./data --shards 8 --http 127.0.0.1:9420",
 		},
 		"writer": {
-			"strandline writer --dir ./w0 --catalog postgres://db/logs --store standard=s3://logs/prod",
+			"strandline writer --shards auto --dir w0 --catalog postgres://db/logs --store standard=s3://logs",
 			"strandline writer --config strandline.yaml --dir ./w1 --shard-index 1 --shard-count 3",
 		},
 		"auditor": {
@@ -30,12 +30,19 @@ func examples() map[string][]string {
 		"append": {
 			"echo hello | strandline append orders --ack shared",
 			"strandline append --key-field tenant < events.ndjson",
+			"strandline append events --file export.json.gz --format json --time-field meta.time",
+			"echo paid | strandline append orders --if-last e1.t1.7",
 			"strandline append orders --producer import --sequence 1 < orders.txt",
 		},
 		"cat": {
 			"strandline cat orders",
 			"strandline cat orders --from 100 --to 200 --ndjson",
+			"strandline cat orders --since 7d --until 1d --limit 100",
 			"strandline cat orders --since 10m --follow --server http://127.0.0.1:8420",
+		},
+		"tail": {
+			"strandline tail orders -n 100",
+			"strandline tail -f orders --server http://127.0.0.1:8420 --owner",
 		},
 		"scan": {
 			"strandline scan 0",
@@ -43,13 +50,31 @@ func examples() map[string][]string {
 		},
 		"streams": {
 			"strandline streams",
+			"strandline streams --long",
 			"strandline streams --prefix tenant- --json",
 		},
-		"trim": {"strandline trim orders 100"},
+		"trim": {"strandline trim orders 100", "strandline trim orders --before 30d"},
 		"rm": {
 			"strandline rm orders",
 			"strandline rm orders --purge",
+			"strandline rm --prefix test/",
 		},
+		"retention": {"strandline retention set logs/ --age 7d", "strandline retention ls"},
+		"retention set": {
+			"strandline retention set logs/ --age 7d --dry-run",
+			"strandline retention set logs/audit/ --age 1y",
+			"strandline retention set logs/legal/ --age forever",
+		},
+		"retention ls": {"strandline retention ls"},
+		"retention rm": {"strandline retention rm logs/audit/"},
+		"consume": {
+			"strandline consume orders --name billing --limit 100",
+			"strandline consume orders --name billing --follow --server http://127.0.0.1:8420",
+		},
+		"cursors":       {"strandline cursors ls", "strandline cursors reset orders billing"},
+		"cursors ls":    {"strandline cursors ls", "strandline cursors ls orders --json"},
+		"cursors reset": {"strandline cursors reset orders billing", "strandline cursors reset orders billing --to end"},
+		"cursors rm":    {"strandline cursors rm orders billing"},
 		"consumers": {
 			"strandline consumers pull 0 billing",
 			"strandline consumers ack 0 billing 100",
@@ -105,11 +130,16 @@ func examples() map[string][]string {
 			"strandline explain orders last --read",
 			`strandline explain "$KEY"`,
 		},
+		"rebuild": {
+			`strandline rebuild --dry-run`,
+			`strandline rebuild --dir strandline-data --yes`,
+		},
 		"accept-loss": {
 			`strandline accept-loss "$KEY" orders --dry-run`,
 			`strandline accept-loss "$KEY" orders --yes`,
 		},
-		"doctor": {"strandline doctor --store standard=s3://logs/prod"},
+		"migrate-bucket": {"strandline migrate-bucket --to s3://logs/prod"},
+		"doctor":         {"strandline doctor --store standard=s3://logs/prod"},
 		"inspect": {
 			`strandline inspect "$KEY"`,
 			"strandline inspect ./downloaded-object --list 100",

@@ -67,7 +67,7 @@ func groupOfFlag(cmd *cobra.Command, name string) flagGroup {
 		return groupCommon
 	case "token-file", "token-from", "tls-cert", "tls-key", "tls-client-ca", "ca", "client-cert", "client-key", "allow-plain-token", "allow-remote":
 		return groupSecurity
-	case "catalog-max-conns", "object-cache-instances":
+	case "catalog-max-conns", "catalog-schema", "object-cache-instances":
 		return groupTuning
 	case "http", "advertise", "ack", "shards", "shard-index", "shard-count", "steal",
 		"once", "linger", "dry-run", "duty", "sweep", "listen", "cache-dir", "cache-bytes":

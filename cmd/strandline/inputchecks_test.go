@@ -53,7 +53,7 @@ func TestBadFlagValueSaysWhatToWrite(t *testing.T) {
 		"append --retry-for 7d":                  "168h",
 		"append --retry-for 0.5w":                "84h",
 		"append --retry-for soon":                "10m",
-		"cat --since 7d a":                       "168h",
+		"cat --since 7 a":                        "7d",
 		"append --sequence -1":                   "whole number",
 		"append --sequence 99999999999999999999": "out of range",
 	} {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -18,24 +20,29 @@ func (a *app) inspectCommand() *cobra.Command {
 	var b backendFlags
 	var class string
 	var list int
+	var rows bool
 	cmd := &cobra.Command{
 		Use:   "inspect FILE|KEY",
 		Short: "Show the structure of a segment file or object",
 		Long: "FILE is a local segment file or a downloaded object. Any other argument is treated as a key in the bucket selected by " +
-			"--dir or --store. Changes nothing.",
+			"--dir or --store. Needs no catalog and changes nothing.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := os.Stat(args[0]); err == nil {
+				if rows {
+					return usage("--rows takes a key in the bucket, but %s is a file", args[0])
+				}
 				return a.inspectFile(args[0], list)
 			} else if _, keyErr := segment.ParseKey(args[0]); keyErr != nil {
 				return usage("%q is neither a file (%w) nor a key: %w", args[0], err, keyErr)
 			}
-			return a.inspectKey(cmd.Context(), &b, class, args[0], list)
+			return a.inspectKey(cmd.Context(), &b, class, args[0], list, rows)
 		},
 	}
 	b.register(cmd.Flags())
 	cmd.Flags().StringVar(&class, "class", string(segment.ClassStandard), "storage class of the bucket that holds the key")
 	cmd.Flags().IntVar(&list, "list", 20, "maximum number of frames or chunks to list")
+	cmd.Flags().BoolVar(&rows, "rows", false, "print the rows in the object KEY as NDJSON, including deleted ones")
 	return cmd
 }
 
@@ -91,13 +98,13 @@ func (a *app) inspectFile(path string, list int) (err error) {
 
 // inspectKey describes an object of the bucket; the small records are printed as
 // they stand, once they prove valid.
-func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string, list int) (err error) {
-	t, err := b.open(ctx, modeRead)
+func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string, list int, rows bool) (err error) {
+	t, err := b.openWith(ctx, node.ModeRead, node.OpenWithoutCatalog)
 	if err != nil {
 		return err
 	}
 	defer func() { err = closing(err, t) }()
-	set, err := t.classes.Set(class)
+	set, err := t.Classes.Set(class)
 	if err != nil {
 		return usage("--class: %w", err)
 	}
@@ -115,10 +122,23 @@ func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string
 	}
 	switch k.Kind {
 	case segment.KeySlot, segment.KeyStream, segment.KeyPack:
+		if rows {
+			return a.printObjectRows(ctx, store, key)
+		}
 		return a.showObject(info.Size, list, func(n int64) ([]byte, error) {
 			tail, _, err := store.ReadSuffix(ctx, key, n)
 			return tail, err
 		})
+	case segment.KeyJournal:
+		body, _, err := store.ReadAll(ctx, key, journal.MaxRecordBytes)
+		if err != nil {
+			return err
+		}
+		record, err := journal.Decode(body)
+		if err != nil {
+			return err
+		}
+		return a.printJSON(record)
 	default:
 		body, _, err := store.ReadAll(ctx, key, 1<<20)
 		if err != nil {

@@ -4,16 +4,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 
-	"github.com/strandline/strandline/localtier/wal"
-	"github.com/strandline/strandline/segment"
+	"github.com/strandline/strandline/internal/node"
 )
 
 // TestLeftShards: a writer whose disk has unpublished rows of shards that it was not started
@@ -22,14 +17,14 @@ func TestLeftShards(t *testing.T) {
 	binary, tier, disk := buildBinary(t), shared(t), t.TempDir()
 	args := with([]string{"writer", "--dir", disk, "--http", "127.0.0.1:0", "--segment-age", "1h"}, tier...)
 	stream := streamOf(4, 3)
-	left := func(url string) []leftShard {
+	left := func(url string) []node.LeftShard {
 		resp, err := http.Get(url + "/v1/status")
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer func() { _ = resp.Body.Close() }() // read to its end
 		var st struct {
-			Left []leftShard `json:"left_behind"`
+			Left []node.LeftShard `json:"left_behind"`
 		}
 		if err := json.NewDecoder(resp.Body).Decode(&st); err != nil || resp.StatusCode != http.StatusOK {
 			t.Fatalf("%s: %v", resp.Status, err)
@@ -69,45 +64,5 @@ func TestLeftShards(t *testing.T) {
 	}
 	if said := some.log.String(); strings.Count(said, loud) != 1 || !strings.Contains(said, `"rows":2`) || strings.Contains(said, `"error":""`) || !strings.Contains(said, fmt.Sprintf("%q:3", "shard")) {
 		t.Errorf("nothing is said of it, or too much: %s", said)
-	}
-}
-
-// TestServedByAnother: it is the lock that tells. A number in its file may be that of a process
-// that is dead and not yet buried, or of another one by now.
-func TestServedByAnother(t *testing.T) {
-	dir := t.TempDir()
-	if servedByAnother(dir) {
-		t.Error("nobody was ever there")
-	}
-	zombie := exec.Command("true")
-	if err := zombie.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = zombie.Wait() }() // not before: it stays a zombie until then
-	name := filepath.Join(dir, segment.LockFile)
-	for what, pid := range map[string]int{"a zombie": zombie.Process.Pid, "another process": os.Getppid()} {
-		if err := os.WriteFile(name, []byte(strconv.Itoa(pid)+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if servedByAnother(dir) {
-			t.Errorf("by %s", what)
-		}
-	}
-	loop := filepath.Join(t.TempDir(), segment.LockFile)
-	if err := os.Symlink(loop, loop); err != nil {
-		t.Fatal(err)
-	}
-	if servedByAnother(filepath.Dir(loop)) {
-		t.Error("nobody can tell, so nobody is known to")
-	}
-	lock, err := wal.OSFS(false).Lock(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !servedByAnother(dir) {
-		t.Error("its lock is held")
-	}
-	if err := lock.Close(); err != nil {
-		t.Fatal(err)
 	}
 }

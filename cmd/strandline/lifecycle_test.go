@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"os/exec"
 	"path"
@@ -21,6 +20,7 @@ import (
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/realstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultproxy"
@@ -140,10 +140,10 @@ const auditStep = time.Minute
 func (l *lifeCycle) startAuditor() {
 	ctx := l.t.Context()
 	backend := backendFlags{catalog: "sqlite://" + l.catalogPath, stores: []string{l.storeURL}}
-	opened, err := backend.open(ctx, modeWrite)
+	opened, err := backend.open(ctx, node.ModeWrite)
 	l.must(err)
 	l.t.Cleanup(func() { l.must(opened.Close()) })
-	l.bucket = opened.classes[string(segment.ClassStandard)].First()
+	l.bucket = opened.Classes[string(segment.ClassStandard)].First()
 	if *realLifeCycle {
 		start(l.t, with([]string{"auditor"}, l.tier...)...)
 		l.advance = func() { time.Sleep(auditStep) }
@@ -153,13 +153,12 @@ func (l *lifeCycle) startAuditor() {
 	db, err := sqlite.Open(ctx, sqlite.Options{Path: l.catalogPath, Clock: shifted.now})
 	l.must(err)
 	l.t.Cleanup(func() { l.must(db.Close()) })
-	store, err := objstore.New(shifted, storeConfig(shifted.Driver))
+	store, err := objstore.New(shifted, objstore.Config{})
 	l.must(err)
 	var flags auditorFlags
 	flags.register(pflag.NewFlagSet("auditor", pflag.ContinueOnError))
 	l.must(flags.validate())
-	flags.clock = shifted.now
-	aud, err := flags.build(&tier{catalog: db, classes: objstore.Classes{string(segment.ClassStandard): {store}}}, slog.New(slog.DiscardHandler))
+	aud, err := flags.build(&tier{Node: &node.Node{Catalog: db, Classes: objstore.Classes{string(segment.ClassStandard): {store}}, Now: shifted.now}})
 	l.must(err)
 	l.advance = func() {
 		shifted.by += auditStep

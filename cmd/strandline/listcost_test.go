@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/realstore"
 	"github.com/strandline/strandline/objstore/faultproxy"
 )
@@ -49,7 +50,7 @@ func TestStreamsCostWhatTheyShow(t *testing.T) {
 			var out bytes.Buffer
 			a := &app{streams: streams{out: &out}, json: asJSON}
 			cat.queries = 0
-			if err := a.listStreams(t.Context(), &tier{catalog: cat}, prefix); err != nil {
+			if err := a.listStreams(t.Context(), &tier{Node: &node.Node{Catalog: cat}}, prefix); err != nil {
 				t.Fatal(err)
 			}
 			got := strings.Count(out.String(), "\n") - 1

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -29,6 +30,7 @@ type listenFlags struct {
 	remote     bool
 	drainDelay time.Duration
 	shutdown   time.Duration
+	memory     sizeFlag
 	access     accessFlags
 	telemetry  telemetryFlags
 	out        *wayOut // of the service that runs; within makes it
@@ -50,6 +52,7 @@ func (l *listenFlags) register(f *pflag.FlagSet, address string) {
 	f.BoolVar(&l.remote, "allow-remote", false, "allow a non-loopback address without authentication or TLS, for use behind a proxy that provides them")
 	f.DurationVar(&l.drainDelay, "drain-delay", 0, "how long /readyz fails before the listener closes on shutdown, so load balancers can react, 0 to 5m")
 	f.DurationVar(&l.shutdown, "shutdown-timeout", defaultShutdown, "time limit for graceful shutdown, 1ms to 1h")
+	f.Var(&l.memory, memoryLimitFlag, "memory available to this process, from which its buffers are sized (default: from GOMEMLIMIT or the container's limit)")
 	l.access.register(f)
 	l.telemetry.register(f)
 }
@@ -83,6 +86,9 @@ func (l *listenFlags) validate() error {
 		errs = append(errs, errors.New("--advertise: use a URL like http://writer-0:8420, without a user name or password"))
 	case u.Scheme == "http" && l.access.tls.Cert != "":
 		errs = append(errs, fmt.Errorf("--advertise %s: must start with https:// when --tls-cert is set", l.advertise))
+	}
+	if l.memory != 0 && l.memory < minMemoryLimit {
+		errs = append(errs, fmt.Errorf("--memory-limit %s: must be at least 128MiB", &l.memory))
 	}
 	if l.shutdown <= 0 || l.shutdown > maxShutdown {
 		errs = append(errs, fmt.Errorf("--shutdown-timeout %v: must be positive and at most 1h", l.shutdown))
@@ -124,6 +130,18 @@ func (l *listenFlags) advertised(address string, around *surroundings) string {
 	return around.scheme() + "://" + address
 }
 
+// withHostName replaces a wildcard host, so that identical writers advertise different addresses.
+func withHostName(address string) string {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil || host != "" && !net.ParseIP(host).IsUnspecified() {
+		return address
+	}
+	if name, err := os.Hostname(); err == nil {
+		return net.JoinHostPort(name, port)
+	}
+	return address
+}
+
 // surroundings stand around and beside a process's routes; each is nil where it is off.
 type surroundings struct {
 	guard   func(scope string, next http.Handler) http.Handler
@@ -163,6 +181,8 @@ type httpService struct {
 	handler  http.Handler
 	stopping stopping
 	parts    []func(ctx context.Context) error
+	// leave hands shards to other writers while requests are still served; nil: nothing.
+	leave func(ctx context.Context)
 	// flush publishes what requests wait for, while they drain; nil: nothing.
 	flush func(ctx context.Context) error
 	// finish comes last, when no request and no part is left; nil: nothing.
@@ -238,9 +258,14 @@ func (h *httpService) stop(ctx context.Context, server *http.Server, endParts fu
 	defer cancel()
 	close(h.stopping.unready)
 	h.log.Info("stopping", "drain_delay", h.flags.drainDelay, "at_most", h.flags.shutdown)
+	noticed := time.After(h.flags.drainDelay)
+	if h.leave != nil {
+		out.step("handing shards to other writers")
+		h.leave(bound)
+	}
 	if ctx.Err() != nil && h.flags.drainDelay > 0 { // asked to: others have to notice. A fault has no time for that.
 		select {
-		case <-time.After(h.flags.drainDelay):
+		case <-noticed:
 		case <-bound.Done():
 		}
 	}

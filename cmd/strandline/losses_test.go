@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
 )
@@ -26,7 +27,7 @@ func TestK34StartIsRefused(t *testing.T) {
 		var b backendFlags
 		(&proving{}).on(&b, slog.New(slog.NewTextHandler(&log, nil)), false)
 		err = b.prove(t.Context(), objstore.Classes{"standard": {store}})
-		if errors.Is(err, errUnfit) != lies || lies && !strings.Contains(err.Error(), "complete-once") {
+		if errors.Is(err, node.ErrUnfit) != lies || lies && !strings.Contains(err.Error(), "complete-once") {
 			t.Errorf("lies %t: %v", lies, err)
 		}
 	}

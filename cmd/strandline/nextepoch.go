@@ -3,9 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -31,35 +31,22 @@ func (f *topologyFlags) next(last catalog.Topology, classes objstore.Classes) (c
 	if err != nil {
 		return next, usage("--class: %w", err)
 	}
-	next.Class, next.Buckets = segment.Class(f.class), namesOf(set)
+	next.Class, next.Buckets = segment.Class(f.class), node.BucketNames(set)
 	return next, nil
 }
 
 // warnUnsettledExpress warns if the flags leave slots in express storage with no age limit.
 func (a *app) warnUnsettledExpress(ctx context.Context, t *tier, f *topologyFlags) error {
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err
 	}
-	top := firstTopology(t)
+	top := t.FirstTopology()
 	if len(tops) > 0 {
-		top = newest(tops)
+		top = node.Newest(tops)
 	}
-	if top, err = f.next(top, t.classes); err == nil && top.Class == segment.ClassExpress && !top.Settle {
+	if top, err = f.next(top, t.Classes); err == nil && top.Class == segment.ClassExpress && !top.Settle {
 		fmt.Fprintln(a.err, "strandline: warning: with --class express and --settle=false, slots never leave express storage unless their rows expire or are deleted; use --settle=true to move them to standard storage")
 	}
 	return err
-}
-
-// sameEpoch tells whether b would be the epoch a again.
-func sameEpoch(a, b catalog.Topology) bool {
-	return a.Shards == b.Shards && a.Class == b.Class && a.Settle == b.Settle && slices.Equal(a.Buckets, b.Buckets)
-}
-
-func namesOf(set objstore.Set) []string {
-	names := make([]string, len(set))
-	for i, s := range set {
-		names[i] = s.Name()
-	}
-	return names
 }

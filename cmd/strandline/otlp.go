@@ -4,16 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/http"
-	"sync"
-	"time"
 
 	"github.com/spf13/pflag"
+	"google.golang.org/grpc/metadata"
 
-	callers "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/otlp"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -24,6 +22,7 @@ type otlpFlags struct {
 	grpc, attribute, stream  string
 	ack                      string
 	keepRepeats, deduplicate bool
+	maxBody                  sizeFlag
 	caller                   callerFlags
 }
 
@@ -32,6 +31,8 @@ func (o *otlpFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&o.attribute, "otlp-stream-attribute", otlp.DefaultAttribute, "attribute that names a log record's stream; looked up on the resource, then the scope, then the record")
 	f.StringVar(&o.stream, "otlp-default-stream", otlp.DefaultStream, "stream for log records without the stream attribute")
 	f.StringVar(&o.ack, "otlp-ack", "", "acknowledgement level for OTLP requests: local or shared (default: same as --ack)")
+	o.maxBody = otlp.MaxBodyBytes
+	f.Var(&o.maxBody, "otlp-max-body", "largest OTLP request after decompression, over HTTP and gRPC, 1KiB to 256MiB")
 	f.BoolVar(&o.deduplicate, "otlp-deduplicate", false, "treat an OTLP request that equals a recent one as a retry and store it once; can drop real repeats")
 	f.BoolVar(&o.keepRepeats, "otlp-keep-repeats", true, "store equal OTLP requests again, unless --otlp-deduplicate is set; false also turns deduplication on")
 	o.caller.register(f)
@@ -48,6 +49,9 @@ func (o *otlpFlags) validate(listen *listenFlags) error {
 		case !listen.remote:
 			errs = append(errs, listen.access.exposed("--otlp-grpc", o.grpc))
 		}
+	}
+	if o.maxBody < 1<<10 || o.maxBody > 256<<20 {
+		errs = append(errs, fmt.Errorf("--otlp-max-body %s: must be 1KiB to 256MiB", &o.maxBody))
 	}
 	if o.attribute == "" {
 		errs = append(errs, errors.New("--otlp-stream-attribute must not be empty"))
@@ -67,7 +71,7 @@ type logs struct {
 
 	service *service
 	ack     localtier.Ack
-	others  forwarder
+	others  logsTransport
 }
 
 // openLogs wires the receiver; nothing is served by it yet.
@@ -77,9 +81,11 @@ func (s *service) openLogs() (*logs, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &logs{service: s, ack: localtier.Ack(o.ack), others: forwarder{caller: caller, ack: callers.Ack(o.ack), owners: map[string]*callers.Client{}}}
+	s.peers = s.newPeers(*caller)
+	l := &logs{service: s, ack: localtier.Ack(o.ack), others: logsTransport{peerTransport(*caller), caller.token}}
 	l.Receiver, err = otlp.New(otlp.Deps{
 		Append: l.append, Ready: l.ready, Attribute: o.attribute, Stream: o.stream, KeepRepeats: o.keepRepeats && !o.deduplicate, Logger: s.log,
+		BodyBytes: int64(o.maxBody), MemoryBytes: memlimit.Current().Share(4, otlp.MaxMemory),
 	})
 	return l, err
 }
@@ -102,12 +108,7 @@ func (l *logs) append(ctx context.Context, b otlp.Batch) error {
 	if b.Identity != "" {
 		p = localtier.Producer{ID: b.Identity, Sequence: onlyAppend}
 	}
-	_, err := l.service.now.Load().writer.AppendAs(ctx, p, b.Stream, b.Rows, l.ack)
-	var other *localtier.NotOwnerError
-	if errors.As(err, &other) {
-		return l.others.append(ctx, other, b)
-	}
-	return err
+	return forwarded(l.service.peers.Append(ctx, l.others, b.Stream, b.Rows, localtier.AppendOptions{Ack: l.ack, Producer: p}))
 }
 
 // onlyAppend is the sequence of a producer's one append.
@@ -145,49 +146,35 @@ func (l *logs) listen(ctx context.Context) (func(context.Context) error, error) 
 	}, nil
 }
 
-// forwarder appends at the owners of other shards.
-type forwarder struct {
-	caller *caller
-	ack    callers.Ack
-
-	mu     sync.Mutex
-	owners map[string]*callers.Client
+// ServeHTTP makes the caller's token available in the same way as gRPC does.
+func (l *logs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	ctx := metadata.NewIncomingContext(r.Context(), metadata.MD{"authorization": r.Header.Values("Authorization")})
+	l.Receiver.ServeHTTP(w, r.WithContext(ctx))
 }
 
-const (
-	// forwardTime bounds one append at another process: the sender waits for it, and is
-	// better told to come again.
-	forwardTime = 10 * time.Second
-	// maxOwners bounds the clients that are kept; a deployment of more writers makes new ones.
-	maxOwners = 256
-)
+// logsTransport forwards logs with the writer's own token if it has one, or else the caller's.
+type logsTransport struct {
+	next  http.RoundTripper
+	token func(context.Context) (string, error)
+}
 
-// append goes to the owner that the catalog names, and where that one says that it went
-// since: as far as the client follows, for forwardTime.
-func (f *forwarder) append(ctx context.Context, to *localtier.NotOwnerError, b otlp.Batch) error {
-	if to.Owner == "" {
-		return to
+func (t logsTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header["Authorization"] = metadata.ValueFromIncomingContext(r.Context(), "authorization")
+	if t.token != nil {
+		token, err := t.token(r.Context())
+		if err != nil {
+			return nil, errors.Join(err, r.Body.Close())
+		}
+		r.Header.Set("Authorization", "Bearer "+token)
 	}
-	c, err := f.client(to.Owner)
-	if err != nil {
-		return fmt.Errorf("forward to the owner of shard %d: %w", to.Shard, err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, forwardTime)
-	defer cancel()
-	o := callers.AppendOptions{Ack: f.ack}
-	if b.Identity != "" {
-		o.Producer, o.Sequence = b.Identity, onlyAppend
-	}
-	// A crash from here on: the owner may have the rows. The sender was told nothing, and
-	// sends them again under the same identity.
-	_, err = c.Append(ctx, b.Stream, b.Rows, o)
-	return forwarded(err)
+	return t.next.RoundTrip(r)
 }
 
 // forwarded says of another process's refusal whether the rows may be sent again. Only what
 // is certainly their own fault is not: a process of another version may refuse more.
 func forwarded(err error) error {
-	var p *callers.Problem
+	var p *httpapi.OwnerError
 	if !errors.As(err, &p) {
 		return err
 	}
@@ -200,29 +187,4 @@ func forwarded(err error) error {
 	}
 	slow := p.Code == "backpressure" || p.Code == "busy" || p.Code == "disk-full" // what this writer answers 429 itself
 	return &otlp.LaterError{After: p.RetryAfter, Slow: slow, Err: fmt.Errorf("forwarded: %w", err)}
-}
-
-func (f *forwarder) client(owner string) (*callers.Client, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if c := f.owners[owner]; c != nil {
-		return c, nil
-	}
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.MaxIdleConnsPerHost = postsAtOnce
-	c, err := callers.New(callers.Config{
-		URL: owner, Token: f.caller.token, Patience: -1, // its sender has the patience
-		HTTP: &http.Client{Transport: f.caller.transport(transport)},
-	})
-	if err != nil {
-		return nil, err
-	}
-	for old := range maps.Keys(f.owners) {
-		if len(f.owners) < maxOwners {
-			break
-		}
-		delete(f.owners, old)
-	}
-	f.owners[owner] = c
-	return c, nil
 }

@@ -50,7 +50,7 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	f.DurationVar(&o.writer.LeaseTime, "lease-time", localtier.DefaultLeaseTime, "shard lease duration, which is how long appends continue while the catalog is unreachable, 1s to 1h")
 	f.Var((*sizeFlag)(&o.writer.MinFreeDisk), "min-free-disk", "reject appends when free disk space is below this size")
 	o.consumerHold, o.quarantineMax = localtier.DefaultConsumerHold, localtier.DefaultQuarantineMax
-	f.Var(&o.consumerHold, "consumer-hold-max", "maximum local data kept per shard for lagging consumers, at least 64MiB")
+	f.Var(&o.consumerHold, "consumer-hold-max", "maximum local data kept per shard for lagging consumers, at least 64MiB; if set, up also applies it to the bucket")
 	f.Var(&o.quarantineMax, "quarantine-max", "fail /readyz when quarantined data exceeds this size")
 	f.DurationVar(&o.writer.RetentionEvery, "retention-every", localtier.DefaultRetentionEvery, "interval between retention runs")
 	f.BoolVar(&o.writer.HydrateAll, "hydrate-all", false, "download all published segments of owned shards, not only those that consumers need")

@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
-	"sync"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -14,12 +12,16 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/inproc"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/segment"
 )
 
 // shardFlags find whoever answers for a shard.
 type shardFlags struct {
-	backend backendFlags
+	readOnly bool // the command needs no write access to the catalog
+	backend  backendFlags
 	clientFlags
 
 	epoch uint32
@@ -48,7 +50,11 @@ func (a *app) withOwner(cmd *cobra.Command, s *shardFlags, shard segment.Shard, 
 		}
 		return asked(f(ctx, c))
 	}
-	t, err := s.backend.open(ctx, modeWrite)
+	mode := node.ModeWrite
+	if s.readOnly {
+		mode = node.ModeRead
+	}
+	t, err := s.backend.open(ctx, mode)
 	if err != nil {
 		return err
 	}
@@ -67,7 +73,7 @@ func (a *app) withOwner(cmd *cobra.Command, s *shardFlags, shard segment.Shard, 
 
 // ownerOf is a client of a chain's living owner. Epoch 0 is the newest.
 func (a *app) ownerOf(ctx context.Context, t *tier, caller *callerFlags, chain segment.Chain) (*client.Client, error) {
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -78,14 +84,14 @@ func (a *app) ownerOf(ctx context.Context, t *tier, caller *callerFlags, chain s
 	if uint32(chain.Shard) >= top.Shards {
 		return nil, usage("shard %d: epoch %d has the shards 0 to %d", chain.Shard, top.Epoch, top.Shards-1)
 	}
-	row, err := t.catalog.Chain(ctx, segment.Chain{Epoch: top.Epoch, Shard: chain.Shard})
+	row, err := t.Catalog.Chain(ctx, segment.Chain{Epoch: top.Epoch, Shard: chain.Shard})
 	if err != nil {
 		return nil, err
 	}
 	if row.Closed {
 		return catalogClient(t, top)
 	}
-	now, err := t.catalog.Now(ctx)
+	now, err := t.Catalog.Now(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +108,7 @@ func epochOf(tops []catalog.Topology, epoch segment.Epoch) (catalog.Topology, er
 		return catalog.Topology{}, fmt.Errorf("this deployment has no epoch yet; start it with strandline up, writer or topology set")
 	}
 	if epoch == 0 {
-		return newest(tops), nil
+		return node.Newest(tops), nil
 	}
 	if top := catalog.EpochIn(tops, epoch); top != nil {
 		return *top, nil
@@ -112,65 +118,13 @@ func epochOf(tops []catalog.Topology, epoch segment.Epoch) (catalog.Topology, er
 
 // catalogClient asks this process: what a reader's HTTP surface says of catalog and bucket.
 func catalogClient(t *tier, top catalog.Topology) (*client.Client, error) {
-	reader, err := coldload.New(t.catalog, t.reads, coldload.Config{})
+	reader, err := coldload.New(t.Catalog, t.Reads, coldload.Config{})
 	if err != nil {
 		return nil, err
 	}
-	h := httpapi.Handler(httpapi.Deps{Reader: reader, Catalog: t.catalog, Epoch: top.Epoch, Shards: top.Shards})
-	return client.New(client.Config{URL: "http://catalog", HTTP: &http.Client{Transport: inProcess{h}}, Patience: followPatience})
-}
-
-// inProcess answers requests by a handler, while it writes.
-type inProcess struct{ handler http.Handler }
-
-func (p inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
-	pr, pw := io.Pipe()
-	w := &answer{header: http.Header{}, body: pw, begun: make(chan struct{})}
-	go func() {
-		p.handler.ServeHTTP(w, r)
-		w.WriteHeader(http.StatusOK)
-		_ = pw.Close() // a pipe's Close does not fail
-	}()
-	stop := context.AfterFunc(r.Context(), func() { _ = pr.CloseWithError(r.Context().Err()) }) // likewise
-	<-w.begun
-	return &http.Response{
-		StatusCode: w.code, Status: http.StatusText(w.code), Header: w.sent, Request: r,
-		Body: &answerBody{pr, stop}, ContentLength: -1, ProtoMajor: 1, ProtoMinor: 1,
-	}, nil
-}
-
-// answerBody is the reading end of an answer.
-type answerBody struct {
-	*io.PipeReader
-
-	stop func() bool
-}
-
-func (b *answerBody) Close() error {
-	b.stop()
-	return b.PipeReader.Close()
-}
-
-// answer is the writing end: its handler waits for whoever reads.
-type answer struct {
-	header, sent http.Header
-	code         int
-	body         *io.PipeWriter
-	once         sync.Once
-	begun        chan struct{}
-}
-
-func (w *answer) Header() http.Header { return w.header }
-func (w *answer) Flush()              { w.WriteHeader(http.StatusOK) }
-
-func (w *answer) WriteHeader(code int) {
-	w.once.Do(func() {
-		w.code, w.sent = code, w.header.Clone()
-		close(w.begun)
+	h := httpapi.Handler(httpapi.Deps{
+		Reader: reader, Catalog: t.Catalog, Epoch: top.Epoch, Shards: top.Shards,
+		Trimmer: t.Catalog, Streams: streamops.New(t.Catalog, t.Reads, reader),
 	})
-}
-
-func (w *answer) Write(b []byte) (int, error) {
-	w.WriteHeader(http.StatusOK)
-	return w.body.Write(b)
+	return client.New(client.Config{URL: "http://catalog", HTTP: &http.Client{Transport: inproc.Transport{Handler: h}}, Patience: followPatience})
 }

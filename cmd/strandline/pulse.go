@@ -73,7 +73,7 @@ func (p *pulse) once(ctx context.Context) {
 func (p *pulse) ready() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if errors.Is(p.err, catalog.ErrNewer) {
+	if errors.Is(p.err, catalog.ErrNewer) || errors.Is(p.err, catalog.ErrRolledBack) {
 		return p.err // nothing that patience mends
 	}
 	age := p.clock().Sub(p.last)
@@ -89,13 +89,16 @@ func (p *pulse) ready() error {
 
 // answers says whether the catalog answers, and of each class a bucket with the right stamp.
 func (t *tier) answers(ctx context.Context) error {
-	settings, err := t.catalog.Settings(ctx)
+	if err := t.Stale(); err != nil {
+		return err
+	}
+	settings, err := t.Catalog.Settings(ctx)
 	if err != nil {
 		return fmt.Errorf("the catalog: %w", err)
 	}
-	for _, class := range sorted(t.classes) {
+	for _, class := range sorted(t.Classes) {
 		var errs []error
-		for _, store := range t.classes[class] {
+		for _, store := range t.Classes[class] {
 			if err = mine(ctx, store, settings.Deployment); err == nil {
 				break
 			}
@@ -106,6 +109,27 @@ func (t *tier) answers(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// bucketProbeEvery spaces a reader's successful readiness probes of the buckets. Each is a
+// GET, and one every two seconds would cost half a dollar per month.
+const bucketProbeEvery = 10 * time.Second
+
+// readerProbe returns answers for one goroutine, with the buckets probed less often.
+func (t *tier) readerProbe() func(context.Context) error {
+	var probed time.Time
+	return func(ctx context.Context) error {
+		if time.Since(probed) < bucketProbeEvery && t.Stale() == nil {
+			if _, err := t.Catalog.Settings(ctx); err == nil {
+				return nil
+			}
+		}
+		err := t.answers(ctx)
+		if err == nil {
+			probed = time.Now()
+		}
+		return err
+	}
 }
 
 // mine says whether a bucket answers, and is still this deployment's.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	proc "github.com/strandline/strandline/internal/child"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -27,7 +28,7 @@ func findPayload(dir, text string) error {
 		}
 		return err
 	}
-	return errors.Join(filepath.WalkDir(filepath.Join(dir, "bucket"), visit), filepath.WalkDir(filepath.Join(dir, writerDir), visit))
+	return errors.Join(filepath.WalkDir(filepath.Join(dir, "bucket"), visit), filepath.WalkDir(filepath.Join(dir, node.WriterDir), visit))
 }
 
 func TestPurgeLeavesNoCopy(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -67,14 +68,14 @@ func (a *app) quarantineLs() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ls", Short: "List quarantined directories and their row counts", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			list, err := localtier.ListQuarantine(cmd.Context(), filepath.Join(dir, writerDir))
+			list, err := localtier.ListQuarantine(cmd.Context(), filepath.Join(dir, node.WriterDir))
 			if err != nil {
 				return err
 			}
 			return a.printQuarantine(list)
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", defaultDir, "the writer's data directory")
+	cmd.Flags().StringVar(&dir, "dir", node.DefaultDir, "the writer's data directory")
 	return cmd
 }
 
@@ -105,7 +106,7 @@ func (a *app) printQuarantine(list []localtier.Quarantine) error {
 
 // chosen finds a quarantined directory by its path, or by its name below dir.
 func chosen(ctx context.Context, dir, name string) (localtier.Quarantine, error) {
-	root := filepath.Join(dir, writerDir)
+	root := filepath.Join(dir, node.WriterDir)
 	if filepath.Base(name) != name {
 		abs, err := filepath.Abs(name)
 		if err != nil {
@@ -152,7 +153,7 @@ func (a *app) quarantineRm() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", defaultDir, "the writer's data directory")
+	cmd.Flags().StringVar(&dir, "dir", node.DefaultDir, "the writer's data directory")
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print what would be deleted without deleting it")
 	return cmd

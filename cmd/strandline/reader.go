@@ -15,6 +15,9 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/memlimit"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streamops"
 )
 
 // readerFlags are the knobs of `reader`.
@@ -91,7 +94,7 @@ func (a *app) readerUntil(ctx context.Context, r *readerFlags, log *slog.Logger)
 		return err
 	}
 	r.backend.cache.log = log
-	t, err := whenFounded(func(ctx context.Context) (*tier, error) { return r.backend.open(ctx, modeCold) }, log)(ctx)
+	t, err := r.backend.openWith(ctx, node.ModeCold, node.OpenWhenCreated)
 	if err != nil {
 		return ignoreCancel(ctx, err)
 	}
@@ -125,10 +128,10 @@ type readService struct {
 }
 
 func (s *readService) run(ctx context.Context) (err error) {
-	if s.reader, err = coldload.New(s.tier.catalog, s.tier.reads, coldload.Config{}); err != nil {
+	if s.reader, err = coldload.New(s.tier.Catalog, s.tier.Reads, memlimit.Current().Reader()); err != nil {
 		return err
 	}
-	s.pulse = newPulse(s.tier.answers, readerLooks, func() time.Duration { return readerPatience })
+	s.pulse = newPulse(s.tier.readerProbe(), readerLooks, func() time.Duration { return readerPatience })
 	s.stopping = newStopping()
 	if s.tier.watch != nil {
 		src := s.tier.watched()
@@ -157,13 +160,13 @@ var errNoEpoch = errors.New("the deployment has no epoch yet; start a writer to 
 
 // firstEpoch waits a while for the epoch that routes need.
 func (s *readService) firstEpoch(ctx context.Context) error {
-	for end := time.Now().Add(foundingPatience); ; {
+	for end := time.Now().Add(node.BootstrapTimeout); ; {
 		err := s.refresh(ctx)
 		if !errors.Is(err, errNoEpoch) || time.Now().After(end) {
 			return err
 		}
 		select {
-		case <-time.After(foundingEvery):
+		case <-time.After(node.BootstrapPoll):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -172,19 +175,19 @@ func (s *readService) firstEpoch(ctx context.Context) error {
 
 // refresh takes the newest epoch that is there.
 func (s *readService) refresh(ctx context.Context) error {
-	tops, err := s.tier.catalog.Topologies(ctx)
+	tops, err := s.tier.Catalog.Topologies(ctx)
 	if err != nil {
 		return err
 	}
 	if len(tops) == 0 {
 		return errNoEpoch
 	}
-	top := newest(tops)
+	top := node.Newest(tops)
 	if s.routes.Load() != nil && top.Epoch == s.epoch.Epoch {
 		return nil
 	}
 	deps := httpapi.Deps{
-		Reader: s.reader, Catalog: s.tier.catalog, Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail,
+		Reader: s.reader, Catalog: s.tier.Catalog, Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail,
 		Status: func(ctx context.Context, objects bool) (any, error) {
 			st, err := statusOf(ctx, s.tier, objects)
 			if err != nil {
@@ -197,6 +200,7 @@ func (s *readService) refresh(ctx context.Context) error {
 		ReadyCheck: func(context.Context) error { return s.pulse.ready() },
 		Stopping:   s.stopping.drains,
 	}
+	deps.Streams = streamops.New(s.tier.Catalog, s.tier.Reads, s.reader)
 	s.around.fill(&deps)
 	routes := httpapi.Handler(deps)
 	s.routes.Store(&routes)
@@ -206,7 +210,7 @@ func (s *readService) refresh(ctx context.Context) error {
 
 // follow goes on to the next epoch once it is there.
 func (s *readService) follow(ctx context.Context) error {
-	t := time.NewTicker(epochEvery)
+	t := time.NewTicker(node.EpochEvery)
 	defer t.Stop()
 	for {
 		select {

@@ -36,11 +36,15 @@ func TestReaderStartsWithTheFirstBucketSilent(t *testing.T) {
 	}
 	// The first bucket is looked for meanwhile, in vain.
 	answers := `strandline_store_requests_total{op="get",outcome="ok",store="` + second + `"} `
-	eventually(t, "several looks found the second bucket", func() bool {
+	seen := ""
+	eventually(t, "a later probe found the second bucket", func() bool {
 		_, text := get(t, http.MethodGet, reader.url+"/metrics", "")
 		for line := range strings.Lines(text) {
 			if n, found := strings.CutPrefix(strings.TrimSpace(line), answers); found {
-				return len(n) > 1 // ten
+				if seen == "" {
+					seen = n
+				}
+				return n != seen
 			}
 		}
 		return false

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -13,14 +14,16 @@ import (
 // until its lease is over (03 §1), and can publish none of it.
 type servingWriter struct {
 	*localtier.Writer
-	dir    string
-	least  int64        // negative: not checked
-	newer  func() error // nil: nobody looks
-	beside *rewriteRoom // of the auditor beside it; nil: it looks at no disk
+	dir     string
+	least   int64             // negative: not checked
+	newer   func() error      // nil: nobody looks
+	stale   func() error      // nil: not checked
+	beside  *node.RewriteRoom // of the auditor beside it; nil: it looks at no disk
+	buckets func() error      // why uploads are suspended; may be nil
 }
 
 func (s *service) serving(w *localtier.Writer) servingWriter {
-	return servingWriter{Writer: w, dir: s.tier.dir, least: s.flags.writer.MinFreeDisk, newer: s.tier.newer, beside: s.room}
+	return servingWriter{Writer: w, dir: s.tier.Dir, least: s.flags.writer.MinFreeDisk, newer: s.tier.newer, beside: s.room, buckets: s.tier.BucketsVerified, stale: s.tier.Stale}
 }
 
 // errFullDisk is why a writer is not ready.
@@ -29,6 +32,12 @@ var errFullDisk = errors.New("the disk is full")
 // Ready is nil while every shard takes rows.
 func (w servingWriter) Ready() error {
 	err := errors.Join(w.Writer.Ready(), w.room())
+	if err == nil && w.stale != nil {
+		err = w.stale()
+	}
+	if w.buckets != nil {
+		err = errors.Join(err, w.buckets())
+	}
 	if w.newer != nil {
 		err = errors.Join(err, w.newer())
 	}
@@ -39,7 +48,7 @@ func (w servingWriter) room() error {
 	if w.least < 0 {
 		return nil
 	}
-	free, err := freeOf(w.dir)
+	free, err := node.FreeSpace(w.dir)
 	if err != nil {
 		return err
 	}
@@ -51,7 +60,7 @@ func (w servingWriter) room() error {
 
 // also is what else waits for room.
 func (w servingWriter) also() string {
-	if w.beside.held() == "" {
+	if w.beside.Held() == "" {
 		return ""
 	}
 	return ", and compaction is paused"

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/realstore"
 	"github.com/strandline/strandline/localtier/wal"
 )
@@ -73,12 +74,12 @@ func TestPoisonedWriterIsNotReady(t *testing.T) {
 	o := &ownerFlags{listen: listenFlags{http: "127.0.0.1:0", shutdown: drainTime}, backend: backendFlags{dir: t.TempDir()}}
 	o.otlp.attribute, o.otlp.stream = "service.name", "logs"
 	o.writer.WAL.FS = fs
-	tr, err := o.backend.open(ctx, modeCreate)
+	tr, err := o.backend.open(ctx, node.ModeCreate)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer tr.Close()
-	top, err := foundEpoch(ctx, tr, 1)
+	top, err := tr.Bootstrap(ctx, 1)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -154,7 +154,7 @@ func (s *surface) addHTTP(t *testing.T) {
 // jsonDirs hold the types that commands print with --json.
 var jsonDirs = []string{
 	"auditor", "catalog", "check", "cmd", "localtier", "objstore/doctor", "orphan", "segment",
-	"internal/auditbench", "internal/catalogbench", "internal/storebench",
+	"internal/auditbench", "internal/catalogbench", "internal/node", "internal/storebench",
 }
 
 // addJSON lists the JSON fields of each struct. It omits the struct's name, so that types

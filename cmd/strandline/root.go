@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/internal/settings"
 )
 
@@ -45,7 +46,7 @@ func run(ctx context.Context, args []string, s streams) int {
 	}
 	var silent *exitError
 	if !errors.As(err, &silent) || silent.err != nil {
-		fmt.Fprintf(s.err, "strandline: %v\n", err)
+		fmt.Fprintf(s.err, "strandline: %s\n", printable.Text(err.Error()))
 	}
 	return exitCode(err)
 }
@@ -75,11 +76,11 @@ func (a *app) root() *cobra.Command {
 	f.StringVar(&a.config, "config", "", "YAML settings file; flags and STRANDLINE_* variables override it")
 	f.StringVar(&a.logLevel, "log-level", "info", "log level: debug, info, warn or error")
 	addGroup(root, "Run servers", a.upCommand(), a.writerCommand(), a.auditorCommand(), a.readerCommand(), a.cacheCommand())
-	addGroup(root, "Write and read", a.appendCommand(), a.catCommand(), a.scanCommand(), a.streamsCommand(), a.consumersCommand())
-	addGroup(root, "Delete data", a.trimCommand(), a.rmCommand())
-	addGroup(root, "Configure", a.topologyCommand(), a.graceCommand(), a.configCommand(), a.tokenCommand(), a.completionCommand())
+	addGroup(root, "Write and read", a.appendCommand(), a.catCommand(), a.tailCommand(), a.scanCommand(), a.streamsCommand(), a.consumeCommand(), a.cursorsCommand(), a.consumersCommand())
+	addGroup(root, "Delete data", a.retentionCommand(), a.trimCommand(), a.rmCommand())
+	addGroup(root, "Configure", a.topologyCommand(), a.graceCommand(), a.migrateBucketCommand(), a.configCommand(), a.tokenCommand(), a.completionCommand())
 	addGroup(root, "Monitor and diagnose", a.statusCommand(), a.eventsCommand(), a.readyCommand(), a.doctorCommand(), a.fsckCommand(), a.explainCommand(), a.inspectCommand())
-	addGroup(root, "Recover", a.quarantineCommand(), a.salvageCommand(), a.acceptLossCommand())
+	addGroup(root, "Recover", a.rebuildCommand(), a.quarantineCommand(), a.salvageCommand(), a.acceptLossCommand())
 	addGroup(root, "Test and benchmark", a.driveCommand(), a.benchCommand())
 	strictArgs(root)
 	return root

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -38,17 +39,17 @@ func (a *app) salvageCommand() *cobra.Command {
 			if (len(args) == 1) == f.all {
 				return usage("use either DIRECTORY or --all; usage: %s", cmd.UseLine())
 			}
-			t, err := f.backend.open(cmd.Context(), modeWrite)
+			t, err := f.backend.open(cmd.Context(), node.ModeWrite)
 			if err != nil {
 				return err
 			}
 			defer func() { err = closing(err, t) }()
 			var list []localtier.Quarantine
 			if f.all {
-				list, err = localtier.ListQuarantine(cmd.Context(), filepath.Join(t.dir, writerDir))
+				list, err = localtier.ListQuarantine(cmd.Context(), filepath.Join(t.Dir, node.WriterDir))
 			} else {
 				list = make([]localtier.Quarantine, 1)
-				list[0], err = chosen(cmd.Context(), t.dir, args[0])
+				list[0], err = chosen(cmd.Context(), t.Dir, args[0])
 			}
 			if err != nil {
 				return err
@@ -94,7 +95,7 @@ func (s *salvager) once(ctx context.Context, q localtier.Quarantine) (sent uint6
 
 // salvage takes the directories one by one. One that fails holds up no other.
 func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []localtier.Quarantine) error {
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err
 	}

@@ -23,14 +23,14 @@ func (a *app) scanCommand() *cobra.Command {
 		Long: "Prints one row per line: the stream, a tab and the payload. Reads uploaded rows from the bucket unless --server is set." +
 			"\n\n" +
 			"A position is a sequence number or a token. --from with a token exits 1 if the log diverged after a takeover, and prints" +
-			" where to resume. --since filters by row timestamp. --follow ends when the epoch closes.",
+			" where to resume. --since and --until filter by row timestamp. --follow ends when the epoch closes.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			shard, err := parseShard(args[0])
 			if err != nil {
 				return err
 			}
-			if err := r.check(); err != nil {
+			if err := r.check(a, cmd.Flags()); err != nil {
 				return err
 			}
 			chain := segment.Chain{Epoch: segment.Epoch(epoch), Shard: shard}
@@ -71,7 +71,7 @@ func within(chain segment.Chain, from, to string) (first, last place, err error)
 }
 
 func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFlags) error {
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err
 	}
@@ -92,19 +92,19 @@ func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFla
 			return c.ShardRows(ctx, chain, o)
 		})
 	}
-	reader, err := coldload.New(t.catalog, t.reads, coldload.Config{})
+	reader, err := coldload.New(t.Catalog, t.Reads, coldload.Config{})
 	if err != nil {
 		return err
 	}
-	src := httpapi.ShardSource{Cold: reader, Catalog: t.catalog}
-	return a.printShard(chain.Shard, r, coldload.Checked(src.RowsWithin(ctx, chain, first.pos.Seq, coldload.Bounds{To: last.pos, Since: r.since}), first.token, func(tok segment.Token) error {
+	src := httpapi.ShardSource{Cold: reader, Catalog: t.Catalog}
+	return a.printShard(chain.Shard, r, coldload.Checked(src.RowsWithin(ctx, chain, first.pos.Seq, r.bounds(last.pos)), first.token, func(tok segment.Token) error {
 		return reader.CheckShard(ctx, chain.Shard, tok)
 	}))
 }
 
 // printShard prints the rows of a shard, as printRows does.
 func (a *app) printShard(shard segment.Shard, r *readFlags, rows iter.Seq2[coldload.ShardRow, error]) error {
-	out := newRowPrinter(a, r.ndjson || a.json)
+	out := r.printer(a)
 	for row, err := range rows {
 		if err != nil {
 			return fmt.Errorf("scan shard %d: %w", shard, firstOf(err, out.flush()))

@@ -7,15 +7,15 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"path/filepath"
 	"sync/atomic"
-	"time"
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/memlimit"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -29,22 +29,26 @@ type service struct {
 	log   *slog.Logger
 	// shards are those of an epoch that this process owns; nil: all.
 	shards func(catalog.Topology) ([]segment.Shard, error)
+	auto   bool // --shards auto
+	// autoAddress is the advertised address, with --shards auto.
+	autoAddress string
 	// open opens the writer; nil: openWriter. Tests look at what is served meanwhile.
 	open func(ctx context.Context, top catalog.Topology, address string) (*localtier.Writer, error)
 
 	// audited is the auditor beside the writer; nil: none.
 	audited  *auditor.Auditor
 	activity *activityLog
-	room     *rewriteRoom // of its rewriting; nil: it looks at no disk
+	room     *node.RewriteRoom // of its rewriting; nil: it looks at no disk
 
 	reader   *coldload.Reader
 	around   *surroundings
 	stopping stopping
 	tail     httpapi.Tail // where followers find the writer of the next epoch
 	bodies   *httpapi.Bodies
+	peers    *httpapi.Peers
 	onRetry  func(producer string, rows int)
 	now      atomic.Pointer[serving]
-	lastLeft atomic.Pointer[[]leftShard] // what the last look found
+	lastLeft atomic.Pointer[[]node.LeftShard] // what the last look found
 }
 
 // serving is the writer of one epoch, and its routes.
@@ -53,14 +57,6 @@ type serving struct {
 	top    catalog.Topology
 	routes http.Handler
 }
-
-// firstEpoch is the epoch that a deployment begins with.
-const firstEpoch segment.Epoch = 1
-
-const defaultShards = 4
-
-// epochEvery is how often a process without an open epoch looks for one.
-const epochEvery = 500 * time.Millisecond
 
 // run serves one epoch after another until ctx ends or a part fails.
 func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(context.Context) error) error {
@@ -75,12 +71,16 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 	if err != nil {
 		return err
 	}
-	if top.State != catalog.TopologyOpen {
-		if top, err = s.nextOpen(ctx, top.Epoch); err != nil {
-			return ignoreCancel(ctx, err)
-		}
+	epochs := &node.Epochs{
+		Node: s.tier.Node, Serve: s.begin, CloseTimeout: s.flags.listen.shutdown,
+		Open: func(ctx context.Context, top catalog.Topology) (*localtier.Writer, error) {
+			return s.open(ctx, top, address)
+		},
 	}
-	if err := s.begin(ctx, top, address); err != nil {
+	if err := epochs.Start(ctx, top); err != nil {
+		if top.State != catalog.TopologyOpen {
+			return ignoreCancel(ctx, err) // stopped while waiting for a reshard
+		}
 		return err
 	}
 	listener, part, err := s.connect(ctx, address, in)
@@ -93,7 +93,8 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 	err = serveHTTP(ctx, &httpService{
 		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
 		handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.now.Load().routes.ServeHTTP(w, r) }),
-		parts:   append(parts, s.watchLeft, func(ctx context.Context) error { return s.epochs(ctx, top.Epoch, address) }),
+		parts:   append(parts, s.watchLeft, epochs.Run),
+		leave:   func(ctx context.Context) { s.now.Load().writer.Leave(ctx) },
 		flush:   func(ctx context.Context) error { return s.now.Load().writer.Flush(ctx) },
 		finish:  func(ctx context.Context) error { return s.now.Load().writer.Close(ctx) },
 	})
@@ -112,7 +113,7 @@ func (s *service) equip() (in *logs, err error) {
 	}
 	s.show(in)
 	s.onRetry = in.CountRetry
-	s.reader, err = coldload.New(s.tier.catalog, s.tier.reads, coldload.Config{})
+	s.reader, err = coldload.New(s.tier.Catalog, s.tier.Reads, memlimit.Current().Reader())
 	return in, err
 }
 
@@ -144,25 +145,17 @@ func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.
 	return listener, part, nil
 }
 
-// begin opens the writer of an epoch and puts its routes in place.
-func (s *service) begin(ctx context.Context, top catalog.Topology, address string) error {
-	var w *localtier.Writer
-	err := waiting(s.log, "local log recovery and the shard leases", func() (err error) {
-		w, err = s.open(ctx, top, address)
-		return err
-	})
-	if err != nil {
-		return err
-	}
+// begin puts the routes of an epoch's writer in place.
+func (s *service) begin(ctx context.Context, w *localtier.Writer, top catalog.Topology) {
 	deps := httpapi.Deps{
-		Writer: s.serving(w), Reader: s.reader, Catalog: s.tier.catalog, Trimmer: s.tier.catalog,
-		Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail, Bodies: s.bodies,
+		Writer: s.serving(w), Reader: s.reader, Catalog: s.tier.Catalog, Trimmer: s.tier.Catalog,
+		Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail, Bodies: s.bodies, Peers: s.peers, AutoAddress: s.autoAddress,
 		Status: func(ctx context.Context, objects bool) (any, error) {
 			st, err := statusOf(ctx, s.tier, objects)
 			if err != nil {
 				return nil, err
 			}
-			st.Shards, st.RewritingHeld = shardsOf(w), s.room.held()
+			st.Shards, st.RewritingHeld = shardsOf(w), s.room.Held()
 			st.Left, err = s.left(ctx, top, w.Status())
 			return st.served(s.activity, w.Ready()), err
 		},
@@ -170,137 +163,37 @@ func (s *service) begin(ctx context.Context, top catalog.Topology, address strin
 		Explain:  s.tier.answer,
 		Stopping: s.stopping.drains,
 	}
+	deps.Streams = streamops.New(s.tier.Catalog, s.tier.Reads, s.reader)
 	s.around.fill(&deps)
 	s.now.Store(&serving{w, top, httpapi.Handler(deps)})
 	left, err := s.left(ctx, top, w.Status())
 	sayLeft(s.log, left, err)
-	return nil
 }
 
 func (s *service) openWriter(ctx context.Context, top catalog.Topology, address string) (*localtier.Writer, error) {
-	if s.tier.dir == "" {
+	if s.tier.Dir == "" {
 		return nil, usage("--dir is required for the writer's segments")
 	}
 	shards, err := s.shards(top)
 	if err != nil {
 		return nil, err
 	}
-	return localtier.Open(ctx, localtier.Options{
-		Dir: filepath.Join(s.tier.dir, writerDir), Catalog: s.tier.catalog, Classes: s.tier.classes, Topology: top,
-		Shards: shards, Address: s.flags.listen.advertised(address, s.around), Steal: s.flags.steal, Config: s.flags.writer, Logger: s.log, Trace: s.tier.watch.Appends(),
-		OnRetry: s.onRetry,
-	})
-}
-
-// writerDir holds the segments, below --dir.
-const writerDir = "writer"
-
-// epochs goes on to the next epoch whenever the writer's is over. Until the next is open,
-// the old routes refuse appends and say when to come again.
-func (s *service) epochs(ctx context.Context, epoch segment.Epoch, address string) error {
-	for {
-		w := s.now.Load().writer
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-w.Over():
-		}
-		s.log.Info("the epoch has ended", "epoch", epoch)
-		if err := s.closeWriter(ctx, w); err != nil {
-			// What it could not publish stays on this disk, and is set aside once the next epoch serves.
-			s.log.Warn("the epoch ended with unpublished rows on this disk", "epoch", epoch, "error", err)
-		}
-		top, err := s.nextOpen(ctx, epoch) // the same one, if the change was given up
-		if err == nil {
-			epoch = top.Epoch
-			err = s.begin(ctx, top, address)
-		}
-		if err != nil {
-			return ignoreCancel(ctx, err)
-		}
+	o := s.tier.WriterOptions(top)
+	if o.Auto = s.auto; o.Auto {
+		address = withHostName(address)
 	}
-}
-
-func (s *service) closeWriter(ctx context.Context, w *localtier.Writer) error {
-	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.flags.listen.shutdown)
-	defer cancel()
-	return w.Close(bound)
-}
-
-// nextOpen waits until an epoch from least on is open.
-func (s *service) nextOpen(ctx context.Context, least segment.Epoch) (catalog.Topology, error) {
-	told := false
-	for {
-		tops, err := s.tier.catalog.Topologies(ctx)
-		if err != nil && !errors.Is(err, catalog.ErrUnavailable) {
-			return catalog.Topology{}, err
-		}
-		for _, t := range tops {
-			if t.Epoch >= least && t.State == catalog.TopologyOpen {
-				return t, nil
-			}
-		}
-		if !told {
-			s.log.Warn("no epoch is open: waiting for the topology change to end (strandline topology show)", "from", least)
-			told = true
-		}
-		select {
-		case <-time.After(epochEvery):
-		case <-ctx.Done():
-			return catalog.Topology{}, context.Cause(ctx)
-		}
+	o.Shards, o.Address, o.Steal = shards, s.flags.listen.advertised(address, s.around), s.flags.steal
+	if s.auto {
+		s.autoAddress = o.Address
 	}
-}
-
-// foundEpoch returns the newest epoch, founding the first one. Its shard count is a
-// constant: a number that disagrees is refused. 0: as it is, or the default.
-func foundEpoch(ctx context.Context, t *tier, shards uint32) (catalog.Topology, error) {
-	here, err := answering(t.classes) // one that is away has its records, or is not used
-	if err != nil {
-		return catalog.Topology{}, err
-	}
-	tops, err := t.catalog.Topologies(ctx)
-	if err != nil {
-		return catalog.Topology{}, err
-	}
-	if len(tops) > 0 {
-		top := newest(tops)
-		if shards != 0 && shards != top.Shards {
-			return top, usage("--shards %d: this deployment has %s; change that with strandline topology set", shards, countOf(top.Shards, "shard"))
-		}
-		return check.EnsureEpoch(ctx, t.catalog, here, top)
-	}
-	top := firstTopology(t)
-	if shards != 0 {
-		top.Shards = shards
-	}
-	return check.EnsureEpoch(ctx, t.catalog, here, top)
-}
-
-// firstTopology is what a deployment begins with if nobody says otherwise.
-func firstTopology(t *tier) catalog.Topology {
-	return catalog.Topology{
-		Epoch: firstEpoch, Shards: defaultShards, Class: segment.ClassStandard,
-		Buckets: namesOf(t.classes[string(segment.ClassStandard)]), Settle: true, State: catalog.TopologyOpen,
-	}
-}
-
-// newest is the epoch that counts: the last one that is open or closing; the last one
-// at all if none is.
-func newest(tops []catalog.Topology) catalog.Topology {
-	top := tops[len(tops)-1]
-	for _, t := range tops {
-		if t.State == catalog.TopologyOpen {
-			top = t
-		}
-	}
-	return top
+	o.Config, o.Trace, o.OnRetry = memlimit.Current().Writer(s.flags.writer, top.Shards), s.tier.watch.Appends(), s.onRetry
+	return localtier.Open(ctx, o)
 }
 
 // requestsOf sums what this process asked of its stores, by operation.
 func requestsOf(t *tier) map[string]int64 {
 	sum := map[string]int64{}
-	for _, s := range storesOf(t) {
+	for _, s := range t.Stores() {
 		for op, n := range s.Counters().Requests {
 			sum[string(op)] += n
 		}

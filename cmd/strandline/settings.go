@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/settings"
 )
 
@@ -74,6 +75,7 @@ func (a *app) configure(cmd *cobra.Command, args []string) error {
 		err = nil
 	}
 	a.set = set
+	applyMemoryFlag(cmd.Flags())
 	if err != nil {
 		return usage("%w", err)
 	}
@@ -134,11 +136,11 @@ func (e *serviceError) Unwrap() error { return e.err }
 // validate joins the faults that show without opening anything.
 func (b *backendFlags) validate() error {
 	var errs []error
-	if b.maxConns < leastMaxConns || b.maxConns > mostMaxConns {
-		errs = append(errs, fmt.Errorf("--catalog-max-conns %d: must be %d to %d", b.maxConns, leastMaxConns, mostMaxConns))
+	if b.maxConns < node.LeastMaxConns || b.maxConns > node.MostMaxConns {
+		errs = append(errs, fmt.Errorf("--catalog-max-conns %d: must be %d to %d", b.maxConns, node.LeastMaxConns, node.MostMaxConns))
 	}
 	if len(b.stores) > 0 {
-		_, err := parseStores(b.stores)
+		_, err := node.ParseStores(b.stores)
 		errs = append(errs, err)
 	}
 	_, err := b.cache.config()

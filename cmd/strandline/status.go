@@ -11,6 +11,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -30,17 +32,21 @@ type statusOut struct {
 	Auditors       int                    `json:"auditors"`
 	Epochs         []epochOut             `json:"epochs"`
 	Alarms         []alarmOut             `json:"alarms"` // the latest of the audit table
+	// RetentionRules counts the rules by prefix, which override the epochs' retention.
+	RetentionRules int `json:"retention_rules,omitempty"`
 	// Dead are the deleted rows that are still stored.
 	Dead catalog.DeadTotals `json:"dead"`
 	// Untaken are the shards of the open epoch that no living writer has; nil: each is taken.
 	Untaken *untaken `json:"untaken,omitempty"`
+	// Members are the writers started with --shards auto.
+	Members []memberOut `json:"members,omitempty"`
 	// Shards as their writers see them, each asked over HTTP: those that answered.
 	Shards []shardOut `json:"shards"`
 	// Silent are the addresses of living writers that did not answer, and why.
 	Silent map[string]string `json:"silent,omitempty"`
 	// Left are the shards that the disk of the writer that was asked (GET /v1/status) has
 	// unpublished rows of, and it was not started with.
-	Left []leftShard `json:"left_behind,omitempty"`
+	Left []node.LeftShard `json:"left_behind,omitempty"`
 	// RewritingHeld is why the auditor of an up settles nothing (GET /v1/status).
 	RewritingHeld string `json:"rewriting_held,omitempty"`
 	// Quarantine of --dir, if it has a writer's directory.
@@ -87,7 +93,7 @@ func (a *app) statusCommand() *cobra.Command {
 			"Exits 0 whenever the status could be read, whatever the verdict. For a health check, use ready.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			t, err := b.open(cmd.Context(), modeRead)
+			t, err := b.open(cmd.Context(), node.ModeRead)
 			if err != nil {
 				return err
 			}
@@ -115,12 +121,12 @@ func (a *app) statusCommand() *cobra.Command {
 
 // statusOf reads the catalog. With objects it also lists every bucket to count them.
 func statusOf(ctx context.Context, t *tier, objects bool) (*statusOut, error) {
-	st, err := t.catalog.Status(ctx)
+	st, err := t.Catalog.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	out := countsOf(&st)
-	rows, err := t.catalog.Chains(ctx)
+	rows, err := t.Catalog.Chains(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -130,21 +136,29 @@ func statusOf(ctx context.Context, t *tier, objects bool) (*statusOut, error) {
 	if out.Epochs, err = epochsOf(ctx, t); err != nil {
 		return nil, err
 	}
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return nil, err
 	}
-	dead, err := catalog.DeadObjects(ctx, t.catalog, "")
+	dead, err := catalog.DeadObjects(ctx, t.Catalog, "")
 	if err != nil {
 		return nil, err
 	}
+	rules, _, err := catalog.ReadPrefixRules(ctx, catalog.StateOf(t.Catalog))
+	if err != nil {
+		return nil, err
+	}
+	out.RetentionRules = len(rules)
 	out.Dead = catalog.SumDead(dead, st.Now)
 	out.Untaken = untakenOf(tops, rows, st.Now)
-	if out.Alarms, err = recentAlarms(ctx, t.catalog); err != nil {
+	if out.Members, err = membersOf(ctx, t.Catalog, tops); err != nil {
+		return nil, err
+	}
+	if out.Alarms, err = recentAlarms(ctx, t.Catalog); err != nil {
 		return nil, err
 	}
 	if objects {
-		out.Objects, err = check.Census(ctx, t.classes)
+		out.Objects, err = check.Census(ctx, t.Classes)
 	}
 	return out, err
 }
@@ -183,10 +197,10 @@ func chainOf(r *catalog.ChainRow) chainOut {
 }
 
 func (a *app) printStatus(st *statusOut, verbose bool) error {
-	fmt.Fprint(a.out, st.verdict())
+	fmt.Fprint(a.out, printable.Text(st.verdict()))
 	a.printDeletions(st)
 	fmt.Fprintf(a.out, "\ndeployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, countOf(st.Auditors, "auditor"))
-	tables := [][][]string{shardLines(st), consumerLines(st), quarantineLines(st)}
+	tables := [][][]string{memberLines(st), shardLines(st), consumerLines(st), quarantineLines(st)}
 	if verbose {
 		fmt.Fprintf(a.out, "%s, %s deleted\n", countOf(st.Streams, "stream"), countText(st.DeletedStreams))
 		tables = append(tables, chainLines(st), writerLines(st), objectLines(st), dutyLines(st))
@@ -194,6 +208,9 @@ func (a *app) printStatus(st *statusOut, verbose bool) error {
 	fmt.Fprintln(a.out)
 	if err := a.printEpochs(st.Epochs); err != nil {
 		return err
+	}
+	if st.RetentionRules > 0 {
+		fmt.Fprintf(a.out, "Retention is overridden for matching streams by %s; see strandline retention ls.\n", countOf(st.RetentionRules, "rule"))
 	}
 	for _, lines := range tables {
 		if err := a.section(lines); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -158,10 +159,10 @@ func checkReady(ctx context.Context, address string, caller *callerFlags) error 
 
 // quarantineOf looks below --dir.
 func (st *statusOut) quarantineOf(ctx context.Context, t *tier) error {
-	if t.dir == "" {
+	if t.Dir == "" {
 		return nil
 	}
-	dir := filepath.Join(t.dir, writerDir)
+	dir := filepath.Join(t.Dir, node.WriterDir)
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -27,7 +27,7 @@ func overdueAfter(duty string) time.Duration {
 type problem struct{ what, next string }
 
 func (st *statusOut) problems() []problem {
-	return slices.Concat(st.alarmProblems(), st.ownerProblems(), st.shardProblems(), st.auditorProblems(), st.quarantineProblems())
+	return slices.Concat(st.alarmProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.auditorProblems(), st.quarantineProblems())
 }
 
 // verdict is the first paragraph of status.
@@ -119,6 +119,9 @@ func (st *statusOut) ownerProblems() (out []problem) {
 		next := "Run: strandline writer --shards " + shardsText(u.Shards)
 		if len(u.Shards) == int(st.openShards()) {
 			next = "Run: strandline up (or strandline writer)"
+		}
+		if len(st.Members) > 0 {
+			next = "An automatic writer should take over shortly. If none does, check the writers' logs."
 		}
 		out = append(out, problem{fmt.Sprintf("No writer is running for %s of epoch %d, so appends there are rejected.", shardList(u.Shards), u.Epoch), next})
 	}

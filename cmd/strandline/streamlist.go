@@ -5,16 +5,20 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
+	"time"
 	"unicode/utf8"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/printable"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/segment"
 )
 
 func (a *app) listStreams(ctx context.Context, t *tier, prefix string) error {
 	list := streamList{out: a.out, json: a.json}
-	err := httpapi.EachStream(ctx, t.catalog, prefix, "", func(s *catalog.Stream) (bool, error) {
+	err := streamops.EachStream(ctx, t.Catalog, prefix, "", func(s *catalog.Stream) (bool, error) {
 		return true, list.add(lineOfStream(s))
 	})
 	if err != nil {
@@ -33,15 +37,50 @@ func (a *app) listStreamsFrom(ctx context.Context, from *clientFlags, prefix str
 		if err != nil {
 			return asked(err)
 		}
-		err = list.add(streamLine{
-			Name: s.Name, LiveFrom: positionOut(s.LiveFrom), Last: positionOut(s.Last), Deleted: s.Deleted,
-			Created: s.Created.UTC().Format(createdForm),
-		})
-		if err != nil {
+		if err := list.add(lineOfListed(&s)); err != nil {
 			return err
 		}
 	}
 	return list.finish()
+}
+
+func (a *app) listStreamDetails(ctx context.Context, c *client.Client, prefix string) error {
+	list := streamList{out: a.out, json: a.json, long: true}
+	for s, err := range c.DescribeStreams(ctx, prefix) {
+		if err != nil {
+			return err
+		}
+		line := lineOfListed(&s.Stream)
+		line.StreamDetails = &s.Details
+		if err := list.add(line); err != nil {
+			return err
+		}
+	}
+	return list.finish()
+}
+
+func lineOfListed(s *client.Stream) streamLine {
+	return streamLine{
+		Name: s.Name, LiveFrom: positionOut(s.LiveFrom), Last: positionOut(s.Last), Deleted: s.Deleted,
+		Created: s.Created.UTC().Format(createdForm),
+	}
+}
+
+// detailCells are the columns that --long adds.
+func detailCells(d *client.StreamDetails) []string {
+	about, written, age := "", "-", "-"
+	if d.Partial {
+		about = ">"
+	} else if d.Estimated {
+		about = "~"
+	}
+	if !d.LastWrite.IsZero() {
+		written = d.LastWrite.Format(time.RFC3339)
+	}
+	if d.Retention != nil {
+		age = d.Retention.Age
+	}
+	return []string{about + countText(d.Rows), about + bytesText(d.Bytes), num(d.Shard), written, age}
 }
 
 // pageOfStreams is how many streams are held in memory and printed at once.
@@ -52,9 +91,10 @@ const pageOfStreams = 1000
 type streamList struct {
 	out     io.Writer
 	json    bool
+	long    bool
 	page    []streamLine
 	started bool
-	widths  [3]int // of all columns but the last; they only grow, so that pages line up
+	widths  [8]int // of all columns but the last; they only grow, so that pages line up
 }
 
 func (l *streamList) add(s streamLine) error {
@@ -106,16 +146,23 @@ func (l *streamList) printRows() error {
 	var rows [][]string
 	if !l.started {
 		rows, l.started = append(rows, []string{"STREAM", "LIVE FROM", "LAST", "STATE"}), true
+		if l.long {
+			rows[0] = slices.Insert(rows[0], 1, "ROWS", "BYTES", "SHARD", "LAST WRITE", "RULE")
+		}
 	}
 	for _, s := range l.page {
 		state := "live"
 		if s.Deleted {
 			state = "deleted"
 		}
-		rows = append(rows, []string{s.Name, segment.Pos(s.LiveFrom).String(), segment.Pos(s.Last).String(), state})
+		row := []string{printable.Name(s.Name), segment.Pos(s.LiveFrom).String(), segment.Pos(s.Last).String(), state}
+		if l.long {
+			row = slices.Insert(row, 1, detailCells(s.StreamDetails)...)
+		}
+		rows = append(rows, row)
 	}
 	for _, row := range rows {
-		for i := range l.widths {
+		for i := range len(row) - 1 {
 			l.widths[i] = max(l.widths[i], utf8.RuneCountInString(row[i]))
 			row[i] = fmt.Sprintf("%-*s", l.widths[i], row[i])
 		}

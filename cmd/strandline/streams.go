@@ -11,16 +11,19 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/segment"
 )
 
 // streamLine is a stream for machines.
 type streamLine struct {
-	Name     string      `json:"name"`
-	LiveFrom positionOut `json:"live_from"`
-	Last     positionOut `json:"last"`
-	Deleted  bool        `json:"deleted"`
-	Created  string      `json:"created"`
+	Name                  string      `json:"name"`
+	LiveFrom              positionOut `json:"live_from"`
+	Last                  positionOut `json:"last"`
+	Deleted               bool        `json:"deleted"`
+	Created               string      `json:"created"`
+	*client.StreamDetails             // with --long
 }
 
 type positionOut struct {
@@ -41,15 +44,23 @@ func (a *app) streamsCommand() *cobra.Command {
 	var b backendFlags
 	var from clientFlags
 	var prefix string
+	var long bool
 	cmd := &cobra.Command{
 		Use:   "streams",
 		Short: "List streams with their first and last positions",
-		Args:  cobra.NoArgs,
+		Long: "With --long, sizes cover uploaded rows, after compression. A ~ marks an estimate after a trim, and a > marks a lower bound. " +
+			"The last write is an arrival time, not a row timestamp.",
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if long {
+				return a.withTarget(cmd.Context(), target{backend: &b, at: &from}, node.ModeRead, func(c *client.Client) error {
+					return a.listStreamDetails(cmd.Context(), c, prefix)
+				})
+			}
 			if from.server != "" {
 				return a.listStreamsFrom(cmd.Context(), &from, prefix)
 			}
-			t, err := b.open(cmd.Context(), modeRead)
+			t, err := b.open(cmd.Context(), node.ModeRead)
 			if err != nil {
 				return err
 			}
@@ -60,6 +71,7 @@ func (a *app) streamsCommand() *cobra.Command {
 	b.register(cmd.Flags())
 	from.register(cmd.Flags(), "", askServer)
 	cmd.Flags().StringVar(&prefix, "prefix", "", "list only streams whose name starts with this prefix")
+	cmd.Flags().BoolVarP(&long, "long", "l", false, "also show rows, bytes, shard, last write and retention rule")
 	return cmd
 }
 
@@ -67,17 +79,25 @@ func (a *app) streamsCommand() *cobra.Command {
 const askServer = "use these comma-separated server URLs instead of the catalog and bucket"
 
 func (a *app) trimCommand() *cobra.Command {
+	var before string
 	var b backendFlags
 	var at clientFlags
 	cmd := &cobra.Command{
-		Use:   "trim STREAM POS",
-		Short: "Permanently delete a stream's rows before a position",
+		Use:   "trim STREAM {POS | --before TIME}",
+		Short: "Permanently delete a stream's rows before a position or a time",
 		Long: "POS is SEQ, EPOCH.SEQ or a token, and can be at most one past the last uploaded row. The row at POS is kept. Earlier " +
 			"rows are no longer returned, and the auditor later removes them from the bucket.\n\n" +
 			"A bare SEQ is in the current epoch, so all rows of older epochs are deleted too. It is refused if it falls within the " +
-			"stream's live rows in an older epoch: use EPOCH.SEQ.",
-		Args: cobra.ExactArgs(2),
+			"stream's live rows in an older epoch: use EPOCH.SEQ.\n\n" +
+			"--before uses row timestamps, like cat --since. It keeps the first row at or after TIME and every row that follows it.",
+		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			switch byTime := a.typed(cmd, "before") && before != ""; {
+			case byTime == (len(args) == 2):
+				return usage("give either POS or --before; usage: %s", cmd.UseLine())
+			case byTime:
+				return a.trimBefore(cmd.Context(), target{backend: &b, at: &at}, args[0], before)
+			}
 			if at.server != "" {
 				return a.trimAt(cmd.Context(), &at, args[0], args[1])
 			}
@@ -86,17 +106,18 @@ func (a *app) trimCommand() *cobra.Command {
 	}
 	b.register(cmd.Flags())
 	at.register(cmd.Flags(), "", askServer)
+	cmd.Flags().StringVar(&before, "before", "", "delete rows older than this: a duration such as 30d, a date, or a time")
 	return cmd
 }
 
 // trim goes to the catalog itself.
 func (a *app) trim(ctx context.Context, b *backendFlags, stream, below string) (err error) {
-	t, err := b.open(ctx, modeWrite)
+	t, err := b.open(ctx, node.ModeWrite)
 	if err != nil {
 		return err
 	}
 	defer func() { err = closing(err, t) }()
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err
 	}
@@ -107,12 +128,12 @@ func (a *app) trim(ctx context.Context, b *backendFlags, stream, below string) (
 	if err := checkPlace(ctx, t, stream, pos); err != nil {
 		return err
 	}
-	if err := httpapi.CheckBareTrim(ctx, t.catalog, stream, below, pos.pos); errors.Is(err, httpapi.ErrAmbiguousSeq) {
+	if err := httpapi.CheckBareTrim(ctx, t.Catalog, stream, below, pos.pos); errors.Is(err, httpapi.ErrAmbiguousSeq) {
 		return usage("%w", err)
 	} else if err != nil {
 		return err
 	}
-	s, err := t.catalog.TrimStream(ctx, stream, pos.pos)
+	s, err := t.Catalog.TrimStream(ctx, stream, pos.pos)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return noSuchStream(stream)
 	}
@@ -151,26 +172,36 @@ func (a *app) printDeletion(stream, done string, liveFrom segment.Pos) error {
 	if done == "trimmed" {
 		done += ", live from " + liveFrom.String()
 	}
-	_, err := fmt.Fprintf(a.out, "%s: %s\n", stream, done)
+	_, err := fmt.Fprintf(a.out, "%s: %s\n", printable.Name(stream), done)
 	return err
 }
 
 func (a *app) rmCommand() *cobra.Command {
 	var purge bool
+	var bulk bulkDelete
 	var b backendFlags
 	var at clientFlags
 	cmd := &cobra.Command{
-		Use:   "rm STREAM",
-		Short: "Permanently delete a stream and all its rows",
+		Use:   "rm {STREAM | --prefix PREFIX}",
+		Short: "Permanently delete a stream, or all streams with a prefix",
 		Long: "Positions are not reused: later appends to the same name continue at higher sequence numbers.\n\n" +
 			"The shard's owner first uploads its pending rows so that they are deleted too. If it is unreachable, rm prints a " +
 			"warning, and those rows recreate the stream when they are uploaded.",
-		Args: cobra.ExactArgs(1),
+		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			switch byPrefix := a.typed(cmd, "prefix"); {
+			case byPrefix == (len(args) == 1):
+				return usage("give either STREAM or --prefix; usage: %s", cmd.UseLine())
+			case byPrefix:
+				bulk.Purge = purge
+				return a.rmPrefix(cmd.Context(), target{backend: &b, at: &at}, bulk)
+			case a.typed(cmd, "dry-run") && bulk.DryRun:
+				return usage("--dry-run requires --prefix; nothing was deleted")
+			}
 			if at.server != "" {
 				return a.rmAt(cmd.Context(), &at, args[0], purge)
 			}
-			t, err := b.open(cmd.Context(), modeWrite)
+			t, err := b.open(cmd.Context(), node.ModeWrite)
 			if err != nil {
 				return err
 			}
@@ -178,7 +209,7 @@ func (a *app) rmCommand() *cobra.Command {
 			if err := a.flushOwner(cmd.Context(), t, &at.caller, args[0]); err != nil {
 				fmt.Fprintf(a.err, "strandline: warning: rows that the owner has not published yet were not deleted: %v\n", err)
 			}
-			s, err := t.catalog.DeleteStream(cmd.Context(), args[0])
+			s, err := t.Catalog.DeleteStream(cmd.Context(), args[0])
 			if errors.Is(err, catalog.ErrNotFound) {
 				return noSuchStream(args[0])
 			}
@@ -191,6 +222,9 @@ func (a *app) rmCommand() *cobra.Command {
 			return a.printStream(&s, "deleted")
 		},
 	}
+	cmd.Flags().StringVar(&bulk.prefix, "prefix", "", "delete every stream whose name starts with this text, after asking for confirmation")
+	cmd.Flags().BoolVar(&bulk.yes, "yes", false, "with --prefix, do not ask for confirmation")
+	cmd.Flags().BoolVar(&bulk.DryRun, "dry-run", false, "with --prefix, count the streams and delete nothing")
 	cmd.Flags().BoolVar(&purge, "purge", false, "remove the rows from storage in about 30 minutes (three read graces) instead of after --gc-max-age; needs a running auditor, and also works on a deleted stream")
 	b.register(cmd.Flags())
 	at.register(cmd.Flags(), "", askServer)
@@ -198,7 +232,7 @@ func (a *app) rmCommand() *cobra.Command {
 }
 
 func (a *app) schedulePurge(ctx context.Context, t *tier, s *catalog.Stream) error {
-	if err := t.catalog.Arm(ctx, catalog.DutyPurge, catalog.StreamID(s.ID), "", 0); err != nil {
+	if err := t.Catalog.Arm(ctx, catalog.DutyPurge, catalog.StreamID(s.ID), "", 0); err != nil {
 		return fmt.Errorf("stream %q is deleted, but its purge was not scheduled; run the same command again: %w", s.Name, err)
 	}
 	if a.json {
@@ -238,20 +272,24 @@ func (a *app) rmAt(ctx context.Context, at *clientFlags, stream string, purge bo
 
 // flushOwner asks the living owner of a stream's shard, if there is one, to publish.
 func (a *app) flushOwner(ctx context.Context, t *tier, caller *callerFlags, stream string) error {
-	tops, err := t.catalog.Topologies(ctx)
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil || len(tops) == 0 {
 		return err
 	}
-	top := newest(tops)
-	row, err := t.catalog.Chain(ctx, segment.Chain{Epoch: top.Epoch, Shard: segment.ShardOf(stream, top.Shards)})
+	top := node.Newest(tops)
+	row, err := t.Catalog.Chain(ctx, segment.Chain{Epoch: top.Epoch, Shard: segment.ShardOf(stream, top.Shards)})
 	if err != nil {
 		return err
 	}
-	now, err := t.catalog.Now(ctx)
+	now, err := t.Catalog.Now(ctx)
 	if err != nil || !live(&row, now) {
 		return err // nobody serves it: nothing is on its way
 	}
-	c, err := a.newClient(row.Address, caller)
+	return a.flushAt(ctx, row.Address, caller)
+}
+
+func (a *app) flushAt(ctx context.Context, address string, caller *callerFlags) error {
+	c, err := a.newClient(address, caller)
 	if err != nil {
 		return err
 	}

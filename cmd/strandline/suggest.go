@@ -20,11 +20,12 @@ func unknownCommand(cmd *cobra.Command, word string) error {
 func suggestions(cmd *cobra.Command, word string) []string {
 	synonyms := map[string]string{
 		"ls": "streams", "list": "streams", "topics": "streams",
-		"tail": "cat --follow", "follow": "cat --follow",
-		"read": "cat", "get": "cat", "head": "cat",
+		"follow": "cat --follow",
+		"read":   "cat", "get": "cat", "head": "cat --limit",
 		"write": "append", "put": "append", "produce": "append",
-		"consume": "consumers pull", "serve": "up", "start": "up", "run": "up",
-		"health": "status", "check": "fsck", "compact": "auditor --once", "retention": "topology show", "version": "--version",
+		"serve": "up", "start": "up", "run": "up",
+		"health": "status", "check": "fsck", "compact": "auditor --once", "version": "--version",
+		"cursors list": "ls", "retention list": "ls", "retention show": "ls",
 		"consumers list": "ls", "quarantine list": "ls", "topology ls": "show", "topology list": "show", "topology get": "show",
 	}
 	if meant, ok := synonyms[strings.TrimSpace(pathOf(cmd)+" "+strings.ToLower(word))]; ok {
@@ -32,6 +33,6 @@ func suggestions(cmd *cobra.Command, word string) []string {
 	}
 	cmd.SuggestionsMinimumDistance = 2 // cobra applies its default only to its own error message
 	return slices.DeleteFunc(cmd.SuggestionsFor(word), func(name string) bool {
-		return name == "rm" || name == "trim" || name == "accept-loss"
+		return name == "rm" || name == "trim" || name == "accept-loss" || cmd.Name() == "retention" && name == "set"
 	})
 }

@@ -44,28 +44,33 @@ func (f *telemetryFlags) start(ctx context.Context, command string, t *tier, log
 		return err
 	}
 	t.watch = p
-	t.closers = append(t.closers, func() error { return p.Close(context.WithoutCancel(ctx)) })
-	if t.catalog == nil {
+	t.OnClose(func() error { return p.Close(context.WithoutCancel(ctx)) })
+	if t.Catalog == nil {
 		return nil
 	}
-	if pooled, ok := t.catalog.(catalog.Pooled); ok {
+	if pooled, ok := t.Direct.(catalog.Pooled); ok {
 		t.pool = pooled.Pool
 	}
-	if versioned, ok := t.catalog.(catalog.Versioned); ok {
+	if versioned, ok := t.Direct.(catalog.Versioned); ok {
 		t.newer = versioned.Newer
 	}
-	t.catalog = p.Catalog(t.catalog)
+	t.Catalog = p.Catalog(t.Catalog)
+	t.WatchCatalog(ctx)
 	return nil
 }
 
 // watched is what every process has to be looked at.
 func (t *tier) watched() telemetry.Sources {
-	return telemetry.Sources{Stores: func() []*objstore.Store { return storesOf(t) }, Pool: t.pool}
+	src := telemetry.Sources{Stores: func() []*objstore.Store { return t.Stores() }, Pool: t.pool}
+	if t.Catalog != nil {
+		src.Stale = t.Stale
+	}
+	return src
 }
 
 // audited adds what an auditor has.
 func (t *tier) audited(src telemetry.Sources, aud *auditor.Auditor) telemetry.Sources {
-	src.Auditor, src.Chains = aud.Summary, t.catalog.Chains
+	src.Auditor, src.Chains = aud.Summary, t.Catalog.Chains
 	return src
 }
 
@@ -86,10 +91,10 @@ func (s *service) watched() telemetry.Sources {
 		return nil
 	}
 	src.Ready = s.ready
-	src.Disk = &telemetry.Disk{Dir: s.tier.dir, MinFree: s.flags.writer.MinFreeDisk, QuarantineMax: s.flags.writer.QuarantineMax, Left: s.leftBehind}
+	src.Disk = &telemetry.Disk{Dir: s.tier.Dir, MinFree: s.flags.writer.MinFreeDisk, QuarantineMax: s.flags.writer.QuarantineMax, Left: s.leftBehind}
 	if s.audited != nil {
 		src = s.tier.audited(src, s.audited)
-		src.RewritingHeld = s.room.held
+		src.RewritingHeld = s.room.Held
 	}
 	return src
 }

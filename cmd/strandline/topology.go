@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -49,7 +50,7 @@ func (a *app) topologyShow() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "show", Short: "List the epochs with their state, shards and retention", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			t, err := b.open(cmd.Context(), modeRead)
+			t, err := b.open(cmd.Context(), node.ModeRead)
 			if err != nil {
 				return err
 			}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -137,7 +137,7 @@ func TestReshard(t *testing.T) {
 	old := with([]string{"--epoch", "1"}, tier...)
 	cli(t, "", with([]string{"consumers", "ack", "0", "c", "1"}, old...)...).want(t, exitOK, "cursor 1")
 	cli(t, "", with([]string{"consumers", "ls", "0"}, old...)...).want(t, exitOK, "c")
-	cli(t, "", with([]string{"consumers", "rm", "0", "c"}, old...)...).want(t, exitUsage, "closed")
+	cli(t, "", with([]string{"consumers", "rm", "0", "c"}, old...)...).want(t, exitOK, "removed")
 	cli(t, "", with([]string{"scan", "0"}, old...)...).want(t, exitOK, "one")
 	cli(t, "", with([]string{"fsck"}, tier...)...).want(t, exitOK, "clean")
 }
@@ -243,7 +243,7 @@ func reshardTo(t *testing.T, flags []string, shards uint32, at func(string) erro
 	f := &topologyFlags{shards: shards, drain: time.Minute, given: func(name string) bool { return name == "shards" }}
 	f.backend.catalog = flags[1]
 	f.backend.stores = []string{flags[3]}
-	tr, err := f.backend.open(t.Context(), modeCreate)
+	tr, err := f.backend.open(t.Context(), node.ModeCreate)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,8 +252,8 @@ func reshardTo(t *testing.T, flags []string, shards uint32, at func(string) erro
 			t.Error(err)
 		}
 	}()
-	r := &reshard{tier: tr, log: slog.New(slog.DiscardHandler), drain: f.drain, at: at}
-	return r.set(t.Context(), f)
+	r := &node.Reshard{Node: tr.Node, Drain: f.drain, AfterStep: at}
+	return r.Run(t.Context(), f.change(tr))
 }
 
 // TestReshardTakesOver: an owner that does not let go in time loses its chains, and what

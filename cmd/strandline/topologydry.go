@@ -2,11 +2,10 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
-	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 )
 
 // wouldDo is a dry run for machines.
@@ -30,19 +29,27 @@ func (a *app) printWould(w wouldDo) error {
 	return nil
 }
 
-// saySteps is the dry run of a change.
-func (r *reshard) saySteps(ctx context.Context, tops []catalog.Topology, next catalog.Topology) error {
-	r.say("create epoch %d with %s, class %s (%s), settle %t, retention: %s",
-		next.Epoch, countOf(next.Shards, "shard"), next.Class, strings.Join(next.Buckets, ", "), next.Settle, retentionOf(next.Retention))
-	var errs []error
-	for _, old := range tops {
-		if old.State == catalog.TopologyClosed {
-			continue
+// printPlan prints the steps of a dry run.
+func (a *app) printPlan(ctx context.Context, r *node.Reshard, plan node.Plan) error {
+	w := wouldDo{DryRun: true, Would: []string{}}
+	add := func(format string, args ...any) { w.Would = append(w.Would, fmt.Sprintf(format, args...)) }
+	switch next := plan.Next; {
+	case plan.First:
+		add("create the first epoch with %s, class %s", countOf(next.Shards, "shard"), next.Class)
+	case next != nil:
+		add("create epoch %d with %s, class %s (%s), settle %t, retention: %s",
+			next.Epoch, countOf(next.Shards, "shard"), next.Class, strings.Join(next.Buckets, ", "), next.Settle, retentionOf(next.Retention))
+		for _, old := range plan.Close {
+			owners, err := r.Owners(ctx, old)
+			if err != nil {
+				return err
+			}
+			add("close epoch %d: %s, %d of them with a running writer, which has %v to finish uploading", old.Epoch, countOf(old.Shards, "shard"), len(owners), r.Drain)
 		}
-		owners, err := r.owners(ctx, old)
-		errs = append(errs, err)
-		r.say("close epoch %d: %s, %d of them with a running writer, which has %v to finish uploading", old.Epoch, countOf(old.Shards, "shard"), len(owners), r.drain)
+		add("open epoch %d", next.Epoch)
 	}
-	r.say("open epoch %d", next.Epoch)
-	return errors.Join(errs...)
+	for _, epoch := range plan.Retain {
+		add("set the retention of epoch %d: %s", epoch, retentionOf(plan.Retention))
+	}
+	return a.printWould(w)
 }

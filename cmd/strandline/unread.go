@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -42,7 +43,10 @@ func unreadBefore(tops []catalog.Topology, chains []catalog.ChainRow, at catalog
 
 // noteUnread tells who pulls from an epoch what waits in those before.
 func (a *app) noteUnread(ctx context.Context, t *tier, epoch segment.Epoch, shard segment.Shard, name string) error {
-	tops, err := t.catalog.Topologies(ctx)
+	if epoch == 0 {
+		return nil // the pull returns those rows first
+	}
+	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err
 	}
@@ -50,13 +54,13 @@ func (a *app) noteUnread(ctx context.Context, t *tier, epoch segment.Epoch, shar
 	if err != nil || at.Epoch == tops[0].Epoch { // nothing was before
 		return err
 	}
-	chains, err := t.catalog.Chains(ctx)
+	chains, err := t.Catalog.Chains(ctx)
 	if err != nil {
 		return err
 	}
 	for _, u := range unreadBefore(tops, chains, at, shard, name) {
 		fmt.Fprintf(a.err, "strandline: note: consumer %s has %s unread in shard %d of epoch %d, which come before these: strandline consumers pull %d %s --epoch %d\n",
-			name, countOf(u.rows, "row"), u.chain.Shard, u.chain.Epoch, u.chain.Shard, name, u.chain.Epoch)
+			printable.Name(name), countOf(u.rows, "row"), u.chain.Shard, u.chain.Epoch, u.chain.Shard, printable.Name(name), u.chain.Epoch)
 	}
 	return nil
 }

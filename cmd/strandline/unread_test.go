@@ -55,7 +55,8 @@ func TestPullNotesTheEpochBefore(t *testing.T) {
 	appendUntil(t, w.url, name, "three\n")
 	const command = "consumers pull 1 c --epoch 1"
 	now := fmt.Sprint(segment.ShardOf(name, 2))
-	r := cons("pull", now, "c")
+	cons("pull", now, "c").want(t, exitOK, "one", "two")
+	r := cons("pull", now, "c", "--epoch", "2")
 	if r.want(t, exitOK, "three"); !strings.Contains(r.err, "note: consumer c has 2 rows unread in shard 1 of epoch 1") || !strings.Contains(r.err, "strandline "+command) {
 		t.Errorf("%+v", r)
 	}

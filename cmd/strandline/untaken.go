@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -118,7 +119,7 @@ func (a *app) noteUntaken(ctx context.Context, cat catalog.Catalog, running bool
 			return nil
 		}
 		select {
-		case <-time.After(drainEvery):
+		case <-time.After(node.DrainEvery):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -43,6 +44,9 @@ func (a *app) upCommand() *cobra.Command {
 // validate reports every fault at once.
 func (u *upFlags) validate() error {
 	errs := []error{u.owner.validate(), u.auditor.validate()}
+	if u.owner.given("consumer-hold-max") { // the bucket has a higher default than the disk
+		u.auditor.config.ConsumerHoldMax = int64(u.owner.consumerHold)
+	}
 	if u.shards == 0 && u.owner.given("shards") {
 		errs = append(errs, errors.New("--shards 0: must be positive"))
 	}
@@ -71,9 +75,10 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 	if err := free(ctx, u.owner.ports()...); err != nil {
 		return err
 	}
+	u.owner.backend.fullFsync = u.owner.writer.WAL.FullFsync
 	u.proving.on(&u.owner.backend, log, false)
 	u.owner.backend.cache.log, u.owner.backend.patient = log, true
-	t, err := u.owner.backend.open(ctx, modeCreate)
+	t, err := u.owner.backend.open(ctx, node.ModeCreate)
 	if err != nil {
 		return err
 	}
@@ -81,23 +86,19 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 	if err := u.owner.listen.telemetry.start(ctx, "up", t, log); err != nil {
 		return err
 	}
-	var top catalog.Topology
-	err = waiting(log, "the catalog: it is not responding, or another process holds its lock", func() (err error) {
-		top, err = foundEpoch(ctx, t, u.shards)
-		return err
-	})
+	top, err := t.Bootstrap(ctx, u.shards)
 	if err != nil {
 		return err
 	}
-	if err := u.auditor.seed(ctx, t.catalog, log); err != nil {
+	if err := u.auditor.seed(ctx, t.Catalog, log); err != nil {
 		return err
 	}
-	if err := u.auditor.affords(ctx, t.catalog, log); err != nil {
+	if err := u.auditor.affords(ctx, t.Catalog, log); err != nil {
 		return err
 	}
-	u.auditor.room = rewriteRoomOf(t, &u.owner.writer, log)
+	u.auditor.room = node.RewriteRoomOf(t.Node, &u.owner.writer, log)
 	u.auditor.config.RetentionEvery = u.owner.writer.RetentionEvery // owners wait for older epochs to expire
-	aud, err := u.auditor.build(t, log)
+	aud, err := u.auditor.build(t)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -30,9 +31,9 @@ func (a *app) writerCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "writer",
 		Short: "Run a server that accepts appends for some or all shards",
-		Long: "Writers share --catalog and --store, and each needs its own --dir. A writer owns all shards unless you set --shards, or " +
-			"--shard-index I with --shard-count N to own the shards whose number modulo N is I. Appends for other shards return 421 " +
-			"with the owner's address. Run strandline auditor alongside the writers.\n\n" +
+		Long: "Writers share --catalog and --store, and each needs its own --dir. With --shards auto, they share the shards evenly and take over from a writer that stops or fails. " +
+			"Otherwise a writer owns the shards listed in --shards (default: all), or, with --shard-index I and --shard-count N, those whose number modulo N is I. " +
+			"Requests for other shards are forwarded to their owner. Run strandline auditor alongside the writers.\n\n" +
 			"Creates a deployment with 4 shards on first start; use topology set --shards for another count. Requests are served once" +
 			" recovery completes. SIGTERM uploads pending rows and releases the leases. When the shard count changes, the writer " +
 			"continues with its share of the new epoch.",
@@ -43,7 +44,7 @@ func (a *app) writerCommand() *cobra.Command {
 	w.owner.register(f)
 	w.proving.register(f)
 	w.given = f.Changed
-	f.StringVar(&w.shards, "shards", "", "shards to own, such as 0-3,7 (default: all)")
+	f.StringVar(&w.shards, "shards", "", "shards to own: auto to share them with other writers, or a list such as 0-3,7 (default: all)")
 	f.Uint32Var(&w.index, "shard-index", 0, "zero-based index of this writer among --shard-count writers")
 	f.Uint32Var(&w.count, "shard-count", 0, "number of writers that share the shards evenly")
 	a.check("writer", w.validate)
@@ -55,6 +56,9 @@ func (w *writerFlags) validate() error {
 	errs := []error{w.owner.validate()}
 	if _, err := parseShards(w.shards); err != nil {
 		errs = append(errs, err)
+	}
+	if w.shards == autoShards && w.owner.steal {
+		errs = append(errs, errors.New("--steal cannot be used with --shards auto: list the shards to take, such as --shards 0-3"))
 	}
 	byIndex := w.given("shard-index") || w.given("shard-count")
 	if byIndex && w.shards != "" {
@@ -91,12 +95,15 @@ func (w *writerFlags) pick(top catalog.Topology) ([]segment.Shard, error) {
 	return out, err
 }
 
-// parseShards reads 0-3,7; empty: none, which means all.
+// autoShards is the value of --shards that turns on automatic assignment.
+const autoShards = "auto"
+
+// parseShards reads 0-3,7. It returns nil for auto and for the empty text, which means all.
 func parseShards(text string) ([]segment.Shard, error) {
-	if text == "" {
+	if text == "" || text == autoShards {
 		return nil, nil
 	}
-	bad := fmt.Errorf("--shards %q: use numbers and ranges like 0-3,7, below %d", text, catalog.MaxShards)
+	bad := fmt.Errorf("--shards %q: use numbers and ranges like 0-3,7, below %d, or auto", text, catalog.MaxShards)
 	var out []segment.Shard
 	for part := range strings.SplitSeq(text, ",") {
 		low, high, isRange := strings.Cut(part, "-")
@@ -137,9 +144,10 @@ func (a *app) writerUntil(ctx context.Context, w *writerFlags, log *slog.Logger)
 	if err := free(ctx, w.owner.ports()...); err != nil {
 		return err
 	}
+	w.owner.backend.fullFsync = w.owner.writer.WAL.FullFsync
 	w.proving.on(&w.owner.backend, log, false)
 	w.owner.backend.cache.log, w.owner.backend.patient = log, true
-	t, err := w.owner.backend.open(ctx, modeCreate)
+	t, err := w.owner.backend.open(ctx, node.ModeCreate)
 	if err != nil {
 		return err
 	}
@@ -147,14 +155,10 @@ func (a *app) writerUntil(ctx context.Context, w *writerFlags, log *slog.Logger)
 	if err := w.owner.listen.telemetry.start(ctx, "writer", t, log); err != nil {
 		return err
 	}
-	var top catalog.Topology
-	err = waiting(log, "the catalog: it is not responding, or another process holds its lock", func() (err error) {
-		top, err = foundEpoch(ctx, t, 0)
-		return err
-	})
+	top, err := t.Bootstrap(ctx, 0)
 	if err != nil {
 		return err
 	}
-	s := &service{app: a, flags: &w.owner, tier: t, log: log, shards: w.pick}
+	s := &service{app: a, flags: &w.owner, tier: t, log: log, shards: w.pick, auto: w.shards == autoShards}
 	return s.run(ctx, top)
 }

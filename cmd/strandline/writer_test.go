@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -159,12 +160,12 @@ func TestRFC0008_10_ListenerOpensAfterRecovery(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := &ownerFlags{listen: listenFlags{http: "127.0.0.1:0", shutdown: drainTime}, backend: backendFlags{dir: dir}}
-	tr, err := o.backend.open(ctx, modeCreate)
+	tr, err := o.backend.open(ctx, node.ModeCreate)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer tr.Close()
-	top, err := foundEpoch(ctx, tr, 0)
+	top, err := tr.Bootstrap(ctx, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -296,7 +297,7 @@ func TestConsumersCLI(t *testing.T) {
 	cli(t, "", "status", "--dir", dir).want(t, exitOK, "proj")
 	up.end(t)
 	// A disk later the cursor is where it was.
-	if err := os.RemoveAll(filepath.Join(dir, writerDir)); err != nil {
+	if err := os.RemoveAll(filepath.Join(dir, node.WriterDir)); err != nil {
 		t.Fatal(err)
 	}
 	startUp(t, dir)

@@ -7,7 +7,9 @@ data:
   strandline.yaml: |
     store:
       - standard=s3://strandline-example?region=eu-central-1
-    catalog: postgres://strandline@postgres.example.com:5432/strandline?sslmode=verify-full
+    catalog: postgres://strandline@postgres.example.com:5432/strandline?sslmode=verify-full&sslrootcert=/etc/strandline/database/ca.crt
+    # 7 pods, and 2 more during a rolling update, use at most 72 of PostgreSQL's default 100 connections.
+    catalog-max-conns: 8
     http: 0.0.0.0:8420
     token-file: /etc/strandline/access/tokens
     tls-cert: /etc/strandline/tls/tls.crt

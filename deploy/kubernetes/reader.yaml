@@ -29,16 +29,19 @@ spec:
             limits: {memory: 2Gi}
           readinessProbe: {httpGet: {path: /readyz, port: http, scheme: HTTPS}, periodSeconds: 5, timeoutSeconds: 5}
           livenessProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+          startupProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 5, failureThreshold: 60}
           volumeMounts:
             - {name: config, mountPath: /etc/strandline/strandline.yaml, subPath: strandline.yaml, readOnly: true}
             - {name: access, mountPath: /etc/strandline/access, readOnly: true}
             - {name: caller, mountPath: /etc/strandline/caller, readOnly: true}
+            - {name: database-ca, mountPath: /etc/strandline/database, readOnly: true}
             - {name: tls, mountPath: /etc/strandline/tls, readOnly: true}
             - {name: tmp, mountPath: /tmp}
       volumes:
         - {name: config, configMap: {name: strandline}}
         - {name: access, secret: {secretName: strandline-access}}
         - {name: caller, secret: {secretName: strandline-caller}}
+        - {name: database-ca, secret: {secretName: strandline-database-ca}}
         - {name: tls, secret: {secretName: strandline-tls}}
         - {name: tmp, emptyDir: {sizeLimit: 1Gi}}
 ---

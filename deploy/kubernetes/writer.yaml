@@ -1,6 +1,5 @@
-# A writer owns the shards whose number modulo --shard-count is its pod index, and keeps unpublished
-# rows on its own volume. A pod that loses the volume loses those rows, and takes its shards back
-# once the old lease expires. Scale to zero before changing replicas and STRANDLINE_SHARD_COUNT.
+# Writers share the shards among themselves: to scale, change replicas. Each keeps its unpublished
+# rows on its own volume. See docs/writers.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -35,14 +34,13 @@ spec:
           args:
             - writer
             - --config=/etc/strandline/strandline.yaml
+            - --shards=auto
             - --dir=/var/lib/strandline
             - --advertise=https://$(POD_NAME).strandline-writer.$(POD_NAMESPACE).svc:8420
             - --otlp-grpc=0.0.0.0:4317
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
-            - {name: STRANDLINE_SHARD_INDEX, valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}}
-            - {name: STRANDLINE_SHARD_COUNT, value: "3"}
           envFrom: [{secretRef: {name: strandline-env}}]
           ports:
             - {name: http, containerPort: 8420}
@@ -58,6 +56,7 @@ spec:
             - {name: config, mountPath: /etc/strandline/strandline.yaml, subPath: strandline.yaml, readOnly: true}
             - {name: access, mountPath: /etc/strandline/access, readOnly: true}
             - {name: caller, mountPath: /etc/strandline/caller, readOnly: true}
+            - {name: database-ca, mountPath: /etc/strandline/database, readOnly: true}
             - {name: tls, mountPath: /etc/strandline/tls, readOnly: true}
             - {name: log, mountPath: /var/lib/strandline}
             - {name: tmp, mountPath: /tmp}
@@ -65,6 +64,7 @@ spec:
         - {name: config, configMap: {name: strandline}}
         - {name: access, secret: {secretName: strandline-access}}
         - {name: caller, secret: {secretName: strandline-caller}}
+        - {name: database-ca, secret: {secretName: strandline-database-ca}}
         - {name: tls, secret: {secretName: strandline-tls}}
         - {name: tmp, emptyDir: {sizeLimit: 1Gi}}
   volumeClaimTemplates:
@@ -86,7 +86,7 @@ spec:
     - {name: http, port: 8420, targetPort: http}
     - {name: otlp, port: 4317, targetPort: otlp}
 ---
-# Rows in: any writer sends you to the owner of a stream's shard (421), and forwards OTLP records.
+# Rows in: any writer forwards a request to the owner of the stream's shard.
 apiVersion: v1
 kind: Service
 metadata:

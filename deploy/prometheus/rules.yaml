@@ -21,6 +21,15 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is failing its /readyz check.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinenotready
+      - alert: StrandlineCatalogStale
+        expr: >-
+          max(strandline_catalog_stale) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The catalog has lost commits. Stop all processes and run strandline rebuild.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinecatalogstale
       - alert: StrandlineLogPoisoned
         expr: >-
           strandline_wal_poisoned > 0
@@ -66,6 +75,24 @@ groups:
         annotations:
           summary: '{{ $value }} shards have no writer and cannot accept appends.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineshardownerless
+      - alert: StrandlineFailoverWaiting
+        expr: >-
+          max(strandline_shards_waiting) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $value }} shards are waiting for an unresponsive writer.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinefailoverwaiting
+      - alert: StrandlineFailoverRepeated
+        expr: >-
+          sum(changes(strandline_shard_failovers_total[30m])) > 2 * max(strandline_writers_live)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Shards keep failing over between writers.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinefailoverrepeated
       - alert: StrandlineRowsOnOneDisk
         expr: >-
           strandline_cursor_lag_seconds{cursor="absorbed"} > 120

@@ -117,6 +117,7 @@ func parse(text []byte) ([]Entry, error) {
 }
 
 func parseLine(line string) (e Entry, empty bool, err error) {
+	line = strings.TrimPrefix(line, byteOrderMark)
 	if at := strings.IndexByte(line, '#'); at >= 0 {
 		line = line[:at]
 	}

@@ -33,7 +33,7 @@ func FromFile(path string) (*Source, error) {
 
 // Fixed is a token that came otherwise: from the environment.
 func Fixed(token string) (*Source, error) {
-	token = strings.TrimSpace(token)
+	token = strings.TrimSpace(strings.TrimPrefix(token, byteOrderMark))
 	return &Source{token: token}, checkToken(token)
 }
 
@@ -60,6 +60,9 @@ func (s *Source) Token(context.Context) (string, error) {
 	return token, nil
 }
 
+// byteOrderMark starts files that some Windows editors save as UTF-8.
+const byteOrderMark = "\ufeff"
+
 func readToken(path string) (string, error) {
 	f, err := filewatch.Open(path)
 	if err != nil {
@@ -70,7 +73,7 @@ func readToken(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	token := strings.TrimSpace(string(text))
+	token := strings.TrimSpace(strings.TrimPrefix(string(text), byteOrderMark))
 	if strings.ContainsAny(token, " \t\r\n") {
 		return "", errors.New("the file must contain only the token (the first line from strandline token new), not a server's token file")
 	}

@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
@@ -83,16 +82,14 @@ func (d *debtor) stand(ctx context.Context) error {
 	if err := d.objects(ctx, d.a, 0, d.standing+d.debt); err != nil {
 		return err
 	}
-	settler, err := d.settler(settle.Config{StreamObjectMin: 1})
-	if err != nil {
-		return err
-	}
 	// All duties of the debt. The sweep and the absorb-check look at all that stands, daily
 	// and twice a minute: that is their work. The trim-check runs beside: an auditor holds
 	// the store's clock, which is not the moved one, against the catalog's.
-	d.auditor, err = auditor.New(auditor.Deps{
-		ID: uuid.NewString(), Catalog: d.cat, Classes: d.classes, Settler: settler, Logger: d.log, Clock: d.clock.now,
-	}, auditor.Config{Duties: debtDuties()})
+	n := &node.Node{Catalog: d.cat, Classes: d.classes, Logger: d.log, Now: d.clock.now}
+	var err error
+	d.auditor, err = n.NewAuditor(node.AuditorConfig{
+		Duties: auditor.Config{Duties: debtDuties()}, Settle: settle.Config{SettleAge: -1, StreamObjectMin: 1},
+	})
 	if err != nil {
 		return err
 	}

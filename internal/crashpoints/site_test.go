@@ -54,7 +54,9 @@ func onSite(t *testing.T, test func(t *testing.T, s *site)) {
 		s.mem = memstore.New(memstore.Options{
 			CheckDelete:    s.checkDelete,
 			MayReadDeleted: func(string) bool { return true },
-			Mutable:        func(key string) bool { return strings.HasPrefix(key, "rw/") || strings.HasPrefix(key, "seg/") },
+			Mutable: func(key string) bool {
+				return strings.HasPrefix(key, "rw/") || strings.HasPrefix(key, "seg/") || key == "meta/witness" || strings.HasPrefix(key, "meta/producers/")
+			},
 		})
 		s.seed()
 		test(t, s)

@@ -72,7 +72,7 @@ func TestEveryPointHasItsTest(t *testing.T) {
 			}
 		}
 	}
-	const seed, more = 12, 25
+	const seed, more = 12, 26
 	if len(all) != seed+more {
 		t.Errorf("%d crash points in %s, want the %d of the first table and %d of the second", len(all), document, seed, more)
 	}

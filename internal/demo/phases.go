@@ -104,7 +104,7 @@ func (s *story) append(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	loadErr := load(ctx, up.url, s.pkgs)
+	loadErr := load(ctx, up.URL(), s.pkgs)
 	peak, err := up.stop()
 	if err := errors.Join(loadErr, err); err != nil {
 		return err

@@ -1,17 +1,16 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"strings"
-	"syscall"
 	"time"
+
+	"github.com/strandline/strandline/internal/cluster"
 )
 
 // binary is the built strandline with the flags that say where the deployment is.
@@ -53,11 +52,8 @@ func (b *binary) json(ctx context.Context, into any, allowed []int, name string,
 
 // server is a running `strandline up`.
 type server struct {
-	cmd     *exec.Cmd
-	url     string
+	*cluster.Process
 	stopped stoppedLine
-	logs    bytes.Buffer
-	drained chan struct{}
 }
 
 // stoppedLine is what up logs when it has published everything.
@@ -68,58 +64,23 @@ type stoppedLine struct {
 
 // up starts the server and waits until it says where it listens.
 func (b *binary) up(ctx context.Context, args ...string) (*server, error) {
-	s := &server{cmd: b.command(ctx, "up", append([]string{"--http", "127.0.0.1:0"}, args...)...), drained: make(chan struct{})}
-	stdout, err := s.cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	stderr, err := s.cmd.StderrPipe()
-	if err != nil {
-		return nil, err
-	}
-	if err := s.cmd.Start(); err != nil {
-		return nil, err
-	}
-	go func() {
-		defer close(s.drained)
-		s.watchLogs(bufio.NewScanner(stderr))
-	}()
-	line, err := bufio.NewReader(stdout).ReadString('\n')
-	if err != nil {
-		_ = s.cmd.Process.Kill() // it did not come up; Wait reports why
-		<-s.drained
-		return nil, fmt.Errorf("strandline up did not start: %w\n%s", errors.Join(err, s.cmd.Wait()), s.logs.Bytes())
-	}
-	fields := strings.Fields(line)
-	s.url = fields[len(fields)-1]
-	return s, nil
-}
-
-func (s *server) watchLogs(lines *bufio.Scanner) {
-	lines.Buffer(nil, 1<<20)
-	for lines.Scan() {
-		var l stoppedLine
-		if json.Unmarshal(lines.Bytes(), &l) == nil && l.Msg == "stopped" {
-			s.stopped = l
-		}
-		s.logs.Write(lines.Bytes())
-		s.logs.WriteByte('\n')
-	}
+	p, err := cluster.Serve(ctx, "up", b.path+".log", b.command(ctx, "up", append([]string{"--http", "127.0.0.1:0"}, args...)...))
+	return &server{Process: p}, err
 }
 
 // stop sends SIGTERM and waits; it returns the peak memory in bytes (0 where the
 // system has no /proc).
 func (s *server) stop() (peak int64, err error) {
-	if err := s.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		return 0, err
-	}
-	deadline := time.AfterFunc(5*time.Minute, func() { _ = s.cmd.Process.Kill() }) // Wait reports the kill
-	defer deadline.Stop()
+	stopped := make(chan error, 1)
+	go func() { stopped <- s.Stop() }()
 	peak = s.watchMemory()
-	if err := s.cmd.Wait(); err != nil {
-		return 0, fmt.Errorf("strandline up ended badly: %w\n%s", err, s.logs.Bytes())
+	for line := range strings.Lines(s.Said()) {
+		var l stoppedLine
+		if json.Unmarshal([]byte(line), &l) == nil && l.Msg == "stopped" {
+			s.stopped = l
+		}
 	}
-	return peak, nil
+	return peak, <-stopped
 }
 
 // watchMemory reads the server's high-water mark until it has ended. (Its rusage
@@ -128,11 +89,11 @@ func (s *server) watchMemory() (peak int64) {
 	look := time.NewTicker(10 * time.Millisecond)
 	defer look.Stop()
 	for {
-		if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.cmd.Process.Pid)); err == nil {
+		if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.PID())); err == nil {
 			peak = max(peak, highWater(status))
 		}
 		select {
-		case <-s.drained:
+		case <-s.Gone:
 			return peak
 		case <-look.C:
 		}

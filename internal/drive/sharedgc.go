@@ -4,15 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
-	"github.com/strandline/strandline/settle"
 )
 
 // pruned is what the shared-gc drive read back, of shard 0 unless it says otherwise.
@@ -128,17 +125,8 @@ const auditRounds = 5
 
 // audit runs the auditor until nothing is due: reclaim, and the trim-check one grace later.
 func (s *site) audit(ctx context.Context) error {
-	settler, err := settle.New(settle.Deps{
-		Catalog: s.catalog, Classes: s.classes, Clock: time.Now, Logger: s.log,
-		NewNonce: uuid.NewString, NewUUID: uuid.New,
-	}, settle.Config{})
-	if err != nil {
-		return err
-	}
 	for range auditRounds {
-		aud, err := auditor.New(auditor.Deps{
-			ID: uuid.NewString(), Catalog: s.catalog, Classes: s.classes, Settler: settler, Logger: slog.New(slog.DiscardHandler), Clock: time.Now,
-		}, auditor.Config{})
+		aud, err := s.node().NewAuditor(node.AuditorConfig{})
 		if err != nil {
 			return err
 		}

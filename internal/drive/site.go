@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
@@ -100,13 +101,17 @@ func (s *site) deploy(ctx context.Context, name string, shards uint32) error {
 	if _, err := s.catalog.SeedOrphanGrace(ctx, orphanGrace); err != nil {
 		return err
 	}
-	var err error
-	s.top, err = check.EnsureEpoch(ctx, s.catalog, s.classes, catalog.Topology{
-		Epoch: 1, Shards: shards, Class: segment.ClassStandard, Buckets: []string{s.store.Name()},
-		State: catalog.TopologyOpen,
-	})
+	err := (&node.Reshard{Node: s.node()}).Run(ctx, node.Change{Epoch: func(first catalog.Topology) (catalog.Topology, error) {
+		first.Shards, first.Settle = shards, false
+		return first, nil
+	}})
+	if err == nil {
+		s.top, err = s.node().Bootstrap(ctx, shards)
+	}
 	return err
 }
+
+func (s *site) node() *node.Node { return &node.Node{Catalog: s.catalog, Classes: s.classes} }
 
 func (s *site) bucketDir() string { return filepath.Join(s.dir, "bucket") }
 

@@ -2,14 +2,12 @@ package httpapi
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"sync"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/backlog"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -23,20 +21,21 @@ func (s *server) checkBareAck(ctx context.Context, c segment.Chain, name string,
 	if err != nil {
 		return err
 	}
-	delivered := seq <= max(current.Cursor, s.deliveries.last(c, name))
-	for epoch := c.Epoch - 1; epoch > 0; epoch-- {
-		row, err := s.Catalog.Chain(ctx, segment.Chain{Epoch: epoch, Shard: c.Shard})
-		if errors.Is(err, catalog.ErrNotFound) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		i := slices.IndexFunc(row.Consumers, func(k segment.Consumer) bool { return k.Name == name })
+	sent := s.deliveries.get(c, name)
+	delivered := seq <= current.Cursor || sent.from == c && seq <= sent.seq
+	if delivered && s.caughtUp(c, name) {
+		return nil
+	}
+	plan, err := s.backlogOf(ctx, c)
+	if err != nil {
+		return err
+	}
+	for _, row := range plan.Chains {
+		cursor, _, exists := backlog.Cursor(&row, name)
 		// If the old row is already acknowledged, this may still be a retry of that request.
-		if i >= 0 && seq < row.NextSeq && (seq > row.Consumers[i].Cursor || !delivered) {
+		if exists && seq < row.NextSeq && (seq > cursor || !delivered) {
 			return fmt.Errorf("%w: seq %d is ambiguous: consumer %q reads shard %d in epochs %d and %d; nothing was acknowledged: give the row's token, or its epoch with --epoch (HTTP: ?epoch=)",
-				errBadRequest, seq, name, c.Shard, epoch, c.Epoch)
+				errBadRequest, seq, name, c.Shard, row.Epoch, c.Epoch)
 		}
 	}
 	return nil
@@ -46,7 +45,7 @@ func (s *server) checkBareAck(ctx context.Context, c segment.Chain, name string,
 // entry is safe: it can only cause a bare seq to be refused.
 type deliveries struct {
 	mu   sync.Mutex
-	seqs map[consumerKey]segment.Seq
+	seqs map[consumerKey]delivered
 }
 
 type consumerKey struct {
@@ -57,30 +56,43 @@ type consumerKey struct {
 // maxDeliveries keeps the table to a few megabytes.
 const maxDeliveries = 100_000
 
-func (d *deliveries) last(c segment.Chain, name string) segment.Seq {
+// delivered is what pulls from one shard have returned to a consumer.
+type delivered struct {
+	from     segment.Chain // of the latest rows
+	seq      segment.Seq
+	caughtUp segment.Term // the owner's term when no earlier epoch had rows left
+}
+
+func (d *deliveries) get(c segment.Chain, name string) delivered {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.seqs[consumerKey{c, name}]
 }
 
-func (d *deliveries) record(key consumerKey, seq segment.Seq) {
+func (d *deliveries) update(c segment.Chain, name string, change func(*delivered)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.seqs == nil || len(d.seqs) > maxDeliveries {
-		d.seqs = map[consumerKey]segment.Seq{}
+		d.seqs = map[consumerKey]delivered{}
 	}
-	d.seqs[key] = max(d.seqs[key], seq)
+	entry := d.seqs[consumerKey{c, name}]
+	change(&entry)
+	d.seqs[consumerKey{c, name}] = entry
 }
 
 // track records each row before it is sent, since a client may acknowledge it mid-response.
-func (d *deliveries) track(c segment.Chain, name string, rows iter.Seq2[coldload.ShardRow, error]) iter.Seq2[coldload.ShardRow, error] {
+func (d *deliveries) track(c, from segment.Chain, name string, rows iter.Seq2[coldload.ShardRow, error]) iter.Seq2[coldload.ShardRow, error] {
 	if c.Epoch <= 1 {
 		return rows
 	}
 	return func(yield func(coldload.ShardRow, error) bool) {
 		for row, err := range rows {
 			if err == nil {
-				d.record(consumerKey{c, name}, row.Seq)
+				d.update(c, name, func(sent *delivered) {
+					if sent.from != from || sent.seq < row.Seq {
+						sent.from, sent.seq = from, row.Seq
+					}
+				})
 			}
 			if !yield(row, err) {
 				return

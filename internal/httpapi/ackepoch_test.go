@@ -32,7 +32,7 @@ func TestAckAcrossReshard(t *testing.T) {
 	ack("2", sdk.ErrInvalid, 0, 0)
 	ack(old.Token(2).String(), nil, 2, 0)
 	ack("2", sdk.ErrInvalid, 2, 0) // it may be a retry
-	_, err = countItems(c.Pull(ctx, open, "c", 0))
+	_, err = countItems(c.Pull(ctx, segment.Chain{Epoch: 2}, "c", 0))
 	s.must(err)
 	ack("2", nil, 2, 2)
 	ack("3", sdk.ErrInvalid, 2, 2) // pending in both epochs

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -28,10 +29,15 @@ type Appended struct {
 
 // appending is what an append's request says beside its rows.
 type appending struct {
+	header      http.Header       // the request's, for forwarding
+	transport   http.RoundTripper // nil: that of the Peers
+	peerTimeout time.Duration     // 0: unaryTime
+
 	stream   string
 	ack      localtier.Ack
 	producer localtier.Producer
 	key      string // Idempotency-Key; empty: none
+	ifLast   string
 }
 
 func appendingOf(r *http.Request) (a appending, err error) {
@@ -46,15 +52,16 @@ func appendingOf(r *http.Request) (a appending, err error) {
 
 // appendOptionsOf reads everything but the stream.
 func appendOptionsOf(r *http.Request) (a appending, err error) {
-	if err := mustBeRows(r.Header); err != nil {
-		return a, err
-	}
 	q := r.URL.Query()
+	a.header = r.Header
 	a.ack = localtier.Ack(q.Get("ack"))
 	if a.ack != localtier.AckDefault && a.ack != localtier.AckLocal && a.ack != localtier.AckShared {
 		return a, fmt.Errorf("%w: ack=%s: use local or shared", errBadRequest, a.ack)
 	}
 	if a.producer, err = producerOf(q); err != nil {
+		return a, err
+	}
+	if a.ifLast, err = conditionOf(r); err != nil {
 		return a, err
 	}
 	a.key, err = idempotencyKey(r.Header)
@@ -72,7 +79,7 @@ func (s *server) append(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, s.taker(r.Context(), r.PathValue("stream")))
 		return
 	}
-	res, rows, err := s.appended(r)
+	res, rows, err := s.appended(w, r)
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -88,8 +95,12 @@ func appendedOf(stream string, res localtier.Result, rows int) *Appended {
 	}
 }
 
-func (s *server) appended(r *http.Request) (res localtier.Result, n int, err error) {
+func (s *server) appended(w http.ResponseWriter, r *http.Request) (res localtier.Result, n int, err error) {
 	a, err := appendingOf(r)
+	if err != nil {
+		return res, 0, err
+	}
+	decoder, err := decoderOf(r)
 	if err != nil {
 		return res, 0, err
 	}
@@ -99,17 +110,18 @@ func (s *server) appended(r *http.Request) (res localtier.Result, n int, err err
 	}
 	// The writer keeps none of the rows' bytes after its return.
 	defer done()
-	rows, err := rowsOf(r.Header.Get("Content-Type"), body, held)
+	rows, err := rowsOf(&decoder, body, held)
+	noteAssumedUTC(w, decoder.AssumedUTC)
 	if err != nil {
 		return res, 0, err
 	}
-	res, err = s.appendRows(r.Context(), a, rows)
+	res, err = s.appendRouted(r.Context(), a, rows)
 	return res, len(rows), err
 }
 
 // appendRows leaves missing times to the writer, which needs to see them to verify a retry.
 func (s *server) appendRows(ctx context.Context, a appending, rows []segment.Row) (localtier.Result, error) {
-	o := localtier.AppendOptions{Ack: a.ack, Producer: a.producer, Keyed: a.key != "", ExactTimes: true}
+	o := localtier.AppendOptions{Ack: a.ack, Producer: a.producer, Keyed: a.key != "", ExactTimes: true, IfLast: a.ifLast}
 	if o.Keyed {
 		o.Producer = producerOfKey(a.stream, a.key, rows)
 	}

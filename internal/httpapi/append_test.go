@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -50,9 +51,9 @@ func TestAppendBodies(t *testing.T) {
 		"octets":              {"application/octet-stream", "a\n", []segment.Row{{Payload: []byte("a")}}, ""},
 		"curl's own":          {"application/x-www-form-urlencoded", "a\n", []segment.Row{{Payload: []byte("a")}}, ""},
 		"CSV":                 {"text/csv", "a,b\n", []segment.Row{{Payload: []byte("a,b")}}, ""},
-		"a JSON document":     {"application/json", `{"payload":"a"}`, nil, "unsupported-media-type"},
-		"a JSON text":         {"text/json", `{"payload":"a"}`, nil, "unsupported-media-type"},
-		"another NDJSON":      {"application/ndjson", `{"payload":"a"}`, nil, "unsupported-media-type"},
+		"a JSON document":     {"application/json", `{"payload":"a"}`, []segment.Row{{Payload: []byte(`{"payload":"a"}`)}}, ""},
+		"a JSON text":         {"text/json", `[{"a":1},2]`, []segment.Row{{Payload: []byte(`{"a":1}`)}, {Payload: []byte(`2`)}}, ""},
+		"another NDJSON":      {"application/ndjson", `{"payload":"a"}`, []segment.Row{{Payload: []byte(`a`)}}, ""},
 		"a form with files":   {"multipart/form-data; boundary=x", "a", nil, "unsupported-media-type"},
 		"no type at all":      {"rows", "a", nil, "unsupported-media-type"},
 		"one empty row":       {"", "\n", []segment.Row{{}}, ""},
@@ -67,9 +68,9 @@ func TestAppendBodies(t *testing.T) {
 		"not UTF-8":           {ndjson, "{\"payload\":\"\xff\"}", nil, "invalid-request"},
 		"two on a line":       {ndjson, `{"payload":"a"} {"payload":"b"}`, nil, "invalid-request"},
 		"something behind":    {ndjson, `{"payload":"a"}x`, nil, "invalid-request"},
-		"an empty line":       {ndjson, "{\"payload\":\"a\"}\n\n{\"payload\":\"a\"}", nil, "invalid-request"},
+		"an empty line":       {ndjson, "{\"payload\":\"a\"}\n\n{\"payload\":\"a\"}", []segment.Row{{Payload: []byte(`a`)}, {Payload: []byte(`a`)}}, ""},
 		"both payloads":       {ndjson, `{"payload":"a","payload_base64":"YQ=="}`, nil, "invalid-request"},
-		"no payload":          {ndjson, `{"txn":"a"}`, nil, "invalid-request"},
+		"no payload":          {ndjson, `{"txn":"a"}`, []segment.Row{{Payload: []byte(`{"txn":"a"}`)}}, ""},
 		"null":                {ndjson, `{"payload":null}`, nil, "invalid-request"},
 		"unknown field":       {ndjson, `{"payload":"a","key":"b"}`, nil, "invalid-request"},
 		"no object":           {ndjson, `["a"]`, nil, "invalid-request"},
@@ -102,6 +103,25 @@ func TestAppendBodies(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestAppendFormatParameters(t *testing.T) {
+	const body = `{"payload":"p","at":{"s":5}}` + "\n"
+	for query, want := range map[string]string{
+		"format=raw&txn=t":            fmt.Sprint(body, "t ", int64(noTime)),
+		"format=json&time_field=at.s": strings.TrimSpace(body) + " 5000000000",
+		"":                            "format=json",
+		"format=xml":                  "envelope",
+		"format=raw&time_field=at":    "time_field",
+		"format=lines&time_field=at":  "line 1",
+	} {
+		var got taken
+		w, p := do(t, handler(taking(&got), nil), "POST", "/v1/streams/s/rows?"+query, ndjson, strings.NewReader(body))
+		stored := len(got.rows) == 1 && fmt.Sprintf("%s%s %d", got.rows[0].Payload, got.rows[0].Txn, got.rows[0].Time) == want
+		if !stored && (w.Code != http.StatusBadRequest || !strings.Contains(p.Detail, want)) {
+			t.Errorf("%s: got %v and %s, want %q", query, got.rows, w.Body, want)
+		}
 	}
 }
 
@@ -180,7 +200,7 @@ func TestNames(t *testing.T) {
 func TestCodes(t *testing.T) {
 	want := map[string]int{
 		"busy": 503, "request-timeout": 408, "unsupported-encoding": 415, "unsupported-media-type": 415, "not-acceptable": 406, "read-only": 501,
-		"idempotency-key-reused": 409, "chain-ended": 410, "unauthenticated": 401,
+		"idempotency-key-reused": 409, "chain-ended": 410, "unauthenticated": 401, "condition-failed": 412, "no-such-rule": 404,
 		"epoch-over": 503, "sequence": 409, "no-such-consumer": 404, "too-many-consumers": 409, "forked": 409,
 		"invalid-name": 400, "invalid-request": 400, "too-large": 413, "not-owner": 421, "backpressure": 503, "fenced": 503,
 		"lease-lost": 503, "closing": 503, "poisoned": 503, "halted": 503, "chain-closed": 503, "rolled-back": 503, "disk-full": 507,
@@ -331,7 +351,7 @@ func TestAdmission(t *testing.T) {
 	finish(MaxRequests)
 	// Bodies count by what came of them, with their rows; what is announced and does not come
 	// takes no room.
-	srv.Bodies.free = semaphore.NewWeighted(8 << 20)
+	srv.Bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(8 << 20), Size: MaxBodiesBytes}
 	big := strings.Repeat(strings.Repeat("a", 1023)+"\n", 1500)
 	run(2, big)
 	if _, p := do(t, h, "POST", "/v1/streams/s/rows", "", strings.NewReader(big)); p.Code != "busy" {

@@ -8,10 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"mime"
 	"net/http"
 	"sync"
 
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -32,12 +32,14 @@ type appendHeader struct {
 	Rows     int     `json:"rows"`
 	Producer string  `json:"producer"`
 	Sequence *uint64 `json:"sequence"`
+	IfLast   *string `json:"if_last,omitempty"`
 }
 
 // streamAppend is one stream's part of the request.
 type streamAppend struct {
 	stream   string
 	producer localtier.Producer
+	ifLast   string
 	rows     []segment.Row
 }
 
@@ -65,6 +67,7 @@ func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
 	for _, res := range results {
 		if p := res.Error; p != nil {
 			status, p.RequestID = http.StatusMultiStatus, requestID(w)
+			s.offerForwarding(w, p)
 			if !logged[p.Code] {
 				logged[p.Code] = true
 				s.log(w, r, *p, errors.New(p.Detail))
@@ -75,6 +78,10 @@ func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *server) runAppends(r *http.Request) ([]appendResult, error) {
+	envelopes, err := hasEnvelopes(r.Header)
+	if err != nil {
+		return nil, err
+	}
 	common, err := appendOptionsOf(r)
 	if err != nil {
 		return nil, err
@@ -91,13 +98,15 @@ func (s *server) runAppends(r *http.Request) ([]appendResult, error) {
 	if err := held.grow(held.held + int64(lines)*rowBytes + int64(2*len(body)+min(lines/2, maxAppends)*appendOverhead)); err != nil {
 		return nil, err
 	}
-	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // validated above
-	appends, err := parseAppends(body, kind == ndjsonType, common.key != "")
+	appends, err := parseAppends(body, envelopes, common.key != "")
 	if err != nil {
 		return nil, err
 	}
 	if s.Writer == nil {
 		return nil, s.taker(r.Context(), appends[0].stream)
+	}
+	if s.forwards(r.Header) {
+		return s.appendEverywhere(r.Context(), common, appends), nil
 	}
 	return s.appendEach(r.Context(), common, appends), nil
 }
@@ -115,18 +124,7 @@ func (s *server) appendEach(ctx context.Context, common appending, appends []str
 		if results[i].Error = refusals[shard]; results[i].Error != nil {
 			continue
 		}
-		running.Go(func() {
-			growStack(0)
-			a := common
-			a.stream, a.producer = one.stream, one.producer
-			res, err := s.appendRows(ctx, a, one.rows)
-			if err != nil {
-				p := problemOf(err)
-				results[i].Error = &p
-				return
-			}
-			results[i].Appended = appendedOf(one.stream, res, len(one.rows))
-		})
+		running.Go(func() { results[i] = s.appendOne(ctx, common, one) })
 	}
 	running.Wait()
 	return results
@@ -141,17 +139,33 @@ func growStack(i int) byte {
 	return frame[i]
 }
 
+func (s *server) appendOne(ctx context.Context, a appending, one streamAppend) appendResult {
+	growStack(0)
+	a.stream, a.producer, a.ifLast = one.stream, one.producer, one.ifLast
+	res, err := s.appendRouted(ctx, a, one.rows)
+	if err != nil {
+		p := problemOf(err)
+		return appendResult{Error: &p}
+	}
+	return appendResult{Appended: appendedOf(one.stream, res, len(one.rows))}
+}
+
 // refuseShard returns the error for all appends to a stream's shard, or nil if it is served here.
 func (s *server) refuseShard(ctx context.Context, shard segment.Shard, stream string) *problem {
-	if s.Tail.owner(segment.Chain{Epoch: s.Epoch, Shard: shard}) != nil {
+	err := s.acrossHandover(ctx, func() error {
+		if s.Tail.owner(segment.Chain{Epoch: s.Epoch, Shard: shard}) != nil {
+			return nil
+		}
+		return cmp.Or[error](s.servedElsewhere(ctx, stream), &localtier.NotOwnerError{Shard: shard, Nobody: true})
+	})
+	if err == nil {
 		return nil
 	}
-	err := s.servedElsewhere(ctx, stream)
 	var notOwner *localtier.NotOwnerError
 	if errors.As(err, &notOwner) {
 		notOwner.Stream = ""
 	}
-	p := problemOf(cmp.Or[error](err, &localtier.NotOwnerError{Shard: shard, Nobody: true}))
+	p := problemOf(err)
 	return &p
 }
 
@@ -197,6 +211,9 @@ func cutAppend(body []byte, headerLine int, ndjson bool) (a streamAppend, rest [
 	if a.stream = h.Stream; h.Sequence != nil {
 		a.producer = localtier.Producer{ID: h.Producer, Sequence: *h.Sequence}
 	}
+	if h.IfLast != nil {
+		a.ifLast = *h.IfLast
+	}
 	a.rows, err = parseRows(ndjson, body, headerLine+1, h.Rows)
 	return a, rest, err
 }
@@ -219,8 +236,10 @@ func parseAppendHeader(line []byte) (h appendHeader, err error) {
 		return h, fmt.Errorf("%w: %s; %s", errBadRequest, headerFieldRule("rows"), want)
 	case len(bytes.TrimSpace(line[d.InputOffset():])) > 0:
 		return h, fmt.Errorf("%w: unexpected data after the header; %s", errBadRequest, want)
-	case LossyJSON(line, h.Stream+h.Producer):
+	case rowformat.LossyJSON(line, h.Stream+h.Producer):
 		return h, fmt.Errorf("%w: the header has invalid UTF-8 or an incomplete surrogate pair; %s", errBadRequest, want)
+	case h.IfLast != nil && *h.IfLast == "":
+		return h, fmt.Errorf(`%w: "if_last" is empty; give a position, or none for an empty stream`, errBadRequest)
 	case (h.Producer == "") != (h.Sequence == nil):
 		return h, fmt.Errorf("%w: give both producer and sequence, or neither", errBadRequest)
 	case h.Producer != "":

@@ -130,25 +130,6 @@ func BenchmarkHandler(b *testing.B) {
 	}
 }
 
-// BenchmarkLineIn is a row as it comes: read by plainLine, and by encoding/json as all others.
-func BenchmarkLineIn(b *testing.B) {
-	line, _, _ := bytes.Cut(benchBody(true), []byte{'\n'})
-	for name, read := range map[string]func([]byte, *segment.Row) bool{
-		"plain": plainLine,
-		"json":  func(line []byte, row *segment.Row) bool { return decodeLine(line, row) == nil },
-	} {
-		b.Run(name, func(b *testing.B) {
-			b.ReportAllocs()
-			for b.Loop() {
-				var row segment.Row
-				if !read(line, &row) {
-					b.Fatal("refused")
-				}
-			}
-		})
-	}
-}
-
 // BenchmarkLineOutJSON is what BenchmarkLineOut takes by encoding/json.
 func BenchmarkLineOutJSON(b *testing.B) {
 	row := coldload.Row{Epoch: 1, Row: segment.Row{Seq: 7, Time: 1, Payload: bytes.Repeat([]byte("0123456789"), benchSize/10)}}

@@ -19,6 +19,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -122,14 +123,14 @@ func TestPackedRoom(t *testing.T) {
 	srv := newServer(Deps{Writer: taking(&got), Epoch: 1, Shards: 1})
 	h := srv.handler()
 	body := bytes.Repeat([]byte("0123456789abcdef"), 1<<16) // one row of 1 MiB
-	srv.Bodies.free = semaphore.NewWeighted(1 << 20)
+	srv.Bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(1 << 20), Size: MaxBodiesBytes}
 	if _, p := sent(t, h, zstded(t, body), map[string]string{"Content-Encoding": "zstd"}); p.Code != "busy" {
 		t.Errorf("a window beyond the room: %+v", p)
 	}
 	if _, p := sent(t, h, gzipped(t, body), map[string]string{"Content-Encoding": "gzip"}); p.Code != "busy" {
 		t.Errorf("a body that grows beyond the room: %+v", p)
 	}
-	srv.Bodies.free = semaphore.NewWeighted(4 << 20)
+	srv.Bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(4 << 20), Size: MaxBodiesBytes}
 	if _, p := sent(t, h, gzipped(t, body), map[string]string{"Content-Encoding": "gzip"}); p.Code != "" {
 		t.Errorf("%+v", p)
 	}

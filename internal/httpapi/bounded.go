@@ -32,14 +32,14 @@ func coldScan(ctx context.Context, r ShardScanner, chain segment.Chain, from seg
 }
 
 func (b *bounds) cold() coldload.Bounds {
-	return coldload.Bounds{To: b.to, Limit: b.limit, Since: b.since}
+	return coldload.Bounds{To: b.to, Limit: b.limit, Since: b.since, Until: b.until}
 }
 
-// bounded wraps yield so that it omits rows before b.Since and stops at b.Limit.
+// bounded wraps yield so that it omits rows outside the time range and stops at b.Limit.
 func bounded(b coldload.Bounds, yield func(coldload.ShardRow, error) bool) func(coldload.ShardRow, error) bool {
-	minTime, rows := b.MinTime(), 0
+	minTime, maxTime, rows := b.MinTime(), b.MaxTime(), 0
 	return func(row coldload.ShardRow, err error) bool {
-		if err == nil && row.Time < minTime {
+		if err == nil && (row.Time < minTime || row.Time > maxTime) {
 			return true
 		}
 		rows++

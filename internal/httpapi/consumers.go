@@ -54,6 +54,13 @@ func (s *server) listConsumers(w http.ResponseWriter, r *http.Request, c segment
 	if err != nil {
 		return err
 	}
+	each := make([]*localtier.ConsumerStatus, len(list))
+	for i := range list {
+		each[i] = &list[i]
+	}
+	if err := s.addBacklog(r, c, each...); err != nil {
+		return err
+	}
 	out := make([]ConsumerOut, len(list))
 	for i := range list {
 		out[i] = consumerOut(c.Shard, list[i])
@@ -100,6 +107,9 @@ func consumerOut(shard segment.Shard, c localtier.ConsumerStatus) ConsumerOut {
 
 func (s *server) getConsumer(w http.ResponseWriter, r *http.Request, c segment.Chain) error {
 	got, err := s.consumer(r.Context(), c, r.PathValue("name"))
+	if err == nil {
+		err = s.addBacklog(r, c, &got)
+	}
 	if err != nil {
 		return err
 	}
@@ -134,7 +144,7 @@ func (s *server) owned(ctx context.Context, c segment.Chain) error {
 	if err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: chain %s is closed: its consumers can be read and acknowledged, not created or deleted", errBadRequest, row.Chain)
+	return fmt.Errorf("%w: chain %s is closed: its consumers can be read, acknowledged and deleted; omit the epoch to create one", errBadRequest, row.Chain)
 }
 
 // putConsumer makes a consumer that begins behind ?after= (default: at the oldest row),
@@ -154,7 +164,15 @@ func (s *server) putConsumer(w http.ResponseWriter, r *http.Request, c segment.C
 		return err
 	}
 	stood := err == nil
-	got, err := s.Writer.CreateConsumer(r.Context(), c.Shard, r.PathValue("name"), after)
+	var got localtier.ConsumerStatus
+	if !stood && after == 0 && s.spansEpochs(r) {
+		got, err = s.createFromOldest(r.Context(), c, r.PathValue("name"))
+	} else {
+		got, err = s.Writer.CreateConsumer(r.Context(), c.Shard, r.PathValue("name"), after)
+	}
+	if err == nil {
+		err = s.addBacklog(r, c, &got)
+	}
 	if err != nil {
 		return err
 	}
@@ -184,11 +202,27 @@ func (s *server) given(ctx context.Context, c segment.Chain, name, text string) 
 	return pos.Seq, nil
 }
 
-func (s *server) deleteConsumer(w http.ResponseWriter, r *http.Request, c segment.Chain) error {
-	if err := s.owned(r.Context(), c); err != nil {
-		return err
+// removeConsumer can be repeated to finish a removal from earlier epochs.
+func (s *server) removeConsumer(r *http.Request, c segment.Chain) error {
+	ctx, name := r.Context(), r.PathValue("name")
+	if !s.mine(c) {
+		if _, err := s.consumer(ctx, c, name); err != nil {
+			return err
+		}
+		return s.setClosed(ctx, c, name, false)
 	}
-	if err := s.Writer.RemoveConsumer(r.Context(), c.Shard, r.PathValue("name")); err != nil {
+	err := s.Writer.RemoveConsumer(ctx, c.Shard, name)
+	s.deliveries.update(c, name, func(d *delivered) { *d = delivered{} })
+	if s.spansEpochs(r) && (err == nil || errors.Is(err, localtier.ErrNoConsumer)) {
+		if removed, err := s.removeFromBacklog(ctx, c, name); removed || err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+func (s *server) deleteConsumer(w http.ResponseWriter, r *http.Request, c segment.Chain) error {
+	if err := s.removeConsumer(r, c); err != nil {
 		return err
 	}
 	reply(w, http.StatusOK, map[string]string{"status": "removed"})
@@ -198,6 +232,7 @@ func (s *server) deleteConsumer(w http.ResponseWriter, r *http.Request, c segmen
 // ackConsumer moves a cursor to {"seq": N}, or to {"token": "e1.t3.4711"}, which is
 // refused if the history went on without it.
 func (s *server) ackConsumer(w http.ResponseWriter, r *http.Request, c segment.Chain) error {
+	asked := c
 	seq, err := s.acked(w, r, &c)
 	if err != nil {
 		return err
@@ -212,7 +247,15 @@ func (s *server) ackConsumer(w http.ResponseWriter, r *http.Request, c segment.C
 	if err != nil {
 		return err
 	}
-	reply(w, http.StatusOK, consumerOut(c.Shard, got))
+	// The acknowledgement is durable. Its lag covers the other epochs where this server can tell.
+	total := got
+	if c != asked && s.spansEpochs(r) {
+		total, err = s.consumer(r.Context(), asked, name)
+	}
+	if err == nil && s.addBacklog(r, asked, &total) == nil {
+		got.Lag = max(got.Lag, total.Lag)
+	}
+	reply(w, http.StatusOK, consumerOut(asked.Shard, got))
 	return nil
 }
 
@@ -223,6 +266,9 @@ func (s *server) ackClosed(ctx context.Context, c segment.Chain, name string, se
 	row, err := s.Catalog.AckClosed(ctx, c, name, seq)
 	if err != nil {
 		return got, err
+	}
+	if seq+1 == row.NextSeq {
+		s.releaseDrain(ctx, c, name)
 	}
 	for _, k := range row.Consumers {
 		if k.Name == name {
@@ -246,6 +292,11 @@ func (s *server) acked(w http.ResponseWriter, r *http.Request, c *segment.Chain)
 		return 0, fmt.Errorf("%w: %s", errBadRequest, want)
 	}
 	noEpoch := r.URL.Query().Get("epoch") == ""
+	sent := s.deliveries.get(segment.Chain{Epoch: s.Epoch, Shard: c.Shard}, r.PathValue("name"))
+	if in.Seq != nil && 0 < *in.Seq && *in.Seq <= sent.seq && sent.from.Epoch < s.Epoch && (noEpoch || c.Epoch == sent.from.Epoch) {
+		*c = sent.from // the latest pull returned this row
+		return *in.Seq, nil
+	}
 	if in.Seq != nil && noEpoch {
 		return *in.Seq, s.checkBareAck(r.Context(), *c, r.PathValue("name"), *in.Seq)
 	}
@@ -255,8 +306,13 @@ func (s *server) acked(w http.ResponseWriter, r *http.Request, c *segment.Chain)
 	if !strings.HasPrefix(*in.Token, "e") {
 		return 0, fmt.Errorf("%w: %q is not a token: use one returned by the server, or a seq", errBadRequest, *in.Token)
 	}
-	if tok, err := segment.ParseToken(*in.Token); err == nil && noEpoch {
-		c.Epoch = min(c.Epoch, tok.Epoch)
+	if tok, err := segment.ParseToken(*in.Token); err == nil {
+		if noEpoch {
+			c.Epoch = min(c.Epoch, tok.Epoch)
+		}
+		if _, shard, ok := tok.Term.SplitShard(); ok {
+			c.Shard = shard
+		}
 	}
 	return s.given(r.Context(), *c, "token", *in.Token)
 }

@@ -12,11 +12,12 @@
 //	openapi.go     the document; logsform.go refusals of /v1/logs in OTLP's form
 //
 //	append.go      POST /v1/streams/{stream}/rows
-//	body.go        a body, unpacked, in bounds; rowlines.go its rows, plainline.go nearly all of them
+//	body.go        a body, unpacked, in bounds; rowlines.go its rows
 //	idempotency.go a key is a producer of one append
 //	readonly.go    a process without a writer, or without rows
 //
 //	read.go        GET  /v1/streams/{stream}/rows
+//	readend.go     tail= and from=now; readformat.go responses of payloads only
 //	shards.go      routes of a shard, and GET /v1/shards/{shard}/rows
 //	shardrows.go   a shard's rows: local first, then the bucket
 //	position.go    from, after, to: seqs and tokens

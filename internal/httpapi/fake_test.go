@@ -193,6 +193,8 @@ func (b *bucket) Topologies(context.Context) ([]catalog.Topology, error) {
 	return []catalog.Topology{{Epoch: 1, Shards: 2, State: catalog.TopologyOpen}, {Epoch: 2, Shards: 2}}, nil
 }
 
+func (b *bucket) Chains(context.Context) ([]catalog.ChainRow, error) { return nil, nil }
+
 func (b *bucket) AckClosed(_ context.Context, c segment.Chain, name string, seq segment.Seq) (catalog.ChainRow, error) {
 	row := b.row
 	row.Chain = c

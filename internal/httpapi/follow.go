@@ -77,6 +77,9 @@ func (s *server) follow(w http.ResponseWriter, r *http.Request, src source, b bo
 
 func (s *server) followed(w http.ResponseWriter, r *http.Request, src source, b bounds) {
 	sse, err := wantsEvents(r.Header)
+	if err == nil && b.fromEnd {
+		err = s.seekFollower(w, r, &b)
+	}
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -86,7 +89,7 @@ func (s *server) followed(w http.ResponseWriter, r *http.Request, src source, b 
 	defer leave()
 	f := &follower{
 		server: s, src: src, feed: feed, began: time.Now(), since: b.since,
-		pos: b.from, left: b.limit, minTime: b.cold().MinTime(), out: newOutlet(w, r, sse),
+		pos: b.from, claim: b.claim, left: b.limit, minTime: b.cold().MinTime(), out: newOutlet(w, r, sse),
 	}
 	if b.token != nil {
 		f.claim, f.given = b.token, b.token.Pos()

@@ -14,6 +14,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/memlimit"
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -27,7 +29,8 @@ func FuzzLine(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, line []byte) {
 		var row segment.Row
-		if decodeLine(line, &row) != nil {
+		d := rowformat.Decoder{Format: rowformat.Envelope}
+		if ok, err := d.Decode(bytes.Clone(line), &row); err != nil || !ok {
 			return
 		}
 		out, err := json.Marshal(LineOf("s", &coldload.Row{Row: row}))
@@ -53,12 +56,12 @@ func FuzzBody(f *testing.F) {
 	f.Add([]byte("a\nb\n"), true)
 	f.Add([]byte("{\"payload\":\"a\"}\n"), false)
 	f.Fuzz(func(t *testing.T, body []byte, raw bool) {
-		kind := ""
+		d := &rowformat.Decoder{Format: rowformat.Lines}
 		if !raw {
-			kind = ndjson
+			d.Format, d.Detect = rowformat.Envelope, true
 		}
 		given := bytes.Clone(body) // rows may change it
-		rows, err := rowsOf(kind, given, &room{of: semaphore.NewWeighted(1 << 40)})
+		rows, err := rowsOf(d, given, &room{of: &memlimit.Pool{Weighted: semaphore.NewWeighted(1 << 40), Size: MaxBodiesBytes}})
 		if err != nil {
 			if len(rows) > 0 {
 				t.Fatal("rows beside an error")
@@ -105,38 +108,6 @@ func FuzzPositions(f *testing.F) {
 		}
 		if b.limit < 1 {
 			t.Fatalf("%q: limit %d", query, b.limit)
-		}
-	})
-}
-
-// FuzzPlainLine: what plainLine takes, decodeLine takes for the same; what it does not
-// take, it leaves as it was.
-func FuzzPlainLine(f *testing.F) {
-	for _, s := range []string{
-		`{"payload":"a"}`, `{ "payload" : "a\nb\u00e4\/" , "ts":"2026-01-02T03:04:05.6+01:00", "txn":"t" } `, `{"payload_base64":"/wA=","txn_base64":"/w=="}`,
-		`{"payload":"a","payload":"b"}`, `{"Payload":"a"}`, `{"payload":"\ud83d\ude00"}`, `{"payload":"a",}`, `{"payload":"a"}x`, `{"payload":null}`, `{"payload":"a","ts":"1677-09-21T00:12:43.145224192Z"}`,
-		`{"payload_base64":"*"}`, "{\"payload\":\"\x01\"}", `{"payload":"\u12"}`, `{"payload":"\x"}`, `{"payload":"a","ts":"x"}`, `{}`, ``,
-	} {
-		f.Add([]byte(s))
-	}
-	f.Fuzz(func(t *testing.T, line []byte) {
-		if bytes.IndexByte(line, '\n') >= 0 {
-			return // no line
-		}
-		want := segment.Row{Time: noTime}
-		err := decodeLine(bytes.Clone(line), &want)
-		got, given := segment.Row{Time: noTime}, bytes.Clone(line)
-		if !plainLine(given, &got) {
-			if !bytes.Equal(given, line) || got.Time != noTime || got.Payload != nil || got.Txn != nil {
-				t.Fatalf("%q was refused, and is %q and %+v now", line, given, got)
-			}
-			return
-		}
-		if err != nil {
-			t.Fatalf("%q is taken for %+v, and is refused: %v", line, got, err)
-		}
-		if !bytes.Equal(got.Payload, want.Payload) || !bytes.Equal(got.Txn, want.Txn) || got.Time != want.Time {
-			t.Fatalf("%q: %+v, want %+v", line, got, want)
 		}
 	})
 }

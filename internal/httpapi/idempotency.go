@@ -20,8 +20,8 @@ import (
 // state is kept here.
 //
 // The window: a shard remembers the last append of its segment.MaxProducers most recently
-// used producers, keys among them; after as many other keys, and in the next epoch's
-// chain, a key is forgotten, and a retry's rows are there twice. What an owner acknowledged
+// used producers, keys among them; after as many other keys,
+// a key is forgotten, and a retry's rows are there twice. What an owner acknowledged
 // locally and lost with its disk is lost with its key: there the retry appends, as it should.
 
 const (

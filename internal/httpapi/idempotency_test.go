@@ -96,10 +96,10 @@ func TestIdempotencyKey(t *testing.T) {
 	if again, p := s.keyed("a", "k 2", "", "", []byte("lost\n")); p != nil || again.Term <= lost.Term || s.count("a") != 3 {
 		t.Errorf("%+v %+v: %d rows, want 3", again, p, s.count("a"))
 	}
-	// The next epoch's chain is another, and knows no keys of this one: the documented end of the window.
+	// Keys are remembered in the next epoch.
 	s.reshard(1)
-	if again, p := s.keyed("a", "k 1", "", "", raw); p != nil || again.Epoch != 2 || s.count("a") != 5 {
-		t.Errorf("%+v %+v: %d rows, want 5", again, p, s.count("a"))
+	if again, p := s.keyed("a", "k 1", "", "", raw); p != nil || again.Epoch != 1 || s.count("a") != 3 {
+		t.Errorf("%+v %+v: %d rows, want 3", again, p, s.count("a"))
 	}
 }
 

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/strandline/strandline/internal/memlimit"
 )
 
 // tight serves appends with room for one body of a MiB or so, over TCP.
@@ -23,7 +25,7 @@ func tight(t *testing.T) string {
 	t.Helper()
 	var got taken
 	s := newServer(Deps{Writer: taking(&got), Epoch: 1, Shards: 1})
-	s.Bodies.free = semaphore.NewWeighted(2 << 20)
+	s.Bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(2 << 20), Size: MaxBodiesBytes}
 	var lc net.ListenConfig
 	l, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -186,7 +188,7 @@ func TestBodiesOfAProcess(t *testing.T) {
 	var got taken
 	bodies := NewBodies()
 	const all = 3<<20 + 64<<10
-	bodies.free = semaphore.NewWeighted(all)
+	bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(all), Size: MaxBodiesBytes}
 	old := newServer(Deps{Writer: taking(&got), Epoch: 1, Shards: 1, Bodies: bodies})
 	next := newServer(Deps{Writer: taking(&got), Epoch: 2, Shards: 1, Bodies: bodies})
 	row := func(n int) []byte { return bytes.Repeat([]byte("a"), n) }

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+
+	"github.com/strandline/strandline/internal/rowformat"
 )
 
 // The media types of bodies.
@@ -75,19 +77,51 @@ func mustBeJSON(h http.Header) error {
 	return nil
 }
 
-// mustBeRows refuses an append whose body says that it is neither NDJSON nor lines as they are:
-// of a JSON document, say, each line would become a row. Raw are bodies that say nothing, or
-// what clients say of bytes when they are not told otherwise.
-func mustBeRows(h http.Header) error {
+// formatOf infers a body's format from its content type. Lines are what has no type, or one that
+// clients send by default.
+func formatOf(h http.Header) (rowformat.Format, bool) {
 	given := h.Get("Content-Type")
 	if given == "" {
-		return nil
+		return rowformat.Lines, true
 	}
-	kind, _, err := mime.ParseMediaType(given)
-	switch {
+	switch kind, _, err := mime.ParseMediaType(given); {
 	case err != nil:
-	case kind == ndjsonType, kind == bytesType, kind == formType, strings.HasPrefix(kind, "text/") && kind != "text/json":
-		return nil
+	case kind == ndjsonType, kind == "application/ndjson", kind == "application/jsonl":
+		return rowformat.Envelope, true
+	case kind == jsonType, kind == "text/json", strings.HasPrefix(kind, "application/") && strings.HasSuffix(kind, "+json"):
+		return rowformat.JSON, true
+	case kind == bytesType, kind == formType, strings.HasPrefix(kind, "text/"):
+		return rowformat.Lines, true
 	}
-	return fmt.Errorf("%w: %.100q; send %s for JSON rows with a payload field, or text/plain or %s to store each line as it is", errMedia, given, ndjsonType, bytesType)
+	return "", false
+}
+
+// hasEnvelopes reports whether the rows of a multi-stream body are envelopes rather than payloads.
+func hasEnvelopes(h http.Header) (bool, error) {
+	format, ok := formatOf(h)
+	if !ok || format == rowformat.JSON {
+		return false, fmt.Errorf("%w: %.100q; send %s for JSON rows with a payload field, or text/plain or %s to store each line as it is",
+			errMedia, h.Get("Content-Type"), ndjsonType, bytesType)
+	}
+	return format == rowformat.Envelope, nil
+}
+
+// decoderOf reads ?format=, ?time_field= and ?txn=. A format overrides the content type.
+func decoderOf(r *http.Request) (d rowformat.Decoder, err error) {
+	q := r.URL.Query()
+	d.TimeField, d.Txn = q.Get("time_field"), []byte(q.Get("txn"))
+	if !q.Has("format") {
+		if d.Format, d.Detect = formatOf(r.Header); !d.Detect {
+			err = fmt.Errorf("%w: %.100q; send %s, %s or text/plain, or set format to lines, json, envelope or raw",
+				errMedia, r.Header.Get("Content-Type"), jsonType, ndjsonType)
+		}
+		return d, err
+	}
+	if d.Format, err = rowformat.ParseInput(q.Get("format")); err != nil {
+		return d, fmt.Errorf("%w: format=%q: %w", errBadRequest, q.Get("format"), err)
+	}
+	if d.TimeField != "" && (d.Format == rowformat.Raw || d.Format == rowformat.Envelope) {
+		return d, fmt.Errorf("%w: time_field needs format=lines or format=json", errBadRequest)
+	}
+	return d, nil
 }

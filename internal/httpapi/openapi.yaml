@@ -4,7 +4,8 @@ info:
   version: "1"
   summary: Append rows to streams, read and follow them.
   description: |
-    Send appends to the owner of the stream's shard, and reads to any writer or reader. Every error is a
+    Send any request to any writer, which forwards it to the shard's owner unless the request has the
+    header `Strandline-Forward: false`. Readers serve published rows. Every error is a
     problem+json document with a stable code; docs/http.md describes each route with an example.
 servers:
   - url: http://127.0.0.1:8420
@@ -27,10 +28,34 @@ paths:
           in: query
           description: Producer name for an idempotent append.
           schema: {type: string, minLength: 1, maxLength: 200}
+        - name: if_last
+          in: query
+          description: Append only if the stream's last row is at this position, or the stream is empty (none). Otherwise 412. Add a key or producer to make it retryable.
+          schema: {type: string, minLength: 1}
+        - name: If-None-Match
+          in: header
+          description: The same as if_last=none.
+          schema: {type: string, enum: ["*"]}
+        - name: If-Match
+          in: header
+          description: An alternative to if_last. The position may be quoted.
+          schema: {type: string, minLength: 1}
         - name: sequence
           in: query
           description: Sequence number of this append. The producer increases it by one for each append to a shard.
           schema: {type: string, pattern: "^[0-9]+$"}
+        - name: format
+          in: query
+          description: Overrides Content-Type. lines stores each line, json each value or element of an array, envelope each line's payload, ts and txn, and raw the whole body as one row.
+          schema: {type: string, enum: [lines, json, envelope, raw]}
+        - name: time_field
+          in: query
+          description: Field of each JSON event that holds its time, such as meta.time. Accepts RFC 3339, its common variants and Unix seconds to nanoseconds.
+          schema: {type: string}
+        - name: txn
+          in: query
+          description: Transaction ID for rows that have none.
+          schema: {type: string}
         - name: Idempotency-Key
           in: header
           description: Unique key that makes this append safe to retry. Cannot be combined with producer.
@@ -40,8 +65,9 @@ paths:
           schema: {type: string}
       requestBody:
         required: true
-        description: One row per line, as NDJSON objects or raw payloads depending on Content-Type. Unsupported types return 415.
+        description: Without format, JSON is one row per value or array element, NDJSON is either envelopes or events without a payload field, and text is one row per line. An ambiguous body returns 400, and any other type 415.
         content:
+          application/json: {schema: {}}
           application/x-ndjson: {schema: {type: string}}
           application/octet-stream: {schema: {type: string}}
           application/x-www-form-urlencoded: {schema: {type: string}}
@@ -49,7 +75,9 @@ paths:
       responses:
         "200":
           description: The positions of the appended rows.
-          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/requestId"}
+            Strandline-Assumed-Zone: {$ref: "#/components/headers/assumedZone"}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Appended"}}
         default: {$ref: "#/components/responses/problem"}
@@ -61,6 +89,9 @@ paths:
         - $ref: "#/components/parameters/after"
         - $ref: "#/components/parameters/to"
         - $ref: "#/components/parameters/since"
+        - $ref: "#/components/parameters/until"
+        - $ref: "#/components/parameters/tail"
+        - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
         - $ref: "#/components/parameters/lastEventId"
@@ -101,7 +132,7 @@ paths:
       - $ref: "#/components/parameters/stream"
     post:
       operationId: trimStream
-      summary: Permanently delete a stream's rows before a position
+      summary: Permanently delete a stream's rows before a position or a time
       description: A bare seq is in the current epoch. It gets 400 if it falls within the stream's live rows in an older epoch; use EPOCH.SEQ.
       requestBody:
         required: true
@@ -144,9 +175,13 @@ paths:
           in: query
           description: The last name on the previous page.
           schema: {type: string}
+        - name: cursors
+          in: query
+          description: Like details, and also add up to 100 cursors per stream with their estimated lag.
+          schema: {type: boolean, default: false}
         - name: details
           in: query
-          description: Add each stream's shard and estimated size, at one catalog query per stream.
+          description: Add each stream's shard, size, last write and retention rule, at one catalog query per stream.
           schema: {type: boolean, default: false}
         - name: limit
           in: query
@@ -158,6 +193,160 @@ paths:
           headers: {Strandline-End-Marker: {$ref: "#/components/headers/endMarker"}, X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/x-ndjson: {schema: {type: string}}
+        default: {$ref: "#/components/responses/problem"}
+    delete:
+      operationId: deleteStreams
+      summary: Permanently delete all streams with a name prefix
+      description: All writers upload their pending rows first. It is not atomic; after an error, repeat the request.
+      parameters:
+        - name: prefix
+          in: query
+          required: true
+          description: Literal text, not a pattern.
+          schema: {type: string, minLength: 1}
+        - $ref: "#/components/parameters/dryRun"
+        - name: purge
+          in: query
+          description: Also purge each stream, including those that are already deleted.
+          schema: {type: boolean, default: false}
+      responses:
+        "200":
+          description: The number of streams.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/PrefixDeleted"}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/retention:
+    get:
+      operationId: listRetentionRules
+      summary: List the retention rules
+      responses:
+        "200":
+          description: The rules, by prefix.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/RetentionRule"}}}
+        default: {$ref: "#/components/responses/problem"}
+    put:
+      operationId: setRetentionRule
+      summary: Create or replace a retention rule
+      description: The longest matching prefix applies. An auditor permanently deletes older rows without waiting for consumers.
+      parameters:
+        - $ref: "#/components/parameters/rulePrefix"
+        - name: age
+          in: query
+          required: true
+          description: How long to keep rows after they arrive, such as 12h, 7d or 1y, or forever.
+          schema: {type: string}
+        - $ref: "#/components/parameters/dryRun"
+      responses:
+        "200":
+          description: The rule.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/RetentionRule"}}
+        default: {$ref: "#/components/responses/problem"}
+    delete:
+      operationId: deleteRetentionRule
+      summary: Delete a retention rule
+      description: Its streams fall back to the next shorter prefix, or to their shard's retention.
+      parameters:
+        - $ref: "#/components/parameters/rulePrefix"
+        - $ref: "#/components/parameters/dryRun"
+      responses:
+        "200":
+          description: The rule's prefix.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/RetentionRule"}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/cursors:
+    get:
+      operationId: listCursors
+      summary: List stream cursors with their lag
+      parameters:
+        - name: stream
+          in: query
+          description: Defaults to all streams.
+          schema: {type: string}
+        - name: after
+          in: query
+          description: The next field of the previous page.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum number of cursors.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      responses:
+        "200":
+          description: Cursors by stream and name.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/CursorPage"}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/streams/{stream}/cursors/{name}:
+    parameters:
+      - $ref: "#/components/parameters/stream"
+      - $ref: "#/components/parameters/name"
+    put:
+      operationId: resetCursor
+      summary: Create or move a cursor
+      parameters:
+        - name: to
+          in: query
+          description: The next row to consume. One of start, end or a position.
+          schema: {type: string, default: start}
+      responses:
+        "200":
+          description: The cursor's next position.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Cursor"}}
+        default: {$ref: "#/components/responses/problem"}
+    delete:
+      operationId: deleteCursor
+      summary: Delete a cursor
+      responses:
+        "200": {$ref: "#/components/responses/done"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/streams/{stream}/cursors/{name}/pull:
+    parameters:
+      - $ref: "#/components/parameters/stream"
+      - $ref: "#/components/parameters/name"
+    post:
+      operationId: pullCursor
+      summary: Read the rows after a cursor without moving it
+      description: Creates the cursor at the first live row if necessary. Fails with trimmed or deleted if unacknowledged rows were deleted, until the cursor is reset.
+      parameters:
+        - name: limit
+          in: query
+          description: Maximum number of rows.
+          schema: {type: integer, minimum: 1, maximum: 100000, default: 1000}
+        - name: after
+          in: query
+          description: Continue an interrupted pull after this token, instead of at the cursor.
+          schema: {type: string}
+        - $ref: "#/components/parameters/endMarker"
+      responses:
+        "200": {$ref: "#/components/responses/rows"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/streams/{stream}/cursors/{name}/ack:
+    parameters:
+      - $ref: "#/components/parameters/stream"
+      - $ref: "#/components/parameters/name"
+    post:
+      operationId: ackCursor
+      summary: Advance a cursor past a row
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/CursorAck"}}
+      responses:
+        "200":
+          description: The cursor's next position.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Cursor"}}
         default: {$ref: "#/components/responses/problem"}
   /v1/shards:
     get:
@@ -182,6 +371,8 @@ paths:
         - $ref: "#/components/parameters/after"
         - $ref: "#/components/parameters/to"
         - $ref: "#/components/parameters/since"
+        - $ref: "#/components/parameters/until"
+        - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
         - $ref: "#/components/parameters/lastEventId"
@@ -267,9 +458,31 @@ paths:
   /v1/flush:
     post:
       operationId: flush
-      summary: Wait until all rows acknowledged by this server are in the bucket and catalog
+      summary: Wait until acknowledged rows are in the bucket and catalog
+      parameters:
+        - name: Strandline-Forward
+          in: header
+          description: With false, flush only this writer.
+          schema: {type: string}
+        - name: Strandline-Flush
+          in: header
+          description: The shards whose owners must confirm the flush, as all or a list such as 0,3. By default, other writers are required only if this process forwarded changes to them since it started, so check skipped in the response.
+          schema: {type: string}
       responses:
-        "200": {$ref: "#/components/responses/done"}
+        "200":
+          description: Success.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [status]
+                properties:
+                  status: {type: string}
+                  skipped:
+                    description: Shards whose flush is not confirmed.
+                    type: array
+                    items: {type: integer, minimum: 0}
         default: {$ref: "#/components/responses/problem"}
   /v1/status:
     get:
@@ -385,6 +598,9 @@ components:
       scheme: bearer
       description: The scopes are append, read and admin. Each route lists its required scope in x-scope.
   headers:
+    assumedZone:
+      description: Present if a time in the request had no zone.
+      schema: {type: string, enum: [UTC]}
     endMarker:
       description: Confirms the request header. A body that then ends with neither the marker nor an error line was truncated.
       schema: {type: boolean}
@@ -411,12 +627,12 @@ components:
     epoch:
       name: epoch
       in: query
-      description: A closed epoch. Defaults to the current epoch.
+      description: One epoch. Defaults to the current one; consumer requests then also cover unread rows of earlier epochs.
       schema: {type: integer, minimum: 1, maximum: 4294967295}
     from:
       name: from
       in: query
-      description: The first position, inclusive. A seq in the current epoch, EPOCH.SEQ, or a token such as e1.t3.4711. A token is rejected if the log diverged from it.
+      description: The first position, inclusive. A seq in the current epoch, EPOCH.SEQ, or a token such as e1.t3.4711. A token is rejected if the log diverged from it. For a stream, now starts after its last row.
       schema: {type: string, minLength: 1}
     after:
       name: after
@@ -431,8 +647,35 @@ components:
     since:
       name: since
       in: query
-      description: Omit rows whose ts is earlier than this RFC 3339 time, or older than this duration (for example 10m). Omitted rows do not count toward limit.
+      description: Omit rows whose ts is earlier than this date or time, or older than this duration (for example 10m or 7d). Omitted rows do not count toward limit.
       schema: {type: string, minLength: 1}
+    until:
+      name: until
+      in: query
+      description: Omit rows whose ts is this time or later, written as for since. Cannot be combined with follow.
+      schema: {type: string, minLength: 1}
+    tail:
+      name: tail
+      in: query
+      description: Start at the last rows that the other parameters select. 0, like from=now, starts after the last row.
+      schema: {type: integer, minimum: 0}
+    readFormat:
+      name: format
+      in: query
+      description: Formats other than envelope return only payloads, as lines, concatenated (raw), as compact JSON lines or as OTLP/JSON lines. They cannot be followed, have no end marker, and abort the connection on a late error.
+      schema: {type: string, enum: [envelope, lines, raw, json, otlp-json], default: envelope}
+    rulePrefix:
+      name: prefix
+      in: query
+      required: true
+      allowEmptyValue: true
+      description: Literal text, not a pattern. The empty prefix matches every stream.
+      schema: {type: string}
+    dryRun:
+      name: dry_run
+      in: query
+      description: Report what would be deleted, and change nothing.
+      schema: {type: boolean, default: false}
     rowLimit:
       name: limit
       in: query
@@ -451,7 +694,7 @@ components:
     lastEventId:
       name: Last-Event-ID
       in: header
-      description: With follow, overrides from and after.
+      description: The id of the last row or start event. With follow, overrides from, after and tail.
       schema: {type: string}
   responses:
     appendResults:
@@ -483,6 +726,10 @@ components:
       headers:
         X-Request-Id: {$ref: "#/components/headers/requestId"}
         Strandline-End-Marker: {$ref: "#/components/headers/endMarker"}
+        Strandline-Assumed-Zone: {$ref: "#/components/headers/assumedZone"}
+        Strandline-Resume:
+          description: When following with tail or from=now, the query parameter to use instead when reconnecting before the first row.
+          schema: {type: string}
         Strandline-Served-By:
           description: Whether the response comes from the shard's owner, which also has rows not uploaded yet.
           schema: {type: string, enum: [owner_resident, non_owner_cold_load]}
@@ -493,10 +740,12 @@ components:
           description: The epoch that plain sequence numbers refer to.
           schema: {type: string, pattern: "^[0-9]+$"}
         Strandline-Owner:
-          description: When following, the address of a server that would deliver rows sooner.
+          description: The owner that served a forwarded request. With follow or tail, the address of a server that would deliver rows sooner.
           schema: {type: string}
       content:
         application/x-ndjson: {schema: {type: string}}
+        application/jsonl: {}
+        application/octet-stream: {schema: {type: string, format: binary}}
         text/event-stream: {schema: {type: string}}
     consumer:
       description: The consumer's current state.
@@ -565,6 +814,7 @@ components:
         rows: {type: integer, minimum: 1}
         producer: {type: string, minLength: 1, maxLength: 200}
         sequence: {type: integer, minimum: 0}
+        if_last: {type: string, minLength: 1}
     RowIn:
       description: One line of an NDJSON body. Set either payload or payload_base64.
       type: object
@@ -608,14 +858,73 @@ components:
             rows: {type: integer}
             bytes: {type: integer}
             partial: {type: boolean, description: Only the first 1000 refs were counted.}
+            estimated: {type: boolean, description: A partly trimmed row range was prorated.}
+            last_write: {type: string, format: date-time, description: When the last uploaded row arrived.}
+            retention: {$ref: "#/components/schemas/RetentionRule"}
+            cursors: {type: array, items: {$ref: "#/components/schemas/Cursor"}}
+    RetentionRule:
+      type: object
+      required: [prefix]
+      additionalProperties: false
+      properties:
+        prefix: {type: string}
+        age: {type: string}
+        expiring:
+          description: In a dry run, an estimate of what would expire now.
+          type: object
+          required: [streams, rows, bytes]
+          properties:
+            streams: {type: integer}
+            rows: {type: integer}
+            bytes: {type: integer}
+    Cursor:
+      description: next is the first position that is not acknowledged; epoch 0 is the start. Only listings have the optional fields.
+      type: object
+      required: [stream, name, next]
+      additionalProperties: false
+      properties:
+        stream: {type: string}
+        name: {type: string}
+        next: {$ref: "#/components/schemas/Position"}
+        lag: {type: integer, description: Live rows from next on. Only the stream's owner counts rows not uploaded yet.}
+        estimated: {type: boolean}
+        trimmed: {type: boolean, description: Unacknowledged rows were deleted. Reset the cursor.}
+        updated: {type: string, format: date-time}
+    CursorPage:
+      type: object
+      required: [cursors]
+      additionalProperties: false
+      properties:
+        cursors: {type: array, items: {$ref: "#/components/schemas/Cursor"}}
+        next: {type: string}
+    CursorAck:
+      type: object
+      required: [token]
+      additionalProperties: false
+      properties:
+        token: {type: string, description: The token or EPOCH.SEQ of the last processed row.}
+    PrefixDeleted:
+      type: object
+      required: [prefix, streams, sample]
+      additionalProperties: false
+      properties:
+        prefix: {type: string}
+        streams: {type: integer}
+        sample: {type: array, items: {type: string}, description: The first ten names.}
+        skipped_shards: {type: array, items: {type: integer}, description: Shards whose writer could not be asked to upload. Rows on its disk were not deleted.}
+        dry_run: {type: boolean}
+        purging: {type: boolean}
     Trim:
       type: object
-      required: [below]
+      oneOf: [{required: [below]}, {required: [before]}]
       additionalProperties: false
       properties:
         below:
           description: The first position to keep.
           type: [string, integer]
+        before:
+          description: A time, or a duration ago such as 7d. Deletes the rows up to the first whose ts is this time or later. A time without a zone is UTC.
+          type: string
     Trimmed:
       type: object
       required: [stream, live_from]
@@ -659,6 +968,7 @@ components:
             - chain-closed
             - chain-ended
             - closing
+            - condition-failed
             - corrupt
             - cross-origin
             - deleted
@@ -677,6 +987,7 @@ components:
             - no-such-consumer
             - no-such-method
             - no-such-route
+            - no-such-rule
             - no-such-stream
             - not-acceptable
             - not-owner
@@ -705,6 +1016,9 @@ components:
           type: string
           pattern: "^[0-9]+\\.[0-9]+$"
         forked: {$ref: "#/components/schemas/Seq"}
+        current:
+          description: The stream's last position, or none (condition-failed).
+          type: string
         expect: {$ref: "#/components/schemas/Seq"}
         durable:
           description: The leading rows of a rejected append that were stored anyway (disk-full or backpressure, without a producer or key). Resend only the rest.

@@ -94,6 +94,10 @@ func (o *outlet) head() {
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Accel-Buffering", "no") // a proxy that gathers shows nothing for a long time
 	o.w.WriteHeader(http.StatusOK)
+	// An EventSource cannot read headers, and some implementations ignore an id without data.
+	if start := h.Get(resumeHeader); o.events && start != "" {
+		o.buf = append(o.buf, "id: "+start+"\nevent: start\ndata: {}\n\n"...)
+	}
 }
 
 func (o *outlet) row(row *coldload.ShardRow, tok segment.Token) error {

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net/http"
@@ -9,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/rowformat"
+	"github.com/strandline/strandline/internal/timetext"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -19,6 +22,14 @@ type bounds struct {
 	since    time.Time      // earlier rows are omitted; zero: none are
 	token    *segment.Token // of from or after, to be held against the history
 	follow   bool
+
+	until      time.Time // rows from this time on are omitted; zero: none are
+	assumedUTC bool      // since or until had no zone
+	format     rowformat.Format
+
+	fromEnd bool // the read starts tail rows before the end; see seekEnd
+	tail    int
+	claim   *segment.Token // see streamEnd
 }
 
 // lastEventHeader is what a browser sends when it connects to server-sent events again: the id
@@ -33,16 +44,32 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 			return b, fmt.Errorf("%w: follow=%q: use true or false", errBadRequest, text)
 		}
 	}
-	follow := b.follow
+	follow, atStart := b.follow, false
 	if id := r.Header.Get(lastEventHeader); follow && id != "" {
-		if !strings.HasPrefix(id, "e") {
-			return b, fmt.Errorf("%w: %s: %q is not a token", errBadRequest, lastEventHeader, id)
+		if atStart, err = resumeAt(q, id); err != nil {
+			return b, err
+		}
+	}
+	if q.Get("from") == "now" {
+		if q.Has("tail") || q.Has("after") {
+			return b, fmt.Errorf("%w: from=now cannot be combined with tail or after", errBadRequest)
 		}
 		q.Del("from")
-		q.Set("after", id)
+		q.Set("tail", "0")
 	}
 	if b, err = boundsOf(q, epoch); err != nil {
 		return b, err
+	}
+	if atStart { // no row was delivered, so a takeover moves the start back instead of failing
+		b.claim, b.token = b.token, nil
+	}
+	if b.fromEnd = q.Has("tail"); b.fromEnd {
+		if b.tail, err = strconv.Atoi(q.Get("tail")); err != nil || b.tail < 0 {
+			return b, fmt.Errorf("%w: tail=%q: use a number of rows", errBadRequest, q.Get("tail"))
+		}
+	}
+	if follow && (!b.until.IsZero() || b.format != rowformat.Envelope) {
+		return b, fmt.Errorf("%w: follow cannot be combined with until, or with a format other than envelope", errBadRequest)
 	}
 	if r.Method == http.MethodHead && !follow {
 		b.limit = 1
@@ -51,6 +78,23 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 		return b, fmt.Errorf("%w: use follow or to, not both", errBadRequest)
 	}
 	return b, nil
+}
+
+// resumeAt replaces the start in q with an event's id: a row's token, or the value of resumeHeader
+// if it is the start event.
+func resumeAt(q url.Values, id string) (atStart bool, err error) {
+	q.Del("from")
+	q.Del("after")
+	q.Del("tail")
+	switch name, position, ok := strings.Cut(id, "="); {
+	case ok && (name == "from" || name == "after"):
+		q.Set(name, position)
+		return true, nil
+	case strings.HasPrefix(id, "e"):
+		q.Set("after", id)
+		return false, nil
+	}
+	return false, fmt.Errorf("%w: %s: %q is not a token", errBadRequest, lastEventHeader, id)
 }
 
 // boundsOf reads ?from=&after=&to=&limit=. Each position is a seq of the epoch, or a token;
@@ -78,14 +122,11 @@ func boundsOf(q url.Values, epoch segment.Epoch) (b bounds, err error) {
 	if b.to != (segment.Pos{}) && b.to.Less(b.from) && q.Get("after") == "" {
 		return b, fmt.Errorf("%w: to=%d is before from=%d", errBadRequest, b.to.Seq, b.from.Seq)
 	}
-	if text := q.Get("since"); text != "" {
-		if b.since, err = time.Parse(time.RFC3339Nano, text); err != nil {
-			ago, err := time.ParseDuration(text)
-			if err != nil || ago < 0 {
-				return b, fmt.Errorf("%w: since=%q: give a duration like 10m or an RFC 3339 time like 2026-01-02T15:04:05Z, with + written as %%2B", errBadRequest, text)
-			}
-			b.since = time.Now().Add(-ago)
-		}
+	if err := b.parseTimes(q); err != nil {
+		return b, err
+	}
+	if b.format, err = rowformat.ParseOutput(cmp.Or(q.Get("format"), string(rowformat.Envelope))); err != nil {
+		return b, fmt.Errorf("%w: format=%q: %w", errBadRequest, q.Get("format"), err)
 	}
 	if l := q.Get("limit"); l != "" {
 		if b.limit, err = strconv.Atoi(l); err != nil || b.limit < 1 {
@@ -93,6 +134,35 @@ func boundsOf(q url.Values, epoch segment.Epoch) (b bounds, err error) {
 		}
 	}
 	return b, nil
+}
+
+// assumedZoneHeader reports that a time in the request had no zone.
+const assumedZoneHeader = "Strandline-Assumed-Zone"
+
+func noteAssumedUTC(w http.ResponseWriter, assumed bool) {
+	if assumed {
+		w.Header().Set(assumedZoneHeader, "UTC")
+	}
+}
+
+func (b *bounds) parseTimes(q url.Values) error {
+	now := time.Now()
+	parse := func(name string, to *time.Time) error {
+		if q.Get(name) == "" {
+			return nil
+		}
+		t, assumedUTC, err := timetext.ParseMoment(q.Get(name), now)
+		if err != nil {
+			return fmt.Errorf("%w: %s=%q: %w, with + written as %%2B", errBadRequest, name, q.Get(name), err)
+		}
+		*to, b.assumedUTC = t, b.assumedUTC || assumedUTC
+		return nil
+	}
+	err := cmp.Or(parse("since", &b.since), parse("until", &b.until))
+	if err == nil && !b.until.IsZero() && b.until.Before(b.since) {
+		err = fmt.Errorf("%w: until is before since; swap them", errBadRequest)
+	}
+	return err
 }
 
 // positionOf reads a token, a seq of an epoch, or EPOCH.SEQ: a row that was read from the bucket

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -34,6 +35,8 @@ type problem struct {
 	Forked *segment.Seq `json:"forked,omitempty"`
 	// Expect is the sequence that the producer has to go on with (code sequence).
 	Expect *uint64 `json:"expect,omitempty"`
+	// Current is the stream's last position, or "none" (code condition-failed).
+	Current string `json:"current,omitempty"`
 	// Durable are the rows of a refused append that are there all the same (codes disk-full and
 	// backpressure, of an append without a producer and a key).
 	Durable *durable `json:"durable,omitempty"`
@@ -88,9 +91,14 @@ var kinds = []struct {
 	{localtier.ErrChainClosed, http.StatusServiceUnavailable, "chain-closed"},
 	{localtier.ErrRolledBack, http.StatusServiceUnavailable, "rolled-back"},
 	{wal.ErrFull, http.StatusInsufficientStorage, "disk-full"},
+	{localtier.ErrCondition, http.StatusPreconditionFailed, "condition-failed"},
 	{localtier.ErrSequence, http.StatusConflict, "sequence"},
 	{localtier.ErrNoConsumer, http.StatusNotFound, "no-such-consumer"},
 	{localtier.ErrTooManyConsumers, http.StatusConflict, "too-many-consumers"},
+	{streamops.ErrInvalid, http.StatusBadRequest, "invalid-request"},
+	{streamops.ErrNoRule, http.StatusNotFound, "no-such-rule"},
+	{streamops.ErrNoCursor, http.StatusNotFound, "no-such-consumer"},
+	{streamops.ErrTooManyCursors, http.StatusConflict, "too-many-consumers"},
 	{catalog.ErrForked, http.StatusConflict, "forked"},
 	{coldload.ErrTrimmed, http.StatusGone, "trimmed"},
 	{coldload.ErrDeleted, http.StatusGone, "deleted"},
@@ -124,6 +132,12 @@ var (
 
 // problemOf maps an error onto its answer.
 func problemOf(err error) problem {
+	if failed := (*peerError)(nil); errors.As(err, &failed) {
+		return failed.problem()
+	}
+	if refused := (*OwnerError)(nil); errors.As(err, &refused) {
+		return refused.problem
+	}
 	var tooLarge *http.MaxBytesError
 	if errors.As(err, &tooLarge) {
 		return problem{
@@ -154,6 +168,10 @@ func problemOf(err error) problem {
 	if errors.As(err, &sequence) {
 		p.Expect = &sequence.Expect
 	}
+	var condition *localtier.ConditionError
+	if errors.As(err, &condition) {
+		p.Current = condition.Current
+	}
 	var half *localtier.PartialError
 	if errors.As(err, &half) {
 		p.Durable = &durable{half.Durable, half.Epoch, half.First, half.Last}
@@ -179,7 +197,11 @@ func firstLeft(err error) segment.Pos {
 }
 
 func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
+	if retriedElsewhere(r, err) {
+		return
+	}
 	p := problemOf(err)
+	s.offerForwarding(w, &p)
 	s.log(w, r, p, err)
 	switch p.Status {
 	case http.StatusServiceUnavailable, http.StatusInsufficientStorage:

@@ -18,6 +18,9 @@ func (s *server) pull(w http.ResponseWriter, r *http.Request, c segment.Chain) e
 	if err != nil {
 		return err
 	}
+	if responded, err := s.pullBacklog(w, r, c, limit); responded || err != nil {
+		return err
+	}
 	name := r.PathValue("name")
 	if !s.mine(c) {
 		got, err := s.consumer(r.Context(), c, name)
@@ -39,13 +42,13 @@ func (s *server) pull(w http.ResponseWriter, r *http.Request, c segment.Chain) e
 		if err != nil {
 			return err
 		}
-		s.stream(w, r, limit, rowSeq{rows: s.deliveries.track(c, name, s.coldPull(r.Context(), c, got, limit)), term: s.term(c)})
+		s.stream(w, r, limit, rowSeq{rows: s.deliveries.track(c, c, name, s.coldPull(r.Context(), c, got, limit)), term: s.term(c)})
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	s.stream(w, r, limit, rowSeq{term: s.term(c), rows: s.deliveries.track(c, name, func(yield func(coldload.ShardRow, error) bool) {
+	s.stream(w, r, limit, rowSeq{term: s.term(c), rows: s.deliveries.track(c, c, name, func(yield func(coldload.ShardRow, error) bool) {
 		for _, row := range rows {
 			if !yield(coldload.ShardRow{Stream: row.Stream, Epoch: c.Epoch, Row: row.Row}, nil) {
 				return

@@ -62,16 +62,24 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
+	noteAssumedUTC(w, b.assumedUTC)
 	if b.follow {
 		s.follow(w, r, &streamSource{server: s, name: stream}, b)
 		return
 	}
 	s.reading(func(w http.ResponseWriter, r *http.Request) {
 		s.servedBy(w, segment.Chain{Epoch: s.Epoch, Shard: segment.ShardOf(stream, max(s.Shards, 1))})
+		if b.fromEnd {
+			s.sayOwner(r.Context(), w, &streamSource{server: s, name: stream})
+			if err := s.seekEnd(r.Context(), w, stream, &b); err != nil {
+				s.fail(w, r, err)
+				return
+			}
+		}
 		rows := coldload.Checked(s.rows(r.Context(), stream, b.from, b.cold()), b.token, func(tok segment.Token) error {
 			return s.Reader.Check(r.Context(), stream, tok)
 		})
-		s.stream(w, r, b.limit, rowSeq{rows: rows})
+		s.sendRows(w, r, &b, rows)
 	}).ServeHTTP(w, r)
 }
 
@@ -89,9 +97,14 @@ func streamRows(stream string, rows iter.Seq2[coldload.Row, error]) iter.Seq2[co
 type rowSeq struct {
 	rows iter.Seq2[coldload.ShardRow, error]
 	term segment.Term
+	// termIn replaces term for rows of several epochs.
+	termIn func(segment.Epoch) segment.Term
 }
 
 func (q *rowSeq) token(row *coldload.ShardRow) string {
+	if q.termIn != nil {
+		q.term = q.termIn(row.Epoch)
+	}
 	if q.term == 0 {
 		return ""
 	}
@@ -208,6 +221,12 @@ func (m *mixed) run(ctx context.Context) error {
 			}
 		case err == nil:
 			return m.unknown(nil)
+		case m.Peers != nil && unapplied(err):
+			// The shard may have been handed over during this read, which publishes its rows.
+			if err := m.cold(ctx); err != nil || m.over {
+				return err
+			}
+			return m.unknown(err)
 		case errors.Is(err, localtier.ErrNotOwner):
 			return m.unknown(err) // its owner may know it
 		default:

@@ -4,19 +4,21 @@ import (
 	"errors"
 	"fmt"
 
-	"golang.org/x/sync/semaphore"
+	"github.com/strandline/strandline/internal/memlimit"
 )
 
-// Bodies is the memory that appends under way take in a process, MaxBodiesBytes in all: one
+// Bodies is the memory that appends under way take in a process, MaxBodiesBytes at most: one
 // for all Handlers that it makes, one after another.
-type Bodies struct{ free *semaphore.Weighted }
+type Bodies struct{ free *memlimit.Pool }
 
-// NewBodies holds nothing yet.
-func NewBodies() *Bodies { return &Bodies{semaphore.NewWeighted(MaxBodiesBytes)} }
+// NewBodies is sized from the memory limit of the process.
+func NewBodies() *Bodies {
+	return &Bodies{memlimit.NewPool(memlimit.Current().Share(4, MaxBodiesBytes))}
+}
 
 // room is what one request holds of it.
 type room struct {
-	of   *semaphore.Weighted
+	of   *memlimit.Pool
 	held int64
 }
 
@@ -28,9 +30,9 @@ func (r *room) grow(n int64) error {
 	if n <= r.held {
 		return nil
 	}
-	if !r.of.TryAcquire(n - r.held) {
+	if !r.of.Grow(r.held, n) {
 		return fmt.Errorf("%w: cannot buffer %d more bytes of request bodies (the limit is %d bytes); retry, or send smaller requests",
-			errBusy, n-r.held, int64(MaxBodiesBytes))
+			errBusy, n-r.held, r.of.Size)
 	}
 	r.held = n
 	return nil
@@ -39,7 +41,7 @@ func (r *room) grow(n int64) error {
 // shrink gives back what is held beyond n bytes.
 func (r *room) shrink(n int64) {
 	if n < r.held {
-		r.of.Release(r.held - n)
+		r.of.Shrink(r.held, n)
 		r.held = n
 	}
 }

@@ -56,11 +56,13 @@ type route struct {
 
 // The patterns that are named more than once.
 const (
-	streamPattern   = "/v1/streams/{stream}"
-	rowsPattern     = streamPattern + "/rows"
-	shardPattern    = "/v1/shards/{shard}"
-	consumerPattern = shardPattern + "/consumers/{name}"
-	logsPattern     = "/v1/logs"
+	streamPattern    = "/v1/streams/{stream}"
+	rowsPattern      = streamPattern + "/rows"
+	cursorPattern    = streamPattern + "/cursors/{name}"
+	retentionPattern = "/v1/retention"
+	shardPattern     = "/v1/shards/{shard}"
+	consumerPattern  = shardPattern + "/consumers/{name}"
+	logsPattern      = "/v1/logs"
 )
 
 // table is the routes of this server, in the order of the documents.
@@ -74,15 +76,25 @@ func (s *server) table() []route {
 	onShard := func(method, pattern, scope string, serve ofShard, query ...string) route {
 		return unary(method, pattern, scope, s.onShard(serve), append(query, "epoch")...)
 	}
+	managed := func(r route) route { return off(r, s.Streams == nil) }
 	return s.without([]route{
-		unary("POST", rowsPattern, ScopeAppend, s.append, "ack", "producer", "sequence"),
+		unary("POST", rowsPattern, ScopeAppend, s.append, "ack", "producer", "sequence", "if_last", "format", "time_field", "txn"),
 		unary("POST", "/v1/rows", ScopeAppend, s.appendMany, "ack"),
-		rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "limit", "follow"),
+		rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow"),
 		unary("POST", streamPattern+"/trim", ScopeAdmin, s.trim),
 		unary("DELETE", streamPattern, ScopeAdmin, s.remove, "purge"),
-		giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit", "details")),
+		giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit", "details", "cursors")),
+		managed(unary("DELETE", "/v1/streams", ScopeAdmin, replying(s, s.removePrefix), "prefix", "dry_run", "purge")),
+		managed(unary("GET", retentionPattern, ScopeRead, replying(s, s.listRules))),
+		managed(unary("PUT", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "age", "dry_run")),
+		managed(unary("DELETE", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "dry_run")),
+		managed(unary("GET", "/v1/cursors", ScopeRead, replying(s, s.listCursors), "stream", "after", "limit")),
+		managed(rows("POST", cursorPattern+"/pull", s.reading(s.pullCursor).ServeHTTP, "limit", "after")),
+		managed(unary("POST", cursorPattern+"/ack", ScopeRead, replying(s, s.ackCursor))),
+		managed(unary("PUT", cursorPattern, ScopeAdmin, replying(s, s.resetCursor), "to")),
+		managed(unary("DELETE", cursorPattern, ScopeAdmin, replying(s, s.removeCursor))),
 		unary("GET", "/v1/shards", ScopeRead, s.served),
-		rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "limit", "follow", "epoch"),
+		rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "until", "format", "limit", "follow", "epoch"),
 		onShard("GET", shardPattern+"/consumers", ScopeRead, s.listConsumers),
 		onShard("GET", consumerPattern, ScopeRead, s.getConsumer),
 		onShard("PUT", consumerPattern, ScopeRead, s.putConsumer, "after"),
@@ -140,7 +152,7 @@ func (s *server) mux() *http.ServeMux {
 // around puts what the process wired around a route: first what counts, so that it sees
 // refusals, too; then who may.
 func (s *server) around(r route) http.Handler {
-	h := s.asked(r)
+	h := s.atOwner(r.Route, s.asked(r))
 	if s.Guard != nil && r.Scope != ScopeOpen {
 		h = s.Guard(r.Scope, h)
 	}

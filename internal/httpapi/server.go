@@ -8,13 +8,16 @@ import (
 	"iter"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -47,6 +50,7 @@ type Reader interface {
 type Catalog interface {
 	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
 	ShardCatalog
+	Chains(ctx context.Context) ([]catalog.ChainRow, error)
 	AckClosed(ctx context.Context, c segment.Chain, consumer string, seq segment.Seq) (catalog.ChainRow, error)
 	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
 	// Terms and Topologies say which token a row has, and which chain an epoch has for a stream.
@@ -84,12 +88,19 @@ type Deps struct {
 	Metrics http.Handler
 	// Trimmer serves trim and delete; nil: they answer 501 read-only.
 	Trimmer Trimmer
+	// Streams serves retention rules, cursors, stream details and bulk deletion; nil: there are
+	// no such routes. Changes also need a Trimmer.
+	Streams *streamops.Manager
 	// Tail is where followers find the process's writer when an epoch ends and another begins:
 	// one for all Handlers that a process makes, one after another. nil: a Handler's own.
 	Tail *Tail
 	// Bodies is the memory of appends under way: one for all Handlers that a process makes, as
 	// Tail is. nil: a Handler's own.
 	Bodies *Bodies
+	// Peers forwards requests for other writers' shards; nil: they get 421.
+	Peers *Peers
+	// AutoAddress is the address that an automatic writer advertises; empty for a static one.
+	AutoAddress string
 	// FollowPoll is how often a follower asks the catalog for what other processes absorbed; 0: 1 s.
 	FollowPoll time.Duration
 	// ReadyCheck says whether catalog and store answer, for a process without a Writer; it is
@@ -120,6 +131,7 @@ type server struct {
 	checks checks
 
 	deliveries deliveries
+	handlers   map[Route]http.Handler // without guard and forwarding
 }
 
 // Handler serves the routes.
@@ -144,6 +156,13 @@ func newServer(d Deps) *server {
 		s.Tail.set(d.Writer, d.Epoch, d.Shards)
 	} else {
 		s.places.follows = make(chan struct{}, maxReaderFollowers)
+	}
+	if d.Peers != nil {
+		s.handlers = map[Route]http.Handler{}
+		for _, r := range s.table() {
+			s.handlers[r.Route] = s.asked(r)
+		}
+		d.Peers.current.Store(s)
 	}
 	return s
 }
@@ -191,11 +210,10 @@ func (s *server) stray(w http.ResponseWriter, r *http.Request) {
 	}
 	var allow []string
 	for _, t := range s.table() {
-		if !strings.EqualFold(r.URL.EscapedPath(), strings.Replace(t.Pattern, "{stream}", "%2F", 1)) || t.off {
+		if t.off || !matchPath(r, t.Pattern) {
 			continue
 		}
 		if t.Method == method {
-			r.SetPathValue("stream", "/")
 			s.around(t).ServeHTTP(w, r)
 			return
 		}
@@ -206,6 +224,18 @@ func (s *server) stray(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	only(strings.Join(allow, ", "))(w, r)
+}
+
+// matchPath reports whether the request's path fits a pattern, and sets the values of its wildcards.
+func matchPath(r *http.Request, pattern string) bool {
+	return slices.EqualFunc(strings.Split(pattern, "/"), strings.Split(r.URL.EscapedPath(), "/"), func(want, got string) bool {
+		if !strings.HasPrefix(want, "{") {
+			return want == got
+		}
+		value, err := url.PathUnescape(got)
+		r.SetPathValue(strings.Trim(want, "{}"), value)
+		return err == nil
+	})
 }
 
 // only refuses other methods than a route has.
@@ -224,17 +254,6 @@ func NewServer(h http.Handler, logger *slog.Logger) *http.Server {
 		ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}
-}
-
-// flush makes what was acknowledged locally survive this disk, too.
-func (s *server) flush(w http.ResponseWriter, r *http.Request) {
-	if s.Writer != nil {
-		if err := s.Writer.Flush(r.Context()); err != nil {
-			s.fail(w, r, err)
-			return
-		}
-	}
-	reply(w, http.StatusOK, map[string]string{"status": "flushed"})
 }
 
 func (s *server) status(w http.ResponseWriter, r *http.Request) {
@@ -264,15 +283,18 @@ func (s *server) served(w http.ResponseWriter, _ *http.Request) {
 func (s *server) logs(w http.ResponseWriter, r *http.Request) {
 	held := &room{of: s.Bodies.free}
 	defer held.release()
-	n := r.ContentLength
-	if n < 0 || n > MaxBodyBytes {
-		n = MaxBodyBytes
+	n, limit := r.ContentLength, int64(MaxBodyBytes)
+	if logs, ok := s.Logs.(interface{ BodyLimit() int64 }); ok {
+		limit = logs.BodyLimit()
+	}
+	if n < 0 || n > limit {
+		n = limit
 	}
 	if err := held.grow(n); err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, MaxBodyBytes)
+	r.Body = http.MaxBytesReader(w, r.Body, limit)
 	s.Logs.ServeHTTP(w, r)
 }
 

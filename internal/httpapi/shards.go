@@ -65,6 +65,10 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, c segment.Cha
 	if b.from != (segment.Pos{}) && b.from.Epoch != c.Epoch || b.to != (segment.Pos{}) && b.to.Epoch != c.Epoch {
 		return fmt.Errorf("%w: the token is not from epoch %d: set epoch=", errBadRequest, c.Epoch)
 	}
+	if b.fromEnd {
+		return fmt.Errorf("%w: from=now applies to streams; give a position in the shard", errBadRequest)
+	}
+	noteAssumedUTC(w, b.assumedUTC)
 	if b.follow {
 		s.follow(w, r, &chainSource{server: s, of: c}, b)
 		return nil
@@ -74,7 +78,7 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, c segment.Cha
 		rows := coldload.Checked(s.source(c).RowsWithin(r.Context(), c, b.from.Seq, b.cold()), b.token, func(tok segment.Token) error {
 			return s.Reader.CheckShard(r.Context(), c.Shard, tok)
 		})
-		s.stream(w, r, b.limit, rowSeq{rows: rows})
+		s.sendRows(w, r, &b, rows)
 	}).ServeHTTP(w, r)
 	return nil
 }

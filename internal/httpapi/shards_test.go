@@ -246,7 +246,7 @@ func TestClosedChains(t *testing.T) {
 		{"POST", at + "/c/pull?epoch=2", "", closed, 200, `"seq":2`},
 		{"GET", "/v1/shards/0/rows?epoch=2", "", closed, 200, `"seq":1`},
 		{"PUT", at + "/c?epoch=2", "", closed, 400, "closed"},
-		{"DELETE", at + "/c?epoch=2", "", closed, 400, "closed"},
+		{"DELETE", at + "/none?epoch=2", "", closed, 404, "no-such-consumer"},
 		{"POST", at + "/d/pull?epoch=2", "", closed, 404, "no-such-consumer"},
 		{"POST", at + "/c/ack?epoch=2", `{"seq":3}`, catalog.ChainRow{Address: "host:9"}, http.StatusMisdirectedRequest, "host:9"},
 		{"GET", at + "?epoch=3", "", closed, 400, "no chain"},

@@ -49,7 +49,7 @@ type site struct {
 
 // counting counts the verbs that followers ask.
 type counting struct {
-	catalog.Catalog
+	*memory.Catalog
 	streams, chains, plans atomic.Int64
 }
 

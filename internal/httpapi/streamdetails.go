@@ -2,44 +2,44 @@ package httpapi
 
 import (
 	"context"
-	"math"
+	"net/url"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/segment"
+	"github.com/strandline/strandline/internal/streamops"
 )
 
 // StreamDetails is what details=true adds to a listed stream.
 type StreamDetails struct {
-	Shard segment.Shard `json:"shard"` // in the server's epoch
-	// Rows and Bytes are estimates if a trim cuts a ref, and lower bounds if Partial is set.
-	Rows    int64 `json:"rows"`
-	Bytes   int64 `json:"bytes"`
-	Partial bool  `json:"partial,omitempty"`
+	streamops.Details
+	Retention *RetentionRule `json:"retention,omitempty"`
+	// Cursors are the first DefaultPage of the stream's cursors, with cursors=true.
+	Cursors []streamops.CursorStatus `json:"cursors,omitempty"`
 }
 
-// detailRefs bounds the refs that are summed for one stream.
-const detailRefs = 1000
+type detailer func(context.Context, *catalog.Stream) (*StreamDetails, error)
 
-func (s *server) detailsOf(ctx context.Context, st *catalog.Stream) (*StreamDetails, error) {
-	d := &StreamDetails{Shard: segment.ShardOf(st.Name, s.Shards)}
-	if st.Deleted {
-		return d, nil
-	}
-	plan, err := s.Catalog.Plan(ctx, catalog.PlanRequest{Stream: st.Name, Limit: detailRefs})
+// detailerFor returns nil if the listing has no details. A detailer makes no bucket request.
+func (s *server) detailerFor(q url.Values) (detailer, error) {
+	details, err := boolParam(q, "details")
 	if err != nil {
 		return nil, err
 	}
-	for i := range plan.Refs {
-		r, share := &plan.Refs[i], 1.0
-		if r.Kind == catalog.RefLost {
-			continue
-		}
-		if from := plan.LiveIn(r.Epoch); r.Straddles(from) {
-			share = float64(r.Last-from.Seq+1) / float64(r.Last-r.First+1)
-		}
-		d.Rows += max(1, int64(math.Round(share*float64(r.Rows))))
-		d.Bytes += int64(math.Ceil(share * float64(r.Stored)))
+	cursors, err := boolParam(q, "cursors")
+	if err != nil || !details && !cursors || s.Streams == nil {
+		return nil, err
 	}
-	d.Partial = plan.More
-	return d, nil
+	describer := s.Streams.NewDescriber()
+	return func(ctx context.Context, st *catalog.Stream) (_ *StreamDetails, err error) {
+		var d StreamDetails
+		if d.Details, err = describer.Describe(ctx, st); err != nil {
+			return nil, err
+		}
+		if d.RuleAge != 0 {
+			d.Retention = &RetentionRule{Prefix: d.RulePrefix, Age: streamops.FormatAge(d.RuleAge)}
+		}
+		if cursors {
+			d.Cursors, _, err = s.Streams.Cursors(ctx, streamops.CursorQuery{Stream: st.Name, Limit: DefaultPage, CatalogOnly: true})
+		}
+		return &d, err
+	}, nil
 }

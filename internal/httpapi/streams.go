@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -45,7 +46,6 @@ const (
 	defaultList = 1000
 	// MaxList streams of one answer; after= goes on behind the last.
 	MaxList     = 10_000
-	listPage    = 1000
 	maxTrimBody = 4 << 10
 )
 
@@ -57,18 +57,18 @@ func (s *server) list(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
-	details, err := strconv.ParseBool(cmp.Or(q.Get("details"), "false"))
+	details, err := s.detailerFor(q)
 	if err != nil {
-		s.fail(w, r, fmt.Errorf("%w: details=%.64q: use true or false", errBadRequest, q.Get("details")))
+		s.fail(w, r, err)
 		return
 	}
 	var lines [][]byte
-	err = EachStream(r.Context(), s.Catalog, q.Get("prefix"), q.Get("after"), func(st *catalog.Stream) (_ bool, err error) {
+	err = streamops.EachStream(r.Context(), s.Catalog, q.Get("prefix"), q.Get("after"), func(st *catalog.Stream) (_ bool, err error) {
 		out := StreamOut{
 			Stream: st.Name, LiveFrom: Position(st.LiveFrom), Last: Position(st.Last), Deleted: st.Deleted, Created: st.Created.UTC(),
 		}
-		if details {
-			if out.Details, err = s.detailsOf(r.Context(), st); err != nil {
+		if details != nil {
+			if out.Details, err = details(r.Context(), st); err != nil {
 				return false, err
 			}
 		}
@@ -103,50 +103,6 @@ func limitOf(text string, standard, most int) (int, error) {
 	return n, nil
 }
 
-// StreamLister is the part of the catalog that EachStream needs.
-type StreamLister interface {
-	Stream(ctx context.Context, name string) (catalog.Stream, error)
-	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
-}
-
-// EachStream pages through the names. The catalog lists what comes behind a name, so the
-// prefix itself, which may be one, is looked up.
-func EachStream(ctx context.Context, cat StreamLister, prefix, after string, f func(*catalog.Stream) (more bool, err error)) error {
-	if after < prefix {
-		after = prefix
-		if prefix != "" {
-			st, err := cat.Stream(ctx, prefix)
-			if err == nil {
-				var more bool
-				if more, err = f(&st); err == nil && !more {
-					return nil
-				}
-			}
-			if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-				return err
-			}
-		}
-	}
-	for {
-		page, err := cat.Streams(ctx, after, listPage)
-		if err != nil {
-			return err
-		}
-		for i := range page {
-			if !strings.HasPrefix(page[i].Name, prefix) {
-				return nil
-			}
-			if more, err := f(&page[i]); err != nil || !more {
-				return err
-			}
-			after = page[i].Name
-		}
-		if len(page) < listPage {
-			return nil
-		}
-	}
-}
-
 // trim gives up a stream's rows below a position.
 func (s *server) trim(w http.ResponseWriter, r *http.Request) {
 	st, err := s.trimmed(w, r)
@@ -162,9 +118,12 @@ func (s *server) trimmed(w http.ResponseWriter, r *http.Request) (st catalog.Str
 	if err := s.mayTrim(r.Context(), stream); err != nil {
 		return st, err
 	}
-	below, err := belowOf(w, r)
+	below, before, err := belowOf(w, r)
 	if err != nil {
 		return st, err
+	}
+	if before != "" {
+		return s.trimBefore(r.Context(), w, stream, before)
 	}
 	pos, tok, err := positionOf("below", below, s.Epoch)
 	if err == nil && tok != nil {
@@ -199,25 +158,26 @@ func (s *server) mayTrim(ctx context.Context, stream string) error {
 	return cmp.Or(s.servedElsewhere(ctx, stream), errNoTrimmer)
 }
 
-// belowOf reads {"below": "SEQ or TOKEN"}; a bare number will do.
-func belowOf(w http.ResponseWriter, r *http.Request) (string, error) {
+// belowOf reads {"below": "SEQ or TOKEN"}; a bare number will do. The alternative is {"before": "TIME"}.
+func belowOf(w http.ResponseWriter, r *http.Request) (below, before string, _ error) {
 	var in struct {
-		Below json.RawMessage `json:"below"`
+		Below  json.RawMessage `json:"below"`
+		Before string          `json:"before"`
 	}
-	const want = `send {"below": "SEQ or TOKEN"} with the first position to keep`
+	const want = `send {"below": "SEQ or TOKEN"} with the first position to keep, or {"before": "TIME"}`
 	if err := decodeBody(w, r, maxTrimBody, &in); err != nil {
-		return "", fmt.Errorf("%w; %s", err, want)
+		return "", "", fmt.Errorf("%w; %s", err, want)
 	}
 	text := string(in.Below)
 	if strings.HasPrefix(text, `"`) {
 		if err := json.Unmarshal(in.Below, &text); err != nil {
-			return "", fmt.Errorf("%w: %w; %s", errBadRequest, err, want)
+			return "", "", fmt.Errorf("%w: %w; %s", errBadRequest, err, want)
 		}
 	}
-	if text == "" || text == "null" {
-		return "", fmt.Errorf("%w: %s", errBadRequest, want)
+	if (text == "" || text == "null") == (in.Before == "") {
+		return "", "", fmt.Errorf("%w: %s", errBadRequest, want)
 	}
-	return text, nil
+	return text, in.Before, nil
 }
 
 // decodeBody reads a small document with no members but those of to.

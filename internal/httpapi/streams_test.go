@@ -142,7 +142,7 @@ func (p paged) Streams(_ context.Context, after string, limit int) (out []catalo
 // TestListPages: an answer goes over as many pages of the catalog as it has to.
 func TestListPages(t *testing.T) {
 	p := paged{bucket: &bucket{}}
-	for i := range 2*listPage + 5 {
+	for i := range 2*defaultList + 5 {
 		p.names = append(p.names, fmt.Sprintf("s%06d", i))
 	}
 	h := newServer(Deps{Reader: p.bucket, Catalog: p, Epoch: 1, Shards: 1}).handler()

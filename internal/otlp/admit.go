@@ -21,10 +21,11 @@ const (
 	// checkTime is how long the few bytes of a health check may take: who only holds a place
 	// of those has to come again and again.
 	checkTime = 2 * time.Second
-	// messageTime is how long a message may take after its headers: as long as the largest
-	// one at the pace that a body over HTTP has to keep (10 s, then 256 KiB a second).
-	messageTime = 10*time.Second + MaxBodyBytes/(256<<10)*time.Second
 )
+
+// messageTime is how long a message may take after its headers: as long as the largest
+// one at the pace that a body over HTTP has to keep (10 s, then 256 KiB a second).
+func (l limits) messageTime() time.Duration { return time.Duration(10+l.body/(256<<10)) * time.Second }
 
 // admit takes a place for as long as call runs. Who finds none is told UNAVAILABLE, which
 // may be tried again without a RetryInfo.

@@ -13,15 +13,15 @@ import (
 
 // readBody is the request's body, decompressed, within the bounds of one request and of all.
 func readBody(w http.ResponseWriter, req *http.Request, mine *share) ([]byte, error) {
-	plain := http.MaxBytesReader(w, networkBody{req.Body}, MaxBodyBytes)
+	plain := http.MaxBytesReader(w, networkBody{req.Body}, mine.body)
 	first := int64(firstRead)
 	in, err := decompressor(req.Header.Values("Content-Encoding"), plain)
 	if err != nil {
 		return nil, err
 	}
 	if in == io.Reader(plain) && req.ContentLength >= 0 {
-		if req.ContentLength > MaxBodyBytes {
-			return nil, bodyTooLarge()
+		if req.ContentLength > mine.body {
+			return nil, bodyTooLarge(mine.body)
 		}
 		first = req.ContentLength + 1 // so that its end is seen without growing
 	}
@@ -55,8 +55,8 @@ func (b networkBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func bodyTooLarge() error {
-	return tooLarge("the body is larger than %d bytes; send fewer records at once", MaxBodyBytes)
+func bodyTooLarge(limit int64) error {
+	return tooLarge("the body is larger than %d bytes; send fewer records at once, or raise the server's --otlp-max-body", limit)
 }
 
 // decompressor undoes one Content-Encoding. Its memory is bounded: gzip has a window of
@@ -92,7 +92,7 @@ func bodyFault(err error) error {
 	var no *refusal
 	switch {
 	case errors.As(err, &over):
-		return bodyTooLarge()
+		return bodyTooLarge(over.Limit)
 	case errors.As(err, &no), errors.Is(err, errBusy), errors.Is(err, errIncomplete):
 		return err
 	}
@@ -112,18 +112,19 @@ func readAll(in io.Reader, first int64, mine *share) ([]byte, error) {
 		n, err := in.Read(buf[len(buf):cap(buf)])
 		buf = buf[:len(buf)+n]
 		switch {
-		case len(buf) > MaxBodyBytes:
-			return nil, bodyTooLarge()
+		case int64(len(buf)) > mine.body:
+			return nil, bodyTooLarge(mine.body)
 		case errors.Is(err, io.EOF):
 			return buf, nil
 		case err != nil:
 			return nil, err
 		}
 		if len(buf) == cap(buf) {
-			if err := mine.grow(int64(cap(buf))); err != nil {
+			more := min(int64(cap(buf)), mine.body+1-int64(cap(buf)))
+			if err := mine.grow(more); err != nil {
 				return nil, err
 			}
-			buf = append(make([]byte, 0, 2*cap(buf)), buf...)
+			buf = append(make([]byte, 0, int64(cap(buf))+more), buf...)
 		}
 	}
 }

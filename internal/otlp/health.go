@@ -3,12 +3,13 @@ package otlp
 import (
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/strandline/strandline/internal/memlimit"
 )
 
 // healthService is grpc.health.v1.Health as streams of one message: see logsService. It does
@@ -28,7 +29,7 @@ type health struct {
 func check(srv any, stream grpc.ServerStream) error {
 	h := srv.(*health)
 	return admit(h.places, func() error {
-		mine := &share{all: semaphore.NewWeighted(maxCheckBytes)}
+		mine := &share{limits: limits{body: maxCheckBytes, decoded: maxCheckBytes, pool: maxCheckBytes}, all: memlimit.NewPool(maxCheckBytes)}
 		in, req := &raw{mine: mine}, &healthpb.HealthCheckRequest{}
 		if err := receive(stream, in, h.within); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,9 +9,9 @@ import (
 	"time"
 
 	"go.opentelemetry.io/collector/pdata/plog/plogotlp"
-	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -44,17 +45,20 @@ type Deps struct {
 	KeepRepeats bool
 	Logger      *slog.Logger     // nil: none
 	Now         func() time.Time // nil: time.Now
+	// BodyBytes limits a decompressed request, and MemoryBytes all requests in flight.
+	BodyBytes, MemoryBytes int64
 }
 
 // Receiver takes OTLP logs. It is an http.Handler; NewServer serves gRPC with it.
 type Receiver struct {
 	Deps
+	limits    limits
 	largest   int           // record, as a row: MaxRecordBytes, less in tests
 	message   time.Duration // messageTime, less in tests
 	check     time.Duration // checkTime, likewise
 	calls     chan struct{} // places of gRPC calls: maxCalls
 	checks    chan struct{} // and of health checks, which a busy process answers, too: maxChecks
-	memory    *semaphore.Weighted
+	memory    *memlimit.Pool
 	complains *rate.Limiter
 	counters  counters
 }
@@ -79,13 +83,17 @@ func New(d Deps) (*Receiver, error) {
 	if d.Now == nil {
 		d.Now = time.Now
 	}
+	l := limitsOf(cmp.Or(d.BodyBytes, MaxBodyBytes), cmp.Or(d.MemoryBytes, MaxMemory))
 	return &Receiver{
-		Deps: d, largest: MaxRecordBytes, message: messageTime, check: checkTime, memory: semaphore.NewWeighted(MaxMemory),
-		calls: make(chan struct{}, maxCalls), checks: make(chan struct{}, maxChecks), complains: rate.NewLimiter(rate.Every(complainEvery), 1),
+		Deps: d, limits: l, largest: MaxRecordBytes, message: l.messageTime(), check: checkTime, memory: memlimit.NewPool(l.pool),
+		calls: make(chan struct{}, l.calls()), checks: make(chan struct{}, maxChecks), complains: rate.NewLimiter(rate.Every(complainEvery), 1),
 	}, nil
 }
 
-func (r *Receiver) share() *share { return &share{all: r.memory} }
+func (r *Receiver) share() *share { return &share{limits: r.limits, all: r.memory} }
+
+// BodyLimit is the largest request body, in bytes.
+func (r *Receiver) BodyLimit() int64 { return r.limits.body }
 
 // take is a whole request in protobuf: on return every record is durable, or counted as
 // rejected, or there is an error and the sender has to keep all of them.
@@ -110,9 +118,9 @@ func (r *Receiver) end(ctx context.Context, n int, no rejected, err error) {
 }
 
 func (r *Receiver) takeRows(ctx context.Context, in plogotlp.ExportRequest, mine *share) (rejected, error) {
-	size := rowsBytes(in.Logs())
-	if size > MaxRowsBytes {
-		return rejected{}, tooLarge("the records, each with its resource and scope, are more than %d bytes; send fewer at once", MaxRowsBytes)
+	size := rowsBytes(in.Logs(), int(mine.rows))
+	if int64(size) > mine.rows {
+		return rejected{}, tooLarge("the records, each with its resource and scope, are more than %d bytes; send fewer at once", mine.rows)
 	}
 	if err := mine.grow(int64(size)); err != nil {
 		return rejected{}, err

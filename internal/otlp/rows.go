@@ -62,7 +62,7 @@ func (r *rejected) add(n int, format string, args ...any) {
 }
 
 // rowsBytes bounds what a request's rows take.
-func rowsBytes(logs plog.Logs) (total int) {
+func rowsBytes(logs plog.Logs, limit int) (total int) {
 	var size plog.ProtoMarshaler
 	for _, rl := range logs.ResourceLogs().All() {
 		around := size.ResourceLogsSize(rl)
@@ -76,7 +76,7 @@ func rowsBytes(logs plog.Logs) (total int) {
 			}
 			n := sl.LogRecords().Len()
 			total += size.ScopeLogsSize(sl) + n*(max(around, 0)+max(inner-2*n, 0)+rowOverhead)
-			if total > MaxRowsBytes {
+			if total > limit {
 				return total
 			}
 		}

@@ -192,7 +192,7 @@ func TestParts(t *testing.T) {
 // TestRowsBytes: what is reserved for a request's rows is no less than what they take.
 func TestRowsBytes(t *testing.T) {
 	for _, logs := range []plog.Logs{rich(), batch(1, "a"), batch(300, "a", "b"), plog.NewLogs()} {
-		bound := rowsBytes(logs)
+		bound := rowsBytes(logs, MaxRowsBytes)
 		s := &sorter{attribute: DefaultAttribute, dflt: "x", largest: MaxRecordBytes, now: now, of: map[string]*group{}}
 		if err := s.sort(logs); err != nil {
 			t.Fatal(err)

@@ -30,5 +30,6 @@
 //	keeper.go    what ends a server when we are gone
 //	processes_*.go a server's child processes
 //	replica.go   standby and promotion
+//	pgbouncer.go a pooler in front of a server
 //	testing.go   one server a test binary, databases, clean-up
 package pgserver

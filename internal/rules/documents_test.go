@@ -53,15 +53,15 @@ func TestComposeParses(t *testing.T) {
 			}
 		}
 		for _, v := range s.Volumes {
-			volume, _, _ := strings.Cut(v, ":")
-			if _, ok := file.Volumes[volume]; !ok {
+			volume, _, named := strings.Cut(v, ":")
+			if _, ok := file.Volumes[volume]; named && !ok {
 				t.Errorf("%s: volume %s is not declared", name, volume)
 			}
 		}
 	}
 	ours := 0
 	for name, s := range file.Services {
-		if s.Build == "" {
+		if s.Build != "." {
 			continue
 		}
 		ours++
@@ -83,8 +83,8 @@ func TestComposeParses(t *testing.T) {
 			t.Errorf("%s has no health check", name)
 		}
 	}
-	if ours != 4 {
-		t.Errorf("%d services of ours, want an auditor, two writers and a reader", ours)
+	if ours != 3 {
+		t.Errorf("%d services of ours, want an auditor, a writer and a reader", ours)
 	}
 }
 

@@ -36,6 +36,7 @@ func common() []Knob {
 		{Name: "dir", Unit: unitDir, Class: Invariant, Range: "one per writer, kept across restarts"},
 		{Name: "store", Unit: "CLASS=URL[,URL…]", Class: Invariant, Range: "the same buckets in the same order for every process"},
 		{Name: "catalog", Unit: unitURL, Class: Invariant, Range: "the same for every process"},
+		{Name: "catalog-schema", Unit: unitWord, Class: Invariant, Range: "PostgreSQL only; the same for every process"},
 		{Name: "catalog-max-conns", Unit: unitCount, Class: Tunable, Range: "PostgreSQL only", Least: "2", Most: "1000", Below: "1", Above: "1001"},
 		{Name: "object-cache-instances", Unit: "HOST:PORT,…", Class: Invariant, Range: "the same for every process"},
 		{Name: "accept-versioned", Unit: unitBool, Class: Tunable},
@@ -54,6 +55,7 @@ func listening() []Knob {
 		{Name: "allow-remote", Unit: unitBool, Class: Tunable},
 		{Name: "drain-delay", Unit: unitDuration, Class: Tunable, Range: "below --shutdown-timeout", Least: "0s", Most: "5m", Below: "-1s", Above: "301s"},
 		{Name: "shutdown-timeout", Unit: unitDuration, Class: Tunable, Least: "1ms", Most: "1h", Below: "0s", Above: "61m"},
+		{Name: "memory-limit", Unit: unitSize, Class: Tunable, Least: "128MiB", Below: "127MiB"},
 		{Name: "token-file", Unit: unitFile, Class: Tunable},
 		{Name: "tls-cert", Unit: unitFile, Class: Tunable, Range: "together with --tls-key", Above: "no-key-beside-it"},
 		{Name: "tls-key", Unit: unitFile, Class: Tunable, Range: "together with --tls-cert", Above: "no-cert-beside-it"},
@@ -67,7 +69,7 @@ func listening() []Knob {
 func owning() []Knob {
 	return []Knob{
 		{Name: "shards", Unit: unitCount, Class: Invariant, Range: "change it later with topology set", Least: "1", Below: "0", Most: "65536", Above: "65537", Commands: []string{"up"}},
-		{Name: "shards", Unit: "0-3,7", Class: Tunable, Range: "numbers and ranges below 65536", Above: "65536", Commands: []string{"writer"}},
+		{Name: "shards", Unit: "0-3,7", Class: Tunable, Range: "auto, or numbers and ranges below 65536", Above: "65536", Commands: []string{"writer"}},
 		{Name: "shard-index", Unit: unitCount, Class: Tunable, Range: "below --shard-count", Above: "1"},
 		{Name: "shard-count", Unit: unitCount, Class: Tunable, Range: "together with --shard-index", Above: "1"},
 		{Name: "steal", Unit: unitBool, Class: Tunable},
@@ -90,6 +92,7 @@ func owning() []Knob {
 		{Name: "otlp-stream-attribute", Unit: unitWord, Class: Tunable, Range: "an attribute name"},
 		{Name: "otlp-default-stream", Unit: unitWord, Class: Tunable, Range: "a stream name", Above: "~audit/0"},
 		{Name: "otlp-ack", Unit: unitWord, Class: Tunable, Range: "local, shared", Above: "maybe"},
+		{Name: "otlp-max-body", Unit: unitSize, Class: Tunable, Least: "1KiB", Most: "256MiB", Below: "1023", Above: "257MiB"},
 		{Name: "otlp-keep-repeats", Unit: unitBool, Class: Tunable},
 		{Name: "otlp-deduplicate", Unit: unitBool, Class: Tunable},
 		{Name: "hydrate-all", Unit: unitBool, Class: Tunable},

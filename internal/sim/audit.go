@@ -1,36 +1,24 @@
 package sim
 
 import (
-	"fmt"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/settle"
 )
 
 // newAuditor wires the real duties of a process.
 func (p *process) newAuditor(sweep bool) (*auditor.Auditor, error) {
 	p.audits = true
-	id := fmt.Sprintf("%s-%d", p.name, p.life)
-	set, err := settle.New(settle.Deps{
-		Catalog: p.catalog, Classes: p.classes, Clock: p.now, Logger: p.log(),
-		NewNonce: func() string { return fmt.Sprintf("%s-%d", id, p.nonces.Add(1)) }, NewUUID: uuid.New,
-	}, settle.Config{
+	return p.node().NewAuditor(node.AuditorConfig{Settle: settle.Config{
 		SettleAge: 3 * time.Second, SettleBytes: 4 << 10, StreamObjectMin: 600, BatchMax: 6 << 10, TailTarget: 6 << 10, PackFan: 3,
 		Lease: 12 * time.Second, Backoff: time.Second, BackoffMax: 30 * time.Second, Workers: 1, Outputs: 4, Fetches: 16,
-	})
-	if err != nil {
-		return nil, err
-	}
-	return auditor.New(auditor.Deps{
-		ID: id, Catalog: p.catalog, Classes: p.classes, Settler: set, Logger: p.log(), Clock: p.now,
-	}, auditor.Config{
+	}, Duties: auditor.Config{
 		Interval: 5 * time.Second, Lease: 10 * time.Second, Concurrency: 1, Backoff: time.Second, BackoffMax: 30 * time.Second,
 		SweepEvery: 2 * time.Minute, AbsorbEvery: 10 * time.Second, RetentionEvery: 20 * time.Second, Sweep: sweep, GCLeast: 300,
 		GCMaxAge: p.sim.cfg.gcMaxAge(),
-	})
+	}})
 }
 
 // runAuditor runs what is due, rests, and so on. One thing at a time: which of two loops
@@ -46,7 +34,7 @@ func (p *process) runAuditor() {
 	var sum auditor.Summary
 	for p.pause(p.ctx, 3*time.Second+p.jitter(6*time.Second)) && !p.sim.ending() {
 		_, err := a.Once(p.ctx, auditor.OnceOptions{})
-		p.hit("auditor once " + kindOf(err))
+		p.hit("auditor once " + p.outcome(err))
 		if p.alive() {
 			sum = a.Summary()
 		}

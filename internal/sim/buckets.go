@@ -53,13 +53,6 @@ func (b *bucket) stands(key string) bool {
 	return err == nil
 }
 
-func (s *Sim) bucketNames() (names []string) {
-	for _, b := range s.buckets {
-		names = append(names, b.Name())
-	}
-	return names
-}
-
 // stands says that any bucket has the key.
 func (s *Sim) stands(key string) bool {
 	for _, b := range s.buckets {
@@ -81,7 +74,8 @@ func (s *Sim) newBucket(number int) *bucket {
 		// So may a stalled job's request land when its key was burned meanwhile: nobody commits
 		// it, and the last look at the key deletes it.
 		Mutable: func(key string) bool {
-			return strings.HasPrefix(key, "rw/") || strings.HasPrefix(key, "seg/") || s.mayComeAgain(key)
+			return strings.HasPrefix(key, "rw/") || strings.HasPrefix(key, "seg/") || key == segment.WitnessKey() || key == segment.StampKey() ||
+				strings.HasPrefix(key, segment.ProducersPrefix) || s.mayComeAgain(key)
 		},
 		MayReadDeleted: func(string) bool { return true },
 	}

@@ -14,7 +14,16 @@ import (
 // newCatalog is c with every verb of the process a step. Close ends nothing: the catalog is
 // everybody's.
 func newCatalog(p *process, c catalog.Catalog) catalog.Catalog {
-	return stepCatalog{verbs.Around(c, p.verb)}
+	steps := verbs.Around(c, p.verb)
+	return withState(stepCatalog{steps}, steps)
+}
+
+// withState gives a wrapper the state store of the catalog it wraps, unless it has its own.
+func withState(wrapper, inner catalog.Catalog) catalog.Catalog {
+	if _, ok := wrapper.(catalog.StateStore); ok {
+		return wrapper
+	}
+	return statefulCatalog{wrapper, catalog.StateOf(inner)}
 }
 
 type stepCatalog struct{ catalog.Catalog }
@@ -24,6 +33,7 @@ func (stepCatalog) Close() error { return nil }
 
 // verb makes one verb.
 func (p *process) verb(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+	p.delayTaker(ctx, v.Name)
 	if err := ctx.Err(); err != nil {
 		return notAsked(ctx, v.Name)
 	}
@@ -31,7 +41,7 @@ func (p *process) verb(ctx context.Context, v verbs.Verb, do func(context.Contex
 	c := &call{p: p, what: "cat " + v.Name, key: keyOf(v.About...), mutates: v.Mutates}
 	c.apply = func(fate) {
 		if v.Name == "AcceptLoss" {
-			p.sim.check.accepting(v.About[0].(string), v.About[1].(string))
+			p.sim.check.accepting(v.About[0].(string))
 		}
 		if err = do(context.WithoutCancel(ctx)); err == nil && v.Name == "CommitRewrite" {
 			p.sim.committed(p, v.About[0].(catalog.Rewrite))

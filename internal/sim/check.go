@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -16,21 +15,26 @@ import (
 // checker holds the world to I1 to I8 after every step. Sim.applying guards all but the
 // findings.
 type checker struct {
-	sim     *Sim
-	model   *model
-	objects map[string]*content
-	named   map[string]bool      // keys that refs name
-	died    map[string]time.Time // when the last ref of a key went
-	rows    map[segment.Chain]catalog.ChainRow
-	live    map[string]segment.Pos // of streams
-	trims   map[string]segment.Pos // the highest that the operator asked for
-	asked   map[segment.Chain]segment.Seq
-	removed map[segment.Chain]bool // a consumer's removal was asked for
-	owners  map[termOf]string      // machines
-	doomed  map[string]bool        // keys that were condemned while an object stood there
-	lost    map[string]*content    // keys that an event took out of every bucket
-	voided  map[segment.Chain]bool // a slot of it was absorbed as void
-	changes uint64
+	sim      *Sim
+	model    *model
+	objects  map[string]*content
+	named    map[string]bool      // keys that refs name
+	died     map[string]time.Time // when the last ref of a key went
+	rows     map[segment.Chain]catalog.ChainRow
+	live     map[string]segment.Pos // of streams
+	trims    map[string]segment.Pos // the highest that the operator asked for
+	asked    map[segment.Chain]segment.Seq
+	removed  map[segment.Chain]bool // a consumer's removal was asked for
+	owners   map[termOf]string      // machines
+	doomed   map[string]bool        // keys that were condemned while an object stood there
+	lost     map[string]*content    // keys that an event took out of every bucket
+	promised promises
+	changes  uint64
+
+	closing map[segment.Epoch]time.Time // when a reshard first marked the epoch closing
+
+	preempted   []termOf  // terms that an automatic writer ended without waiting for the lease
+	pinnedUntil time.Time // a scenario allows no shard to move before this
 
 	mu       sync.Mutex // findings
 	findings []Finding
@@ -38,9 +42,10 @@ type checker struct {
 
 func newChecker(s *Sim) *checker {
 	return &checker{
-		sim: s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
+		closing: map[segment.Epoch]time.Time{},
+		sim:     s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
 		rows: map[segment.Chain]catalog.ChainRow{}, live: map[string]segment.Pos{}, trims: map[string]segment.Pos{},
-		asked: map[segment.Chain]segment.Seq{}, removed: map[segment.Chain]bool{}, owners: map[termOf]string{}, doomed: map[string]bool{}, lost: map[string]*content{}, voided: map[segment.Chain]bool{},
+		asked: map[segment.Chain]segment.Seq{}, removed: map[segment.Chain]bool{}, owners: map[termOf]string{}, doomed: map[string]bool{}, lost: map[string]*content{}, promised: newPromises(),
 	}
 }
 
@@ -72,6 +77,7 @@ func (k *checker) after(c *call) {
 	k.changes = changes
 	k.sim.cat.View(func(v memory.View) {
 		k.chains(v)
+		k.resharded(v, c)
 		k.trimmed(v, c)
 		k.burned(v, c)
 		switch c.what {
@@ -92,14 +98,14 @@ func (k *checker) afterRequest(c *call) {
 		return
 	}
 	if c.bucket == k.sim.mem {
-		k.written(c.object)
+		k.written(c.p, c.object)
 	} else {
 		k.copied(c.bucket, c.object)
 	}
 }
 
 // written decodes what stands at a key now.
-func (k *checker) written(key string) {
+func (k *checker) written(p *process, key string) {
 	parsed, err := segment.ParseKey(key)
 	if err != nil {
 		k.violated("key-format", "key %q of no shape of ours: %v", key, err)
@@ -107,10 +113,12 @@ func (k *checker) written(key string) {
 	}
 	switch parsed.Kind {
 	case segment.KeySlot:
-		k.published(parsed)
+		if !p.rebuilds {
+			k.published(parsed)
+		}
 	case segment.KeyStream, segment.KeyPack:
-	case segment.KeyHead:
-		k.sim.back.headAt = time.Now()
+	case segment.KeyWitness:
+		k.sim.compareMarks()
 		return
 	default:
 		return
@@ -154,6 +162,7 @@ func (k *checker) acknowledged(p *process, recs []*record, res localtier.Result,
 	h := k.model.chain(chain)
 	for i, r := range recs {
 		r.acked, r.chain, r.term, r.seq = ack, chain, res.Term, res.First+segment.Seq(i)
+		k.issued(p, r)
 		past := int(r.seq) <= len(h.rows)
 		switch {
 		case past && r.inHistory:
@@ -163,6 +172,7 @@ func (k *checker) acknowledged(p *process, recs []*record, res localtier.Result,
 			h.waiting[r.seq] = append(h.waiting[r.seq], r)
 		}
 	}
+	k.stranded(recs)
 }
 
 func short(s string) string { return s[:min(len(s), 20)] }
@@ -183,10 +193,7 @@ func (k *checker) consumerGoes(c segment.Chain) {
 // openFailed takes in why a writer did not start.
 func (k *checker) openFailed(p *process, err error) {
 	switch kind := kindOf(err); kind {
-	case "rolled back", "leftover", "corrupt", "halted", "other":
-		if k.sim.refusedSince(kind != "other" || errors.Is(err, catalog.ErrNotFound)) {
-			return
-		}
+	case "leftover", "corrupt", "halted", "other":
 		if p.alive() {
 			k.violated(ruleStart, "%s cannot open its directory: %v", p.name, err)
 		}

@@ -108,7 +108,9 @@ func (k *checker) absorbed(v memory.View, row *catalog.ChainRow, id segment.ID) 
 		return
 	}
 	if slot.Void {
-		k.voided[row.Chain] = true
+		if o := k.objects[segment.SlotKey(row.Chain, id)]; o != nil && len(o.rows) > 0 {
+			k.violated("I1", "chain %s: slot %d holds %d rows and was voided", row.Chain, id, len(o.rows))
+		}
 		k.sim.cover.hitLocked(k.sim, "slot absorbed as void")
 		return
 	}

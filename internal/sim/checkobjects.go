@@ -9,10 +9,13 @@ import (
 )
 
 // deleting holds a delete that is about to happen to I1, I2 and I4.
-func (k *checker) deleting(d *stepStore, f fate, keys []string) {
+func (k *checker) deleting(d *stepStore, keys []string) {
 	k.sim.cat.View(func(v memory.View) {
+		if b := &k.sim.back; b.stale && b.behind {
+			v = b.former[0].View() // a stale catalog can authorise nothing
+		}
 		for _, key := range keys {
-			if d.bucket.stands(key) && k.sim.back.deleteSince(d.p, f, key) {
+			if d.bucket.stands(key) {
 				k.mayDelete(v, key)
 			}
 		}
@@ -23,7 +26,7 @@ func (k *checker) mayDelete(v memory.View, key string) {
 	if v.Named(key) {
 		k.violated("I2", "delete of %s, which a ref names", key)
 	}
-	if at, ok := k.died[key]; ok && time.Since(at) < k.sim.leastGrace() {
+	if at, ok := k.died[key]; ok && !k.sim.back.stale && time.Since(at) < k.sim.leastGrace() {
 		k.violated("I4", "delete of %s %v after its last ref died", key, time.Since(at))
 	}
 	parsed, err := segment.ParseKey(key)
@@ -40,10 +43,10 @@ func (k *checker) mayDelete(v memory.View, key string) {
 		}
 		k.headSays(parsed)
 	case segment.KeyStream, segment.KeyPack:
-		if in := v.Intent(key); (in == nil || in.State == catalog.IntentStanding) && !k.sim.back.condemned(key) {
+		if in := v.Intent(key); in == nil || in.State == catalog.IntentStanding {
 			k.violated(ruleCondemn, "delete of %s, which is neither condemned nor burned", key)
 		}
-	case segment.KeyTrim:
+	case segment.KeyTrim, segment.KeyJournal:
 	default:
 		k.violated("format", "delete of the record %s", key)
 	}

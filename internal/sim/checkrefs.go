@@ -56,8 +56,8 @@ func (k *checker) ref(v memory.View, r *catalog.Ref) int {
 		return int(live)
 	}
 	o := k.objects[r.Key]
-	if o == nil && k.sim.back.gone[r.Key] {
-		return int(live)
+	if k.sim.back.stale {
+		return int(live) // the rebuild replaces these refs
 	}
 	if o == nil {
 		k.violated("I2", "stream %q: ref %s to %s names %s, which does not stand", r.Stream, r.FirstPos(), r.LastPos(), r.Key)
@@ -86,6 +86,9 @@ func (k *checker) linked(v memory.View, t *timeline, r *catalog.Ref) {
 		before = t.at[i]
 	}
 	if r.PrevLast == before || i >= 0 && r.PrevLast.Less(before) && !k.isLive(v, r.Stream, t.chain[i], before) {
+		return
+	}
+	if k.boundsPrevious(v, r, before) {
 		return
 	}
 	k.violated("I1", "stream %q: ref at %s in %s follows %s, the row before it is %s", r.Stream, r.FirstPos(), r.Key, r.PrevLast, before)

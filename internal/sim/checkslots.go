@@ -13,8 +13,8 @@ import (
 // stand; a request that was held up comes to a lower position, never to a higher one.
 func (k *checker) published(slot segment.Key) {
 	row, ok := k.rows[slot.Chain]
-	if b := &k.sim.back; b.happened() { // its owner may know more than the catalog
-		if newest := b.newest.View().Chain(slot.Chain); newest != nil {
+	for _, former := range k.sim.back.former { // its owner may know more than the catalog
+		if newest := former.View().Chain(slot.Chain); newest != nil {
 			row.AbsorbedEnd = max(row.AbsorbedEnd, newest.AbsorbedEnd)
 		}
 	}
@@ -75,8 +75,8 @@ func (k *checker) headSays(slot segment.Key) {
 // displaced: an acknowledged row keeps its seq through every restart on its disk: only
 // another machine's term, or the loss of the disk, gives the seq to another row (03 §3).
 func (k *checker) displaced(c segment.Chain, r slotRow) {
-	if k.sim.back.happened() {
-		return // a term may have had two owners, one by each copy
+	if _, replayed := k.sim.back.lost[c][r.seq]; replayed {
+		return // checked when the row was first registered
 	}
 	for _, rec := range k.model.chain(c).waiting[r.seq] {
 		if rec.payload == r.payload || rec.life != rec.machine.life {

@@ -19,8 +19,8 @@ var streamNames = []string{"x", "x1", "x~1", "x/", "x%"}
 const clients = 3
 
 // serve runs clients against a writer until it is to be closed.
-func (p *process) serve(w *localtier.Writer, t catalog.Topology) {
-	ctx, end := context.WithCancel(p.ctx)
+func (p *process) serve(ctx context.Context, w *localtier.Writer, t catalog.Topology) {
+	ctx, end := context.WithCancel(ctx)
 	for i := range clients {
 		n := p.served*clients + i
 		c := &client{p: p, w: w, rng: p.rand("client", n), name: fmt.Sprintf("%s-%d-%d", p.name, p.life, n)}
@@ -44,14 +44,18 @@ func (p *process) watch(ctx context.Context, w *localtier.Writer) {
 			return
 		case <-w.Over():
 			t.Stop()
+			<-ctx.Done() // clients keep trying until the next epoch opens
 			return
 		case <-t.C:
 		}
 		for _, st := range w.Status() {
 			switch st.State {
 			case localtier.StateFenced, localtier.StateHalted, localtier.StateClosed:
+				p.outcome(w.Ready())
 				p.hit("shard " + string(st.State))
-				return
+				if st.State != localtier.StateFenced || !p.automatic() {
+					return
+				}
 			}
 		}
 		if p.closing() {
@@ -88,7 +92,7 @@ func (c *client) append(ctx context.Context) {
 	number := rng.IntN(len(streamNames))
 	stream := streamNames[number]
 	ack := localtier.AckLocal
-	if rng.IntN(5) < 2 {
+	if s.wantsShared(rng) {
 		ack = localtier.AckShared
 	}
 	n := 1 + rng.IntN(3)
@@ -106,6 +110,7 @@ func (c *client) append(ctx context.Context) {
 	if rng.IntN(2) == 0 {
 		c.told[number]++
 		as = localtier.Producer{ID: fmt.Sprintf("%s-%d-%d", c.name, c.gave, number), Sequence: c.told[number]}
+		s.sending(as, recs)
 		tries += rng.IntN(4)
 	}
 	for try := range tries {

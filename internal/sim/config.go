@@ -1,14 +1,18 @@
 package sim
 
 import (
+	"context"
 	"io"
 	"log/slog"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/backlog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
 )
 
 // Config of a run. Default fills it for a seed; everything that happens follows from it.
@@ -23,10 +27,18 @@ type Config struct {
 	Stalls int
 	// Trims are events that give rows of a stream up, likewise.
 	Trims int
+	// Reshards are additional topology changes.
+	Reshards int
 	// Losses are events that lose objects or copies of them, or claim it, likewise.
 	Losses int
 	// Rollback: the catalog loses its last commits.
 	Rollback bool
+	// Drop: the catalog is destroyed.
+	Drop bool
+	// failoverAt names the operation whose commit the rollback loses, failoverSteps later.
+	// If it is empty, both are drawn from the seed.
+	failoverAt    string
+	failoverSteps int
 
 	Writers, Auditors, Readers, Followers int
 	Shards                                uint32
@@ -40,6 +52,13 @@ type Config struct {
 	PartSize int64
 	Rates    Rates
 
+	// auto: writers share the shards among themselves.
+	auto     bool
+	incident incident // nil: none
+	// takerDelay widens the windows before and after a taker's claim.
+	takerDelay time.Duration
+	// extraStreams raises the number of streams that seals a segment.
+	extraStreams int
 	// calm: nothing goes wrong, and what it costs is counted.
 	calm bool
 	// gracesUnset leaves the catalog without graces, as a deployment with no flags has it.
@@ -73,6 +92,12 @@ type Hooks struct {
 	Above func(name string, c catalog.Catalog) catalog.Catalog
 	// Disk wraps a writer's file system, below its steps.
 	Disk func(name string, fs wal.FS) wal.FS
+	// Reshard runs in place of r.Run.
+	Reshard func(ctx context.Context, r *node.Reshard, c node.Change) error
+	// Backlog changes which closed chains a consumer of c reads.
+	Backlog func(p *backlog.Plan, c segment.Chain)
+	// NoJournal leaves changes out of the recovery journal.
+	NoJournal bool
 	// Skip names guards that the catalog does not ask.
 	Skip map[memory.Guard]bool
 }
@@ -95,14 +120,14 @@ func (h *Hooks) catalog(name string, c catalog.Catalog) catalog.Catalog {
 	if h.Catalog == nil {
 		return c
 	}
-	return h.Catalog(name, c)
+	return withState(h.Catalog(name, c), c)
 }
 
 func (h *Hooks) above(name string, c catalog.Catalog) catalog.Catalog {
 	if h.Above == nil {
 		return c
 	}
-	return h.Above(name, c)
+	return withState(h.Above(name, c), c)
 }
 
 func (h *Hooks) disk(name string, fs wal.FS) wal.FS {
@@ -116,7 +141,7 @@ func (h *Hooks) disk(name string, fs wal.FS) wal.FS {
 func Default(seed uint64) Config {
 	return Config{
 		Seed: seed, Steps: 3000, Span: 6 * time.Minute, Events: 24,
-		Writers: 2, Auditors: 2, Readers: 1, Followers: 1, Shards: 1 + uint32(seed%2), Buckets: 1 + int(seed%3/2), Rollback: seed%7 == 3,
+		Writers: 2, Auditors: 2, Readers: 1, Followers: 1, Shards: 1 + uint32(seed%2), Buckets: 1 + int(seed%3/2), Rollback: seed%7 == 3, Drop: seed%7 == 6,
 		ReadGrace: 20 * time.Second, OrphanGrace: time.Minute, Lease: 15 * time.Second,
 		SegmentAge: 2 * time.Second, Pace: 4 * time.Second, PartSize: 2 << 10,
 		Rates: DefaultRates().scaled(seed),

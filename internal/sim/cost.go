@@ -14,6 +14,7 @@ import (
 func Calm(seed uint64) Config {
 	cfg := Default(seed)
 	cfg.Rates, cfg.Events, cfg.Buckets, cfg.Rollback, cfg.calm = Rates{}, 0, 1, false, true
+	cfg.Drop = false
 	return cfg
 }
 

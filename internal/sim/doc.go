@@ -37,12 +37,13 @@
 //	catalogstep.go   the catalog's verbs as steps
 //	disk.go          the writers' disks; diskfault.go what befalls them
 //	process.go       lives of processes; kill; kind.go their errors by kind
+//	auto.go          automatic writers, and the rules for their takeovers; autoincident.go scripted faults
 //	client.go        what is appended, acknowledged, consumed
 //	audit.go         auditors; reader.go readers and I7; operator.go the operator
 //	follower.go      clients that follow a stream over HTTP, with pauses
 //	event.go         what befalls the world; loss.go what is lost, and given up
 //	rollback.go      a catalog that lost its last commits; rebase.go what is known of it then;
-//	                 mendcatalog.go what the operator does in the end
+//	                 rebuild.go the real rebuild; promises.go what must survive both
 //	model.go         what clients know, and the one history of each chain and stream
 //	content.go       what an object holds
 //	check.go         the rules: checkchain.go I6 I8, checkrefs.go I1 I2, checkobjects.go I3 I4,

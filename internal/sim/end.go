@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -22,7 +23,7 @@ func (s *Sim) settleAll() {
 		name string
 		do   func() error
 	}{
-		{"mend the catalog", s.mendCatalog},
+		{"recover the catalog", s.recoverCatalog},
 		{"look at what is watched", func() error { s.check.watched(); return nil }},
 		{"finish the topology", s.finishTopology},
 		{"reopen", s.reopen},
@@ -37,7 +38,7 @@ func (s *Sim) settleAll() {
 		if err := s.calmly(step.do); err != nil {
 			s.check.violated("end", "%s: %v", step.name, err)
 		}
-		if s.check.broken() || s.back.overtaken {
+		if s.check.broken() {
 			return
 		}
 	}
@@ -46,11 +47,16 @@ func (s *Sim) settleAll() {
 	s.check.kept()
 	s.check.erased()
 	s.check.cost()
+	s.checkContinuity()
 }
 
 // endProcess is one that nothing befalls.
 func (s *Sim) endProcess(m *machine) (*process, error) {
-	p, err := s.newProcess("end")
+	name := "end"
+	if m != nil && m.name == emptyMachine {
+		name = m.name
+	}
+	p, err := s.newProcess(name)
 	if err != nil {
 		return nil, err
 	}
@@ -82,56 +88,12 @@ func (s *Sim) reopen() error {
 		m := s.machines[name]
 		m.disk = m.disk.Cut(s.rng.Uint64() | 1)
 	}
-	for made := -1; made != s.back.made; { // an epoch that is made anew may find a directory that was opened before it
-		made = s.back.made
-		for _, name := range sortedKeys(s.machines) {
-			if err := s.reopenOne(s.machines[name]); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
+	for _, name := range sortedKeys(s.machines) {
+		if err := s.withWriter(s.machines[name], func(*process, *localtier.Writer) error { return nil }); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return nil
-}
-
-// reopenOne does what a writer's refusal says, after a rollback; each may come once.
-func (s *Sim) reopenOne(m *machine) (err error) {
-	for range 4 {
-		err = s.withWriter(m, func(*process, *localtier.Writer) error { return nil })
-		if err == nil || !s.back.happened() {
-			return err
-		}
-		switch {
-		case errors.Is(err, localtier.ErrFenced):
-			// What it has not published was taken by a term that the catalog forgot: the next
-			// start sets it aside.
-		case errors.Is(err, localtier.ErrRolledBack), errors.Is(err, localtier.ErrLeftover):
-			s.giveUp(m)
-		case errors.Is(err, localtier.ErrChainClosed): // the epoch that came after it was forgotten
-			if err := s.nextEpoch(); err != nil {
-				return err
-			}
-		default:
-			return err
-		}
-	}
-	return err
-}
-
-// nextEpoch is made anew by the operator.
-func (s *Sim) nextEpoch() error {
-	p, err := s.endProcess(nil)
-	if err != nil {
-		return err
-	}
-	defer p.end()
-	s.cover.hitLocked(s, "a forgotten epoch made anew")
-	s.back.made++
-	for n := range uint32(4) { // as its record says, if it has one
-		if err = p.reshard(p.ctx, 1+n%2, n < 2); !errors.Is(err, check.ErrNotMine) {
-			return err
-		}
-	}
-	return err
 }
 
 // withWriter opens a writer on a machine, and flushes and closes it.
@@ -141,8 +103,8 @@ func (s *Sim) withWriter(m *machine, do func(*process, *localtier.Writer) error)
 		return err
 	}
 	defer p.end()
-	t, ok := p.openTopology(p.ctx)
-	if !ok {
+	t := node.Newest(s.epochs())
+	if t.State != catalog.TopologyOpen {
 		return errors.New("no epoch is open")
 	}
 	o := p.writerOptions(t)
@@ -271,10 +233,6 @@ func (s *Sim) fsck() error {
 		s.check.violated("I1", "fsck: rotten: %+v", r)
 	}
 	for _, g := range rep.Garbage {
-		if parsed, err := segment.ParseKey(g.Key); err == nil && parsed.Kind == segment.KeyTopology && s.back.happened() {
-			s.cover.hitLocked(s, "a forgotten epoch told by fsck")
-			continue
-		}
 		s.check.violated("I5", "fsck: garbage: %+v", g)
 	}
 	s.cat.View(func(v memory.View) {

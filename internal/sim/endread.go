@@ -64,11 +64,8 @@ func (k *checker) kept() {
 	for _, r := range k.model.records {
 		switch {
 		case r.acked == "" || r.inHistory:
-		case k.sim.back.happened() && k.voided[r.chain]:
-			k.sim.cover.hitLocked(k.sim, "row lost in a void slot")
-		case k.sim.back.happened() && k.rows[r.chain].Chain != r.chain:
-			// Its epoch was forgotten, which every writer and fsck tell.
-			k.sim.cover.hitLocked(k.sim, "row lost with its epoch")
+		case r.destroyed:
+			k.sim.cover.hitLocked(k.sim, "row destroyed with its object and the catalog")
 		case r.acked == localtier.AckLocal && r.life != r.machine.life:
 			k.sim.cover.hitLocked(k.sim, "row lost with its disk")
 		default:

@@ -35,6 +35,9 @@ func (s *Sim) between(low, high time.Duration) time.Duration {
 // event lets what is due happen; it says whether something was.
 func (s *Sim) event() bool {
 	s.powerCuts()
+	if s.recover() {
+		return true
+	}
 	if len(s.events) == 0 || time.Now().Before(s.events[0].at) {
 		return false
 	}
@@ -64,6 +67,10 @@ func (s *Sim) powerCuts() {
 func (s *Sim) restart(p *process) {
 	delete(s.processes, p.name)
 	s.in(s.between(500*time.Millisecond, 40*time.Second), func() {
+		if s.recovery.halted || s.recovery.started {
+			s.restart(p)
+			return
+		}
 		if m := p.machine; m != nil {
 			s.boot(m)
 		}
@@ -133,11 +140,16 @@ func (s *Sim) drawEvents() {
 	for range s.cfg.Stalls {
 		s.in(s.between(2*time.Second, s.cfg.Span), s.eventStall)
 	}
+	for range s.cfg.Reshards {
+		s.in(s.between(2*time.Second, s.cfg.Span), s.operatorReshard)
+	}
 	for range s.cfg.Trims {
 		s.in(s.between(2*time.Second, s.cfg.Span), s.operatorTrim)
 	}
 	if s.cfg.Rollback {
 		s.drawRollback()
+	} else if s.dropDue = s.cfg.Drop; s.dropDue {
+		s.in(s.between(time.Second, s.cfg.Span), s.dropCatalog)
 	}
 	for i := range s.cfg.Losses {
 		s.in(s.between(2*time.Second, s.cfg.Span), []func(){s.eventObjectLost, s.eventCopyLost, s.eventWrongLoss}[i%3])

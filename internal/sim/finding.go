@@ -4,9 +4,9 @@ package sim
 // or one of the simulator's own checks.
 type Rule string
 
-// The protocol rules and startup must hold even after a catalog rollback.
 const (
 	ruleRollback  Rule = "rollback"
+	ruleRebuild   Rule = "rebuild"
 	rulePublish   Rule = "publish"
 	ruleTakeover  Rule = "takeover"
 	ruleSlotTrim  Rule = "slot-trim"
@@ -14,15 +14,6 @@ const (
 	ruleRetention Rule = "retention"
 	ruleStart     Rule = "start"
 )
-
-// holdsAfterRollback reports whether a violation is a bug even if the catalog was rolled back.
-func (r Rule) holdsAfterRollback() bool {
-	switch r {
-	case ruleRollback, rulePublish, ruleTakeover, ruleSlotTrim, ruleCondemn, ruleRetention, ruleStart:
-		return true
-	}
-	return false
-}
 
 // Finding is one violation of a rule.
 type Finding struct {

@@ -95,7 +95,7 @@ func (s *Sim) follower(name string) *following {
 
 // followed is one request: so many rows at most, for so long at most.
 func (p *process) followed(h http.Handler, f *following, limit int, d time.Duration) {
-	p.reading = time.Now()
+	p.beginRead()
 	ctx, cancel := context.WithTimeout(p.ctx, d)
 	defer cancel()
 	q := url.Values{"follow": {"true"}, "limit": {strconv.Itoa(limit)}}
@@ -145,13 +145,17 @@ func linesOf(w *httptest.ResponseRecorder) (lines []line, end said, err error) {
 func (k *checker) followed(p *process, f *following, lines []line, end said) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	if b := &k.sim.back; b.since(p) || b.happened() && (end.Code == "forked" || end.Code == "invalid-request") {
-		f.next, f.token, f.from = segment.Pos{}, "", "" // its rows are history no more, or will be again
-		return
-	}
 	rows := make([]got, len(lines))
 	for i := range lines {
 		rows[i] = lines[i].row()
+	}
+	if k.sim.back.during(p) {
+		k.everStored(p, f.stream, rows)
+		return // the next request repeats this one
+	}
+	if t := k.model.stream(f.stream); k.sim.back.behind && len(rows) == 0 && f.token != "" &&
+		(k.sim.back.stale || t.find(segment.Pos{Epoch: f.next.Epoch, Seq: f.next.Seq - 1}) == len(t.at)) {
+		return // its token must be valid again once its row is replayed or rebuilt
 	}
 	k.sim.cat.View(func(v memory.View) {
 		if _, ok := k.given(v, p, f.stream, f.next, rows); !ok {
@@ -179,7 +183,7 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 // followedToLoss: a follower is told of what was lost, and, once that was accepted, where to
 // go on.
 func (k *checker) followedToLoss(v memory.View, p *process, f *following, end said) {
-	if !k.atLoss(v, f.stream, f.next) && !k.sim.back.noticed() {
+	if !k.atLoss(v, f.stream, f.next) && !k.sim.back.stale {
 		k.violated("I7", "%s followed %q to %s, where nothing was lost: %s", p.name, f.stream, f.next, end.Detail)
 	}
 	if end.From == "" {

@@ -68,7 +68,7 @@ func (s *Sim) drawNamed(among func(key string) bool) string {
 	s.applying.Lock()
 	defer s.applying.Unlock()
 	keys := slices.DeleteFunc(sortedKeys(s.check.named), func(key string) bool { return key == "" || !s.stands(key) || !among(key) })
-	if len(keys) == 0 {
+	if len(keys) == 0 || s.recovery.started {
 		return ""
 	}
 	return keys[s.rng.IntN(len(keys))]
@@ -118,10 +118,7 @@ func (p *process) acceptLoss(ctx context.Context, key string) error {
 }
 
 // accepting: only what stands in no bucket is given up.
-func (k *checker) accepting(key, stream string) {
-	if stream == "" {
-		return // a void slot: no row of it is in the history
-	}
+func (k *checker) accepting(key string) {
 	for _, b := range k.sim.buckets {
 		if b.stands(key) {
 			k.violated("accept-loss", "%s is given up as lost, and stands in %s", key, b.Name())
@@ -143,6 +140,9 @@ func (k *checker) isLost(stream string, at segment.Pos) bool {
 
 // atLoss says whether the next live row of a stream from a position on was lost.
 func (k *checker) atLoss(v memory.View, stream string, at segment.Pos) bool {
+	if r := refFrom(v, stream, at); k.sim.rebuilt && r != nil && r.Kind == catalog.RefLost {
+		return true // a rebuild marks the streams that a missing slot may have held
+	}
 	t := k.model.stream(stream)
 	for i := t.find(at); i < len(t.at); i++ {
 		if k.isLive(v, stream, t.chain[i], t.at[i]) {
@@ -198,5 +198,5 @@ func (s *Sim) acceptLosses() error {
 			return err
 		}
 	}
-	return p.acceptVoids()
+	return nil
 }

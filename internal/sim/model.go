@@ -15,6 +15,8 @@ type model struct {
 	records   []*record // in order of the attempts
 	chains    map[segment.Chain]*history
 	streams   map[string]*timeline
+
+	lastAppends map[string]lastAppend // by producer
 }
 
 // record is a row that a client tried to append.
@@ -30,6 +32,7 @@ type record struct {
 	seq   segment.Seq
 
 	inHistory bool
+	destroyed bool          // with both its object and its catalog entry
 	was       bool          // until the catalog was rolled back
 	in        segment.Chain // where, and at
 	at        segment.Seq
@@ -55,7 +58,7 @@ type timeline struct {
 }
 
 func newModel() *model {
-	return &model{byPayload: map[string]*record{}, chains: map[segment.Chain]*history{}, streams: map[string]*timeline{}}
+	return &model{byPayload: map[string]*record{}, chains: map[segment.Chain]*history{}, streams: map[string]*timeline{}, lastAppends: map[string]lastAppend{}}
 }
 
 func (m *model) chain(c segment.Chain) *history {

@@ -7,21 +7,25 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/check"
-	"github.com/strandline/strandline/localtier"
-	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
 // operate runs one command of the operator's, as a process of its own, until it worked or
 // was tried often enough: an operator runs a command again.
 func (s *Sim) operate(what string, tries int, command func(ctx context.Context, p *process) error) {
+	if !s.recovery.halted {
+		s.command(what, tries, command)
+	}
+}
+
+// command starts the process of an operator's command.
+func (s *Sim) command(what string, tries int, command func(ctx context.Context, p *process) error) *process {
 	name := fmt.Sprintf("op%d", s.lives["op"]+1)
 	s.lives["op"]++
 	p, err := s.newProcess(name)
 	if err != nil {
 		s.check.violated(ruleStart, "%s: %v", name, err)
-		return
+		return nil
 	}
 	s.note(name, what, "")
 	p.command = true
@@ -29,7 +33,7 @@ func (s *Sim) operate(what string, tries int, command func(ctx context.Context, 
 	s.running.Go(func() {
 		for n := 0; n < tries && p.ctx.Err() == nil; n++ {
 			err := command(p.ctx, p)
-			p.hit("operator " + what + " " + kindOf(err))
+			p.hit("operator " + what + " " + p.outcome(err))
 			if err == nil {
 				break
 			}
@@ -39,6 +43,7 @@ func (s *Sim) operate(what string, tries int, command func(ctx context.Context, 
 		defer s.mu.Unlock()
 		p.finished = true
 	})
+	return p
 }
 
 // operatorTrim gives up a stream's rows below a position of its history.
@@ -53,7 +58,10 @@ func (s *Sim) operatorTrim() {
 		if !ok {
 			return nil
 		}
-		_, err := p.catalog.TrimStream(ctx, stream, at)
+		trimmed, err := p.catalog.TrimStream(ctx, stream, at)
+		if err == nil {
+			s.check.trimAcknowledged(trimmed)
+		}
 		if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, catalog.ErrBeyondTip) {
 			return nil
 		}
@@ -78,6 +86,9 @@ func (s *Sim) operatorRemove() {
 	stream := streamNames[s.rng.IntN(len(streamNames))]
 	s.operate("rm", 3, func(ctx context.Context, p *process) error {
 		deleted, err := p.catalog.DeleteStream(ctx, stream)
+		if err == nil {
+			s.check.trimAcknowledged(deleted)
+		}
 		if err == nil && s.cfg.purges() {
 			return p.catalog.Arm(ctx, catalog.DutyPurge, catalog.StreamID(deleted.ID), "", 0)
 		}
@@ -113,73 +124,4 @@ func (s *Sim) operatorRetention() {
 		}
 		return err
 	})
-}
-
-// operatorReshard makes the next epoch (03 §3, topology change), as `topology set` does.
-func (s *Sim) operatorReshard() {
-	shards := 1 + uint32(s.rng.IntN(2))
-	settle := s.rng.IntN(5) > 0
-	s.operate("reshard", 6, func(ctx context.Context, p *process) error { return p.reshard(ctx, shards, settle) })
-}
-
-func (p *process) reshard(ctx context.Context, shards uint32, settle bool) error {
-	all, err := p.catalog.Topologies(ctx)
-	if err != nil {
-		return err
-	}
-	last := all[len(all)-1]
-	next := last
-	if last.State == catalog.TopologyOpening {
-		all = all[:len(all)-1]
-	} else {
-		next = catalog.Topology{
-			Epoch: last.Epoch + 1, Shards: shards, Class: last.Class, Buckets: last.Buckets, Settle: settle,
-			State: catalog.TopologyOpening, Retention: last.Retention,
-		}
-	}
-	if last.Epoch > 4 && last.State == catalog.TopologyOpen {
-		return nil
-	}
-	if _, err := check.EnsureEpoch(ctx, p.catalog, p.classes, next); err != nil {
-		return err
-	}
-	for _, old := range all {
-		if err := p.closeEpoch(ctx, old); err != nil {
-			return err
-		}
-	}
-	_, err = p.catalog.SetTopologyState(ctx, next.Epoch, catalog.TopologyOpening, catalog.TopologyOpen)
-	return err
-}
-
-// closeEpoch waits for the owners for a while, and takes their chains over.
-func (p *process) closeEpoch(ctx context.Context, t catalog.Topology) (err error) {
-	if t.State == catalog.TopologyOpen {
-		if t, err = p.catalog.SetTopologyState(ctx, t.Epoch, catalog.TopologyOpen, catalog.TopologyClosing); err != nil {
-			return err
-		}
-	}
-	if t.State == catalog.TopologyClosed {
-		return nil
-	}
-	if !p.sim.isDirect() {
-		p.pause(ctx, 8*time.Second+p.jitter(8*time.Second))
-	}
-	for shard := range segment.Shard(t.Shards) {
-		o := p.writerOptionsWithout(t)
-		o.Steal = true
-		if _, err := localtier.CloseChain(ctx, o, shard); err != nil {
-			return err
-		}
-	}
-	_, err = p.catalog.SetTopologyState(ctx, t.Epoch, catalog.TopologyClosing, catalog.TopologyClosed)
-	return err
-}
-
-// writerOptionsWithout are those of an act that has no directory.
-func (p *process) writerOptionsWithout(t catalog.Topology) localtier.Options {
-	return localtier.Options{
-		Catalog: p.catalog, Classes: p.classes, Topology: t, Logger: p.log(), Now: p.now, Cut: p.cut,
-		Config: localtier.Config{WAL: wal.Config{NewUUID: p.newUUID}, LeaseTime: p.sim.cfg.Lease, MinFreeDisk: -1, Jitter: p.jitter},
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 )
 
@@ -51,7 +52,7 @@ func (p Plant) Caught(r *Result) (finding string, ok bool) {
 // Plants are all of them: bugs of the catalog's guards, of processes that misread the
 // catalog, of processes that misread the bucket or a set of two, of auditors under a catalog that was rolled back, and of writers and their disks.
 func Plants() []Plant {
-	return slices.Concat(guardPlants(), catalogPlants(), storePlants(), lossPlants(), rollbackPlants(), diskPlants())
+	return slices.Concat(guardPlants(), catalogPlants(), storePlants(), lossPlants(), rollbackPlants(), diskPlants(), autoPlants(), reshardPlants(), continuityPlants())
 }
 
 // guardPlants are guards that the catalog does not ask; memory.Guard says what goes wrong.
@@ -61,7 +62,10 @@ func guardPlants() []Plant {
 	}
 	return []Plant{
 		skip("delete without grace", []Rule{"I4"}, memory.ReadGrace),
-		skip("judge without condemn", []Rule{ruleCondemn}, memory.Condemned),
+		{Name: "judge without condemn", Rules: []Rule{ruleCondemn}, plant: func(cfg *Config) {
+			cfg.skip(memory.Condemned)
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return trusting(c) }
+		}},
 		skip("commit whatever became of its intent", []Rule{"I2"}, memory.CommitIntent).in(impatience),
 		skip("commit over refs that changed", []Rule{"I1", "I2"}, memory.CommitRefs).in(crowd),
 		skip("key re-used after burning", []Rule{"I2", "referee"}, memory.BurnedKey).in(impatience),

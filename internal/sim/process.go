@@ -7,11 +7,14 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -26,21 +29,26 @@ type process struct {
 	ctx  context.Context
 	end  context.CancelFunc
 
-	dead         bool            // Sim.mu
-	stalledUntil time.Time       // Sim.mu
-	counts       map[string]int  // Sim.mu; calls by identity
-	uuids        map[string]int  // Sim.mu; made, by directory
-	served       int             // the main loop's own: how often it opened a writer
-	nonces       atomic.Int64    // given out
-	stepped      time.Duration   // Sim.mu; what its clock is ahead
-	finished     bool            // Sim.mu; of a command
-	doomed       string          // Sim.mu; the crash point that it is held at
-	held         []chan struct{} // Sim.mu; those that are held there, until it is dead
-	reading      time.Time       // since when the read under way reads; its loop's own
-	audits       bool            // an auditor works in it
-	immune       bool            // nothing befalls it
-	command      bool            // an operator's: it does not start again by itself
-	machine      *machine        // a writer's
+	dead          bool            // Sim.mu
+	stalledUntil  time.Time       // Sim.mu
+	counts        map[string]int  // Sim.mu; calls by identity
+	uuids         map[string]int  // Sim.mu; made, by directory
+	served        int             // the main loop's own: how often it opened a writer
+	nonces        atomic.Int64    // given out
+	stepped       time.Duration   // Sim.mu; what its clock is ahead
+	finished      bool            // Sim.mu; of a command
+	doomed        string          // Sim.mu; the crash point that it is held at
+	held          []chan struct{} // Sim.mu; those that are held there, until it is dead
+	readEra       int             // how often the catalog had been replaced when the current read began
+	rebuilds      bool
+	witnessFailed atomic.Bool // a fault hit one of its requests for the witness
+	audits        bool        // an auditor works in it
+	immune        bool        // nothing befalls it
+	command       bool        // an operator's: it does not start again by itself
+	machine       *machine    // a writer's
+
+	resharding atomic.Pointer[epochConstants]   // what its latest reshard requested
+	writer     atomic.Pointer[localtier.Writer] // the last one it served
 
 	catalog catalog.Catalog
 	classes objstore.Classes
@@ -50,7 +58,7 @@ type process struct {
 // newProcess wires a process; it does nothing yet.
 func (s *Sim) newProcess(name string) (*process, error) {
 	s.lives[name]++
-	p := &process{sim: s, name: name, life: s.lives[name], reading: time.Now(), counts: map[string]int{}, uuids: map[string]int{}}
+	p := &process{sim: s, name: name, life: s.lives[name], readEra: len(s.back.former), counts: map[string]int{}, uuids: map[string]int{}}
 	p.ctx, p.end = context.WithCancel(context.Background())
 	var set objstore.Set
 	for _, b := range s.buckets {
@@ -60,8 +68,11 @@ func (s *Sim) newProcess(name string) (*process, error) {
 		}
 		set = append(set, store)
 	}
-	p.catalog = s.cfg.Hooks.above(p.name, newCatalog(p, s.cfg.Hooks.catalog(p.name, s.cat)))
+	p.catalog = s.cfg.Hooks.above(p.name, newCatalog(p, s.cfg.Hooks.catalog(p.name, p.checkAssignment(s.cat))))
 	p.classes = objstore.Classes{string(segment.ClassStandard): set}
+	if !s.cfg.Hooks.NoJournal {
+		p.catalog = journal.New(p.catalog, p.classes).Catalog()
+	}
 	return p, nil
 }
 
@@ -201,6 +212,9 @@ func (p *process) cut(step localtier.Step) error {
 
 // rarity makes up for crash points that are seldom passed.
 func rarity(step localtier.Step) int {
+	if strings.HasPrefix(string(step), "reshard ") {
+		return 4
+	}
 	switch step {
 	case localtier.StepTakenBack, localtier.StepLetGo, localtier.StepPlanned, localtier.StepWatermark, localtier.StepReclaimed:
 		return 12
@@ -224,7 +238,7 @@ func (p *process) writerOptions(t catalog.Topology) localtier.Options {
 			},
 			SharedWindow: 250 * time.Millisecond, LeaseTime: s.cfg.Lease, MinFreeDisk: -1,
 			Housekeeping: 7 * time.Second, RetentionEvery: 11 * time.Second, TopologyEvery: 3 * time.Second,
-			Backoff: 100 * time.Millisecond, MaxBackoff: 5 * time.Second, Jitter: p.jitter, MaxStreams: 4,
+			Backoff: 100 * time.Millisecond, MaxBackoff: 5 * time.Second, Jitter: p.jitter, MaxStreams: 4 + s.cfg.extraStreams,
 			Hydrating: 1000, // who waits for whose turn would be in the Go scheduler's hands
 		},
 	}
@@ -237,45 +251,68 @@ func (s *Sim) preallocate() wal.Preallocation {
 	return wal.PreallocateOff
 }
 
-// openTopology waits for an epoch that takes rows.
-func (p *process) openTopology(ctx context.Context) (catalog.Topology, bool) {
-	for n := 0; ; n++ {
-		all, err := p.catalog.Topologies(ctx)
-		if err == nil {
-			for i := len(all) - 1; i >= 0; i-- {
-				if all[i].State == catalog.TopologyOpen {
-					return all[i], true
-				}
-			}
-		}
-		if !p.pause(ctx, time.Second+p.jitter(time.Second)) {
-			return catalog.Topology{}, false
+// node is the product's runtime on this process's catalog, buckets, clock and IDs.
+func (p *process) node() *node.Node {
+	return &node.Node{
+		Catalog: p.catalog, Classes: p.classes, Reads: p.classes, Logger: p.log(), Now: p.now,
+		NewID: func() string { return fmt.Sprintf("%s-%d-%d", p.name, p.life, p.nonces.Add(1)) },
+		Poll:  time.Second + p.jitter(time.Second), // each poll uses up a step of the run
+	}
+}
+
+// runWriter restarts the writer whenever it stops, as a supervisor would.
+func (p *process) runWriter() {
+	for p.ctx.Err() == nil {
+		if err := p.runEpochs(); err != nil {
+			p.pause(p.ctx, time.Second+p.jitter(4*time.Second))
 		}
 	}
 }
 
-// runWriter is a writer's main loop: open, serve, and begin anew when its shards
-// stopped or the epoch is over.
-func (p *process) runWriter() {
-	for p.ctx.Err() == nil {
-		t, ok := p.openTopology(p.ctx)
-		if !ok {
-			return
-		}
-		o := p.writerOptions(t)
-		p.served++
-		o.Steal = p.rand("steal", p.served).IntN(8) == 0
-		w, err := localtier.Open(p.ctx, o)
-		p.hit("open " + kindOf(err))
-		if err != nil {
-			p.sim.check.openFailed(p, err)
-			p.pause(p.ctx, time.Second+p.jitter(4*time.Second))
-			continue
-		}
-		p.serve(w, t)
-		ctx, cancel := context.WithTimeout(p.ctx, 20*time.Second)
-		err = w.Close(ctx)
-		cancel()
-		p.hit("close " + kindOf(err))
+// runEpochs runs the product's epoch loop until a shard stops or the process is told to.
+func (p *process) runEpochs() error {
+	ctx, stop := context.WithCancel(p.ctx)
+	defer stop()
+	var serving sync.WaitGroup
+	stopClients := func() {}
+	epochs := &node.Epochs{
+		Node: p.node(), CloseTimeout: 20 * time.Second,
+		Open: func(ctx context.Context, t catalog.Topology) (*localtier.Writer, error) {
+			stopClients()
+			serving.Wait()
+			return p.openWriter(ctx, t)
+		},
+		Serve: func(ctx context.Context, w *localtier.Writer, t catalog.Topology) {
+			p.writer.Store(w)
+			ctx, stopClients = context.WithCancel(ctx)
+			serving.Go(func() {
+				if p.serve(ctx, w, t); ctx.Err() == nil {
+					stop()
+				}
+			})
+		},
 	}
+	if err := epochs.Start(ctx, catalog.Topology{}); err != nil {
+		return err
+	}
+	err := epochs.Run(ctx)
+	stop()
+	serving.Wait()
+	closing, cancel := context.WithTimeout(p.ctx, epochs.CloseTimeout)
+	defer cancel()
+	p.hit("close " + kindOf(p.writer.Load().Close(closing)))
+	return err
+}
+
+func (p *process) openWriter(ctx context.Context, t catalog.Topology) (*localtier.Writer, error) {
+	o := p.writerOptions(t)
+	p.served++
+	o.Auto = p.automatic()
+	o.Steal = !o.Auto && p.rand("steal", p.served).IntN(8) == 0
+	w, err := localtier.Open(ctx, o)
+	p.hit("open " + p.outcome(err))
+	if err != nil {
+		p.sim.check.openFailed(p, err)
+	}
+	return w, err
 }

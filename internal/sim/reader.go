@@ -43,7 +43,7 @@ type got struct {
 }
 
 func (p *process) read(ctx context.Context, r *coldload.Reader, rng *rand.Rand) {
-	p.reading = time.Now()
+	p.beginRead()
 	stream := streamNames[rng.IntN(len(streamNames))]
 	from, tip := p.sim.check.readFrom(stream, rng)
 	slow := rng.IntN(3) == 0
@@ -75,7 +75,8 @@ func (p *process) read(ctx context.Context, r *coldload.Reader, rng *rand.Rand) 
 // acceptedLoss is an end of a read that says where to go on.
 func acceptedLoss(end error) (*coldload.ReadError, bool) {
 	var e *coldload.ReadError
-	return e, errors.As(end, &e) && e.Accepted()
+	ok := errors.As(end, &e) && e.Accepted()
+	return e, ok
 }
 
 // readFrom draws where to begin, and says how many rows the stream had by then.
@@ -93,7 +94,8 @@ func (k *checker) readFrom(stream string, rng *rand.Rand) (from segment.Pos, tip
 func (k *checker) read(p *process, stream string, from segment.Pos, tip int, rows []got, end error) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	if k.sim.back.since(p) {
+	if k.sim.back.during(p) {
+		k.everStored(p, stream, rows)
 		return
 	}
 	k.sim.cat.View(func(v memory.View) {
@@ -126,10 +128,11 @@ func (k *checker) skipped(v memory.View, p *process, stream string, from, to int
 // readEnd says which errors a read may end in. overtaken: live_from passed the position
 // from which it had yet to give. lost: the row there is one that was lost.
 func (k *checker) readEnd(p *process, stream string, overtaken, lost bool, end error) {
-	_, given := acceptedLoss(end)
+	e, given := acceptedLoss(end)
+	given = given || e != nil && k.lost[e.Key] != nil
 	lost = lost || given && overtaken // it was lost when the read planned, and a trim took it since
 	switch {
-	case (lost || k.sim.back.noticed()) && errors.Is(end, coldload.ErrLost):
+	case (lost || k.sim.back.stale) && errors.Is(end, coldload.ErrLost):
 	case end == nil, !p.alive():
 	case errors.Is(end, coldload.ErrLost), errors.Is(end, coldload.ErrCorrupt), errors.Is(end, segment.ErrCorrupt):
 		k.violated("I7", "%s read %q: %v", p.name, stream, end)
@@ -159,7 +162,7 @@ func readKind(err error) string {
 }
 
 func (p *process) scan(ctx context.Context, r *coldload.Reader, rng *rand.Rand) {
-	p.reading = time.Now()
+	p.beginRead()
 	chain, tip, ok := p.sim.check.scanOf(rng)
 	if !ok {
 		return
@@ -197,7 +200,10 @@ func (k *checker) scanOf(rng *rand.Rand) (segment.Chain, int, bool) {
 func (k *checker) scanned(p *process, c segment.Chain, tip int, rows []coldload.ShardRow, end error) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	if k.sim.back.since(p) {
+	if k.sim.back.during(p) {
+		for _, r := range rows {
+			k.everStored(p, r.Stream, []got{{segment.Pos{Epoch: c.Epoch, Seq: r.Seq}, segment.RowSum(r.Row)}})
+		}
 		return
 	}
 	h := k.model.chain(c)
@@ -233,7 +239,7 @@ func (k *checker) unscanned(v memory.View, p *process, c segment.Chain, from, to
 func (k *checker) atChainLoss(c segment.Chain, next segment.Seq) bool {
 	rows := k.model.chain(c).rows
 	for seq := next; int(seq) <= len(rows); seq++ {
-		if k.isLost(rows[seq-1].stream, segment.Pos{Epoch: c.Epoch, Seq: seq}) {
+		if rows[seq-1].stream == "~missing" || k.isLost(rows[seq-1].stream, segment.Pos{Epoch: c.Epoch, Seq: seq}) {
 			return true // that row, or one that is merged with it; it may be dead by now
 		}
 	}

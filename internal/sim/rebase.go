@@ -7,14 +7,16 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/rebuild"
 	"github.com/strandline/strandline/segment"
 )
 
 // rebase takes the catalog as it stands now for what is known of it.
-func (k *checker) rebase() {
+func (k *checker) rebase(missing []rebuild.Missing) {
 	k.sim.cat.View(func(v memory.View) {
 		rows, live := map[segment.Chain]catalog.ChainRow{}, map[string]segment.Pos{}
 		for row := range v.Chains() {
+			k.model.chain(row.Chain)
 			kept := *row
 			kept.Consumers = append([]segment.Consumer(nil), row.Consumers...)
 			rows[row.Chain] = kept
@@ -22,21 +24,17 @@ func (k *checker) rebase() {
 		for st := range v.Streams() {
 			live[st.Name] = st.LiveFrom
 		}
+		k.rows, k.live = rows, live
 		chains := slices.SortedFunc(maps.Keys(k.model.chains), func(a, b segment.Chain) int { return strings.Compare(a.String(), b.String()) })
 		for _, c := range slices.Backward(chains) { // a stream's newest rows are its newest chain's
 			k.forget(c, max(1, rows[c].NextSeq))
 		}
 		for _, c := range chains {
-			k.remember(c, max(1, rows[c].NextSeq))
+			k.remember(v, c, max(1, rows[c].NextSeq))
 		}
-		k.rows, k.live, k.named = rows, live, map[string]bool{}
-		for r := range v.Refs() {
-			k.named[r.Key] = true
-			delete(k.died, r.Key)
-			if r.Key != "" && !k.sim.stands(r.Key) && k.lost[r.Key] == nil {
-				k.sim.back.gone[r.Key] = true
-			}
-		}
+		k.writeOff(v, missing)
+		k.refs(v)
+		k.promisesKept(v)
 		for _, key := range k.sim.mem.Keys() {
 			if !k.isWatched(v, key) {
 				k.sim.back.loose[key] = true
@@ -69,15 +67,24 @@ func (k *checker) forget(c segment.Chain, next segment.Seq) {
 	})
 }
 
-// remember puts rows back that were forgotten: the newest copy knows them.
-func (k *checker) remember(c segment.Chain, next segment.Seq) {
+// remember extends a chain's history to the end that a rebuild found: first with the rows that
+// the catalog had lost, then with those of slots that were never registered.
+func (k *checker) remember(v memory.View, c segment.Chain, next segment.Seq) {
 	h, lost := k.model.chain(c), k.sim.back.lost[c]
-	for seq := segment.Seq(len(h.rows) + 1); seq < next; seq++ {
-		row := lost[seq]
-		h.rows = append(h.rows, row)
-		k.model.stream(row.stream).add(segment.Pos{Epoch: c.Epoch, Seq: seq}, c, row.sum)
+	seq := segment.Seq(len(h.rows) + 1)
+	for ; seq < next && lost[seq] != (past{}); seq++ {
+		h.rows = append(h.rows, lost[seq])
+		k.model.stream(lost[seq].stream).add(segment.Pos{Epoch: c.Epoch, Seq: seq}, c, lost[seq].sum)
 	}
 	k.relate(c, func(rec *record) { rec.inHistory = rec.inHistory || rec.was && rec.at < next })
+	for slot := range v.Slots(c, 0) {
+		if slot.First >= seq && !slot.Void && slot.Next > slot.First {
+			k.absorbed(v, v.Chain(c), slot.ID)
+		}
+	}
+	if len(h.rows)+1 != int(next) {
+		k.violated(ruleRebuild, "chain %s ends before seq %d, but %d rows were stored", c, next, len(h.rows))
+	}
 }
 
 func (k *checker) relate(c segment.Chain, do func(*record)) {
@@ -90,10 +97,7 @@ func (k *checker) relate(c segment.Chain, do func(*record)) {
 
 // again: a row whose absorb was lost is absorbed again as it was; nothing else takes its place.
 func (k *checker) again(c segment.Chain, r slotRow) {
-	if k.voided[c] {
-		return // its slot waits for a person's word
-	}
-	if was, ok := k.sim.back.lost[c][r.seq]; ok && was != (past{r.stream, r.sum}) {
+	if was, ok := k.sim.back.lost[c][r.seq]; ok && was != (past{r.stream, r.sum}) && !k.isLost(was.stream, segment.Pos{Epoch: c.Epoch, Seq: r.seq}) {
 		k.violated("I8", "chain %s seq %d: a row of %q stood there before the catalog was rolled back, and now another one of %q does", c, r.seq, was.stream, r.stream)
 	}
 }

@@ -31,6 +31,9 @@ func twins(c *call, among []*call) []*call {
 	}
 	var out []*call
 	for _, o := range among {
+		if c.what == "cat ListState" && o.batch != c.batch {
+			continue // shards that woke together would race for their turn at the witness
+		}
 		if o.p == c.p && o.what == c.what && o.key == c.key && o.site == c.site {
 			out = append(out, o)
 		}
@@ -68,7 +71,7 @@ func (s *Sim) look() (unmade bool) {
 	}
 	for _, c := range s.parked {
 		if !c.seen {
-			c.seen = true
+			c.seen, c.batch = true, s.steps
 			c.number()
 		}
 	}

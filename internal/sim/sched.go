@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -22,8 +23,7 @@ type call struct {
 	mutates bool
 	op      objstore.Op // of a store call
 	bucket  *bucket     // likewise
-	made    time.Time
-	before  bool // it was under way when the catalog was rolled back; Sim.applying
+	batch   int         // the step at which it was first seen
 	// apply lets the call happen; it fills in what the caller is given.
 	apply   func(fate)
 	fate    chan fate
@@ -64,7 +64,7 @@ func compareUint(a, b uint64) int {
 // park waits until the scheduler decides on the call. A caller whose ctx ends first
 // goes away; what it asked for may still happen.
 func (s *Sim) park(ctx context.Context, c *call) fate {
-	c.fate, c.made = make(chan fate, 1), time.Now()
+	c.fate = make(chan fate, 1)
 	s.mu.Lock()
 	if c.p.dead {
 		s.mu.Unlock()
@@ -208,6 +208,9 @@ func (s *Sim) took(c *call, f fate) {
 	s.steps++
 	s.trace.add(c, f)
 	s.count(f, c)
+	if f.kind != FaultNone && c.object == witness.Key {
+		c.p.witnessFailed.Store(true)
+	}
 	if c.p.audits && c.store() {
 		s.bill.request(c)
 	}
@@ -217,7 +220,7 @@ func (s *Sim) took(c *call, f fate) {
 func (s *Sim) perform(c *call, f fate) {
 	s.applying.Lock()
 	defer s.applying.Unlock()
-	f.made, f.before = c.made, c.before
+	s.armFailover(c)
 	c.apply(f)
 	s.check.after(c)
 }

@@ -4,12 +4,9 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
@@ -44,6 +41,7 @@ type Sim struct {
 	cover       Coverage
 	terms       map[string]bool // roles that are asked to end in order
 	catalogAway time.Time
+	localFrom   time.Time     // when an incident switches clients to local acknowledgements
 	stepped     time.Duration // what the database's clock is ahead
 
 	// The scheduler's own.
@@ -51,6 +49,9 @@ type Sim struct {
 	lives     map[string]int
 	processes map[string]*process // by role
 	back      rollback
+	recovery  recovery
+	rebuilt   bool
+	dropDue   bool                  // the catalog is yet to be dropped
 	followers map[string]*following // by role; Sim.mu
 	machines  map[string]*machine
 	running   sync.WaitGroup
@@ -68,18 +69,6 @@ type Result struct {
 	Coverage Coverage
 	Findings []Finding
 	Tail     []string
-	// RolledBack: the catalog went back before the run ended.
-	RolledBack bool
-}
-
-// Unhealed says that what was broken is no more than a rolled-back catalog may leave behind. What 03
-// promises of one is that it is told, and that nothing more is lost by what follows: no delete,
-// no head that goes on. Rows of the commits that were lost, and terms that were given out twice,
-// are an operator's to look at (docs/operations.md).
-func (r *Result) Unhealed() bool {
-	return r.RolledBack && len(r.Findings) > 0 && !slices.ContainsFunc(r.Findings, func(f Finding) bool {
-		return f.Rule.holdsAfterRollback()
-	})
 }
 
 // Err is nil if no rule was broken.
@@ -125,7 +114,7 @@ func Run(cfg Config) Result {
 func (s *Sim) result() Result {
 	r := Result{
 		Seed: s.cfg.Seed, Steps: s.steps, Virtual: time.Since(s.trace.began), Hash: s.trace.hash, Coverage: s.cover,
-		Findings: s.check.findings, RolledBack: s.back.happened(),
+		Findings: s.check.findings,
 	}
 	for _, rec := range s.model.records {
 		if rec.acked != "" {
@@ -164,23 +153,21 @@ func (s *Sim) found() error {
 		return err
 	}
 	ctx := context.Background()
-	if _, err := s.cat.Init(ctx, uuid.New()); err != nil {
+	if _, err := s.cat.Init(ctx, p.newUUID("deployment")); err != nil {
 		return err
-	}
-	if !s.cfg.gracesUnset {
-		if _, err := s.cat.SeedReadGrace(ctx, s.cfg.ReadGrace); err != nil {
-			return err
-		}
-		if _, err := s.cat.SeedOrphanGrace(ctx, s.cfg.OrphanGrace); err != nil {
-			return err
-		}
 	}
 	if _, err := check.Ensure(ctx, p.catalog, p.classes); err != nil {
 		return err
 	}
-	_, err = check.EnsureEpoch(ctx, p.catalog, p.classes, catalog.Topology{
-		Epoch: 1, Shards: s.cfg.Shards, Class: segment.ClassStandard, Buckets: s.bucketNames(), Settle: true, State: catalog.TopologyOpen,
-	})
+	if !s.cfg.gracesUnset {
+		if _, err := p.catalog.SeedReadGrace(ctx, s.cfg.ReadGrace); err != nil {
+			return err
+		}
+		if _, err := p.catalog.SeedOrphanGrace(ctx, s.cfg.OrphanGrace); err != nil {
+			return err
+		}
+	}
+	_, err = p.node().Bootstrap(ctx, s.cfg.Shards)
 	return err
 }
 
@@ -239,6 +226,7 @@ func (s *Sim) start() {
 		s.begin(fmt.Sprintf("f%d", i+1))
 	}
 	s.drawEvents()
+	s.drawIncident()
 }
 
 // begin starts a process of a role.

@@ -67,8 +67,6 @@ type totals struct {
 	virtual  time.Duration
 	coverage sim.Coverage
 	began    time.Time
-	rolled   int      // seeds whose catalog went back
-	unhealed []string // of these, what was left behind
 }
 
 func (s *totals) run(t *testing.T, first uint64, n int) {
@@ -100,7 +98,7 @@ func seed(t *testing.T, n uint64) sim.Result {
 		cfg.Log = slog.New(slog.NewTextHandler(os.Stdout, nil))
 	}
 	r := run(t, cfg)
-	if err := r.Err(); err != nil && (*one != 0 || !r.Unhealed()) {
+	if err := r.Err(); err != nil {
 		t.Errorf("%v\nagain: go test ./internal/sim -run 'TestSim$' -seed=%d -show", err, n)
 	}
 	return r
@@ -114,17 +112,7 @@ func (s *totals) add(r sim.Result) {
 	s.rows += r.Rows
 	s.virtual += r.Virtual
 	s.coverage.Add(r.Coverage)
-	if r.RolledBack {
-		s.rolled++
-	}
-	if r.Unhealed() {
-		s.unhealed = append(s.unhealed, fmt.Sprintf("seed %d: %s", r.Seed, r.Findings[0]))
-	}
 }
-
-// unhealedShare bounds how many rollbacks may leave something to an operator: one in so many.
-// It is no promise but what the simulator finds today, so that it does not become more.
-const unhealedShare = 25
 
 // print says what was run, if it was many.
 func (s *totals) print() {
@@ -146,12 +134,6 @@ const coverSeeds = 500
 // tested by many seeds any more than by none.
 func (s *totals) enough(t *testing.T) {
 	t.Helper()
-	for _, u := range s.unhealed {
-		t.Logf("left behind by a rolled-back catalog: %s", u)
-	}
-	if most := max(1, s.rolled/unhealedShare); len(s.unhealed) > most {
-		t.Errorf("%d of %d rolled-back catalogs left something behind, at most %d did before", len(s.unhealed), s.rolled, most)
-	}
 	if s.seeds < coverSeeds {
 		return
 	}

@@ -124,6 +124,9 @@ func (p *Provider) observe(ctx context.Context, o metric.Observer) error {
 	s := sink{o, p.ins.observed}
 	src := p.sources.Load()
 	s.put("strandline_build_info", 1, p.cfg.Command, p.cfg.Version, goVersion())
+	if src.Stale != nil {
+		s.put("strandline_catalog_stale", truth(src.Stale() != nil))
+	}
 	if src.Ready != nil {
 		s.put("strandline_ready", truth(src.Ready() == nil))
 	}

@@ -94,8 +94,9 @@ func value(t *testing.T, families map[string]*dto.MetricFamily, name string, lab
 // shards is a writer at one moment.
 type shards []localtier.ShardStatus
 
-func (s shards) Status() []localtier.ShardStatus { return s }
-func (s shards) Quarantined() (int64, error)     { return 77, nil }
+func (s shards) Status() []localtier.ShardStatus  { return s }
+func (s shards) Quarantined() (int64, error)      { return 77, nil }
+func (s shards) Assignment() localtier.Assignment { return localtier.Assignment{} }
 
 // everything is a source of each kind, with a number in each place.
 func everything(t *testing.T, now time.Time) Sources {
@@ -136,6 +137,7 @@ func everything(t *testing.T, now time.Time) Sources {
 		{Chain: segment.Chain{Epoch: 1, Shard: 4}, AbsorbedEnd: 2, Rewritten: 2, Condemned: 2, Trimmed: 2, Closed: true},
 	}
 	return Sources{
+		Stale: func() error { return nil },
 		Ready: func() error { return nil }, Writer: func() Shards { return shards{status} }, Disk: &Disk{Dir: t.TempDir(), MinFree: 6, QuarantineMax: 8},
 		Auditor: func() auditor.Summary { return sum }, Chains: func(context.Context) ([]catalog.ChainRow, error) { return rows, nil },
 		OTLP:   func() otlp.Counts { return otlp.Counts{Taken: 1, Later: 2, Records: 3} },

@@ -18,6 +18,8 @@ import (
 type Sources struct {
 	// Ready is what /readyz says.
 	Ready func() error
+	// Stale returns an error while the catalog is known to have lost commits.
+	Stale func() error
 	// Writer of the epoch that is served now; it may return nil.
 	Writer func() Shards
 	Disk   *Disk
@@ -40,6 +42,7 @@ type Sources struct {
 type Shards interface {
 	Status() []localtier.ShardStatus
 	Quarantined() (int64, error)
+	Assignment() localtier.Assignment
 }
 
 // Disk is where a writer's segments are, and when it is full.

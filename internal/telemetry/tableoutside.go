@@ -6,6 +6,7 @@ func outsideTable() []Group {
 		{Title: "Object stores", From: []string{Up, Writer, Auditor, Reader, Cache}, Metrics: storeTable()},
 		{Title: "Catalog", From: []string{Up, Writer, Auditor, Reader}, Metrics: []Metric{
 			{Name: "strandline_catalog_verb_seconds", Kind: Histogram, Unit: Seconds, Labels: []string{"verb", "outcome"}, Help: "Duration of catalog operations by name and outcome (ok or the error kind; newer means an unsupported schema version).", made: recorded},
+			{Name: "strandline_catalog_stale", Kind: Gauge, Unit: None, Help: "1 while this process finds that the catalog has lost commits."},
 			{Name: "strandline_catalog_connections", Kind: Gauge, Unit: None, Labels: []string{"state"}, Help: "Catalog connections by state (open, in-use, max)."},
 			{Name: "strandline_catalog_connection_waits_total", Kind: Counter, Unit: None, Help: "Operations that waited for a PostgreSQL connection."},
 			{Name: "strandline_catalog_connection_wait_seconds_total", Kind: Counter, Unit: Seconds, Help: "Time spent waiting for a PostgreSQL connection."},

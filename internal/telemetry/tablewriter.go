@@ -17,6 +17,12 @@ func writerTable() []Group {
 			{Name: "strandline_otlp_deduplicated_records_total", Kind: Counter, Unit: None, Help: "Log records of repeated requests that --otlp-deduplicate acknowledged without storing them again."},
 			{Name: "strandline_otlp_records_total", Kind: Counter, Unit: None, Labels: []string{"outcome"}, Help: "Log records: taken (durable, including retries) or rejected."},
 		}},
+		{Title: "Shard assignment", From: from, Metrics: []Metric{
+			{Name: "strandline_writers_live", Kind: Gauge, Unit: None, Help: "Responsive automatic writers, as this one sees them. 0 without --shards auto."},
+			{Name: "strandline_shards_waiting", Kind: Gauge, Unit: None, Help: "Shards without a responsive owner, as this automatic writer sees them."},
+			{Name: "strandline_shard_handovers_total", Kind: Counter, Unit: None, Help: "Shards that this automatic writer handed to another."},
+			{Name: "strandline_shard_failovers_total", Kind: Counter, Unit: None, Help: "Shards that this automatic writer took over without a handover."},
+		}},
 		{Title: "Writer disk", From: from, Metrics: []Metric{
 			{Name: "strandline_quarantine_bytes", Kind: Gauge, Unit: Bytes, Help: "Bytes quarantined after a takeover. Salvage or delete them."},
 			{Name: "strandline_quarantine_max_bytes", Kind: Gauge, Unit: Bytes, Help: "Quarantine size above which the writer is not ready (--quarantine-max)."},

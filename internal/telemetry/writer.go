@@ -50,6 +50,13 @@ func (src *Sources) observeWriter(s sink, now time.Time) {
 	s.put("strandline_otlp_deduplicated_records_total", float64(c.Deduplicated))
 }
 
+func observeAssignment(s sink, a localtier.Assignment) {
+	s.put("strandline_writers_live", float64(a.Members))
+	s.put("strandline_shards_waiting", float64(a.Waiting))
+	s.put("strandline_shard_handovers_total", float64(a.Handovers))
+	s.put("strandline_shard_failovers_total", float64(a.Failovers))
+}
+
 func chainLabel(c segment.Chain) (epoch, shard string) {
 	return strconv.FormatUint(uint64(c.Epoch), 10), strconv.FormatUint(uint64(c.Shard), 10)
 }
@@ -141,6 +148,7 @@ func (src *Sources) observeDisk(s sink) {
 	s.put("strandline_left_behind_rows", float64(rows))
 	if src.Writer != nil {
 		if w := src.Writer(); w != nil {
+			observeAssignment(s, w.Assignment())
 			if n, err := w.Quarantined(); err == nil {
 				s.put("strandline_quarantine_bytes", float64(n))
 			}

@@ -32,7 +32,10 @@ func (l *Log) adoptNewest(p position) error {
 	path := segmentPath(l.dir, p.start.ID)
 	f, filled, digest, err := l.copyPrefix(path, p)
 	if err != nil {
-		return &failure{op: "copy", path: path, err: dropAside(l.fs, path, err)}
+		if err = dropAside(l.fs, path, err); errors.Is(classify(err), ErrFull) {
+			return l.adoptInPlace(path, p)
+		}
+		return &failure{op: "copy", path: path, err: err}
 	}
 	sum := prefixDigest{digest.Sum64(), true}
 	if err := l.checkVouched(p, sum); err != nil {

@@ -212,7 +212,8 @@ func (l *Log) room(n, extra int) (*run, error) {
 	}
 	// A segment that holds its SegmentStart alone takes any frame: the next one
 	// would have no more room.
-	if l.head.open && l.head.frames > 1 && l.head.end+size+sealFrameBytes > l.cfg.SegmentBytes {
+	full := l.head.frames > 1 && l.head.end+size+sealFrameBytes > l.cfg.SegmentBytes
+	if l.head.open && (full || l.head.start.ID == l.superseded) {
 		l.queueSeal()
 	}
 	if !l.head.open {

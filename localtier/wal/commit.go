@@ -210,6 +210,8 @@ func (l *Log) recycle(r *run) {
 // wanted says whether a buffer is worth its memory. Under mu.
 func (l *Log) wanted(buf []byte) bool {
 	switch {
+	case l.cfg.SpareBufferBytes > 0 && int64(cap(buf)) > l.cfg.SpareBufferBytes:
+		return false
 	case cap(buf) <= spareSmall:
 		return true
 	case len(buf) >= cap(buf)/4:

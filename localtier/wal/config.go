@@ -53,6 +53,9 @@ type Config struct {
 	// readable in them to whoever can read the directory, until they are overwritten;
 	// off keeps none.
 	SpareFiles int
+	// SpareBufferBytes caps each of the two write buffers that are kept in memory for reuse.
+	// The default and maximum is 32 MiB.
+	SpareBufferBytes int64
 	// FullFsync asks for F_FULLFSYNC on macOS, which alone reaches the medium
 	// there. It changes nothing elsewhere, and nothing if FS is given.
 	FullFsync bool

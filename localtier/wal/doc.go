@@ -36,7 +36,8 @@
 //	          adopt.go copies its valid prefix, open.go puts all of it together; witness.go and
 //	          index.go (the sidecars), readonly.go (without the lock)
 //	append    append.go encodes and queues, siblings.go waits, commit.go takes and
-//	          syncs, write.go, ahead.go; poison.go is what a failure leaves
+//	          syncs, write.go, ahead.go; poison.go is what a failure leaves;
+//	          fulldisk.go is what works without free space
 //	rotate    rotate.go, a named function a step; spare.go
 //	give up   checkpoint.go, housekeep.go, reclaim.go
 //	take in   hydrated.go: Adopt

@@ -106,7 +106,7 @@ func lockOnce(name string) (*os.File, error) {
 		}
 		return nil, fmt.Errorf("flock %s: %w", name, err)
 	}
-	if err := writePID(f); err != nil {
+	if err := writePID(f); err != nil && !errors.Is(classify(err), ErrFull) { // the PID is only for messages
 		return nil, errors.Join(fmt.Errorf("write %s: %w", name, err), f.Close())
 	}
 	return f, nil

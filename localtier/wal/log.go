@@ -80,6 +80,7 @@ type Log struct {
 	unflushed  int64        // bytes of frames queued or in flight
 	queued     atomic.Int64 // frames in queue; the committer reads it without mu
 	stall      error        // a write was rolled back: appends wait for Resume
+	superseded segment.ID   // ended by StartSegment: takes no more frames, even if its Seal failed
 	poison     error        // the first failure that nothing can undo
 	closing    bool
 	urgent     bool // somebody waits for the disk now: no batch window

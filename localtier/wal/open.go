@@ -19,7 +19,8 @@ import (
 //
 // ErrLocked: another process has it. ErrNoIdentity: somebody else's segments.
 // *segment.CorruptionError: nothing was changed, and nothing is appended until a
-// person decides. ErrFull: recovery needs room for a copy of one segment.
+// person decides. ErrFull: there is no space for a new log, or the file system needs
+// space even to overwrite a file.
 func Open(ctx context.Context, dir string, cfg Config, sink Sink) (*Log, error) {
 	if err := checkOpen(cfg); err != nil {
 		return nil, err
@@ -158,7 +159,7 @@ func (l *Log) moveHeadlessAside(r *recovery, s standing) error {
 		return err
 	}
 	if len(trimZeros(b)) > 0 {
-		if err := keepTorn(l.fs, l.dir, s.id, trimZeros(b)); err != nil {
+		if err := l.saveTorn(s.id, trimZeros(b)); err != nil {
 			return err
 		}
 	}
@@ -179,7 +180,7 @@ func (l *Log) cutTail(t segment.Tail) error {
 	}
 	l.cfg.Logger.Warn("truncated a torn tail: an interrupted write that was never acknowledged",
 		"segment", l.durable.start.ID, "offset", t.End, "bytes", t.Cut, "kept", len(t.Kept), "dir", l.dir)
-	return keepTorn(l.fs, l.dir, l.durable.start.ID, t.Kept)
+	return l.saveTorn(l.durable.start.ID, t.Kept)
 }
 
 // closeIfSealed: a sealed segment needed only to become durable.

@@ -222,8 +222,7 @@ func TestDiskFullInSealAndNextSegment(t *testing.T) {
 	}
 }
 
-// A full disk while recovery makes its copy: ErrFull, nothing changed, and with
-// space the same directory opens.
+// A full disk while recovery makes its copy: the segment is adopted in place.
 func TestDiskFullInRecovery(t *testing.T) {
 	base := powercut.New()
 	at := written(t, base, "one", "torn away")
@@ -233,23 +232,14 @@ func TestDiskFullInRecovery(t *testing.T) {
 	for free := int64(0); free < 200; free += 9 {
 		fsys := base.Cut(0)
 		fsys.SetFree(free)
-		l, err := wal.Open(t.Context(), shardDir, config(fsys), (&recorder{}).take)
-		if err == nil {
-			stop(l)
-			if free < at[0].Byte {
-				t.Fatalf("a copy of %d bytes fitted into %d", at[0].Byte, free)
-			}
-			continue
-		}
-		if !errors.Is(err, wal.ErrFull) {
-			t.Fatalf("free %d: %v", free, err)
-		}
-		if string(mustRead(t, fsys, segFile(1))) != string(b[:at[1].Byte-3]) {
-			t.Fatalf("free %d: the segment was changed", free)
-		}
-		fsys.SetFree(-1)
 		l, r := open(t, fsys)
 		wantRows(t, r, "one")
+		fsys.SetFree(-1)
+		mustPut(t, l, "two")
+		after := fsys.Cut(uint64(free))
+		stop(l)
+		l, r = open(t, after)
+		wantRows(t, r, "one", "two")
 		mustClose(t, l)
 	}
 }
@@ -366,6 +356,9 @@ func TestDiskFullInSidecars(t *testing.T) {
 		t.Fatal(err)
 	}
 	next := mustPut(t, l, "b")
+	mustClose(t, l)
+	l, _ = open(t, fsys) // no index write is pending now
+	noIndex(t, fsys)
 	fsys.SetFree(0)
 	if err := l.Checkpoint(t.Context(), next); !errors.Is(err, wal.ErrFull) {
 		t.Fatalf("checkpoint on a full disk: %v", err)

@@ -116,6 +116,7 @@ func (l *Log) queueStart(s segment.Start) (*run, error) {
 		s.Created = l.cfg.Now().UnixNano()
 	}
 	if l.head.open {
+		l.superseded = l.head.start.ID
 		l.queueSeal()
 	}
 	r, err := l.queueOpening(s)
@@ -196,8 +197,10 @@ func (l *Log) encodeSeal(r *run, digest uint64) (s sealFrame, err error) {
 
 // writeSeal is the segment's last frame.
 func (l *Log) writeSeal(s sealFrame, at int64) error {
-	_, err := l.file.WriteAt(s.frame, at)
-	return err
+	return l.withLastBlock(func() error {
+		_, err := l.file.WriteAt(s.frame, at)
+		return err
+	})
 }
 
 // truncateAtSeal cuts what a longer file has behind the Seal: a sealed segment

@@ -85,7 +85,7 @@ func completeOnce(ctx context.Context, t *trial) error {
 	if err != nil {
 		return err
 	}
-	_, err = t.d.Complete(ctx, key, id, parts, once)
+	_, err = t.completeUpload(ctx, key, id, parts, once)
 	if err := refusedAs(err, objstore.ErrExists, "If-None-Match is ignored on a complete: it replaced an existing object"); err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (t *trial) completeRound(ctx context.Context, key string) error {
 	}
 	errs := atonce.Run(racers, func(i int) error {
 		if i%2 == 0 {
-			_, err := t.put(ctx, key, named(i), once)
+			_, err := t.racePut(ctx, key, named(i), once)
 			return err
 		}
 		_, err := t.d.Complete(ctx, key, ids[i], parts[i], once)
@@ -169,7 +169,7 @@ func completeReplace(ctx context.Context, t *trial) error {
 	if err != nil {
 		return err
 	}
-	_, err = t.d.Complete(ctx, key, id, parts, objstore.PutOptions{IfMatch: neverETag})
+	_, err = t.completeUpload(ctx, key, id, parts, objstore.PutOptions{IfMatch: neverETag})
 	if err == nil {
 		return lacks("If-Match is ignored on a complete")
 	}

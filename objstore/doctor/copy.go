@@ -29,7 +29,7 @@ func copyChecks() []check {
 		{
 			name: "range-copy-stale", needs: needs, run: rangeCopyStale, lacks: noRangeCopy,
 			proves: "a copy with a stale source ETag is rejected",
-			breaks: "a compacted object could contain the wrong data",
+			breaks: "nothing: Strandline never overwrites the source of a copy",
 		},
 		{
 			name: "range-copy-small", needs: needs, run: rangeCopySmall, lacks: func(c *objstore.Capabilities) { c.MinCopy = max(c.MinCopy, s3MinCopy) },
@@ -77,7 +77,7 @@ func (t *trial) copied(ctx context.Context, src objstore.CopySource, want []byte
 	if err != nil {
 		return err
 	}
-	if _, err := t.d.Complete(ctx, key, id, []objstore.Part{part}, objstore.PutOptions{}); err != nil {
+	if _, err := t.d.Complete(ctx, key, id, []objstore.Part{part}, objstore.PutOptions{IfNoneMatch: t.d.Capabilities().ConditionalComplete}); err != nil {
 		return err
 	}
 	return t.holds(ctx, key, want, "a copied part does not hold the range that was asked for")
@@ -116,9 +116,10 @@ func rangeCopyStale(ctx context.Context, t *trial) error {
 		return err
 	}
 	_, err = t.d.CopyPart(ctx, key, id, 1, objstore.CopySource{Key: src.Key, ETag: neverETag, Offset: 0, Length: copyLength})
-	return errors.Join(
-		refusedAs(err, objstore.ErrPrecondition, "the condition on a copy's source is ignored"),
-		t.d.Abort(ctx, key, id))
+	if err == nil {
+		err = lacks("the condition on a copy's source is ignored")
+	}
+	return errors.Join(refusedAs(err, objstore.ErrPrecondition, ""), t.d.Abort(ctx, key, id))
 }
 
 func rangeCopySmall(ctx context.Context, t *trial) error {
@@ -161,7 +162,7 @@ func unequalParts(ctx context.Context, t *trial) error {
 		}
 		parts = append(parts, part)
 	}
-	_, err = t.d.Complete(ctx, key, id, parts, objstore.PutOptions{})
+	_, err = t.d.Complete(ctx, key, id, parts, objstore.PutOptions{IfNoneMatch: t.d.Capabilities().ConditionalComplete})
 	if err != nil {
 		return err
 	}
@@ -172,7 +173,10 @@ func unequalParts(ctx context.Context, t *trial) error {
 // piece is a part that begins as the source does: the first two copied, where that can be.
 func (t *trial) piece(ctx context.Context, key, id string, number int, src objstore.Info, b []byte) (objstore.Part, error) {
 	if number < 3 && t.d.Capabilities().RangeCopy {
-		return t.d.CopyPart(ctx, key, id, number, objstore.CopySource{Key: src.Key, ETag: src.ETag, Offset: 0, Length: int64(len(b))})
+		part, err := t.d.CopyPart(ctx, key, id, number, objstore.CopySource{Key: src.Key, ETag: src.ETag, Offset: 0, Length: int64(len(b))})
+		if err == nil { // a failed copy is the finding of range-copy
+			return part, nil
+		}
 	}
-	return t.d.UploadPart(ctx, key, id, number, bytes.NewReader(b), int64(len(b)))
+	return t.uploadPart(ctx, key, id, number, b)
 }

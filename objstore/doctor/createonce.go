@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/strandline/strandline/objstore"
@@ -64,7 +65,7 @@ func createOnceRace(ctx context.Context, t *trial) error {
 	for round := range raceRounds {
 		key := t.key(strconv.Itoa(round))
 		errs := atonce.Run(racers, func(i int) error {
-			_, err := t.put(ctx, key, named(i), once)
+			_, err := t.racePut(ctx, key, named(i), once)
 			return err
 		})
 		if err := t.theirs(ctx, key, errs, named); err != nil {
@@ -101,12 +102,16 @@ func replaceRace(ctx context.Context, t *trial) error {
 	if _, err := t.make(ctx, key, []byte("0")); err != nil {
 		return err
 	}
-	if err := errors.Join(atonce.Run(racers, func(i int) error { return t.increment(ctx, key, i) })...); err != nil {
+	errs := atonce.Run(racers, func(i int) error { return t.increment(ctx, key, i) })
+	if slices.Contains(errs, nil) {
+		errs = slices.DeleteFunc(errs, throttled)
+	}
+	if err := errors.Join(errs...); err != nil {
 		return err
 	}
 	n, _, err := t.counter(ctx, key)
-	if err == nil && n != racers {
-		err = lies("%d If-Match increments succeeded, but the counter is %d", racers, n)
+	if err == nil && n != len(errs) {
+		err = lies("%d If-Match increments succeeded, but the counter is %d", len(errs), n)
 	}
 	return err
 }

@@ -5,6 +5,7 @@
 //	quick.go       Quick: the few checks that a start can afford, within 2 s
 //	check.go       what a check is, and how its end becomes an outcome
 //	trial.go       what a check works with
+//	throttle.go    retries of rate-limited writes
 //	ledger.go      the driver between: counts requests, remembers what was made
 //	permission.go  which action each request needs, and which were denied
 //	cleanup.go     nothing stays behind, on any path

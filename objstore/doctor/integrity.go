@@ -36,7 +36,7 @@ func integrityChecks() []check {
 func metadata(ctx context.Context, t *trial) error {
 	key := t.key("key")
 	const value = "0f9a Z~=/."
-	_, err := t.put(ctx, key, []byte("x"), objstore.PutOptions{Meta: map[string]string{probeMeta: value}})
+	_, err := t.makeWith(ctx, key, []byte("x"), map[string]string{probeMeta: value})
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func head(ctx context.Context, t *trial) error {
 func checksum(ctx context.Context, t *trial) error {
 	key := t.key("key")
 	body := &changing{Reader: bytes.NewReader(noise(10_000))}
-	_, err := t.d.Put(ctx, key, body, 10_000, objstore.PutOptions{})
+	_, err := t.d.Put(ctx, key, body, 10_000, once)
 	switch {
 	case !body.changed:
 		return skips("the driver reads a body once, so it cannot change after its checksum is computed")

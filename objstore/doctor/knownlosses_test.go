@@ -53,8 +53,9 @@ func TestK34DoctorFindsBlindCompletes(t *testing.T) {
 func TestK37DoctorWarnsOfVersions(t *testing.T) {
 	for _, versioning := range []string{"Enabled", "Suspended"} {
 		full, quick := found(t, configured(objstore.Settings{Versioning: versioning}), "versioning")
-		if full.OK() || len(quick.Refused()) != 1 || !strings.Contains(quick.Refused()[0].Detail, versioning) {
-			t.Errorf("%s: not refused: %+v", versioning, quick.Refused())
+		result, _ := quick.Find("versioning")
+		if usable := versioning == "Suspended"; full.OK() != usable || result.Holds() != usable || !strings.Contains(result.Detail, versioning) {
+			t.Errorf("%s: refused: %+v", versioning, quick.Refused())
 		}
 		accepted := opts
 		accepted.AcceptVersioned = true

@@ -116,7 +116,7 @@ func listOrder(ctx context.Context, t *trial) error {
 	case slices.Equal(got, want):
 		return nil
 	case !slices.IsSorted(got):
-		return lies("the listing is not in order: %s", names(got, prefix))
+		return lacks("the listing is not in order: %s; add ordered-list=false to the store's URL", names(got, prefix))
 	default:
 		return lies("the listing shows %s", names(got, prefix))
 	}
@@ -143,10 +143,14 @@ func listStartAfter(ctx context.Context, t *trial) error {
 		return err
 	}
 	got := slices.Sorted(slices.Values(keysOf(list)))
-	if !slices.Equal(got, want[4:]) {
-		return lies("a listing after %s shows %s", strings.TrimPrefix(want[3], prefix), names(got, prefix))
+	if slices.Equal(got, want[4:]) {
+		return nil
 	}
-	return nil
+	finding := lacks // Store.List filters out extra keys
+	if slices.ContainsFunc(want[4:], func(key string) bool { return !slices.Contains(got, key) }) {
+		finding = lies
+	}
+	return finding("a listing after %s shows %s; add ordered-list=false to the store's URL", strings.TrimPrefix(want[3], prefix), names(got, prefix))
 }
 
 func listPages(ctx context.Context, t *trial) error {

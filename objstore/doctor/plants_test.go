@@ -46,9 +46,9 @@ func plants() []plant {
 		{name: "two winners in a race of PUTs", finds: []string{"create-once-race"}, lie: checksThenPuts},
 		{name: "two winners in a race with completes", finds: []string{"complete-race"}, lie: checksThenCompletes},
 		{name: "loses an increment", finds: []string{"replace-race"}, lie: checksThenReplaces},
-		{name: "K39 unordered listing", finds: []string{"list-order"}, lie: unordered},
+		{name: "K39 unordered listing", finds: []string{"list-order"}, fine: true, lie: unordered},
 		{
-			name: "ignores start-after", finds: []string{"list-start-after"},
+			name: "ignores start-after", finds: []string{"list-start-after"}, fine: true,
 			lie: func(l *liar) { l.onList = func(_, after *string, _ int) { *after = "" } },
 		},
 		{name: "loses keys between pages", finds: []string{"list-pages"}, lie: losesPages},
@@ -67,7 +67,7 @@ func plants() []plant {
 			name: "copies the wrong range", finds: []string{"range-copy", "range-copy-small"},
 			lie: func(l *liar) { l.onCopy = func(c call) { c.src.Offset = 0 } },
 		},
-		{name: "ignores the condition on a copy's source", finds: []string{"range-copy-stale"}, lie: anySource},
+		{name: "ignores the condition on a copy's source", finds: []string{"range-copy-stale"}, fine: true, lie: anySource},
 		{
 			name: "K35 drops per-key delete errors", finds: []string{"bulk-delete"},
 			lie: func(l *liar) {
@@ -134,7 +134,7 @@ func plants() []plant {
 		},
 		{name: "K36 an abort that does nothing", finds: []string{"abort-twice", "uploads-by-key"}, lie: noAbort},
 		{name: "K37 keeps versions", finds: []string{"versioning"}, quick: []string{"versioning"}, lie: configured(objstore.Settings{Versioning: "Enabled"})},
-		{name: "K37 kept versions once", finds: []string{"versioning"}, quick: []string{"versioning"}, lie: configured(objstore.Settings{Versioning: "Suspended"})},
+		{name: "K37 kept versions once", finds: []string{"versioning"}, fine: true, lie: configured(objstore.Settings{Versioning: "Suspended"})},
 		{name: "locked", finds: []string{"object-lock"}, quick: []string{"object-lock"}, lie: configured(objstore.Settings{ObjectLock: true})},
 		{
 			name: "a lifecycle rule expires objects", finds: []string{"lifecycle-expiry"},

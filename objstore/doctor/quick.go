@@ -136,7 +136,7 @@ func (q *quick) byUpload(ctx context.Context, key string) error {
 	if err != nil {
 		return err
 	}
-	_, err = q.d.Complete(ctx, key, id, parts, once)
+	_, err = q.completeUpload(ctx, key, id, parts, once)
 	if err == nil {
 		return lies("If-None-Match is ignored on a complete: it replaced an existing object")
 	}

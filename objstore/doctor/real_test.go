@@ -131,6 +131,7 @@ func TestRealSettings(t *testing.T) {
 		space  string
 		refuse []string // by the long form
 		start  []string // by a start
+		warn   []string
 	}{
 		"plain": {set: func(context.Context, string) error { return nil }},
 		"versioned": {
@@ -138,8 +139,8 @@ func TestRealSettings(t *testing.T) {
 			refuse: []string{"versioning"}, start: []string{"versioning"},
 		},
 		"suspended": {
-			set:    owner.SuspendVersioning,
-			refuse: []string{"versioning"}, start: []string{"versioning"},
+			set:  owner.SuspendVersioning,
+			warn: []string{"versioning"},
 		},
 		"expiry": {
 			set: func(ctx context.Context, b string) error {
@@ -167,8 +168,8 @@ func TestRealSettings(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				refuses(t, quick, c.start)
-				refuses(t, mustRun(t, d), c.refuse)
+				refuses(t, quick, c.start, c.warn...)
+				refuses(t, mustRun(t, d), c.refuse, c.warn...)
 			})
 		}
 	}
@@ -197,7 +198,7 @@ func TestRealLock(t *testing.T) {
 	}
 }
 
-func refuses(t *testing.T, r doctor.Report, want []string) {
+func refuses(t *testing.T, r doctor.Report, want []string, warned ...string) {
 	t.Helper()
 	var got []string
 	for _, res := range r.Refused() {
@@ -207,7 +208,8 @@ func refuses(t *testing.T, r doctor.Report, want []string) {
 		t.Errorf("refused: %v, want %v", got, want)
 	}
 	for _, check := range []string{"versioning", "object-lock", "lifecycle-expiry"} {
-		if res, _ := r.Find(check); res.Outcome != doctor.OK && !slices.Contains(want, check) && check != "lifecycle-expiry" {
+		res, _ := r.Find(check)
+		if res.Outcome != doctor.OK && !slices.Contains(warned, check) && !slices.Contains(want, check) && check != "lifecycle-expiry" {
 			t.Errorf("%s is %s: %s", check, res.Outcome, res.Detail)
 		}
 	}

@@ -25,7 +25,7 @@ func settingsChecks() []check {
 		{
 			name: "versioning", needs: []string{actVersioning}, run: versioning,
 			proves: "bucket versioning is off",
-			breaks: "deletes do not free storage: every object ever written is still billed",
+			breaks: "deletes do not free storage: every object written with versioning enabled is still billed",
 		},
 		{
 			name: "object-lock", needs: []string{actLock}, run: objectLock,
@@ -108,6 +108,9 @@ func versioning(ctx context.Context, t *trial) error {
 	got, err := t.field(ctx, fieldVersioning)
 	if err != nil || got.Versioning == "" {
 		return err
+	}
+	if got.Versioning == "Suspended" {
+		return lacks("versioning is Suspended: new objects can be deleted, but versions written while it was enabled remain; expire noncurrent versions and delete markers with a lifecycle rule")
 	}
 	return t.accepted("versioning is " + got.Versioning)
 }

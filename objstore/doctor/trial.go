@@ -29,14 +29,45 @@ const neverETag = "00000000000000000000000000000000"
 
 func (t *trial) key(name string) string { return t.dir + name }
 
-// make writes an object whose key nobody else has. It goes without a condition: a store
-// that refuses conditions is to fail in their checks, and only there.
+// make writes an object whose key nobody else has.
 func (s *session) make(ctx context.Context, key string, body []byte) (objstore.Info, error) {
-	return s.put(ctx, key, body, objstore.PutOptions{})
+	return s.makeWith(ctx, key, body, nil)
+}
+
+// makeWith writes conditionally, as Strandline always does and a bucket policy may require. A
+// store that does not implement conditions should fail their checks only, so it gets a plain PUT.
+func (s *session) makeWith(ctx context.Context, key string, body []byte, meta map[string]string) (objstore.Info, error) {
+	info, err := s.put(ctx, key, body, objstore.PutOptions{IfNoneMatch: true, Meta: meta})
+	switch {
+	case errors.Is(err, objstore.ErrUnsupported), errors.Is(err, objstore.ErrInvalid):
+		return s.put(ctx, key, body, objstore.PutOptions{Meta: meta})
+	case errors.Is(err, objstore.ErrExists): // a shared fixture, written by an earlier try
+		return s.d.Head(ctx, key)
+	}
+	return info, err
 }
 
 func (s *session) put(ctx context.Context, key string, body []byte, opts objstore.PutOptions) (objstore.Info, error) {
+	return retryThrottled(ctx, func() (objstore.Info, error) { return s.racePut(ctx, key, body, opts) })
+}
+
+// racePut makes one attempt: a throttled racer has simply lost.
+func (s *session) racePut(ctx context.Context, key string, body []byte, opts objstore.PutOptions) (objstore.Info, error) {
 	return s.d.Put(ctx, key, bytes.NewReader(body), int64(len(body)), opts)
+}
+
+func (s *session) completeUpload(ctx context.Context, key, id string, parts []objstore.Part, opts objstore.PutOptions) (objstore.Info, error) {
+	return retryThrottled(ctx, func() (objstore.Info, error) { return s.d.Complete(ctx, key, id, parts, opts) })
+}
+
+// uploadPart retries, because a driver needs up to two rejections to find a checksum type that the store accepts.
+func (s *session) uploadPart(ctx context.Context, key, id string, number int, body []byte) (objstore.Part, error) {
+	for try := 0; ; try++ {
+		part, err := s.d.UploadPart(ctx, key, id, number, bytes.NewReader(body), int64(len(body)))
+		if try == 2 || !errors.Is(err, objstore.ErrUnavailable) {
+			return part, err
+		}
+	}
 }
 
 // read gives the bytes of a range.
@@ -68,7 +99,7 @@ func (s *session) upload(ctx context.Context, key string, body []byte, meta map[
 	if id, err = s.d.CreateUpload(ctx, key, meta); err != nil {
 		return "", nil, err
 	}
-	part, err := s.d.UploadPart(ctx, key, id, 1, bytes.NewReader(body), int64(len(body)))
+	part, err := s.uploadPart(ctx, key, id, 1, body)
 	return id, []objstore.Part{part}, err
 }
 
@@ -132,7 +163,7 @@ func winnerOf(errs []error) (winner int, unclear, err error) {
 		case e == nil:
 			winner = i
 			won++
-		case errors.Is(e, objstore.ErrExists), errors.Is(e, objstore.ErrConflict):
+		case errors.Is(e, objstore.ErrExists), errors.Is(e, objstore.ErrConflict), throttled(e):
 			// lost: some stores say so with a conflict
 		default:
 			unclear = errors.Join(unclear, e)

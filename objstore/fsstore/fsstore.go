@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -32,8 +33,9 @@ type Options struct {
 
 // Driver is an open directory. It is safe for concurrent use.
 type Driver struct {
-	root  string
-	clock func() time.Time
+	root   string
+	anchor string // a path that exists as long as the bucket is mounted
+	clock  func() time.Time
 	// at is called before each step of a write with the step's name; tests let it
 	// fail or kill the process there. It is set before the Driver is shared.
 	at func(step string) error
@@ -56,7 +58,7 @@ func Open(dir string, opts Options) (*Driver, error) {
 	if err != nil {
 		return nil, fsError("open", dir, err)
 	}
-	d := &Driver{root: root, clock: opts.Clock, at: func(string) error { return nil }, durable: map[string]identity{}}
+	d := &Driver{root: root, anchor: filepath.Join(root, tmpDir), clock: opts.Clock, at: func(string) error { return nil }, durable: map[string]identity{}}
 	if d.clock == nil {
 		d.clock = time.Now
 	}
@@ -92,7 +94,7 @@ func (d *Driver) layOut(create bool) error {
 			return fsError("open", path, err)
 		}
 		if !create {
-			return d.missing("the directory holds no bucket (no " + name + ")")
+			return d.restoreLayout(name)
 		}
 		if err := makeDurable(path); err != nil {
 			return fsError("open", path, err)
@@ -101,9 +103,37 @@ func (d *Driver) layOut(create bool) error {
 	return nil
 }
 
+// restoreLayout opens a copy made by a tool that omits empty directories. One valid object
+// distinguishes it from a wrong path or an empty mount point.
+func (d *Driver) restoreLayout(absent string) error {
+	const searchTime = 10 * time.Second // a wrong path may be the root of a huge tree
+	ctx, cancel := context.WithTimeout(context.Background(), searchTime)
+	defer cancel()
+	page, err := d.walk("", "").page(ctx, 16)
+	i := slices.IndexFunc(page.Objects, func(o objstore.Info) bool { return o.ETag != "" })
+	if err != nil || i < 0 || d.partOfAnotherBucket(page.Objects[i].Key) {
+		return d.missing("the directory holds no bucket (no " + absent + ")")
+	}
+	if err = d.layOut(true); errors.Is(err, objstore.ErrDenied) {
+		d.anchor = d.objectPath(page.Objects[i].Key)
+		return nil
+	}
+	return err
+}
+
+// partOfAnotherBucket reports whether the key's file belongs to a bucket above or below the root.
+func (d *Driver) partOfAnotherBucket(key string) bool {
+	for dir := filepath.Dir(d.objectPath(key)); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, locksDir)); err == nil && dir != d.root {
+			return true
+		}
+	}
+	return false
+}
+
 func (d *Driver) missing(what string) error {
 	return &objstore.Error{Op: "open", Key: d.root, Kind: objstore.ErrNotFound, Err: fmt.Errorf(
-		"%s: check the path and that its file system is mounted; `strandline up` only creates the bucket for a new deployment", what)}
+		"%s: check the path and that its file system is mounted, or pass --store if the bucket was moved; `strandline up` only creates the bucket for a new deployment", what)}
 }
 
 // makeDurable makes path and its missing parents, each durable in its parent.
@@ -123,6 +153,9 @@ func makeDurable(path string) error {
 // sweep removes what crashed writes left in @tmp.
 func (d *Driver) sweep() error {
 	tmp := filepath.Join(d.root, tmpDir)
+	if d.anchor != tmp {
+		return nil // a read-only copy
+	}
 	entries, err := os.ReadDir(tmp)
 	if err != nil {
 		return fsError("open", tmp, err)
@@ -151,7 +184,7 @@ func (d *Driver) sweep() error {
 
 // stands says whether the bucket is there at all, before absence is believed.
 func (d *Driver) stands(op objstore.Op, key string) error {
-	if _, err := os.Stat(filepath.Join(d.root, tmpDir)); err != nil {
+	if _, err := os.Stat(d.anchor); err != nil {
 		return &objstore.Error{Op: string(op), Key: key, Kind: objstore.ErrUnavailable, Err: fmt.Errorf(
 			"the bucket's directory has changed (%w): is its file system mounted?", err)}
 	}

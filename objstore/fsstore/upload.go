@@ -201,6 +201,9 @@ func (d *Driver) dropUpload(id string) error {
 func (d *Driver) ListUploads(ctx context.Context, prefix string) ([]objstore.Upload, error) {
 	const op = "list-uploads"
 	entries, err := os.ReadDir(filepath.Join(d.root, uploadsDir))
+	if errors.Is(err, fs.ErrNotExist) { // a read-only copy may lack the directory
+		return nil, d.stands(objstore.OpListUploads, prefix)
+	}
 	if err != nil {
 		return nil, fsError(op, prefix, errors.Join(err, d.stands(op, prefix)))
 	}

@@ -41,7 +41,7 @@ type Options struct {
 	Shuffle uint64 // not 0: listings in an order drawn from this seed (S3 Express)
 
 	// Mutable says which keys may be overwritten, and created anew with other
-	// bytes; default: keys under "rw/".
+	// bytes; default: keys under "rw/" and "meta/producers/", "meta/witness" and "meta/strandline".
 	Mutable func(key string) bool
 	// CheckDelete is asked before a key is deleted; its error is a violation, e.g.
 	// "a ref names it". It runs with the store unlocked.
@@ -85,7 +85,9 @@ func New(opts Options) *Driver {
 		opts.PageSize = 1000
 	}
 	if opts.Mutable == nil {
-		opts.Mutable = func(key string) bool { return strings.HasPrefix(key, "rw/") }
+		opts.Mutable = func(key string) bool {
+			return strings.HasPrefix(key, "rw/") || strings.HasPrefix(key, "meta/producers/") || key == "meta/witness" || key == "meta/strandline"
+		}
 	}
 	if opts.MayReadDeleted == nil {
 		opts.MayReadDeleted = func(string) bool { return false }

@@ -26,6 +26,10 @@ type Config struct {
 	PathStyle bool          // buckets as paths; otherwise decided by the endpoint's name
 	CAFile    string        // PEM certificates to trust beside the system's; "": those of AWS_CA_BUNDLE, if set
 	Limits    s3wire.Limits // what the store cannot do or take
+
+	// SSE requests server-side encryption of every upload: "AES256" or "aws:kms". If it is empty,
+	// the bucket's default applies. SSEKMSKeyID optionally selects the key for "aws:kms".
+	SSE, SSEKMSKeyID string
 }
 
 // form is never changed.
@@ -34,7 +38,7 @@ var form = s3wire.URLForm{
 	Keys: "MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
 }
 
-// ParseURL reads minio://host:port/bucket/prefix?tls=&region=&ca=&parts=equal&range-copy=false&concurrency=N.
+// ParseURL reads minio://host:port/bucket/prefix?tls=&region=&ca=&sse=&sse-kms-key-id=&parts=equal&range-copy=false&concurrency=N.
 // TLS is on unless tls=false. Credentials have no place in a URL and are refused there.
 func ParseURL(s string) (Config, error) {
 	cfg := Config{TLS: true, PathStyle: true}
@@ -55,20 +59,24 @@ func (c *Config) option(name, value string) (err error) {
 		}
 	case "region":
 		c.Region = value
+	case "sse":
+		c.SSE = value
+	case "sse-kms-key-id":
+		c.SSEKMSKeyID = value
 	case "ca":
 		c.CAFile = value
 	default:
 		if known, err := c.Limits.Option(name, value); known {
 			return err
 		}
-		return fmt.Errorf("unknown option %q: tls, region, ca, %s are known", name, s3wire.LimitOptions)
+		return fmt.Errorf("unknown option %q: tls, region, ca, sse, sse-kms-key-id, %s are known", name, s3wire.LimitOptions)
 	}
 	return nil
 }
 
 // validate reports every fault.
 func (c Config) validate() error {
-	errs := []error{c.checkExpress(), c.Limits.Validate()}
+	errs := []error{c.checkExpress(), c.Limits.Validate(), s3wire.CheckEncryption(c.SSE, c.SSEKMSKeyID)}
 	if c.Endpoint == "" || strings.Contains(c.Endpoint, "/") {
 		errs = append(errs, fmt.Errorf("endpoint %q: want HOST:PORT", c.Endpoint))
 	}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/strandline/strandline/objstore"
@@ -21,6 +22,7 @@ type Driver struct {
 	limits    s3wire.Limits
 	sums      s3wire.PartSums
 	name      string
+	sse       encrypt.ServerSide // nil: no encryption headers
 }
 
 var _ objstore.Driver = (*Driver)(nil)
@@ -71,7 +73,21 @@ func Dial(ctx context.Context, cfg Config) (*Driver, error) {
 	if err != nil {
 		return nil, invalid(err)
 	}
-	return &Driver{core: core, transport: transport, space: space, limits: cfg.Limits, name: cfg.name(space.Path())}, nil
+	sse, err := cfg.encryption()
+	if err != nil {
+		return nil, invalid(err)
+	}
+	return &Driver{core: core, transport: transport, space: space, limits: cfg.Limits, name: cfg.name(space.Path()), sse: sse}, nil
+}
+
+func (c Config) encryption() (sse encrypt.ServerSide, err error) {
+	switch c.SSE {
+	case s3wire.SSES3:
+		sse = encrypt.NewSSE()
+	case s3wire.SSEKMS:
+		sse, err = encrypt.NewSSEKMS(c.SSEKMSKeyID, nil)
+	}
+	return sse, err
 }
 
 func newCore(cfg Config, from *source, transport http.RoundTripper) (*minio.Core, error) {

@@ -20,7 +20,7 @@ func (d *Driver) Put(ctx context.Context, key string, body io.ReadSeeker, size i
 		return objstore.Info{}, s3wire.Invalid(objstore.OpPut, key, err)
 	}
 	ctx, ex := begin(ctx, objstore.OpPut)
-	o := metaOptions(opts.Meta)
+	o := d.metaOptions(opts.Meta)
 	o.UserMetadata[s3wire.ChecksumHeader] = sum
 	o.DisableContentSha256 = true
 	condition(&o, ex, opts)
@@ -49,10 +49,11 @@ func (d *Driver) checkPut(key string, opts objstore.PutOptions) error {
 
 // metaOptions spells metadata out as headers: the library would take a name such as
 // "expires" for the standard header.
-func metaOptions(meta map[string]string) minio.PutObjectOptions {
+func (d *Driver) metaOptions(meta map[string]string) minio.PutObjectOptions {
 	o := minio.PutObjectOptions{
-		ContentType:  "application/octet-stream",
-		UserMetadata: make(map[string]string, len(meta)+1),
+		ContentType:          "application/octet-stream",
+		UserMetadata:         make(map[string]string, len(meta)+1),
+		ServerSideEncryption: d.sse,
 	}
 	for name, value := range meta {
 		o.UserMetadata["X-Amz-Meta-"+name] = value

@@ -17,6 +17,6 @@ func TestK40ClockSkew(t *testing.T) { s3test.K40(t, openTarget) }
 func openTarget(t s3test.Target) (objstore.Driver, error) {
 	return Open(context.Background(), Config{
 		Endpoint: t.Endpoint, Bucket: t.Bucket, Prefix: t.Prefix, TLS: t.TLS, CAFile: t.CAFile, PathStyle: true,
-		AccessKey: t.AccessKey, SecretKey: t.SecretKey,
+		AccessKey: t.AccessKey, SecretKey: t.SecretKey, SSE: t.SSE, SSEKMSKeyID: t.SSEKMSKeyID,
 	})
 }

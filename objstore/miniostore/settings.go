@@ -2,6 +2,8 @@ package miniostore
 
 import (
 	"context"
+	"encoding/xml"
+	"slices"
 	"sync"
 
 	"github.com/minio/minio-go/v7"
@@ -27,6 +29,7 @@ func (d *Driver) Settings(ctx context.Context) (objstore.Settings, error) {
 	versioningCtx, versioningEx := begin(ctx, s3wire.OpSettings)
 	lockCtx, lockEx := begin(ctx, s3wire.OpSettings)
 	lcCtx, lcEx := begin(ctx, s3wire.OpSettings)
+	lcEx.KeepBody = true
 	wg.Go(func() { versioning, versioningErr = d.core.GetBucketVersioning(versioningCtx, bucket) })
 	wg.Go(func() { lock, _, _, _, lockErr = d.core.GetObjectLockConfig(lockCtx, bucket) })
 	wg.Go(func() { config, lcErr = d.core.GetBucketLifecycle(lcCtx, bucket) })
@@ -35,7 +38,11 @@ func (d *Driver) Settings(ctx context.Context) (objstore.Settings, error) {
 	asked := s3wire.NewAsked(d.space)
 	asked.Versioning(versioningEx, versioning.Status, versioningErr)
 	asked.ObjectLock(lockEx, lock == minio.Enabled, lockErr)
-	asked.Lifecycle(lcEx, rulesOf(config), lcErr)
+	rules := rulesOf(config)
+	if lcErr == nil {
+		lcErr = markArchiving(rules, lcEx.Document())
+	}
+	asked.Lifecycle(lcEx, rules, lcErr)
 	return asked.Result()
 }
 
@@ -48,11 +55,27 @@ func rulesOf(config *lifecycle.Configuration) []s3wire.Rule {
 		out = append(out, s3wire.Rule{
 			ID: r.ID, Prefix: prefixOf(r), Enabled: r.Status == minio.Enabled,
 			Expires:         !r.Expiration.IsDaysNull() || !r.Expiration.IsDateNull() || !r.AllVersionsExpiration.IsNull(),
-			Transitions:     !r.Transition.IsNull(),
 			AbortsAfterDays: int(r.AbortIncompleteMultipartUpload.DaysAfterInitiation),
 		})
 	}
 	return out
+}
+
+// markArchiving reads the transitions from the response itself, because minio-go keeps only
+// the last one of each rule.
+func markArchiving(rules []s3wire.Rule, document []byte) error {
+	var config struct {
+		Rule []struct {
+			Classes []string `xml:"Transition>StorageClass"`
+		}
+	}
+	if err := xml.Unmarshal(document, &config); err != nil {
+		return err
+	}
+	for i := range min(len(rules), len(config.Rule)) {
+		rules[i].Transitions = slices.ContainsFunc(config.Rule[i].Classes, s3wire.NeedsRestore)
+	}
+	return nil
 }
 
 // prefixOf is where a rule's prefix stands, in one of three places.

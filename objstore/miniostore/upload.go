@@ -19,7 +19,7 @@ func (d *Driver) CreateUpload(ctx context.Context, key string, meta map[string]s
 		return "", err
 	}
 	ctx, ex := begin(ctx, objstore.OpCreateUpload)
-	id, err := d.core.NewMultipartUpload(ctx, d.space.Bucket, d.space.Full(key), metaOptions(meta))
+	id, err := d.core.NewMultipartUpload(ctx, d.space.Bucket, d.space.Full(key), d.metaOptions(meta))
 	if err := s3wire.Verdict(ex, key, err); err != nil {
 		return "", err
 	}

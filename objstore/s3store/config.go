@@ -29,6 +29,10 @@ type Config struct {
 	PathStyle bool          // buckets as paths instead of host names
 	CAFile    string        // PEM certificates to trust beside the system's; "": those of AWS_CA_BUNDLE, if set
 	Limits    s3wire.Limits // what the store cannot do or take
+
+	// SSE requests server-side encryption of every upload: "AES256" or "aws:kms". If it is empty,
+	// the bucket's default applies. SSEKMSKeyID optionally selects the key for "aws:kms".
+	SSE, SSEKMSKeyID string
 }
 
 const keys = "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
@@ -36,7 +40,7 @@ const keys = "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
 // form is never changed.
 var form = s3wire.URLForm{Scheme: "s3", Want: "want s3://BUCKET/PREFIX?region=&endpoint=&path-style=", Keys: keys}
 
-// ParseURL reads s3://bucket/prefix?region=&endpoint=&path-style=&ca=&parts=equal&range-copy=false&concurrency=N.
+// ParseURL reads s3://bucket/prefix?region=&endpoint=&path-style=&ca=&sse=&sse-kms-key-id=&parts=equal&range-copy=false&concurrency=N.
 // Credentials have no place in a URL and are refused there.
 func ParseURL(s string) (Config, error) {
 	var cfg Config
@@ -58,13 +62,17 @@ func (c *Config) option(name, value string) (err error) {
 		if c.PathStyle, err = strconv.ParseBool(value); err != nil {
 			return fmt.Errorf("path-style=%s: want true or false", value)
 		}
+	case "sse":
+		c.SSE = value
+	case "sse-kms-key-id":
+		c.SSEKMSKeyID = value
 	case "ca":
 		c.CAFile = value
 	default:
 		if known, err := c.Limits.Option(name, value); known {
 			return err
 		}
-		return fmt.Errorf("unknown option %q: region, endpoint, path-style, ca, %s are known", name, s3wire.LimitOptions)
+		return fmt.Errorf("unknown option %q: region, endpoint, path-style, ca, sse, sse-kms-key-id, %s are known", name, s3wire.LimitOptions)
 	}
 	return nil
 }
@@ -72,7 +80,7 @@ func (c *Config) option(name, value string) (err error) {
 // validate reports every fault.
 func (c Config) validate() error {
 	_, err := c.endpoint()
-	errs := []error{err, c.checkExpress(), c.Limits.Validate()}
+	errs := []error{err, c.checkExpress(), c.Limits.Validate(), s3wire.CheckEncryption(c.SSE, c.SSEKMSKeyID)}
 	if c.Bucket == "" {
 		errs = append(errs, errors.New("the store's URL names no bucket: "+form.Want))
 	}

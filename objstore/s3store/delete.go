@@ -7,6 +7,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/s3wire"
@@ -29,7 +30,7 @@ func (d *Driver) Delete(ctx context.Context, keys []string) ([]objstore.DeleteRe
 		Bucket: &d.space.Bucket,
 		// Not quiet: what is gone must be named, so that what is not named stands out.
 		Delete: &types.Delete{Objects: ids, Quiet: aws.Bool(false)},
-	})
+	}, s3.WithAPIOptions(smithyhttp.AddContentChecksumMiddleware)) // some stores require Content-MD5 and ignore the SDK's CRC-32
 	if err := s3wire.Verdict(ex, keys[0], err); err != nil {
 		return nil, err
 	}

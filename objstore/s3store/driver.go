@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go/logging"
 
 	"github.com/strandline/strandline/objstore"
@@ -26,6 +27,8 @@ type Driver struct {
 	sums      s3wire.PartSums
 	name      string
 	endpoint  string
+	sse       types.ServerSideEncryption
+	kmsKeyID  *string
 }
 
 var _ objstore.Driver = (*Driver)(nil)
@@ -88,6 +91,7 @@ func Dial(ctx context.Context, cfg Config) (*Driver, error) {
 	return &Driver{
 		client: client, sessions: sessions, transport: transport, space: space, limits: cfg.Limits,
 		name: cfg.name(space.Path(), loaded.Region, endpoint), endpoint: endpoint,
+		sse: types.ServerSideEncryption(cfg.SSE), kmsKeyID: given(cfg.SSEKMSKeyID),
 	}, nil
 }
 

@@ -26,6 +26,7 @@ func (d *Driver) Put(ctx context.Context, key string, body io.ReadSeeker, size i
 	in := &s3.PutObjectInput{
 		Bucket: &d.space.Bucket, Key: aws.String(d.space.Full(key)), Body: body, ContentLength: &size,
 		ContentType: aws.String(contentType), ChecksumCRC32C: &sum, Metadata: opts.Meta,
+		ServerSideEncryption: d.sse, SSEKMSKeyId: d.kmsKeyID,
 	}
 	in.IfNoneMatch, in.IfMatch = condition(ex, opts)
 	got, err := d.client.PutObject(ctx, in)

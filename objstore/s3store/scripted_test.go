@@ -21,6 +21,6 @@ func openTarget(t s3test.Target) (objstore.Driver, error) {
 	}
 	return Open(context.Background(), Config{
 		Endpoint: endpoint, Region: "us-east-1", Bucket: t.Bucket, Prefix: t.Prefix, CAFile: t.CAFile, PathStyle: true,
-		AccessKey: t.AccessKey, SecretKey: t.SecretKey,
+		AccessKey: t.AccessKey, SecretKey: t.SecretKey, SSE: t.SSE, SSEKMSKeyID: t.SSEKMSKeyID,
 	})
 }

@@ -2,6 +2,7 @@ package s3store
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -66,7 +67,7 @@ func rulesOf(config *s3.GetBucketLifecycleConfigurationOutput) []s3wire.Rule {
 		rule := s3wire.Rule{
 			ID: aws.ToString(r.ID), Prefix: prefixOf(r), Enabled: r.Status == types.ExpirationStatusEnabled,
 			Expires:     r.Expiration != nil && (r.Expiration.Days != nil || r.Expiration.Date != nil),
-			Transitions: len(r.Transitions) > 0,
+			Transitions: slices.ContainsFunc(r.Transitions, func(t types.Transition) bool { return s3wire.NeedsRestore(string(t.StorageClass)) }),
 		}
 		if abort := r.AbortIncompleteMultipartUpload; abort != nil {
 			rule.AbortsAfterDays = int(aws.ToInt32(abort.DaysAfterInitiation))

@@ -24,6 +24,7 @@ func (d *Driver) CreateUpload(ctx context.Context, key string, meta map[string]s
 	ctx, ex := s3wire.NewExchange(ctx, objstore.OpCreateUpload)
 	got, err := d.client.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
 		Bucket: &d.space.Bucket, Key: aws.String(d.space.Full(key)), Metadata: meta, ContentType: aws.String(contentType),
+		ServerSideEncryption: d.sse, SSEKMSKeyId: d.kmsKeyID,
 	})
 	if err := s3wire.Verdict(ex, key, err); err != nil {
 		return "", err

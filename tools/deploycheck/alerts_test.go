@@ -22,12 +22,21 @@ func one(name, labels, values string) string { return name + labels + "} " + val
 // stories has one of each alert; TestAlertsFire fails for an alert without.
 var stories = map[string]story{
 	"StrandlineDown":           {[]string{`up{job="strandline",instance="w"} 0` + constant}, []string{`up{job="strandline",instance="w"} 1` + constant}},
+	"StrandlineCatalogStale":   {[]string{`strandline_catalog_stale{instance="r"} 1` + constant}, []string{`strandline_catalog_stale{instance="r"} 0` + constant}},
 	"StrandlineNotReady":       {[]string{`strandline_ready{instance="w"} 0` + constant}, []string{`strandline_ready{instance="w"} 1` + constant}},
 	"StrandlineLogPoisoned":    {[]string{one("strandline_wal_poisoned", shard, "1"+constant)}, []string{one("strandline_wal_poisoned", shard, "0"+constant)}},
 	"StrandlineShardFenced":    {states("fenced"), states("serving")},
 	"StrandlineShardHalted":    {states("halted"), states("fenced")},
 	"StrandlineLeaseLost":      {states("lease-lost"), states("serving")},
 	"StrandlineShardOwnerless": {[]string{`strandline_chains{state="ownerless"} 1` + constant, `strandline_chains{state="owned"} 3` + constant}, []string{`strandline_chains{state="ownerless"} 0` + constant, `strandline_chains{state="owned"} 4` + constant}},
+	"StrandlineFailoverWaiting": {
+		[]string{`strandline_shards_waiting{instance="w"} 2` + constant},
+		[]string{`strandline_shards_waiting{instance="w"} 0` + constant},
+	},
+	"StrandlineFailoverRepeated": {
+		[]string{`strandline_shard_failovers_total{instance="w"} 0+1` + constant, `strandline_writers_live{instance="w"} 2` + constant},
+		[]string{`strandline_shard_failovers_total{instance="w"} 9` + constant, `strandline_writers_live{instance="w"} 2` + constant},
+	},
 	"StrandlineRowsOnOneDisk": {
 		[]string{one("strandline_cursor_lag_seconds", shard+`,cursor="absorbed"`, "0+30"+constant)},
 		[]string{one("strandline_cursor_lag_seconds", shard+`,cursor="absorbed"`, "10"+constant), one("strandline_cursor_lag_seconds", shard+`,cursor="rewritten"`, "900"+constant)},

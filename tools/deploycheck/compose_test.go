@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -68,6 +69,8 @@ func checkCompose(f *faults, p *types.Project) {
 	for name, s := range p.Services {
 		if s.Build == nil {
 			checkPinned(f, name, s.Image)
+		} else if _, err := os.Stat(filepath.Join(s.Build.Context, s.Build.Dockerfile)); err != nil {
+			f.add(name, "has no Dockerfile: %v", err)
 		}
 		if s.HealthCheck != nil && (s.HealthCheck.Disable || len(s.HealthCheck.Test) < 2) {
 			f.add(name, "its health check asks nothing")
@@ -196,45 +199,23 @@ func (m *member) waitsFor(name, other string) bool {
 	return false
 }
 
-// checkWriter: its directory stands, and others find it by its name.
+// checkWriter checks that each replica gets its own shards, volume and address.
 func (m *member) checkWriter(f *faults) {
 	stands := false
 	for _, v := range m.service.Volumes {
-		stands = stands || v.Type == types.VolumeTypeVolume && v.Source != "" && under(m.in["dir"].value, v.Target)
+		stands = stands || v.Type == types.VolumeTypeVolume && under(m.in["dir"].value, v.Target)
+		if v.Source != "" {
+			f.add(m.name, "replicas would share the volume %s", v.Source)
+		}
 	}
 	if !stands {
 		f.add(m.name, "--dir %s is on no volume: it would be lost with the container", m.in["dir"].value)
 	}
-	u, err := url.Parse(m.in["advertise"].value)
-	if _, port, _ := strings.Cut(m.in["http"].value, ":"); err != nil || u.Hostname() != m.name || u.Port() != port {
-		f.add(m.name, "--advertise is %s", m.in["advertise"].value)
+	if address := m.in["advertise"].value; address != "" {
+		f.add(m.name, "--advertise is %s for every replica", address)
 	}
-}
-
-// checkWriters: each has shards and a volume of its own, and no shard is left out.
-func checkWriters(f *faults, all []*member) {
-	volumes, indexes := map[string]string{}, map[string]string{}
-	writers := 0
-	for _, m := range all {
-		if m.service.Command[0] != "writer" {
-			continue
-		}
-		writers++
-		if other, is := indexes[m.in["shard-index"].value]; is {
-			f.add(m.name, "has the --shard-index of %s", other)
-		}
-		indexes[m.in["shard-index"].value] = m.name
-		for _, v := range m.service.Volumes {
-			if other, is := volumes[v.Source]; is {
-				f.add(m.name, "has the volume of %s", other)
-			}
-			volumes[v.Source] = m.name
-		}
-	}
-	for _, m := range all {
-		if got := m.in["shard-count"].value; m.service.Command[0] == "writer" && got != strconv.Itoa(writers) {
-			f.add(m.name, "--shard-count is %s for %d writers", got, writers)
-		}
+	if m.in["shards"].value != "auto" {
+		f.add(m.name, "replicas need --shards auto")
 	}
 }
 
@@ -266,7 +247,7 @@ func TestCompose(t *testing.T) {
 		checkCompose(&f, p)
 		var all []*member
 		for _, name := range slices.Sorted(maps.Keys(p.Services)) {
-			if s := p.Services[name]; s.Build != nil {
+			if s := p.Services[name]; s.Build != nil && s.Build.Context == p.WorkingDir {
 				m := &member{bin: bin, project: p, name: name, service: s}
 				m.check(&f)
 				all = append(all, m)
@@ -275,9 +256,8 @@ func TestCompose(t *testing.T) {
 		if len(f) > 0 {
 			return f
 		}
-		checkWriters(&f, all)
 		checkSecrets(&f, p, all)
-		if len(all) < 4 {
+		if len(all) < 3 {
 			f.add(composeFile, "%d services run the product", len(all))
 		}
 		return f

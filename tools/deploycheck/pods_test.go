@@ -54,6 +54,7 @@ func (p *pod) check(f *faults) {
 		checkVariables(f, p.name, line, fmt.Sprint(c.Args, c.Env))
 		p.checkPorts(f, c, k)
 		p.checkEncrypted(f, k)
+		p.checkDatabase(f, k, files)
 		p.checkFiles(f, c, k, files)
 		grace := time.Duration(*orDefault(spec.TerminationGracePeriodSeconds, 30)) * time.Second
 		if least := k.duration("shutdown-timeout"); grace <= least {
@@ -254,16 +255,13 @@ func (p *pod) field(f *faults, at string, ordinal int32) string {
 	return value
 }
 
-// checkWriter: a writer has its shards, its volume and its name by its pod's ordinal.
+// checkWriter: a writer has its volume and its name by its pod's ordinal.
 func (p *pod) checkWriter(f *faults, k knobs, ordinal int32) {
 	if p.kind != "StatefulSet" {
 		f.add(p.name, "a writer's volume has to stand: make it a StatefulSet")
 	}
-	if got := k["shard-index"].value; got != strconv.Itoa(int(ordinal)) {
-		f.add(p.name, "--shard-index is %s in pod %d", got, ordinal)
-	}
-	if got := k["shard-count"].value; got != strconv.Itoa(int(p.replicas)) {
-		f.add(p.name, "--shard-count is %s for %d replicas", got, p.replicas)
+	if k["shards"].value != "auto" {
+		f.add(p.name, "replicas need --shards auto")
 	}
 	s := p.cluster.service(p.workload.service)
 	if s == nil || s.Spec.ClusterIP != corev1.ClusterIPNone || !s.Spec.PublishNotReadyAddresses {

@@ -79,7 +79,7 @@ export class Client {
   }
 
   streams(params) {
-    return Array.fromAsync(this.lines("v1/streams", { ...params, details: true }));
+    return Array.fromAsync(this.lines("v1/streams", { ...params, details: true, cursors: true }));
   }
 
   // Returns the status, with this writer's newer view of its shards merged into the chains.

@@ -23,7 +23,21 @@ function consumersOf(status, s) {
 }
 
 const atLeast = (s) => (s.details.partial ? "≥ " : "");
-const lag = (consumers) => (consumers.length ? count(Math.max(...consumers.map((c) => c.lag)), "row") : "–");
+const lag = (c) => [(c.estimated ? "≈ " : "") + count(c.lag, "row"), c.trimmed && [" ", badge("trimmed", "warn")]];
+const keptFor = (status, s) => s.details.retention?.age ?? retention(status.epoch.retention);
+
+// Returns the lag of the stream's slowest cursor, or of one that needs a reset.
+function worstLag(s) {
+  const cursors = (s.details.cursors ?? []).toSorted((a, b) => b.lag - a.lag);
+  return cursors.length ? lag(cursors.find((c) => c.trimmed) ?? cursors[0]) : "–";
+}
+
+function retentionSource(status, s) {
+  const rule = s.details.retention, policy = status.epoch.retention;
+  if (rule) return rule.prefix ? ["Rule for prefix ", code(rule.prefix)] : "Rule for all streams";
+  if (policy.mode !== "interest") return "No rule matches";
+  return `Shard policy; keeps unconsumed rows and the newest ${bytes(policy.min_segments * policy.segment_bytes)}`;
+}
 
 export function streams(page) {
   const { prefix, after } = page.params;
@@ -34,12 +48,12 @@ export function streams(page) {
     const rows = found.slice(0, PAGE).map((s) => [
       [link(s.stream, "stream", { name: s.stream }, "name"), s.deleted && [" ", badge("deleted")]],
       atLeast(s) + number(s.details.rows), atLeast(s) + bytes(s.details.bytes), position(s.last),
-      s.details.shard, retention(status.epoch.retention), lag(consumersOf(status, s)),
+      s.details.shard, keptFor(status, s), worstLag(s),
     ]);
     return firstRow(status) ?? card(null,
-      table(["Stream", ">Rows", ">Stored size", ">Last position", ">Shard", ">Shard retention", ">Shard consumer lag"], rows,
+      table(["Stream", ">Rows", ">Stored size", ">Last position", ">Shard", ">Retention", ">Cursor lag"], rows,
         ["No streams found. ", prefix && link(`Open “${prefix}” anyway`, "stream", { name: prefix })]),
-      note("Counts and sizes cover uploaded rows, and are estimates after a trim. Retention and consumers belong to the shard, so lag includes its other streams and older epochs."),
+      note("Counts, sizes and lag cover uploaded rows, and can be estimates. A stream without a retention rule shows its shard's policy."),
       pager("streams", page.params, "after", found.length > PAGE && found[PAGE - 1].stream));
   })];
 }
@@ -52,14 +66,16 @@ async function summary(page) {
   const [status, s] = await Promise.all([page.api.status(), lookUp(page)]);
   if (!s) return note("No rows of this stream have been uploaded yet.");
   const consumers = consumersOf(status, s);
-  const policy = status.epoch.retention;
-  return tiles(
+  const cursors = s.details.cursors ?? [];
+  return [tiles(
     tile("Uploaded rows", s.deleted ? "Deleted" : atLeast(s) + number(s.details.rows), `Last position ${position(s.last)}`),
     tile("Stored size", atLeast(s) + bytes(s.details.bytes), "Estimated, after compression"),
-    tile(`Retention of shard ${s.details.shard}`, retention(policy),
-      policy.mode === "interest" ? `Keeps unconsumed rows and the newest ${bytes(policy.min_segments * policy.segment_bytes)}` : "Applies to all its streams"),
-    tile(`Consumer lag of shard ${s.details.shard}`, lag(consumers),
-      consumers.map((c) => `${c.name}: ${number(c.lag)}`).join(", ") || "No consumers"));
+    tile("Retention", keptFor(status, s), retentionSource(status, s)),
+    tile("Cursor lag", worstLag(s), count(cursors.length, "cursor"))),
+  cursors.length > 0 && card("Cursors", table(["Name", ">Next position", ">Lag", ">Last moved"],
+    cursors.map((c) => [c.name, c.next.epoch ? position(c.next) : "start", lag(c), new Date(c.updated).toLocaleString()]))),
+  consumers.length > 0 && note(`Consumer lag of shard ${s.details.shard}, in rows of all its streams: `,
+    consumers.map((c) => `${c.name}: ${number(c.lag)}`).join(", "))];
 }
 
 const rowsPath = (name) => `v1/streams/${encodeURIComponent(name)}/rows`;

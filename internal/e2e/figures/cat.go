@@ -21,7 +21,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/e2e"
+	"github.com/strandline/strandline/internal/cluster"
 	"github.com/strandline/strandline/objstore/miniostore"
 )
 
@@ -68,7 +68,7 @@ func (q kind) fill(ctx context.Context, url string, o *options, r *report) error
 }
 
 // coldReads reads the settled stream by `cat` and by the bare client, in turns.
-func (q kind) coldReads(ctx context.Context, site *e2e.Site, o *options, r *report) error {
+func (q kind) coldReads(ctx context.Context, site *cluster.Site, o *options, r *report) error {
 	spans, err := rangesOf(ctx, site, q.stream)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (q kind) coldReads(ctx context.Context, site *e2e.Site, o *options, r *repo
 	}
 	window := coldload.Config{}.WithDefaults().Window
 	b, err := miniostore.OpenBare(ctx, miniostore.Config{
-		Endpoint: site.Minio.Endpoint, Bucket: e2e.BucketName, PathStyle: true, AccessKey: site.Minio.AccessKey, SecretKey: site.Minio.SecretKey,
+		Endpoint: site.Minio.Endpoint, Bucket: cluster.BucketName, PathStyle: true, AccessKey: site.Minio.AccessKey, SecretKey: site.Minio.SecretKey,
 	}, false)
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func (q kind) coldReads(ctx context.Context, site *e2e.Site, o *options, r *repo
 }
 
 // rangesOf are what a `cat` of the stream reads, in its order.
-func rangesOf(ctx context.Context, site *e2e.Site, stream string) ([]span, error) {
+func rangesOf(ctx context.Context, site *cluster.Site, stream string) ([]span, error) {
 	rec, err := record(site.Minio.URL)
 	if err != nil {
 		return nil, err
@@ -177,7 +177,7 @@ type used struct {
 }
 
 // runCat runs a command whose output goes nowhere, and watches its memory.
-func runCat(ctx context.Context, site *e2e.Site, args ...string) (used, error) {
+func runCat(ctx context.Context, site *cluster.Site, args ...string) (used, error) {
 	return runWatched(site.Command(ctx, "", args...))
 }
 

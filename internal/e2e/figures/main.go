@@ -16,7 +16,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/strandline/strandline/internal/e2e"
+	"github.com/strandline/strandline/internal/cluster"
 )
 
 // What was aimed at, on two cores.
@@ -111,12 +111,11 @@ func run(ctx context.Context, o *options) (err error) {
 	if root, err = filepath.Abs(root); err != nil {
 		return err
 	}
-	site, err := e2e.Open(ctx, root)
+	site, err := cluster.Open(ctx, root, cluster.Servers{Postgres: true, Direct: true})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, site.Close()) }()
-	site.Direct()
 	r := &report{Cores: runtime.NumCPU()}
 	if err := measure(ctx, site, o, r); err != nil {
 		return err
@@ -130,7 +129,7 @@ func run(ctx context.Context, o *options) (err error) {
 }
 
 // measure runs a deployment and takes the figures, one after the other.
-func measure(ctx context.Context, site *e2e.Site, o *options, r *report) (err error) {
+func measure(ctx context.Context, site *cluster.Site, o *options, r *report) (err error) {
 	w, err := site.Start(ctx, "writer", "writer", "--dir", site.Dir("disk"), "--http", "127.0.0.1:0", "--shared-window", sharedWindow.String())
 	if err != nil {
 		return err

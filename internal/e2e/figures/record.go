@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/internal/e2e"
+	"github.com/strandline/strandline/internal/cluster"
 )
 
 // span is a ranged GET.
@@ -58,7 +58,7 @@ func record(upstream string) (*recorder, error) {
 }
 
 func (r *recorder) note(req *http.Request) {
-	key, ok := strings.CutPrefix(req.URL.Path, "/"+e2e.BucketName+"/")
+	key, ok := strings.CutPrefix(req.URL.Path, "/"+cluster.BucketName+"/")
 	if !ok || key == "" || req.Method != http.MethodGet || req.URL.RawQuery != "" {
 		return // a HEAD, or a question about the bucket
 	}

@@ -46,6 +46,7 @@ func scenarios() []scenario {
 		{"followers", 1, manyFollowers},
 		{"scan-sql", 4, scanStatements},
 		{"streams", 4, manyStreams(100_000)},
+		{"rebuild", 4, rebuildCatalog},
 		{millionStreams, 4, manyStreams(1_000_000)},
 		{"slatedb-latency", 1, peerLatency},
 		{"slatedb-small", 1, peerBulk(smallRow, 50_000)},

@@ -31,6 +31,7 @@ type Target struct {
 	CAFile               string
 	Bucket, Prefix       string
 	AccessKey, SecretKey string
+	SSE, SSEKMSKeyID     string
 }
 
 // Opener opens a driver on a target.

@@ -28,6 +28,11 @@ func Scripted(t *testing.T, open Opener) {
 	t.Run("Arguments", func(t *testing.T) { arguments(t, open) })
 	t.Run("Losses", func(t *testing.T) { losses(t, open) })
 	t.Run("Load", func(t *testing.T) { load(t, open) })
+	t.Run("Encryption", func(t *testing.T) { encryption(t, open) })
+	t.Run("WrongRegion", func(t *testing.T) { wrongRegion(t, open) })
+	t.Run("Transitions", func(t *testing.T) { transitions(t, open) })
+	t.Run("FolderMarkers", func(t *testing.T) { folderMarkers(t, open) })
+	t.Run("NoPartChecksum", func(t *testing.T) { noPartChecksum(t, open) })
 	t.Run("Unsigned", func(t *testing.T) { unsigned(t, open) })
 }
 
@@ -138,6 +143,7 @@ func refusals(t *testing.T, open Opener) {
 		{http.StatusBadRequest, "EntityTooSmall", objstore.ErrInvalid, ""},
 		{http.StatusNotImplemented, "NotImplemented", objstore.ErrUnsupported, ""},
 		{http.StatusInsufficientStorage, "XMinioStorageFull", objstore.ErrNoSpace, "free space"},
+		{http.StatusNotFound, "kms:KeyNotFound", objstore.ErrDenied, "sse-kms-key-id"},
 	} {
 		for _, c := range calls() {
 			if c.name == "head" {

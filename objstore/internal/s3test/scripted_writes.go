@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/binary"
-	"fmt"
 	"hash/crc32"
 	"io"
 	"net/http"
@@ -181,7 +180,7 @@ func requests(t *testing.T, open Opener) {
 	if !strings.Contains(string(got), "<Key>pre/fix/a/key</Key>") || strings.Contains(string(got), "<Quiet>true") {
 		t.Errorf("deleted by %s", got)
 	}
-	if fmt.Sprint(last().Header["Content-Md5"], last().Header["X-Amz-Checksum-Crc32"]) == "[] []" {
-		t.Errorf("a bulk delete without a checksum: %v", last().Header)
+	if last().Header.Get("Content-Md5") == "" {
+		t.Errorf("a bulk delete without Content-MD5: %v", last().Header)
 	}
 }

@@ -12,6 +12,7 @@ import (
 type errorDocument struct {
 	Code      string
 	Message   string
+	Region    string
 	RequestID string `xml:"RequestId"`
 }
 

@@ -1,6 +1,7 @@
 package s3wire
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync"
@@ -36,6 +37,8 @@ type Exchange struct {
 	Op objstore.Op
 	// Which condition the request carried: it decides what a 412 means.
 	IfNoneMatch, IfMatch bool
+	// KeepBody makes the body of a successful GET available from Document.
+	KeepBody bool
 
 	stop context.CancelFunc // ends the library's call once it has failed; nil: the library ends by itself
 
@@ -49,6 +52,7 @@ type Exchange struct {
 	code      string // <Code> of an error document, also one inside a 200
 	message   string
 	requestID string
+	region    string // the bucket's, if the response names it
 	document  []byte // the body of an answer that is a document
 	bad       error  // an answer that is none: HTML, empty, cut
 	silence   error  // why there is no answer, before a library put its words around it
@@ -130,6 +134,7 @@ func (ex *Exchange) answered(resp *http.Response) {
 	defer ex.mu.Unlock()
 	ex.status, ex.header = resp.StatusCode, resp.Header
 	ex.requestID = resp.Header.Get("X-Amz-Request-Id")
+	ex.region = resp.Header.Get("X-Amz-Bucket-Region")
 	// MinIO names the code of a HEAD's error in a header: a HEAD has no body.
 	ex.code = resp.Header.Get("X-Minio-Error-Code")
 }
@@ -138,6 +143,7 @@ func (ex *Exchange) refused(doc errorDocument) {
 	ex.mu.Lock()
 	defer ex.mu.Unlock()
 	ex.code, ex.message = doc.Code, ex.discreet(doc.Message)
+	ex.region = cmp.Or(doc.Region, ex.region)
 	if doc.RequestID != "" {
 		ex.requestID = doc.RequestID
 	}

@@ -16,6 +16,7 @@ const MaxConcurrency = 4096
 type Limits struct {
 	EqualParts  bool // all parts of an upload but the last must be of one length (R2)
 	NoRangeCopy bool // no server-side copy of ranges
+	Unordered   bool // listings are not in bytewise order
 	// Concurrency is how many connections there may be at once. 0: as many as there are
 	// calls, and DefaultConcurrency of them are kept ready. At least 2: a read may ask a
 	// second question while its body is open.
@@ -23,7 +24,7 @@ type Limits struct {
 }
 
 // LimitOptions are the names that Option knows, for messages.
-const LimitOptions = "parts, range-copy and concurrency"
+const LimitOptions = "ordered-list, parts, range-copy and concurrency"
 
 // Option takes one option of a store's URL. known is false for those of others.
 func (l *Limits) Option(name, value string) (known bool, err error) {
@@ -39,6 +40,12 @@ func (l *Limits) Option(name, value string) (known bool, err error) {
 			return true, fmt.Errorf("range-copy=%s: want true or false", value)
 		}
 		l.NoRangeCopy = !can
+	case "ordered-list":
+		ordered, err := strconv.ParseBool(value)
+		if err != nil {
+			return true, fmt.Errorf("ordered-list=%s: want true or false", value)
+		}
+		l.Unordered = !ordered
 	case "concurrency":
 		n, err := strconv.Atoi(value)
 		if err != nil || n < 2 || n > MaxConcurrency {
@@ -63,6 +70,9 @@ func (l Limits) Validate() error {
 func (l Limits) Apply(c objstore.Capabilities) objstore.Capabilities {
 	c.EqualParts = c.EqualParts || l.EqualParts
 	c.RangeCopy = c.RangeCopy && !l.NoRangeCopy
+	if l.Unordered {
+		c.OrderedList, c.StartAfter = false, false
+	}
 	return c
 }
 

@@ -12,18 +12,23 @@ import (
 )
 
 // PartSums chooses the value that a store checks a part against: CRC-32C, unless the
-// store refuses it. AWS is reported to refuse a checksum on the part of an upload that
+// store refuses it. Some stores reject a checksum on the part of an upload that
 // declared no algorithm ("Checksum Type mismatch"); ours declare none, because they hold
-// copied parts. Every store takes Content-MD5, at about six times the CPU.
+// copied parts. The fallback is Content-MD5, at about six times the CPU. If a store does not
+// implement that either, parts carry no checksum, and only a reader detects corruption.
 //
 // Safe for concurrent use; the zero value begins with CRC-32C.
-type PartSums struct{ md5 atomic.Bool }
+type PartSums struct{ md5, none atomic.Bool }
 
 // PartSum is one of the two; the other is empty.
 type PartSum struct{ CRC32C, MD5 string }
 
 // Of reads the body and leaves it at its start.
 func (p *PartSums) Of(body io.ReadSeeker, size int64) (PartSum, error) {
+	if p.none.Load() {
+		_, err := body.Seek(0, io.SeekStart)
+		return PartSum{}, err
+	}
 	if !p.md5.Load() {
 		sum, err := Checksum(body, size)
 		return PartSum{CRC32C: sum}, err
@@ -39,6 +44,10 @@ func (p *PartSums) Of(body io.ReadSeeker, size int64) (PartSum, error) {
 // parts carry the other one, and this one is ErrUnavailable: sent again, it may pass.
 func (p *PartSums) Judge(sum PartSum, key string, err error) error {
 	var a *Answer
+	if sum.MD5 != "" && errors.As(err, &a) && a.Code == "NotImplemented" {
+		p.none.Store(true)
+		return &objstore.Error{Op: string(objstore.OpUploadPart), Key: key, Kind: objstore.ErrUnavailable, Err: hinted(a, "parts carry no checksum from now on")}
+	}
 	if err == nil || sum.CRC32C == "" || !errors.As(err, &a) || a.Code != "InvalidRequest" || !strings.Contains(strings.ToLower(a.Message), "checksum") {
 		return err
 	}

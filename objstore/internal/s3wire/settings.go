@@ -25,8 +25,18 @@ type Rule struct {
 	ID, Prefix      string // the prefix is the bucket's
 	Enabled         bool
 	Expires         bool // deletes current versions
-	Transitions     bool // moves them to another class
+	Transitions     bool // moves them to a class that needs a restore
 	AbortsAfterDays int  // 0: it aborts no uploads
+}
+
+// NeedsRestore reports whether objects of a storage class cannot be read directly. The
+// infrequent-access classes, GLACIER_IR and MinIO's freely named tiers can.
+func NeedsRestore(class string) bool {
+	switch strings.ToUpper(strings.ReplaceAll(class, "_", "")) {
+	case "GLACIER", "DEEPARCHIVE", "ARCHIVE", "COLDARCHIVE", "DEEPCOLDARCHIVE":
+		return true
+	}
+	return false
 }
 
 // Asked gathers the answers.

@@ -162,12 +162,16 @@ func inspect(ex *Exchange, resp *http.Response) error {
 		return fmt.Errorf("the response %d is an HTML page: is a proxy or login page in front of the store?", resp.StatusCode)
 	}
 	want := documentOf(ex.Op)
-	if want == "" {
+	if want == "" && !ex.KeepBody {
 		return nil
 	}
 	body, err := readDocument(resp)
 	if err != nil {
 		return fmt.Errorf("reading the response %d: %w", resp.StatusCode, err)
+	}
+	if want == "" {
+		ex.keep(body)
+		return nil
 	}
 	switch got := rootOf(body); got {
 	case want:

@@ -92,9 +92,11 @@ func IsMinIO(server string) bool { return strings.HasPrefix(server, "MinIO") }
 
 // Capabilities of a general-purpose S3 store.
 func Capabilities(server string) objstore.Capabilities {
+	// SeaweedFS lists directory by directory, so "a/x" precedes "a-".
+	ordered := !strings.HasPrefix(server, "SeaweedFS")
 	return objstore.Capabilities{
-		OrderedList:         true,
-		StartAfter:          true,
+		OrderedList:         ordered,
+		StartAfter:          ordered,
 		RangeCopy:           true,
 		MinCopy:             MinCopy,
 		MinPart:             MinPart,

@@ -3,6 +3,7 @@ package s3wire
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"time"
@@ -81,10 +82,22 @@ func (ex *Exchange) judgeAnswer() (hint string, kind error) {
 	if ex.asked || expired(ex.code) {
 		return ex.judgeExpiry()
 	}
+	if ex.wrongRegion() {
+		return fmt.Sprintf("the bucket is in region %[1]s: set region=%[1]s in the store's URL, and check its endpoint", ex.region), objstore.ErrInvalid
+	}
 	if hint, kind := kindOfCode(ex.Op, ex.code); kind != nil {
 		return hint, kind
 	}
 	return ex.judgeStatus()
+}
+
+// wrongRegion reports whether the response rejects the request's region and names the right one.
+func (ex *Exchange) wrongRegion() bool {
+	switch ex.code {
+	case "AuthorizationHeaderMalformed", "IllegalLocationConstraintException", "InvalidRegion":
+		return ex.region != ""
+	}
+	return ex.region != "" && (ex.status == http.StatusMovedPermanently || ex.status == http.StatusTemporaryRedirect)
 }
 
 func (ex *Exchange) judgeStatus() (hint string, kind error) {
@@ -169,7 +182,9 @@ func kindOfCode(op objstore.Op, code string) (hint string, kind error) {
 		return "data was corrupted in transit: if this persists, check the network and this machine's memory", objstore.ErrUnavailable
 
 	case "XMinioStorageFull", "QuotaExceeded", "XMinioAdminBucketQuotaExceeded":
-		return "free space in the store", objstore.ErrNoSpace
+		return "raise the quota or add free space to the store, but do not delete Strandline's objects by hand", objstore.ErrNoSpace
+	case "kms:KeyNotFound":
+		return "check sse-kms-key-id in the store's URL, and that the KMS key exists", objstore.ErrDenied
 	case "NotImplemented", "MethodNotAllowed", "APINotSupported":
 		return "", objstore.ErrUnsupported
 	case "InternalError":

@@ -1,0 +1,61 @@
+package auditor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+)
+
+// waitingPrefix starts the cause of a task that backs off for another task, and has not failed.
+const waitingPrefix = "deferred: "
+
+func waiting(cause error) error { return fmt.Errorf("%s%w", waitingPrefix, cause) }
+
+// inBackoff returns one error for each of this auditor's duties that has failed tasks awaiting a
+// retry. They cannot be retried early, because their due times also enforce the graces.
+func (a *Auditor) inBackoff(ctx context.Context) error {
+	debts, err := a.Catalog.Debts(ctx)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, duty := range a.awaited() {
+		if debts.Markers[duty].Attempts == 0 {
+			continue
+		}
+		var failed int
+		var next catalog.Marker
+		if err := a.markersOf(ctx, duty, func(m catalog.Marker) {
+			if m.Attempts == 0 || m.LastError == "" || strings.HasPrefix(m.LastError, waitingPrefix) || !m.Due.After(debts.Now) {
+				return
+			}
+			if a.alreadyDeleted(ctx, m) {
+				return
+			}
+			if failed++; failed == 1 || m.Due.Before(next.Due) {
+				next = m
+			}
+		}); err != nil {
+			return err
+		}
+		if failed > 0 {
+			errs = append(errs, fmt.Errorf("%s has failed tasks in backoff (%d); fix the cause and run again after %s: %s",
+				duty, failed, next.Due.UTC().Format(time.RFC3339), next.LastError))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// alreadyDeleted reports whether an orphan task only awaits the daily check of a deleted key.
+// Such a task keeps the error of an attempt from before the delete succeeded.
+func (a *Auditor) alreadyDeleted(ctx context.Context, m catalog.Marker) bool {
+	if m.Duty != catalog.DutyOrphan {
+		return false
+	}
+	intent, err := a.Catalog.Intent(ctx, m.ID)
+	return err == nil && intent.State == catalog.IntentBurned
+}

@@ -1,0 +1,105 @@
+package catalogtest
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+)
+
+// testState checks the optional state store.
+func testState(t *testing.T, open Open) {
+	w := NewWorld(t, open)
+	s := catalog.StateOf(w.C)
+	_, err := s.GetState(w.Ctx, "a")
+	w.Is(err, catalog.ErrNotFound, "")
+	if _, ok := w.C.(catalog.StateStore); !ok {
+		return
+	}
+	stateVersions(t, w, s)
+	stateListing(t, w, s)
+	stateRace(t, w, s)
+	for _, bad := range [][]catalog.StateChange{
+		{{}},
+		{{Key: strings.Repeat("k", catalog.MaxStateKey+1)}},
+		{{Key: "k", Value: make([]byte, catalog.MaxStateValue+1)}},
+		{{Key: "k", Expect: -2}},
+		{{Key: "k"}, {Key: "k"}},
+	} {
+		_, err := s.UpdateState(w.Ctx, bad...)
+		w.Is(err, catalog.ErrInvalid, "")
+	}
+}
+
+func stateVersions(t *testing.T, w *World, s catalog.StateStore) {
+	first, err := s.UpdateState(w.Ctx, catalog.StateChange{Key: "b", Value: []byte("one")})
+	w.OK(err)
+	_, err = s.UpdateState(w.Ctx, catalog.StateChange{Key: "a"}, catalog.StateChange{Key: "b"})
+	w.Is(err, catalog.ErrConflict, "")
+	_, err = s.GetState(w.Ctx, "a")
+	w.Is(err, catalog.ErrNotFound, "")
+
+	w.Clock.Advance(time.Minute)
+	second, err := s.UpdateState(w.Ctx, catalog.StateChange{Key: "b", Value: []byte("two\x00"), Expect: first[0].Version})
+	w.OK(err)
+	got, err := s.GetState(w.Ctx, "b")
+	w.OK(err)
+	Equal(t, "value", string(got.Value), "two\x00")
+	Equal(t, "version", got.Version, second[0].Version)
+	Equal(t, "updated", got.Updated.UnixNano(), w.Clock.Now().UnixNano())
+
+	_, err = s.UpdateState(w.Ctx, catalog.StateChange{Key: "b", Delete: true, Expect: first[0].Version})
+	w.Is(err, catalog.ErrConflict, "")
+	for range 2 {
+		_, err = s.UpdateState(w.Ctx, catalog.StateChange{Key: "b", Delete: true, Expect: catalog.AnyVersion})
+		w.OK(err)
+	}
+	third, err := s.UpdateState(w.Ctx, catalog.StateChange{Key: "b"})
+	w.OK(err)
+	Equal(t, "the version rises across a delete", third[0].Version > got.Version, true)
+}
+
+func stateListing(t *testing.T, w *World, s catalog.StateStore) {
+	want := []string{"p/", "p/\x00", "p/Z", "p/a", "p/é", "p/" + strings.Repeat("\xff", catalog.MaxStateKey-2)}
+	for _, key := range append([]string{"p", "p0"}, want...) {
+		_, err := s.UpdateState(w.Ctx, catalog.StateChange{Key: key})
+		w.OK(err)
+	}
+	var got []string
+	after := ""
+	for _, more := range []bool{true, true, false} {
+		page, err := s.ListState(w.Ctx, "p/", after, 2)
+		w.OK(err)
+		Equal(t, "more", page.More, more)
+		Equal(t, "now", page.Now.UnixNano(), w.Clock.Now().UnixNano())
+		for _, r := range page.Records {
+			got, after = append(got, r.Key), r.Key
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("listed %q, want %q", got, want)
+	}
+}
+
+// stateRace races to create a key and then to replace it.
+func stateRace(t *testing.T, w *World, s catalog.StateStore) {
+	var version int64
+	for range 2 {
+		errs := make([]error, 4)
+		var wg sync.WaitGroup
+		for i := range errs {
+			wg.Go(func() { _, errs[i] = s.UpdateState(w.Ctx, catalog.StateChange{Key: "race", Expect: version}) })
+		}
+		wg.Wait()
+		errs = slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, catalog.ErrConflict) })
+		w.OK(errors.Join(errs...))
+		Equal(t, "winners", len(errs), 1)
+		r, err := s.GetState(w.Ctx, "race")
+		w.OK(err)
+		version = r.Version
+	}
+}

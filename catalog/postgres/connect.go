@@ -1,0 +1,101 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/strandline/strandline/catalog"
+)
+
+func poolConfig(opt *Options) (*pgxpool.Config, error) {
+	config, err := pgxpool.ParseConfig(opt.DSN)
+	if err != nil {
+		// The driver's error has the DSN without its password.
+		return nil, catalog.Invalid("Open", "DSN: %v", err)
+	}
+	config.MaxConns = int32(min(opt.MaxConns, 1000))
+	c := config.ConnConfig
+	c.Tracer = opt.Tracer
+	if c.ConnectTimeout == 0 {
+		c.ConnectTimeout = connectTimeout
+	}
+	c.ValidateConnect = hostValidator(&c.Config, opt.ReadOnly)
+	if c.RuntimeParams["application_name"] == "" {
+		c.RuntimeParams["application_name"] = "strandline"
+	}
+	if path := c.RuntimeParams["search_path"]; path != "" && path != opt.Schema || strings.Contains(c.RuntimeParams["options"], "search_path") {
+		opt.Logger.Warn("search_path in the catalog URL is ignored; use --catalog-schema to choose the schema of a new deployment", "schema", opt.Schema)
+	}
+	// prepareConn sets these, and PgBouncer rejects them as start-up parameters.
+	for _, name := range []string{"search_path", "statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout", "client_min_messages"} {
+		delete(c.RuntimeParams, name)
+	}
+	c.OnNotice = hear
+	config.AfterConnect = opt.prepareConn
+	return config, nil
+}
+
+// hostValidator chooses among the hosts of the DSN. A reader prefers a writable server and
+// otherwise takes the primary. It does not fail over to a standby, which may lag without limit.
+func hostValidator(c *pgconn.Config, readOnly bool) pgconn.ValidateConnectFunc {
+	validate := c.ValidateConnect
+	if validate == nil {
+		several := slices.ContainsFunc(c.Fallbacks, func(f *pgconn.FallbackConfig) bool { return f.Host != c.Host || f.Port != c.Port })
+		if readOnly && !several {
+			return nil
+		}
+		validate = pgconn.ValidateConnectTargetSessionAttrsReadWrite
+	}
+	if !readOnly {
+		return validate
+	}
+	return func(ctx context.Context, conn *pgconn.PgConn) error {
+		err := validate(ctx, conn)
+		if errors.Is(err, pgconn.ErrReadOnlyConnection) {
+			// On a primary this returns the error that makes pgx keep the host as a second choice.
+			if second := pgconn.ValidateConnectTargetSessionAttrsPreferStandby(ctx, conn); second != nil {
+				return second
+			}
+		}
+		return err
+	}
+}
+
+// prepareConn configures every new connection, which after a failover leads to another server.
+// Session settings override those of the role, the database and the server, also after a reload.
+func (o *Options) prepareConn(ctx context.Context, c *pgx.Conn) error {
+	noticesOf(c).reset(c)
+	settings := []string{
+		"search_path = " + pgx.Identifier{o.Schema}.Sanitize(),
+		fmt.Sprint("statement_timeout = ", max(1, o.StatementTimeout.Milliseconds())),
+		fmt.Sprint("lock_timeout = ", max(1, o.LockTimeout.Milliseconds())),
+		fmt.Sprint("idle_in_transaction_session_timeout = ", idleTimeout.Milliseconds()),
+		// Only a warning reveals a cancelled wait for the synchronous standby.
+		"client_min_messages = warning",
+		// Keep the planner on the indexes. A plan made for a new, empty table stays cached while
+		// the table grows to millions of rows.
+		"enable_seqscan = off", "enable_hashjoin = off", "enable_mergejoin = off", "jit = off",
+	}
+	if !o.ReadOnly {
+		var commits string
+		if err := c.QueryRow(ctx, "SHOW synchronous_commit").Scan(&commits); err != nil {
+			return err
+		}
+		if commits != "on" && commits != "remote_apply" {
+			return fmt.Errorf("%w: PostgreSQL has synchronous_commit = %s, so a crash loses what it acknowledged; set it to on (ALTER SYSTEM, ALTER ROLE or ALTER DATABASE … SET synchronous_commit = on)",
+				catalog.ErrInvalid, commits)
+		}
+		// A row security policy that hid refs would make live objects look unreferenced. With
+		// row_security off, such a query fails instead.
+		settings = append(settings, "synchronous_commit = "+commits, "row_security = off")
+	}
+	_, err := c.Exec(ctx, "SET "+strings.Join(settings, "; SET "))
+	return err
+}

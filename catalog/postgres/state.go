@@ -1,0 +1,108 @@
+package postgres
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/catalog/internal/staterules"
+)
+
+var _ catalog.StateStore = (*DB)(nil)
+
+// GetState implements catalog.StateStore.
+func (d *DB) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	page, err := d.stateRange(ctx, "GetState", key, key, 1)
+	return staterules.One(key, page, err)
+}
+
+// ListState implements catalog.StateStore.
+func (d *DB) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
+	first, last := staterules.Range(prefix, after)
+	return d.stateRange(ctx, "ListState", first, last, limit)
+}
+
+func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (catalog.StatePage, error) {
+	var records []catalog.StateRecord
+	var done *tx // its clock is read in the round trip that commits
+	read := func(t *tx) error {
+		records, done = nil, t
+		if exists, err := d.stateExists(t); err != nil || !exists {
+			return err
+		}
+		t.ask("SELECT "+column.States+" FROM state WHERE key BETWEEN $1::bytea AND $2::bytea ORDER BY key LIMIT $3::int8", func(scan column.Scan) error {
+			r, err := column.State(scan)
+			records = append(records, r)
+			return err
+		}, []byte(first), []byte(last), int64(catalog.PageSize(limit)+1))
+		return nil
+	}
+	err := d.read(ctx, verb, read)
+	if d.stateVanished(err) {
+		err = d.read(ctx, verb, read)
+	}
+	if err != nil {
+		return catalog.StatePage{}, err
+	}
+	return staterules.Page(records, limit, done.now), nil
+}
+
+// UpdateState implements catalog.StateStore.
+func (d *DB) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
+	if err := staterules.Validate(changes); err != nil {
+		return nil, err
+	}
+	// One order for all transactions avoids deadlocks.
+	sorted := slices.SortedFunc(slices.Values(changes), func(a, b catalog.StateChange) int { return strings.Compare(a.Key, b.Key) })
+	out := make([]catalog.StateRecord, len(changes))
+	update := func() error {
+		if err := d.ensureState(ctx); err != nil {
+			return err
+		}
+		return d.write(ctx, "UpdateState", func(t *tx) error {
+			version, err := t.updateState(sorted)
+			for i, c := range changes {
+				out[i] = staterules.Result(c, version, t.now)
+			}
+			return err
+		})
+	}
+	err := update()
+	if d.stateVanished(err) {
+		err = update()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// updateState locks the rows that exist. A concurrent insert of a missing key violates the
+// primary key, and the transaction is then run again.
+func (t *tx) updateState(changes []catalog.StateChange) (version int64, err error) {
+	stored := make([]int64, len(changes))
+	for i, c := range changes {
+		t.askOne("SELECT version FROM state WHERE key = $1::bytea FOR UPDATE", []any{[]byte(c.Key)}, nil, &stored[i])
+	}
+	// Every role that writes already has the right to use this sequence.
+	if _, err := t.one("SELECT nextval('marker_version')", nil, &version); err != nil {
+		return 0, err
+	}
+	for i, c := range changes {
+		if err := staterules.Compare(c, stored[i]); err != nil {
+			return 0, err
+		}
+		row := []any{[]byte(c.Key), c.Value, version, column.Nanos(t.now)}
+		if stored[i] == 0 { // also before a delete, to lock the missing key
+			t.exec("INSERT INTO state VALUES ($1::bytea, $2::bytea, $3::int8, $4::int8)", row...)
+		}
+		if c.Delete {
+			t.exec("DELETE FROM state WHERE key = $1::bytea", []byte(c.Key))
+		} else if stored[i] != 0 {
+			t.exec("UPDATE state SET value = $2::bytea, version = $3::int8, updated = $4::int8 WHERE key = $1::bytea", row...)
+		}
+	}
+	return version, nil
+}

@@ -1,0 +1,48 @@
+package postgres
+
+import (
+	"errors"
+	"net/url"
+	"testing"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/pgserver"
+)
+
+// Roles whose grants predate the state table work before and after the owner adds it.
+func TestStateUpgrade(t *testing.T) {
+	ctx, dsn := t.Context(), pgserver.NewDatabase(t)
+	owner := openWith(t, Options{DSN: dsn})
+	run(t, dsn, "DROP TABLE strandline.state")
+	as := func(name, rights string, readOnly bool) *DB {
+		u, err := url.Parse(dsn)
+		if err != nil {
+			t.Fatal(err)
+		}
+		name += u.Path[1:]
+		role := `"` + name + `"`
+		run(t, dsn, "CREATE ROLE "+role+" LOGIN PASSWORD 'test'; GRANT USAGE ON SCHEMA strandline TO "+role+
+			"; GRANT USAGE ON ALL SEQUENCES IN SCHEMA strandline TO "+role+"; GRANT "+rights+" ON ALL TABLES IN SCHEMA strandline TO "+role)
+		u.User = url.UserPassword(name, "test")
+		return openWith(t, Options{DSN: u.String(), ReadOnly: readOnly})
+	}
+	reader, writer := as("Reader-", "SELECT", true), as("writer-", "SELECT, INSERT, UPDATE, DELETE", false)
+	for _, d := range []*DB{owner, reader, writer} {
+		if _, err := d.GetState(ctx, "k"); !errors.Is(err, catalog.ErrNotFound) {
+			t.Errorf("read before the upgrade: %v", err)
+		}
+	}
+	if _, err := writer.UpdateState(ctx, catalog.StateChange{Key: "k"}); !errors.Is(err, catalog.ErrNoState) {
+		t.Errorf("update before the upgrade: %v", err)
+	}
+	openWith(t, Options{DSN: dsn})
+	if _, err := writer.UpdateState(ctx, catalog.StateChange{Key: "k"}); err != nil {
+		t.Errorf("update after the upgrade: %v", err)
+	}
+	if _, err := reader.GetState(ctx, "k"); err != nil {
+		t.Errorf("read after the upgrade: %v", err)
+	}
+	if found, err := inspectServer(ctx, owner.pool.Config().ConnConfig, DefaultSchema, false); err != nil || found.version != 1 {
+		t.Errorf("schema %d, %v; released builds accept only 1", found.version, err)
+	}
+}

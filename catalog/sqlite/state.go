@@ -1,0 +1,96 @@
+package sqlite
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/catalog/internal/staterules"
+)
+
+// The first update creates the state table. The schema version does not change, because builds
+// that do not know the table would refuse the catalog.
+const stateTable = "CREATE TABLE IF NOT EXISTS state (key BLOB PRIMARY KEY, value BLOB, version INTEGER NOT NULL, updated INTEGER NOT NULL) WITHOUT ROWID"
+
+var _ catalog.StateStore = (*DB)(nil)
+
+// GetState implements catalog.StateStore.
+func (d *DB) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	page, err := d.stateRange(ctx, "GetState", key, key, 1)
+	return staterules.One(key, page, err)
+}
+
+// ListState implements catalog.StateStore.
+func (d *DB) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
+	first, last := staterules.Range(prefix, after)
+	return d.stateRange(ctx, "ListState", first, last, limit)
+}
+
+func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (page catalog.StatePage, err error) {
+	err = d.read(ctx, verb, func(t *tx) error {
+		var records []catalog.StateRecord
+		// The counter is created in the same transaction as the table.
+		exists, err := t.one("SELECT value FROM counter WHERE name = 'state'", nil, new(int64))
+		if exists {
+			err = t.query("SELECT "+column.States+" FROM state WHERE key BETWEEN ? AND ? ORDER BY key LIMIT ?", func(scan column.Scan) error {
+				r, err := column.State(scan)
+				records = append(records, r)
+				return err
+			}, []byte(first), []byte(last), catalog.PageSize(limit)+1)
+		}
+		page = staterules.Page(records, limit, t.now)
+		return err
+	})
+	return page, err
+}
+
+// UpdateState implements catalog.StateStore.
+func (d *DB) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
+	if err := staterules.Validate(changes); err != nil {
+		return nil, err
+	}
+	out := make([]catalog.StateRecord, len(changes))
+	err := d.write(ctx, "UpdateState", func(t *tx) error {
+		version, err := t.nextStateVersion(changes)
+		if err != nil {
+			return err
+		}
+		for i, c := range changes {
+			if out[i] = staterules.Result(c, version, t.now); c.Delete {
+				err = t.exec("DELETE FROM state WHERE key = ?", []byte(c.Key))
+			} else {
+				err = t.exec("INSERT OR REPLACE INTO state VALUES (?, ?, ?, ?)", []byte(c.Key), c.Value, version, column.Nanos(t.now))
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// nextStateVersion checks the expected versions and allocates the version of the batch.
+func (t *tx) nextStateVersion(changes []catalog.StateChange) (int64, error) {
+	var last int64
+	exists, err := t.one("SELECT value FROM counter WHERE name = 'state'", nil, &last)
+	if err == nil && !exists {
+		err = t.exec(stateTable)
+	}
+	if err != nil {
+		return 0, err
+	}
+	for _, c := range changes {
+		var stored int64
+		if _, err := t.one("SELECT version FROM state WHERE key = ?", []any{[]byte(c.Key)}, &stored); err != nil {
+			return 0, err
+		}
+		if err := staterules.Compare(c, stored); err != nil {
+			return 0, err
+		}
+	}
+	return last + 1, t.exec("INSERT OR REPLACE INTO counter VALUES ('state', ?)", last+1)
+}

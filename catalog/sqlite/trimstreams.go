@@ -1,0 +1,34 @@
+package sqlite
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/internal/column"
+)
+
+// TrimStreams implements catalog.TrimStreams in one transaction.
+func (d *DB) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (out []catalog.Stream, err error) {
+	err = d.write(ctx, "TrimStreams", func(t *tx) error {
+		stored := make(map[string]*catalog.Stream, len(cuts))
+		if err := t.streamsNamed(column.CutNames(cuts), stored); err != nil {
+			return err
+		}
+		rows, teardowns, err := column.ApplyCuts(cuts, stored)
+		if err != nil {
+			return err
+		}
+		for _, s := range rows {
+			if err := t.exec("UPDATE stream SET live_epoch = ?, live_seq = ?, deleted = ? WHERE id = ?",
+				int64(s.LiveFrom.Epoch), int64(s.LiveFrom.Seq), s.Deleted, s.ID); err != nil {
+				return err
+			}
+		}
+		out = rows
+		return t.armAll(catalog.DutyTeardown, teardowns, 0)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}

@@ -1,0 +1,186 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"math"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// Cursor is a named, durable position in one stream.
+type Cursor struct {
+	Stream string `json:"stream"`
+	Name   string `json:"name"`
+	// Next is the first position that is not acknowledged. Zero is the start of the stream.
+	Next Position `json:"next"`
+	// Lag is the number of live rows from Next on. Only the stream's owner counts rows that are not uploaded yet.
+	Lag       int64 `json:"lag"`
+	Estimated bool  `json:"estimated,omitempty"`
+	// Trimmed means that unacknowledged rows were deleted, so pulls fail until ResetCursor.
+	Trimmed bool      `json:"trimmed,omitempty"`
+	Updated time.Time `json:"updated"`
+}
+
+func cursorCall(method, what, stream, name string) (*call, error) {
+	q := &call{
+		op: fmt.Sprintf("%s cursor %q on %q", what, name, stream), method: method, query: url.Values{},
+		path: "/v1/streams/" + segmentOf(stream) + "/cursors/" + segmentOf(name), place: appendsOf(stream), repeat: true,
+	}
+	if stream == "" || name == "" {
+		return nil, fmt.Errorf("%s: %w: a stream name and a cursor name are required", q.op, ErrConfig)
+	}
+	return q, nil
+}
+
+// PullCursor yields up to limit rows after a cursor (0: 1,000), without moving it. A new cursor
+// starts at the first live row. The error is ErrTrimmed or ErrDeleted if rows were deleted before
+// the cursor acknowledged them.
+func (c *Client) PullCursor(ctx context.Context, stream, name string, limit int) iter.Seq2[Row, error] {
+	q, err := cursorCall(http.MethodPost, "pull for", stream, name)
+	if err != nil {
+		return failing(err)
+	}
+	q.path += "/pull"
+	return c.read(ctx, *q, ReadOptions{Limit: cmp.Or(limit, 1000)})
+}
+
+// AckCursor durably advances a cursor past the row at a position, as Row.Position gives it. It
+// never moves the cursor back. After ErrForked, pull again.
+func (c *Client) AckCursor(ctx context.Context, stream, name, position string) error {
+	q, err := cursorCall(http.MethodPost, "acknowledge", stream, name)
+	if err != nil {
+		return err
+	}
+	q.path += "/ack"
+	q.header = http.Header{"Content-Type": {"application/json"}}
+	if q.body, err = json.Marshal(map[string]string{"token": position}); err != nil {
+		return fmt.Errorf("%s: %w", q.op, err)
+	}
+	_, err = c.do(ctx, q)
+	return err
+}
+
+// ResetCursor creates or moves a cursor so that it continues at "start", "end" or a position.
+// It returns the cursor's next position.
+func (c *Client) ResetCursor(ctx context.Context, stream, name, to string) (Position, error) {
+	q, err := cursorCall(http.MethodPut, "reset", stream, name)
+	if err != nil {
+		return Position{}, err
+	}
+	q.query.Set("to", to)
+	out, err := document[Cursor](ctx, c, q)
+	return out.Next, err
+}
+
+// RemoveCursor deletes a cursor, or fails with ErrNoConsumer.
+func (c *Client) RemoveCursor(ctx context.Context, stream, name string) error {
+	q, err := cursorCall(http.MethodDelete, "remove", stream, name)
+	if err != nil {
+		return err
+	}
+	q.repeat = false
+	_, err = c.do(ctx, q)
+	return err
+}
+
+// Cursors lists a stream's cursors by name, or those of all streams if stream is empty.
+func (c *Client) Cursors(ctx context.Context, stream string) ([]Cursor, error) {
+	all := []Cursor{}
+	for after := ""; ; {
+		var page struct {
+			Cursors []Cursor
+			Next    string
+		}
+		if err := c.get(ctx, "list cursors", "/v1/cursors", url.Values{"stream": {stream}, "after": {after}}, &page); err != nil {
+			return nil, err
+		}
+		if all, after = append(all, page.Cursors...), page.Next; after == "" {
+			return all, nil
+		}
+	}
+}
+
+// ConsumeOptions of Consume.
+type ConsumeOptions struct {
+	// Name of the cursor, which is created if necessary.
+	Name string
+	// Limit is the total number of rows; 0 is unlimited.
+	Limit int
+	// Follow waits for new rows, and for the stream to be created, until the context ends.
+	Follow bool
+}
+
+const (
+	// A batch is what a crash can deliver twice.
+	consumeRows  = 10_000
+	consumeBytes = 8 << 20
+	// An idle follower polls less and less often within these bounds.
+	consumePollMin = 50 * time.Millisecond
+	consumePollMax = time.Second
+	// ackGrace lets a handled batch be acknowledged after the context has ended.
+	ackGrace = 5 * time.Second
+)
+
+// Consume passes the rows after a cursor to handle in batches, and acknowledges each batch for
+// which handle returns nil. Delivery is at least once: after an error or a crash, the next call
+// repeats the last batch. Run one consumer per cursor. Its errors include those of PullCursor.
+func (c *Client) Consume(ctx context.Context, stream string, o ConsumeOptions, handle func([]Row) error) error {
+	if o.Limit < 0 {
+		return fmt.Errorf("consume %q: %w: Limit %d", stream, ErrConfig, o.Limit)
+	}
+	left, pause := cmp.Or(o.Limit, math.MaxInt), consumePollMin
+	for left > 0 {
+		batch, more, err := c.pullBatch(ctx, stream, o.Name, min(left, consumeRows))
+		if len(batch) > 0 {
+			last := batch[len(batch)-1].Position()
+			if err := handle(batch); err != nil {
+				return err
+			}
+			left, pause = left-len(batch), consumePollMin
+			if err = c.ackHandled(ctx, stream, o.Name, last); err == nil && more {
+				continue
+			}
+		}
+		// After a fork, the next pull continues with the new owner's rows.
+		retry := errors.Is(err, ErrForked) || o.Follow && (err == nil || errors.Is(err, ErrNoStream))
+		if !retry {
+			return err
+		}
+		if !sleep(ctx, pause) {
+			return context.Cause(ctx)
+		}
+		pause = min(2*pause, consumePollMax)
+	}
+	return nil
+}
+
+// pullBatch also returns the rows before an error. more means that further rows may follow.
+func (c *Client) pullBatch(ctx context.Context, stream, name string, limit int) (batch []Row, more bool, _ error) {
+	size := 0
+	for row, err := range c.PullCursor(ctx, stream, name, limit) {
+		if err != nil {
+			return batch, true, err // the next pull reports a lasting error again
+		}
+		batch, size = append(batch, row), size+len(row.Payload)+len(row.Txn)
+		if size >= consumeBytes {
+			return batch, true, nil
+		}
+	}
+	return batch, len(batch) == limit, nil
+}
+
+func (c *Client) ackHandled(ctx context.Context, stream, name, position string) error {
+	err := c.AckCursor(ctx, stream, name, position)
+	if err == nil || ctx.Err() == nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ackGrace)
+	defer cancel()
+	return c.AckCursor(ctx, stream, name, position)
+}

@@ -1,0 +1,70 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+)
+
+// RetentionRule keeps the rows of the streams with a name prefix for some time after they arrive.
+// The rule with the longest matching prefix applies, and the empty prefix matches every stream.
+type RetentionRule struct {
+	Prefix string `json:"prefix"`
+	// Age is a duration such as "7d" or the result of time.Duration.String, or "forever".
+	Age string `json:"age,omitempty"`
+}
+
+// Expiring estimates the data that a change of rules would expire immediately.
+type Expiring struct {
+	Streams int   `json:"streams"`
+	Rows    int64 `json:"rows"`
+	Bytes   int64 `json:"bytes"`
+}
+
+const retentionPath = "/v1/retention"
+
+// RetentionRules lists the rules by prefix.
+func (c *Client) RetentionRules(ctx context.Context) (rules []RetentionRule, err error) {
+	err = c.get(ctx, "list retention rules", retentionPath, nil, &rules)
+	return rules, err
+}
+
+func setRuleCall(r RetentionRule) *call {
+	return &call{
+		op: "set the retention of " + strconv.Quote(r.Prefix), method: http.MethodPut, path: retentionPath,
+		query: url.Values{"prefix": {r.Prefix}, "age": {r.Age}}, place: anywhere, repeat: true,
+	}
+}
+
+func removeRuleCall(prefix string) *call {
+	return &call{
+		op: "remove the retention rule " + strconv.Quote(prefix), method: http.MethodDelete, path: retentionPath,
+		query: url.Values{"prefix": {prefix}}, place: anywhere,
+	}
+}
+
+// SetRetention creates or replaces a rule. An auditor then permanently deletes older rows,
+// including existing ones, without waiting for consumers.
+func (c *Client) SetRetention(ctx context.Context, r RetentionRule) error {
+	_, err := c.do(ctx, setRuleCall(r))
+	return err
+}
+
+// RemoveRetention removes the rule with exactly this prefix, or fails with ErrNoRule. Its streams
+// fall back to the next shorter prefix, or to their shard's retention.
+func (c *Client) RemoveRetention(ctx context.Context, prefix string) error {
+	_, err := c.do(ctx, removeRuleCall(prefix))
+	return err
+}
+
+// PreviewRetention is a dry run of SetRetention, or of RemoveRetention if r.Age is empty.
+func (c *Client) PreviewRetention(ctx context.Context, r RetentionRule) (Expiring, error) {
+	q := setRuleCall(r)
+	if r.Age == "" {
+		q = removeRuleCall(r.Prefix)
+	}
+	q.query.Set("dry_run", "true")
+	out, err := document[struct{ Expiring Expiring }](ctx, c, q)
+	return out.Expiring, err
+}

@@ -1,0 +1,99 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"sync/atomic"
+
+	"github.com/schollz/progressbar/v3"
+
+	"github.com/strandline/strandline/internal/rowformat"
+	"github.com/strandline/strandline/segment"
+)
+
+// decoder validates the flags that describe the input.
+func (o *appendFlags) decoder(args []string) (d rowformat.Decoder, err error) {
+	d = rowformat.Decoder{KeyField: o.keyField, TimeField: o.timeField, Txn: []byte(o.txn)}
+	switch d.Format, err = rowformat.ParseInput(o.format); {
+	case err != nil:
+		return d, usage("--format %q: %w", o.format, err)
+	case o.timeField != "" && (d.Format == rowformat.Raw || d.Format == rowformat.Envelope):
+		return d, usage("--time-field needs --format lines or json")
+	case o.keyField != "" && d.Format == rowformat.Raw:
+		return d, usage("--key-field cannot be used with --format raw; give a STREAM")
+	case o.keyField != "":
+		return d, nil
+	}
+	d.Key = []byte(args[0])
+	return d, segment.CheckStream(args[0])
+}
+
+// appendSource is the input of append, with its progress bar and warnings.
+type appendSource struct {
+	text    io.Reader // after decoding
+	counted countedInput
+	file    *os.File // nil for standard input
+
+	stderr   io.Writer
+	bar      *progressbar.ProgressBar
+	sniff    bool // an encoding is probably a mistake
+	notedUTC bool
+}
+
+// countedInput is read by one goroutine while another draws the progress.
+type countedInput struct {
+	io.Reader
+	bytes atomic.Int64
+}
+
+func (c *countedInput) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	c.bytes.Add(int64(n))
+	return n, err
+}
+
+func (a *app) openAppendSource(path string, format rowformat.Format) (*appendSource, error) {
+	in := &appendSource{counted: countedInput{Reader: a.in}, stderr: a.err, sniff: path == "" && format != rowformat.Raw}
+	size := int64(-1)
+	if path != "" && path != "-" {
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, fmt.Errorf("--file: %w", err)
+		}
+		in.file, in.counted.Reader = file, file
+		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+			size = info.Size()
+		}
+	}
+	in.text, in.bar = &in.counted, a.progress(size, "appending")
+	if path != "" && format != rowformat.Raw {
+		in.text = rowformat.DecodeFile(in.text)
+	}
+	return in, nil
+}
+
+func (in *appendSource) close() {
+	_ = in.bar.Finish() // a bar that cannot be drawn is no reason to fail
+	if in.file != nil {
+		_ = in.file.Close() // it was only read
+	}
+}
+
+func (in *appendSource) showProgress() {
+	_ = in.bar.Set64(in.counted.bytes.Load()) // as in close
+}
+
+func (in *appendSource) warnIfEncoded(head []byte) {
+	if encoding := rowformat.Sniff(head); in.sniff && encoding != "" {
+		fmt.Fprintf(in.stderr, "strandline: warning: standard input looks like %s and is not decoded; use --file PATH or --file - to decode it\n", encoding)
+	}
+}
+
+func (in *appendSource) noteAssumedUTC(d *rowformat.Decoder) {
+	if d.AssumedUTC && !in.notedUTC {
+		in.notedUTC = true
+		_ = in.bar.Clear() // as in close
+		fmt.Fprintf(in.stderr, "strandline: times without a zone in field %q are taken as UTC\n", d.TimeField)
+	}
+}

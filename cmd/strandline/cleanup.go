@@ -1,0 +1,118 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/printable"
+	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/timetext"
+	"github.com/strandline/strandline/segment"
+)
+
+// bulkDelete holds the flags of rm --prefix.
+type bulkDelete struct {
+	client.DeleteOptions
+	prefix string
+	yes    bool
+}
+
+func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
+	if err := streamops.CheckDeletePrefix(f.prefix); err != nil {
+		return usage("--prefix: %w", err)
+	}
+	tg.flush = func(ctx context.Context, t *tier) error { return a.flushOwners(ctx, t, &tg.at.caller) }
+	run := func(o client.DeleteOptions) (got client.PrefixDeleted, err error) {
+		mode := node.ModeWrite
+		if o.DryRun {
+			mode = node.ModeRead
+		}
+		err = a.withTarget(ctx, tg, mode, func(c *client.Client) (err error) {
+			got, err = c.DeletePrefix(ctx, f.prefix, o)
+			return err
+		})
+		return got, err
+	}
+	if f.DryRun || !f.yes {
+		found, err := run(client.DeleteOptions{DryRun: true, Purge: f.Purge})
+		if err != nil {
+			return err
+		}
+		if f.DryRun || found.Streams == 0 {
+			return printResult(a, found, describeMatches(found)+"Nothing was deleted.")
+		}
+		fmt.Fprint(a.err, describeMatches(found))
+		if !a.confirmed(ctx, "Permanently delete "+countOf(found.Streams, "stream")+"?") {
+			return usage("nothing was deleted: answer y, or pass --yes")
+		}
+	}
+	done, err := run(f.DeleteOptions)
+	if err != nil {
+		return err
+	}
+	if len(done.SkippedShards) > 0 {
+		fmt.Fprintf(a.err, "strandline: warning: shards %v have no reachable writer; rows not uploaded yet were not deleted: run this again once they have one\n", done.SkippedShards)
+	}
+	text := fmt.Sprintf("Deleted %s with prefix %q.", countOf(done.Streams, "stream"), f.prefix)
+	if done.Purging && done.Streams > 0 {
+		text += " The purge is scheduled; see strandline status."
+	}
+	return printResult(a, done, text)
+}
+
+func describeMatches(d client.PrefixDeleted) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "Prefix %q matches %s.\n", d.Prefix, countOf(d.Streams, "stream"))
+	for _, name := range d.Sample {
+		fmt.Fprintf(&b, "  %s\n", printable.Name(name))
+	}
+	if more := d.Streams - len(d.Sample); more > 0 {
+		fmt.Fprintf(&b, "  and %s more\n", countText(int64(more)))
+	}
+	return b.String()
+}
+
+// confirmed asks a question. The end of the input, or a signal, means no.
+func (a *app) confirmed(ctx context.Context, question string) bool {
+	fmt.Fprintf(a.err, "%s [y/N] ", question)
+	answer := make(chan string, 1)
+	go func() { // a read of standard input cannot be interrupted
+		lines := bufio.NewScanner(a.in)
+		lines.Scan()
+		answer <- strings.ToLower(strings.TrimSpace(lines.Text()))
+	}()
+	select {
+	case text := <-answer:
+		if !isTerminal(a.in) {
+			fmt.Fprintln(a.err)
+		}
+		return text == "y" || text == "yes"
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (a *app) trimBefore(ctx context.Context, tg target, stream, text string) error {
+	if err := timetext.CheckCutoff(text); err != nil {
+		return usage("--before %q: %w", text, err)
+	}
+	before, err := a.moment("--before", text)
+	if err = firstOf(err, segment.CheckStream(stream)); err != nil {
+		return err
+	}
+	return a.withTarget(ctx, a.flushingOwner(tg, stream), node.ModeWrite, func(c *client.Client) error {
+		got, err := c.TrimBefore(ctx, stream, before)
+		if errors.Is(err, client.ErrNoStream) {
+			return noSuchStream(stream)
+		}
+		if err != nil {
+			return err
+		}
+		return a.printTrimmed(got, "trimmed")
+	})
+}

@@ -1,0 +1,172 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/segment"
+)
+
+func (a *app) consumeCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "consume STREAM --name CURSOR",
+		Short: "Print a stream's unread rows and remember the position",
+		Long: "Prints like cat, and advances a durable cursor after each batch is written. A new cursor starts at the first row. " +
+			"Delivery is at least once: a crash can repeat the last batch. Run one consumer per cursor.\n\n" +
+			"Without --server, rows appear only after they are uploaded. If rows expire or are deleted before they are consumed, " +
+			"the command fails until you run cursors reset.",
+		Args: cobra.ExactArgs(1),
+	}
+	tg := newTarget(cmd.Flags())
+	name := cmd.Flags().String("name", "", "name of the cursor, which is created if it does not exist")
+	var r readFlags
+	r.registerOutput(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		ctx, stream := cmd.Context(), args[0]
+		if *name == "" {
+			return usage("--name is required: it names the cursor that remembers the position")
+		}
+		if err := firstOf(r.check(a, cmd.Flags()), streamops.CursorID{Stream: stream, Name: *name}.Check()); err != nil {
+			return err
+		}
+		if r.follow {
+			tg.patience = followPatience
+		}
+		err := a.withTarget(ctx, tg, node.ModeWrite, func(c *client.Client) error {
+			out := r.printer(a)
+			return c.Consume(ctx, stream, client.ConsumeOptions{Name: *name, Limit: r.limit, Follow: r.follow}, func(rows []client.Row) error {
+				n, err := out.batch(rows)
+				if err != nil && n > 0 { // Consume acknowledges only whole batches
+					err = errors.Join(err, c.AckCursor(ctx, stream, *name, rows[n-1].Position()))
+				}
+				return err
+			})
+		})
+		if errors.Is(err, client.ErrNoStream) {
+			return noSuchStream(stream)
+		}
+		return r.watched(ctx, err)
+	}
+	return cmd
+}
+
+// batch prints rows and flushes them. It returns how many are known to be written.
+func (p *rowPrinter) batch(rows []client.Row) (n int, err error) {
+	for _, row := range rows {
+		if err = p.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Row: row.Row}); err != nil {
+			break
+		}
+		n++
+	}
+	if err := p.flush(); err != nil {
+		return 0, err
+	}
+	return n, err
+}
+
+func (a *app) cursorsCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "cursors", Short: "List, reset or delete the cursors of consume",
+		Long: "A cursor is a named position in one stream. Unlike a shard's consumers, it does not delay retention.",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(a.cursorsLs(), a.cursorsReset(), a.cursorsRm())
+	return cmd
+}
+
+func (a *app) cursorsLs() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "ls [STREAM]", Short: "List cursors with their lag in rows",
+		Long: "A ~ marks an estimate. Rows that are not uploaded yet count only if --server is the stream's owner.",
+		Args: cobra.MaximumNArgs(1),
+	}
+	tg := newTarget(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		stream := ""
+		if len(args) > 0 {
+			stream = args[0]
+		}
+		return a.withTarget(cmd.Context(), tg, node.ModeRead, func(c *client.Client) error {
+			cursors, err := c.Cursors(cmd.Context(), stream)
+			if err != nil {
+				return err
+			}
+			return a.printCursors(cursors)
+		})
+	}
+	return cmd
+}
+
+func (a *app) printCursors(cursors []client.Cursor) error {
+	if a.json {
+		return a.printJSON(cursors)
+	}
+	rows := [][]string{{"STREAM", "CURSOR", "NEXT", "LAG", "UPDATED", "STATE"}}
+	for _, c := range cursors {
+		lag, state := countText(c.Lag), "ok"
+		if c.Estimated {
+			lag = "~" + lag
+		}
+		if c.Trimmed {
+			state = "trimmed"
+		}
+		rows = append(rows, []string{c.Stream, c.Name, nextText(c.Next), lag, c.Updated.Format(time.RFC3339), state})
+	}
+	return table(a.out, rows)
+}
+
+func nextText(p client.Position) string {
+	if p == (client.Position{}) {
+		return "start"
+	}
+	return segment.Pos(p).String()
+}
+
+// cursorResult is the JSON output of reset and rm.
+type cursorResult struct {
+	Stream string           `json:"stream"`
+	Name   string           `json:"name"`
+	Next   *client.Position `json:"next,omitempty"`
+}
+
+func (a *app) cursorsReset() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "reset STREAM CURSOR", Short: "Move a cursor to the start, the end or a position",
+		Long: "Creates the cursor if it does not exist. Stop its consumer first, or an acknowledgement in flight can advance it again.",
+		Args: cobra.ExactArgs(2),
+	}
+	tg := newTarget(cmd.Flags())
+	to := cmd.Flags().String("to", "start", "the next row to consume: start (the oldest retained row), end (only new rows) or a position")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.withTarget(cmd.Context(), a.flushingOwner(tg, args[0]), node.ModeWrite, func(c *client.Client) error {
+			next, err := c.ResetCursor(cmd.Context(), args[0], args[1], *to)
+			if err != nil {
+				return err
+			}
+			return printResult(a, cursorResult{args[0], args[1], &next}, fmt.Sprintf("Reset cursor %q on %q to %s.", args[1], args[0], nextText(next)))
+		})
+	}
+	return cmd
+}
+
+func (a *app) cursorsRm() *cobra.Command {
+	cmd := &cobra.Command{Use: "rm STREAM CURSOR", Short: "Delete a cursor", Args: cobra.ExactArgs(2)}
+	tg := newTarget(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
+			if err := c.RemoveCursor(cmd.Context(), args[0], args[1]); err != nil {
+				return err
+			}
+			return printResult(a, cursorResult{Stream: args[0], Name: args[1]}, fmt.Sprintf("Deleted cursor %q on %q.", args[1], args[0]))
+		})
+	}
+	return cmd
+}

@@ -1,0 +1,163 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/rebuild"
+)
+
+type rebuildFlags struct {
+	backend                    backendFlags
+	check                      proving
+	yes, assumeStopped, dryRun bool
+}
+
+func (a *app) rebuildCommand() *cobra.Command {
+	var f rebuildFlags
+	cmd := &cobra.Command{
+		Use:   "rebuild",
+		Short: "Recreate a lost, corrupt or stale catalog from the bucket",
+		Long: "Stop all Strandline processes first. Rows keep their positions, and new rows go to a new epoch. An existing catalog is " +
+			"kept under another name and can no longer be used with this bucket. No object is deleted.\n\n" +
+			"If the command is interrupted, run it again. Exit code 3 means that the catalog was rebuilt but the listed rows are missing.",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.rebuild(cmd.Context(), &f) },
+	}
+	f.backend.register(cmd.Flags())
+	f.check.register(cmd.Flags())
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&f.assumeStopped, "assume-stopped", false, fmt.Sprintf("skip the %s wait for old processes; unsafe if an auditor is still running", rebuild.StopWait))
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "report what would be recovered and change nothing; safe on a live deployment")
+	return cmd
+}
+
+func (a *app) rebuild(ctx context.Context, f *rebuildFlags) error {
+	log, err := a.loggerFrom(slog.LevelWarn)
+	if err != nil {
+		return err
+	}
+	f.check.on(&f.backend, log, false)
+	cfg, err := f.backend.config()
+	if err != nil {
+		return err
+	}
+	if !f.yes && !f.dryRun {
+		if err := a.confirmRebuild(ctx, cfg); err != nil {
+			return err
+		}
+	}
+	o := rebuild.Options{DryRun: f.dryRun, Progress: stepPrinter(a.err)}
+	if !f.assumeStopped {
+		o.Wait = func(ctx context.Context, d time.Duration) error {
+			select {
+			case <-time.After(d):
+			case <-ctx.Done():
+			}
+			return context.Cause(ctx)
+		}
+	}
+	out, err := node.Rebuild(ctx, cfg, o)
+	if err != nil {
+		return err
+	}
+	if err := a.printText(rebuildOutput{out}); err != nil || !out.Incomplete() {
+		return err
+	}
+	return &exitError{code: exitDamage}
+}
+
+func (a *app) confirmRebuild(ctx context.Context, cfg node.Config) error {
+	if err := cfg.Complete(); err != nil {
+		return err
+	}
+	if !a.confirmed(ctx, fmt.Sprintf("Replace the catalog %s? Running writers, readers and auditors will stop working.", node.ShownCatalog(cfg.Catalog))) {
+		return usage("nothing was changed: pass --yes to replace the catalog, or --dry-run to see what would be recovered")
+	}
+	return nil
+}
+
+// stepPrinter prints each step, and the progress of a long one every few seconds.
+func stepPrinter(w io.Writer) func(step string, done, total int) {
+	var current string
+	var printed time.Time
+	return func(step string, done, total int) {
+		switch {
+		case step != current:
+			fmt.Fprintln(w, step)
+		case time.Since(printed) < 2*time.Second:
+			return
+		case total > 0:
+			fmt.Fprintf(w, "  %s of %s\n", countText(int64(done)), countText(int64(total)))
+		default:
+			fmt.Fprintf(w, "  %s\n", countText(int64(done)))
+		}
+		current, printed = step, time.Now()
+	}
+}
+
+type rebuildOutput struct{ node.Rebuilt }
+
+// maxListed bounds the findings of each kind in the text report.
+const maxListed = 100
+
+func (o rebuildOutput) Text() string {
+	var b strings.Builder
+	verb := "Recovered"
+	if o.DryRun {
+		verb = "Dry run: nothing was changed. A rebuild would recover"
+	}
+	fmt.Fprintf(&b, "%s %s in %s from %s.\n", verb, countOf(o.Rows, "row"), countOf(o.Streams, "stream"), countOf(o.Objects, "object"))
+	if o.Verified {
+		b.WriteString("Every row is accounted for.\n")
+	}
+	for _, m := range o.Missing[:min(len(o.Missing), maxListed)] {
+		fmt.Fprintf(&b, "Missing: %s\n", missingText(&m))
+	}
+	for _, d := range o.Damaged[:min(len(o.Damaged), maxListed)] {
+		fmt.Fprintf(&b, "Damaged: %s: %s\n", d.Key, d.Reason)
+	}
+	if max(len(o.Missing), len(o.Damaged)) > maxListed {
+		fmt.Fprintf(&b, "In total: %s and %s. To list them all, run strandline rebuild --dry-run --json.\n",
+			countOf(len(o.Missing), "missing range"), countOf(len(o.Damaged), "damaged object"))
+	}
+	for _, note := range o.Notes {
+		fmt.Fprintf(&b, "Note: %s\n", note)
+	}
+	if o.KeptAs != "" {
+		fmt.Fprintf(&b, "The previous catalog is kept as %s.\n", o.KeptAs)
+	}
+	if o.Incomplete() {
+		b.WriteString("If you have copies of these objects, put them back and rebuild again before you start an auditor.\n")
+	}
+	if !o.DryRun && o.Epoch > 0 {
+		fmt.Fprintf(&b, "Epoch %d is open with %s. Start the writers on their old directories.\n"+
+			"For each directory, strandline quarantine ls --dir DIR then lists unpublished rows, and strandline salvage --all --dir DIR appends them.\n",
+			o.Epoch, countOf(o.Shards, "shard"))
+	}
+	return b.String()
+}
+
+func missingText(m *rebuild.Missing) string {
+	text := fmt.Sprintf("shard %d", m.Shard)
+	if m.Stream != "" {
+		text = fmt.Sprintf("stream %q", m.Stream)
+	}
+	if text += fmt.Sprintf(", from %d.%d", m.Epoch, m.First); m.Last != 0 {
+		text += fmt.Sprintf(" to %d.%d", m.Epoch, m.Last)
+	}
+	if m.Rows > 0 {
+		text += ", " + countOf(m.Rows, "row")
+	}
+	if m.Key != "" {
+		text += ", in " + m.Key
+	}
+	return text + ": " + m.Reason
+}

@@ -1,0 +1,94 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/segment"
+)
+
+type memberState string
+
+const (
+	memberServing  memberState = "serving"
+	memberStandby  memberState = "standby"
+	memberDraining memberState = "draining"
+	memberDegraded memberState = "degraded"
+	memberSilent   memberState = "silent"
+)
+
+// memberOut is a writer started with --shards auto.
+type memberOut struct {
+	Address   string          `json:"address"`
+	State     memberState     `json:"state"`
+	Heartbeat time.Time       `json:"heartbeat"`
+	Shards    []segment.Shard `json:"shards"`
+	// Local lists the shards that may hold unpublished local rows, and so fail over slowly.
+	Local []segment.Shard `json:"local_shards"`
+}
+
+func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology) (out []memberOut, _ error) {
+	if len(tops) == 0 {
+		return nil, nil
+	}
+	view, err := assign.Read(ctx, cat, node.Newest(tops).Epoch)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range view.Members {
+		o := memberOut{Address: m.Address, State: memberServing, Heartbeat: view.Now.Add(-m.Age), Shards: []segment.Shard{}, Local: []segment.Shard{}}
+		for i := range view.Shards {
+			if s := &view.Shards[i]; s.Member() == m.ID {
+				if o.Shards = append(o.Shards, s.Row.Shard); !s.Published() {
+					o.Local = append(o.Local, s.Row.Shard)
+				}
+			}
+		}
+		restarted := slices.ContainsFunc(view.Members, func(x assign.Member) bool { return x.Address == m.Address && x.Age < m.Age })
+		switch silent := restarted || m.Age > assign.DeadAfter/2; {
+		case silent && len(o.Shards) == 0:
+			continue
+		case silent:
+			o.State = memberSilent
+		case m.Draining:
+			o.State = memberDraining
+		case m.Unfit || len(m.Failed) > 0:
+			o.State = memberDegraded
+		case len(o.Shards) == 0:
+			o.State = memberStandby
+		}
+		out = append(out, o)
+	}
+	return out, nil
+}
+
+func memberLines(st *statusOut) [][]string {
+	lines := [][]string{{"AUTOMATIC WRITER", "STATE", "SHARDS", "MAY HOLD LOCAL ROWS"}}
+	for _, m := range st.Members {
+		lines = append(lines, []string{m.Address, string(m.State), cmp.Or(shardsText(m.Shards), "-"), cmp.Or(shardsText(m.Local), "-")})
+	}
+	return lines
+}
+
+func (st *statusOut) memberProblems() (out []problem) {
+	for _, m := range st.Members {
+		switch m.State {
+		case memberSilent:
+			next := "Restart it. Otherwise another automatic writer, if there is one, takes over within 15 s."
+			if len(m.Local) > 0 {
+				next = fmt.Sprintf("Restart it on the same disk. It may hold unpublished rows of %s, so failover waits for the lease.", shardList(m.Local))
+			}
+			silence := st.Time.Sub(m.Heartbeat).Round(time.Second)
+			out = append(out, problem{fmt.Sprintf("The writer of %s at %s has sent no heartbeat for %v.", shardList(m.Shards), m.Address, silence), next})
+		case memberDegraded:
+			out = append(out, problem{fmt.Sprintf("The writer at %s cannot take shards.", m.Address), "Check its log, its free disk space and its access to the bucket."})
+		}
+	}
+	return out
+}

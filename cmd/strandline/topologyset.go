@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/segment"
+)
+
+// epochsOf lists the epochs with how many of their chains are closed.
+func epochsOf(ctx context.Context, t *tier) ([]epochOut, error) {
+	tops, err := t.Catalog.Topologies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	chains, err := t.Catalog.Chains(ctx)
+	if err != nil {
+		return nil, err
+	}
+	closed := map[segment.Epoch]int{}
+	for i := range chains {
+		if chains[i].Closed {
+			closed[chains[i].Epoch]++
+		}
+	}
+	out := make([]epochOut, len(tops))
+	for i, top := range tops {
+		out[i] = epochOut{
+			Epoch: top.Epoch, State: top.State, Shards: top.Shards, Closed: closed[top.Epoch], Class: top.Class,
+			Buckets: top.Buckets, Settle: top.Settle, Retention: retentionOf(top.Retention),
+		}
+	}
+	return out, nil
+}
+
+// setTopology is `topology set`.
+func (a *app) setTopology(ctx context.Context, f *topologyFlags) (err error) {
+	if err := f.validate(); err != nil {
+		return err
+	}
+	log, err := a.logger()
+	if err != nil {
+		return err
+	}
+	t, err := f.open(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { err = closing(err, t) }()
+	t.Logger = log
+	r := &node.Reshard{Node: t.Node, Drain: f.drain}
+	plan, err := r.Plan(ctx, f.change(t))
+	if err != nil {
+		return err
+	}
+	if plan.First && !f.given("shards") {
+		return errors.New("this deployment has no epoch yet: use --shards, or start strandline up or writer")
+	}
+	_, living, err := untakenNow(ctx, t.Catalog)
+	if err != nil {
+		return err
+	}
+	if err := a.warnUnsettledExpress(ctx, t, f); err != nil {
+		return err
+	}
+	if err := a.confirmReshard(ctx, t.Catalog, plan.Close, f.dryRun); err != nil {
+		return err
+	}
+	if f.dryRun {
+		return a.printPlan(ctx, r, plan)
+	}
+	if err := r.Apply(ctx, plan); err != nil {
+		return err
+	}
+	if f.changesEpoch() {
+		if err := a.noteUntaken(ctx, t.Catalog, living > 0); err != nil {
+			return err
+		}
+	}
+	epochs, err := epochsOf(ctx, t)
+	if err != nil {
+		return err
+	}
+	return a.printEpochs(epochs)
+}
+
+// open creates the catalog where a first epoch is to begin.
+func (f *topologyFlags) open(ctx context.Context) (*tier, error) {
+	if f.dryRun {
+		return f.backend.open(ctx, node.ModeRead)
+	}
+	if f.changesEpoch() {
+		return f.backend.open(ctx, node.ModeCreate)
+	}
+	return f.backend.open(ctx, node.ModeWrite)
+}
+
+// change is what the flags request.
+func (f *topologyFlags) change(t *tier) (c node.Change) {
+	if f.changesEpoch() {
+		c.Epoch = func(last catalog.Topology) (catalog.Topology, error) { return f.next(last, t.Classes) }
+	}
+	if f.setsRetention() {
+		c.Retention = f.policy
+	}
+	return c
+}

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestAutomaticWriters(t *testing.T) {
+	tier, disk := shared(t), t.TempDir()
+	cli(t, "", with([]string{"writer", "--dir", disk, "--shards", "auto", "--steal"}, tier...)...).want(t, exitUsage, "--steal")
+	cli(t, "", with([]string{"topology", "set", "--shards", "1"}, tier...)...).want(t, 0)
+	first := startWriter(t, tier, disk, "--shards", "auto")
+	second := startWriter(t, tier, t.TempDir(), "--shards", "auto")
+	cli(t, "one\n", "append", "s", "--server", second.url).want(t, 0)
+	cli(t, "", with([]string{"status"}, tier...)...).want(t, 0, "AUTOMATIC WRITER", first.url)
+	first.end(t)
+	cli(t, "two\n", "append", "s", "--server", second.url).want(t, 0)
+	cli(t, "", "cat", "s", "--server", second.url).want(t, 0, "one\ntwo\n")
+	second.end(t)
+
+	reshard := with([]string{"topology", "set", "--shards", "2", "--dry-run"}, tier...)
+	if r := cli(t, "", reshard...); strings.Contains(r.err, "salvage") {
+		t.Errorf("a warning after a clean stop: %s", r.err)
+	}
+	startWriter(t, tier, disk).end(t) // a static writer does not record how it stopped
+	cli(t, "", reshard...).want(t, 0, "warning", "shard 0", "salvage")
+}
+
+func TestWithHostName(t *testing.T) {
+	for address, replaced := range map[string]bool{"0.0.0.0:1": true, "[::]:1": true, ":1": true, "127.0.0.1:1": false, "writer:1": false} {
+		if got := withHostName(address); (got != address) != replaced || !strings.HasSuffix(got, ":1") {
+			t.Errorf("%s became %s", address, got)
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package strandline_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+
+	"github.com/strandline/strandline"
+)
+
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func Example() {
+	ctx := context.Background()
+	dir, err := os.MkdirTemp("", "example")
+	must(err)
+	defer func() { must(os.RemoveAll(dir)) }()
+	db, err := strandline.Open(ctx, strandline.Options{Dir: dir})
+	must(err)
+	defer func() { must(db.Close()) }()
+
+	_, err = db.Append(ctx, "orders", []byte("placed"), []byte("paid"))
+	must(err)
+	for row, err := range db.Rows(ctx, "orders", strandline.ReadOptions{}) {
+		must(err)
+		fmt.Printf("%d %s\n", row.Seq, row.Payload)
+	}
+	// Output:
+	// 1 placed
+	// 2 paid
+}
+
+func ExampleOpen_readOnly() {
+	ctx := context.Background()
+	dir, err := os.MkdirTemp("", "example")
+	must(err)
+	defer func() { must(os.RemoveAll(dir)) }()
+	db, err := strandline.Open(ctx, strandline.Options{Dir: dir})
+	must(err)
+	defer func() { must(db.Close()) }()
+
+	_, err = db.Append(ctx, "orders", []byte("placed"))
+	must(err)
+	must(db.Flush(ctx)) // readers see only what is in the bucket
+
+	reader, err := strandline.Open(ctx, strandline.Options{Dir: dir, ReadOnly: true})
+	must(err)
+	defer func() { must(reader.Close()) }()
+	for row, err := range reader.Rows(ctx, "orders", strandline.ReadOptions{}) {
+		must(err)
+		fmt.Printf("%d %s\n", row.Seq, row.Payload)
+	}
+	// Output: 1 placed
+}
+
+func ExampleDB_Trim() {
+	ctx := context.Background()
+	dir, err := os.MkdirTemp("", "example")
+	must(err)
+	defer func() { must(os.RemoveAll(dir)) }()
+	db, err := strandline.Open(ctx, strandline.Options{Dir: dir})
+	must(err)
+	defer func() { must(db.Close()) }()
+
+	appended, err := db.Append(ctx, "orders", []byte("placed"), []byte("paid"), []byte("snapshot"))
+	must(err)
+	must(db.Trim(ctx, "orders", appended.LastToken))
+	for row, err := range db.Rows(ctx, "orders", strandline.ReadOptions{}) {
+		must(err)
+		fmt.Printf("%d %s\n", row.Seq, row.Payload)
+	}
+	// Output: 3 snapshot
+}
+
+func ExampleDB_AppendRows() {
+	ctx := context.Background()
+	dir, err := os.MkdirTemp("", "example")
+	must(err)
+	defer func() { must(os.RemoveAll(dir)) }()
+	db, err := strandline.Open(ctx, strandline.Options{Dir: dir})
+	must(err)
+	defer func() { must(db.Close()) }()
+
+	rows := []strandline.Record{{Payload: []byte("paid"), Txn: []byte("tx-7")}}
+	for range 2 { // the key makes the second call a retry
+		_, err = db.AppendRows(ctx, "orders", rows, strandline.AppendOptions{Ack: "shared", Key: "payment-7"})
+		must(err)
+	}
+	for row, err := range db.Rows(ctx, "orders", strandline.ReadOptions{}) {
+		must(err)
+		fmt.Printf("%d %s\n", row.Seq, row.Payload)
+	}
+	// Output: 1 paid
+}

@@ -1,0 +1,17 @@
+// Package assign decides which automatic writer should own which shard. Package localtier
+// carries the decisions out.
+//
+// There is no leader. About once per second each writer updates its Member record, reads a
+// View of the catalog, and asks its own Planner what to do. Writers may disagree: a
+// compare-and-set on the shard's Claim picks one, and terms and fence slots keep the log safe
+// whatever is decided here.
+//
+// A shard moves in one of three ways:
+//
+//	handover       the owner publishes everything and names a successor in the claim
+//	fast failover  the owner is silent, and its claim shows no local acknowledgements
+//	slow failover  the owner is silent or static, and its lease has run out
+//
+// Waits run on the planner's own clock, which stops while its writer cannot reach the catalog
+// or the bucket. Neither an outage nor a step of the database clock shortens them.
+package assign

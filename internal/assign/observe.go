@@ -1,0 +1,106 @@
+package assign
+
+import (
+	"time"
+
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// Heartbeat is the interval between a member's updates.
+	Heartbeat = time.Second
+	// DeadAfter is the silence after which a member's shards may be taken.
+	DeadAfter = 10 * time.Second
+	// suspectAfter is the silence after which a member is given no more shards.
+	suspectAfter = 4 * time.Second
+	// outageAfter is the longest gap between two observations that still counts as watching.
+	outageAfter = 4 * time.Second
+	// reconnectWait is the time that others get to reconnect after an outage. It exceeds the
+	// time for which a PostgreSQL commit can hang on a dead connection.
+	reconnectWait = 20 * time.Second
+	// staticWait is the least wait for a static writer, which has no heartbeat and by default
+	// retries a failed renewal every 10 s.
+	staticWait = 12 * time.Second
+)
+
+// Planner holds what one member has observed. It is not safe for concurrent use.
+type Planner struct {
+	clock    time.Duration // time spent watching; all durations below are readings of it
+	observed time.Time
+	peers    map[string]peer
+	leases   map[segment.Shard]lease
+	vacant   map[segment.Shard]time.Duration // since when a shard could have been taken
+}
+
+type peer struct {
+	Member
+	heard, deadline time.Duration
+	present         bool // its record exists
+	beating         bool // its record was seen to change
+}
+
+type lease struct {
+	end      time.Time
+	deadline time.Duration
+}
+
+// Observe takes in a view read at now. Call it only while the catalog accepts heartbeats and
+// the bucket is not known to be unreachable. It reports whether an outage has just ended.
+func (p *Planner) Observe(v *View, now time.Time) (outage bool) {
+	var earliest time.Duration
+	switch gap := now.Sub(p.observed); {
+	case p.observed.IsZero():
+		p.leases = map[segment.Shard]lease{}
+	case gap > outageAfter:
+		outage, earliest = true, p.clock+reconnectWait
+	default:
+		p.clock += gap
+	}
+	p.observed = now
+	p.observePeers(v, earliest)
+	for i := range v.Shards {
+		s := &v.Shards[i]
+		l, known := p.leases[s.Row.Shard]
+		if !known || !l.end.Equal(s.Row.LeaseEnd) {
+			least := time.Duration(0)
+			if s.Member() == "" {
+				least = staticWait
+			} else if !known && !v.Now.Before(s.Row.LeaseEnd) {
+				// The lease may have ended in an outage that this member started too late to see.
+				least = reconnectWait
+			}
+			l = lease{end: s.Row.LeaseEnd, deadline: p.clock + max(least, s.Row.LeaseEnd.Sub(v.Now))}
+		}
+		l.deadline = max(l.deadline, earliest)
+		p.leases[s.Row.Shard] = l
+	}
+	return outage
+}
+
+// observePeers tracks every member that has a record or is named by a claim.
+func (p *Planner) observePeers(v *View, earliest time.Duration) {
+	peers := make(map[string]peer, len(v.Members))
+	for _, m := range v.Members {
+		q, known := p.peers[m.ID]
+		if !known {
+			q.heard, q.deadline = p.clock-m.Age, p.clock+DeadAfter
+		} else if m.Version != q.Version {
+			q.heard, q.deadline, q.beating = p.clock, p.clock+DeadAfter, true
+		}
+		q.Member, q.present, q.deadline = m, true, max(q.deadline, earliest)
+		peers[m.ID] = q
+	}
+	for i := range v.Shards {
+		id := v.Shards[i].Member()
+		if id == "" || peers[id].present {
+			continue
+		}
+		q, known := p.peers[id]
+		if !known {
+			q.deadline = p.clock + DeadAfter
+		}
+		q.present, q.deadline = false, max(q.deadline, earliest)
+		peers[id] = q
+	}
+	p.peers = peers
+}

@@ -1,0 +1,201 @@
+package assign
+
+import (
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
+)
+
+// takeAnywayAfter is how long a vacant shard is left to a less loaded member, which may have
+// joined too recently to know that the shard is vacant.
+const takeAnywayAfter = 1500 * time.Millisecond
+
+// Plan is what one member should do now.
+type Plan struct {
+	// Take lists the shards that the member should own, including those it already serves.
+	Take []*Shard
+	// Give lists its handovers. One may start once its successor is Receiving.
+	Give []Move
+	// Delete removes records that are no longer needed.
+	Delete []catalog.StateChange
+	// Offered means that another member is about to hand shards over.
+	Offered bool
+	// Members counts the responsive members, and Waiting the shards without a responsive owner.
+	Members, Waiting int
+}
+
+// Move is the handover of a shard to a successor.
+type Move struct {
+	Shard segment.Shard
+	To    Member
+}
+
+// planning is the state of one call of Plan.
+type planning struct {
+	*Planner
+	Plan
+	view   *View
+	self   Member
+	takers []Member
+	owned  map[string][]segment.Shard
+}
+
+// Plan decides on the view last observed. dirs holds the identities of the shard directories
+// that are on the member's disk and not being served.
+func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID) Plan {
+	g := planning{Planner: p, view: v, self: self, owned: map[string][]segment.Shard{}}
+	for _, m := range v.Members {
+		if g.responsive(m.ID) {
+			g.Members++
+			g.Offered = g.Offered || m.Offering && m.ID != self.ID
+		}
+		if g.accepts(m.ID) {
+			g.takers = append(g.takers, m)
+		}
+	}
+	vacant := g.classify(dirs)
+	g.fill(vacant, dirs)
+	if self.Draining {
+		g.drain()
+	} else if len(vacant) == 0 {
+		g.balance()
+	}
+	g.collectGarbage()
+	return g.Plan
+}
+
+// predecessor reports whether a member appears to be this writer before a restart.
+func (g *planning) predecessor(id string) bool {
+	q := g.peers[id]
+	return id != g.self.ID && q.Address == g.self.Address && !q.beating
+}
+
+func (g *planning) responsive(id string) bool {
+	q := g.peers[id]
+	return q.present && g.clock-q.heard < suspectAfter && !g.predecessor(id)
+}
+
+func (g *planning) accepts(id string) bool {
+	return g.responsive(id) && !g.peers[id].Draining && !g.peers[id].Unfit
+}
+
+// classify attributes shards to their members and returns those that anyone may take.
+func (g *planning) classify(dirs map[segment.Shard]segment.UUID) (vacant []*Shard) {
+	for i := range g.view.Shards {
+		s := &g.view.Shards[i]
+		n, id := s.Row.Shard, s.Member()
+		released := s.Current() && s.Claim.Released
+		failed := slices.Contains(g.peers[id].Failed, n)
+		abandoned := id == "" || failed || g.clock >= g.peers[id].deadline
+		expired := !g.view.Now.Before(s.Row.LeaseEnd)
+		identity, onDisk := dirs[n]
+		switch {
+		case g.responsive(id) && !failed && (!released || g.accepts(id)):
+			g.assign(s, id)
+		case onDisk && identity == s.Row.Owner && g.mayResume(id, n):
+			g.assign(s, g.self.ID)
+		case released, abandoned && (s.Published() || expired && g.clock >= g.leases[n].deadline):
+			vacant = append(vacant, s)
+			g.Waiting++
+		case id != "" || expired:
+			g.Waiting++
+		}
+	}
+	return vacant
+}
+
+// mayResume reports whether to resume a shard from its owner's directory. If that owner was
+// seen running, this disk may be a clone, and it gets no head start.
+func (g *planning) mayResume(id string, n segment.Shard) bool {
+	return !g.peers[id].beating && !slices.Contains(g.self.Failed, n)
+}
+
+func (g *planning) assign(s *Shard, id string) {
+	g.owned[id] = append(g.owned[id], s.Row.Shard)
+	if id == g.self.ID && !g.self.Draining {
+		g.Take = append(g.Take, s)
+	}
+}
+
+// leastLoaded returns the eligible taker with the fewest shards.
+func (g *planning) leastLoaded(eligible func(Member) bool) (best Member, found bool) {
+	for _, m := range g.takers {
+		if eligible(m) && (!found || len(g.owned[m.ID]) < len(g.owned[best.ID])) {
+			best, found = m, true
+		}
+	}
+	return best, found
+}
+
+// fill spreads vacant shards. A member with a directory of the shard does not wait for its
+// turn, because its rows keep their positions if nobody has fenced the chain yet.
+func (g *planning) fill(vacant []*Shard, dirs map[segment.Shard]segment.UUID) {
+	since := make(map[segment.Shard]time.Duration, len(vacant))
+	for _, s := range vacant {
+		n := s.Row.Shard
+		since[n] = g.clock
+		if earlier, ok := g.vacant[n]; ok {
+			since[n] = earlier
+		}
+		_, onDisk := dirs[n]
+		able := func(m Member) bool { return !slices.Contains(m.Failed, n) }
+		if (onDisk || g.clock-since[n] >= takeAnywayAfter) && g.accepts(g.self.ID) && able(g.self) {
+			g.assign(s, g.self.ID)
+		} else if m, ok := g.leastLoaded(able); ok {
+			g.assign(s, m.ID)
+		}
+	}
+	g.vacant = since
+}
+
+// move plans the handover of a member's last shard.
+func (g *planning) move(from string, to Member) {
+	last := len(g.owned[from]) - 1
+	n := g.owned[from][last]
+	g.owned[from], g.owned[to.ID] = g.owned[from][:last], append(g.owned[to.ID], n)
+	if from == g.self.ID {
+		g.Give = append(g.Give, Move{Shard: n, To: to})
+	}
+}
+
+func (g *planning) drain() {
+	for len(g.owned[g.self.ID]) > 0 {
+		to, ok := g.leastLoaded(func(m Member) bool { return m.ID != g.self.ID })
+		if !ok {
+			return
+		}
+		g.move(g.self.ID, to)
+	}
+}
+
+// balance plans the moves of all members, so that two of them do not fill the same gap.
+func (g *planning) balance() {
+	if slices.ContainsFunc(g.view.Members, func(m Member) bool { return m.Draining && len(g.owned[m.ID]) > 0 }) {
+		return
+	}
+	for {
+		to, ok := g.leastLoaded(func(m Member) bool { return m.Stable })
+		if !ok {
+			return
+		}
+		from := slices.MaxFunc(g.view.Members, func(a, b Member) int { return len(g.owned[a.ID]) - len(g.owned[b.ID]) })
+		if len(g.owned[from.ID])-len(g.owned[to.ID]) <= 1 {
+			return
+		}
+		g.move(from.ID, to)
+	}
+}
+
+// collectGarbage deletes the records of earlier epochs, and of dead members without shards.
+func (g *planning) collectGarbage() {
+	g.Delete = slices.Clone(g.view.obsolete)
+	for _, m := range g.view.Members {
+		dead := g.clock >= g.peers[m.ID].deadline || g.predecessor(m.ID) && m.Age > 2*Heartbeat
+		if dead && !slices.ContainsFunc(g.view.Shards, func(s Shard) bool { return s.Member() == m.ID }) {
+			g.Delete = append(g.Delete, catalog.StateChange{Key: MemberPrefix + m.ID, Expect: m.Version, Delete: true})
+		}
+	}
+	g.Delete = g.Delete[:min(len(g.Delete), catalog.MaxPage)]
+}

@@ -1,0 +1,238 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// readPatience is how long a read waits for a silent owner before it falls back to the bucket.
+const readPatience = 20 * time.Second
+
+// ownerBound reports whether a route concerns one shard, and so belongs at its owner.
+func ownerBound(r Route) bool {
+	return strings.HasPrefix(r.Pattern, streamPattern) || strings.HasPrefix(r.Pattern, shardPattern)
+}
+
+func (s *server) streamChain(stream string) segment.Chain {
+	return segment.Chain{Epoch: s.Epoch, Shard: segment.ShardOf(stream, max(s.Shards, 1))}
+}
+
+// target is the chain that a request concerns. For an invalid request it is the zero Chain, which
+// is handled here like any chain of an earlier epoch.
+func (s *server) target(r *http.Request) segment.Chain {
+	if stream := r.PathValue("stream"); stream != "" && checkName(stream) == nil {
+		return s.streamChain(stream)
+	}
+	if c, err := s.chainOf(r); err == nil {
+		return c
+	}
+	return segment.Chain{}
+}
+
+// forwards reports whether a request with these headers may be sent on to another writer.
+func (s *server) forwards(h http.Header) bool {
+	mode := h.Get(forwardHeader)
+	return s.Peers != nil && mode != forwardOff && mode != forwardDone
+}
+
+// offerForwarding tells a redirected client that it has an alternative to the owner's address.
+func (s *server) offerForwarding(w http.ResponseWriter, p *problem) {
+	if s.Peers != nil && p.Status == http.StatusMisdirectedRequest {
+		w.Header().Set(forwardHeader, "true")
+	}
+}
+
+// atOwner serves a route at the owner of the request's shard. It runs inside the access guard.
+func (s *server) atOwner(route Route, next http.Handler) http.Handler {
+	if s.Peers == nil || !ownerBound(route) {
+		return next
+	}
+	appends := route.Method == http.MethodPost && route.Pattern == rowsPattern
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c := s.target(r)
+		here := s.Tail.owner(c) != nil
+		f := &forwarding{peers: s.Peers, route: route, appends: appends, w: w, r: r}
+		var err error
+		switch {
+		case r.Header.Get(forwardHeader) == forwardDone:
+			if !s.serves(r.Context(), c) || f.serve(s) != nil {
+				err = &localtier.NotOwnerError{Shard: c.Shard}
+			}
+		case !s.forwards(r.Header) && s.AutoAddress != "" && !appends && !isFollow(r):
+			err = f.run(s)
+		case !s.forwards(r.Header), !here && isFollow(r), here && appends: // appendRouted handles a move without copying the body
+			next.ServeHTTP(w, r)
+		case here:
+			err = f.run(s)
+		case !take(s.Peers.places, func() { err = f.run(s) }):
+			err = errBusy
+		}
+		if err != nil {
+			writeWithin(w, writeTime)
+			s.fail(w, r, err)
+		}
+	})
+}
+
+// isFollow reports whether a request follows rows. A non-owner serves it from the bucket, so it
+// outlives the owner and never receives rows that a lost disk could take back.
+func isFollow(r *http.Request) bool {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		return false
+	}
+	follows, _ := strconv.ParseBool(r.URL.Query().Get("follow")) // the route rejects a bad value
+	return follows
+}
+
+// forwarding is one HTTP request that may be served here or by another writer.
+type forwarding struct {
+	peers   *Peers
+	route   Route
+	appends bool
+	w       http.ResponseWriter
+	r       *http.Request
+	body    []byte // as it was sent
+	moved   error  // why the last local attempt wrote no response
+}
+
+type forwardingKey struct{}
+
+// retriedElsewhere reports whether an error is left to the forwarding instead of being sent.
+func retriedElsewhere(r *http.Request, err error) bool {
+	f, ok := r.Context().Value(forwardingKey{}).(*forwarding)
+	if ok && !f.appends && errors.Is(err, localtier.ErrClosed) {
+		err = localtier.ErrClosed
+	}
+	if !ok || !unapplied(err) {
+		return false
+	}
+	f.moved = err
+	return true
+}
+
+func (f *forwarding) run(s *server) (err error) {
+	r := f.r
+	if r.ContentLength > MaxBodyBytes {
+		return errBodySize
+	}
+	if r.ContentLength != 0 {
+		held := &room{of: s.Bodies.free}
+		defer held.release()
+		if f.body, err = readAll(r.Body, nil, int(r.ContentLength)+1, func(n int) error { return held.grow(int64(n)) }); err != nil {
+			return err
+		}
+		held.shrink(int64(cap(f.body)))
+	}
+	if !s.forwards(r.Header) {
+		return s.acrossHandover(r.Context(), func() error { return f.serve(s) })
+	}
+	repeatable := r.Method != http.MethodDelete
+	if f.appends {
+		repeatable = r.Header.Get(idempotencyHeader) != "" || r.URL.Query().Has("producer")
+	}
+	return f.peers.deliver(r.Context(), delivery{
+		chain: func(s *server) segment.Chain { return s.target(r) },
+		local: f.serve, remote: f.relay, repeatable: repeatable, fallback: !f.appends,
+	})
+}
+
+// serve runs the route here. With an error, it has written no response.
+func (f *forwarding) serve(s *server) error {
+	r := f.r.WithContext(context.WithValue(f.r.Context(), forwardingKey{}, f))
+	if f.body != nil {
+		r.Body = io.NopCloser(bytes.NewReader(f.body))
+	}
+	f.moved = nil
+	s.handlers[f.route].ServeHTTP(f.w, r)
+	if f.moved != nil {
+		for _, name := range []string{servedByHeader, termHeader, epochHeader, ownerHeader, endMarkerHeader} {
+			f.w.Header().Del(name)
+		}
+	}
+	return f.moved
+}
+
+// relay sends the request to the owner. With an error, it has written no response.
+func (f *forwarding) relay(whileOwner context.Context, owner string) error {
+	ctx, cancel := context.WithCancelCause(f.r.Context())
+	defer cancel(nil)
+	unwatch := context.AfterFunc(whileOwner, func() { cancel(context.Cause(whileOwner)) })
+	defer unwatch()
+	patience := unaryTime + writeTime
+	if f.route.Method == http.MethodGet {
+		patience = readPatience
+	}
+	silent := time.AfterFunc(patience, func() { cancel(context.DeadlineExceeded) })
+	defer silent.Stop()
+	header := f.r.Header.Clone()
+	header.Set(requestHeader, requestID(f.w))
+	resp, err := f.peers.send(ctx, owner, peerCall{method: f.r.Method, target: f.r.URL.RequestURI(), header: header, body: f.body})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }() // read to its end, or abandoned
+	if resp.ContentLength >= 0 {
+		body, err := readResponse(owner, resp)
+		if err == nil {
+			f.writeHeader(owner, resp)
+			_, _ = f.w.Write(body) // the client may be gone
+		}
+		return err
+	}
+	// A former owner can still finish a read.
+	silent.Stop()
+	unwatch()
+	f.writeHeader(owner, resp)
+	f.copyRows(ctx, resp.Body, silent)
+	return nil
+}
+
+func (f *forwarding) writeHeader(owner string, resp *http.Response) {
+	resp.Header.Del("Connection")
+	resp.Header.Del("Keep-Alive")
+	maps.Copy(f.w.Header(), resp.Header)
+	f.w.Header().Set(ownerHeader, owner)
+	f.w.Header().Set(forwardHeader, "true")
+	writeWithin(f.w, writeTime)
+	f.w.WriteHeader(resp.StatusCode)
+}
+
+// copyRows passes on a streamed response. If it breaks off, the client gets an error line, or a
+// broken connection in the middle of a row, and never a response that looks complete.
+func (f *forwarding) copyRows(ctx context.Context, rows io.Reader, silent *time.Timer) {
+	control, buf, betweenRows := http.NewResponseController(f.w), make([]byte, 32<<10), true
+	for control.Flush() == nil {
+		silent.Reset(unaryTime)
+		n, err := rows.Read(buf)
+		writeWithin(f.w, writeTime)
+		if _, gone := f.w.Write(buf[:n]); gone != nil || errors.Is(err, io.EOF) {
+			return
+		}
+		if n > 0 {
+			betweenRows = buf[n-1] == '\n'
+		}
+		if err == nil {
+			continue
+		}
+		if !betweenRows {
+			break
+		}
+		p := problemOf(fmt.Errorf("the response from the shard's owner was interrupted: %w; resume after the last row", cmp.Or(context.Cause(ctx), localtier.ErrClosed)))
+		p.RequestID = requestID(f.w)
+		_, _ = fmt.Fprintf(f.w, "%s\n", errorLine(p)) // the client may be gone
+		return
+	}
+	panic(http.ErrAbortHandler)
+}

@@ -1,0 +1,53 @@
+package node
+
+import (
+	"context"
+
+	"github.com/google/uuid"
+
+	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/settle"
+)
+
+// AuditorConfig configures the background jobs. The zero value selects the defaults.
+type AuditorConfig struct {
+	Duties auditor.Config
+	Settle settle.Config
+	Limits auditor.Limits
+	// Room pauses compaction while the disk is nearly full. It may be nil.
+	Room *RewriteRoom
+	// Around and Trace instrument each pass of a duty and each compaction job. They may be nil.
+	Around aroundDuty
+	Trace  func(ctx context.Context, key string) (context.Context, func(settle.Traced))
+}
+
+// NewAuditor wires an auditor with its budget and settler.
+func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
+	id := n.newID()
+	budget, err := auditor.NewBudget(auditor.BudgetDeps{
+		ID: id, Catalog: n.Catalog, Clock: n.now, Lease: cfg.Duties.Lease, Movers: cfg.Duties.Movers(),
+	}, cfg.Limits)
+	if err != nil {
+		return nil, err
+	}
+	settler, err := settle.New(settle.Deps{
+		Catalog: n.Catalog, Classes: n.Classes, Clock: n.now, Logger: n.log(),
+		NewNonce: n.newID, NewUUID: func() uuid.UUID { return uuid.Must(uuid.NewV7()) }, Budget: budget, Trace: cfg.Trace,
+	}, n.heap.Settler(cfg.Settle))
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Room != nil {
+		cfg.Around = cfg.Room.around(cfg.Around)
+	}
+	cat := n.Catalog
+	if !cfg.Duties.DryRun {
+		cat, cfg.Around = journal.New(cat, n.Classes).AuditorCatalog(), n.maintainingJournal(cfg.Around)
+	}
+	return auditor.New(auditor.Deps{
+		ID: id, Catalog: cat, Classes: n.Classes, Settler: settler, Budget: budget, Logger: n.log(), Clock: n.now, Around: cfg.Around,
+		Expirer: streamops.New(n.Catalog, n.Classes, nil),
+	}, cfg.Duties)
+}

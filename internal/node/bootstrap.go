@@ -1,0 +1,116 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// BootstrapTimeout is how long an auditor waits for a deployment: it is often started
+// together with the first writer, which has to prove the bucket before it founds anything.
+// A path that is wrong ends in the same error, only later, and the log says so at once.
+const (
+	BootstrapTimeout = 30 * time.Second
+	BootstrapPoll    = 250 * time.Millisecond
+)
+
+// OpenWhenCreated opens a deployment that somebody else is founding at this moment.
+func OpenWhenCreated(ctx context.Context, cfg Config, m Mode) (*Node, error) {
+	said := false
+	for end := time.Now().Add(BootstrapTimeout); ; {
+		t, err := Open(ctx, cfg, m)
+		if err == nil || !notFounded(err) || time.Now().After(end) {
+			return t, err
+		}
+		if !said && cfg.Logger != nil {
+			cfg.Logger.Warn("no deployment here yet: waiting for a writer to create it", "error", err, "at_most", BootstrapTimeout.String())
+			said = true
+		}
+		select {
+		case <-time.After(BootstrapPoll):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// notFounded says that a deployment's catalog, bucket or stamp is not there (yet).
+func notFounded(err error) bool {
+	var unstamped *check.UnstampedError
+	return errors.Is(err, check.ErrNoDeployment) || errors.Is(err, objstore.ErrNotFound) || errors.As(err, &unstamped)
+}
+
+// firstEpoch is the epoch that a deployment begins with.
+const firstEpoch segment.Epoch = 1
+
+// DefaultShards is the shard count of a new deployment.
+const DefaultShards = 4
+
+// Bootstrap returns the newest epoch, founding the first one. Its shard count is a
+// constant: a number that disagrees is refused. 0: as it is, or the default.
+func (n *Node) Bootstrap(ctx context.Context, shards uint32) (top catalog.Topology, err error) {
+	err = waiting(n.Logger, "the catalog: it is not responding, or another process holds its lock", func() (err error) {
+		top, err = n.ensureEpoch(ctx, shards)
+		return err
+	})
+	return top, err
+}
+
+func (n *Node) ensureEpoch(ctx context.Context, shards uint32) (catalog.Topology, error) {
+	here, err := answering(n.Classes) // one that is away has its records, or is not used
+	if err != nil {
+		return catalog.Topology{}, err
+	}
+	tops, err := n.Catalog.Topologies(ctx)
+	if err != nil {
+		return catalog.Topology{}, err
+	}
+	if len(tops) > 0 {
+		top := Newest(tops)
+		if shards != 0 && shards != top.Shards {
+			return top, Usagef("--shards %d: this deployment has %s; change that with strandline topology set", shards, english.Plural(int(top.Shards), "shard", ""))
+		}
+		return check.EnsureEpoch(ctx, n.Catalog, here, top)
+	}
+	top := n.FirstTopology()
+	if shards != 0 {
+		top.Shards = shards
+	}
+	return check.EnsureEpoch(ctx, n.Catalog, here, top)
+}
+
+// FirstTopology is what a deployment begins with if nobody says otherwise.
+func (n *Node) FirstTopology() catalog.Topology {
+	return catalog.Topology{
+		Epoch: firstEpoch, Shards: DefaultShards, Class: segment.ClassStandard,
+		Buckets: BucketNames(n.Classes[string(segment.ClassStandard)]), Settle: true, State: catalog.TopologyOpen,
+	}
+}
+
+// Newest is the epoch that counts: the last one that is open or closing; the last one
+// at all if none is.
+func Newest(tops []catalog.Topology) catalog.Topology {
+	top := tops[len(tops)-1]
+	for _, t := range tops {
+		if t.State == catalog.TopologyOpen {
+			top = t
+		}
+	}
+	return top
+}
+
+// BucketNames lists a set as a topology records it.
+func BucketNames(set objstore.Set) []string {
+	names := make([]string, len(set))
+	for i, s := range set {
+		names[i] = s.Name()
+	}
+	return names
+}

@@ -1,0 +1,111 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/objstore/doctor"
+	"github.com/strandline/strandline/objstore/fsstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// ErrUnfit: a store was proven to lack what Strandline relies on.
+var ErrUnfit = errors.New("the bucket failed required checks")
+
+// checkLimit bounds the first check of a bucket. It allows about a second per request, and doubles
+// on each of the next two attempts.
+const checkLimit = 16 * time.Second
+
+// BucketCheck returns a Config.Check that tests all buckets concurrently. It returns ErrUnfit for a
+// bucket that fails, and another error if conditional writes could not be verified. Other findings
+// are logged. opts.ReadOnly only reads the buckets' settings.
+func BucketCheck(opts doctor.Options, log *slog.Logger) func(context.Context, objstore.Classes) error {
+	opts.Prefix = segment.DoctorPrefix
+	var attempts sync.Map // by bucket name
+	return func(ctx context.Context, classes objstore.Classes) error {
+		var wg sync.WaitGroup
+		var mu sync.Mutex
+		var errs []error // of all buckets: each is to be told
+		for _, class := range slices.Sorted(maps.Keys(classes)) {
+			for _, store := range classes[class] {
+				wg.Go(func() {
+					count, _ := attempts.LoadOrStore(store.Name(), new(atomic.Int64))
+					opts := opts
+					opts.Limit = checkLimit << min(count.(*atomic.Int64).Add(1)-1, 2)
+					err := prove(ctx, class, store, opts, log)
+					mu.Lock()
+					defer mu.Unlock()
+					errs = append(errs, err)
+				})
+			}
+		}
+		wg.Wait()
+		return errors.Join(errs...)
+	}
+}
+
+func prove(ctx context.Context, class string, store *objstore.Store, opts doctor.Options, log *slog.Logger) error {
+	report, err := doctor.Quick(ctx, store.Driver(), opts)
+	if err != nil {
+		return fmt.Errorf("check %s: %w", store.Name(), err)
+	}
+	if refused := report.Refused(); len(refused) > 0 {
+		return unfit(class, store.Name(), refused)
+	}
+	if err := requireConditionalWrites(store, report); err != nil {
+		return err
+	}
+	findings := report.Unproven()
+	for _, r := range findings {
+		message := "a bucket check did not complete at startup; run strandline doctor"
+		if r.Outcome == doctor.Missing {
+			message = "a bucket check found a problem; run strandline doctor"
+		}
+		log.Warn(message, "store", store.Name(), "check", r.Check, "outcome", r.Outcome, "detail", r.Detail, "breaks", r.Breaks)
+	}
+	store.Narrow(report.Capabilities)
+	if len(findings) == 0 {
+		log.Info("bucket checks passed", "store", store.Name(), "requests", report.Total(), "took", report.Took)
+	}
+	return nil
+}
+
+// errUnverified means that a check of conditional writes timed out, failed or was denied.
+var errUnverified = errors.New("conditional writes are not verified")
+
+func requireConditionalWrites(store *objstore.Store, report doctor.Report) error {
+	if _, local := store.Driver().(*fsstore.Driver); local {
+		// Strandline implements the conditions itself, and on a full disk only deletes can help.
+		return nil
+	}
+	for _, name := range []string{"create-once", "replace", "complete-once"} {
+		r, _ := report.Find(name)
+		if r.Holds() {
+			continue
+		}
+		kind, next := objstore.ErrUnavailable, "run strandline doctor"
+		if r.Outcome == doctor.Denied {
+			kind, next = objstore.ErrDenied, "allow reads and writes under "+segment.DoctorPrefix+", and set sse= in the URL if the bucket's policy requires encryption headers"
+		}
+		return fmt.Errorf("%w: %s: %w: %s: %s; %s", kind, store.Name(), errUnverified, name, r.Detail, next)
+	}
+	return nil
+}
+
+// unfit says what is missing, what that breaks, and what to do next.
+func unfit(class, name string, refused []doctor.Result) error {
+	errs := make([]error, 0, len(refused)+1)
+	for _, r := range refused {
+		errs = append(errs, fmt.Errorf("%s: %s: %s; impact: %s", name, r.Check, r.Detail, r.Breaks))
+	}
+	errs = append(errs, fmt.Errorf("for details, run: strandline doctor --store '%s=%s'", class, name))
+	return fmt.Errorf("%w:\n%w", ErrUnfit, errors.Join(errs...))
+}

@@ -1,0 +1,121 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/postgres"
+	"github.com/strandline/strandline/catalog/sqlite"
+	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/memlimit"
+)
+
+// CatalogURLs is what --catalog takes, for help texts and errors.
+const CatalogURLs = "sqlite:///path/catalog.db for one machine, or postgres://user@host[,host]/database?sslmode=verify-full (connects to the " +
+	"primary; password from PGPASSWORD, PGPASSFILE or ~/.pgpass)"
+
+// Bounds of --catalog-max-conns: a process needs one for what it does itself, and one for
+// what it is asked meanwhile.
+const (
+	DefaultMaxConns = 16
+	LeastMaxConns   = 2
+	MostMaxConns    = 1000
+)
+
+// OpenCatalog opens the catalog of a URL. What is not asked to be made is not: a mistyped
+// URL founds nothing.
+func (c *Config) OpenCatalog(ctx context.Context, m Mode) (catalog.Catalog, error) {
+	open := c.openSQLite
+	if IsPostgres(c.Catalog) {
+		open = c.openPostgres
+	}
+	cat, err := open(ctx, m)
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, catalog.ErrNotFound) {
+		where := ShownCatalog(c.Catalog)
+		if IsPostgres(c.Catalog) {
+			where += " (--catalog-schema " + cmp.Or(c.CatalogSchema, postgres.DefaultSchema) + ")"
+		}
+		return nil, fmt.Errorf("%w: no catalog at %s; start one with strandline up or strandline writer, or recover a lost one with strandline rebuild", check.ErrNoDeployment, where)
+	}
+	return cat, err
+}
+
+// readsOnly: this mode changes nothing.
+func (m Mode) readsOnly() bool { return m == ModeRead || m == ModeCold }
+
+func (c *Config) openSQLite(ctx context.Context, m Mode) (catalog.Catalog, error) {
+	u, err := url.Parse(c.Catalog)
+	if err != nil || u.Scheme != "sqlite" || u.Host != "" || u.Path == "" {
+		return nil, Usagef("--catalog %q: use %s", ShownCatalog(c.Catalog), CatalogURLs)
+	}
+	if c.CatalogSchema != "" {
+		return nil, Usagef("--catalog-schema needs a postgres:// --catalog")
+	}
+	cacheBytes := c.SQLiteCacheBytes
+	if heap := memlimit.Current(); heap != 0 {
+		cacheBytes = heap.Share(18, cmp.Or(cacheBytes, 128<<20))
+	}
+	db, err := sqlite.Open(ctx, sqlite.Options{
+		Path: u.Path, ReadOnly: m.readsOnly(), Create: m == ModeCreate, CacheBytes: cacheBytes, FullFsync: c.FullFsync,
+		ReserveBytes: c.catalogReserve(u.Path),
+	})
+	if err != nil {
+		return nil, err // not the nil *sqlite.DB in an interface
+	}
+	return db, nil
+}
+
+// catalogReserve is the disk space that lets a writer register its rows after the catalog's disk
+// fills up. It is 0 if a bucket shares that disk, because nothing can be uploaded then.
+func (c *Config) catalogReserve(path string) int64 {
+	specs, _ := ParseClasses(c.Stores) // Open reports invalid stores
+	for _, spec := range specs {
+		for _, raw := range spec.URLs {
+			if u, err := url.Parse(raw); err == nil && u.Scheme == "file" && sameDisk(nearestExisting(u.Path), filepath.Dir(path)) {
+				return 0
+			}
+		}
+	}
+	return 4 << 20
+}
+
+func nearestExisting(path string) string {
+	if _, err := os.Stat(path); err == nil || filepath.Dir(path) == path {
+		return path
+	}
+	return nearestExisting(filepath.Dir(path))
+}
+
+// IsPostgres looks at the scheme only: the rest is the driver's to read, several hosts and
+// all.
+func IsPostgres(raw string) bool {
+	scheme, _, _ := strings.Cut(raw, "://")
+	return scheme == "postgres" || scheme == "postgresql"
+}
+
+func (c *Config) openPostgres(ctx context.Context, m Mode) (catalog.Catalog, error) {
+	if c.MaxConns < LeastMaxConns || c.MaxConns > MostMaxConns {
+		return nil, Usagef("--catalog-max-conns %d: must be %d to %d", c.MaxConns, LeastMaxConns, MostMaxConns)
+	}
+	maxConns := c.MaxConns
+	if maxConns == DefaultMaxConns && !c.MaxConnsSet {
+		maxConns = 0
+	}
+	db, err := postgres.Open(ctx, postgres.Options{
+		DSN: c.Catalog, Schema: c.CatalogSchema, Logger: c.Logger, MaxConns: maxConns, ReadOnly: m.readsOnly(), MustExist: m != ModeCreate,
+	})
+	if errors.Is(err, catalog.ErrInvalid) {
+		return nil, Usagef("--catalog %s: %w", ShownCatalog(c.Catalog), err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return db, nil
+}

@@ -1,0 +1,144 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/postgres"
+	"github.com/strandline/strandline/catalog/sqlite"
+	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/rebuild"
+)
+
+// OpenWithoutCatalog opens only the buckets of a deployment.
+func OpenWithoutCatalog(ctx context.Context, c Config, m Mode) (*Node, error) {
+	if len(c.Stores) == 0 {
+		if err := c.Complete(); err != nil {
+			return nil, err
+		}
+		if err := c.layout(m); err != nil {
+			return nil, err
+		}
+	}
+	specs, err := ParseStores(c.Stores)
+	if err != nil {
+		return nil, err
+	}
+	n := &Node{Dir: c.Dir, Logger: c.Logger}
+	if err := n.OpenBuckets(ctx, specs, m); err != nil {
+		return nil, errors.Join(err, n.Close())
+	}
+	return n, nil
+}
+
+// Rebuilt is the result of Rebuild.
+type Rebuilt struct {
+	*rebuild.Report
+	// KeptAs is the file or PostgreSQL schema that now holds the replaced catalog, if there was one.
+	KeptAs string `json:"previous_catalog,omitempty"`
+}
+
+// Rebuild replaces the catalog of c with one built from its buckets. It takes DryRun, Wait and
+// Progress from o.
+func Rebuild(ctx context.Context, c Config, o rebuild.Options) (out Rebuilt, err error) {
+	mode := ModeWrite
+	if o.DryRun {
+		mode = ModeRead
+	}
+	n, err := OpenWithoutCatalog(ctx, c, mode)
+	if err != nil {
+		return out, err
+	}
+	defer func() { err = errors.Join(err, n.Close()) }()
+	// A dry run needs no catalog.
+	if err := c.Complete(); err != nil && !o.DryRun {
+		return out, err
+	}
+	if c.Catalog != "" {
+		if o.Previous, err = c.openPrevious(ctx, o.DryRun); err != nil {
+			return out, err
+		}
+	}
+	if o.Previous != nil {
+		n.OnClose(o.Previous.Close)
+	}
+	if !o.DryRun && c.Check != nil {
+		if err := c.Check(ctx, n.Classes); err != nil {
+			return out, err
+		}
+	}
+	o.Classes, o.Now, o.NewID = n.Classes, time.Now, uuid.New
+	o.Create = func(ctx context.Context) (cat catalog.Catalog, err error) {
+		if o.Previous != nil {
+			_ = o.Previous.Close() // it was only read, and may be corrupt
+		}
+		if out.KeptAs, err = c.keepCatalog(ctx); err != nil {
+			return nil, err
+		}
+		if cat, err = c.OpenCatalog(ctx, ModeCreate); err == nil {
+			n.OnClose(cat.Close)
+		}
+		return cat, err
+	}
+	out.Report, err = rebuild.Run(ctx, o)
+	if err != nil && out.KeptAs != "" {
+		err = fmt.Errorf("%w (the previous catalog is now %s)", err, out.KeptAs)
+	}
+	return out, err
+}
+
+// openPrevious opens the catalog that is to be replaced. It returns nil if that is missing or
+// corrupt, and an error if a new one could not be created there either.
+func (c *Config) openPrevious(ctx context.Context, dryRun bool) (catalog.Catalog, error) {
+	cat, err := c.OpenCatalog(ctx, ModeRead)
+	var usage *UsageError
+	switch missing := errors.Is(err, check.ErrNoDeployment); {
+	case err == nil || errors.As(err, &usage):
+		return cat, err
+	case missing && c.Dir != "" && IsPostgres(c.Catalog): // a move from SQLite
+		embedded := Config{Dir: c.Dir}
+		if err := embedded.Complete(); err != nil {
+			return nil, err
+		}
+		return embedded.openPrevious(ctx, true)
+	case dryRun:
+		return nil, context.Cause(ctx)
+	case !IsPostgres(c.Catalog):
+		return nil, os.MkdirAll(filepath.Dir(c.sqlitePath()), 0o755)
+	case missing || errors.Is(err, catalog.ErrCorrupt):
+		return nil, context.Cause(ctx)
+	}
+	return nil, err
+}
+
+// sqlitePath requires a URL that OpenCatalog has accepted.
+func (c *Config) sqlitePath() string {
+	u, _ := url.Parse(c.Catalog)
+	return u.Path
+}
+
+// keepCatalog renames an existing catalog and returns its new name.
+func (c *Config) keepCatalog(ctx context.Context) (name string, err error) {
+	at := strings.Replace(time.Now().UTC().Format("20060102_150405.000"), ".", "_", 1)
+	var found bool
+	if IsPostgres(c.Catalog) {
+		name = "strandline_before_rebuild_" + at
+		found, err = postgres.Rename(ctx, postgres.Options{DSN: c.Catalog, Schema: c.CatalogSchema}, name)
+	} else {
+		name = c.sqlitePath() + ".before-rebuild-" + at
+		found, err = sqlite.Rename(c.sqlitePath(), name)
+	}
+	if !found {
+		name = ""
+	}
+	return name, err
+}

@@ -1,0 +1,170 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/objstore"
+)
+
+const (
+	// awaitedChecks is how many repeated checks a write waits for, so that a slow store or a
+	// brief fault does not fail the start. After them, writes fail immediately.
+	awaitedChecks = 4
+	recheckFirst  = 100 * time.Millisecond
+	recheckMax    = 10 * time.Second
+)
+
+// checkBuckets runs Config.Check on each reachable bucket. One whose check is inconclusive stays
+// readable, but is not written to until a background check passes.
+func (c *Config) checkBuckets(ctx context.Context, n *Node) error {
+	if c.Check == nil {
+		return nil
+	}
+	results := map[string][]error{}
+	var checks errgroup.Group
+	for class, set := range n.Classes {
+		errs := make([]error, len(set))
+		results[class] = errs
+		for i, store := range set {
+			if _, away := awayOf(store); !away { // checked when it returns
+				checks.Go(func() error {
+					errs[i] = c.Check(ctx, objstore.Classes{class: {store}})
+					return context.Cause(ctx)
+				})
+			}
+		}
+	}
+	failed := checks.Wait()
+	if failed != nil {
+		return failed
+	}
+	for class, errs := range results {
+		for i, err := range errs {
+			if errors.Is(err, errUnverified) {
+				err = c.suspendWrites(ctx, n, class, i, err)
+			}
+			failed = errors.Join(failed, err)
+		}
+	}
+	return failed
+}
+
+func (c *Config) suspendWrites(ctx context.Context, n *Node, class string, i int, cause error) error {
+	direct := n.Classes[class][i]
+	u := &unverified{Driver: direct.Driver(), awaited: make(chan struct{})}
+	u.reason.Store(&cause)
+	store, err := objstore.New(u, objstore.Config{})
+	if err != nil {
+		return err
+	}
+	n.Classes[class][i] = store
+	if i == 0 {
+		n.unverified = append(n.unverified, u)
+	}
+	log := n.log().With("store", store.Name())
+	log.Warn("the bucket check did not complete at startup; uploads and deletes are suspended while it is retried", "error", cause)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		u.recheck(ctx, log, func() error { return c.Check(ctx, objstore.Classes{class: {direct}}) })
+	}()
+	n.OnClose(func() error { cancel(); <-done; return nil })
+	return nil
+}
+
+// BucketsVerified returns an error while writes to the first bucket of a class are suspended.
+func (n *Node) BucketsVerified() (err error) {
+	for _, u := range n.unverified {
+		err = errors.Join(err, u.err())
+	}
+	return err
+}
+
+// unverified is a driver that rejects writes and deletes until its bucket passes the check.
+// Parts and completes need no guard, because they follow CreateUpload.
+type unverified struct {
+	objstore.Driver
+	reason  atomic.Pointer[error]
+	awaited chan struct{} // closed when writes stop waiting for the check
+}
+
+func (u *unverified) err() error { return *u.reason.Load() }
+
+func (u *unverified) recheck(ctx context.Context, log *slog.Logger, check func() error) {
+	pause := recheckFirst
+	pending := func() bool { return ctx.Err() == nil && errors.Is(u.err(), errUnverified) }
+	again := func() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		pause = min(2*pause, recheckMax)
+		err := check()
+		switch {
+		case ctx.Err() != nil:
+			return
+		case err == nil:
+			log.Info("conditional writes are verified; uploads and deletes resume")
+		case !errors.Is(err, errUnverified):
+			log.Error("the bucket failed its checks and is not written to; fix it and restart", "error", err)
+			err = fmt.Errorf("%w: %w", objstore.ErrUnsupported, err)
+		}
+		u.reason.Store(&err)
+	}
+	for i := 0; i < awaitedChecks && pending(); i++ {
+		again()
+	}
+	close(u.awaited)
+	for pending() {
+		again()
+	}
+}
+
+// WritesSuspended lets an automatic writer decline shards that it could not publish.
+func (u *unverified) WritesSuspended() bool { return u.err() != nil }
+
+// admit fails with an *objstore.Error, as drivers do: a writer starts despite only such errors.
+func (u *unverified) admit(ctx context.Context, op objstore.Op, key string) error {
+	select {
+	case <-u.awaited:
+	case <-ctx.Done():
+	}
+	err := u.err()
+	for _, kind := range []error{objstore.ErrDenied, objstore.ErrUnavailable} {
+		if errors.Is(err, errUnverified) && errors.Is(err, kind) {
+			return &objstore.Error{Op: string(op), Key: key, Kind: kind, Err: fmt.Errorf("the bucket check failed: %w", err)}
+		}
+	}
+	return err
+}
+
+func (u *unverified) Put(ctx context.Context, key string, body io.ReadSeeker, size int64, opts objstore.PutOptions) (objstore.Info, error) {
+	if err := u.admit(ctx, objstore.OpPut, key); err != nil {
+		return objstore.Info{}, err
+	}
+	return u.Driver.Put(ctx, key, body, size, opts)
+}
+
+func (u *unverified) CreateUpload(ctx context.Context, key string, meta map[string]string) (string, error) {
+	if err := u.admit(ctx, objstore.OpCreateUpload, key); err != nil {
+		return "", err
+	}
+	return u.Driver.CreateUpload(ctx, key, meta)
+}
+
+func (u *unverified) Delete(ctx context.Context, keys []string) ([]objstore.DeleteResult, error) {
+	if err := u.admit(ctx, objstore.OpDelete, ""); err != nil {
+		return nil, err
+	}
+	return u.Driver.Delete(ctx, keys)
+}

@@ -1,0 +1,270 @@
+package rebuild
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// hole is a run of positions whose slots are missing or corrupt, and the seqs they held.
+type hole struct {
+	interval
+	from, to segment.ID   // inclusive
+	uuid     segment.UUID // of the last of them
+}
+
+// link is how a slot names the one before it.
+type link struct {
+	uuid segment.UUID
+	next segment.Seq
+}
+
+// firstExpected is the position from which no slot may have been deleted.
+func (c *chain) firstExpected() segment.ID {
+	if c.headETag != "" && c.known.Condemned > 0 {
+		return c.known.Condemned
+	}
+	// Without a head, either no slot was deleted or the head is lost.
+	lowest := c.known.AbsorbedEnd
+	if len(c.slots) > 0 {
+		lowest = slices.Min(slices.Collect(maps.Keys(c.slots)))
+	}
+	if c.highestSeq == 0 && lowest <= maxProbes {
+		return 1
+	}
+	return max(lowest, c.known.Condemned)
+}
+
+// traceHistory follows the links back from the chain's end. A slot that they skip is void.
+// Below the first expected position only a direct link counts, because a stalled writer may
+// have uploaded there after the real slot was deleted.
+func (r *run) traceHistory(c *chain) {
+	lowest := map[link]segment.ID{}
+	for id, o := range c.slots {
+		if s := o.slot; s != nil {
+			l := link{s.UUID, s.Next}
+			lowest[l] = min(id, cmp.Or(lowest[l], id))
+		}
+	}
+	c.row.Condemned, c.start = min(c.firstExpected(), c.row.AbsorbedEnd), link{c.row.LastUUID, c.row.NextSeq}
+	var open hole
+	id := c.row.AbsorbedEnd - 1
+	for ; id > 0; id-- {
+		o, linked := c.slots[id], lowest[c.start] != 0 && lowest[c.start] <= id
+		if id < c.row.Condemned && (o == nil || !linked) {
+			break
+		}
+		switch {
+		case o == nil || o.corrupt:
+			open = hole{from: id, to: cmp.Or(open.to, id)}
+			r.addUnreadable(c, id)
+		case c.start == link{o.slot.UUID, o.slot.Next}, !linked && open.to != 0 && o.slot.Next <= c.start.next:
+			c.closeHole(&open, o.slot.Next)
+			c.addSlot(o)
+		default:
+			r.addVoid(c, o)
+		}
+	}
+	c.row.Trimmed = id + 1
+	if open.to != 0 {
+		first := c.seqAfter(id)
+		c.closeHole(&open, first)
+		c.start = link{next: first}
+	}
+	slices.Reverse(c.history)
+	c.inSlots = c.inSlots.merged()
+}
+
+func (c *chain) closeHole(open *hole, first segment.Seq) {
+	if open.to != 0 {
+		open.interval, open.uuid = interval{first, c.start.next}, c.start.uuid
+		c.holes = append(c.holes, *open)
+	}
+	*open = hole{}
+}
+
+// describeHole learns the streams of a hole's last slot from the metadata of the next one.
+func (r *run) describeHole(ctx context.Context, c *chain, h hole) error {
+	next := c.slots[h.to+1]
+	if h.size() == 0 || next == nil || next.slot == nil || next.slot.Prev != h.uuid || next.byRebuild {
+		return nil
+	}
+	info, err := next.copies[0].Head(ctx, next.key)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return errVanished
+	}
+	if err != nil {
+		return err
+	}
+	chunks, err := segment.ParseSummary(info.Meta[segment.MetaPreviousRows])
+	if err != nil {
+		r.damaged(next.key, err.Error())
+	}
+	in := interval{h.next, h.next}
+	for i := range chunks {
+		if k := &chunks[i]; k.Last < h.next && segment.ShardOf(k.Stream, c.top.Shards) == c.Shard {
+			t := r.track(k.Stream, c.Chain)
+			t.spans = append(t.spans, span{first: k.First, last: k.Last, rows: k.Rows, key: segment.SlotKey(c.Chain, h.to)})
+			in.first -= segment.Seq(k.Rows)
+		}
+	}
+	c.described = append(c.described, in)
+	return nil
+}
+
+// seqAfter estimates the first seq after a deleted slot.
+func (c *chain) seqAfter(id segment.ID) segment.Seq {
+	switch s, ok := c.oldSlots[id]; {
+	case id == 0:
+		return 1
+	case ok:
+		return min(s.Next, c.start.next)
+	case c.known.AbsorbedEnd == id+1:
+		return min(c.known.NextSeq, c.start.next)
+	}
+	return min(max(c.highestSeq, c.known.WatermarkSeq)+1, c.start.next)
+}
+
+func (o *object) slotRow() catalog.SlotRow {
+	return absorb.FromFooter(&segment.Footer{Slot: o.slot}, absorb.Bucket{}, o.key, o.size, absorb.Caller{}).Slot
+}
+
+func (c *chain) addSlot(o *object) {
+	c.history = append(c.history, catalog.LoadSlot{SlotRow: o.slotRow()})
+	c.inSlots = append(c.inSlots, interval{o.slot.Base, o.slot.Next})
+	c.start = link{o.slot.Prev, o.slot.Base}
+	for i := range o.pieces {
+		p := &o.pieces[i]
+		p.track.pieces = append(p.track.pieces, p)
+	}
+}
+
+func (r *run) addUnreadable(c *chain, id segment.ID) {
+	row := catalog.SlotRow{Chain: c.Chain, ID: id, Void: true}
+	if o := c.slots[id]; o != nil {
+		row.Bytes = o.size
+	} else {
+		r.damaged(segment.SlotKey(c.Chain, id), "the object is missing")
+	}
+	c.history = append(c.history, catalog.LoadSlot{SlotRow: row})
+}
+
+// addVoid keeps a slot that is not part of the log if it has live rows that the log lacks.
+func (r *run) addVoid(c *chain, o *object) {
+	row := o.slotRow()
+	row.Void, row.Closed = true, false
+	republished := slices.ContainsFunc(c.history, func(s catalog.LoadSlot) bool { return !s.Void && s.UUID == row.UUID && s.Next >= row.Next })
+	c.history = append(c.history, catalog.LoadSlot{SlotRow: row})
+	if republished || row.ID < c.row.Condemned {
+		return
+	}
+	for i := range o.pieces {
+		if p := &o.pieces[i]; p.Last >= p.track.live() {
+			o.keep = true
+			r.missing(c, Missing{
+				Stream: p.track.stream.name, First: p.First, Last: p.Last, Rows: p.Rows, Key: o.key,
+				Reason: "the log continued without this slot; it is kept, and strandline inspect --rows prints its rows",
+			})
+		}
+	}
+}
+
+// deletedSlots returns rows for the slots before the history. Retention plans with them, so
+// a seal time that is not known is taken from a later slot.
+func (c *chain) deletedSlots(now time.Time) (rows []catalog.SlotRow) {
+	next, last := c.row.WatermarkSeq+1, c.row.Trimmed-1
+	for _, id := range slices.Sorted(maps.Keys(c.oldSlots)) {
+		if s := c.oldSlots[id]; id > c.row.WatermarkSegment && id <= last && s.Next >= next && s.Next <= c.start.next {
+			if s.First < next { // a merged row overlaps the ones before it
+				s.Bytes = int64(float64(s.Bytes) * float64(s.Next-next) / float64(s.Next-s.First))
+			}
+			s.First, next = next, s.Next
+			rows = append(rows, s)
+		}
+	}
+	if last == 0 || len(rows) > 0 && rows[len(rows)-1].ID == last {
+		return rows
+	}
+	rest := catalog.SlotRow{Chain: c.Chain, ID: last, First: min(next, c.start.next), Next: c.start.next, UUID: c.start.uuid, Sealed: now}
+	if i := slices.IndexFunc(c.history, func(s catalog.LoadSlot) bool { return !s.Void }); i >= 0 {
+		rest.Sealed = c.history[i].Sealed
+	}
+	for _, t := range c.tracks {
+		for _, p := range t.within(interval{rest.First, rest.Next}) {
+			rest.Bytes += p.stored
+		}
+	}
+	return append(rows, rest)
+}
+
+// deriveTerms completes c.terms from the slots. It reports whether they are all known.
+func (c *chain) deriveTerms() bool {
+	oldest := c.row.LastTerm // of an existing slot
+	if i := slices.IndexFunc(c.history, func(s catalog.LoadSlot) bool { return !s.Void }); i >= 0 {
+		oldest = c.history[i].Term
+	}
+	if c.row.Rebuilt() {
+		c.row.Term = c.row.LastTerm
+		maps.DeleteFunc(c.terms, func(t segment.Term, _ catalog.TermRow) bool { return t > c.row.Term })
+		c.terms[c.row.Term] = catalog.TermRow{Chain: c.Chain, Term: c.row.Term, Owner: c.row.Owner}
+		oldest = max(min(oldest, c.row.Term-1), 1)
+	}
+	var previous *catalog.SlotRow
+	for i := range c.history {
+		s := &c.history[i].SlotRow
+		if s.Void {
+			continue
+		}
+		if previous == nil {
+			c.termsBefore(s, oldest)
+		} else if previous.Next < s.First { // a hole
+			c.extendTerm(previous.Term, previous.ID, s.First)
+		}
+		c.extendTerm(s.Term, s.ID, s.Next)
+		previous = s
+	}
+	if previous == nil {
+		c.termsBefore(&catalog.SlotRow{ID: c.row.AbsorbedEnd, First: c.row.NextSeq}, oldest)
+	}
+	_, unknown := c.terms[0]
+	if !unknown {
+		oldest = 1
+	}
+	for t := oldest; t <= c.row.Term; t++ { // a term without slots may have issued tokens
+		c.terms[t] = cmp.Or(c.terms[t], catalog.TermRow{Chain: c.Chain, Term: t})
+	}
+	return !unknown
+}
+
+// termsBefore accounts for the rows before the oldest slot, whose terms are at most newest.
+func (c *chain) termsBefore(oldest *catalog.SlotRow, newest segment.Term) {
+	recorded, term := segment.Seq(0), segment.Term(1)
+	for _, t := range c.terms {
+		if t.First != 0 {
+			recorded, term = max(recorded, t.LastSeq), max(term, t.Term)
+		}
+	}
+	if recorded+1 >= oldest.First {
+		return
+	}
+	if term < newest { // see catalog.CheckToken
+		maps.DeleteFunc(c.terms, func(t segment.Term, _ catalog.TermRow) bool { return t < newest })
+		term = 0
+	}
+	c.extendTerm(term, 1, 1)
+	c.extendTerm(term, oldest.ID-1, oldest.First)
+}
+
+func (c *chain) extendTerm(term segment.Term, id segment.ID, next segment.Seq) {
+	t := c.terms[term]
+	t.Chain, t.Term, t.First, t.Last, t.LastSeq = c.Chain, term, cmp.Or(t.First, id), max(t.Last, id), max(t.LastSeq, next-1)
+	c.terms[term] = t
+}

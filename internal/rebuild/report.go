@@ -1,0 +1,91 @@
+package rebuild
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/strandline/strandline/segment"
+)
+
+// Report is what a rebuild recovered, or would recover.
+type Report struct {
+	DryRun     bool          `json:"dry_run"`
+	Deployment segment.UUID  `json:"deployment"`
+	Generation uint32        `json:"generation"`
+	Epoch      segment.Epoch `json:"epoch"` // the new one
+	Shards     uint32        `json:"shards"`
+	Objects    int           `json:"objects"` // listed, in all buckets
+	Streams    int           `json:"streams"`
+	// Rows includes the deleted rows of a large chunk that was trimmed in the middle.
+	Rows uint64 `json:"rows"`
+	// Verified means that no row is missing, up to the last slot that the bucket mentions.
+	Verified bool      `json:"verified"`
+	Missing  []Missing `json:"missing"`
+	Damaged  []Damaged `json:"damaged"`
+	Notes    []string  `json:"notes"`
+}
+
+// Missing is a range of a shard in which rows could not be recovered.
+type Missing struct {
+	Stream string        `json:"stream"` // empty if the bucket does not record it
+	Epoch  segment.Epoch `json:"epoch"`
+	Shard  segment.Shard `json:"shard"`
+	First  segment.Seq   `json:"first"`
+	Last   segment.Seq   `json:"last"`           // 0 if unknown
+	Rows   uint64        `json:"rows,omitempty"` // 0 if unknown
+	Key    string        `json:"key,omitempty"`  // the last object known to hold them
+	Reason string        `json:"reason"`
+}
+
+// Damaged is an object that is corrupt, absent or in conflict with another.
+type Damaged struct {
+	Key    string `json:"key"`
+	Reason string `json:"reason"`
+}
+
+// Incomplete reports whether rows are known to be missing.
+func (r *Report) Incomplete() bool { return len(r.Missing) > 0 }
+
+func (r *run) note(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.report.Notes = append(r.report.Notes, fmt.Sprintf(format, args...))
+}
+
+func (r *run) damaged(key, reason string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.report.Damaged = append(r.report.Damaged, Damaged{key, reason})
+}
+
+func (r *run) missing(c *chain, m Missing) {
+	m.Epoch, m.Shard = c.Epoch, c.Shard
+	r.report.Missing = append(r.report.Missing, m)
+}
+
+func (r *run) finishReport() *Report {
+	rep, next := r.report, r.nextEpoch()
+	rep.DryRun, rep.Deployment, rep.Generation, rep.Epoch, rep.Shards = r.DryRun, r.deployment, r.generation, next.Epoch, next.Shards
+	for _, s := range r.sorted {
+		if s.deleted() || segment.CheckStream(s.name) != nil { // reserved streams are not the user's
+			continue
+		}
+		rep.Streams++
+		for _, t := range s.tracks {
+			for _, p := range t.chosen {
+				if p.object != nil {
+					rep.Rows += p.Rows - p.deadRows
+				}
+			}
+		}
+	}
+	rep.Notes = append(rep.Notes, r.notes...)
+	slices.Sort(rep.Notes)
+	slices.SortFunc(rep.Damaged, func(a, b Damaged) int { return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Reason, b.Reason)) })
+	rep.Notes, rep.Damaged = slices.Compact(rep.Notes), slices.Compact(rep.Damaged)
+	slices.SortStableFunc(rep.Missing, func(a, b Missing) int {
+		return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.First, b.First))
+	})
+	return &rep
+}

@@ -1,0 +1,198 @@
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// isDamage reports whether bytes were read in full and are invalid. Any other failed read
+// ends the rebuild.
+func isDamage(err error) bool {
+	return segment.IsStructural(err) || errors.Is(err, objstore.ErrCorrupt)
+}
+
+func (r *run) list(ctx context.Context) error {
+	for _, b := range r.buckets {
+		for info, err := range b.List(ctx, "", "") {
+			if err != nil {
+				return fmt.Errorf("list %s: %w", b.Name(), err)
+			}
+			if k, err := segment.ParseKey(info.Key); err == nil {
+				r.addKey(b, k, &info)
+				r.report.Objects++
+				r.progress("Listing objects", r.report.Objects, 0)
+			}
+		}
+	}
+	return nil
+}
+
+func (r *run) addKey(b *bucket, k segment.Key, info *objstore.Info) {
+	var kind catalog.RefKind
+	switch k.Kind {
+	case segment.KeyTopology, segment.KeyTrim, segment.KeyHead, segment.KeyJournal:
+		r.records = append(r.records, &record{Key: k, name: info.Key, bucket: b})
+		return
+	case segment.KeySlot:
+		kind = catalog.RefSlot
+	case segment.KeyStream:
+		kind = catalog.RefStream
+	case segment.KeyPack:
+		kind = catalog.RefPack
+	default:
+		return
+	}
+	o := r.objects[info.Key]
+	if o == nil {
+		o = &object{key: info.Key, kind: kind, revision: int32(k.Revision), class: b.class, size: info.Size}
+		r.objects[o.key] = o
+	} else if o.size != info.Size {
+		r.damaged(o.key, fmt.Sprintf("the copies in %s and %s differ; the first valid one is used", o.copies[0].Name(), b.Name()))
+	}
+	o.copies = append(o.copies, b.Store)
+	if kind == catalog.RefSlot {
+		c := r.chain(k.Chain)
+		o.revision, c.slots[k.ID], c.class = -1, o, b.class
+	}
+}
+
+func (r *run) readFooters(ctx context.Context) error {
+	keys, done := slices.Sorted(maps.Keys(r.objects)), 0
+	return each(ctx, r.Concurrency, keys, func(ctx context.Context, key string) error {
+		o := r.objects[key]
+		err := r.readObject(ctx, o)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.vanished = r.vanished || o.absent
+		done++
+		r.progress("Reading objects", done, len(keys))
+		return err
+	})
+}
+
+// tail is an object's footer and its last bytes.
+type tail struct {
+	*segment.Footer
+	bytes []byte
+	size  int64
+}
+
+// stored returns the bytes of a chunk if the tail includes them.
+func (t *tail) stored(c *segment.Chunk) []byte {
+	if at := c.Offset - (t.size - int64(len(t.bytes))); at >= 0 {
+		return t.bytes[at : at+c.Stored]
+	}
+	return nil
+}
+
+func (t *tail) corrupt(c *segment.Chunk) bool {
+	b := t.stored(c)
+	return b != nil && xxhash.Sum64(b) != c.Sum
+}
+
+// readTail returns a tail together with an error if only some of its chunks are corrupt.
+func readTail(ctx context.Context, store *objstore.Store, key string, k segment.Key) (*tail, error) {
+	var t tail
+	var err error
+	t.Footer, err = segment.ReadFooter(func(n int64) ([]byte, int64, error) {
+		b, info, err := store.ReadSuffix(ctx, key, n)
+		t.bytes, t.size = b, info.Size
+		return b, info.Size, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if !belongsAt(t.Footer, k) {
+		return nil, &segment.CorruptionError{Reason: "its footer describes another object"}
+	}
+	for i := range t.Chunks {
+		if c := &t.Chunks[i]; t.corrupt(c) {
+			return &t, &segment.CorruptionError{Offset: c.Offset, Reason: "a chunk does not match its checksum"}
+		}
+	}
+	return &t, nil
+}
+
+func belongsAt(f *segment.Footer, k segment.Key) bool {
+	switch c := &f.Chunks[0]; k.Kind {
+	case segment.KeySlot:
+		return f.Slot != nil && f.Slot.Chain == k.Chain && f.Slot.ID == k.ID
+	case segment.KeyPack:
+		return f.Kind == segment.ObjPack && c.Epoch == k.Chain.Epoch && c.Shard == k.Chain.Shard
+	default:
+		return f.Kind == segment.ObjStream && c.Epoch == k.Chain.Epoch && k.IsOf(c.Stream)
+	}
+}
+
+// readObject reads the first valid copy. Damage counts only if a second read confirms it.
+func (r *run) readObject(ctx context.Context, o *object) error {
+	k, err := segment.ParseKey(o.key)
+	if err != nil {
+		return err
+	}
+	var best *tail
+	o.absent = true
+	for i, store := range o.copies {
+		t, err := readTail(ctx, store, o.key, k)
+		if isDamage(err) {
+			t, err = readTail(ctx, store, o.key, k)
+		}
+		switch {
+		case errors.Is(err, objstore.ErrNotFound):
+			continue
+		case isDamage(err):
+			r.damaged(o.key, fmt.Sprintf("in %s: %v", store.Name(), err))
+		case err != nil:
+			return fmt.Errorf("read %s: %w", o.key, err)
+		}
+		o.absent = false
+		if t != nil && (best == nil || err == nil) {
+			best, o.copies[0], o.copies[i] = t, store, o.copies[0]
+		}
+		if err == nil {
+			break
+		}
+	}
+	if o.corrupt = best == nil && !o.absent; best != nil {
+		r.addFooter(o, k, best)
+	}
+	return nil
+}
+
+func (r *run) addFooter(o *object, k segment.Key, t *tail) {
+	o.size, o.created, o.slot, o.generation = t.size, t.Created, t.Slot, t.Chunks[0].Generation
+	o.byRebuild = t.Slot != nil && t.Slot.Closed && t.Writer == fenceWriter
+	chunks := t.Chunks
+	for len(chunks) > 0 && chunks[0].Stream == "" {
+		chunks = chunks[1:]
+	}
+	o.pieces = make([]piece, len(chunks))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range chunks {
+		c, p := &chunks[i], &o.pieces[i]
+		*p = piece{
+			Tally: c.Tally(), track: r.track(c.Stream, segment.Chain{Epoch: c.Epoch, Shard: c.Shard}), object: o,
+			offset: c.Offset, stored: c.Stored, raw: c.Raw, sum: c.Sum, crc: c.CRC, codec: c.Codec, corrupt: t.corrupt(c),
+		}
+		if live := p.track.live(); c.First < live && live <= c.Last && t.stored(c) != nil {
+			if rest, err := p.rowsFrom(live, t.stored(c)); err == nil {
+				p.deadRows, r.cuts[cut{p, live}] = p.Rows-rest.Rows, rest
+			}
+		}
+		if o.slot == nil { // a slot counts once it is known to be part of its chain
+			chain := p.track.chain
+			p.track.pieces = append(p.track.pieces, p)
+			chain.highestSeq, chain.packedSlot = max(chain.highestSeq, c.Last), max(chain.packedSlot, k.LastID)
+		}
+	}
+}

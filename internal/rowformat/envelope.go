@@ -1,0 +1,111 @@
+package rowformat
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/strandline/strandline/segment"
+)
+
+// jsonRow is an NDJSON row as it is written.
+type jsonRow struct {
+	Payload *string    `json:"payload"`
+	Base64  []byte     `json:"payload_base64"`
+	Time    *time.Time `json:"ts"`
+	Txn     string     `json:"txn"`
+	TxnB64  []byte     `json:"txn_base64"`
+
+	// An exported row also has its old position, which is not stored.
+	Stream string          `json:"stream"`
+	Epoch  json.RawMessage `json:"epoch"`
+	Seq    json.RawMessage `json:"seq"`
+	Token  string          `json:"token"`
+}
+
+// describeJSONError replaces the decoder's message for a wrong type, which names Go types.
+func describeJSONError(err error) error {
+	var wrong *json.UnmarshalTypeError
+	switch {
+	case !errors.As(err, &wrong):
+		return err
+	case wrong.Field == "":
+		return errors.New("a row must be a JSON object")
+	}
+	return fmt.Errorf("%q must be a string", wrong.Field)
+}
+
+// decodeLine reads one NDJSON row, however it is written. What JSON would change silently is refused: a
+// row's bytes are the client's.
+func decodeLine(line []byte, row *segment.Row) error {
+	if !utf8.Valid(line) {
+		return errors.New("not UTF-8; use payload_base64")
+	}
+	var in jsonRow
+	d := json.NewDecoder(bytes.NewReader(line))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&in); errors.Is(err, io.EOF) {
+		return errors.New("an empty line")
+	} else if err != nil {
+		return describeJSONError(err)
+	}
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return errors.New("unexpected data after the row; send one row per line")
+	}
+	if err := in.bytes(row); err != nil {
+		return err
+	}
+	if in.Payload != nil && replaced(line, *in.Payload+in.Txn+in.Stream) || in.Payload == nil && replaced(line, in.Txn+in.Stream) {
+		return errors.New("incomplete surrogate pair; use payload_base64")
+	}
+	if in.Time != nil {
+		var err error
+		if row.Time, err = rowTime(*in.Time); err != nil {
+			return fmt.Errorf("ts %s: %w", in.Time.Format(time.RFC3339), err)
+		}
+	}
+	return nil
+}
+
+// bytes takes payload and transaction in the one form in which each is given.
+func (in *jsonRow) bytes(row *segment.Row) error {
+	switch {
+	case in.Payload != nil && in.Base64 != nil:
+		return errors.New("use payload or payload_base64, not both")
+	case in.Payload != nil:
+		row.Payload = []byte(*in.Payload)
+	case in.Base64 != nil:
+		row.Payload = in.Base64
+	default:
+		return errors.New("no payload")
+	}
+	if in.Txn != "" && in.TxnB64 != nil {
+		return errors.New("use txn or txn_base64, not both")
+	}
+	row.Txn = []byte(in.Txn)
+	if in.TxnB64 != nil {
+		row.Txn = in.TxnB64
+	}
+	return nil
+}
+
+// replaced says whether decoding put more U+FFFD into text than the line has: that
+// is what becomes of half a surrogate pair.
+func replaced(line []byte, text string) bool {
+	const mark = "\uFFFD"
+	n := strings.Count(text, mark)
+	if n == 0 {
+		return false
+	}
+	line = bytes.ReplaceAll(line, []byte(`\\`), []byte(" ")) // an escaped backslash starts no escape
+	return n > bytes.Count(line, []byte(mark))+bytes.Count(bytes.ToLower(line), []byte(`\ufffd`))
+}
+
+// LossyJSON reports whether decoding raw into text replaced invalid UTF-8 or half a surrogate
+// pair, which makes distinct inputs equal.
+func LossyJSON(raw []byte, text string) bool { return !utf8.Valid(raw) || replaced(raw, text) }

@@ -1,0 +1,112 @@
+package rowformat
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"unicode/utf8"
+)
+
+// The functions in this file walk JSON that checkObject has validated. Unlike decoding into a map,
+// they do not allocate.
+
+func checkObject(text []byte) error {
+	if !json.Valid(text) {
+		return fmt.Errorf("not a JSON object: %w", json.Unmarshal(text, new(json.RawMessage)))
+	}
+	if skipSpace(text)[0] != '{' {
+		return errors.New("not a JSON object")
+	}
+	return nil
+}
+
+// nextMember takes an object, or the rest that it returned before. value is nil at the end.
+func nextMember(b []byte) (name, value, rest []byte) {
+	if b = skipSpace(b); b[0] != '}' {
+		b = skipSpace(b[1:])
+	}
+	if b[0] == '}' {
+		return nil, nil, nil
+	}
+	n := stringLen(b)
+	name = unquote(b[:n])
+	b = skipSpace(skipSpace(b[n:])[1:])
+	n = valueLen(b)
+	return name, b[:n], b[n:]
+}
+
+func stringLen(b []byte) int {
+	for n := 1; ; {
+		n += bytes.IndexByte(b[n:], '"') + 1
+		backslashes := 0
+		for b[n-2-backslashes] == '\\' {
+			backslashes++
+		}
+		if backslashes%2 == 0 {
+			return n
+		}
+	}
+}
+
+// valueLen is the length of the member value that b starts with.
+func valueLen(b []byte) int {
+	for n, depth := 0, 0; ; n++ {
+		switch c := b[n]; {
+		case c == '"':
+			n += stringLen(b[n:]) - 1
+		case depth == 0 && (c == ',' || c == '}' || isSpace(c)):
+			return n
+		case c == '{' || c == '[':
+			depth++
+		case c == '}' || c == ']':
+			depth--
+		}
+	}
+}
+
+func unquote(quoted []byte) []byte {
+	if bytes.IndexByte(quoted, '\\') < 0 {
+		return quoted[1 : len(quoted)-1]
+	}
+	var text string
+	_ = json.Unmarshal(quoted, &text) // it was validated
+	return []byte(text)
+}
+
+// lookup returns the value at a dotted path, or nil. The longest matching name wins at each level,
+// so a key "a.b" overrides b inside a. Of duplicate keys the last wins.
+func lookup(object []byte, path string) (found []byte) {
+	longest := 0
+	for name, value, rest := nextMember(object); value != nil; name, value, rest = nextMember(rest) {
+		switch n := len(name); {
+		case n < longest || n > len(path) || string(name) != path[:n]:
+		case n == len(path):
+			found, longest = value, n
+		case path[n] == '.' && value[0] == '{':
+			if inner := lookup(value, path[n+1:]); inner != nil {
+				found, longest = inner, n
+			}
+		}
+	}
+	return found
+}
+
+// fieldText returns a field that is a string, or a number as it is written.
+func fieldText(object []byte, path string) ([]byte, error) {
+	switch value := lookup(object, path); {
+	case value == nil:
+		return nil, fmt.Errorf("no field %q", path)
+	case value[0] == '"':
+		text := unquote(value)
+		if escaped := len(text) != len(value)-2; !utf8.Valid(value) || escaped && replaced(value, string(text)) {
+			return nil, fmt.Errorf("field %q is not valid UTF-8 or has an incomplete surrogate pair; convert the input to UTF-8", path)
+		}
+		return text, nil
+	case value[0] == '-' || '0' <= value[0] && value[0] <= '9':
+		return value, nil
+	case value[0] == 'n':
+		return nil, fmt.Errorf("field %q is null; use a string or a number", path)
+	}
+	return nil, fmt.Errorf("field %q is neither a string nor a number", path)
+}

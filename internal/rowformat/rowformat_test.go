@@ -1,0 +1,201 @@
+package rowformat
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"unicode/utf8"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/strandline/strandline/segment"
+)
+
+// decodeAll feeds input in steps. It describes each row as key=payload@time#txn, and a failure as !line.
+func decodeAll(d Decoder, input string, step int) (rows []string) {
+	s := Splitter{Format: d.Format}
+	for closed := false; ; {
+		record, ok, err := s.Next()
+		switch {
+		case err != nil:
+			return append(rows, fmt.Sprint("!", s.Line()))
+		case !ok && closed:
+			return rows
+		case !ok:
+			n := min(step, len(input))
+			s.Add([]byte(input[:n]))
+			if input, closed = input[n:], n == 0; closed {
+				s.Close()
+			}
+			continue
+		}
+		var row segment.Row
+		if ok, err := d.Decode(record.Data, &row); err != nil {
+			return append(rows, fmt.Sprint("!", record.Line))
+		} else if ok {
+			rows = append(rows, describe(d.Key, row))
+		}
+	}
+}
+
+func describe(key []byte, row segment.Row) string {
+	text := string(row.Payload)
+	if key != nil {
+		text = string(key) + "=" + text
+	}
+	if row.Time != noTime {
+		text += fmt.Sprint("@", row.Time)
+	}
+	if len(row.Txn) > 0 {
+		text += "#" + string(row.Txn)
+	}
+	return text
+}
+
+func TestDecode(t *testing.T) {
+	const export = `{"stream":"s","epoch":1,"seq":2,"ts":"1970-01-01T00:00:00Z","txn":"t","payload":"p","token":"e1.t1.2"}`
+	values, ndjson, keyed := Decoder{Format: JSON}, Decoder{Format: Envelope, Detect: true}, Decoder{Format: Lines, KeyField: "a.b"}
+	for _, c := range []struct {
+		decoder     Decoder
+		input, want string
+	}{
+		{Decoder{Format: Lines}, utf8BOM + "a\r\n\n\xff", utf8BOM + "a\r||\xff"},
+		{Decoder{Format: Raw, Txn: []byte("t")}, "a\n\x00\n", "a\n\x00\n#t"},
+		{Decoder{Format: Raw, Txn: []byte("t")}, "", "#t"},
+		{values, utf8BOM + "[ {\"a\": \"<]\\\"\"},\r\n[1], 1.50,\"x\",null]\n\n{\n \"b\": \"c d\"\n}{} 7", `{"a": "<]\""}|[1]|1.50|"x"|null|{"b":"c d"}|{}|7`},
+		{values, "[1,\n23", "1|!2"},
+		{values, "[1,\n]", "1|!2"},
+		{values, "[1\n\n2]", "1|!3"},
+		{values, "{\n}\n{\"a\":1\n{}\n", "{}|!3"},
+		{Decoder{Format: JSON, Detect: true}, export, "!1"},
+		{ndjson, utf8BOM + "{\"txn\": 1}\r\n \r\n{\"end\":true}", `{"txn": 1}|{"end":true}`},
+		{ndjson, export + "\r\n\n{\"Payload\":\"q\"}\n{\"end\":true}\n", "p@0#t|q"},
+		{ndjson, export + "\n{\"error\":{}}", "p@0#t|!2"},
+		{ndjson, "{}\n{\"payload\":\"p\"}", "{}|!2"},
+		{ndjson, `{"stream":"stdout","payload":"p"}`, "!1"},
+		{ndjson, `{"payload":{}}`, "!1"},
+		{Decoder{Format: Envelope, KeyField: "stream", Txn: []byte("u")}, export + "\n" + `{"stream":"z","payload":""}`, "s=p@0#t|z=#u"},
+		{keyed, utf8BOM + `{"a":{"b":1e3}}` + "\r\n\n", `1e3={"a":{"b":1e3}}` + "\r"},
+		{keyed, `{"a\u002eb":"\u00e9","a":{"b":"y"}}`, `é={"a\u002eb":"\u00e9","a":{"b":"y"}}`},
+		{keyed, "\n{\"a.b\":\"caf\xe9\"}", "!2"},
+		{keyed, `{"a.b":"\ud83d"}`, "!1"},
+		{keyed, `{"a":[{"b":"x"}]}`, "!1"},
+		{Decoder{Format: JSON, TimeField: "r.t.s"}, `{"r":{"t.s":1.5}} {"r.t.s":"9999-01-01"}`, `{"r":{"t.s":1.5}}@1500000000|!1`},
+	} {
+		for _, step := range []int{1, 1000} {
+			if got := strings.Join(decodeAll(c.decoder, c.input, step), "|"); got != c.want {
+				t.Errorf("%s %q in steps of %d: got %q, want %q", c.decoder.Format, c.input, step, got, c.want)
+			}
+		}
+	}
+}
+
+// FuzzJSON compares the splitter and the field lookup with encoding/json.
+func FuzzJSON(f *testing.F) {
+	for _, seed := range []string{`[1,"a\\",{"b":[{}]} ]`, ` {"a" : {"b":"}\""}, "a":1 ,"":[]}`, utf8BOM + "[\n", `{"payload":"a"}`} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, input string) {
+		for _, d := range []Decoder{{Format: JSON, Detect: true}, {Format: Envelope, Detect: true}, {Format: Lines, KeyField: "a.b"}} {
+			if slow, whole := decodeAll(d, input, 1), decodeAll(d, input, len(input)); !slices.Equal(slow, whole) {
+				t.Fatalf("%s: %q byte by byte, %q at once", d.Format, slow, whole)
+			}
+		}
+		var elements []json.RawMessage
+		if json.Unmarshal([]byte(input), &elements) == nil && elements != nil && !strings.Contains(input, "\n") {
+			got := decodeAll(Decoder{Format: JSON}, input, 3)
+			if !slices.EqualFunc(got, elements, func(a string, b json.RawMessage) bool { return a == string(b) }) {
+				t.Fatalf("got %q, want %q", got, elements)
+			}
+		}
+		var object map[string]json.RawMessage
+		if json.Unmarshal([]byte(input), &object) == nil && utf8.ValidString(input) {
+			for name, want := range object {
+				if got := lookup([]byte(input), name); !bytes.Equal(got, want) {
+					t.Fatalf("field %q is %q, want %q", name, got, want)
+				}
+			}
+		}
+	})
+}
+
+func compressed(t *testing.T, encoding Encoding, text string) string {
+	t.Helper()
+	if encoding == zstded {
+		return string(zstd.EncodeTo(nil, []byte(text)))
+	}
+	var out strings.Builder
+	w := gzip.NewWriter(&out)
+	_, err := io.WriteString(w, text)
+	if err := errors.Join(err, w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
+
+func TestDecodeFile(t *testing.T) {
+	const little = "\xff\xfe\xe9\x00\x3d\xd8\x00\xde\n\x00"
+	gz, zs := compressed(t, gzipped, "a\n"), compressed(t, zstded, little)
+	for input, want := range map[string]string{
+		"": "", "\xff": "\xff", utf8BOM + "a": "a", little: "é😀\n", "\xfe\xff\x00a": "a", "a\x00b\x00c\x00\n\x00": "abc\n", gz + gz: "a\na\n", zs: "é😀\n",
+	} {
+		if got, err := io.ReadAll(DecodeFile(strings.NewReader(input))); err != nil || string(got) != want {
+			t.Errorf("%q: got %q, %v; want %q", input, got, err, want)
+		}
+	}
+	const hugeWindow = "\x28\xb5\x2f\xfd\x00\xa0\x01\x00\x00"
+	for _, input := range []string{gz[:3], gz[:len(gz)-1], zs[:len(zs)-1], hugeWindow, little[:5], little[:6], little[:6] + "a\x00"} {
+		if got, err := io.ReadAll(DecodeFile(strings.NewReader(input))); err == nil {
+			t.Errorf("%q was accepted as %q", input, got)
+		}
+	}
+}
+
+func FuzzUTF16(f *testing.F) {
+	f.Add("\x00a\xd8\x3d\xde\x00")
+	f.Fuzz(func(t *testing.T, input string) {
+		got, err := io.ReadAll(DecodeFile(iotest.OneByteReader(strings.NewReader("\xfe\xff" + input))))
+		units := 0
+		for _, r := range string(got) {
+			units += 1 + min(int(r>>16), 1)
+		}
+		if !utf8.Valid(got) || (err == nil) != (2*units == len(input)) {
+			t.Fatalf("%q became %q, %v", input, got, err)
+		}
+	})
+}
+
+// BenchmarkKeyField compares the lookup with decoding into a map.
+func BenchmarkKeyField(b *testing.B) {
+	line := []byte(`{"time":"2026-01-02T15:04:05.123Z","level":"info","user":"u-4711","http":{"method":"GET","status":200},"msg":"` + strings.Repeat("word ", 18) + `"}`)
+	b.Run("lookup", func(b *testing.B) {
+		b.ReportAllocs()
+		d := Decoder{Format: Lines, KeyField: "user"}
+		var row segment.Row
+		for b.Loop() {
+			if _, err := d.Decode(line, &row); err != nil {
+				b.Fatal(err)
+			}
+		}
+	})
+	b.Run("map", func(b *testing.B) {
+		b.ReportAllocs()
+		for b.Loop() {
+			var object map[string]json.RawMessage
+			var key string
+			if err := json.Unmarshal(line, &object); err != nil {
+				b.Fatal(err)
+			}
+			if err := json.Unmarshal(object["user"], &key); err != nil {
+				b.Fatal(err)
+			}
+		}
+	})
+}

@@ -1,0 +1,181 @@
+package rowformat
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+)
+
+// Splitter cuts input into records as it arrives. It examines each byte once, and does not
+// validate JSON values.
+type Splitter struct {
+	Format Format
+
+	rest    []byte // input that is in no record yet
+	scanned int    // bytes of rest known to be part of the next record
+	lines   int    // line ends before rest
+	closed  bool
+	done    bool // Raw: the record was returned
+
+	array  arrayState
+	depth  int
+	quoted bool
+	prev   byte // the last byte outside strings that is not white space
+}
+
+// arrayState is what may come next in a top-level JSON array.
+type arrayState int
+
+const (
+	outsideArray arrayState = iota
+	elementOrEnd
+	elementOnly
+	commaOrEnd
+)
+
+// Record is the input for one row.
+type Record struct {
+	Data []byte
+	Line int // where it starts, from 1
+}
+
+// Add appends input. Records refer to it, so the caller must not reuse it.
+func (s *Splitter) Add(data []byte) {
+	if len(s.rest) == 0 {
+		s.rest = data[:len(data):len(data)]
+		return
+	}
+	s.rest = append(s.rest, data...)
+}
+
+// Close marks the end of the input, which completes the last record.
+func (s *Splitter) Close() { s.closed = true }
+
+// Line is the number of the line on which the next record starts.
+func (s *Splitter) Line() int { return s.lines + 1 }
+
+// Buffered is the number of bytes that are in no record yet.
+func (s *Splitter) Buffered() int { return len(s.rest) }
+
+// Next returns the next complete record, if there is one. An error concerns Line.
+func (s *Splitter) Next() (r Record, ok bool, err error) {
+	switch s.Format {
+	case JSON:
+		return s.nextValue()
+	case Raw:
+		if ok, s.done = s.closed && !s.done, s.closed; ok {
+			r = s.cut(len(s.rest))
+		}
+		return r, ok, nil
+	default:
+		r, ok = s.nextLine()
+		return r, ok, nil
+	}
+}
+
+func (s *Splitter) cut(n int) Record {
+	r := Record{Data: s.rest[:n:n], Line: s.Line()}
+	s.rest, s.scanned = s.rest[n:], 0
+	return r
+}
+
+func (s *Splitter) nextLine() (Record, bool) {
+	if i := bytes.IndexByte(s.rest[s.scanned:], '\n'); i >= 0 {
+		r := s.cut(s.scanned + i)
+		s.rest, s.lines = s.rest[1:], s.lines+1
+		return r, true
+	}
+	if s.scanned = len(s.rest); s.closed && s.scanned > 0 {
+		return s.cut(s.scanned), true
+	}
+	return Record{}, false
+}
+
+func (s *Splitter) nextValue() (Record, bool, error) {
+	if s.scanned == 0 {
+		if found, err := s.findValue(); !found {
+			return Record{}, false, err
+		}
+		s.depth, s.quoted, s.prev = 0, false, ','
+	}
+	if !s.scanValue() {
+		if !s.closed {
+			return Record{}, false, nil
+		}
+		if s.array != outsideArray { // a number may have been cut short
+			return Record{}, false, errOpenArray
+		}
+	}
+	r := s.cut(min(s.scanned, len(s.rest)))
+	s.lines += bytes.Count(r.Data, []byte{'\n'})
+	if s.array != outsideArray {
+		s.array = commaOrEnd
+	}
+	return r, true, nil
+}
+
+var errOpenArray = errors.New("the input ends inside a JSON array")
+
+// findValue skips white space, byte order marks and the punctuation of top-level arrays.
+func (s *Splitter) findValue() (bool, error) {
+	for ; len(s.rest) > 0; s.rest = s.rest[1:] {
+		switch c := s.rest[0]; {
+		case c == '\n':
+			s.lines++
+		case isSpace(c):
+		case c == utf8BOM[0] && len(s.rest) < len(utf8BOM) && !s.closed:
+			return false, nil
+		case s.array == outsideArray && bytes.HasPrefix(s.rest, []byte(utf8BOM)):
+			s.rest = s.rest[len(utf8BOM)-1:]
+		case c == '[' && s.array == outsideArray:
+			s.array = elementOrEnd
+		case c == ']' && (s.array == elementOrEnd || s.array == commaOrEnd):
+			s.array = outsideArray
+		case c == ',' && s.array == commaOrEnd:
+			s.array = elementOnly
+		case s.array == commaOrEnd:
+			return false, errors.New("not valid JSON: expected a comma or ] after an array element")
+		default:
+			return true, nil
+		}
+	}
+	if s.closed && s.array != outsideArray {
+		return false, errOpenArray
+	}
+	return false, nil
+}
+
+// scanValue reports whether it reached the end of the value. A truncated event ends where the
+// next one starts, so that its error is not delayed until the end of the input.
+func (s *Splitter) scanValue() bool {
+	for s.scanned < len(s.rest) {
+		c := s.rest[s.scanned]
+		if s.depth == 0 && !s.quoted && s.scanned > 0 && (isSpace(c) || c == ',' || c == ']') {
+			return true // a number or literal
+		}
+		s.scanned++
+		switch {
+		case s.quoted && c == '\\':
+			s.scanned++
+		case c == '"':
+			if s.quoted, s.prev = !s.quoted, c; !s.quoted && s.depth == 0 {
+				return true
+			}
+		case s.quoted && c == '\n':
+			return true
+		case s.quoted || isSpace(c):
+		case c == '{' || c == '[':
+			if strings.IndexByte("[,:", s.prev) < 0 {
+				return true
+			}
+			s.depth, s.prev = s.depth+1, c
+		case c == '}' || c == ']':
+			if s.depth, s.prev = s.depth-1, c; s.depth <= 0 {
+				return true
+			}
+		default:
+			s.prev = c
+		}
+	}
+	return false
+}

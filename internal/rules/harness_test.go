@@ -1,0 +1,33 @@
+package rules
+
+import (
+	"path"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// harnesses exist for tests, as do their subpackages and every package whose name ends in "test".
+var harnesses = []string{
+	"internal/auditbench/both", "internal/catalogbench/both", "internal/child", "internal/cluster", "internal/crashpoints",
+	"internal/demo", "internal/e2e", "internal/payload", "internal/pgserver", "internal/powercut",
+	"internal/realstore", "internal/rules", "internal/sim", "internal/vulncheck",
+	"objstore/faultproxy", "objstore/faultstore",
+}
+
+func isHarness(dir string) bool {
+	return strings.HasSuffix(dir, "test") || slices.ContainsFunc(harnesses, func(h string) bool { return strings.HasPrefix(dir+"/", h+"/") })
+}
+
+func TestProductImportsNoHarness(t *testing.T) {
+	for _, file := range goFiles(t) {
+		if strings.HasSuffix(file, "_test.go") || isHarness(path.Dir(file)) {
+			continue
+		}
+		for _, imported := range importsOf(t, file) {
+			if target, ours := strings.CutPrefix(imported, module+"/"); ours && isHarness(target) {
+				t.Errorf("%s imports the test harness %s", file, target)
+			}
+		}
+	}
+}

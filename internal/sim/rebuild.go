@@ -1,0 +1,191 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/rebuild"
+	"github.com/strandline/strandline/internal/verbs"
+	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// recovery is the operator's progress towards a rebuilt catalog. Processes access it under
+// Sim.applying, and the scheduler while they are at rest.
+type recovery struct {
+	requested, scheduled, started bool
+	dropped                       bool // the old catalog cannot be read
+	// loading is set when the rebuild creates its catalog. Old processes may run until then.
+	loading, halted bool
+	command         *process
+	result          *memory.Snapshot
+	report          *rebuild.Report
+}
+
+// dropCatalog destroys the catalog.
+func (s *Sim) dropCatalog() {
+	s.note("", "catalog dropped", "")
+	s.dropDue = false
+	s.recovery.dropped, s.recovery.requested = true, true
+	s.halt()
+}
+
+// recover takes the next step of a failover or a recovery, and reports whether there was one.
+func (s *Sim) recover() bool {
+	switch r := &s.recovery; {
+	case s.back.dueStep > 0 && s.steps >= s.back.dueStep:
+		s.rollBack()
+	case r.loading && !r.halted:
+		s.halt()
+	case r.result != nil:
+		s.adoptRebuilt()
+	case r.requested && !r.scheduled, r.command != nil && r.command.over():
+		r.scheduled, r.command = true, nil
+		s.in(s.between(time.Second, 30*time.Second), s.operatorRebuild)
+	default:
+		return false
+	}
+	return true
+}
+
+// halt kills everything but the rebuild. Nothing restarts until the rebuild has succeeded.
+func (s *Sim) halt() {
+	s.recovery.halted = true
+	for _, name := range sortedKeys(s.processes) {
+		if p := s.processes[name]; !p.rebuilds {
+			s.kill(p, "for the rebuild")
+		}
+	}
+}
+
+// operatorRebuild runs the real rebuild under the run's faults, in half of the cases while the
+// old writers keep running. As documented, auditors are stopped and their deletes have arrived.
+func (s *Sim) operatorRebuild() {
+	s.recovery.started = true
+	if s.rng.IntN(2) == 0 {
+		s.halt()
+	}
+	for _, name := range sortedKeys(s.processes) {
+		if p := s.processes[name]; p.audits {
+			s.kill(p, "for the rebuild")
+		}
+	}
+	for slices.ContainsFunc(s.late, func(c *call) bool { return c.op == objstore.OpDelete }) {
+		s.applyLate(s.rng.IntN(len(s.late)))
+	}
+	s.recovery.command = s.command("rebuild", 3, func(_ context.Context, p *process) error { return p.rebuild() })
+}
+
+func (p *process) rebuild() error {
+	s, r := p.sim, &p.sim.recovery
+	p.rebuilds = true
+	fresh := memory.New(memory.Options{Clock: s.databaseNow})
+	o := rebuild.Options{
+		Classes: p.classes, Now: p.now, NewID: func() segment.UUID { return p.newUUID("rebuild") }, Concurrency: 1,
+		Create: func(context.Context) (catalog.Catalog, error) {
+			s.applying.Lock()
+			defer s.applying.Unlock()
+			r.loading, r.dropped = true, true
+			return verbs.Around(fresh, p.verb), nil
+		},
+	}
+	if !r.dropped {
+		o.Previous = p.catalog
+	}
+	report, err := rebuild.Run(p.ctx, o)
+	if err == nil {
+		s.applying.Lock()
+		defer s.applying.Unlock()
+		r.result, r.report = fresh.Snapshot(), report
+	}
+	return err
+}
+
+// adoptRebuilt makes the rebuilt catalog the one that all processes use.
+func (s *Sim) adoptRebuilt() {
+	s.note("", "catalog rebuilt", "")
+	s.applying.Lock()
+	defer s.applying.Unlock()
+	if s.back.behind {
+		s.cover.hitLocked(s, "rebuilt after a rollback")
+	} else {
+		s.cover.hitLocked(s, "rebuilt after a drop")
+	}
+	done := s.recovery
+	s.recovery, s.back.behind, s.rebuilt = recovery{}, false, true
+	if done.report.Incomplete() && len(s.check.lost) == 0 {
+		s.check.violated(ruleRebuild, "no object was lost, but the rebuild reports %+v", done.report.Missing)
+	}
+	if done.report.Epoch == 0 {
+		s.check.violated(ruleRebuild, "the rebuild found no epoch")
+	}
+	s.replaceCatalog(done.result, done.report.Missing)
+}
+
+// recoverCatalog finishes a recovery after the faults. An operator who has seen no refusal
+// starts an auditor and the writers first.
+func (s *Sim) recoverCatalog() error {
+	s.back.trigger = ""
+	if s.dropDue {
+		s.dropCatalog()
+	}
+	r := &s.recovery
+	if s.back.behind && !r.started {
+		if err := s.checkAlarm(); err != nil {
+			return err
+		}
+	}
+	if s.back.behind && !r.requested {
+		err := s.finishTopology()
+		if err == nil {
+			err = s.reopen()
+		}
+		if r.requested = witness.IsStale(err); !r.requested {
+			s.cover.hitLocked(s, "rollback replayed")
+			return err
+		}
+	}
+	if !r.requested {
+		return nil
+	}
+	p, err := s.endProcess(nil)
+	if err != nil {
+		return err
+	}
+	defer p.end()
+	r.started = true
+	if err = p.rebuild(); err == nil {
+		s.adoptRebuilt()
+	}
+	return err
+}
+
+// checkAlarm requires an auditor to refuse a stale catalog and to record an alarm.
+func (s *Sim) checkAlarm() error {
+	p, err := s.endProcess(nil)
+	if err != nil {
+		return err
+	}
+	defer p.end()
+	a, err := p.newAuditor(false)
+	if err != nil {
+		return err
+	}
+	_, err = a.Once(p.ctx, auditor.OnceOptions{})
+	p.outcome(err)
+	recorded := false
+	s.cat.View(func(v memory.View) {
+		for row := range v.AuditRows() {
+			recorded = recorded || row.Kind == auditor.HoldRolledBack && row.Subject == "auditor"
+		}
+	})
+	if s.back.stale && (!recorded || !witness.IsStale(err)) {
+		s.check.violated(ruleRollback, "an auditor on a stale catalog returned %v; alarm recorded: %t", err, recorded)
+	}
+	return nil
+}

@@ -1,0 +1,111 @@
+package streamops
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/segment"
+)
+
+// DeleteOptions of DeletePrefix.
+type DeleteOptions struct {
+	DryRun bool
+	// Purge also schedules a purge, and includes streams that are already deleted.
+	Purge bool
+}
+
+// Deletion is the result of DeletePrefix.
+type Deletion struct {
+	Streams int      `json:"streams"`
+	Sample  []string `json:"sample"` // the first names
+}
+
+const (
+	sampleSize = 10
+	// purgesAtOnce lets the catalog commit purge markers in groups.
+	purgesAtOnce = 32
+)
+
+// CheckDeletePrefix rejects a prefix that matches every stream, or can match none.
+func CheckDeletePrefix(prefix string) error {
+	if prefix == "" {
+		return fmt.Errorf("%w: the prefix is empty, which would delete every stream; give at least one character", ErrInvalid)
+	}
+	return segment.CheckStream(prefix)
+}
+
+// DeletePrefix deletes the uploaded rows of all streams whose name starts with prefix. It is not
+// atomic: after an error, the result counts the streams that were deleted.
+func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptions) (Deletion, error) {
+	done := Deletion{Sample: []string{}}
+	if err := CheckDeletePrefix(prefix); err != nil {
+		return done, err
+	}
+	var batch []catalog.StreamCut
+	flush := func() error {
+		if err := m.deleteBatch(ctx, batch, o); err != nil {
+			return err
+		}
+		for _, cut := range batch[:min(len(batch), sampleSize-len(done.Sample))] {
+			done.Sample = append(done.Sample, cut.Name)
+		}
+		done.Streams, batch = done.Streams+len(batch), nil
+		return nil
+	}
+	err := EachStream(ctx, m.cat, prefix, "", func(s *catalog.Stream) (bool, error) {
+		if !s.Deleted || o.Purge {
+			batch = append(batch, catalog.StreamCut{Name: s.Name, Delete: true})
+		}
+		if len(batch) < batchSize {
+			return true, nil
+		}
+		return true, flush()
+	})
+	if err == nil {
+		err = flush()
+	}
+	if err != nil && !o.DryRun {
+		err = fmt.Errorf("deleting prefix %q stopped after %d streams; repeat it to continue: %w", prefix, done.Streams, err)
+	}
+	return done, err
+}
+
+func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o DeleteOptions) error {
+	if o.DryRun {
+		return nil
+	}
+	deleted, err := catalog.TrimStreams(ctx, m.cat, cuts)
+	if err != nil || !o.Purge {
+		return err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(purgesAtOnce)
+	for _, s := range deleted {
+		g.Go(func() error { return m.cat.Arm(ctx, catalog.DutyPurge, catalog.StreamID(s.ID), "", 0) })
+	}
+	return g.Wait()
+}
+
+// TrimBefore deletes a stream's uploaded rows up to the first whose timestamp is t or later.
+func (m *Manager) TrimBefore(ctx context.Context, stream string, t time.Time) (catalog.Stream, error) {
+	if err := segment.CheckStream(stream); err != nil {
+		return catalog.Stream{}, err
+	}
+	s, err := m.cat.Stream(ctx, stream)
+	if err != nil || s.Last.Less(s.LiveFrom) {
+		return s, err
+	}
+	below := s.Last.Next()
+	for row, err := range m.reader.RowsWithin(ctx, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Since: t, Limit: 1}) {
+		if err != nil {
+			return s, fmt.Errorf("find the first row to keep: %w", err)
+		}
+		below = row.Pos()
+	}
+	return m.cat.TrimStream(ctx, stream, below)
+}

@@ -1,0 +1,40 @@
+package verbs
+
+import (
+	"context"
+	"strings"
+
+	"github.com/strandline/strandline/catalog"
+)
+
+// GetState forwards to the catalog's state store.
+func (x *around) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	return one(ctx, x, Verb{Name: "GetState", About: []any{withoutID(key)}}, func(ctx context.Context) (catalog.StateRecord, error) {
+		return catalog.StateOf(x.catalog).GetState(ctx, key)
+	})
+}
+
+// ListState forwards to the catalog's state store.
+func (x *around) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
+	return one(ctx, x, Verb{Name: "ListState", About: []any{withoutID(prefix)}}, func(ctx context.Context) (catalog.StatePage, error) {
+		return catalog.StateOf(x.catalog).ListState(ctx, prefix, after, limit)
+	})
+}
+
+// UpdateState forwards to the catalog's state store.
+func (x *around) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
+	v := Verb{Name: "UpdateState", Mutates: true}
+	if len(changes) > 0 {
+		v.About = []any{withoutID(changes[0].Key), len(changes)}
+	}
+	return one(ctx, x, v, func(ctx context.Context) ([]catalog.StateRecord, error) {
+		return catalog.StateOf(x.catalog).UpdateState(ctx, changes...)
+	})
+}
+
+// withoutID is a key up to its first "@". Keys put random ids after it, and those must not
+// appear in Verb.About.
+func withoutID(key string) string {
+	name, _, _ := strings.Cut(key, "@")
+	return name
+}

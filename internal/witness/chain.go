@@ -1,0 +1,101 @@
+package witness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// ChainReader reads one chain's row.
+type ChainReader interface {
+	Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error)
+}
+
+// CheckHead reads a chain's head and then its row, and fails if the row is behind.
+func CheckHead(ctx context.Context, cat ChainReader, store *objstore.Store, c segment.Chain) (catalog.ChainRow, error) {
+	key := segment.HeadKey(c)
+	body, _, err := store.ReadAll(ctx, key, segment.MaxHeadBytes)
+	missing := errors.Is(err, objstore.ErrNotFound) // no slot has been deleted yet
+	if err != nil && !missing {
+		return catalog.ChainRow{}, fmt.Errorf("read the head of chain %s: %w", c, err)
+	}
+	row, err := cat.Chain(ctx, c)
+	if err != nil {
+		return row, fmt.Errorf("read the chain row: %w", err)
+	}
+	if missing {
+		return row, nil
+	}
+	head, err := segment.DecodeHead(body)
+	if err != nil {
+		return row, segment.InFile(err, key, 0)
+	}
+	return row, catalog.CheckHead(*head, row)
+}
+
+// Tail is the end of a chain.
+type Tail struct {
+	Row catalog.ChainRow
+	// Unregistered counts the slots in the bucket that the catalog lacks. One is normal during an
+	// upload or after a crash. More are not, because a slot is created only after its predecessor
+	// is registered.
+	Unregistered int
+}
+
+// Incomplete returns an error if reads would omit acknowledged rows until the slots are replayed.
+func (t Tail) Incomplete() error {
+	if t.Unregistered < 2 {
+		return nil
+	}
+	return fmt.Errorf("%w: chain %s lacks its slots from position %d on; start its writer or an auditor to register them again, or run `strandline rebuild` (see docs/recovery.md)",
+		catalog.ErrRolledBack, t.Row.Chain, t.Row.AbsorbedEnd)
+}
+
+// CheckChain compares a chain's row with its head and with up to limit slots after its end. It
+// fails if the catalog has lost something that replaying those slots cannot restore.
+func CheckChain(ctx context.Context, cat ChainReader, store *objstore.Store, c segment.Chain, limit int) (Tail, error) {
+	row, err := CheckHead(ctx, cat, store, c)
+	t := Tail{Row: row}
+	if err != nil || row.Closed {
+		return t, err
+	}
+	for t.Unregistered < limit {
+		slot, err := readSlot(ctx, store, c, row.AbsorbedEnd+segment.ID(t.Unregistered))
+		if slot == nil {
+			return t, err
+		}
+		// Only a row read after the slot can contradict it.
+		if t.Row, err = cat.Chain(ctx, c); err != nil {
+			return t, err
+		}
+		if slot.Term > t.Row.Term {
+			return t, Stale("slot %d of chain %s was written in term %d, but the catalog's last term is %d", slot.ID, c, slot.Term, t.Row.Term)
+		}
+		if t.Row.AbsorbedEnd != row.AbsorbedEnd {
+			return Tail{Row: t.Row}, nil // another process is registering them
+		}
+		t.Unregistered++
+	}
+	return t, nil
+}
+
+// readSlot returns nil if no valid slot is at the position.
+func readSlot(ctx context.Context, store *objstore.Store, c segment.Chain, id segment.ID) (*segment.Slot, error) {
+	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
+		tail, info, err := store.ReadSuffix(ctx, segment.SlotKey(c, id), n)
+		return tail, info.Size, err
+	})
+	switch {
+	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrCorrupt), segment.IsStructural(err):
+		return nil, nil
+	case err != nil:
+		return nil, fmt.Errorf("check the end of chain %s: %w", c, err)
+	case footer.Slot == nil || footer.Slot.Chain != c || footer.Slot.ID != id:
+		return nil, nil
+	}
+	return footer.Slot, nil
+}

@@ -1,0 +1,193 @@
+package witness
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// chainsAtOnce bounds the concurrent chain checks.
+const chainsAtOnce = 32
+
+// Catalog is what a Monitor reads, besides the state store.
+type Catalog interface {
+	ChainReader
+	Chains(ctx context.Context) ([]catalog.ChainRow, error)
+	Topologies(ctx context.Context) ([]catalog.Topology, error)
+}
+
+// Monitor keeps checking a whole catalog. It compares each chain with the bucket once, and again
+// only if its row moves backwards, so its idle cost does not depend on the number of shards.
+// It only reads, and is safe for concurrent use.
+type Monitor struct {
+	*Witness
+	cat     Catalog
+	classes objstore.Classes
+
+	// Lag is how long the catalog gets to catch up before it is called stale, if it may be a
+	// standby. Set it before the first check.
+	Lag time.Duration
+
+	scanning turn
+	verified map[segment.Chain]segment.Head // the cursors last seen; guarded by scanning
+
+	verdict           sync.Mutex
+	stale, incomplete error
+}
+
+// NewMonitor returns a monitor that has checked nothing yet.
+func NewMonitor(cat Catalog, classes objstore.Classes) *Monitor {
+	return &Monitor{Witness: New(cat, classes), cat: cat, classes: classes, scanning: make(turn, 1), verified: map[segment.Chain]segment.Head{}}
+}
+
+// Verify checks a whole catalog once, and also fails if slots are waiting to be replayed.
+func Verify(ctx context.Context, cat Catalog, classes objstore.Classes) error {
+	m := NewMonitor(cat, classes)
+	if err := m.Scan(ctx, time.Now()); err != nil {
+		return err
+	}
+	return m.Err()
+}
+
+// Stale returns the last scan's error if it found that the catalog must be rebuilt.
+func (m *Monitor) Stale() error {
+	m.verdict.Lock()
+	defer m.verdict.Unlock()
+	return m.stale
+}
+
+// Err is Stale for readers, who must also fail while slots are waiting to be replayed.
+func (m *Monitor) Err() error {
+	m.verdict.Lock()
+	defer m.verdict.Unlock()
+	return cmp.Or(m.stale, m.incomplete)
+}
+
+// Scan polls the witness and all chains. A scan that cannot complete keeps the previous verdict.
+func (m *Monitor) Scan(ctx context.Context, now time.Time) error {
+	_, err := m.scan(ctx, now, func(segment.Chain) bool { return true })
+	return err
+}
+
+// scan returns the tails of the chains that it compared with the bucket.
+func (m *Monitor) scan(ctx context.Context, now time.Time, wanted func(segment.Chain) bool) (tails []Tail, err error) {
+	if err := m.scanning.take(ctx); err != nil {
+		return nil, err
+	}
+	defer m.scanning.release()
+	if err = m.pollWitness(ctx, now); err == nil {
+		tails, err = m.scanChains(ctx, wanted)
+	}
+	m.verdict.Lock()
+	defer m.verdict.Unlock()
+	if err == nil || IsStale(err) {
+		m.stale, m.incomplete = err, nil
+	}
+	for _, t := range tails {
+		m.incomplete = cmp.Or(m.incomplete, t.Incomplete())
+	}
+	return tails, err
+}
+
+func cursors(r *catalog.ChainRow) segment.Head {
+	return segment.Head{Epoch: r.Epoch, Shard: r.Shard, Term: r.Term, AbsorbedEnd: r.AbsorbedEnd, WatermarkSeq: r.WatermarkSeq, Condemned: r.Condemned}
+}
+
+func (m *Monitor) scanChains(ctx context.Context, wanted func(segment.Chain) bool) ([]Tail, error) {
+	rows, err := m.cat.Chains(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var due []segment.Chain
+	for i := range rows {
+		row := &rows[i]
+		if seen, ok := m.verified[row.Chain]; ok && catalog.CheckHead(seen, *row) == nil {
+			m.verified[row.Chain] = cursors(row)
+		} else if delete(m.verified, row.Chain); wanted(row.Chain) {
+			due = append(due, row.Chain)
+		}
+	}
+	if len(due) == 0 {
+		return nil, nil
+	}
+	epochs, err := m.cat.Topologies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var tails []Tail
+	for batch := range slices.Chunk(due, chainsAtOnce) {
+		got, err := m.checkChains(ctx, epochs, batch)
+		if tails = append(tails, got...); err != nil {
+			return tails, err
+		}
+	}
+	return tails, nil
+}
+
+func (m *Monitor) checkChains(ctx context.Context, epochs []catalog.Topology, chains []segment.Chain) ([]Tail, error) {
+	tails, errs := make([]Tail, len(chains)), make([]error, len(chains))
+	var wg sync.WaitGroup
+	for i, c := range chains {
+		wg.Go(func() { tails[i], errs[i] = m.checkChain(ctx, epochs, c) })
+	}
+	wg.Wait()
+	for i, c := range chains {
+		if errs[i] == nil && tails[i].Incomplete() == nil {
+			m.verified[c] = cursors(&tails[i].Row)
+		}
+	}
+	if i := slices.IndexFunc(errs, IsStale); i >= 0 {
+		return tails, errs[i]
+	}
+	return tails, cmp.Or(errs...)
+}
+
+func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c segment.Chain) (Tail, error) {
+	epoch := catalog.EpochIn(epochs, c.Epoch)
+	if epoch == nil {
+		return Tail{}, catalog.NoTopology(c.Epoch)
+	}
+	set, err := m.classes.Set(string(epoch.Class))
+	if err != nil {
+		return Tail{}, err
+	}
+	tail, err := CheckChain(ctx, m.cat, set.First(), c, 2)
+	if !IsStale(err) && tail.Incomplete() == nil {
+		return tail, err
+	}
+	if !m.await(ctx, func() bool {
+		row, err := m.cat.Chain(ctx, c)
+		return err == nil && catalog.CheckHead(cursors(&row), tail.Row) != nil
+	}) {
+		return tail, err
+	}
+	tail, err = CheckChain(ctx, m.cat, set.First(), c, 2)
+	return Tail{Row: tail.Row}, err // a standby that advances may stay a few slots behind
+}
+
+func (m *Monitor) pollWitness(ctx context.Context, now time.Time) error {
+	err := m.Poll(ctx, now)
+	if IsStale(err) && m.await(ctx, func() bool {
+		_, err := m.readRecord(ctx, m.lastPublished().Mark)
+		return err == nil
+	}) {
+		return nil
+	}
+	return err
+}
+
+// await reports whether a catalog that was healthy so far catches up within Lag.
+func (m *Monitor) await(ctx context.Context, caughtUp func() bool) bool {
+	for end := time.Now().Add(m.Lag); m.Err() == nil && time.Now().Before(end) && sleep(ctx, m.Lag/30); {
+		if caughtUp() {
+			return true
+		}
+	}
+	return false
+}

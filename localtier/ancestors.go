@@ -1,0 +1,180 @@
+package localtier
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/slotread"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// maxAncestorEpochs bounds the requests and memory that closed epochs add to a start.
+	// Epochs without producers do not count.
+	maxAncestorEpochs = 16
+	ancestorReads     = 16 // chains read concurrently
+)
+
+// closedProducers is the final producer table of a closed chain. It is read-only once loaded.
+type closedProducers struct {
+	loading chan struct{} // a lock that can be waited for with a context
+	chain   segment.Chain
+	term    segment.Term
+	table   *segment.Producers
+}
+
+// closedTables lets a writer's shards share the tables of closed chains.
+type closedTables struct {
+	mu     sync.Mutex
+	chains map[segment.Chain]*closedProducers
+}
+
+func (c *closedTables) get(chain segment.Chain) *closedProducers {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.chains == nil {
+		c.chains = map[segment.Chain]*closedProducers{}
+	}
+	if c.chains[chain] == nil {
+		c.chains[chain] = &closedProducers{chain: chain, loading: make(chan struct{}, 1)}
+	}
+	return c.chains[chain]
+}
+
+// ancestorEpoch has the chains of an earlier epoch that can share streams with a shard.
+type ancestorEpoch struct {
+	shards uint32
+	chains map[segment.Shard]*closedProducers
+}
+
+// loadAncestors reads the producers of earlier epochs, newest first, until they fill the
+// deduplication window. It runs before the shard serves, so that no append needs the bucket.
+func (s *shardLog) loadAncestors(ctx context.Context, shards uint32) error {
+	if s.chain.Epoch == 1 {
+		return nil
+	}
+	epochs, err := s.catalog.Topologies(ctx)
+	if err != nil {
+		return err
+	}
+	remembered := s.carried.producerCount()
+	for _, top := range slices.Backward(epochs) {
+		if top.Epoch >= s.chain.Epoch {
+			continue
+		}
+		b := absorb.Bucket{Set: s.classes[string(top.Class)], Class: top.Class}
+		if len(b.Set) == 0 || remembered >= segment.MaxProducers || len(s.ancestors) == maxAncestorEpochs {
+			break
+		}
+		epoch := ancestorEpoch{shards: top.Shards, chains: map[segment.Shard]*closedProducers{}}
+		var g errgroup.Group
+		g.SetLimit(ancestorReads)
+		for _, shard := range catalog.Feeding(top.Shards, shards, s.chain.Shard) {
+			c := s.limits.closed.get(segment.Chain{Epoch: top.Epoch, Shard: shard})
+			epoch.chains[shard] = c
+			g.Go(func() error { return s.loadClosed(ctx, b, c) })
+		}
+		if err := g.Wait(); err != nil {
+			return err
+		}
+		fewest, most := segment.MaxProducers, 0
+		for _, c := range epoch.chains {
+			fewest, most = min(fewest, c.table.Len()), max(most, c.table.Len())
+		}
+		if most > 0 {
+			s.ancestors, remembered = append(s.ancestors, epoch), remembered+fewest
+		}
+	}
+	return nil
+}
+
+func (s *shardLog) loadClosed(ctx context.Context, b absorb.Bucket, c *closedProducers) error {
+	select {
+	case c.loading <- struct{}{}:
+		defer func() { <-c.loading }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if c.table != nil {
+		return nil
+	}
+	row, err := s.catalog.Chain(ctx, c.chain)
+	if err != nil {
+		return err
+	}
+	table, err := slotread.Producers(ctx, b, row)
+	if segment.IsStructural(err) {
+		err = s.catalog.Audit(ctx, "damage", c.chain.String(), "producer state was lost: "+err.Error())
+	}
+	if err == nil {
+		c.term, c.table = row.LastTerm, table
+	}
+	return err
+}
+
+// ancestorOf finds the producer's last append in the chains that held the stream before.
+func (s *shardLog) ancestorOf(q *request) (*closedProducers, segment.Producer) {
+	if len(s.ancestors) == 0 {
+		return nil, segment.Producer{}
+	}
+	// A full table may have evicted a newer append than the one an older table has.
+	newer := s.carried.producerCount()
+	for i := 0; i < len(s.ancestors) && newer < segment.MaxProducers; i++ {
+		c := s.ancestors[i].chains[segment.ShardOf(q.stream, s.ancestors[i].shards)]
+		if last, ok := c.table.Get(q.Producer.ID); ok {
+			return c, last
+		}
+		newer += c.table.Len()
+	}
+	return nil, segment.Producer{}
+}
+
+// retryOfAncestor returns the original result if q repeats an append of an earlier epoch, and
+// an error if q is out of sequence with it. The zero Result leaves q to this chain.
+func (s *shardLog) retryOfAncestor(ctx context.Context, q *request) (Result, error) {
+	c, last := s.ancestorOf(q)
+	// Salvage renumbers its frames for each shard count, and skips one whose sequence is taken.
+	if c == nil || isSalvage(q.Producer) {
+		return Result{}, nil
+	}
+	p := q.Producer
+	here, known, _ := s.carried.producer(p.ID)
+	if known && p.Sequence == here.Sequence+1 {
+		return Result{}, nil
+	}
+	same, err := s.repeats(ctx, q, c, last)
+	switch {
+	case err != nil:
+		return Result{}, err
+	case same:
+		if s.onRetry != nil {
+			s.onRetry(p.ID, len(q.rows))
+		}
+		return Result{Epoch: c.chain.Epoch, Shard: c.chain.Shard, Term: c.term, First: last.First, Last: last.Last}, nil
+	case known, p.Sequence == last.Sequence+1:
+		return Result{}, nil
+	}
+	return Result{}, &SequenceError{Chain: c.chain, Producer: p.ID, Sequence: p.Sequence, Expect: last.Sequence + 1, Others: p.Sequence == last.Sequence}
+}
+
+// repeats reports whether q has the sequence and rows of an append to a closed chain.
+func (s *shardLog) repeats(ctx context.Context, q *request, c *closedProducers, last segment.Producer) (bool, error) {
+	same := q.Producer.Sequence == last.Sequence && segment.Seq(len(q.rows)) == last.Last-last.First+1
+	if !same || q.Keyed {
+		return same, nil
+	}
+	if d, ok := c.table.Digest(last); ok {
+		return q.matches(d), nil
+	}
+	stored := comparison{q: q, last: last, from: last.First}
+	if err := s.compareShared(ctx, c.chain.Epoch, &stored); err != nil {
+		return false, fmt.Errorf("read the last append of producer %q to verify the retry: %w", last.ID, err)
+	}
+	return stored.same(), nil
+}

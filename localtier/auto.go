@@ -1,0 +1,210 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/segment"
+)
+
+// Assignment describes automatic shard assignment as one writer sees it.
+type Assignment struct {
+	// Members counts the responsive automatic writers, including this one.
+	Members int
+	// Waiting counts the shards that have no responsive owner.
+	Waiting int
+	// Handovers counts the shards that this writer handed over, and Failovers those it took
+	// without a handover.
+	Handovers, Failovers int64
+}
+
+// assigner takes and hands over the shards of a writer opened with Options.Auto.
+type assigner struct {
+	w      *Writer
+	id     string
+	chains assign.Catalog
+	bucket absorb.Bucket
+	limits *limits
+	lock   io.Closer
+
+	started chan error    // receives the outcome of the first shards
+	leave   chan struct{} // asks the loop to drain; capacity 1
+	left    chan struct{} // closed when there is nothing more to hand over
+	stopped chan struct{} // closed when the loop and its jobs have ended
+	stop    context.CancelFunc
+	abort   context.CancelFunc // also cancels the jobs
+	closed  sync.Once
+
+	heard lease // from the last heartbeat that was followed by a check of the claims
+
+	members, waiting     atomic.Int64
+	handovers, failovers atomic.Int64
+	unready              atomic.Pointer[error]
+
+	rounds
+}
+
+// openAuto joins the automatic writers and takes the shards that are available at once.
+func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) {
+	chains, ok := o.Catalog.(assign.Catalog)
+	if !ok {
+		return nil, fmt.Errorf("%w: Options.Auto needs a complete catalog.Catalog", ErrInvalid)
+	}
+	lock, err := lockAutoDir(o)
+	if err != nil {
+		return nil, err
+	}
+	id := uuid.New()
+	if o.Config.WAL.NewUUID != nil {
+		id = o.Config.WAL.NewUUID(o.Dir)
+	}
+	w := &Writer{opts: o, shards: map[segment.Shard]*shardLog{}, over: make(chan struct{})}
+	w.auto = &assigner{
+		w: w, id: id.String(), chains: chains, bucket: b, limits: newLimits(o.Config), lock: lock, rounds: newRounds(o),
+		started: make(chan error, 1), leave: make(chan struct{}, 1), left: make(chan struct{}), stopped: make(chan struct{}),
+		heard: lease{life: assign.DeadAfter / 2, now: time.Now},
+	}
+	w.auto.start()
+	w.serve()
+	select {
+	case err = <-w.auto.started:
+	case <-w.auto.stopped: // the epoch is already ending
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		return nil, errors.Join(err, within(context.WithoutCancel(ctx), catalogTimeout, w.Close))
+	}
+	return w, nil
+}
+
+// lockAutoDir keeps a second automatic writer out of the directory, and finishes interrupted
+// calls of discard.
+func lockAutoDir(o Options) (io.Closer, error) {
+	if err := o.fs().MkdirAll(o.Dir); err != nil {
+		return nil, fmt.Errorf("create the writer's directory: %w", err)
+	}
+	lock, err := o.fs().Lock(filepath.Join(o.Dir, segment.LockFile))
+	if err != nil {
+		return nil, fmt.Errorf("each automatic writer needs its own --dir: %w", err)
+	}
+	names, err := o.fs().ReadDir(o.Dir)
+	for _, name := range names {
+		rest, removed := strings.CutPrefix(name, removedPrefix)
+		if _, ok := parseChain(rest); ok && removed {
+			err = errors.Join(err, removeTree(o.fs(), filepath.Join(o.Dir, name)))
+		}
+	}
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return lock, nil
+}
+
+func (a *assigner) start() {
+	jobs, abort := context.WithCancel(context.Background())
+	loop, stop := context.WithCancel(jobs)
+	a.jobCtx, a.abort, a.stop = jobs, abort, stop
+	go func() {
+		defer close(a.stopped)
+		a.run(loop)
+		a.jobs.Wait()
+	}()
+}
+
+// halt freezes the set of shards. Moves in flight get a moment to finish.
+func (a *assigner) halt(ctx context.Context) {
+	if a == nil {
+		return
+	}
+	a.stop()
+	select {
+	case <-a.stopped:
+	case <-ctx.Done():
+	case <-time.After(catalogTimeout):
+	}
+	a.abort()
+	<-a.stopped
+}
+
+// Leave hands the shards of an automatic writer to the other writers and takes no new ones.
+// Shards that nobody can take stay in service until Close. Call it before closing a listener,
+// so that requests are served during the handover. It does nothing without Options.Auto.
+func (w *Writer) Leave(ctx context.Context) {
+	if w.auto == nil {
+		return
+	}
+	select {
+	case w.auto.leave <- struct{}{}:
+	default:
+	}
+	if deadline, ok := ctx.Deadline(); ok { // keep time for Close
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	select {
+	case <-w.auto.left:
+	case <-w.auto.stopped:
+	case <-ctx.Done():
+	}
+}
+
+// close is Writer.Close for an automatic writer.
+func (a *assigner) close(ctx context.Context) (err error) {
+	a.closed.Do(func() {
+		a.w.Leave(ctx)
+		a.halt(ctx)
+		a.w.stopLoops()
+		err = a.w.each(func(s *shardLog) error {
+			if s.stoppedBy() != nil {
+				return s.close(ctx)
+			}
+			return s.release(ctx, "")
+		})
+		// If this fails, the other writers delete the record.
+		_ = within(ctx, assign.Heartbeat, func(ctx context.Context) error {
+			return a.update(ctx, catalog.StateChange{Key: assign.MemberPrefix + a.id, Expect: catalog.AnyVersion, Delete: true})
+		})
+		err = errors.Join(err, a.lock.Close())
+	})
+	return err
+}
+
+func (a *assigner) update(ctx context.Context, changes ...catalog.StateChange) error {
+	_, err := catalog.StateOf(a.w.opts.Catalog).UpdateState(ctx, changes...)
+	return err
+}
+
+// refusal reports shards that cannot be opened until an operator acts.
+func (a *assigner) refusal() error {
+	if a != nil {
+		if err := a.unready.Load(); err != nil {
+			return *err
+		}
+	}
+	return nil
+}
+
+// Assignment reports on automatic assignment. It is zero without Options.Auto.
+func (w *Writer) Assignment() Assignment {
+	a := w.auto
+	if a == nil {
+		return Assignment{}
+	}
+	return Assignment{
+		Members: int(a.members.Load()), Waiting: int(a.waiting.Load()), Handovers: a.handovers.Load(), Failovers: a.failovers.Load(),
+	}
+}

@@ -1,0 +1,211 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/segment"
+)
+
+// errLostRace means that the shard changed after this writer decided to take it.
+var errLostRace = errors.New("another writer claimed the shard first")
+
+// autoShard is the extra state of an automatically assigned shard.
+type autoShard struct {
+	member string
+	basis  assign.Shard // while taking: what the decision was based on, and the last claim written
+
+	claiming chan struct{} // a lock around updates of the claim; capacity 1
+	local    atomic.Bool   // the stored claim is known to have Local set
+	used     atomic.Bool   // a local acknowledgement was requested since the last round
+
+	appends atomic.Int64                  // in flight
+	paused  atomic.Pointer[chan struct{}] // set during a handover, closed at its end
+
+	// The assigner's own: local rows end before localEnd, and the last came at lastLocal.
+	localEnd  segment.Seq
+	lastLocal time.Time
+}
+
+// claimTerm records the term that is about to be acquired. The compare-and-set fails if the
+// old owner set Local since the decision, and it stops that owner from doing so afterwards.
+func (s *shardLog) claimTerm(ctx context.Context, row catalog.ChainRow) error {
+	if s.auto == nil {
+		return nil
+	}
+	basis := &s.auto.basis
+	now := assign.Shard{Row: row, Claim: basis.Claim}
+	if row.Term != basis.Row.Term && (!now.Current() || now.Claim.Member != s.auto.member) {
+		return errLostRace
+	}
+	s.steal = now.Published()
+	backlog := s.wal.State().DurableNext > row.NextSeq
+	claim := assign.Claim{
+		Version: basis.Claim.Version, Member: s.auto.member, Owner: s.owner, Term: row.Term + 1,
+		Preempts: s.steal, Local: backlog && (!s.steal || row.Owner != s.owner),
+	}
+	stored, err := catalog.StateOf(s.catalog).UpdateState(ctx, claim.Put(s.chain))
+	if errors.Is(err, catalog.ErrConflict) {
+		return errLostRace
+	}
+	if err != nil {
+		return fmt.Errorf("claim the shard: %w", err)
+	}
+	claim.Version = stored[0].Version
+	*basis = assign.Shard{Row: row, Claim: claim}
+	s.auto.local.Store(claim.Local)
+	return nil
+}
+
+// checkClaim returns the claim's version. It stops the shard if a later term has taken over.
+func (s *shardLog) checkClaim(ctx context.Context) (version int64, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	record, err := catalog.StateOf(s.catalog).GetState(ctx, assign.ClaimKey(s.chain))
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return 0, err
+	}
+	row, err := s.catalog.Chain(ctx, s.chain)
+	if err != nil {
+		return 0, err
+	}
+	if stored := (assign.Shard{Row: row, Claim: assign.ClaimOf(record)}); stored.Supersedes(s.term) {
+		return 0, s.superseded()
+	}
+	return record.Version, nil
+}
+
+// putClaim replaces the claim of this term.
+func (s *shardLog) putClaim(ctx context.Context, claim assign.Claim) (err error) {
+	if claim.Version, err = s.checkClaim(ctx); err != nil {
+		return err
+	}
+	claim.Owner, claim.Term = s.owner, s.term
+	_, err = catalog.StateOf(s.catalog).UpdateState(ctx, claim.Put(s.chain))
+	return err
+}
+
+func (s *shardLog) superseded() error {
+	err := s.fenced("another writer took the shard over")
+	s.stop(err)
+	return err
+}
+
+// withClaim runs f with the claim locked and a time limit.
+func (s *shardLog) withClaim(ctx context.Context, f func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	select {
+	case s.auto.claiming <- struct{}{}:
+		defer func() { <-s.auto.claiming }()
+		return f(ctx)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// allowLocal returns nil once the catalog shows that the shard may hold local rows.
+func (s *shardLog) allowLocal(ctx context.Context) error {
+	a := s.auto
+	if !a.used.Load() {
+		a.used.Store(true)
+	}
+	if a.local.Load() {
+		return nil
+	}
+	return s.withClaim(ctx, func(ctx context.Context) error {
+		if a.local.Load() {
+			return nil
+		}
+		err := s.putClaim(ctx, assign.Claim{Member: a.member, Local: true})
+		a.local.Store(err == nil)
+		return err
+	})
+}
+
+// localIdle reports whether all local rows are published and none came for a whole lease.
+// Clearing Local any sooner would make more local appends depend on the catalog.
+func (s *shardLog) localIdle() bool {
+	a := s.auto
+	if a.used.Swap(false) {
+		a.lastLocal, a.localEnd = time.Now(), s.wal.State().DurableNext
+	}
+	return time.Since(a.lastLocal) >= s.cfg.LeaseTime && s.chainRow().NextSeq >= a.localEnd
+}
+
+// syncClaim rewrites the claim, and clears Local if the shard is still idle.
+func (s *shardLog) syncClaim(ctx context.Context, idle bool) error {
+	a := s.auto
+	return s.withClaim(ctx, func(ctx context.Context) error {
+		if idle {
+			// allowLocal sets used and then reads local, so one of the two sees the other.
+			a.local.Store(false)
+			idle = !a.used.Load()
+		}
+		return s.putClaim(ctx, assign.Claim{Member: a.member, Local: !idle})
+	})
+}
+
+// confirm returns s, or nil if it was taken over. The lease does not protect a shard without
+// local rows, so after missed heartbeats only the catalog can tell.
+func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err error) {
+	if a == nil || s == nil {
+		return s, nil
+	}
+	if s.stoppedBy() == nil && !s.auto.local.Load() && !a.heard.good() {
+		_, err = s.checkClaim(ctx)
+	}
+	if errors.Is(s.stoppedBy(), ErrFenced) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("confirm the owner of chain %s: %w", s.chain, err)
+	}
+	return s, nil
+}
+
+// beginAppend finds the stream's shard. Unless it fails, endAppend must follow.
+func (w *Writer) beginAppend(ctx context.Context, stream string, ack Ack) (*shardLog, error) {
+	for {
+		s, err := w.route(ctx, stream)
+		if err != nil || s.auto == nil {
+			return s, err
+		}
+		if s.auto.appends.Add(1); s.auto.paused.Load() != nil {
+			s.auto.appends.Add(-1)
+			continue
+		}
+		if s.acksLocally(ack) && s.progress.refusal() == nil {
+			err = s.allowLocal(ctx)
+		}
+		if err == nil {
+			return s, nil
+		}
+		s.auto.appends.Add(-1)
+		if errors.Is(err, ErrFenced) {
+			return nil, w.notOwner(ctx, stream, s.chain.Shard)
+		}
+		return nil, fmt.Errorf("%w: chain %s cannot record its first local acknowledgement, so nothing was written; retry: %s", catalog.ErrUnavailable, s.chain, err.Error())
+	}
+}
+
+// endAppend checks the claim again, because a stalled append may have outlasted Local.
+func (s *shardLog) endAppend(ctx context.Context, ack Ack, err error) error {
+	if s.auto == nil {
+		return err
+	}
+	defer s.auto.appends.Add(-1)
+	if err == nil && s.acksLocally(ack) {
+		return s.allowLocal(ctx)
+	}
+	return err
+}
+
+func (s *shardLog) acksLocally(ack Ack) bool {
+	return ack == AckLocal || ack == AckDefault && s.cfg.Ack == AckLocal
+}

@@ -1,0 +1,193 @@
+package localtier
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// fastRound is the polling interval during a handover, and part of its pause.
+	fastRound = 100 * time.Millisecond
+	// catalogTimeout and probeTimeout keep a hung request from looking like a dead writer.
+	catalogTimeout = 5 * time.Second
+	probeTimeout   = 2500 * time.Millisecond
+	// stableAfter keeps shards away from a writer in a crash loop.
+	stableAfter = 2 * time.Second
+	// coolDown is how long a writer stays out of rebalancing after a failed move.
+	coolDown = 30 * time.Second
+	// successorWait is how long a draining writer waits for a successor to respond.
+	successorWait = 5 * time.Second
+)
+
+// rounds is the state that only the assigner's loop touches.
+type rounds struct {
+	planner assign.Planner
+	plan    assign.Plan
+	self    assign.Member
+	disk    *freeDisk
+
+	beat          []byte // the last heartbeat
+	beatAt        time.Time
+	probedAt      time.Time
+	bucketErr     error
+	stableAt      time.Time
+	receiveUntil  time.Time
+	giveUpDrainAt time.Time
+	serving, gone bool // started and left have been signalled
+
+	jobCtx   context.Context
+	jobs     sync.WaitGroup
+	results  chan jobResult
+	busy     map[segment.Shard]jobKind
+	failures map[jobKey]failure
+	tidied   map[segment.Shard]segment.Term // the term in which the shard's leftovers were last checked
+}
+
+func newRounds(o Options) rounds {
+	return rounds{
+		self:    assign.Member{Address: o.Address, Epoch: o.Topology.Epoch},
+		disk:    &freeDisk{dir: o.Dir, least: o.Config.MinFreeDisk, now: o.Now},
+		results: make(chan jobResult, o.Topology.Shards), // one job per shard at a time
+		busy:    map[segment.Shard]jobKind{}, failures: map[jobKey]failure{}, tidied: map[segment.Shard]segment.Term{},
+	}
+}
+
+func (a *assigner) run(ctx context.Context) {
+	a.self.ID = a.id
+	for failing := false; ; {
+		err := a.round(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil && !failing && a.serving {
+			a.w.opts.Logger.Warn("shard assignment is paused; no shard moves until this is resolved", "error", err)
+		}
+		failing = err != nil
+		a.signal(err)
+		wait := assign.Heartbeat
+		if !failing && (!a.serving || a.self.Offering || a.self.Receiving || a.self.Draining && !a.gone) {
+			wait = fastRound
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.leave:
+			a.self.Draining, a.giveUpDrainAt = true, time.Now().Add(successorWait)
+		case <-time.After(wait - a.w.opts.Config.jitter(wait/10)):
+		}
+	}
+}
+
+// signal releases Open and Leave once their moves are complete or cannot be made.
+func (a *assigner) signal(err error) {
+	moving := a.running(jobTake)+a.running(jobGive) > 0
+	if !a.serving && (err != nil || len(a.busy) == 0) {
+		a.serving, a.stableAt = true, later(a.stableAt, time.Now().Add(stableAfter))
+		a.started <- errors.Join(err, a.refusal())
+	}
+	if moving && err == nil {
+		a.giveUpDrainAt = time.Now().Add(successorWait)
+	} else if a.self.Draining && !a.gone && (!a.self.Offering || time.Now().After(a.giveUpDrainAt)) {
+		a.gone = true
+		close(a.left)
+	}
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// round sends a heartbeat, reads the catalog and starts the jobs that follow from it.
+func (a *assigner) round(ctx context.Context) error {
+	a.collect() // before the read, so that the view includes what finished jobs did
+	a.probe(ctx)
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	dirs, dirErr := a.idleDirs()
+	free, diskErr := a.disk.left()
+	a.self.Unfit = errors.Join(a.bucketErr, dirErr, diskErr) != nil || free < a.disk.least || a.writesSuspended()
+	if err := a.heartbeat(ctx); err != nil {
+		return err
+	}
+	view, err := assign.Read(ctx, a.chains, a.self.Epoch)
+	if err != nil {
+		return err
+	}
+	a.maintain(view)
+	a.heard.extend(a.beatAt)
+	if a.bucketErr != nil {
+		a.self.Offering = false
+		return a.bucketErr
+	}
+	if a.planner.Observe(view, time.Now()) {
+		a.stableAt = later(a.stableAt, time.Now().Add(assign.DeadAfter))
+	}
+	if a.plan = a.planner.Plan(view, a.self, dirs); a.plan.Offered {
+		a.receiveUntil = time.Now().Add(assign.Heartbeat)
+	}
+	a.members.Store(int64(a.plan.Members))
+	a.waiting.Store(int64(a.plan.Waiting))
+	a.startMoves()
+	a.startTidying(view, dirs)
+	if len(a.plan.Delete) > 0 {
+		_ = a.update(ctx, a.plan.Delete...) // all writers try this in every round
+	}
+	a.self.Receiving = a.serving && time.Now().Before(a.receiveUntil) && !a.self.Draining
+	return nil
+}
+
+// writesSuspended reports whether the bucket has yet to pass its startup check.
+func (a *assigner) writesSuspended() bool {
+	d, ok := a.bucket.Set.First().Driver().(interface{ WritesSuspended() bool })
+	return ok && d.WritesSuspended()
+}
+
+// heartbeat updates the member record if it has changed or is due.
+func (a *assigner) heartbeat(ctx context.Context) error {
+	a.self.Stable, a.self.Failed = a.serving && time.Now().After(a.stableAt), nil
+	for key := range a.failures {
+		if key.kind == jobTake && a.backingOff(key) {
+			a.self.Failed = append(a.self.Failed, key.shard)
+		}
+	}
+	slices.Sort(a.self.Failed)
+	put := a.self.Put()
+	if bytes.Equal(put.Value, a.beat) && time.Since(a.beatAt) < assign.Heartbeat-fastRound {
+		return nil
+	}
+	a.beat = nil
+	sent := time.Now()
+	if err := a.update(ctx, put); err != nil {
+		return fmt.Errorf("send the writer's heartbeat: %w", err)
+	}
+	a.beat, a.beatAt = put.Value, sent
+	return nil
+}
+
+// probe checks the bucket, but only while a shard may be about to move: an idle deployment
+// pays for no requests.
+func (a *assigner) probe(ctx context.Context) {
+	needed := a.bucketErr != nil || a.plan.Waiting > 0 || a.plan.Offered || a.self.Offering
+	if !needed || time.Since(a.probedAt) < assign.Heartbeat {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	_, _, err := a.bucket.Set.First().ReadAll(ctx, segment.HeadKey(segment.Chain{Epoch: a.self.Epoch}), segment.MaxHeadBytes)
+	a.probedAt, a.bucketErr = time.Now(), nil
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		a.bucketErr = fmt.Errorf("probe the bucket: %w: %w", objstore.ErrUnavailable, err)
+	}
+}

@@ -1,0 +1,92 @@
+package localtier
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
+)
+
+// leftAfterRebuild returns the rows of a directory that a rebuilt chain lacks. Such a catalog
+// may know neither old slots nor who owned a term, so there is more evidence than proven
+// uses: CHECKPOINT, a term without an owner, and any later segment that is in the chain.
+func (s *shardLog) leftAfterRebuild(ctx context.Context, row catalog.ChainRow, dir surveyed, proven func(leftOver) segment.Seq) ([]leftOver, error) {
+	terms, err := s.catalog.Terms(ctx, s.chain)
+	if err != nil {
+		return nil, fmt.Errorf("read the terms: %w", err)
+	}
+	lost, err := s.lostSlotRows(ctx, row)
+	if err != nil {
+		return nil, err
+	}
+	var end segment.Seq // the directory's rows before it are in the chain
+	for _, l := range dir.all {
+		through := proven(l)
+		if through == 0 && l.ID < row.Trimmed {
+			i := slices.IndexFunc(terms, func(t catalog.TermRow) bool { return t.Term == l.Term && t.First != 0 })
+			if i >= 0 && terms[i].Owner == (segment.UUID{}) {
+				through = terms[i].LastSeq + 1
+			} else if i < 0 && l.ID <= dir.checkpoint {
+				through = row.NextSeq
+			}
+		}
+		if slices.ContainsFunc(lost, func(r catalog.SlotRow) bool {
+			return r.Next == l.Next && (r.UUID == l.UUID || r.UUID == segment.UUID{})
+		}) {
+			through = l.Next
+		}
+		if through >= l.Base {
+			end = max(end, min(through, l.Next))
+		}
+	}
+	left := []leftOver{}
+	for _, l := range dir.all {
+		if !slices.ContainsFunc(lost, func(r catalog.SlotRow) bool { return r.First <= l.Base && l.Next <= r.Next }) {
+			l.Base = max(l.Base, end)
+		}
+		if l.Base < l.Next {
+			left = append(left, l)
+		}
+	}
+	return left, nil
+}
+
+// lostSlotRows returns the slots that the rebuild could not read. Their First equals Next if
+// it found their rows in other objects.
+func (s *shardLog) lostSlotRows(ctx context.Context, row catalog.ChainRow) (lost []catalog.SlotRow, err error) {
+	for from := row.Trimmed; ; {
+		page, err := s.catalog.Slots(ctx, s.chain, from, slotPage)
+		if err != nil {
+			return nil, fmt.Errorf("read the slots: %w", err)
+		}
+		for _, r := range page {
+			if r.Void && r.Digest == 0 {
+				lost = append(lost, r)
+			}
+		}
+		if len(page) < slotPage {
+			return lost, nil
+		}
+		from = page[slotPage-1].ID + 1
+	}
+}
+
+// unpublishedRows returns the rows of a directory that its chain does not have.
+func (s *shardLog) unpublishedRows(ctx context.Context, row catalog.ChainRow, dir surveyed) ([]leftOver, error) {
+	through, err := s.proof(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	if row.Closed {
+		generation, err := catalog.Generation(ctx, catalog.StateOf(s.catalog))
+		if err != nil {
+			return nil, err
+		}
+		if generation > 0 {
+			return s.leftAfterRebuild(ctx, row, dir, through)
+		}
+	}
+	return leftOvers(dir.all, through), nil
+}

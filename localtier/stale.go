@@ -1,0 +1,163 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// confirm advances the witness and verifies that the catalog still has the row. From then on,
+// the loss of its term, fence or void slots is detected.
+func (s *shardLog) confirm(ctx context.Context, row catalog.ChainRow) error {
+	if err := s.witness.Advance(ctx); err != nil {
+		return err
+	}
+	return s.stillHas(ctx, row)
+}
+
+// stillHas fails if the chain has moved backwards since the row was read.
+func (s *shardLog) stillHas(ctx context.Context, row catalog.ChainRow) error {
+	now, err := s.catalog.Chain(ctx, s.chain)
+	if err != nil {
+		return fmt.Errorf("read the chain row: %w", err)
+	}
+	if now.Term < row.Term || now.Term == row.Term && now.Owner != row.Owner || now.AbsorbedEnd < row.AbsorbedEnd {
+		return witness.Stale("chain %s was at term %d and position %d, and is now at term %d and position %d", s.chain, row.Term, row.AbsorbedEnd, now.Term, now.AbsorbedEnd)
+	}
+	return nil
+}
+
+// confirmTerm runs before a new term acknowledges anything. A writer that displaced nobody may
+// start while the bucket rejects writes; its publisher then confirms the term first.
+func (s *shardLog) confirmTerm(ctx context.Context, row catalog.ChainRow) error {
+	row.Owner, row.Term = s.owner, s.term // the row may have been read after they were lost
+	err := s.confirm(ctx, row)
+	var storeErr *objstore.Error
+	if errors.As(err, &storeErr) && ctx.Err() == nil && (s.seen.Owner == s.owner || s.seen.Owner == uuid.Nil) {
+		s.unconfirmed.Store(true)
+		s.log.Warn("cannot record the new term in the bucket; retrying before the first upload", "chain", s.chain.String(), "error", err)
+		return nil
+	}
+	return err
+}
+
+// reconfirm does the confirmation that the publisher owes, if any.
+func (s *shardLog) reconfirm(ctx context.Context) error {
+	if !s.unconfirmed.Swap(false) {
+		return nil
+	}
+	err := s.confirm(ctx, s.chainRow())
+	if err != nil {
+		s.unconfirmed.Store(true)
+	}
+	return err
+}
+
+// checkAfterLapse runs before a shared acknowledgement. While this one was frozen or cut off, another
+// writer may have owned the chain, and a restored catalog would no longer say so.
+func (s *shardLog) checkAfterLapse(ctx context.Context) error {
+	if s.lease.good() && !s.lapsed.Swap(false) && !s.witness.Overdue(s.now()) {
+		return nil
+	}
+	err := s.witness.Check(ctx)
+	if err != nil {
+		s.lapsed.Store(true)
+	}
+	return err
+}
+
+// replay registers again the slots that the catalog had in seen and lacks in the later row.
+func (s *shardLog) replay(ctx context.Context, seen, row catalog.ChainRow) error {
+	if row.AbsorbedEnd >= seen.AbsorbedEnd {
+		return nil
+	}
+	if err := s.witness.Check(ctx); err != nil {
+		return err
+	}
+	for id := row.AbsorbedEnd; id < seen.AbsorbedEnd; id++ {
+		_, err := absorb.Slot(ctx, s.catalog, s.bucket, s.chain, id, s.caller())
+		if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, absorb.ErrStructural) {
+			return witness.Stale("it lost slot %d of chain %s, which cannot be registered again (%v)", id, s.chain, err)
+		}
+		if err != nil {
+			return s.absorbError(err)
+		}
+	}
+	s.log.Warn("the catalog lost recent slots; registered them again from the bucket", "chain", s.chain.String(), "slots", seen.AbsorbedEnd-row.AbsorbedEnd)
+	return nil
+}
+
+// continued reports whether the next slot builds on a fence. The fence was then registered,
+// even if the catalog no longer says so, and must not be voided.
+func (s *shardLog) continued(ctx context.Context, fence *segment.Slot) (bool, error) {
+	next, err := absorb.Read(ctx, s.bucket, s.chain, fence.ID+1)
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, absorb.ErrStructural) {
+		return false, nil
+	}
+	return err == nil && next.Footer.Slot.Prev == fence.UUID, err
+}
+
+// witnessEvery is how often a writer polls the catalog for lost commits.
+const witnessEvery = 5 * time.Second
+
+// witnessLoop stops all shards once the catalog is found to be stale.
+func (w *Writer) witnessLoop(ctx context.Context) {
+	for pause(ctx, witnessEvery) {
+		switch err := w.opts.witness.Poll(ctx, w.opts.Now()); {
+		case err == nil:
+			w.replayLost(ctx)
+		case witness.IsStale(err):
+			_ = w.each(func(s *shardLog) error { // cannot fail
+				if s.stoppedBy() == nil {
+					s.stopAndTell(ctx, err)
+				}
+				return nil
+			})
+		}
+	}
+}
+
+// blameCatalog replaces a symptom of a rollback during Open with its cause.
+func (o Options) blameCatalog(ctx context.Context, err error) error {
+	if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, catalog.ErrConflict) || errors.Is(err, ErrLeftover) {
+		if cause := o.witness.Check(ctx); witness.IsStale(cause) {
+			return cause
+		}
+	}
+	return err
+}
+
+// replayLost spares readers the wait for an idle shard's next lease renewal.
+func (w *Writer) replayLost(ctx context.Context) {
+	cat, ok := w.opts.Catalog.(witness.Catalog)
+	if !ok {
+		return
+	}
+	rows, err := cat.Chains(ctx)
+	if err != nil {
+		return // the lease renewal reports an outage
+	}
+	ends := make(map[segment.Chain]segment.ID, len(rows))
+	for i := range rows {
+		ends[rows[i].Chain] = rows[i].AbsorbedEnd
+	}
+	_ = w.each(func(s *shardLog) error { // other failures are retried by the next poll
+		if err := s.stoppedBy(); err != nil || ends[s.chain] >= s.chainRow().AbsorbedEnd {
+			return err
+		}
+		err := s.lookAgain(ctx)
+		if witness.IsStale(err) {
+			s.stopAndTell(ctx, err)
+		}
+		return err
+	})
+}

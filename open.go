@@ -1,0 +1,200 @@
+package strandline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/memlimit"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/objstore/doctor"
+	"github.com/strandline/strandline/segment"
+)
+
+// Options locate a deployment. Dir alone keeps everything in one directory.
+type Options struct {
+	// Dir holds the local log, and by default the bucket and the catalog. A read-only DB
+	// with Stores and Catalog does not need it.
+	Dir string
+	// Stores are bucket URLs as --store takes them, such as "s3://bucket/prefix". One without
+	// a leading CLASS= is of class standard.
+	Stores []string
+	// Catalog is a sqlite:// or postgres:// URL.
+	Catalog string
+	// CatalogSchema is the PostgreSQL schema of the catalog. The default is "strandline".
+	CatalogSchema string
+	// Shards is the shard count of a new deployment (default 4). An existing one keeps its own.
+	Shards int
+	// ReadOnly reads published rows from the bucket and changes nothing.
+	ReadOnly bool
+	// Logger receives background events. The default is to discard them.
+	Logger *slog.Logger
+}
+
+// closeTimeout limits how long a closing writer uploads.
+const closeTimeout = 30 * time.Second
+
+// DB is an open deployment. It is safe for concurrent use.
+type DB struct {
+	// client calls the server's handlers in memory, so that every operation has one
+	// implementation, including its retries across a reshard.
+	client  *client.Client
+	node    *node.Node
+	deps    httpapi.Deps // shared by all epochs
+	current atomic.Pointer[epoch]
+
+	life       context.Context // its cause is the error of all later calls
+	cancel     context.CancelCauseFunc
+	mu         sync.RWMutex // orders requests.Add before Close
+	requests   sync.WaitGroup
+	background errgroup.Group
+	close      func() error
+}
+
+// Open opens a deployment, creating it unless o.ReadOnly is set, and recovers the local log.
+// The context limits only the call; the DB runs until Close.
+func Open(ctx context.Context, o Options) (*DB, error) {
+	db := &DB{}
+	db.life, db.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	db.close = sync.OnceValue(db.shutdown)
+	if err := db.open(ctx, o); err != nil {
+		return nil, fmt.Errorf("open strandline: %w", errors.Join(err, db.Close()))
+	}
+	return db, nil
+}
+
+func (o Options) config() (node.Config, error) {
+	cfg := node.Config{Dir: o.Dir, Catalog: o.Catalog, CatalogSchema: o.CatalogSchema, MaxConns: node.DefaultMaxConns, Logger: o.Logger, Patient: true}
+	switch {
+	case o.Dir == "" && !o.ReadOnly:
+		return cfg, errors.New("set Options.Dir to a directory for the local log")
+	case o.Dir == "" && (len(o.Stores) == 0 || o.Catalog == ""):
+		return cfg, errors.New("set Options.Dir, or both Options.Stores and Options.Catalog")
+	case o.Shards < 0 || o.Shards > catalog.MaxShards:
+		return cfg, fmt.Errorf("invalid Options.Shards %d: use 1 to %d, or 0 for the default", o.Shards, catalog.MaxShards)
+	}
+	for _, store := range o.Stores {
+		if scheme, _, _ := strings.Cut(store, ":"); !strings.Contains(scheme, "=") {
+			store = string(segment.ClassStandard) + "=" + store
+		}
+		cfg.Stores = append(cfg.Stores, store)
+	}
+	return cfg, nil
+}
+
+func (db *DB) open(ctx context.Context, o Options) error {
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	cfg, err := o.config()
+	if err != nil {
+		return err
+	}
+	mode := node.ModeCold
+	if !o.ReadOnly {
+		mode, cfg.Check = node.ModeCreate, node.BucketCheck(doctor.Options{}, o.Logger)
+	}
+	// A driver may renew its credentials under the context it was opened with.
+	opening, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })()
+	n, err := node.Open(opening, cfg, mode)
+	if err != nil {
+		return err
+	}
+	db.node = n
+	reader, err := coldload.New(n.Catalog, n.Reads, memlimit.Current().Reader())
+	if err != nil {
+		return err
+	}
+	db.deps = httpapi.Deps{Reader: reader, Catalog: n.Catalog, Logger: o.Logger, Tail: new(httpapi.Tail), Bodies: httpapi.NewBodies()}
+	db.deps.Streams = streamops.New(n.Catalog, n.Reads, reader)
+	db.client, err = client.New(client.Config{
+		URL: "http://" + embeddedHost, HTTP: &http.Client{Transport: transport{db}}, Encoding: client.Identity,
+	})
+	if err != nil {
+		return err
+	}
+	if o.ReadOnly {
+		return db.refresh(ctx)
+	}
+	return db.startWriter(ctx, uint32(o.Shards))
+}
+
+func (db *DB) startWriter(ctx context.Context, shards uint32) error {
+	n := db.node
+	tops, err := n.Catalog.Topologies(ctx)
+	if err != nil {
+		return err
+	}
+	if len(tops) > 0 {
+		shards = 0 // the program must still start after a reshard
+	}
+	top, err := n.Bootstrap(ctx, shards)
+	if err != nil {
+		return err
+	}
+	aud, err := n.NewAuditor(node.AuditorConfig{
+		Room: node.RewriteRoomOf(n, &localtier.Config{MinFreeDisk: localtier.DefaultMinFreeDisk}, n.Logger),
+	})
+	if err != nil {
+		return err
+	}
+	epochs := &node.Epochs{
+		Node: n, Serve: db.serve, CloseTimeout: closeTimeout,
+		Open: func(ctx context.Context, top catalog.Topology) (*localtier.Writer, error) {
+			return localtier.Open(ctx, n.WriterOptions(top))
+		},
+	}
+	if err := epochs.Start(ctx, top); err != nil {
+		return err
+	}
+	db.run("writer", epochs.Run)
+	db.run("auditor", aud.Run)
+	return nil
+}
+
+// run starts a background task whose failure stops the DB.
+func (db *DB) run(name string, task func(context.Context) error) {
+	db.background.Go(func() (failure error) {
+		if err := task(db.life); err != nil && db.life.Err() == nil {
+			failure = fmt.Errorf("the %s stopped: %w; close the DB and open it again", name, err)
+			db.cancel(failure)
+		}
+		return failure
+	})
+}
+
+// Close interrupts calls in flight, uploads pending rows for up to 30 seconds and releases the
+// shards. Rows that it cannot upload stay in Options.Dir, and the next Open uploads them.
+// Further calls to Close return the same result.
+func (db *DB) Close() error { return db.close() }
+
+func (db *DB) shutdown() error {
+	db.mu.Lock()
+	db.cancel(ErrClosed)
+	db.mu.Unlock()
+	db.requests.Wait()
+	err := db.background.Wait()
+	if e := db.current.Load(); e != nil && e.writer != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+		defer cancel()
+		err = errors.Join(err, e.writer.Close(ctx))
+	}
+	if db.node != nil {
+		err = errors.Join(err, db.node.Close())
+	}
+	return err
+}

@@ -1,0 +1,82 @@
+package orphan
+
+import (
+	"context"
+	"errors"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// planner is the optional part of a SweepCatalog that locates rows.
+type planner interface {
+	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
+}
+
+// onlyCopy reports whether an untracked object has rows that are neither deleted nor served by
+// another object that exists. A restored catalog does not know the output of later compactions.
+func (s *Sweeper) onlyCopy(ctx context.Context, store *objstore.Store, key string, seen view) (bool, error) {
+	cat, ok := s.cat.(planner)
+	if !ok {
+		return false, nil
+	}
+	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
+		tail, info, err := store.ReadSuffix(ctx, key, n)
+		return tail, info.Size, err
+	})
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrCorrupt) || segment.IsStructural(err) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	exists := map[string]bool{}
+	for i := range footer.Chunks {
+		c := &footer.Chunks[i]
+		if c.Last >= seen.chains[segment.Chain{Epoch: c.Epoch, Shard: c.Shard}].NextSeq {
+			return true, nil
+		}
+		if served, err := s.served(ctx, cat, c, exists); err != nil || !served {
+			return true, err
+		}
+	}
+	return false, nil
+}
+
+// served reports whether every object that the catalog lists for a chunk's rows exists.
+func (s *Sweeper) served(ctx context.Context, cat planner, c *segment.Chunk, exists map[string]bool) (bool, error) {
+	req := catalog.PlanRequest{Stream: c.Stream, From: segment.Pos{Epoch: c.Epoch, Seq: c.First}, To: segment.Pos{Epoch: c.Epoch, Seq: c.Last}}
+	for {
+		plan, err := cat.Plan(ctx, req)
+		if errors.Is(err, catalog.ErrNotFound) {
+			return true, nil // all of the stream has expired
+		}
+		if err != nil {
+			return false, err
+		}
+		for i := range plan.Refs {
+			ref := &plan.Refs[i]
+			req.From = ref.LastPos().Next()
+			if ref.Kind == catalog.RefLost || exists[ref.Key] {
+				continue
+			}
+			if exists[ref.Key], err = s.exists(ctx, ref); !exists[ref.Key] {
+				return false, err
+			}
+		}
+		if !plan.More || len(plan.Refs) == 0 {
+			return true, nil
+		}
+	}
+}
+
+func (s *Sweeper) exists(ctx context.Context, ref *catalog.Ref) (bool, error) {
+	set, err := s.classes.Set(string(ref.Class))
+	for _, store := range set {
+		if _, err := store.Head(ctx, ref.Key); !errors.Is(err, objstore.ErrNotFound) {
+			return err == nil, err
+		}
+	}
+	return false, err
+}

@@ -1,0 +1,74 @@
+package strandline
+
+import (
+	"context"
+	"errors"
+	"iter"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/segment"
+)
+
+type (
+	// Record is a row to append: a Payload, and optionally a Time in Unix nanoseconds and a Txn.
+	Record = segment.Row
+	// Row is a stored Record with its Stream and Position.
+	Row = client.Row
+	// AppendOptions set the acknowledgement mode and idempotency key of an append.
+	AppendOptions = client.AppendOptions
+	// Appended holds the positions of an append's rows, FirstToken to LastToken.
+	Appended = client.Appended
+	// ReadOptions select rows. The zero value reads a whole stream.
+	ReadOptions = client.ReadOptions
+)
+
+// Match errors with errors.Is. Package client lists the less common ones.
+var (
+	// ErrClosed is returned after Close.
+	ErrClosed = errors.New("the DB is closed")
+	// ErrReadOnly is returned for any change to a read-only DB.
+	ErrReadOnly = errors.New("the DB was opened with Options.ReadOnly")
+	// ErrNoStream means that the stream does not exist.
+	ErrNoStream = client.ErrNoStream
+	// ErrTrimmed means that the requested rows were deleted.
+	ErrTrimmed = client.ErrTrimmed
+	// ErrCondition means that the stream does not end at AppendOptions.IfLast.
+	ErrCondition = client.ErrCondition
+)
+
+// Append stores one row per payload, up to 16 MiB in all, and returns once they are durable on
+// the local disk. They reach the bucket within about 10 seconds, or on Flush. During a reshard
+// or under backpressure it waits until ctx ends.
+func (db *DB) Append(ctx context.Context, stream string, payloads ...[]byte) (Appended, error) {
+	rows := make([]Record, len(payloads))
+	for i, payload := range payloads {
+		rows[i].Payload = payload
+	}
+	return db.AppendRows(ctx, stream, rows, AppendOptions{})
+}
+
+// AppendRows is Append with times, transaction IDs and options. With Ack "shared" it returns
+// once the rows are in the bucket.
+func (db *DB) AppendRows(ctx context.Context, stream string, rows []Record, o AppendOptions) (Appended, error) {
+	return db.client.Append(ctx, stream, rows, o)
+}
+
+// Rows yields a stream's rows in order, each once, or ends with an error. The caller may keep
+// them. A writable DB includes rows that are not in the bucket yet.
+func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[Row, error] {
+	return func(yield func(Row, error) bool) {
+		rest := o
+		if db.readPublished(ctx, stream, &rest, yield) {
+			db.client.Rows(ctx, stream, rest)(yield)
+		}
+	}
+}
+
+// Trim permanently deletes a stream's rows before a position, as Row.Position or Appended gives it.
+func (db *DB) Trim(ctx context.Context, stream, before string) error {
+	_, err := db.client.Trim(ctx, stream, before)
+	return err
+}
+
+// Flush returns once every acknowledged row is in the bucket and visible to other processes.
+func (db *DB) Flush(ctx context.Context) error { return db.client.Flush(ctx) }

@@ -1,0 +1,33 @@
+package deploycheck
+
+import (
+	"net/url"
+	"strconv"
+)
+
+// usableConnections is PostgreSQL's default max_connections, less those reserved for superusers.
+const usableConnections = 97
+
+// checkDatabase checks that the database's CA is mounted, and that the pod's connection limit fits
+// a default server when every pod has it during a rolling update.
+func (p *pod) checkDatabase(f *faults, k knobs, files map[string]file) {
+	u, err := url.Parse(k["catalog"].value)
+	if err != nil {
+		f.add(p.name, "--catalog: %v", err)
+		return
+	}
+	ca := u.Query().Get("sslrootcert")
+	if _, mounted := files[ca]; !mounted {
+		f.add(p.name, "the database CA %q is not mounted", ca)
+	}
+	pods := 0
+	for _, w := range p.workloads {
+		pods += int(w.replicas)
+		if w.kind == "Deployment" {
+			pods += int(w.replicas+3) / 4 // the default maxSurge
+		}
+	}
+	if each, err := strconv.Atoi(k["catalog-max-conns"].value); err != nil || pods*each > usableConnections {
+		f.add(p.name, "%d pods with %s connections each exceed PostgreSQL's default", pods, k["catalog-max-conns"].value)
+	}
+}
