@@ -79,7 +79,7 @@ type Config struct {
 	SettleAge       time.Duration
 	ExpressMaxAge   time.Duration // caps SettleAge for express slots; below zero: at once
 	SettleBytes     int64
-	StreamObjectMin int64 // raw bytes of a stream in the batch
+	StreamObjectMin int64 // raw bytes of a stream in the batch; if unset, up to 4 times the default in a large batch
 	BatchMax        int64 // object bytes of the slots in a batch, stored bytes of its refs
 	TailTarget      int64 // stored bytes of a tail object that is not filled any more
 	PackFan         int   // packs of one generation that are merged
@@ -93,12 +93,15 @@ type Config struct {
 	Outputs         int    // outputs under way at once; default Workers+1
 	Fetches         int    // source GETs in flight; default: by their size, see DefaultFetches
 	Writer          string // version in the footers; default "strandline"
+
+	scaleObjectMin bool // StreamObjectMin was not set
 }
 
 func (c Config) withDefaults() Config {
 	c.SettleAge = cmp.Or(c.SettleAge, DefaultSettleAge)
 	c.ExpressMaxAge = cmp.Or(c.ExpressMaxAge, DefaultExpressMaxAge)
 	c.SettleBytes = cmp.Or(c.SettleBytes, DefaultSettleBytes)
+	c.scaleObjectMin = c.scaleObjectMin || c.StreamObjectMin == 0
 	c.StreamObjectMin = cmp.Or(c.StreamObjectMin, DefaultStreamObjectMin)
 	c.BatchMax = cmp.Or(c.BatchMax, DefaultBatchMax)
 	c.TailTarget = cmp.Or(c.TailTarget, DefaultTailTarget)

@@ -42,8 +42,10 @@ func plan(w *catalog.Window, cfg Config, holder catalog.Holder) (batch, string) 
 	b := batch{slots: slots}
 	pack := chainPack(w.Chain.Chain, slots[0].ID, slots[len(slots)-1].ID)
 	pack.holder = holder
-	for _, m := range membersOf(w.Refs, w.LiveFrom) {
-		if m.bytes() < cfg.StreamObjectMin {
+	members := membersOf(w.Refs, w.LiveFrom)
+	least := objectMin(members, cfg)
+	for _, m := range members {
+		if m.bytes() < least {
 			pack.members = append(pack.members, m)
 			continue
 		}
@@ -56,6 +58,20 @@ func plan(w *catalog.Window, cfg Config, holder catalog.Holder) (batch, string) 
 		b.jobs = append([]*job{pack}, b.jobs...)
 	}
 	return b, ""
+}
+
+// objectMin is the size from which a member of a batch gets its own object. By default it grows
+// with the batch, which then writes at most 8 stream objects or one per 4 MiB. Many streams
+// of just over 1 MiB would otherwise cost 950 PUTs per GB. They leave the pack when it is merged.
+func objectMin(members []*member, cfg Config) int64 {
+	if !cfg.scaleObjectMin {
+		return cfg.StreamObjectMin
+	}
+	var total int64
+	for _, m := range members {
+		total += m.bytes()
+	}
+	return min(max(total/8, cfg.StreamObjectMin), 4*cfg.StreamObjectMin)
 }
 
 // settleable leaves out void slots that hold rows: they wait for an operator's

@@ -150,3 +150,22 @@ func TestCoalesceSpendsBytesBeforeRequests(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanBoundsStreamObjectsByDefault(t *testing.T) {
+	for _, c := range []struct{ streams, mib, objectMin, jobs int64 }{
+		{streams: 8, mib: 1, jobs: 8},
+		{streams: 200, mib: 1, jobs: 1},
+		{streams: 50, mib: 4, jobs: 50},
+		{streams: 200, mib: 1, objectMin: 1 << 20, jobs: 200},
+	} {
+		w := catalog.Window{Slots: []catalog.StandingSlot{standing(3, time.Time{})}}
+		for i := range c.streams {
+			seq := segment.Seq(300 + i)
+			w.Refs = append(w.Refs, slotRef(strings.Repeat("s", int(i+1)), i+1, seq, seq, 0, c.mib<<20))
+		}
+		b, _ := plan(&w, Config{SettleAge: -1, StreamObjectMin: c.objectMin}.withDefaults(), catalog.Holder{})
+		if int64(len(b.jobs)) != c.jobs {
+			t.Errorf("%+v: got %d objects", c, len(b.jobs))
+		}
+	}
+}

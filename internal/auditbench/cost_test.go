@@ -121,8 +121,7 @@ func TestI9OfALife(t *testing.T) {
 	// However many slots: the chain's head, read and written, and one bulk delete.
 	run("condemn slots", map[objstore.Op]int64{objstore.OpGet: 1, objstore.OpPut: 1}, trim)
 	x.clock.advance(readGrace)
-	// Deleting also looks for producers to save, in the saved table and in the last slot.
-	run("delete slots", map[objstore.Op]int64{objstore.OpGet: 3, objstore.OpDelete: 1}, trim)
+	run("delete slots", map[objstore.Op]int64{objstore.OpGet: 1, objstore.OpDelete: 1}, trim)
 }
 
 // TestRequestsStayBounded settles many batches, through two generations of packs, with all
