@@ -1,10 +1,49 @@
 package check
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/segment"
 )
 
-// heads refuses a stale catalog, under which live objects would look leaked (03 §0).
-func (w *walk) heads(ctx context.Context) error { return witness.Verify(ctx, w.cat, w.classes) }
+// heads fails if the witness or a head shows that the catalog is stale. Live objects would
+// look leaked under such a catalog, so there is no verdict.
+func (w *walk) heads(ctx context.Context) error {
+	if err := witness.New(w.cat, w.classes).Poll(ctx, w.now); err != nil {
+		return err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(w.cfg.Concurrency)
+	byName := func(a, b segment.Chain) int { return cmp.Compare(a.String(), b.String()) }
+	for _, chain := range slices.SortedFunc(maps.Keys(w.chains), byName) {
+		g.Go(func() error {
+			set, err := w.classes.Set(string(w.epochs[chain.Epoch]))
+			if err != nil {
+				return fmt.Errorf("chain %s: %w", chain, err)
+			}
+			_, err = witness.CheckHead(ctx, w.cat, set.First(), chain)
+			return err
+		})
+	}
+	return g.Wait()
+}
+
+// tail fails if a listed object is the first unregistered slot of a chain, and the slots from
+// there on show that the catalog has lost commits.
+func (w *walk) tail(ctx context.Context, at place, s standing) error {
+	if !at.deciding || s.key.Kind != segment.KeySlot || s.chain == nil || s.key.ID != s.chain.AbsorbedEnd {
+		return nil
+	}
+	tail, err := witness.CheckChain(ctx, w.cat, at.store, s.key.Chain, 2)
+	if err != nil {
+		return err
+	}
+	return tail.Incomplete()
+}

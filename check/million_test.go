@@ -192,7 +192,7 @@ func (m *million) List(_ context.Context, _, _, token string, limit int) (objsto
 
 func (m *million) Get(_ context.Context, key string, r objstore.Range, _ string) (io.ReadCloser, objstore.Info, error) {
 	k, err := segment.ParseKey(key)
-	if err != nil || k.Kind == segment.KeyHead || k.Kind == segment.KeyWitness || k.Kind == segment.KeySlot {
+	if err != nil || k.Kind == segment.KeyHead {
 		return nil, objstore.Info{}, &objstore.Error{Op: "get", Key: key, Kind: objstore.ErrNotFound}
 	}
 	body := []byte("a leaked pack")
@@ -273,9 +273,9 @@ func (m *million) bill(t testing.TB, c objstore.Counters) {
 	if lists := (n + 999) / 1000; c.Requests[objstore.OpList] > lists {
 		t.Errorf("%d LISTs, %d are enough", c.Requests[objstore.OpList], lists)
 	}
-	// One for the chain's head, one for the witness, one for each object: its footer, or does it still stand?
-	if c.Requests[objstore.OpGet] > n+2 {
-		t.Errorf("%d GETs, %d are enough", c.Requests[objstore.OpGet], n+2)
+	// One for the chain's head, one for each object: its footer, or does it still stand?
+	if c.Requests[objstore.OpGet] > n+1 {
+		t.Errorf("%d GETs, %d are enough", c.Requests[objstore.OpGet], n+1)
 	}
 	if c.Total() != c.Requests[objstore.OpList]+c.Requests[objstore.OpGet]+c.Requests[objstore.OpListUploads] {
 		t.Errorf("other requests: %v", c.Requests)

@@ -107,6 +107,9 @@ func (w *walk) unnamed(ctx context.Context, at place, info objstore.Info) error 
 	if s.stray, err = w.isStray(ctx, at, s); err != nil {
 		return err
 	}
+	if err := w.tail(ctx, at, s); err != nil {
+		return err
+	}
 	f := judge(s)
 	if f.state == Leaked || f.state == Unknown && s.key.Kind != 0 || f.state == Pending && s.key.Kind == segment.KeyDoctor {
 		var accounted bool
