@@ -103,14 +103,15 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 	cfg = cfg.withDefaults()
 	guard := &guard{cat: d.Catalog, classes: d.Classes, clock: d.Clock, log: d.Logger}
 	del := orphan.NewDeleter(d.Classes)
+	var trims reap.TrimCatalog = savingProducers{d.Catalog, d.Classes}
 	if cfg.DryRun {
-		del = orphan.NewDryRun(d.Classes)
+		del, trims = orphan.NewDryRun(d.Classes), d.Catalog
 	}
 	a := &Auditor{
 		Deps: d, cfg: cfg, ledger: newLedger(), del: del,
-		guard: guard, monitor: witness.NewMonitor(d.Catalog, d.Classes),
+		guard: guard, monitor: witness.MonitorOf(d.Catalog, d.Classes),
 		absorber: absorb.Checker{Catalog: d.Catalog, Classes: d.Classes},
-		trimmer:  reap.NewTrimmer(d.Catalog, d.Classes, del, cfg.ConsumerHoldMax),
+		trimmer:  reap.NewTrimmer(trims, d.Classes, del, cfg.ConsumerHoldMax),
 		reaper:   reap.New(d.Catalog, d.Classes, del, cfg.GCLeast),
 		judge:    orphan.NewJudge(d.Catalog, d.Classes, del),
 		sweeper:  orphan.NewSweeper(d.Catalog, d.Classes, del, cfg.Sweep),

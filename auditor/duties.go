@@ -3,6 +3,7 @@ package auditor
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -50,15 +51,31 @@ func (a *Auditor) runTrim(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return a.each(ctx, markers, a.trimOne), nil
+	markers = slices.DeleteFunc(markers, func(m catalog.Marker) bool {
+		err := a.recordArrivals(ctx, m)
+		if err != nil {
+			a.putBack(ctx, m, err)
+		}
+		return err != nil
+	})
+	reports, errs := a.trimmer.RunAll(ctx, markers, a.cfg.Concurrency)
+	done := 0
+	for i, m := range markers {
+		if a.settleFate(ctx, m, a.afterTrim(ctx, m, reports[i], errs[i])) {
+			done++
+		}
+	}
+	return done, nil
 }
 
 func (a *Auditor) trimOne(ctx context.Context, m catalog.Marker) error {
-	const name = string(catalog.DutyTrimCheck)
-	if err := a.recordArrivals(ctx, m); err != nil {
-		return err
-	}
 	r, err := a.trimmer.RunOnce(ctx, m)
+	return a.afterTrim(ctx, m, r, err)
+}
+
+// afterTrim accounts for the result of one trim-check.
+func (a *Auditor) afterTrim(ctx context.Context, m catalog.Marker, r reap.TrimReport, err error) error {
+	const name = string(catalog.DutyTrimCheck)
 	a.ledger.count(name, "slots deleted", r.Deleted)
 	a.ledger.count(name, "slots condemned", r.Condemned)
 	if !r.StoreTime.IsZero() {

@@ -150,6 +150,9 @@ const heldNext = "stop that writer, wait for its lease to end, or pass --steal"
 func (s *shardLog) look(ctx context.Context) (catalog.ChainRow, error) {
 	tail, err := witness.CheckChain(ctx, s.catalog, s.bucket.Set.First(), s.chain, math.MaxInt)
 	s.unregistered = tail.Unregistered
+	if err == nil {
+		witness.Report(s.catalog, tail)
+	}
 	return tail.Row, err
 }
 

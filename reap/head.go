@@ -69,9 +69,9 @@ func (s *seenHead) condemns(end segment.ID) bool {
 }
 
 // writeHead is WriteHead through the gate of del, which advances the witness first.
-func (p place) writeHead(ctx context.Context, del *orphan.Deleter, cat HeadCatalog, seen *seenHead) (written time.Time, err error) {
+func (p place) writeHead(ctx context.Context, del *orphan.Deleter, cat HeadCatalog) (written time.Time, err error) {
 	err = del.Through(ctx, func(ctx context.Context) error {
-		written, err = writeHead(ctx, p.set.First(), cat, p.chain, seen)
+		written, err = writeHead(ctx, p.set.First(), cat, p.chain, nil)
 		return err
 	})
 	return written, err

@@ -94,7 +94,7 @@ func (r *Reclaimer) RunOnce(ctx context.Context, m catalog.Marker) (ReclaimRepor
 func (r *Reclaimer) writeHead(ctx context.Context, at place, _ *ReclaimReport) error {
 	// Crash before or after the write: the watermark stands in the row, the marker with
 	// it. A head that is behind is fine, and written by the next run.
-	_, err := at.writeHead(ctx, r.del, r.cat, nil)
+	_, err := at.writeHead(ctx, r.del, r.cat)
 	return err
 }
 

@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/slotread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/segment"
@@ -36,7 +34,8 @@ type TrimReport struct {
 	// are the catalog's around it; zero without a write.
 	StoreTime, Before, After time.Time
 
-	seen *seenHead // read at the run's begin, until it is written
+	seen *seenHead       // read at the run's begin, until it is written
+	home *objstore.Store // has the head
 }
 
 // TrimCatalog is what the slots' check needs of the catalog.
@@ -74,6 +73,15 @@ const trimBatch = orphan.BatchMax
 // RunOnce takes one chain's due trim-check through its steps. An error leaves the
 // cursors as far as they got and the marker standing.
 func (t *Trimmer) RunOnce(ctx context.Context, m catalog.Marker) (TrimReport, error) {
+	r, err := t.check(ctx, m)
+	if r.Outcome == TrimCondemned {
+		err = t.writeHeadThroughGate(ctx, &r)
+	}
+	return r, err
+}
+
+// check is RunOnce up to the head write that follows TrimCondemned.
+func (t *Trimmer) check(ctx context.Context, m catalog.Marker) (TrimReport, error) {
 	chain, err := catalog.ParseChainID(m.ID)
 	if err != nil {
 		return TrimReport{}, err
@@ -96,11 +104,12 @@ func (t *Trimmer) RunOnce(ctx context.Context, m catalog.Marker) (TrimReport, er
 		return TrimReport{Chain: row}, fmt.Errorf("trim-check %s: rewritten: %w", chain, err)
 	}
 	// Crash here: the cursor stands where the markers say; the next run derives the same.
-	r := TrimReport{Chain: row, seen: seen}
+	r := TrimReport{Chain: row, seen: seen, home: at.set.First()}
 	if err := t.deleteDue(ctx, at, &r); err != nil {
 		return r, fmt.Errorf("trim-check %s: %w", chain, err)
 	}
-	return r, t.conclude(ctx, m, at, &r)
+	err = t.conclude(ctx, m, at, &r)
+	return r, err
 }
 
 func (t *Trimmer) placeOf(ctx context.Context, chain segment.Chain) (place, error) {
@@ -109,7 +118,6 @@ func (t *Trimmer) placeOf(ctx context.Context, chain segment.Chain) (place, erro
 
 // deleteDue is step 2, a batch at a time.
 func (t *Trimmer) deleteDue(ctx context.Context, at place, r *TrimReport) error {
-	var saved segment.ID // the producer table does not depend on slots before this
 	for headWritten := false; ; {
 		plan, err := t.cat.DueSlots(ctx, at.chain, trimBatch)
 		if err != nil {
@@ -123,16 +131,10 @@ func (t *Trimmer) deleteDue(ctx context.Context, at place, r *TrimReport) error 
 		if !headWritten && !r.seen.condemns(plan.Chain.Condemned) {
 			// Crash before it: nothing is deleted yet. After it: the bucket alone says
 			// what may be missing, which a rebuild relies on.
-			if err := t.writeHead(ctx, at, r); err != nil {
+			if err := t.writeHeadThroughGate(ctx, r); err != nil {
 				return err
 			}
 			headWritten = true
-		}
-		if saved < plan.Chain.Condemned {
-			if err := slotread.SaveProducers(ctx, absorb.Bucket{Set: at.set, Class: at.class}, plan.Chain); err != nil {
-				return fmt.Errorf("save the producer table: %w", err)
-			}
-			saved = plan.Chain.Condemned
 		}
 		gone, derr := t.deleteSlots(ctx, at.class, right)
 		if gone == 0 {
@@ -195,16 +197,20 @@ func (t *Trimmer) conclude(ctx context.Context, m catalog.Marker, at place, r *T
 	// Crash here: condemned in the row, not yet in the head. The next check writes
 	// the head before its first delete.
 	r.Chain, r.Outcome, r.Condemned = row, TrimCondemned, int(to-from)
-	return t.writeHead(ctx, at, r)
+	return nil
+}
+
+func (t *Trimmer) writeHeadThroughGate(ctx context.Context, r *TrimReport) error {
+	return t.del.Through(ctx, func(ctx context.Context) error { return t.writeHead(ctx, r) })
 }
 
 // writeHead brings the head up to the row, and notes both clocks.
-func (t *Trimmer) writeHead(ctx context.Context, at place, r *TrimReport) error {
+func (t *Trimmer) writeHead(ctx context.Context, r *TrimReport) error {
 	before, err := t.cat.Now(ctx)
 	if err != nil {
 		return err
 	}
-	written, err := at.writeHead(ctx, t.del, t.cat, r.seen)
+	written, err := writeHead(ctx, r.home, t.cat, r.Chain.Chain, r.seen)
 	r.seen = nil // what stands now is another
 	if err != nil || written.IsZero() {
 		return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/journal"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/settings"
 	"github.com/strandline/strandline/probe"
@@ -19,6 +20,7 @@ import (
 
 // auditorFlags are the knobs of the duties.
 type auditorFlags struct {
+	once        bool
 	readGrace   time.Duration
 	orphanGrace time.Duration
 	settleAge   time.Duration
@@ -46,7 +48,7 @@ func (f *auditorFlags) register(fs *pflag.FlagSet) {
 	fs.Var(&f.settleBytes, "settle-bytes", "compact a shard when its published segments reach this total size")
 	fs.Var(&f.budgetBytes, "budget-bytes", "compaction bandwidth limit in bytes per second, shared by all auditors; 0 is unlimited")
 	fs.Int64Var(&f.budgetReqs, "budget-requests", 0, "compaction request limit per second, shared by all auditors; 0 is unlimited")
-	fs.Var(&f.objectMin, "stream-object-min", "minimum size at which compaction gives a stream its own object; smaller streams share a pack")
+	fs.Var(&f.objectMin, "stream-object-min", "minimum size at which compaction gives a stream its own object; smaller streams share a pack (if not set, it rises to 4MiB in large batches)")
 	fs.IntVar(&f.packFan, "pack-merge-fan", settle.DefaultPackFan, "number of packs merged at a time")
 	fs.Var(&f.tailTarget, "tail-fill-target", "target size when merging a stream's newest objects")
 	fs.Var(&f.gcLeast, "gc-least", "rewrite an object before --gc-max-age once this many bytes, and at least half of it, are deleted")
@@ -125,6 +127,9 @@ func (f *auditorFlags) settling() settle.Config {
 		SettleAge: f.settleAge, SettleBytes: int64(f.settleBytes), StreamObjectMin: int64(f.objectMin),
 		TailTarget: int64(f.tailTarget), PackFan: f.packFan, Lease: f.settleLease,
 	}
+	if !f.given("stream-object-min") {
+		c.StreamObjectMin = 0 // grows with the batch
+	}
 	if c.ExpressMaxAge = f.expressAge; c.ExpressMaxAge == 0 {
 		c.ExpressMaxAge = -1
 	}
@@ -137,6 +142,10 @@ func (f *auditorFlags) settling() settle.Config {
 // seed sets the margins that nobody has set yet, if they were given. Flags only
 // seed: what is in force is the catalog's.
 func (f *auditorFlags) seed(ctx context.Context, cat catalog.Deployment, log *slog.Logger) error {
+	return journal.Batch(ctx, func(ctx context.Context) error { return f.seedEach(ctx, cat, log) })
+}
+
+func (f *auditorFlags) seedEach(ctx context.Context, cat catalog.Deployment, log *slog.Logger) error {
 	for _, m := range []struct {
 		flag string
 		want time.Duration
@@ -162,7 +171,7 @@ func (f *auditorFlags) seed(ctx context.Context, cat catalog.Deployment, log *sl
 // build wires the duties.
 func (f *auditorFlags) build(t *tier) (*auditor.Auditor, error) {
 	cfg := node.AuditorConfig{
-		Duties: f.config, Settle: f.settling(), Room: f.room, Trace: t.watch.Jobs(),
+		Duties: f.config, Settle: f.settling(), Once: f.once, Room: f.room, Trace: t.watch.Jobs(),
 		Limits: auditor.Limits{Bytes: int64(f.budgetBytes), Requests: f.budgetReqs},
 	}
 	if t.watch != nil {

@@ -24,6 +24,7 @@ type batch struct {
 	lost     []catalog.Ref
 	chains   []segment.Chain        // closed ones whose consumers changed
 	settings []func(*Settings) bool // whether a change is in effect
+	founds   bool                   // the first epoch was created
 }
 
 type batchKey struct{}
@@ -40,7 +41,7 @@ func Batch(ctx context.Context, fn func(context.Context) error) error {
 	if len(b.trims)+len(b.state)+len(b.lost)+len(b.chains)+len(b.settings) == 0 {
 		return failed
 	}
-	err := b.journal.write(ctx, false, func(e *entry) error { return b.fill(ctx, e) })
+	err := b.write(ctx)
 	if err == nil {
 		// A rebuild that has started may have listed the journal before this entry.
 		err = b.journal.witness.Check(ctx)
@@ -55,6 +56,14 @@ func Batch(ctx context.Context, fn func(context.Context) error) error {
 		err = fmt.Errorf("the change may have taken effect, but is not recorded in the bucket; repeat it: %w", err)
 	}
 	return cmp.Or(failed, err)
+}
+
+func (b *batch) write(ctx context.Context) error {
+	fill := func(e *entry) error { return b.fill(ctx, e) }
+	if b.founds {
+		return b.journal.writeFirst(ctx, fill)
+	}
+	return b.journal.write(ctx, false, fill)
 }
 
 func batchOf(ctx context.Context) *batch {

@@ -86,7 +86,10 @@ func (c *journaled) EnsureTopology(ctx context.Context, t catalog.Topology) (cat
 	if catalog.EpochIn(epochs, t.Epoch) != nil {
 		return commit()
 	}
-	return change(ctx, c.j, commit, (*batch).noteEpoch)
+	return change(ctx, c.j, commit, func(b *batch, t catalog.Topology) {
+		b.founds = len(epochs) == 0
+		b.noteEpoch(t)
+	})
 }
 
 func (b *batch) noteReadGrace(m catalog.Margin) {

@@ -25,7 +25,7 @@ type Journal struct {
 
 // New returns the journal of a catalog.
 func New(cat catalog.Catalog, classes objstore.Classes) *Journal {
-	j := &Journal{cat: cat, classes: classes, witness: witness.New(cat, classes)}
+	j := &Journal{cat: cat, classes: classes, witness: witness.MonitorOf(cat, classes).Witness}
 	if set := classes[string(segment.ClassStandard)]; len(set) > 0 {
 		j.store = set.First()
 	}
@@ -56,6 +56,13 @@ func (j *Journal) write(ctx context.Context, checkpoint bool, fill func(*entry) 
 		return errUndone
 	}
 	e := &entry{cat: j.cat, put: func(part uint32, r *Record) error {
+		check := j.witness.Check
+		if part == 0 {
+			check = j.witness.Recheck // the bucket's mark was seen a moment ago
+		}
+		if err := check(ctx); err != nil {
+			return err
+		}
 		return j.put(ctx, segment.JournalKey(generation, n, part), r)
 	}}
 	if err := fill(e); err != nil {
@@ -75,9 +82,6 @@ func (j *Journal) put(ctx context.Context, key string, r *Record) error {
 	if err != nil {
 		return err
 	}
-	if err := j.witness.Check(ctx); err != nil {
-		return err
-	}
 	_, err = j.store.PutOnce(ctx, key, body, nil)
 	return err
 }
@@ -89,41 +93,6 @@ func lastNumber(ctx context.Context, state catalog.StateStore) (uint64, error) {
 	}
 	return uint64(r.Version), err
 }
-
-// recordSlots records which streams have the rows of consecutive slots that are about to be
-// deleted. Every row is then described by its slot or by the journal.
-func (j *Journal) recordSlots(ctx context.Context, slots []catalog.SlotRow) error {
-	var kept []catalog.SlotRow
-	for i := range slots {
-		if !slots[i].Void {
-			kept = append(kept, slots[i])
-		}
-	}
-	if len(kept) == 0 {
-		return nil
-	}
-	r := Range{kept[0].Chain, kept[0].First, kept[len(kept)-1].Next}
-	err := j.write(ctx, false, func(e *entry) error {
-		if err := e.addRange(ctx, r); err != nil {
-			return err
-		}
-		row, err := j.cat.Chain(ctx, r.Chain)
-		if err != nil {
-			return err
-		}
-		for len(kept) > slotsPerEntry {
-			kept = catalog.ThinSlots(kept)
-		}
-		return e.addHistory(ctx, &row, kept)
-	})
-	if err != nil {
-		return fmt.Errorf("write the recovery journal: %w", err)
-	}
-	return nil
-}
-
-// slotsPerEntry bounds the retention boundaries that are recorded for one batch of slots.
-const slotsPerEntry = 64
 
 // exportPart is the first part number of an export, above those of any entry.
 const exportPart = 1 << 31

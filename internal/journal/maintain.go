@@ -55,11 +55,37 @@ func (j *Journal) Maintain(ctx context.Context) error {
 	if err != nil || now == was {
 		return err
 	}
-	value, err := json.Marshal(now)
+	return j.saveProgress(ctx, now)
+}
+
+// writeFirst writes a new deployment's first entry as a checkpoint, so that Maintain owes none.
+func (j *Journal) writeFirst(ctx context.Context, fill func(*entry) error) error {
+	now, err := j.cat.Now(ctx)
 	if err != nil {
 		return err
 	}
-	_, err = state.UpdateState(ctx, catalog.StateChange{Key: progressKey, Value: value, Expect: catalog.AnyVersion})
+	digest, slots, err := j.summarize(ctx)
+	if err != nil {
+		return err
+	}
+	err = j.write(ctx, true, func(e *entry) error {
+		if err := fill(e); err != nil {
+			return err
+		}
+		return e.addEverything(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	return j.saveProgress(ctx, progress{Checkpointed: now, Slots: slots, Synced: now, Digest: digest})
+}
+
+func (j *Journal) saveProgress(ctx context.Context, p progress) error {
+	value, err := json.Marshal(p)
+	if err != nil {
+		return err
+	}
+	_, err = catalog.StateOf(j.cat).UpdateState(ctx, catalog.StateChange{Key: progressKey, Value: value, Expect: catalog.AnyVersion})
 	if errors.Is(err, catalog.ErrNoState) {
 		return nil
 	}

@@ -16,6 +16,8 @@ type AuditorConfig struct {
 	Duties auditor.Config
 	Settle settle.Config
 	Limits auditor.Limits
+	// Once skips the journal update at the start, for a caller that ends with MaintainJournal.
+	Once bool
 	// Room pauses compaction while the disk is nearly full. It may be nil.
 	Room *RewriteRoom
 	// Around and Trace instrument each pass of a duty and each compaction job. They may be nil.
@@ -44,10 +46,10 @@ func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
 	}
 	cat := n.Catalog
 	if !cfg.Duties.DryRun {
-		cat, cfg.Around = journal.New(cat, n.Classes).AuditorCatalog(), n.maintainingJournal(cfg.Around)
+		cat, cfg.Around = journal.New(n.monitored(cat), n.Classes).AuditorCatalog(), n.maintainingJournal(cfg.Around, cfg.Once)
 	}
 	return auditor.New(auditor.Deps{
-		ID: id, Catalog: cat, Classes: n.Classes, Settler: settler, Budget: budget, Logger: n.log(), Clock: n.now, Around: cfg.Around,
+		ID: id, Catalog: n.monitored(cat), Classes: n.Classes, Settler: settler, Budget: budget, Logger: n.log(), Clock: n.now, Around: cfg.Around,
 		Expirer: streamops.New(n.Catalog, n.Classes, nil),
 	}, cfg.Duties)
 }

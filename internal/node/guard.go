@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/witness"
 )
 
@@ -19,6 +20,14 @@ func (n *Node) guard(ctx context.Context, mayBeStandby bool) error {
 	}
 	n.Catalog = n.Witness.Catalog()
 	return n.Witness.Start(ctx)
+}
+
+// monitored lets the journal, the writer and the auditor share the node's monitor.
+func (n *Node) monitored(cat catalog.Catalog) catalog.Catalog {
+	if n.Witness == nil {
+		return cat
+	}
+	return n.Witness.Share(cat)
 }
 
 // WatchCatalog keeps Stale current until the node is closed, even if nothing is read.

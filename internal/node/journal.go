@@ -17,14 +17,14 @@ const journalAtClose = time.Second
 
 // MaintainJournal brings the bucket's recovery journal up to date.
 func (n *Node) MaintainJournal(ctx context.Context) error {
-	if err := journal.New(n.Catalog, n.Classes).Maintain(ctx); err != nil {
+	if err := journal.New(n.monitored(n.Catalog), n.Classes).Maintain(ctx); err != nil {
 		return fmt.Errorf("update the recovery journal: %w", err)
 	}
 	return nil
 }
 
 // maintainingJournal adds MaintainJournal to the sweep duty, whose passes never overlap, and to Close.
-func (n *Node) maintainingJournal(next aroundDuty) aroundDuty {
+func (n *Node) maintainingJournal(next aroundDuty, once bool) aroundDuty {
 	n.OnClose(func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), journalAtClose)
 		defer cancel()
@@ -34,6 +34,9 @@ func (n *Node) maintainingJournal(next aroundDuty) aroundDuty {
 		return nil
 	})
 	var last time.Time
+	if once {
+		last = n.now()
+	}
 	return func(ctx context.Context, duty string, run func(context.Context) (int, error)) (int, error) {
 		both := func(ctx context.Context) (int, error) {
 			worked, err := run(ctx)

@@ -95,7 +95,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	if err := n.guard(ctx, m.readsOnly() && IsPostgres(c.Catalog)); err != nil {
 		return n, err
 	}
-	n.Catalog = journal.New(n.Catalog, n.Classes).Catalog()
+	n.Catalog = journal.New(n.monitored(n.Catalog), n.Classes).Catalog()
 	n.Reads = n.Classes
 	return n, n.useCache(ctx, c.Cache)
 }

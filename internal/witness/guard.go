@@ -228,6 +228,7 @@ func (g *Guard) distrust(old *scope) {
 		g.rechecked = time.Now()
 		g.scanning <- struct{}{}
 		clear(g.verified)
+		g.takeReports()
 		g.scanning.release()
 	}
 }

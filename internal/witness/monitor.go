@@ -37,6 +37,9 @@ type Monitor struct {
 	scanning turn
 	verified map[segment.Chain]segment.Head // the cursors last seen; guarded by scanning
 
+	reporting sync.Mutex
+	reported  map[segment.Chain]segment.Head // see Report
+
 	verdict           sync.Mutex
 	stale, incomplete error
 }
@@ -100,6 +103,11 @@ func cursors(r *catalog.ChainRow) segment.Head {
 }
 
 func (m *Monitor) scanChains(ctx context.Context, wanted func(segment.Chain) bool) ([]Tail, error) {
+	for c, seen := range m.takeReports() {
+		if _, ok := m.verified[c]; !ok && m.Err() == nil {
+			m.verified[c] = seen
+		}
+	}
 	rows, err := m.cat.Chains(ctx)
 	if err != nil {
 		return nil, err

@@ -117,6 +117,12 @@ func (w *Witness) Check(ctx context.Context) error {
 	return unlessUnsupported(err)
 }
 
+// Recheck is Check against the newest mark that this process has seen. It costs no request.
+func (w *Witness) Recheck(ctx context.Context) error {
+	_, err := w.readRecord(ctx, w.lastPublished().Mark)
+	return unlessUnsupported(err)
+}
+
 // Poll is Check for frequent callers. It reads the bucket once per minute, and as soon as the
 // catalog's mark has moved backwards or the catalog has been unreachable.
 func (w *Witness) Poll(ctx context.Context, now time.Time) error {
