@@ -170,7 +170,7 @@ func TestIdleCost(t *testing.T) {
 		for range 3 * each {
 			running.Go(func() { witness.NewGuard(s.cat, s.classes, slog.New(slog.DiscardHandler)).Run(ctx) })
 		}
-		time.Sleep(90 * time.Second)
+		time.Sleep(span + 90*time.Second) // the second journal update still lists what the start wrote
 		store := s.classes["standard"].First()
 		before := store.Counters()
 		time.Sleep(span)
