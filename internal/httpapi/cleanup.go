@@ -40,7 +40,7 @@ func (s *server) removePrefix(_ http.ResponseWriter, r *http.Request) (out prefi
 		return out, errNoTrimmer
 	}
 	// A dry run flushes too, so that it counts the same streams.
-	if out.SkippedShards, err = s.flushAll(r, flushScope{all: true}); err != nil {
+	if out.SkippedShards, err = s.flushAll(r, flushScope{all: true, skipUnserved: true}); err != nil {
 		return out, fmt.Errorf("nothing was deleted, because a writer could not upload its pending rows: %w", err)
 	}
 	out.Deletion, err = s.Streams.DeletePrefix(r.Context(), out.Prefix, o)

@@ -145,7 +145,15 @@ func (f *forwarding) run(s *server) (err error) {
 	return f.peers.deliver(r.Context(), delivery{
 		chain: func(s *server) segment.Chain { return s.target(r) },
 		local: f.serve, remote: f.relay, repeatable: repeatable, fallback: !f.appends,
+		redirectable: s.AutoAddress == "" && (repeatable || !f.appends) && mayBeReleasedClient(r.Header),
 	})
+}
+
+// mayBeReleasedClient reports whether a request could be from the first release's client, which
+// relies on a 421 where writers advertise addresses that only clients can reach. It does not
+// identify itself, so this only ever selects the status of a request that could not be forwarded.
+func mayBeReleasedClient(h http.Header) bool {
+	return strings.HasPrefix(h.Get("User-Agent"), "Go-http-client/") && h.Get(endMarkerHeader) == ""
 }
 
 // serve runs the route here. With an error, it has written no response.

@@ -171,6 +171,76 @@ func TestFlushWithAnOwnerDown(t *testing.T) {
 	}
 }
 
+// restart forgets everything that the process knew about other writers.
+func (p *peer) restart(shard segment.Shard) {
+	p.site.must(p.writer.Close(p.site.t.Context()))
+	p.peers = NewPeers(p.site.cat, p.peers.transport)
+	p.own(shard)
+}
+
+func TestFlushFailsWhileForwardedRowsAreUnconfirmed(t *testing.T) {
+	for name, fault := range map[string]func(a, b *peer){
+		"the forwarder restarted": func(a, b *peer) { a.restart(0); b.Close() },
+		"the lease ended": func(a, b *peer) {
+			row, err := a.site.cat.Chain(t.Context(), segment.Chain{Epoch: 1, Shard: 1})
+			a.site.must(errors.Join(err, a.site.cat.ReleaseChain(t.Context(), row.Chain, row.Owner, row.Term)))
+			b.Close()
+		},
+		"another writer has the owner's address": func(a, b *peer) { b.routes.Store(a.routes.Load()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := newPeerPair(t)
+			_, remote := nameOnShard("s", 1)
+			a.expect("POST "+remote+"/rows", "x", http.StatusOK, "")
+			fault(a, b)
+			var flushes sync.WaitGroup
+			for _, scope := range []string{"", "1", "all"} {
+				flushes.Go(func() {
+					a.expect("POST /v1/flush", "", http.StatusServiceUnavailable, "lease-lost", flushHeader, scope)
+				})
+			}
+			flushes.Wait()
+		})
+	}
+}
+
+func TestGoClientWaitsForAnOwnerThatWasNeverReached(t *testing.T) {
+	a, b := newPeerPair(t)
+	_, stream := nameOnShard("s", 1)
+	var dials atomic.Int64
+	a.peers.transport.(*http.Transport).DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		if dials.Add(1) == 1 {
+			return nil, errors.New("connection refused")
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	a.expect("POST "+stream+"/rows", "x", http.StatusOK, `"last":1`, idempotencyHeader, "k")
+	a.restart(0)
+	b.Close()
+	a.peers.transport.(*http.Transport).CloseIdleConnections()
+	a.skipHold(b)
+	a.expect("POST "+stream+"/rows", "x", http.StatusServiceUnavailable, b.URL, idempotencyHeader, "k")
+}
+
+// skipHold makes it look as if requests had long been waiting for the owner of shard 1.
+func (p *peer) skipHold(owner *peer) {
+	p.peers.mu.Lock()
+	defer p.peers.mu.Unlock()
+	p.peers.outages[segment.Chain{Epoch: 1, Shard: 1}] = outage{owner: owner.URL, last: time.Now()}
+}
+
+func TestOwnerThatOnlyClientsCanReach(t *testing.T) {
+	a, b := newPeerPair(t)
+	_, stream := nameOnShard("s", 1)
+	a.peers.transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {
+		return nil, errors.New("no route to host")
+	}
+	a.skipHold(b)
+	a.expect("POST "+stream+"/rows", "x", http.StatusMisdirectedRequest, b.URL, idempotencyHeader, "k") // as the released client sends it
+	a.expect("POST "+stream+"/rows", "x", http.StatusServiceUnavailable, b.URL)
+	a.expect("POST /v1/flush", "", http.StatusOK, `"skipped":[1]`)
+}
+
 func TestClientFlushIgnoresUnrelatedOwners(t *testing.T) {
 	a, b := newPeerPair(t)
 	local, _ := nameOnShard("s", 0)

@@ -466,7 +466,7 @@ paths:
           schema: {type: string}
         - name: Strandline-Flush
           in: header
-          description: The shards whose owners must confirm the flush, as all or a list such as 0,3. By default, other writers are required only if this process forwarded changes to them since it started, so check skipped in the response.
+          description: The shards whose owners must confirm the flush, as all or a list such as 0,3. The default is all with automatic writers, and otherwise the owners that may hold forwarded rows.
           schema: {type: string}
       responses:
         "200":
@@ -480,7 +480,11 @@ paths:
                 properties:
                   status: {type: string}
                   skipped:
-                    description: Shards whose flush is not confirmed.
+                    description: Shards whose flush is not confirmed and was not required.
+                    type: array
+                    items: {type: integer, minimum: 0}
+                  shards:
+                    description: The shards that were flushed. Only sent to a forwarding writer.
                     type: array
                     items: {type: integer, minimum: 0}
         default: {$ref: "#/components/responses/problem"}

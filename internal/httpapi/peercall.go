@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -102,28 +101,21 @@ func (p *Peers) send(ctx context.Context, owner string, c peerCall) (*http.Respo
 	}
 	req.Header.Set(forwardHeader, forwardDone)
 	resp, err := cmp.Or(c.transport, p.transport).RoundTrip(req)
-	_, reached := p.reached.Load(owner)
 	switch {
 	case err == nil:
 	case ctx.Err() == nil && (!dialled.Load() || refusedByTLS(err)):
 		return nil, &peerError{owner: owner, cause: err, redirect: true}
-	case connected.Load():
-		return nil, &peerError{owner: owner, cause: err, sent: true}
 	default:
-		// The first release let writers advertise addresses that only clients can reach. Its
-		// client is recognisable only as a Go program that requests no end marker.
-		released := strings.HasPrefix(c.header.Get("User-Agent"), "Go-http-client/") && c.header.Get(endMarkerHeader) == ""
-		return nil, &peerError{owner: owner, cause: err, redirect: released && !reached}
+		return nil, &peerError{owner: owner, cause: err, sent: connected.Load()}
 	}
-	if !reached {
-		p.reached.Store(owner, true)
-	}
+	peer := p.peer(owner)
+	peer.locked(func() { peer.reached = true })
 	if resp.StatusCode == http.StatusMisdirectedRequest {
 		_, _ = readResponse(owner, resp) // only frees the connection
 		return nil, errors.Join(localtier.ErrNotOwner, resp.Body.Close())
 	}
 	if c.method != http.MethodGet && c.method != http.MethodHead && c.target != "/v1/flush" {
-		p.unflushed.Store(owner, p.changes.Add(1))
+		p.noteChange(ctx, owner)
 	}
 	return resp, nil
 }

@@ -38,15 +38,13 @@ type Peers struct {
 	transport http.RoundTripper
 	places    chan struct{}
 	current   atomic.Pointer[server] // of the newest epoch
-	reached   sync.Map               // addresses that have responded
-	unflushed sync.Map               // by address, the number of the last change forwarded since a flush
-	changes   atomic.Uint64
 
 	refreshing chan struct{} // held while owners is replaced
 	owners     atomic.Pointer[ownerTable]
 
 	mu      sync.Mutex
 	outages map[segment.Chain]outage
+	states  map[string]*peerState // by address
 }
 
 // ownerTable has the address of each open chain's owner, or "" if no lease is valid.
@@ -65,18 +63,18 @@ type outage struct {
 func NewPeers(cat PeerCatalog, transport http.RoundTripper) *Peers {
 	return &Peers{
 		catalog: cat, transport: transport, places: make(chan struct{}, maxForwards),
-		refreshing: make(chan struct{}, 1), outages: map[segment.Chain]outage{},
+		refreshing: make(chan struct{}, 1), outages: map[segment.Chain]outage{}, states: map[string]*peerState{},
 	}
 }
 
-func (p *Peers) readOwners(ctx context.Context) (map[segment.Chain]string, error) {
+func (p *Peers) readOwners(ctx context.Context) (map[segment.Chain]string, []catalog.ChainRow, error) {
 	rows, err := p.catalog.Chains(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("look up the shards' owners: %w", err)
+		return nil, nil, fmt.Errorf("look up the shards' owners: %w", err)
 	}
 	now, err := p.catalog.Now(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("look up the shards' owners: %w", err)
+		return nil, nil, fmt.Errorf("look up the shards' owners: %w", err)
 	}
 	addresses := map[segment.Chain]string{}
 	for i := range rows {
@@ -88,7 +86,17 @@ func (p *Peers) readOwners(ctx context.Context) (map[segment.Chain]string, error
 			addresses[row.Chain] = ""
 		}
 	}
-	return addresses, nil
+	return addresses, rows, nil
+}
+
+// addressIn finds this writer's address among the owners.
+func (s *server) addressIn(owners map[segment.Chain]string) string {
+	for c, address := range owners {
+		if address != "" && s.Tail.owner(c) != nil {
+			return address
+		}
+	}
+	return ""
 }
 
 // owner returns a chain's owner. A known owner is cached for maxAge, and for as long as the
@@ -116,7 +124,7 @@ func (p *Peers) owner(ctx context.Context, c segment.Chain, maxAge time.Duration
 	defer cancel()
 	next := &ownerTable{read: time.Now()}
 	var err error
-	switch next.addresses, err = p.readOwners(ctx); {
+	switch next.addresses, _, err = p.readOwners(ctx); {
 	case err != nil && !known:
 		return "", err
 	case err != nil:
@@ -135,6 +143,8 @@ type delivery struct {
 	repeatable bool
 	// fallback tries local when there is no reachable owner; catalog and bucket may be enough.
 	fallback bool
+	// redirectable allows a 421 as a last resort.
+	redirectable bool
 }
 
 // unapplied reports whether a request had no effect and may succeed at the shard's next owner.
@@ -158,7 +168,12 @@ func (p *Peers) deliver(ctx context.Context, d delivery) error {
 			p.mu.Unlock()
 			return err
 		}
-		if !p.holds(c, owner) || time.Since(began) > 2*holdTime || sleep(ctx, holdPoll) != nil {
+		waited := !p.holds(c, owner) || time.Since(began) > 2*holdTime
+		if d.redirectable && failed != nil && !failed.sent && p.onlyClientsReach(ctx, owner, waited) {
+			failed.redirect = true
+			return failed
+		}
+		if waited || sleep(ctx, holdPoll) != nil {
 			if errors.Is(err, localtier.ErrNotOwner) {
 				return &peerError{owner: owner, cause: fmt.Errorf("no writer is serving shard %d", c.Shard)}
 			}
