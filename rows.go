@@ -16,10 +16,14 @@ type (
 	Row = client.Row
 	// AppendOptions set the acknowledgement mode and idempotency key of an append.
 	AppendOptions = client.AppendOptions
-	// Appended holds the positions of an append's rows, FirstToken to LastToken.
-	Appended = client.Appended
 	// ReadOptions select rows. The zero value reads a whole stream.
 	ReadOptions = client.ReadOptions
+	// ConsumeOptions name a cursor and limit what Client().Consume reads.
+	ConsumeOptions = client.ConsumeOptions
+	// RetentionRule keeps the streams with a Prefix for an Age such as "7d".
+	RetentionRule = client.RetentionRule
+	// DeleteOptions make Client().DeletePrefix a dry run or a purge.
+	DeleteOptions = client.DeleteOptions
 )
 
 // Match errors with errors.Is. Package client lists the less common ones.
@@ -39,7 +43,7 @@ var (
 // Append stores one row per payload, up to 16 MiB in all, and returns once they are durable on
 // the local disk. They reach the bucket within about 10 seconds, or on Flush. During a reshard
 // or under backpressure it waits until ctx ends.
-func (db *DB) Append(ctx context.Context, stream string, payloads ...[]byte) (Appended, error) {
+func (db *DB) Append(ctx context.Context, stream string, payloads ...[]byte) (client.Appended, error) {
 	rows := make([]Record, len(payloads))
 	for i, payload := range payloads {
 		rows[i].Payload = payload
@@ -49,7 +53,7 @@ func (db *DB) Append(ctx context.Context, stream string, payloads ...[]byte) (Ap
 
 // AppendRows is Append with times, transaction IDs and options. With Ack "shared" it returns
 // once the rows are in the bucket.
-func (db *DB) AppendRows(ctx context.Context, stream string, rows []Record, o AppendOptions) (Appended, error) {
+func (db *DB) AppendRows(ctx context.Context, stream string, rows []Record, o AppendOptions) (client.Appended, error) {
 	return db.client.Append(ctx, stream, rows, o)
 }
 
@@ -64,7 +68,7 @@ func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[
 	}
 }
 
-// Trim permanently deletes a stream's rows before a position, as Row.Position or Appended gives it.
+// Trim permanently deletes a stream's rows before a position, as Row.Position or an append gives it.
 func (db *DB) Trim(ctx context.Context, stream, before string) error {
 	_, err := db.client.Trim(ctx, stream, before)
 	return err
@@ -72,3 +76,12 @@ func (db *DB) Trim(ctx context.Context, stream, before string) error {
 
 // Flush returns once every acknowledged row is in the bucket and visible to other processes.
 func (db *DB) Flush(ctx context.Context) error { return db.client.Flush(ctx) }
+
+// Client returns a client that calls this DB in memory, valid until Close. It has the other jobs:
+//
+//   - cursors: Consume, Cursors, ResetCursor, RemoveCursor
+//   - retention: SetRetention, PreviewRetention, RetentionRules, RemoveRetention
+//   - listing and deleting: DescribeStreams, TrimBefore, Delete, Purge, DeletePrefix
+//
+// Its Status, Shards and Explain need a server.
+func (db *DB) Client() *client.Client { return db.client }

@@ -16,7 +16,7 @@ func TestConsumeAndCleanUp(t *testing.T) {
 	consume := func(want string, result, wantErr error) {
 		t.Helper()
 		got := ""
-		err := db.Consume(ctx, "s", strandline.ConsumeOptions{Name: "c"}, func(rows []strandline.Row) error {
+		err := db.Client().Consume(ctx, "s", strandline.ConsumeOptions{Name: "c"}, func(rows []strandline.Row) error {
 			for _, row := range rows {
 				got += string(row.Payload)
 			}
@@ -28,21 +28,23 @@ func TestConsumeAndCleanUp(t *testing.T) {
 	}
 	failure := errors.New("handler failed")
 	consume("ab", failure, failure)
-	if cursors, err := db.Cursors(ctx, "s"); err != nil || len(cursors) != 1 || cursors[0].Lag != 2 {
+	if cursors, err := db.Client().Cursors(ctx, "s"); err != nil || len(cursors) != 1 || cursors[0].Lag != 2 {
 		t.Errorf("cursors: %+v, %v", cursors, err)
 	}
 	consume("ab", nil, nil)
 	consume("", nil, nil)
-	noError(t, db.ResetCursor(ctx, "s", "c", "start"))
-	noError(t, db.TrimBefore(ctx, "s", time.Unix(1, 0)))
+	_, err = db.Client().ResetCursor(ctx, "s", "c", "start")
+	noError(t, err)
+	_, err = db.Client().TrimBefore(ctx, "s", time.Unix(1, 0))
+	noError(t, err)
 	consume("", nil, strandline.ErrTrimmed)
-	noError(t, db.RemoveCursor(ctx, "s", "c"))
+	noError(t, db.Client().RemoveCursor(ctx, "s", "c"))
 	consume("b", nil, nil)
 
 	rule := strandline.RetentionRule{Age: "7d"}
-	noError(t, db.SetRetention(ctx, rule))
+	noError(t, db.Client().SetRetention(ctx, rule))
 	rows := int64(0)
-	for s, err := range db.Streams(ctx, "") {
+	for s, err := range db.Client().DescribeStreams(ctx, "") {
 		noError(t, err)
 		if rows += s.Details.Rows; s.Details.Retention == nil || *s.Details.Retention != rule || s.Details.LastWrite.IsZero() {
 			t.Errorf("details: %+v", s.Details)
@@ -50,8 +52,9 @@ func TestConsumeAndCleanUp(t *testing.T) {
 	}
 	_, err = db.Append(ctx, "s2", []byte("kept"))
 	noError(t, err)
-	noError(t, db.Delete(ctx, "s"))
-	if n, err := db.DeletePrefix(ctx, "s", strandline.DeleteOptions{}); rows != 1 || n != 1 || err != nil {
-		t.Errorf("listed %d rows, deleted %d streams: %v", rows, n, err)
+	_, err = db.Client().Delete(ctx, "s")
+	noError(t, err)
+	if n, err := db.Client().DeletePrefix(ctx, "s", strandline.DeleteOptions{}); rows != 1 || n.Streams != 1 || err != nil {
+		t.Errorf("listed %d rows, deleted %d streams: %v", rows, n.Streams, err)
 	}
 }
