@@ -456,3 +456,16 @@ func (d severable) Get(ctx context.Context, key string, r objstore.Range, ifMatc
 	}
 	return d.Driver.Get(ctx, key, r, ifMatch)
 }
+
+func TestAutoNoticesAReshardWithinAHeartbeat(t *testing.T) {
+	withFleet(t, 1, func(f *fleet) {
+		a := f.start("a")
+		_, err := f.cat.SetTopologyState(f.Context(), 1, catalog.TopologyOpen, catalog.TopologyClosing)
+		noError(f.T, err)
+		select {
+		case <-a.Over():
+		case <-time.After(2 * assign.Heartbeat):
+			f.Error("the writer still holds its shard")
+		}
+	})
+}

@@ -85,15 +85,16 @@ func (w *Writer) Over() <-chan struct{} { return w.over }
 
 // watchLoop looks whether the epoch goes on.
 func (w *Writer) watchLoop(ctx context.Context) {
-	for pause(ctx, w.opts.Config.TopologyEvery) {
+	for failing := false; pause(ctx, w.opts.Config.TopologyEvery); {
 		t, err := w.topology(ctx)
 		switch {
-		case err != nil && ctx.Err() == nil:
+		case err != nil && ctx.Err() == nil && !failing:
 			w.opts.Logger.Warn("cannot read the topology; retrying", "error", err)
 		case err == nil && t.State != catalog.TopologyOpen:
 			w.finishEpoch(ctx, t.State)
 			return
 		}
+		failing = err != nil
 	}
 }
 

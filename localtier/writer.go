@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/segment"
 )
@@ -118,6 +119,10 @@ func openAll(ctx context.Context, o Options, b absorb.Bucket) ([]*shardLog, erro
 func (o Options) complete() (Options, error) {
 	if err := o.Config.Validate(); err != nil {
 		return o, err
+	}
+	if o.Auto && o.Config.TopologyEvery == 0 {
+		// A reshard pauses appends from when the first writer notices it until the last one has.
+		o.Config.TopologyEvery = assign.Heartbeat
 	}
 	o.Config = o.Config.withDefaults()
 	if o.Logger == nil {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/localtier"
@@ -174,23 +176,42 @@ func (r *Reshard) close(ctx context.Context, top catalog.Topology) error {
 	if err != nil {
 		return err
 	}
+	if err := r.closeChains(ctx, top, held); err != nil {
+		return err
+	}
+	if _, err := r.Node.Catalog.SetTopologyState(ctx, top.Epoch, catalog.TopologyClosing, catalog.TopologyClosed); err != nil {
+		return err
+	}
+	return r.step("closed")
+}
+
+// closeConcurrency is how many chains are closed at once. Each takes several bucket round trips,
+// and no shard accepts appends meanwhile.
+const closeConcurrency = 32
+
+func (r *Reshard) closeChains(ctx context.Context, top catalog.Topology, steal bool) error {
 	o := r.Node.WriterOptions(top)
-	o.Dir, o.Steal, o.Config, o.Cut = "", held, r.Config, r.Cut
-	for shard := range segment.Shard(top.Shards) {
+	o.Dir, o.Steal, o.Config, o.Cut = "", steal, r.Config, r.Cut
+	closeChain := func(shard segment.Shard) error {
 		row, err := localtier.CloseChain(ctx, o, shard)
 		if err != nil {
 			return err
 		}
 		r.Node.log().Info("chain closed", "chain", row.Chain.String(), "next_seq", row.NextSeq)
 		// Crash here: this chain is closed, and the next run finds it so.
-		if err := r.step(fmt.Sprintf("closed %d", shard)); err != nil {
+		return r.step(fmt.Sprintf("closed %d", shard))
+	}
+	// An error lets the chains in flight finish, because an interrupted one keeps its lease.
+	g, failed := errgroup.WithContext(context.Background())
+	g.SetLimit(closeConcurrency)
+	for shard := segment.Shard(0); uint32(shard) < top.Shards && failed.Err() == nil; shard++ {
+		if r.AfterStep == nil {
+			g.Go(func() error { return closeChain(shard) })
+		} else if err := closeChain(shard); err != nil { // crash points need a repeatable order
 			return err
 		}
 	}
-	if _, err := r.Node.Catalog.SetTopologyState(ctx, top.Epoch, catalog.TopologyClosing, catalog.TopologyClosed); err != nil {
-		return err
-	}
-	return r.step("closed")
+	return g.Wait()
 }
 
 // DrainEvery is how often leases are looked at while owners publish.
