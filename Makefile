@@ -17,11 +17,11 @@ GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS)
 # SQLite's engine is C translated to Go. Its memory is outside the Go heap, where the race detector
 # sees nothing, so it is not instrumented. Its database/sql driver is.
 RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sqlite=-d=checkptr=0
-# make test runs everything that the race pass omits. These packages and TestSIGKILL exercise a separate,
+# make test runs everything that the race pass omits. This package and the first five tests exercise a separate,
 # uninstrumented binary. The other tests are deterministic sweeps over code that TestSim and
 # TestPowerCutsWithSpareFiles run under the detector.
-NO_RACE_PKGS = /internal/(cluster|demo)$$
-NO_RACE_TESTS = ^Test(SIGKILL|Plants|OneSeedOneRun|PowerCutAtEveryStepWithSpareFiles)$$
+NO_RACE_PKGS = /internal/demo$$
+NO_RACE_TESTS = ^Test(SIGKILL|Soak|SabotagedRun|FailOver|LostCommits|Plants|OneSeedOneRun|PowerCutAtEveryStepWithSpareFiles)$$
 
 .PHONY: help build release tools test test-packages test-sim checks race lint vulncheck api-check macos-check released-data
 .PHONY: fmt fuzz bench bench-local bench-s3 bench-check deploy-check demo sim soak soak-real e2e clean
@@ -113,7 +113,7 @@ soak-real: ## inject faults into real processes for DURATION (default 10m; see d
 	$(GO) test ./internal/cluster -run '^TestSoak$$' -v -count=1 -timeout 0 -modes $(or $(MODES),sqlite) -pace $(or $(PACE),400ms) -duration $(or $(DURATION),10m) -seed $(or $(SEED),0)
 
 e2e: ## a longer run of the end-to-end fault test on MinIO and PostgreSQL (HOLD=15s between faults)
-	$(GO) test ./internal/cluster -run '^TestEndToEnd$$' -v -count=1 -timeout 15m -hold $(or $(HOLD),15s)
+	$(GO) test ./internal/cluster -run '^TestEndToEnd$$' -v -count=1 -timeout 15m -hold $(or $(HOLD),15s) -streams 4
 
 clean: ## remove what was built
 	rm -rf bin .cache demo

@@ -56,7 +56,6 @@ func (r *run) fetch(timeout time.Duration, method, target string, body []byte) (
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(body))
 	r.must(err)
-	req.Header.Set("User-Agent", "cluster") // writers treat the default as the released client, which follows a 421
 	if !r.auto {
 		req.Header.Set("Strandline-Forward", "false")
 	}

@@ -97,7 +97,7 @@ func (c *consumer) round(acknowledge bool) (done bool, err error) {
 }
 
 func (c *consumer) drain() {
-	c.until("consumer "+c.name+" reaches the end", func() (bool, error) { return c.round(true) })
+	c.resumes("consumer "+c.name+" reaches the end", func() (bool, error) { return c.round(true) })
 }
 
 // judgeConsumer requires each row of a shard exactly once and in order or, if the shard lost

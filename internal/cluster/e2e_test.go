@@ -12,17 +12,20 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-var hold = flag.Duration("hold", time.Second, "how long TestEndToEnd runs its load between two faults")
+var (
+	hold    = flag.Duration("hold", time.Second, "how long TestEndToEnd runs its load between two faults")
+	streams = flag.Int("streams", 2, "streams per shard in TestEndToEnd, at least 2")
+)
 
 // TestEndToEnd injects one fault after another. Clients must not notice, and every process
 // must resume by itself.
 func TestEndToEnd(t *testing.T) {
 	scenario{
 		Servers: Servers{Postgres: true}, shards: 12, writerCount: 3, auditorCount: 2, readerCount: 2,
-		strict: true, pace: 800 * time.Millisecond, fatStreams: 1,
+		strict: true, pace: 350 * time.Millisecond, fatStreams: 1, extraStreams: *streams - 2,
 		writerFlags:  "--otlp-grpc 127.0.0.1:0 --otlp-ack shared --otlp-deduplicate --lease-time 3s --shared-window 100ms --segment-age 1s",
 		auditorFlags: "--auditor-read-grace 3s --auditor-orphan-grace 10s --settle-age 1s --settle-lease 5s",
-	}.test(t, map[string]int{"rows acknowledged as local": 900, "rows acknowledged as shared": 100}, func(r *run) {
+	}.test(t, nil, func(r *run) {
 		victim, survivor := r.writers[1], r.writers[2] // writer i owns shard i
 		r.consume("projector", r.pace)
 		r.follow(r.nameOn(1, "small"), r.client(r.readers...), client.ReadOptions{})
@@ -51,6 +54,8 @@ func TestEndToEnd(t *testing.T) {
 		for _, service := range services {
 			r.awaitCount("records of "+service, 2*recordsPerSend)
 		}
+		r.awaitCount("rows acknowledged as local", 900)
+		r.awaitCount("rows acknowledged as shared", 100)
 		r.finish()
 		for _, service := range services {
 			r.judgeOTLP(service, r.readAll("cat "+service))
@@ -68,9 +73,9 @@ func (r *run) awaitProgress() {
 	}
 	for stream, tip := range tips {
 		if len(r.consumers) > 0 {
-			r.until("a consumer pulls "+stream, func() (bool, error) { return r.consumers[r.ledger.streams[stream].shard].saw(stream, tip), nil })
+			r.resumes("a consumer pulls "+stream, func() (bool, error) { return r.consumers[r.ledger.streams[stream].shard].saw(stream, tip), nil })
 		}
-		r.until("a reader serves "+stream, func() (bool, error) {
+		r.resumes("a reader serves "+stream, func() (bool, error) {
 			rows, err := r.readHTTP(r.readers[0].url(), stream, "?limit=1&from="+tip.String())
 			return len(rows) == 1 && rows[0].seq == tip, err
 		})

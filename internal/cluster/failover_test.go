@@ -5,6 +5,7 @@ package cluster
 import (
 	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -58,6 +59,10 @@ func TestLostCommits(t *testing.T) {
 			return len(now) < len(packs) && len(r.objects(segment.RWPrefix)) > 0, nil
 		})
 		r.loseCatalog(true, func() {
+			known := map[string]demand{}
+			for _, name := range r.ledger.names() {
+				known[name] = r.ledger.demands(name, 0)
+			}
 			r.site.standby.CaughtUp(t)
 			r.promoteStaleStandby()
 			r.awaitStaleReports()
@@ -68,6 +73,14 @@ func TestLostCommits(t *testing.T) {
 			for key := range before {
 				if _, ok := after[key]; !ok {
 					r.complain("%s was deleted under a stale catalog", key)
+				}
+			}
+			for name, d := range known { // a read is complete, or refused with the reason
+				if p := r.cli("cat %s --ndjson", name); p.Code() == exitOK || !strings.Contains(p.Said(), "rolled back") {
+					r.ok(p)
+					rows, err := decode(p.out.String())
+					r.must(err)
+					d.met("a stale read", r.sightings("a stale read", rows)[name], 0)
 				}
 			}
 		})
@@ -96,6 +109,10 @@ func (r *run) awaitStaleReports() {
 			return strings.Contains(string(log), "rolled back"), err
 		})
 	}
+	r.until("the auditor raises the alarm that deletes are suspended", func() (bool, error) {
+		rows, err := r.catalog.AuditRows(r.ctx, 0, catalog.MaxPage)
+		return slices.ContainsFunc(rows, func(a catalog.AuditRow) bool { return a.Kind == "rolled-back" && a.Subject == "auditor" }), err
+	})
 	for _, command := range []string{"fsck", "status"} {
 		if p := r.cli("%s", command); !strings.Contains(p.out.String()+p.Said(), "rolled back") || command == "fsck" && p.Code() == exitOK {
 			r.complain("the stale catalog is not reported: %v\n%s", p.failure(), p.out)

@@ -50,7 +50,7 @@ func (r *run) drain() {
 	}
 	r.clients.Wait()
 	for _, f := range r.followers {
-		r.until("a follower of "+f.stream+" reaches the end", func() (bool, error) { return f.saw(f.stream, r.ledger.tip(f.stream)), nil })
+		r.resumes("a follower of "+f.stream+" reaches the end", func() (bool, error) { return f.saw(f.stream, r.ledger.tip(f.stream)), nil })
 		f.stop()
 	}
 	for _, m := range running(slices.Concat(r.writers, r.auditors)) {

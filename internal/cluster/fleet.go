@@ -186,7 +186,11 @@ func (r *run) urls(members ...*member) (out []string) {
 }
 
 func (r *run) client(members ...*member) *client.Client {
-	c, err := client.New(client.Config{URL: strings.Join(r.urls(members...), ","), HTTP: r.http, Patience: patience, WaitForServer: true})
+	cfg := client.Config{URL: strings.Join(r.urls(members...), ","), HTTP: r.http}
+	if !r.strict { // there, the default retries must be enough
+		cfg.Patience, cfg.WaitForServer = patience, true
+	}
+	c, err := client.New(cfg)
 	r.must(err)
 	return c
 }

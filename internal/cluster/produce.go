@@ -52,7 +52,7 @@ func (r *run) awaitAppends() {
 		before[i] = p.acked.Load()
 	}
 	for i, p := range r.producers {
-		r.until("appends to "+p.log.name, func() (bool, error) { return p.acked.Load() > before[i]+1, nil })
+		r.resumes("appends to "+p.log.name, func() (bool, error) { return p.acked.Load() > before[i]+1, nil })
 	}
 }
 

@@ -32,9 +32,10 @@ type scenario struct {
 	sharedOnly bool
 	// strict expects that faults stay invisible: calls of package client never fail, and no
 	// process logs an unexpected error.
-	strict     bool
-	pace       time.Duration // a producer's longest pause between appends
-	fatStreams int           // streams with large rows
+	strict       bool
+	pace         time.Duration // a producer's longest pause between appends
+	fatStreams   int           // streams with large rows
+	extraStreams int           // per shard, beyond the usual two
 }
 
 // run is a scenario in progress. Its methods abort the run on an error of the harness, and
@@ -110,6 +111,15 @@ func (r *run) until(what string, holds func() (bool, error)) {
 	r.must(child.Poll(r.ctx, patience, what, holds))
 }
 
+// resumes waits for progress after a fault. A strict run has a tighter limit for that.
+func (r *run) resumes(what string, holds func() (bool, error)) {
+	limit := patience
+	if r.strict {
+		limit = 45 * time.Second
+	}
+	r.must(child.Poll(r.ctx, limit, what, holds))
+}
+
 // retry calls f until it succeeds.
 func retry[T any](r *run, what string, f func(context.Context) (T, error)) (out T) {
 	r.until(what, func() (_ bool, err error) {
@@ -178,6 +188,9 @@ func (r *run) stream(name string) catalog.Stream {
 func (s scenario) streamNames() (out []string) {
 	for shard := range segment.Shard(s.shards) {
 		out = append(out, s.nameOn(shard, "small"), s.nameOn(shard, "a/b"))
+		for i := range s.extraStreams {
+			out = append(out, s.nameOn(shard, fmt.Sprint("extra", i)))
+		}
 	}
 	for i := range s.fatStreams {
 		out = append(out, s.nameOn(segment.Shard(2*i), rowsSent().Fat+"x"))

@@ -13,8 +13,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// TestJudge breaks one thing at a time after a run without faults. The final checks must find each.
-func TestJudge(t *testing.T) {
+// TestSabotagedRun breaks one thing at a time after a run without faults. The final checks must find each.
+func TestSabotagedRun(t *testing.T) {
 	staticSoak().test(t, nil, func(r *run) {
 		r.soakLoad()
 		r.awaitCount("objects compacted", 1)

@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	duration = flag.Duration("duration", 20*time.Second, "minimum time of random faults; each kind occurs at least once")
+	duration = flag.Duration("duration", 30*time.Second, "minimum time of random faults; each kind occurs at least once")
 	pace     = flag.Duration("pace", 400*time.Millisecond, "a producer's longest pause; a longer one lightens all load")
 	modes    = flag.String("modes", "sqlite,postgres", "soaks to run, each sqlite, postgres, auto, rebuild or auto+rebuild")
 )
@@ -76,6 +76,9 @@ func TestSoak(t *testing.T) {
 				r.awaitCount("rows acknowledged as shared", 100)
 				r.awaitCount("rows acknowledged", 500)
 				r.awaitCount("objects compacted", 10)
+				if s.auto || !rebuilds {
+					r.awaitCount("takeovers", 1) // the last fault may be newer than the last poll
+				}
 				r.finish()
 			})
 		})
