@@ -64,25 +64,10 @@ func (s *shardLog) place(ctx context.Context, p parcel) (absorb.Standing, error)
 	return absorb.Standing{}, err
 }
 
-// slotSummary is the segment.Footer.Summary of a segment.
-type slotSummary struct {
-	segment segment.UUID
-	text    string
-}
-
-// metadata is a slot's object metadata.
-func (s *shardLog) metadata(p parcel) map[string]string {
-	meta := p.meta.Map()
-	if last := s.lastSent.Load(); last != nil && last.segment == p.bundle.Identity().Prev && last.text != "" {
-		meta[segment.MetaPreviousRows] = last.text
-	}
-	return meta
-}
-
 // send streams the bundle into a create-once write.
 func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.Footer, error) {
 	w := s.bucket.Set.First().NewWriter(ctx, p.key, objstore.UploadOptions{
-		Meta: s.metadata(p),
+		Meta: s.metadata(ctx, p),
 		OnCreate: func(id string) error {
 			if err := s.recordUpload(p.key, id); err != nil {
 				return err

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"math"
+	"strings"
 )
 
 // MetaPreviousRows is optional object metadata of a slot: the Summary of the slot that it
@@ -14,7 +15,7 @@ const MetaPreviousRows = "strandline-previous-rows"
 const maxSummaryBytes = 768
 
 // Summary lists the stream and rows of each chunk as ASCII text. It is empty if there are no
-// rows or too many chunks.
+// rows. With too many chunks it is a filter of their streams instead: see SummaryExcludes.
 func (f *Footer) Summary() string {
 	var b []byte
 	for i := range f.Chunks {
@@ -27,14 +28,17 @@ func (f *Footer) Summary() string {
 			b = binary.AppendUvarint(b, v)
 		}
 		if len(b) > maxSummaryBytes {
-			return ""
+			return f.streamFilter()
 		}
 	}
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-// ParseSummary returns chunks in which only Stream, First, Last and Rows are set.
+// ParseSummary returns chunks in which only Stream, First, Last and Rows are set, and none for a filter.
 func ParseSummary(text string) (chunks []Chunk, err error) {
+	if strings.HasPrefix(text, filterPrefix) {
+		return nil, nil
+	}
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil {
 		return nil, metaError(MetaPreviousRows, text, err)

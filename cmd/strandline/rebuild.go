@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,7 @@ type rebuildFlags struct {
 	backend                    backendFlags
 	check                      proving
 	yes, assumeStopped, dryRun bool
+	ignorePossibleLoss         bool
 }
 
 func (a *app) rebuildCommand() *cobra.Command {
@@ -36,6 +38,7 @@ func (a *app) rebuildCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&f.assumeStopped, "assume-stopped", false, fmt.Sprintf("skip the %s wait for old processes; unsafe if an auditor is still running", rebuild.StopWait))
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "report what would be recovered and change nothing; safe on a live deployment")
+	cmd.Flags().BoolVar(&f.ignorePossibleLoss, "ignore-possible-loss", false, "let reads skip missing rows whose streams are unknown, instead of failing for every stream that may have had them")
 	return cmd
 }
 
@@ -54,7 +57,7 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags) error {
 			return err
 		}
 	}
-	o := rebuild.Options{DryRun: f.dryRun, Progress: stepPrinter(a.err)}
+	o := rebuild.Options{DryRun: f.dryRun, IgnorePossibleLoss: f.ignorePossibleLoss, Progress: stepPrinter(a.err)}
 	if !f.assumeStopped {
 		o.Wait = func(ctx context.Context, d time.Duration) error {
 			select {
@@ -136,6 +139,9 @@ func (o rebuildOutput) Text() string {
 	}
 	if o.Incomplete() {
 		b.WriteString("If you have copies of these objects, put them back and rebuild again before you start an auditor.\n")
+	}
+	if slices.ContainsFunc(o.Missing, func(m rebuild.Missing) bool { return m.Possible && !strings.HasPrefix(m.Stream, "~") }) {
+		b.WriteString("Reads of a stream that may have lost rows fail at that range and report where to resume. To let them skip it, rebuild with --ignore-possible-loss.\n")
 	}
 	if !o.DryRun && o.Epoch > 0 {
 		fmt.Fprintf(&b, "Epoch %d is open with %s. Start the writers on their old directories.\n"+

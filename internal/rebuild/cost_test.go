@@ -38,9 +38,12 @@ func encodeSlot(start *segment.Start, stream, text string) ([]byte, *segment.Foo
 	return body.Bytes(), footer
 }
 
-func encodeObject(stream string, rows []segment.Row) []byte {
-	batch := must(segment.AppendBatch(nil, &segment.Batch{Stream: stream, First: rows[0].Seq, Rows: rows}))
-	raw := must(segment.AppendFrame(nil, uuid.Nil, 0, segment.KindBatch, 0, batch))
+func encodeObject(stream string, batches ...[]segment.Row) []byte {
+	var raw []byte
+	for _, rows := range batches {
+		batch := must(segment.AppendBatch(nil, &segment.Batch{Stream: stream, First: rows[0].Seq, Rows: rows}))
+		raw = must(segment.AppendFrame(raw, uuid.Nil, 0, segment.KindBatch, 0, batch))
+	}
 	chunk := segment.Chunk{Stream: stream, Epoch: 1}
 	chunk.SetTally(must(segment.TallyFrames(raw)))
 	stored := must(segment.EncodeChunk(new([]byte), &chunk, raw))

@@ -1,7 +1,6 @@
 package rebuild
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/strandline/strandline/segment"
@@ -30,11 +29,15 @@ func (r *run) checkCounts(c *chain) (decided bool) {
 		if !slices.ContainsFunc(c.holes, func(h hole) bool { return h.first <= in.first && in.next <= h.next }) {
 			in.first, decided = max(in.first, intact), decided && intact == 1
 		}
-		if intact == 1 && len(unknown) == 1 { // count the whole chain, which no piece can cross
-			r.reportShortfall(c, in, found, whole)
-		} else {
-			r.reportShortfall(c, in, found, in)
+		counted := in
+		if intact == 1 && len(unknown) == 1 {
+			counted = whole // no piece can cross it
 		}
+		rows, _ := c.count(counted)
+		if intact <= counted.first {
+			rows -= c.countedOutside(counted)
+		}
+		r.reportShortfall(c, in, found.gaps(in), counted.size()-min(rows, counted.size()))
 	}
 	return decided && len(c.lost) > 0 || !c.unverified
 }
@@ -72,13 +75,32 @@ func (c *chain) found() (all intervals) {
 	return all.merged()
 }
 
-// reportShortfall reports the rows missing from in, given that counted has no deleted ones.
-func (r *run) reportShortfall(c *chain, in interval, found intervals, counted interval) {
-	rows, _ := c.count(counted)
-	gaps := found.gaps(in)
-	if rows+gaps.size() < counted.size() && len(c.lost) == 0 {
+// countedOutside is how many of the rows that count adds up are in slots outside the interval.
+func (c *chain) countedOutside(in interval) (rows uint64) {
+	for _, t := range c.tracks {
+		for _, p := range t.within(in) {
+			if p.object == nil || p.First >= in.first && p.Last < in.next {
+				continue
+			}
+			for _, q := range t.pieces {
+				if q.object != nil && q.object.slot != nil && q.First >= p.First && q.Last <= p.Last && (q.Last < in.first || q.First >= in.next) {
+					rows += q.Rows
+				}
+			}
+		}
+	}
+	return rows
+}
+
+// reportShortfall reports that an interval lacks at least so many rows. No piece spans its gaps.
+func (r *run) reportShortfall(c *chain, in interval, gaps intervals, rows uint64) {
+	// A loss of unknown size may explain the difference.
+	explained := slices.ContainsFunc(c.tracks, func(t *track) bool {
+		return slices.ContainsFunc(t.chosen, func(p *piece) bool { return p.Rows == 0 })
+	})
+	if gaps.size() < rows && !explained {
 		// They are interleaved with rows that were found.
-		r.reportUnattributed(c, in, counted.size()-rows)
+		r.reportUnattributed(c, in, rows)
 		return
 	}
 	for _, gap := range gaps {
@@ -86,43 +108,25 @@ func (r *run) reportShortfall(c *chain, in interval, found intervals, counted in
 	}
 }
 
-// reportUnattributed reports rows of unknown streams. A stream is marked if it is the shard's
-// only one, or if a read would otherwise pass over the range and continue.
+// reportUnattributed reports rows of unknown streams, and leaves them to markSuspects.
 func (r *run) reportUnattributed(c *chain, in interval, rows uint64) {
-	var key string
+	s := suspect{interval: in}
+	m := Missing{First: in.first, Last: in.next - 1, Rows: rows, Reason: "the bucket does not record which streams had these rows"}
 	for _, h := range c.holes {
-		if h.first < in.next && in.first < h.next {
-			key = segment.SlotKey(c.Chain, h.from)
+		if h.first >= in.next || in.first >= h.next {
+			continue
+		}
+		s.key = segment.SlotKey(c.Chain, h.from)
+		if h.from == h.to && h.first <= in.first && in.next <= h.next {
+			s.summary = h.summary
+		}
+		if in.next == c.row.NextSeq && c.row.Rebuilt() && h.uuid == (segment.UUID{}) {
+			m.Last, m.Rows, m.Reason = 0, 0, "the shard's last slot is corrupt, and nothing else records its rows"
 		}
 	}
-	c.lost = append(c.lost, in)
-	r.missing(c, Missing{First: in.first, Last: in.next - 1, Rows: rows, Key: key, Reason: "the bucket does not record which streams had these rows" + c.candidates()})
-	tracks := c.userTracks()
-	for _, t := range tracks {
-		live := interval{max(in.first, t.live()), in.next}
-		i := t.index(live.first)
-		if live.size() > 0 && len(t.within(live)) == 0 && (len(tracks) == 1 || i > 0 && i < len(t.chosen)) {
-			r.markLost(t, live, Missing{Key: key, Reason: "the shard's missing rows may belong to this stream"})
-		}
-	}
-}
-
-func (c *chain) userTracks() []*track {
-	return slices.DeleteFunc(slices.Clone(c.tracks), func(t *track) bool { return segment.CheckStream(t.stream.name) != nil })
-}
-
-// candidates names the chain's known streams, if they are few.
-func (c *chain) candidates() string {
-	const few = 20
-	var names []string
-	for _, t := range c.userTracks() {
-		names = append(names, t.stream.name)
-	}
-	if len(names) == 0 || len(names) > few {
-		return ""
-	}
-	slices.Sort(names)
-	return fmt.Sprintf(" (known streams of this shard: %q)", names)
+	m.Key = s.key
+	c.lost, c.suspects = append(c.lost, in), append(c.suspects, s)
+	r.missing(c, m)
 }
 
 // checkHoles completes the rows of unreadable slots. A returning writer directory is
@@ -131,10 +135,7 @@ func (r *run) checkHoles(c *chain) {
 	lost := c.lost.merged()
 	for _, h := range c.holes {
 		row := &c.history[h.to-c.row.Trimmed].SlotRow
-		last := h.size() == 0 && c.row.Rebuilt() && h.to == c.row.AbsorbedEnd-2 && c.slots[h.to] != nil
 		switch {
-		case last:
-			r.missing(c, Missing{First: h.first, Key: c.slots[h.to].key, Reason: "the shard's last slot is corrupt, and nothing else records its rows" + c.candidates()})
 		case h.size() == 0:
 			continue
 		case lost.gaps(h.interval).size() == h.size(): // its rows are elsewhere

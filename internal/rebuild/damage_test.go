@@ -125,11 +125,10 @@ func TestLostSlotCanBeSalvaged(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.slot("early", "a")
 		s.slot("a", "a")
-		s.stop() // so the next slot has no summary of this one
 		s.slot("a", "late")
 		s.stop()
 		s.delete(segment.SlotKey(firstChain, 2))
-		s.expectMissing(s.rebuild(), ":3-4", "a:3-4")
+		s.expectMissing(s.rebuild(), "a:3-4")
 		if r := must(check.Fsck(s.ctx, s.Catalog, s.Classes, check.Config{})); r.RottenTotal != 0 || r.LostTotal != 1 {
 			s.Errorf("want one loss and no rotten object: %+v", r)
 		}
@@ -179,13 +178,17 @@ func TestLossAcceptedDuringAnOutageIsRecordedLater(t *testing.T) {
 func TestCorruptLastSlotIsKept(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.slot("a")
-		s.slot("b")
+		s.slot("a", "b")
 		s.stop()
 		key := segment.SlotKey(firstChain, 2)
 		s.put(key, s.get(key)[:100])
-		s.expectMissing(s.rebuild(), ":2-0")
+		s.expectMissing(s.rebuild(), ":2-0", "a:2-2")
+		s.expectMissing(s.rebuild(), "a:2-2")
 		s.drain()
-		s.checkStream("a")
+		s.expectLost("a")
+		if rows := s.quarantined(); rows != 2 {
+			s.Errorf("%d rows to salvage, want 2", rows)
+		}
 		must(check.ProveVoid(s.ctx, s.Catalog, s.Classes, key))
 	})
 }

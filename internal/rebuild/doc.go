@@ -8,6 +8,7 @@
 //	cover.go     choose an object for every live row
 //	verify.go    find the rows that no object holds
 //	count.go     the same where the journal does not describe the rows
+//	suspects.go  mark the streams that such rows may belong to
 //	rows.go      turn the result into catalog rows
 //	load.go      fill the catalog and open a new epoch
 //

@@ -37,15 +37,14 @@ func (r *run) closeChains(ctx context.Context) error {
 		}
 		before = chains
 	}
+	var lookups []func(context.Context) error
 	for _, c := range r.ordered {
 		r.traceHistory(c)
-		for _, h := range c.holes {
-			if err := r.describeHole(ctx, c, h); err != nil {
-				return err
-			}
+		for i := range c.holes {
+			lookups = append(lookups, func(ctx context.Context) error { return r.describeHole(ctx, c, &c.holes[i]) })
 		}
 	}
-	return nil
+	return each(ctx, r.Concurrency, lookups, func(ctx context.Context, lookup func(context.Context) error) error { return lookup(ctx) })
 }
 
 func inheritConsumers(before, chains []*chain) {
@@ -189,6 +188,10 @@ func (r *run) putFence(ctx context.Context, c *chain, id segment.ID) error {
 	}
 	for term := range c.terms {
 		start.Term = max(start.Term, term+1)
+	}
+	if last := c.slots[id-1]; last != nil && last.corrupt && id > c.known.AbsorbedEnd {
+		// Its length is unknown. One seq represents its rows, so that reads fail there.
+		start.Base = max(start.Base, c.row.NextSeq+1)
 	}
 	if start.Base > c.row.NextSeq {
 		start.Prev = segment.UUID{}

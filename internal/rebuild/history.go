@@ -19,6 +19,7 @@ type hole struct {
 	interval
 	from, to segment.ID   // inclusive
 	uuid     segment.UUID // of the last of them
+	summary  string       // likewise, if the next slot has it
 }
 
 // link is how a slot names the one before it.
@@ -92,7 +93,7 @@ func (c *chain) closeHole(open *hole, first segment.Seq) {
 }
 
 // describeHole learns the streams of a hole's last slot from the metadata of the next one.
-func (r *run) describeHole(ctx context.Context, c *chain, h hole) error {
+func (r *run) describeHole(ctx context.Context, c *chain, h *hole) error {
 	next := c.slots[h.to+1]
 	if h.size() == 0 || next == nil || next.slot == nil || next.slot.Prev != h.uuid || next.byRebuild {
 		return nil
@@ -104,10 +105,13 @@ func (r *run) describeHole(ctx context.Context, c *chain, h hole) error {
 	if err != nil {
 		return err
 	}
-	chunks, err := segment.ParseSummary(info.Meta[segment.MetaPreviousRows])
+	h.summary = info.Meta[segment.MetaPreviousRows]
+	chunks, err := segment.ParseSummary(h.summary)
 	if err != nil {
 		r.damaged(next.key, err.Error())
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	in := interval{h.next, h.next}
 	for i := range chunks {
 		if k := &chunks[i]; k.Last < h.next && segment.ShardOf(k.Stream, c.top.Shards) == c.Shard {

@@ -76,6 +76,9 @@ func (r *run) loadState(ctx context.Context, cat catalog.Catalog) error {
 			r.state[unverifiedKey(c)] = nil
 		}
 	}
+	if err := r.saveEstimates(); err != nil {
+		return err
+	}
 	changes := []catalog.StateChange{{Key: catalog.GenerationKey, Value: strconv.AppendUint(nil, uint64(r.generation), 10)}}
 	for _, key := range slices.Sorted(maps.Keys(r.state)) {
 		changes = append(changes, catalog.StateChange{Key: key, Value: r.state[key], Expect: catalog.AnyVersion})

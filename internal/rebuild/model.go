@@ -30,8 +30,9 @@ type contents struct {
 	streams   map[string]*stream
 	sorted    []*stream // by name
 
-	cuts   map[cut]segment.Tally // decoded so far
-	report Report
+	cuts      map[cut]segment.Tally // decoded so far
+	estimates []Missing
+	report    Report
 }
 
 func newContents() *contents {
@@ -154,6 +155,8 @@ type chain struct {
 	inSlots    intervals          // the seqs in existing slots
 	holes      []hole
 	lost       intervals // reported as missing
+	suspects   []suspect
+	knownRows  intervals // the result of accounted
 	unverified bool
 }
 

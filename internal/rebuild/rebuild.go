@@ -45,6 +45,8 @@ type Options struct {
 	Concurrency int
 	// DryRun only reads the buckets and reports.
 	DryRun bool
+	// IgnorePossibleLoss leaves streams readable that are not known to have had the missing rows.
+	IgnorePossibleLoss bool
 	// Progress is called often, by one goroutine at a time. total is 0 if unknown. It may be nil.
 	Progress func(step string, done, total int)
 }

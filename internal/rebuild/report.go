@@ -36,6 +36,8 @@ type Missing struct {
 	Rows   uint64        `json:"rows,omitempty"` // 0 if unknown
 	Key    string        `json:"key,omitempty"`  // the last object known to hold them
 	Reason string        `json:"reason"`
+	// Possible means that the rows may all have belonged to other streams.
+	Possible bool `json:"possible,omitempty"`
 }
 
 // Damaged is an object that is corrupt, absent or in conflict with another.

@@ -12,6 +12,7 @@ import (
 
 // verify finds missing rows and marks them lost, so that a read fails instead of skipping them.
 func (r *run) verify() {
+	estimates := r.takeEstimates()
 	for _, c := range r.ordered {
 		if _, c.unverified = r.state[unverifiedKey(c)]; c.unverified {
 			c.described = nil
@@ -21,17 +22,20 @@ func (r *run) verify() {
 			r.checkSpans(t)
 		}
 	}
+	r.renewEstimates(estimates)
 	r.checkCorruptKeys()
+	r.sortStreams()
 	var unverified, unknownTerms int
 	for _, c := range r.ordered {
 		if !c.deriveTerms() {
 			unknownTerms++
 		}
 		c.unverified = false
-		if !r.checkCounts(c) {
+		if c.unverified = !r.checkCounts(c); c.unverified {
 			unverified++
 		}
 		r.checkHoles(c)
+		r.markSuspects(c)
 	}
 	r.checkTips()
 	r.report.Verified = unverified == 0 && !r.report.Incomplete()
@@ -72,8 +76,8 @@ func (r *run) checkSpans(t *track) {
 	slices.SortStableFunc(t.spans, func(a, b span) int { return cmp.Compare(a.last-a.first, b.last-b.first) })
 	for i := range t.spans {
 		s := &t.spans[i]
-		if s.last < t.live() || s.accepted != nil || s.rows == 0 && t.chain.unverified {
-			continue // the last was an estimate, which checkCounts makes again
+		if s.last < t.live() || s.accepted != nil {
+			continue
 		}
 		for _, gap := range t.gapsIn(s) {
 			m := Missing{Key: s.key}
@@ -161,7 +165,7 @@ func (r *run) checkCorruptKeys() {
 			in.next = found[0].First
 		}
 		if in.size() > 0 {
-			r.markLost(t, in, Missing{Key: key})
+			r.markEstimate(t, in, Missing{Key: key})
 		}
 	}
 }
