@@ -58,6 +58,9 @@ func (s *Sweeper) served(ctx context.Context, cat planner, c *segment.Chunk, exi
 		for i := range plan.Refs {
 			ref := &plan.Refs[i]
 			req.From = ref.LastPos().Next()
+			if ref.Kind == catalog.RefLost && ref.Bytes == 0 {
+				return false, nil // a rebuild did not find these rows, and no operator accepted their loss
+			}
 			if ref.Kind == catalog.RefLost || exists[ref.Key] {
 				continue
 			}

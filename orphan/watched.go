@@ -40,7 +40,7 @@ func (s *Sweeper) seeKeys(ctx context.Context, store *objstore.Store, class segm
 				return nil, fmt.Errorf("sweep %s: %w", info.Key, err)
 			}
 			if only {
-				stray, reason = false, "it is kept because it may hold the only copy of live rows; if the catalog was restored, run `strandline rebuild`"
+				stray, reason = false, "it is kept because it may hold the only copy of live rows; if it or the catalog was restored, run `strandline rebuild`"
 			}
 		}
 		r.found(Found{store.Name(), info.Key, info.Size, reason})

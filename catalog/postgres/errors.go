@@ -165,7 +165,7 @@ func refusedFor(err error) string {
 	case code == codeNoLogin:
 		return "; correct the DSN's user, or grant it LOGIN and add it to pg_hba.conf"
 	case code == codeNoDatabase:
-		return "; correct the DSN's database, or create it if this deployment is a new one"
+		return "; correct the DSN's database, or create it if this deployment is a new one or you are rebuilding its catalog"
 	case code == codeNoRight:
 		return "; name the user that owns the catalog's schema, or GRANT this one what it lacks (a first start: CREATE on the database; reading: USAGE on the schema and SELECT on its tables, again after a rebuild)"
 	case code == codeNoParameter && errors.As(err, &connect):

@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/rebuild"
 	"github.com/strandline/strandline/segment"
 )
@@ -154,5 +157,19 @@ func TestCompactedObjectSpansALostSlot(t *testing.T) {
 		s.rebuild()
 		s.expectLost("big")
 		s.checkStream("a")
+	})
+}
+
+func TestSweepKeepsAnObjectRestoredAfterARebuild(t *testing.T) {
+	onSite(t, func(s *site) {
+		key := s.threeObjects()[1]
+		body := s.get(key)
+		s.delete(key)
+		s.expectMissing(s.rebuild(), "big:4-5")
+		s.put(key, body)
+		time.Sleep(48 * time.Hour)
+		sweeper := must(s.NewAuditor(node.AuditorConfig{Duties: auditor.Config{Sweep: true}}))
+		must(sweeper.Once(s.ctx, auditor.OnceOptions{Linger: 90 * time.Minute}))
+		s.recovers()
 	})
 }
