@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -21,6 +22,9 @@ const (
 	// CheckpointPart is the part number of a checkpoint's last record.
 	CheckpointPart = math.MaxUint32
 )
+
+// compressors are reused because each allocates about 1 MiB.
+var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
 
 // ErrNewer means that a later release wrote a record.
 var ErrNewer = errors.New("the recovery journal was written by a newer strandline; use that version")
@@ -97,7 +101,9 @@ type State struct {
 func Encode(r *Record) ([]byte, error) {
 	r.Version = formatVersion
 	var b bytes.Buffer
-	z := gzip.NewWriter(&b)
+	z := compressors.Get().(*gzip.Writer)
+	defer compressors.Put(z)
+	z.Reset(&b)
 	if err := errors.Join(json.NewEncoder(z).Encode(r), z.Close()); err != nil {
 		return nil, fmt.Errorf("encode a journal record: %w", err)
 	}
