@@ -175,7 +175,8 @@ func (s *shardLog) proof(ctx context.Context, dir surveyed) (func(leftOver) segm
 	}
 	return func(l leftOver) segment.Seq {
 		if r := slots[l.UUID]; r.ID != 0 {
-			if r.First > l.Base {
+			// After a rebuild, the row of a deleted slot omits the seqs that have expired.
+			if r.First > l.Base && r.ID >= row.Trimmed {
 				return 0
 			}
 			return r.Next // the row of a trimmed slot may tell of those before it, too
