@@ -4,20 +4,25 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/settle"
 )
 
 // newAuditor wires the real duties of a process.
-func (p *process) newAuditor(sweep bool) (*auditor.Auditor, error) {
+func (p *process) newAuditor(sweep bool, only ...catalog.Duty) (*auditor.Auditor, error) {
 	p.audits = true
+	var duties []string
+	for _, d := range only {
+		duties = append(duties, string(d))
+	}
 	return p.node().NewAuditor(node.AuditorConfig{Settle: settle.Config{
 		SettleAge: 3 * time.Second, SettleBytes: 4 << 10, StreamObjectMin: 600, BatchMax: 6 << 10, TailTarget: 6 << 10, PackFan: 3,
 		Lease: 12 * time.Second, Backoff: time.Second, BackoffMax: 30 * time.Second, Workers: 1, Outputs: 4, Fetches: 16,
 	}, Duties: auditor.Config{
 		Interval: 5 * time.Second, Lease: 10 * time.Second, Concurrency: 1, Backoff: time.Second, BackoffMax: 30 * time.Second,
 		SweepEvery: 2 * time.Minute, AbsorbEvery: 10 * time.Second, RetentionEvery: 20 * time.Second, Sweep: sweep, GCLeast: 300,
-		GCMaxAge: p.sim.cfg.gcMaxAge(),
+		GCMaxAge: p.sim.cfg.gcMaxAge(), Duties: duties,
 	}})
 }
 

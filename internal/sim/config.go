@@ -23,9 +23,7 @@ type Config struct {
 	Span  time.Duration
 	// Events are how many crashes, stalls, outages, operator's acts and clock steps come in it.
 	Events int
-	// Stalls are events that hold a process up, on top of those.
-	Stalls int
-	// Trims are events that give rows of a stream up, likewise.
+	// Trims are events that give rows of a stream up, on top of those.
 	Trims int
 	// Reshards are additional topology changes.
 	Reshards int
@@ -33,7 +31,7 @@ type Config struct {
 	Losses int
 	// Rollback: the catalog loses its last commits.
 	Rollback bool
-	// Drop: the catalog is destroyed.
+	// Drop: the catalog is destroyed, or rebuilt while it is in use.
 	Drop bool
 	// failoverAt names the operation whose commit the rollback loses, failoverSteps later.
 	// If it is empty, both are drawn from the seed.
@@ -52,6 +50,8 @@ type Config struct {
 	PartSize int64
 	Rates    Rates
 
+	// script replaces the random processes and events, unless it is nil.
+	script func(*script)
 	// auto: writers share the shards among themselves.
 	auto     bool
 	incident incident // nil: none

@@ -44,6 +44,7 @@
 //	event.go         what befalls the world; loss.go what is lost, and given up
 //	rollback.go      a catalog that lost its last commits; rebase.go what is known of it then;
 //	                 rebuild.go the real rebuild; promises.go what must survive both
+//	script.go        fixed sequences of actions: scriptfaults.go, scriptrecovery.go
 //	model.go         what clients know, and the one history of each chain and stream
 //	content.go       what an object holds
 //	check.go         the rules: checkchain.go I6 I8, checkrefs.go I1 I2, checkobjects.go I3 I4,

@@ -63,6 +63,8 @@ func (p *process) readThrough(r *coldload.Reader, stream string) error {
 func (k *checker) kept() {
 	for _, r := range k.model.records {
 		switch {
+		case r.acked == localtier.AckShared && r.inHistory && !r.destroyed && (r.in != r.chain || r.at != r.seq):
+			k.violated("I8", "%q was acknowledged as shared at %s seq %d, but is at %s seq %d", short(r.payload), r.chain, r.seq, r.in, r.at)
 		case r.acked == "" || r.inHistory:
 		case r.destroyed:
 			k.sim.cover.hitLocked(k.sim, "row destroyed with its object and the catalog")

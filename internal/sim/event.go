@@ -137,9 +137,6 @@ func (s *Sim) drawEvents() {
 	for _, k := range kinds {
 		total += k.weight
 	}
-	for range s.cfg.Stalls {
-		s.in(s.between(2*time.Second, s.cfg.Span), s.eventStall)
-	}
 	for range s.cfg.Reshards {
 		s.in(s.between(2*time.Second, s.cfg.Span), s.operatorReshard)
 	}
@@ -149,7 +146,11 @@ func (s *Sim) drawEvents() {
 	if s.cfg.Rollback {
 		s.drawRollback()
 	} else if s.dropDue = s.cfg.Drop; s.dropDue {
-		s.in(s.between(time.Second, s.cfg.Span), s.dropCatalog)
+		if at := s.between(time.Second, s.cfg.Span); s.rng.IntN(2) == 0 {
+			s.in(at, s.dropCatalog)
+		} else {
+			s.in(at/2, s.abandonCatalog) // early enough for the rebuild to meet running processes
+		}
 	}
 	for i := range s.cfg.Losses {
 		s.in(s.between(2*time.Second, s.cfg.Span), []func(){s.eventObjectLost, s.eventCopyLost, s.eventWrongLoss}[i%3])

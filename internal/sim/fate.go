@@ -32,6 +32,7 @@ const (
 	FaultLateApplied Fault = "applied late"
 	FaultDropped     Fault = "dropped"
 	faultUnmade      Fault = "not made" // its caller's ctx ended before it was
+	askSite          Fault = "site"     // the call records its site and stays parked
 )
 
 // applies says that the call happens at once.

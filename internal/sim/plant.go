@@ -2,7 +2,6 @@ package sim
 
 import (
 	"slices"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
@@ -52,7 +51,7 @@ func (p Plant) Caught(r *Result) (finding string, ok bool) {
 // Plants are all of them: bugs of the catalog's guards, of processes that misread the
 // catalog, of processes that misread the bucket or a set of two, of auditors under a catalog that was rolled back, and of writers and their disks.
 func Plants() []Plant {
-	return slices.Concat(guardPlants(), catalogPlants(), storePlants(), lossPlants(), rollbackPlants(), diskPlants(), autoPlants(), reshardPlants(), continuityPlants())
+	return slices.Concat(guardPlants(), catalogPlants(), storePlants(), lossPlants(), rollbackPlants(), recoveryPlants(), diskPlants(), autoPlants(), reshardPlants(), continuityPlants())
 }
 
 // guardPlants are guards that the catalog does not ask; memory.Guard says what goes wrong.
@@ -62,16 +61,16 @@ func guardPlants() []Plant {
 	}
 	return []Plant{
 		skip("delete without grace", []Rule{"I4"}, memory.ReadGrace),
-		{Name: "judge without condemn", Rules: []Rule{ruleCondemn}, plant: func(cfg *Config) {
+		{Name: "judge without condemn", Rules: []Rule{ruleCondemn}, tune: scripted(orphanDeleted), plant: func(cfg *Config) {
 			cfg.skip(memory.Condemned)
 			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return trusting(c) }
 		}},
-		skip("commit whatever became of its intent", []Rule{"I2"}, memory.CommitIntent).in(impatience),
-		skip("commit over refs that changed", []Rule{"I1", "I2"}, memory.CommitRefs).in(crowd),
-		skip("key re-used after burning", []Rule{"I2", "referee"}, memory.BurnedKey).in(impatience),
+		skip("commit whatever became of its intent", []Rule{"I2"}, memory.CommitIntent).in(scripted(commitAfterOrphanDeleted)),
+		skip("commit over refs that changed", []Rule{"I1", "I2"}, memory.CommitRefs).in(scripted(commitAfterAnotherCompaction)),
+		skip("key re-used after burning", []Rule{"I2", "referee"}, memory.BurnedKey).in(scripted(compactionAfterOrphanDeleted)),
 		skip("commit without watchers", []Rule{"I3", "I5"}, memory.Watch),
 		skip("walk by first seq", []Rule{"I1"}, memory.FirstSeq),
-		skip("trim lowers live_from", []Rule{"I6"}, memory.LiveFrom),
+		skip("trim lowers live_from", []Rule{"I6"}, memory.LiveFrom).in(scripted(trimsOutOfOrder)),
 	}
 }
 
@@ -79,18 +78,6 @@ func (p Plant) in(tune func(*Config)) Plant {
 	p.tune = tune
 	return p
 }
-
-// impatience has intents judged soon, while their jobs are held up.
-func impatience(cfg *Config) {
-	cfg.OrphanGrace, cfg.Stalls = 6*time.Second, 20
-	cfg.Rates.Delayed, cfg.Rates.Crash = 80, 4
-}
-
-// crowd has markers armed again, and refs swapped, while another auditor is at them.
-func crowd(cfg *Config) { cfg.Auditors, cfg.Stalls, cfg.Pace = 4, 20, 2*time.Second }
-
-// cuts has streams trimmed all the time while they are followed.
-func cuts(cfg *Config) { cfg.Followers, cfg.Trims = 5, 25 }
 
 // skip has the catalog not ask guards.
 func (cfg *Config) skip(guards ...memory.Guard) {

@@ -3,6 +3,7 @@ package sim_test
 import (
 	"flag"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 var (
 	plantSeeds = flag.Int("plantseeds", 120, "how many seeds a planted fault may take")
+	plantRate  = flag.Bool("plantrate", false, "try all -plantseeds seeds, and print how many catch each plant")
 	plantName  = flag.String("plant", "", "try the plants alone whose names contain this")
 )
 
@@ -69,6 +71,9 @@ func TestPlants(t *testing.T) {
 			}
 			t.Run(p.Name, func(t *testing.T) {
 				t.Parallel()
+				if *plantRate {
+					printRate(t, p)
+				}
 				found[i] = catch(t, p, clean)
 			})
 		}
@@ -82,10 +87,26 @@ func TestPlants(t *testing.T) {
 	fmt.Printf("planted, and caught after:%s\n", table.String())
 }
 
+// printRate shows whether a plant is caught reliably or by luck.
+func printRate(t *testing.T, p sim.Plant) {
+	hits := 0
+	for n := range uint64(*plantSeeds) {
+		r := run(t, p.In(sim.Default(n+1)))
+		if _, ok := p.Caught(&r); ok {
+			hits++
+		}
+	}
+	fmt.Printf("%3d of %d seeds catch: %s\n", hits, *plantSeeds, p.Name)
+}
+
 func catch(t *testing.T, p sim.Plant, clean *cleanRuns) caught {
 	var other []string
 	for seed := uint64(1); seed <= uint64(*plantSeeds); seed++ {
-		r := run(t, p.In(sim.Default(seed)))
+		cfg := p.In(sim.Default(seed))
+		if *show {
+			cfg.Trace = os.Stdout
+		}
+		r := run(t, cfg)
 		if finding, ok := p.Caught(&r); ok {
 			if err := clean.err(t, p, seed); err != nil {
 				t.Errorf("seed %d is not green without it: %v", seed, err)

@@ -42,27 +42,15 @@ func rollbackPlants() []Plant {
 	deletes := []Rule{"I2", ruleCondemn}
 	return []Plant{
 		above("a term that the witness does not record", "wao", rules, skips).in(restarts(60)),
-		above("a delete that the witness does not record", "wao", deletes, skips).in(func(cfg *Config) {
-			failover("CommitRewrite", 1300)(cfg)
-			cfg.Trims, cfg.Rates = 0, Rates{}
-		}),
-		above("a trim that the witness does not record", "o", rules, skips).in(failover("TrimStream", 40)),
+		above("a delete that the witness does not record", "wao", deletes, skips).in(scripted(restoreAfterDeletes)),
+		above("a trim that the witness does not record", "o", rules, skips).in(scripted(restoreAfterTrim)),
 		above("a witness published before its commit", "w", rules, func(c *verbs.Forwarder) catalog.Catalog { return skipsWitness{c, nil} }),
 		above("a term not read again after the witness", "w", rules, func(c *verbs.Forwarder) catalog.Catalog { return &trustsCommits{Forwarder: c} }).in(restarts(0)),
 		above("a condemn not read again after the witness", "a", deletes, func(c *verbs.Forwarder) catalog.Catalog { return &trustsCommits{Forwarder: c} }).in(failover("CondemnKey", 0)),
-		above("a stale catalog without an alarm", "ae", rules, func(c *verbs.Forwarder) catalog.Catalog { return keepsQuiet{c} }).in(func(cfg *Config) {
-			failover("TrimStream", 20)(cfg)
-			cfg.Span = 20 * time.Second
-		}),
-		blind("a reader that ignores the witness", witness.Key).in(failover("TrimStream", 40)),
-		blind("a reader that ignores unregistered slots", segment.SegPrefix).in(func(cfg *Config) {
-			failover("AbsorbSlot", 60)(cfg)
-			cfg.Auditors, cfg.Trims = 0, 0
-		}),
-		Plant{Name: "a trim acknowledged without a journal entry", Rules: rules, plant: func(cfg *Config) { cfg.Hooks.NoJournal = true }}.in(func(cfg *Config) {
-			cfg.Rollback, cfg.Drop, cfg.Trims, cfg.Auditors = false, true, 25, 0
-			cfg.Span = time.Minute
-		}),
+		above("a stale catalog without an alarm", "ae", rules, func(c *verbs.Forwarder) catalog.Catalog { return keepsQuiet{c} }).in(scripted(restoreAfterDeletes)),
+		blind("a reader that ignores the witness", witness.Key).in(scripted(restoreAfterTrim)),
+		blind("a reader that ignores unregistered slots", segment.SegPrefix).in(scripted(forgottenFence)),
+		Plant{Name: "a trim acknowledged without a journal entry", Rules: rules, plant: func(cfg *Config) { cfg.Hooks.NoJournal = true }}.in(scripted(dropAfterTrim)),
 	}
 }
 

@@ -22,27 +22,27 @@ func catalogPlants() []Plant {
 	}
 	return []Plant{
 		above("acknowledge shared before the absorb", []Rule{"I8"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsLater{Catalog: c} }),
-		above("publish n+1 before n is absorbed", []Rule{rulePublish}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsLater{Catalog: c} }),
+		above("publish n+1 before n is absorbed", []Rule{rulePublish}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsLater{Catalog: c} }).in(scripted(localRowsOnly)),
 		above("an unknown outcome of an absorb taken for success", []Rule{"I8", rulePublish}, func(_ string, c catalog.Catalog) catalog.Catalog { return absorbsBlindly{c} }),
-		above("absorb brings dead refs back", []Rule{"I1", "I2"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsAgain{Catalog: c} }, memory.DeadRefs),
-		above("commit without its intent", []Rule{"I3"}, func(_ string, c catalog.Catalog) catalog.Catalog { return announcesNothing{c} }, memory.CommitIntent),
-		above("trim-check without condemned_at", []Rule{"I4"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksEarly{c} }, memory.CondemnedAt),
-		above("marker without version", []Rule{"I1", "I3", "I5"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &resolvesLater{Catalog: c} }, memory.Version).in(crowd),
+		above("absorb brings dead refs back", []Rule{"I1", "I2"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsAgain{Catalog: c} }, memory.DeadRefs).in(scripted(appendAfterCompaction)),
+		above("commit without its intent", []Rule{"I3"}, func(_ string, c catalog.Catalog) catalog.Catalog { return announcesNothing{c} }, memory.CommitIntent).in(scripted(orphanDeleted)),
+		above("trim-check without condemned_at", []Rule{"I4"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksEarly{c} }, memory.CondemnedAt).in(scripted(trimInsidePack)),
+		above("marker without version", []Rule{"I1", "I3", "I5"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &resolvesLater{Catalog: c} }, memory.Version).in(scripted(trimDuringTeardown)),
 		above("reap at the first look", []Rule{"I4"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksOnce{c} }, memory.Confirmed),
-		above("liveness by first seq", []Rule{"I2"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksAtFirst{c} }, memory.Named),
+		above("liveness by first seq", []Rule{"I2"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksAtFirst{c} }, memory.Named).in(scripted(trimInsidePack)),
 		above("ref retired without its guard", []Rule{"I1"}, func(_ string, c catalog.Catalog) catalog.Catalog { return walksTooFar{c} }, memory.Retire),
 		above("reap without condemn", []Rule{ruleCondemn}, func(_ string, c catalog.Catalog) catalog.Catalog { return trusting(withState(condemnsNothing{c}, c)) }),
 		above("retire before the watchers are armed", []Rule{"I3", "I5"}, func(_ string, c catalog.Catalog) catalog.Catalog { return armsNoWatcher{c} }),
-		above("retention ahead of a consumer", []Rule{ruleRetention}, func(_ string, c catalog.Catalog) catalog.Catalog { return retainsTooLittle{c} }, memory.Consumer),
-		above("settle keeps the link to the row before a cut", []Rule{"I7"}, func(_ string, c catalog.Catalog) catalog.Catalog { return linksBeforeCuts{c} }).in(cuts),
-		above("a follower takes every trim for one of rows it had", []Rule{"I7"}, func(_ string, c catalog.Catalog) catalog.Catalog { return missesNothing{c} }),
-		above("a reader goes on behind a cut", []Rule{"I7"}, func(_ string, c catalog.Catalog) catalog.Catalog { return readsBehindCuts{c} }),
+		above("retention ahead of a consumer", []Rule{ruleRetention}, func(_ string, c catalog.Catalog) catalog.Catalog { return retainsTooLittle{c} }, memory.Consumer).in(scripted(retentionWithIdleConsumer)),
+		above("settle keeps the link to the row before a cut", []Rule{"I7"}, func(_ string, c catalog.Catalog) catalog.Catalog { return linksBeforeCuts{c} }).in(scripted(trimAheadOfFollower)),
+		above("a follower takes every trim for one of rows it had", []Rule{"I7"}, func(_ string, c catalog.Catalog) catalog.Catalog { return missesNothing{c} }).in(scripted(trimAheadOfFollower)),
+		above("a reader goes on behind a cut", []Rule{"I7"}, func(_ string, c catalog.Catalog) catalog.Catalog { return readsBehindCuts{c} }).in(scripted(trimAheadOfFollower)),
 		above("restart that fences itself", []Rule{ruleTakeover}, func(name string, c catalog.Catalog) catalog.Catalog {
 			if name[0] != 'w' {
 				return c
 			}
 			return &knowsNotItself{Catalog: c}
-		}),
+		}).in(scripted(restartWithLocalRows)),
 	}
 }
 

@@ -37,7 +37,7 @@ func continuityPlants() []Plant {
 		}}),
 		plant("consumer reads the newest epoch first", ruleBacklog, Hooks{Backlog: func(p *backlog.Plan, _ segment.Chain) {
 			slices.Reverse(p.Chains)
-		}}),
+		}}).in(scripted(rowsInTwoClosedEpochs)),
 	}
 }
 

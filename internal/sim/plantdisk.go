@@ -32,7 +32,7 @@ func diskPlants() []Plant {
 			return filesOf{fs, func(f wal.File, err error) (wal.File, error) {
 				return file(f, err, func(f wal.File) wal.File { return syncsBlindly{f} })
 			}}
-		}),
+		}).in(scripted(failedSync)),
 		disk("directory not synced", func(fs wal.FS) wal.FS { return syncsNoDir{fs} }),
 	}
 }

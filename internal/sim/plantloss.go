@@ -33,13 +33,13 @@ func lossPlants() []Plant {
 				return d
 			}
 			return hasNothing{d}
-		}),
+		}).in(scripted(lossClaimedForOneCopy)),
 		requests("a loss proven by a bucket that is away", []Rule{"accept-loss"}, func(name string, d objstore.Driver) objstore.Driver {
 			if name[0] != 'o' {
 				return d
 			}
 			return awayIsGone{d}
-		}),
+		}).in(scripted(lossClaimedDuringOutage)),
 		{Name: "accept-loss gives up another object, too", Rules: []Rule{"I1"}, tune: losses, plant: func(cfg *Config) {
 			cfg.Hooks.Catalog = func(_ string, c catalog.Catalog) catalog.Catalog { return losesMore{c} }
 		}},

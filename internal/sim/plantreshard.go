@@ -45,13 +45,13 @@ func reshardPlants() []Plant {
 				p.Next.Epoch++
 			}
 		})),
-		plant("that resumes a different change", ruleReshard, Hooks{Reshard: resumesAnyChange}),
+		plant("that resumes a different change", ruleReshard, Hooks{Reshard: resumesAnyChange}).in(scripted(reshardDuringAnother)),
 		plant("without a record in the bucket", ruleReshard, Hooks{Requests: func(name string, d objstore.Driver) objstore.Driver {
 			if strings.HasPrefix(name, "op") {
 				return dropsRecords{d, segment.TopologyPrefix}
 			}
 			return d
-		}}),
+		}}).in(scripted(rowsInTwoClosedEpochs)),
 	}
 }
 

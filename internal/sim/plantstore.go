@@ -19,11 +19,15 @@ func storePlants() []Plant {
 		}}
 	}
 	return []Plant{
-		requests("a listing error taken for an empty listing", []Rule{"I3", "I5"}, func(d objstore.Driver) objstore.Driver { return listsNothing{d} }),
-		requests("bulk-delete per-key errors ignored", []Rule{"I3"}, func(d objstore.Driver) objstore.Driver { return deletesBlindly{d} }),
+		requests("a listing error taken for an empty listing", []Rule{"I3", "I5"}, func(d objstore.Driver) objstore.Driver { return listsNothing{d} }).in(scripted(lateUploadOfDeletedSlot)),
+		requests("bulk-delete per-key errors ignored", []Rule{"I3"}, func(d objstore.Driver) objstore.Driver { return deletesBlindly{d} }).in(func(cfg *Config) {
+			cfg.Rates.Some = 800
+		}),
 		requests("head not written before the first delete", []Rule{ruleSlotTrim}, func(d objstore.Driver) objstore.Driver { return writesNoHead{d} }),
-		requests("a 412 taken for one's own object", []Rule{"I1", "I2", "I8"}, func(d objstore.Driver) objstore.Driver { return existsIsMine{d} }),
-		requests("an unknown outcome of a PUT taken for success", []Rule{"I2"}, func(d objstore.Driver) objstore.Driver { return putsBlindly{d} }),
+		requests("a 412 taken for one's own object", []Rule{"I1", "I2", "I8"}, func(d objstore.Driver) objstore.Driver { return existsIsMine{d} }).in(scripted(slotRacesFence)),
+		requests("an unknown outcome of a PUT taken for success", []Rule{"I2"}, func(d objstore.Driver) objstore.Driver { return putsBlindly{d} }).in(func(cfg *Config) {
+			cfg.Rates.Delayed = 60
+		}),
 	}
 }
 

@@ -46,6 +46,7 @@ type process struct {
 	immune        bool        // nothing befalls it
 	command       bool        // an operator's: it does not start again by itself
 	machine       *machine    // a writer's
+	intercept     func(*call) // a script's hook before each call; may be nil
 
 	resharding atomic.Pointer[epochConstants]   // what its latest reshard requested
 	writer     atomic.Pointer[localtier.Writer] // the last one it served

@@ -20,6 +20,7 @@ import (
 type recovery struct {
 	requested, scheduled, started bool
 	dropped                       bool // the old catalog cannot be read
+	waited                        bool // the rebuild has just waited for old auditors
 	// loading is set when the rebuild creates its catalog. Old processes may run until then.
 	loading, halted bool
 	command         *process
@@ -35,11 +36,19 @@ func (s *Sim) dropCatalog() {
 	s.halt()
 }
 
+// abandonCatalog has the operator rebuild while the catalog is healthy and in use.
+func (s *Sim) abandonCatalog() {
+	s.note("", "catalog abandoned", "")
+	s.dropDue, s.recovery.requested = false, true
+}
+
 // recover takes the next step of a failover or a recovery, and reports whether there was one.
 func (s *Sim) recover() bool {
 	switch r := &s.recovery; {
 	case s.back.dueStep > 0 && s.steps >= s.back.dueStep:
 		s.rollBack()
+	case r.waited:
+		s.endWait()
 	case r.loading && !r.halted:
 		s.halt()
 	case r.result != nil:
@@ -63,30 +72,62 @@ func (s *Sim) halt() {
 	}
 }
 
-// operatorRebuild runs the real rebuild under the run's faults, in half of the cases while the
-// old writers keep running. As documented, auditors are stopped and their deletes have arrived.
+// operatorRebuild runs the real rebuild under the run's faults. In some runs the old processes
+// are stopped first, as --assume-stopped requires. In the others they all keep running.
 func (s *Sim) operatorRebuild() {
-	s.recovery.started = true
-	if s.rng.IntN(2) == 0 {
+	r := &s.recovery
+	r.started = true
+	if s.back.behind && s.rng.IntN(2) == 0 {
 		s.halt()
 	}
+	halted := r.halted
+	if halted {
+		s.deliverDeletes()
+	}
+	r.command = s.command("rebuild", 3, func(_ context.Context, p *process) error {
+		if halted {
+			return p.rebuild(nil)
+		}
+		return p.rebuild(p.awaitAuditors)
+	})
+}
+
+// awaitAuditors is the rebuild's wait for old auditors.
+func (p *process) awaitAuditors(ctx context.Context, d time.Duration) error {
+	if !p.pause(ctx, d) {
+		return context.Cause(ctx)
+	}
+	p.hit("rebuild waited for old processes")
+	p.sim.applying.Lock()
+	defer p.sim.applying.Unlock()
+	p.sim.recovery.waited = true
+	return nil
+}
+
+// endWait establishes what docs/recovery.md assumes after the wait: auditors that were frozen
+// during it have lost their credentials, and no abandoned delete is still in flight.
+func (s *Sim) endWait() {
+	s.recovery.waited = false
 	for _, name := range sortedKeys(s.processes) {
-		if p := s.processes[name]; p.audits {
-			s.kill(p, "for the rebuild")
+		if p := s.processes[name]; p.audits && time.Since(p.stalledUntil) < rebuild.StopWait {
+			s.kill(p, "frozen during the rebuild")
 		}
 	}
+	s.deliverDeletes()
+}
+
+func (s *Sim) deliverDeletes() {
 	for slices.ContainsFunc(s.late, func(c *call) bool { return c.op == objstore.OpDelete }) {
 		s.applyLate(s.rng.IntN(len(s.late)))
 	}
-	s.recovery.command = s.command("rebuild", 3, func(_ context.Context, p *process) error { return p.rebuild() })
 }
 
-func (p *process) rebuild() error {
+func (p *process) rebuild(wait func(context.Context, time.Duration) error) error {
 	s, r := p.sim, &p.sim.recovery
 	p.rebuilds = true
 	fresh := memory.New(memory.Options{Clock: s.databaseNow})
 	o := rebuild.Options{
-		Classes: p.classes, Now: p.now, NewID: func() segment.UUID { return p.newUUID("rebuild") }, Concurrency: 1,
+		Classes: p.classes, Now: p.now, NewID: func() segment.UUID { return p.newUUID("rebuild") }, Concurrency: 1, Wait: wait,
 		Create: func(context.Context) (catalog.Catalog, error) {
 			s.applying.Lock()
 			defer s.applying.Unlock()
@@ -159,7 +200,7 @@ func (s *Sim) recoverCatalog() error {
 	}
 	defer p.end()
 	r.started = true
-	if err = p.rebuild(); err == nil {
+	if err = p.rebuild(nil); err == nil {
 		s.adoptRebuilt()
 	}
 	return err

@@ -66,16 +66,28 @@ func (s *Sim) look() (unmade bool) {
 		unmade = true
 		return true
 	})
-	if unmade {
+	if unmade || s.askSites() {
 		return true
 	}
 	for _, c := range s.parked {
 		if !c.seen {
-			c.seen, c.batch = true, s.steps
-			c.number()
+			s.arrivals++
+			c.seen, c.batch, c.nth = true, s.steps, s.arrivals
 		}
 	}
 	return false
+}
+
+// askSites wakes the parked calls that only their site can tell apart, and reports whether
+// there were any. Sim.mu is held.
+func (s *Sim) askSites() (asked bool) {
+	for _, c := range s.parked {
+		if c.site == 0 && slices.ContainsFunc(s.parked, func(o *call) bool { return o != c && o.p == c.p && o.what == c.what && o.key == c.key }) {
+			c.fate <- fate{kind: askSite}
+			asked = true
+		}
+	}
+	return asked
 }
 
 // stopAt has the process die at a crash point, once all is at rest: what others of its

@@ -18,8 +18,8 @@ type call struct {
 	what    string // "store put", "cat AbsorbSlot", "disk sync"
 	key     string
 	object  string // the key of a store call
-	site    uint64 // who called, by the functions on the stack
-	nth     int    // among the process's calls of that identity
+	site    uint64 // who called, by the functions on the stack; 0 until it is needed
+	nth     int    // orders the calls of one identity
 	mutates bool
 	op      objstore.Op // of a store call
 	bucket  *bucket     // likewise
@@ -64,6 +64,9 @@ func compareUint(a, b uint64) int {
 // park waits until the scheduler decides on the call. A caller whose ctx ends first
 // goes away; what it asked for may still happen.
 func (s *Sim) park(ctx context.Context, c *call) fate {
+	if c.p.intercept != nil {
+		c.p.intercept(c)
+	}
 	c.fate = make(chan fate, 1)
 	s.mu.Lock()
 	if c.p.dead {
@@ -76,7 +79,10 @@ func (s *Sim) park(ctx context.Context, c *call) fate {
 		return fate{}
 	}
 	var inline bool
-	c.site, inline = caller()
+	// Walking the stack is expensive. Other calls are never inline or late, so they do it on demand.
+	if c.mutates || c.p.machine != nil {
+		c.site, inline = caller()
+	}
 	if inline {
 		c.inline = true
 		id := c.number()
@@ -88,17 +94,23 @@ func (s *Sim) park(ctx context.Context, c *call) fate {
 	s.parked = append(s.parked, c)
 	s.mu.Unlock()
 	s.poke()
-	select {
-	case f := <-c.fate:
-		return f
-	case <-ctx.Done():
+	for done := ctx.Done(); ; {
+		select {
+		case f := <-c.fate:
+			if f.kind != askSite {
+				return f
+			}
+			s.mu.Lock()
+			c.site, _ = caller()
+			s.mu.Unlock()
+		case <-done:
+			// Several calls may have one deadline: they are told one after the other.
+			s.mu.Lock()
+			c.expired, done = true, nil
+			s.mu.Unlock()
+			s.poke()
+		}
 	}
-	// Several calls may have one deadline: they are told one after the other.
-	s.mu.Lock()
-	c.expired = true
-	s.mu.Unlock()
-	s.poke()
-	return <-c.fate
 }
 
 // poke wakes an idle scheduler.
@@ -149,6 +161,9 @@ func (s *Sim) schedule() {
 	}
 }
 
+// maxCalmSteps turns an endless loop after the faults into a finding. It is far above what any run needs.
+const maxCalmSteps = 100_000
+
 // calmly runs the end of a run: its calls happen one after the other, and nothing befalls
 // them.
 func (s *Sim) calmly(do func() error) error {
@@ -158,13 +173,22 @@ func (s *Sim) calmly(do func() error) error {
 		defer close(over)
 		err = do()
 	}()
-	for {
+	for taken := 0; ; taken++ {
 		synctest.Wait()
 		if s.look() {
 			continue
 		}
 		if calls := s.ready(); len(calls) > 0 {
-			s.decide(calls[0], fate{})
+			if taken > maxCalmSteps {
+				s.check.violated("end", "%s is still running after %d steps without faults", calls[0].p.name, maxCalmSteps)
+				s.kill(calls[0].p, "an endless loop")
+				continue
+			}
+			var f fate
+			if s.cfg.script != nil && s.away(calls[0]) {
+				f.kind = FaultAway
+			}
+			s.decide(calls[0], f)
 			continue
 		}
 		select {

@@ -32,6 +32,7 @@ type Sim struct {
 
 	mu          sync.Mutex // all below
 	steps       int
+	arrivals    int // calls that have parked
 	parked      []*call
 	late        []*call
 	doomed      []*process
@@ -97,7 +98,9 @@ func Run(cfg Config) Result {
 	s.check = newChecker(s)
 	s.end = time.Now().Add(cfg.Span)
 	s.build()
-	if !s.check.broken() {
+	if cfg.script != nil {
+		s.runScript()
+	} else if !s.check.broken() {
 		s.start()
 		s.schedule()
 		if s.cfg.calm {

@@ -49,6 +49,17 @@ func frameOf(pc uintptr) frame {
 	return out
 }
 
+// calledFrom reports whether a function whose name ends in suffix is on the stack.
+func calledFrom(suffix string) bool {
+	var pcs [128]uintptr
+	for it := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs[:])]); ; {
+		f, more := it.Next()
+		if found := strings.HasSuffix(f.Function, suffix); found || !more {
+			return found
+		}
+	}
+}
+
 // holdsLock names the functions that hold a mutex over a call, on which other goroutines
 // of their process may wait: a goroutine that waits for a mutex is not at rest for
 // synctest, so such a call is decided on at once and never parks.

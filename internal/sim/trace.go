@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
+	"strconv"
 	"time"
 )
 
@@ -59,7 +60,11 @@ func (t *trace) note(who, what, detail string) {
 func (t *trace) line(e entry, aside bool) {
 	e.at = time.Since(t.began)
 	h := fnv.New64a()
-	_, _ = fmt.Fprintf(h, "%d %s %s %s %s", e.at, e.who, e.what, e.key, e.fate)
+	text := strconv.AppendInt(make([]byte, 0, 256), int64(e.at), 10)
+	for _, field := range []string{e.who, e.what, e.key, string(e.fate)} {
+		text = append(append(text, ' '), field...)
+	}
+	_, _ = h.Write(text)
 	if aside {
 		t.hash += h.Sum64()
 	} else {
