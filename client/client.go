@@ -48,6 +48,7 @@ type Config struct {
 	// Patience is how long a call goes on while no server answers, none says who the owner is, or
 	// the owner will not have the shard much longer (poisoned, fenced …): a takeover takes a while. Default 1m; negative: each URL is asked once. A Client that no
 	// server ever answered asks each URL once, whatever its patience: the URL is wrong more often.
+	// An append that was sent and got no response is retried even then.
 	Patience time.Duration
 	// WaitForServer applies Patience even if no server has ever responded, or only readers do. Set
 	// it in a program that may start during an outage.

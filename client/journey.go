@@ -154,7 +154,9 @@ func (j *journey) elsewhere() (time.Duration, bool) {
 	if j.another() {
 		return 0, true
 	}
-	if !j.patient() || !j.reached.Load() && !j.cfg.WaitForServer {
+	// A server that never responded may still have stored the rows, and only a retry can tell.
+	unresolved := j.lost != nil && j.q.direct && j.q.method == http.MethodPost
+	if !j.patient() || !j.reached.Load() && !j.cfg.WaitForServer && !unresolved {
 		return 0, false
 	}
 	j.round()

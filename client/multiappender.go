@@ -48,9 +48,10 @@ type pendingAppend struct {
 }
 
 // NewMultiAppender returns a MultiAppender. Only Ack and ExactTimes of the options apply.
+// With IfLast, Append fails with ErrConfig.
 func (c *Client) NewMultiAppender(o AppendOptions) *MultiAppender {
 	return &MultiAppender{
-		client: c, options: AppendOptions{Ack: o.Ack, ExactTimes: o.ExactTimes}, streams: map[string]*Appender{},
+		client: c, options: AppendOptions{Ack: o.Ack, ExactTimes: o.ExactTimes, IfLast: o.IfLast}, streams: map[string]*Appender{},
 		shards: 1, owners: map[segment.Shard]string{}, unsupported: map[string]bool{},
 	}
 }
@@ -59,6 +60,9 @@ func (c *Client) NewMultiAppender(o AppendOptions) *MultiAppender {
 // across streams. It returns the acknowledged appends in order of stream name, even with an error.
 // The other streams' rows were not stored, unless the error matches ErrUnknown.
 func (m *MultiAppender) Append(ctx context.Context, rows map[string][]segment.Row) ([]Appended, error) {
+	if m.options.IfLast != "" {
+		return nil, fmt.Errorf("%w: a MultiAppender does not support IfLast: use Client.Append or an Appender", ErrConfig)
+	}
 	if len(m.streams) > maxIdle {
 		clear(m.streams)
 	}

@@ -45,7 +45,8 @@ func (a *app) appendCommand() *cobra.Command {
 			"With --producer and --sequence, the whole input is one idempotent append: running the same command again returns the " +
 			"original result. Increase the sequence by one for each append to the same shard, or use one producer name per stream.\n\n" +
 			"With --if-last, the whole input is one append, stored only if the stream ends at that position. Otherwise the command " +
-			"exits 1 and prints the current position.",
+			"exits 1 and prints the current position. Empty input is an error. Running the command again counts as a retry only with " +
+			"the same --producer and --sequence.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == (o.keyField != "") {
@@ -120,6 +121,12 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	}
 	err = ap.run(ctx, in)
 	in.close()
+	switch {
+	case o.ifLast != "" && err == nil && len(ap.results) == 0:
+		return usage("--if-last needs at least one row, but the input has none; the position was not checked")
+	case o.ifLast != "" && errors.Is(err, client.ErrUnknown):
+		return fmt.Errorf("%w; to get the result, run the same command with --producer %q --sequence %d", err, ap.producer.ID, ap.producer.Sequence)
+	}
 	if shared && len(ap.results) > 0 { // also after a signal or a bad line: the rows are reported as acknowledged
 		flushing, cancel := graced(ctx, finishTime)
 		defer cancel()
