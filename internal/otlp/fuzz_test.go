@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"bytes"
 	"net/http"
 	"testing"
 
@@ -12,7 +13,7 @@ import (
 func FuzzHTTP(f *testing.F) {
 	good := protobuf(f, rich())
 	text := inJSON(f, rich())
-	for _, seed := range [][]byte{nil, good, text, gzipped(f, good), zstded(f, good), gzipped(f, text), deepRequest(90), manyRecords(20), []byte("{}"), []byte(`{"resourceLogs":[{}]}`)} {
+	for _, seed := range [][]byte{nil, good, text, gzipped(f, good), zstded(f, good), gzipped(f, text), deepRequest(90), manyRecords(20), []byte("{}"), []byte(`{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"traceId":null}]}]}]}`), []byte(`{"resourceLogs":[{}]}`)} {
 		for encoding := range byte(3) {
 			f.Add(seed, true, encoding)
 			f.Add(seed, false, encoding)
@@ -49,7 +50,7 @@ func FuzzHTTP(f *testing.F) {
 		in := plogotlp.NewExportRequest()
 		var err error
 		if json {
-			err = in.UnmarshalJSON(body)
+			in, err = unmarshalJSON(bytes.Clone(body))
 		} else {
 			err = in.UnmarshalProto(body)
 		}

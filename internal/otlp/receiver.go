@@ -168,8 +168,8 @@ func decodeJSON(text []byte, mine *share) ([]byte, error) {
 	if err := mine.grow(2*int64(len(text)) + elementBytes*int64(objects)); err != nil {
 		return nil, err
 	}
-	in := plogotlp.NewExportRequest()
-	if err := in.UnmarshalJSON(text); err != nil {
+	in, err := unmarshalJSON(text)
+	if err != nil {
 		return nil, malformed("not OTLP logs in JSON: %v", err)
 	}
 	body, err := in.MarshalProto()
