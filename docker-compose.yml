@@ -60,7 +60,8 @@ services:
       POSTGRES_DB: strandline
     volumes: ["postgres:/var/lib/postgresql/data"]
     healthcheck:
-      test: ["CMD", "pg_isready", "--username=strandline", "--dbname=strandline"]
+      # Over TCP, because the temporary server of the first start listens only on the socket.
+      test: ["CMD", "pg_isready", "--host=127.0.0.1", "--username=strandline", "--dbname=strandline"]
       interval: 5s
       timeout: 5s
       retries: 20
