@@ -165,7 +165,7 @@ func TestStreamJobsRejectBadInput(t *testing.T) {
 		"rm --yes": "--prefix", "rm a --prefix a": "--prefix", "rm --prefix= --yes": "--prefix", "rm a --dry-run": "--dry-run",
 		"trim a": "--before", "trim a 1 --before 1d": "--before", "trim a --before soon": "--before",
 		"retention set a": "--age", "retention set a --age 0s": "--age", "retention set a --age 7": "--age",
-		"trim a --before 0": "--before", "tail a -n +2": "--lines",
+		"trim a --before 0": "--before", "tail a -n +2": "--from",
 		"consume a": "--name", "consume a --name c --limit 0": "--limit",
 	} {
 		cli(t, "", with(strings.Fields(line), "--dir", filepath.Join(t.TempDir(), "none"))...).want(t, exitUsage, names)

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -30,6 +31,7 @@ type Appended struct {
 // appending is what an append's request says beside its rows.
 type appending struct {
 	header      http.Header       // the request's, for forwarding
+	query       url.Values        // the request's, parsed once
 	transport   http.RoundTripper // nil: that of the Peers
 	peerTimeout time.Duration     // 0: unaryTime
 
@@ -53,7 +55,7 @@ func appendingOf(r *http.Request) (a appending, err error) {
 // appendOptionsOf reads everything but the stream.
 func appendOptionsOf(r *http.Request) (a appending, err error) {
 	q := r.URL.Query()
-	a.header = r.Header
+	a.header, a.query = r.Header, q
 	a.ack = localtier.Ack(q.Get("ack"))
 	if a.ack != localtier.AckDefault && a.ack != localtier.AckLocal && a.ack != localtier.AckShared {
 		return a, fmt.Errorf("%w: ack=%s: use local or shared", errBadRequest, a.ack)
@@ -61,7 +63,7 @@ func appendOptionsOf(r *http.Request) (a appending, err error) {
 	if a.producer, err = producerOf(q); err != nil {
 		return a, err
 	}
-	if a.ifLast, err = conditionOf(r); err != nil {
+	if a.ifLast, err = conditionOf(r, q); err != nil {
 		return a, err
 	}
 	a.key, err = idempotencyKey(r.Header)
@@ -100,7 +102,7 @@ func (s *server) appended(w http.ResponseWriter, r *http.Request) (res localtier
 	if err != nil {
 		return res, 0, err
 	}
-	decoder, err := decoderOf(r)
+	decoder, err := decoderOf(r, a.query)
 	if err != nil {
 		return res, 0, err
 	}
@@ -128,6 +130,10 @@ func (s *server) appendRows(ctx context.Context, a appending, rows []segment.Row
 	res, err := s.Writer.AppendWith(ctx, a.stream, rows, o)
 	if o.Keyed {
 		err = keyReused(err)
+	}
+	if o.Producer.ID == "" && errors.Is(err, localtier.ErrCondition) {
+		// Equal rows do not identify a retry: two callers may send the same bytes to take a lock.
+		err = fmt.Errorf("%w; if this was a retry, an earlier attempt may have succeeded: to retry safely, send the same %s with every attempt", err, idempotencyHeader)
 	}
 	return res, err
 }

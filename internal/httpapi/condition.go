@@ -3,13 +3,14 @@ package httpapi
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 )
 
 // conditionOf returns an append's expected last position, or "" if it is unconditional. The
 // writer validates the position.
-func conditionOf(r *http.Request) (string, error) {
-	given := r.URL.Query()["if_last"]
+func conditionOf(r *http.Request, q url.Values) (string, error) {
+	given := q["if_last"]
 	for _, tag := range r.Header.Values("If-Match") {
 		given = append(given, strings.Trim(tag, `"`))
 	}

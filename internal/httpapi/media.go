@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"mime"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 
@@ -107,8 +108,7 @@ func hasEnvelopes(h http.Header) (bool, error) {
 }
 
 // decoderOf reads ?format=, ?time_field= and ?txn=. A format overrides the content type.
-func decoderOf(r *http.Request) (d rowformat.Decoder, err error) {
-	q := r.URL.Query()
+func decoderOf(r *http.Request, q url.Values) (d rowformat.Decoder, err error) {
 	d.TimeField, d.Txn = q.Get("time_field"), []byte(q.Get("txn"))
 	if !q.Has("format") {
 		if d.Format, d.Detect = formatOf(r.Header); !d.Detect {

@@ -151,9 +151,14 @@ func (b *bounds) parseTimes(q url.Values) error {
 		if q.Get(name) == "" {
 			return nil
 		}
-		t, assumedUTC, err := timetext.ParseMoment(q.Get(name), now)
+		text := q.Get(name)
+		t, assumedUTC, err := timetext.ParseMoment(text, now)
+		if i := strings.LastIndexByte(text, ' '); err != nil && i > 0 && strings.Contains(text[:i], ":") {
+			// The unescaped + of a zone offset arrives as a space.
+			t, assumedUTC, err = timetext.ParseMoment(text[:i]+"+"+text[i+1:], now)
+		}
 		if err != nil {
-			return fmt.Errorf("%w: %s=%q: %w, with + written as %%2B", errBadRequest, name, q.Get(name), err)
+			return fmt.Errorf("%w: %s=%q: %w, with + written as %%2B", errBadRequest, name, text, err)
 		}
 		*to, b.assumedUTC = t, b.assumedUTC || assumedUTC
 		return nil

@@ -164,13 +164,13 @@ func TestReadFormats(t *testing.T) {
 	s := newSite(t, 1)
 	s.append("s", "{ }", "[\n1]")
 	h := *s.routes.Load()
-	for query, want := range map[string]string{"format=raw": "{ }[\n1]", "format=lines&limit=1": "{ }\n", "format=json&since=7d": "{}\n[1]\n", "from=now": "", "until=2001-01-01": ""} {
+	for query, want := range map[string]string{"format=raw": "{ }[\n1]", "format=lines&limit=1": "{ }\n", "format=json&since=7d": "{}\n[1]\n", "from=now": "", "since=2200-01-01T10:00:00+02:00": "", "until=2001-01-01": ""} {
 		w, _ := do(t, h, "GET", "/v1/streams/s/rows?"+query, "", nil)
 		if w.Code != http.StatusOK || w.Body.String() != want || (w.Header().Get(assumedZoneHeader) != "") != strings.Contains(query, "until") {
 			t.Errorf("%s: %d %q %v", query, w.Code, w.Body, w.Header())
 		}
 	}
-	for _, query := range []string{"format=otlp-json", "format=csv", "tail=-1", "tail=1&from=now", "since=1h&until=2h", "follow=true&until=1h", "follow=true&format=raw"} {
+	for _, query := range []string{"format=otlp-json", "format=csv", "tail=-1", "since=2001-01-01+10", "tail=1&from=now", "since=1h&until=2h", "follow=true&until=1h", "follow=true&format=raw"} {
 		if _, p := do(t, h, "GET", "/v1/streams/s/rows?"+query, "", nil); p.Code != "invalid-request" {
 			t.Errorf("%s: %+v", query, p)
 		}

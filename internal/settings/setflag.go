@@ -49,6 +49,9 @@ func bare(err error) error {
 	case "uint", "uint32", "uint64":
 		return fmt.Errorf("%q: use a whole number of at least 0", invalid.GetValue())
 	case "int", "int32", "int64":
+		if !errors.Is(err, strconv.ErrSyntax) { // the flag has its own rule
+			return fmt.Errorf("%q: %w", invalid.GetValue(), invalid.Unwrap())
+		}
 		return fmt.Errorf("%q: use a whole number", invalid.GetValue())
 	default:
 		return fmt.Errorf("%q: %w", invalid.GetValue(), invalid.Unwrap())

@@ -12,12 +12,12 @@ var (
 	errMoment = errors.New("use a duration like 10m or 7d, a date like 2026-01-02, or a time like 2026-01-02T15:04:05Z or 2026-01-02T15:04+01:00")
 )
 
-// ParseMoment accepts "now", a duration before now, or a time as ParseTime does.
+// ParseMoment accepts "now", a duration before now (1h or -1h), or a time as ParseTime does.
 func ParseMoment(text string, now time.Time) (t time.Time, assumedUTC bool, err error) {
 	if text == "now" {
 		return now, false, nil
 	}
-	if ago, err := ParseDuration(text); err == nil {
+	if ago, err := ParseDuration(strings.TrimPrefix(text, "-")); err == nil {
 		return now.Add(-ago), false, nil
 	}
 	// A number like 10 or 20260102 is a mistyped duration or date, not a time before 1973.
