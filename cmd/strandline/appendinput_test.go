@@ -59,8 +59,12 @@ func TestAppendFitsServerLimits(t *testing.T) {
 func TestRetryFor(t *testing.T) {
 	var requests atomic.Int64
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if requests.Add(1) < 4 {
+		switch requests.Add(1) {
+		case 1, 2:
 			panic(http.ErrAbortHandler)
+		case 3: // a reader, which only --retry-for waits out
+			w.WriteHeader(http.StatusNotImplemented)
+			return
 		}
 		_, _ = io.WriteString(w, `{"epoch":1,"first":1,"last":1,"rows":1}`) // the command checks it
 	}))

@@ -70,15 +70,15 @@ func (a *app) topologySet() *cobra.Command {
 	f := &topologyFlags{}
 	cmd := &cobra.Command{
 		Use: "set", Short: "Change shard count, storage class, compaction or retention",
-		Long: "Changing --shards, --class or --settle starts a new epoch. Appends get a retryable error while writers upload their rows" +
+		Long: "Changing --shards, --class or --settle starts a new epoch. Appends wait or get a retryable error while writers upload their rows" +
 			" and switch to it. Rows not uploaded within --drain are quarantined. If interrupted, run the same command again to " +
 			"resume. On an empty catalog and bucket, this creates the deployment.\n\n" +
 			"--retention keep, the default, keeps rows forever. --retention interest permanently deletes rows that every consumer of " +
 			"the shard has acknowledged and that exceed any one of the limits, if limits are set. Without consumers only the limits " +
 			"apply; with neither, nothing is deleted. Limits never override a consumer, and --min-retained-segments are always kept. " +
-			"Omitted limits are unchanged, and 0 removes a limit. The policy applies to all epochs, and older epochs expire first.\n\n" +
-			"New shards inherit the consumers of the shards they replace. Finish the old epoch first with consumers pull --epoch, and" +
-			" delete consumers that you no longer need.",
+			"Omitted limits are unchanged, and 0 removes a limit. The policy applies to all epochs, and older epochs expire first. " +
+			"A prefix rule (see retention) overrides it for its streams.\n\n" +
+			"New shards inherit the consumers of the shards they replace. Their pulls return the unread rows of the old epoch first.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.setTopology(cmd.Context(), f) },
 	}
