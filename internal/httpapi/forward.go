@@ -63,6 +63,10 @@ func (s *server) atOwner(route Route, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := s.target(r)
 		here := s.Tail.owner(c) != nil
+		if here && appends && r.Header.Get(forwardHeader) != forwardDone {
+			next.ServeHTTP(w, r) // appendRouted handles a move without copying the body
+			return
+		}
 		f := &forwarding{peers: s.Peers, route: route, appends: appends, w: w, r: r}
 		var err error
 		switch {
@@ -72,7 +76,7 @@ func (s *server) atOwner(route Route, next http.Handler) http.Handler {
 			}
 		case !s.forwards(r.Header) && s.AutoAddress != "" && !appends && !isFollow(r):
 			err = f.run(s)
-		case !s.forwards(r.Header), !here && isFollow(r), here && appends: // appendRouted handles a move without copying the body
+		case !s.forwards(r.Header), !here && isFollow(r):
 			next.ServeHTTP(w, r)
 		case here:
 			err = f.run(s)

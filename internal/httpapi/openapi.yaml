@@ -30,7 +30,7 @@ paths:
           schema: {type: string, minLength: 1, maxLength: 200}
         - name: if_last
           in: query
-          description: Append only if the stream's last row is at this position, or the stream is empty (none). Otherwise 412. Add a key or producer to make it retryable.
+          description: Append only if the stream's last row is at this position, or the stream is empty (none). Otherwise 412, with the position in current. Send an Idempotency-Key or a producer from the first attempt; without one, retrying a successful append also returns 412.
           schema: {type: string, minLength: 1}
         - name: If-None-Match
           in: header
@@ -80,6 +80,7 @@ paths:
             Strandline-Assumed-Zone: {$ref: "#/components/headers/assumedZone"}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Appended"}}
+        "412": {$ref: "#/components/responses/problem"}
         default: {$ref: "#/components/responses/problem"}
     get:
       operationId: readStream
