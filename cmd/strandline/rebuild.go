@@ -48,6 +48,7 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags) error {
 		return err
 	}
 	f.check.on(&f.backend, log, false)
+	f.backend.cache.log = log
 	cfg, err := f.backend.config()
 	if err != nil {
 		return err

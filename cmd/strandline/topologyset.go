@@ -44,6 +44,7 @@ func (a *app) setTopology(ctx context.Context, f *topologyFlags) (err error) {
 	if err != nil {
 		return err
 	}
+	f.backend.cache.log = log
 	t, err := f.open(ctx)
 	if err != nil {
 		return err
