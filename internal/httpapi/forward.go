@@ -149,7 +149,7 @@ func (f *forwarding) run(s *server) (err error) {
 	return f.peers.deliver(r.Context(), delivery{
 		chain: func(s *server) segment.Chain { return s.target(r) },
 		local: f.serve, remote: f.relay, repeatable: repeatable, fallback: !f.appends,
-		redirectable: s.AutoAddress == "" && (repeatable || !f.appends) && mayBeReleasedClient(r.Header),
+		redirectable: s.AutoAddress == "" && mayBeReleasedClient(r.Header),
 	})
 }
 

@@ -237,7 +237,8 @@ func TestOwnerThatOnlyClientsCanReach(t *testing.T) {
 	}
 	a.skipHold(b)
 	a.expect("POST "+stream+"/rows", "x", http.StatusMisdirectedRequest, b.URL, idempotencyHeader, "k") // as the released client sends it
-	a.expect("POST "+stream+"/rows", "x", http.StatusServiceUnavailable, b.URL)
+	a.expect("POST "+stream+"/rows", "x", http.StatusMisdirectedRequest, b.URL)                         // with AtMostOnce
+	a.expect("POST "+stream+"/rows", "x", http.StatusServiceUnavailable, b.URL, "User-Agent", "curl/8")
 	a.expect("POST /v1/flush", "", http.StatusOK, `"skipped":[1]`)
 }
 
