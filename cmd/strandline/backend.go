@@ -70,11 +70,25 @@ func (b *backendFlags) openWith(ctx context.Context, m node.Mode, open func(cont
 	if err != nil {
 		return nil, err
 	}
+	if cfg.Logger == nil {
+		cfg.Logger, _ = ctx.Value(warningsKey{}).(*slog.Logger)
+	}
 	n, err := open(ctx, cfg, m)
 	if err != nil {
 		return nil, err
 	}
 	return &tier{Node: n}, nil
+}
+
+type warningsKey struct{}
+
+// withWarnings makes commands without a logger of their own report the warnings of openWith.
+func (a *app) withWarnings(ctx context.Context) context.Context {
+	log, err := a.loggerFrom(slog.LevelWarn)
+	if err != nil {
+		return ctx // commands that log reject the invalid level
+	}
+	return context.WithValue(ctx, warningsKey{}, log)
 }
 
 // throughCache says where the object cache is (03 §11).

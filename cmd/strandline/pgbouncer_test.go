@@ -24,6 +24,7 @@ func TestCatalogSchemaThroughPgBouncer(t *testing.T) {
 		cli(t, "", with(command, readOnly...)...).want(t, exitOK)
 	}
 	cli(t, "", "cat", "Orders", "--dir", dir, "--catalog", direct+"&search_path=logs").want(t, exitFailed, "search_path", "--catalog-schema strandline")
+	cli(t, "", "status", "--dir", dir, "--catalog", direct+"&search_path=other", "--catalog-schema", "logs").want(t, exitOK, "search_path")
 	cli(t, "", "topology", "set", "--shards", "2", "--dry-run", "--dir", dir, "--catalog", direct+"&search_path=other", "--catalog-schema", "logs").want(t, exitOK, "search_path")
 	cli(t, "", "cat", "Orders", "--dir", dir, "--catalog-schema", "logs").want(t, exitUsage, "--catalog-schema")
 }

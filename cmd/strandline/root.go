@@ -58,7 +58,11 @@ func (a *app) root() *cobra.Command {
 		Long: "Strandline appends rows durably to a local log, uploads them to an S3-compatible bucket, compacts them, and removes " +
 			"deleted data from storage.",
 		SilenceUsage: true, SilenceErrors: true,
-		PersistentPreRunE: a.prepare,
+		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
+			err := a.prepare(cmd, args)
+			cmd.SetContext(a.withWarnings(cmd.Context()))
+			return err
+		},
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		Version:           buildVersion(),
 		Args:              usageArgs(cobra.NoArgs),
