@@ -58,10 +58,12 @@ func (r *run) traceHistory(c *chain) {
 	c.row.Condemned, c.start = min(c.firstExpected(), c.row.AbsorbedEnd), link{c.row.LastUUID, c.row.NextSeq}
 	var open hole
 	id := c.row.AbsorbedEnd - 1
-	for ; id > 0; id-- {
+	for expected := c.row.Condemned; id > 0; id-- {
 		o, linked := c.slots[id], lowest[c.start] != 0 && lowest[c.start] <= id
-		if id < c.row.Condemned && (o == nil || !linked) {
-			break
+		if id < expected && (o == nil || !linked) {
+			if expected = r.slotBeforeLoss(c, id); expected == 0 {
+				break
+			}
 		}
 		switch {
 		case o == nil || o.corrupt:
@@ -82,6 +84,30 @@ func (r *run) traceHistory(c *chain) {
 	}
 	slices.Reverse(c.history)
 	c.inSlots = c.inSlots.merged()
+}
+
+// slotBeforeLoss returns the position at which the history continues if the slot at id was due
+// for deletion but was lost instead, or 0. Auditors record slots in the journal first and delete
+// the oldest first, so two linked slots that the journal lacks are not late uploads.
+func (r *run) slotBeforeLoss(c *chain, id segment.ID) segment.ID {
+	var below segment.ID
+	for at, o := range c.slots {
+		if at <= id && o.slot != nil {
+			below = max(below, at)
+		}
+	}
+	if !r.journaled || below < 2 || below == id {
+		return 0
+	}
+	s, prev := c.slots[below].slot, c.slots[below-1]
+	if prev == nil || prev.slot == nil || prev.slot.UUID != s.Prev || s.Next > c.start.next {
+		return 0
+	}
+	c.described = c.described.merged()
+	if in := (interval{s.Base, c.start.next}); in.size() == 0 || c.described.gaps(in).size() < in.size() {
+		return 0
+	}
+	return below
 }
 
 func (c *chain) closeHole(open *hole, first segment.Seq) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/rebuild"
@@ -171,5 +172,25 @@ func TestSweepKeepsAnObjectRestoredAfterARebuild(t *testing.T) {
 		sweeper := must(s.NewAuditor(node.AuditorConfig{Duties: auditor.Config{Sweep: true}}))
 		must(sweeper.Once(s.ctx, auditor.OnceOptions{Linger: 90 * time.Minute}))
 		s.recovers()
+	})
+}
+
+func TestSlotsDueForDeletionBeforeALostOne(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.compact() // the first checkpoint, which must not list these rows
+		for _, name := range []string{"a", "a", "lost", "a"} {
+			s.slot(name)
+		}
+		s.compact()
+		time.Sleep(catalog.DefaultReadGrace)
+		if s.compact(); must(s.Catalog.Chain(s.ctx, firstChain)).Condemned != 5 {
+			s.Fatal("the slots are not marked for deletion")
+		}
+		s.delete(append(s.keys(segment.PackPrefix), segment.SlotKey(firstChain, 3))...)
+		for range 2 {
+			s.expectMissing(s.rebuild(), "lost:3-3")
+			s.drain()
+			s.checkStream("a")
+		}
 	})
 }
