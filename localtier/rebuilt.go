@@ -43,10 +43,11 @@ func (s *shardLog) leftAfterRebuild(ctx context.Context, row catalog.ChainRow, d
 	}
 	left := []leftOver{}
 	for _, l := range dir.all {
-		if !slices.ContainsFunc(lost, func(r catalog.SlotRow) bool { return r.First <= l.Base && l.Next <= r.Next }) {
-			l.Base = max(l.Base, end)
+		from := end
+		if i := slices.IndexFunc(lost, func(r catalog.SlotRow) bool { return r.First < l.Next && l.Next <= r.Next }); i >= 0 {
+			from = min(end, lost[i].First)
 		}
-		if l.Base < l.Next {
+		if l.Base = max(l.Base, from); l.Base < l.Next {
 			left = append(left, l)
 		}
 	}

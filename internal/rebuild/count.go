@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/strandline/strandline/segment"
@@ -142,7 +143,9 @@ func (r *run) checkHoles(c *chain) {
 			row.First, row.Next, row.UUID = h.next, h.next, h.uuid
 			continue
 		case !c.recoveredAny(h.interval):
-			row.First, row.Next = h.first, h.next
+			if row.First, row.Next = r.salvageFrom(c, h.interval), h.next; row.First > h.first {
+				row.UUID = h.uuid
+			}
 		}
 		for id := h.from; id <= h.to; id++ {
 			if o := c.slots[id]; o != nil && o.corrupt {
@@ -150,6 +153,27 @@ func (r *run) checkHoles(c *chain) {
 			}
 		}
 	}
+}
+
+// salvageFrom is the seq from which a lost range has no deleted rows, which salvage would bring back.
+func (r *run) salvageFrom(c *chain, in interval) segment.Seq {
+	from := min(max(in.first, r.undeletedFrom(c)), in.next)
+	var live []*piece
+	for _, t := range c.tracks {
+		for _, p := range t.within(in) {
+			if p.First >= max(in.first, t.live()) && p.Last < in.next {
+				live = append(live, p)
+			}
+		}
+	}
+	slices.SortFunc(live, func(a, b *piece) int { return cmp.Compare(b.First, a.First) })
+	var rows uint64
+	for _, p := range live {
+		if rows += p.Rows; rows == uint64(in.next-p.First) {
+			from = min(from, p.First)
+		}
+	}
+	return from
 }
 
 func (c *chain) recoveredAny(in interval) bool {

@@ -194,3 +194,18 @@ func TestSlotsDueForDeletionBeforeALostOne(t *testing.T) {
 		}
 	})
 }
+
+func TestDeletedRowsOfALostSlotAreNotSalvaged(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.slot("a")
+		s.slot("secret", "a", "a")
+		s.slot("secret")
+		s.stop()
+		s.remove("secret")
+		s.delete(segment.SlotKey(firstChain, 2))
+		s.expectMissing(s.rebuild(), "a:3-4")
+		if rows := s.quarantined(); rows != 2 {
+			s.Errorf("%d rows to salvage, want 2", rows)
+		}
+	})
+}
