@@ -183,7 +183,7 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 // followedToLoss: a follower is told of what was lost, and, once that was accepted, where to
 // go on.
 func (k *checker) followedToLoss(v memory.View, p *process, f *following, end said) {
-	if !k.atLoss(v, f.stream, f.next) && !k.sim.back.stale {
+	if !k.atLoss(v, p, f.stream, f.next) && !k.sim.back.stale {
 		k.violated("I7", "%s followed %q to %s, where nothing was lost: %s", p.name, f.stream, f.next, end.Detail)
 	}
 	if end.From == "" {

@@ -138,8 +138,9 @@ func (k *checker) isLost(stream string, at segment.Pos) bool {
 	return false
 }
 
-// atLoss says whether the next live row of a stream from a position on was lost.
-func (k *checker) atLoss(v memory.View, stream string, at segment.Pos) bool {
+// atLoss says whether the next live row of a stream from a position on was lost, now or at
+// any time during the current read of p.
+func (k *checker) atLoss(v memory.View, p *process, stream string, at segment.Pos) bool {
 	if r := refFrom(v, stream, at); k.sim.rebuilt && r != nil && r.Kind == catalog.RefLost {
 		return true // a rebuild marks the streams that a missing slot may have held
 	}
@@ -148,8 +149,21 @@ func (k *checker) atLoss(v memory.View, stream string, at segment.Pos) bool {
 		if k.isLive(v, stream, t.chain[i], t.at[i]) {
 			return k.isLost(stream, t.at[i])
 		}
+		if p.readStart.wasLive(stream, t.chain[i], t.at[i]) && k.isLost(stream, t.at[i]) {
+			return true
+		}
 	}
 	return false
+}
+
+// liveness is a copy of the trims and watermarks at one moment.
+type liveness struct {
+	streams map[string]segment.Pos
+	chains map[segment.Chain]catalog.ChainRow
+}
+
+func (l *liveness) wasLive(stream string, c segment.Chain, at segment.Pos) bool {
+	return l != nil && !at.Less(l.streams[stream]) && at.Seq > l.chains[c].WatermarkSeq
 }
 
 // givenUp holds a ref whose rows were given up to what was lost.

@@ -110,7 +110,7 @@ func (k *checker) read(p *process, stream string, from segment.Pos, tip int, row
 		if n := len(rows); n > 0 {
 			at = rows[n-1].at.Next()
 		}
-		k.readEnd(p, stream, k.overtaken(v, stream, at), k.atLoss(v, stream, at), end)
+		k.readEnd(p, stream, k.overtaken(v, stream, at), k.atLoss(v, p, stream, at), end)
 	})
 }
 

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -54,6 +55,7 @@ func (p *process) beginRead() {
 	p.sim.applying.Lock()
 	defer p.sim.applying.Unlock()
 	p.readEra = len(p.sim.back.former)
+	p.readStart = &liveness{maps.Clone(p.sim.check.live), maps.Clone(p.sim.check.rows)}
 }
 
 // drawRollback schedules the restore of a backup, or a failover that loses one chosen commit
