@@ -163,7 +163,10 @@ func (j *salvageJob) batch(ctx context.Context, b segment.Batch, base segment.Se
 	j.next[shard]++
 	sequence := j.next[shard]
 	if b.Last() < base {
-		return nil // a slot ends where a frame does
+		return nil
+	}
+	if b.First < base {
+		b.Rows = b.Rows[base-b.First:] // a trim can end inside a frame
 	}
 	j.frames++
 	if j.frames <= j.progress.Frames {
