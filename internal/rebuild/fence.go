@@ -40,11 +40,26 @@ func (r *run) closeChains(ctx context.Context) error {
 	var lookups []func(context.Context) error
 	for _, c := range r.ordered {
 		r.traceHistory(c)
+		if h, ok := r.unrecordedSlot(c); ok {
+			lookups = append(lookups, func(ctx context.Context) error { return r.describeHole(ctx, c, &h) })
+		}
 		for i := range c.holes {
 			lookups = append(lookups, func(ctx context.Context) error { return r.describeHole(ctx, c, &c.holes[i]) })
 		}
 	}
 	return each(ctx, r.Concurrency, lookups, func(ctx context.Context, lookup func(context.Context) error) error { return lookup(ctx) })
+}
+
+// unrecordedSlot returns the slot before a chain's history if the journal lacks its rows. It may
+// have been lost instead of deleted, and then only the next slot shows which rows to expect.
+func (r *run) unrecordedSlot(c *chain) (hole, bool) {
+	id, next := c.row.Trimmed-1, c.start.next
+	if !r.journaled || id == 0 || next <= c.row.WatermarkSeq+1 {
+		return hole{}, false
+	}
+	last := interval{next - 1, next}
+	c.described = c.described.merged()
+	return hole{interval: last, from: id, to: id, uuid: c.start.uuid}, len(c.described.gaps(last)) > 0
 }
 
 func inheritConsumers(before, chains []*chain) {
@@ -94,7 +109,7 @@ func (r *run) closeChain(ctx context.Context, c *chain) error {
 // findUnlisted looks up the slots that must exist and that the listing lacks.
 func (r *run) findUnlisted(ctx context.Context, c *chain) error {
 	end := c.end().AbsorbedEnd
-	for id, misses := c.firstExpected(), 0; id < end && misses < maxProbes; id++ {
+	for id, misses := r.firstExpected(c), 0; id < end && misses < maxProbes; id++ {
 		if c.slots[id] != nil {
 			continue
 		}

@@ -29,11 +29,14 @@ type link struct {
 }
 
 // firstExpected is the position from which no slot may have been deleted.
-func (c *chain) firstExpected() segment.ID {
+func (r *run) firstExpected(c *chain) segment.ID {
 	if c.headETag != "" && c.known.Condemned > 0 {
 		return c.known.Condemned
 	}
 	// Without a head, either no slot was deleted or the head is lost.
+	if r.checkpointed {
+		return max(c.known.Condemned, 1) // the journal also records slots before they are deleted
+	}
 	lowest := c.known.AbsorbedEnd
 	if len(c.slots) > 0 {
 		lowest = slices.Min(slices.Collect(maps.Keys(c.slots)))
@@ -55,7 +58,7 @@ func (r *run) traceHistory(c *chain) {
 			lowest[l] = min(id, cmp.Or(lowest[l], id))
 		}
 	}
-	c.row.Condemned, c.start = min(c.firstExpected(), c.row.AbsorbedEnd), link{c.row.LastUUID, c.row.NextSeq}
+	c.row.Condemned, c.start = min(r.firstExpected(c), c.row.AbsorbedEnd), link{c.row.LastUUID, c.row.NextSeq}
 	var open hole
 	id := c.row.AbsorbedEnd - 1
 	for expected := c.row.Condemned; id > 0; id-- {

@@ -30,6 +30,8 @@ type contents struct {
 	streams   map[string]*stream
 	sorted    []*stream // by name
 
+	checkpointed bool // the bucket has a complete checkpoint of the journal
+
 	cuts      map[cut]segment.Tally // decoded so far
 	estimates []Missing
 	report    Report

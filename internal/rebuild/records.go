@@ -232,6 +232,7 @@ func (r *run) readJournalRecord(ctx context.Context, rec *record, decoding chan 
 
 func (r *run) applyEntry(e journalEntry) error {
 	complete := e.complete()
+	r.checkpointed = r.checkpointed || complete && e.checkpoint() && e[0].bucket != nil && e[0].N > 0
 	if !complete && e[len(e)-1].parts > 0 {
 		r.note(lostRecordNote)
 	}

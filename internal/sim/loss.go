@@ -159,7 +159,7 @@ func (k *checker) atLoss(v memory.View, p *process, stream string, at segment.Po
 // liveness is a copy of the trims and watermarks at one moment.
 type liveness struct {
 	streams map[string]segment.Pos
-	chains map[segment.Chain]catalog.ChainRow
+	chains  map[segment.Chain]catalog.ChainRow
 }
 
 func (l *liveness) wasLive(stream string, c segment.Chain, at segment.Pos) bool {

@@ -40,7 +40,7 @@ type process struct {
 	doomed        string          // Sim.mu; the crash point that it is held at
 	held          []chan struct{} // Sim.mu; those that are held there, until it is dead
 	readEra       int             // how often the catalog had been replaced when the current read began
-	readStart *liveness // when the current read began; nil after the faults
+	readStart     *liveness       // when the current read began; nil after the faults
 	rebuilds      bool
 	witnessFailed atomic.Bool // a fault hit one of its requests for the witness
 	audits        bool        // an auditor works in it

@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
 )
 
 func playScript(t *testing.T, actions func(*script)) {
@@ -29,4 +31,39 @@ func TestExpiredRowsAreNotSalvagedAfterRebuild(t *testing.T) {
 		s.must(s.audit(a))
 		s.dropCatalog()
 	})
+}
+
+// The trim rules out counting rows, and ends inside an append that the writer may salvage.
+func TestRebuildReportsLostFirstSlotAfterTrim(t *testing.T) {
+	for name, prepare := range map[string]func(*script){
+		"no head": func(*script) {},
+		"due for deletion": func(s *script) {
+			a := s.spawn("a1")
+			s.dieBefore(a, "store put meta/journal/", func() error { return s.audit(a, catalog.DutySettle, catalog.DutyTrimCheck) })
+			s.expect(s.stands(segment.HeadKey(scriptChain)), ruleScript, "the chain has no head")
+			for key := range s.check.named {
+				s.take(s.mem, key)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			playScript(t, func(s *script) {
+				owner := s.publish(s.spawn("w1"))
+				s.must(s.append(owner, localtier.AckShared))
+				s.crash(owner)
+				s.must(s.trim(s.spawn("op1"), 2))
+				prepare(s)
+				key := s.loseSlot(1, s.buckets...)
+				s.check.lost[key] = s.check.objects[key]
+				s.dropCatalog()
+				s.recovery.started = true
+				if s.must(s.spawn("op2").rebuild(nil)); s.check.broken() {
+					return
+				}
+				missing := s.recovery.report.Missing
+				s.expect(len(missing) == 1 && missing[0].Key == key && missing[0].Stream == scriptStream, ruleRebuild, "reported %+v, want the rows of %s", missing, key)
+				s.adoptRebuilt()
+			})
+		})
+	}
 }
