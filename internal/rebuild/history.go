@@ -64,7 +64,7 @@ func (r *run) traceHistory(c *chain) {
 	for expected := c.row.Condemned; id > 0; id-- {
 		o, linked := c.slots[id], lowest[c.start] != 0 && lowest[c.start] <= id
 		if id < expected && (o == nil || !linked) {
-			if expected = r.slotBeforeLoss(c, id); expected == 0 {
+			if expected = r.slotBeforeLoss(c, id, open.to != 0); expected == 0 {
 				break
 			}
 		}
@@ -91,15 +91,16 @@ func (r *run) traceHistory(c *chain) {
 
 // slotBeforeLoss returns the position at which the history continues if the slot at id was due
 // for deletion but was lost instead, or 0. Auditors record slots in the journal first and delete
-// the oldest first, so two linked slots that the journal lacks are not late uploads.
-func (r *run) slotBeforeLoss(c *chain, id segment.ID) segment.ID {
+// the oldest first, so two linked slots that the journal lacks are not late uploads. inHole means
+// that the slot after id is already known to be lost.
+func (r *run) slotBeforeLoss(c *chain, id segment.ID, inHole bool) segment.ID {
 	var below segment.ID
 	for at, o := range c.slots {
 		if at <= id && o.slot != nil {
 			below = max(below, at)
 		}
 	}
-	if !r.journaled || below < 2 || below == id {
+	if !r.journaled || below < 2 || below == id && !inHole {
 		return 0
 	}
 	s, prev := c.slots[below].slot, c.slots[below-1]
