@@ -67,3 +67,16 @@ func TestRebuildReportsLostFirstSlotAfterTrim(t *testing.T) {
 		})
 	}
 }
+
+func TestReaderNoticesLostSlotsThatBeginInReplica(t *testing.T) {
+	playScript(t, func(s *script) {
+		owner := s.publish(s.spawn("w1"))
+		s.backUp()
+		for range 2 {
+			s.must(s.append(owner, localtier.AckShared))
+		}
+		s.crash(owner)
+		s.loseSlot(2, s.mem)
+		s.restore(false)
+	})
+}

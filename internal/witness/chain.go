@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -56,15 +57,20 @@ func (t Tail) Incomplete() error {
 }
 
 // CheckChain compares a chain's row with its head and with up to limit slots after its end. It
-// fails if the catalog has lost something that replaying those slots cannot restore.
-func CheckChain(ctx context.Context, cat ChainReader, store *objstore.Store, c segment.Chain, limit int) (Tail, error) {
+// fails if the catalog has lost something that replaying those slots cannot restore. Slots that
+// the store lacks are looked up in the replicas.
+func CheckChain(ctx context.Context, cat ChainReader, store *objstore.Store, c segment.Chain, limit int, replicas ...*objstore.Store) (Tail, error) {
 	row, err := CheckHead(ctx, cat, store, c)
 	t := Tail{Row: row}
 	if err != nil || row.Closed {
 		return t, err
 	}
 	for t.Unregistered < limit {
-		slot, err := readSlot(ctx, store, c, row.AbsorbedEnd+segment.ID(t.Unregistered))
+		id := row.AbsorbedEnd + segment.ID(t.Unregistered)
+		slot, err := readSlot(ctx, store, c, id)
+		if slot == nil && err == nil {
+			slot = readReplicas(ctx, replicas, c, id)
+		}
 		if slot == nil {
 			return t, err
 		}
@@ -81,6 +87,22 @@ func CheckChain(ctx context.Context, cat ChainReader, store *objstore.Store, c s
 		t.Unregistered++
 	}
 	return t, nil
+}
+
+// replicaPatience bounds how long an unreachable replica delays a check.
+const replicaPatience = 500 * time.Millisecond
+
+// readReplicas returns nil if no replica that responds has the slot.
+func readReplicas(ctx context.Context, replicas []*objstore.Store, c segment.Chain, id segment.ID) *segment.Slot {
+	for _, replica := range replicas {
+		bounded, cancel := context.WithTimeout(ctx, replicaPatience)
+		slot, err := readSlot(bounded, replica, c, id)
+		cancel()
+		if err == nil && slot != nil {
+			return slot
+		}
+	}
+	return nil
 }
 
 // readSlot returns nil if no valid slot is at the position.

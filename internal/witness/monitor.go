@@ -165,7 +165,7 @@ func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c s
 	if err != nil {
 		return Tail{}, err
 	}
-	tail, err := CheckChain(ctx, m.cat, set.First(), c, 2)
+	tail, err := CheckChain(ctx, m.cat, set.First(), c, 2, set[1:]...)
 	if !IsStale(err) && tail.Incomplete() == nil {
 		return tail, err
 	}
@@ -175,7 +175,7 @@ func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c s
 	}) {
 		return tail, err
 	}
-	tail, err = CheckChain(ctx, m.cat, set.First(), c, 2)
+	tail, err = CheckChain(ctx, m.cat, set.First(), c, 2, set[1:]...)
 	return Tail{Row: tail.Row}, err // a standby that advances may stay a few slots behind
 }
 
