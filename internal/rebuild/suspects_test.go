@@ -209,3 +209,21 @@ func TestDeletedRowsOfALostSlotAreNotSalvaged(t *testing.T) {
 		}
 	})
 }
+
+func TestLostSlotDirectlyAfterThoseDueForDeletion(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.compact() // the first checkpoint, which must not list these rows
+		s.slot("a")
+		s.slot("a")
+		s.compact()
+		time.Sleep(catalog.DefaultReadGrace)
+		if s.compact(); must(s.Catalog.Chain(s.ctx, firstChain)).Condemned != 3 {
+			s.Fatal("the slots are not marked for deletion")
+		}
+		s.slot("lost")
+		s.slot("a")
+		s.delete(append(s.keys(segment.PackPrefix), segment.SlotKey(firstChain, 3))...)
+		s.expectMissing(s.rebuild(), "lost:3-3")
+		s.checkStream("a")
+	})
+}
