@@ -20,8 +20,9 @@ import (
 // on default settings join, stop and are killed.
 func BenchmarkShardMoves(b *testing.B) {
 	pgserver.Require(b)
-	for _, ack := range []string{"local", "shared"} {
-		b.Run(ack, func(b *testing.B) {
+	for _, name := range []string{"local/4", "shared/4", "local/64", "shared/64"} {
+		ack, shards, _ := strings.Cut(name, "/")
+		b.Run(name, func(b *testing.B) {
 			must := func(err error) {
 				if b.Helper(); err != nil {
 					b.Fatal(err)
@@ -31,6 +32,8 @@ func BenchmarkShardMoves(b *testing.B) {
 			site, err := Open(b.Context(), b.TempDir(), Servers{Postgres: true, Binary: *binary})
 			must(err)
 			defer func() { must(site.Close()) }()
+			_, err = site.Run(b.Context(), "topology", "set", "--shards", shards)
+			must(err)
 			site.proxy.SetProfile(faultproxy.S3Profile())
 			start := func(name string) *Process {
 				p, err := site.Start(b.Context(), name, "writer", "--shards", "auto", "--dir", name, "--http", "127.0.0.1:0")
