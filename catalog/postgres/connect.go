@@ -79,6 +79,8 @@ func (o *Options) prepareConn(ctx context.Context, c *pgx.Conn) error {
 		fmt.Sprint("idle_in_transaction_session_timeout = ", idleTimeout.Milliseconds()),
 		// Only a warning reveals a cancelled wait for the synchronous standby.
 		"client_min_messages = warning",
+		// Single queries run without BEGIN, and a standby refuses SERIALIZABLE.
+		"default_transaction_isolation = 'read committed'",
 		// Keep the planner on the indexes. A plan made for a new, empty table stays cached while
 		// the table grows to millions of rows.
 		"enable_seqscan = off", "enable_hashjoin = off", "enable_mergejoin = off", "jit = off",

@@ -7,7 +7,7 @@
 //
 // # Isolation
 //
-// Reading verbs run on one snapshot: REPEATABLE READ, READ ONLY. Nobody sees half a commit.
+// Reading verbs run on one snapshot: a single query, or REPEATABLE READ, READ ONLY. Nobody sees half a commit.
 //
 // Writing verbs run READ COMMITTED, with row locks that stand for the guards. SERIALIZABLE
 // would need no argument, but an absorb reads and writes thousands of rows in the same

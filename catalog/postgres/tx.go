@@ -185,6 +185,10 @@ func (t *tx) end() (committing bool, err error) {
 	if !t.begun && t.queue.Len() == 0 {
 		return false, nil
 	}
+	if !t.begun && t.begin == beginRead && t.queue.Len() == 1 {
+		t.begun = true // one query sees one snapshot without BEGIN and COMMIT
+		return false, t.flush()
+	}
 	committed := false
 	t.readClock(&t.queue)
 	t.queue.Queue("COMMIT").Exec(func(tag pgconn.CommandTag) error {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier"
@@ -83,6 +84,25 @@ func TestProcessChecksEachChainOnce(t *testing.T) {
 		})
 		if got["get rw"] != shards {
 			t.Errorf("want one head read per shard, got %v", got)
+		}
+	})
+}
+
+func TestScanChecksOnlyItsChain(t *testing.T) {
+	const shards = 8
+	deployment(t, shards, func(t *testing.T, s *site) {
+		s.write(s.machine(), 2)
+		r, err := coldload.New(s.guard(shards).Catalog(), s.classes, coldload.Config{})
+		s.must(err)
+		rows := 0
+		got := s.requests(func() {
+			for _, err := range r.Scan(t.Context(), segment.Chain{Epoch: 1, Shard: segment.ShardOf("s", shards)}, 1) {
+				s.must(err)
+				rows++
+			}
+		})
+		if rows != 2 || got["get rw"] != 1 {
+			t.Errorf("%d rows with requests %v, want 2 rows and one head", rows, got)
 		}
 	})
 }

@@ -54,6 +54,14 @@ type subject struct {
 	chain  segment.Chain
 }
 
+type readingKey struct{}
+
+// Reading tells a Guard that stream listings made with the returned context only serve a read
+// of one chain, so the others need no check.
+func Reading(ctx context.Context, c segment.Chain) context.Context {
+	return context.WithValue(ctx, readingKey{}, c)
+}
+
 func (s subject) chains(epochs []catalog.Topology) []segment.Chain {
 	if s.stream == "" {
 		return []segment.Chain{s.chain}
@@ -114,7 +122,9 @@ func (g *Guard) Catalog() catalog.Catalog {
 			case segment.Chain:
 				read.chain = about
 			}
-		case "Streams", "FindStreams", "Status":
+		case "Streams", "FindStreams":
+			read.chain, _ = ctx.Value(readingKey{}).(segment.Chain)
+		case "Status":
 		default:
 			return do(ctx)
 		}
