@@ -45,6 +45,7 @@ func scenarios() []scenario {
 		{"small-slots", 1, smallSlots},
 		{"followers", 1, manyFollowers},
 		{"scan-sql", 4, scanStatements},
+		{"key-field", 4, keyFieldOnPostgres},
 		{"streams", 4, manyStreams(100_000)},
 		{"rebuild", 4, rebuildCatalog},
 		{millionStreams, 4, manyStreams(1_000_000)},

@@ -150,3 +150,19 @@ func scanStatements(ctx context.Context, d *deployment) (err error) {
 	d.row(fmt.Sprintf("scan --to 100 among %d streams, one deleted", n), float64(after-before), "SQL", below(100), c)
 	return nil
 }
+
+// keyFieldOnPostgres counts the CPU of client and writer. Unlike SQLite, the database runs elsewhere.
+func keyFieldOnPostgres(ctx context.Context, d *deployment) (err error) {
+	pg, err := pgserver.Open(ctx, pgserver.Options{})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, pg.Close()) }()
+	d.catalog = pg.DSN()
+	n := d.scaled(100_000)
+	c, err := d.createStreams(ctx, n)
+	if err == nil {
+		d.row(fmt.Sprintf("append --key-field, %d streams, PostgreSQL", n), c.cpu, "CPU s", atMost(5), c)
+	}
+	return err
+}
