@@ -12,7 +12,7 @@ import (
 func (k *checker) deleting(d *stepStore, keys []string) {
 	k.sim.cat.View(func(v memory.View) {
 		if b := &k.sim.back; b.stale && b.behind {
-			v = b.former[0].View() // a stale catalog can authorise nothing
+			v = b.lastValid.View() // a stale catalog can authorise nothing
 		}
 		for _, key := range keys {
 			if d.bucket.stands(key) {

@@ -25,6 +25,9 @@ type rollback struct {
 	former []*memory.Snapshot
 	// behind is true from a rollback until a rebuild, and stale once the witness proves it.
 	behind, stale bool
+	// lastValid decides which deletes are allowed while the catalog is behind and stale. It is the
+	// state before the rollback, or at a rebuild's revocation if the catalog was valid until then.
+	lastValid *memory.Snapshot
 	// lost are the rows whose registration was lost.
 	lost map[segment.Chain]map[segment.Seq]past
 	// loose are objects whose intent or marker was lost. The final sweep must delete them.
@@ -92,6 +95,7 @@ func (s *Sim) rollBack() {
 	b := &s.back
 	b.dueStep, b.behind = 0, true
 	s.replaceCatalog(b.backup, nil)
+	b.lastValid = b.former[len(b.former)-1]
 	s.applying.Unlock()
 	s.diagnose()
 }
@@ -114,6 +118,9 @@ func (s *Sim) compareMarks() {
 	record, _ := s.cat.GetState(context.Background(), witness.StateKey)
 	published, _ := witness.Decode(body) // a missing mark is the zero one
 	committed, _ := witness.Decode(record.Value)
+	if !s.back.stale && published.Generation > committed.Generation {
+		s.back.lastValid = s.cat.Snapshot()
+	}
 	s.back.stale = !committed.Includes(published)
 	if s.back.stale && !s.back.behind && !s.recovery.started {
 		s.check.violated(ruleRollback, "the witness is at %d, ahead of a healthy catalog at %d", published.Count, committed.Count)
