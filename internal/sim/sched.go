@@ -188,7 +188,9 @@ func (s *Sim) calmly(do func() error) error {
 			if s.cfg.script != nil && s.away(calls[0]) {
 				f.kind = FaultAway
 			}
-			s.decide(calls[0], f)
+			for _, twin := range twins(calls[0], calls) {
+				s.decide(twin, f)
+			}
 			continue
 		}
 		select {
