@@ -98,12 +98,21 @@ func (s *shardLog) verdictOf(ctx context.Context, q Quarantine) (*verdict, error
 	if err := s.confirm(ctx, row); err != nil {
 		return nil, err
 	}
-	left, err := s.unpublishedRows(ctx, row, dir)
-	if err != nil {
-		return nil, err
-	}
-	if err := s.stillHas(ctx, row); err != nil {
-		return nil, err
+	var left []leftOver
+	for {
+		if left, err = s.unpublishedRows(ctx, row, dir); err != nil {
+			return nil, err
+		}
+		now, err := s.stillHas(ctx, row)
+		if err != nil {
+			return nil, err
+		}
+		// leftAfterRebuild would take slots that were deleted during its reads for unpublished.
+		// A closed chain gains no slots, so this loop ends.
+		if !row.Closed || now.Trimmed == row.Trimmed {
+			break
+		}
+		row = now
 	}
 	if err := s.witness.Poll(ctx, s.now()); err != nil {
 		return nil, err

@@ -21,19 +21,21 @@ func (s *shardLog) confirm(ctx context.Context, row catalog.ChainRow) error {
 	if err := s.witness.Advance(ctx); err != nil {
 		return err
 	}
-	return s.stillHas(ctx, row)
+	_, err := s.stillHas(ctx, row)
+	return err
 }
 
 // stillHas fails if the chain has moved backwards since the row was read.
-func (s *shardLog) stillHas(ctx context.Context, row catalog.ChainRow) error {
+// It returns the current row.
+func (s *shardLog) stillHas(ctx context.Context, row catalog.ChainRow) (catalog.ChainRow, error) {
 	now, err := s.catalog.Chain(ctx, s.chain)
 	if err != nil {
-		return fmt.Errorf("read the chain row: %w", err)
+		return now, fmt.Errorf("read the chain row: %w", err)
 	}
 	if now.Term < row.Term || now.Term == row.Term && now.Owner != row.Owner || now.AbsorbedEnd < row.AbsorbedEnd {
-		return witness.Stale("chain %s was at term %d and position %d, and is now at term %d and position %d", s.chain, row.Term, row.AbsorbedEnd, now.Term, now.AbsorbedEnd)
+		return now, witness.Stale("chain %s was at term %d and position %d, and is now at term %d and position %d", s.chain, row.Term, row.AbsorbedEnd, now.Term, now.AbsorbedEnd)
 	}
-	return nil
+	return now, nil
 }
 
 // confirmTerm runs before a new term acknowledges anything. A writer that displaced nobody may
