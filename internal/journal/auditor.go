@@ -18,6 +18,7 @@ const slotsPerEntry = 64
 
 // AuditorCatalog returns the journal's catalog, wrapped so that slots are recorded before
 // they are reported as due for deletion. Every row is then described by its slot or by the journal.
+// Likewise, a trim is recorded before compaction drops its rows.
 func (j *Journal) AuditorCatalog() catalog.Catalog {
 	return &recording{Forwarder: verbs.Forward(j.cat), j: j, turn: make(chan struct{}, 1), recorded: map[segment.Chain]segment.ID{}}
 }
@@ -28,6 +29,46 @@ type recording struct {
 
 	turn     chan struct{}                // held while recording
 	recorded map[segment.Chain]segment.ID // the last slot of each chain that this process recorded
+}
+
+func (c *recording) CommitRewrite(ctx context.Context, r catalog.Rewrite) (catalog.Rewritten, error) {
+	if err := c.recordTrims(ctx, r.Runs); err != nil {
+		return catalog.Rewritten{}, fmt.Errorf("write the recovery journal: %w", err)
+	}
+	return c.j.cat.CommitRewrite(ctx, r)
+}
+
+// recordTrims records the streams of which the runs drop rows. A trim whose own entry failed
+// is only in the catalog until its teardown, and a rebuild would take those rows for live.
+func (c *recording) recordTrims(ctx context.Context, runs []catalog.Run) error {
+	var pending []int64
+	for i := range runs {
+		run := &runs[i]
+		if len(run.Expect) == 0 || run.New.First <= run.Expect[0].First {
+			continue
+		}
+		id := run.Expect[0].StreamID
+		if _, err := c.j.cat.Marker(ctx, catalog.DutyTeardown, catalog.StreamID(id)); err == nil {
+			pending = append(pending, id)
+		} else if !errors.Is(err, catalog.ErrNotFound) {
+			return err
+		}
+	}
+	if len(pending) == 0 {
+		return nil
+	}
+	return c.j.write(ctx, false, func(e *entry) error {
+		for _, id := range pending {
+			page, err := e.cat.WalkStream(ctx, id, 1)
+			if err != nil {
+				return err
+			}
+			if err := e.addStream(&page.Stream); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 func (c *recording) DueSlots(ctx context.Context, chain segment.Chain, limit int) (catalog.TrimPlan, error) {

@@ -34,8 +34,9 @@ func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
 	if err != nil {
 		return nil, err
 	}
+	recording := journal.New(n.monitored(n.Catalog), n.Classes).AuditorCatalog()
 	settler, err := settle.New(settle.Deps{
-		Catalog: n.Catalog, Classes: n.Classes, Clock: n.now, Logger: n.log(),
+		Catalog: recording, Classes: n.Classes, Clock: n.now, Logger: n.log(),
 		NewNonce: n.newID, NewUUID: func() uuid.UUID { return uuid.Must(uuid.NewV7()) }, Budget: budget, Trace: cfg.Trace,
 	}, n.heap.Settler(cfg.Settle))
 	if err != nil {
@@ -46,7 +47,7 @@ func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
 	}
 	cat := n.Catalog
 	if !cfg.Duties.DryRun {
-		cat, cfg.Around = journal.New(n.monitored(cat), n.Classes).AuditorCatalog(), n.maintainingJournal(cfg.Around, cfg.Once)
+		cat, cfg.Around = recording, n.maintainingJournal(cfg.Around, cfg.Once)
 	}
 	return auditor.New(auditor.Deps{
 		ID: id, Catalog: n.monitored(cat), Classes: n.Classes, Settler: settler, Budget: budget, Logger: n.log(), Clock: n.now, Around: cfg.Around,
