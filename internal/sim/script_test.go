@@ -39,6 +39,7 @@ func TestRebuildReportsLostFirstSlotAfterTrim(t *testing.T) {
 		"no head": func(*script) {},
 		"due for deletion": func(s *script) {
 			a := s.spawn("a1")
+			s.must(s.audit(a, catalog.DutySettle))
 			s.dieBefore(a, "store put meta/journal/", func() error { return s.audit(a, catalog.DutySettle, catalog.DutyTrimCheck) })
 			s.expect(s.stands(segment.HeadKey(scriptChain)), ruleScript, "the chain has no head")
 			for key := range s.check.named {

@@ -64,7 +64,8 @@ func forgottenTrim(s *script) {
 	s.backUp()
 	operator := s.spawn("op1")
 	s.dieBefore(operator, "cat UpdateState", func() error { return s.trim(operator, 2) })
-	s.must(s.audit(s.spawn("a1"), catalog.DutySettle))
+	a := s.spawn("a1") // dies after its upload, before it records the trim
+	s.dieBefore(a, "cat Marker teardown", func() error { return s.audit(a, catalog.DutySettle) })
 	s.restore(false)
 	err := s.audit(s.spawn("a2"), catalog.DutySettle)
 	s.expect(err == nil, ruleRollback, "a lost compaction was not repeated: %v", err)
