@@ -16,6 +16,14 @@ import (
 // stream. The journal would otherwise pass them to the next rebuild as facts.
 const estimatePrefix = journal.StatePrefix + "estimate/"
 
+// savedEstimate is the value of such a record.
+type savedEstimate struct {
+	Missing
+	// DeletedBefore preserves the stream's deletion, because the catalog and its checkpoints
+	// list a stream with a lost range as live.
+	DeletedBefore *segment.Pos `json:"deleted_before,omitempty"`
+}
+
 // suspect is a range with missing rows of unknown streams.
 type suspect struct {
 	interval
@@ -117,7 +125,11 @@ func (r *run) markEstimate(t *track, in interval, m Missing) {
 // saveEstimates adds this run's estimates to the state records.
 func (r *run) saveEstimates() error {
 	for i := range r.estimates {
-		value, err := json.Marshal(&r.estimates[i])
+		saved := savedEstimate{Missing: r.estimates[i]}
+		if s := r.stream(saved.Stream); s.removed {
+			saved.DeletedBefore = &s.liveFrom
+		}
+		value, err := json.Marshal(&saved)
 		if err != nil {
 			return err
 		}
@@ -130,17 +142,20 @@ func (r *run) saveEstimates() error {
 // that came from them.
 func (r *run) takeEstimates() (estimates []Missing) {
 	for _, key := range slices.Sorted(maps.Keys(r.state)) {
-		var m Missing
+		var m savedEstimate
 		if !strings.HasPrefix(key, estimatePrefix) || json.Unmarshal(r.state[key], &m) != nil {
 			continue
 		}
 		delete(r.state, key)
-		t := r.trackOf(&m)
+		t := r.trackOf(&m.Missing)
+		if m.DeletedBefore != nil && *m.DeletedBefore == t.stream.liveFrom {
+			t.stream.removed = true
+		}
 		t.spans = slices.DeleteFunc(t.spans, func(s span) bool { return s.rows == 0 && s.last == m.Last })
 		if t.stream.last == t.pos(m.Last) && m.Last >= t.live() {
 			t.stream.last = segment.Pos{}
 		}
-		estimates = append(estimates, m)
+		estimates = append(estimates, m.Missing)
 	}
 	return estimates
 }

@@ -88,6 +88,41 @@ func TestStreamsOfAnUndescribedSlot(t *testing.T) {
 	}
 }
 
+func TestDeletedStreamWithAPossibleLoss(t *testing.T) {
+	ignore := func(o *rebuild.Options) { o.IgnorePossibleLoss = true }
+	for name, then := range map[string]func(s *site, restore func()){
+		"ignored":       func(s *site, _ func()) { s.rebuild(ignore) },
+		"deleted again": func(s *site, _ func()) { s.remove("gone") },
+		"restored": func(s *site, restore func()) {
+			restore()
+			s.recovers()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				s.slot("gone", "reused")
+				s.slot("a")
+				s.slot("a")
+				s.remove("gone")
+				s.remove("reused")
+				restore := s.loseSlot(firstChain, 2)
+				for range 2 {
+					s.rebuild()
+					s.expectLost("gone")
+				}
+				s.slot("reused")
+				s.stop()
+				then(s, restore)
+				for stream, want := range map[string]bool{"gone": true, "reused": false, "a": false} {
+					if got := must(s.Catalog.Stream(s.ctx, stream)).Deleted; got != want {
+						s.Errorf("stream %s: deleted is %t, want %t", stream, got, want)
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestLostSlotWithManyStreams(t *testing.T) {
 	onSite(t, func(s *site) {
 		var names []string
