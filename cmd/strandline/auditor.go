@@ -203,7 +203,7 @@ func (a *app) printSummary(t *tier, s auditor.Summary) error {
 	for _, name := range sorted(s.Duties) {
 		d := s.Duties[name]
 		rows = append(rows, []string{
-			name, num(d.Started), num(d.Failed), num(d.Items), fmt.Sprintf("%.2f", d.Seconds), movedText(&d), debtText(&d), counts(d.Outcomes), counts(d.Kept),
+			name, num(d.Started), num(d.Failed), num(d.Items), fmt.Sprintf("%.2f", d.Seconds), movedText(&d), debtText(&d), counts(d.Outcomes), keptText(d.Kept),
 		})
 	}
 	if err := table(a.out, rows); err != nil {

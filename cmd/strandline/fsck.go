@@ -111,7 +111,10 @@ func (a *app) printReport(r *check.Report) error {
 		fmt.Fprintf(a.out, "unreadable %s: %s%s\n", o.Key, o.Why, in(o.Bucket))
 	}
 	for _, d := range r.Lost {
-		fmt.Fprintf(a.out, "lost     %s: %s\n", damagedText(&d), d.Why)
+		fmt.Fprintf(a.out, "lost     %s: marked lost by an operator or a rebuild\n", damagedText(&d))
+	}
+	if len(r.Lost) > 0 {
+		fmt.Fprintln(a.out, "A rebuild marks possible losses as well as known ones; strandline rebuild --dry-run distinguishes them.")
 	}
 	for _, g := range r.Garbage {
 		fmt.Fprintf(a.out, "%-8s %s (%s): %s%s\n", g.State, g.Key, bytesText(g.Bytes), g.Why, in(g.Bucket))
@@ -154,7 +157,7 @@ func (a *app) printSum(r *check.Report) error {
 		countText(r.Waiting), bytesText(r.WaitingBytes))
 	_, err := fmt.Fprintf(a.out, "damage %s, rotten %s, unreadable %s, garbage %s (pending %s, leaked %s, unknown %s), accepted as lost %s%s\n",
 		countText(r.DamageTotal), countText(r.RottenTotal), countText(r.UnreadableTotal), countText(r.GarbageTotal), countText(r.PendingTotal),
-		countText(r.LeakedTotal), countText(r.UnknownTotal), countText(r.LostTotal), nextStep(r))
+		countText(r.LeakedTotal), countText(r.UnknownTotal), countOf(r.LostTotal, "range"), nextStep(r))
 	return err
 }
 

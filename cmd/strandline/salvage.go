@@ -141,7 +141,7 @@ func (a *app) printSalvaged(out []salvaged, dryRun bool) error {
 		case s.Err != "":
 			said += ", then it failed"
 		case s.State == "gone":
-			said = "no longer exists: its rows are in the log, or it was deleted"
+			said = "nothing to salvage: the writer found all its rows in the log and removed it, unless you removed it yourself"
 		case s.Sent == 0:
 			said = "already salvaged"
 		}

@@ -38,11 +38,12 @@ func (c *Config) OpenCatalog(ctx context.Context, m Mode) (catalog.Catalog, erro
 	}
 	cat, err := open(ctx, m)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, catalog.ErrNotFound) {
-		where := ShownCatalog(c.Catalog)
+		where, hint := ShownCatalog(c.Catalog), ""
 		if IsPostgres(c.Catalog) {
 			where += " (--catalog-schema " + cmp.Or(c.CatalogSchema, postgres.DefaultSchema) + ")"
+			hint = "if the deployment exists, check the database name and --catalog-schema; otherwise "
 		}
-		return nil, fmt.Errorf("%w: no catalog at %s; start one with strandline up or strandline writer, or recover a lost one with strandline rebuild", check.ErrNoDeployment, where)
+		return nil, fmt.Errorf("%w: no catalog at %s; %sstart one with strandline up or strandline writer, or recover a lost one with strandline rebuild", check.ErrNoDeployment, where, hint)
 	}
 	return cat, err
 }
