@@ -24,11 +24,29 @@ type deployment struct {
 	scrapes int
 }
 
+// memoryDir returns a directory in memory if there is one, so that a busy disk raises no alert.
+func memoryDir(t *testing.T) string {
+	var fs syscall.Statfs_t
+	if syscall.Statfs("/dev/shm", &fs) != nil || fs.Bavail*uint64(fs.Bsize) < 2<<30 || fs.Bavail < fs.Blocks/2 {
+		return t.TempDir()
+	}
+	dir, err := os.MkdirTemp("/dev/shm", "strandline-")
+	if err != nil {
+		return t.TempDir()
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
+}
+
 // deploy builds the product, runs it, gives it rows, and scrapes it until every duty that
 // comes by itself has worked.
 func deploy(t *testing.T) *deployment {
 	t.Helper()
-	dir, bin := t.TempDir(), product(t)
+	dir, bin := memoryDir(t), product(t)
 	data := filepath.Join(dir, "data")
 	up := process(t, bin, "up", "--dir", data, "--shards", "2", "--http", "127.0.0.1:0", "--segment-age", "1s", "--settle-age", "0s",
 		"--auditor-read-grace", "1s", "--auditor-orphan-grace", "5s")
