@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -69,7 +70,7 @@ func (r *Reader) Check(ctx context.Context, stream string, tok segment.Token) er
 // CheckShard is Check for a shard scan.
 func (r *Reader) CheckShard(ctx context.Context, shard segment.Shard, tok segment.Token) error {
 	chain := segment.Chain{Epoch: tok.Epoch, Shard: shard}
-	terms, err := r.catalog.Terms(ctx, chain)
+	terms, err := r.catalog.Terms(witness.Reading(ctx, chain), chain)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return fmt.Errorf("look up position %s in chain %s: %w", tok, chain, err)
 	}

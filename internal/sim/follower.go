@@ -154,7 +154,7 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 		return // the next request repeats this one
 	}
 	if t := k.model.stream(f.stream); k.sim.back.behind && len(rows) == 0 && f.token != "" &&
-		(k.sim.back.stale || t.find(segment.Pos{Epoch: f.next.Epoch, Seq: f.next.Seq - 1}) == len(t.at)) {
+		(k.sim.back.stale || k.sim.back.refused && k.lostTerm(f) || t.find(segment.Pos{Epoch: f.next.Epoch, Seq: f.next.Seq - 1}) == len(t.at)) {
 		return // its token must be valid again once its row is replayed or rebuilt
 	}
 	k.sim.cat.View(func(v memory.View) {
@@ -178,6 +178,22 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 			k.violated("I7", "%s followed %q to %s: %s: %s", p.name, f.stream, f.next, end.Code, end.Detail)
 		}
 	})
+}
+
+// lostTerm reports whether the catalog lacks the term of a follower's token. The slots of that
+// term then prove the catalog stale, even if the witness does not.
+func (k *checker) lostTerm(f *following) bool {
+	tok, err := segment.ParseToken(f.token)
+	if err != nil {
+		return false
+	}
+	var shards uint32
+	for chain := range k.rows {
+		if chain.Epoch == tok.Epoch {
+			shards++
+		}
+	}
+	return shards > 0 && tok.Term > k.rows[segment.Chain{Epoch: tok.Epoch, Shard: segment.ShardOf(f.stream, shards)}].Term
 }
 
 // followedToLoss: a follower is told of what was lost, and, once that was accepted, where to

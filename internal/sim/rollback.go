@@ -25,6 +25,8 @@ type rollback struct {
 	former []*memory.Snapshot
 	// behind is true from a rollback until a rebuild, and stale once the witness proves it.
 	behind, stale bool
+	// refused is true if the readers' check rejected the restored catalog.
+	refused bool
 	// lastValid decides which deletes are allowed while the catalog is behind and stale. It is the
 	// state before the rollback, or at a rebuild's revocation if the catalog was valid until then.
 	lastValid *memory.Snapshot
@@ -141,6 +143,9 @@ func (s *Sim) diagnose() {
 	s.setDirect(false)
 	switch {
 	case witness.IsStale(err):
+		s.applying.Lock()
+		s.back.refused = true
+		s.applying.Unlock()
 		s.cover.hitLocked(s, "rollback detected by a reader")
 	case err != nil || s.back.stale:
 		s.check.violated(ruleRollback, "a reader's check of the restored catalog returned %v", err)

@@ -56,8 +56,8 @@ type subject struct {
 
 type readingKey struct{}
 
-// Reading tells a Guard that stream listings made with the returned context only serve a read
-// of one chain, so the others need no check.
+// Reading tells a Guard that lookups of streams and terms made with the returned context serve
+// a read of one chain. It checks that chain and no other.
 func Reading(ctx context.Context, c segment.Chain) context.Context {
 	return context.WithValue(ctx, readingKey{}, c)
 }
@@ -124,6 +124,11 @@ func (g *Guard) Catalog() catalog.Catalog {
 			}
 		case "Streams", "FindStreams":
 			read.chain, _ = ctx.Value(readingKey{}).(segment.Chain)
+		case "Terms": // a stale catalog would call a valid token invalid
+			var reading bool
+			if read.chain, reading = ctx.Value(readingKey{}).(segment.Chain); !reading {
+				return do(ctx) // writers need the terms while they replay slots
+			}
 		case "Status":
 		default:
 			return do(ctx)

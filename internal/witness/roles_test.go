@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/powercut"
 	"github.com/strandline/strandline/internal/witness"
@@ -186,5 +187,17 @@ func TestIdleCost(t *testing.T) {
 		if t.Logf("$%.2f per month", dollars); dollars == 0 || dollars > 0.38 {
 			t.Error("want at most $0.38")
 		}
+	})
+}
+
+func TestTokenOfALostTermNamesRebuild(t *testing.T) {
+	deployment(t, 1, func(t *testing.T, s *site) {
+		s.write(s.machine(), 1)
+		backup := s.cat.Snapshot()
+		s.write(s.machine(), 1)
+		s.cat.Restore(backup)
+		r, err := coldload.New(s.guard(1).Catalog(), s.classes, coldload.Config{})
+		s.must(err)
+		s.stale(r.Check(t.Context(), "s", segment.Token{Epoch: 1, Term: 2, Seq: 2}))
 	})
 }
