@@ -20,9 +20,10 @@ type guard struct {
 	clock   func() time.Time
 	log     *slog.Logger
 
-	mu     sync.Mutex // state, stamps
+	mu     sync.Mutex // state, stamps, start
 	state  clockState
 	stamps stampState
+	start  startClock
 }
 
 // allow looks at the clocks. why is empty if deletes may go on; an error is a
@@ -42,6 +43,7 @@ func (g *guard) allow(ctx context.Context) (why string, err error) {
 	grace := settings.ReadGrace.Deleting(r.database, catalog.DefaultReadGrace)
 	held := g.state.heldUntil
 	g.state, why = judgeClock(g.state, r, grace)
+	g.start.observe(r.after, grace)
 	return why, g.say(ctx, held, why, grace)
 }
 

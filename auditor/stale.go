@@ -62,7 +62,7 @@ func (a *Auditor) confirmDelete(ctx context.Context, keys []string) error {
 	}
 	check := a.monitor.Check // for slots, the witness advanced when the head was written
 	if len(objects) > 0 {
-		check = a.monitor.Advance
+		check = a.advanceAndCompareClocks
 	}
 	if err := a.checkWith(ctx, check); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -85,7 +86,8 @@ func compare(published, committed Mark) error {
 // object is one version of the witness object. The zero value means that there is none.
 type object struct {
 	Mark
-	etag string
+	etag     string
+	modified time.Time // by the store's clock; zero if it did not say
 }
 
 func home(classes objstore.Classes) (*objstore.Store, error) {
@@ -108,7 +110,7 @@ func readObject(ctx context.Context, store *objstore.Store) (object, error) {
 		}
 		m, err := Decode(body)
 		if err == nil {
-			return object{m, info.ETag}, nil
+			return object{m, info.ETag, info.Modified}, nil
 		}
 		if retried {
 			return object{etag: info.ETag}, fmt.Errorf("%s in %s: %w; delete the object if the catalog is current, otherwise run `strandline rebuild`", Key, store.Name(), err)

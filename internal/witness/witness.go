@@ -158,6 +158,16 @@ func (w *Witness) Overdue(now time.Time) bool {
 // share marks, also across processes, so none waits for more than two to be published.
 func (w *Witness) Advance(ctx context.Context) error { return unlessUnsupported(w.advance(ctx)) }
 
+// Written returns the store's time of the newest mark, or zero if there is none. After Advance,
+// that is a reading of the store's clock. It costs at most one GET.
+func (w *Witness) Written(ctx context.Context) (_ time.Time, err error) {
+	o := w.lastPublished()
+	if o.etag != "" && o.modified.IsZero() { // S3 omits it from the response to a PUT
+		o, err = readObject(ctx, w.store)
+	}
+	return o.modified, err
+}
+
 func (w *Witness) advance(ctx context.Context) error {
 	start, err := w.readRecord(ctx, w.lastPublished().Mark)
 	if err != nil {
@@ -210,7 +220,7 @@ func (w *Witness) publishNext(ctx context.Context, o *object, r *record) error {
 	if err != nil {
 		return err
 	}
-	*o = object{r.Mark, info.ETag}
+	*o = object{r.Mark, info.ETag, info.Modified}
 	w.remember(*o)
 	return nil
 }

@@ -1,0 +1,53 @@
+package auditor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// startClock tracks whether a jump of the database's clock before this process started could
+// still shorten a grace. After one grace of watching that clock, it cannot.
+type startClock struct {
+	since time.Time // the first reading, by the process's clock
+	grace time.Duration
+	done  bool
+}
+
+func (s *startClock) observe(now time.Time, grace time.Duration) {
+	if s.since.IsZero() {
+		s.since = now
+	}
+	s.grace, s.done = grace, s.done || now.Sub(s.since) >= grace
+}
+
+// advanceAndCompareClocks advances the witness. A new auditor uses the time of that write to
+// notice a jump of the database's clock that it was not running to see.
+func (a *Auditor) advanceAndCompareClocks(ctx context.Context) error {
+	before := a.Clock()
+	if err := a.monitor.Advance(ctx); err != nil {
+		return err
+	}
+	g := a.guard
+	g.mu.Lock()
+	due := !g.start.done && !g.start.since.IsZero()
+	g.mu.Unlock()
+	if !due {
+		return nil
+	}
+	written, err := a.monitor.Written(ctx)
+	if err != nil || written.IsZero() {
+		return err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now, last, held := a.Clock(), g.state.last, g.state.heldUntil
+	w := write{store: written, before: last.database.Add(before.Sub(last.after)), after: last.database.Add(now.Sub(last.before))}
+	var why string
+	if g.state, why = judgeStore(g.state, w, now, g.start.grace); why != "" {
+		return errors.Join(fmt.Errorf("%w: %s", errHeld, why), g.say(ctx, held, why, g.start.grace))
+	}
+	g.start.done = true
+	return nil
+}
