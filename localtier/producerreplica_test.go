@@ -3,19 +3,31 @@ package localtier
 import (
 	"testing"
 
+	"github.com/strandline/strandline/internal/slotread"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
+	"github.com/strandline/strandline/objstore/faultstore"
+	"github.com/strandline/strandline/segment"
 )
 
-func TestTakeoverReadsProducersFromAReplica(t *testing.T) {
+func TestProducersOfASlotLostBetweenTwoReads(t *testing.T) {
 	w := newWorld(t, 1)
-	a := w.open("a")
-	first := w.mustAppendAs(a, "p", 1, "p1", false)
-	w.mustClose(a)
-	w.set = objstore.Set{newStore(t, memstore.New(memstore.Options{})), w.set.First()}
-	b := w.open("b")
-	if retry := w.mustAppendAs(b, "p", 1, "p1", true); retry.First != first.First {
-		t.Errorf("appended at %d, and again at %d", first.First, retry.First)
+	wr := w.open("a")
+	_, err := appendAs(t.Context(), wr, "p", 0, "s", "x", AckShared)
+	noError(t, err)
+	abandon(t, wr)
+	row, err := w.cat.Chain(t.Context(), segment.Chain{Epoch: 1})
+	noError(t, err)
+	reads := 0
+	primary, err := objstore.New(faultstore.Wrap(w.mem, func(faultstore.Call) (f faultstore.Fault) {
+		if reads++; reads > 1 { // after the footer
+			f = faultstore.Fault{Kind: faultstore.NotApplied, Err: objstore.ErrNotFound}
+		}
+		return f
+	}), objstore.Config{Attempts: 1})
+	noError(t, err)
+	b := w.bucket()
+	b.Set = objstore.Set{primary, b.Set.First()}
+	if table, err := slotread.Producers(t.Context(), b, row); err != nil || table.Len() != 1 {
+		t.Errorf("%d producers, want the one in the replica: %v", table.Len(), err)
 	}
-	w.mustClose(b)
 }

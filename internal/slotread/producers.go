@@ -85,23 +85,26 @@ func fetchProducers(ctx context.Context, b absorb.Bucket, chain segment.Chain, l
 	out := make([]*slotProducers, n)
 	var wg sync.WaitGroup
 	for i := range n {
-		p := &slotProducers{store: b.Set.First(), last: make(map[string]producerAt)}
-		out[i] = p
 		wg.Go(func() {
 			slot, err := absorb.Read(ctx, b, chain, last-i)
-			if errors.Is(err, objstore.ErrNotFound) {
-				if replica, copied := findCopy(ctx, b, chain, last-i); replica != nil {
-					p.store, slot, err = replica, copied, nil
-				}
+			if out[i] = (&slotProducers{err: err}); err == nil {
+				out[i] = readProducers(ctx, b.Set.First(), slot)
 			}
-			if p.err = err; err == nil {
-				p.slot = slot
-				p.err = p.read(ctx)
+			if errors.Is(out[i].err, objstore.ErrNotFound) {
+				if replica, copied := findCopy(ctx, b, chain, last-i); replica != nil {
+					out[i] = readProducers(ctx, replica, copied)
+				}
 			}
 		})
 	}
 	wg.Wait()
 	return out
+}
+
+func readProducers(ctx context.Context, store *objstore.Store, slot absorb.Standing) *slotProducers {
+	p := &slotProducers{store: store, slot: slot, last: make(map[string]producerAt)}
+	p.err = p.read(ctx)
+	return p
 }
 
 // replicaPatience bounds how long an unreachable replica bucket can delay a takeover.
