@@ -61,6 +61,10 @@ func notForgotten(ctx context.Context, cat catalog.Deployment, set objstore.Set,
 	for _, store := range set {
 		err := sameEpoch(ctx, store, &record)
 		if errors.Is(err, ErrNotMine) {
+			// Only a catalog read after the record can contradict it: another process may have created both.
+			if all, err := cat.Topologies(ctx); err != nil || catalog.EpochIn(all, t.Epoch) != nil {
+				return err
+			}
 			return fmt.Errorf("%w: %w", ErrNotMine, witness.Stale("it lacks epoch %d, which %s records with other settings", t.Epoch, store.Name()))
 		}
 		if err != nil && !errors.Is(err, objstore.ErrNotFound) {

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/powercut"
+	"github.com/strandline/strandline/internal/verbs"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
@@ -199,5 +200,23 @@ func TestTokenOfALostTermNamesRebuild(t *testing.T) {
 		r, err := coldload.New(s.guard(1).Catalog(), s.classes, coldload.Config{})
 		s.must(err)
 		s.stale(r.Check(t.Context(), "s", segment.Token{Epoch: 1, Term: 2, Seq: 2}))
+	})
+}
+
+func TestConcurrentEpochIsNoRollback(t *testing.T) {
+	deployment(t, 1, func(t *testing.T, s *site) {
+		create := func(cat catalog.Catalog, shards uint32) error {
+			next := s.machine().Topology
+			next.Epoch, next.Shards, next.State = 2, shards, catalog.TopologyOpening
+			_, err := check.EnsureEpoch(t.Context(), cat, s.classes, next)
+			return err
+		}
+		overtaken := verbs.Around(s.cat, func(ctx context.Context, _ verbs.Verb, do func(context.Context) error) error {
+			defer func() { s.must(create(s.cat, 2)) }()
+			return do(ctx)
+		})
+		if err := create(overtaken, 3); err == nil || witness.IsStale(err) {
+			t.Errorf("want a conflict with the other change, got %v", err)
+		}
 	})
 }
