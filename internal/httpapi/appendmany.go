@@ -4,14 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"sync"
 
-	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -22,18 +19,7 @@ const (
 	maxAppends = 1000
 	// appendOverhead is the memory for an append's goroutine and result.
 	appendOverhead = 16 << 10
-	// maxAppendHeader fits a stream and a producer name with every byte escaped.
-	maxAppendHeader = 4 << 10
 )
-
-// appendHeader is the line before each stream's rows in the body of POST /v1/rows.
-type appendHeader struct {
-	Stream   string  `json:"stream"`
-	Rows     int     `json:"rows"`
-	Producer string  `json:"producer"`
-	Sequence *uint64 `json:"sequence"`
-	IfLast   *string `json:"if_last,omitempty"`
-}
 
 // streamAppend is one stream's part of the request.
 type streamAppend struct {
@@ -216,47 +202,4 @@ func cutAppend(body []byte, headerLine int, ndjson bool) (a streamAppend, rest [
 	}
 	a.rows, err = parseRows(ndjson, body, headerLine+1, h.Rows)
 	return a, rest, err
-}
-
-func parseAppendHeader(line []byte) (h appendHeader, err error) {
-	const want = `give a line of UTF-8 like {"stream":"orders","rows":2}, then that many rows`
-	d := json.NewDecoder(bytes.NewReader(line[:min(len(line), maxAppendHeader)]))
-	d.DisallowUnknownFields()
-	var wrong *json.UnmarshalTypeError
-	switch err := d.Decode(&h); {
-	case len(bytes.TrimSpace(line)) == 0:
-		return h, fmt.Errorf(`%w: the line is blank; remove it, or count it in the previous header's "rows"`, errBadRequest)
-	case errors.As(err, &wrong):
-		return h, fmt.Errorf("%w: %s; %s", errBadRequest, headerFieldRule(wrong.Field), want)
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return h, fmt.Errorf("%w: the header is incomplete or longer than %d bytes; %s", errBadRequest, maxAppendHeader, want)
-	case err != nil:
-		return h, fmt.Errorf("%w: %w; %s", errBadRequest, err, want)
-	case h.Rows < 1:
-		return h, fmt.Errorf("%w: %s; %s", errBadRequest, headerFieldRule("rows"), want)
-	case len(bytes.TrimSpace(line[d.InputOffset():])) > 0:
-		return h, fmt.Errorf("%w: unexpected data after the header; %s", errBadRequest, want)
-	case rowformat.LossyJSON(line, h.Stream+h.Producer):
-		return h, fmt.Errorf("%w: the header has invalid UTF-8 or an incomplete surrogate pair; %s", errBadRequest, want)
-	case h.IfLast != nil && *h.IfLast == "":
-		return h, fmt.Errorf(`%w: "if_last" is empty; give a position, or none for an empty stream`, errBadRequest)
-	case (h.Producer == "") != (h.Sequence == nil):
-		return h, fmt.Errorf("%w: give both producer and sequence, or neither", errBadRequest)
-	case h.Producer != "":
-		return h, cmp.Or(segment.CheckStream(h.Stream), segment.CheckProducer(h.Producer))
-	}
-	return h, segment.CheckStream(h.Stream)
-}
-
-// headerFieldRule describes the valid values of a field, or of the whole header if field is empty.
-func headerFieldRule(field string) string {
-	switch field {
-	case "":
-		return "the header must be a JSON object"
-	case "rows":
-		return `"rows" must be a whole number of at least 1`
-	case "sequence":
-		return `"sequence" must be a whole number of at least 0`
-	}
-	return fmt.Sprintf("%q must be a string", field)
 }
