@@ -39,6 +39,8 @@ func (s *Server) writeSettings() error {
 		"hot_standby":   "on", "logging_collector": "off", "log_checkpoints": "off",
 		// A standby that lost its primary asks again soon, so that a test is not kept waiting.
 		"wal_retrieve_retry_interval": "250ms", "wal_receiver_timeout": "5s",
+		// A killed server would leave POSIX shared memory behind. These files are removed with its directory.
+		"dynamic_shared_memory_type": "mmap",
 	}
 	if s.options.NoSync {
 		all["fsync"], all["full_page_writes"] = "off", "off"
