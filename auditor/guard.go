@@ -73,6 +73,7 @@ func (g *guard) observeStore(ctx context.Context, store, before, after time.Time
 	held := g.state.heldUntil
 	var why string
 	g.state, why = judgeStore(g.state, write{store, before, after}, g.clock(), grace)
+	g.start.done = g.start.done || why == ""
 	return g.say(ctx, held, why, grace)
 }
 

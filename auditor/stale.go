@@ -61,7 +61,7 @@ func (a *Auditor) confirmDelete(ctx context.Context, keys []string) error {
 		}
 	}
 	check := a.monitor.Check // for slots, the witness advanced when the head was written
-	if len(objects) > 0 {
+	if len(objects) > 0 || a.guard.startUnverified() {
 		check = a.advanceAndCompareClocks
 	}
 	if err := a.checkWith(ctx, check); err != nil {

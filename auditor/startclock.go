@@ -22,6 +22,13 @@ func (s *startClock) observe(now time.Time, grace time.Duration) {
 	s.grace, s.done = grace, s.done || now.Sub(s.since) >= grace
 }
 
+// startUnverified reports whether the clocks must be compared before the next delete.
+func (g *guard) startUnverified() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return !g.start.done && !g.start.since.IsZero()
+}
+
 // advanceAndCompareClocks advances the witness. A new auditor uses the time of that write to
 // notice a jump of the database's clock that it was not running to see.
 func (a *Auditor) advanceAndCompareClocks(ctx context.Context) error {
@@ -30,10 +37,7 @@ func (a *Auditor) advanceAndCompareClocks(ctx context.Context) error {
 		return err
 	}
 	g := a.guard
-	g.mu.Lock()
-	due := !g.start.done && !g.start.since.IsZero()
-	g.mu.Unlock()
-	if !due {
+	if !g.startUnverified() {
 		return nil
 	}
 	written, err := a.monitor.Written(ctx)

@@ -3,10 +3,12 @@ package auditor_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/internal/audittest"
 	"github.com/strandline/strandline/objstore/memstore"
+	"github.com/strandline/strandline/segment"
 )
 
 func TestClockJumpWhileNoAuditorRuns(t *testing.T) {
@@ -14,8 +16,22 @@ func TestClockJumpWhileNoAuditorRuns(t *testing.T) {
 	x.Slot(audittest.Write{Stream: "s", Rows: 20, Size: 400})
 	x.RunDry()
 	drop(x, "s")
+	checkSurvivesClockJumps(t, x, x.Settled()[0])
+}
+
+func TestClockJumpAfterSlotsWereMarkedForDeletion(t *testing.T) {
+	x := newTier(t)
+	x.Slot(audittest.Write{Stream: "s", Rows: 20, Size: 400})
+	x.Slot(audittest.Write{Stream: "s", Rows: 20, Size: 400})
+	x.Clock.Advance(time.Hour)
+	once(x, x.Auditor("a", auditor.Config{}))
+	checkSurvivesClockJumps(t, x, segment.SlotKey(x.Chain, 1))
+}
+
+// checkSurvivesClockJumps runs new auditors while only the catalog's clock advances.
+func checkSurvivesClockJumps(t *testing.T, x *audittest.Tier, key string) {
+	t.Helper()
 	x.Damaged = true // the auditors work on a copy of the bucket
-	key := x.Settled()[0]
 	storeClock := audittest.NewClock()
 	storeClock.Advance(x.Clock.Now().Sub(storeClock.Now()))
 	bucket := memstore.New(memstore.Options{Clock: storeClock.Now})
