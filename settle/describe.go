@@ -47,6 +47,9 @@ func (m *mover) describe(ctx context.Context, a *announced, d *durable, mem *mem
 	if err != nil {
 		return catalog.Run{}, err
 	}
+	if !d.ours && len(chunks) > 1 && has.Rows < c.rows.Rows {
+		return catalog.Run{}, errUncovered // written from separate runs, while another object held the rows between them
+	}
 	if err := sameSpan(a.key, mem.stream, &c, &has); err != nil {
 		return catalog.Run{}, err
 	}
