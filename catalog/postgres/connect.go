@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +14,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 )
+
+// searchPathOption matches search_path in the options parameter, where a backslash escapes a space.
+var searchPathOption = regexp.MustCompile(`(^|\s)(-c\s*|--)search[_-]path=(\\.|\S)*`)
 
 func poolConfig(opt *Options) (*pgxpool.Config, error) {
 	config, err := pgxpool.ParseConfig(opt.DSN)
@@ -30,12 +34,15 @@ func poolConfig(opt *Options) (*pgxpool.Config, error) {
 	if c.RuntimeParams["application_name"] == "" {
 		c.RuntimeParams["application_name"] = "strandline"
 	}
-	if path := c.RuntimeParams["search_path"]; path != "" && path != opt.Schema || strings.Contains(c.RuntimeParams["options"], "search_path") {
+	if path := c.RuntimeParams["search_path"]; path != "" && path != opt.Schema || searchPathOption.MatchString(c.RuntimeParams["options"]) {
 		opt.Logger.Warn("search_path in the catalog URL is ignored; use --catalog-schema to choose the schema of a new deployment", "schema", opt.Schema)
 	}
 	// prepareConn sets these, and PgBouncer rejects them as start-up parameters.
 	for _, name := range []string{"search_path", "statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout", "client_min_messages"} {
 		delete(c.RuntimeParams, name)
+	}
+	if c.RuntimeParams["options"] = searchPathOption.ReplaceAllString(c.RuntimeParams["options"], ""); strings.TrimSpace(c.RuntimeParams["options"]) == "" {
+		delete(c.RuntimeParams, "options")
 	}
 	c.OnNotice = hear
 	config.AfterConnect = opt.prepareConn
@@ -84,6 +91,9 @@ func (o *Options) prepareConn(ctx context.Context, c *pgx.Conn) error {
 		// Keep the planner on the indexes. A plan made for a new, empty table stays cached while
 		// the table grows to millions of rows.
 		"enable_seqscan = off", "enable_hashjoin = off", "enable_mergejoin = off", "jit = off",
+		// A row security policy that hid refs would make live objects look unreferenced, and
+		// their rows lost. With row_security off, such a query fails instead.
+		"row_security = off",
 	}
 	if !o.ReadOnly {
 		var commits string
@@ -94,10 +104,10 @@ func (o *Options) prepareConn(ctx context.Context, c *pgx.Conn) error {
 			return fmt.Errorf("%w: PostgreSQL has synchronous_commit = %s, so a crash loses what it acknowledged; set it to on (ALTER SYSTEM, ALTER ROLE or ALTER DATABASE … SET synchronous_commit = on)",
 				catalog.ErrInvalid, commits)
 		}
-		// A row security policy that hid refs would make live objects look unreferenced. With
-		// row_security off, such a query fails instead.
-		settings = append(settings, "synchronous_commit = "+commits, "row_security = off")
+		settings = append(settings, "synchronous_commit = "+commits)
 	}
-	_, err := c.Exec(ctx, "SET "+strings.Join(settings, "; SET "))
-	return err
+	if _, err := c.Exec(ctx, "SET "+strings.Join(settings, "; SET ")); err != nil || !o.ReadOnly {
+		return err
+	}
+	return admitPolicies(ctx, c)
 }

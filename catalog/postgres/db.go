@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"regexp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -71,6 +70,7 @@ type DB struct {
 	goneFor     time.Duration
 	hook        *hook // nil, but in tests
 	readOnly    bool
+	pooled      bool
 	serves      bool                  // Open is done
 	newer       atomic.Pointer[error] // what moment found
 	hasState    atomic.Bool           // the state table is known to exist
@@ -81,15 +81,13 @@ type DB struct {
 
 var _ catalog.Catalog = (*DB)(nil)
 
-var schemaName = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,62}$`)
-
 // Open connects, refuses a server that does not keep what it acknowledged, and brings the
 // schema up to this build's.
 func Open(ctx context.Context, opt Options) (*DB, error) {
 	defaultSchema, defaultConns := opt.Schema == "", opt.MaxConns <= 0
 	opt = withDefaults(opt)
-	if !schemaName.MatchString(opt.Schema) {
-		return nil, catalog.Invalid("Open", "schema %q: use only lower-case letters, digits and _", opt.Schema)
+	if err := ValidateSchema(opt.Schema); err != nil {
+		return nil, catalog.Invalid("Open", "schema %q: %v", opt.Schema, err)
 	}
 	config, err := poolConfig(&opt)
 	if err != nil {
@@ -121,7 +119,7 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 	if err != nil {
 		return nil, mapError("open", err)
 	}
-	d := &DB{pool: pool, schema: opt.Schema, clock: opt.Clock, windowRefs: opt.WindowRefs, acquireWait: opt.AcquireWait, goneFor: goneFor, readOnly: opt.ReadOnly}
+	d := &DB{pool: pool, schema: opt.Schema, clock: opt.Clock, windowRefs: opt.WindowRefs, acquireWait: opt.AcquireWait, goneFor: goneFor, readOnly: opt.ReadOnly, pooled: found.pooled}
 	if _, err := d.Now(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}

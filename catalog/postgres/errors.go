@@ -2,6 +2,8 @@ package postgres
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -38,6 +40,11 @@ const (
 	codeCannotAccept = "57P03"
 	codeDropped      = "57P04"
 	codeInternal     = "XX000"
+	codeProtocol     = "08P01" // also every error of PgBouncer itself
+
+	// A prepared statement is missing, or exists already: the session is not the one we had.
+	codeNoStatement        = "26000"
+	codeDuplicateStatement = "42P05"
 
 	// The session waited for its client for too long, in a transaction, with one, or without
 	// one. What was sent behind that was not looked at.
@@ -104,7 +111,7 @@ func kindOf(err error) error {
 	switch {
 	case code == codeDiskFull:
 		return catalog.ErrNoSpace
-	case noSession(err):
+	case noSession(err), code == codeNoStatement, code == codeDuplicateStatement:
 		return catalog.ErrUnavailable
 	case code == codeUnique, code == codeDropped, len(code) == 5 && slices.Contains([]string{"23", "XX"}, code[:2]):
 		return catalog.ErrCorrupt
@@ -148,6 +155,12 @@ func nextStep(kind, err error) string {
 		return "; raise max_connections, or lower --catalog-max-conns"
 	case code == codeLockTimeout, code == codeCanceled:
 		return "; the server was too slow or a lock was held for too long: check pg_stat_activity"
+	case code == codeNoStatement, code == codeDuplicateStatement:
+		return poolModeNext
+	case code == codeProtocol && strings.Contains(err.Error(), "unsupported startup parameter"):
+		return "; remove that parameter from the DSN and PGOPTIONS, or add it to PgBouncer's ignore_startup_parameters"
+	case untrusted(err):
+		return "; set sslrootcert in the DSN to the CA that signed the server's certificate, and use a host name that the certificate lists"
 	case noTLS(err):
 		return "; check the DSN's sslmode and sslrootcert"
 	case gone(err):
@@ -166,6 +179,8 @@ func refusedFor(err error) string {
 		return "; correct the DSN's user, or grant it LOGIN and add it to pg_hba.conf"
 	case code == codeNoDatabase:
 		return "; correct the DSN's database, or create it if this deployment is a new one or you are rebuilding its catalog"
+	case blockedByPolicy(err):
+		return rowSecurityNext
 	case code == codeNoRight:
 		return "; name the user that owns the catalog's schema, or GRANT this one what it lacks (a first start: CREATE on the database; reading: USAGE on the schema and SELECT on its tables, again after a rebuild)"
 	case code == codeNoParameter && errors.As(err, &connect):
@@ -179,6 +194,13 @@ func refusedFor(err error) string {
 func noTLS(err error) bool {
 	var connect *pgconn.ConnectError
 	return codeOf(err) == "" && errors.As(err, &connect) && strings.Contains(err.Error(), "tls error: ")
+}
+
+// untrusted reports a rejected server certificate. With sslmode=verify-ca the driver verifies it
+// itself, and returns the error of x509.
+func untrusted(err error) bool {
+	var verification *tls.CertificateVerificationError
+	return errors.As(err, &verification) || errors.As(err, new(x509.UnknownAuthorityError))
 }
 
 func ctxErr(err error) bool {

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -25,6 +26,9 @@ func (d *DB) refused(ctx context.Context, err error) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), newerWait)
 	defer cancel()
+	if code == codeNoTable && d.pooled && d.lostSessions(ctx) {
+		return fmt.Errorf("%w: %s%s", catalog.ErrUnavailable, err.Error(), poolModeNext)
+	}
 	var have int64
 	asked := d.pool.QueryRow(ctx, "SELECT coalesce(max(version_id), 0) FROM goose_db_version WHERE is_applied").Scan(&have)
 	if asked != nil && code == codeByZero {

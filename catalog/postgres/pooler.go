@@ -18,6 +18,21 @@ const pooledMaxConns = 4
 var errTransactionPooling = fmt.Errorf("%w: the connection pooler is in transaction or statement mode, which loses session settings that Strandline needs; "+
 	"set pool_mode = session for this database or user in PgBouncer, or connect to PostgreSQL directly", catalog.ErrInvalid)
 
+// poolModeNext is for a pooler whose mode was changed after Open.
+const poolModeNext = "; the connection lost its session, as it does behind a pooler in transaction or statement mode: " +
+	"set pool_mode = session in PgBouncer, and restart this process"
+
+// lostSessions reports whether the pooler has stopped keeping sessions. Tables then seem to be
+// missing, because search_path is lost.
+func (d *DB) lostSessions(ctx context.Context) bool {
+	c, err := pgx.ConnectConfig(ctx, d.pool.Config().ConnConfig)
+	if err != nil {
+		return false
+	}
+	_, err = detectPooler(ctx, c)
+	return errors.Is(errors.Join(err, c.Close(ctx)), errTransactionPooling)
+}
+
 // detectPooler reports whether c leads through a pooler, and rejects one that does not keep sessions.
 // It sets and prepares nothing, because the server connections may be shared with other applications.
 func detectPooler(ctx context.Context, c *pgx.Conn) (pooled bool, err error) {

@@ -52,6 +52,7 @@ func (d *DB) run(ctx context.Context, verb, begin string, fn func(*tx) error) er
 	defer d.closing.RUnlock()
 	fn = inSession(ctx, verb, fn)
 	var lost, away backoff
+	reconnected := false
 	for {
 		err := d.attempt(ctx, begin, fn)
 		var wait time.Duration
@@ -66,6 +67,9 @@ func (d *DB) run(ctx context.Context, verb, begin string, fn func(*tx) error) er
 			return err
 		case conflicted(err):
 			wait, again = lost.next(conflictFirst, conflictWait), lost.tries <= conflictTries
+		case d.readOnly && blockedByPolicy(err) && !reconnected:
+			d.pool.Reset() // the policies may have changed since these connections checked them
+			again, reconnected = true, true
 		case gone(err):
 			d.pool.Reset() // idle connections lead to the same server
 			wait, again = away.next(goneFirst, goneWait), away.spent <= d.goneFor

@@ -84,5 +84,12 @@ func (s *serverInfo) read(ctx context.Context, config *pgx.ConnConfig, defaultSc
 	if err := c.QueryRow(ctx, "SELECT to_regclass($1) IS NOT NULL, current_setting('fsync')::bool", table).Scan(&exists, &s.fsync); err != nil || !exists {
 		return err
 	}
-	return c.QueryRow(ctx, "SELECT coalesce(max(version_id), 0) FROM "+table+" WHERE is_applied").Scan(&s.version)
+	if err := c.QueryRow(ctx, "SELECT coalesce(max(version_id), 0) FROM "+table+" WHERE is_applied").Scan(&s.version); err != nil || s.version > 0 {
+		return err
+	}
+	var hidden bool
+	if err := c.QueryRow(ctx, "SELECT row_security_active($1::text)", table).Scan(&hidden); err != nil || !hidden {
+		return err
+	}
+	return errRowSecurity
 }

@@ -119,6 +119,7 @@ func (t *tx) flush() error {
 	if !t.begun {
 		first := pgx.Batch{}
 		first.Queue(t.begin)
+		t.recheckPolicies(&first)
 		b.QueuedQueries = append(first.QueuedQueries, b.QueuedQueries...)
 		t.begun = true
 	}
@@ -187,6 +188,7 @@ func (t *tx) end() (committing bool, err error) {
 	}
 	if !t.begun && t.begin == beginRead && t.queue.Len() == 1 {
 		t.begun = true // one query sees one snapshot without BEGIN and COMMIT
+		t.recheckPolicies(&t.queue)
 		return false, t.flush()
 	}
 	committed := false
