@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -137,7 +138,7 @@ func (s *shardLog) held(ctx context.Context, row catalog.ChainRow, d decision) e
 	if !now.Before(row.LeaseEnd) {
 		return nil
 	}
-	cause := fmt.Errorf("writer %s (%s) until %s", row.Owner, row.Address, row.LeaseEnd.Format(time.RFC3339))
+	cause := fmt.Errorf("writer %s (%s) until %s", row.Owner, cmp.Or(row.Address, "no address; probably embedded in a program"), row.LeaseEnd.Format(time.RFC3339))
 	if row.Owner == s.owner {
 		cause = fmt.Errorf("%w; this directory has that writer's ID but does not continue the chain: is it an old copy?", cause)
 	}
@@ -222,5 +223,5 @@ func (s *shardLog) acquireTerm(ctx context.Context, row catalog.ChainRow, resume
 	}
 	// A lost answer is met again as a term that moved on: the next look resumes or
 	// acquires above it.
-	return got, fmt.Errorf("acquire the chain: %w", err)
+	return got, fmt.Errorf("record the new term: %w", err)
 }

@@ -28,6 +28,9 @@ type Options struct {
 	// ReserveBytes is the size of a `-reserve` file whose space keeps commits working on a full disk.
 	// 0 means none.
 	ReserveBytes int64
+	// RestartReserveBytes enlarges that file, on behalf of other files on the same disk. Open
+	// releases this part if the disk has less than that free.
+	RestartReserveBytes int64
 	// Clock is the database's clock; nil is time.Now.
 	Clock func() time.Time
 	// CacheBytes bounds the writer's page cache (default 128 MiB). Rows that scatter
@@ -129,7 +132,8 @@ func (d *DB) open(ctx context.Context) error {
 	}
 	d.pool = pool
 	if !d.opt.ReadOnly {
-		spare := reserve{db: d.opt.Path, want: d.opt.ReserveBytes}
+		spare := reserve{db: d.opt.Path, want: d.opt.ReserveBytes, restart: d.opt.RestartReserveBytes}
+		spare.releaseForRestart()
 		err := d.openWriter(ctx, spare)
 		for outOfSpace(err) && spare.release(reserveStep) {
 			err = d.openWriter(ctx, spare)

@@ -25,6 +25,7 @@ const (
 type reserve struct {
 	db       string // the catalog's path
 	want     int64  // 0 disables it
+	restart  int64  // in addition to want; see Options.RestartReserveBytes
 	refilled time.Time
 }
 
@@ -44,9 +45,24 @@ func (r *reserve) refill() {
 		return
 	}
 	r.refilled = time.Now()
+	free, known := r.freeBytes()
+	for _, size := range []int64{r.want + r.restart, r.want} {
+		if known && fileSize(r.path()) < size && free >= float64(2*size) {
+			_ = os.WriteFile(r.path(), make([]byte, size), 0o600) // the next refill tries again
+		}
+	}
+}
+
+func (r *reserve) freeBytes() (free float64, known bool) {
 	var disk unix.Statfs_t
-	if fileSize(r.path()) < r.want && unix.Statfs(filepath.Dir(r.db), &disk) == nil && float64(disk.Bavail)*float64(disk.Bsize) >= float64(2*r.want) {
-		_ = os.WriteFile(r.path(), make([]byte, r.want), 0o600) // the next refill tries again
+	err := unix.Statfs(filepath.Dir(r.db), &disk)
+	return float64(disk.Bavail) * float64(disk.Bsize), err == nil
+}
+
+// releaseForRestart runs only at Open: while the disk is filling up, the cause would take the space.
+func (r *reserve) releaseForRestart() {
+	if free, known := r.freeBytes(); known && free < float64(r.restart) && fileSize(r.path()) > r.want {
+		r.release(fileSize(r.path()) - r.want)
 	}
 }
 

@@ -38,7 +38,7 @@ func (b *backendFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&b.dir, "dir", "", "data directory holding bucket/, catalog.db and writer/ (default: strandline-data, unless --store and --catalog are set)")
 	f.StringArrayVar(&b.stores, "store", nil, "buckets of a storage class, as CLASS=URL[,URL…]: "+node.StoreURLs)
 	f.StringVar(&b.catalog, "catalog", "", "catalog: "+node.CatalogURLs)
-	f.StringVar(&b.schema, "catalog-schema", "", "PostgreSQL schema that holds the catalog (default: strandline)")
+	f.StringVar(&b.schema, "catalog-schema", "", "PostgreSQL schema that holds the catalog: at most 63 lower-case letters, digits and _, not starting with a digit or pg_ (default: strandline)")
 	f.IntVar(&b.maxConns, "catalog-max-conns", node.DefaultMaxConns, "maximum PostgreSQL connections for this process, 2 to 1000; behind a pooler the default is 4")
 	b.maxConnsFlag = f.Lookup("catalog-max-conns")
 }

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"crypto/rand"
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -11,10 +13,10 @@ import (
 	"github.com/strandline/strandline/catalog/sqlite"
 )
 
-// exhaustDisk takes all free space of a mountSmall of at most 16 MiB.
+// exhaustDisk takes all free space of a mountSmall of at most 40 MiB.
 func exhaustDisk(t *testing.T, dir string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(dir, "filler"), make([]byte, 16<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+	if err := os.WriteFile(filepath.Join(dir, "filler"), make([]byte, 40<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("the disk is not full: %v", err)
 	}
 }
@@ -37,6 +39,31 @@ func TestUpPublishesWithItsCatalogOnAFullDisk(t *testing.T) {
 	startUp(t, dir, flags...).end(t)
 	stopOnError(t, resizeMount(dir, "32m"))
 	cli(t, "", with([]string{"cat", "s", "--dir", dir}, store...)...).want(t, exitOK, "row\n")
+}
+
+func TestUpPublishesAfterACrashOnItsFullDisk(t *testing.T) {
+	dir := mountSmall(t, "40m")
+	flags := []string{"--min-free-disk", "4MiB", "--segment-age", "1h"}
+	up := startChild(t, buildBinary(t), dir, flags...)
+	var rows strings.Builder
+	for rows.Len() < 5<<20 {
+		for range 40 {
+			rows.WriteString(rand.Text())
+		}
+		rows.WriteByte('\n')
+	}
+	cli(t, rows.String(), "append", "s", "--server", up.url).want(t, exitOK)
+	exhaustDisk(t, dir)
+	_ = up.kill() // returns the signal
+	if f, err := os.OpenFile(filepath.Join(dir, "filler"), os.O_WRONLY|os.O_APPEND, 0); err == nil {
+		_, _ = f.Write(make([]byte, 40<<20)) // takes what the crash freed
+		stopOnError(t, f.Close())
+	}
+
+	startUp(t, dir, flags...).end(t)
+	if got := cli(t, "", "cat", "s", "--dir", dir); got.out != rows.String() {
+		t.Errorf("read %d of %d bytes: %s", len(got.out), rows.Len(), got.err)
+	}
 }
 
 func TestCatalogUpdatesDoNotUseUpTheReserve(t *testing.T) {

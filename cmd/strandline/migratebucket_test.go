@@ -88,7 +88,7 @@ func TestGrowFromADirectoryToS3(t *testing.T) {
 	appendOnce(t, "two", "--dir", dir)
 	migrate := []string{"migrate-bucket", "--dir", dir, "--to", target}
 	w := start(t, "writer", "--dir", dir)
-	cli(t, "", migrate...).want(t, exitFenced, "stop it first")
+	cli(t, "", migrate...).want(t, exitFenced, "stop it first", "start and stop")
 	w.end(t)
 	cli(t, "", "migrate-bucket", "--dir", dir).want(t, exitUsage, "--to")
 
@@ -113,5 +113,49 @@ func TestGrowFromADirectoryToS3(t *testing.T) {
 		cli(t, "", with([]string{"rebuild", "--yes", "--assume-stopped"}, shared...)...).want(t, exitOK)
 		appendOnce(t, "four", shared...)
 		cli(t, "", with([]string{"cat", "Orders"}, shared...)...).want(t, exitOK, "one\ntwo\nthree\nfour\n")
+	})
+}
+
+func TestOutdatedBucketIsRefused(t *testing.T) {
+	s := realstore.Own(t, realstore.KindMinio, false)
+	t.Setenv("AWS_ACCESS_KEY_ID", s.AccessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", s.SecretKey)
+	newTarget := func() string { return "minio://" + s.Endpoint + "/" + s.NewBucket(t) + "?tls=false" }
+	dir := t.TempDir()
+	bucket := filepath.Join(dir, "bucket")
+	migrate := func(to string) result { return cli(t, "", "migrate-bucket", "--dir", dir, "--to", to) }
+	appendOnce(t, "one", "--dir", dir)
+
+	// Going back works until the new bucket is written to.
+	migrate(newTarget()).want(t, exitOK)
+	stopOnError(t, os.Rename(bucket+".migrated", bucket))
+	appendOnce(t, "two", "--dir", dir)
+
+	first, second := newTarget(), newTarget()
+	migrate(first).want(t, exitOK)
+	moved := []string{"--dir", dir, "--store", "standard=" + first}
+	appendOnce(t, "three", moved...)
+	migrate(second).want(t, exitFailed, "outdated", "--store")
+
+	stopOnError(t, os.Rename(bucket+".migrated", bucket))
+	refused := func() {
+		t.Helper()
+		migrate(second).want(t, exitFailed, "outdated", "--store")
+		cli(t, "", "auditor", "--once", "--dir", dir).want(t, exitFailed, "outdated", "--store")
+		if !t.Failed() { // otherwise it would keep running
+			cli(t, "", "up", "--http", "127.0.0.1:0", "--dir", dir).want(t, exitFailed, "outdated", "--store")
+		}
+	}
+	refused()
+	cli(t, "", with([]string{"auditor", "--once", "--linger", "0s", "--settle-age", "0s"}, moved...)...).want(t, exitOK)
+	refused()
+	cli(t, "", with([]string{"cat", "Orders"}, moved...)...).want(t, exitOK, "one\ntwo\nthree\n")
+
+	t.Run("a lost slot prevents a migration but not a start", func(t *testing.T) {
+		dir := t.TempDir()
+		appendOnce(t, "one", "--dir", dir)
+		stopOnError(t, os.RemoveAll(filepath.Join(dir, "bucket", "seg")))
+		cli(t, "", "migrate-bucket", "--dir", dir, "--to", second).want(t, exitFailed, "lacks seg/", "fsck")
+		startUp(t, dir).end(t)
 	})
 }

@@ -10,12 +10,14 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
@@ -67,11 +69,90 @@ func MigrateBucket(ctx context.Context, c Config, target string) (m Migration, e
 		if err := c.retireDirectory(ctx, dir, to); err != nil {
 			return m, err
 		}
+	} else if err := c.checkResume(ctx, m.Previous, to); err != nil {
+		return m, err
 	}
 	if err := m.copyAll(ctx, to); err != nil {
 		return m, fmt.Errorf("%w; the old bucket is unchanged in %s: fix the cause and run the command again", err, m.Previous)
 	}
-	return m, nil
+	return m, c.supersede(ctx, m.Previous, target)
+}
+
+// withBucket opens the deployment with another first standard bucket, and calls use.
+func (c *Config) withBucket(ctx context.Context, bucket string, m Mode, use func(*Node) error) error {
+	specs, err := ParseStores(c.Stores)
+	if err != nil {
+		return err
+	}
+	other := *c
+	other.Check, other.Stores = nil, slices.Clone(c.Stores)
+	for i, spec := range specs {
+		if spec.Class == string(segment.ClassStandard) {
+			spec.URLs[0] = bucket
+			other.Stores[i] = spec.Class + "=" + strings.Join(spec.URLs, ",")
+		}
+	}
+	n, err := Open(ctx, other, m)
+	if err != nil {
+		return err
+	}
+	return errors.Join(use(n), n.Close())
+}
+
+func directoryURL(dir string) string { return (&url.URL{Scheme: "file", Path: dir}).String() }
+
+// checkResume checks the renamed directory, unless the target is a complete copy already.
+func (c *Config) checkResume(ctx context.Context, previous string, to *objstore.Store) error {
+	if _, err := to.Head(ctx, segment.StampKey()); !errors.Is(err, objstore.ErrNotFound) {
+		return err
+	}
+	return c.withBucket(ctx, directoryURL(previous), ModeRead, func(n *Node) error { return n.checkSource(ctx) })
+}
+
+// checkSource refuses a bucket that is outdated or lacks objects that hold live rows. Corrupt
+// objects are left to the copy, which reads every byte.
+func (n *Node) checkSource(ctx context.Context) error {
+	if err := n.refuseOutdated(ctx); err != nil {
+		return err
+	}
+	report, err := check.Fsck(ctx, n.Direct, n.Classes, check.Config{Sample: -1})
+	if err != nil {
+		return err
+	}
+	source := n.Classes[string(segment.ClassStandard)].First()
+	for _, d := range report.Damage {
+		if d.Key == "" || d.Bucket != source.Name() {
+			continue
+		}
+		if _, err := source.Head(ctx, d.Key); errors.Is(err, objstore.ErrNotFound) {
+			return fmt.Errorf("%w: %s lacks %s, which the catalog references; if the deployment has moved already, keep using that bucket as --store; "+
+				"otherwise run strandline fsck and repair the damage first (see docs/recovery.md)", check.ErrNotMine, source.Name(), d.Key)
+		}
+	}
+	return nil
+}
+
+// supersede advances the witness in the new bucket only. The old directory then lags by one mark,
+// so it stays usable until the new bucket is written to, and is refused afterwards. See outdated.
+func (c *Config) supersede(ctx context.Context, previous, target string) (err error) {
+	var old Node
+	defer func() { err = errors.Join(err, old.Close()) }()
+	if err := old.OpenBuckets(ctx, []ClassSpec{{string(segment.ClassStandard), []string{directoryURL(previous)}}}, ModeRead); err != nil {
+		return err
+	}
+	copied, err := witness.Read(ctx, old.Classes)
+	if err != nil {
+		return err
+	}
+	return c.withBucket(ctx, target, ModeWrite, func(n *Node) error {
+		if err := n.refuseOutdated(ctx); err != nil {
+			return err
+		}
+		if current, err := witness.Read(ctx, n.Classes); err != nil || current != copied {
+			return err
+		}
+		return witness.New(n.Direct, n.Classes).Advance(ctx)
+	})
 }
 
 func (c *Config) directoryBucket() (string, error) {
@@ -90,7 +171,7 @@ func (c *Config) directoryBucket() (string, error) {
 	return "", Usagef("--store: the first standard bucket must be a file:// directory; pass the new bucket as --to")
 }
 
-// retireDirectory renames the bucket's directory if no writer runs and the target is empty.
+// retireDirectory renames the bucket's directory if it is current, no writer runs and the target is empty.
 func (c *Config) retireDirectory(ctx context.Context, dir string, to *objstore.Store) (err error) {
 	source := *c
 	source.Check = nil
@@ -109,11 +190,14 @@ func (c *Config) retireDirectory(ctx context.Context, dir string, to *objstore.S
 	}
 	for _, row := range chains {
 		if !row.Closed && now.Before(row.LeaseEnd) {
-			return fmt.Errorf("%w: the writer at %s holds shard %d; stop it first, or if it crashed, wait until %s",
+			return fmt.Errorf("%w: the writer at %s holds shard %d; stop it first; if it crashed, start and stop it once, which also publishes its rows, or wait until %s",
 				localtier.ErrHeld, row.Address, row.Shard, row.LeaseEnd.Format(time.RFC3339))
 		}
 	}
 	if err := eachObject(ctx, to, func(o objstore.Info) error { return notEmpty(to, o.Key) }); err != nil {
+		return err
+	}
+	if err := n.checkSource(ctx); err != nil {
 		return err
 	}
 	if err := os.Rename(dir, dir+migratedSuffix); err != nil {

@@ -72,7 +72,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	}
 	if err := c.waiting("the catalog "+ShownCatalog(c.Catalog)+": it is not responding, or another process holds its lock", func() error {
 		var err error
-		n.Catalog, err = c.OpenCatalog(ctx, m)
+		n.Catalog, err = c.openCatalogFor(ctx, specs, m)
 		return err
 	}); err != nil {
 		return nil, err
@@ -89,9 +89,14 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 		}
 	}
 	if err := c.waiting("the bucket identity and capability checks", func() error { return c.stamped(ctx, n, m) }); err != nil {
-		return n, err
+		return n, c.nameSchemas(ctx, err)
 	}
 	n.Direct = n.Catalog
+	if c.Check != nil && !m.readsOnly() { // repair commands have no Check, and must open any bucket
+		if err := n.refuseOutdated(ctx); err != nil {
+			return n, err
+		}
+	}
 	if err := n.guard(ctx, m.readsOnly() && IsPostgres(c.Catalog)); err != nil {
 		return n, err
 	}
@@ -113,6 +118,9 @@ func (c *Config) stamped(ctx context.Context, n *Node, m Mode) error {
 	}
 	if m == ModeCreate {
 		_, err := check.Ensure(ctx, n.Catalog, classes)
+		if cause := n.BucketsVerified(); errors.Is(err, errUnverified) && cause != nil {
+			return cause // which write it prevented does not matter
+		}
 		return err
 	}
 	if err := check.Verify(ctx, n.Catalog, classes); err != nil {

@@ -40,7 +40,7 @@ func (c *Config) OpenCatalog(ctx context.Context, m Mode) (catalog.Catalog, erro
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, catalog.ErrNotFound) {
 		where, hint := ShownCatalog(c.Catalog), ""
 		if IsPostgres(c.Catalog) {
-			where += " (--catalog-schema " + cmp.Or(c.CatalogSchema, postgres.DefaultSchema) + ")"
+			where += " (" + c.describeSchemas(ctx) + ")"
 			hint = "if the deployment exists, check the database name and --catalog-schema; otherwise "
 		}
 		return nil, fmt.Errorf("%w: no catalog at %s; %sstart one with strandline up or strandline writer, or recover a lost one with strandline rebuild", check.ErrNoDeployment, where, hint)
@@ -63,28 +63,38 @@ func (c *Config) openSQLite(ctx context.Context, m Mode) (catalog.Catalog, error
 	if heap := memlimit.Current(); heap != 0 {
 		cacheBytes = heap.Share(18, cmp.Or(cacheBytes, 128<<20))
 	}
-	db, err := sqlite.Open(ctx, sqlite.Options{
+	opt := sqlite.Options{
 		Path: u.Path, ReadOnly: m.readsOnly(), Create: m == ModeCreate, CacheBytes: cacheBytes, FullFsync: c.FullFsync,
-		ReserveBytes: c.catalogReserve(u.Path),
-	})
+		ReserveBytes: catalogReserveBytes,
+	}
+	if m == ModeCreate && c.bucketSharesDisk(u.Path) {
+		opt.RestartReserveBytes = bucketReserveBytes
+	}
+	db, err := sqlite.Open(ctx, opt)
 	if err != nil {
 		return nil, err // not the nil *sqlite.DB in an interface
 	}
 	return db, nil
 }
 
-// catalogReserve is the disk space that lets a writer register its rows after the catalog's disk
-// fills up. It is 0 if a bucket shares that disk, because nothing can be uploaded then.
-func (c *Config) catalogReserve(path string) int64 {
+// Disk space that lets a writer publish its rows after the catalog's disk fills up.
+const (
+	catalogReserveBytes = 4 << 20
+	// bucketReserveBytes is for a directory bucket on that disk. A backlog has no bound, so this
+	// is a compromise: it fits that of a small deployment, and costs little on a small volume.
+	bucketReserveBytes = 12 << 20
+)
+
+func (c *Config) bucketSharesDisk(path string) bool {
 	specs, _ := ParseClasses(c.Stores) // Open reports invalid stores
 	for _, spec := range specs {
 		for _, raw := range spec.URLs {
 			if u, err := url.Parse(raw); err == nil && u.Scheme == "file" && sameDisk(nearestExisting(u.Path), filepath.Dir(path)) {
-				return 0
+				return true
 			}
 		}
 	}
-	return 4 << 20
+	return false
 }
 
 func nearestExisting(path string) string {
@@ -104,6 +114,9 @@ func IsPostgres(raw string) bool {
 func (c *Config) openPostgres(ctx context.Context, m Mode) (catalog.Catalog, error) {
 	if c.MaxConns < LeastMaxConns || c.MaxConns > MostMaxConns {
 		return nil, Usagef("--catalog-max-conns %d: must be %d to %d", c.MaxConns, LeastMaxConns, MostMaxConns)
+	}
+	if err := postgres.ValidateSchema(c.CatalogSchema); err != nil {
+		return nil, Usagef("--catalog-schema %q: %w", c.CatalogSchema, err)
 	}
 	maxConns := c.MaxConns
 	if maxConns == DefaultMaxConns && !c.MaxConnsSet {
