@@ -167,7 +167,7 @@ func stampBucket(ctx context.Context, cat StampCatalog, store *objstore.Store, w
 		return want, nil
 	}
 	if !errors.Is(err, objstore.ErrExists) {
-		return segment.Stamp{}, fmt.Errorf("stamp %s: %w", store.Name(), err)
+		return segment.Stamp{}, fmt.Errorf("write the deployment ID object to %s: %w", store.Name(), err)
 	}
 	have, found, err := readStamp(ctx, store) // of another process of ours, or of another deployment
 	if err == nil && !found {

@@ -23,7 +23,7 @@ type accessFlags struct {
 func (f *accessFlags) register(fs *pflag.FlagSet) {
 	fs.StringVar(&f.tokens, "token-file", "", "file of accepted bearer tokens (see strandline token); reloaded on change")
 	fs.StringVar(&f.tls.Cert, "tls-cert", "", "PEM certificate chain for serving TLS; reloaded on change")
-	fs.StringVar(&f.tls.Key, "tls-key", "", "PEM private key for --client-cert")
+	fs.StringVar(&f.tls.Key, "tls-key", "", "PEM private key for --tls-cert")
 	fs.StringVar(&f.tls.ClientCA, "tls-client-ca", "", "require client certificates signed by a CA in this PEM file; reloaded on change")
 }
 

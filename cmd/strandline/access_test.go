@@ -19,6 +19,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/pflag"
+
 	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/tlsfiles"
@@ -413,5 +415,14 @@ func refuseToDial(n *int) func(ctx context.Context, network, address string) (ne
 	return func(context.Context, string, string) (net.Conn, error) {
 		*n++
 		return nil, errors.New("not dialled")
+	}
+}
+
+func TestTLSKeyHelpNamesItsCertificate(t *testing.T) {
+	var f accessFlags
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	f.register(flags)
+	if help := flags.Lookup("tls-key").Usage; !strings.Contains(help, "--tls-cert") {
+		t.Error(help)
 	}
 }

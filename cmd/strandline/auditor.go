@@ -128,6 +128,11 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 		return err
 	}
 	if !r.flags.config.DryRun {
+		if r.once {
+			if err := t.AwaitBuckets(ctx); err != nil {
+				return err
+			}
+		}
 		if err := r.flags.seed(ctx, t.Catalog, log); err != nil {
 			return err
 		}

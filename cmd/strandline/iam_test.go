@@ -51,6 +51,7 @@ func TestIAMPolicies(t *testing.T) {
 	s := realstore.Own(t, realstore.KindMinio, false)
 	t.Run("allow the life cycle", func(t *testing.T) { lifeCycleUnderPolicies(t, s) })
 	t.Run("restart with uploads denied", func(t *testing.T) { restartWithUploadsDenied(t, s) })
+	t.Run("denied commands start with the fix", func(t *testing.T) { deniedCommands(t, s) })
 	bucket := s.NewBucket(t)
 	for role, allowed := range map[string][]string{
 		"reader":  {},
@@ -157,4 +158,26 @@ func restartWithUploadsDenied(t *testing.T, s *realstore.Server) {
 	assumeRole(t, s, bucket, "writer")
 	appendOnce(t, "three", location...)
 	cli(t, "", with([]string{"cat", "Orders"}, location...)...).want(t, exitOK, "one\ntwo\nthree\n")
+}
+
+func deniedCommands(t *testing.T, s *realstore.Server) {
+	bucket := s.NewBucket(t)
+	location := []string{"--dir", t.TempDir(), "--store", "standard=s3://" + bucket + "/logs?path-style=true&endpoint=" + s.URL}
+	denied := func(command ...string) {
+		t.Helper()
+		assumeRole(t, s, bucket, "reader")
+		r := cli(t, "", with(command, location...)...)
+		r.want(t, exitFailed)
+		lines := strings.Split(strings.TrimSpace(r.err), "\n")
+		last := lines[len(lines)-1]
+		t.Log(last)
+		if head, _, _ := strings.Cut(last, "AccessDenied"); !strings.Contains(head, "meta/doctor/") || !strings.Contains(head, "sse=") ||
+			strings.Contains(last, "stamp") || strings.Contains(last, "witness") {
+			t.Errorf("%s: %s", command[0], last)
+		}
+	}
+	denied("writer", "--http", "127.0.0.1:0")
+	assumeRole(t, s, bucket, "writer")
+	appendOnce(t, "one", location...)
+	denied("auditor", "--once")
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"log/slog"
 	"math"
 	"os"
 
@@ -32,4 +33,13 @@ func applyMemoryFlag(flags *pflag.FlagSet) {
 			memlimit.Of(int64(*limit)).Apply()
 		}
 	}
+}
+
+// logMemoryLimit reports the limit from which a server sizes its buffers.
+func logMemoryLimit(log *slog.Logger) {
+	limit := "none"
+	if heap := memlimit.Current(); heap != 0 {
+		limit = bytesText(int64(heap))
+	}
+	log.Info("effective memory limit", "go_soft_limit", limit)
 }

@@ -83,6 +83,7 @@ func (o *wayOut) cut() error {
 // within runs a service from its opening to its closing. It returns with the service, or when
 // the way out has taken --shutdown-timeout: the process then has to end.
 func (l *listenFlags) within(ctx context.Context, log *slog.Logger, service func() error) error {
+	logMemoryLimit(log)
 	o := newWayOut(l.shutdown, log)
 	l.out = o
 	defer context.AfterFunc(ctx, func() { o.begin() })()

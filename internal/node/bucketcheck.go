@@ -95,7 +95,7 @@ func requireConditionalWrites(store *objstore.Store, report doctor.Report) error
 		if r.Outcome == doctor.Denied {
 			kind, next = objstore.ErrDenied, "allow reads and writes under "+segment.DoctorPrefix+", and set sse= in the URL if the bucket's policy requires encryption headers"
 		}
-		return fmt.Errorf("%w: %s: %w: %s: %s; %s", kind, store.Name(), errUnverified, name, r.Detail, next)
+		return fmt.Errorf("cannot write to %s: %w; %s (%w: %s: %s)", store.Name(), kind, next, errUnverified, name, r.Detail)
 	}
 	return nil
 }

@@ -89,6 +89,18 @@ func (n *Node) BucketsVerified() (err error) {
 	return err
 }
 
+// AwaitBuckets is BucketsVerified after the repeated checks that a write would wait for.
+func (n *Node) AwaitBuckets(ctx context.Context) error {
+	for _, u := range n.unverified {
+		select {
+		case <-u.awaited:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return n.BucketsVerified()
+}
+
 // unverified is a driver that rejects writes and deletes until its bucket passes the check.
 // Parts and completes need no guard, because they follow CreateUpload.
 type unverified struct {
