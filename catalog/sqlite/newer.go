@@ -18,7 +18,7 @@ type newer struct {
 // others see: the file's first page, which SQLite reads for each of them anyway.
 func (n *newer) check(t *tx) error {
 	var v int64
-	if _, err := t.one("PRAGMA user_version", nil, &v); err != nil {
+	if _, err := t.uninterrupted().one("PRAGMA user_version", nil, &v); err != nil {
 		return mapError("schema version", err)
 	}
 	if v <= int64(schemaVersion) {

@@ -72,6 +72,14 @@ type tx struct {
 	wrote bool // a statement that may have changed something was run
 }
 
+// uninterrupted returns t for statements whose work is bounded. A statement that can be cancelled
+// starts two goroutines, which cost more than an indexed lookup.
+func (t *tx) uninterrupted() *tx {
+	bounded := *t
+	bounded.ctx = context.WithoutCancel(t.ctx)
+	return &bounded
+}
+
 // begin begins a snapshot. The driver may interrupt a connection a moment after the
 // query that was cancelled has returned, and so cut the end of the snapshot before this
 // one: it is ended first, then.
