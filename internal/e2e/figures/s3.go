@@ -104,6 +104,7 @@ func runS3(ctx context.Context, args []string) (err error) {
 	fs.StringVar(&b.binary, "binary", "bin/strandline", "the binary to measure")
 	fs.Float64Var(&b.scale, "scale", 1, "factor on sizes and durations; the targets apply at 1")
 	fs.Float64Var(&b.profile.Jitter, "jitter", 0, "mean extra latency as a fraction of the fixed latency")
+	fs.Int64Var(&b.profile.BytesPerSecond, "rate", b.profile.BytesPerSecond, "bytes per second and connection; the targets apply at the default")
 	fs.DurationVar(&b.timeout, "timeout", 15*time.Minute, "time limit per scenario")
 	if err := fs.Parse(args); err != nil {
 		return err

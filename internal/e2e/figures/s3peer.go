@@ -67,7 +67,8 @@ func (d *deployment) slateDB(ctx context.Context, mode string, job peerJob) (r p
 // peerLatency compares one shard with one database, at Strandline's default interval and at
 // SlateDB's. SlateDB's flush interval is set from the PUT rate that Strandline used.
 func peerLatency(ctx context.Context, d *deployment) error {
-	due := schedule(d.scaled(800), 100)
+	// In a short run, the immediate first upload would raise the rate that SlateDB is allowed.
+	due := schedule(d.scaled(3000), 100)
 	for _, window := range []time.Duration{sharedWindow, 100 * time.Millisecond} {
 		ours, err := d.loadNewWriter(ctx, due, "--shared-window", window.String())
 		if err != nil {

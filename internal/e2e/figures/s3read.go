@@ -3,10 +3,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/client"
@@ -29,23 +31,38 @@ func settledHistory(ctx context.Context, d *deployment) error {
 	if err := h.fill(ctx); err != nil {
 		return err
 	}
-	bare, err := d.bareDownload(ctx)
-	if err != nil {
+	if err := h.fullCat(ctx); err != nil {
 		return err
-	}
-	h.storedMB = bare.downloadedMB()
-	d.row("bare download, 8 connections", h.storedMB/bare.wall, "MB/s", target{}, bare)
-	// The bare client discards its bytes, so the timed cat does too. scan verifies the row count.
-	if c, err := d.run(d.command(ctx, "cat", "big")); d.check("cat", err) {
-		d.row("full cat, compared with the bare download", bare.wall/c.wall, "x", atLeast(0.7), c)
-		d.row("  memory", c.peakMiB(), "MiB", below(256), nil)
-		d.row("  CPU", c.cpu, "s", target{}, nil)
 	}
 	if c, err := d.read(ctx, h.rows, "scan", "0"); d.check("scan", err) {
 		d.row("scan of the shard", c.downloadedMB()/h.storedMB, "x stored", atMost(1.1), c)
 	}
 	d.check("partial reads", h.partialReads(ctx))
 	return h.pulls(ctx)
+}
+
+// fullCat alternates cat with a bare download, and prints the round with the median ratio.
+func (h *history) fullCat(ctx context.Context) (err error) {
+	type round struct{ bare, cat *cost }
+	ratio := func(r round) float64 { return r.bare.wall / r.cat.wall }
+	rounds := make([]round, 5)
+	for i := range rounds {
+		if rounds[i].bare, err = h.bareDownload(ctx); err != nil {
+			return err
+		}
+		// The bare client discards its bytes, so the timed cat does too. scan verifies the row count.
+		if rounds[i].cat, err = h.run(h.command(ctx, "cat", "big")); err != nil {
+			return err
+		}
+	}
+	slices.SortFunc(rounds, func(a, b round) int { return cmp.Compare(ratio(a), ratio(b)) })
+	r := rounds[len(rounds)/2]
+	h.storedMB = r.bare.downloadedMB()
+	h.row("bare download, 8 connections", h.storedMB/r.bare.wall, "MB/s", target{}, r.bare)
+	h.row("full cat, compared with the bare download", ratio(r), "x", atLeast(0.7), r.cat)
+	h.row("  memory", r.cat.peakMiB(), "MiB", below(256), nil)
+	h.row("  CPU", r.cat.cpu, "s", target{}, nil)
+	return nil
 }
 
 func (h *history) fill(ctx context.Context) error {
