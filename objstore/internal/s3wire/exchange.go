@@ -44,7 +44,7 @@ type Exchange struct {
 
 	mu        sync.Mutex
 	signer    Signer // in the request's signature; stores quote it in messages
-	plain     bool   // the request went without TLS
+	plain     bool   // the request went without TLS, to a store not yet known to accept that
 	attempted bool   // the request reached the transport
 	connected bool   // a connection was had: from here on the request may have arrived
 	status    int    // 0: no answer
@@ -107,10 +107,10 @@ func (ex *Exchange) Document() []byte {
 
 // begin forgets an earlier request of the same call (a listing that the client
 // library continued by itself).
-func (ex *Exchange) begin(req *http.Request) {
+func (ex *Exchange) begin(req *http.Request, responded bool) {
 	ex.mu.Lock()
 	defer ex.mu.Unlock()
-	ex.signer, ex.plain = signerOf(req), req.URL.Scheme == "http"
+	ex.signer, ex.plain = signerOf(req), req.URL.Scheme == "http" && !responded
 	ex.silence, ex.asked, ex.renewal = nil, false, nil
 	ex.attempted, ex.connected, ex.status = true, false, 0
 	ex.header, ex.document, ex.bad = nil, nil, nil

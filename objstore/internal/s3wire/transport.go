@@ -56,6 +56,8 @@ type Transport struct {
 	renew  Renew
 	server atomic.Pointer[string]
 	proven atomic.Pointer[Signer] // the last that this store took
+
+	responded atomic.Bool // the store has sent a response, so the URL's scheme is right
 }
 
 // NewTransport makes a Transport with a connection pool of its own.
@@ -111,7 +113,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if ex == nil || isSession(req) {
 		return t.http.RoundTrip(req)
 	}
-	ex.begin(req)
+	ex.begin(req, t.responded.Load())
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { ex.gotConn() }}
 	req = req.WithContext(httptrace.WithClientTrace(req.Context(), trace)) // a copy; its header is still the caller's
 	// aws-sdk-go-v2 leaves the version unset, and net/http then sends Expect without
@@ -129,6 +131,9 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	if s := resp.Header.Get("Server"); s != "" && s != t.Server() {
 		t.server.Store(&s)
+	}
+	if resp.StatusCode != http.StatusBadRequest { // what a TLS server sends to a plain request
+		t.responded.Store(true)
 	}
 	ex.answered(resp)
 	err = inspect(ex, resp)
