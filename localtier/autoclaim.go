@@ -62,6 +62,24 @@ func (s *shardLog) claimTerm(ctx context.Context, row catalog.ChainRow) error {
 	return nil
 }
 
+// preempt reports whether the term after row's may be acquired in spite of the lease. As in
+// claimTerm, the compare-and-set decides a race with the owner's first local acknowledgement.
+func (s *shardLog) preempt(ctx context.Context, row catalog.ChainRow) (bool, error) {
+	state := catalog.StateOf(s.catalog)
+	record, err := state.GetState(ctx, assign.ClaimKey(s.chain))
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return false, fmt.Errorf("read the shard's claim: %w", err)
+	}
+	if stored := (assign.Shard{Row: row, Claim: assign.ClaimOf(record)}); !stored.Published() {
+		return false, nil
+	}
+	claim := assign.Claim{Version: record.Version, Owner: s.owner, Term: row.Term + 1, Preempts: true}
+	if _, err = state.UpdateState(ctx, claim.Put(s.chain)); err != nil && !errors.Is(err, catalog.ErrConflict) {
+		return false, fmt.Errorf("claim the shard: %w", err)
+	}
+	return err == nil, nil
+}
+
 // checkClaim returns the claim's version. It stops the shard if a later term has taken over.
 func (s *shardLog) checkClaim(ctx context.Context) (version int64, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)

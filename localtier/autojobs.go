@@ -69,6 +69,9 @@ func (a *assigner) collect() {
 	for range len(a.results) {
 		r := <-a.results
 		delete(a.busy, r.shard)
+		if r.kind == jobTidy || r.kind == jobTake {
+			a.countedAt = time.Time{} // the job may have quarantined rows
+		}
 		if r.kind != jobTidy || r.err != nil {
 			delete(a.tidied, r.shard)
 		}

@@ -38,6 +38,7 @@ type rounds struct {
 	beat          []byte // the last heartbeat
 	beatAt        time.Time
 	probedAt      time.Time
+	countedAt     time.Time // of self.Quarantined
 	bucketErr     error
 	stableAt      time.Time
 	receiveUntil  time.Time
@@ -54,7 +55,7 @@ type rounds struct {
 
 func newRounds(o Options) rounds {
 	return rounds{
-		self:    assign.Member{Address: o.Address, Epoch: o.Topology.Epoch},
+		self:    assign.Member{Address: o.Address, Epoch: o.Topology.Epoch, Lock: lockID(o)},
 		disk:    &freeDisk{dir: o.Dir, least: o.Config.MinFreeDisk, now: o.Now},
 		results: make(chan jobResult, o.Topology.Shards), // one job per shard at a time
 		busy:    map[segment.Shard]jobKind{}, failures: map[jobKey]failure{}, tidied: map[segment.Shard]segment.Term{},
@@ -118,6 +119,7 @@ func (a *assigner) round(ctx context.Context) error {
 	dirs, dirErr := a.idleDirs()
 	free, diskErr := a.disk.left()
 	a.self.Unfit = errors.Join(a.bucketErr, dirErr, diskErr) != nil || free < a.disk.least || a.writesSuspended()
+	a.countQuarantined()
 	if err := a.heartbeat(ctx); err != nil {
 		return err
 	}
@@ -174,6 +176,22 @@ func (a *assigner) heartbeat(ctx context.Context) error {
 	}
 	a.beat, a.beatAt = put.Value, sent
 	return nil
+}
+
+// keepAlive sends heartbeats after halt, so that a writer that is publishing the end of its epoch
+// is not taken for dead.
+func (a *assigner) keepAlive(ctx context.Context) (stop func()) {
+	if a == nil {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var beating sync.WaitGroup
+	beating.Go(func() {
+		for pause(ctx, assign.Heartbeat-a.w.opts.Config.jitter(fastRound)) {
+			_ = within(ctx, catalogTimeout, a.heartbeat) // the next one is the retry
+		}
+	})
+	return func() { cancel(); beating.Wait() }
 }
 
 // probe checks the bucket, but only while a shard may be about to move: an idle deployment

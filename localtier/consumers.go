@@ -93,7 +93,8 @@ func (w *Writer) served(ctx context.Context, shard segment.Shard) (*shardLog, er
 		return s, err
 	}
 	if uint32(shard) >= w.opts.Topology.Shards {
-		return nil, fmt.Errorf("%w: shard %d of %d", ErrInvalid, shard, w.opts.Topology.Shards)
+		return nil, fmt.Errorf("%w: shard %d of %d: epoch %d has only shards 0 to %d; if a reshard removed this shard, name its epoch to read its remaining rows, then continue on the current shards",
+			ErrInvalid, shard, w.opts.Topology.Shards, w.opts.Topology.Epoch, w.opts.Topology.Shards-1)
 	}
 	return nil, w.notOwner(ctx, "", shard)
 }

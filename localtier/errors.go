@@ -117,9 +117,18 @@ type FencedError struct {
 	Dir    string
 	Left   int   // segments that the shared tier does not hold
 	Bytes  int64 // in them
+
+	automatic bool // the writer quarantines and rejoins without a restart
 }
 
 func (e *FencedError) Error() string {
+	switch {
+	case e.automatic && e.Left == 0:
+		return fmt.Sprintf("chain %s: fenced in term %d: %s; all its rows are published, so no action is needed", e.Chain, e.Term, e.Reason)
+	case e.automatic:
+		return fmt.Sprintf("chain %s: fenced in term %d: %s; this writer will quarantine %d unpublished segments (%d bytes) from %s, and `strandline status` reports any rows to salvage",
+			e.Chain, e.Term, e.Reason, e.Left, e.Bytes, e.Dir)
+	}
 	return fmt.Sprintf("chain %s: fenced in term %d: %s; %d unpublished segments (%d bytes) remain in %s: restart this writer to quarantine them, then run `strandline salvage`", e.Chain, e.Term, e.Reason, e.Left, e.Bytes, e.Dir)
 }
 

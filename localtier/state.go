@@ -89,7 +89,11 @@ func (s *shardLog) stop(err error) {
 		p.broadcast()
 	}
 	p.mu.Unlock()
-	if first {
+	switch {
+	case !first:
+	case s.auto != nil && errors.Is(err, ErrFenced):
+		s.log.Warn("shard stopped", "chain", s.chain.String(), "term", s.term, "error", err)
+	default:
 		s.log.Error("shard stopped", "chain", s.chain.String(), "term", s.term, "error", err)
 	}
 }
@@ -149,7 +153,7 @@ func (s *shardLog) mended(doing string) {
 // fenced makes the error of a lost chain, with what stays here.
 func (s *shardLog) fenced(reason string) *FencedError {
 	n, bytes := s.unpublished()
-	return &FencedError{Chain: s.chain, Term: s.term, Reason: reason, Dir: s.dir, Left: n, Bytes: bytes}
+	return &FencedError{Chain: s.chain, Term: s.term, Reason: reason, Dir: s.dir, Left: n, Bytes: bytes, automatic: s.auto != nil}
 }
 
 // halted makes the error of a shard that a person has to look at.

@@ -26,9 +26,11 @@ import (
 //
 // A living owner's chain is taken only with o.Steal (else ErrHeld): what that owner
 // acknowledged as local and did not publish ends in its quarantine. One that looks at
-// its topology lets go by itself while the epoch is closing.
+// its topology lets go by itself while the epoch is closing. With o.Auto, the chain of an
+// automatic writer is also taken if that writer has acknowledged no local rows.
 func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.ChainRow, error) {
-	o.Shards = []segment.Shard{shard}
+	preempt := o.Auto && !o.Steal
+	o.Shards, o.Auto = []segment.Shard{shard}, false
 	if o.Dir == "" {
 		o.Dir = "no directory" // named in errors only
 	}
@@ -45,14 +47,14 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 	}
 	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard)
 	s.owner = uuid.New() // of this act: nothing resumes it
-	row, err := s.closeChain(ctx)
+	row, err := s.closeChain(ctx, preempt)
 	if err != nil {
 		return row, &ShardError{Chain: s.chain, Dir: "", Doing: "close the chain", Err: err}
 	}
 	return row, nil
 }
 
-func (s *shardLog) closeChain(ctx context.Context) (catalog.ChainRow, error) {
+func (s *shardLog) closeChain(ctx context.Context, preempt bool) (catalog.ChainRow, error) {
 	var row catalog.ChainRow
 	if err := s.witness.Check(ctx); err != nil {
 		return row, err
@@ -64,6 +66,11 @@ func (s *shardLog) closeChain(ctx context.Context) (catalog.ChainRow, error) {
 		}
 		if row, err = s.look(ctx); err != nil || row.Closed {
 			return row, err
+		}
+		if preempt {
+			if s.steal, err = s.preempt(ctx, row); err != nil {
+				return row, err
+			}
 		}
 		row, err = s.acquireTerm(ctx, row, false)
 	}
@@ -101,6 +108,7 @@ func (w *Writer) watchLoop(ctx context.Context) {
 // finishEpoch refuses rows, and gives each chain back once all of it is absorbed.
 func (w *Writer) finishEpoch(ctx context.Context, state catalog.TopologyState) {
 	w.auto.halt(ctx)
+	stopHeartbeats := w.auto.keepAlive(ctx)
 	var all sync.WaitGroup
 	for _, s := range w.held() {
 		all.Go(func() {
@@ -109,6 +117,7 @@ func (w *Writer) finishEpoch(ctx context.Context, state catalog.TopologyState) {
 		})
 	}
 	all.Wait()
+	stopHeartbeats()
 	if ctx.Err() == nil {
 		close(w.over)
 	}

@@ -31,6 +31,8 @@ type memberOut struct {
 	Shards    []segment.Shard `json:"shards"`
 	// Local lists the shards that may hold unpublished local rows, and so fail over slowly.
 	Local []segment.Shard `json:"local_shards"`
+	// Quarantined counts the rows on its disk that await salvage.
+	Quarantined uint64 `json:"quarantined_rows,omitempty"`
 }
 
 func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology) (out []memberOut, _ error) {
@@ -43,6 +45,7 @@ func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology
 	}
 	for _, m := range view.Members {
 		o := memberOut{Address: m.Address, State: memberServing, Heartbeat: view.Now.Add(-m.Age), Shards: []segment.Shard{}, Local: []segment.Shard{}}
+		o.Quarantined = m.Quarantined
 		for i := range view.Shards {
 			if s := &view.Shards[i]; s.Member() == m.ID {
 				if o.Shards = append(o.Shards, s.Row.Shard); !s.Published() {
@@ -78,6 +81,12 @@ func memberLines(st *statusOut) [][]string {
 
 func (st *statusOut) memberProblems() (out []problem) {
 	for _, m := range st.Members {
+		if m.Quarantined > 0 {
+			out = append(out, problem{
+				fmt.Sprintf("The writer at %s holds %s, missing from the log.", m.Address, countOf(m.Quarantined, "quarantined row")),
+				"With that writer's --dir, run: strandline salvage --all --dry-run",
+			})
+		}
 		switch m.State {
 		case memberSilent:
 			next := "Restart it. Otherwise another automatic writer, if there is one, takes over within 15 s."

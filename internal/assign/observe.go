@@ -104,3 +104,8 @@ func (p *Planner) observePeers(v *View, earliest time.Duration) {
 	}
 	p.peers = peers
 }
+
+// Abandoned reports whether a shard of the view last observed qualifies for a fast failover.
+func (p *Planner) Abandoned(s *Shard) bool {
+	return s.Published() && (s.Member() == "" || p.clock >= p.peers[s.Member()].deadline)
+}

@@ -69,7 +69,8 @@ func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID
 // predecessor reports whether a member appears to be this writer before a restart.
 func (g *planning) predecessor(id string) bool {
 	q := g.peers[id]
-	return id != g.self.ID && q.Address == g.self.Address && !q.beating
+	sameLock := q.Lock != "" && q.Lock == g.self.Lock
+	return id != g.self.ID && (q.Address == g.self.Address || sameLock) && !q.beating
 }
 
 func (g *planning) responsive(id string) bool {

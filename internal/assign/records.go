@@ -35,6 +35,11 @@ type Member struct {
 	Receiving bool `json:"receiving,omitempty"`
 	// Failed lists shards that the member could not open. Others may take them.
 	Failed []segment.Shard `json:"failed,omitempty"`
+	// Quarantined counts the rows on the member's disk that await salvage.
+	Quarantined uint64 `json:"quarantined_rows,omitempty"`
+	// Lock identifies the lock file that the member holds, if known. No two running members
+	// have the same one, even if one disk is a copy of the other.
+	Lock string `json:"lock,omitempty"`
 }
 
 // Put is the change that stores the heartbeat.

@@ -1,0 +1,43 @@
+package localtier
+
+import (
+	"time"
+
+	"github.com/strandline/strandline/localtier/wal"
+)
+
+// countQuarantined updates the heartbeat's count of rows that await salvage, and warns when it
+// grows. It polls, because salvage runs in another process.
+func (a *assigner) countQuarantined() {
+	if time.Since(a.countedAt) < asideEvery {
+		return
+	}
+	a.countedAt = time.Now()
+	o := &a.w.opts
+	rows, err := awaitingSalvage(o.fs(), o.Dir)
+	if err != nil {
+		return // Ready reports a quarantine that cannot be listed
+	}
+	if rows > a.self.Quarantined {
+		o.Logger.Warn("quarantined rows are missing from the log; run strandline salvage --all with this writer's --dir to append them again", "rows", rows, "dir", o.Dir)
+	}
+	a.self.Quarantined = rows
+}
+
+// awaitingSalvage counts the rows that are known to be missing from the log. It reads no segments.
+func awaitingSalvage(fsys wal.FS, dir string) (rows uint64, _ error) {
+	entries, err := aside(fsys, dir)
+	for _, q := range entries {
+		v, err := readVerdict(fsys, q.Dir)
+		if err != nil || v == nil {
+			continue // judgeAside writes the verdict and reports a corrupt one
+		}
+		if p, err := readProgress(fsys, q.Dir); err == nil && p.Done && p.Verdict == v.ID {
+			continue
+		}
+		for _, l := range v.Left {
+			rows += uint64(l.Next - l.Base)
+		}
+	}
+	return rows, err
+}
