@@ -1,62 +1,104 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
-	"slices"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/segment"
 )
 
-// confirmReshard warns if closing the epochs may strand rows, and on a terminal asks first.
-func (a *app) confirmReshard(ctx context.Context, cat catalog.Catalog, closing []catalog.Topology, dryRun bool) error {
-	warned := false
+// confirmReshard warns if closing the epochs may strand rows or stop writers, and on a terminal asks first.
+func (a *app) confirmReshard(ctx context.Context, cat catalog.Catalog, closing []catalog.Topology, f *topologyFlags) error {
+	warned, question := false, "Reshard anyway?"
 	for _, top := range closing {
 		view, err := assign.Read(ctx, cat, top.Epoch)
 		if err != nil {
 			return err
 		}
-		down := shardsAtRisk(ctx, view)
-		for _, address := range sorted(down) {
+		owners := checkOwners(ctx, view)
+		for _, warning := range owners.warnings(top.Epoch, f.drain) {
 			warned = true
-			fmt.Fprintf(a.err, "strandline: warning: the writer of %s of epoch %d (%s) is down or unreachable and may hold unpublished rows. "+
-				"Unless it stopped cleanly, start it before resharding, or recover the rows from its disk afterwards with strandline salvage\n",
-				shardList(down[address]), top.Epoch, address)
+			fmt.Fprintf(a.err, "strandline: warning: %s\n", warning)
+		}
+		if len(owners.awaited) > 0 {
+			question = fmt.Sprintf("Reshard anyway, and pause appends to all shards for up to %v?", f.drain)
 		}
 	}
-	if warned && !dryRun && isTerminal(a.in) && isTerminal(a.err) && !a.confirmed(ctx, "Reshard anyway?") {
+	if warned && !f.dryRun && isTerminal(a.in) && isTerminal(a.err) && !a.confirmed(ctx, question) {
 		return errors.New("reshard cancelled; nothing was changed")
 	}
 	return nil
 }
 
-// shardsAtRisk lists, by address, the shards whose owner is down and not known to have published
-// everything. For a static writer, the catalog cannot tell a released lease from an expired one.
-func shardsAtRisk(ctx context.Context, v *assign.View) map[string][]segment.Shard {
-	down, listening := map[string][]segment.Shard{}, map[string]bool{}
+// epochOwners describes the owners of an epoch's shards. Its maps are by address.
+type epochOwners struct {
+	running, down int // shards with a valid lease
+
+	// atRisk are the shards whose owner is down and not known to have published everything.
+	// For a static writer, the catalog cannot tell a released lease from an expired one.
+	atRisk map[string][]segment.Shard
+	// awaited owners are at risk and have a valid lease, so a reshard waits for them.
+	awaited map[string]bool
+	// displaced are the shards of static writers that run alongside automatic ones.
+	displaced map[string][]segment.Shard
+}
+
+func checkOwners(ctx context.Context, v *assign.View) epochOwners {
+	o := epochOwners{atRisk: map[string][]segment.Shard{}, awaited: map[string]bool{}, displaced: map[string][]segment.Shard{}}
+	beating := map[string]bool{}
+	for _, m := range v.Members {
+		if m.Age < assign.DeadAfter/2 {
+			beating[m.ID] = true
+		}
+	}
+	listening := map[string]bool{"": true} // an embedded writer has no address to try
 	for i := range v.Shards {
 		s := &v.Shards[i]
-		address := s.Row.Address
-		if s.Published() || address == "" {
-			continue
-		}
-		up := v.Now.Before(s.Row.LeaseEnd)
-		if id := s.Member(); id != "" {
-			up = slices.ContainsFunc(v.Members, func(m assign.Member) bool { return m.ID == id && m.Age < assign.DeadAfter/2 })
-		}
+		address, leased, static := s.Row.Address, v.Now.Before(s.Row.LeaseEnd), s.Member() == ""
+		up := static && leased || beating[s.Member()]
 		if _, tried := listening[address]; up && !tried {
 			listening[address] = accepts(ctx, address)
 		}
-		if !up || !listening[address] {
-			down[address] = append(down[address], s.Row.Shard)
+		if up && static && len(beating) > 0 {
+			o.displaced[address] = append(o.displaced[address], s.Row.Shard)
+		}
+		if up = up && listening[address]; leased && up {
+			o.running++
+		} else if leased {
+			o.down++
+		}
+		if !up && !s.Published() && address != "" {
+			if o.atRisk[address] = append(o.atRisk[address], s.Row.Shard); leased {
+				o.awaited[address] = true
+			}
 		}
 	}
-	return down
+	return o
+}
+
+func (o epochOwners) warnings(epoch segment.Epoch, drain time.Duration) (out []string) {
+	for _, address := range sorted(o.atRisk) {
+		stall := ""
+		if o.awaited[address] {
+			stall = fmt.Sprintf("Appends to all shards pause for up to %v (--drain) while the reshard waits for it. ", drain)
+		}
+		out = append(out, fmt.Sprintf("the writer of %s of epoch %d (%s) is down or unreachable and may hold unpublished rows. %s"+
+			"Unless it stopped cleanly, start it before resharding, or recover the rows from its disk afterwards with strandline salvage",
+			shardList(o.atRisk[address]), epoch, address, stall))
+	}
+	for _, address := range sorted(o.displaced) {
+		out = append(out, fmt.Sprintf("the static writer of %s of epoch %d (%s) runs alongside automatic writers, which may take its shards of the new epoch. "+
+			"It then stops with exit code 4. Restart it with --shards auto before resharding",
+			shardList(o.displaced[address]), epoch, cmp.Or(address, "embedded")))
+	}
+	return out
 }
 
 // accepts reports whether a writer's advertised URL accepts a connection.

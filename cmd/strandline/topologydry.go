@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/node"
 )
 
@@ -40,11 +41,15 @@ func (a *app) printPlan(ctx context.Context, r *node.Reshard, plan node.Plan) er
 		add("create epoch %d with %s, class %s (%s), settle %t, retention: %s",
 			next.Epoch, countOf(next.Shards, "shard"), next.Class, strings.Join(next.Buckets, ", "), next.Settle, retentionOf(next.Retention))
 		for _, old := range plan.Close {
-			owners, err := r.Owners(ctx, old)
+			view, err := assign.Read(ctx, r.Node.Catalog, old.Epoch)
 			if err != nil {
 				return err
 			}
-			add("close epoch %d: %s, %d of them with a running writer, which has %v to finish uploading", old.Epoch, countOf(old.Shards, "shard"), len(owners), r.Drain)
+			owners, down := checkOwners(ctx, view), ""
+			if owners.down > 0 {
+				down = fmt.Sprintf(", and %d whose writer is down or unreachable", owners.down)
+			}
+			add("close epoch %d: %s, %d of them with a running writer, which has %v to finish uploading%s", old.Epoch, countOf(old.Shards, "shard"), owners.running, r.Drain, down)
 		}
 		add("open epoch %d", next.Epoch)
 	}

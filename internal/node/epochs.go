@@ -110,10 +110,13 @@ func isOutage(err error) bool {
 		errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, objstore.ErrAmbiguous)
 }
 
+// slowReshard is longer than a reshard takes with the default --drain.
+const slowReshard = 45 * time.Second
+
 // WaitOpen waits until an epoch from least on is open.
 func (n *Node) WaitOpen(ctx context.Context, least segment.Epoch) (catalog.Topology, error) {
-	told := false
-	for {
+	told, warned := false, false
+	for began := time.Now(); ; {
 		tops, err := n.Catalog.Topologies(ctx)
 		if err != nil && !errors.Is(err, catalog.ErrUnavailable) {
 			return catalog.Topology{}, err
@@ -124,8 +127,12 @@ func (n *Node) WaitOpen(ctx context.Context, least segment.Epoch) (catalog.Topol
 			}
 		}
 		if !told {
-			n.log().Warn("no epoch is open: waiting for the topology change to end (strandline topology show)", "from", least)
+			n.log().Info("waiting for the next epoch to open", "from", least)
 			told = true
+		}
+		if !warned && time.Since(began) >= slowReshard {
+			n.log().Warn("no epoch is open: waiting for the topology change to end (strandline topology show)", "from", least)
+			warned = true
 		}
 		select {
 		case <-time.After(cmp.Or(n.Poll, EpochEvery)):

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -172,11 +174,7 @@ func (r *Reshard) close(ctx context.Context, top catalog.Topology) error {
 	if top.State == catalog.TopologyClosed {
 		return nil
 	}
-	held, err := r.letGo(ctx, top)
-	if err != nil {
-		return err
-	}
-	if err := r.closeChains(ctx, top, held); err != nil {
+	if err := r.drainAndClose(ctx, top); err != nil {
 		return err
 	}
 	if _, err := r.Node.Catalog.SetTopologyState(ctx, top.Epoch, catalog.TopologyClosing, catalog.TopologyClosed); err != nil {
@@ -185,14 +183,35 @@ func (r *Reshard) close(ctx context.Context, top catalog.Topology) error {
 	return r.step("closed")
 }
 
+// takeover says which chains are closed although their lease has not ended.
+type takeover struct {
+	all       bool            // the drain has timed out
+	abandoned []segment.Shard // their owners are silent and have acknowledged no local rows
+}
+
+func (r *Reshard) drainAndClose(ctx context.Context, top catalog.Topology) error {
+	for end := time.Now().Add(r.Drain); ; {
+		take, err := r.letGo(ctx, top, end)
+		if err != nil {
+			return err
+		}
+		// An owner that returns with a local append at the last moment gets the rest of the drain.
+		if err := r.closeChains(ctx, top, take); len(take.abandoned) == 0 || !errors.Is(err, localtier.ErrHeld) {
+			return err
+		}
+	}
+}
+
 // closeConcurrency is how many chains are closed at once. Each takes several bucket round trips,
 // and no shard accepts appends meanwhile.
 const closeConcurrency = 32
 
-func (r *Reshard) closeChains(ctx context.Context, top catalog.Topology, steal bool) error {
+func (r *Reshard) closeChains(ctx context.Context, top catalog.Topology, take takeover) error {
 	o := r.Node.WriterOptions(top)
-	o.Dir, o.Steal, o.Config, o.Cut = "", steal, r.Config, r.Cut
+	o.Dir, o.Steal, o.Config, o.Cut = "", take.all, r.Config, r.Cut
 	closeChain := func(shard segment.Shard) error {
+		o := o
+		o.Auto = slices.Contains(take.abandoned, shard)
 		row, err := localtier.CloseChain(ctx, o, shard)
 		if err != nil {
 			return err
@@ -217,25 +236,50 @@ func (r *Reshard) closeChains(ctx context.Context, top catalog.Topology, steal b
 // DrainEvery is how often leases are looked at while owners publish.
 const DrainEvery = 200 * time.Millisecond
 
-// letGo waits until no chain of the epoch has a living owner, for r.Drain at most. held
-// says that some still have.
-func (r *Reshard) letGo(ctx context.Context, top catalog.Topology) (held bool, err error) {
-	for end := time.Now().Add(r.Drain); ; {
+// letGo waits until every chain of the epoch is released or abandoned, or until end.
+func (r *Reshard) letGo(ctx context.Context, top catalog.Topology, end time.Time) (takeover, error) {
+	var planner assign.Planner
+	for {
 		owners, err := r.Owners(ctx, top)
 		if err != nil || len(owners) == 0 {
-			return false, err
+			return takeover{}, err
 		}
 		left := time.Until(end)
 		if left <= 0 {
 			r.Node.log().Warn("writers did not release their shards within --drain; taking them over", "epoch", top.Epoch, "chains", len(owners), "first", owners[0].Address)
-			return true, nil
+			return takeover{all: true}, nil
+		}
+		if r.Drain > assign.DeadAfter { // a shorter drain ends before any owner counts as dead
+			view, err := assign.Read(ctx, r.Node.Catalog, top.Epoch)
+			if err != nil {
+				return takeover{}, err
+			}
+			planner.Observe(view, time.Now())
+			if shards := allAbandoned(&planner, view); len(shards) > 0 {
+				r.Node.log().Info("taking over the shards of silent writers that hold no local rows", "epoch", top.Epoch, "chains", len(shards))
+				return takeover{abandoned: shards}, nil
+			}
 		}
 		select {
 		case <-time.After(min(left, cmp.Or(r.Node.Poll, DrainEvery))):
 		case <-ctx.Done():
-			return false, context.Cause(ctx)
+			return takeover{}, context.Cause(ctx)
 		}
 	}
+}
+
+// allAbandoned returns the shards with a valid lease, or nil if any of them must be waited for.
+func allAbandoned(p *assign.Planner, v *assign.View) (shards []segment.Shard) {
+	for i := range v.Shards {
+		switch s := &v.Shards[i]; {
+		case !v.Now.Before(s.Row.LeaseEnd):
+		case p.Abandoned(s):
+			shards = append(shards, s.Row.Shard)
+		default:
+			return nil
+		}
+	}
+	return shards
 }
 
 // Owners are the chains of an epoch that somebody may be writing to.
