@@ -162,7 +162,7 @@ func (s *server) appendEverywhere(ctx context.Context, common appending, appends
 			if owner != here {
 				g.SetLimit(singleForwards)
 			}
-			if owner != here && owner != unknown {
+			if owner != here && owner != unknown && !s.Peers.silent(ctx, owner) {
 				part := make([]streamAppend, len(group))
 				for n, i := range group {
 					part[n] = appends[i]

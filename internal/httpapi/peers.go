@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,10 +40,10 @@ type Peers struct {
 	places    chan struct{}
 	current   atomic.Pointer[server] // of the newest epoch
 
-	refreshing chan struct{} // held while owners is replaced
-	owners     atomic.Pointer[ownerTable]
+	owners atomic.Pointer[ownerTable]
 
 	mu      sync.Mutex
+	lookup  *lookup // in flight, or nil
 	outages map[segment.Chain]outage
 	states  map[string]*peerState // by address
 }
@@ -50,7 +51,10 @@ type Peers struct {
 // ownerTable has the address of each open chain's owner, or "" if no lease is valid.
 type ownerTable struct {
 	addresses map[segment.Chain]string
+	embedded  map[segment.Chain]bool // the lease is valid, but its holder has no address
+	overdue   map[string]bool        // by address: automatic writers that have missed heartbeats
 	read      time.Time
+	failed    bool // the last lookup failed at read, and the rest is older
 }
 
 // outage is a series of failed deliveries to one owner.
@@ -63,7 +67,7 @@ type outage struct {
 func NewPeers(cat PeerCatalog, transport http.RoundTripper) *Peers {
 	return &Peers{
 		catalog: cat, transport: transport, places: make(chan struct{}, maxForwards),
-		refreshing: make(chan struct{}, 1), outages: map[segment.Chain]outage{}, states: map[string]*peerState{},
+		outages: map[segment.Chain]outage{}, states: map[string]*peerState{},
 	}
 }
 
@@ -99,41 +103,6 @@ func (s *server) addressIn(owners map[segment.Chain]string) string {
 	return ""
 }
 
-// owner returns a chain's owner. A known owner is cached for maxAge, and for as long as the
-// catalog is unreachable. That there is none is always checked: a read relies on it.
-func (p *Peers) owner(ctx context.Context, c segment.Chain, maxAge time.Duration) (string, error) {
-	asked, table := time.Now(), p.owners.Load()
-	known := table != nil && table.addresses[c] != ""
-	if known && (asked.Sub(table.read) < maxAge || len(p.refreshing) > 0) {
-		return table.addresses[c], nil
-	}
-	select {
-	case p.refreshing <- struct{}{}:
-		defer func() { <-p.refreshing }()
-	case <-ctx.Done():
-		return "", context.Cause(ctx)
-	}
-	if table = p.owners.Load(); table != nil && table.read.After(asked) {
-		return table.addresses[c], nil
-	}
-	limit := holdTime
-	if known {
-		limit = 2 * ownerTTL
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	next := &ownerTable{read: time.Now()}
-	var err error
-	switch next.addresses, _, err = p.readOwners(ctx); {
-	case err != nil && !known:
-		return "", err
-	case err != nil:
-		next.addresses, next.read = table.addresses, time.Now()
-	}
-	p.owners.Store(next)
-	return next.addresses[c], nil
-}
-
 // delivery is one request on its way to a shard's owner.
 type delivery struct {
 	chain  func(*server) segment.Chain
@@ -157,6 +126,7 @@ func unapplied(err error) bool {
 // deliver runs a request here or at its owner, and retries while the shard moves.
 func (p *Peers) deliver(ctx context.Context, d delivery) error {
 	began := time.Now()
+	var unanswered error // of an attempt that may have been applied
 	for maxAge := ownerTTL; ; maxAge = holdPoll {
 		s := p.current.Load()
 		c := d.chain(s)
@@ -168,6 +138,9 @@ func (p *Peers) deliver(ctx context.Context, d delivery) error {
 			p.mu.Unlock()
 			return err
 		}
+		if failed != nil && failed.sent {
+			unanswered = failed
+		}
 		waited := !p.holds(c, owner) || time.Since(began) > 2*holdTime
 		if d.redirectable && failed != nil && !failed.sent && p.onlyClientsReach(ctx, owner, waited) {
 			failed.redirect = true
@@ -175,11 +148,19 @@ func (p *Peers) deliver(ctx context.Context, d delivery) error {
 		}
 		if waited || sleep(ctx, holdPoll) != nil {
 			if errors.Is(err, localtier.ErrNotOwner) {
-				return &peerError{owner: owner, cause: fmt.Errorf("no writer is serving shard %d", c.Shard)}
+				err = p.unserved(c, owner)
 			}
-			return err
+			return cmp.Or(unanswered, err)
 		}
 	}
+}
+
+func (p *Peers) unserved(c segment.Chain, owner string) error {
+	cause := fmt.Errorf("no writer is serving shard %d", c.Shard)
+	if table := p.owners.Load(); table != nil && table.embedded[c] {
+		cause = fmt.Errorf("%w over HTTP: its owner has no address, so it is probably a program that embeds Strandline; use that program or stop it", cause)
+	}
+	return &peerError{owner: owner, cause: cause}
 }
 
 func (p *Peers) attempt(ctx context.Context, s *server, d delivery, maxAge time.Duration) (owner string, err error) {
@@ -193,7 +174,12 @@ func (p *Peers) attempt(ctx context.Context, s *server, d delivery, maxAge time.
 	if owner, err = p.owner(ctx, c, maxAge); err != nil {
 		return "", err
 	}
-	if err = localtier.ErrNotOwner; owner != "" {
+	switch {
+	case owner == "":
+		err = localtier.ErrNotOwner
+	case p.silent(ctx, owner):
+		err = &peerError{owner: owner, cause: errOwnerSilent}
+	default:
 		watched, stop := p.whileOwner(ctx, c, owner)
 		defer stop()
 		err = d.remote(watched, owner)
@@ -245,8 +231,8 @@ func (p *Peers) holds(c segment.Chain, owner string) bool {
 
 var errOwnerReplaced = errors.New("the shard has a new owner")
 
-// whileOwner returns a context that ends a while after the chain has moved on, so that a frozen
-// owner does not keep requests. A healthy one has responded by then.
+// whileOwner returns a context that ends a while after the chain has moved on, or when its owner
+// is silent, so that a frozen owner does not keep requests. A healthy one has responded by then.
 func (p *Peers) whileOwner(ctx context.Context, c segment.Chain, owner string) (_ context.Context, stop func()) {
 	const checks = 3
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -254,6 +240,9 @@ func (p *Peers) whileOwner(ctx context.Context, c segment.Chain, owner string) (
 		for replaced := 0; replaced < checks && sleep(ctx, ownerTTL) == nil; {
 			if now, err := p.owner(ctx, c, ownerTTL); err == nil && now != owner {
 				replaced++
+			}
+			if p.silent(ctx, owner) {
+				cancel(errOwnerSilent)
 			}
 		}
 		cancel(errOwnerReplaced)

@@ -23,6 +23,10 @@ type peerState struct {
 	reached    bool
 	redirected bool // clients were sent there because it was never reached
 
+	probing  chan struct{} // closed when the probe in flight ends; nil if there is none
+	probedAt time.Time
+	silent   bool // the last probe got no response
+
 	changes   uint64 // forwarded by this process
 	flushed   uint64 // how many of them a flush has covered
 	confirmed bool   // it confirmed a flush, which also covered those of earlier processes
