@@ -73,7 +73,7 @@ func Open(ctx context.Context, o Options) (*DB, error) {
 	db.life, db.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	db.close = sync.OnceValue(db.shutdown)
 	if err := db.open(ctx, o); err != nil {
-		return nil, fmt.Errorf("open strandline: %w", errors.Join(err, db.Close()))
+		return nil, &libraryError{fmt.Errorf("open strandline: %w", errors.Join(err, db.Close())), o.Dir}
 	}
 	return db, nil
 }
@@ -170,7 +170,7 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 func (db *DB) run(name string, task func(context.Context) error) {
 	db.background.Go(func() (failure error) {
 		if err := task(db.life); err != nil && db.life.Err() == nil {
-			failure = fmt.Errorf("the %s stopped: %w; close the DB and open it again", name, err)
+			failure = &libraryError{cause: fmt.Errorf("the %s stopped: %w; close the DB and open it again", name, err)}
 			db.cancel(failure)
 		}
 		return failure

@@ -3,6 +3,7 @@ package strandline
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 
 	"github.com/strandline/strandline/client"
@@ -70,12 +71,20 @@ func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[
 
 // Trim permanently deletes a stream's rows before a position, as Row.Position or an append gives it.
 func (db *DB) Trim(ctx context.Context, stream, before string) error {
+	if before == "" {
+		return fmt.Errorf("trim %q: %w: the position is empty; pass the Row.Position of the first row to keep", stream, client.ErrInvalid)
+	}
 	_, err := db.client.Trim(ctx, stream, before)
 	return err
 }
 
 // Flush returns once every acknowledged row is in the bucket and visible to other processes.
-func (db *DB) Flush(ctx context.Context) error { return db.client.Flush(ctx) }
+func (db *DB) Flush(ctx context.Context) error {
+	if err := db.client.Flush(ctx); err != nil {
+		return &libraryError{cause: err}
+	}
+	return nil
+}
 
 // Client returns a client that calls this DB in memory, valid until Close. It has the other jobs:
 //
