@@ -12,6 +12,10 @@ func (a *app) moment(flag, text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
+	// The first release accepted 0 and +1h for --since.
+	if err := timetext.CheckCutoff(text); err != nil && flag != "--since" {
+		return time.Time{}, usage("%s %q: %w", flag, text, err)
+	}
 	t, assumedUTC, err := timetext.ParseMoment(text, time.Now())
 	if err != nil {
 		return t, usage("%s %q: %w", flag, text, err)

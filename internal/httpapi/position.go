@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"net/http"
@@ -157,8 +158,11 @@ func (b *bounds) parseTimes(q url.Values) error {
 			// The unescaped + of a zone offset arrives as a space.
 			t, assumedUTC, err = timetext.ParseMoment(text[:i]+"+"+text[i+1:], now)
 		}
-		if err != nil {
-			return fmt.Errorf("%w: %s=%q: %w, with + written as %%2B", errBadRequest, name, text, err)
+		if err != nil && strings.Contains(text, " ") && !errors.Is(err, timetext.ErrRange) {
+			err = fmt.Errorf("%w, with + written as %%2B", err)
+		}
+		if err = cmp.Or(timetext.CheckCutoff(text), err); err != nil {
+			return fmt.Errorf("%w: %s=%q: %w", errBadRequest, name, text, err)
 		}
 		*to, b.assumedUTC = t, b.assumedUTC || assumedUTC
 		return nil

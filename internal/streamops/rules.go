@@ -29,6 +29,9 @@ func ParseAge(text string) (time.Duration, error) {
 		return Forever, nil
 	}
 	age, err := timetext.ParseDuration(text)
+	if errors.Is(err, timetext.ErrRange) {
+		return 0, fmt.Errorf("%w, or forever", err)
+	}
 	if err != nil || age <= 0 {
 		return 0, errors.New("use a positive duration such as 12h, 7d or 1y, or forever")
 	}

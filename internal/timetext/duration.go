@@ -2,6 +2,7 @@ package timetext
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -10,7 +11,13 @@ import (
 
 const day = 24 * time.Hour
 
-var errDuration = errors.New("use a duration like 30s, 10m, 12h, 7d, 2w or 1y, of at most 292y")
+// ErrRange marks text that has a valid form but an impossible value, such as 999y or 30 February.
+var ErrRange = errors.New("out of range")
+
+var (
+	errDuration     = errors.New("use a duration like 30s, 10m, 12h, 7d, 2w or 1y, of at most 292y")
+	errLongDuration = fmt.Errorf("the duration is %w; use at most 292y", ErrRange)
+)
 
 // ParseDuration accepts the non-negative durations of time.ParseDuration, optionally preceded by
 // years (365 days), weeks and days (24 hours), as in 1d12h.
@@ -24,13 +31,28 @@ func ParseDuration(text string) (time.Duration, error) {
 			text = ""
 		}
 		d, err := time.ParseDuration(part)
-		if err != nil || d < 0 || d > (math.MaxInt64-total)/factor {
+		switch {
+		case err != nil && !hasDurationSyntax(part), d < 0:
 			return 0, errDuration
+		case err != nil, d > (math.MaxInt64-total)/factor:
+			return 0, errLongDuration
 		}
 		if total += d * factor; text == "" {
 			return total, nil
 		}
 	}
+}
+
+// hasDurationSyntax identifies an overflow, which time.ParseDuration reports like a syntax error.
+func hasDurationSyntax(text string) bool {
+	zeroed := strings.Map(func(r rune) rune {
+		if '0' <= r && r <= '9' {
+			return '0'
+		}
+		return r
+	}, text)
+	_, err := time.ParseDuration(zeroed)
+	return err == nil && !strings.HasSuffix(zeroed, "0") // only zero is valid without a unit
 }
 
 func hoursIn(unit byte) time.Duration {

@@ -2,6 +2,8 @@ package timetext
 
 import (
 	"errors"
+	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -19,35 +21,75 @@ func ParseMoment(text string, now time.Time) (t time.Time, assumedUTC bool, err 
 	}
 	if ago, err := ParseDuration(strings.TrimPrefix(text, "-")); err == nil {
 		return now.Add(-ago), false, nil
+	} else if errors.Is(err, ErrRange) {
+		return time.Time{}, false, err
 	}
-	// A number like 10 or 20260102 is a mistyped duration or date, not a time before 1973.
-	if t, ok := parseUnix(text); ok && t.Unix() < 1e8 {
+	// A number like 10 or 202601021504 is a mistyped duration or date, not a time in the 1970s.
+	if t, ok := parseUnix(text); ok && t.Unix() < 1e8 || compactLayout(text) != "" {
 		return time.Time{}, false, errMoment
 	}
-	if t, assumedUTC, err = ParseTime(text); err != nil {
-		return t, false, errMoment
+	if t, assumedUTC, err = ParseTime(text); errors.Is(err, errTime) {
+		err = errMoment
 	}
-	return t, assumedUTC, nil
+	return t, assumedUTC, err
 }
 
-// CheckCutoff refuses a bare zero as the time before which rows are deleted. ParseMoment reads it
-// as a duration, which selects every row, but as a position or a Unix time it would select none.
+// CheckCutoff refuses the ambiguous forms that ParseMoment accepts for the sake of --since: a bare
+// zero, which it reads as now, and a duration with a plus sign, which it reads as the past.
 func CheckCutoff(text string) error {
 	if n, err := strconv.Atoi(text); err == nil && n == 0 {
 		return errors.New("this could mean now or 1970; use now, a duration with a unit, or a date")
+	}
+	if strings.HasPrefix(strings.TrimPrefix(text, "-"), "+") {
+		return errors.New("a duration counts back from now; omit the +, or use a date or time for the future")
 	}
 	return nil
 }
 
 // ParseTime accepts RFC 3339 and its common variants, HTTP and access log dates, and Unix times.
 // assumedUTC reports that the text has no zone. Zone abbreviations other than UTC and GMT are
-// ambiguous, so they are accepted only after a numeric offset.
+// ambiguous, so they are accepted only after a numeric offset. A leap second is read as the second
+// that follows it, as in Unix time.
 func ParseTime(text string) (t time.Time, assumedUTC bool, err error) {
 	text = strings.ToUpper(strings.TrimSpace(text))
-	// As Unix seconds, these would all fall in August 1970.
-	if len(text) == len("20060102") && isDigits(text) && (text[:2] == "19" || text[:2] == "20") {
-		if t, err = time.Parse("20060102", text); err != nil {
-			return t, false, errTime
+	if t, assumedUTC, err = parseTime(text); !errors.Is(err, ErrRange) {
+		return t, assumedUTC, err
+	}
+	before, assumedUTC, leapErr := parseTime(secondSixty.ReplaceAllString(text, "${1}59${2}"))
+	if leapErr != nil || before.UTC().Format(time.TimeOnly) != "23:59:59" {
+		return time.Time{}, false, err
+	}
+	return before.Add(time.Second), assumedUTC, nil
+}
+
+// secondSixty matches a time of day whose seconds are 60.
+var secondSixty = regexp.MustCompile(`(\d:\d\d:|T\d{4}|^\d{12})60($|[^:\d])`)
+
+// compactLayout returns the layout of a date from 1900 to 2099 that is written without separators,
+// or "". As Unix times, such numbers would fall in 1970, in 1976 or after 2500.
+func compactLayout(text string) string {
+	const layout = "20060102150405"
+	if n := len(text); (n == 8 || n == 12 || n == 14) && isDigits(text) && (text[:2] == "19" || text[:2] == "20") {
+		return layout[:n]
+	}
+	return ""
+}
+
+// explain converts an error of time.Parse to a range error or a syntax error.
+func explain(err error) error {
+	var parse *time.ParseError
+	if errors.As(err, &parse) {
+		if field, ok := strings.CutSuffix(parse.Message, " out of range"); ok {
+			return fmt.Errorf("the %s is %w; use a date and time that exist", strings.TrimPrefix(field, ": "), ErrRange)
+		}
+	}
+	return errTime
+}
+
+func parseTime(text string) (t time.Time, assumedUTC bool, err error) {
+	if layout := compactLayout(text); layout != "" {
+		if t, err = time.Parse(layout, text); err != nil {
+			return t, false, explain(err)
 		}
 		return t, true, nil
 	}
@@ -61,13 +103,17 @@ func ParseTime(text string) (t time.Time, assumedUTC bool, err error) {
 		if i := strings.IndexByte(zone, '['); i > 0 && strings.HasSuffix(zone, "]") { // +01:00[Europe/Paris]
 			text, zone = strings.TrimSuffix(text, zone[i:]), zone[:i]
 		}
-		if t, err := time.Parse(layout+zoneLayout(zone), text); err == nil {
+		if t, err = time.Parse(layout+zoneLayout(zone), text); err == nil {
 			return t, zone == "", nil
+		} else if err = explain(err); errors.Is(err, ErrRange) {
+			return t, false, err
 		}
 	}
 	for _, layout := range []string{"Mon, 2 Jan 2006 15:04:05 GMT", "Mon, 2 Jan 2006 15:04:05 -0700", "02/Jan/2006:15:04:05 -0700"} {
-		if t, err := time.Parse(layout, text); err == nil {
+		if t, err = time.Parse(layout, text); err == nil {
 			return t, false, nil
+		} else if err = explain(err); errors.Is(err, ErrRange) {
+			return t, false, err
 		}
 	}
 	return time.Time{}, false, errTime

@@ -1,6 +1,7 @@
 package timetext
 
 import (
+	"errors"
 	"testing"
 	"time"
 )
@@ -69,5 +70,46 @@ func TestCompactDate(t *testing.T) {
 	}
 	if got, _, err := ParseTime("86400000"); err != nil || got.Unix() != 86400000 {
 		t.Errorf("86400000 = %v, %v", got, err)
+	}
+}
+
+func TestLeapSecondsAndCompactTimes(t *testing.T) {
+	for text, want := range map[string]string{
+		"2016-12-31T23:59:60Z":          "2017-01-01T00:00:00Z",
+		"2017-01-01 05:29:60.5 +0530":   "2017-01-01T00:00:00.5Z",
+		"20161231T235960Z":              "2017-01-01T00:00:00Z",
+		"20161231235960":                "2017-01-01T00:00:00Z",
+		"Sat, 31 Dec 2016 23:59:60 GMT": "2017-01-01T00:00:00Z",
+		"31/Dec/2016:23:59:60 +0000":    "2017-01-01T00:00:00Z",
+		"202601021504":                  "2026-01-02T15:04:00Z",
+		"20260102150405":                "2026-01-02T15:04:05Z",
+		"946684800000":                  "2000-01-01T00:00:00Z",
+		"2026010215":                    "2034-03-15T04:36:55Z",
+	} {
+		if got, _, err := ParseTime(text); err != nil || got.UTC().Format(time.RFC3339Nano) != want {
+			t.Errorf("%q = %v, %v; want %s", text, got, err, want)
+		}
+	}
+}
+
+func TestRangeErrorsDifferFromSyntaxErrors(t *testing.T) {
+	for text, outOfRange := range map[string]bool{
+		"1000y": true, "-293y": true, "99999999999y": true, "9999999h": true, "292y200d": true, "2026-02-30": true, "2026-13-01": true,
+		"2026-01-02T25:00:00Z": true, "2016-12-31T12:00:60Z": true, "31/Dec/2016:23:60:59 +0000": true,
+		"5": false, "1h5": false, "7x": false, "soon": false, "01/02/2026": false, "202601021504": false,
+	} {
+		if _, _, err := ParseMoment(text, time.Now()); err == nil || errors.Is(err, ErrRange) != outOfRange {
+			t.Errorf("%q: got %v; out of range should be %v", text, err, outOfRange)
+		}
+	}
+}
+
+func TestCheckCutoff(t *testing.T) {
+	for text, refused := range map[string]bool{
+		"0": true, "+0": true, "+1h": true, "+7d": true, "-+1h": true, "0s": false, "-1h": false, "now": false, "2026-01-02T00:00+01": false,
+	} {
+		if err := CheckCutoff(text); (err != nil) != refused {
+			t.Errorf("%q: %v", text, err)
+		}
 	}
 }
