@@ -1,6 +1,7 @@
 package access
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -17,5 +18,28 @@ func TestFilesWithByteOrderMark(t *testing.T) {
 	}
 	if got, err := readToken(path); err != nil || got != token {
 		t.Errorf("the client's file: %q, %v", got, err)
+	}
+}
+
+func TestUTF16FilesAreNamedAsSuch(t *testing.T) {
+	token, entry := entryOf(t, "app", "read")
+	for _, mark := range []string{"\xff\xfe", ""} {
+		encode := func(text string) []byte {
+			out := []byte(mark)
+			for _, c := range []byte(text + "\r\n") {
+				out = append(out, c, 0)
+			}
+			return out
+		}
+		if _, err := parse(encode(entry.Line())); !errors.Is(err, errUTF16) {
+			t.Errorf("the server's file: %v", err)
+		}
+		path := filepath.Join(t.TempDir(), "token")
+		if err := os.WriteFile(path, encode(token), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := readToken(path); !errors.Is(err, errUTF16) {
+			t.Errorf("the client's file: %v", err)
+		}
 	}
 }

@@ -63,6 +63,14 @@ func (s *Source) Token(context.Context) (string, error) {
 // byteOrderMark starts files that some Windows editors save as UTF-8.
 const byteOrderMark = "\ufeff"
 
+var errUTF16 = errors.New("the text is UTF-16; save it as UTF-8, or convert it with iconv -f UTF-16 -t UTF-8")
+
+// isUTF16 recognises a byte order mark, or the zero byte of a first character that is ASCII.
+func isUTF16(text string) bool {
+	start := text[:min(len(text), 2)]
+	return start == "\xff\xfe" || start == "\xfe\xff" || strings.Contains(start, "\x00")
+}
+
 func readToken(path string) (string, error) {
 	f, err := filewatch.Open(path)
 	if err != nil {
@@ -74,7 +82,7 @@ func readToken(path string) (string, error) {
 		return "", err
 	}
 	token := strings.TrimSpace(strings.TrimPrefix(string(text), byteOrderMark))
-	if strings.ContainsAny(token, " \t\r\n") {
+	if !isUTF16(token) && strings.ContainsAny(token, " \t\r\n") {
 		return "", errors.New("the file must contain only the token (the first line from strandline token new), not a server's token file")
 	}
 	return token, checkToken(token)

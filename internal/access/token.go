@@ -61,6 +61,8 @@ func HashOf(token string) (Hash, error) {
 // checkToken holds a token against the characters of RFC 6750.
 func checkToken(token string) error {
 	switch {
+	case isUTF16(token):
+		return fmt.Errorf("%w: %w", ErrToken, errUTF16)
 	case len(token) < leastToken:
 		return fmt.Errorf("%w: %d characters: use %d or more, from a random source (strandline token new)", ErrToken, len(token), leastToken)
 	case len(token) > mostToken:
