@@ -41,6 +41,7 @@ func (a *app) appendCommand() *cobra.Command {
 			"With --key-field or --time-field, each row must be a JSON object, and is stored whole. a.b names a nested field, " +
 			"unless the object has a key of that name.\n\n" +
 			"Standard input is not decoded. --file decodes gzip, zstd (with a window of up to 128 MiB) and UTF-16, except with --format raw. " +
+			"It refuses xz, bzip2, zip, tar, UTF-32 and doubly compressed files. " +
 			"A file can have any size, but each decoded row must be under 16 MiB.\n\n" +
 			"With --producer and --sequence, the whole input is one idempotent append: running the same command again returns the " +
 			"original result. Increase the sequence by one for each append to the same shard, or use one producer name per stream.\n\n" +
@@ -51,6 +52,9 @@ func (a *app) appendCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == (o.keyField != "") {
 				return usage("use either STREAM or --key-field; usage: %s", cmd.UseLine())
+			}
+			if a.typed(cmd, "file") && o.file == "" {
+				return usage("--file is empty; give a path, or - for standard input")
 			}
 			o.waitForWriter = cmd.Flags().Changed("retry-for")
 			o.once = cmd.Flags().Changed("producer") || cmd.Flags().Changed("sequence")
@@ -136,16 +140,20 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	}
 	if err != nil && len(ap.results) == 0 && ctx.Err() == nil {
 		if bad := (*inputError)(nil); errors.As(err, &bad) && !errors.Is(err, client.ErrUnknown) {
-			return fmt.Errorf("%w; 0 rows were stored", asked(err))
+			return withAcknowledged(err, 0)
 		}
 		return asked(err)
 	}
 	// What was acknowledged is said even if a later batch was not.
 	said := a.printAppended(ap, o.keyField != "")
 	if err != nil {
-		err = fmt.Errorf("%w; acknowledged before the error: %s", asked(err), countOf(ap.rows(), "row"))
+		err = withAcknowledged(err, ap.rows())
 	}
 	return firstOf(err, said)
+}
+
+func withAcknowledged(err error, rows int64) error {
+	return fmt.Errorf("%w; acknowledged before the error: %s", asked(err), countOf(rows, "row"))
 }
 
 // appendClient returns a client that retries for --retry-for.

@@ -67,9 +67,9 @@ func (ap *appender) run(ctx context.Context, in *appendSource) error {
 		if ap.producer.ID != "" && c.err == nil {
 			return tooMuch()
 		}
-		in.showProgress()
 		err := ap.take(sending, c)
 		in.noteAssumedUTC(&ap.decoder)
+		in.showProgress()
 		if err != nil || errors.Is(c.err, io.EOF) {
 			return err
 		}
@@ -134,6 +134,9 @@ func (ap *appender) take(ctx context.Context, c chunk) error {
 		}
 		if ok {
 			err = batch.add(ap.decoder.Key, row, record.Line)
+		}
+		if errors.Is(err, rowformat.ErrNeedsJSON) {
+			err = fmt.Errorf("%w; use --format json to store each JSON value or array element whole", err)
 		}
 		if err != nil {
 			c.err = &inputError{record.Line, err}

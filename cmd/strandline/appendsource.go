@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -67,6 +68,7 @@ func (a *app) openAppendSource(path string, format rowformat.Format) (*appendSou
 		}
 	}
 	in.text, in.bar = &in.counted, a.progress(size, "appending")
+	in.bar.StartWithoutRender() // or the first rate is measured from the first update
 	if path != "" && format != rowformat.Raw {
 		in.text = rowformat.DecodeFile(in.text)
 	}
@@ -85,15 +87,21 @@ func (in *appendSource) showProgress() {
 }
 
 func (in *appendSource) warnIfEncoded(head []byte) {
-	if encoding := rowformat.Sniff(head); in.sniff && encoding != "" {
-		fmt.Fprintf(in.stderr, "strandline: warning: standard input looks like %s and is not decoded; use --file PATH or --file - to decode it\n", encoding)
+	encoding := rowformat.Sniff(head)
+	if !in.sniff || encoding == "" {
+		return
 	}
+	advice := "use --file PATH or --file - to decode it"
+	if command := encoding.Converter(); command != "" {
+		advice = fmt.Sprintf("pipe the output of %q into --file -, or use --format raw to store it as one row", command)
+	}
+	fmt.Fprintf(in.stderr, "strandline: warning: standard input looks like %s and is not decoded; %s\n", encoding, advice)
 }
 
 func (in *appendSource) noteAssumedUTC(d *rowformat.Decoder) {
 	if d.AssumedUTC && !in.notedUTC {
 		in.notedUTC = true
 		_ = in.bar.Clear() // as in close
-		fmt.Fprintf(in.stderr, "strandline: times without a zone in field %q are taken as UTC\n", d.TimeField)
+		fmt.Fprintf(in.stderr, "strandline: times without a zone in field %q are taken as UTC\n", cmp.Or(d.TimeField, "ts"))
 	}
 }

@@ -125,6 +125,37 @@ func TestAppendFormatParameters(t *testing.T) {
 	}
 }
 
+func TestAppendAdviceFitsTheError(t *testing.T) {
+	for _, c := range []struct {
+		query, kind, body, want string
+		suggestsJSON            bool
+	}{
+		{"", jsonType, "\xff\xfe{\x00}\x00", "UTF-16", false},
+		{"", jsonType, `{"a":}`, "not valid JSON", false},
+		{"time_field=t", jsonType, `{"a":1}`, `"t"`, false},
+		{"time_field=t", ndjson, `{"a":1}`, `"t"`, false},
+		{"", ndjson, "plain text", "format=lines", false},
+		{"", ndjson, "[\n{}\n]", "array", true},
+		{"time_field=t", "text/plain", "[\n{}\n]", "array", true},
+		{"format=envelope", ndjson, `{"payload":"p","x":1}`, `"x"`, true},
+	} {
+		w, p := do(t, handler(taking(&taken{}), nil), "POST", "/v1/streams/s/rows?"+c.query, c.kind, strings.NewReader(c.body))
+		if w.Code != http.StatusBadRequest || !strings.Contains(p.Detail, c.want) || strings.Contains(p.Detail, "format=json") != c.suggestsJSON {
+			t.Errorf("%+v: %s", c, w.Body)
+		}
+	}
+}
+
+func TestEnvelopeTimeWithoutZoneIsReported(t *testing.T) {
+	const row = `{"payload":"p","ts":"2020-01-02 10:00:00"}`
+	for path, body := range map[string]string{"/v1/streams/s/rows": row, "/v1/rows": `{"stream":"s","rows":1}` + "\n" + row} {
+		w, _ := do(t, handler(taking(&taken{}), nil), "POST", path, ndjson, strings.NewReader(body))
+		if w.Header().Get(assumedZoneHeader) != "UTC" {
+			t.Errorf("%s: %v, %s", path, w.Header(), w.Body)
+		}
+	}
+}
+
 func TestAppendTooLarge(t *testing.T) {
 	var got taken
 	h := handler(taking(&got), nil)

@@ -27,6 +27,8 @@ type streamAppend struct {
 	producer localtier.Producer
 	ifLast   string
 	rows     []segment.Row
+
+	assumedUTC bool // a row's time had no zone
 }
 
 // appendResult holds either the rows' position or an error.
@@ -43,7 +45,7 @@ type appendResults struct {
 // appendMany runs independent appends to many streams. A malformed body appends nothing.
 // Otherwise each append has its own result, and the status is 200 only if all succeeded.
 func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
-	results, err := s.runAppends(r)
+	results, err := s.runAppends(w, r)
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -63,7 +65,7 @@ func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
 	reply(w, status, appendResults{Shards: max(s.Shards, 1), Results: results})
 }
 
-func (s *server) runAppends(r *http.Request) ([]appendResult, error) {
+func (s *server) runAppends(w http.ResponseWriter, r *http.Request) ([]appendResult, error) {
 	envelopes, err := hasEnvelopes(r.Header)
 	if err != nil {
 		return nil, err
@@ -87,6 +89,9 @@ func (s *server) runAppends(r *http.Request) ([]appendResult, error) {
 	appends, err := parseAppends(body, envelopes, common.key != "")
 	if err != nil {
 		return nil, err
+	}
+	for i := range appends {
+		noteAssumedUTC(w, appends[i].assumedUTC)
 	}
 	if s.Writer == nil {
 		return nil, s.taker(r.Context(), appends[0].stream)
@@ -200,6 +205,6 @@ func cutAppend(body []byte, headerLine int, ndjson bool) (a streamAppend, rest [
 	if h.IfLast != nil {
 		a.ifLast = *h.IfLast
 	}
-	a.rows, err = parseRows(ndjson, body, headerLine+1, h.Rows)
+	a.rows, a.assumedUTC, err = parseRows(ndjson, body, headerLine+1, h.Rows)
 	return a, rest, err
 }

@@ -652,7 +652,7 @@ components:
     since:
       name: since
       in: query
-      description: Omit rows whose ts is earlier than this date or time, or older than this duration (for example 10m or 7d). Omitted rows do not count toward limit.
+      description: Omit rows whose ts is earlier than this date or time, or older than this duration (for example 10m or 7d, but not 0 or +1h). Omitted rows do not count toward limit.
       schema: {type: string, minLength: 1}
     until:
       name: until
@@ -704,7 +704,9 @@ components:
   responses:
     appendResults:
       description: One result per append, in request order. The status is 207 if any is an error.
-      headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+      headers:
+        X-Request-Id: {$ref: "#/components/headers/requestId"}
+        Strandline-Assumed-Zone: {$ref: "#/components/headers/assumedZone"}
       content:
         application/json:
           schema:
@@ -827,7 +829,9 @@ components:
       properties:
         payload: {type: string}
         payload_base64: {type: string}
-        ts: {type: string, format: date-time}
+        ts:
+          description: RFC 3339 or any other form that time_field accepts, including a Unix time. A time without a zone is UTC.
+          type: [string, number]
         txn: {type: string}
         txn_base64: {type: string}
     Line:
@@ -939,6 +943,7 @@ components:
         live_from: {$ref: "#/components/schemas/Position"}
         deleted: {type: boolean}
         purging: {type: boolean, description: The purge is scheduled; an auditor carries it out.}
+        unchanged: {type: boolean, description: A trim with before found no row to delete.}
     Consumer:
       type: object
       required: [shard, name, cursor, lag]

@@ -82,42 +82,50 @@ func decodeRows(d *rowformat.Decoder, body []byte, most int) ([]segment.Row, err
 		record, ok, err := split.Next()
 		switch {
 		case err != nil:
-			return nil, badRecord(d, split.Line(), err)
+			return nil, badRecord(d, body, split.Line(), err)
 		case !ok && n == 0:
 			return nil, fmt.Errorf("%w: the body has no rows; send at least one", errBadRequest)
 		case !ok:
 			return rows[:n], nil
 		}
 		if ok, err = d.Decode(record.Data, &rows[n]); err != nil {
-			return nil, badRecord(d, record.Line, err)
+			return nil, badRecord(d, body, record.Line, err)
 		} else if ok {
 			n++
 		}
 	}
 }
 
-func badRecord(d *rowformat.Decoder, line int, err error) error {
+// badRecord names another format only where that format can help.
+func badRecord(d *rowformat.Decoder, body []byte, line int, err error) error {
 	hint := ""
-	if d.Detect {
+	switch encoding := rowformat.Sniff(body); {
+	case encoding != "":
+		err, hint = fmt.Errorf("the body looks like %s", encoding), "; send UTF-8 text, and declare gzip or zstd compression in Content-Encoding"
+	case errors.Is(err, rowformat.ErrAmbiguous):
 		hint = "; set format=json to store each JSON value, format=envelope to store its payload field, or format=lines (text/plain) to store each line"
+	case errors.Is(err, rowformat.ErrNeedsJSON):
+		hint = "; set format=json to store each JSON value or array element whole"
+	case d.Detect && d.Format == rowformat.Envelope && d.TimeField == "":
+		hint = "; set format=lines (text/plain) to store each line as it is"
 	}
 	return fmt.Errorf("%w: line %d: %w; no rows were stored%s", errBadRequest, line, err, hint)
 }
 
 // parseRows reads one stream's rows of a multi-stream body: exactly one per line, as envelopes or
 // payloads. Rows refer to the body, and may change it. Errors number the lines from first.
-func parseRows(ndjson bool, body []byte, first, lines int) ([]segment.Row, error) {
+func parseRows(ndjson bool, body []byte, first, lines int) (rows []segment.Row, assumedUTC bool, _ error) {
 	d := rowformat.Decoder{Format: rowformat.Lines}
 	if ndjson {
 		d.Format = rowformat.Envelope
 	}
-	rows := make([]segment.Row, lines)
+	rows = make([]segment.Row, lines)
 	for n := range rows {
 		var line []byte
 		line, body, _ = bytes.Cut(body, []byte{'\n'})
 		if ok, err := d.Decode(line, &rows[n]); !ok {
-			return nil, fmt.Errorf("%w: line %d: %w; send text/plain to store JSON lines as they are", errBadRequest, first+n, cmp.Or(err, errors.New("not a row")))
+			return nil, false, fmt.Errorf("%w: line %d: %w; send text/plain to store JSON lines as they are", errBadRequest, first+n, cmp.Or(err, errors.New("not a row")))
 		}
 	}
-	return rows, nil
+	return rows, d.AssumedUTC, nil
 }

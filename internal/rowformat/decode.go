@@ -18,6 +18,15 @@ const noTime = localtier.NoTime
 // ErrAmbiguous means that Detect could not tell events from envelopes.
 var ErrAmbiguous = errors.New("the format is ambiguous")
 
+// ErrNeedsJSON matches errors about input that the JSON format would read. Callers add the advice,
+// because a flag and a query parameter are spelled differently.
+var ErrNeedsJSON = errors.New("the input needs the json format")
+
+// needsJSON makes an error match ErrNeedsJSON without changing its text.
+type needsJSON struct{ error }
+
+func (needsJSON) Is(target error) bool { return target == ErrNeedsJSON }
+
 // Decoder turns the records of one input into rows.
 type Decoder struct {
 	Format Format
@@ -31,7 +40,7 @@ type Decoder struct {
 
 	// Key is the last record's KeyField. Without a KeyField it is left unchanged.
 	Key []byte
-	// AssumedUTC is set once a TimeField had no zone.
+	// AssumedUTC is set once a TimeField or an envelope's ts had no zone.
 	AssumedUTC bool
 
 	events, envelopes bool // what Detect has seen
@@ -66,8 +75,17 @@ func (d *Decoder) Decode(record []byte, row *segment.Row) (ok bool, err error) {
 	return err == nil, err
 }
 
+// checkRecord requires a JSON object.
+func (d *Decoder) checkRecord(text []byte) error {
+	err := checkObject(text)
+	if err != nil && d.Format != JSON && startsDocument(text) {
+		return needsJSON{errors.New("not a JSON object, but an array or the start of a value that spans lines")}
+	}
+	return err
+}
+
 func (d *Decoder) readFields(object []byte, row *segment.Row) (err error) {
-	if err := checkObject(object); err != nil {
+	if err := d.checkRecord(object); err != nil {
 		return err
 	}
 	if d.KeyField != "" {
@@ -82,12 +100,21 @@ func (d *Decoder) readFields(object []byte, row *segment.Row) (err error) {
 	if err != nil {
 		return err
 	}
-	t, assumedUTC, err := timetext.ParseTime(string(text))
+	return d.setTime(row, d.TimeField, text)
+}
+
+func (d *Decoder) setTime(row *segment.Row, field string, text []byte) (err error) {
+	var t time.Time
+	assumedUTC := false
+	// RFC 3339 is parsed without an allocation. Other forms must not pay for its error value.
+	if n := len(time.DateOnly); len(text) <= n || text[n] != 'T' || t.UnmarshalText(text) != nil {
+		t, assumedUTC, err = timetext.ParseTime(string(text))
+	}
 	if err == nil {
 		row.Time, err = rowTime(t)
 	}
 	if err != nil {
-		return fmt.Errorf("field %q is %.64q: %w", d.TimeField, text, err)
+		return fmt.Errorf("field %q is %.64q: %w", field, text, err)
 	}
 	d.AssumedUTC = d.AssumedUTC || assumedUTC
 	return nil
@@ -121,7 +148,7 @@ func (d *Decoder) envelope(line []byte, row *segment.Row) (err error) {
 	case d.Detect:
 		err = d.detect(line, row)
 	default:
-		err = decodeLine(line, row)
+		err = d.decodeLine(line, row)
 	}
 	if len(row.Txn) == 0 {
 		row.Txn = d.Txn
@@ -139,7 +166,7 @@ func (d *Decoder) envelope(line []byte, row *segment.Row) (err error) {
 
 // detect decodes a line that is either an event or an envelope. It never drops a field of an event.
 func (d *Decoder) detect(line []byte, row *segment.Row) error {
-	if err := checkObject(line); err != nil {
+	if err := d.checkRecord(line); err != nil {
 		return err
 	}
 	s := shapeOf(line)
@@ -150,7 +177,7 @@ func (d *Decoder) detect(line []byte, row *segment.Row) error {
 	if !s.exported() && (s.stream || s.epoch || s.seq || s.token) {
 		return fmt.Errorf("%w: the line has a payload field, and other fields that would not be stored", ErrAmbiguous)
 	}
-	if err := decodeLine(line, row); err != nil {
+	if err := d.decodeLine(line, row); err != nil {
 		return fmt.Errorf("%w: the line has a payload field but is not an envelope: %w", ErrAmbiguous, err)
 	}
 	d.envelopes = true

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/strandline/strandline/segment"
@@ -15,11 +14,11 @@ import (
 
 // jsonRow is an NDJSON row as it is written.
 type jsonRow struct {
-	Payload *string    `json:"payload"`
-	Base64  []byte     `json:"payload_base64"`
-	Time    *time.Time `json:"ts"`
-	Txn     string     `json:"txn"`
-	TxnB64  []byte     `json:"txn_base64"`
+	Payload *string         `json:"payload"`
+	Base64  []byte          `json:"payload_base64"`
+	Time    json.RawMessage `json:"ts"`
+	Txn     string          `json:"txn"`
+	TxnB64  []byte          `json:"txn_base64"`
 
 	// An exported row also has its old position, which is not stored.
 	Stream string          `json:"stream"`
@@ -28,10 +27,17 @@ type jsonRow struct {
 	Token  string          `json:"token"`
 }
 
-// describeJSONError replaces the decoder's message for a wrong type, which names Go types.
-func describeJSONError(err error) error {
+// describeJSONError replaces the decoder's messages that name Go types or give no next step.
+func describeJSONError(line []byte, err error) error {
 	var wrong *json.UnmarshalTypeError
+	field, unknown := strings.CutPrefix(err.Error(), "json: unknown field ")
 	switch {
+	case startsDocument(line):
+		return needsJSON{errors.New("each envelope must be a JSON object on one line (jq -c '.[]' converts an array of envelopes)")}
+	case unknown:
+		return needsJSON{fmt.Errorf("unknown field %.80s: an envelope stores only payload or payload_base64, ts, and txn or txn_base64", field)}
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("the JSON is incomplete; write each envelope on one line")
 	case !errors.As(err, &wrong):
 		return err
 	case wrong.Field == "":
@@ -42,19 +48,19 @@ func describeJSONError(err error) error {
 
 // decodeLine reads one NDJSON row, however it is written. What JSON would change silently is refused: a
 // row's bytes are the client's.
-func decodeLine(line []byte, row *segment.Row) error {
+func (d *Decoder) decodeLine(line []byte, row *segment.Row) error {
 	if !utf8.Valid(line) {
 		return errors.New("not UTF-8; use payload_base64")
 	}
 	var in jsonRow
-	d := json.NewDecoder(bytes.NewReader(line))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&in); errors.Is(err, io.EOF) {
+	values := json.NewDecoder(bytes.NewReader(line))
+	values.DisallowUnknownFields()
+	if err := values.Decode(&in); errors.Is(err, io.EOF) {
 		return errors.New("an empty line")
 	} else if err != nil {
-		return describeJSONError(err)
+		return describeJSONError(line, err)
 	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+	if _, err := values.Token(); !errors.Is(err, io.EOF) {
 		return errors.New("unexpected data after the row; send one row per line")
 	}
 	if err := in.bytes(row); err != nil {
@@ -63,13 +69,14 @@ func decodeLine(line []byte, row *segment.Row) error {
 	if in.Payload != nil && replaced(line, *in.Payload+in.Txn+in.Stream) || in.Payload == nil && replaced(line, in.Txn+in.Stream) {
 		return errors.New("incomplete surrogate pair; use payload_base64")
 	}
-	if in.Time != nil {
-		var err error
-		if row.Time, err = rowTime(*in.Time); err != nil {
-			return fmt.Errorf("ts %s: %w", in.Time.Format(time.RFC3339), err)
-		}
+	if in.Time == nil || string(in.Time) == "null" {
+		return nil
 	}
-	return nil
+	text, err := valueText(in.Time, "ts")
+	if err != nil {
+		return err
+	}
+	return d.setTime(row, "ts", text)
 }
 
 // bytes takes payload and transaction in the one form in which each is given.

@@ -2,6 +2,7 @@ package rowformat
 
 import (
 	"bytes"
+	"errors"
 	"strings"
 	"testing"
 
@@ -10,9 +11,52 @@ import (
 
 func TestWrongJSONTypeNamesTheField(t *testing.T) {
 	for line, want := range map[string]string{`{"payload":{}}`: `"payload"`, `{"payload":"","txn":1}`: `"txn"`, `[1]`: "object"} {
-		err := decodeLine([]byte(line), &segment.Row{})
+		err := new(Decoder).decodeLine([]byte(line), &segment.Row{})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error naming %s", line, err, want)
+		}
+	}
+}
+
+func TestEnvelopeTimeForms(t *testing.T) {
+	const at = 1600000000e9
+	for ts, want := range map[string]int64{
+		`"2020-09-13 12:26:40Z"`: at, `"2020-09-13T12:26:40+0000"`: at, `1600000000`: at, `"1600000000000"`: at, `"2020-09-13 12:26:40"`: at, `null`: noTime,
+	} {
+		d := Decoder{Format: Envelope}
+		var row segment.Row
+		_, err := d.Decode([]byte(`{"ts": `+ts+` ,"payload":"p"}`), &row)
+		if err != nil || row.Time != want || d.AssumedUTC != strings.HasSuffix(ts, `40"`) {
+			t.Errorf("%s: got %d, %v, assumed UTC %v", ts, row.Time, err, d.AssumedUTC)
+		}
+	}
+	for _, ts := range []string{`"yesterday"`, `""`, `true`, `{}`} {
+		if err := new(Decoder).decodeLine([]byte(`{"payload":"p","ts":`+ts+`}`), &segment.Row{}); err == nil || !strings.Contains(err.Error(), `"ts"`) {
+			t.Errorf("%s: got %v, want an error naming ts", ts, err)
+		}
+	}
+}
+
+func TestErrNeedsJSON(t *testing.T) {
+	envelopes, timed := Decoder{Format: Envelope}, Decoder{Format: Lines, TimeField: "t"}
+	for _, c := range []struct {
+		decoder Decoder
+		line    string
+		want    bool
+	}{
+		{envelopes, `[`, true},
+		{envelopes, `[{"payload":"p"}]`, true},
+		{envelopes, `{"payload":"p","x":1}`, true},
+		{envelopes, `{"payload":"p"`, false},
+		{timed, `[`, true},
+		{timed, `[{"t":1},`, true},
+		{timed, `{`, true},
+		{timed, `[INFO] started`, false},
+		{timed, `{"a":1}`, false},
+		{Decoder{Format: JSON, TimeField: "t"}, `[1]`, false},
+	} {
+		if _, err := c.decoder.Decode([]byte(c.line), &segment.Row{}); err == nil || errors.Is(err, ErrNeedsJSON) != c.want {
+			t.Errorf("%s %s: got %v", c.decoder.Format, c.line, err)
 		}
 	}
 }
@@ -32,7 +76,7 @@ func FuzzPlainLine(f *testing.F) {
 			return // no line
 		}
 		want := segment.Row{Time: noTime}
-		err := decodeLine(bytes.Clone(line), &want)
+		err := new(Decoder).decodeLine(bytes.Clone(line), &want)
 		got, given := segment.Row{Time: noTime}, bytes.Clone(line)
 		if !plainLine(given, &got) {
 			if !bytes.Equal(given, line) || got.Time != noTime || got.Payload != nil || got.Txn != nil {
@@ -54,7 +98,7 @@ func BenchmarkLineIn(b *testing.B) {
 	line := []byte(`{"payload":"` + strings.Repeat("0123456789", 20) + `"}`)
 	for name, read := range map[string]func([]byte, *segment.Row) bool{
 		"plain": plainLine,
-		"json":  func(line []byte, row *segment.Row) bool { return decodeLine(line, row) == nil },
+		"json":  func(line []byte, row *segment.Row) bool { return new(Decoder).decodeLine(line, row) == nil },
 	} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"unicode/utf8"
 )
 
@@ -19,6 +20,15 @@ func checkObject(text []byte) error {
 		return errors.New("not a JSON object")
 	}
 	return nil
+}
+
+// startsDocument reports whether a line is a JSON array, the start of one, or the start of an
+// indented object.
+func startsDocument(line []byte) bool {
+	if line = bytes.TrimSpace(line); !bytes.HasPrefix(line, []byte("[")) {
+		return string(line) == "{"
+	}
+	return json.Valid(line) || errors.Is(json.NewDecoder(bytes.NewReader(line)).Decode(new(json.RawMessage)), io.ErrUnexpectedEOF)
 }
 
 // nextMember takes an object, or the rest that it returned before. value is nil at the end.
@@ -94,7 +104,12 @@ func lookup(object []byte, path string) (found []byte) {
 
 // fieldText returns a field that is a string, or a number as it is written.
 func fieldText(object []byte, path string) ([]byte, error) {
-	switch value := lookup(object, path); {
+	return valueText(lookup(object, path), path)
+}
+
+// valueText is fieldText for the value found at path, which may be nil.
+func valueText(value []byte, path string) ([]byte, error) {
+	switch {
 	case value == nil:
 		return nil, fmt.Errorf("no field %q", path)
 	case value[0] == '"':

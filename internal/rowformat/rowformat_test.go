@@ -1,6 +1,7 @@
 package rowformat
 
 import (
+	"archive/tar"
 	"bytes"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"unicode/utf8"
 
 	"github.com/klauspost/compress/gzip"
@@ -156,6 +158,71 @@ func TestDecodeFile(t *testing.T) {
 			t.Errorf("%q was accepted as %q", input, got)
 		}
 	}
+}
+
+func tarOf(t *testing.T, format tar.Format) string {
+	t.Helper()
+	var out strings.Builder
+	w := tar.NewWriter(&out)
+	if err := errors.Join(w.WriteHeader(&tar.Header{Name: "a", Format: format}), w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
+
+func TestDecodeFileRefusesOtherEncodings(t *testing.T) {
+	const bz = "BZh91AY&SY\x63\x3e\xd6\xe2\x00\x00\x00\xc1\x00\x00\x10\x20"
+	gz, archive := compressed(t, gzipped, "a\n"), tarOf(t, tar.FormatGNU)
+	for _, c := range []struct{ input, name string }{
+		{"\xfd7zXZ\x00\x00\x04", "xz"},
+		{bz, "bzip2"},
+		{"BZh9\x17rE8P\x90\x00\x00\x00\x00", "bzip2"},
+		{"PK\x03\x04\n\x00\x00\x00", "zip"},
+		{archive, "tar"},
+		{tarOf(t, tar.FormatUSTAR), "tar"},
+		{compressed(t, gzipped, archive), "tar inside gzip"},
+		{compressed(t, gzipped, gz), "gzip inside gzip"},
+		{compressed(t, zstded, bz), "bzip2 inside zstd"},
+		{"\xff\xfe\x00\x00a\x00\x00\x00", "UTF-32LE"},
+		{"\x00\x00\xfe\xff\x00\x00\x00a", "UTF-32BE"},
+		{"a\x00\x00\x00\n\x00\x00\x00", "UTF-32LE"},
+	} {
+		got, err := io.ReadAll(DecodeFile(iotest.OneByteReader(strings.NewReader(c.input))))
+		if len(got) > 0 || !errors.Is(err, errUndecodable) || !strings.Contains(err.Error(), c.name+";") {
+			t.Errorf("%s: got %q, %v", c.name, got, err)
+		}
+	}
+	for _, text := range []string{"BZh91AY&SY starts a bzip2 file\n", "PK is a key\n", strings.Repeat("m", tarMagicOffset) + "ustar  and more\n"} {
+		if got, err := io.ReadAll(DecodeFile(strings.NewReader(text))); err != nil || string(got) != text {
+			t.Errorf("%q: got %q, %v", text, got, err)
+		}
+	}
+}
+
+func TestDecodeFileIgnoresGzipPadding(t *testing.T) {
+	gz := compressed(t, gzipped, "a\n")
+	for _, n := range []int{1, 10_000} {
+		padded := gz + compressed(t, gzipped, "") + gz + strings.Repeat("\x00", n)
+		if got, err := io.ReadAll(DecodeFile(strings.NewReader(padded))); err != nil || string(got) != "a\na\n" {
+			t.Errorf("%d zeros: got %q, %v", n, got, err)
+		}
+	}
+	for _, rest := range []string{"x", "some more text", "\x00" + gz} {
+		if _, err := io.ReadAll(DecodeFile(strings.NewReader(gz + rest))); err == nil {
+			t.Errorf("%q after the gzip data was ignored", rest)
+		}
+	}
+}
+
+func TestDecodeFileDoesNotDelayAShortLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const line = "the first line\n"
+		idle, w := io.Pipe()
+		defer func() { _ = w.Close() }() // it cannot fail
+		if n, err := DecodeFile(io.MultiReader(strings.NewReader(line), idle)).Read(make([]byte, 100)); n != len(line) || err != nil {
+			t.Errorf("read %d bytes, %v", n, err)
+		}
+	})
 }
 
 func FuzzUTF16(f *testing.F) {
