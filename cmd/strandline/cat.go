@@ -170,9 +170,9 @@ func (a *app) printRows(stream string, r *readFlags, rows iter.Seq2[coldload.Row
 
 // catFrom asks a server.
 func (a *app) catFrom(ctx context.Context, stream string, r *readFlags) error {
-	return a.readFrom(r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+	return explainNoStream(stream, a.readFrom(r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
 		return c.Rows(ctx, stream, o)
-	})
+	}))
 }
 
 // firstOf prefers the cause over what it made impossible.
@@ -270,4 +270,12 @@ func checkPlace(ctx context.Context, t *tier, stream string, p place) error {
 // noSuchStream is what the catalog's "not found" means to whoever named a stream.
 func noSuchStream(name string) error {
 	return fmt.Errorf("%q: no such stream; new rows appear once their segment is uploaded, or immediately with append --ack shared; see strandline streams", name)
+}
+
+// explainNoStream rewords a server's error about an unknown stream, and keeps its problem code.
+func explainNoStream(name string, err error) error {
+	if p := (*client.Problem)(nil); errors.Is(err, client.ErrNoStream) && errors.As(err, &p) {
+		return fmt.Errorf("%w (%s)", noSuchStream(name), p.Code)
+	}
+	return err
 }

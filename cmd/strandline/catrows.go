@@ -2,10 +2,12 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"time"
 
@@ -94,6 +96,9 @@ func (r *readFlags) bounds(to segment.Pos) coldload.Bounds {
 func (r *readFlags) printer(a *app) *rowPrinter {
 	p := newPayloadPrinter(a, r.format == rowformat.Envelope)
 	p.format, p.streams = r.format, r.streams && r.format == rowformat.Lines
+	if p.escape && r.format == rowformat.Lines {
+		p.hints = a.err
+	}
 	return p
 }
 
@@ -204,6 +209,9 @@ type rowPrinter struct {
 	streams bool
 	format  rowformat.Format
 	escape  bool // stream names are for a terminal, not for a program
+
+	hints   io.Writer // receives one hint about OTLP rows; nil: none is due
+	sawOTLP bool
 }
 
 // newRowPrinter prints rows of many streams.
@@ -233,6 +241,11 @@ func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
 	if err != nil {
 		return firstOf(p.flush(), fmt.Errorf("row %s of %q: %w; use another --format", row.Pos(), stream, err))
 	}
+	// An OTLP row starts with a protobuf tag that equals a newline, which spares other rows the check.
+	if p.hints != nil && !p.sawOTLP && bytes.HasPrefix(payload, []byte{'\n'}) {
+		_, err := rowformat.OTLPJSON.Render(payload)
+		p.sawOTLP = err == nil
+	}
 	if p.escape {
 		stream = printable.Name(stream)
 	}
@@ -248,7 +261,15 @@ func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
 	return written(p.out.WriteByte('\n'))
 }
 
-func (p *rowPrinter) flush() error { return written(p.out.Flush()) }
+// flush prints a hint after the rows, where it does not scroll out of view.
+func (p *rowPrinter) flush() error {
+	err := p.out.Flush()
+	if p.sawOTLP && p.hints != nil {
+		fmt.Fprintln(p.hints, "strandline: these rows include OTLP log records in protobuf; use --format otlp-json to read them")
+		p.hints = nil
+	}
+	return written(err)
+}
 
 func written(err error) error {
 	if err != nil {

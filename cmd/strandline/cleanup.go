@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/internal/streamops"
-	"github.com/strandline/strandline/internal/timetext"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -26,6 +26,7 @@ func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 	if err := streamops.CheckDeletePrefix(f.prefix); err != nil {
 		return usage("--prefix: %w", err)
 	}
+	a.warnIfWildcard(f.prefix)
 	tg.flush = func(ctx context.Context, t *tier) error { return a.flushOwners(ctx, t, &tg.at.caller) }
 	run := func(o client.DeleteOptions) (got client.PrefixDeleted, err error) {
 		mode := node.ModeWrite
@@ -98,9 +99,6 @@ func (a *app) confirmed(ctx context.Context, question string) bool {
 }
 
 func (a *app) trimBefore(ctx context.Context, tg target, stream, text string) error {
-	if err := timetext.CheckCutoff(text); err != nil {
-		return usage("--before %q: %w", text, err)
-	}
 	before, err := a.moment("--before", text)
 	if err = firstOf(err, segment.CheckStream(stream)); err != nil {
 		return err
@@ -112,6 +110,10 @@ func (a *app) trimBefore(ctx context.Context, tg target, stream, text string) er
 		}
 		if err != nil {
 			return err
+		}
+		if got.Unchanged {
+			return printResult(a, got, fmt.Sprintf("%s: nothing was deleted; the stream does not start with a row older than %s",
+				printable.Name(stream), before.UTC().Format(time.RFC3339)))
 		}
 		return a.printTrimmed(got, "trimmed")
 	})

@@ -45,9 +45,7 @@ func (a *app) retentionSet() *cobra.Command {
 			return usage("--age %q: %w", *text, err)
 		}
 		rule := client.RetentionRule{Prefix: args[0], Age: streamops.FormatAge(age)}
-		if literal, _, ok := strings.Cut(rule.Prefix, "*"); ok {
-			fmt.Fprintf(a.err, "strandline: warning: * in a prefix is not a wildcard; did you mean %q?\n", literal)
-		}
+		a.warnIfWildcard(rule.Prefix)
 		if *dryRun {
 			return a.previewRule(cmd.Context(), tg, rule)
 		}
@@ -55,10 +53,21 @@ func (a *app) retentionSet() *cobra.Command {
 			if err := c.SetRetention(cmd.Context(), rule); err != nil {
 				return err
 			}
-			return printResult(a, rule, fmt.Sprintf("Set the retention of prefix %q to %s.", rule.Prefix, rule.Age))
+			text := fmt.Sprintf("Set the retention of prefix %q to %s.", rule.Prefix, rule.Age)
+			if age != streamops.Forever {
+				text += fmt.Sprintf("\nRows that arrived more than %s ago, including existing rows, will be permanently deleted unless a longer prefix has a rule."+
+					"\nTo see how many are due, run the same command with --dry-run.", rule.Age)
+			}
+			return printResult(a, rule, text)
 		})
 	}
 	return cmd
+}
+
+func (a *app) warnIfWildcard(prefix string) {
+	if literal, _, ok := strings.Cut(prefix, "*"); ok {
+		fmt.Fprintf(a.err, "strandline: warning: * in a prefix is not a wildcard; did you mean %q?\n", literal)
+	}
 }
 
 func (a *app) retentionRm() *cobra.Command {

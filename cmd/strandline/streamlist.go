@@ -17,7 +17,7 @@ import (
 )
 
 func (a *app) listStreams(ctx context.Context, t *tier, prefix string) error {
-	list := streamList{out: a.out, json: a.json}
+	list := streamList{out: a.out, stderr: a.err, json: a.json}
 	err := streamops.EachStream(ctx, t.Catalog, prefix, "", func(s *catalog.Stream) (bool, error) {
 		return true, list.add(lineOfStream(s))
 	})
@@ -32,7 +32,7 @@ func (a *app) listStreamsFrom(ctx context.Context, from *clientFlags, prefix str
 	if err != nil {
 		return err
 	}
-	list := streamList{out: a.out, json: a.json}
+	list := streamList{out: a.out, stderr: a.err, json: a.json}
 	for s, err := range c.Streams(ctx, prefix) {
 		if err != nil {
 			return asked(err)
@@ -45,7 +45,7 @@ func (a *app) listStreamsFrom(ctx context.Context, from *clientFlags, prefix str
 }
 
 func (a *app) listStreamDetails(ctx context.Context, c *client.Client, prefix string) error {
-	list := streamList{out: a.out, json: a.json, long: true}
+	list := streamList{out: a.out, stderr: a.err, json: a.json, long: true}
 	for s, err := range c.DescribeStreams(ctx, prefix) {
 		if err != nil {
 			return err
@@ -90,6 +90,7 @@ const pageOfStreams = 1000
 // so a listing that failed halfway is not valid JSON.
 type streamList struct {
 	out     io.Writer
+	stderr  io.Writer
 	json    bool
 	long    bool
 	page    []streamLine
@@ -115,6 +116,9 @@ func (l *streamList) flush() (err error) {
 }
 
 func (l *streamList) finish() error {
+	if !l.started && len(l.page) == 0 {
+		fmt.Fprintln(l.stderr, "strandline: no streams found; a new stream is listed once its first rows are uploaded, or immediately with append --ack shared")
+	}
 	if err := l.flush(); err != nil || !l.json {
 		return err
 	}
@@ -155,7 +159,7 @@ func (l *streamList) printRows() error {
 		if s.Deleted {
 			state = "deleted"
 		}
-		row := []string{printable.Name(s.Name), segment.Pos(s.LiveFrom).String(), segment.Pos(s.Last).String(), state}
+		row := []string{printable.Name(s.Name), nextText(client.Position(s.LiveFrom)), segment.Pos(s.Last).String(), state}
 		if l.long {
 			row = slices.Insert(row, 1, detailCells(s.StreamDetails)...)
 		}

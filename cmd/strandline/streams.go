@@ -48,7 +48,9 @@ func (a *app) streamsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "streams",
 		Short: "List streams with their first and last positions",
-		Long: "With --long, sizes cover uploaded rows, after compression. A ~ marks an estimate after a trim, and a > marks a lower bound. " +
+		Long: "Lists only uploaded rows, also with --server. Acknowledged rows, and a new stream, appear after the next upload: " +
+			"in about 10 seconds, or at once with append --ack shared.\n\n" +
+			"With --long, sizes are after compression. A ~ marks an estimate after a trim, and a > marks a lower bound. " +
 			"The last write is an arrival time, not a row timestamp.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
@@ -155,7 +157,7 @@ func (a *app) trimAt(ctx context.Context, at *clientFlags, stream, pos string) e
 	}
 	got, err := c.Trim(ctx, stream, below)
 	if err != nil {
-		return asked(err)
+		return explainNoStream(stream, asked(err))
 	}
 	return a.printTrimmed(got, "trimmed")
 }
@@ -262,7 +264,7 @@ func (a *app) rmAt(ctx context.Context, at *clientFlags, stream string, purge bo
 	}
 	got, err := remove(ctx, stream)
 	if err != nil {
-		return asked(err)
+		return explainNoStream(stream, asked(err))
 	}
 	if purge && !a.json {
 		return a.printPurging(stream)

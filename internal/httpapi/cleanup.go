@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/internal/timetext"
 	"github.com/strandline/strandline/segment"
@@ -47,20 +46,21 @@ func (s *server) removePrefix(_ http.ResponseWriter, r *http.Request) (out prefi
 	return out, err
 }
 
-func (s *server) trimBefore(ctx context.Context, w http.ResponseWriter, stream, text string) (st catalog.Stream, err error) {
+func (s *server) trimBefore(ctx context.Context, w http.ResponseWriter, stream, text string) (out Trimmed, err error) {
 	before, assumedUTC, err := timetext.ParseMoment(text, time.Now())
 	noteAssumedUTC(w, assumedUTC)
-	if err = cmp.Or(err, timetext.CheckCutoff(text)); err != nil {
-		return st, fmt.Errorf("%w: before=%.64q: %w", errBadRequest, text, err)
+	if err = cmp.Or(timetext.CheckCutoff(text), err); err != nil {
+		return out, fmt.Errorf("%w: before=%.64q: %w", errBadRequest, text, err)
 	}
 	if s.Streams == nil {
-		return st, errNoTrimmer
+		return out, errNoTrimmer
 	}
 	if err := s.preferOwner(ctx, stream); err != nil {
-		return st, err
+		return out, err
 	}
 	if _, err := s.flushed(ctx, stream); err != nil {
-		return st, err
+		return out, err
 	}
-	return s.Streams.TrimBefore(ctx, stream, before)
+	st, unchanged, err := s.Streams.TrimBefore(ctx, stream, before)
+	return Trimmed{Stream: st.Name, LiveFrom: Position(st.LiveFrom), Unchanged: unchanged}, err
 }

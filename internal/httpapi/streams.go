@@ -39,6 +39,8 @@ type Trimmed struct {
 	LiveFrom Position `json:"live_from"`
 	Deleted  bool     `json:"deleted,omitempty"`
 	Purging  bool     `json:"purging,omitempty"`
+	// Unchanged means that a trim by time found no row to delete.
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 // Limits of a list.
@@ -105,26 +107,31 @@ func limitOf(text string, standard, most int) (int, error) {
 
 // trim gives up a stream's rows below a position.
 func (s *server) trim(w http.ResponseWriter, r *http.Request) {
-	st, err := s.trimmed(w, r)
+	out, err := s.trimmed(w, r)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	reply(w, http.StatusOK, Trimmed{Stream: st.Name, LiveFrom: Position(st.LiveFrom)})
+	reply(w, http.StatusOK, out)
 }
 
-func (s *server) trimmed(w http.ResponseWriter, r *http.Request) (st catalog.Stream, err error) {
+func (s *server) trimmed(w http.ResponseWriter, r *http.Request) (out Trimmed, err error) {
 	stream := r.PathValue("stream")
 	if err := s.mayTrim(r.Context(), stream); err != nil {
-		return st, err
+		return out, err
 	}
 	below, before, err := belowOf(w, r)
 	if err != nil {
-		return st, err
+		return out, err
 	}
 	if before != "" {
 		return s.trimBefore(r.Context(), w, stream, before)
 	}
+	st, err := s.trimBelow(r, stream, below)
+	return Trimmed{Stream: st.Name, LiveFrom: Position(st.LiveFrom)}, err
+}
+
+func (s *server) trimBelow(r *http.Request, stream, below string) (st catalog.Stream, err error) {
 	pos, tok, err := positionOf("below", below, s.Epoch)
 	if err == nil && tok != nil {
 		err = s.Reader.Check(r.Context(), stream, *tok)

@@ -145,7 +145,7 @@ func (m *Manager) OpenCursor(ctx context.Context, id CursorID, exists func() err
 		token = c.token()
 		from, err = m.resumeAt(ctx, id.Stream, c.Next, true)
 		if isDeletion(err) {
-			err = fmt.Errorf("rows were deleted before cursor %q acknowledged them; skip them with strandline cursors reset: %w", id.Name, err)
+			err = fmt.Errorf("rows were deleted before cursor %q acknowledged them: %w; to skip them, run strandline cursors reset", id.Name, err)
 		}
 		return err
 	})

@@ -92,20 +92,28 @@ func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o D
 }
 
 // TrimBefore deletes a stream's uploaded rows up to the first whose timestamp is t or later.
-func (m *Manager) TrimBefore(ctx context.Context, stream string, t time.Time) (catalog.Stream, error) {
+// unchanged reports that there was no such row to delete.
+func (m *Manager) TrimBefore(ctx context.Context, stream string, t time.Time) (s catalog.Stream, unchanged bool, err error) {
 	if err := segment.CheckStream(stream); err != nil {
-		return catalog.Stream{}, err
+		return s, false, err
 	}
-	s, err := m.cat.Stream(ctx, stream)
+	s, err = m.cat.Stream(ctx, stream)
 	if err != nil || s.Last.Less(s.LiveFrom) {
-		return s, err
+		return s, err == nil, err
 	}
 	below := s.Last.Next()
 	for row, err := range m.reader.RowsWithin(ctx, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Since: t, Limit: 1}) {
 		if err != nil {
-			return s, fmt.Errorf("find the first row to keep: %w", err)
+			return s, false, fmt.Errorf("find the first row to keep: %w", err)
 		}
 		below = row.Pos()
 	}
-	return m.cat.TrimStream(ctx, stream, below)
+	// LiveFrom can advance without passing a row of this stream, so only the first row shows whether
+	// any is deleted. If it is unreadable, it counts as deleted: that must not prevent the trim.
+	unchanged = true
+	for row, err := range m.reader.RowsWithin(ctx, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Limit: 1}) {
+		unchanged = err == nil && !row.Pos().Less(below)
+	}
+	s, err = m.cat.TrimStream(ctx, stream, below)
+	return s, unchanged, err
 }
