@@ -8,18 +8,17 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/slotread"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
 )
 
 // savingProducers saves a chain's producer table before its slots are reported as due for deletion.
 type savingProducers struct {
-	reap.TrimCatalog
+	catalog.Catalog
 	classes objstore.Classes
 }
 
 func (c savingProducers) DueSlots(ctx context.Context, chain segment.Chain, limit int) (catalog.TrimPlan, error) {
-	plan, err := c.TrimCatalog.DueSlots(ctx, chain, limit)
+	plan, err := c.Catalog.DueSlots(ctx, chain, limit)
 	if err != nil || !plan.Due || len(plan.Slots) == 0 {
 		return plan, err
 	}

@@ -67,6 +67,7 @@ func (a *Auditor) sweepChain(ctx context.Context, m catalog.Marker) error {
 	r, err := a.trimmer.Strays(ctx, chain)
 	a.ledger.count(name, "strays deleted", r.Deleted)
 	a.ledger.keep(name, "young strays", r.Young)
+	a.ledger.keep(name, "restored slots", r.Kept)
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ type StrayReport struct {
 	Listed  int
 	Young   int // below trimmed, not yet a grace old
 	Deleted int
+	Kept    int // may hold the only copy of rows that a rebuild did not find
 }
 
 // Strays deletes slots that stand below trimmed although they were deleted: a
@@ -47,6 +48,9 @@ func (t *Trimmer) Strays(ctx context.Context, chain segment.Chain) (StrayReport,
 		if err := look.below(ctx, store); err != nil {
 			return r, fmt.Errorf("strays of %s in %s: %w", chain, store.Name(), err)
 		}
+	}
+	if err := t.keepRestored(ctx, at, &look); err != nil {
+		return r, fmt.Errorf("strays of %s: %w", chain, err)
 	}
 	return r, t.deleteStrays(ctx, at.class, look.seen, &r)
 }

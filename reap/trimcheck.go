@@ -136,7 +136,7 @@ func (t *Trimmer) deleteDue(ctx context.Context, at place, r *TrimReport) error 
 			}
 			headWritten = true
 		}
-		gone, derr := t.deleteSlots(ctx, at.class, right)
+		gone, derr := t.deleteSlots(ctx, at.class, right, plan.Slots)
 		if gone == 0 {
 			return derr
 		}
@@ -156,10 +156,19 @@ func (t *Trimmer) deleteDue(ctx context.Context, at place, r *TrimReport) error 
 // deleteSlots deletes what the right covers from every bucket of the set. It says
 // how many are gone from the right's begin on: the cursor goes up to the first
 // that is not, and the others are deleted again.
-func (t *Trimmer) deleteSlots(ctx context.Context, class segment.Class, right slotRight) (gone int, err error) {
-	results, err := t.del.Slots(ctx, class, right.keys())
-	for gone < len(results) && results[gone].Err == nil {
-		gone++
+func (t *Trimmer) deleteSlots(ctx context.Context, class segment.Class, right slotRight, slots []catalog.SlotRow) (gone int, err error) {
+	var results []objstore.DeleteResult
+	if keys := storedKeys(right, slots); len(keys) > 0 {
+		results, err = t.del.Slots(ctx, class, keys)
+	}
+	for rest := results; gone < len(slots); gone++ {
+		if wasMissing(&slots[gone]) {
+			continue
+		}
+		if len(rest) == 0 || rest[0].Err != nil {
+			break
+		}
+		rest = rest[1:]
 	}
 	return gone, errors.Join(err, failures(results))
 }
@@ -252,7 +261,7 @@ func (t *Trimmer) dryRun(ctx context.Context, at place) (TrimReport, error) {
 	if why != "" {
 		t.del.Stays(at.class, segment.SlotKey(at.chain, plan.Chain.Trimmed), why)
 	}
-	for _, key := range right.keys() {
+	for _, key := range storedKeys(right, plan.Slots) {
 		t.del.WouldGo(at.class, key, "marked for deletion, and its grace period has passed")
 	}
 	return r, nil

@@ -1,0 +1,89 @@
+package reap
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// wasMissing reports whether a rebuild found no object for a slot. If there is one now, an
+// operator may have put it back, so it is left to Strays, which examines it first.
+func wasMissing(s *catalog.SlotRow) bool { return s.Void && s.Bytes == 0 }
+
+// storedKeys returns the keys to delete for a right and the slots from which it was planned.
+func storedKeys(right slotRight, slots []catalog.SlotRow) (keys []string) {
+	for i, key := range right.keys() {
+		if !wasMissing(&slots[i]) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// refLister is the optional part of a TrimCatalog that lists a chain's refs.
+type refLister interface {
+	ChainRefs(ctx context.Context, c segment.Chain, from segment.Seq, limit int) ([]catalog.Ref, error)
+}
+
+// keepRestored removes the slots from look that have seqs of rows that a rebuild did not find.
+func (t *Trimmer) keepRestored(ctx context.Context, at place, look *strayLook) error {
+	cat, ok := t.cat.(refLister)
+	if !ok || len(look.seen) == 0 || !look.row.Closed { // a rebuild closes every chain
+		return nil
+	}
+	lost, err := unacceptedLosses(ctx, cat, at.chain)
+	if err != nil || len(lost) == 0 {
+		return err
+	}
+	for _, key := range slices.Sorted(maps.Keys(look.seen)) {
+		keep, err := overlapsLoss(ctx, at.set, key, lost)
+		if err != nil {
+			return err
+		}
+		if keep {
+			delete(look.seen, key)
+			look.report.Kept++
+			t.del.Stays(at.class, key, "it may hold the only copy of lost rows: run strandline rebuild to recover them")
+		}
+	}
+	return nil
+}
+
+func unacceptedLosses(ctx context.Context, cat refLister, chain segment.Chain) (lost []catalog.Ref, err error) {
+	for from := segment.Seq(1); ; {
+		refs, err := cat.ChainRefs(ctx, chain, from, catalog.MaxPage)
+		if err != nil || len(refs) == 0 {
+			return lost, err
+		}
+		from = refs[len(refs)-1].Last + 1
+		for i := range refs {
+			if refs[i].Kind == catalog.RefLost && refs[i].Bytes == 0 { // an accepted loss has a size
+				lost = append(lost, refs[i])
+			}
+		}
+	}
+}
+
+func overlapsLoss(ctx context.Context, set objstore.Set, key string, lost []catalog.Ref) (bool, error) {
+	for _, store := range set {
+		footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
+			tail, info, err := store.ReadSuffix(ctx, key, n)
+			return tail, info.Size, err
+		})
+		switch {
+		case errors.Is(err, objstore.ErrNotFound):
+		case errors.Is(err, objstore.ErrCorrupt), segment.IsStructural(err):
+			return true, nil // its seqs are unknown, and the read itself may have been faulty
+		case err != nil:
+			return false, err
+		case footer.Slot != nil && slices.ContainsFunc(lost, func(r catalog.Ref) bool { return r.First < footer.Slot.Next && footer.Slot.Base <= r.Last }):
+			return true, nil
+		}
+	}
+	return false, nil
+}
