@@ -19,6 +19,7 @@ const maxHops = 8
 //	   ── 421, owner unknown ─> the next configured URL
 //	   ── 503 ───────────────-> the same, when it said, until the context ends; another, with
 //	                            patience, if it will not have the shard much longer (moving)
+//	   ── 503 rolled-back ────> for a read: the next configured URL, then the caller's
 //	   ── anything else ─────-> the caller's
 //
 // Rounds end with the client's patience.
@@ -200,6 +201,11 @@ func (j *journey) refused(p *Problem) (time.Duration, bool) {
 	if !j.q.repeat && !slices.Contains(wroteNothing, p.Code) {
 		j.lost = p
 		return 0, false
+	}
+	// A stale catalog needs an operator, so a read reports it instead of appearing to be idle.
+	if p.Code == "rolled-back" && (j.q.streams || j.q.method == http.MethodGet) {
+		j.forgetPlace(j.q.place)
+		return 0, j.another()
 	}
 	if !slices.Contains(wroteNothing, p.Code) {
 		j.lost = p

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -178,7 +179,7 @@ func (s *chainSource) chain(_ context.Context, e segment.Epoch) (segment.Chain, 
 }
 
 func (s *chainSource) tip(ctx context.Context) (tip, error) {
-	row, err := s.Catalog.Chain(ctx, s.of)
+	row, err := s.Catalog.Chain(witness.Reading(ctx, s.of), s.of)
 	if err != nil {
 		return tip{}, fmt.Errorf("read chain %s: %w", s.of, err)
 	}

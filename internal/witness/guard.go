@@ -56,8 +56,8 @@ type subject struct {
 
 type readingKey struct{}
 
-// Reading tells a Guard that lookups of streams and terms made with the returned context serve
-// a read of one chain. It checks that chain and no other.
+// Reading tells a Guard that lookups of streams, chains and terms made with the returned context
+// serve a read of one chain. It checks that chain and no other.
 func Reading(ctx context.Context, c segment.Chain) context.Context {
 	return context.WithValue(ctx, readingKey{}, c)
 }
@@ -124,10 +124,10 @@ func (g *Guard) Catalog() catalog.Catalog {
 			}
 		case "Streams", "FindStreams":
 			read.chain, _ = ctx.Value(readingKey{}).(segment.Chain)
-		case "Terms": // a stale catalog would call a valid token invalid
+		case "Chain", "Terms": // a stale catalog would hide new rows, or call a valid token invalid
 			var reading bool
 			if read.chain, reading = ctx.Value(readingKey{}).(segment.Chain); !reading {
-				return do(ctx) // writers need the terms while they replay slots
+				return do(ctx) // writers need both while they replay slots
 			}
 		case "Status":
 		default:
