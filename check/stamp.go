@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -79,7 +80,7 @@ func verifyStamp(ctx context.Context, cat StampCatalog, store *objstore.Store, d
 // checkGeneration refuses a bucket during a rebuild, and a catalog that a rebuild replaced.
 func checkGeneration(ctx context.Context, cat StampCatalog, stamp segment.Stamp, where string) error {
 	if stamp.Rebuilding != "" {
-		return fmt.Errorf("%w: a rebuild from %s has not finished; wait for it, or run strandline rebuild again", catalog.ErrRolledBack, where)
+		return witness.Rebuilding(where)
 	}
 	if stamp.Generation == 0 {
 		return nil

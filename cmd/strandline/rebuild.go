@@ -16,10 +16,10 @@ import (
 )
 
 type rebuildFlags struct {
-	backend                    backendFlags
-	check                      proving
-	yes, assumeStopped, dryRun bool
-	ignorePossibleLoss         bool
+	backend                         backendFlags
+	check                           proving
+	yes, assumeStopped, dryRun      bool
+	ignorePossibleLoss, primaryLost bool
 }
 
 func (a *app) rebuildCommand() *cobra.Command {
@@ -38,7 +38,8 @@ func (a *app) rebuildCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&f.assumeStopped, "assume-stopped", false, fmt.Sprintf("skip the %s wait for old processes; unsafe if an auditor is still running", rebuild.StopWait))
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "report what would be recovered and change nothing; safe on a live deployment")
-	cmd.Flags().BoolVar(&f.ignorePossibleLoss, "ignore-possible-loss", false, "let reads skip missing rows whose streams are unknown, instead of failing for every stream that may have had them")
+	cmd.Flags().BoolVar(&f.ignorePossibleLoss, "ignore-possible-loss", false, "let reads skip missing rows whose streams are unknown, instead of failing for every stream that may have had them; later rebuilds keep skipping them")
+	cmd.Flags().BoolVar(&f.primaryLost, "primary-lost", false, "make a replica the primary bucket because the primary is permanently lost; compacted rows may be missing and deleted rows may return")
 	return cmd
 }
 
@@ -58,7 +59,7 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags) error {
 			return err
 		}
 	}
-	o := rebuild.Options{DryRun: f.dryRun, IgnorePossibleLoss: f.ignorePossibleLoss, Progress: stepPrinter(a.err)}
+	o := rebuild.Options{DryRun: f.dryRun, IgnorePossibleLoss: f.ignorePossibleLoss, PrimaryLost: f.primaryLost, Progress: stepPrinter(a.err)}
 	if !f.assumeStopped {
 		o.Wait = func(ctx context.Context, d time.Duration) error {
 			select {
@@ -70,6 +71,9 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags) error {
 	}
 	out, err := node.Rebuild(ctx, cfg, o)
 	if err != nil {
+		if exitCode(err) == exitDamage { // here that code promises a working catalog
+			return &exitError{code: exitFailed, err: err}
+		}
 		return err
 	}
 	if err := a.printText(rebuildOutput{out}); err != nil || !out.Incomplete() {
@@ -119,23 +123,10 @@ func (o rebuildOutput) Text() string {
 		verb = "Dry run: nothing was changed. A rebuild would recover"
 	}
 	fmt.Fprintf(&b, "%s %s in %s from %s.\n", verb, countOf(o.Rows, "row"), countOf(o.Streams, "stream"), countOf(o.Objects, "object"))
-	if o.Verified {
-		b.WriteString("Every row is accounted for.\n")
-	}
-	for _, m := range o.Missing[:min(len(o.Missing), maxListed)] {
-		fmt.Fprintf(&b, "Missing: %s\n", missingText(&m))
-	}
-	for _, d := range o.Damaged[:min(len(o.Damaged), maxListed)] {
-		fmt.Fprintf(&b, "Damaged: %s: %s\n", d.Key, d.Reason)
-	}
-	if max(len(o.Missing), len(o.Damaged)) > maxListed {
-		fmt.Fprintf(&b, "In total: %s and %s. To list them all, run strandline rebuild --dry-run --json.\n",
-			countOf(len(o.Missing), "missing range"), countOf(len(o.Damaged), "damaged object"))
-	}
-	for _, note := range o.Notes {
-		fmt.Fprintf(&b, "Note: %s\n", note)
-	}
-	if o.KeptAs != "" {
+	o.writeFindings(&b)
+	if o.KeptUnfinished {
+		fmt.Fprintf(&b, "The incomplete catalog of an interrupted rebuild is kept as %s. If that rebuild replaced a catalog, it has the same name with an earlier time.\n", o.KeptAs)
+	} else if o.KeptAs != "" {
 		fmt.Fprintf(&b, "The previous catalog is kept as %s.\n", o.KeptAs)
 	}
 	if o.Incomplete() {
@@ -146,10 +137,36 @@ func (o rebuildOutput) Text() string {
 	}
 	if !o.DryRun && o.Epoch > 0 {
 		fmt.Fprintf(&b, "Epoch %d is open with %s. Start the writers on their old directories.\n"+
-			"For each directory, strandline quarantine ls --dir DIR then lists unpublished rows, and strandline salvage --all --dir DIR appends them.\n",
+			"Once strandline ready succeeds for a writer, strandline quarantine ls --dir DIR lists its unpublished rows, and strandline salvage --all --dir DIR appends them.\n",
 			o.Epoch, countOf(o.Shards, "shard"))
 	}
 	return b.String()
+}
+
+func (o rebuildOutput) writeFindings(b *strings.Builder) {
+	if o.Verified {
+		rows := "No rows are"
+		if len(o.Accepted) > 0 {
+			rows = "Apart from the accepted losses, no rows are"
+		}
+		fmt.Fprintf(b, "%s missing up to the last known slot of each shard. The loss of newer slots cannot be detected.\n", rows)
+	}
+	for _, m := range o.Missing[:min(len(o.Missing), maxListed)] {
+		fmt.Fprintf(b, "Missing: %s\n", missingText(&m))
+	}
+	for _, m := range o.Accepted[:min(len(o.Accepted), maxListed)] {
+		fmt.Fprintf(b, "Accepted loss: %s\n", missingText(&m))
+	}
+	for _, d := range o.Damaged[:min(len(o.Damaged), maxListed)] {
+		fmt.Fprintf(b, "Damaged: %s: %s\n", d.Key, d.Reason)
+	}
+	if max(len(o.Missing), len(o.Accepted), len(o.Damaged)) > maxListed {
+		fmt.Fprintf(b, "In total: %s, %s and %s. To list them all, run strandline rebuild --dry-run --json.\n",
+			countOf(len(o.Missing), "missing range"), countOf(len(o.Accepted), "accepted range"), countOf(len(o.Damaged), "damaged object"))
+	}
+	for _, note := range o.Notes {
+		fmt.Fprintf(b, "Note: %s\n", note)
+	}
 }
 
 func missingText(m *rebuild.Missing) string {
@@ -157,7 +174,9 @@ func missingText(m *rebuild.Missing) string {
 	if m.Stream != "" {
 		text = fmt.Sprintf("stream %q", m.Stream)
 	}
-	if text += fmt.Sprintf(", from %d.%d", m.Epoch, m.First); m.Last != 0 {
+	if text += fmt.Sprintf(", from %d.%d", m.Epoch, m.First); m.OpenEnded {
+		text += " to an unknown end"
+	} else if m.Last != 0 {
 		text += fmt.Sprintf(" to %d.%d", m.Epoch, m.Last)
 	}
 	if m.Rows > 0 {

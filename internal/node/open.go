@@ -59,6 +59,9 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	}
 	n := &Node{heap: memlimit.Current(), Dir: c.Dir, Classes: objstore.Classes{}, Logger: c.Logger}
 	defer func() {
+		if errors.Is(err, check.ErrNoDeployment) {
+			err = c.explainMissing(ctx, err)
+		}
 		if err != nil {
 			err = errors.Join(err, n.Close())
 		}

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,9 @@ import (
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/rebuild"
+	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
 )
 
 // OpenWithoutCatalog opens only the buckets of a deployment.
@@ -45,6 +49,8 @@ type Rebuilt struct {
 	*rebuild.Report
 	// KeptAs is the file or PostgreSQL schema that now holds the replaced catalog, if there was one.
 	KeptAs string `json:"previous_catalog,omitempty"`
+	// KeptUnfinished means that an interrupted rebuild had created that catalog.
+	KeptUnfinished bool `json:"previous_catalog_unfinished,omitempty"`
 }
 
 // Rebuild replaces the catalog of c with one built from its buckets. It takes DryRun, Wait and
@@ -71,11 +77,12 @@ func Rebuild(ctx context.Context, c Config, o rebuild.Options) (out Rebuilt, err
 	if o.Previous != nil {
 		n.OnClose(o.Previous.Close)
 	}
-	if !o.DryRun && c.Check != nil {
-		if err := c.Check(ctx, n.Classes); err != nil {
+	if !o.DryRun {
+		if err := c.checkBeforeRebuild(ctx, n.Classes); err != nil {
 			return out, err
 		}
 	}
+	unfinished := leftByRebuild(ctx, o.Previous, n.Classes)
 	o.Classes, o.Now, o.NewID = n.Classes, time.Now, uuid.New
 	o.Create = func(ctx context.Context) (cat catalog.Catalog, err error) {
 		if o.Previous != nil {
@@ -84,16 +91,85 @@ func Rebuild(ctx context.Context, c Config, o rebuild.Options) (out Rebuilt, err
 		if out.KeptAs, err = c.keepCatalog(ctx); err != nil {
 			return nil, err
 		}
+		out.KeptUnfinished = unfinished && out.KeptAs != ""
 		if cat, err = c.OpenCatalog(ctx, ModeCreate); err == nil {
 			n.OnClose(cat.Close)
 		}
 		return cat, err
 	}
 	out.Report, err = rebuild.Run(ctx, o)
-	if err != nil && out.KeptAs != "" {
+	if err != nil && out.KeptAs != "" && !out.KeptUnfinished {
 		err = fmt.Errorf("%w (the previous catalog is now %s)", err, out.KeptAs)
 	}
 	return out, err
+}
+
+// checkBeforeRebuild finds the obstacles that would otherwise end a rebuild after it has stopped
+// the deployment.
+func (c *Config) checkBeforeRebuild(ctx context.Context, classes objstore.Classes) (err error) {
+	if IsPostgres(c.Catalog) {
+		err = postgres.CheckReplace(ctx, postgres.Options{DSN: c.Catalog, Schema: c.CatalogSchema})
+	} else {
+		err = checkWritable(c.sqlitePath())
+	}
+	if err != nil {
+		return fmt.Errorf("the rebuild has not started, because it could not create the catalog %s: %w", ShownCatalog(c.Catalog), err)
+	}
+	if c.Check == nil {
+		return nil
+	}
+	return c.Check(ctx, classes)
+}
+
+// checkWritable creates and deletes a file whose name is as long as the longest that a rebuild uses.
+func checkWritable(catalogPath string) error {
+	f, err := os.CreateTemp(filepath.Dir(catalogPath), filepath.Base(catalogPath)+".rebuild-permission-check-file-*")
+	if err != nil {
+		return fmt.Errorf("%w; make the directory writable, or choose another --catalog", err)
+	}
+	return errors.Join(f.Close(), os.Remove(f.Name()))
+}
+
+// rebuilding returns the first bucket's deployment ID object if a rebuild has not finished.
+func rebuilding(ctx context.Context, classes objstore.Classes) (segment.Stamp, bool) {
+	stamp, _, _, err := check.Stamp(ctx, classes[string(segment.ClassStandard)].First())
+	return stamp, err == nil && stamp.Rebuilding != ""
+}
+
+// leftByRebuild reports whether an interrupted rebuild created cat, which may be nil.
+func leftByRebuild(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) bool {
+	if cat == nil {
+		return false
+	}
+	stamp, interrupted := rebuilding(ctx, classes)
+	if !interrupted {
+		return false
+	}
+	epochs, err := cat.Topologies(ctx)
+	if err != nil {
+		return false
+	}
+	generation, _ := catalog.Generation(ctx, catalog.StateOf(cat)) // 0 for a catalog without state
+	return generation == stamp.Generation || !slices.ContainsFunc(epochs, func(t catalog.Topology) bool {
+		return t.State == catalog.TopologyOpen || t.State == catalog.TopologyClosing
+	})
+}
+
+// rebuildProbe bounds the bucket request that only improves an error message.
+const rebuildProbe = 2 * time.Second
+
+// explainMissing replaces the error for a missing or empty catalog if a rebuild has not finished.
+func (c *Config) explainMissing(ctx context.Context, missing error) error {
+	ctx, cancel := context.WithTimeout(ctx, rebuildProbe)
+	defer cancel()
+	n, err := OpenWithoutCatalog(ctx, *c, ModeRead)
+	if err != nil {
+		return missing
+	}
+	if _, interrupted := rebuilding(ctx, n.Classes); interrupted {
+		missing = witness.Rebuilding(n.Classes[string(segment.ClassStandard)].First().Name())
+	}
+	return errors.Join(missing, n.Close())
 }
 
 // openPrevious opens the catalog that is to be replaced. It returns nil if that is missing or

@@ -122,6 +122,7 @@ func (r *run) reportUnattributed(c *chain, in interval, rows uint64) {
 			s.summary = h.summary
 		}
 		if in.next == c.row.NextSeq && c.row.Rebuilt() && h.uuid == (segment.UUID{}) {
+			c.openEnded, m.OpenEnded = true, true
 			m.Last, m.Rows, m.Reason = 0, 0, "the shard's last slot is corrupt, and nothing else records its rows"
 		}
 	}
@@ -147,6 +148,7 @@ func (r *run) checkHoles(c *chain) {
 				row.UUID = h.uuid
 			}
 		}
+		c.lostSlots.add(&h)
 		for id := h.from; id <= h.to; id++ {
 			if o := c.slots[id]; o != nil && o.corrupt {
 				o.keep = true

@@ -182,7 +182,7 @@ func (r *run) decodeCuts(ctx context.Context, cuts []cut) error {
 				r.mu.Unlock()
 			case retried:
 				c.corrupt = true
-				r.damaged(o.key, err.Error())
+				r.damaged(o.key, causeOf(err))
 			default:
 				failed = append(failed, c)
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/coldload"
@@ -20,6 +21,7 @@ import (
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"
+	"github.com/strandline/strandline/settle"
 )
 
 func (s *site) expectLost(name string) {
@@ -327,6 +329,26 @@ func TestOverlappingObjects(t *testing.T) {
 		s.expectMissing(s.rebuild(), "a:1-5")
 		if s.drain(); len(s.keys(segment.ObjPrefix)) != 3 {
 			s.Errorf("objects %v, want the two in use and the conflicting one", s.keys(segment.ObjPrefix))
+		}
+	})
+}
+
+func TestMissingRangeNamesTheNewestObject(t *testing.T) {
+	onSite(t, func(s *site) {
+		for range 2 {
+			s.slot("big", "big")
+			s.stop()
+			a := must(s.NewAuditor(node.AuditorConfig{Settle: settle.Config{SettleAge: -1, StreamObjectMin: 2000}}))
+			must(a.Once(s.ctx, auditor.OnceOptions{Linger: 90 * time.Minute}))
+		}
+		keys := s.keys(segment.ObjPrefix)
+		if len(keys) != 1 {
+			s.Fatalf("objects %v, want a merged one", keys)
+		}
+		s.delete(keys...)
+		r := s.rebuild()
+		if !r.Incomplete() || slices.ContainsFunc(r.Missing, func(m rebuild.Missing) bool { return m.Key != keys[0] }) {
+			s.Errorf("missing %+v, want all in %s", r.Missing, keys[0])
 		}
 	})
 }

@@ -1,10 +1,12 @@
 // Package rebuild creates a catalog from the buckets alone.
 //
 //	stamp.go     start a generation, which stops the processes of the old catalog
+//	primary.go   check that each class is given with its primary bucket
 //	scan.go      list each bucket once and read every footer
 //	records.go   read the journal, heads, trims and epochs
 //	fence.go     find the end of each chain and close it
 //	history.go   follow the links back from there; derive slot and term rows
+//	restored.go  accept slots that were put back after an earlier rebuild
 //	cover.go     choose an object for every live row
 //	verify.go    find the rows that no object holds
 //	count.go     the same where the journal does not describe the rows
@@ -12,6 +14,6 @@
 //	rows.go      turn the result into catalog rows
 //	load.go      fill the catalog and open a new epoch
 //
-// A rebuild deletes nothing. After a failure at any point, run it again. Of two concurrent
+// A rebuild deletes no data. After a failure at any point, run it again. Of two concurrent
 // rebuilds, the one that started later wins and the other fails.
 package rebuild

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/journal"
 	"github.com/strandline/strandline/segment"
 )
@@ -51,7 +50,7 @@ func (r *run) findEpochs(context.Context) error {
 }
 
 func (r *run) noteSettings() {
-	if !r.journaled {
+	if !r.journaled && !slices.Contains(r.promoted, segment.ClassStandard) {
 		r.note("This bucket has no recovery journal (an earlier release wrote it). It does not record accepted losses, " +
 			"or trims and deletes that no auditor had processed: repeat recent ones.")
 	}
@@ -69,9 +68,12 @@ func (r *run) addChains(t *catalog.Topology) error {
 	if err != nil {
 		return fmt.Errorf("epoch %d: %w (if that bucket is lost, give an empty one)", t.Epoch, err)
 	}
-	newest := !slices.ContainsFunc(r.epochs, func(o catalog.Topology) bool { return o.Class == t.Class && o.Epoch > t.Epoch })
-	if newest && len(t.Buckets) > 0 && slices.Index(r.bucketNames(t.Class), t.Buckets[0]) > 0 {
-		return fmt.Errorf("%w: the primary bucket of class %s is %s; list it first in --store", check.ErrNotMine, t.Class, t.Buckets[0])
+	// The journal may know an epoch of which checkPrimaries found no valid record.
+	if !slices.ContainsFunc(r.epochs, func(o catalog.Topology) bool { return o.Class == t.Class && o.Epoch > t.Epoch }) {
+		if err := r.checkOrder(t.Class, t.Buckets); err != nil {
+			return err
+		}
+		r.noteOmittedReplicas(t.Class, t.Buckets)
 	}
 	for shard := range segment.Shard(t.Shards) {
 		c := r.chain(segment.Chain{Epoch: t.Epoch, Shard: shard})

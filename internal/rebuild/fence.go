@@ -81,6 +81,8 @@ func inheritConsumers(before, chains []*chain) {
 // closeChain puts a closing fence at the chain's first free position, unless it has one.
 func (r *run) closeChain(ctx context.Context, c *chain) error {
 	maps.DeleteFunc(c.slots, func(_ segment.ID, o *object) bool { return o.absent })
+	r.readLostSlots(c)
+	c.reopen()
 	if err := r.findUnlisted(ctx, c); err != nil {
 		return err
 	}
@@ -204,7 +206,7 @@ func (r *run) putFence(ctx context.Context, c *chain, id segment.ID) error {
 	for term := range c.terms {
 		start.Term = max(start.Term, term+1)
 	}
-	if last := c.slots[id-1]; last != nil && last.corrupt && id > c.known.AbsorbedEnd {
+	if c.endsCorrupt(id) {
 		// Its length is unknown. One seq represents its rows, so that reads fail there.
 		start.Base = max(start.Base, c.row.NextSeq+1)
 	}

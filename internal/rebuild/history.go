@@ -59,6 +59,9 @@ func (r *run) traceHistory(c *chain) {
 		}
 	}
 	c.row.Condemned, c.start = min(r.firstExpected(c), c.row.AbsorbedEnd), link{c.row.LastUUID, c.row.NextSeq}
+	if first := c.firstRestored(c.row.Condemned); first < c.row.Condemned {
+		c.lostSlots.Deleted, c.row.Condemned = max(c.lostSlots.Deleted, c.row.Condemned), first
+	}
 	var open hole
 	id := c.row.AbsorbedEnd - 1
 	for expected := c.row.Condemned; id > 0; id-- {
@@ -68,11 +71,13 @@ func (r *run) traceHistory(c *chain) {
 				break
 			}
 		}
+		// A fence that was put after a lost slot names no predecessor.
+		afterLoss := open.to != 0 || c.start.uuid == segment.UUID{} && c.start.next > 1
 		switch {
-		case o == nil || o.corrupt:
+		case o == nil || o.corrupt, id < c.lostSlots.Deleted && !linked && !c.lostSlots.matches(o.slot):
 			open = hole{from: id, to: cmp.Or(open.to, id)}
 			r.addUnreadable(c, id)
-		case c.start == link{o.slot.UUID, o.slot.Next}, !linked && open.to != 0 && o.slot.Next <= c.start.next:
+		case c.start == link{o.slot.UUID, o.slot.Next}, !linked && afterLoss && !o.byRebuild && o.slot.Next <= c.start.next:
 			c.closeHole(&open, o.slot.Next)
 			c.addSlot(o)
 		default:
@@ -138,7 +143,7 @@ func (r *run) describeHole(ctx context.Context, c *chain, h *hole) error {
 	h.summary = info.Meta[segment.MetaPreviousRows]
 	chunks, err := segment.ParseSummary(h.summary)
 	if err != nil {
-		r.damaged(next.key, err.Error())
+		r.damaged(next.key, causeOf(err))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -185,7 +190,7 @@ func (r *run) addUnreadable(c *chain, id segment.ID) {
 	row := catalog.SlotRow{Chain: c.Chain, ID: id, Void: true}
 	if o := c.slots[id]; o != nil {
 		row.Bytes = o.size
-	} else {
+	} else if id >= c.lostSlots.Deleted {
 		r.damaged(segment.SlotKey(c.Chain, id), "the object is missing")
 	}
 	c.history = append(c.history, catalog.LoadSlot{SlotRow: row})
@@ -197,7 +202,7 @@ func (r *run) addVoid(c *chain, o *object) {
 	row.Void, row.Closed = true, false
 	republished := slices.ContainsFunc(c.history, func(s catalog.LoadSlot) bool { return !s.Void && s.UUID == row.UUID && s.Next >= row.Next })
 	c.history = append(c.history, catalog.LoadSlot{SlotRow: row})
-	if republished || row.ID < c.row.Condemned {
+	if republished || row.ID < max(c.row.Condemned, c.lostSlots.Deleted) {
 		return
 	}
 	for i := range o.pieces {
@@ -259,7 +264,7 @@ func (c *chain) deriveTerms() bool {
 		}
 		if previous == nil {
 			c.termsBefore(s, oldest)
-		} else if previous.Next < s.First { // a hole
+		} else if previous.Next < s.First && s.ID > c.lostSlots.Deleted { // a hole; the journal has the terms of deleted slots
 			c.extendTerm(previous.Term, previous.ID, s.First)
 		}
 		c.extendTerm(s.Term, s.ID, s.Next)

@@ -75,6 +75,9 @@ func (r *run) loadState(ctx context.Context, cat catalog.Catalog) error {
 		if delete(r.state, unverifiedKey(c)); c.unverified {
 			r.state[unverifiedKey(c)] = nil
 		}
+		if err := r.saveLostSlots(c); err != nil {
+			return err
+		}
 	}
 	if err := r.saveEstimates(); err != nil {
 		return err

@@ -41,7 +41,7 @@ func newContents() *contents {
 	return &contents{
 		objects: map[string]*object{}, state: map[string][]byte{}, recorded: map[segment.Epoch]catalog.Topology{},
 		chains: map[segment.Chain]*chain{}, streams: map[string]*stream{}, cuts: map[cut]segment.Tally{},
-		report: Report{Missing: []Missing{}, Damaged: []Damaged{}, Notes: []string{}},
+		report: Report{Missing: []Missing{}, Accepted: []Missing{}, Damaged: []Damaged{}, Notes: []string{}},
 	}
 }
 
@@ -149,6 +149,7 @@ type chain struct {
 	highestSeq  segment.Seq // in a compacted object, a span or a stream's tip
 	terms       map[segment.Term]catalog.TermRow
 	oldSlots    map[segment.ID]catalog.SlotRow
+	lostSlots   lostSlots
 	described   intervals // in which slots or spans list every live row
 
 	row        catalog.ChainRow   // the result
@@ -160,6 +161,7 @@ type chain struct {
 	suspects   []suspect
 	knownRows  intervals // the result of accounted
 	unverified bool
+	openEnded  bool // its last seq represents the unknown number of rows of a corrupt slot
 }
 
 func (c *contents) chain(id segment.Chain) *chain {

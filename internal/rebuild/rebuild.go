@@ -47,6 +47,8 @@ type Options struct {
 	DryRun bool
 	// IgnorePossibleLoss leaves streams readable that are not known to have had the missing rows.
 	IgnorePossibleLoss bool
+	// PrimaryLost lets a replica take the place of a primary bucket that is not given.
+	PrimaryLost bool
 	// Progress is called often, by one goroutine at a time. total is 0 if unknown. It may be nil.
 	Progress func(step string, done, total int)
 }
@@ -61,6 +63,8 @@ type run struct {
 	previousCurrent bool              // Previous had lost no commits
 	exported        map[string][]byte // journal records from Previous
 	notes           []string          // about the buckets and Previous
+	promoted        []segment.Class   // those whose primary bucket is lost
+	marked          bool              // a bucket is marked as rebuilding
 
 	mu sync.Mutex // guards contents and Progress during concurrent steps
 	*contents
@@ -70,12 +74,15 @@ type run struct {
 func Run(ctx context.Context, o Options) (*Report, error) {
 	o.Concurrency = cmp.Or(o.Concurrency, defaultConcurrency)
 	r := &run{Options: o}
-	steps := []func(context.Context) error{r.readStamps, r.readPrevious, r.reconstruct}
+	steps := []func(context.Context) error{r.readStamps, r.checkPrimaries, r.readPrevious, r.reconstruct}
 	if !o.DryRun {
-		steps = []func(context.Context) error{r.readStamps, r.stopOldProcesses, r.readPrevious, r.reconstruct, r.load, r.finishStamps}
+		steps = []func(context.Context) error{r.readStamps, r.checkPrimaries, r.stopOldProcesses, r.readPrevious, r.reconstruct, r.load, r.finishStamps}
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
+			if r.marked && !errors.Is(err, ErrSuperseded) {
+				err = fmt.Errorf("%w; the bucket is marked as rebuilding, so the deployment is down until a rebuild finishes", err)
+			}
 			return nil, err
 		}
 	}

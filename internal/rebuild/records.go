@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -23,10 +24,28 @@ type record struct {
 	parts  int     // journal.Record.Parts
 }
 
+// unreadableETag represents the ETag of a damaged file in a directory bucket, which has none.
+const unreadableETag = "unreadable"
+
+// replaceRecord writes a record if its ETag is still the one that readRecord returned.
+func replaceRecord(ctx context.Context, store *objstore.Store, key string, body []byte, etag string) (objstore.Info, error) {
+	if etag != unreadableETag {
+		return store.PutIfMatch(ctx, key, body, etag)
+	}
+	if err := witness.DeleteUnreadable(ctx, store, key); err != nil {
+		return objstore.Info{}, err
+	}
+	// After a crash here the record is missing, which a rebuild treats like a corrupt one.
+	return store.PutOnce(ctx, key, body, nil)
+}
+
 // readRecord returns the ETag even if the record is corrupt, which takes two reads to conclude.
 func readRecord[T any](ctx context.Context, store *objstore.Store, key string, decode func([]byte) (T, error)) (v T, etag string, err error) {
 	for range 2 {
 		body, info, rerr := store.ReadAll(ctx, key, journal.MaxRecordBytes)
+		if errors.Is(rerr, objstore.ErrCorrupt) {
+			return v, unreadableETag, fmt.Errorf("read %s: %w", key, rerr)
+		}
 		if rerr != nil {
 			return v, "", fmt.Errorf("read %s: %w", key, rerr)
 		}
@@ -51,7 +70,7 @@ func (r *run) readPrevious(ctx context.Context) error {
 		r.exported, err = journal.Export(ctx, r.Previous, r.previousCurrent)
 	}
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		r.notes = append(r.notes, fmt.Sprintf("The previous catalog was not used: %v.", err))
+		r.notes = append(r.notes, fmt.Sprintf("The previous catalog was not used: %s.", causeOf(err)))
 	}
 	return context.Cause(ctx)
 }
@@ -83,7 +102,7 @@ func (r *run) unlessDamaged(rec *record, err error) error {
 	if !isDamage(err) {
 		return err
 	}
-	r.damaged(rec.name, err.Error())
+	r.damaged(rec.name, causeOf(err))
 	if rec.Kind == segment.KeyTrim || rec.Kind == segment.KeyJournal {
 		r.note(lostRecordNote)
 	}

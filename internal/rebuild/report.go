@@ -2,9 +2,13 @@ package rebuild
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -19,9 +23,11 @@ type Report struct {
 	Streams    int           `json:"streams"`
 	// Rows includes the deleted rows of a large chunk that was trimmed in the middle.
 	Rows uint64 `json:"rows"`
-	// Verified means that no row is missing, up to the last slot that the bucket mentions.
+	// Verified means that no row is missing, up to the last slot that the bucket mentions and
+	// apart from the accepted losses.
 	Verified bool      `json:"verified"`
 	Missing  []Missing `json:"missing"`
+	Accepted []Missing `json:"accepted"` // by an operator, before this rebuild
 	Damaged  []Damaged `json:"damaged"`
 	Notes    []string  `json:"notes"`
 }
@@ -38,6 +44,8 @@ type Missing struct {
 	Reason string        `json:"reason"`
 	// Possible means that the rows may all have belonged to other streams.
 	Possible bool `json:"possible,omitempty"`
+	// OpenEnded means that the rows may have continued after Last, to an unknown end of the epoch.
+	OpenEnded bool `json:"open_ended,omitempty"`
 }
 
 // Damaged is an object that is corrupt, absent or in conflict with another.
@@ -61,9 +69,36 @@ func (r *run) damaged(key, reason string) {
 	r.report.Damaged = append(r.report.Damaged, Damaged{key, reason})
 }
 
+// causeOf describes an error without its advice, which is meant for users of other commands.
+func causeOf(err error) string {
+	var corrupt *segment.CorruptionError
+	switch {
+	case errors.As(err, &corrupt):
+		return fmt.Sprintf("corrupt at offset %d: %s", corrupt.Offset, corrupt.Reason)
+	case errors.Is(err, objstore.ErrCorrupt):
+		return "the file is truncated or corrupt"
+	case errors.Is(err, catalog.ErrCorrupt):
+		return "it is corrupt"
+	}
+	cause, _, _ := strings.Cut(err.Error(), "; ")
+	return cause
+}
+
 func (r *run) missing(c *chain, m Missing) {
 	m.Epoch, m.Shard = c.Epoch, c.Shard
 	r.report.Missing = append(r.report.Missing, m)
+}
+
+func (p *piece) acceptedLoss() Missing {
+	t := p.track
+	m := Missing{
+		Stream: t.stream.name, Epoch: t.chain.Epoch, Shard: t.chain.Shard, First: max(p.First, t.live()), Last: p.Last,
+		Reason: "marked as lost with accept-loss",
+	}
+	if m.First == p.First {
+		m.Rows = p.Rows
+	}
+	return m
 }
 
 func (r *run) finishReport() *Report {
@@ -78,6 +113,8 @@ func (r *run) finishReport() *Report {
 			for _, p := range t.chosen {
 				if p.object != nil {
 					rep.Rows += p.Rows - p.deadRows
+				} else if p.accepted != nil {
+					rep.Accepted = append(rep.Accepted, p.acceptedLoss())
 				}
 			}
 		}

@@ -150,7 +150,7 @@ func (r *run) readObject(ctx context.Context, o *object) error {
 		case errors.Is(err, objstore.ErrNotFound):
 			continue
 		case isDamage(err):
-			r.damaged(o.key, fmt.Sprintf("in %s: %v", store.Name(), err))
+			r.damaged(o.key, fmt.Sprintf("in %s: %s", store.Name(), causeOf(err)))
 		case err != nil:
 			return fmt.Errorf("read %s: %w", o.key, err)
 		}

@@ -46,15 +46,20 @@ func (r *run) readStamps(ctx context.Context) error {
 		}
 	}
 	mark, err := witness.Read(ctx, r.Classes)
-	if err != nil && !errors.Is(err, segment.ErrCorrupt) {
+	if err != nil && !isDamage(err) {
 		return err
+	}
+	if r.deployment == (segment.UUID{}) && mark == (witness.Mark{}) {
+		if mark.Generation, err = r.journalGeneration(ctx); err != nil {
+			return err
+		}
 	}
 	r.generation = max(r.generation, mark.Generation) + 1
 	if home := r.buckets[0]; home.etag == "" && mark == (witness.Mark{}) {
 		// Without its stamp, only another record shows that this is the right bucket.
 		if _, err := home.Head(ctx, segment.TopologyKey(1)); errors.Is(err, objstore.ErrNotFound) {
 			return fmt.Errorf("%w: %s has no %s, so there is nothing to rebuild from; check --store or --dir", check.ErrNoDeployment, home.Name(), segment.StampKey())
-		} else if err != nil {
+		} else if err != nil && !isDamage(err) {
 			return err
 		}
 	}
@@ -62,6 +67,20 @@ func (r *run) readStamps(ctx context.Context) error {
 		r.deployment = r.NewID()
 	}
 	return r.checkPrevious(ctx)
+}
+
+// journalGeneration is the highest generation in the journal's keys, for a bucket that has lost
+// both other records of it.
+func (r *run) journalGeneration(ctx context.Context) (generation uint32, _ error) {
+	for info, err := range r.buckets[0].List(ctx, segment.JournalPrefix, "") {
+		if err != nil {
+			return 0, fmt.Errorf("list %s: %w", r.buckets[0].Name(), err)
+		}
+		if k, err := segment.ParseKey(info.Key); err == nil {
+			generation = max(generation, k.Revision)
+		}
+	}
+	return generation, nil
 }
 
 func (r *run) addBucket(ctx context.Context, b *bucket) error {
@@ -101,11 +120,11 @@ func (r *run) writeStamp(ctx context.Context, b *bucket, rebuilding string) erro
 	if err != nil {
 		return err
 	}
-	info, err := b.PutIfMatch(ctx, segment.StampKey(), body, b.etag)
+	info, err := replaceRecord(ctx, b.Store, segment.StampKey(), body, b.etag)
 	if lostRace(err) {
 		return ErrSuperseded
 	}
-	b.etag = info.ETag
+	b.etag, r.marked = info.ETag, r.marked || err == nil
 	return err
 }
 
@@ -154,7 +173,7 @@ func (r *run) stopOldAuditors(ctx context.Context) error {
 		if !b.primary {
 			continue
 		}
-		if _, err := b.Head(ctx, segment.TopologyKey(1)); err == nil {
+		if _, err := b.Head(ctx, segment.TopologyKey(1)); err == nil || isDamage(err) {
 			return r.raiseFirstHead(ctx, b.Store)
 		} else if !errors.Is(err, objstore.ErrNotFound) {
 			return err
@@ -186,7 +205,7 @@ func (r *run) putHead(ctx context.Context, store *objstore.Store, head *segment.
 	head.Nonce = fmt.Sprintf("rebuild %d", r.generation)
 	body, err := segment.EncodeHead(head)
 	if err == nil {
-		_, err = store.PutIfMatch(ctx, segment.HeadKey(head.Chain()), body, etag)
+		_, err = replaceRecord(ctx, store, segment.HeadKey(head.Chain()), body, etag)
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/journal"
 	"github.com/strandline/strandline/segment"
 )
@@ -77,7 +78,9 @@ func (r *run) markUnaccounted(t *track, in interval, m Missing) (marked interval
 	for _, gap := range own.gaps(in) {
 		if open := t.chain.accounted().gaps(gap); len(open) > 0 {
 			gap = interval{open[0].first, open[len(open)-1].next}
-			r.markEstimate(t, gap, m)
+			part := m
+			part.OpenEnded = (m.OpenEnded || t.chain.openEnded) && gap.next == t.chain.row.NextSeq
+			r.markEstimate(t, gap, part)
 			marked = append(marked, gap)
 		}
 	}
@@ -163,7 +166,11 @@ func (r *run) takeEstimates() (estimates []Missing) {
 // renewEstimates marks earlier estimates again, except where the rows have been restored.
 func (r *run) renewEstimates(estimates []Missing) {
 	for _, m := range estimates {
+		if o := r.objects[m.Key]; o != nil && o.kind == catalog.RefPack && len(o.pieces) > 0 {
+			continue // the pack was put back; with deleted rows, counting cannot show that
+		}
 		t := r.trackOf(&m)
+		t.chain.openEnded = t.chain.openEnded || m.OpenEnded && m.Last+1 == t.chain.row.NextSeq
 		if in := (interval{max(m.First, t.live()), m.Last + 1}); m.Possible && r.IgnorePossibleLoss {
 			r.markShard(t.chain, in, m.Key)
 		} else {

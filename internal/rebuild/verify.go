@@ -26,6 +26,7 @@ func (r *run) verify() {
 	r.checkCorruptKeys()
 	r.sortStreams()
 	var unverified, unknownTerms int
+	packs := r.packsByChain()
 	for _, c := range r.ordered {
 		if !c.deriveTerms() {
 			unknownTerms++
@@ -33,12 +34,13 @@ func (r *run) verify() {
 		c.unverified = false
 		if c.unverified = !r.checkCounts(c); c.unverified {
 			unverified++
+			r.checkCorruptPacks(c, packs[c.Chain])
 		}
 		r.checkHoles(c)
 		r.markSuspects(c)
 	}
 	r.checkTips()
-	r.report.Verified = unverified == 0 && !r.report.Incomplete()
+	r.report.Verified = unverified == 0 && len(r.promoted) == 0 && !r.report.Incomplete()
 	if unverified > 0 {
 		r.note("Completeness is unverified for %d of %d shards: rows were deleted there, and the bucket does not record how many, "+
 			"so a missing object may go unnoticed.", unverified, len(r.ordered))
@@ -73,6 +75,7 @@ func (r *run) checkSpans(t *track) {
 		}
 	}
 	slices.Reverse(t.spans) // of equal ones, the newest has the most useful key
+	newestFirst := slices.Clone(t.spans)
 	slices.SortStableFunc(t.spans, func(a, b span) int { return cmp.Compare(a.last-a.first, b.last-b.first) })
 	for i := range t.spans {
 		s := &t.spans[i]
@@ -80,13 +83,29 @@ func (r *run) checkSpans(t *track) {
 			continue
 		}
 		for _, gap := range t.gapsIn(s) {
-			m := Missing{Key: s.key}
+			m := Missing{Key: r.lastHolder(s.key, gap, newestFirst)}
 			if gap == (interval{s.first, s.last + 1}) {
 				m.Rows = s.rows
 			}
 			r.markLost(t, gap, m)
 		}
 	}
+}
+
+// lastHolder returns the key of the object that last held a missing range. Compaction may have
+// replaced the object that key names by a larger one.
+func (r *run) lastHolder(key string, in interval, newestFirst []span) string {
+	for i := range newestFirst {
+		s := &newestFirst[i]
+		if s.key == "" || s.first > in.first || s.last+1 < in.next {
+			continue
+		}
+		if o := r.objects[s.key]; o == nil || len(o.pieces) == 0 {
+			return s.key
+		}
+		break
+	}
+	return key
 }
 
 // gapsIn returns the parts of a span that may have live rows and have no piece. Seqs between

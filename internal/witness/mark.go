@@ -69,6 +69,18 @@ func Stale(format string, args ...any) error {
 	return fmt.Errorf("%w: %s; stop all processes and run `strandline rebuild` (see docs/recovery.md)", catalog.ErrRolledBack, fmt.Sprintf(format, args...))
 }
 
+// Rebuilding returns the error for a bucket whose rebuild has not finished. It matches
+// catalog.ErrRolledBack, because no catalog is current until then.
+func Rebuilding(bucket string) error { return rebuildingError(bucket) }
+
+type rebuildingError string
+
+func (e rebuildingError) Error() string {
+	return fmt.Sprintf("a rebuild from %s has not finished; wait for it, or run strandline rebuild again", string(e))
+}
+
+func (rebuildingError) Unwrap() error { return catalog.ErrRolledBack }
+
 // IsStale reports whether err is a verdict against the catalog, as opposed to a failed check.
 func IsStale(err error) bool { return errors.Is(err, catalog.ErrRolledBack) }
 
@@ -141,6 +153,9 @@ func Revoke(ctx context.Context, classes objstore.Classes, generation uint32) (M
 	}
 	for round := 1; ; round++ {
 		o, err := readObject(ctx, store)
+		if errors.Is(err, objstore.ErrCorrupt) {
+			err = DeleteUnreadable(ctx, store, Key)
+		}
 		if err != nil && o.etag == "" {
 			return Mark{}, err
 		}
@@ -153,6 +168,22 @@ func Revoke(ctx context.Context, classes objstore.Classes, generation uint32) (M
 			return Mark{}, fmt.Errorf("write the witness: %w", err)
 		}
 	}
+}
+
+// DeleteUnreadable deletes a record if the store reports it as corrupt. Such a file in a directory
+// bucket has no ETag, so a conditional write cannot replace it.
+func DeleteUnreadable(ctx context.Context, store *objstore.Store, key string) error {
+	switch _, err := store.Head(ctx, key); {
+	case errors.Is(err, objstore.ErrNotFound):
+		return nil
+	case !errors.Is(err, objstore.ErrCorrupt):
+		return err
+	}
+	results, err := store.Delete(ctx, []string{key})
+	if err != nil {
+		return err
+	}
+	return results[0].Err
 }
 
 // Adopt records a published mark in a rebuilt catalog.
