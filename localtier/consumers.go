@@ -93,7 +93,7 @@ func (w *Writer) served(ctx context.Context, shard segment.Shard) (*shardLog, er
 		return s, err
 	}
 	if uint32(shard) >= w.opts.Topology.Shards {
-		return nil, fmt.Errorf("%w: shard %d of %d: epoch %d has only shards 0 to %d; if a reshard removed this shard, name its epoch to read its remaining rows, then continue on the current shards",
+		return nil, fmt.Errorf("%w: shard %d of %d: epoch %d has only shards 0 to %d; if a reshard removed this shard, pull from all current shards, which deliver its unread rows first",
 			ErrInvalid, shard, w.opts.Topology.Shards, w.opts.Topology.Epoch, w.opts.Topology.Shards-1)
 	}
 	return nil, w.notOwner(ctx, "", shard)
