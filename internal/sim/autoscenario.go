@@ -140,3 +140,20 @@ func thawedOwner(s *Sim, owner *process) {
 		})
 	})
 }
+
+// reshardWithFrozenOwner freezes the owner as a reshard with the default drain begins. In even
+// seeds it holds local rows, and must be waited for. In odd seeds it gets the first when it thaws.
+func reshardWithFrozenOwner(s *Sim, owner *process) {
+	s.cfg.extraDrain = 20 * time.Second
+	begin := time.Now().Add(5 * time.Second)
+	thaw := begin.Add(s.between(11*time.Second, 18*time.Second))
+	if s.localFrom = thaw; s.cfg.Seed%2 == 0 {
+		s.localFrom = time.Now()
+	}
+	s.at(begin, func() {
+		s.operatorReshard()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		owner.stalledUntil = thaw
+	})
+}

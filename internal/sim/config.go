@@ -57,6 +57,7 @@ type Config struct {
 	incident incident // nil: none
 	// takerDelay widens the windows before and after a taker's claim.
 	takerDelay time.Duration
+	extraDrain time.Duration // added to a reshard's drain
 	// extraStreams raises the number of streams that seals a segment.
 	extraStreams int
 	// calm: nothing goes wrong, and what it costs is counted.

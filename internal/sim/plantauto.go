@@ -30,7 +30,7 @@ func autoPlants() []Plant {
 	}
 	return []Plant{
 		plant("local rows are not recorded", ruleStranded, incident(failedDrain).tune, func(c statefulCatalog) catalog.Catalog { return omitsLocal{c} }),
-		plant("local rows are accepted after a takeover", ruleStranded, incident(ownerWakesDuringTakeover).tune, func(c statefulCatalog) catalog.Catalog { return ignoresTakeover{c} }),
+		plant("local rows are accepted after a takeover", ruleStranded, incident(ownerWakesDuringTakeover).tune, ignoresTakeover),
 		plant("a claim ignores the version", ruleStranded, incident(ownerWakesDuringTakeover).tune, func(c statefulCatalog) catalog.Catalog { return claimsBlindly{c} }),
 		plant("a failed drain counts as clean", ruleStranded, incident(failedDrain).tune, func(c statefulCatalog) catalog.Catalog { return releasesAlways{c} }),
 		plant("heartbeats are ignored", ruleRobbed, incident(catalogOutage).tune, func(c statefulCatalog) catalog.Catalog { return &ignoresHeartbeats{statefulCatalog: c} }),
@@ -47,6 +47,14 @@ func autoPlants() []Plant {
 				return ignoresProbe{d}
 			}
 		}}.in(scenario(bucketOutage, 2, 1)),
+		Plant{Name: "auto: a reshard ignores local rows", Rules: []Rule{ruleStranded}, plant: func(cfg *Config) {
+			cfg.Hooks.Above = func(role string, c catalog.Catalog) catalog.Catalog {
+				if !strings.HasPrefix(role, "op") {
+					return c
+				}
+				return editsClaims{stateful(c), func(claim *assign.Claim) { claim.Local = false }}
+			}
+		}}.in(scenario(reshardWithFrozenOwner, 1, 1)),
 	}
 }
 
@@ -69,18 +77,26 @@ func (c omitsLocal) UpdateState(ctx context.Context, changes ...catalog.StateCha
 }
 
 // ignoresTakeover does not see that a taker has claimed the next term.
-type ignoresTakeover struct{ statefulCatalog }
+func ignoresTakeover(c statefulCatalog) catalog.Catalog {
+	return editsClaims{c, func(claim *assign.Claim) { claim.Preempts = false }}
+}
 
-func (c ignoresTakeover) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+// editsClaims changes every claim that is read.
+type editsClaims struct {
+	statefulCatalog
+	edit func(*assign.Claim)
+}
+
+func (c editsClaims) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
 	r, err := c.StateStore.GetState(ctx, key)
-	r.Value = editClaim(key, r.Value, func(c *assign.Claim) { c.Preempts = false })
+	r.Value = editClaim(key, r.Value, c.edit)
 	return r, err
 }
 
-func (c ignoresTakeover) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
+func (c editsClaims) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	page, err := c.StateStore.ListState(ctx, prefix, after, limit)
 	for i, r := range page.Records {
-		page.Records[i].Value = editClaim(r.Key, r.Value, func(c *assign.Claim) { c.Preempts = false })
+		page.Records[i].Value = editClaim(r.Key, r.Value, c.edit)
 	}
 	return page, err
 }

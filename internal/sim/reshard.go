@@ -62,7 +62,7 @@ func (p *process) reshard(ctx context.Context, shards uint32, settle bool) error
 	want := epochConstants{shards, settle}
 	p.resharding.Store(&want)
 	r := &node.Reshard{
-		Node: p.node(), Drain: reshardDrain, Cut: p.cut,
+		Node: p.node(), Drain: reshardDrain + p.sim.cfg.extraDrain, Cut: p.cut,
 		Config:    localtier.Config{WAL: wal.Config{NewUUID: p.newUUID}, LeaseTime: p.sim.cfg.Lease, MinFreeDisk: -1, Jitter: p.jitter},
 		AfterStep: func(step string) error { return p.cut(localtier.Step("reshard " + step)) },
 	}
@@ -105,6 +105,10 @@ func (k *checker) resharded(v memory.View, c *call) {
 			k.violated(ruleReshard, "chain %s was taken over before its epoch began closing", row.Chain)
 		case strings.HasSuffix(c.key, "steal true") && time.Since(since) < reshardDrain:
 			k.violated(ruleReshard, "chain %s was stolen %v into a drain of %v", row.Chain, time.Since(since), reshardDrain)
+		case strings.HasSuffix(c.key, "steal true") && time.Since(since) < reshardDrain+k.sim.cfg.extraDrain:
+			// The owner is silent, and must hold no local rows.
+			k.preempted = append(k.preempted, termOf{row.Chain, row.Term - 1})
+			k.stranded(k.model.records)
 		}
 	}
 }
