@@ -364,19 +364,9 @@ func TestWinnerWithoutTheseRowsIsPassedOver(t *testing.T) {
 
 // An object that starts too late was written after a trim that the catalog has lost.
 func TestWinnerThatStartsTooLateIsPassedOver(t *testing.T) {
-	winnerIsPassedOver(t, func(rows []segment.Row) [][]segment.Row { return [][]segment.Row{rows[1:]} })
-}
-
-// An interrupted merge leaves an object with a gap if the missing rows were outside its window.
-func TestWinnerWithAGapIsPassedOver(t *testing.T) {
-	winnerIsPassedOver(t, func(rows []segment.Row) [][]segment.Row { return [][]segment.Row{rows[:40], rows[60:]} })
-}
-
-func winnerIsPassedOver(t *testing.T, chunks func([]segment.Row) [][]segment.Row) {
-	t.Helper()
 	x := newTier(t)
 	x.slot(write{stream: "s", rows: 100, size: 2000})
-	x.craft(segment.StreamKey("s", 1, 1, 0), segment.ObjStream, "s", chunks(x.rows["s"])...)
+	x.craft(segment.StreamKey("s", 1, 1, 0), segment.ObjStream, "s", x.rows["s"][1:])
 	if rep := x.once(x.settler(now())); rep.Resolved != 1 || len(rep.Failures) != 0 {
 		t.Fatalf("report %+v", rep)
 	}

@@ -47,8 +47,10 @@ func (m *mover) describe(ctx context.Context, a *announced, d *durable, mem *mem
 	if err != nil {
 		return catalog.Run{}, err
 	}
-	if !d.ours && len(chunks) > 1 && has.Rows < c.rows.Rows {
-		return catalog.Run{}, errUncovered // written from separate runs, while another object held the rows between them
+	// An interrupted merge leaves a gap where an object outside its window held the rows. A window
+	// of slots is consecutive, so there a gap is corruption.
+	if !d.ours && r.refs[0].Kind != catalog.RefSlot && len(chunks) > 1 && has.Rows < c.rows.Rows {
+		return catalog.Run{}, errUncovered
 	}
 	if err := sameSpan(a.key, mem.stream, &c, &has); err != nil {
 		return catalog.Run{}, err

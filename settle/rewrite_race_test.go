@@ -174,11 +174,11 @@ func (x *tier) liveFrom(stream string) segment.Seq {
 }
 
 // craftAt puts an object of these rows of s where the scene's policy will come to.
-func (x *tier) craftAt(t *testing.T, sc scene, rows []segment.Row) {
+func (x *tier) craftAt(t *testing.T, sc scene, chunks ...[]segment.Row) {
 	t.Helper()
 	refs := x.refsOf("s")
 	if refs[0].Kind == catalog.RefStream {
-		x.craft(segment.StreamKey("s", 1, refs[0].First, 1), segment.ObjStream, "s", rows)
+		x.craft(segment.StreamKey("s", 1, refs[0].First, 1), segment.ObjStream, "s", chunks...)
 		return
 	}
 	last := refs[len(refs)-1].Key
@@ -190,7 +190,28 @@ func (x *tier) craftAt(t *testing.T, sc scene, rows []segment.Row) {
 	if sc.duty == catalog.DutyPackMerge {
 		x.generation = 1
 	}
-	x.craft(segment.PackKey(x.chain, from.ID, to.LastID, 1), segment.ObjPack, "s", rows)
+	x.craft(segment.PackKey(x.chain, from.ID, to.LastID, 1), segment.ObjPack, "s", chunks...)
+}
+
+// An interrupted merge leaves an object with a gap if the missing rows were outside its window.
+func TestWinnerOfARewriteWithAGapIsPassedOver(t *testing.T) {
+	for _, sc := range scenes() {
+		t.Run(sc.name, func(t *testing.T) {
+			x := smallParts(t)
+			sc.build(x)
+			rows := x.rows["s"]
+			for rows[0].Seq < x.liveFrom("s") {
+				rows = rows[1:]
+			}
+			x.craftAt(t, sc, rows[:2], rows[len(rows)-2:])
+			rep, err := x.settlerOn(x.multipart(x.mem), x.db, few()).RunMarker(t.Context(), x.taken(sc.duty), "settler-1")
+			must(t, err)
+			refs := x.refsOf("s")
+			if len(rep.Failures) != 0 || rep.Resolved != 1 || len(refs) != 1 || refs[0].Revision != 2 || refs[0].Rows != uint64(len(rows)) {
+				t.Errorf("want all rows in the next revision, got refs %+v and report %+v", refs, rep)
+			}
+		})
+	}
 }
 
 // A winner of a merge with other rows is refused loudly, and nothing of it is swapped.
