@@ -65,10 +65,9 @@ const byteOrderMark = "\ufeff"
 
 var errUTF16 = errors.New("the text is UTF-16; save it as UTF-8, or convert it with iconv -f UTF-16 -t UTF-8")
 
-// isUTF16 recognises a byte order mark, or the zero byte of a first character that is ASCII.
+// isUTF16 recognises a byte order mark, or the zero bytes of two leading ASCII characters.
 func isUTF16(text string) bool {
-	start := text[:min(len(text), 2)]
-	return start == "\xff\xfe" || start == "\xfe\xff" || strings.Contains(start, "\x00")
+	return strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") || strings.Count(text[:min(len(text), 4)], "\x00") == 2
 }
 
 func readToken(path string) (string, error) {
