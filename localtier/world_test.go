@@ -194,8 +194,14 @@ func (w *world) crash(wr *Writer, from, to string) {
 		s.hydrating.Wait()
 		s.running.Wait()
 	}
-	if err := os.CopyFS(filepath.Join(w.root, to), os.DirFS(filepath.Join(w.root, from))); err != nil {
-		w.t.Fatal(err)
+	// The open log may rename its index during the copy, which then has to start over.
+	for try := 1; ; try++ {
+		err := os.CopyFS(filepath.Join(w.root, to), os.DirFS(filepath.Join(w.root, from)))
+		if !errors.Is(err, os.ErrNotExist) || try == 10 {
+			noError(w.t, err)
+			break
+		}
+		noError(w.t, os.RemoveAll(filepath.Join(w.root, to)))
 	}
 	abandon(w.t, wr)
 }
