@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -48,7 +49,7 @@ func TestStreamsCostWhatTheyShow(t *testing.T) {
 	for prefix, matches := range map[string]int{"": 4500, "s2": 1000, "s234": 10, "s2345": 1, "a": 0, "t": 0} {
 		for _, asJSON := range []bool{false, true} {
 			var out bytes.Buffer
-			a := &app{streams: streams{out: &out}, json: asJSON}
+			a := &app{streams: streams{out: &out, err: io.Discard}, json: asJSON}
 			cat.queries = 0
 			if err := a.listStreams(t.Context(), &tier{Node: &node.Node{Catalog: cat}}, prefix); err != nil {
 				t.Fatal(err)
