@@ -116,7 +116,7 @@ func (l *streamList) flush() (err error) {
 }
 
 func (l *streamList) finish() error {
-	if !l.json && !l.started && len(l.page) == 0 {
+	if !l.started && len(l.page) == 0 {
 		fmt.Fprintln(l.stderr, "strandline: no streams found; a new stream is listed once its first rows are uploaded, or immediately with append --ack shared")
 	}
 	if err := l.flush(); err != nil || !l.json {
