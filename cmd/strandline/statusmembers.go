@@ -84,7 +84,7 @@ func (st *statusOut) memberProblems() (out []problem) {
 		if m.Quarantined > 0 {
 			out = append(out, problem{
 				fmt.Sprintf("The writer at %s holds %s, missing from the log.", m.Address, countOf(m.Quarantined, "quarantined row")),
-				"With that writer's --dir, run: strandline salvage --all --dry-run",
+				"Unless clients have resent them, run with that writer's --dir: strandline salvage --all --dry-run",
 			})
 		}
 		switch m.State {
