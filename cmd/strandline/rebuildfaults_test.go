@@ -124,6 +124,17 @@ func TestRebuildNeedsThePrimaryBucket(t *testing.T) {
 	s.rebuild().want(t, exitOK)
 }
 
+func TestRebuildChecksTheClassesFirst(t *testing.T) {
+	t.Parallel()
+	s := &rebuildSite{t: t, dir: t.TempDir()}
+	s.store, s.catalog = s.storeOf("bucket"), "sqlite://"+s.dir+"/catalog.db"
+	express := "--store=express=file://" + s.dir + "/express"
+	s.run("topology", "set", "--shards", "1", "--class", "express", express).want(t, exitOK)
+	s.refuses("has not started", "--store express=")
+	s.run("status", express).want(t, exitOK)
+	s.rebuild(express).want(t, exitOK)
+}
+
 func TestRebuildChecksTheSQLiteDirectoryFirst(t *testing.T) {
 	t.Parallel()
 	s := newRebuildSite(t, "", "bucket")

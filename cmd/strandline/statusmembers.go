@@ -54,7 +54,7 @@ func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology
 			}
 		}
 		restarted := slices.ContainsFunc(view.Members, func(x assign.Member) bool { return x.Address == m.Address && x.Age < m.Age })
-		switch silent := restarted || m.Age > assign.DeadAfter/2; {
+		switch silent := restarted || m.Age > assign.OverdueAfter; {
 		case silent && len(o.Shards) == 0:
 			continue
 		case silent:

@@ -54,7 +54,7 @@ func checkOwners(ctx context.Context, v *assign.View) epochOwners {
 	o := epochOwners{atRisk: map[string][]segment.Shard{}, awaited: map[string]bool{}, displaced: map[string][]segment.Shard{}}
 	beating := map[string]bool{}
 	for _, m := range v.Members {
-		if m.Age < assign.DeadAfter/2 {
+		if m.Age < assign.OverdueAfter {
 			beating[m.ID] = true
 		}
 	}

@@ -11,6 +11,8 @@ const (
 	Heartbeat = time.Second
 	// DeadAfter is the silence after which a member's shards may be taken.
 	DeadAfter = 10 * time.Second
+	// OverdueAfter is the silence after which other processes and status stop relying on a member.
+	OverdueAfter = DeadAfter / 2
 	// suspectAfter is the silence after which a member is given no more shards.
 	suspectAfter = 4 * time.Second
 	// outageAfter is the longest gap between two observations that still counts as watching.

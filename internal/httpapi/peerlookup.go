@@ -20,8 +20,6 @@ const (
 	// lookupGrace is how long requests wait for a lookup after an idle period, in which the cached
 	// owner may have frozen. A healthy catalog responds well within it.
 	lookupGrace = 250 * time.Millisecond
-	// overdueAfter is the heartbeat age at which status also calls a writer silent.
-	overdueAfter = assign.DeadAfter / 2
 	// probeTime is how long a writer with an overdue heartbeat gets to respond.
 	probeTime = 2 * time.Second
 )
@@ -133,7 +131,7 @@ func overdueWriters(members catalog.StatePage) map[string]bool {
 		}
 		address := strings.TrimSuffix(m.Address, "/")
 		if others, seen := overdue[address]; others || !seen {
-			overdue[address] = members.Now.Sub(r.Updated) > overdueAfter
+			overdue[address] = members.Now.Sub(r.Updated) > assign.OverdueAfter
 		}
 	}
 	return overdue

@@ -78,7 +78,7 @@ func Rebuild(ctx context.Context, c Config, o rebuild.Options) (out Rebuilt, err
 		n.OnClose(o.Previous.Close)
 	}
 	if !o.DryRun {
-		if err := c.checkBeforeRebuild(ctx, n.Classes); err != nil {
+		if err := c.checkBeforeRebuild(ctx, o.Previous, n.Classes); err != nil {
 			return out, err
 		}
 	}
@@ -106,7 +106,15 @@ func Rebuild(ctx context.Context, c Config, o rebuild.Options) (out Rebuilt, err
 
 // checkBeforeRebuild finds the obstacles that would otherwise end a rebuild after it has stopped
 // the deployment.
-func (c *Config) checkBeforeRebuild(ctx context.Context, classes objstore.Classes) (err error) {
+func (c *Config) checkBeforeRebuild(ctx context.Context, previous catalog.Catalog, classes objstore.Classes) (err error) {
+	if previous != nil {
+		epochs, _ := previous.Topologies(ctx) // a deployment whose catalog is unreadable is down already
+		for _, t := range epochs {
+			if _, err := classes.Set(string(t.Class)); err != nil {
+				return fmt.Errorf("the rebuild has not started: epoch %d: %w (if that bucket is lost, give an empty one)", t.Epoch, err)
+			}
+		}
+	}
 	if IsPostgres(c.Catalog) {
 		err = postgres.CheckReplace(ctx, postgres.Options{DSN: c.Catalog, Schema: c.CatalogSchema})
 	} else {
