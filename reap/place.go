@@ -3,6 +3,7 @@ package reap
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -36,7 +37,9 @@ func placeOf(ctx context.Context, cat topologies, classes objstore.Classes, chai
 	if err != nil {
 		return place{}, err
 	}
-	if n := len(top.Buckets); n > 0 && n != len(set) {
+	// Another epoch of the class may need more buckets than this one.
+	known := slices.ContainsFunc(all, func(t catalog.Topology) bool { return t.Class == top.Class && len(t.Buckets) == len(set) })
+	if n := len(top.Buckets); n > len(set) || n > 0 && !known {
 		return place{}, fmt.Errorf("%w: epoch %d was made with %d buckets of class %s, %d are configured: list all of them in --store %s",
 			objstore.ErrInvalid, chain.Epoch, n, top.Class, len(set), top.Class)
 	}

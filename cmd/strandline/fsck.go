@@ -166,9 +166,11 @@ func nextStep(r *check.Report) string {
 	case r.DamageTotal > 0:
 		return "\nnext: run strandline explain KEY for each object; restore it from a replica or backup, or run strandline accept-loss"
 	case r.RottenTotal > 0:
-		return "\nnext: run strandline explain KEY for each object; overwrite the corrupt copy with a valid one"
+		return "\nnext: run strandline explain KEY for each object; overwrite the corrupt copy with a valid one, or run strandline rebuild if you put a lost slot back"
 	case r.UnreadableTotal > 0:
 		return "\nnext: run fsck again; if the same objects fail, run strandline explain KEY for each"
+	case r.LeakedTotal > 0 && r.LostTotal > 0:
+		return "\nnext: run strandline rebuild if you put a lost object back; otherwise strandline auditor --once --sweep deletes leaked objects"
 	case r.LeakedTotal > 0:
 		return "\nnext: strandline auditor --once --sweep deletes leaked objects"
 	case r.OwedTotal > 0 && r.GarbageTotal == 0:

@@ -124,6 +124,25 @@ func TestRebuildNeedsThePrimaryBucket(t *testing.T) {
 	s.rebuild().want(t, exitOK)
 }
 
+func TestRebuildFindsThePrimaryOfAMovedSet(t *testing.T) {
+	t.Parallel()
+	s := newRebuildSite(t, "", "one", "two")
+	s.run("rm", "b").want(t, exitOK)
+	s.loseCatalog()
+	for from, to := range map[string]string{"one": "primary", "two": "replica"} {
+		stopOnError(t, os.Rename(s.dir+"/"+from, s.dir+"/"+to))
+	}
+	s.store = s.storeOf("replica", "primary")
+	s.refuses("list it first", s.dir+"/primary")
+	s.store = s.storeOf("replica")
+	s.refuses("may be a replica", "--primary-lost")
+	s.rebuild("--dry-run", "--primary-lost").want(t, exitOK, "unverified", "deleted rows")
+	for _, s.store = range []string{s.storeOf("primary"), s.storeOf("primary", "replica")} {
+		s.rebuild("--dry-run").want(t, exitOK, "1 row in 1 stream", "No rows are missing")
+	}
+	s.rebuild().want(t, exitOK, "1 row in 1 stream")
+}
+
 func TestRebuildChecksTheClassesFirst(t *testing.T) {
 	t.Parallel()
 	s := &rebuildSite{t: t, dir: t.TempDir()}

@@ -50,16 +50,16 @@ func (r *run) findEpochs(context.Context) error {
 }
 
 func (r *run) noteSettings() {
-	if !r.journaled && !slices.Contains(r.promoted, segment.ClassStandard) {
-		r.note("This bucket has no recovery journal (an earlier release wrote it). It does not record accepted losses, " +
+	if !r.journaled && r.promoted[segment.ClassStandard] == "" {
+		r.caveat("This bucket has no recovery journal (an earlier release wrote it). It does not record accepted losses, " +
 			"or trims and deletes that no auditor had processed: repeat recent ones.")
 	}
 	if r.settings == nil {
 		r.settings = &journal.Settings{}
-		r.note("Retention and graces are not recorded in the bucket. All rows are kept and the graces have their defaults " +
+		r.caveat("Retention and graces are not recorded in the bucket. All rows are kept and the graces have their defaults " +
 			"until you run strandline topology set and strandline grace.")
 	} else if !r.journaled {
-		r.note("Retention and graces come from the previous catalog. Check them before you start an auditor or a writer.")
+		r.caveat("Retention and graces come from the previous catalog. Check them before you start an auditor or a writer.")
 	}
 }
 
@@ -74,6 +74,9 @@ func (r *run) addChains(t *catalog.Topology) error {
 			return err
 		}
 		r.noteOmittedReplicas(t.Class, t.Buckets)
+	}
+	if len(t.Buckets) != len(set) { // auditors require as many buckets as an epoch lists
+		t.Buckets = r.bucketNames(t.Class)
 	}
 	for shard := range segment.Shard(t.Shards) {
 		c := r.chain(segment.Chain{Epoch: t.Epoch, Shard: shard})

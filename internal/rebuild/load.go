@@ -79,7 +79,7 @@ func (r *run) loadState(ctx context.Context, cat catalog.Catalog) error {
 			return err
 		}
 	}
-	if err := r.saveEstimates(); err != nil {
+	if err := errors.Join(r.saveEstimates(), r.saveCaveats()); err != nil {
 		return err
 	}
 	changes := []catalog.StateChange{{Key: catalog.GenerationKey, Value: strconv.AppendUint(nil, uint64(r.generation), 10)}}

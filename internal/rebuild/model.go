@@ -34,6 +34,7 @@ type contents struct {
 
 	cuts      map[cut]segment.Tally // decoded so far
 	estimates []Missing
+	caveats   caveats
 	report    Report
 }
 

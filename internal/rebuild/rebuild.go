@@ -59,12 +59,13 @@ type run struct {
 	buckets         []*bucket // the first standard bucket comes first
 	deployment      segment.UUID
 	generation      uint32
+	unfinishedFrom  uint32 // see firstGeneration
 	mark            witness.Mark
-	previousCurrent bool              // Previous had lost no commits
-	exported        map[string][]byte // journal records from Previous
-	notes           []string          // about the buckets and Previous
-	promoted        []segment.Class   // those whose primary bucket is lost
-	marked          bool              // a bucket is marked as rebuilding
+	previousCurrent bool                     // Previous had lost no commits
+	exported        map[string][]byte        // journal records from Previous
+	notes           []string                 // about the buckets and Previous
+	promoted        map[segment.Class]string // a note for each class whose primary bucket is lost
+	marked          bool                     // a bucket is marked as rebuilding
 
 	mu sync.Mutex // guards contents and Progress during concurrent steps
 	*contents
@@ -73,7 +74,7 @@ type run struct {
 // Run rebuilds the catalog. Missing rows are not an error: see Report.Incomplete.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	o.Concurrency = cmp.Or(o.Concurrency, defaultConcurrency)
-	r := &run{Options: o}
+	r := &run{Options: o, promoted: map[segment.Class]string{}}
 	steps := []func(context.Context) error{r.readStamps, r.checkPrimaries, r.readPrevious, r.reconstruct}
 	if !o.DryRun {
 		steps = []func(context.Context) error{r.readStamps, r.checkPrimaries, r.stopOldProcesses, r.readPrevious, r.reconstruct, r.load, r.finishStamps}

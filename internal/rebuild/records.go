@@ -104,12 +104,12 @@ func (r *run) unlessDamaged(rec *record, err error) error {
 	}
 	r.damaged(rec.name, causeOf(err))
 	if rec.Kind == segment.KeyTrim || rec.Kind == segment.KeyJournal {
-		r.note(lostRecordNote)
+		r.caveat(lostRecordNote)
 	}
 	return nil
 }
 
-const lostRecordNote = "A record of deletions or settings is missing or corrupt. Check retention and graces, and repeat recent trims and deletes."
+const lostRecordNote = "A record of deletions or settings is missing or corrupt. Deleted rows may have returned: repeat recent trims and deletes, and check retention and graces."
 
 func (r *run) readEpoch(ctx context.Context, rec *record) error {
 	t, _, err := readRecord(ctx, rec.bucket.Store, rec.name, segment.DecodeTopology)
@@ -253,7 +253,7 @@ func (r *run) applyEntry(e journalEntry) error {
 	complete := e.complete()
 	r.checkpointed = r.checkpointed || complete && e.checkpoint() && e[0].bucket != nil && e[0].N > 0
 	if !complete && e[len(e)-1].parts > 0 {
-		r.note(lostRecordNote)
+		r.caveat(lostRecordNote)
 	}
 	for _, rec := range e {
 		if rec.body == nil {

@@ -119,7 +119,7 @@ func (r *run) finishReport() *Report {
 			}
 		}
 	}
-	rep.Notes = append(rep.Notes, r.notes...)
+	rep.Notes = append(append(rep.Notes, r.notes...), r.caveats.Notes...)
 	slices.Sort(rep.Notes)
 	slices.SortFunc(rep.Damaged, func(a, b Damaged) int { return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Reason, b.Reason)) })
 	rep.Notes, rep.Damaged = slices.Compact(rep.Notes), slices.Compact(rep.Damaged)

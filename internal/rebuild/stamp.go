@@ -55,6 +55,7 @@ func (r *run) readStamps(ctx context.Context) error {
 		}
 	}
 	r.generation = max(r.generation, mark.Generation) + 1
+	r.unfinishedFrom = r.firstGeneration()
 	if home := r.buckets[0]; home.etag == "" && mark == (witness.Mark{}) {
 		// Without its stamp, only another record shows that this is the right bucket.
 		if _, err := home.Head(ctx, segment.TopologyKey(1)); errors.Is(err, objstore.ErrNotFound) {
@@ -146,7 +147,7 @@ func (r *run) checkCurrent(ctx context.Context) error {
 
 // stopOldProcesses makes every existing catalog stale. No process can start until finishStamps.
 func (r *run) stopOldProcesses(ctx context.Context) (err error) {
-	id := r.NewID().String()
+	id := r.rebuildID()
 	for _, b := range r.buckets {
 		if err := r.writeStamp(ctx, b, id); err != nil {
 			return err

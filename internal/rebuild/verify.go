@@ -40,7 +40,8 @@ func (r *run) verify() {
 		r.markSuspects(c)
 	}
 	r.checkTips()
-	r.report.Verified = unverified == 0 && len(r.promoted) == 0 && !r.report.Incomplete()
+	r.gatherCaveats()
+	r.report.Verified = unverified == 0 && !r.caveats.Promoted && !r.report.Incomplete()
 	if unverified > 0 {
 		r.note("Completeness is unverified for %d of %d shards: rows were deleted there, and the bucket does not record how many, "+
 			"so a missing object may go unnoticed.", unverified, len(r.ordered))
