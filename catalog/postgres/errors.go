@@ -130,8 +130,10 @@ func mapError(doing string, err error) error {
 		return fmt.Errorf("%w: %s: %w", catalog.ErrUnavailable, doing, err)
 	}
 	if codeOf(err) == codeNoTable {
-		return fmt.Errorf("%w: %s: %w; if the database was dropped or restored, stop all processes and run `strandline rebuild` (see docs/recovery.md)",
-			catalog.ErrRolledBack, doing, err)
+		return fmt.Errorf("%w: %s: %w%s", catalog.ErrRolledBack, doing, err, droppedNext)
+	}
+	if codeOf(err) == codeNoDatabase && doing != "open" { // a restore may be about to create it again
+		return fmt.Errorf("%w: %s: %w%s", catalog.ErrUnavailable, doing, err, droppedNext)
 	}
 	kind := kindOf(err)
 	if kind == nil {
@@ -139,6 +141,8 @@ func mapError(doing string, err error) error {
 	}
 	return fmt.Errorf("%w: %s: %w%s", kind, doing, err, nextStep(kind, err))
 }
+
+const droppedNext = "; if the database was dropped or restored, stop all processes and run `strandline rebuild` (see docs/recovery.md)"
 
 // nextStep is what an operator may do about it.
 func nextStep(kind, err error) string {
