@@ -146,7 +146,7 @@ func (c Config) Validate() error {
 		}
 	}
 	bad(c.Ack != AckLocal && c.Ack != AckShared, "ack %q: use local or shared", c.Ack)
-	bad(c.SharedWindow < 0 || c.SharedWindow > 10*time.Second, "shared window %v: must be 0 to 10s", c.SharedWindow)
+	bad(c.SharedWindow < 0 || c.SharedWindow > 10*time.Second, "shared window %v: must be positive and at most 10s", c.SharedWindow)
 	bad(c.PublishRate < 1, "publish rate %d: must be at least 1 per second", c.PublishRate)
 	bad(c.LeaseTime < time.Second || c.LeaseTime > time.Hour, "lease time %v: must be 1s to 1h", c.LeaseTime)
 	bad(c.MaxUnpublished < 2*segment.MinSegmentBytes, "unpublished cap %d: must be at least two segments (%d)", c.MaxUnpublished, 2*segment.MinSegmentBytes)

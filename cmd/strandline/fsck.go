@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -65,6 +66,9 @@ func (a *app) fsck(ctx context.Context, b *backendFlags, cfg check.Config) (err 
 	cfg.Progress = func(_, bytes int64) { _ = bar.Set64(bytes) } // a bar that cannot be drawn is no reason to stop
 	report, err := check.Fsck(ctx, t.Catalog, t.Classes, cfg)
 	_ = bar.Finish() // likewise
+	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
+		err = context.Cause(ctx) // names the signal
+	}
 	if err != nil {
 		return fmt.Errorf("fsck could not finish, no verdict: %w", err)
 	}

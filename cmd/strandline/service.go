@@ -150,6 +150,7 @@ func (s *service) begin(ctx context.Context, w *localtier.Writer, top catalog.To
 	deps := httpapi.Deps{
 		Writer: s.serving(w), Reader: s.reader, Catalog: s.tier.Catalog, Trimmer: s.tier.Catalog,
 		Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail, Bodies: s.bodies, Peers: s.peers, AutoAddress: s.autoAddress,
+		Ack: s.flags.writer.Ack, LogsAck: localtier.Ack(s.flags.otlp.ack),
 		Status: func(ctx context.Context, objects bool) (any, error) {
 			st, err := statusOf(ctx, s.tier, objects)
 			if err != nil {

@@ -45,7 +45,7 @@ func (u *unpackers) buffer() *[]byte {
 // body reads a request's body, unpacked, and no more than MaxBodyBytes of it however it is
 // packed. done gives the bytes and their room back.
 func (s *server) body(r *http.Request) (body []byte, held *room, done func(), err error) {
-	held = &room{of: s.Bodies.free}
+	held = s.Bodies.newRoom(s.acksShared(r))
 	buf := s.unpack.buffer()
 	done = func() {
 		held.release()

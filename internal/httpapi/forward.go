@@ -68,6 +68,10 @@ func (s *server) atOwner(route Route, next http.Handler) http.Handler {
 			return
 		}
 		f := &forwarding{peers: s.Peers, route: route, appends: appends, w: w, r: r}
+		places := s.Peers.places
+		if appends && s.acksShared(r) {
+			places = s.Peers.sharedPlaces
+		}
 		var err error
 		switch {
 		case r.Header.Get(forwardHeader) == forwardDone:
@@ -80,7 +84,7 @@ func (s *server) atOwner(route Route, next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 		case here:
 			err = f.run(s)
-		case !take(s.Peers.places, func() { err = f.run(s) }):
+		case !take(places, func() { err = f.run(s) }):
 			err = errBusy
 		}
 		if err != nil {
@@ -132,7 +136,7 @@ func (f *forwarding) run(s *server) (err error) {
 		return errBodySize
 	}
 	if r.ContentLength != 0 {
-		held := &room{of: s.Bodies.free}
+		held := s.Bodies.newRoom(f.appends && s.acksShared(r))
 		defer held.release()
 		if f.body, err = readAll(r.Body, nil, int(r.ContentLength)+1, func(n int) error { return held.grow(int64(n)) }); err != nil {
 			return err

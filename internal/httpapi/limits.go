@@ -21,7 +21,7 @@ const (
 	MaxBodiesBytes = 256 << 20
 	// MaxRows of one append call: an empty row takes no byte of a body, but 64 in memory.
 	MaxRows = 1 << 18
-	// MaxRequests under way at once, reads and followers apart; more are told to come back.
+	// MaxRequests under way at once, reads, followers and ack=shared appends apart; more are told to come back.
 	MaxRequests = 512
 	// MaxReads under way at once. Each may hold what its reader fetches ahead.
 	MaxReads = 128
@@ -76,16 +76,18 @@ func take(places chan struct{}, f func()) bool {
 
 // unary bounds those under way, and their time.
 func (s *server) unary(next http.HandlerFunc) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !take(s.places.unary, func() {
-			ctx, cancel := context.WithTimeout(r.Context(), unaryTime)
-			defer cancel()
-			writeWithin(w, unaryTime+writeTime)
-			next(w, r.WithContext(ctx))
-		}) {
-			busy(w)
-		}
-	})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { serveUnary(s.places.unary, next, w, r) })
+}
+
+func serveUnary(places chan struct{}, next http.HandlerFunc, w http.ResponseWriter, r *http.Request) {
+	if !take(places, func() {
+		ctx, cancel := context.WithTimeout(r.Context(), unaryTime)
+		defer cancel()
+		writeWithin(w, unaryTime+writeTime)
+		next(w, r.WithContext(ctx))
+	}) {
+		busy(w)
+	}
 }
 
 // reading bounds those under way; their time is the client's, as long as it takes rows.

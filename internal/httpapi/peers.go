@@ -35,10 +35,11 @@ type PeerCatalog interface {
 
 // Peers delivers requests to their shard's owner. A writer process has one for all its Handlers.
 type Peers struct {
-	catalog   PeerCatalog
-	transport http.RoundTripper
-	places    chan struct{}
-	current   atomic.Pointer[server] // of the newest epoch
+	catalog      PeerCatalog
+	transport    http.RoundTripper
+	places       chan struct{}
+	sharedPlaces chan struct{}          // for ack=shared appends; see sharedLimit
+	current      atomic.Pointer[server] // of the newest epoch
 
 	owners atomic.Pointer[ownerTable]
 
@@ -66,7 +67,7 @@ type outage struct {
 // NewPeers returns Peers that send through transport, which must add no authority of its own.
 func NewPeers(cat PeerCatalog, transport http.RoundTripper) *Peers {
 	return &Peers{
-		catalog: cat, transport: transport, places: make(chan struct{}, maxForwards),
+		catalog: cat, transport: transport, places: make(chan struct{}, maxForwards), sharedPlaces: make(chan struct{}, maxForwards),
 		outages: map[segment.Chain]outage{}, states: map[string]*peerState{},
 	}
 }

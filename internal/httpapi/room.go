@@ -9,17 +9,36 @@ import (
 
 // Bodies is the memory that appends under way take in a process, MaxBodiesBytes at most: one
 // for all Handlers that it makes, one after another.
-type Bodies struct{ free *memlimit.Pool }
+type Bodies struct {
+	free   *memlimit.Pool
+	shared *sharedLimit
+}
 
 // NewBodies is sized from the memory limit of the process.
 func NewBodies() *Bodies {
-	return &Bodies{memlimit.NewPool(memlimit.Current().Share(4, MaxBodiesBytes))}
+	size := memlimit.Current().Share(4, MaxBodiesBytes)
+	return &Bodies{memlimit.NewPool(size), newSharedLimit(size)}
 }
 
 // room is what one request holds of it.
 type room struct {
-	of   *memlimit.Pool
-	held int64
+	of     *memlimit.Pool
+	held   int64
+	shared *sharedLimit // nil unless the request waits for the bucket
+}
+
+func (b *Bodies) newRoom(shared bool) *room {
+	if shared {
+		return &room{of: b.free, shared: b.shared}
+	}
+	return &room{of: b.free}
+}
+
+func (r *room) set(n int64) {
+	if r.shared != nil {
+		r.shared.bytes.Add(n - r.held)
+	}
+	r.held = n
 }
 
 // errBusy: no room for this body just now.
@@ -30,11 +49,16 @@ func (r *room) grow(n int64) error {
 	if n <= r.held {
 		return nil
 	}
+	if r.shared != nil {
+		if err := r.shared.check(r.held); err != nil {
+			return err
+		}
+	}
 	if !r.of.Grow(r.held, n) {
 		return fmt.Errorf("%w: cannot buffer %d more bytes of request bodies (the limit is %d bytes); retry, or send smaller requests",
 			errBusy, n-r.held, r.of.Size)
 	}
-	r.held = n
+	r.set(n)
 	return nil
 }
 
@@ -42,7 +66,7 @@ func (r *room) grow(n int64) error {
 func (r *room) shrink(n int64) {
 	if n < r.held {
 		r.of.Shrink(r.held, n)
-		r.held = n
+		r.set(n)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 func TestBodyLargerThanThePoolIsNotStarved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got taken
-		bodies := &Bodies{memlimit.NewPool(1 << 20)}
+		bodies := &Bodies{free: memlimit.NewPool(1 << 20)}
 		h := Handler(Deps{Epoch: 1, Shards: 1, Writer: taking(&got), Bodies: bodies})
 		for _, c := range []struct {
 			otherBytes int64

@@ -70,6 +70,9 @@ func (s *server) table() []route {
 	unary := func(method, pattern, scope string, serve http.HandlerFunc, query ...string) route {
 		return route{Route: Route{method, pattern, scope}, serve: s.unary(serve), query: append([]string{}, query...), gives: jsonType}
 	}
+	appends := func(pattern string, serve http.HandlerFunc, query ...string) route {
+		return route{Route: Route{"POST", pattern, ScopeAppend}, serve: s.appends(serve), query: query, gives: jsonType}
+	}
 	rows := func(method, pattern string, serve http.HandlerFunc, query ...string) route {
 		return route{Route: Route{method, pattern, ScopeRead}, serve: serve, query: query}
 	}
@@ -78,8 +81,8 @@ func (s *server) table() []route {
 	}
 	managed := func(r route) route { return off(r, s.Streams == nil) }
 	return s.without([]route{
-		unary("POST", rowsPattern, ScopeAppend, s.append, "ack", "producer", "sequence", "if_last", "format", "time_field", "txn"),
-		unary("POST", "/v1/rows", ScopeAppend, s.appendMany, "ack"),
+		appends(rowsPattern, s.append, "ack", "producer", "sequence", "if_last", "format", "time_field", "txn"),
+		appends("/v1/rows", s.appendMany, "ack"),
 		rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow"),
 		unary("POST", streamPattern+"/trim", ScopeAdmin, s.trim),
 		unary("DELETE", streamPattern, ScopeAdmin, s.remove, "purge"),
@@ -107,7 +110,7 @@ func (s *server) table() []route {
 		inventoryRoute(s, "/v1/events", s.events, "before", "limit"),
 		inventoryRoute(s, "/v1/storage", s.storage),
 		inventoryRoute(s, "/v1/objects", s.objects, "after", "limit"),
-		{Route: Route{"POST", logsPattern, ScopeAppend}, serve: s.unary(s.logs), off: s.Logs == nil},
+		{Route: Route{"POST", logsPattern, ScopeAppend}, serve: s.appends(s.logs), off: s.Logs == nil},
 		unary("GET", "/v1/openapi.json", ScopeRead, document(jsonType, openAPIJSON)),
 		giving(yamlType, unary("GET", "/v1/openapi.yaml", ScopeRead, document(yamlType, openAPIYAML))),
 		// Probes and scrapes are answered under any load: a busy process is not a dead one.

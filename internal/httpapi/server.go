@@ -97,6 +97,8 @@ type Deps struct {
 	// Bodies is the memory of appends under way: one for all Handlers that a process makes, as
 	// Tail is. nil: a Handler's own.
 	Bodies *Bodies
+	// Ack is the writer's default, and LogsAck that of OTLP if it differs. They only select limits.
+	Ack, LogsAck localtier.Ack
 	// Peers forwards requests for other writers' shards; nil: they get 421.
 	Peers *Peers
 	// AutoAddress is the address that an automatic writer advertises; empty for a static one.
@@ -281,7 +283,7 @@ func (s *server) served(w http.ResponseWriter, _ *http.Request) {
 
 // logs hands OTLP on; its memory is bounded as an append's is.
 func (s *server) logs(w http.ResponseWriter, r *http.Request) {
-	held := &room{of: s.Bodies.free}
+	held := s.Bodies.newRoom(s.acksShared(r))
 	defer held.release()
 	n, limit := r.ContentLength, int64(MaxBodyBytes)
 	if logs, ok := s.Logs.(interface{ BodyLimit() int64 }); ok {
