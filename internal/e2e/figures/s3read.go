@@ -45,11 +45,16 @@ func settledHistory(ctx context.Context, d *deployment) error {
 func (h *history) fullCat(ctx context.Context) (err error) {
 	type round struct{ bare, cat *cost }
 	ratio := func(r round) float64 { return r.bare.wall / r.cat.wall }
-	rounds := make([]round, 5)
+	rounds, floors := make([]round, 5), make([]float64, 5)
 	for i := range rounds {
 		if rounds[i].bare, err = h.bareDownload(ctx); err != nil {
 			return err
 		}
+		floor, err := h.floorDownload(ctx)
+		if err != nil {
+			return err
+		}
+		floors[i] = rounds[i].bare.wall / floor.wall
 		// The bare client discards its bytes, so the timed cat does too. scan verifies the row count.
 		if rounds[i].cat, err = h.run(h.command(ctx, "cat", "big")); err != nil {
 			return err
@@ -60,6 +65,7 @@ func (h *history) fullCat(ctx context.Context) (err error) {
 	h.storedMB = r.bare.downloadedMB()
 	h.row("bare download, 8 connections", h.storedMB/r.bare.wall, "MB/s", target{}, r.bare)
 	h.row("full cat, compared with the bare download", ratio(r), "x", atLeast(0.7), r.cat)
+	h.row("  floor: only download, verify and decompress", median(floors), "x", target{}, nil)
 	h.row("  memory", r.cat.peakMiB(), "MiB", below(256), nil)
 	h.row("  CPU", r.cat.cpu, "s", target{}, nil)
 	return nil

@@ -258,8 +258,13 @@ func backlogUpload(ctx context.Context, d *deployment) error {
 	if err != nil {
 		return err
 	}
+	floor, err := d.floorUpload(ctx, size)
+	if err != nil {
+		return err
+	}
 	d.row("bare upload, 8 connections", float64(size)/1e6/bare.wall, "MB/s", target{}, bare)
 	d.row("backlog upload of one shard", float64(size)/1e6/seconds, "MB/s", target{}, c)
 	d.row("  compared with the bare upload", bare.wall/seconds, "x", atLeast(0.7), nil)
+	d.row("  floor: only read, verify, encode and upload", bare.wall/floor.wall, "x", target{}, nil)
 	return nil
 }
