@@ -57,7 +57,7 @@ func (d *deletions) StraddlingRefs(ctx context.Context, c segment.Chain, after *
 func (d *deletions) RetireRefs(ctx context.Context, refs []catalog.Ref) (int, error) {
 	n, err := d.Catalog.RetireRefs(ctx, refs)
 	if n > 0 || errors.Is(err, catalog.ErrAmbiguous) {
-		// A failover may have lost the watchers that were armed just before, which would leak the objects.
+		// For other implementations of Catalog, whose RetireRefs may not arm the watchers again.
 		if settled := slices.DeleteFunc(slices.Clone(refs), func(r catalog.Ref) bool { return r.IsSlot() }); len(settled) > 0 {
 			err = errors.Join(err, d.ArmWatchers(ctx, settled))
 		}

@@ -68,3 +68,22 @@ func TestFailoverBetweenArmingAndRetiringLeaksNothing(t *testing.T) {
 	x.RunDry()
 	x.MustBeClean()
 }
+
+func TestFailoverAndOutageAroundRetiringLeakNothing(t *testing.T) {
+	x := newTier(t)
+	x.Slot(audittest.Write{Stream: "s", Rows: 20, Size: 400})
+	x.RunDry()
+	drop(x, "s")
+	var result error // the first call is lost, and later ones fail
+	cat := verbs.Around(x.DB, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) (err error) {
+		if v.Name != "ArmWatchers" {
+			return do(ctx)
+		}
+		err, result = result, catalog.ErrUnavailable
+		return err
+	})
+	_, err := x.AuditorOn("a", auditor.Config{Duties: []string{"teardown"}}, x.Store, cat).Once(x.Ctx(), auditor.OnceOptions{})
+	if result == nil || len(x.Markers(catalog.DutyReapCheck)) != 1 {
+		t.Errorf("the object of the deleted stream has no watcher (%v)", err)
+	}
+}

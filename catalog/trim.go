@@ -64,6 +64,8 @@ type Trimmer interface {
 	ArmWatchers(ctx context.Context, refs []Ref) error
 	// RetireRefs deletes refs that stand unchanged (key, revision, last) and are
 	// wholly below live_from; others are left. If a slot loses its last ref its settle marker is made due.
+	// It should arm the reap-checks of the settled objects again in the same transaction, because a
+	// failover can lose the ArmWatchers before it.
 	RetireRefs(ctx context.Context, refs []Ref) (retired int, err error)
 	// AcceptLoss is an operator's word that a span is lost for good (03 §4): the stream's
 	// refs that name key become lost ones (LoseRef), the object's watcher is armed as by

@@ -157,6 +157,7 @@ func (c *Catalog) RetireRefs(ctx context.Context, refs []catalog.Ref) (retired i
 			}
 		}
 		retired = len(gone)
+		t.watchSettled(gone)
 		// The refs are gone, so "no ref names it" is plain to see.
 		return t.slotsDue(catalog.KeysOf(gone, (*catalog.Ref).IsSlot), true)
 	})

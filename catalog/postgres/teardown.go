@@ -131,9 +131,11 @@ func (d *DB) RetireRefs(ctx context.Context, refs []catalog.Ref) (retired int, e
 		}
 		t.deleteRefs(gone, objects)
 		dropped := t.dropObjects(gone)
-		if err := t.flush(); err != nil {
+		grace, err := t.grace() // flushes
+		if err != nil {
 			return err
 		}
+		t.watchSettled(gone, grace)
 		retired = len(gone)
 		return t.slotsDue(catalog.KeysOf(gone, func(r *catalog.Ref) bool { return r.IsSlot() && dropped[r.Key] }))
 	})

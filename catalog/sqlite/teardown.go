@@ -144,6 +144,9 @@ func (d *DB) RetireRefs(ctx context.Context, refs []catalog.Ref) (retired int, e
 		if err := t.dropObjects(gone); err != nil {
 			return err
 		}
+		if err := t.watchSettled(gone); err != nil {
+			return err
+		}
 		retired = len(gone)
 		// The object row is gone with its last ref, so "no ref names it" is plain to see.
 		return t.slotsDue(catalog.KeysOf(gone, (*catalog.Ref).IsSlot), true)

@@ -139,6 +139,17 @@ type armsNoWatcher struct{ catalog.Catalog }
 
 func (c armsNoWatcher) ArmWatchers(context.Context, []catalog.Ref) error { return nil }
 
+// RetireRefs removes the watchers that the catalog arms with it.
+func (c armsNoWatcher) RetireRefs(ctx context.Context, refs []catalog.Ref) (int, error) {
+	n, err := c.Catalog.RetireRefs(ctx, refs)
+	for i := range refs {
+		if m, missing := c.Marker(ctx, catalog.DutyReapCheck, refs[i].Key); missing == nil {
+			err = errors.Join(err, c.Resolve(ctx, m.MarkerRef))
+		}
+	}
+	return n, err
+}
+
 // retainsTooLittle raises a watermark as far as slots end, whoever has yet to come there.
 type retainsTooLittle struct{ catalog.Catalog }
 
