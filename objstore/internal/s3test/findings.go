@@ -57,27 +57,13 @@ func Findings(t *testing.T, s *realstore.Server) {
 			}
 			t.Run(f.name+"/"+client.name(), func(t *testing.T) {
 				l := &lab{T: t, ctx: t.Context(), kind: s.Kind, to: to, bare: client, mini: mini.Core, sdk: sdk.Client}
-				if saw, want := l.look(f, fmt.Sprintf("%02d/%s", i, client.name())), f.want[s.Kind]; saw != want {
+				l.dir = fmt.Sprintf("%02d/%s/", i, client.name())
+				if saw, want := f.see(l), f.want[s.Kind]; saw != want {
 					t.Errorf("no longer so: saw %q, it was %q", saw, want)
 				}
 			})
 		}
 	}
-}
-
-// looks is how often a finding is looked at if an answer does not come: a server that
-// refuses a request before its body is through may break the connection over its answer.
-const looks = 5
-
-// look sees a finding under keys of its own.
-func (l *lab) look(f finding, dir string) (saw string) {
-	for n := range looks {
-		l.dir = fmt.Sprintf("%s/%d/", dir, n)
-		if saw = f.see(l); !strings.Contains(saw, silence) {
-			break
-		}
-	}
-	return saw
 }
 
 func allFindings() []finding {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -26,6 +27,7 @@ type sdkBare struct {
 func sdkClient(to Target, more ...func(*s3.Options)) sdkBare {
 	o := s3.Options{
 		Region: "us-east-1", BaseEndpoint: aws.String("http://" + to.Endpoint), UsePathStyle: true, RetryMaxAttempts: 1,
+		HTTPClient:                 &http.Client{Transport: bareTransport()},
 		Credentials:                credentials.NewStaticCredentialsProvider(to.AccessKey, to.SecretKey, ""),
 		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenRequired,
 		ResponseChecksumValidation: aws.ResponseChecksumValidationWhenRequired,

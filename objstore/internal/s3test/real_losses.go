@@ -42,7 +42,7 @@ func bareClient(t testing.TB, to Target) *minio.Core {
 	t.Helper()
 	core, err := minio.NewCore(to.Endpoint, &minio.Options{
 		Creds: credentials.NewStaticV4(to.AccessKey, to.SecretKey, ""), Region: "us-east-1", MaxRetries: 1,
-		BucketLookup: minio.BucketLookupPath, Transport: &http.Transport{DisableKeepAlives: true},
+		BucketLookup: minio.BucketLookupPath, Transport: bareTransport(),
 	})
 	if err != nil {
 		t.Fatal(err)
