@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
@@ -47,32 +48,63 @@ func (d *deployment) barePut(ctx context.Context) (float64, error) {
 	return median(seconds), nil
 }
 
-// bareUpload uploads size bytes over parallel connections, without checksums.
-func (d *deployment) bareUpload(ctx context.Context, size int) (*cost, error) {
-	part := randomBytes(barePartBytes)
+// measureConnections measures n items of work over the bare client's connections. Each
+// connection calls start once, for a function with buffers of its own.
+func (d *deployment) measureConnections(n int, start func() func(item int) error) (*cost, error) {
 	return d.measure(nil, func() error {
+		var next atomic.Int64
 		var g errgroup.Group
-		g.SetLimit(bareConnections)
-		for at := 0; at < size; at += barePartBytes {
-			g.Go(func() error { return d.putBare(ctx, at, part[:min(barePartBytes, size-at)]) })
+		for range bareConnections {
+			g.Go(func() (err error) {
+				for do := start(); err == nil; {
+					item := int(next.Add(1)) - 1
+					if item >= n {
+						break
+					}
+					err = do(item)
+				}
+				return err
+			})
 		}
 		return g.Wait()
 	})
 }
 
-// bareDownload reads all stream objects over parallel connections.
-func (d *deployment) bareDownload(ctx context.Context) (*cost, error) {
-	var spans []span
+// bareUpload uploads size bytes over parallel connections, without checksums.
+func (d *deployment) bareUpload(ctx context.Context, size int) (*cost, error) {
+	part := randomBytes(barePartBytes)
+	return d.measureConnections((size+barePartBytes-1)/barePartBytes, func() func(int) error {
+		return func(item int) error {
+			at := item * barePartBytes
+			return d.putBare(ctx, at, part[:min(barePartBytes, size-at)])
+		}
+	})
+}
+
+func (d *deployment) streamObjects(ctx context.Context) (objects []minio.ObjectInfo, _ error) {
 	for o := range d.bare.Core.Client.ListObjects(ctx, d.bucket, minio.ListObjectsOptions{Prefix: "obj/", Recursive: true}) {
 		if o.Err != nil {
 			return nil, o.Err
 		}
+		objects = append(objects, o)
+	}
+	if len(objects) == 0 {
+		return nil, errors.New("the bucket has no settled stream object")
+	}
+	return objects, nil
+}
+
+// bareDownload reads all stream objects over parallel connections.
+func (d *deployment) bareDownload(ctx context.Context) (*cost, error) {
+	objects, err := d.streamObjects(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var spans []span
+	for _, o := range objects {
 		for at := int64(0); at < o.Size; at += barePartBytes {
 			spans = append(spans, span{key: o.Key, from: at, to: min(at+barePartBytes, o.Size) - 1})
 		}
-	}
-	if len(spans) == 0 {
-		return nil, errors.New("the bucket has no settled stream object")
 	}
 	return d.measure(nil, func() error {
 		_, err := readBare(ctx, d.bare, spans, bareConnections)

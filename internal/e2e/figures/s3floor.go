@@ -11,12 +11,10 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/klauspost/crc32"
 	"github.com/minio/minio-go/v7"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/segment"
 )
@@ -27,28 +25,6 @@ import (
 // floorRangeBytes is small enough that decoding overlaps with the downloads.
 const floorRangeBytes = 4 << 20
 
-// measureConnections measures n items of work over the bare client's connections. Each
-// connection calls start once, for a function with buffers of its own.
-func (d *deployment) measureConnections(n int, start func() func(item int) error) (*cost, error) {
-	return d.measure(nil, func() error {
-		var next atomic.Int64
-		var g errgroup.Group
-		for range bareConnections {
-			g.Go(func() (err error) {
-				for do := start(); err == nil; {
-					item := int(next.Add(1)) - 1
-					if item >= n {
-						break
-					}
-					err = do(item)
-				}
-				return err
-			})
-		}
-		return g.Wait()
-	})
-}
-
 // chunkRange is adjacent chunks of one object.
 type chunkRange struct {
 	span
@@ -56,10 +32,11 @@ type chunkRange struct {
 }
 
 func (d *deployment) chunkRanges(ctx context.Context) (ranges []chunkRange, _ error) {
-	for o := range d.bare.Core.Client.ListObjects(ctx, d.bucket, minio.ListObjectsOptions{Prefix: "obj/", Recursive: true}) {
-		if o.Err != nil {
-			return nil, o.Err
-		}
+	objects, err := d.streamObjects(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range objects {
 		footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
 			tail := make([]byte, min(n, o.Size))
 			return tail, o.Size, readSpan(ctx, d.bare, span{o.Key, o.Size - int64(len(tail)), o.Size - 1}, tail)
