@@ -18,6 +18,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/pgserver"
 	"github.com/strandline/strandline/internal/witness"
@@ -321,4 +322,22 @@ func TestFollowersNoticeAStaleCatalog(t *testing.T) {
 	stopOnError(t, err)
 	stopOnError(t, witness.Adopt(ctx, n.Direct, witness.Mark{Count: 1, Nonce: "restored"}))
 	stopOnError(t, n.Close())
+}
+
+func TestFsckSuggestsARebuildForARestoredObject(t *testing.T) {
+	t.Parallel()
+	s := newRebuildSite(t, "", "bucket")
+	lastSlot := s.dir + "/bucket/seg/00000001.00000000.0000000000000002@"
+	stopOnError(t, os.Rename(lastSlot, s.dir+"/copy"))
+	s.loseCatalog()
+	s.rebuild().want(t, exitOK)
+	stopOnError(t, os.Rename(s.dir+"/copy", lastSlot)) // overwrites the closing fence
+	s.run("fsck").want(t, exitDamage, "run strandline rebuild")
+	s.rebuild().want(t, exitOK)
+	s.run("cat", "b").want(t, exitOK, "row")
+
+	// A restored compacted object has no refs, so fsck counts it as leaked.
+	if next := nextStep(&check.Report{LeakedTotal: 1, LostTotal: 1}); !strings.Contains(next, "run strandline rebuild") {
+		t.Errorf("with lost rows and a leaked object: %q", next)
+	}
 }

@@ -111,7 +111,7 @@ func benchPost(client *http.Client, url, kind, key string, body []byte) error {
 
 // BenchmarkHandler is the handler alone: no writer, no connection.
 func BenchmarkHandler(b *testing.B) {
-	for _, kind := range []string{"raw", ndjsonType} {
+	for _, kind := range []string{"text/plain", ndjsonType} {
 		b.Run(kind, func(b *testing.B) {
 			var got taken
 			h := handler(taking(&got), nil)

@@ -78,3 +78,15 @@ func TestWaitingSharedAppendsLeaveCapacity(t *testing.T) {
 		})
 	}
 }
+
+func TestForwardedSharedAppendsHaveTheirOwnLimit(t *testing.T) {
+	a, _ := newPeerPair(t)
+	_, stream := nameOnShard("s", 1)
+	for range maxForwards {
+		a.peers.sharedPlaces <- struct{}{}
+	}
+	a.expect("POST "+stream+"/rows?ack=shared", "x", http.StatusServiceUnavailable, "")
+	a.expect("POST "+stream+"/rows?ack=local", "x", http.StatusOK, `"last":1`)
+	<-a.peers.sharedPlaces
+	a.expect("POST "+stream+"/rows?ack=shared", "x", http.StatusOK, `"last":2`)
+}
