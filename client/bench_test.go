@@ -23,14 +23,15 @@ func benchRows(n int) []segment.Row {
 
 // BenchmarkAppend is the client's own cost: over loopback, to a server that reads and answers.
 func BenchmarkAppend(b *testing.B) {
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body) // a client that went away ends the benchmark
-		_, _ = io.WriteString(w, took)     // likewise
-	}))
-	defer srv.Close()
 	for _, e := range []Encoding{Zstd, Gzip, Identity} {
 		for _, n := range []int{1, 500} {
 			b.Run(fmt.Sprintf("%s/%d", e, n), func(b *testing.B) {
+				response := fmt.Sprintf(`{"stream":"s","epoch":1,"term":1,"first":1,"last":%d,"rows":%[1]d,"first_token":"e1.t1.1","last_token":"e1.t1.%[1]d"}`, n)
+				srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					_, _ = io.Copy(io.Discard, r.Body) // a client that went away ends the benchmark
+					_, _ = io.WriteString(w, response) // likewise
+				}))
+				defer srv.Close()
 				c, err := New(Config{URL: srv.URL, Encoding: e})
 				if err != nil {
 					b.Fatal(err)
