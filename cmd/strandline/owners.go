@@ -126,5 +126,5 @@ func catalogClient(t *tier, top catalog.Topology) (*client.Client, error) {
 		Reader: reader, Catalog: t.Catalog, Epoch: top.Epoch, Shards: top.Shards,
 		Trimmer: t.Catalog, Streams: streamops.New(t.Catalog, t.Reads, reader),
 	})
-	return client.New(client.Config{URL: "http://catalog", HTTP: &http.Client{Transport: inproc.Transport{Handler: h}}, Patience: followPatience})
+	return client.New(client.Config{URL: "http://catalog", HTTP: &http.Client{Transport: staleIsFinal{inproc.Transport{Handler: h}}}, Patience: followPatience})
 }

@@ -135,6 +135,9 @@ func (a *app) trim(ctx context.Context, b *backendFlags, stream, below string) (
 	} else if err != nil {
 		return err
 	}
+	if err := checkBeforeDelete(ctx, t, stream); err != nil {
+		return err
+	}
 	s, err := t.Catalog.TrimStream(ctx, stream, pos.pos)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return noSuchStream(stream)
@@ -143,6 +146,15 @@ func (a *app) trim(ctx context.Context, b *backendFlags, stream, below string) (
 		return fmt.Errorf("trim %s: %w", stream, err)
 	}
 	return a.printStream(&s, "trimmed")
+}
+
+// checkBeforeDelete refuses a catalog that lacks some of the stream's slots. A delete would commit
+// there and then fail. Other errors are left to the delete.
+func checkBeforeDelete(ctx context.Context, t *tier, stream string) error {
+	if _, err := t.Catalog.Stream(ctx, stream); errors.Is(err, catalog.ErrRolledBack) {
+		return fmt.Errorf("nothing was deleted from %q: %w", stream, err)
+	}
+	return nil
 }
 
 // trimAt asks a server.
@@ -208,6 +220,9 @@ func (a *app) rmCommand() *cobra.Command {
 				return err
 			}
 			defer func() { err = closing(err, t) }()
+			if err := checkBeforeDelete(cmd.Context(), t, args[0]); err != nil {
+				return err
+			}
 			if err := a.flushOwner(cmd.Context(), t, &at.caller, args[0]); err != nil {
 				fmt.Fprintf(a.err, "strandline: warning: rows that the owner has not published yet were not deleted: %v\n", err)
 			}
