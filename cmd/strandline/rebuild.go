@@ -1,18 +1,25 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/internal/rebuild"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
 )
 
 type rebuildFlags struct {
@@ -54,8 +61,12 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags) error {
 	if err != nil {
 		return err
 	}
-	if !f.yes && !f.dryRun {
-		if err := a.confirmRebuild(ctx, cfg); err != nil {
+	dir := cmp.Or(cfg.Dir, node.DefaultDir)
+	if _, err := os.Stat(dir); len(cfg.Stores) == 0 && (cfg.Dir != "" || cfg.Catalog == "") && errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("%w: --dir %q does not exist; pass the directory that holds bucket/, or --catalog and --store", check.ErrNoDeployment, dir)
+	}
+	if !f.dryRun {
+		if err := a.confirmRebuild(ctx, cfg, f.yes); err != nil {
 			return err
 		}
 	}
@@ -82,11 +93,22 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags) error {
 	return &exitError{code: exitDamage}
 }
 
-func (a *app) confirmRebuild(ctx context.Context, cfg node.Config) error {
+// confirmRebuild prints what would be rebuilt, and asks unless yes is set.
+func (a *app) confirmRebuild(ctx context.Context, cfg node.Config, yes bool) error {
 	if err := cfg.Complete(); err != nil {
 		return err
 	}
-	if !a.confirmed(ctx, fmt.Sprintf("Replace the catalog %s? Running writers, readers and auditors will stop working.", node.ShownCatalog(cfg.Catalog))) {
+	specs, err := node.ParseStores(cfg.Stores)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(a.err, "Catalog: %s\n", printable.Text(node.ShownCatalog(cfg.Catalog)))
+	for _, spec := range specs {
+		for _, bucket := range spec.URLs {
+			fmt.Fprintf(a.err, "Bucket:  %s\n", printable.Text(spec.Class+"="+objstore.Shown(bucket)))
+		}
+	}
+	if !yes && !a.confirmed(ctx, "Replace this catalog? Stop all writers, readers and auditors first.") {
 		return usage("nothing was changed: pass --yes to replace the catalog, or --dry-run to see what would be recovered")
 	}
 	return nil
@@ -130,7 +152,7 @@ func (o rebuildOutput) Text() string {
 		fmt.Fprintf(&b, "The previous catalog is kept as %s.\n", o.KeptAs)
 	}
 	if o.Incomplete() {
-		b.WriteString("If you have copies of these objects, put them back and rebuild again before you start an auditor.\n")
+		b.WriteString("If you have copies of these objects, put them back and rebuild again.\n")
 	}
 	if slices.ContainsFunc(o.Missing, func(m rebuild.Missing) bool { return m.Possible && !strings.HasPrefix(m.Stream, "~") }) {
 		b.WriteString("Reads of a stream that may have lost rows fail at that range and report where to resume. To let them skip it, rebuild with --ignore-possible-loss.\n")
@@ -171,7 +193,7 @@ func (o rebuildOutput) writeFindings(b *strings.Builder) {
 
 func missingText(m *rebuild.Missing) string {
 	text := fmt.Sprintf("shard %d", m.Shard)
-	if m.Stream != "" {
+	if m.Stream != "" && m.Stream != segment.AuditStream(m.Shard) {
 		text = fmt.Sprintf("stream %q", m.Stream)
 	}
 	if text += fmt.Sprintf(", from %d.%d", m.Epoch, m.First); m.OpenEnded {

@@ -79,7 +79,7 @@ func (a *app) configure(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return usage("%w", err)
 	}
-	return nil
+	return a.checkDirOverride(cmd)
 }
 
 // parseOwn takes the flags after -- for the command that config is asked about.
