@@ -17,11 +17,10 @@ import (
 // The user probably means a backup, and the command would work on the live deployment. Only rebuild
 // refuses, because scripts may rely on this precedence in other commands.
 func (a *app) checkDirOverride(cmd *cobra.Command) error {
-	dir, err := cmd.Flags().GetString("dir")
-	if err != nil || !a.typed(cmd, "dir") {
+	if !a.typed(cmd, "dir") {
 		return nil
 	}
-	bucket := filepath.Join(dir, "bucket")
+	bucket := filepath.Join(cmd.Flag("dir").Value.String(), "bucket")
 	flag := a.flagOverriding(cmd, bucket)
 	if flag == "" {
 		return nil
@@ -44,7 +43,8 @@ func (a *app) flagOverriding(cmd *cobra.Command, bucket string) string {
 		kind := a.set.Source(pathOf(cmd), flag).Kind
 		return kind == settings.FromEnv || kind == settings.FromFile
 	}
-	if inherited("server") && cmd.Name() != "salvage" { // salvage reads --dir and appends to --server
+	// salvage reads --dir and appends to --server.
+	if inherited("server") && cmd.Flag("server").Value.String() != "" && cmd.Name() != "salvage" {
 		return "server"
 	}
 	stores, err := cmd.Flags().GetStringArray("store")

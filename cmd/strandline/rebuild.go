@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,9 +60,8 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags) error {
 	if err != nil {
 		return err
 	}
-	dir := cmp.Or(cfg.Dir, node.DefaultDir)
-	if _, err := os.Stat(dir); len(cfg.Stores) == 0 && (cfg.Dir != "" || cfg.Catalog == "") && errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("%w: --dir %q does not exist; pass the directory that holds bucket/, or --catalog and --store", check.ErrNoDeployment, dir)
+	if err := checkRebuildDir(cfg); err != nil {
+		return err
 	}
 	if !f.dryRun {
 		if err := a.confirmRebuild(ctx, cfg, f.yes); err != nil {
@@ -91,6 +89,20 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags) error {
 		return err
 	}
 	return &exitError{code: exitDamage}
+}
+
+// checkRebuildDir reports a missing --dir without the usual advice to start a new deployment.
+func checkRebuildDir(cfg node.Config) error {
+	if len(cfg.Stores) > 0 {
+		return nil
+	}
+	if err := cfg.Complete(); err != nil {
+		return err
+	}
+	if _, err := os.Stat(cfg.Dir); errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("%w: --dir %q does not exist; pass the directory that holds bucket/, or --catalog and --store", check.ErrNoDeployment, cfg.Dir)
+	}
+	return nil
 }
 
 // confirmRebuild prints what would be rebuilt, and asks unless yes is set.

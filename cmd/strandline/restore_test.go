@@ -91,8 +91,14 @@ func TestCommandsRefuseACatalogThatLacksSlots(t *testing.T) {
 	stopOnError(t, os.Rename(s.dir+"/backup.db", s.dir+"/catalog.db"))
 
 	for _, args := range [][]string{
-		{"rm", "a"}, {"rm", "a", "--purge"}, {"rm", "--prefix", "a", "--yes"}, {"trim", "a", "2"}, {"trim", "a", "1.2"}, {"trim", "a", "--before", "1ms"},
-		{"consume", "a", "--name", "c"}, {"cursors", "reset", "a", "c", "--to", "end"},
+		{"rm", "a"},
+		{"rm", "a", "--purge"},
+		{"rm", "--prefix", "a", "--yes"},
+		{"trim", "a", "2"},
+		{"trim", "a", "1.2"},
+		{"trim", "a", "--before", "1ms"},
+		{"consume", "a", "--name", "c"},
+		{"cursors", "reset", "a", "c", "--to", "end"},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second) // ends a command that keeps retrying
 		var errs strings.Builder
