@@ -30,6 +30,24 @@ func run(t *testing.T, dsn, statement string) {
 	}
 }
 
+// alterSystem changes a server setting and waits until new connections and the checkpointer use it.
+func alterSystem(t *testing.T, dsn, name, value string) {
+	t.Helper()
+	run(t, dsn, "ALTER SYSTEM SET "+name+" = '"+value+"'")
+	run(t, dsn, "SELECT pg_reload_conf()")
+	for shown := ""; shown != value; {
+		c, err := pgx.Connect(t.Context(), dsn)
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = c.QueryRow(t.Context(), "SHOW "+name).Scan(&shown)
+		if err := errors.Join(err, c.Close(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+	}
+	run(t, dsn, "CHECKPOINT") // commits wait for a standby only after the checkpointer has reloaded
+}
+
 // TestOpenAtOnce: many processes may start on an empty database.
 func TestOpenAtOnce(t *testing.T) {
 	dsn := pgserver.NewDatabase(t)
@@ -97,22 +115,7 @@ func TestDurabilityIsKept(t *testing.T) {
 		}
 		return mode
 	}
-	reload := func(statement, want string) {
-		t.Helper()
-		run(t, dsn, statement)
-		run(t, dsn, "SELECT pg_reload_conf()")
-		for shown := ""; shown != want; { // the postmaster has to hear of it first
-			c, err := pgx.Connect(t.Context(), dsn)
-			if err != nil {
-				t.Fatal(err)
-			}
-			err = c.QueryRow(t.Context(), "SHOW synchronous_commit").Scan(&shown)
-			if err := errors.Join(err, c.Close(t.Context())); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	reload("ALTER SYSTEM SET synchronous_commit = off", "off")
+	alterSystem(t, dsn, "synchronous_commit", "off")
 	// A backend looks at its signals between two commands.
 	for range 3 {
 		if got := commits(); got != "on" {
@@ -124,7 +127,7 @@ func TestDurabilityIsKept(t *testing.T) {
 	if _, err := d.Now(t.Context()); !errors.Is(err, catalog.ErrUnavailable) || errors.Is(err, catalog.ErrInvalid) || !strings.Contains(err.Error(), "ALTER SYSTEM") {
 		t.Errorf("a new connection: %v", err)
 	}
-	reload("ALTER SYSTEM RESET synchronous_commit", "on")
+	alterSystem(t, dsn, "synchronous_commit", "on")
 	if _, err := d.Now(t.Context()); err != nil {
 		t.Errorf("it is on again: %v", err)
 	}
@@ -271,17 +274,16 @@ func TestRestart(t *testing.T) {
 // TestUnreplicated: a commit that did not wait for its synchronous standby is no success,
 // and the call after it waits for the standby though it has nothing left to do.
 func TestUnreplicated(t *testing.T) {
-	s := pgserver.Start(t, pgserver.Options{})
-	dsn := s.NewDatabase(t)
+	// Not NewDatabase: after a failure, dropping it would wait for the standby.
+	dsn := pgserver.Start(t, pgserver.Options{}).DSN()
 	run(t, dsn, "ALTER ROLE CURRENT_USER SET client_min_messages = error") // would hide the warning
 	d := openWith(t, Options{DSN: dsn})
 	prepareChain(t, d)
-	run(t, dsn, "ALTER SYSTEM SET synchronous_standby_names = 'nobody'")
-	run(t, dsn, "SELECT pg_reload_conf()")
+	alterSystem(t, dsn, "synchronous_standby_names", "nobody")
 	absorb := func() chan error {
 		done := make(chan error, 1)
 		go func() {
-			_, err := d.AbsorbSlot(context.Background(), slotOf(testChain, 1, 3))
+			_, err := d.AbsorbSlot(t.Context(), slotOf(testChain, 1, 3))
 			done <- err
 		}()
 		return done

@@ -61,7 +61,10 @@ func (s *Server) copyFrom(ctx context.Context, synchronous bool) error {
 	if err := s.primary.await(ctx, append(slices.Clone(s.primary.awaiting()), s.name)); err != nil {
 		return err
 	}
-	return s.primary.awaitStandby(ctx, s.name, "sync_state = 'sync'")
+	if err := s.primary.awaitStandby(ctx, s.name, "sync_state = 'sync'"); err != nil {
+		return err
+	}
+	return s.primary.exec(ctx, "CHECKPOINT") // commits wait for a standby only after the checkpointer has reloaded
 }
 
 // await names the standbys that a commit waits for, from now on and after a restart.
