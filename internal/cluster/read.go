@@ -123,6 +123,9 @@ func (r *run) readServer(rng *rand.Rand, server, stream string) {
 		}
 	case transient(err), errors.Is(err, client.ErrTrimmed), errors.Is(err, client.ErrDeleted), catalogLost():
 		r.add("reads refused", 1)
+	case errors.Is(err, client.ErrNoStream): // correct only if none of its rows had been published
+		d.from = 0
+		d.met("an HTTP read that found no stream", nil, 0)
 	default:
 		r.complain("I7: HTTP read of %s from %v: %v", stream, e.seq, err)
 	}
