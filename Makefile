@@ -6,9 +6,6 @@ SEEDS ?= 2000
 # Packages, and tests per package, that run at once. Most wait for processes, disks and leases more
 # than they compute, except under the race detector. With more than two cores: make test JOBS=16
 JOBS ?= $(if $(filter test-packages,$@),6,4)
-# The commit whose API, command line and data must stay compatible.
-RELEASE := de0f72b
-RELEASED := .cache/released-$(RELEASE)
 
 # go test starts packages in the order given, so the longest come first.
 PKGS ?= ./cmd/strandline ./internal/cluster ./localtier ./localtier/wal ./internal/sim ./settle ./auditor ./reap ./objstore/... ./...
@@ -23,7 +20,7 @@ RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sql
 NO_RACE_PKGS = /internal/demo$$
 NO_RACE_TESTS = ^Test(SIGKILL|Soak|SabotagedRun|FailOver|LostCommits|Plants|OneSeedOneRun|PowerCutAtEveryStepWithSpareFiles)$$
 
-.PHONY: help build release tools test test-packages test-sim checks race lint vulncheck api-check macos-check released-data
+.PHONY: help build release tools test test-packages test-sim checks race lint vulncheck macos-check
 .PHONY: fmt fuzz bench bench-local bench-s3 bench-check deploy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -59,22 +56,8 @@ lint: ## gofumpt and golangci-lint, including vet and staticcheck
 vulncheck: ## check for known vulnerabilities with govulncheck
 	$(GO) run ./internal/vulncheck
 
-api-check: $(RELEASED) ## check that the exported Go API is compatible with the release
-	./tools/apidiff/run $(RELEASED)
-
 macos-check: ## compile every package and its tests for macOS, without linking
 	GOOS=darwin GOARCH=arm64 $(GO) list -export -test ./... >/dev/null
-
-released-data: $(RELEASED) ## regenerate cmd/strandline/testdata/released from the release (needs PostgreSQL)
-	cp cmd/strandline/released_surface_test.go $(RELEASED)/cmd/strandline
-	$(GO) -C $(RELEASED) test -vet=off ./cmd/strandline -run '^TestReleasedSurface$$' -write-surface="$(CURDIR)/cmd/strandline/testdata/released/surface.txt"
-	$(GO) -C $(RELEASED) build -o strandline ./cmd/strandline
-	NO_SKIPS=1 $(GOTEST) ./cmd/strandline -run '^TestReleased' -released-binary="$(CURDIR)/$(RELEASED)/strandline"
-
-$(RELEASED):
-	mkdir -p $@.partial
-	set -o pipefail; git archive $(RELEASE) | tar -x -C $@.partial
-	mv $@.partial $@
 
 fmt: ## format all Go files
 	./tools/lint/run --fix
@@ -114,6 +97,8 @@ soak-real: ## inject faults into real processes for DURATION (default 10m; see d
 
 e2e: ## a longer run of the end-to-end fault test on MinIO and PostgreSQL (HOLD=15s between faults)
 	$(GO) test ./internal/cluster -run '^TestEndToEnd$$' -v -count=1 -timeout 15m -hold $(or $(HOLD),15s) -streams 4
+
+include tools/released.mk
 
 clean: ## remove what was built
 	rm -rf bin .cache demo
