@@ -62,7 +62,7 @@ func anchors(page string) (names []string) {
 func TestPageCommands(t *testing.T) {
 	code := regexp.MustCompile("(?s)```sh\n(.*?)```|```.*?```|`([^`]+)`")
 	flag := regexp.MustCompile(`(?:^| )--([a-z][a-z-]+)`)
-	known, source, makefile := subcommands(t), commandSource(t), string(read(t, "Makefile"))
+	known, source, makefile := subcommands(t), commandSource(t), string(read(t, "Makefile"))+string(read(t, "tools/released.mk"))
 	for name, text := range markdownPages(t) {
 		for _, m := range code.FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", ""), -1) {
 			for command := range strings.FieldsFuncSeq(m[1]+m[2], func(r rune) bool { return strings.ContainsRune("\n|;#", r) }) {
