@@ -54,6 +54,7 @@ lint: ## gofumpt and golangci-lint, including vet and staticcheck
 	./tools/lint/run
 
 vulncheck: ## check for known vulnerabilities with govulncheck
+	@mkdir -p .cache
 	$(GO) run ./internal/vulncheck
 
 macos-check: ## compile every package and its tests for macOS, without linking

@@ -1,7 +1,7 @@
 // Package realstore builds and runs real S3 servers on loopback, for tests and for the
 // demo: a MinIO server and versitygw, at the versions pinned under tools/.
 //
-//	tools/NAME/go.mod, go.sum --hash--> .cache/bin/NAME-HASH   built once, under a lock
+//	tools/NAME/go.mod, go.sum --hash--> ~/.cache/strandline/bin/NAME-HASH   built once, under a lock
 //	                                        |
 //	            Start(ctx, kind, dir)  runs it on a free port of 127.0.0.1, data in dir
 //	            Minio(t), Versitygw(t) one server a test binary, a bucket a test

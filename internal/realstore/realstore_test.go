@@ -65,7 +65,7 @@ func TestBuildOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	after, err := os.Stat(second)
-	if err != nil || first != second || !after.ModTime().Equal(before.ModTime()) {
+	if err != nil || first != second || !os.SameFile(before, after) {
 		t.Fatalf("built twice: %s %s %v", first, second, err)
 	}
 	if _, err := Build(ctx, "nothing"); err == nil {

@@ -9,10 +9,12 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/strandline/strandline/internal/flock"
 )
@@ -32,8 +34,14 @@ var tools = map[string]struct{ module, pkg string }{
 	"indexdb":       {"vuln", "golang.org/x/vulndb/cmd/indexdb"},
 }
 
-// Build returns the path of a pinned program, and builds it if no binary of just these
-// pins is there. Processes that build at once wait for one of them.
+// userCache is looked up at start, because some tests change HOME.
+var userCache, errUserCache = os.UserCacheDir()
+
+// keepUnused is how long a binary of other pins is kept: another clone may still need it.
+const keepUnused = 30 * 24 * time.Hour
+
+// Build returns the path of a pinned program, and builds it if the user's cache directory
+// has no binary of these pins. Processes that build at once, in any clone, wait for one of them.
 func Build(ctx context.Context, name string) (string, error) {
 	tool, ok := tools[name]
 	if !ok {
@@ -48,7 +56,10 @@ func Build(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	cache := filepath.Join(root, ".cache", "bin")
+	cache := filepath.Join(userCache, "strandline", "bin")
+	if errUserCache != nil {
+		cache = filepath.Join(root, ".cache", "bin")
+	}
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", fmt.Errorf("making the tools' cache: %w", err)
 	}
@@ -58,13 +69,14 @@ func Build(ctx context.Context, name string) (string, error) {
 		return "", err
 	}
 	defer unlock()
-	if _, err := os.Stat(binary); err == nil {
-		return binary, nil
+	// The modification time records the last use.
+	if err := os.Chtimes(binary, time.Time{}, time.Now()); !errors.Is(err, fs.ErrNotExist) {
+		return binary, err
 	}
 	if err := goBuild(ctx, module, tool.pkg, binary); err != nil {
 		return "", err
 	}
-	return binary, dropOlder(cache, name, binary)
+	return binary, dropUnused(cache, name)
 }
 
 // pins is the hash of what decides a tool's build: its module, and what a module has of
@@ -103,19 +115,24 @@ func goBuild(ctx context.Context, module, pkg, binary string) error {
 	return nil
 }
 
-// dropOlder removes binaries of other pins: MinIO's is 150 MB. A process that runs one
-// keeps it until it ends.
-func dropOlder(cache, name, keep string) error {
-	old, err := filepath.Glob(filepath.Join(cache, name+"-*"))
+// dropUnused removes the binaries of a tool that no clone has used lately: MinIO's is 150 MB.
+// The caller holds the tool's lock.
+func dropUnused(cache, name string) error {
+	entries, err := os.ReadDir(cache)
 	if err != nil {
 		return err
 	}
 	var errs []error
-	for _, path := range old {
-		// "golangci-lint-HASH" also matches a tool named "golangci".
-		if path != keep && !strings.Contains(strings.TrimPrefix(filepath.Base(path), name+"-"), "-") {
-			errs = append(errs, os.Remove(path))
+	for _, entry := range entries {
+		// "golangci-lint-HASH" also starts like a tool named "golangci".
+		if hash, ok := strings.CutPrefix(entry.Name(), name+"-"); !ok || strings.Contains(hash, "-") {
+			continue
 		}
+		info, err := entry.Info()
+		if err == nil && time.Since(info.ModTime()) > keepUnused {
+			err = os.Remove(filepath.Join(cache, entry.Name()))
+		}
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
