@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	processes "github.com/strandline/strandline/internal/child"
 	"github.com/strandline/strandline/internal/httpapi"
 )
 
@@ -53,9 +54,7 @@ func buildBinary(t *testing.T) string {
 		if b.dir, b.err = os.MkdirTemp("", "strandline-test"); b.err != nil {
 			return
 		}
-		if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", filepath.Join(b.dir, "strandline"), ".").CombinedOutput(); err != nil {
-			b.err = fmt.Errorf("build: %w\n%s", err, out)
-		}
+		b.err = processes.Build(context.Background(), filepath.Join(b.dir, "strandline"))
 	})
 	if b.err != nil {
 		t.Fatal(b.err)

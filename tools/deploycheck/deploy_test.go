@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -71,14 +72,20 @@ func deploy(t *testing.T) *deployment {
 	return d
 }
 
+// buildProduct updates the binary that the main module's tests share.
+var buildProduct = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("go", "-C", "../..", "build", "-ldflags=-w", "-o", ".cache/bin/strandline", "./cmd/strandline").CombinedOutput()
+})
+
 // product builds it.
 func product(t *testing.T) string {
 	t.Helper()
-	bin := filepath.Join(t.TempDir(), "strandline")
-	build := exec.Command("go", "build", "-ldflags=-w", "-o", bin, "./cmd/strandline")
-	build.Dir = "../.."
-	if out, err := build.CombinedOutput(); err != nil {
+	if out, err := buildProduct(); err != nil {
 		t.Fatalf("%v: %s", err, out)
+	}
+	bin, err := filepath.Abs("../../.cache/bin/strandline")
+	if err != nil {
+		t.Fatal(err)
 	}
 	return bin
 }
