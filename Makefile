@@ -5,23 +5,27 @@ STORE ?= file
 SEEDS ?= 2000
 # Packages, and tests per package, that run at once. Most wait for processes, disks and leases more
 # than they compute, except under the race detector. With more than two cores: make test JOBS=16
-JOBS ?= $(if $(filter test-packages,$@),6,4)
+JOBS ?= $(if $(filter test-long test-packages,$@),6,4)
 
 # go test starts packages in the order given, so the longest come first.
 PKGS ?= ./cmd/strandline ./internal/cluster ./localtier ./localtier/wal ./internal/sim ./settle ./auditor ./reap ./objstore/... ./...
-GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS)
+# Only make test uses Go's test cache, and not in CI: the cache cannot see a change to an outside server.
+GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS) $(if $(CI)$(filter-out test,$@),-count=1)
 
 # SQLite's engine is C translated to Go. Its memory is outside the Go heap, where the race detector
 # sees nothing, so it is not instrumented. Its database/sql driver is.
 RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sqlite=-d=checkptr=0
-# make test runs everything that the race pass omits. This package and the first five tests exercise a separate,
+# These run only without the race detector. This package and the first five tests exercise a separate,
 # uninstrumented binary. The other tests are deterministic sweeps over code that TestSim and
 # TestPowerCutsWithSpareFiles run under the detector.
 NO_RACE_PKGS = /internal/demo$$
 NO_RACE_TESTS = ^Test(SIGKILL|Soak|SabotagedRun|FailOver|LostCommits|Plants|OneSeedOneRun|PowerCutAtEveryStepWithSpareFiles)$$
+RACE = GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
+# The drivers of outside servers, most of whose tests -short skips.
+DRIVER_PKGS = catalog/postgres objstore/s3store objstore/miniostore
 
-.PHONY: help build release tools test test-packages test-sim checks race lint vulncheck macos-check
-.PHONY: fmt fuzz bench bench-local bench-s3 bench-check deploy-check demo sim soak soak-real e2e clean
+.PHONY: help build release tools test test-long test-packages test-sim checks release-check race race-short race-drivers
+.PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-check deploy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -33,22 +37,35 @@ release: ## build the release archives in dist/ without publishing them (needs g
 	goreleaser release --snapshot --clean
 
 tools: ## build the pinned servers and programs that tests use (slow the first time)
-	@for tool in gotestsum minio versitygw collector telemetrygen; do $(GO) run ./internal/realstore/toolbin $$tool >/dev/null || exit; done
+	@for tool in minio versitygw collector telemetrygen; do $(GO) run ./internal/realstore/toolbin $$tool >/dev/null || exit; done
 
-test: tools ## the full suite without the race detector: test-packages and test-sim
-	@tools/stages test-packages -- test-sim
-
-test-packages: ## the tests of every package, or of PKGS, against real MinIO, versitygw and PostgreSQL servers
-	$(GOTEST) $(PKGS)
-
-test-sim: ## the simulator over SEEDS seeds (default 2000)
-	GOGC=400 $(GOTEST) ./internal/sim -run '^TestSim$$' -seeds=$(SEEDS)
+test: ## the quick tests, which need only Go
+	@$(GOTEST) -short $(PKGS)
+	@echo 'The quick tests passed. For the long ones, real servers, the race detector and lint, run: make checks'
 
 checks: ## everything that CI runs after make test
-	@tools/stages race deploy-check bench-check -- lint api-check macos-check
+	@tools/stages tools test-long race-drivers race-short deploy-check bench-check -- test-sim lint api-check macos-check
 
-race: ## the tests of every package that runs the product in-process, or of PKGS, with the race detector
-	GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)' $$($(GO) list -e $(PKGS) | grep -vE '$(NO_RACE_PKGS)')
+release-check: ## the long runs, resuming where this commit stopped (hours; PARTS="race soak sim fuzz")
+	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
+
+test-long: ## in full, the tests that make test skips or reduces
+	$(GOTEST) -long $(PKGS)
+
+test-packages: ## in full, all tests of PKGS
+	$(GOTEST) $(PKGS)
+
+test-sim: ## the simulator over SEEDS seeds (default 2000) starting at FROM (default 1)
+	GOGC=400 $(GOTEST) ./internal/sim -run '^TestSim$$' -seeds=$(SEEDS) -from=$(or $(FROM),1)
+
+race: ## in full and with the race detector, the tests of PKGS that run the product in-process
+	$(RACE) $$($(GO) list -e $(PKGS) | grep -vE '$(NO_RACE_PKGS)')
+
+race-short: ## the quick tests with the race detector
+	$(RACE) -short $$($(GO) list -e $(PKGS) | grep -vE -e '$(NO_RACE_PKGS)' $(DRIVER_PKGS:%=-e '/%$$'))
+
+race-drivers: ## the PostgreSQL catalog and both S3 drivers with the race detector
+	$(RACE) $(DRIVER_PKGS:%=./%)
 
 lint: ## gofumpt and golangci-lint, including vet and staticcheck
 	./tools/lint/run
@@ -70,6 +87,7 @@ bench: ## benchmarks with allocations
 	$(GO) test -run '^$$' -bench . -benchmem ./segment ./objstore/... ./catalog/... ./localtier/... ./settle ./coldload
 
 bench-local: ## compare the local log with nine others on this disk, or in DIR (about ten minutes)
+	@mkdir -p .cache
 	cd bench && $(GO) run . $(if $(DIR),-dir $(abspath $(DIR))) -json $(CURDIR)/.cache/bench-local.json
 
 bench-s3: build ## speed and cost behind S3 latency, compared with SlateDB (ROWS=name,... SCALE=0.05 JITTER=0.2 DIR=...; ROWS=streams-1m for a million streams)

@@ -72,6 +72,9 @@ func TestDifferential(t *testing.T) {
 	if raceEnabled {
 		seeds = 50
 	}
+	if testing.Short() {
+		seeds = 20
+	}
 	// Several at once: they mostly wait for the catalog's disk.
 	var next, raised atomic.Int64
 	var wg sync.WaitGroup

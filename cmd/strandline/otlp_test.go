@@ -81,7 +81,7 @@ func newRelay(t *testing.T) *relay {
 
 func (r *relay) start(t *testing.T) {
 	t.Helper()
-	binary := builtTool(t, "collector")
+	binary := realstore.Tool(t, "collector")
 	r.process = exec.Command(binary, "--config", "file:"+r.config)
 	r.process.Stdout, r.process.Stderr = r.log, r.log
 	if err := r.process.Start(); err != nil {
@@ -124,21 +124,12 @@ func (r *relay) end(t *testing.T, sig syscall.Signal) {
 	}
 }
 
-func builtTool(t *testing.T, name string) string {
-	t.Helper()
-	binary, err := realstore.Build(t.Context(), name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return binary
-}
-
 // generate sends n records by telemetrygen, so many a second; 0: at once.
 func generate(t *testing.T, endpoint, service string, n, rate int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, builtTool(t, "telemetrygen"), "logs", "--otlp-insecure", "--otlp-endpoint", endpoint, "--service", service,
+	out, err := exec.CommandContext(ctx, realstore.Tool(t, "telemetrygen"), "logs", "--otlp-insecure", "--otlp-endpoint", endpoint, "--service", service,
 		"--logs", fmt.Sprint(n), "--rate", fmt.Sprint(rate), "--batch-size", "20").CombinedOutput()
 	if err != nil {
 		t.Errorf("telemetrygen: %v\n%s", err, out[max(0, len(out)-4000):])
@@ -193,6 +184,7 @@ func awaitRecords(t *testing.T, base string, n int, streams ...string) {
 func TestCollector(t *testing.T) {
 	t.Parallel()
 	const kills, first, rest = 4, 2000, 300
+	realstore.Tool(t, "collector")
 	binary, dir := buildBinary(t), t.TempDir()
 	r := newRelay(t)
 	writer := func() *child {

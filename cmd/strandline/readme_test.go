@@ -52,6 +52,9 @@ ready: {server: "http://127.0.0.1:8420"}
 
 // TestDocSnippets runs the marked shell blocks of every Markdown page.
 func TestDocSnippets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs curl and servers")
+	}
 	scenarios := docScenarios(t)
 	if scenarios["quick-start"] == "" {
 		t.Fatal("no page has a block marked quick-start")
@@ -114,11 +117,7 @@ func runScenario(t *testing.T, script string) {
 	dir := t.TempDir()
 	path := filepath.Dir(buildBinary(t)) + ":" + dir + ":" + os.Getenv("PATH")
 	if strings.Contains(script, "minio server") {
-		minio, err := realstore.Build(t.Context(), "minio")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Symlink(minio, filepath.Join(dir, "minio")); err != nil {
+		if err := os.Symlink(realstore.Tool(t, "minio"), filepath.Join(dir, "minio")); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -27,9 +27,12 @@ type Tab struct {
 	lastID   int
 }
 
-// Start launches a browser for the duration of the test, or skips the test if there is none.
+// Start launches a browser for the duration of the test. It skips the test under -short or if there is none.
 func Start(t testing.TB) *Tab {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("needs Chromium")
+	}
 	program, err := exec.LookPath("chromium")
 	if err != nil {
 		t.Skip("chromium is not on PATH; install it to run the browser tests (Debian: apt-get install chromium)")

@@ -52,6 +52,9 @@ var deployments = make(chan struct{}, 3)
 // test runs a scenario. The named counters must reach their minimums, or the run proved nothing.
 func (s scenario) test(t *testing.T, least map[string]int, script func(*run)) {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("runs a whole deployment on real servers")
+	}
 	t.Parallel()
 	if s.Postgres {
 		pgserver.Require(t)

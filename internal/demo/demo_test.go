@@ -5,14 +5,20 @@ import (
 	"testing"
 )
 
-// TestDemo is `make demo` on the whole corpus and a directory as bucket.
+// TestDemo is `make demo` on the whole corpus and a directory as bucket. With -short it
+// takes a twentieth of the corpus.
 func TestDemo(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
-	runDemo(t, dir, fileBackend(dir), nil)
+	runDemo(t, dir, fileBackend(dir), func(i int, _ *pkg) bool { return !testing.Short() || i%20 == 0 })
 }
 
 // TestDemoMinio is `make demo STORE=minio` on a sixth of the corpus.
 func TestDemoMinio(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs an S3 server")
+	}
+	t.Parallel()
 	dir := t.TempDir()
 	back, done, err := minioBackend(t.Context(), dir)
 	if err != nil {

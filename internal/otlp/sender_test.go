@@ -84,10 +84,7 @@ const sentAtOnce = 50
 // telemetrygen sends the records of one worker to an endpoint.
 func telemetrygen(t *testing.T, endpoint, service string, more ...string) {
 	t.Helper()
-	binary, err := realstore.Build(t.Context(), "telemetrygen")
-	if err != nil {
-		t.Fatal(err)
-	}
+	binary := realstore.Tool(t, "telemetrygen")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, binary, append([]string{

@@ -18,9 +18,13 @@ var shared struct {
 	server *Server
 }
 
-// Require skips the test if PostgreSQL is not installed. Start, Shared and NewDatabase call it.
+// Require skips the test under -short or if PostgreSQL is not installed. Start, Shared and
+// NewDatabase call it.
 func Require(t testing.TB) {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("needs PostgreSQL")
+	}
 	if _, err := debian().programs(context.Background()); err != nil {
 		t.Skip(err)
 	}

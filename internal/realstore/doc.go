@@ -10,9 +10,9 @@
 //	server.go       Start, Stop, Restart; process.go its process, certificate.go TLS
 //	testing.go      one server a test binary
 //
-// Nothing is skipped: a server that does not build or start fails the test. Servers are
-// ended by their process id, and on Linux the kernel ends them if the test process is
-// killed.
+// Only -short skips these tests: a server that does not build or start fails the test.
+// Servers are ended by their process id, and on Linux the kernel ends them if the test
+// process is killed.
 //
 // Build alone is for other pinned programs: linters, and an OpenTelemetry Collector and
 // telemetrygen as senders of logs.

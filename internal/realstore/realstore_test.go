@@ -52,10 +52,7 @@ func TestRestart(t *testing.T) {
 // TestBuildOnce: a second call finds the binary, and unknown names are refused.
 func TestBuildOnce(t *testing.T) {
 	ctx := context.Background()
-	first, err := Build(ctx, "versitygw")
-	if err != nil {
-		t.Fatal(err)
-	}
+	first := Tool(t, "versitygw")
 	before, err := os.Stat(first)
 	if err != nil {
 		t.Fatal(err)
@@ -75,6 +72,7 @@ func TestBuildOnce(t *testing.T) {
 
 // TestStartFails: a server that cannot run is an error with its log, not a wait.
 func TestStartFails(t *testing.T) {
+	Tool(t, "versitygw")
 	dir := t.TempDir()
 	if err := os.WriteFile(dir+"/data", []byte("a file where the data folder should be"), 0o600); err != nil {
 		t.Fatal(err)

@@ -49,6 +49,19 @@ func closeShared() error {
 	return errors.Join(errs...)
 }
 
+// Tool returns the path of a pinned program, or skips the test under -short.
+func Tool(t testing.TB, name string) string {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("needs " + name)
+	}
+	binary, err := Build(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return binary
+}
+
 // Minio is the test binary's MinIO server. The test must not stop it.
 func Minio(t testing.TB) *Server {
 	t.Helper()
@@ -63,6 +76,9 @@ func Versitygw(t testing.TB) *Server {
 
 func sharedServer(t testing.TB, kind Kind) *Server {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("needs an S3 server")
+	}
 	shared.Lock()
 	defer shared.Unlock()
 	s := shared.servers[kind]
@@ -84,6 +100,9 @@ func sharedServer(t testing.TB, kind Kind) *Server {
 // Own starts a server for one test, which may kill and restart it.
 func Own(t testing.TB, kind Kind, secure bool) *Server {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("needs an S3 server")
+	}
 	s, err := start(context.Background(), kind, t.TempDir(), secure)
 	if err != nil {
 		t.Fatal(err)

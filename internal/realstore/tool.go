@@ -29,7 +29,6 @@ var tools = map[string]struct{ module, pkg string }{
 	"gofumpt":       {"lint", "mvdan.cc/gofumpt"},
 	"staticcheck":   {"lint", "honnef.co/go/tools/cmd/staticcheck"},
 	"apidiff":       {"apidiff", "golang.org/x/exp/cmd/apidiff"},
-	"gotestsum":     {"gotestsum", "gotest.tools/gotestsum"},
 	"govulncheck":   {"vuln", "golang.org/x/vuln/cmd/govulncheck"},
 	"indexdb":       {"vuln", "golang.org/x/vulndb/cmd/indexdb"},
 }

@@ -58,6 +58,9 @@ type caught struct {
 // TestPlants: every planted bug is noticed within a bounded number of seeds, by a rule
 // that is there for it; the same seeds without it are green.
 func TestPlants(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs hundreds of seeds")
+	}
 	clean := &cleanRuns{runs: map[uint64]*cleanRun{}}
 	plants := sim.Plants()
 	if len(plants) < 15 {

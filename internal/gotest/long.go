@@ -1,0 +1,166 @@
+package main
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// testSet maps an import path to the names of top-level tests.
+type testSet map[string][]string
+
+// symbol is a top-level declaration, or all unexported methods of one name in a package.
+type symbol struct {
+	pkg, name string
+	method    bool
+}
+
+// graph records which declarations mention which. It matches names without checking types, so it
+// can hold too many edges: at worst, a test runs once more than it had to.
+type graph struct {
+	users    map[symbol][]symbol
+	tests    map[symbol]string // to the import path of the package under test
+	pkgNames map[string]string
+}
+
+var testName = regexp.MustCompile(`^(Test|Fuzz)($|[^a-z])`)
+
+// findLongTests returns the tests of the module in dir that can reach testing.Short, through
+// helpers in any of its packages or through TestMain.
+func findLongTests(dir string) (testSet, error) {
+	packages, err := listPackages(dir, "./...")
+	if err != nil {
+		return nil, err
+	}
+	g := graph{users: map[symbol][]symbol{}, tests: map[symbol]string{}, pkgNames: map[string]string{}}
+	for _, p := range packages {
+		g.pkgNames[p.ImportPath] = p.Name
+	}
+	for _, p := range packages {
+		for _, name := range slices.Concat(p.GoFiles, p.TestGoFiles, p.XTestGoFiles) {
+			file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
+			if err != nil {
+				return nil, err
+			}
+			g.addFile(p, file, strings.HasSuffix(name, "_test.go"))
+		}
+	}
+	long := testSet{}
+	for s := range g.reaching(symbol{pkg: "testing", name: "Short"}) {
+		if pkg, ok := g.tests[s]; ok {
+			long[pkg] = append(long[pkg], s.name)
+		}
+	}
+	for _, names := range long {
+		slices.Sort(names)
+	}
+	return long, nil
+}
+
+// reaching returns the symbols that mention target, directly or through others.
+func (g graph) reaching(target symbol) map[symbol]bool {
+	found := map[symbol]bool{}
+	for queue := []symbol{target}; len(queue) > 0; queue = queue[1:] {
+		for _, user := range g.users[queue[0]] {
+			if !found[user] {
+				found[user] = true
+				queue = append(queue, user)
+			}
+		}
+	}
+	return found
+}
+
+func (g graph) addEdge(user, used symbol) { g.users[used] = append(g.users[used], user) }
+
+func (g graph) addFile(p listedPackage, file *ast.File, isTest bool) {
+	pkg := p.ImportPath
+	if file.Name.Name != p.Name {
+		pkg += "_test"
+	}
+	imports := g.importsOf(file)
+	for _, decl := range file.Decls {
+		switch decl := decl.(type) {
+		case *ast.FuncDecl:
+			s := funcSymbol(pkg, decl)
+			g.addMentions(s, decl.Type, imports)
+			if decl.Body != nil {
+				g.addMentions(s, decl.Body, imports)
+			}
+			if isTest && decl.Recv == nil && s.name != "TestMain" && testName.MatchString(s.name) {
+				g.tests[s] = p.ImportPath
+				for _, setup := range []string{"TestMain", "init"} {
+					g.addEdge(s, symbol{pkg: p.ImportPath, name: setup})
+					g.addEdge(s, symbol{pkg: p.ImportPath + "_test", name: setup})
+				}
+			}
+		case *ast.GenDecl:
+			for _, spec := range decl.Specs {
+				for _, name := range declaredNames(spec) {
+					g.addMentions(symbol{pkg: pkg, name: name.Name}, spec, imports)
+				}
+			}
+		}
+	}
+}
+
+// importsOf maps the names under which a file knows packages to their paths.
+func (g graph) importsOf(file *ast.File) map[string]string {
+	imports := map[string]string{}
+	for _, spec := range file.Imports {
+		importPath := strings.Trim(spec.Path.Value, "\"`")
+		name, ours := g.pkgNames[importPath]
+		if spec.Name != nil {
+			name = spec.Name.Name
+		} else if !ours {
+			name = path.Base(importPath)
+		}
+		imports[name] = importPath
+	}
+	return imports
+}
+
+// funcSymbol counts an exported method as part of its type, because code that is not parsed
+// here can call it through an interface.
+func funcSymbol(pkg string, decl *ast.FuncDecl) symbol {
+	if decl.Recv != nil && decl.Name.IsExported() {
+		for node := range ast.Preorder(decl.Recv.List[0].Type) {
+			if receiver, ok := node.(*ast.Ident); ok {
+				return symbol{pkg: pkg, name: receiver.Name}
+			}
+		}
+	}
+	return symbol{pkg: pkg, name: decl.Name.Name, method: decl.Recv != nil}
+}
+
+func declaredNames(spec ast.Spec) []*ast.Ident {
+	switch spec := spec.(type) {
+	case *ast.ValueSpec:
+		return slices.DeleteFunc(slices.Clone(spec.Names), func(name *ast.Ident) bool { return name.Name == "_" })
+	case *ast.TypeSpec:
+		return []*ast.Ident{spec.Name}
+	}
+	return nil
+}
+
+func (g graph) addMentions(user symbol, root ast.Node, imports map[string]string) {
+	ast.Inspect(root, func(node ast.Node) bool {
+		switch node := node.(type) {
+		case *ast.Ident:
+			g.addEdge(user, symbol{pkg: user.pkg, name: node.Name})
+		case *ast.SelectorExpr:
+			if x, ok := node.X.(*ast.Ident); ok && imports[x.Name] != "" {
+				g.addEdge(user, symbol{pkg: imports[x.Name], name: node.Sel.Name})
+			}
+			g.addEdge(user, symbol{pkg: user.pkg, name: node.Sel.Name, method: true})
+			g.addMentions(user, node.X, imports)
+			return false
+		}
+		return true
+	})
+}

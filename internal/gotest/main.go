@@ -1,0 +1,74 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+)
+
+func main() {
+	var err error
+	switch args := os.Args[1:]; {
+	case len(args) < 3:
+		err = errors.New("usage: tools/gotest NAME [-long] GO_TEST_ARGUMENT")
+	case args[0] == execFlag:
+		err = execSelected(args[1], args[2:])
+	default:
+		err = job{dir: args[0], record: args[1], noSkips: os.Getenv("NO_SKIPS") == "1", out: os.Stdout}.run(args[2:])
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// job is one run of go test.
+type job struct {
+	dir     string
+	record  string // the file that receives the output of go test -json
+	noSkips bool
+	out     io.Writer
+}
+
+func (j job) run(args []string) (err error) {
+	onlyLong, short := slices.Contains(args, "-long"), slices.Contains(args, "-short")
+	if onlyLong && short {
+		return errors.New("-long runs tests in full; remove -short")
+	}
+	var long testSet
+	if onlyLong || short && j.noSkips {
+		if long, err = findLongTests(j.dir); err != nil {
+			return err
+		}
+	}
+	r := newReport(j.out)
+	if onlyLong {
+		if args, r.required, err = selectTests(j.dir, j.record+".selected", long, args); err != nil {
+			return err
+		}
+	}
+	r.short, r.noSkips, r.long = short, j.noSkips, long
+	err = j.goTest(args, r)
+	return errors.Join(r.finish(filepath.Base(j.record)), err)
+}
+
+func (j job) goTest(args []string, r *report) (err error) {
+	record, err := os.Create(j.record)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, record.Close()) }()
+	// make lint runs vet.
+	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-timeout=40m"}, args...)...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = j.dir, io.MultiWriter(record, r), os.Stderr
+	// Keeps the S3 clients from looking for instance credentials.
+	cmd.Env = append(cmd.Environ(), "AWS_EC2_METADATA_DISABLED=true")
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("go test: %w; its whole output is in %s", err, j.record)
+	}
+	return nil
+}

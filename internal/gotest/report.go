@@ -1,0 +1,149 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// testID names a test or subtest. An empty Test stands for the package itself.
+type testID struct{ Package, Test string }
+
+func (id testID) String() string { return id.Package + " " + id.Test }
+
+// event is a line of go test -json.
+type event struct {
+	testID
+	Action, Output string
+}
+
+// report is the io.Writer that reads the output of go test -json.
+type report struct {
+	short, noSkips bool
+	long           testSet // may be skipped in a short run
+	required       testSet // must run
+
+	out     io.Writer
+	began   time.Time
+	partial []byte                         // an unfinished line
+	output  map[string]map[string][]string // by package and test, until it passes
+	ended   map[testID]bool
+	failed  []string
+	skipped []string // with their reasons
+	left    int      // tests that a short run skipped as expected
+}
+
+func newReport(out io.Writer) *report {
+	return &report{out: out, began: time.Now(), output: map[string]map[string][]string{}, ended: map[testID]bool{}}
+}
+
+func (r *report) Write(p []byte) (int, error) {
+	r.partial = append(r.partial, p...)
+	for {
+		line, rest, complete := bytes.Cut(r.partial, []byte("\n"))
+		if !complete {
+			return len(p), nil
+		}
+		r.partial = rest
+		var e event
+		if json.Unmarshal(line, &e) != nil {
+			e = event{Action: "build-output", Output: string(line) + "\n"}
+		}
+		r.add(e)
+	}
+}
+
+func (r *report) add(e event) {
+	switch e.Action {
+	case "build-output":
+		fmt.Fprint(r.out, e.Output)
+	case "output":
+		if r.output[e.Package] == nil {
+			r.output[e.Package] = map[string][]string{}
+		}
+		if !strings.HasPrefix(e.Output, "=== ") && e.Output != "PASS\n" {
+			r.output[e.Package][e.Test] = append(r.output[e.Package][e.Test], e.Output)
+		}
+	case "pass", "fail", "skip":
+		if e.Test == "" {
+			r.endPackage(e)
+		} else {
+			r.endTest(e)
+		}
+	}
+}
+
+func (r *report) endTest(e event) {
+	r.ended[e.testID] = true
+	switch e.Action {
+	case "fail":
+		r.failed = append(r.failed, "  "+e.String()+"\n")
+		return
+	case "skip":
+		top, _, _ := strings.Cut(e.Test, "/")
+		if r.short && (!r.noSkips || slices.Contains(r.long[e.Package], top)) {
+			r.left++
+		} else {
+			reason := slices.DeleteFunc(r.output[e.Package][e.Test], func(line string) bool { return strings.Contains(line, "--- SKIP") })
+			r.skipped = append(r.skipped, "  "+e.String()+"\n"+strings.Join(reason, ""))
+		}
+	}
+	delete(r.output[e.Package], e.Test)
+}
+
+// endPackage prints the output of the tests that failed or never ended, then the package's result.
+func (r *report) endPackage(e event) {
+	output := r.output[e.Package]
+	delete(r.output, e.Package)
+	if e.Action == "fail" {
+		for _, test := range slices.Sorted(maps.Keys(output)) {
+			if test != "" {
+				fmt.Fprintf(r.out, "=== %s\n%s", test, strings.Join(output[test], ""))
+			}
+		}
+	}
+	if e.Action != "skip" { // a package without tests
+		fmt.Fprint(r.out, strings.Join(output[""], ""))
+	}
+}
+
+// finish prints the totals. It returns the failures that the exit code of go test does not show.
+func (r *report) finish(name string) error {
+	var errs []error
+	if len(r.skipped) > 0 {
+		fmt.Fprintf(r.out, "Skipped tests:\n%s", strings.Join(r.skipped, ""))
+		if r.noSkips {
+			errs = append(errs, errors.New("NO_SKIPS=1 forbids skipped tests"))
+		}
+	}
+	if len(r.failed) > 0 {
+		fmt.Fprintf(r.out, "Failed tests:\n%s", strings.Join(r.failed, ""))
+	} else if missing := r.missing(); len(missing) > 0 {
+		errs = append(errs, fmt.Errorf("these tests did not run:\n  %s", strings.Join(missing, "\n  ")))
+	}
+	if len(r.ended) == 0 {
+		errs = append(errs, errors.New("no test ran"))
+	}
+	skipped := len(r.skipped) + r.left
+	fmt.Fprintf(r.out, "DONE %s: %d tests passed, %d failed, %d skipped in %v\n", strings.TrimSuffix(name, ".json"),
+		len(r.ended)-len(r.failed)-skipped, len(r.failed), skipped, time.Since(r.began).Round(time.Second))
+	return errors.Join(errs...)
+}
+
+func (r *report) missing() (tests []string) {
+	for pkg, names := range r.required {
+		for _, name := range names {
+			if id := (testID{pkg, name}); !r.ended[id] {
+				tests = append(tests, id.String())
+			}
+		}
+	}
+	slices.Sort(tests)
+	return tests
+}
