@@ -126,7 +126,7 @@ func (a *Auditor) whole(ctx context.Context) error {
 	if err := a.guard.belongs(ctx); err != nil {
 		return err // heads of another's bucket say nothing
 	}
-	return a.checkWith(ctx, a.monitor.Check)
+	return a.checkWith(ctx, a.witness.Check)
 }
 
 // lost says which rows are lost with key; "" if none is.

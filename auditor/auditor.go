@@ -56,6 +56,7 @@ type Auditor struct {
 	ledger  *ledger
 	guard   *guard
 	monitor *witness.Monitor
+	witness *witness.Witness // consulted before each delete
 	del     *orphan.Deleter
 
 	absorber absorb.Checker
@@ -117,6 +118,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		sweeper:  orphan.NewSweeper(d.Catalog, d.Classes, del, cfg.Sweep),
 		failures: map[string]error{}, chains: map[segment.Chain]pause{}, met: map[catalog.MarkerRef]int{}, told: map[string]bool{},
 	}
+	a.witness = a.deleteWitness()
 	if !cfg.DryRun {
 		del.Asking(a.witnessed, a.still).Confirming(a.confirmDelete)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
 )
@@ -105,7 +106,7 @@ func (a *Auditor) retainChain(ctx context.Context, row *catalog.ChainRow, epoch 
 	if err != nil {
 		return false, err
 	}
-	rules, _, err := catalog.ReadPrefixRules(ctx, catalog.StateOf(a.Catalog))
+	rules, _, err := catalog.ReadPrefixRules(ctx, statetable.Of(a.Catalog))
 	if err != nil {
 		return false, err
 	}
@@ -116,6 +117,9 @@ func (a *Auditor) retainChain(ctx context.Context, row *catalog.ChainRow, epoch 
 	w, ok := catalog.PlanRetention(in)
 	if !ok {
 		return false, nil
+	}
+	if err := a.witness.RequireState(ctx); err != nil {
+		return false, err
 	}
 	if _, blocked, err := order.Blocker(ctx, row.Chain); err != nil || blocked {
 		return false, err

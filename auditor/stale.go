@@ -6,9 +6,19 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/segment"
 )
+
+// deleteWitness returns the monitor's witness, unless a wrapper hides the state store from it.
+func (a *Auditor) deleteWitness() *witness.Witness {
+	if _, ok := a.Catalog.(catalog.StateStore); ok {
+		return a.monitor.Witness
+	}
+	a.Logger.Warn("the catalog has no state store, so a restored catalog may go unnoticed until the next delete; add the methods of catalog.StateStore to Deps.Catalog")
+	return witness.New(statetable.Writable(a.Catalog), a.Classes)
+}
 
 // checkCatalog fails if the catalog is stale or cannot be checked. It rarely reads the bucket.
 func (a *Auditor) checkCatalog(ctx context.Context) error {
@@ -31,6 +41,9 @@ func (a *Auditor) checkWith(ctx context.Context, check func(context.Context) err
 	if err := a.checkCatalog(ctx); err != nil {
 		return err
 	}
+	if err := a.witness.RequireState(ctx); err != nil {
+		return err
+	}
 	err := check(ctx)
 	if witness.IsStale(err) && !a.cfg.DryRun {
 		a.noteHeads(ctx, err)
@@ -40,7 +53,7 @@ func (a *Auditor) checkWith(ctx context.Context, check func(context.Context) err
 
 // witnessed advances the witness before a head is written. The write reads the row afterwards.
 func (a *Auditor) witnessed(ctx context.Context, writeHead func(context.Context) error) error {
-	if err := a.checkWith(ctx, a.monitor.Advance); err != nil {
+	if err := a.checkWith(ctx, a.witness.Advance); err != nil {
 		return err
 	}
 	return writeHead(ctx)
@@ -60,7 +73,7 @@ func (a *Auditor) confirmDelete(ctx context.Context, keys []string) error {
 			lastSlot = k
 		}
 	}
-	check := a.monitor.Check // for slots, the witness advanced when the head was written
+	check := a.witness.Check // for slots, the witness advanced when the head was written
 	if len(objects) > 0 || a.guard.startUnverified() {
 		check = a.advanceAndCompareClocks
 	}

@@ -33,14 +33,14 @@ func (g *guard) startUnverified() bool {
 // notice a jump of the database's clock that it was not running to see.
 func (a *Auditor) advanceAndCompareClocks(ctx context.Context) error {
 	before := a.Clock()
-	if err := a.monitor.Advance(ctx); err != nil {
+	if err := a.witness.Advance(ctx); err != nil {
 		return err
 	}
 	g := a.guard
 	if !g.startUnverified() {
 		return nil
 	}
-	written, err := a.monitor.Written(ctx)
+	written, err := a.witness.Written(ctx)
 	if err != nil || written.IsZero() {
 		return err
 	}

@@ -57,7 +57,7 @@ type StateStore interface {
 }
 
 // ErrNoState means that the catalog has no state store and this process cannot create one.
-// Such a catalog reads as empty. The error is also ErrInvalid.
+// Such a catalog reads as empty. The error is also ErrInvalid, or ErrNotFound from GetState.
 var ErrNoState = errors.New("the catalog has no state table")
 
 // StateOf returns the state store of a catalog, given as any of its interfaces. If it has
@@ -72,7 +72,7 @@ func StateOf[C any](c C) StateStore {
 type noState struct{}
 
 func (noState) GetState(_ context.Context, key string) (StateRecord, error) {
-	return StateRecord{}, fmt.Errorf("%w: state record %q", ErrNotFound, key)
+	return StateRecord{}, fmt.Errorf("%w: state record %q: %w", ErrNotFound, key, ErrNoState)
 }
 
 func (noState) ListState(context.Context, string, string, int) (StatePage, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -85,7 +86,7 @@ func checkGeneration(ctx context.Context, cat StampCatalog, stamp segment.Stamp,
 	if stamp.Generation == 0 {
 		return nil
 	}
-	generation, err := catalog.Generation(ctx, catalog.StateOf(cat))
+	generation, err := catalog.Generation(ctx, statetable.Of(cat))
 	if err != nil || generation >= stamp.Generation {
 		return err
 	}

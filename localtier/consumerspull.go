@@ -95,9 +95,9 @@ func (s *shardLog) pullLive(ctx context.Context, cursor segment.Seq, limit int) 
 
 // dropTrimmed removes trimmed rows. Any process may trim, so only the catalog knows them.
 func (s *shardLog) dropTrimmed(ctx context.Context, trims catalog.Trims, rows []ShardRow) ([]ShardRow, error) {
-	streams, ok := s.catalog.(catalog.StreamGetter)
-	if !ok {
-		return rows, nil
+	streams, err := catalogWith[catalog.StreamGetter](ctx, s.catalog, "Stream")
+	if err != nil {
+		return nil, fmt.Errorf("pull from chain %s: look up deleted rows: %w", s.chain, err)
 	}
 	names := make([]string, len(rows))
 	for i := range rows {

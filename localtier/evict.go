@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/unwrap"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -85,7 +86,9 @@ func (w *Writer) evict(ctx context.Context, done map[segment.Shard]evictState) e
 
 // chainRows returns at least the rows of this writer's chains, in one query.
 func (w *Writer) chainRows(ctx context.Context) (rows []catalog.ChainRow, err error) {
-	if cat, ok := w.opts.Catalog.(evictCatalog); ok {
+	if cat, ok, err := unwrap.As[evictCatalog](ctx, w.opts.Catalog); err != nil {
+		return nil, err
+	} else if ok {
 		return cat.Chains(ctx)
 	}
 	for _, s := range w.held() {
@@ -98,9 +101,12 @@ func (w *Writer) chainRows(ctx context.Context) (rows []catalog.ChainRow, err er
 func (w *Writer) deletedEnds(ctx context.Context) (map[segment.Shard]segment.Seq, error) {
 	const pageSize = 1000
 	ends := map[segment.Shard]segment.Seq{}
-	cat, ok := w.opts.Catalog.(evictCatalog)
-	if !ok || !w.opts.Config.HydrateAll {
+	if !w.opts.Config.HydrateAll {
 		return ends, nil
+	}
+	cat, ok, err := unwrap.As[evictCatalog](ctx, w.opts.Catalog)
+	if !ok {
+		return ends, err
 	}
 	for after := ""; ; {
 		page, err := cat.Streams(ctx, after, pageSize)

@@ -63,10 +63,9 @@ func (s *shardLog) matchesStored(ctx context.Context, q *request, last segment.P
 
 func (s *shardLog) compareShared(ctx context.Context, epoch segment.Epoch, c *comparison) error {
 	const maxRefs = 1000 // far more than one append is ever split into
-	cat, ok := s.catalog.(planner)
-	if !ok {
-		c.from = c.last.Last + 1
-		return nil
+	cat, err := catalogWith[planner](ctx, s.catalog, "Plan")
+	if err != nil {
+		return err
 	}
 	from, to := segment.Pos{Epoch: epoch, Seq: c.from}, segment.Pos{Epoch: epoch, Seq: c.last.Last}
 	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: c.q.stream, From: from, To: to, Limit: maxRefs})

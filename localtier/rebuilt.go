@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -81,7 +82,7 @@ func (s *shardLog) unpublishedRows(ctx context.Context, row catalog.ChainRow, di
 		return nil, err
 	}
 	if row.Closed {
-		generation, err := catalog.Generation(ctx, catalog.StateOf(s.catalog))
+		generation, err := catalog.Generation(ctx, statetable.Of(s.catalog))
 		if err != nil {
 			return nil, err
 		}

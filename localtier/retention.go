@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -115,7 +116,7 @@ func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []
 	if err != nil {
 		return catalog.ChainRow{}, false, fmt.Errorf("read the catalog's clock: %w", err)
 	}
-	rules, _, err := catalog.ReadPrefixRules(ctx, catalog.StateOf(s.catalog))
+	rules, _, err := catalog.ReadPrefixRules(ctx, statetable.Of(s.catalog))
 	if err != nil {
 		return catalog.ChainRow{}, false, err
 	}
@@ -128,6 +129,9 @@ func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []
 	}
 	if _, row, ok := plan(); !ok {
 		return row, false, nil
+	}
+	if err := s.witness.RequireState(ctx); err != nil {
+		return catalog.ChainRow{}, false, err
 	}
 	if err := s.checkOlderEpochs(ctx); err != nil {
 		return catalog.ChainRow{}, false, err

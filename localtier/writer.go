@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/segment"
 )
@@ -52,6 +53,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	if err := o.witness.Poll(ctx, o.Now()); err != nil {
 		return nil, err
 	}
+	o.warnWithoutState()
 	if o.Auto {
 		return openAuto(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})
 	}
@@ -137,7 +139,7 @@ func (o Options) complete() (Options, error) {
 	if o.Topology.State != catalog.TopologyOpen {
 		return o, fmt.Errorf("%w: epoch %d is %s: open the writer on an open epoch", ErrInvalid, o.Topology.Epoch, o.Topology.State)
 	}
-	o.witness = witness.New(o.Catalog, o.Classes)
+	o.witness = witness.New(statetable.Of(o.Catalog), o.Classes)
 	if o.Auto && (o.Shards != nil || o.Steal) {
 		return o, fmt.Errorf("%w: Options.Auto cannot be combined with Shards or Steal", ErrInvalid)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/unwrap"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -17,9 +18,9 @@ type planner interface {
 // onlyCopy reports whether an untracked object has rows that are neither deleted nor served by
 // another object that exists. A restored catalog does not know the output of later compactions.
 func (s *Sweeper) onlyCopy(ctx context.Context, store *objstore.Store, key string, seen view) (bool, error) {
-	cat, ok := s.cat.(planner)
+	cat, ok, err := unwrap.As[planner](ctx, s.cat)
 	if !ok {
-		return false, nil
+		return true, err // it cannot be ruled out
 	}
 	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
 		tail, info, err := store.ReadSuffix(ctx, key, n)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/unwrap"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -32,8 +33,17 @@ type refLister interface {
 
 // keepRestored removes the slots from look that have seqs of rows that a rebuild did not find.
 func (t *Trimmer) keepRestored(ctx context.Context, at place, look *strayLook) error {
-	cat, ok := t.cat.(refLister)
-	if !ok || len(look.seen) == 0 || !look.row.Closed { // a rebuild closes every chain
+	if len(look.seen) == 0 || !look.row.Closed { // a rebuild closes every chain
+		return nil
+	}
+	cat, ok, err := unwrap.As[refLister](ctx, t.cat)
+	if err != nil {
+		return err
+	}
+	if !ok {
+		for _, key := range slices.Sorted(maps.Keys(look.seen)) {
+			t.keep(at, look, key, "it may hold lost rows, and the catalog has no ChainRefs method to check that")
+		}
 		return nil
 	}
 	lost, err := unacceptedLosses(ctx, cat, at.chain)
@@ -46,12 +56,16 @@ func (t *Trimmer) keepRestored(ctx context.Context, at place, look *strayLook) e
 			return err
 		}
 		if keep {
-			delete(look.seen, key)
-			look.report.Kept++
-			t.del.Stays(at.class, key, "it may hold the only copy of lost rows: run strandline rebuild to recover them")
+			t.keep(at, look, key, "it may hold the only copy of lost rows: run strandline rebuild to recover them")
 		}
 	}
 	return nil
+}
+
+func (t *Trimmer) keep(at place, look *strayLook, key, reason string) {
+	delete(look.seen, key)
+	look.report.Kept++
+	t.del.Stays(at.class, key, reason)
 }
 
 func unacceptedLosses(ctx context.Context, cat refLister, chain segment.Chain) (lost []catalog.Ref, err error) {

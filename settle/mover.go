@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -59,7 +60,7 @@ func (s *Settler) move(ctx context.Context, b batch, deadline time.Duration, lea
 	if err != nil {
 		return nil, err
 	}
-	generation, err := catalog.Generation(ctx, catalog.StateOf(s.Catalog))
+	generation, err := catalog.Generation(ctx, statetable.Of(s.Catalog))
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/unwrap"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -13,6 +14,7 @@ const schemaVersion = 4
 
 // Now is the clock that all verbs judge by.
 func (c *Catalog) Now(ctx context.Context) (time.Time, error) {
+	unwrap.Offer(ctx, c)
 	if err := ctx.Err(); err != nil {
 		return time.Time{}, typed("Now", err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/unwrap"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -14,6 +15,7 @@ const settingDeployment = "deployment"
 
 // Now is the clock that all verbs of this database judge by.
 func (d *DB) Now(ctx context.Context) (now time.Time, err error) {
+	unwrap.Offer(ctx, d)
 	err = d.read(ctx, "Now", func(t *tx) error {
 		err := t.know()
 		now = t.now

@@ -14,22 +14,27 @@ var _ catalog.StateStore = (*DB)(nil)
 
 // GetState implements catalog.StateStore.
 func (d *DB) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	page, err := d.stateRange(ctx, "GetState", key, key, 1)
+	page, exists, err := d.stateRange(ctx, "GetState", key, key, 1)
+	if err == nil && !exists {
+		return catalog.StateRecord{}, staterules.NoTable(key)
+	}
 	return staterules.One(key, page, err)
 }
 
 // ListState implements catalog.StateStore.
 func (d *DB) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	first, last := staterules.Range(prefix, after)
-	return d.stateRange(ctx, "ListState", first, last, limit)
+	page, _, err := d.stateRange(ctx, "ListState", first, last, limit)
+	return page, err
 }
 
-func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (catalog.StatePage, error) {
+// stateRange also reports whether the table exists.
+func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (_ catalog.StatePage, exists bool, err error) {
 	var records []catalog.StateRecord
 	var done *tx // its clock is read in the round trip that commits
-	read := func(t *tx) error {
+	read := func(t *tx) (err error) {
 		records, done = nil, t
-		if exists, err := d.stateExists(t); err != nil || !exists {
+		if exists, err = d.stateExists(t); err != nil || !exists {
 			return err
 		}
 		t.ask("SELECT "+column.States+" FROM state WHERE key BETWEEN $1::bytea AND $2::bytea ORDER BY key LIMIT $3::int8", func(scan column.Scan) error {
@@ -39,14 +44,14 @@ func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int
 		}, []byte(first), []byte(last), int64(catalog.PageSize(limit)+1))
 		return nil
 	}
-	err := d.read(ctx, verb, read)
+	err = d.read(ctx, verb, read)
 	if d.stateVanished(err) {
 		err = d.read(ctx, verb, read)
 	}
 	if err != nil {
-		return catalog.StatePage{}, err
+		return catalog.StatePage{}, false, err
 	}
-	return staterules.Page(records, limit, done.now), nil
+	return staterules.Page(records, limit, done.now), exists, nil
 }
 
 // UpdateState implements catalog.StateStore.

@@ -35,6 +35,9 @@ func TestStateUpgrade(t *testing.T) {
 	if _, err := writer.UpdateState(ctx, catalog.StateChange{Key: "k"}); !errors.Is(err, catalog.ErrNoState) {
 		t.Errorf("update before the upgrade: %v", err)
 	}
+	if _, err := reader.GetState(ctx, "k"); !errors.Is(err, catalog.ErrNoState) {
+		t.Errorf("the missing table is not reported: %v", err)
+	}
 	openWith(t, Options{DSN: dsn})
 	if _, err := writer.UpdateState(ctx, catalog.StateChange{Key: "k"}); err != nil {
 		t.Errorf("update after the upgrade: %v", err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/unwrap"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -15,6 +16,7 @@ const settingDeployment = "deployment"
 
 // Now is the clock that all verbs of this database judge by.
 func (d *DB) Now(ctx context.Context) (time.Time, error) {
+	unwrap.Offer(ctx, d)
 	if err := ctx.Err(); err != nil {
 		return time.Time{}, mapError("Now", err)
 	}

@@ -16,21 +16,26 @@ var _ catalog.StateStore = (*DB)(nil)
 
 // GetState implements catalog.StateStore.
 func (d *DB) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	page, err := d.stateRange(ctx, "GetState", key, key, 1)
+	page, exists, err := d.stateRange(ctx, "GetState", key, key, 1)
+	if err == nil && !exists {
+		return catalog.StateRecord{}, staterules.NoTable(key)
+	}
 	return staterules.One(key, page, err)
 }
 
 // ListState implements catalog.StateStore.
 func (d *DB) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	first, last := staterules.Range(prefix, after)
-	return d.stateRange(ctx, "ListState", first, last, limit)
+	page, _, err := d.stateRange(ctx, "ListState", first, last, limit)
+	return page, err
 }
 
-func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (page catalog.StatePage, err error) {
-	err = d.read(ctx, verb, func(t *tx) error {
+// stateRange also reports whether the table exists.
+func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (page catalog.StatePage, exists bool, err error) {
+	err = d.read(ctx, verb, func(t *tx) (err error) {
 		var records []catalog.StateRecord
 		// The counter is created in the same transaction as the table.
-		exists, err := t.one("SELECT value FROM counter WHERE name = 'state'", nil, new(int64))
+		exists, err = t.one("SELECT value FROM counter WHERE name = 'state'", nil, new(int64))
 		if exists {
 			err = t.query("SELECT "+column.States+" FROM state WHERE key BETWEEN ? AND ? ORDER BY key LIMIT ?", func(scan column.Scan) error {
 				r, err := column.State(scan)
@@ -41,7 +46,7 @@ func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int
 		page = staterules.Page(records, limit, t.now)
 		return err
 	})
-	return page, err
+	return page, exists, err
 }
 
 // UpdateState implements catalog.StateStore.

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/printable"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -34,6 +35,8 @@ type statusOut struct {
 	Alarms         []alarmOut             `json:"alarms"` // the latest of the audit table
 	// RetentionRules counts the rules by prefix, which override the epochs' retention.
 	RetentionRules int `json:"retention_rules,omitempty"`
+	// NoStateTable means that the catalog lacks the table for the witness and the journal.
+	NoStateTable bool `json:"no_state_table,omitempty"`
 	// Dead are the deleted rows that are still stored.
 	Dead catalog.DeadTotals `json:"dead"`
 	// Untaken are the shards of the open epoch that no living writer has; nil: each is taken.
@@ -149,6 +152,9 @@ func statusOf(ctx context.Context, t *tier, objects bool) (*statusOut, error) {
 		return nil, err
 	}
 	out.RetentionRules = len(rules)
+	if out.NoStateTable, err = statetable.Missing(ctx, t.Catalog); err != nil {
+		return nil, err
+	}
 	out.Dead = catalog.SumDead(dead, st.Now)
 	out.Untaken = untakenOf(tops, rows, st.Now)
 	if out.Members, err = membersOf(ctx, t.Catalog, tops); err != nil {

@@ -27,7 +27,7 @@ func overdueAfter(duty string) time.Duration {
 type problem struct{ what, next string }
 
 func (st *statusOut) problems() []problem {
-	return slices.Concat(st.alarmProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.auditorProblems(), st.quarantineProblems())
+	return slices.Concat(st.alarmProblems(), st.recoveryProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.auditorProblems(), st.quarantineProblems())
 }
 
 // verdict is the first paragraph of status.
@@ -107,6 +107,16 @@ func (st *statusOut) alarmProblems() (out []problem) {
 		}
 		al := latest[kind]
 		out = append(out, problem{fmt.Sprintf("A %q alarm was raised %v ago: %s", kind, st.Time.Sub(al.Time).Round(time.Second), al.Detail), next})
+	}
+	return out
+}
+
+func (st *statusOut) recoveryProblems() (out []problem) {
+	if st.NoStateTable {
+		out = append(out, problem{
+			"The catalog has no state table, so a restored catalog may go unnoticed and a rebuild may undo deletes.",
+			"Start a writer or an auditor of this release. On PostgreSQL, its role needs CREATE on the schema once.",
+		})
 	}
 	return out
 }

@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
 // Key prefixes in the catalog's state store.
 const (
-	prefix       = "writers/"
+	prefix       = statetable.Writers
 	MemberPrefix = prefix + "member@"
 	ClaimPrefix  = prefix + "shard/"
 )

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/verbs"
 	"github.com/strandline/strandline/segment"
 )
@@ -53,12 +54,12 @@ func (c *journaled) AcceptLoss(ctx context.Context, key, stream string) ([]catal
 
 func (c *journaled) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
 	commit := func() ([]catalog.StateRecord, error) { return catalog.StateOf(c.j.cat).UpdateState(ctx, changes...) }
-	if batchOf(ctx) == nil || !slices.ContainsFunc(changes, func(c catalog.StateChange) bool { return durable(c.Key) }) {
+	if batchOf(ctx) == nil || !slices.ContainsFunc(changes, func(c catalog.StateChange) bool { return statetable.IsJournaled(c.Key) }) {
 		return commit()
 	}
 	return change(ctx, c.j, commit, func(b *batch, records []catalog.StateRecord) {
 		for i := range changes {
-			if durable(changes[i].Key) {
+			if statetable.IsJournaled(changes[i].Key) {
 				b.state[changes[i].Key] = records[i].Version
 			}
 		}

@@ -3,9 +3,9 @@ package journal
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -15,17 +15,7 @@ const (
 	// itemBytes is roughly the JSON of one item, without its names.
 	itemBytes = 150
 	pageSize  = 2000
-
-	// StatePrefix is for the state records that one rebuild leaves for the next.
-	StatePrefix = "rebuild/"
 )
-
-// durablePrefixes select the state records that survive a rebuild.
-var durablePrefixes = []string{"arrivals/", "cursors/", StatePrefix, "retention/"}
-
-func durable(key string) bool {
-	return slices.ContainsFunc(durablePrefixes, func(p string) bool { return strings.HasPrefix(key, p) })
-}
 
 // entry reads a catalog into records of bounded size.
 type entry struct {
@@ -135,9 +125,9 @@ func (e *entry) addRange(ctx context.Context, r Range) error {
 }
 
 func eachDurable(ctx context.Context, cat catalog.Catalog, visit func(*catalog.StateRecord) error) error {
-	for _, prefix := range durablePrefixes {
-		for after, more := "", true; more; {
-			page, err := catalog.StateOf(cat).ListState(ctx, prefix, after, pageSize)
+	for _, family := range statetable.Families {
+		for after, more := "", family.Durability == statetable.Journaled; more; {
+			page, err := catalog.StateOf(cat).ListState(ctx, family.Prefix, after, pageSize)
 			if err != nil {
 				return err
 			}

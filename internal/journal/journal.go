@@ -6,13 +6,14 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
 // numberKey is the state record whose version numbers the entries.
-const numberKey = "journal/number"
+const numberKey = statetable.Journal + "number"
 
 // Journal writes the entries of one catalog. It is safe for concurrent use, also by several
 // processes. It writes nothing for a catalog without a state store.

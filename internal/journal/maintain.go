@@ -11,13 +11,14 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
 const (
-	progressKey = "journal/progress"
+	progressKey = statetable.Journal + "progress"
 
 	// A checkpoint is due after checkpointAge if anything was written, and earlier once the
 	// later records exceed maxRecords, or both minBytes and the size of the last checkpoint.

@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/statetable"
 )
 
-const caveatsKey = journal.StatePrefix + "caveats"
+const caveatsKey = statetable.Rebuild + "caveats"
 
 // caveats are the notes about what a rebuild could not know. Its checkpoint hides those gaps from
 // later rebuilds, so the notes are saved with it in case the run ends before it can report them.

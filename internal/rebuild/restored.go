@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -27,7 +27,7 @@ type savedHole struct {
 	UUID  segment.UUID `json:"uuid"`
 }
 
-func lostSlotsKey(c *chain) string { return journal.StatePrefix + "slots/" + c.String() }
+func lostSlotsKey(c *chain) string { return statetable.Rebuild + "slots/" + c.String() }
 
 func (r *run) readLostSlots(c *chain) {
 	if json.Unmarshal(r.state[lostSlotsKey(c)], &c.lostSlots) != nil { // most chains have none

@@ -9,13 +9,13 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
 // estimatePrefix is for the state records of lost ranges whose bounds may not be rows of their
 // stream. The journal would otherwise pass them to the next rebuild as facts.
-const estimatePrefix = journal.StatePrefix + "estimate/"
+const estimatePrefix = statetable.Rebuild + "estimate/"
 
 // savedEstimate is the value of such a record.
 type savedEstimate struct {

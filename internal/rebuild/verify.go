@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -52,7 +52,7 @@ func (r *run) verify() {
 }
 
 // unverifiedKey marks a chain whose refs, and so its spans in later checkpoints, may be incomplete.
-func unverifiedKey(c *chain) string { return journal.StatePrefix + "unverified/" + c.String() }
+func unverifiedKey(c *chain) string { return statetable.Rebuild + "unverified/" + c.String() }
 
 // markLost adds a lost piece in a range that has no chosen one. m gives the details.
 func (r *run) markLost(t *track, in interval, m Missing) {

@@ -72,6 +72,9 @@ func TestImportTable(t *testing.T) {
 			if !ours || slices.Contains(allowed, "*") || testHelper(dir, target) || target == "internal/witness" && slices.Contains(allowed, "catalog") {
 				continue
 			}
+			if (target == "internal/unwrap" || target == "internal/statetable") && (room == "catalog" || slices.Contains(allowed, "catalog")) {
+				continue
+			}
 			if dir == "localtier" && target == "internal/assign" {
 				continue
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -33,7 +34,7 @@ type mark struct {
 }
 
 const (
-	arrivalsPrefix = "arrivals/"
+	arrivalsPrefix = statetable.Arrivals
 	arrivalsFormat = 1
 	// Merging marks delays a row by at most 1/precision of its age, or minGapMilli. That leaves
 	// fewer than 3,000 marks for a year of continuous writes.

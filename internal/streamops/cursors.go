@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -21,7 +22,7 @@ var (
 )
 
 const (
-	cursorsPrefix = "cursors/"
+	cursorsPrefix = statetable.Cursors
 	// maxCursors per stream bounds what a consumer with a generated name can add to the catalog.
 	maxCursors = 1000
 )

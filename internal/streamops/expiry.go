@@ -11,10 +11,11 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
-const progressPrefix = "expiry/"
+const progressPrefix = statetable.Expiry
 
 // progress is how far expiry has got in one chain.
 type progress struct {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -18,7 +19,7 @@ const (
 	// Key is the witness object in the first bucket of the standard class.
 	Key = "meta/witness"
 	// StateKey is the catalog's record of the mark.
-	StateKey = "witness"
+	StateKey = statetable.Witness
 
 	markFormat   = `{"version":1,"generation":%d,"count":%d,"nonce":%q,`
 	maxMarkBytes = 1 << 10

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -16,11 +17,13 @@ import (
 const checkEvery = time.Minute
 
 // Witness compares and advances the marks of one catalog and its bucket. It is safe for
-// concurrent use. It does nothing if the catalog has no state store or there is no standard class.
+// concurrent use. It does nothing if there is no standard class or no state store; see RequireState.
 type Witness struct {
 	state catalog.StateStore
 	store *objstore.Store
 	turn  turn // held while advancing
+
+	hasState atomic.Bool // a state store has responded
 
 	mu          sync.Mutex
 	published   object    // the newest version seen in the bucket
@@ -61,11 +64,14 @@ type record struct {
 // readRecord reads the catalog's mark and compares it with one that was published earlier.
 func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err error) {
 	page, err := w.state.ListState(ctx, StateKey, "", 1)
+	if !page.Now.IsZero() {
+		w.hasState.Store(true)
+	}
 	switch {
 	case err != nil:
 		return r, fmt.Errorf("read the catalog's witness: %w", err)
 	case page.Now.IsZero() || w.store == nil:
-		// No database responded: a wrapper hides the state store, so the empty page is no evidence.
+		// No database responded, so the empty page is no evidence.
 		return r, catalog.ErrNoState
 	case len(page.Records) > 0 && page.Records[0].Key == StateKey:
 		r.version = page.Records[0].Version
@@ -115,6 +121,23 @@ func (w *Witness) readBoth(ctx context.Context) (object, record, error) {
 func (w *Witness) Check(ctx context.Context) error {
 	_, _, err := w.readBoth(ctx)
 	return unlessUnsupported(err)
+}
+
+// RequireState must pass before data is deleted. It fails if the catalog's state store is out of
+// reach although the bucket shows that there is one: its mark and retention rules are then unknown.
+func (w *Witness) RequireState(ctx context.Context) error {
+	if w.hasState.Load() || w.store == nil {
+		return nil
+	}
+	page, err := w.state.ListState(ctx, StateKey, "", 1)
+	if err != nil || !page.Now.IsZero() {
+		return unlessUnsupported(err)
+	}
+	if o, err := readObject(ctx, w.store); err != nil || o.Count == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: %w, but %s shows that the deployment uses one, so nothing is deleted; add the methods of catalog.StateStore to the catalog or its wrapper",
+		catalog.ErrInvalid, catalog.ErrNoState, w.store.Name())
 }
 
 // Recheck is Check against the newest mark that this process has seen. It costs no request.

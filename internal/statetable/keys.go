@@ -1,0 +1,59 @@
+package statetable
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/strandline/strandline/catalog"
+)
+
+// The prefixes of the key families. To add one, list it in Families and in docs/formats.md.
+const (
+	Arrivals   = "arrivals/"
+	Cursors    = "cursors/"
+	Drain      = "drain/"
+	Expiry     = "expiry/"
+	Generation = catalog.GenerationKey
+	Journal    = "journal/"
+	Rebuild    = "rebuild/"
+	Retention  = "retention/" // includes catalog.PrefixRulesKey
+	Witness    = "witness"
+	Writers    = "writers/"
+)
+
+// Durability says what a rebuild does with the records of a family.
+type Durability string
+
+const (
+	// Journaled records are copied to the bucket's recovery journal, and a rebuild restores them.
+	Journaled Durability = "restored"
+	// Recreated records are written anew by the rebuild.
+	Recreated Durability = "recreated"
+	// Transient records are dropped. Their users must work without them.
+	Transient Durability = "dropped"
+)
+
+// Family is the state records whose keys have one prefix.
+type Family struct {
+	Prefix     string
+	Durability Durability
+}
+
+// Families is sorted by prefix. No prefix begins with another.
+var Families = []Family{
+	{Arrivals, Journaled},
+	{Cursors, Journaled},
+	{Drain, Transient},
+	{Expiry, Transient},
+	{Generation, Recreated},
+	{Journal, Recreated},
+	{Rebuild, Journaled},
+	{Retention, Journaled},
+	{Witness, Recreated},
+	{Writers, Transient},
+}
+
+// IsJournaled reports whether the record with this key survives a rebuild.
+func IsJournaled(key string) bool {
+	return slices.ContainsFunc(Families, func(f Family) bool { return f.Durability == Journaled && strings.HasPrefix(key, f.Prefix) })
+}
