@@ -1,21 +1,26 @@
 # Compatibility with releases. The Makefile includes this file.
 
-# The commit whose API, command line and data must stay compatible.
-RELEASE := de0f72b
-RELEASED := .cache/released-$(RELEASE)
+# The commits whose API, command line and data must stay compatible, oldest first. The tests read
+# this line too. To add a release, append its commit and run make released-data.
+RELEASES := de0f72b 59c419ed
+
+RELEASED_SOURCES := $(RELEASES:%=.cache/released-%)
+NEWEST_SOURCE := $(lastword $(RELEASED_SOURCES))
+NEWEST_DATA := $(CURDIR)/cmd/strandline/testdata/released/$(lastword $(RELEASES))
 
 .PHONY: api-check released-data
 
-api-check: $(RELEASED) ## check that the exported Go API is compatible with the release
-	./tools/apidiff/run $(RELEASED)
+api-check: $(RELEASED_SOURCES) ## check that the exported Go API is compatible with every release
+	./tools/apidiff/run $^
 
-released-data: $(RELEASED) ## regenerate cmd/strandline/testdata/released from the release (needs PostgreSQL)
-	cp cmd/strandline/released_surface_test.go $(RELEASED)/cmd/strandline
-	$(GO) -C $(RELEASED) test -vet=off ./cmd/strandline -run '^TestReleasedSurface$$' -write-surface="$(CURDIR)/cmd/strandline/testdata/released/surface.txt"
-	$(GO) -C $(RELEASED) build -o strandline ./cmd/strandline
-	NO_SKIPS=1 $(GOTEST) ./cmd/strandline -run '^TestReleased' -released-binary="$(CURDIR)/$(RELEASED)/strandline"
+released-data: $(NEWEST_SOURCE) ## record the newest release's interface and data sets (needs PostgreSQL)
+	mkdir -p "$(NEWEST_DATA)"
+	cp cmd/strandline/released_surface_test.go $</cmd/strandline
+	$(GO) -C $< test -vet=off ./cmd/strandline -run '^TestReleasedSurface$$' -write-surface="$(NEWEST_DATA)/surface.txt"
+	$(GO) -C $< build -o strandline ./cmd/strandline
+	NO_SKIPS=1 $(GOTEST) ./cmd/strandline -run '^TestReleased' -released-binary="$(CURDIR)/$</strandline"
 
-$(RELEASED):
+$(RELEASED_SOURCES): .cache/released-%:
 	mkdir -p $@.partial
-	set -o pipefail; git archive $(RELEASE) | tar -x -C $@.partial
+	set -o pipefail; git archive $* | tar -x -C $@.partial
 	mv $@.partial $@

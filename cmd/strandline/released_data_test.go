@@ -4,10 +4,12 @@ package main
 
 import (
 	"archive/zip"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -21,25 +23,40 @@ import (
 	"github.com/strandline/strandline/internal/pgserver"
 )
 
-// TestReleasedData opens deployments that the released binary wrote and was killed on.
+// firstRelease had none of the features in recordedFeatures.
+const firstRelease = "de0f72b"
+
+// TestReleasedData opens deployments that each released binary wrote and was killed on.
 // released_write_test.go describes their contents.
 func TestReleasedData(t *testing.T) {
 	t.Parallel()
-	for _, engine := range []string{"sqlite", "postgres"} {
-		t.Run(engine, func(t *testing.T) {
-			if *releasedBinary != "" {
-				writeDataSet(t, engine)
-			}
-			t.Run("restart", func(t *testing.T) { openDataSet(t, engine).checkRestart(t) })
-			t.Run("takeover", func(t *testing.T) { openDataSet(t, engine).checkTakeover(t) })
-		})
+	all := releases(t)
+	for i, release := range all {
+		checks := map[string]func(*dataSet, *testing.T){"restart": (*dataSet).checkRestart, "takeover": (*dataSet).checkTakeover}
+		if release != firstRelease {
+			maps.Copy(checks, featureChecks)
+		}
+		for _, engine := range []string{"sqlite", "postgres"} {
+			t.Run(release+"/"+engine, func(t *testing.T) {
+				t.Parallel()
+				if *releasedBinary != "" && i == len(all)-1 {
+					writeDataSet(t, release, engine)
+				}
+				for name, check := range checks {
+					t.Run(name, func(t *testing.T) {
+						t.Parallel()
+						check(openRelease(t, release, engine), t)
+					})
+				}
+			})
+		}
 	}
 }
 
 // checkRestart starts on the released writer's disk, then compacts what the release wrote.
 func (d *dataSet) checkRestart(t *testing.T) {
-	w := start(t, d.writerArgs(filepath.Join(d.dir, "writer"))...)
-	replayCalls(t, w.url, d.Local.Retries, d.Local.Reads, d.Consumers)
+	w := d.startWriter(t, filepath.Join(d.dir, "writer"))
+	replayCalls(t, w.url, d.Local.Reads, d.Local.Retries, d.Local.Reads, d.Consumers)
 	w.end(t)
 	d.checkBucket(t, d.Local)
 
@@ -47,10 +64,28 @@ func (d *dataSet) checkRestart(t *testing.T) {
 	d.checkBucket(t, d.Local)
 
 	// The producers and consumers now come from state that this version saved.
-	w = start(t, d.writerArgs(t.TempDir())...)
+	w = d.startWriter(t, t.TempDir())
 	replayCalls(t, w.url, d.Local.Retries, d.Local.Reads, d.Consumers)
 	cli(t, "new row\n", "append", "large", "--producer", "unpublished", "--sequence", "2", "--server", w.url).want(t, exitOK)
 	cli(t, "", "cat", "large", "--server", w.url).want(t, exitOK, "new row\n")
+}
+
+// startWriter starts the kind of writer that the release ran.
+func (d *dataSet) startWriter(t *testing.T, disk string) *running {
+	t.Helper()
+	if d.Features == nil {
+		return start(t, d.writerArgs(disk)...)
+	}
+	w := start(t, with(d.writerArgs(disk), "--shards", "auto")...)
+	waitForShards(t, w.url, 2)
+	return w
+}
+
+func waitForShards(t *testing.T, server string, n int) {
+	t.Helper()
+	eventually(t, "the writer serves all shards", func() bool {
+		return strings.Count(recordedCall{Method: "GET", Path: "/v1/shards"}.send(t, server).Response, `"serving"`) == n
+	})
 }
 
 // checkTakeover starts on an empty disk, with only the released bucket and catalog.
@@ -82,8 +117,9 @@ type dataSet struct {
 	Published recordedState // what the bucket holds
 	Local     recordedState // the same plus the unpublished rows
 	Consumers []recordedCall
+	Features  *recordedFeatures // nil for the first release
 
-	dir, catalog, archive string
+	dir, engine, catalog string
 }
 
 type recordedState struct{ Retries, Reads []recordedCall }
@@ -96,18 +132,39 @@ const (
 
 func newDataSet(t *testing.T, engine string) *dataSet {
 	t.Helper()
-	d := &dataSet{dir: t.TempDir(), archive: filepath.Join("testdata", "released", engine+".zip")}
-	d.catalog = "sqlite://" + filepath.Join(d.dir, "catalog.db")
-	if engine == "postgres" {
-		d.catalog = pgserver.NewDatabase(t)
-	}
+	d := &dataSet{dir: t.TempDir(), engine: engine}
+	d.useEmptyCatalog(t)
 	return d
 }
 
+// useEmptyCatalog leaves the deployment as if its catalog were lost.
+func (d *dataSet) useEmptyCatalog(t *testing.T) {
+	t.Helper()
+	if d.engine == "postgres" {
+		d.catalog = pgserver.NewDatabase(t)
+		return
+	}
+	path := filepath.Join(d.dir, "catalog.db")
+	for _, suffix := range []string{"", "-wal", "-shm"} {
+		stopOnError(t, os.RemoveAll(path+suffix))
+	}
+	d.catalog = "sqlite://" + path
+}
+
+func archivePath(release, engine string) string {
+	return filepath.Join("testdata", "released", release, engine+".zip")
+}
+
+// openDataSet opens a deployment of the first release.
 func openDataSet(t *testing.T, engine string) *dataSet {
 	t.Helper()
+	return openRelease(t, firstRelease, engine)
+}
+
+func openRelease(t *testing.T, release, engine string) *dataSet {
+	t.Helper()
 	d := newDataSet(t, engine)
-	archive, err := zip.OpenReader(d.archive)
+	archive, err := zip.OpenReader(archivePath(release, engine))
 	stopOnError(t, err)
 	stopOnError(t, errors.Join(os.CopyFS(d.dir, archive), archive.Close()))
 	responses, err := os.ReadFile(filepath.Join(d.dir, responsesFile))
@@ -180,17 +237,47 @@ func (c recordedCall) compare(got recordedCall) error {
 		return fmt.Errorf("status %d with %d lines, released %d with %d: %.500s", got.Status, len(gotLines), c.Status, len(wantLines), got.Response)
 	}
 	for i := range wantLines {
-		var want, have map[string]json.RawMessage
-		if err := errors.Join(json.Unmarshal([]byte(wantLines[i]), &want), json.Unmarshal([]byte(gotLines[i]), &have)); err != nil {
+		if err := containsJSON(json.RawMessage(gotLines[i]), json.RawMessage(wantLines[i])); err != nil {
 			return fmt.Errorf("line %d: %w", i+1, err)
-		}
-		for field, value := range want {
-			if have[field] == nil || !slices.Equal(have[field], value) && !slices.Contains(varyingFields, field) {
-				return fmt.Errorf("line %d: %s is %s, released %s", i+1, field, have[field], value)
-			}
 		}
 	}
 	return nil
+}
+
+// containsJSON requires have to equal want, apart from new fields and varyingFields at any depth.
+func containsJSON(have, want json.RawMessage) error {
+	var errs []error
+	var haveFields, wantFields map[string]json.RawMessage
+	var haveItems, wantItems []json.RawMessage
+	switch {
+	case bytes.Equal(have, want):
+	case json.Unmarshal(want, &wantFields) == nil && json.Unmarshal(have, &haveFields) == nil && wantFields != nil:
+		for field, value := range wantFields {
+			if err := containsJSON(haveFields[field], value); err != nil && (haveFields[field] == nil || !slices.Contains(varyingFields, field)) {
+				errs = append(errs, fmt.Errorf("%s: %w", field, err))
+			}
+		}
+	case json.Unmarshal(want, &wantItems) == nil && json.Unmarshal(have, &haveItems) == nil && len(wantItems) > 0 && len(haveItems) == len(wantItems):
+		for i := range wantItems {
+			errs = append(errs, containsJSON(haveItems[i], wantItems[i]))
+		}
+	default:
+		return fmt.Errorf("got %s, released %s", have, want)
+	}
+	return errors.Join(errs...)
+}
+
+func TestContainsJSON(t *testing.T) {
+	t.Parallel()
+	const released = `{"a":[{"b":1}],"term":1}`
+	for have, ok := range map[string]bool{
+		released: true, `{"a":[{"b":1,"c":2}],"term":2,"d":3}`: true,
+		`{"a":[{"b":2}],"term":1}`: false, `{"a":[{}],"term":1}`: false, `{"a":[],"term":1}`: false, `{"a":[{"b":1}]}`: false, `null`: false,
+	} {
+		if err := containsJSON(json.RawMessage(have), json.RawMessage(released)); (err == nil) != ok {
+			t.Errorf("%s: %v", have, err)
+		}
+	}
 }
 
 func stopOnError(t *testing.T, err error) {

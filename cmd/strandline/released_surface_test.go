@@ -6,11 +6,13 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -26,6 +28,22 @@ import (
 // `make released-data` copies this file into the released source and runs it there,
 // so it must not use helpers from other test files.
 var writeSurface = flag.String("write-surface", "", "write this build's interface to the file instead of checking it")
+
+const moduleRoot = "../.."
+
+// releases returns the commits that tools/released.mk lists, oldest first.
+func releases(t *testing.T) []string {
+	t.Helper()
+	makefile, err := os.ReadFile(filepath.Join(moduleRoot, "tools", "released.mk"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	line := regexp.MustCompile(`(?m)^RELEASES := (\w.*)$`).FindSubmatch(makefile)
+	if line == nil {
+		t.Fatal("tools/released.mk does not set RELEASES")
+	}
+	return strings.Fields(string(line[1]))
+}
 
 // surface lists the names that users' programs depend on, as lines of "subject: name name".
 type surface []string
@@ -57,6 +75,7 @@ func (s *surface) lacks(released string) string {
 // TestReleasedSurface checks that every released command, flag, route, JSON field, error code,
 // exit code and metric still exists. Additions pass.
 func TestReleasedSurface(t *testing.T) {
+	t.Parallel()
 	var s surface
 	s.addCommand((&app{streams: streams{out: io.Discard, err: io.Discard}}).root())
 	s.addHTTP(t)
@@ -76,13 +95,15 @@ func TestReleasedSurface(t *testing.T) {
 		}
 		return
 	}
-	released, err := os.ReadFile("testdata/released/surface.txt")
-	if err != nil || len(released) == 0 {
-		t.Fatalf("read %d bytes of the released interface: %v", len(released), err)
-	}
-	for line := range strings.Lines(string(released)) {
-		if gone := s.lacks(line); gone != "" {
-			t.Errorf("removed or changed since the release: %s\nreleased: %s", gone, line)
+	for _, release := range releases(t) {
+		released, err := os.ReadFile(filepath.Join("testdata", "released", release, "surface.txt"))
+		if err != nil || len(released) == 0 {
+			t.Fatalf("read %d bytes of the interface of %s: %v; for a new release, run make released-data", len(released), release, err)
+		}
+		for line := range strings.Lines(string(released)) {
+			if gone := s.lacks(line); gone != "" {
+				t.Errorf("removed or changed since %s: %s\nreleased: %s", release, gone, line)
+			}
 		}
 	}
 }
@@ -121,7 +142,11 @@ func (s *surface) addHTTP(t *testing.T) {
 	for _, r := range httpapi.Routes() {
 		s.add("route "+r.String(), "scope="+r.Scope)
 	}
-	doc, err := openapi3.NewLoader().LoadFromFile("../../internal/httpapi/openapi.yaml")
+	specs := productFiles(t, "openapi.yaml")
+	if len(specs) != 1 {
+		t.Fatalf("want one OpenAPI document, found %q", specs)
+	}
+	doc, err := openapi3.NewLoader().LoadFromFile(specs[0])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,7 +154,7 @@ func (s *surface) addHTTP(t *testing.T) {
 		for method, op := range item.Operations() {
 			var names []string
 			for _, p := range slices.Concat(item.Parameters, op.Parameters) {
-				names = append(names, p.Value.In+"="+p.Value.Name)
+				names = append(names, schemaNames(p.Value.In+"="+p.Value.Name, p.Value.Schema)...)
 			}
 			for status, response := range op.Responses.Map() {
 				for header := range response.Value.Headers {
@@ -142,59 +167,114 @@ func (s *surface) addHTTP(t *testing.T) {
 	for name, schema := range doc.Components.Schemas {
 		var names []string
 		for field, property := range schema.Value.Properties {
-			names = append(names, field)
-			for _, value := range property.Value.Enum {
-				names = append(names, fmt.Sprint(field, "=", value))
-			}
+			names = append(names, schemaNames(field, property)...)
 		}
 		s.add("schema "+name, names...)
 	}
 }
 
-// jsonDirs hold the types that commands print with --json.
-var jsonDirs = []string{
-	"auditor", "catalog", "check", "cmd", "localtier", "objstore/doctor", "orphan", "segment",
-	"internal/auditbench", "internal/catalogbench", "internal/node", "internal/storebench",
+// schemaNames lists a parameter or field with its allowed values and nested fields. A referenced
+// schema has a line of its own, but counts here too, so that an inline one can be given a name.
+func schemaNames(name string, schema *openapi3.SchemaRef) []string {
+	const maxDepth = 3 // schemas can be recursive
+	names := []string{name}
+	if schema == nil || strings.Count(name, ".") == maxDepth {
+		return names
+	}
+	for _, value := range schema.Value.Enum {
+		names = append(names, fmt.Sprint(name, "=", value))
+	}
+	for field, property := range schema.Value.Properties {
+		names = append(names, schemaNames(name+"."+field, property)...)
+	}
+	return append(names, schemaNames(name, schema.Value.Items)...)
 }
 
-// addJSON lists the JSON fields of each struct. It omits the struct's name, so that types
-// can be renamed and moved.
+// notShipped are the directories of development tools, whose output may change.
+var notShipped = []string{
+	"bench", "tools", "internal/browsertest", "internal/cluster", "internal/demo", "internal/e2e", "internal/sim", "internal/vulncheck",
+}
+
+// productFiles finds the product's files by the end of their name, in whichever package they are.
+func productFiles(t *testing.T, suffix string) (paths []string) {
+	t.Helper()
+	err := fs.WalkDir(os.DirFS(moduleRoot), ".", func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil || path == ".":
+			return err
+		case d.IsDir() && (d.Name()[0] == '.' || d.Name() == "testdata" || slices.Contains(notShipped, path)):
+			return fs.SkipDir
+		case strings.HasSuffix(path, suffix) && !strings.HasSuffix(path, "_test.go"):
+			paths = append(paths, filepath.Join(moduleRoot, path))
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return paths
+}
+
+// addJSON lists the JSON fields of each struct, including those of embedded structs. It omits the
+// struct's name and package, so that types can be renamed, moved and split.
 func (s *surface) addJSON(t *testing.T) {
 	t.Helper()
-	for _, dir := range jsonDirs {
-		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
-				return err
-			}
-			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-			if err != nil {
-				return err
-			}
-			for node := range ast.Preorder(file) {
-				if st, ok := node.(*ast.StructType); ok {
-					s.addStruct(st)
-				}
-			}
-			return nil
-		})
+	var all []sourceStruct
+	named := structIndex{}
+	for _, path := range productFiles(t, ".go") {
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}
+		pkg := file.Name.Name
+		for node := range ast.Preorder(file) {
+			switch node := node.(type) {
+			case *ast.StructType:
+				all = append(all, sourceStruct{pkg, node})
+			case *ast.TypeSpec:
+				if st, ok := node.Type.(*ast.StructType); ok {
+					named[pkg+"."+node.Name.Name] = sourceStruct{pkg, st}
+				}
+			}
+		}
+	}
+	for _, st := range all {
+		subject := "json"
+		if st.pkg == "client" { // its copies of the server's types would hide a removal there
+			subject = "client json"
+		}
+		if names := named.jsonFields(st); len(names) > 0 {
+			s.add(subject, names...)
+		}
 	}
 }
 
-func (s *surface) addStruct(st *ast.StructType) {
-	var names []string
+type sourceStruct struct {
+	pkg string
+	*ast.StructType
+}
+
+// structIndex finds a struct by "package.Name".
+type structIndex map[string]sourceStruct
+
+func (x structIndex) jsonFields(st sourceStruct) (names []string) {
 	for _, field := range st.Fields.List {
-		if field.Tag == nil {
-			continue
+		var tag reflect.StructTag
+		if field.Tag != nil {
+			tag = reflect.StructTag(strings.Trim(field.Tag.Value, "`"))
 		}
-		tag := reflect.StructTag(strings.Trim(field.Tag.Value, "`")).Get("json")
-		if name, _, _ := strings.Cut(tag, ","); name != "" && name != "-" {
+		switch name, _, _ := strings.Cut(tag.Get("json"), ","); {
+		case name == "" && len(field.Names) == 0:
+			typeName := strings.TrimPrefix(types.ExprString(field.Type), "*")
+			if !strings.Contains(typeName, ".") {
+				typeName = st.pkg + "." + typeName
+			}
+			if embedded, ok := x[typeName]; ok && embedded != st {
+				names = append(names, x.jsonFields(embedded)...)
+			}
+		case name != "" && name != "-":
 			names = append(names, name)
 		}
 	}
-	if len(names) > 0 {
-		s.add("json", names...)
-	}
+	return names
 }
