@@ -41,6 +41,10 @@ func TestFindLongTests(t *testing.T) {
 			func Start(t testing.TB) { require(t) }
 			func require(t testing.TB) { if testing.Short() { t.Skip() } }
 			func Address() string { return "" }`,
+		"a/a.go": `package a
+			type hook interface{ call() }
+			func callHook(h hook) { h.call() }
+			func product(seeds int, c struct{ slow bool }) { _, _ = seeds, c.slow }`,
 		"a/a_test.go": `package a; import ("fmt"; "testing"; "m/server"; other "m/server")
 			var seeds = func() int { if testing.Short() { return 1 }; return 9 }
 			var Exported = seeds
@@ -49,6 +53,9 @@ func TestFindLongTests(t *testing.T) {
 			func (rig) quick() {}
 			type printed[T any] struct{}
 			func (*printed[T]) String() string { return fmt.Sprint(seeds()) }
+			func (rig) call() { seeds() }
+			func TestHook(t *testing.T) { callHook(rig{}) }
+			func TestProduct(t *testing.T) { _ = product }
 			func TestDirect(t *testing.T) { if testing.Short() { t.Skip() } }
 			func TestSubtest(t *testing.T) { t.Run("", func(t *testing.T) { srv.Start(t) }) }
 			func TestRenamedImport(t *testing.T) { _ = other.Start }
@@ -67,7 +74,7 @@ func TestFindLongTests(t *testing.T) {
 		"b/b_test.go": `package b; import "testing"; func TestAfterMain(t *testing.T) {}`,
 	}))
 	want := testSet{
-		"m/a": {"FuzzSeeds", "TestDirect", "TestExternal", "TestInterface", "TestMethod", "TestRenamedImport", "TestSubtest", "TestVariable"},
+		"m/a": {"FuzzSeeds", "TestDirect", "TestExternal", "TestHook", "TestInterface", "TestMethod", "TestRenamedImport", "TestSubtest", "TestVariable"},
 		"m/b": {"TestAfterMain"},
 	}
 	if err != nil || !reflect.DeepEqual(got, want) {

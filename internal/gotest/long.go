@@ -18,6 +18,14 @@ type testSet map[string][]string
 type symbol struct {
 	pkg, name string
 	method    bool
+	testOnly  bool // only test files can name it
+}
+
+// scope is what the names in a file can refer to.
+type scope struct {
+	pkg     string
+	imports map[string]string // by name
+	isTest  bool
 }
 
 // graph records which declarations mention which. It matches names without checking types, so it
@@ -76,33 +84,39 @@ func (g graph) reaching(target symbol) map[symbol]bool {
 	return found
 }
 
-func (g graph) addEdge(user, used symbol) { g.users[used] = append(g.users[used], user) }
+// addEdge records that user, in the given scope, mentions the name of used.
+func (g graph) addEdge(in scope, user, used symbol) {
+	g.users[used] = append(g.users[used], user)
+	if in.isTest {
+		used.testOnly = true
+		g.users[used] = append(g.users[used], user)
+	}
+}
 
 func (g graph) addFile(p listedPackage, file *ast.File, isTest bool) {
-	pkg := p.ImportPath
+	in := scope{pkg: p.ImportPath, imports: g.importsOf(file), isTest: isTest}
 	if file.Name.Name != p.Name {
-		pkg += "_test"
+		in.pkg += "_test"
 	}
-	imports := g.importsOf(file)
 	for _, decl := range file.Decls {
 		switch decl := decl.(type) {
 		case *ast.FuncDecl:
-			s := funcSymbol(pkg, decl)
-			g.addMentions(s, decl.Type, imports)
+			s := funcSymbol(in, decl)
+			g.addMentions(in, s, decl.Type)
 			if decl.Body != nil {
-				g.addMentions(s, decl.Body, imports)
+				g.addMentions(in, s, decl.Body)
 			}
 			if isTest && decl.Recv == nil && s.name != "TestMain" && testName.MatchString(s.name) {
 				g.tests[s] = p.ImportPath
 				for _, setup := range []string{"TestMain", "init"} {
-					g.addEdge(s, symbol{pkg: p.ImportPath, name: setup})
-					g.addEdge(s, symbol{pkg: p.ImportPath + "_test", name: setup})
+					g.addEdge(in, s, symbol{pkg: p.ImportPath, name: setup})
+					g.addEdge(in, s, symbol{pkg: p.ImportPath + "_test", name: setup})
 				}
 			}
 		case *ast.GenDecl:
 			for _, spec := range decl.Specs {
 				for _, name := range declaredNames(spec) {
-					g.addMentions(symbol{pkg: pkg, name: name.Name}, spec, imports)
+					g.addMentions(in, symbol{pkg: in.pkg, name: name.Name, testOnly: isTest}, spec)
 				}
 			}
 		}
@@ -127,15 +141,15 @@ func (g graph) importsOf(file *ast.File) map[string]string {
 
 // funcSymbol counts an exported method as part of its type, because code that is not parsed
 // here can call it through an interface.
-func funcSymbol(pkg string, decl *ast.FuncDecl) symbol {
+func funcSymbol(in scope, decl *ast.FuncDecl) symbol {
 	if decl.Recv != nil && decl.Name.IsExported() {
 		for node := range ast.Preorder(decl.Recv.List[0].Type) {
 			if receiver, ok := node.(*ast.Ident); ok {
-				return symbol{pkg: pkg, name: receiver.Name}
+				return symbol{pkg: in.pkg, name: receiver.Name}
 			}
 		}
 	}
-	return symbol{pkg: pkg, name: decl.Name.Name, method: decl.Recv != nil}
+	return symbol{pkg: in.pkg, name: decl.Name.Name, method: decl.Recv != nil, testOnly: in.isTest}
 }
 
 func declaredNames(spec ast.Spec) []*ast.Ident {
@@ -148,18 +162,26 @@ func declaredNames(spec ast.Spec) []*ast.Ident {
 	return nil
 }
 
-func (g graph) addMentions(user symbol, root ast.Node, imports map[string]string) {
+func (g graph) addMentions(in scope, user symbol, root ast.Node) {
 	ast.Inspect(root, func(node ast.Node) bool {
 		switch node := node.(type) {
 		case *ast.Ident:
-			g.addEdge(user, symbol{pkg: user.pkg, name: node.Name})
+			g.addEdge(in, user, symbol{pkg: in.pkg, name: node.Name})
 		case *ast.SelectorExpr:
-			if x, ok := node.X.(*ast.Ident); ok && imports[x.Name] != "" {
-				g.addEdge(user, symbol{pkg: imports[x.Name], name: node.Sel.Name})
+			if x, ok := node.X.(*ast.Ident); ok && in.imports[x.Name] != "" {
+				g.addEdge(in, user, symbol{pkg: in.imports[x.Name], name: node.Sel.Name})
 			}
-			g.addEdge(user, symbol{pkg: user.pkg, name: node.Sel.Name, method: true})
-			g.addMentions(user, node.X, imports)
+			g.addEdge(in, user, symbol{pkg: in.pkg, name: node.Sel.Name, method: true})
+			g.addMentions(in, user, node.X)
 			return false
+		case *ast.InterfaceType:
+			// Through an interface, other files can call a method that a test file declares.
+			for _, field := range node.Methods.List {
+				for _, name := range field.Names {
+					method := symbol{pkg: in.pkg, name: name.Name, method: true}
+					g.addEdge(scope{isTest: true}, method, method)
+				}
+			}
 		}
 		return true
 	})
