@@ -123,10 +123,14 @@ func (d *dataSet) checkRebuild(t *testing.T) {
 	disk := filepath.Join(d.dir, "writer")
 	w := d.startWriter(t, disk)
 	replayCalls(t, w.url, d.Features.Settings, d.Consumers)
-	cli(t, "", d.args("salvage", "--all", "--dir", disk)...).want(t, exitOK)
-	if r := cli(t, "", "cat", streamOf(2, 0), "--server", w.url); !strings.HasSuffix(r.out, "\npublished 3\nunpublished 1\nunpublished 2\nunpublished 3\n") {
-		t.Errorf("after salvage: %+v", r)
-	}
+	eventually(t, "the unpublished rows are quarantined and salvaged", func() bool {
+		done := cli(t, "", d.args("salvage", "--all", "--dir", disk)...).code == exitOK
+		for shard := range segment.Shard(2) {
+			rows := cli(t, "", "cat", streamOf(2, shard), "--server", w.url).out
+			done = done && strings.HasSuffix(rows, "\npublished 3\nunpublished 1\nunpublished 2\nunpublished 3\n")
+		}
+		return done
+	})
 }
 
 func (d *dataSet) status(t *testing.T) (st recordedStatus) {
