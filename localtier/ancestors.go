@@ -153,10 +153,7 @@ func (s *shardLog) retryOfAncestor(ctx context.Context, q *request) (Result, err
 	case err != nil:
 		return Result{}, err
 	case same:
-		if s.onRetry != nil {
-			s.onRetry(p.ID, len(q.rows))
-		}
-		return Result{Epoch: c.chain.Epoch, Shard: c.chain.Shard, Term: c.term, First: last.First, Last: last.Last}, nil
+		return s.repeated(q, Result{Epoch: c.chain.Epoch, Shard: c.chain.Shard, Term: c.term, First: last.First, Last: last.Last}), nil
 	case known, p.Sequence == last.Sequence+1:
 		return Result{}, nil
 	}

@@ -103,6 +103,9 @@ type Result struct {
 	Term  segment.Term
 	First segment.Seq
 	Last  segment.Seq
+	// Repeated means that an earlier append with this producer and sequence stored the rows, and
+	// this one stored nothing. They may have been deleted since. It needs AppendOptions.ReportRepeat.
+	Repeated bool
 }
 
 // State of a shard.

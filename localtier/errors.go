@@ -230,8 +230,11 @@ func (e *SequenceError) Error() string {
 		return fmt.Sprintf("chain %s has appends from producer %q up to sequence %d: %d was already used and its result is no longer stored; continue with %d (%s)",
 			e.Chain, e.Producer, e.Expect-1, e.Sequence, e.Expect, perShard)
 	}
-	return fmt.Sprintf("chain %s has appends from producer %q up to sequence %d, so there is a gap before %d: resend from %d (%s)",
-		e.Chain, e.Producer, e.Expect-1, e.Sequence, e.Expect, perShard)
+	// Salvage appends under its own producer, so the gap remains after it has restored the rows.
+	return fmt.Sprintf("chain %s has appends from producer %q up to sequence %d, so there is a gap before %d; nothing was appended: "+
+		"continue under a new producer name with the first unacknowledged append. Do not resend acknowledged appends: "+
+		"if a takeover or rebuild left them unpublished, strandline salvage restores them (%s)",
+		e.Chain, e.Producer, e.Expect-1, e.Sequence, perShard)
 }
 
 func (e *SequenceError) Unwrap() error { return ErrSequence }

@@ -153,10 +153,16 @@ func (s *shardLog) appendAgain(ctx context.Context, q *request, ack Ack) (Result
 	if err := s.acknowledge(ctx, end, ack); err != nil {
 		return Result{}, err
 	}
+	return s.repeated(q, s.result(last.First, last.Last)), nil
+}
+
+// repeated counts a retry and returns its result.
+func (s *shardLog) repeated(q *request, original Result) Result {
 	if s.onRetry != nil {
-		s.onRetry(p.ID, int(last.Last-last.First)+1) //nolint:gosec // the rows of one frame
+		s.onRetry(q.Producer.ID, len(q.rows))
 	}
-	return s.result(last.First, last.Last), nil
+	original.Repeated = q.ReportRepeat
+	return original
 }
 
 // isRetry reports whether q has the rows of a durable append. It returns errTaken if the

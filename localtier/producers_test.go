@@ -502,3 +502,26 @@ func TestProducersOverPowerCuts(t *testing.T) {
 		})
 	}
 }
+
+func TestReportRepeat(t *testing.T) {
+	t.Parallel()
+	for _, keyed := range []bool{false, true} {
+		w := newWorld(t, 1)
+		wr := w.open("a")
+		check := func(step string, sequence uint64, want bool) {
+			t.Helper()
+			o := AppendOptions{Producer: Producer{ID: "p", Sequence: sequence}, Keyed: keyed, ReportRepeat: true}
+			if res, err := wr.AppendWith(t.Context(), "s", []segment.Row{{Payload: []byte("x")}}, o); err != nil || res.Repeated != want {
+				t.Errorf("keyed %t, %s: %+v, %v", keyed, step, res, err)
+			}
+		}
+		check("first", 1, false)
+		check("again", 1, true)
+		w.mustClose(wr)
+		w.reshard(2)
+		wr = w.open("b")
+		check("after a reshard", 1, true)
+		check("next sequence", 2, false)
+		w.mustClose(wr)
+	}
+}

@@ -26,6 +26,8 @@ type AppendOptions struct {
 	// seq, or "none" for an empty stream. Otherwise the error is a *ConditionError. The rows
 	// must fit one frame. With a Producer, a retry returns the original result.
 	IfLast string
+	// ReportRepeat sets Result.Repeated. Without it, a retry's result equals the original.
+	ReportRepeat bool
 }
 
 // AppendWith is the general form of Append and AppendAs.
