@@ -42,6 +42,8 @@ type AppendOptions struct {
 	// Appended.LastToken or Row.Position, or "none" for an empty stream. Otherwise the error
 	// is ErrCondition. An Appender advances it after each append.
 	IfLast string
+	// ReportRepeat sets Appended.Repeated. Without it, a repeat's result equals the original.
+	ReportRepeat bool
 }
 
 // Appended is where an append's rows stand: consecutive seqs from First to Last.
@@ -56,6 +58,10 @@ type Appended struct {
 	// The positions as tokens, which reads take as From and After, and which know their history.
 	FirstToken string `json:"first_token"`
 	LastToken  string `json:"last_token"`
+	// Repeated means that an earlier call with this Key, or Producer and Sequence, stored the rows,
+	// and this one stored nothing. They may have been deleted since. It needs
+	// AppendOptions.ReportRepeat, and is false if this call's own first attempt may have stored them.
+	Repeated bool `json:"repeated,omitempty"`
 }
 
 // Append appends rows to a stream, in one call: they get consecutive seqs and all of them are
@@ -85,6 +91,7 @@ func (c *Client) Append(ctx context.Context, stream string, rows []segment.Row, 
 	if err != nil {
 		return Appended{}, fmt.Errorf("%s: %w: %w", q.op, ErrUnknown, err)
 	}
+	out.Repeated = out.Repeated && o.ReportRepeat && !a.uncertain && (o.Key != "" || o.Producer != "")
 	return out, nil
 }
 

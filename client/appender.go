@@ -11,19 +11,21 @@ import (
 
 // Appender appends to one stream, one call after the other, each under the next number of a
 // producer of its own: as safe to repeat as Client.Append with a key, but the shard has one
-// producer to remember, not one a call. It is not for concurrent use.
+// producer to remember, not one a call. It is not for concurrent use. Config.OnLoss reports
+// acknowledged rows that were lost afterwards.
 type Appender struct {
 	client   *Client
 	stream   string
 	options  AppendOptions
 	producer string // empty: the next call begins a new one
 	sequence uint64 // of the last call
+	last     *lastAppend
 }
 
 // NewAppender makes one; it asks nobody. Key, Producer and Sequence of the options are the
 // Appender's to choose.
 func (c *Client) NewAppender(stream string, o AppendOptions) *Appender {
-	o.Key, o.Producer, o.Sequence = "", "", 0
+	o.Key, o.Producer, o.Sequence, o.ReportRepeat = "", "", 0, false
 	return &Appender{client: c, stream: stream, options: o}
 }
 
@@ -35,10 +37,14 @@ func (a *Appender) Append(ctx context.Context, rows []segment.Row) (got Appended
 		a.advance()
 		got, err = a.send(ctx, rows)
 	}
-	if err == nil && a.options.IfLast != "" {
+	if err != nil {
+		return got, err
+	}
+	a.acknowledged(ctx, got)
+	if a.options.IfLast != "" {
 		a.options.IfLast = got.LastToken
 	}
-	return got, err
+	return got, nil
 }
 
 // send appends under the current sequence.
@@ -48,6 +54,7 @@ func (a *Appender) send(ctx context.Context, rows []segment.Row) (Appended, erro
 		// The owner's disk went with numbers that were acknowledged locally: its heir knows
 		// less of this producer, and refuses the gap. It has none of these rows, and nobody
 		// else can bring any into the history, so they are a new producer's.
+		a.client.reportLoss(a.last)
 		a.producer = ""
 		a.advance()
 		got, err = a.attempt(ctx, rows)

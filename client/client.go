@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/strandline/strandline/segment"
 )
 
 // Encoding is how large bodies are sent.
@@ -64,7 +66,15 @@ type Config struct {
 	CompressFrom int
 	// OnRetry is told, once a call, why it waits; nil: nobody is. It must not block.
 	OnRetry func(op string, err error)
-	// Logger gets each attempt that failed, at level debug. Default: none.
+	// OnLoss is called when an Appender, MultiAppender or Batcher finds that a takeover or rebuild
+	// lost rows that were acknowledged to it. last is the stream's newest lost row; rows before it
+	// may be lost too. The append that reveals the loss still succeeds. OnLoss runs before that
+	// append returns, possibly in several goroutines at once, and must not block.
+	//
+	// Setting it adds one read per shard after a change of owner. Without the read scope, a loss
+	// is found only if the same stream's next append reveals it.
+	OnLoss func(stream string, last segment.Token)
+	// Logger gets each attempt that failed, at level debug, and lost rows as warnings. Default: none.
 	Logger *slog.Logger
 }
 
@@ -80,6 +90,7 @@ type Client struct {
 	reached atomic.Bool
 
 	forwarding forwarding
+	atRisk     appendsAtRisk
 
 	mu     sync.Mutex
 	owners map[place]string    // where a place was served last

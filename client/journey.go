@@ -184,9 +184,11 @@ func (j *journey) another() bool {
 	return false
 }
 
-// wroteNothing are the refusals that come before anything is written. Others may come after:
+// wroteNothing reports the refusals that come before anything is written. Others may come after:
 // an append that waits for the bucket is on the disk already.
-var wroteNothing = []string{"busy", "backpressure", "disk-full", "epoch-over"}
+func (p *Problem) wroteNothing() bool {
+	return p.NotApplied || slices.Contains([]string{"busy", "backpressure", "disk-full", "epoch-over"}, p.Code)
+}
 
 // moving are the refusals of a server that will not have the shard much longer, or not
 // before somebody sees to it: they take patience as a silence does.
@@ -198,7 +200,7 @@ func (j *journey) refused(p *Problem) (time.Duration, bool) {
 	if p.Durable != nil {
 		return 0, false
 	}
-	if !j.q.repeat && !slices.Contains(wroteNothing, p.Code) {
+	if !j.q.repeat && !p.wroteNothing() {
 		j.lost = p
 		return 0, false
 	}
@@ -207,7 +209,7 @@ func (j *journey) refused(p *Problem) (time.Duration, bool) {
 		j.forgetPlace(j.q.place)
 		return 0, j.another()
 	}
-	if !slices.Contains(wroteNothing, p.Code) {
+	if !p.wroteNothing() {
 		j.lost = p
 	}
 	pause := asked(p.RetryAfter)

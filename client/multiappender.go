@@ -84,6 +84,7 @@ func (m *MultiAppender) Append(ctx context.Context, rows map[string][]segment.Ro
 		for _, p := range batch {
 			if p.result.Last != 0 {
 				acked = append(acked, p.result)
+				p.to.acknowledged(ctx, p.result)
 				continue
 			}
 			p.to.producer = "" // its sequence may or may not be taken

@@ -95,6 +95,7 @@ func (m *MultiAppender) record(a *answer, appends []*pendingAppend) (moved []*pe
 		case res.Error == nil && (res.Stream != p.to.stream || !res.places(len(p.rows))):
 			return nil, fmt.Errorf("%w: %s returned no position for stream %q", ErrAnswer, a.server, p.to.stream)
 		case res.Error == nil:
+			res.Repeated = false // only this call can have used the sequence
 			p.result, m.owners[shard] = res.Appended, a.server
 			m.client.tookRows(a.server, shard)
 		case errors.Is(res.Error, ErrNotOwner):
@@ -102,7 +103,7 @@ func (m *MultiAppender) record(a *answer, appends []*pendingAppend) (moved []*pe
 			if owner, err := trusted(res.Error.Owner, a.server); err == nil {
 				m.owners[shard], moved = owner, append(moved, p)
 			}
-		case res.Error.Status >= http.StatusInternalServerError && !slices.Contains(wroteNothing, res.Error.Code):
+		case res.Error.Status >= http.StatusInternalServerError && !res.Error.wroteNothing():
 			p.uncertain = true
 		}
 	}

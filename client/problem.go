@@ -28,12 +28,15 @@ type Problem struct {
 	From string `json:"from,omitempty"`
 	// Forked is the first seq that is not the token's history (ErrForked).
 	Forked *segment.Seq `json:"forked,omitempty"`
-	// Expect is the sequence that the producer has to go on with (ErrSequence).
+	// Expect is the sequence after the last one that the shard has (ErrSequence). If it is lower
+	// than the one sent, continue under a new producer name, and do not resend acknowledged rows.
 	Expect *uint64 `json:"expect,omitempty"`
 	// Current is the stream's last position, or "none" (ErrCondition).
 	Current string `json:"current,omitempty"`
 	// Durable are the first rows of a refused append, which are there all the same (ErrPartial).
 	Durable *Durable `json:"durable,omitempty"`
+	// NotApplied means that the request reached no owner, although Code alone leaves that open.
+	NotApplied bool `json:"not_applied,omitempty"`
 	// RequestID is how the server's log calls the request.
 	RequestID string `json:"request_id,omitempty"`
 	// RetryAfter is when to come back; 0: the server did not say.

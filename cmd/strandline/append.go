@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -37,14 +38,15 @@ func (a *app) appendCommand() *cobra.Command {
 		Short: "Append standard input or a file to a stream, by default one row per line",
 		Long: "Prints the positions of the acknowledged rows. --server can be any writer; requests go to the stream's " +
 			"owner. Rows are sent in numbered batches of up to 1 MiB, so automatic retries do not create duplicates. Ctrl-C waits " +
-			"briefly for batches in flight.\n\n" +
+			"briefly for batches in flight. If it finds that a takeover or rebuild lost rows that were already acknowledged, it warns, " +
+			"appends the remaining input and exits 3.\n\n" +
 			"With --key-field or --time-field, each row must be a JSON object, and is stored whole. a.b names a nested field, " +
 			"unless the object has a key of that name.\n\n" +
 			"Standard input is not decoded. --file decodes gzip, zstd (with a window of up to 128 MiB) and UTF-16, except with --format raw. " +
 			"It refuses xz, bzip2, zip, tar, UTF-32 and doubly compressed files. " +
 			"A file can have any size, but each decoded row must be under 16 MiB.\n\n" +
 			"With --producer and --sequence, the whole input is one idempotent append: running the same command again returns the " +
-			"original result. Increase the sequence by one for each append to the same shard, or use one producer name per stream.\n\n" +
+			"original result and reports that nothing new was stored. Increase the sequence by one for each append to the same shard, or use one producer name per stream.\n\n" +
 			"With --if-last, the whole input is one append, stored only if the stream ends at that position. Otherwise the command " +
 			"exits 1 and prints the current position. Empty input is an error. Running the command again counts as a retry only with " +
 			"the same --producer and --sequence.",
@@ -100,7 +102,8 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	if ack != client.AckDefault && ack != client.AckLocal && ack != client.AckShared {
 		return usage("--ack %q: use local or shared", o.ack)
 	}
-	c, err := a.appendClient(o)
+	lost := &lostRows{warnings: a.err, streams: map[string]segment.Token{}}
+	c, err := a.appendClient(o, lost)
 	if err != nil {
 		return err
 	}
@@ -145,11 +148,12 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 		return asked(err)
 	}
 	// What was acknowledged is said even if a later batch was not.
+	loss := lost.mark(ap.results)
 	said := a.printAppended(ap, o.keyField != "")
 	if err != nil {
 		err = withAcknowledged(err, ap.rows())
 	}
-	return firstOf(err, said)
+	return firstOf(errors.Join(loss, err), said)
 }
 
 func withAcknowledged(err error, rows int64) error {
@@ -157,7 +161,7 @@ func withAcknowledged(err error, rows int64) error {
 }
 
 // appendClient returns a client that retries for --retry-for.
-func (a *app) appendClient(o *appendFlags) (*client.Client, error) {
+func (a *app) appendClient(o *appendFlags, lost *lostRows) (*client.Client, error) {
 	if o.retryFor < 0 {
 		return nil, usage("--retry-for %v: give a duration like 10m, or 0 to fail at once", o.retryFor)
 	}
@@ -166,6 +170,7 @@ func (a *app) appendClient(o *appendFlags) (*client.Client, error) {
 		return nil, err
 	}
 	cfg.URL, cfg.Patience, cfg.WaitForServer = o.server, o.retryFor, o.waitForWriter
+	cfg.OnLoss = lost.add
 	if o.retryFor == 0 {
 		cfg.Patience = -1
 	}
@@ -188,20 +193,32 @@ type appended struct {
 	// The positions with the term whose history they belong to: cat --from takes one.
 	FirstToken string `json:"first_token,omitempty"`
 	LastToken  string `json:"last_token,omitempty"`
+	// LastLost is the newest acknowledged row that was lost. Rows still counts the lost rows.
+	LastLost string `json:"last_lost,omitempty"`
+	// Repeated means that an earlier command stored the rows.
+	Repeated bool `json:"repeated,omitempty"`
 }
 
 func (a *app) printAppended(ap *appender, many bool) error {
 	all := ap.sorted()
 	rows := ap.rows()
+	count := countOf(rows, "row")
+	if slices.ContainsFunc(all, func(r appended) bool { return r.LastLost != "" }) {
+		count += " (some were lost)"
+	}
 	if many {
 		if a.json {
 			return a.printJSON(map[string]any{"rows": rows, "streams": all})
 		}
-		_, err := fmt.Fprintf(a.out, "%s into %s\n", countOf(rows, "row"), countOf(len(all), "stream"))
+		_, err := fmt.Fprintf(a.out, "%s into %s\n", count, countOf(len(all), "stream"))
 		return err
 	}
 	if len(all) == 0 {
 		all = append(all, appended{})
+	}
+	if all[0].Repeated {
+		fmt.Fprintln(a.err, "strandline: nothing new was stored: an earlier append with this --producer and --sequence already stored these rows, "+
+			"and they may have been deleted since; to append them again, use the next sequence")
 	}
 	if a.json {
 		return a.printJSON(all[0])
@@ -210,7 +227,7 @@ func (a *app) printAppended(ap *appender, many bool) error {
 		_, err := fmt.Fprintln(a.out, "no rows")
 		return err
 	}
-	_, err := fmt.Fprintf(a.out, "%s: %s, seq %d to %d; the last one is %s\n", printable.Name(all[0].Stream), countOf(rows, "row"), all[0].First, all[0].Last, all[0].LastToken)
+	_, err := fmt.Fprintf(a.out, "%s: %s, seq %d to %d; the last one is %s\n", printable.Name(all[0].Stream), count, all[0].First, all[0].Last, all[0].LastToken)
 	return err
 }
 

@@ -181,6 +181,7 @@ func (ap *appender) post(ctx context.Context, streams map[string][]segment.Row) 
 	for stream, rows := range streams { // at most one
 		res, err := ap.client.Append(ctx, stream, rows, client.AppendOptions{
 			Ack: ap.ack, ExactTimes: ap.sendsEnvelopes(), Producer: ap.producer.ID, Sequence: ap.producer.Sequence, IfLast: ap.ifLast,
+			ReportRepeat: true,
 		})
 		if err != nil {
 			return err
@@ -196,7 +197,7 @@ func (ap *appender) record(stream string, res client.Appended) {
 		r = &appended{Stream: stream, Epoch: res.Epoch, Shard: res.Shard, Term: res.Term, First: res.First, FirstToken: res.FirstToken}
 		ap.results[stream] = r
 	}
-	r.Term, r.Last, r.LastToken = res.Term, res.Last, res.LastToken
+	r.Term, r.Last, r.LastToken, r.Repeated = res.Term, res.Last, res.LastToken, res.Repeated
 	r.Rows += int64(res.Rows)
 }
 

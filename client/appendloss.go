@@ -1,0 +1,129 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/segment"
+)
+
+// lossCheckTime limits how long a check for lost rows delays an acknowledged append.
+const lossCheckTime = 10 * time.Second
+
+// shardTerm is one owner's time on a shard. Its unpublished rows can be lost when it ends.
+type shardTerm struct {
+	epoch segment.Epoch
+	shard segment.Shard
+	term  segment.Term
+}
+
+// before reports whether t has ended if other has begun.
+func (t shardTerm) before(other shardTerm) bool {
+	return t.epoch < other.epoch || t.epoch == other.epoch && t.shard == other.shard && t.term < other.term
+}
+
+// lastAppend is an Appender's newest acknowledged append.
+type lastAppend struct {
+	shardTerm
+	stream   string
+	last     segment.Seq
+	reported atomic.Bool
+}
+
+func (l *lastAppend) token() segment.Token {
+	return segment.Token{Epoch: l.epoch, Term: l.term, Seq: l.last}
+}
+
+// reportLoss tells the caller about a lost append once, however often the loss is detected.
+func (c *Client) reportLoss(l *lastAppend) {
+	if l == nil || l.reported.Swap(true) {
+		return
+	}
+	c.log.Warn("acknowledged rows were lost in a takeover or rebuild", "stream", l.stream, "last", l.token().String())
+	if c.cfg.OnLoss != nil {
+		c.cfg.OnLoss(l.stream, l.token())
+	}
+}
+
+// acknowledged records a successful append, and detects the loss of earlier ones. A new owner that
+// received none of a producer's rows accepts any sequence, so a refusal alone would miss that.
+func (a *Appender) acknowledged(ctx context.Context, got Appended) {
+	if a.last != nil && a.last.epoch == got.Epoch && a.last.term != got.Term && got.First <= a.last.last {
+		a.client.reportLoss(a.last) // its positions were assigned again
+	}
+	a.last = &lastAppend{shardTerm: shardTerm{got.Epoch, got.Shard, got.Term}, stream: a.stream, last: got.Last}
+	if c := a.client; c.cfg.OnLoss != nil && a.options.Ack != AckShared {
+		for _, ended := range c.atRisk.add(a.last) {
+			c.checkForLoss(ctx, ended)
+		}
+	}
+}
+
+// checkForLoss reports those of one term's appends that are not in the log. A term loses only its
+// newest rows, so one read after the newest append decides for all streams.
+func (c *Client) checkForLoss(ctx context.Context, appends []*lastAppend) {
+	newest := appends[0]
+	for _, l := range appends {
+		if l.last > newest.last {
+			newest = l
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, lossCheckTime)
+	defer cancel()
+	position := newest.token()
+	_, err := c.do(ctx, &call{
+		op: "check for lost rows", method: http.MethodGet, path: "/v1/streams/" + segmentOf(newest.stream) + "/rows",
+		query: url.Values{"after": {position.String()}, "limit": {"1"}}, place: appendsOf(newest.stream), repeat: true,
+	})
+	var p *Problem
+	switch {
+	case errors.As(err, &p) && p.Forked != nil:
+		for _, l := range appends {
+			if l.last >= *p.Forked {
+				c.reportLoss(l)
+			}
+		}
+	case err != nil && !errors.Is(err, ErrTrimmed) && !errors.Is(err, ErrDeleted):
+		c.log.Warn("cannot check whether acknowledged rows were lost", "stream", newest.stream, "last", position.String(), "err", err)
+	}
+}
+
+// appendsAtRisk has each stream's last append, for the terms that are not known to have ended.
+type appendsAtRisk struct {
+	mu    sync.Mutex
+	terms map[shardTerm]map[string]*lastAppend
+}
+
+// add records an append. It removes and returns the appends of each term that has thereby ended.
+func (r *appendsAtRisk) add(l *lastAppend) (ended [][]*lastAppend) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if streams := r.terms[l.shardTerm]; streams != nil {
+		if len(streams) >= maxIdle { // the newest append still reveals any loss
+			maps.DeleteFunc(streams, func(_ string, old *lastAppend) bool { return old.last < l.last })
+		}
+		streams[l.stream] = l
+		return nil
+	}
+	for term, streams := range r.terms {
+		if l.before(term) { // a replaced owner's late response
+			return append(ended, []*lastAppend{l})
+		}
+		if term.before(l.shardTerm) {
+			ended = append(ended, slices.Collect(maps.Values(streams)))
+			delete(r.terms, term)
+		}
+	}
+	if r.terms == nil {
+		r.terms = map[shardTerm]map[string]*lastAppend{}
+	}
+	r.terms[l.shardTerm] = map[string]*lastAppend{l.stream: l}
+	return ended
+}
