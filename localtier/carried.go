@@ -33,6 +33,10 @@ type carried struct {
 	// sealFirst they are not remembered one by one.
 	removed   map[string]segment.ID
 	sealFirst segment.ID
+
+	// unconfirmed maps each consumer whose creation no caller has seen published to a segment
+	// at or after the one that created it.
+	unconfirmed map[string]segment.ID
 }
 
 // carriedChange is a frame that was handed to the log.
@@ -57,7 +61,7 @@ func (c *carried) restart(consumers []segment.Consumer, producers []segment.Prod
 	c.pending = nil
 	c.cursorOf, c.producerOf = make(map[string]*carriedChange), make(map[string]*carriedChange)
 	c.consumersN = len(c.cursors)
-	c.removed = make(map[string]segment.ID)
+	c.removed, c.unconfirmed = make(map[string]segment.ID), make(map[string]segment.ID)
 }
 
 // fill sets the consumers, producers and digests of a SegmentStart that is queued now.
@@ -170,8 +174,9 @@ func (c *carried) settle() {
 	for ; n < len(c.pending) && isDone(c.pending[n].ticket); n++ {
 		ch := c.pending[n]
 		// The ticket is done, so this does not wait.
-		if _, err := ch.ticket.Wait(context.Background()); err == nil {
+		if end, err := ch.ticket.Wait(context.Background()); err == nil {
 			ch.apply(c.cursors, c.producers)
+			c.trackCreation(ch, end.Segment)
 		}
 		if c.cursorOf[ch.consumer.Name] == ch {
 			delete(c.cursorOf, ch.consumer.Name)
@@ -267,14 +272,13 @@ func (c *carried) remove(name string, id segment.ID) {
 	c.removed[name] = id
 }
 
-// removedIn says whether the segment may hold a removal of the consumer. A slot brings
-// the catalog one cursor a name, and the catalog lowers none that it has: a consumer that
-// is removed and made again within one segment would go on where it was. So the second
-// has to come in another segment than the first.
-func (c *carried) removedIn(name string, id segment.ID) bool {
+// lastRemoval returns the last segment that may hold a removal of the consumer. It must be
+// published before the name is used again. The catalog lowers no cursor, so it has to see the
+// removal first, and after a restart a name in the catalog then means the current consumer.
+func (c *carried) lastRemoval(name string) segment.ID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return id <= max(c.removed[name], c.sealFirst)
+	return max(c.removed[name], c.sealFirst)
 }
 
 // consumers is the durable ones, by name.

@@ -25,7 +25,7 @@ func fillCarried(t testing.TB, wr *Writer) {
 	for c := range clients {
 		wg.Go(func() {
 			for i := c; i < segment.MaxConsumers; i += clients {
-				if _, err := wr.CreateConsumer(t.Context(), 0, longName("c", i), 0); err != nil {
+				if _, err := createUnpublished(t.Context(), wr, longName("c", i), 0); err != nil {
 					t.Error(err)
 					return
 				}
@@ -100,7 +100,7 @@ func BenchmarkAck(b *testing.B) {
 			}
 			if !many {
 				for i := range 64 {
-					if _, err := wr.CreateConsumer(b.Context(), 0, longName("c", i), 0); err != nil {
+					if _, err := createUnpublished(b.Context(), wr, longName("c", i), 0); err != nil {
 						b.Fatal(err)
 					}
 				}

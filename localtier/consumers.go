@@ -22,7 +22,10 @@ const controlRoom = segment.MinSegmentBytes
 
 // CreateConsumer makes a durable consumer whose first row is the one after `after`: 0
 // is the oldest row that the shard has not given up, and beyond the end the next that
-// will be appended. One that stands is returned as it is. It is durable on return.
+// will be appended. One that stands is returned as it is.
+//
+// On return the consumer is published: it survives a takeover, and retention waits for it. Like
+// an AckShared append, the call therefore waits while the bucket or the catalog is unreachable.
 //
 // Nothing was written: *NotOwnerError, *segment.NameError, ErrTooManyConsumers (at most
 // segment.MaxConsumers a shard), *BackpressureError, ErrClosed. After anything else it
@@ -111,8 +114,8 @@ type consumerRequest struct {
 	making bool // it may make a consumer: the cursors lock is taken
 }
 
-// errSealFirst: the consumer was removed in the segment that would make it again.
-var errSealFirst = errors.New("seal the open segment first")
+// errRemovalPending means that an earlier removal of the name may not be published yet.
+var errRemovalPending = errors.New("the removal must be published first")
 
 // change is the frame that a request takes; of kind 0: none, it is answered with the
 // cursor as it is.
@@ -122,6 +125,14 @@ type change struct {
 }
 
 func (s *shardLog) createConsumer(ctx context.Context, name string, after segment.Seq) (ConsumerStatus, error) {
+	k, err := s.createLocally(ctx, name, after)
+	if err != nil {
+		return k, err
+	}
+	return s.confirmConsumer(ctx, k)
+}
+
+func (s *shardLog) createLocally(ctx context.Context, name string, after segment.Seq) (ConsumerStatus, error) {
 	return s.changeConsumer(ctx, consumerRequest{name: name, making: true, decide: func(cursor segment.Seq, stands bool) (change, error) {
 		if stands {
 			return change{cursor: cursor}, nil
@@ -129,12 +140,11 @@ func (s *shardLog) createConsumer(ctx context.Context, name string, after segmen
 		if !s.carried.room() {
 			return change{}, fmt.Errorf("%w: chain %s has %d: delete an unused one", ErrTooManyConsumers, s.chain, segment.MaxConsumers)
 		}
-		st := s.wal.State()
-		if st.Open && s.carried.removedIn(name, st.Segment) {
-			return change{}, errSealFirst
+		if s.carried.lastRemoval(name) > s.lastAbsorbed() {
+			return change{}, errRemovalPending
 		}
 		// Rows that are queued become durable before this frame does.
-		return change{segment.KindConsumerCreate, max(min(after, st.Next-1), s.chainRow().WatermarkSeq)}, nil
+		return change{segment.KindConsumerCreate, max(min(after, s.wal.State().Next-1), s.chainRow().WatermarkSeq)}, nil
 	}})
 }
 
@@ -164,9 +174,9 @@ func (s *shardLog) changeConsumer(ctx context.Context, r consumerRequest) (Consu
 				return ConsumerStatus{}, err
 			}
 		}
-		if errors.Is(got.refused, errSealFirst) {
-			if _, err := s.wal.Seal(ctx); err != nil {
-				return ConsumerStatus{}, s.refusedByLog(fmt.Errorf("seal the segment that removed consumer %q: %w", r.name, err))
+		if errors.Is(got.refused, errRemovalPending) {
+			if err := s.waitShared(ctx, s.carried.lastRemoval(r.name)); err != nil {
+				return ConsumerStatus{}, fmt.Errorf("consumer %q was not created, because earlier changes are not published yet; repeat the request: %w", r.name, err)
 			}
 			continue
 		}

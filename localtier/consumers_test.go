@@ -401,6 +401,7 @@ func TestAnswersRestOnDurableFrames(t *testing.T) {
 	w.mustAppend(a, "s", AckLocal, names("s", 9)...)
 	mustCreate(t, a, "c", 0)
 	mustCreate(t, a, "d", 0)
+	w.mustAppend(a, "s", AckLocal, "opens a segment")
 
 	disk.stall.Store(true)
 	held := make(chan error, 1)

@@ -17,7 +17,7 @@ const pullBytes = 16 << 20
 // Pull returns up to limit rows of the shard after the consumer's cursor, fewer if they
 // are large, none if it has caught up. The cursor stays until Ack: what is pulled and not
 // acknowledged is pulled again. A consumer that does not stand is made, at the oldest row
-// that the shard has not given up.
+// that the shard has not given up, and published as by CreateConsumer.
 //
 // *NotLocalError: rows after the cursor are no longer on this disk. Read those before
 // First from the bucket, acknowledge them, and pull again. Rows of reserved streams are
@@ -37,8 +37,8 @@ func (w *Writer) Pull(ctx context.Context, shard segment.Shard, name string, lim
 	if err := s.unreadableNow(); err != nil {
 		return nil, err
 	}
-	cursor, stands := s.carried.cursor(name)
-	if !stands {
+	cursor, usable := s.carried.confirmedCursor(name)
+	if !usable {
 		made, err := s.createConsumer(ctx, name, 0)
 		if err != nil {
 			return nil, err

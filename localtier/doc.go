@@ -38,6 +38,7 @@
 //	           through for it; read.go and framesource.go a stream, shardscan.go a shard;
 //	           tail.go waits for the next; readonly.go without owning it
 //	consumers  consumers.go makes, acknowledges and removes, consumerspull.go pulls;
+//	           consumerspublish.go publishes a new consumer before it is used;
 //	           carried.go is what every SegmentStart repeats of them and of producers
 //	aside      quarantine.go lists, quarantineremove.go gives up, quarantineroom.go weighs,
 //	           salvage.go appends again

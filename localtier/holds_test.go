@@ -131,7 +131,7 @@ func TestK24ConsumerDelaysAndNeverCancels(t *testing.T) {
 	a := w.absorbedSegments()
 	s := a.shards[0]
 	ctx := t.Context()
-	if _, err := a.CreateConsumer(ctx, 0, "slow", 3); err != nil {
+	if _, err := createUnpublished(ctx, a, "slow", 3); err != nil {
 		t.Fatal(err)
 	}
 	s.housekeep(ctx)
@@ -154,7 +154,7 @@ func TestConsumerHoldMax(t *testing.T) {
 	w := newWorld(t, 1)
 	a := w.absorbedSegments()
 	s := a.shards[0]
-	if _, err := a.CreateConsumer(t.Context(), 0, "away", 0); err != nil {
+	if _, err := createUnpublished(t.Context(), a, "away", 0); err != nil {
 		t.Fatal(err)
 	}
 	sealed := s.wal.Sealed()
@@ -187,7 +187,7 @@ func TestK22NeverUnabsorbed(t *testing.T) {
 		mustSeal(t, s)
 	}
 	eventually(t, s, "three are absorbed", func() bool { at, _ := s.wal.LastCheckpoint(); return at.Segment == 3 })
-	if _, err := a.CreateConsumer(ctx, 0, "slow", 0); err != nil {
+	if _, err := createUnpublished(ctx, a, "slow", 0); err != nil {
 		t.Fatal(err)
 	}
 	s.fillDisk(2<<20 + 1)

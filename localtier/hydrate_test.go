@@ -21,7 +21,7 @@ import (
 func (w *world) chainOf(t *testing.T, n int, change ...func(*Options)) map[string]string {
 	t.Helper()
 	a := w.open("a", change...)
-	if _, err := a.CreateConsumer(t.Context(), 0, "slow", 0); err != nil {
+	if _, err := createUnpublished(t.Context(), a, "slow", 0); err != nil {
 		t.Fatal(err)
 	}
 	for i := range n {

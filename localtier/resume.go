@@ -142,6 +142,11 @@ func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segm
 	}
 	s.adoptWatermark(ctx, row)
 	st := s.wal.State()
+	written := st.Segment
+	if st.Open && st.Frames <= 1 {
+		written--
+	}
+	s.carried.resumeUnpublished(row.Consumers, written)
 	if !st.Open {
 		return nil // the next append opens a segment, of this term
 	}

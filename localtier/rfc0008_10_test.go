@@ -174,6 +174,10 @@ func (h rfc10Horizons) run(t *testing.T) {
 	cut, _ := cutOnce(StepBuilt, 1)
 	again := w.open("b", func(o *Options) { o.Cut = cut })
 	h.index(t, again)
+	if h.absorbed == 0 { // a pull would wait for the stopped publisher
+		_, err := createUnpublished(t.Context(), again, "miner", 0)
+		noError(t, err)
+	}
 	h.consumer(t, w, again)
 	abandon(t, again)
 
@@ -197,7 +201,7 @@ func (h rfc10Horizons) crash(t *testing.T, w *world) {
 	cut, at := cutOnce(h.cut, n)
 	wr := w.open("a", func(o *Options) { o.Cut = cut })
 	s := wr.shards[0]
-	if _, err := wr.CreateConsumer(t.Context(), 0, "miner", 0); err != nil {
+	if _, err := createUnpublished(t.Context(), wr, "miner", 0); err != nil {
 		t.Fatal(err)
 	}
 	for i := range rfc10Rows {
@@ -307,7 +311,7 @@ func rfc10Cadence(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := wr.CreateConsumer(t.Context(), 0, "miner", 0); err != nil {
+	if _, err := createUnpublished(t.Context(), wr, "miner", 0); err != nil {
 		t.Fatal(err)
 	}
 	for seq := segment.Seq(1); seq <= 6; seq++ {

@@ -188,6 +188,13 @@ func (s *shardLog) chainRow() catalog.ChainRow {
 	return s.progress.row
 }
 
+// lastAbsorbed is the last local segment that is published.
+func (s *shardLog) lastAbsorbed() segment.ID {
+	s.progress.mu.Lock()
+	defer s.progress.mu.Unlock()
+	return s.progress.absorbed
+}
+
 // unpublished counts the segments that hold frames and are not absorbed, the open
 // one included, and their bytes.
 func (s *shardLog) unpublished() (segments int, bytes int64) {

@@ -80,6 +80,7 @@ func Run(t *testing.T, open Open) {
 		{"RefsAcross", testRefsAcross},
 		{"FindStreams", testFindStreams},
 		{"TrimStreams", testTrimStreams},
+		{"TrimStreamsWaitsForConsumers", testTrimStreamsWaitsForConsumers},
 		{"StraddlingLong", testStraddlingLong},
 		{"SlotRows", testSlotRows},
 		{"LatePolicy", testLatePolicy},

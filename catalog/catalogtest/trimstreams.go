@@ -1,6 +1,7 @@
 package catalogtest
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
@@ -30,4 +31,26 @@ func testTrimStreams(t *testing.T, open Open) {
 	w.Is(err, catalog.ErrNotFound, "")
 	_, err = catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{{Name: trimmed.Name, Below: trimmed.Last.Next().Next()}})
 	w.Is(err, catalog.ErrBeyondTip, "")
+}
+
+func testTrimStreamsWaitsForConsumers(t *testing.T, open Open) {
+	w := NewWorld(t, open)
+	a := w.Build("a:2 b:4")
+	a.Consumers = []segment.Consumer{{Name: "fast", Cursor: 6}, {Name: "slow", Cursor: 3}}
+	_, err := w.C.AbsorbSlot(w.Ctx, a)
+	w.OK(err)
+	cut := func(name string, below segment.Seq) catalog.StreamCut {
+		return catalog.StreamCut{Name: name, Below: segment.Pos{Epoch: w.Chain.Epoch, Seq: below}, AckedIn: w.Chain}
+	}
+	_, err = catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{cut("a", 3), cut("b", 5)})
+	if errors.Is(err, catalog.ErrInvalid) {
+		return // a catalog without batches refuses every such cut
+	}
+	w.Is(err, catalog.ErrConflict, "consumer")
+	s, err := w.C.Stream(w.Ctx, "a")
+	w.OK(err)
+	Equal(t, "live_from after a refused batch", s.LiveFrom, segment.Pos{})
+	got, err := catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{cut("a", 3), cut("b", 4)})
+	w.OK(err)
+	Equal(t, "live_from", got[1].LiveFrom.Seq, 4)
 }

@@ -11,6 +11,9 @@ import (
 // streams in name order.
 func (d *DB) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (out []catalog.Stream, err error) {
 	err = d.write(ctx, "TrimStreams", func(t *tx) error {
+		if err := catalog.CheckCutConsumers(cuts, t.lockChain); err != nil {
+			return err
+		}
 		stored := make(map[string]*catalog.Stream, len(cuts))
 		err := t.query("SELECT "+column.Streams+" FROM stream s WHERE s.name = ANY($1::bytea[]) ORDER BY s.name FOR UPDATE", func(scan column.Scan) error {
 			s, err := scanStream(scan)

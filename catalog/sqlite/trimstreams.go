@@ -10,6 +10,9 @@ import (
 // TrimStreams implements catalog.TrimStreams in one transaction.
 func (d *DB) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (out []catalog.Stream, err error) {
 	err = d.write(ctx, "TrimStreams", func(t *tx) error {
+		if err := catalog.CheckCutConsumers(cuts, t.chain); err != nil {
+			return err
+		}
 		stored := make(map[string]*catalog.Stream, len(cuts))
 		if err := t.streamsNamed(column.CutNames(cuts), stored); err != nil {
 			return err

@@ -40,6 +40,7 @@ type frontier struct {
 type expiredSpan struct {
 	ref         *catalog.Ref
 	first, last segment.Seq
+	ackedIn     segment.Chain // set under the shard's policy; rules do not wait for consumers
 }
 
 // expiry is one run over all chains. It reads only the refs that a frontier moves across, so
@@ -105,7 +106,7 @@ func cutsOf(spans []expiredSpan) (cuts []catalog.StreamCut) {
 	for _, s := range slices.Backward(spans) {
 		if !seen[s.ref.Stream] {
 			seen[s.ref.Stream] = true
-			cuts = append(cuts, catalog.StreamCut{Name: s.ref.Stream, Below: segment.Pos{Epoch: s.ref.Epoch, Seq: s.last + 1}})
+			cuts = append(cuts, catalog.StreamCut{Name: s.ref.Stream, Below: segment.Pos{Epoch: s.ref.Epoch, Seq: s.last + 1}, AckedIn: s.ackedIn})
 		}
 	}
 	return cuts
@@ -252,11 +253,15 @@ func (e *expiry) visitRefs(ctx context.Context, row *catalog.ChainRow, refs []ca
 	if err := liveFrom.Load(ctx, e.cat, row.Epoch, names); err != nil {
 		return err
 	}
+	var ackedIn segment.Chain
+	if age == noRule {
+		ackedIn = row.Chain
+	}
 	var spans []expiredSpan
 	for i := range refs {
 		r := &refs[i]
 		live, matches := liveFrom[r.Stream]
-		if s := (expiredSpan{r, max(r.First, live, row.WatermarkSeq+1), min(r.Last, below-1)}); matches && s.first <= s.last {
+		if s := (expiredSpan{r, max(r.First, live, row.WatermarkSeq+1), min(r.Last, below-1), ackedIn}); matches && s.first <= s.last {
 			spans = append(spans, s)
 		}
 	}

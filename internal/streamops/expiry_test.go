@@ -174,3 +174,25 @@ func FuzzArrivals(f *testing.F) {
 		}
 	})
 }
+
+func TestShardPolicyKeepsRowsOfAConsumerCreatedDuringTheRun(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.rule("unrelated/", 10*day)
+	for range 3 {
+		w.write("s")
+	}
+	w.NextEpoch()
+	_, err := w.Catalog.SetRetention(w.ctx, 1, catalog.Retention{Mode: catalog.RetentionInterest, Rows: 1, SegmentBytes: 1, MinSegments: 1})
+	w.ok(err)
+	setConsumer := func(ctx context.Context, exists bool) error {
+		_, err := w.Catalog.(catalog.ClosedConsumers).SetClosedConsumer(ctx, segment.Chain{Epoch: 1}, "billing", exists)
+		return err
+	}
+	_, err = w.Expire(w.ctx, func(ctx context.Context) error { return setConsumer(ctx, true) })
+	w.ok(err)
+	w.wantRows("s", 1, 2, 3)
+	w.ok(setConsumer(w.ctx, false))
+	w.expireAfter(0)
+	w.wantRows("s", 3)
+}

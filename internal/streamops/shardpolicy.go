@@ -2,10 +2,14 @@ package streamops
 
 import (
 	"context"
+	"errors"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
+
+// noRule is the age that PrefixRules.Match returns for a stream without a rule.
+const noRule = 0
 
 // applyShardPolicy applies the epoch's retention to the streams that have no rule. A watermark
 // deletes rows of every stream, so it waits for the longest rule (RetentionInput.MinAge). This
@@ -34,8 +38,11 @@ func (e *expiry) applyShardPolicy(ctx context.Context, row *catalog.ChainRow, or
 	if _, blocked, err := order.Blocker(ctx, row.Chain); err != nil || blocked {
 		return err
 	}
-	const noRule = 0
-	if err := e.scanRefs(ctx, row, in.Row.WatermarkSeq+1, w.Seq+1, noRule); err != nil {
+	err = e.scanRefs(ctx, row, in.Row.WatermarkSeq+1, w.Seq+1, noRule)
+	if errors.Is(err, catalog.ErrConflict) {
+		return nil // a consumer was created since the plan; the next run counts it
+	}
+	if err != nil {
 		return err
 	}
 	p.PolicySeq, p.PolicySlot, p.changed = w.Seq, w.Segment, true

@@ -1,0 +1,40 @@
+package memory
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/internal/column"
+)
+
+// TrimStreams implements catalog.TrimStreams in one transaction.
+func (c *Catalog) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (out []catalog.Stream, err error) {
+	err = c.write(ctx, "TrimStreams", func(t *tx) error {
+		if err := catalog.CheckCutConsumers(cuts, t.row); err != nil && !t.skip[Consumer] {
+			return err
+		}
+		stored := make(map[string]*catalog.Stream, len(cuts))
+		for _, cut := range cuts {
+			if s, ok := t.streamName.get(cut.Name); ok {
+				stored[cut.Name] = &s.Stream
+			}
+		}
+		rows, _, err := column.ApplyCuts(cuts, stored)
+		if err != nil {
+			return err
+		}
+		for _, row := range rows {
+			have, _ := t.streamName.get(row.Name)
+			s := *have
+			s.Stream = row
+			t.putStream(&s)
+			t.arm(catalog.DutyTeardown, catalog.StreamID(s.ID), "", 0)
+		}
+		out = rows
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
