@@ -98,3 +98,23 @@ func TestHeld(t *testing.T) {
 	}
 	is(true)
 }
+
+// A forked child shares the descriptor until it calls exec.
+func TestCloseReleasesASharedDescriptor(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "LOCK")
+	lock, err := lockFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	shared, err := syscall.Dup(int(lock.(heldLock).file.Fd()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = syscall.Close(shared) }() // nothing was written through it
+	if err := lock.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if held, err := Held(name); held || err != nil {
+		t.Errorf("after Close: held=%v, %v", held, err)
+	}
+}

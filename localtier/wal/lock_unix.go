@@ -27,12 +27,20 @@ func lockFile(name string) (io.Closer, error) {
 		// lock on a file that does not stand here any more keeps nobody out of here.
 		here, err := isAt(f, name)
 		if err == nil && here {
-			return f, nil
+			return heldLock{f}, nil
 		}
 		if err = errors.Join(err, f.Close()); err != nil {
 			return nil, err
 		}
 	}
+}
+
+// heldLock unlocks before it closes. Closing alone leaves the lock held while a child that
+// another goroutine has forked still shares the descriptor.
+type heldLock struct{ file *os.File }
+
+func (l heldLock) Close() error {
+	return errors.Join(syscall.Flock(int(l.file.Fd()), syscall.LOCK_UN), l.file.Close())
 }
 
 func isAt(f *os.File, name string) (bool, error) {
