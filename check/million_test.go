@@ -216,7 +216,12 @@ func (m *million) Get(_ context.Context, key string, r objstore.Range, _ string)
 // TestManyObjects: memory does not grow with the bucket, and of the store it takes one LIST
 // per 1,000 keys and one GET per object that refs name. Of 200,000 objects 100 B each would
 // be seen.
-func TestManyObjects(t *testing.T) { manyObjects(t, manyObjectsOfTest, 20<<20) }
+func TestManyObjects(t *testing.T) {
+	if testing.Short() {
+		t.Skip("checks a large bucket")
+	}
+	manyObjects(t, manyObjectsOfTest, 20<<20)
+}
 
 // BenchmarkMillionObjects is the same of 10^6.
 func BenchmarkMillionObjects(b *testing.B) {

@@ -34,6 +34,7 @@ func noise(n int) []byte {
 // TestSweepBucket: the i-th call to the bucket fails, for every i, in every form,
 // once or again and again until healed.
 func TestSweepBucket(t *testing.T) {
+	t.Parallel()
 	forms := []faultstore.Form{faultstore.FormNotApplied, faultstore.FormAnswerLost}
 	for _, sticky := range []bool{false, true} {
 		t.Run(fmt.Sprintf("sticky=%v", sticky), func(t *testing.T) {
@@ -48,6 +49,7 @@ func TestSweepBucket(t *testing.T) {
 // TestSweepBucketCrash: the process loses the bucket for good at the i-th call, and a
 // new process goes on.
 func TestSweepBucketCrash(t *testing.T) {
+	t.Parallel()
 	forms := []faultstore.Form{faultstore.FormCrash, faultstore.FormCrashAfter}
 	faultstore.Sweep(t, faultstore.SweepOptions{Forms: forms}, func(t *testing.T, f *faultstore.Injector) {
 		w := newWorldOn(t, 1, f.Wrap)
@@ -58,6 +60,10 @@ func TestSweepBucketCrash(t *testing.T) {
 // TestSweepTakeover: an empty directory takes the chain of an owner that left a slot
 // standing unabsorbed, while a call to the bucket fails.
 func TestSweepTakeover(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fails every call in every form")
+	}
+	t.Parallel()
 	forms := []faultstore.Form{faultstore.FormNotApplied, faultstore.FormAnswerLost, faultstore.FormCrash, faultstore.FormCrashAfter}
 	for _, sticky := range []bool{false, true} {
 		t.Run(fmt.Sprintf("sticky=%v", sticky), func(t *testing.T) {
@@ -90,6 +96,7 @@ func TestSweepTakeover(t *testing.T) {
 
 // TestSweepCatalog: the same for the catalog's verbs.
 func TestSweepCatalog(t *testing.T) {
+	t.Parallel()
 	for _, applied := range []bool{false, true} {
 		for i := 1; ; i++ {
 			hit := false

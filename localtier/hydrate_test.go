@@ -124,6 +124,7 @@ func TestHydrateOnlyWhatIsWanted(t *testing.T) {
 // TestK26 a crash in the middle of a hydrate leaves no directory that looks whole and
 // is not; the next start goes on. And a returning owner's stale directory is not trusted.
 func TestK26(t *testing.T) {
+	t.Parallel()
 	for _, step := range []Step{StepFetched, StepHydrated} {
 		for n := 1; n <= 4; n++ {
 			t.Run(fmt.Sprintf("%s/%d", step, n), func(t *testing.T) {

@@ -16,7 +16,11 @@ import (
 // again and again on what is left. Every acknowledged row is in the shared tier in the
 // end, in order, once.
 func TestPowerCutsUnderLoad(t *testing.T) {
-	for seed := range uint64(16) {
+	seeds := uint64(16)
+	if testing.Short() {
+		seeds = 4
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			rng := rand.New(rand.NewPCG(seed, 1))

@@ -22,6 +22,7 @@ import (
 // consumer, whose snapshot is its cursor, repeated by every SegmentStart. The listeners
 // themselves are cmd's.
 func TestRFC0008_10_StartupRecovery(t *testing.T) {
+	t.Parallel()
 	t.Run("recovery before serving", rfc10RecoveryFirst)
 	for name, h := range map[string]rfc10Horizons{
 		"consumer ahead of the publisher":    {absorbed: 2, cursor: 8, cut: StepBuilt},

@@ -238,6 +238,7 @@ func TestZombieAtEachStep(t *testing.T) {
 // TestRaceAtEachStep: while one takes the chain, another takes it from under it, at each
 // step, with each kind of directory. One of them serves, and every row is where it was.
 func TestRaceAtEachStep(t *testing.T) {
+	t.Parallel()
 	for _, dir := range []string{"empty", "resumes", "taken from", "left over"} {
 		for _, step := range []Step{StepAcquired, StepTakenBack, StepLetGo, StepSetAside, StepSent, StepFencePlaced, StepFenced, StepJudged} {
 			t.Run(fmt.Sprintf("%s/%s", dir, step), func(t *testing.T) {
@@ -326,7 +327,11 @@ func (w *world) prepareRacer(kind string) []string {
 // In the end every `shared` acknowledgement is in the history once, and every `local` one
 // too whose disk was not lost, some by way of quarantine; never one twice.
 func TestTakeoverModel(t *testing.T) {
-	for seed := range uint64(24) {
+	seeds := uint64(24)
+	if testing.Short() {
+		seeds = 6
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			m := &takeoverModel{w: newWorld(t, 1), rng: rand.New(rand.NewPCG(seed, 7)), rows: map[string]*modelRow{}, cuts: map[string]<-chan struct{}{}}
@@ -528,6 +533,7 @@ func waitOrCut(cut <-chan struct{}, done chan error, cancel context.CancelFunc) 
 // TestK24 a failover at each step, of a chain whose log was trimmed: every row at or
 // above live_from is there, under each owner, and none below comes back.
 func TestK24(t *testing.T) {
+	t.Parallel()
 	for _, step := range []Step{StepAcquired, StepSent, StepFencePlaced, StepFenced, StepFetched, StepHydrated, StepBuilt, StepPlaced, StepAbsorbed, StepPlanned, StepWatermark, StepReclaimed} {
 		t.Run(string(step), func(t *testing.T) {
 			w := newWorld(t, 1)

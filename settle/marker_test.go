@@ -171,6 +171,9 @@ func TestExplainChangesNothing(t *testing.T) {
 // TestSweepRewrites fails every call of each policy once, in every form. Each time
 // another settler converges, and the cleanup finds nothing lost and nothing unwatched.
 func TestSweepRewrites(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fails every call in every form")
+	}
 	for _, sc := range scenes() {
 		t.Run(sc.name, func(t *testing.T) {
 			sweep(t, []form{notApplied, answerLost, crash, crashAfter}, func(t *testing.T, w *world) {

@@ -19,6 +19,9 @@ import (
 // goes to both, and has to give the same answer, rows, order, versions and ids
 // included. So whatever the suite does not look at is compared as well.
 func TestTwin(t *testing.T) {
+	if testing.Short() {
+		t.Skip("repeats the conformance suite on two catalogs")
+	}
 	calls := 0
 	t.Run("suite", func(t *testing.T) {
 		catalogtest.Run(t, func(t *testing.T, o catalogtest.Options) catalog.Catalog {

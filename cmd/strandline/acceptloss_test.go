@@ -251,6 +251,9 @@ func TestAcceptLossVoid(t *testing.T) {
 // TestAcceptLossSound: what lies beside the damage can be copied first, by the commands
 // that are printed, and goes only on a second word.
 func TestAcceptLossSound(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes 28 MiB")
+	}
 	t.Parallel()
 	dir := t.TempDir()
 	up := startUp(t, dir, "--shards", "1", "--settle-age", "24h", "--segment-size", "32MiB")

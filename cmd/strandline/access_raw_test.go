@@ -235,6 +235,10 @@ func filesBeside(t *testing.T, dir string) string {
 
 // TestSlowClients: who sends a byte now and then is cut off, by both protocols.
 func TestSlowClients(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real timeouts")
+	}
+	t.Parallel()
 	m := newMutual(t)
 	plain := startUp(t, t.TempDir(), "--shards", "1")
 	secured := startUp(t, t.TempDir(), "--shards", "1", "--tls-cert", m.cert, "--tls-key", m.key)

@@ -80,6 +80,9 @@ func briefly(ctx context.Context, args []string) result {
 // TestNoCommandShowsSecrets runs every command with a secret in every flag that may hold
 // one, by flag, by environment and by file, and reads all that it prints.
 func TestNoCommandShowsSecrets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs every command with every flag")
+	}
 	t.Chdir(t.TempDir()) // where a command without --dir begins a deployment
 	for _, name := range []string{"AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "PGPASSWORD", "OTEL_EXPORTER_OTLP_HEADERS"} {
 		t.Setenv(name, "x="+marker)
@@ -160,6 +163,9 @@ func configsWithSecrets() []string {
 
 // TestEnvironmentShowsNoSecrets: the same by STRANDLINE_… variables, which config shows the source of.
 func TestEnvironmentShowsNoSecrets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs every command with every flag")
+	}
 	t.Chdir(t.TempDir())
 	for flag, values := range spellings {
 		t.Run(flag, func(t *testing.T) {

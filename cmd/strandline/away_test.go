@@ -8,8 +8,7 @@ import (
 
 // Cold reads go on while a bucket of the set is away; what judges does not.
 func TestReadsWithABucketAway(t *testing.T) {
-	t.Setenv("AWS_ACCESS_KEY_ID", "user")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	t.Parallel()
 	dir := t.TempDir()
 	catalog := "sqlite://" + filepath.Join(dir, "catalog.db")
 	a, b := "file://"+filepath.Join(dir, "a"), "file://"+filepath.Join(dir, "b")

@@ -11,6 +11,9 @@ import (
 
 // TestBenchAuditor: one part, as a table and as JSON; nothing is left.
 func TestBenchAuditor(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a benchmark")
+	}
 	t.Parallel()
 	dir, catalogs := t.TempDir(), t.TempDir()
 	args := []string{

@@ -15,6 +15,9 @@ import (
 // measure PostgreSQL. It runs as a process: the detector makes SQLite ten times dearer, and
 // the package's own tests run the same under it.
 func TestBenchCatalog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a benchmark")
+	}
 	t.Parallel()
 	dir, binary := t.TempDir(), buildBinary(t)
 	bench := func(more ...string) result {

@@ -259,6 +259,7 @@ func TestReadOnlyDirectory(t *testing.T) {
 // TestFullDisk fills the disk under a server: appends are refused with a typed
 // error, what was acknowledged before is still there, and the server stops cleanly.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	dir := mountSmall(t, "40m")
 	bucket := t.TempDir()
 	args := []string{"--min-free-disk", "1MiB", "--store", "standard=file://" + bucket, "--segment-age", "1h"}
@@ -322,6 +323,7 @@ func TestFullDisk(t *testing.T) {
 // TestFullDiskPasses: on a full disk appends are 507 and say what to do, what is there is
 // read and published, and with room again rows are taken without a restart.
 func TestFullDiskPasses(t *testing.T) {
+	t.Parallel()
 	dir := mountSmall(t, "60m")
 	up := startUp(t, dir, "--min-free-disk", "8MiB", "--store", "standard=file://"+t.TempDir(), "--preallocate", "off", "--shards", "1")
 	body := bytes.Repeat([]byte(strings.Repeat("x", 1023)+"\n"), 1024)

@@ -105,6 +105,7 @@ func TestConsoleInBrowser(t *testing.T) {
 }
 
 func TestConsoleAfterReshard(t *testing.T) {
+	t.Parallel()
 	tab := browsertest.Start(t)
 	const name = "a\u202ebc"
 	h := newEpochHistory(t)

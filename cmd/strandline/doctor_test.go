@@ -78,8 +78,7 @@ func files(t *testing.T, dir string) []string {
 }
 
 func TestDoctorUnreachable(t *testing.T) {
-	t.Setenv("AWS_ACCESS_KEY_ID", "key")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	t.Parallel()
 	away := httptest.NewServer(http.NotFoundHandler())
 	away.Close()
 	host := strings.TrimPrefix(away.URL, "http://")
@@ -101,9 +100,8 @@ func TestDoctorUnreachable(t *testing.T) {
 // TestK37VersionedBucket, on a real server: refused by doctor, writer, up and auditor, by
 // name and with the way on, and taken with the flag.
 func TestK37VersionedBucket(t *testing.T) {
+	t.Parallel()
 	s := realstore.Own(t, realstore.KindMinio, false)
-	t.Setenv("AWS_ACCESS_KEY_ID", s.AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", s.SecretKey)
 	owner, err := minio.New(s.Endpoint, &minio.Options{Creds: credentials.NewStaticV4(s.AccessKey, s.SecretKey, "")})
 	if err != nil {
 		t.Fatal(err)

@@ -101,6 +101,9 @@ func (n *numberer) until(ctx context.Context, t *testing.T, last int) {
 // deleted, and another process takes its shards. A client goes on appending without a row lost or
 // twice, and every follower, through a server or from the bucket alone, sees each row once.
 func TestFollowTakeover(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real timeouts")
+	}
 	t.Parallel()
 	binary := buildBinary(t)
 	tier := shared(t)

@@ -12,6 +12,7 @@ import (
 )
 
 func TestInputAndOutputFormats(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	up := startUp(t, dir)
 	served := func(stdin, args string) result {

@@ -42,6 +42,7 @@ func TestUpPublishesWithItsCatalogOnAFullDisk(t *testing.T) {
 }
 
 func TestUpPublishesAfterACrashOnItsFullDisk(t *testing.T) {
+	t.Parallel()
 	dir := mountSmall(t, "40m")
 	flags := []string{"--min-free-disk", "4MiB", "--segment-age", "1h"}
 	up := startChild(t, buildBinary(t), dir, flags...)

@@ -17,6 +17,9 @@ import (
 // the same, and its /readyz names why it deletes nothing. It looks at stamps once a minute, and
 // the test waits for that.
 func TestAuditorSaysWhatItHolds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real timeouts")
+	}
 	t.Parallel()
 	dir := t.TempDir()
 	startUp(t, dir, "--shards", "1").end(t)

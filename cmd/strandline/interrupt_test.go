@@ -33,6 +33,9 @@ func (c *signalAfter) Err() error {
 }
 
 func TestInterruptedCommandsNameTheSignal(t *testing.T) {
+	if testing.Short() {
+		t.Skip("interrupts each command at every step")
+	}
 	t.Parallel()
 	s := newRebuildSite(t, "", "bucket")
 	cause := errors.New("stopped by a signal")

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -22,10 +23,8 @@ import (
 
 	processes "github.com/strandline/strandline/internal/child"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/realstore"
 )
-
-// kills is how often TestSIGKILL kills the server under load.
-const kills = 50
 
 // binaries is where the command is compiled to, once a run of the tests.
 var binaries struct {
@@ -34,8 +33,16 @@ var binaries struct {
 	err  error
 }
 
-// TestMain removes what buildBinary made.
+// TestMain sets the test servers' credentials, which a parallel test cannot do, and removes
+// what buildBinary made.
 func TestMain(m *testing.M) {
+	if err := errors.Join(
+		os.Setenv("AWS_ACCESS_KEY_ID", realstore.AccessKey),
+		os.Setenv("AWS_SECRET_ACCESS_KEY", realstore.SecretKey),
+		os.Setenv("AWS_EC2_METADATA_DISABLED", "true"),
+	); err != nil {
+		panic(err)
+	}
 	code := m.Run()
 	if binaries.dir != "" {
 		if err := os.RemoveAll(binaries.dir); err != nil {
@@ -162,6 +169,10 @@ func postRows(ctx context.Context, base, stream string, body []byte) (first uint
 // directory: every acknowledged row is there after each restart's end, in order, once.
 func TestSIGKILL(t *testing.T) {
 	t.Parallel()
+	kills := 50
+	if testing.Short() {
+		kills = 8
+	}
 	binary := buildBinary(t)
 	dir := t.TempDir()
 	senders := make([]*sender, 6)

@@ -32,6 +32,7 @@ var realLifeCycle = flag.Bool("lifecycle.real", false, "run TestDefaultsLifeCycl
 // TestDefaultsLifeCycle takes Go source code through append, settle, trim and reap on MinIO
 // with S3's latency. No command gets a tuning flag.
 func TestDefaultsLifeCycle(t *testing.T) {
+	t.Parallel()
 	l := newLifeCycle(t)
 	writer := startWriter(t, l.tier, t.TempDir())
 	l.eachStream("append", func(name, rows string) error {
@@ -71,8 +72,6 @@ type lifeCycle struct {
 func newLifeCycle(t *testing.T) *lifeCycle {
 	l := &lifeCycle{t: t, began: time.Now(), catalogPath: filepath.Join(t.TempDir(), "catalog.db"), want: map[string]string{}}
 	server := realstore.Minio(t)
-	t.Setenv("AWS_ACCESS_KEY_ID", server.AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", server.SecretKey)
 	proxy, err := faultproxy.Start(faultproxy.Config{Upstream: "http://" + server.Endpoint})
 	l.must(err)
 	t.Cleanup(func() { l.must(proxy.Close()) })

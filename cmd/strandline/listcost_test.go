@@ -70,9 +70,8 @@ func TestStreamsCostWhatTheyShow(t *testing.T) {
 }
 
 func TestStatusListsTheBucketOnlyToShowObjects(t *testing.T) {
+	t.Parallel()
 	server := realstore.Minio(t)
-	t.Setenv("AWS_ACCESS_KEY_ID", server.AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", server.SecretKey)
 	proxy, err := faultproxy.Start(faultproxy.Config{Upstream: server.URL})
 	if err != nil {
 		t.Fatal(err)

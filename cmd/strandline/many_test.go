@@ -148,6 +148,9 @@ func holdsAll(t *testing.T, s *sharedSender, rows []row) {
 
 // TestDriveProcesses runs each drive as people do.
 func TestDriveProcesses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs self-tests in real processes")
+	}
 	t.Parallel()
 	binary := buildBinary(t)
 	dir := filepath.Join(t.TempDir(), "drive")

@@ -75,9 +75,8 @@ func movedOr(bucket string) string {
 }
 
 func TestGrowFromADirectoryToS3(t *testing.T) {
+	t.Parallel()
 	s := realstore.Own(t, realstore.KindMinio, false)
-	t.Setenv("AWS_ACCESS_KEY_ID", s.AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", s.SecretKey)
 	target := "minio://" + s.Endpoint + "/" + s.NewBucket(t) + "/logs?tls=false&sse=AES256"
 	original := t.TempDir()
 	appendOnce(t, "one", "--dir", original)
@@ -117,9 +116,8 @@ func TestGrowFromADirectoryToS3(t *testing.T) {
 }
 
 func TestOutdatedBucketIsRefused(t *testing.T) {
+	t.Parallel()
 	s := realstore.Own(t, realstore.KindMinio, false)
-	t.Setenv("AWS_ACCESS_KEY_ID", s.AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", s.SecretKey)
 	newTarget := func() string { return "minio://" + s.Endpoint + "/" + s.NewBucket(t) + "?tls=false" }
 	dir := t.TempDir()
 	bucket := filepath.Join(dir, "bucket")

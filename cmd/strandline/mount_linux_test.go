@@ -11,6 +11,9 @@ import (
 // mountSmall mounts a small file system of its own for a test.
 func mountSmall(t *testing.T, size string) string {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("needs root")
+	}
 	dir := t.TempDir()
 	err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size)
 	if errors.Is(err, os.ErrPermission) {

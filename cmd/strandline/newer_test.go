@@ -17,6 +17,10 @@ import (
 // has migrated say so at /readyz, and the writer goes on with local acknowledgements, as
 // while the catalog is away. All are back once the older catalog is.
 func TestNewerSchemaWhileServing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real timeouts")
+	}
+	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "catalog.db")
 	tier := []string{"--catalog", "sqlite://" + file, "--store", "standard=file://" + filepath.Join(dir, "bucket")}

@@ -124,6 +124,7 @@ func settled(t *testing.T, text string) bool {
 
 // TestAuditorWaitsForStamps: a founder writes the catalog's row before the bucket's stamp.
 func TestAuditorWaitsForStamps(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	startUp(t, dir).end(t)
 	stamp := filepath.Join(dir, "bucket", "meta", "strandline@")

@@ -236,6 +236,7 @@ func TestCollector(t *testing.T) {
 // other: each stream's rows are at its owner, once. While an owner is away, the sender is
 // told to come again, though other streams' rows are durable.
 func TestOTLPForwards(t *testing.T) {
+	t.Parallel()
 	tier := shared(t)
 	a := startWriter(t, tier, filepath.Join(t.TempDir(), "a"), "--shards", "0-1", "--otlp-deduplicate")
 	b := startWriter(t, tier, filepath.Join(t.TempDir(), "b"), "--shards", "2-3", "--otlp-keep-repeats=false")

@@ -32,6 +32,7 @@ func findPayload(dir, text string) error {
 }
 
 func TestPurgeLeavesNoCopy(t *testing.T) {
+	t.Parallel()
 	const secret = "Zq7-private-Xw9"
 	for name, direct := range map[string]bool{"direct": true, "through a server": false} {
 		t.Run(name, func(t *testing.T) {

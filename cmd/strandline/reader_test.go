@@ -114,8 +114,7 @@ func TestReaderGoesOnToTheNextEpoch(t *testing.T) {
 // TestReaderWithABucketAway starts beside a bucket that is away, whichever it is, and
 // before there is a deployment.
 func TestReaderWithABucketAway(t *testing.T) {
-	t.Setenv("AWS_ACCESS_KEY_ID", "user")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	t.Parallel()
 	dir := t.TempDir()
 	catalog := "sqlite://" + filepath.Join(dir, "catalog.db")
 	a, b := "file://"+filepath.Join(dir, "a"), "file://"+filepath.Join(dir, "b")
@@ -173,8 +172,6 @@ func TestAuditorServes(t *testing.T) {
 func TestManyMachines(t *testing.T) {
 	binary := buildBinary(t)
 	server := realstore.Minio(t)
-	t.Setenv("AWS_ACCESS_KEY_ID", server.AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", server.SecretKey)
 	t.Setenv("STRANDLINE_CATALOG", pgserver.NewDatabase(t))
 	t.Setenv("STRANDLINE_STORE", "standard=minio://"+server.Endpoint+"/"+server.NewBucket(t)+"?tls=false")
 	t.Setenv("STRANDLINE_HTTP", "127.0.0.1:0")
@@ -245,6 +242,7 @@ func (s *saying) Write(p []byte) (int, error) {
 // TestAppendToNobodysShard: an append waits a while for somebody to take the shard, and says so
 // before it does: which shard, that nobody has it, and what to do.
 func TestAppendToNobodysShard(t *testing.T) {
+	t.Parallel()
 	tier := shared(t)
 	w := startWriter(t, tier, t.TempDir(), "--shards", "0-2")
 	ctx, stop := context.WithCancel(t.Context())

@@ -12,8 +12,10 @@ import (
 // but any may be read from. A reader starts beside one that takes connections and stays
 // silent, serves what the others have, and is ready as long as they answer.
 func TestReaderStartsWithTheFirstBucketSilent(t *testing.T) {
-	t.Setenv("AWS_ACCESS_KEY_ID", "user")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	if testing.Short() {
+		t.Skip("waits for real timeouts")
+	}
+	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -55,6 +55,7 @@ func TestDocSnippets(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs curl and servers")
 	}
+	t.Parallel()
 	scenarios := docScenarios(t)
 	if scenarios["quick-start"] == "" {
 		t.Fatal("no page has a block marked quick-start")

@@ -63,6 +63,10 @@ func (f brittle) OpenWrite(name string) (wal.File, error) {
 // TestPoisonedWriterIsNotReady: after a failed fdatasync nothing is acknowledged, and probes
 // are told.
 func TestPoisonedWriterIsNotReady(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real timeouts")
+	}
+	t.Parallel()
 	fs := brittle{wal.OSFS(false), &atomic.Bool{}, &atomic.Bool{}}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -100,10 +104,9 @@ func TestPoisonedWriterIsNotReady(t *testing.T) {
 // TestReadinessOfReaderAndAuditor: without catalog or bucket for a while they are not ready,
 // and with them they are again, by themselves.
 func TestReadinessOfReaderAndAuditor(t *testing.T) {
+	t.Parallel()
 	server := realstore.Own(t, realstore.KindMinio, false)
 	bucket := server.NewBucket(t)
-	t.Setenv("AWS_ACCESS_KEY_ID", server.AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", server.SecretKey)
 	tier := []string{"--catalog", "sqlite://" + filepath.Join(t.TempDir(), "catalog.db"), "--store", "standard=minio://" + server.Endpoint + "/" + bucket + "?tls=false"}
 	w := startWriter(t, tier, t.TempDir())
 	cli(t, "one\n", "append", "s", "--ack", "shared", "--server", w.url).want(t, exitOK)

@@ -55,6 +55,7 @@ func (h *epochHistory) want(stream, rows string) {
 }
 
 func TestRetentionExpiresOldestEpochFirst(t *testing.T) {
+	t.Parallel()
 	h := newEpochHistory(t)
 	// The shard counts would allow the two streams to share a shard, but they never do.
 	busy, quiet := streamOf(12, 0), streamOf(12, 1)
@@ -69,6 +70,7 @@ func TestRetentionExpiresOldestEpochFirst(t *testing.T) {
 }
 
 func TestConsumerOfOlderEpochBlocksRetention(t *testing.T) {
+	t.Parallel()
 	h := newEpochHistory(t)
 	s := streamOf(2, 0)
 	h.epoch(1, s, s)
@@ -96,6 +98,7 @@ func TestReadFromUnknownEpoch(t *testing.T) {
 }
 
 func TestEveryReadReportsARetentionGap(t *testing.T) {
+	t.Parallel()
 	h := newEpochHistory(t)
 	s := streamOf(2, 0)
 	h.epoch(1, s, s)

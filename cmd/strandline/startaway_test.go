@@ -28,10 +28,9 @@ func eventually(t *testing.T, what string, holds func() bool) {
 // TestStartsWithTheSecondBucketAway: as a running process goes on without it, so does one
 // that starts; what it was owed is there once it is back.
 func TestStartsWithTheSecondBucketAway(t *testing.T) {
+	t.Parallel()
 	server := realstore.Own(t, realstore.KindMinio, false)
 	bucket := server.NewBucket(t)
-	t.Setenv("AWS_ACCESS_KEY_ID", server.AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", server.SecretKey)
 	dir := t.TempDir()
 	first, second := "file://"+filepath.Join(dir, "first"), "minio://"+server.Endpoint+"/"+bucket+"?tls=false"
 	tier := []string{"--catalog", "sqlite://" + filepath.Join(dir, "catalog.db"), "--store", "standard=" + first + "," + second}
@@ -69,13 +68,12 @@ func TestStartsWithTheSecondBucketAway(t *testing.T) {
 
 // TestSaysWhatItWaitsFor: a store that takes connections and stays silent is named soon.
 func TestSaysWhatItWaitsFor(t *testing.T) {
+	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	t.Setenv("AWS_ACCESS_KEY_ID", "user")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
 	dir := t.TempDir()
 	errs := &lockedBuffer{}
 	stop, done := runUntil(t, errs, "writer", "--dir", dir, "--http", "127.0.0.1:0", "--catalog", "sqlite://"+filepath.Join(dir, "catalog.db"),
@@ -89,6 +87,7 @@ func TestSaysWhatItWaitsFor(t *testing.T) {
 
 // TestSaysThatTheCatalogIsHeld: another process that stands still with its lock is named.
 func TestSaysThatTheCatalogIsHeld(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	startUp(t, dir).end(t)
 	held, err := os.OpenFile(filepath.Join(dir, "catalog.db-writer"), os.O_RDWR, 0)

@@ -128,8 +128,6 @@ func TestStopWithTheBucketAway(t *testing.T) {
 	binary := buildBinary(t)
 	server := realstore.Own(t, realstore.KindMinio, false)
 	bucket := server.NewBucket(t)
-	t.Setenv("AWS_ACCESS_KEY_ID", server.AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", server.SecretKey)
 	dir := t.TempDir()
 	args := []string{"writer", "--dir", dir, "--catalog", "sqlite://" + filepath.Join(dir, "catalog.db"), "--store", "standard=minio://" + server.Endpoint + "/" + bucket + "?tls=false", "--segment-age", "1h"}
 	w := startProcess(t, binary, with(args, "--http", "127.0.0.1:0", "--shutdown-timeout", "3s")...)

@@ -56,6 +56,7 @@ func seriesOf(families map[string]*dto.MetricFamily, name string, labels ...stri
 // TestMetricsOfRealProcesses holds the table against what each command serves, both ways:
 // nothing else, and all that it says of that command.
 func TestMetricsOfRealProcesses(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	bucket := "standard=file://" + filepath.Join(dir, "bucket")
 	tier := []string{"--catalog", "sqlite://" + filepath.Join(dir, "catalog.db"), "--store", bucket}
@@ -123,6 +124,7 @@ func missingOf(command string, families map[string]*dto.MetricFamily) (missing [
 // TestTelemetryPushOfAProcess: a process whose collector is away serves, says so once, and
 // ends in time; one whose collector is there pushes.
 func TestTelemetryPushOfAProcess(t *testing.T) {
+	t.Parallel()
 	got := make(chan string, 1024)
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)

@@ -99,6 +99,7 @@ func TestRetentionSet(t *testing.T) {
 // TestReshard: running writers go on in the next epoch, each with its share; the streams
 // are whole across both.
 func TestReshard(t *testing.T) {
+	t.Parallel()
 	tier := shared(t)
 	a := startWriter(t, tier, t.TempDir(), "--shard-index", "0", "--shard-count", "2")
 	b := startWriter(t, tier, t.TempDir(), "--shard-index", "1", "--shard-count", "2")
@@ -160,6 +161,7 @@ func appendUntil(t *testing.T, url, stream, rows string) {
 // TestShardsThatNobodyTakes: a new epoch with shards that no running writer has is told of by who
 // makes it and by status, with what to start; one whose shards are all taken is not.
 func TestShardsThatNobodyTakes(t *testing.T) {
+	t.Parallel()
 	tier := shared(t)
 	w := startWriter(t, tier, t.TempDir(), "--shards", "0-3")
 	if r := cli(t, "", with([]string{"status"}, tier...)...); r.code != exitOK || strings.Contains(r.out, "No writer is running") {
@@ -192,6 +194,7 @@ var errStop = errors.New("stopped")
 // TestReshardResumes: the command is stopped after each of its steps, and the next one
 // goes on from there.
 func TestReshardResumes(t *testing.T) {
+	t.Parallel()
 	steps := 0
 	for stopAt := 0; ; stopAt++ {
 		tier := shared(t)
@@ -259,6 +262,7 @@ func reshardTo(t *testing.T, flags []string, shards uint32, at func(string) erro
 // TestReshardTakesOver: an owner that does not let go in time loses its chains, and what
 // it had not published is set aside, to be salvaged.
 func TestReshardTakesOver(t *testing.T) {
+	t.Parallel()
 	tier := shared(t)
 	disk := t.TempDir()
 	name := streamOf(4, 2)

@@ -96,6 +96,7 @@ func TestWriterUsage(t *testing.T) {
 // TestWritersShare: each takes its own shards, sends clients to the other for the rest, and on
 // SIGTERM leaves nothing unpublished.
 func TestWritersShare(t *testing.T) {
+	t.Parallel()
 	tier := shared(t)
 	disks := []string{t.TempDir(), t.TempDir()}
 	a := startWriter(t, tier, disks[0], "--shards", "0-1")
@@ -256,6 +257,7 @@ func TestTokensAndProducers(t *testing.T) {
 
 // TestConsumersCLI is a consumer's life on the command line.
 func TestConsumersCLI(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	up := startUp(t, dir, "--shards", "1")
 	cli(t, "a\nb\nc\n", "append", "s", "--server", up.url, "--ack", "shared").want(t, exitOK)
@@ -306,6 +308,7 @@ func TestConsumersCLI(t *testing.T) {
 }
 
 func TestDriveCLI(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "d")
 	for _, name := range []string{"recovery", "affinity", "shared", "gc"} {
 		cli(t, "", "drive", name, "--dir", dir).want(t, exitOK, "CLAIM", "drive "+name+" holds")

@@ -6,6 +6,7 @@ import (
 )
 
 func TestAutomaticWriters(t *testing.T) {
+	t.Parallel()
 	tier, disk := shared(t), t.TempDir()
 	cli(t, "", with([]string{"writer", "--dir", disk, "--shards", "auto", "--steal"}, tier...)...).want(t, exitUsage, "--steal")
 	cli(t, "", with([]string{"topology", "set", "--shards", "1"}, tier...)...).want(t, 0)

@@ -127,6 +127,9 @@ func TestI9OfALife(t *testing.T) {
 // TestRequestsStayBounded settles many batches, through two generations of packs, with all
 // sizes 1/256 of the defaults: so a request here stands for one there.
 func TestRequestsStayBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a benchmark")
+	}
 	const (
 		scale   = 256
 		batches = 64

@@ -83,6 +83,9 @@ func tiny(t *testing.T) Options {
 // TestEveryPart runs all parts on each kind of store, and what was written is gone. No
 // time is held against anything; counts are.
 func TestEveryPart(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a benchmark")
+	}
 	ctx := context.Background()
 	t.Run("memstore", func(t *testing.T) {
 		o := tiny(t)

@@ -47,6 +47,9 @@ func checkDatabase(t *testing.T, d *Database) {
 
 // TestSQLite: everything once, and nothing is left.
 func TestSQLite(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a benchmark")
+	}
 	dir := t.TempDir()
 	var steps []string
 	o := quick(dir)

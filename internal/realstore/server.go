@@ -31,6 +31,12 @@ const (
 	KindVersitygw Kind = "versitygw"
 )
 
+// The root credentials of every server.
+const (
+	AccessKey = "strandline-access"
+	SecretKey = "strandline-secret-key"
+)
+
 const (
 	readyTimeout = 60 * time.Second // a loaded CI machine; usually under 2 s
 	stopTimeout  = 20 * time.Second
@@ -72,7 +78,7 @@ func start(ctx context.Context, kind Kind, dir string, secure bool) (*Server, er
 		return nil, err
 	}
 	s := &Server{
-		Kind: kind, AccessKey: "strandline-access", SecretKey: "strandline-secret-key",
+		Kind: kind, AccessKey: AccessKey, SecretKey: SecretKey,
 		binary: binary, dir: dir, tls: secure,
 	}
 	for _, sub := range []string{"data", "certs", "home"} {

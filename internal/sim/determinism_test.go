@@ -29,6 +29,9 @@ func replayed() (seeds []uint64) {
 // TestOneSeedOneRun: the same seed twice gives the same trace and comes by the same things,
 // and another seed gives another one.
 func TestOneSeedOneRun(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs seven seeds twice")
+	}
 	hashes := map[uint64]uint64{}
 	for _, seed := range replayed() {
 		var traces [2]bytes.Buffer

@@ -331,6 +331,9 @@ func TestDamageInALongerFileIsCorruption(t *testing.T) {
 // The power goes at every step of housekeeping, sealing and starting a segment
 // over a spare file, and of the adoption of one: every acknowledged row is there.
 func TestPowerCutAtEveryStepWithSpareFiles(t *testing.T) {
+	if testing.Short() {
+		t.Skip("cuts the power at every step")
+	}
 	for step := 0; ; step++ {
 		ended := false
 		for seed := range uint64(16) {

@@ -122,6 +122,9 @@ func directory(t testing.TB) *fsstore.Driver {
 // TestSweepOfFaults: whichever call fails, in whatever way, the doctor ends, says no more
 // than is known, and leaves nothing.
 func TestSweepOfFaults(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fails every call in turn")
+	}
 	for name, run := range map[string]func(context.Context, objstore.Driver, doctor.Options) (doctor.Report, error){
 		"run": doctor.Run, "quick": doctor.Quick,
 	} {
