@@ -19,7 +19,6 @@ var flagPattern = regexp.MustCompile(`[ (]--[a-z-]+`)
 func (e *libraryError) Error() string {
 	const create = "create one by opening it without Options.ReadOnly"
 	text := strings.NewReplacer(
-		"http://"+embeddedHost+": ", "",
 		"with this --dir, run strandline", "on this directory, run strandline",
 		"start one with strandline up --dir "+e.dir, create,
 		"start one with strandline up or strandline writer", create,

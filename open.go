@@ -3,6 +3,7 @@ package strandline
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,11 +17,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/segment"
@@ -51,12 +51,14 @@ const closeTimeout = 30 * time.Second
 
 // DB is an open deployment. It is safe for concurrent use.
 type DB struct {
-	// client calls the server's handlers in memory, so that every operation has one
-	// implementation, including its retries across a reshard.
-	client  *client.Client
-	node    *node.Node
-	deps    httpapi.Deps // shared by all epochs
-	current atomic.Pointer[epoch]
+	node   *node.Node
+	broker *broker.Broker
+	client *client.Client
+	writer atomic.Pointer[localtier.Writer] // of the current epoch; nil if the DB is read-only
+
+	// Together these name a producer for each append that has none, so that it can be retried.
+	id      string
+	appends atomic.Uint64
 
 	life       context.Context // its cause is the error of all later calls
 	cancel     context.CancelCauseFunc
@@ -69,7 +71,7 @@ type DB struct {
 // Open opens a deployment, creating it unless o.ReadOnly is set, and recovers the local log.
 // The context limits only the call; the DB runs until Close.
 func Open(ctx context.Context, o Options) (*DB, error) {
-	db := &DB{}
+	db := &DB{id: rand.Text()[:16]}
 	db.life, db.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	db.close = sync.OnceValue(db.shutdown)
 	if err := db.open(ctx, o); err != nil {
@@ -115,22 +117,27 @@ func (db *DB) open(ctx context.Context, o Options) error {
 		return err
 	}
 	db.node = n
-	reader, err := coldload.New(n.Catalog, n.Reads, memlimit.Current().Reader())
-	if err != nil {
+	role := broker.RoleWriter
+	if o.ReadOnly {
+		role = broker.RoleReader
+	}
+	if db.broker, err = broker.New(n, role, broker.Options{Reads: memlimit.Current().Reader()}); err != nil {
 		return err
 	}
-	db.deps = httpapi.Deps{Reader: reader, Catalog: n.Catalog, Logger: o.Logger, Tail: new(httpapi.Tail), Bodies: httpapi.NewBodies()}
-	db.deps.Streams = streamops.New(n.Catalog, n.Reads, reader)
+	routes := httpapi.Handler(httpapi.Deps{Broker: db.broker, Logger: o.Logger})
 	db.client, err = client.New(client.Config{
-		URL: "http://" + embeddedHost, HTTP: &http.Client{Transport: transport{db}}, Encoding: client.Identity,
+		URL: "http://" + embeddedHost, HTTP: &http.Client{Transport: transport{db, routes}}, Encoding: client.Identity,
 	})
 	if err != nil {
 		return err
 	}
-	if o.ReadOnly {
-		return db.refresh(ctx)
+	if !o.ReadOnly {
+		return db.startWriter(ctx, uint32(o.Shards))
 	}
-	return db.startWriter(ctx, uint32(o.Shards))
+	if err = db.broker.Refresh(ctx); errors.Is(err, broker.ErrNoEpoch) {
+		return errors.New("the deployment has no epoch yet; open it once without Options.ReadOnly")
+	}
+	return err
 }
 
 func (db *DB) startWriter(ctx context.Context, shards uint32) error {
@@ -166,6 +173,12 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 	return nil
 }
 
+// serve directs new calls to an epoch.
+func (db *DB) serve(_ context.Context, w *localtier.Writer, top catalog.Topology) {
+	db.writer.Store(w)
+	db.broker.Serve(w, top)
+}
+
 // run starts a background task whose failure stops the DB.
 func (db *DB) run(name string, task func(context.Context) error) {
 	db.background.Go(func() (failure error) {
@@ -188,10 +201,10 @@ func (db *DB) shutdown() error {
 	db.mu.Unlock()
 	db.requests.Wait()
 	err := db.background.Wait()
-	if e := db.current.Load(); e != nil && e.writer != nil {
+	if w := db.writer.Load(); w != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
-		err = errors.Join(err, e.writer.Close(ctx))
+		err = errors.Join(err, w.Close(ctx))
 	}
 	if db.node != nil {
 		err = errors.Join(err, db.node.Close())

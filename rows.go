@@ -1,12 +1,17 @@
 package strandline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
+	"strconv"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -49,22 +54,64 @@ func (db *DB) Append(ctx context.Context, stream string, payloads ...[]byte) (cl
 	for i, payload := range payloads {
 		rows[i].Payload = payload
 	}
-	return db.AppendRows(ctx, stream, rows, AppendOptions{})
+	return db.append(ctx, stream, rows, &AppendOptions{})
 }
 
 // AppendRows is Append with times, transaction IDs and options. With Ack "shared" it returns
 // once the rows are in the bucket.
 func (db *DB) AppendRows(ctx context.Context, stream string, rows []Record, o AppendOptions) (client.Appended, error) {
-	return db.client.Append(ctx, stream, rows, o)
+	return db.append(ctx, stream, slices.Clone(rows), &o)
+}
+
+// append may change the times in rows.
+func (db *DB) append(ctx context.Context, stream string, rows []Record, o *AppendOptions) (client.Appended, error) {
+	op := operation{name: "append to", stream: stream, changes: true, atMostOnce: o.AtMostOnce}
+	if len(rows) == 0 {
+		return client.Appended{}, op.failed(fmt.Errorf("%w: no rows", client.ErrConfig), false)
+	}
+	if err := cmp.Or(o.Validate(), segment.CheckStream(stream)); err != nil {
+		return client.Appended{}, op.failed(err, false)
+	}
+	for i := range rows {
+		if rows[i].Time == 0 && !o.ExactTimes {
+			rows[i].Time = localtier.NoTime
+		}
+	}
+	a := broker.Append{
+		Stream: stream, Rows: rows, Ack: localtier.Ack(o.Ack), Key: o.Key, IfLast: o.IfLast,
+		Producer: localtier.Producer{ID: o.Producer, Sequence: o.Sequence},
+	}
+	if o.Key == "" && o.Producer == "" && !o.AtMostOnce {
+		a.Producer = localtier.Producer{ID: db.id + strconv.FormatUint(db.appends.Add(1), 36), Sequence: 1}
+	}
+	var res localtier.Result
+	if err := db.call(ctx, op, func(ctx context.Context, s *broker.Session) (err error) {
+		res, err = s.Append(ctx, a)
+		return err
+	}); err != nil {
+		return client.Appended{}, err
+	}
+	return client.Appended{
+		Stream: stream, Epoch: res.Epoch, Shard: res.Shard, Term: res.Term, First: res.First, Last: res.Last, Rows: len(rows),
+		FirstToken: res.Token(res.First).String(), LastToken: res.Token(res.Last).String(),
+	}, nil
 }
 
 // Rows yields a stream's rows in order, each once, or ends with an error. The caller may keep
 // them. A writable DB includes rows that are not in the bucket yet.
 func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
-		rest := o
-		if db.readPublished(ctx, stream, &rest, yield) {
-			db.client.Rows(ctx, stream, rest)(yield)
+		op, err := operation{name: "read", stream: stream}, o.Validate()
+		if stream == "" {
+			err = fmt.Errorf("%w: a stream name is required", client.ErrConfig)
+		}
+		if err != nil {
+			yield(Row{}, op.failed(err, false))
+			return
+		}
+		r := &reading{db: db, stream: stream, options: o, yield: yield}
+		if err := db.call(ctx, op, r.attempt); err != nil && !r.done {
+			yield(Row{}, err)
 		}
 	}
 }
@@ -74,16 +121,21 @@ func (db *DB) Trim(ctx context.Context, stream, before string) error {
 	if before == "" {
 		return fmt.Errorf("trim %q: %w: the position is empty; pass the Row.Position of the first row to keep", stream, client.ErrInvalid)
 	}
-	_, err := db.client.Trim(ctx, stream, before)
-	return err
+	return db.call(ctx, operation{name: "trim", stream: stream, changes: true}, func(ctx context.Context, s *broker.Session) error {
+		below, err := broker.ParsePosition("before", before, s.Epoch())
+		if err == nil {
+			_, err = s.Trim(ctx, stream, below)
+		}
+		return err
+	})
 }
 
 // Flush returns once every acknowledged row is in the bucket and visible to other processes.
 func (db *DB) Flush(ctx context.Context) error {
-	if err := db.client.Flush(ctx); err != nil {
-		return &libraryError{cause: err}
-	}
-	return nil
+	return db.call(ctx, operation{name: "flush", changes: true}, func(ctx context.Context, s *broker.Session) error {
+		_, err := s.Flush(ctx, broker.FlushScope{})
+		return err
+	})
 }
 
 // Client returns a client that calls this DB in memory, valid until Close. It has the other jobs:

@@ -147,9 +147,18 @@ func (q *call) setRows(b body, ack Ack) {
 const maxKey = 200
 
 func (o *AppendOptions) check(stream string, rows []segment.Row) error {
-	switch {
-	case len(rows) == 0:
+	if len(rows) == 0 {
 		return fmt.Errorf("%w: no rows", ErrConfig)
+	}
+	if err := o.Validate(); err != nil {
+		return err
+	}
+	return segment.CheckStream(stream)
+}
+
+// Validate returns an error for options that no append accepts. The server checks IfLast.
+func (o *AppendOptions) Validate() error {
+	switch {
 	case o.Ack != AckDefault && o.Ack != AckLocal && o.Ack != AckShared:
 		return fmt.Errorf("%w: ack %q: use local or shared", ErrConfig, o.Ack)
 	case o.Key != "" && o.Producer != "", o.AtMostOnce && (o.Key != "" || o.Producer != ""):
@@ -165,9 +174,7 @@ func (o *AppendOptions) check(stream string, rows []segment.Row) error {
 		}
 	}
 	if o.Producer != "" {
-		if err := segment.CheckProducer(o.Producer); err != nil {
-			return err
-		}
+		return segment.CheckProducer(o.Producer)
 	}
-	return segment.CheckStream(stream)
+	return nil
 }

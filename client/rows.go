@@ -105,7 +105,7 @@ func epochOf(c segment.Chain) url.Values {
 
 // read is a read that goes on after a cut.
 func (c *Client) read(ctx context.Context, q call, o ReadOptions) iter.Seq2[Row, error] {
-	if err := o.check(); err != nil {
+	if err := o.Validate(); err != nil {
 		return failing(fmt.Errorf("%s: %w", q.op, err))
 	}
 	q.repeat, q.streams, q.header = true, true, http.Header{"Accept": {ndjsonType}}
@@ -141,7 +141,8 @@ func (c *Client) read(ctx context.Context, q call, o ReadOptions) iter.Seq2[Row,
 	}
 }
 
-func (o *ReadOptions) check() error {
+// Validate returns an ErrConfig for options that no read accepts. The server checks the positions.
+func (o *ReadOptions) Validate() error {
 	switch {
 	case o.From != "" && o.After != "":
 		return fmt.Errorf("%w: use From or After, not both", ErrConfig)

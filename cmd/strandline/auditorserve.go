@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
 )
 
@@ -46,8 +47,14 @@ func (s *auditService) run(ctx context.Context) error {
 		return errors.Join(grace.read(ctx), s.tier.answers(ctx))
 	}, auditorLooks, func() time.Duration { return auditorPatience(grace.get()) })
 	activity := &activityLog{auditor: s.aud}
+	b, err := around.newBroker(s.tier, broker.RoleAuditor, broker.Options{
+		Logger: s.log, Stopping: stop.drains, ReadyCheck: func(context.Context) error { return p.ready() },
+	})
+	if err != nil {
+		return errors.Join(err, listener.Close())
+	}
 	deps := httpapi.Deps{
-		Catalog: s.tier.Catalog, Logger: s.log, Explain: s.tier.answer, Stopping: stop.drains,
+		Broker: b, Logger: s.log, Explain: s.tier.answer,
 		Status: func(ctx context.Context, objects bool) (any, error) {
 			st, err := statusOf(ctx, s.tier, objects)
 			if err != nil {
@@ -55,17 +62,15 @@ func (s *auditService) run(ctx context.Context) error {
 			}
 			return st.served(activity, p.ready()), nil
 		},
-		ReadyCheck: func(context.Context) error { return p.ready() },
 		// Not unready for these: a restart or another process would hold them, too.
 		Holds: func() []string { return s.aud.Summary().Holds },
 	}
-	around.fill(&deps)
 	src := s.tier.audited(s.tier.watched(), s.aud)
 	src.Ready = p.ready
 	s.tier.watch.Watch(src)
 	s.sayListening(around.scheme(), listener.Addr())
 	return serveHTTP(ctx, &httpService{
-		flags: s.flags, around: around, log: s.log, listener: listener, stopping: stop, handler: httpapi.Handler(deps),
+		flags: s.flags, around: around, log: s.log, listener: listener, stopping: stop, handler: around.handler(deps),
 		parts: []func(context.Context) error{auditing(s.aud), p.run, activity.run},
 	})
 }

@@ -1,12 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
@@ -102,66 +101,44 @@ func (a *app) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFlag strin
 	return cmd
 }
 
-// cat copies rows out.
+// cat reads from the bucket.
 func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) error {
-	tops, err := t.Catalog.Topologies(ctx)
+	session, tops, err := commandSession(ctx, t, 0)
 	if err != nil {
 		return err
 	}
-	from, to, err := span(tops, r.from, r.to)
+	want, err := r.rangeIn(tops, session.Epoch())
 	if err != nil {
 		return err
 	}
-	if !r.since.IsZero() && !r.fromEnd && from.pos == (segment.Pos{}) {
-		if from.pos, err = beginSince(ctx, t.Catalog, stream, r.since); err != nil {
+	if !r.since.IsZero() && !r.fromEnd && want.From == (segment.Pos{}) {
+		if want.From, err = beginSince(ctx, t.Catalog, stream, r.since); err != nil {
 			return err
 		}
 	}
 	if r.follow {
 		return a.followCold(t, node.Newest(tops), r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
-			if o.From != client.FromNow && from.token == nil && from.pos != (segment.Pos{}) {
-				o.From = from.pos.String()
+			if o.From != client.FromNow && want.Token == nil && want.From != (segment.Pos{}) {
+				o.From = want.From.String()
 			}
 			return c.Rows(ctx, stream, o)
 		})
 	}
-	reader, err := coldload.New(t.Catalog, t.Reads, coldload.Config{})
-	if err != nil {
-		return err
+	_, rows := session.Read(ctx, stream, want)
+	if err = a.printRows("cat "+stream, r, rows); errors.Is(err, catalog.ErrNotFound) {
+		return noSuchStream(stream)
 	}
-	rows := reader.RowsWithin(ctx, stream, from.pos, r.bounds(to.pos))
-	if r.fromEnd {
-		rows = lastRows(ctx, reader, stream, from.pos, r.bounds(to.pos), r.tail)
-	}
-	return a.printRows(stream, r, coldload.Checked(rows, from.token, func(tok segment.Token) error {
-		return reader.Check(ctx, stream, tok)
-	}))
+	return err
 }
 
-func lastRows(ctx context.Context, reader *coldload.Reader, stream string, from segment.Pos, b coldload.Bounds, n int) iter.Seq2[coldload.Row, error] {
-	return func(yield func(coldload.Row, error) bool) {
-		start, rows, err := reader.TailStart(ctx, stream, from, b, n)
-		if err != nil {
-			yield(coldload.Row{}, err)
-		} else if rows > 0 {
-			b.Limit = min(cmp.Or(b.Limit, rows), rows)
-			reader.RowsWithin(ctx, stream, start, b)(yield)
-		}
-	}
-}
-
-// printRows prints the rows of a stream. What was read before an error is printed before
-// the error.
-func (a *app) printRows(stream string, r *readFlags, rows iter.Seq2[coldload.Row, error]) error {
+// printRows prints rows. What was read before an error is printed before the error.
+func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, error]) error {
 	out := r.printer(a)
 	for row, err := range rows {
-		if errors.Is(err, catalog.ErrNotFound) {
-			return firstOf(out.flush(), noSuchStream(stream))
-		}
 		if err != nil {
-			return fmt.Errorf("cat %s: %w", stream, firstOf(err, out.flush()))
+			return fmt.Errorf("%s: %w", doing, firstOf(err, out.flush()))
 		}
-		if err := out.row(stream, &row); err != nil {
+		if err := out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Row: row.Row}); err != nil {
 			return err
 		}
 	}
@@ -185,87 +162,6 @@ func firstOf(err, then error) error {
 
 // closing keeps the first error when a tier is closed on the way out.
 func closing(err error, t *tier) error { return firstOf(err, t.Close()) }
-
-// place is a position that somebody typed.
-type place struct {
-	pos   segment.Pos    // zero: none was given
-	token *segment.Token // it was a token, to be held against the history
-}
-
-// position reads SEQ, EPOCH.SEQ or a token.
-func position(flag, text string, epoch segment.Epoch) (place, error) {
-	if text == "" {
-		return place{}, nil
-	}
-	bad := usage("%s %q: use SEQ, EPOCH.SEQ or a token like e1.t3.4711", flag, text)
-	if strings.HasPrefix(text, "e") {
-		tok, err := segment.ParseToken(text)
-		if err != nil || tok.Seq == 0 {
-			return place{}, bad
-		}
-		return place{pos: tok.Pos(), token: &tok}, nil
-	}
-	head, tail, two := strings.Cut(text, ".")
-	seq := head
-	if two {
-		e, err := strconv.ParseUint(head, 10, 32)
-		if err != nil {
-			return place{}, bad
-		}
-		epoch, seq = segment.Epoch(e), tail
-	}
-	n, err := strconv.ParseUint(seq, 10, 64)
-	if err != nil {
-		return place{}, bad
-	}
-	return place{pos: segment.Pos{Epoch: epoch, Seq: segment.Seq(n)}}, nil
-}
-
-// positionIn reads a position of one of the epochs; a bare seq is the newest's.
-func positionIn(tops []catalog.Topology, flag, text string) (place, error) {
-	if len(tops) == 0 { // there is no row to be read either
-		return position(flag, text, 0)
-	}
-	p, err := position(flag, text, node.Newest(tops).Epoch)
-	if err != nil || p.pos == (segment.Pos{}) {
-		return p, err
-	}
-	if catalog.EpochIn(tops, p.pos.Epoch) != nil {
-		return p, nil
-	}
-	return place{}, usage("%s %s: there is no epoch %d; see strandline topology show", flag, text, p.pos.Epoch)
-}
-
-// span reads --from and --to.
-func span(tops []catalog.Topology, from, to string) (first, last place, err error) {
-	if first, err = positionIn(tops, "--from", from); err != nil {
-		return first, last, err
-	}
-	if last, err = positionIn(tops, "--to", to); err != nil {
-		return first, last, err
-	}
-	return first, last, inOrder(first, last)
-}
-
-// inOrder refuses a --to below --from: nothing is there, however long one waits.
-func inOrder(first, last place) error {
-	if last.pos != (segment.Pos{}) && last.pos.Less(first.pos) {
-		return usage("--to %s is before --from %s; swap them", last.pos, first.pos)
-	}
-	return nil
-}
-
-// checkPlace refuses a token that the stream's history went on without.
-func checkPlace(ctx context.Context, t *tier, stream string, p place) error {
-	if p.token == nil {
-		return nil
-	}
-	reader, err := coldload.New(t.Catalog, t.Reads, coldload.Config{})
-	if err != nil {
-		return err
-	}
-	return reader.Check(ctx, stream, *p.token)
-}
 
 // noSuchStream is what the catalog's "not found" means to whoever named a stream.
 func noSuchStream(name string) error {

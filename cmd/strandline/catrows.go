@@ -89,10 +89,6 @@ func (r *readFlags) check(a *app, f *pflag.FlagSet) (err error) {
 	return nil
 }
 
-func (r *readFlags) bounds(to segment.Pos) coldload.Bounds {
-	return coldload.Bounds{To: to, Limit: r.limit, Since: r.since, Until: r.until}
-}
-
 func (r *readFlags) printer(a *app) *rowPrinter {
 	p := newPayloadPrinter(a, r.format == rowformat.Envelope)
 	p.format, p.streams = r.format, r.streams && r.format == rowformat.Lines
@@ -174,11 +170,8 @@ func (a *app) followCold(t *tier, top catalog.Topology, r *readFlags, rows rowSo
 
 func (a *app) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
 	o := client.ReadOptions{Follow: r.follow, Owner: r.owner, Since: r.since, Until: r.until, Limit: r.limit, Tail: r.tail}
-	var err error
-	if o.From, err = wirePosition("--from", r.from); err != nil {
-		return err
-	}
-	if o.To, err = wirePosition("--to", r.to); err != nil {
+	o.From, o.To = r.start(), r.to
+	if err := firstOf(checkPosition("--from", o.From), checkPosition("--to", o.To)); err != nil {
 		return err
 	}
 	if r.fromEnd && r.tail == 0 {

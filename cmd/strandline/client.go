@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -153,15 +152,6 @@ func asSequence(err error, p localtier.Producer) error {
 		return errors.Join(&localtier.SequenceError{Producer: p.ID, Sequence: p.Sequence, Expect: *said.Expect}, err)
 	}
 	return err
-}
-
-// wirePosition is a position as the routes take it: what a command line says of epochs, an
-// HTTP surface says, too.
-func wirePosition(flag, text string) (string, error) {
-	if _, err := position(flag, text, 1); err != nil {
-		return "", err
-	}
-	return strings.TrimSpace(text), nil
 }
 
 // graced lets what is under way when a command is interrupted end, so that it can be told.

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/segment"
@@ -134,7 +136,7 @@ func standing(c client.MadeConsumer, after string) string {
 		return "created"
 	}
 	// The writer read it as a position already.
-	if p, err := position("--after", after, 0); err == nil && p.pos.Seq < c.Cursor {
+	if p, err := broker.ParseAfter("--after", after, 0); err == nil && p.Seq < c.Cursor {
 		return fmt.Sprintf("created, clamped to the oldest retained row (the rows following --after %s have expired)", after)
 	}
 	return fmt.Sprintf("created, clamped to the shard's last row (--after %s is beyond it)", after)
@@ -176,8 +178,11 @@ func ackEpoch(text string) (segment.Epoch, error) {
 	if _, err := strconv.ParseUint(text, 10, 64); err == nil {
 		return 0, nil
 	}
-	p, err := position("position", text, 0)
-	return p.pos.Epoch, err
+	if epoch, ok := strings.CutSuffix(text, ".0"); ok && !strings.HasPrefix(text, "e") {
+		text = epoch + ".1" // like a bare 0, it acknowledges no row
+	}
+	p, err := position(nil, 0, "position", text)
+	return p.Epoch, err
 }
 
 func (a *app) consumersRm() *cobra.Command {

@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
@@ -52,6 +53,7 @@ var byKind = []struct {
 }{
 	{segment.ErrName, exitUsage},
 	{catalog.ErrNoPosition, exitUsage},
+	{broker.ErrInvalid, exitUsage},
 	{localtier.ErrNotOwner, exitNotOwner},
 	{localtier.ErrFenced, exitFenced},
 	{localtier.ErrHeld, exitFenced},

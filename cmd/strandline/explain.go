@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -64,14 +65,15 @@ func explain(ctx context.Context, t *tier, args []string, read bool) (*check.Exp
 		if err != nil {
 			return nil, err
 		}
-		at, err := positionIn(tops, "POS", args[1])
-		if err != nil {
-			return nil, err
+		var newest segment.Epoch
+		if len(tops) > 0 {
+			newest = node.Newest(tops).Epoch
 		}
-		if at.pos.Seq == 0 {
-			return nil, usage("POS %q: sequence numbers start at 1; use first for the first live row", args[1])
+		at, err := position(tops, newest, "POS", args[1])
+		if err != nil || at.Seq == 0 {
+			return nil, fmt.Errorf("%w; use first for the first live row", firstOf(err, badPosition("POS", args[1])))
 		}
-		q.Pos, q.Token = at.pos, at.token
+		q.Pos, q.Token = at.Pos, at.Token
 	}
 	return x.Row(ctx, q)
 }

@@ -18,8 +18,10 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/console"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/otlp"
 )
 
@@ -160,9 +162,19 @@ func (l *listenFlags) surround(log *slog.Logger) (*surroundings, error) {
 	return s, l.access.around(s, log)
 }
 
-// fill gives the routes what stands around them.
-func (s *surroundings) fill(d *httpapi.Deps) {
+// handler gives the routes what stands around them.
+func (s *surroundings) handler(d httpapi.Deps) http.Handler {
 	d.Guard, d.Wrap, d.Metrics, d.Logs, d.LogsForm = s.guard, s.wrap, s.metrics, s.logs, otlp.InForm
+	return httpapi.Handler(d)
+}
+
+// newBroker returns the broker of a server.
+func (s *surroundings) newBroker(t *tier, role broker.Role, o broker.Options) (*broker.Broker, error) {
+	if s.access != nil && s.access.tokens != nil {
+		o.Tokens = s.access.tokens
+	}
+	o.Reads = memlimit.Current().Reader()
+	return broker.New(t.Node, role, o)
 }
 
 func (s *surroundings) scheme() string {

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 
 	"github.com/spf13/pflag"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/memlimit"
@@ -70,21 +68,14 @@ type logs struct {
 	*otlp.Receiver
 
 	service *service
-	ack     localtier.Ack
-	others  logsTransport
 }
 
 // openLogs wires the receiver; nothing is served by it yet.
-func (s *service) openLogs() (*logs, error) {
+func (s *service) openLogs() (_ *logs, err error) {
 	o := &s.flags.otlp
-	caller, err := o.caller.open()
-	if err != nil {
-		return nil, err
-	}
-	s.peers = s.newPeers(*caller)
-	l := &logs{service: s, ack: localtier.Ack(o.ack), others: logsTransport{peerTransport(*caller), caller.token}}
+	l := &logs{service: s}
 	l.Receiver, err = otlp.New(otlp.Deps{
-		Append: l.append, Ready: l.ready, Attribute: o.attribute, Stream: o.stream, KeepRepeats: o.keepRepeats && !o.deduplicate, Logger: s.log,
+		Append: otlp.AppendTo(s.broker, localtier.Ack(o.ack)), Ready: l.ready, Attribute: o.attribute, Stream: o.stream, KeepRepeats: o.keepRepeats && !o.deduplicate, Logger: s.log,
 		BodyBytes: int64(o.maxBody), MemoryBytes: memlimit.Current().Share(4, otlp.MaxMemory),
 	})
 	return l, err
@@ -99,20 +90,6 @@ func (l *logs) ready() error {
 	}
 	return l.service.serving(l.service.now.Load().writer).Ready()
 }
-
-// append is one batch, here or at its shard's owner. Its identity is a producer of its own
-// with one append, wherever the shard is: so a retry that comes by another process, or
-// after a takeover, is known.
-func (l *logs) append(ctx context.Context, b otlp.Batch) error {
-	p := localtier.Producer{}
-	if b.Identity != "" {
-		p = localtier.Producer{ID: b.Identity, Sequence: onlyAppend}
-	}
-	return forwarded(l.service.peers.Append(ctx, l.others, b.Stream, b.Rows, localtier.AppendOptions{Ack: l.ack, Producer: p}))
-}
-
-// onlyAppend is the sequence of a producer's one append.
-const onlyAppend = 1
 
 // listen opens the gRPC port, whose part ends with the service's others; nil: none is asked for.
 func (l *logs) listen(ctx context.Context) (func(context.Context) error, error) {
@@ -144,47 +121,4 @@ func (l *logs) listen(ctx context.Context) (func(context.Context) error, error) 
 		}
 		return nil
 	}, nil
-}
-
-// ServeHTTP makes the caller's token available in the same way as gRPC does.
-func (l *logs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	ctx := metadata.NewIncomingContext(r.Context(), metadata.MD{"authorization": r.Header.Values("Authorization")})
-	l.Receiver.ServeHTTP(w, r.WithContext(ctx))
-}
-
-// logsTransport forwards logs with the writer's own token if it has one, or else the caller's.
-type logsTransport struct {
-	next  http.RoundTripper
-	token func(context.Context) (string, error)
-}
-
-func (t logsTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.Header["Authorization"] = metadata.ValueFromIncomingContext(r.Context(), "authorization")
-	if t.token != nil {
-		token, err := t.token(r.Context())
-		if err != nil {
-			return nil, errors.Join(err, r.Body.Close())
-		}
-		r.Header.Set("Authorization", "Bearer "+token)
-	}
-	return t.next.RoundTrip(r)
-}
-
-// forwarded says of another process's refusal whether the rows may be sent again. Only what
-// is certainly their own fault is not: a process of another version may refuse more.
-func forwarded(err error) error {
-	var p *httpapi.OwnerError
-	if !errors.As(err, &p) {
-		return err
-	}
-	switch p.Code {
-	case "too-large", "invalid-name":
-		return fmt.Errorf("%w: %w", otlp.ErrNever, err)
-	}
-	if p.Code == "unauthenticated" || p.Code == "forbidden" {
-		err = fmt.Errorf("%w; set this writer's --token-from to a token with scope append", err)
-	}
-	slow := p.Code == "backpressure" || p.Code == "busy" || p.Code == "disk-full" // what this writer answers 429 itself
-	return &otlp.LaterError{After: p.RetryAfter, Slow: slow, Err: fmt.Errorf("forwarded: %w", err)}
 }

@@ -10,11 +10,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/inproc"
 	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -116,15 +115,38 @@ func epochOf(tops []catalog.Topology, epoch segment.Epoch) (catalog.Topology, er
 	return catalog.Topology{}, usage("--epoch %d: no such epoch; see strandline topology show", epoch)
 }
 
-// catalogClient asks this process: what a reader's HTTP surface says of catalog and bucket.
+// commandBroker returns a broker on the catalog and bucket, in one epoch.
+func commandBroker(t *tier, top catalog.Topology) (*broker.Broker, error) {
+	b, err := broker.New(t.Node, broker.RoleCommand, broker.Options{})
+	if err == nil {
+		b.Serve(nil, top)
+	}
+	return b, err
+}
+
+// commandSession is a session of commandBroker in an epoch; 0 is the newest.
+func commandSession(ctx context.Context, t *tier, epoch segment.Epoch) (*broker.Session, []catalog.Topology, error) {
+	tops, err := t.Catalog.Topologies(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	top, err := epochOf(tops, epoch)
+	if err != nil {
+		return nil, nil, err
+	}
+	b, err := commandBroker(t, top)
+	if err != nil {
+		return nil, nil, err
+	}
+	return b.As(broker.Caller{}), tops, nil
+}
+
+// catalogClient lets a command use the same calls with and without --server.
 func catalogClient(t *tier, top catalog.Topology) (*client.Client, error) {
-	reader, err := coldload.New(t.Catalog, t.Reads, coldload.Config{})
+	b, err := commandBroker(t, top)
 	if err != nil {
 		return nil, err
 	}
-	h := httpapi.Handler(httpapi.Deps{
-		Reader: reader, Catalog: t.Catalog, Epoch: top.Epoch, Shards: top.Shards,
-		Trimmer: t.Catalog, Streams: streamops.New(t.Catalog, t.Reads, reader),
-	})
-	return client.New(client.Config{URL: "http://catalog", HTTP: &http.Client{Transport: staleIsFinal{inproc.Transport{Handler: h}}}, Patience: followPatience})
+	transport := inproc.Transport{Handler: httpapi.Handler(httpapi.Deps{Broker: b})}
+	return client.New(client.Config{URL: "http://catalog", HTTP: &http.Client{Transport: transport}, Patience: followPatience})
 }

@@ -16,11 +16,16 @@ func peerTransport(c caller) http.RoundTripper {
 	return c.transport(t)
 }
 
-// newPeers forwards with the caller's authority. The writer's token is never used, and its client
-// certificate only if callers had to present one too.
-func (s *service) newPeers(me caller) *httpapi.Peers {
-	if me.tls = me.tls.Clone(); me.tls != nil && s.flags.listen.access.tls.ClientCA == "" {
-		me.tls.Certificates, me.tls.GetClientCertificate = nil, nil
+// newRemote forwards with the caller's authority. Only OTLP uses the writer's token. Other requests
+// use its client certificate only if callers had to present one too.
+func (s *service) newRemote() (*httpapi.Remote, error) {
+	own, err := s.flags.otlp.caller.open()
+	if err != nil {
+		return nil, err
 	}
-	return httpapi.NewPeers(s.tier.Catalog, peerTransport(me))
+	relay := *own
+	if relay.tls = relay.tls.Clone(); relay.tls != nil && s.flags.listen.access.tls.ClientCA == "" {
+		relay.tls.Certificates, relay.tls.GetClientCertificate = nil, nil
+	}
+	return &httpapi.Remote{Transport: peerTransport(relay), Own: httpapi.Identity{Transport: peerTransport(*own), Token: own.token}}, nil
 }

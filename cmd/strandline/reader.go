@@ -6,18 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/streamops"
 )
 
 // readerFlags are the knobs of `reader`.
@@ -118,21 +114,20 @@ type readService struct {
 	tier     *tier
 	log      *slog.Logger
 	around   *surroundings
-	reader   *coldload.Reader
+	broker   *broker.Broker
 	pulse    *pulse
 	stopping stopping
-	tail     httpapi.Tail // one for the Handlers of all epochs
-	routes   atomic.Pointer[http.Handler]
-	// epoch that bare seqs are taken for; refresh only
-	epoch catalog.Topology
 }
 
 func (s *readService) run(ctx context.Context) (err error) {
-	if s.reader, err = coldload.New(s.tier.Catalog, s.tier.Reads, memlimit.Current().Reader()); err != nil {
-		return err
-	}
 	s.pulse = newPulse(s.tier.readerProbe(), readerLooks, func() time.Duration { return readerPatience })
 	s.stopping = newStopping()
+	s.broker, err = s.around.newBroker(s.tier, broker.RoleReader, broker.Options{
+		Logger: s.log, FollowPoll: s.flags.poll, Stopping: s.stopping.drains, ReadyCheck: func(context.Context) error { return s.pulse.ready() },
+	})
+	if err != nil {
+		return err
+	}
 	if s.tier.watch != nil {
 		src := s.tier.watched()
 		src.Ready = s.pulse.ready
@@ -148,21 +143,26 @@ func (s *readService) run(ctx context.Context) (err error) {
 	s.sayListening(s.around.scheme(), listener.Addr())
 	err = serveHTTP(ctx, &httpService{
 		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
-		handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*s.routes.Load()).ServeHTTP(w, r) }),
+		handler: s.around.handler(httpapi.Deps{Broker: s.broker, Logger: s.log, Status: s.status, Explain: s.tier.answer}),
 		parts:   []func(context.Context) error{s.pulse.run, s.follow},
 	})
 	s.log.Info("stopped", "requests", requestsOf(s.tier))
 	return err
 }
 
-// errNoEpoch: a founder is between its two steps, or stopped there.
-var errNoEpoch = errors.New("the deployment has no epoch yet; start a writer to finish creating it")
+func (s *readService) status(ctx context.Context, objects bool) (any, error) {
+	st, err := statusOf(ctx, s.tier, objects)
+	if err != nil {
+		return nil, err
+	}
+	return st.served(nil, s.pulse.ready()), nil
+}
 
 // firstEpoch waits a while for the epoch that routes need.
 func (s *readService) firstEpoch(ctx context.Context) error {
 	for end := time.Now().Add(node.BootstrapTimeout); ; {
-		err := s.refresh(ctx)
-		if !errors.Is(err, errNoEpoch) || time.Now().After(end) {
+		err := s.broker.Refresh(ctx)
+		if !errors.Is(err, broker.ErrNoEpoch) || time.Now().After(end) {
 			return err
 		}
 		select {
@@ -171,41 +171,6 @@ func (s *readService) firstEpoch(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 	}
-}
-
-// refresh takes the newest epoch that is there.
-func (s *readService) refresh(ctx context.Context) error {
-	tops, err := s.tier.Catalog.Topologies(ctx)
-	if err != nil {
-		return err
-	}
-	if len(tops) == 0 {
-		return errNoEpoch
-	}
-	top := node.Newest(tops)
-	if s.routes.Load() != nil && top.Epoch == s.epoch.Epoch {
-		return nil
-	}
-	deps := httpapi.Deps{
-		Reader: s.reader, Catalog: s.tier.Catalog, Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail,
-		Status: func(ctx context.Context, objects bool) (any, error) {
-			st, err := statusOf(ctx, s.tier, objects)
-			if err != nil {
-				return nil, err
-			}
-			return st.served(nil, s.pulse.ready()), nil
-		},
-		Explain:    s.tier.answer,
-		FollowPoll: s.flags.poll,
-		ReadyCheck: func(context.Context) error { return s.pulse.ready() },
-		Stopping:   s.stopping.drains,
-	}
-	deps.Streams = streamops.New(s.tier.Catalog, s.tier.Reads, s.reader)
-	s.around.fill(&deps)
-	routes := httpapi.Handler(deps)
-	s.routes.Store(&routes)
-	s.epoch = top
-	return nil
 }
 
 // follow goes on to the next epoch once it is there.
@@ -218,7 +183,7 @@ func (s *readService) follow(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if err := s.refresh(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, catalog.ErrUnavailable) { // readiness tells of a catalog that is away
+		if err := s.broker.Refresh(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, catalog.ErrUnavailable) { // readiness tells of a catalog that is away
 			return err
 		}
 	}

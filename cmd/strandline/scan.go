@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -54,64 +54,29 @@ func (a *app) scanCommand() *cobra.Command {
 	return cmd
 }
 
-// within reads --from and --to as positions of one chain.
-func within(chain segment.Chain, from, to string) (first, last place, err error) {
-	if first, err = position("--from", from, chain.Epoch); err != nil {
-		return first, last, err
+func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFlags) error {
+	session, tops, err := commandSession(ctx, t, chain.Epoch)
+	if err != nil {
+		return err
 	}
-	if last, err = position("--to", to, chain.Epoch); err != nil {
-		return first, last, err
+	chain.Epoch = session.Epoch()
+	if uint32(chain.Shard) >= session.Shards() {
+		return usage("shard %d: epoch %d has the shards 0 to %d", chain.Shard, chain.Epoch, session.Shards()-1)
 	}
-	for _, p := range []place{first, last} {
-		if p.pos != (segment.Pos{}) && p.pos.Epoch != chain.Epoch {
-			return first, last, usage("position %s is from another epoch than the shard's (%d): set --epoch", p.pos, chain.Epoch)
+	want, err := r.rangeIn(nil, chain.Epoch)
+	if err != nil {
+		return err
+	}
+	for _, p := range []segment.Pos{want.From, want.To} {
+		if p != (segment.Pos{}) && p.Epoch != chain.Epoch {
+			return usage("position %s is from another epoch than the shard's (%d): set --epoch", p, chain.Epoch)
 		}
 	}
-	return first, last, inOrder(first, last)
-}
-
-func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFlags) error {
-	tops, err := t.Catalog.Topologies(ctx)
-	if err != nil {
-		return err
-	}
-	top, err := epochOf(tops, chain.Epoch)
-	if err != nil {
-		return err
-	}
-	if uint32(chain.Shard) >= top.Shards {
-		return usage("shard %d: epoch %d has the shards 0 to %d", chain.Shard, top.Epoch, top.Shards-1)
-	}
-	chain.Epoch = top.Epoch
-	first, last, err := within(chain, r.from, r.to)
-	if err != nil {
-		return err
-	}
 	if r.follow {
-		return a.followCold(t, top, r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+		return a.followCold(t, *catalog.EpochIn(tops, chain.Epoch), r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
 			return c.ShardRows(ctx, chain, o)
 		})
 	}
-	reader, err := coldload.New(t.Catalog, t.Reads, coldload.Config{})
-	if err != nil {
-		return err
-	}
-	src := httpapi.ShardSource{Cold: reader, Catalog: t.Catalog}
-	return a.printShard(chain.Shard, r, coldload.Checked(src.RowsWithin(ctx, chain, first.pos.Seq, r.bounds(last.pos)), first.token, func(tok segment.Token) error {
-		return reader.CheckShard(ctx, chain.Shard, tok)
-	}))
-}
-
-// printShard prints the rows of a shard, as printRows does.
-func (a *app) printShard(shard segment.Shard, r *readFlags, rows iter.Seq2[coldload.ShardRow, error]) error {
-	out := r.printer(a)
-	for row, err := range rows {
-		if err != nil {
-			return fmt.Errorf("scan shard %d: %w", shard, firstOf(err, out.flush()))
-		}
-		if err := out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Row: row.Row}); err != nil {
-			return err
-		}
-	}
-	return out.flush()
+	_, rows := session.ReadShard(ctx, broker.ShardRef{Shard: chain.Shard}, want)
+	return a.printRows(fmt.Sprintf("scan shard %d", chain.Shard), r, rows)
 }

@@ -11,11 +11,10 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -30,8 +29,6 @@ type service struct {
 	// shards are those of an epoch that this process owns; nil: all.
 	shards func(catalog.Topology) ([]segment.Shard, error)
 	auto   bool // --shards auto
-	// autoAddress is the advertised address, with --shards auto.
-	autoAddress string
 	// open opens the writer; nil: openWriter. Tests look at what is served meanwhile.
 	open func(ctx context.Context, top catalog.Topology, address string) (*localtier.Writer, error)
 
@@ -40,22 +37,19 @@ type service struct {
 	activity *activityLog
 	room     *node.RewriteRoom // of its rewriting; nil: it looks at no disk
 
-	reader   *coldload.Reader
+	broker   *broker.Broker
+	remote   *httpapi.Remote
 	around   *surroundings
 	stopping stopping
-	tail     httpapi.Tail // where followers find the writer of the next epoch
-	bodies   *httpapi.Bodies
-	peers    *httpapi.Peers
 	onRetry  func(producer string, rows int)
 	now      atomic.Pointer[serving]
 	lastLeft atomic.Pointer[[]node.LeftShard] // what the last look found
 }
 
-// serving is the writer of one epoch, and its routes.
+// serving is the writer of one epoch.
 type serving struct {
 	writer *localtier.Writer
 	top    catalog.Topology
-	routes http.Handler
 }
 
 // run serves one epoch after another until ctx ends or a part fails.
@@ -63,11 +57,11 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 	if s.open == nil {
 		s.open = s.openWriter
 	}
-	in, err := s.equip()
+	address, err := s.flags.listen.address(ctx)
 	if err != nil {
 		return err
 	}
-	address, err := s.flags.listen.address(ctx)
+	in, err := s.equip(address)
 	if err != nil {
 		return err
 	}
@@ -92,7 +86,7 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 	}
 	err = serveHTTP(ctx, &httpService{
 		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
-		handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.now.Load().routes.ServeHTTP(w, r) }),
+		handler: s.handler(),
 		parts:   append(parts, s.watchLeft, epochs.Run),
 		leave:   func(ctx context.Context) { s.now.Load().writer.Leave(ctx) },
 		flush:   func(ctx context.Context) error { return s.now.Load().writer.Flush(ctx) },
@@ -103,9 +97,19 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 }
 
 // equip makes what the epochs share, and the way in for logs.
-func (s *service) equip() (in *logs, err error) {
-	s.stopping, s.bodies = newStopping(), httpapi.NewBodies()
+func (s *service) equip(address string) (in *logs, err error) {
+	s.stopping = newStopping()
 	if s.around, err = s.flags.listen.surround(s.log); err != nil {
+		return nil, err
+	}
+	if s.remote, err = s.newRemote(); err != nil {
+		return nil, err
+	}
+	o := broker.Options{Logger: s.log, Remote: s.remote, Stopping: s.stopping.drains}
+	if s.auto {
+		o.AutoAddress = s.advertised(address)
+	}
+	if s.broker, err = s.around.newBroker(s.tier, broker.RoleWriter, o); err != nil {
 		return nil, err
 	}
 	if in, err = s.openLogs(); err != nil {
@@ -113,8 +117,15 @@ func (s *service) equip() (in *logs, err error) {
 	}
 	s.show(in)
 	s.onRetry = in.CountRetry
-	s.reader, err = coldload.New(s.tier.Catalog, s.tier.Reads, memlimit.Current().Reader())
-	return in, err
+	return in, nil
+}
+
+// advertised is the URL at which others reach this writer.
+func (s *service) advertised(address string) string {
+	if s.auto {
+		address = withHostName(address)
+	}
+	return s.flags.listen.advertised(address, s.around)
 }
 
 // show gives what is watched from outside: status, metrics, logs that come in.
@@ -145,30 +156,30 @@ func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.
 	return listener, part, nil
 }
 
-// begin puts the routes of an epoch's writer in place.
+// begin directs requests to an epoch's writer.
 func (s *service) begin(ctx context.Context, w *localtier.Writer, top catalog.Topology) {
-	deps := httpapi.Deps{
-		Writer: s.serving(w), Reader: s.reader, Catalog: s.tier.Catalog, Trimmer: s.tier.Catalog,
-		Epoch: top.Epoch, Shards: top.Shards, Logger: s.log, Tail: &s.tail, Bodies: s.bodies, Peers: s.peers, AutoAddress: s.autoAddress,
-		Ack: s.flags.writer.Ack, LogsAck: localtier.Ack(s.flags.otlp.ack),
-		Status: func(ctx context.Context, objects bool) (any, error) {
-			st, err := statusOf(ctx, s.tier, objects)
-			if err != nil {
-				return nil, err
-			}
-			st.Shards, st.RewritingHeld = shardsOf(w), s.room.Held()
-			st.Left, err = s.left(ctx, top, w.Status())
-			return st.served(s.activity, w.Ready()), err
-		},
-		Served:   func() any { return shardsOf(w) },
-		Explain:  s.tier.answer,
-		Stopping: s.stopping.drains,
-	}
-	deps.Streams = streamops.New(s.tier.Catalog, s.tier.Reads, s.reader)
-	s.around.fill(&deps)
-	s.now.Store(&serving{w, top, httpapi.Handler(deps)})
+	s.now.Store(&serving{w, top})
+	s.broker.Serve(s.serving(w), top)
 	left, err := s.left(ctx, top, w.Status())
 	sayLeft(s.log, left, err)
+}
+
+func (s *service) handler() http.Handler {
+	return s.around.handler(httpapi.Deps{
+		Broker: s.broker, Remote: s.remote, Logger: s.log, Ack: s.flags.writer.Ack, LogsAck: localtier.Ack(s.flags.otlp.ack),
+		Status: s.status, Served: func() any { return shardsOf(s.now.Load().writer) }, Explain: s.tier.answer,
+	})
+}
+
+func (s *service) status(ctx context.Context, objects bool) (any, error) {
+	st, err := statusOf(ctx, s.tier, objects)
+	if err != nil {
+		return nil, err
+	}
+	now := s.now.Load()
+	st.Shards, st.RewritingHeld = shardsOf(now.writer), s.room.Held()
+	st.Left, err = s.left(ctx, now.top, now.writer.Status())
+	return st.served(s.activity, now.writer.Ready()), err
 }
 
 func (s *service) openWriter(ctx context.Context, top catalog.Topology, address string) (*localtier.Writer, error) {
@@ -180,13 +191,7 @@ func (s *service) openWriter(ctx context.Context, top catalog.Topology, address 
 		return nil, err
 	}
 	o := s.tier.WriterOptions(top)
-	if o.Auto = s.auto; o.Auto {
-		address = withHostName(address)
-	}
-	o.Shards, o.Address, o.Steal = shards, s.flags.listen.advertised(address, s.around), s.flags.steal
-	if s.auto {
-		s.autoAddress = o.Address
-	}
+	o.Auto, o.Shards, o.Address, o.Steal = s.auto, shards, s.advertised(address), s.flags.steal
 	o.Config, o.Trace, o.OnRetry = memlimit.Current().Writer(s.flags.writer, top.Shards), s.tier.watch.Appends(), s.onRetry
 	return localtier.Open(ctx, o)
 }

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
@@ -71,7 +70,7 @@ type consumerOut struct {
 }
 
 // shardsOf is what /v1/shards answers.
-func shardsOf(w httpapi.Consumers) []shardOut {
+func shardsOf(w *localtier.Writer) []shardOut {
 	out := []shardOut{}
 	for _, st := range w.Status() {
 		s := shardOut{

@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/segment"
@@ -119,26 +118,18 @@ func (a *app) trim(ctx context.Context, b *backendFlags, stream, below string) (
 		return err
 	}
 	defer func() { err = closing(err, t) }()
-	tops, err := t.Catalog.Topologies(ctx)
+	session, tops, err := commandSession(ctx, t, 0)
 	if err != nil {
 		return err
 	}
-	pos, err := positionIn(tops, "POS", below)
+	pos, err := position(tops, session.Epoch(), "POS", below)
 	if err != nil {
-		return err
-	}
-	if err := checkPlace(ctx, t, stream, pos); err != nil {
-		return err
-	}
-	if err := httpapi.CheckBareTrim(ctx, t.Catalog, stream, below, pos.pos); errors.Is(err, httpapi.ErrAmbiguousSeq) {
-		return usage("%w", err)
-	} else if err != nil {
 		return err
 	}
 	if err := checkBeforeDelete(ctx, t, stream); err != nil {
 		return err
 	}
-	s, err := t.Catalog.TrimStream(ctx, stream, pos.pos)
+	s, err := session.Trim(ctx, stream, pos)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return noSuchStream(stream)
 	}
@@ -159,15 +150,14 @@ func checkBeforeDelete(ctx context.Context, t *tier, stream string) error {
 
 // trimAt asks a server.
 func (a *app) trimAt(ctx context.Context, at *clientFlags, stream, pos string) error {
-	below, err := wirePosition("POS", pos)
-	if err != nil {
+	if err := checkPosition("POS", pos); err != nil {
 		return err
 	}
 	c, err := a.newClient(at.server, &at.caller)
 	if err != nil {
 		return err
 	}
-	got, err := c.Trim(ctx, stream, below)
+	got, err := c.Trim(ctx, stream, pos)
 	if err != nil {
 		return explainNoStream(stream, asked(err))
 	}

@@ -154,6 +154,10 @@ func (t *Tokens) decide(scope string, headers []string) (verdict, *Entry) {
 	if !ok {
 		return malformed, nil
 	}
+	return t.decideToken(scope, token)
+}
+
+func (t *Tokens) decideToken(scope, token string) (verdict, *Entry) {
 	e := find(*t.set.Load(), token)
 	switch {
 	case e == nil:
@@ -167,12 +171,8 @@ func (t *Tokens) decide(scope string, headers []string) (verdict, *Entry) {
 
 // bearer is the token of exactly one header: of two, a proxy may have looked at the other.
 func bearer(headers []string) (string, bool) {
-	const scheme = "bearer "
-	if len(headers) != 1 || len(headers[0]) <= len(scheme) || len(headers[0]) > len(scheme)+mostToken {
-		return "", false
-	}
-	head, token := headers[0][:len(scheme)], headers[0][len(scheme):]
-	if !asciiEqualFold(head, scheme) || checkToken(token) != nil {
+	token := Bearer(headers)
+	if len(token) > mostToken || checkToken(token) != nil {
 		return "", false
 	}
 	return token, true

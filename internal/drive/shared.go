@@ -6,7 +6,8 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -169,8 +170,8 @@ func (seen *sharing) inherit(ctx context.Context, s *site, consumer string) erro
 	if err != nil {
 		return err
 	}
-	src := httpapi.ShardSource{Local: r, Cold: s.reader, Catalog: s.catalog}
-	if seen.after, err = scanRows(src.Rows(ctx, s.chain(0), 0, 0)); err != nil {
+	src := broker.ShardSource{Local: r, Cold: s.reader, Catalog: s.catalog}
+	if seen.after, err = scanRows(src.RowsWithin(ctx, s.chain(0), 0, coldload.Bounds{})); err != nil {
 		return fmt.Errorf("read shard 0 at its new owner: %w", err)
 	}
 	if seen.cursor, err = r.cursorOf(ctx, 0, consumer); err != nil {

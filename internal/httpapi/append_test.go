@@ -231,7 +231,7 @@ func TestNames(t *testing.T) {
 func TestCodes(t *testing.T) {
 	want := map[string]int{
 		"busy": 503, "request-timeout": 408, "unsupported-encoding": 415, "unsupported-media-type": 415, "not-acceptable": 406, "read-only": 501,
-		"idempotency-key-reused": 409, "chain-ended": 410, "unauthenticated": 401, "condition-failed": 412, "no-such-rule": 404,
+		"idempotency-key-reused": 409, "chain-ended": 410, "unauthenticated": 401, "forbidden": 403, "condition-failed": 412, "no-such-rule": 404,
 		"epoch-over": 503, "sequence": 409, "no-such-consumer": 404, "too-many-consumers": 409, "forked": 409,
 		"invalid-name": 400, "invalid-request": 400, "too-large": 413, "not-owner": 421, "backpressure": 503, "fenced": 503,
 		"lease-lost": 503, "closing": 503, "poisoned": 503, "halted": 503, "chain-closed": 503, "rolled-back": 503, "disk-full": 507,
@@ -333,7 +333,7 @@ func TestRoutes(t *testing.T) {
 	if rec, p := do(t, h, "GET", "/readyz", "", nil); rec.Code != 503 || p.Code != "not-ready" {
 		t.Errorf("%d %+v", rec.Code, p)
 	}
-	bad := Handler(Deps{Status: func(context.Context, bool) (any, error) { return nil, errors.New("no") }})
+	bad := handlerOf(setup{Status: func(context.Context, bool) (any, error) { return nil, errors.New("no") }})
 	if rec, p := do(t, bad, "GET", "/v1/status", "", nil); rec.Code != 500 || p.Code != "internal" {
 		t.Errorf("%d %+v", rec.Code, p)
 	}
@@ -343,7 +343,7 @@ func TestRoutes(t *testing.T) {
 // probes are still answered.
 func TestAdmission(t *testing.T) {
 	entered, release := make(chan struct{}), make(chan struct{})
-	srv := newServer(Deps{Epoch: 1, Shards: 1, Writer: &writer{append: func(context.Context, string, []segment.Row, localtier.Ack) (localtier.Result, error) {
+	srv := serverOf(setup{Epoch: 1, Shards: 1, Writer: &writer{append: func(context.Context, string, []segment.Row, localtier.Ack) (localtier.Result, error) {
 		entered <- struct{}{}
 		<-release
 		return localtier.Result{}, nil

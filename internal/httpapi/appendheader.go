@@ -9,6 +9,7 @@ import (
 	"io"
 	"strconv"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
@@ -63,23 +64,23 @@ func decodeAppendHeader(line []byte) (h appendHeader, err error) {
 	var wrong *json.UnmarshalTypeError
 	switch err := d.Decode(&h); {
 	case len(bytes.TrimSpace(line)) == 0:
-		return h, fmt.Errorf(`%w: the line is blank; remove it, or count it in the previous header's "rows"`, errBadRequest)
+		return h, fmt.Errorf(`%w: the line is blank; remove it, or count it in the previous header's "rows"`, broker.ErrInvalid)
 	case errors.As(err, &wrong):
-		return h, fmt.Errorf("%w: %s; %s", errBadRequest, headerFieldRule(wrong.Field), want)
+		return h, fmt.Errorf("%w: %s; %s", broker.ErrInvalid, headerFieldRule(wrong.Field), want)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return h, fmt.Errorf("%w: the header is incomplete or longer than %d bytes; %s", errBadRequest, maxAppendHeader, want)
+		return h, fmt.Errorf("%w: the header is incomplete or longer than %d bytes; %s", broker.ErrInvalid, maxAppendHeader, want)
 	case err != nil:
-		return h, fmt.Errorf("%w: %w; %s", errBadRequest, err, want)
+		return h, fmt.Errorf("%w: %w; %s", broker.ErrInvalid, err, want)
 	case h.Rows < 1:
-		return h, fmt.Errorf("%w: %s; %s", errBadRequest, headerFieldRule("rows"), want)
+		return h, fmt.Errorf("%w: %s; %s", broker.ErrInvalid, headerFieldRule("rows"), want)
 	case len(bytes.TrimSpace(line[d.InputOffset():])) > 0:
-		return h, fmt.Errorf("%w: unexpected data after the header; %s", errBadRequest, want)
+		return h, fmt.Errorf("%w: unexpected data after the header; %s", broker.ErrInvalid, want)
 	case rowformat.LossyJSON(line, h.Stream+h.Producer):
-		return h, fmt.Errorf("%w: the header has invalid UTF-8 or an incomplete surrogate pair; %s", errBadRequest, want)
+		return h, fmt.Errorf("%w: the header has invalid UTF-8 or an incomplete surrogate pair; %s", broker.ErrInvalid, want)
 	case h.IfLast != nil && *h.IfLast == "":
-		return h, fmt.Errorf(`%w: "if_last" is empty; give a position, or none for an empty stream`, errBadRequest)
+		return h, fmt.Errorf(`%w: "if_last" is empty; give a position, or none for an empty stream`, broker.ErrInvalid)
 	case (h.Producer == "") != (h.Sequence == nil):
-		return h, fmt.Errorf("%w: give both producer and sequence, or neither", errBadRequest)
+		return h, fmt.Errorf("%w: give both producer and sequence, or neither", broker.ErrInvalid)
 	case h.Producer != "":
 		return h, cmp.Or(segment.CheckStream(h.Stream), segment.CheckProducer(h.Producer))
 	}

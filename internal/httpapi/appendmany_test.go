@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	sdk "github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -147,7 +148,7 @@ func TestAppendManyErrorsNameTheCause(t *testing.T) {
 		"\n":                              "blank",
 		`{"stream":"b","rows":1}` + "\nx": "line 4",
 	} {
-		if _, err := parseAppends([]byte(first+rest), true, false); !errors.Is(err, errBadRequest) || !strings.Contains(err.Error(), want) {
+		if _, err := parseAppends([]byte(first+rest), true, false); !errors.Is(err, broker.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", rest, err, want)
 		}
 	}
@@ -160,7 +161,7 @@ func FuzzParseAppends(f *testing.F) {
 		lines, countErr := countRows([]byte(body))
 		appends, err := parseAppends([]byte(body), ndjson, false)
 		for _, a := range appends {
-			lines -= 1 + len(a.rows)
+			lines -= 1 + len(a.Rows)
 		}
 		if err == nil && countErr == nil && lines != 0 {
 			t.Errorf("%d lines are unaccounted for", lines)

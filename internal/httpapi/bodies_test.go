@@ -97,7 +97,7 @@ func TestPackedBodies(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got taken
-			srv := newServer(Deps{Writer: taking(&got), Epoch: 1, Shards: 1})
+			srv := serverOf(setup{Writer: taking(&got), Epoch: 1, Shards: 1})
 			w, p := sent(t, srv.handler(), c.body, map[string]string{"Content-Encoding": c.coding})
 			if p.Code != c.code || c.code == "" && len(got.rows) != c.rows || c.code != "" && got.calls != 0 {
 				t.Fatalf("%d %+v: %d rows", w.Code, p, len(got.rows))
@@ -120,7 +120,7 @@ func damagedAt(b []byte, i int) []byte {
 // TestPackedRoom: what unpacking takes counts before it is taken.
 func TestPackedRoom(t *testing.T) {
 	var got taken
-	srv := newServer(Deps{Writer: taking(&got), Epoch: 1, Shards: 1})
+	srv := serverOf(setup{Writer: taking(&got), Epoch: 1, Shards: 1})
 	h := srv.handler()
 	body := bytes.Repeat([]byte("0123456789abcdef"), 1<<16) // one row of 1 MiB
 	srv.Bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(1 << 20), Size: MaxBodiesBytes}
@@ -142,7 +142,7 @@ func TestSlowBody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got taken
 		l := newPipes()
-		srv := NewServer(newServer(Deps{Writer: taking(&got), Epoch: 1, Shards: 1}).handler(), discard())
+		srv := NewServer(serverOf(setup{Writer: taking(&got), Epoch: 1, Shards: 1}).handler(), discard())
 		go func() { _ = srv.Serve(l) }()
 		defer func() { _ = srv.Close() }()
 		send := func(size int, each time.Duration, chunk int) (int, string) {
@@ -273,7 +273,7 @@ func TestRequestIDs(t *testing.T) {
 
 // TestMedia: types that are not taken or not to be had, and other sites' pages.
 func TestMedia(t *testing.T) {
-	h := newServer(Deps{Reader: &bucket{looks: [][]segment.Seq{{}}}, Catalog: &bucket{}, Epoch: 1, Shards: 1}).handler()
+	h := serverOf(setup{Reader: &bucket{looks: [][]segment.Seq{{}}}, Catalog: &bucket{}, Epoch: 1, Shards: 1}).handler()
 	for _, c := range []struct {
 		method, target, name, value, code string
 	}{
@@ -309,7 +309,7 @@ func TestMedia(t *testing.T) {
 // TestGuarded: Guard is asked with each route's scope, within Wrap, and open routes without.
 func TestGuarded(t *testing.T) {
 	var asked []string
-	d := Deps{
+	d := setup{
 		Reader: &bucket{looks: [][]segment.Seq{{}}}, Catalog: &bucket{}, Epoch: 1, Shards: 1,
 		Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "# metrics\n") }),
 		Logs:    http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { reply(w, 200, map[string]any{}) }),
@@ -326,7 +326,7 @@ func TestGuarded(t *testing.T) {
 			})
 		},
 	}
-	h := Handler(d)
+	h := handlerOf(d)
 	for target, want := range map[string]string{
 		"GET /metrics": "GET /metrics,read id", "POST /v1/logs": "POST /v1/logs,append id", "GET /healthz": "GET /healthz",
 		"DELETE /v1/streams/%2F": "DELETE /v1/streams/{stream},admin id", "POST /v1/streams/a%2Fb/trim": "POST /v1/streams/{stream}/trim,admin id",

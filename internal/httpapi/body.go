@@ -10,6 +10,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/strandline/strandline/internal/broker"
 )
 
 // The memory of a body, beside its bytes, as it counts in MaxBodiesBytes.
@@ -105,7 +107,7 @@ func readAll(src io.Reader, buf []byte, expect int, grow func(n int) error) ([]b
 		case errors.Is(err, io.EOF):
 			return buf, nil
 		case err != nil:
-			return nil, fmt.Errorf("%w: read the body: %w", errBadRequest, err)
+			return nil, fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
 		}
 	}
 }
@@ -168,5 +170,5 @@ func unpackError(coding string, err error) error {
 	if errors.Is(err, io.EOF) { // an error of its own, so that it is not taken for the end
 		err = io.ErrUnexpectedEOF
 	}
-	return fmt.Errorf("%w: decompress the %s body: %w", errBadRequest, coding, err)
+	return fmt.Errorf("%w: decompress the %s body: %w", broker.ErrInvalid, coding, err)
 }

@@ -91,6 +91,9 @@ func (c *consumers) Pull(ctx context.Context, shard segment.Shard, name string, 
 	return out, nil
 }
 
-func (c *consumers) Status() []localtier.ShardStatus {
-	return []localtier.ShardStatus{{Chain: segment.Chain{Epoch: 1}, Term: 5}}
+func (c *consumers) Term(shard segment.Shard) segment.Term {
+	if shard != 0 {
+		return 0
+	}
+	return 5
 }

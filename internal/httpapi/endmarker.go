@@ -40,5 +40,5 @@ func (o *outlet) end() error {
 	case o.marked:
 		o.buf = append(o.buf, endLine...)
 	}
-	return o.flush()
+	return o.Flush()
 }

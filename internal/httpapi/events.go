@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
 )
 
 // Page sizes of events and objects.
@@ -77,7 +78,7 @@ func (s *server) events(r *http.Request, cat inventory) (EventPage, error) {
 	}
 	before, err := strconv.ParseInt(cmp.Or(q.Get("before"), "0"), 10, 64)
 	if err != nil || before < 0 {
-		return EventPage{}, fmt.Errorf("%w: before=%.64q: use an event ID", errBadRequest, q.Get("before"))
+		return EventPage{}, fmt.Errorf("%w: before=%.64q: use an event ID", broker.ErrInvalid, q.Get("before"))
 	}
 	return Events(r.Context(), cat, before, limit)
 }

@@ -15,7 +15,7 @@ import (
 func TestExplainRoute(t *testing.T) {
 	var asked Question
 	var fault error
-	h := Handler(Deps{Explain: func(_ context.Context, q Question) (any, error) {
+	h := handlerOf(setup{Explain: func(_ context.Context, q Question) (any, error) {
 		asked = q
 		return map[string]string{"situation": "live"}, fault
 	}})
@@ -54,7 +54,7 @@ func TestExplainRoute(t *testing.T) {
 		t.Errorf("POST: %d", w.Code)
 	}
 	w = httptest.NewRecorder()
-	Handler(Deps{}).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/v1/explain?key=a", nil))
+	handlerOf(setup{}).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/v1/explain?key=a", nil))
 	if w.Code != http.StatusNotFound {
 		t.Errorf("a server that explains nothing: %d", w.Code)
 	}

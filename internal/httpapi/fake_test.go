@@ -13,11 +13,13 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -110,7 +112,8 @@ type bucket struct {
 	checks []segment.Token
 }
 
-func (b *bucket) Rows(_ context.Context, stream string, from, to segment.Pos) iter.Seq2[coldload.Row, error] {
+func (b *bucket) RowsWithin(_ context.Context, stream string, from segment.Pos, bounds coldload.Bounds) iter.Seq2[coldload.Row, error] {
+	to := bounds.To
 	return func(yield func(coldload.Row, error) bool) {
 		seqs := b.looks[min(b.n, len(b.looks)-1)]
 		b.n++
@@ -148,10 +151,16 @@ func (b *bucket) Plan(context.Context, catalog.PlanRequest) (catalog.Plan, error
 	return catalog.Plan{LiveFrom: b.live}, nil
 }
 
-// Scan is Rows of the stream s.
-func (b *bucket) Scan(ctx context.Context, c segment.Chain, from segment.Seq) iter.Seq2[coldload.ShardRow, error] {
+func (b *bucket) TailStart(context.Context, string, segment.Pos, coldload.Bounds, int) (segment.Pos, int, error) {
+	return segment.Pos{}, 0, fmt.Errorf("%w: tails are tested on a real bucket", broker.ErrInvalid)
+}
+
+func (b *bucket) Now(context.Context) (time.Time, error) { return time.Now(), nil }
+
+// ScanWithin is RowsWithin of the stream s.
+func (b *bucket) ScanWithin(ctx context.Context, c segment.Chain, from segment.Seq, _ coldload.Bounds) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
-		for row, err := range b.Rows(ctx, "s", segment.Pos{Epoch: 1, Seq: from}, segment.Pos{}) {
+		for row, err := range b.RowsWithin(ctx, "s", segment.Pos{Epoch: 1, Seq: from}, coldload.Bounds{}) {
 			if !yield(coldload.ShardRow{Stream: "s", Epoch: c.Epoch, Row: row.Row}, err) {
 				return
 			}
@@ -204,11 +213,11 @@ func (b *bucket) AckClosed(_ context.Context, c segment.Chain, name string, seq 
 }
 
 func handler(w *writer, b *bucket) http.Handler {
-	d := Deps{Reader: b, Catalog: b, Epoch: 1, Shards: 1, Status: func(context.Context, bool) (any, error) { return map[string]int{"a": 1}, nil }}
+	d := setup{Reader: b, Catalog: b, Epoch: 1, Shards: 1, Status: func(context.Context, bool) (any, error) { return map[string]int{"a": 1}, nil }}
 	if w != nil {
 		d.Writer = w
 	}
-	return Handler(d)
+	return handlerOf(d)
 }
 
 // do makes one request and holds the answer to the form that all have.

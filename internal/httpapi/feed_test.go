@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -35,7 +36,7 @@ func TestFollowersShareOneGetPerSlot(t *testing.T) {
 			const slots = 3
 			before := s.stores[0].Counters().Requests[objstore.OpGet]
 			for i := range slots {
-				large := strings.Repeat("x", i/2*pageBytes) // the last slot takes two pages
+				large := strings.Repeat("x", i/2*broker.PageBytes) // the last slot takes two pages
 				s.append("a", large, fmt.Sprint(i))
 				s.flush()
 				for _, f := range followers {
@@ -105,17 +106,17 @@ func (g *growing) Plan(context.Context, catalog.PlanRequest) (catalog.Plan, erro
 	return catalog.Plan{}, nil
 }
 
-func (g *growing) Rows(ctx context.Context, name string, from, to segment.Pos) iter.Seq2[coldload.Row, error] {
+func (g *growing) RowsWithin(ctx context.Context, name string, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.Row, error] {
 	g.reads.Add(1)
 	if uint64(from.Seq) < g.liveFrom.Load() {
 		return func(yield func(coldload.Row, error) bool) { yield(coldload.Row{}, coldload.ErrTrimmed) }
 	}
-	return g.plenty.Rows(ctx, name, from, to)
+	return g.plenty.RowsWithin(ctx, name, from, b)
 }
 
 // serve starts a reader in virtual time. Its followers stall until their connection is read.
 func (g *growing) serve(t *testing.T) (_ *server, follow func(stream string, limit int) net.Conn) {
-	l, s := newPipes(), newServer(Deps{Reader: g, Catalog: g, Epoch: 1, Shards: 1})
+	l, s := newPipes(), serverOf(setup{Reader: g, Catalog: g, Epoch: 1, Shards: 1})
 	srv := NewServer(s.handler(), discard())
 	go func() { _ = srv.Serve(l) }() // it ends with Close
 	t.Cleanup(func() {
@@ -136,19 +137,17 @@ func (g *growing) serve(t *testing.T) (_ *server, follow func(stream string, lim
 }
 
 func cachedBytes(s *server) int {
-	s.feeds.mu.Lock()
-	defer s.feeds.mu.Unlock()
-	return s.feeds.bytes
+	return s.Broker.Stats().CachedBytes
 }
 
 func TestStalledFollowerDelaysNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const rows = pageCacheBytes / (6 << 10) // each byte is escaped, so they overflow the cache
+		const rows = broker.PageCacheBytes / (6 << 10) // each byte is escaped, so they overflow the cache
 		var g growing
 		g.last.Store(rows)
 		s, follow := g.serve(t)
 		stalled, began := follow("s", 100), time.Now()
-		if n := rowsIn(follow("s", rows)); n != rows || time.Since(began) != 0 || g.reads.Load() != 1 || cachedBytes(s) > pageCacheBytes {
+		if n := rowsIn(follow("s", rows)); n != rows || time.Since(began) != 0 || g.reads.Load() != 1 || cachedBytes(s) > broker.PageCacheBytes {
 			t.Errorf("%d rows after waiting %v, from %d reads, %d bytes cached", n, time.Since(began), g.reads.Load(), cachedBytes(s))
 		}
 		if n := rowsIn(stalled); n != 100 || g.reads.Load() != 2 {
@@ -163,19 +162,19 @@ func TestStalledLoadsYieldAndHonourTrims(t *testing.T) {
 		g.last.Store(500)
 		_, follow := g.serve(t)
 		var stalled []net.Conn
-		for i := range maxCatchUps {
+		for i := range broker.MaxCatchUps {
 			stalled = append(stalled, follow(fmt.Sprint(i), 500))
 		}
 		began := time.Now()
-		if n := rowsIn(follow("other", 10)); n != 10 || time.Since(began) > loadPatience {
+		if n := rowsIn(follow("other", 10)); n != 10 || time.Since(began) > broker.LoadPatience {
 			t.Errorf("%d rows after waiting %v", n, time.Since(began))
 		}
 		if n := rowsIn(stalled[0]); n != 500 {
 			t.Errorf("%d rows after a stall", n)
 		}
 		g.liveFrom.Store(400)
-		time.Sleep(2 * trimCheckEvery)
-		if body, err := io.ReadAll(stalled[1]); err != nil || len(body) > 2*pageBytes || !strings.Contains(string(body), `"trimmed"`) {
+		time.Sleep(2 * broker.TrimCheckEvery)
+		if body, err := io.ReadAll(stalled[1]); err != nil || len(body) > 2*broker.PageBytes || !strings.Contains(string(body), `"trimmed"`) {
 			t.Errorf("%d bytes after a trim, want one page and an error: %v", len(body), err)
 		}
 	})
@@ -192,7 +191,7 @@ func TestFollowedStreamsArePolledTogether(t *testing.T) {
 			go func() { rows <- rowsIn(conn) }()
 		}
 		g.queries.Store(0)
-		time.Sleep(polls * defaultFollowPoll)
+		time.Sleep(polls * broker.DefaultFollowPoll)
 		if n := g.queries.Load(); n != polls {
 			t.Errorf("%d queries in %d polls", n, polls)
 		}

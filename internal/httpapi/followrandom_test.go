@@ -245,7 +245,7 @@ func followRandom(t *testing.T, rng *rand.Rand, steps int, all *befell) {
 	}
 	all.trims += trims
 	all.count(t, s)
-	t.Logf("%d rows, %d trims, %d takeovers, epoch %d, %d verbs asked by followers of the bucket", n, trims, s.dirs-1, s.topo.Epoch, s.plain.tips.asked.Load())
+	t.Logf("%d rows, %d trims, %d takeovers, epoch %d, %d verbs asked by followers of the bucket", n, trims, s.dirs-1, s.topo.Epoch, s.plain.Broker.Stats().Polls)
 }
 
 func difference(a, b []string) int {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -21,7 +22,7 @@ import (
 func TestFollowBeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newPipes()
-		s := newServer(Deps{Reader: &bucket{looks: [][]segment.Seq{nil}}, Catalog: &bucket{}, Epoch: 1, Shards: 1})
+		s := serverOf(setup{Reader: &bucket{looks: [][]segment.Seq{nil}}, Catalog: &bucket{}, Epoch: 1, Shards: 1})
 		srv := NewServer(s.handler(), discard())
 		go func() { _ = srv.Serve(l) }()
 		for accept, beat := range map[string]string{"*/*": "", eventsType: ": alive"} {
@@ -33,7 +34,7 @@ func TestFollowBeats(t *testing.T) {
 					t.Errorf("%s: %s", accept, kind)
 				}
 			}
-			began, asked := time.Now(), s.tips.asked.Load()
+			began, asked := time.Now(), s.Broker.Stats().Polls
 			for i := range 4 {
 				if !lines.Scan() || lines.Text() != beat {
 					t.Fatalf("%s: beat %d: %q", accept, i, lines.Text())
@@ -42,10 +43,10 @@ func TestFollowBeats(t *testing.T) {
 					t.Fatalf("%s: %q", accept, lines.Text())
 				}
 			}
-			if took := time.Since(began); took != 4*beatEvery {
+			if took := time.Since(began); took != 4*broker.HeartbeatEvery {
 				t.Errorf("%s: four beats took %v", accept, took)
 			}
-			if n := s.tips.asked.Load() - asked; n < 58 || n > 62 {
+			if n := s.Broker.Stats().Polls - asked; n < 58 || n > 62 {
 				t.Errorf("%s: %d looks in a minute", accept, n)
 			}
 			_ = conn.Close()
@@ -62,7 +63,7 @@ func TestFollowBeats(t *testing.T) {
 func TestFollowSlowClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newPipes()
-		s := newServer(Deps{Reader: &bucket{looks: [][]segment.Seq{nil}}, Catalog: &bucket{}, Epoch: 1, Shards: 1})
+		s := serverOf(setup{Reader: &bucket{looks: [][]segment.Seq{nil}}, Catalog: &bucket{}, Epoch: 1, Shards: 1})
 		srv := NewServer(s.handler(), discard())
 		go func() { _ = srv.Serve(l) }()
 		conn := l.dial()
@@ -92,9 +93,9 @@ func (p *plenty) Stream(_ context.Context, name string) (catalog.Stream, error) 
 	return catalog.Stream{Name: name, Last: segment.Pos{Epoch: 1, Seq: p.rows}}, nil
 }
 
-func (p *plenty) Rows(_ context.Context, _ string, from, to segment.Pos) iter.Seq2[coldload.Row, error] {
+func (p *plenty) RowsWithin(_ context.Context, _ string, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.Row, error] {
 	return func(yield func(coldload.Row, error) bool) {
-		for seq := max(from.Seq, 1); seq <= to.Seq; seq++ {
+		for seq := max(from.Seq, 1); seq <= b.To.Seq; seq++ {
 			if !yield(coldload.Row{Epoch: 1, Row: segment.Row{Seq: seq, Payload: make([]byte, 1024)}}, nil) {
 				return
 			}
@@ -107,7 +108,7 @@ func (p *plenty) Rows(_ context.Context, _ string, from, to segment.Pos) iter.Se
 func TestFollowStuckClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, p := newPipes(), &plenty{rows: 200}
-		s := newServer(Deps{Reader: p, Catalog: p, Epoch: 1, Shards: 1})
+		s := serverOf(setup{Reader: p, Catalog: p, Epoch: 1, Shards: 1})
 		srv := NewServer(s.handler(), discard())
 		go func() { _ = srv.Serve(l) }()
 		defer func() { _ = srv.Close() }()
@@ -117,7 +118,7 @@ func TestFollowStuckClients(t *testing.T) {
 			return conn
 		}
 		var stuck []net.Conn
-		for range 2 * maxCatchUps {
+		for range 2 * broker.MaxCatchUps {
 			stuck = append(stuck, follow(int(p.rows)))
 		}
 		synctest.Wait()
@@ -134,7 +135,7 @@ func TestFollowStuckClients(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if n := len(s.places.catchUps); n != 0 {
+		if n := s.Broker.Stats().CatchUps; n != 0 {
 			t.Errorf("%d places are taken", n)
 		}
 	})

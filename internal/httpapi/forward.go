@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -25,67 +26,55 @@ func ownerBound(r Route) bool {
 	return strings.HasPrefix(r.Pattern, streamPattern) || strings.HasPrefix(r.Pattern, shardPattern)
 }
 
-func (s *server) streamChain(stream string) segment.Chain {
-	return segment.Chain{Epoch: s.Epoch, Shard: segment.ShardOf(stream, max(s.Shards, 1))}
-}
-
 // target is the chain that a request concerns. For an invalid request it is the zero Chain, which
 // is handled here like any chain of an earlier epoch.
-func (s *server) target(r *http.Request) segment.Chain {
-	if stream := r.PathValue("stream"); stream != "" && checkName(stream) == nil {
-		return s.streamChain(stream)
+func target(session *broker.Session, r *http.Request) segment.Chain {
+	if stream := r.PathValue("stream"); stream != "" && broker.CheckReadable(stream) == nil {
+		return session.ChainOf(stream)
 	}
-	if c, err := s.chainOf(r); err == nil {
-		return c
+	if ref, err := shardOf(r); err == nil {
+		return session.Chain(ref)
 	}
 	return segment.Chain{}
 }
 
-// forwards reports whether a request with these headers may be sent on to another writer.
-func (s *server) forwards(h http.Header) bool {
-	mode := h.Get(forwardHeader)
-	return s.Peers != nil && mode != forwardOff && mode != forwardDone
-}
-
 // offerForwarding tells a redirected client that it has an alternative to the owner's address.
 func (s *server) offerForwarding(w http.ResponseWriter, p *problem) {
-	if s.Peers != nil && p.Status == http.StatusMisdirectedRequest {
+	if s.Remote != nil && p.Status == http.StatusMisdirectedRequest {
 		w.Header().Set(forwardHeader, "true")
 	}
 }
 
 // atOwner serves a route at the owner of the request's shard. It runs inside the access guard.
 func (s *server) atOwner(route Route, next http.Handler) http.Handler {
-	if s.Peers == nil || !ownerBound(route) {
+	if s.Remote == nil || !ownerBound(route) {
 		return next
 	}
 	appends := route.Method == http.MethodPost && route.Pattern == rowsPattern
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c := s.target(r)
-		here := s.Tail.owner(c) != nil
-		if here && appends && r.Header.Get(forwardHeader) != forwardDone {
-			next.ServeHTTP(w, r) // appendRouted handles a move without copying the body
+		session, forwarded := s.session(w, r), r.Header.Get(forwardHeader) == forwardDone
+		here := session.Owns(target(session, r))
+		if here && appends && !forwarded {
+			next.ServeHTTP(w, r) // the broker handles a move without a copy of the body
 			return
 		}
-		f := &forwarding{peers: s.Peers, route: route, appends: appends, w: w, r: r}
-		places := s.Peers.places
+		f := &forwarding{server: s, route: route, local: next, appends: appends, w: w, r: r}
+		places := s.places.forwards
 		if appends && s.acksShared(r) {
-			places = s.Peers.sharedPlaces
+			places = s.places.sharedForwards
 		}
 		var err error
 		switch {
-		case r.Header.Get(forwardHeader) == forwardDone:
-			if !s.serves(r.Context(), c) || f.serve(s) != nil {
-				err = &localtier.NotOwnerError{Shard: c.Shard}
-			}
-		case !s.forwards(r.Header) && s.AutoAddress != "" && !appends && !isFollow(r):
-			err = f.run(s)
-		case !s.forwards(r.Header), !here && isFollow(r):
+		case forwarded:
+			err = f.deliver(session)
+		case !session.Forwards() && session.Automatic() && !appends && !isFollow(r):
+			err = f.run(session)
+		case !session.Forwards(), !here && isFollow(r):
 			next.ServeHTTP(w, r)
 		case here:
-			err = f.run(s)
-		case !take(places, func() { err = f.run(s) }):
-			err = errBusy
+			err = f.run(session)
+		case !take(places, func() { err = f.run(session) }):
+			err = broker.ErrBusy
 		}
 		if err != nil {
 			writeWithin(w, writeTime)
@@ -106,13 +95,15 @@ func isFollow(r *http.Request) bool {
 
 // forwarding is one HTTP request that may be served here or by another writer.
 type forwarding struct {
-	peers   *Peers
+	server  *server
 	route   Route
+	local   http.Handler
 	appends bool
 	w       http.ResponseWriter
 	r       *http.Request
-	body    []byte // as it was sent
-	moved   error  // why the last local attempt wrote no response
+	body    []byte          // as it was sent
+	session *broker.Session // of the last local attempt
+	moved   error           // why that attempt wrote no response
 }
 
 type forwardingKey struct{}
@@ -123,15 +114,16 @@ func retriedElsewhere(r *http.Request, err error) bool {
 	if ok && !f.appends && errors.Is(err, localtier.ErrClosed) {
 		err = localtier.ErrClosed
 	}
-	if !ok || !unapplied(err) {
+	if !ok || !broker.Moved(err) {
 		return false
 	}
 	f.moved = err
 	return true
 }
 
-func (f *forwarding) run(s *server) (err error) {
-	r := f.r
+// run keeps a copy of the body, so that the request can be sent more than once.
+func (f *forwarding) run(session *broker.Session) (err error) {
+	s, r := f.server, f.r
 	if r.ContentLength > MaxBodyBytes {
 		return errBodySize
 	}
@@ -143,17 +135,19 @@ func (f *forwarding) run(s *server) (err error) {
 		}
 		held.shrink(int64(cap(f.body)))
 	}
-	if !s.forwards(r.Header) {
-		return s.acrossHandover(r.Context(), func() error { return f.serve(s) })
-	}
+	return f.deliver(session)
+}
+
+func (f *forwarding) deliver(session *broker.Session) error {
+	r := f.r
 	repeatable := r.Method != http.MethodDelete
 	if f.appends {
 		repeatable = r.Header.Get(idempotencyHeader) != "" || r.URL.Query().Has("producer")
 	}
-	return f.peers.deliver(r.Context(), delivery{
-		chain: func(s *server) segment.Chain { return s.target(r) },
-		local: f.serve, remote: f.relay, repeatable: repeatable, fallback: !f.appends,
-		redirectable: s.AutoAddress == "" && mayBeReleasedClient(r.Header),
+	return session.Deliver(r.Context(), broker.Delivery{
+		Chain: func(s *broker.Session) segment.Chain { return target(s, r) },
+		Local: f.serve, Remote: f.relay, Repeatable: repeatable, Fallback: !f.appends,
+		Redirectable: !session.Automatic() && mayBeReleasedClient(r.Header),
 	})
 }
 
@@ -165,13 +159,13 @@ func mayBeReleasedClient(h http.Header) bool {
 }
 
 // serve runs the route here. With an error, it has written no response.
-func (f *forwarding) serve(s *server) error {
+func (f *forwarding) serve(session *broker.Session) error {
 	r := f.r.WithContext(context.WithValue(f.r.Context(), forwardingKey{}, f))
 	if f.body != nil {
 		r.Body = io.NopCloser(bytes.NewReader(f.body))
 	}
-	f.moved = nil
-	s.handlers[f.route].ServeHTTP(f.w, r)
+	f.session, f.moved = session, nil
+	f.local.ServeHTTP(f.w, r)
 	if f.moved != nil {
 		for _, name := range []string{servedByHeader, termHeader, epochHeader, ownerHeader, endMarkerHeader} {
 			f.w.Header().Del(name)
@@ -194,11 +188,12 @@ func (f *forwarding) relay(whileOwner context.Context, owner string) error {
 	defer silent.Stop()
 	header := f.r.Header.Clone()
 	header.Set(requestHeader, requestID(f.w))
-	resp, err := f.peers.send(ctx, owner, peerCall{method: f.r.Method, target: f.r.URL.RequestURI(), header: header, body: f.body})
+	resp, err := f.server.Remote.send(ctx, owner, peerCall{method: f.r.Method, target: f.r.URL.RequestURI(), header: header, body: f.body})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }() // read to its end, or abandoned
+	f.server.Broker.NoteResponse(ctx, owner, f.route.Method != http.MethodGet)
 	if resp.ContentLength >= 0 {
 		body, err := readResponse(owner, resp)
 		if err == nil {

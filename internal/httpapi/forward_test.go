@@ -18,6 +18,7 @@ import (
 
 	"github.com/strandline/strandline/catalog/memory"
 	sdk "github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -28,8 +29,9 @@ type peer struct {
 	*httptest.Server
 	site   *site
 	writer *localtier.Writer
-	peers  *Peers
-	tail   Tail
+	remote *Remote
+	served *server
+	hold   time.Duration
 	routes atomic.Pointer[http.Handler]
 
 	forwarded     atomic.Int64
@@ -46,7 +48,7 @@ func newPeerPair(t testing.TB) (a, b *peer) {
 
 func (s *site) newPeer(shard segment.Shard) *peer {
 	transport := &http.Transport{MaxIdleConnsPerHost: MaxRequests}
-	p := &peer{site: s, peers: NewPeers(s.cat, transport)}
+	p := &peer{site: s, remote: &Remote{Transport: transport}}
 	p.Server = httptest.NewServer(p)
 	p.own(shard)
 	s.t.Cleanup(func() {
@@ -65,8 +67,18 @@ func (p *peer) own(shard segment.Shard) {
 		Config: localtier.Config{MinFreeDisk: -1, WAL: wal.Config{Preallocate: wal.PreallocateOff}},
 	})
 	s.must(err)
-	h := Handler(Deps{Writer: p.writer, Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Epoch: 1, Shards: 2, Tail: &p.tail, Peers: p.peers})
-	p.routes.Store(&h)
+	p.serve()
+}
+
+// serve directs requests to the peer's writer.
+func (p *peer) serve() {
+	s := p.site
+	if p.served != nil {
+		p.served.Broker.Serve(p.writer, s.topo)
+		return
+	}
+	p.served = serverOf(setup{Writer: p.writer, Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Epoch: 1, Shards: 2, Remote: p.remote, Hold: p.hold})
+	p.routes.Store(new(p.served.handler()))
 }
 
 func (p *peer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -174,7 +186,7 @@ func TestFlushWithAnOwnerDown(t *testing.T) {
 // restart forgets everything that the process knew about other writers.
 func (p *peer) restart(shard segment.Shard) {
 	p.site.must(p.writer.Close(p.site.t.Context()))
-	p.peers = NewPeers(p.site.cat, p.peers.transport)
+	p.served = nil
 	p.own(shard)
 }
 
@@ -208,7 +220,7 @@ func TestGoClientWaitsForAnOwnerThatWasNeverReached(t *testing.T) {
 	a, b := newPeerPair(t)
 	_, stream := nameOnShard("s", 1)
 	var dials atomic.Int64
-	a.peers.transport.(*http.Transport).DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+	a.remote.Transport.(*http.Transport).DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		if dials.Add(1) == 1 {
 			return nil, errors.New("connection refused")
 		}
@@ -217,25 +229,24 @@ func TestGoClientWaitsForAnOwnerThatWasNeverReached(t *testing.T) {
 	a.expect("POST "+stream+"/rows", "x", http.StatusOK, `"last":1`, idempotencyHeader, "k")
 	a.restart(0)
 	b.Close()
-	a.peers.transport.(*http.Transport).CloseIdleConnections()
-	a.skipHold(b)
+	a.remote.Transport.(*http.Transport).CloseIdleConnections()
+	a.skipHold()
 	a.expect("POST "+stream+"/rows", "x", http.StatusServiceUnavailable, b.URL, idempotencyHeader, "k")
 }
 
-// skipHold makes it look as if requests had long been waiting for the owner of shard 1.
-func (p *peer) skipHold(owner *peer) {
-	p.peers.mu.Lock()
-	defer p.peers.mu.Unlock()
-	p.peers.outages[segment.Chain{Epoch: 1, Shard: 1}] = outage{owner: owner.URL, last: time.Now()}
+// skipHold makes requests stop waiting for an owner at once.
+func (p *peer) skipHold() {
+	p.hold, p.served = time.Nanosecond, nil
+	p.serve()
 }
 
 func TestOwnerThatOnlyClientsCanReach(t *testing.T) {
 	a, b := newPeerPair(t)
 	_, stream := nameOnShard("s", 1)
-	a.peers.transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {
+	a.remote.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {
 		return nil, errors.New("no route to host")
 	}
-	a.skipHold(b)
+	a.skipHold()
 	a.expect("POST "+stream+"/rows", "x", http.StatusMisdirectedRequest, b.URL, idempotencyHeader, "k") // as the released client sends it
 	a.expect("POST "+stream+"/rows", "x", http.StatusMisdirectedRequest, b.URL)                         // with AtMostOnce
 	a.expect("POST "+stream+"/rows", "x", http.StatusServiceUnavailable, b.URL, "User-Agent", "curl/8")
@@ -265,7 +276,7 @@ func FuzzFlushScope(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, value string) {
-		if scope, err := parseFlushScope(value); err == nil && value != "" && scope.all == (len(scope.shards) > 0) {
+		if scope, err := parseFlushScope(value); err == nil && value != "" && scope.All == (len(scope.Shards) > 0) {
 			t.Errorf("%q gives %+v, want either all shards or a list", value, scope)
 		}
 	})
@@ -303,9 +314,7 @@ func TestLostForwardedResponseStoresRowsOnce(t *testing.T) {
 }
 
 func (p *peer) isHolding() bool {
-	p.peers.mu.Lock()
-	defer p.peers.mu.Unlock()
-	return len(p.peers.outages) > 0
+	return p.served.Broker.Stats().Outages > 0
 }
 
 func TestRequestsWaitForTheNextOwner(t *testing.T) {
@@ -333,11 +342,10 @@ func TestRequestsWaitForTheNextOwner(t *testing.T) {
 
 func TestOnlyTheStartOfAnOutageHoldsRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := NewPeers(memory.New(memory.Options{}), nil)
-		p.current.Store(&server{Deps: Deps{Tail: new(Tail), Epoch: 1, Shards: 1}})
+		s := serverOf(setup{Catalog: memory.New(memory.Options{}), Remote: &Remote{}, Epoch: 1, Shards: 1}).Broker.As(broker.Caller{})
 		for _, held := range []bool{true, false} {
 			began := time.Now()
-			err := p.deliver(t.Context(), delivery{chain: func(s *server) segment.Chain { return s.streamChain("s") }})
+			err := s.Deliver(t.Context(), broker.Delivery{Chain: func(s *broker.Session) segment.Chain { return s.ChainOf("s") }})
 			if problemOf(err).Status != http.StatusServiceUnavailable || held != (time.Since(began) > 0) {
 				t.Errorf("after %v: %v", time.Since(began), err)
 			}

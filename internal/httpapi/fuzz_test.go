@@ -98,16 +98,16 @@ func FuzzPositions(f *testing.F) {
 			return
 		}
 		begin := q.Get("from") + q.Get("after")
-		for text, p := range map[string]segment.Pos{begin: b.from, q.Get("to"): b.to} {
+		for text, p := range map[string]segment.Pos{begin: b.From, q.Get("to"): b.To} {
 			if given := text != ""; given != (p != segment.Pos{}) || given && p.Seq == 0 || given && text[0] != 'e' && p.Epoch != 7 {
 				t.Fatalf("%q: %q is %s", query, text, p)
 			}
 		}
-		if (b.token != nil) != strings.HasPrefix(begin, "e") || b.token != nil && b.token.String() != begin {
-			t.Fatalf("%q: token %v", query, b.token)
+		if (b.Token != nil) != strings.HasPrefix(begin, "e") || b.Token != nil && b.Token.String() != begin {
+			t.Fatalf("%q: token %v", query, b.Token)
 		}
-		if b.limit < 1 {
-			t.Fatalf("%q: limit %d", query, b.limit)
+		if b.Limit < 0 || b.Limit == 0 && q.Get("limit") != "" {
+			t.Fatalf("%q: limit %d", query, b.Limit)
 		}
 	})
 }
@@ -146,7 +146,7 @@ func FuzzRequest(f *testing.F) {
 	w := taking(&got)
 	w.consumers = consumers{}
 	b := &bucket{looks: [][]segment.Seq{{}}}
-	s := newServer(Deps{Writer: w, Reader: b, Catalog: b, Epoch: 1, Shards: 1, Status: func(context.Context, bool) (any, error) { return map[string]int{}, nil }})
+	s := serverOf(setup{Writer: w, Reader: b, Catalog: b, Epoch: 1, Shards: 1, Status: func(context.Context, bool) (any, error) { return map[string]int{}, nil }})
 	h := s.handler()
 	f.Fuzz(func(t *testing.T, method, target, accept, coding, last string, body []byte) {
 		if u, err := url.ParseRequestURI(target); err != nil || u.Path == "" || u.Host != "" || strings.Contains(u.RawQuery, "follow") || !validMethod(method) {

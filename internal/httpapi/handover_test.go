@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
@@ -41,8 +42,8 @@ func TestWriterDoesNotRedirectToItself(t *testing.T) {
 		Config: localtier.Config{MinFreeDisk: -1, WAL: wal.Config{Preallocate: wal.PreallocateOff}},
 	})
 	s.must(err)
-	a.routes.Store(new(Handler(Deps{
-		Writer: a.writer, Reader: s.reader, Catalog: cat, Trimmer: cat, Epoch: 1, Shards: 2, Tail: &a.tail, Peers: a.peers, AutoAddress: a.URL,
+	a.routes.Store(new(handlerOf(setup{
+		Writer: a.writer, Reader: s.reader, Catalog: cat, Trimmer: cat, Epoch: 1, Shards: 2, Remote: a.remote, AutoAddress: a.URL,
 	})))
 	name, stream := nameOnShard("s", 1)
 	for _, c := range []struct {
@@ -62,8 +63,8 @@ func TestWriterDoesNotRedirectToItself(t *testing.T) {
 
 func TestUnfinishedHandoverIsUnavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &server{Deps: Deps{AutoAddress: "http://a"}}
-		p := problemOf(s.acrossHandover(t.Context(), func() error { return &localtier.NotOwnerError{Owner: s.AutoAddress} }))
+		s := serverOf(setup{AutoAddress: "http://a"}).Broker.As(broker.Caller{})
+		p := problemOf(s.Deliver(t.Context(), broker.Delivery{Local: func(*broker.Session) error { return &localtier.NotOwnerError{Owner: "http://a"} }}))
 		if p.Status != http.StatusServiceUnavailable || p.Owner != "" {
 			t.Errorf("got %+v, want 503 without an owner", p)
 		}

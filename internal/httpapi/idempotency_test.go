@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -39,7 +39,8 @@ func (s *site) keyed(stream, key, contentType, coding string, body []byte) (Appe
 
 func (s *site) count(stream string) (n int) {
 	s.t.Helper()
-	for _, err := range newServer(Deps{Writer: s.writer, Reader: s.reader, Catalog: s.cat, Epoch: s.topo.Epoch, Shards: s.topo.Shards}).rows(s.t.Context(), stream, segment.Pos{}, coldload.Bounds{}) {
+	_, rows := s.served.Broker.As(broker.Caller{}).Read(s.t.Context(), stream, broker.Range{})
+	for _, err := range rows {
 		s.must(err)
 		n++
 	}
@@ -141,7 +142,7 @@ func TestIdempotencyWindow(t *testing.T) {
 	s := newSite(t, 1)
 	append1 := func(key string) localtier.Result {
 		rows := []segment.Row{{Payload: []byte(key), Time: noTime}}
-		p := producerOfKey("a", key, rows)
+		p := broker.ProducerOfKey("a", key, rows)
 		rows[0].Time = 1
 		res, err := s.writer.AppendAs(t.Context(), p, "a", rows, localtier.AckLocal)
 		s.must(err)
@@ -193,7 +194,7 @@ func TestIdempotencyHeader(t *testing.T) {
 	}
 	r.Header.Set(idempotencyHeader, "a")
 	r.SetPathValue("stream", "s")
-	if _, err := appendingOf(r); err == nil {
+	if _, err := appendOptionsOf(r, r.URL.Query()); err == nil {
 		t.Error("a key beside a producer")
 	}
 }

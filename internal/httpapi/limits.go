@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"sync/atomic"
 	"time"
 )
 
@@ -30,10 +29,8 @@ const (
 	MaxFollowers = 256
 	// maxReaderFollowers applies instead without a writer, where followers share their reads.
 	maxReaderFollowers = 16_384
-	// maxCatchUps and maxTipLoads limit concurrent reads of the bucket for followers. Reads of new
-	// rows have their own limit, so that they never queue behind a backlog.
-	maxCatchUps = 8
-	maxTipLoads = 32
+	// maxForwards is separate from MaxRequests, so that a stalled peer does not block local shards.
+	maxForwards = 2048
 
 	maxHeaderBytes    = 64 << 10
 	readHeaderTimeout = 10 * time.Second
@@ -51,14 +48,14 @@ const (
 
 // places are the requests that may be under way, by what they do to a process.
 type places struct {
-	unary, reads, follows, catchUps, tipLoads, lingers chan struct{}
-	queuedCatchUps, queuedTipLoads                     atomic.Int64
+	unary, reads, follows, lingers chan struct{}
+	forwards, sharedForwards       chan struct{} // the latter for ack=shared appends; see sharedLimit
 }
 
 func newPlaces() places {
 	return places{
 		unary: make(chan struct{}, MaxRequests), reads: make(chan struct{}, MaxReads), follows: make(chan struct{}, MaxFollowers),
-		catchUps: make(chan struct{}, maxCatchUps), tipLoads: make(chan struct{}, maxTipLoads), lingers: make(chan struct{}, MaxRequests),
+		lingers: make(chan struct{}, MaxRequests), forwards: make(chan struct{}, maxForwards), sharedForwards: make(chan struct{}, maxForwards),
 	}
 }
 

@@ -24,7 +24,7 @@ import (
 func tight(t *testing.T) string {
 	t.Helper()
 	var got taken
-	s := newServer(Deps{Writer: taking(&got), Epoch: 1, Shards: 1})
+	s := serverOf(setup{Writer: taking(&got), Epoch: 1, Shards: 1})
 	s.Bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(2 << 20), Size: MaxBodiesBytes}
 	var lc net.ListenConfig
 	l, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -155,7 +155,7 @@ func TestLingerIsBounded(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var got taken
 				l := newPipes()
-				srv := NewServer(newServer(Deps{Writer: taking(&got), Epoch: 1, Shards: 1}).handler(), discard())
+				srv := NewServer(serverOf(setup{Writer: taking(&got), Epoch: 1, Shards: 1}).handler(), discard())
 				go func() { _ = srv.Serve(l) }()
 				defer func() { _ = srv.Close() }()
 				conn := l.dial()
@@ -189,8 +189,8 @@ func TestBodiesOfAProcess(t *testing.T) {
 	bodies := NewBodies()
 	const all = 3<<20 + 64<<10
 	bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(all), Size: MaxBodiesBytes}
-	old := newServer(Deps{Writer: taking(&got), Epoch: 1, Shards: 1, Bodies: bodies})
-	next := newServer(Deps{Writer: taking(&got), Epoch: 2, Shards: 1, Bodies: bodies})
+	old := serverOf(setup{Writer: taking(&got), Epoch: 1, Shards: 1, Bodies: bodies})
+	next := serverOf(setup{Writer: taking(&got), Epoch: 2, Shards: 1, Bodies: bodies})
 	row := func(n int) []byte { return bytes.Repeat([]byte("a"), n) }
 	if w, p := sent(t, old.handler(), row(1<<20), nil); w.Code != http.StatusOK {
 		t.Errorf("a buffer of 1 MiB, one of 2 to see its end, then the frames: %+v", p)

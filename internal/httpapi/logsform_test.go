@@ -13,7 +13,7 @@ import (
 // TestLogsInForm: a sender of OTLP reads google.rpc.Status, whoever refuses it; the other
 // routes' refusals are problems.
 func TestLogsInForm(t *testing.T) {
-	h := Handler(Deps{
+	h := handlerOf(setup{
 		Reader: &bucket{}, Catalog: &bucket{}, Epoch: 1, Shards: 1, LogsForm: otlp.InForm,
 		Logs: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("it was let in") }),
 		Guard: func(scope string, _ http.Handler) http.Handler {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/rowformat"
 )
 
@@ -118,10 +119,10 @@ func decoderOf(r *http.Request, q url.Values) (d rowformat.Decoder, err error) {
 		return d, err
 	}
 	if d.Format, err = rowformat.ParseInput(q.Get("format")); err != nil {
-		return d, fmt.Errorf("%w: format=%q: %w", errBadRequest, q.Get("format"), err)
+		return d, fmt.Errorf("%w: format=%q: %w", broker.ErrInvalid, q.Get("format"), err)
 	}
 	if d.TimeField != "" && (d.Format == rowformat.Raw || d.Format == rowformat.Envelope) {
-		return d, fmt.Errorf("%w: time_field needs format=lines or format=json", errBadRequest)
+		return d, fmt.Errorf("%w: time_field needs format=lines or format=json", broker.ErrInvalid)
 	}
 	return d, nil
 }

@@ -56,7 +56,7 @@ func TestOpenAPIRoutes(t *testing.T) {
 			}
 		}
 	}
-	table := (&server{}).table()
+	table := serverOf(setup{}).table()
 	for _, r := range table {
 		op := inDoc[r.String()]
 		if op == nil {

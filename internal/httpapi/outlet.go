@@ -5,8 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/segment"
+	"github.com/strandline/strandline/internal/broker"
 )
 
 // outletBytes are gathered before they are written.
@@ -66,24 +65,28 @@ type outlet struct {
 	rowWriter
 	events bool
 	begun  bool
-	last   time.Time // of the last write
 }
 
-func newOutlet(w http.ResponseWriter, r *http.Request, events bool) *outlet {
-	return &outlet{rowWriter: newRowWriter(w, r), events: events, last: time.Now()}
+// Format implements broker.Sink. Server-sent events carry the same lines as NDJSON.
+func (*outlet) Format() broker.Format {
+	return broker.Format{Name: "ndjson", Append: func(buf []byte, row *broker.Row) []byte {
+		return appendLine(buf, &row.ShardRow, row.Token().String())
+	}}
 }
 
-// begin sends the header: the request is served, whether there are rows yet or not.
-func (o *outlet) begin() error {
-	if o.begun {
-		return nil
+// Start implements broker.Sink.
+func (o *outlet) Start(start broker.Start) {
+	setOrigin(o.w, start.Origin)
+	if start.Resume != nil {
+		o.w.Header().Set(resumeHeader, resumeParameter(start.Resume))
 	}
-	o.head()
-	return o.push()
 }
 
 // head makes the header ready: it goes with what is pushed first.
 func (o *outlet) head() {
+	if o.begun {
+		return
+	}
 	o.begun = true
 	kind := ndjsonType
 	if o.events {
@@ -100,22 +103,21 @@ func (o *outlet) head() {
 	}
 }
 
-func (o *outlet) row(row *coldload.ShardRow, tok segment.Token) error {
-	if !o.begun {
-		o.head()
-	}
-	token := tok.String()
+// Row implements broker.Sink.
+func (o *outlet) Row(row *broker.Row) error {
+	o.head()
+	token := row.Token().String()
 	if o.events {
 		o.beginEvent(token)
 	}
-	o.buf = appendLine(o.buf, row, token)
+	o.buf = appendLine(o.buf, &row.ShardRow, token)
 	if o.events {
 		o.buf = append(o.buf, '\n')
 	}
 	if len(o.buf) < outletBytes {
 		return nil
 	}
-	return o.flush()
+	return o.Flush()
 }
 
 func (o *outlet) beginEvent(token string) {
@@ -124,20 +126,15 @@ func (o *outlet) beginEvent(token string) {
 	o.buf = append(o.buf, "\nevent: row\ndata: "...)
 }
 
-// pageRows writes consecutive rows straight from a shared page, without a copy per follower.
-func (o *outlet) pageRows(p *page, rows []pageRow) error {
-	if len(rows) == 0 {
-		return nil
-	}
-	if !o.begun {
-		o.head()
-	}
+// Shared implements broker.Sink. It writes the rows without a copy per follower.
+func (o *outlet) Shared(rows broker.Encoded) error {
+	o.head()
 	if !o.events {
-		return o.writeShared(p.lines[rows[0].start:rows[len(rows)-1].end])
+		return o.writeShared(rows.Bytes())
 	}
-	for _, row := range rows {
-		o.beginEvent(segment.Token{Epoch: p.chain.Epoch, Term: p.term, Seq: row.seq}.String())
-		if err := o.writeShared(p.lines[row.start:row.end]); err != nil {
+	for token, line := range rows.All {
+		o.beginEvent(token.String())
+		if err := o.writeShared(line); err != nil {
 			return err
 		}
 		o.buf = append(o.buf, '\n')
@@ -153,38 +150,27 @@ func (o *outlet) writeShared(b []byte) error {
 	return o.send(b)
 }
 
-// flush sends what is gathered on its way.
-func (o *outlet) flush() error {
-	if len(o.buf) == 0 {
-		return nil
-	}
-	return o.push()
-}
-
-func (o *outlet) push() error {
+// Flush implements broker.Sink.
+func (o *outlet) Flush() error {
+	o.head()
 	if err := o.write(); err != nil {
 		return err
 	}
-	o.last = time.Now()
-	_ = o.control.SetWriteDeadline(o.last.Add(writeTime)) // a test's recorder has none
+	_ = o.control.SetWriteDeadline(time.Now().Add(writeTime)) // a test's recorder has none
 	err := o.control.Flush()
 	o.gone = o.gone || err != nil
 	return err
 }
 
-func (o *outlet) beatAt() time.Time { return o.last.Add(beatEvery) }
-
-// beat says that the server is there.
-func (o *outlet) beat() error {
-	if err := o.begin(); err != nil {
-		return err
-	}
+// Heartbeat implements broker.Sink.
+func (o *outlet) Heartbeat() error {
+	o.head()
 	if o.events {
 		o.buf = append(o.buf, ": alive\n\n"...)
 	} else {
 		o.buf = append(o.buf, '\n')
 	}
-	return o.push()
+	return o.Flush()
 }
 
 // fail ends the answer with why it goes on no more.
@@ -197,5 +183,5 @@ func (o *outlet) fail(p problem) {
 	if o.events {
 		o.buf = append(o.buf, '\n')
 	}
-	_ = o.push() // the client may be gone
+	_ = o.Flush() // the client may be gone
 }

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/internal/timetext"
 	"github.com/strandline/strandline/segment"
@@ -18,19 +18,10 @@ import (
 
 // bounds are what a read asks for.
 type bounds struct {
-	from, to segment.Pos // inclusive; zero: no bound
-	limit    int
-	since    time.Time      // earlier rows are omitted; zero: none are
-	token    *segment.Token // of from or after, to be held against the history
-	follow   bool
-
-	until      time.Time // rows from this time on are omitted; zero: none are
-	assumedUTC bool      // since or until had no zone
+	broker.Range
+	follow     bool
+	assumedUTC bool // since or until had no zone
 	format     rowformat.Format
-
-	fromEnd bool // the read starts tail rows before the end; see seekEnd
-	tail    int
-	claim   *segment.Token // see streamEnd
 }
 
 // lastEventHeader is what a browser sends when it connects to server-sent events again: the id
@@ -42,7 +33,7 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 	q := r.URL.Query()
 	if text := q.Get("follow"); text != "" {
 		if b.follow, err = strconv.ParseBool(text); err != nil {
-			return b, fmt.Errorf("%w: follow=%q: use true or false", errBadRequest, text)
+			return b, fmt.Errorf("%w: follow=%q: use true or false", broker.ErrInvalid, text)
 		}
 	}
 	follow, atStart := b.follow, false
@@ -53,7 +44,7 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 	}
 	if q.Get("from") == "now" {
 		if q.Has("tail") || q.Has("after") {
-			return b, fmt.Errorf("%w: from=now cannot be combined with tail or after", errBadRequest)
+			return b, fmt.Errorf("%w: from=now cannot be combined with tail or after", broker.ErrInvalid)
 		}
 		q.Del("from")
 		q.Set("tail", "0")
@@ -62,21 +53,21 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 		return b, err
 	}
 	if atStart { // no row was delivered, so a takeover moves the start back instead of failing
-		b.claim, b.token = b.token, nil
+		b.Start, b.Token = b.Token, nil
 	}
-	if b.fromEnd = q.Has("tail"); b.fromEnd {
-		if b.tail, err = strconv.Atoi(q.Get("tail")); err != nil || b.tail < 0 {
-			return b, fmt.Errorf("%w: tail=%q: use a number of rows", errBadRequest, q.Get("tail"))
+	if b.FromEnd = q.Has("tail"); b.FromEnd {
+		if b.Tail, err = strconv.Atoi(q.Get("tail")); err != nil || b.Tail < 0 {
+			return b, fmt.Errorf("%w: tail=%q: use a number of rows", broker.ErrInvalid, q.Get("tail"))
 		}
 	}
-	if follow && (!b.until.IsZero() || b.format != rowformat.Envelope) {
-		return b, fmt.Errorf("%w: follow cannot be combined with until, or with a format other than envelope", errBadRequest)
+	if follow && (!b.Until.IsZero() || b.format != rowformat.Envelope) {
+		return b, fmt.Errorf("%w: follow cannot be combined with until, or with a format other than envelope", broker.ErrInvalid)
 	}
 	if r.Method == http.MethodHead && !follow {
-		b.limit = 1
+		b.Limit = 1
 	}
-	if b.follow = follow; follow && b.to != (segment.Pos{}) {
-		return b, fmt.Errorf("%w: use follow or to, not both", errBadRequest)
+	if b.follow = follow; follow && b.To != (segment.Pos{}) {
+		return b, fmt.Errorf("%w: use follow or to, not both", broker.ErrInvalid)
 	}
 	return b, nil
 }
@@ -95,43 +86,24 @@ func resumeAt(q url.Values, id string) (atStart bool, err error) {
 		q.Set("after", id)
 		return false, nil
 	}
-	return false, fmt.Errorf("%w: %s: %q is not a token", errBadRequest, lastEventHeader, id)
+	return false, fmt.Errorf("%w: %s: %q is not a token", broker.ErrInvalid, lastEventHeader, id)
 }
 
 // boundsOf reads ?from=&after=&to=&limit=. Each position is a seq of the epoch, or a token;
 // from and to are inclusive, after is the one before the first.
 func boundsOf(q url.Values, epoch segment.Epoch) (b bounds, err error) {
-	b.limit = math.MaxInt
-	if b.from, b.token, err = positionOf("from", q.Get("from"), epoch); err != nil {
+	if b.Range, err = broker.ParseRange(q.Get("from"), q.Get("after"), q.Get("to"), epoch); err != nil {
 		return b, err
-	}
-	if q.Get("after") != "" {
-		if q.Get("from") != "" {
-			return b, fmt.Errorf("%w: use from or after, not both", errBadRequest)
-		}
-		if b.from, b.token, err = positionOf("after", q.Get("after"), epoch); err != nil {
-			return b, err
-		}
-		if b.from.Seq == math.MaxUint64 {
-			return b, fmt.Errorf("%w: after=%d: no position can follow it", errBadRequest, b.from.Seq)
-		}
-		b.from = b.from.Next()
-	}
-	if b.to, _, err = positionOf("to", q.Get("to"), epoch); err != nil {
-		return b, err
-	}
-	if b.to != (segment.Pos{}) && b.to.Less(b.from) && q.Get("after") == "" {
-		return b, fmt.Errorf("%w: to=%d is before from=%d", errBadRequest, b.to.Seq, b.from.Seq)
 	}
 	if err := b.parseTimes(q); err != nil {
 		return b, err
 	}
 	if b.format, err = rowformat.ParseOutput(cmp.Or(q.Get("format"), string(rowformat.Envelope))); err != nil {
-		return b, fmt.Errorf("%w: format=%q: %w", errBadRequest, q.Get("format"), err)
+		return b, fmt.Errorf("%w: format=%q: %w", broker.ErrInvalid, q.Get("format"), err)
 	}
 	if l := q.Get("limit"); l != "" {
-		if b.limit, err = strconv.Atoi(l); err != nil || b.limit < 1 {
-			return b, fmt.Errorf("%w: limit=%q: use a number from 1", errBadRequest, l)
+		if b.Limit, err = strconv.Atoi(l); err != nil || b.Limit < 1 {
+			return b, fmt.Errorf("%w: limit=%q: use a number from 1", broker.ErrInvalid, l)
 		}
 	}
 	return b, nil
@@ -162,47 +134,14 @@ func (b *bounds) parseTimes(q url.Values) error {
 			err = fmt.Errorf("%w, with + written as %%2B", err)
 		}
 		if err = cmp.Or(timetext.CheckCutoff(text), err); err != nil {
-			return fmt.Errorf("%w: %s=%q: %w", errBadRequest, name, text, err)
+			return fmt.Errorf("%w: %s=%q: %w", broker.ErrInvalid, name, text, err)
 		}
 		*to, b.assumedUTC = t, b.assumedUTC || assumedUTC
 		return nil
 	}
-	err := cmp.Or(parse("since", &b.since), parse("until", &b.until))
-	if err == nil && !b.until.IsZero() && b.until.Before(b.since) {
-		err = fmt.Errorf("%w: until is before since; swap them", errBadRequest)
+	err := cmp.Or(parse("since", &b.Since), parse("until", &b.Until))
+	if err == nil && !b.Until.IsZero() && b.Until.Before(b.Since) {
+		err = fmt.Errorf("%w: until is before since; swap them", broker.ErrInvalid)
 	}
 	return err
-}
-
-// positionOf reads a token, a seq of an epoch, or EPOCH.SEQ: a row that was read from the bucket
-// has no term, and needs none, for no history is without it. Seqs begin at 1; the 0 that means "no
-// bound" to readers is written by leaving the bound out.
-func positionOf(name, text string, epoch segment.Epoch) (segment.Pos, *segment.Token, error) {
-	if text == "" {
-		return segment.Pos{}, nil, nil
-	}
-	if strings.HasPrefix(text, "e") {
-		tok, err := segment.ParseToken(text)
-		if err != nil {
-			return segment.Pos{}, nil, fmt.Errorf("%w: %s: %w", errBadRequest, name, err)
-		}
-		if tok.Seq == 0 && name != "after" {
-			return segment.Pos{}, nil, fmt.Errorf("%w: %s=%s: seq 0 is only valid for after", errBadRequest, name, tok)
-		}
-		return tok.Pos(), &tok, nil
-	}
-	bad := fmt.Errorf("%w: %s=%q: use a seq from 1, EPOCH.SEQ, or a token like e1.t3.4711", errBadRequest, name, text)
-	tail := text
-	if head, rest, two := strings.Cut(text, "."); two {
-		e, err := strconv.ParseUint(head, 10, 32)
-		if err != nil || e == 0 || head[0] == '+' {
-			return segment.Pos{}, nil, bad
-		}
-		epoch, tail = segment.Epoch(e), rest
-	}
-	seq, err := strconv.ParseUint(tail, 10, 64)
-	if err != nil || seq == 0 || tail[0] == '+' {
-		return segment.Pos{}, nil, bad
-	}
-	return segment.Pos{Epoch: epoch, Seq: segment.Seq(seq)}, nil, nil
 }

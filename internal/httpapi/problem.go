@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
@@ -60,18 +61,20 @@ var kinds = []struct {
 	code   string
 }{
 	{access.ErrRevoked, http.StatusUnauthorized, "unauthenticated"},
-	{errBusy, http.StatusServiceUnavailable, "busy"},
-	{errStopping, http.StatusServiceUnavailable, "closing"},
+	{access.ErrUnauthenticated, http.StatusUnauthorized, "unauthenticated"},
+	{access.ErrForbidden, http.StatusForbidden, "forbidden"},
+	{broker.ErrBusy, http.StatusServiceUnavailable, "busy"},
+	{broker.ErrStopping, http.StatusServiceUnavailable, "closing"},
 	{errBodyTime, http.StatusRequestTimeout, "request-timeout"},
 	{errEncoding, http.StatusUnsupportedMediaType, "unsupported-encoding"},
 	{errMedia, http.StatusUnsupportedMediaType, "unsupported-media-type"},
 	{errAccept, http.StatusNotAcceptable, "not-acceptable"},
-	{errNoTrimmer, http.StatusNotImplemented, "read-only"},
-	{errReadOnly, http.StatusNotImplemented, "read-only"},
-	{errKeyReused, http.StatusConflict, "idempotency-key-reused"},
-	{errChainEnded, http.StatusGone, "chain-ended"},
+	{broker.ErrCannotDelete, http.StatusNotImplemented, "read-only"},
+	{broker.ErrReadOnly, http.StatusNotImplemented, "read-only"},
+	{broker.ErrKeyReused, http.StatusConflict, "idempotency-key-reused"},
+	{broker.ErrChainEnded, http.StatusGone, "chain-ended"},
 	{segment.ErrName, http.StatusBadRequest, "invalid-name"},
-	{errBadRequest, http.StatusBadRequest, "invalid-request"},
+	{broker.ErrInvalid, http.StatusBadRequest, "invalid-request"},
 	{localtier.ErrInvalid, http.StatusBadRequest, "invalid-request"},
 	{catalog.ErrNoPosition, http.StatusBadRequest, "invalid-request"},
 	{errTooManyRows, http.StatusRequestEntityTooLarge, "too-large"},
@@ -121,21 +124,18 @@ var kinds = []struct {
 
 // The faults that this package finds itself.
 var (
-	errBadRequest  = errors.New("bad request")
 	errTooManyRows = errors.New("too many rows")
 	errEpochOver   = errors.New("the epoch has ended")
 	errMedia       = errors.New("unsupported content type")
 	errAccept      = errors.New("no acceptable response type")
-	errStopping    = errors.New("this process is stopping")
-	errChainEnded  = errors.New("the chain is closed and all of its rows were sent")
 )
 
 // problemOf maps an error onto its answer.
 func problemOf(err error) problem {
-	if failed := (*peerError)(nil); errors.As(err, &failed) {
-		return failed.problem()
+	if failed, ok := errors.AsType[*broker.UnreachableError](err); ok {
+		return unreachableProblem(failed)
 	}
-	if refused := (*OwnerError)(nil); errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*ownerRefusal](err); ok {
 		return refused.problem
 	}
 	var tooLarge *http.MaxBytesError
@@ -182,6 +182,16 @@ func problemOf(err error) problem {
 	return p
 }
 
+// unreachableProblem reuses a code: released clients retry lease-lost for a limited time and treat
+// its outcome as unknown. They would retry a new code forever.
+func unreachableProblem(e *broker.UnreachableError) problem {
+	p := problem{Status: http.StatusServiceUnavailable, Code: "lease-lost", Title: "the shard's owner is unavailable", Detail: e.Error(), Owner: e.Owner}
+	if e.Redirect {
+		p.Status, p.Code = http.StatusMisdirectedRequest, "not-owner"
+	}
+	return p
+}
+
 // firstLeft is the first position that remains, if what was asked for was given up: by a
 // trim, or as lost. Zero: it was not.
 func firstLeft(err error) segment.Pos {
@@ -201,11 +211,14 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 		return
 	}
 	p := problemOf(err)
+	if p.Code == "rolled-back" && s.Broker.Role() == broker.RoleCommand && r.Method != http.MethodGet {
+		p.Status = http.StatusConflict // only a server can recover while its client waits
+	}
 	s.offerForwarding(w, &p)
 	s.log(w, r, p, err)
 	switch p.Status {
 	case http.StatusServiceUnavailable, http.StatusInsufficientStorage:
-		w.Header().Set("Retry-After", retryAfter(err))
+		w.Header().Set("Retry-After", strconv.Itoa(int(retryAfter(err)/time.Second)))
 	case http.StatusRequestTimeout:
 		w.Header().Set("Connection", "close") // the rest of the body may still come
 	}
@@ -222,7 +235,8 @@ func (s *server) log(w http.ResponseWriter, r *http.Request, p problem, err erro
 	}
 }
 
-func retryAfter(err error) string {
+// retryAfter is in whole seconds.
+func retryAfter(err error) time.Duration {
 	after := time.Second
 	var b *localtier.BackpressureError
 	if errors.As(err, &b) {
@@ -232,7 +246,7 @@ func retryAfter(err error) string {
 	if errors.As(err, &over) {
 		after = max(after, over.RetryAfter)
 	}
-	return strconv.Itoa(int((after + time.Second - 1) / time.Second))
+	return (after + time.Second - 1).Truncate(time.Second)
 }
 
 func writeProblem(w http.ResponseWriter, p problem) {

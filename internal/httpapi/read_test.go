@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -64,7 +65,7 @@ func TestReadMixed(t *testing.T) {
 		"accepted loss after rows":    {looks: [][]segment.Seq{{1, 2}}, cold: givenUp, want: []segment.Seq{1, 2}, code: "lost"},
 		"local fault after rows":      {looks: [][]segment.Seq{{1, 2}}, local: []step{local(fault, 3)}, want: []segment.Seq{1, 2, 3}, code: "lease-lost"},
 		"never local": {
-			looks: [][]segment.Seq{{1}}, local: slices.Repeat([]step{notLocal(9)}, maxTurns), want: []segment.Seq{1}, code: "catalog-unavailable",
+			looks: [][]segment.Seq{{1}}, local: slices.Repeat([]step{notLocal(9)}, broker.MaxTurns), want: []segment.Seq{1}, code: "catalog-unavailable",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -142,7 +143,7 @@ func TestLines(t *testing.T) {
 func TestClientGone(t *testing.T) {
 	ended := make(chan error, 1)
 	b := &endless{ended: ended}
-	srv := httptest.NewServer(Handler(Deps{Reader: b, Catalog: b, Epoch: 1}))
+	srv := httptest.NewServer(handlerOf(setup{Reader: b, Catalog: b, Epoch: 1}))
 	defer srv.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	r, err := http.NewRequestWithContext(ctx, "GET", srv.URL+"/v1/streams/s/rows", nil)
@@ -173,7 +174,7 @@ func (e *endless) Plan(context.Context, catalog.PlanRequest) (catalog.Plan, erro
 	return catalog.Plan{}, nil
 }
 
-func (e *endless) Rows(ctx context.Context, _ string, _, _ segment.Pos) iter.Seq2[coldload.Row, error] {
+func (e *endless) RowsWithin(ctx context.Context, _ string, _ segment.Pos, _ coldload.Bounds) iter.Seq2[coldload.Row, error] {
 	return func(yield func(coldload.Row, error) bool) {
 		for s := segment.Seq(1); ctx.Err() == nil; s++ {
 			if !yield(coldload.Row{Epoch: 1, Row: segment.Row{Seq: s}}, nil) {

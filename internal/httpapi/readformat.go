@@ -6,20 +6,18 @@ import (
 	"net/http"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/rowformat"
 )
 
 // sendRows writes a read's rows in the requested format.
-func (s *server) sendRows(w http.ResponseWriter, r *http.Request, b *bounds, rows iter.Seq2[coldload.ShardRow, error]) {
-	if b.limit == 0 {
-		rows = func(func(coldload.ShardRow, error) bool) {}
-	}
-	if b.format == rowformat.Envelope {
-		s.stream(w, r, b.limit, rowSeq{rows: rows})
+func (s *server) sendRows(w http.ResponseWriter, r *http.Request, format rowformat.Format, rows iter.Seq2[broker.Row, error]) {
+	if format == rowformat.Envelope {
+		s.stream(w, r, rows, false)
 		return
 	}
 	kind := "application/jsonl" // responses of ndjsonType are always envelopes
-	if b.format == rowformat.Raw || b.format == rowformat.Lines {
+	if format == rowformat.Raw || format == rowformat.Lines {
 		kind = bytesType
 	}
 	w.Header().Set("Content-Type", kind)
@@ -28,7 +26,7 @@ func (s *server) sendRows(w http.ResponseWriter, r *http.Request, b *bounds, row
 	started := false
 	for row, err := range rows {
 		if err == nil {
-			out.buf, err = appendPayload(out.buf, &row, b.format)
+			out.buf, err = appendPayload(out.buf, &row.ShardRow, format)
 		}
 		switch {
 		case err != nil && started:
@@ -49,7 +47,7 @@ func (s *server) sendRows(w http.ResponseWriter, r *http.Request, b *bounds, row
 func appendPayload(buf []byte, row *coldload.ShardRow, format rowformat.Format) ([]byte, error) {
 	text, err := format.Render(row.Payload)
 	if err != nil {
-		return buf, fmt.Errorf("%w: row %d.%d of %q: %w; use another format", errBadRequest, row.Epoch, row.Seq, row.Stream, err)
+		return buf, fmt.Errorf("%w: row %d.%d of %q: %w; use another format", broker.ErrInvalid, row.Epoch, row.Seq, row.Stream, err)
 	}
 	if buf = append(buf, text...); format != rowformat.Raw {
 		buf = append(buf, '\n')

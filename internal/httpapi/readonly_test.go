@@ -40,7 +40,7 @@ func TestAppendWhereNoneIsTaken(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := &bucket{}
-			h := Handler(Deps{Reader: b, Catalog: &owned{b, c.row, c.err}, Epoch: 1, Shards: 1})
+			h := handlerOf(setup{Reader: b, Catalog: &owned{b, c.row, c.err}, Epoch: 1, Shards: 1})
 			stream := c.stream
 			if stream == "" {
 				stream = "s"
@@ -71,7 +71,7 @@ func TestTrimWhereNothingIsGivenUp(t *testing.T) {
 			"a name of none": {stream: strings.Repeat("n", 201), status: http.StatusBadRequest, code: "invalid-name"},
 		} {
 			b := &bucket{}
-			h := Handler(Deps{Reader: b, Catalog: &owned{b, row, c.err}, Epoch: 1, Shards: 1})
+			h := handlerOf(setup{Reader: b, Catalog: &owned{b, row, c.err}, Epoch: 1, Shards: 1})
 			w, p := do(t, h, asked.method, "/v1/streams/"+c.stream+asked.path, "application/json", strings.NewReader(asked.body))
 			if w.Code != c.status || p.Code != c.code || (p.Owner == "http://writer-1") != (c.code == "not-owner") {
 				t.Errorf("%s, %s%s: %d %+v", name, asked.method, asked.path, w.Code, p)
@@ -82,7 +82,7 @@ func TestTrimWhereNothingIsGivenUp(t *testing.T) {
 
 // TestWithoutAReader: an auditor has no rows to serve, and says so of their paths.
 func TestWithoutAReader(t *testing.T) {
-	h := Handler(Deps{
+	h := handlerOf(setup{
 		Catalog: &bucket{}, Epoch: 1, Shards: 1, Status: func(context.Context, bool) (any, error) { return 1, nil },
 		Explain: func(context.Context, Question) (any, error) { return 1, nil }, Metrics: http.NotFoundHandler(),
 	})

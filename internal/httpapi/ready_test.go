@@ -21,7 +21,7 @@ func TestReadySaysHolds(t *testing.T) {
 		"away":         {[]string{"rolled-back"}, errors.New("away"), http.StatusServiceUnavailable, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &server{Deps: Deps{Holds: func() []string { return c.holds }, ReadyCheck: func(context.Context) error { return c.away }}}
+			s := serverOf(setup{Holds: func() []string { return c.holds }, ReadyCheck: func(context.Context) error { return c.away }})
 			w := httptest.NewRecorder()
 			s.ready(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/readyz", http.NoBody))
 			if w.Code != c.code || c.body != "" && w.Body.String() != c.body+"\n" && w.Body.String() != c.body {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/streamops"
 )
 
@@ -35,13 +36,13 @@ func replying[T any](s *server, serve func(http.ResponseWriter, *http.Request) (
 func boolParam(q url.Values, name string) (bool, error) {
 	on, err := strconv.ParseBool(q.Get(name))
 	if err != nil && q.Has(name) {
-		return false, fmt.Errorf("%w: %s=%.64q: use true or false", errBadRequest, name, q.Get(name))
+		return false, fmt.Errorf("%w: %s=%.64q: use true or false", broker.ErrInvalid, name, q.Get(name))
 	}
 	return on, nil
 }
 
-func (s *server) listRules(_ http.ResponseWriter, r *http.Request) ([]RetentionRule, error) {
-	rules, err := s.Streams.Rules(r.Context())
+func (s *server) listRules(w http.ResponseWriter, r *http.Request) ([]RetentionRule, error) {
+	rules, err := s.session(w, r).Rules(r.Context())
 	out := []RetentionRule{}
 	for _, prefix := range slices.Sorted(maps.Keys(rules)) {
 		out = append(out, RetentionRule{Prefix: prefix, Age: streamops.FormatAge(rules[prefix])})
@@ -50,16 +51,16 @@ func (s *server) listRules(_ http.ResponseWriter, r *http.Request) ([]RetentionR
 }
 
 // changeRule serves PUT and DELETE.
-func (s *server) changeRule(_ http.ResponseWriter, r *http.Request) (out RetentionRule, err error) {
+func (s *server) changeRule(w http.ResponseWriter, r *http.Request) (out RetentionRule, err error) {
 	q := r.URL.Query()
 	if !q.Has("prefix") {
-		return out, fmt.Errorf("%w: prefix is required; an empty value matches every stream", errBadRequest)
+		return out, fmt.Errorf("%w: prefix is required; an empty value matches every stream", broker.ErrInvalid)
 	}
 	out.Prefix = q.Get("prefix")
 	change := streamops.RuleChange{Prefix: out.Prefix, Remove: r.Method == http.MethodDelete}
 	if !change.Remove {
 		if change.Age, err = streamops.ParseAge(q.Get("age")); err != nil {
-			return out, fmt.Errorf("%w: age=%.64q: %w", errBadRequest, q.Get("age"), err)
+			return out, fmt.Errorf("%w: age=%.64q: %w", broker.ErrInvalid, q.Get("age"), err)
 		}
 		out.Age = streamops.FormatAge(change.Age)
 	}
@@ -67,11 +68,9 @@ func (s *server) changeRule(_ http.ResponseWriter, r *http.Request) (out Retenti
 	case err != nil:
 		return out, err
 	case dryRun:
-		expiring, err := s.Streams.PreviewRule(r.Context(), change)
+		expiring, err := s.session(w, r).PreviewRule(r.Context(), change)
 		out.Expiring = &expiring
 		return out, err
-	case s.Trimmer == nil:
-		return out, errReadOnly
 	}
-	return out, s.Streams.ChangeRule(r.Context(), change)
+	return out, s.session(w, r).ChangeRule(r.Context(), change)
 }

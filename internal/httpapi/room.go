@@ -1,14 +1,13 @@
 package httpapi
 
 import (
-	"errors"
 	"fmt"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/memlimit"
 )
 
-// Bodies is the memory that appends under way take in a process, MaxBodiesBytes at most: one
-// for all Handlers that it makes, one after another.
+// Bodies is the memory that appends under way take in a process, MaxBodiesBytes at most.
 type Bodies struct {
 	free   *memlimit.Pool
 	shared *sharedLimit
@@ -41,9 +40,6 @@ func (r *room) set(n int64) {
 	r.held = n
 }
 
-// errBusy: no room for this body just now.
-var errBusy = errors.New("too many requests in flight")
-
 // grow makes the room hold n bytes in all.
 func (r *room) grow(n int64) error {
 	if n <= r.held {
@@ -56,7 +52,7 @@ func (r *room) grow(n int64) error {
 	}
 	if !r.of.Grow(r.held, n) {
 		return fmt.Errorf("%w: cannot buffer %d more bytes of request bodies (the limit is %d bytes); retry, or send smaller requests",
-			errBusy, n-r.held, r.of.Size)
+			broker.ErrBusy, n-r.held, r.of.Size)
 	}
 	r.set(n)
 	return nil

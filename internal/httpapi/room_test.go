@@ -14,7 +14,7 @@ func TestBodyLargerThanThePoolIsNotStarved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got taken
 		bodies := &Bodies{free: memlimit.NewPool(1 << 20)}
-		h := Handler(Deps{Epoch: 1, Shards: 1, Writer: taking(&got), Bodies: bodies})
+		h := handlerOf(setup{Epoch: 1, Shards: 1, Writer: taking(&got), Bodies: bodies})
 		for _, c := range []struct {
 			otherBytes int64
 			otherTime  time.Duration

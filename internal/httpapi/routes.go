@@ -6,13 +6,16 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/broker"
 )
 
 // The scopes of routes, as access tokens carry them. Open routes have none.
 const (
-	ScopeAppend = "append"
-	ScopeRead   = "read"
-	ScopeAdmin  = "admin"
+	ScopeAppend = access.Append
+	ScopeRead   = access.Read
+	ScopeAdmin  = access.Admin
 	ScopeOpen   = ""
 )
 
@@ -33,7 +36,7 @@ func (r Route) String() string { return r.Method + " " + r.Pattern }
 // the OpenAPI document is held against it. Those of explain, metrics and logs are there
 // if their dependency is.
 func Routes() []Route {
-	table := (&server{}).table()
+	table := (&server{Deps: Deps{Broker: broker.Parts{}.New(broker.RoleWriter, broker.Options{})}}).table()
 	out := make([]Route, len(table))
 	for i := range table {
 		out[i] = table[i].Route
@@ -79,7 +82,7 @@ func (s *server) table() []route {
 	onShard := func(method, pattern, scope string, serve ofShard, query ...string) route {
 		return unary(method, pattern, scope, s.onShard(serve), append(query, "epoch")...)
 	}
-	managed := func(r route) route { return off(r, s.Streams == nil) }
+	managed := func(r route) route { return off(r, !s.Broker.ManagesStreams()) }
 	return s.without([]route{
 		appends(rowsPattern, s.append, "ack", "producer", "sequence", "if_last", "format", "time_field", "txn"),
 		appends("/v1/rows", s.appendMany, "ack"),
@@ -191,7 +194,7 @@ func checkQuery(raw string, known []string) error {
 	}
 	q, err := url.ParseQuery(raw)
 	if err != nil {
-		return fmt.Errorf("%w: the query: %w", errBadRequest, err)
+		return fmt.Errorf("%w: the query: %w", broker.ErrInvalid, err)
 	}
 	for name, values := range q {
 		switch {
@@ -200,9 +203,9 @@ func checkQuery(raw string, known []string) error {
 			if len(known) > 0 {
 				may = strings.Join(known, ", ")
 			}
-			return fmt.Errorf("%w: no such parameter %.64q; this route accepts: %s", errBadRequest, name, may)
+			return fmt.Errorf("%w: no such parameter %.64q; this route accepts: %s", broker.ErrInvalid, name, may)
 		case len(values) > 1:
-			return fmt.Errorf("%w: %.64s is given %d times; specify it once", errBadRequest, name, len(values))
+			return fmt.Errorf("%w: %.64s is given %d times; specify it once", broker.ErrInvalid, name, len(values))
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"unsafe"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -48,7 +49,7 @@ func countRows(body []byte) (int, error) {
 	}
 	switch {
 	case lines == 0:
-		return 0, fmt.Errorf("%w: the body has no rows; send one row per line", errBadRequest)
+		return 0, fmt.Errorf("%w: the body has no rows; send one row per line", broker.ErrInvalid)
 	case lines > MaxRows:
 		return 0, fmt.Errorf("%w: %d rows; the limit is %d per request, so split them across several", errTooManyRows, lines, MaxRows)
 	}
@@ -84,7 +85,7 @@ func decodeRows(d *rowformat.Decoder, body []byte, most int) ([]segment.Row, err
 		case err != nil:
 			return nil, badRecord(d, body, split.Line(), err)
 		case !ok && n == 0:
-			return nil, fmt.Errorf("%w: the body has no rows; send at least one", errBadRequest)
+			return nil, fmt.Errorf("%w: the body has no rows; send at least one", broker.ErrInvalid)
 		case !ok:
 			return rows[:n], nil
 		}
@@ -109,7 +110,7 @@ func badRecord(d *rowformat.Decoder, body []byte, line int, err error) error {
 	case d.Detect && d.Format == rowformat.Envelope && d.TimeField == "":
 		hint = "; set format=lines (text/plain) to store each line as it is"
 	}
-	return fmt.Errorf("%w: line %d: %w; no rows were stored%s", errBadRequest, line, err, hint)
+	return fmt.Errorf("%w: line %d: %w; no rows were stored%s", broker.ErrInvalid, line, err, hint)
 }
 
 // parseRows reads one stream's rows of a multi-stream body: exactly one per line, as envelopes or
@@ -124,7 +125,7 @@ func parseRows(ndjson bool, body []byte, first, lines int) (rows []segment.Row, 
 		var line []byte
 		line, body, _ = bytes.Cut(body, []byte{'\n'})
 		if ok, err := d.Decode(line, &rows[n]); !ok {
-			return nil, false, fmt.Errorf("%w: line %d: %w; send text/plain to store JSON lines as they are", errBadRequest, first+n, cmp.Or(err, errors.New("not a row")))
+			return nil, false, fmt.Errorf("%w: line %d: %w; send text/plain to store JSON lines as they are", broker.ErrInvalid, first+n, cmp.Or(err, errors.New("not a row")))
 		}
 	}
 	return rows, d.AssumedUTC, nil

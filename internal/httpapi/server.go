@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"iter"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -13,58 +12,16 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
-	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/localtier"
-	"github.com/strandline/strandline/segment"
 )
-
-// Writer is what appends, consumers and the local tail of reads need.
-type Writer interface {
-	// AppendWith with the zero Producer is a plain append.
-	AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error)
-	Read(ctx context.Context, stream string, from, to segment.Seq) iter.Seq2[segment.Row, error]
-	// Flush returns when every row acknowledged so far is published and absorbed.
-	Flush(ctx context.Context) error
-	Ready() error
-	// Await returns once row seq of the shard is durable, LocalShard says which rows are here.
-	Await(ctx context.Context, shard segment.Shard, seq segment.Seq) error
-	LocalShard(ctx context.Context, shard segment.Shard) (first, next segment.Seq, err error)
-	ShardLog
-	Consumers
-}
-
-// Reader reads what is absorbed.
-type Reader interface {
-	Rows(ctx context.Context, stream string, from, to segment.Pos) iter.Seq2[coldload.Row, error]
-	ShardScanner
-	// Check and CheckShard say whether a token stands in the history.
-	Check(ctx context.Context, stream string, tok segment.Token) error
-	CheckShard(ctx context.Context, shard segment.Shard, tok segment.Token) error
-}
-
-// Catalog says where streams and chains begin, and keeps the cursors of closed chains.
-type Catalog interface {
-	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
-	ShardCatalog
-	Chains(ctx context.Context) ([]catalog.ChainRow, error)
-	AckClosed(ctx context.Context, c segment.Chain, consumer string, seq segment.Seq) (catalog.ChainRow, error)
-	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
-	// Terms and Topologies say which token a row has, and which chain an epoch has for a stream.
-	Terms(ctx context.Context, c segment.Chain) ([]catalog.TermRow, error)
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-}
 
 // Deps of a Handler.
 type Deps struct {
-	Writer  Writer // nil: reads only
-	Reader  Reader
-	Catalog Catalog
-	Epoch   segment.Epoch // the writer's, and that of bare seqs
-	Shards  uint32        // of that epoch
+	Broker *broker.Broker
+	// Remote relays requests to other writers. It is the Remote of the Broker, or nil if that has none.
+	Remote *Remote
 	// Status is of the whole deployment; Served of this process's shards only, and costs
 	// no request. Served may be nil. Status lists the buckets only if objects is true.
 	Status func(ctx context.Context, objects bool) (any, error)
@@ -86,54 +43,19 @@ type Deps struct {
 	LogsForm func(next http.Handler) http.Handler
 	// Metrics is the scrape at GET /metrics; nil: there is no such route.
 	Metrics http.Handler
-	// Trimmer serves trim and delete; nil: they answer 501 read-only.
-	Trimmer Trimmer
-	// Streams serves retention rules, cursors, stream details and bulk deletion; nil: there are
-	// no such routes. Changes also need a Trimmer.
-	Streams *streamops.Manager
-	// Tail is where followers find the process's writer when an epoch ends and another begins:
-	// one for all Handlers that a process makes, one after another. nil: a Handler's own.
-	Tail *Tail
-	// Bodies is the memory of appends under way: one for all Handlers that a process makes, as
-	// Tail is. nil: a Handler's own.
+	// Bodies is the memory of appends in flight. If nil, it is sized from the process's memory limit.
 	Bodies *Bodies
 	// Ack is the writer's default, and LogsAck that of OTLP if it differs. They only select limits.
 	Ack, LogsAck localtier.Ack
-	// Peers forwards requests for other writers' shards; nil: they get 421.
-	Peers *Peers
-	// AutoAddress is the address that an automatic writer advertises; empty for a static one.
-	AutoAddress string
-	// FollowPoll is how often a follower asks the catalog for what other processes absorbed; 0: 1 s.
-	FollowPoll time.Duration
-	// ReadyCheck says whether catalog and store answer, for a process without a Writer; it is
-	// asked every few seconds at most, with a bounded context. nil: they are taken to.
-	ReadyCheck func(ctx context.Context) error
 	// Holds names what of its work a process that is ready holds back, and why: an answer of
 	// /readyz has it, and is no other for it. nil: nothing.
 	Holds func() []string
-	// Stopping is closed when the process begins to stop: followers end with a problem, so
-	// that their clients go on elsewhere. nil: never.
-	Stopping <-chan struct{}
-}
-
-// Trimmer gives up rows of a stream; a catalog.Trimmer is one.
-type Trimmer interface {
-	TrimStream(ctx context.Context, name string, pos segment.Pos) (catalog.Stream, error)
-	DeleteStream(ctx context.Context, name string) (catalog.Stream, error)
-	Arm(ctx context.Context, d catalog.Duty, id string, class segment.Class, in time.Duration) error
 }
 
 type server struct {
 	Deps
 	places places
 	unpack unpackers
-	tips   tips
-	feeds  feeds
-	epochs epochs
-	checks checks
-
-	deliveries deliveries
-	handlers   map[Route]http.Handler // without guard and forwarding
 }
 
 // Handler serves the routes.
@@ -143,28 +65,12 @@ func newServer(d Deps) *server {
 	if d.Logger == nil {
 		d.Logger = slog.New(slog.DiscardHandler)
 	}
-	if d.FollowPoll <= 0 {
-		d.FollowPoll = defaultFollowPoll
-	}
-	if d.Tail == nil {
-		d.Tail = new(Tail)
-	}
 	if d.Bodies == nil {
 		d.Bodies = NewBodies()
 	}
 	s := &server{Deps: d, places: newPlaces()}
-	s.tips.every, s.tips.catalog = d.FollowPoll, d.Catalog
-	if d.Writer != nil {
-		s.Tail.set(d.Writer, d.Epoch, d.Shards)
-	} else {
+	if d.Broker.Role() != broker.RoleWriter {
 		s.places.follows = make(chan struct{}, maxReaderFollowers)
-	}
-	if d.Peers != nil {
-		s.handlers = map[Route]http.Handler{}
-		for _, r := range s.table() {
-			s.handlers[r.Route] = s.asked(r)
-		}
-		d.Peers.current.Store(s)
 	}
 	return s
 }
@@ -262,7 +168,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request) {
 	text := cmp.Or(r.URL.Query().Get("objects"), "true")
 	objects, err := strconv.ParseBool(text)
 	if err != nil {
-		s.fail(w, r, fmt.Errorf("%w: objects=%q: use true or false", errBadRequest, text))
+		s.fail(w, r, fmt.Errorf("%w: objects=%q: use true or false", broker.ErrInvalid, text))
 		return
 	}
 	st, err := s.Status(r.Context(), objects)
@@ -312,17 +218,19 @@ const (
 	byColdLoad = "non_owner_cold_load"
 )
 
-// servedBy says whether a read is answered by the shard's owner, which has rows that
-// are not in the bucket yet, and under which term its rows' positions are known.
-func (s *server) servedBy(w http.ResponseWriter, c segment.Chain) {
-	t := s.Tail.owner(c)
-	if t == nil {
-		w.Header().Set(servedByHeader, byColdLoad)
+// setOrigin reports whether a read includes the owner's unpublished rows, and the term of their tokens.
+func setOrigin(w http.ResponseWriter, o broker.Origin) {
+	h := w.Header()
+	if o.Owner != "" {
+		h.Set(ownerHeader, o.Owner)
+	}
+	if o.Term == 0 {
+		h.Set(servedByHeader, byColdLoad)
 		return
 	}
-	w.Header().Set(servedByHeader, byOwner)
-	w.Header().Set(epochHeader, strconv.FormatUint(uint64(c.Epoch), 10))
-	w.Header().Set(termHeader, strconv.FormatUint(uint64(t.terms[c.Shard]), 10))
+	h.Set(servedByHeader, byOwner)
+	h.Set(epochHeader, strconv.FormatUint(uint64(o.Chain.Epoch), 10))
+	h.Set(termHeader, strconv.FormatUint(uint64(o.Term), 10))
 }
 
 // reply states the body's length, so that a proxy notices if it is truncated.

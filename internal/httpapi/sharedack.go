@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"sync/atomic"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -27,7 +28,7 @@ func newSharedLimit(bodyBytes int64) *sharedLimit {
 // check ignores the caller's own bytes, so that the limit never rules out a large body.
 func (l *sharedLimit) check(own int64) error {
 	if others := l.bytes.Load() - own; others > l.maxBytes {
-		return fmt.Errorf("%w: %d bytes of ack=shared appends are waiting for the bucket (the limit is %d bytes); retry later", errBusy, others, l.maxBytes)
+		return fmt.Errorf("%w: %d bytes of ack=shared appends are waiting for the bucket (the limit is %d bytes); retry later", broker.ErrBusy, others, l.maxBytes)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func TestWaitingSharedAppendsLeaveCapacity(t *testing.T) {
 				<-uploaded
 			}
 			bodies := &Bodies{memlimit.NewPool(bodyBytes), newSharedLimit(bodyBytes)}
-			h := Handler(Deps{
+			h := handlerOf(setup{
 				Epoch: 1, Shards: 1, Ack: c.ack, LogsAck: c.logsAck, Bodies: bodies,
 				Logs: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { wait() }),
 				Writer: &writer{append: func(_ context.Context, _ string, _ []segment.Row, ack localtier.Ack) (localtier.Result, error) {
@@ -83,10 +83,10 @@ func TestForwardedSharedAppendsHaveTheirOwnLimit(t *testing.T) {
 	a, _ := newPeerPair(t)
 	_, stream := nameOnShard("s", 1)
 	for range maxForwards {
-		a.peers.sharedPlaces <- struct{}{}
+		a.served.places.sharedForwards <- struct{}{}
 	}
 	a.expect("POST "+stream+"/rows?ack=shared", "x", http.StatusServiceUnavailable, "")
 	a.expect("POST "+stream+"/rows?ack=local", "x", http.StatusOK, `"last":1`)
-	<-a.peers.sharedPlaces
+	<-a.served.places.sharedForwards
 	a.expect("POST "+stream+"/rows?ack=shared", "x", http.StatusOK, `"last":2`)
 }

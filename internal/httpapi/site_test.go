@@ -38,7 +38,7 @@ type site struct {
 	dirs    int
 
 	writer *localtier.Writer
-	tail   *Tail
+	served *server                      // of the writer
 	routes atomic.Pointer[http.Handler] // of the writer's server
 	owner  *httptest.Server
 	other  *httptest.Server // without a writer
@@ -76,7 +76,7 @@ const (
 func newSite(t testing.TB, shards uint32) *site {
 	t.Helper()
 	ctx := context.Background()
-	s := &site{t: t, dir: t.TempDir(), tail: new(Tail), stop: make(chan struct{})}
+	s := &site{t: t, dir: t.TempDir(), stop: make(chan struct{})}
 	mem := memory.New(memory.Options{})
 	s.cat = &counting{Catalog: mem}
 	store, err := objstore.New(memstore.New(memstore.Options{}), objstore.Config{})
@@ -92,7 +92,7 @@ func newSite(t testing.TB, shards uint32) *site {
 	s.topo = s.epoch(1, shards, catalog.TopologyOpen)
 	s.reader, err = coldload.New(s.cat, s.classes, coldload.Config{})
 	s.must(err)
-	s.plain = newServer(Deps{Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Epoch: 1, Shards: shards, FollowPoll: sitePoll, Stopping: s.stop})
+	s.plain = serverOf(setup{Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Epoch: 1, Shards: shards, FollowPoll: sitePoll, Stopping: s.stop})
 	s.other = httptest.NewUnstartedServer(nil)
 	s.other.Config = NewServer(s.plain.handler(), slog.New(slog.DiscardHandler))
 	s.other.Start()
@@ -140,11 +140,15 @@ func (s *site) open(steal bool) {
 	})
 	s.must(err)
 	s.writer = w
-	h := Handler(Deps{
+	if s.served != nil {
+		s.served.Broker.Serve(w, s.topo)
+		return
+	}
+	s.served = serverOf(setup{
 		Writer: w, Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Epoch: s.topo.Epoch, Shards: s.topo.Shards,
-		Tail: s.tail, FollowPoll: sitePoll, Stopping: s.stop,
+		FollowPoll: sitePoll, Stopping: s.stop,
 	})
-	s.routes.Store(&h)
+	s.routes.Store(new(s.served.handler()))
 }
 
 // takeover is another writer's that steals every chain. What the one before has not

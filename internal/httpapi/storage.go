@@ -16,7 +16,7 @@ type inventory interface {
 
 // inventoryRoute is a route that answers from the catalog alone. It is off if the catalog is not an inventory.
 func inventoryRoute[T any](s *server, pattern string, answer func(*http.Request, inventory) (T, error), query ...string) route {
-	cat, ok := s.Catalog.(inventory)
+	cat, ok := s.Broker.Catalog().(inventory)
 	serve := s.unary(func(w http.ResponseWriter, r *http.Request) {
 		out, err := answer(r, cat)
 		if err != nil {

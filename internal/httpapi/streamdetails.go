@@ -1,10 +1,9 @@
 package httpapi
 
 import (
-	"context"
 	"net/url"
 
-	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/streamops"
 )
 
@@ -16,30 +15,25 @@ type StreamDetails struct {
 	Cursors []streamops.CursorStatus `json:"cursors,omitempty"`
 }
 
-type detailer func(context.Context, *catalog.Stream) (*StreamDetails, error)
+func streamQueryOf(q url.Values) (query broker.StreamQuery, err error) {
+	query.Prefix, query.After = q.Get("prefix"), q.Get("after")
+	if query.Limit, err = limitOf(q.Get("limit"), defaultList, MaxList); err != nil {
+		return query, err
+	}
+	if query.Details, err = boolParam(q, "details"); err != nil {
+		return query, err
+	}
+	query.Cursors, err = boolParam(q, "cursors")
+	return query, err
+}
 
-// detailerFor returns nil if the listing has no details. A detailer makes no bucket request.
-func (s *server) detailerFor(q url.Values) (detailer, error) {
-	details, err := boolParam(q, "details")
-	if err != nil {
-		return nil, err
+func detailsOf(st *broker.Stream) *StreamDetails {
+	if st.Details == nil {
+		return nil
 	}
-	cursors, err := boolParam(q, "cursors")
-	if err != nil || !details && !cursors || s.Streams == nil {
-		return nil, err
+	d := &StreamDetails{Details: *st.Details, Cursors: st.Cursors}
+	if d.RuleAge != 0 {
+		d.Retention = &RetentionRule{Prefix: d.RulePrefix, Age: streamops.FormatAge(d.RuleAge)}
 	}
-	describer := s.Streams.NewDescriber()
-	return func(ctx context.Context, st *catalog.Stream) (_ *StreamDetails, err error) {
-		var d StreamDetails
-		if d.Details, err = describer.Describe(ctx, st); err != nil {
-			return nil, err
-		}
-		if d.RuleAge != 0 {
-			d.Retention = &RetentionRule{Prefix: d.RulePrefix, Age: streamops.FormatAge(d.RuleAge)}
-		}
-		if cursors {
-			d.Cursors, _, err = s.Streams.Cursors(ctx, streamops.CursorQuery{Stream: st.Name, Limit: DefaultPage, CatalogOnly: true})
-		}
-		return &d, err
-	}, nil
+	return d
 }

@@ -17,10 +17,10 @@ func TestStreamJobRoutes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := Deps{Reader: reader, Catalog: x.Catalog, Epoch: 1, Shards: 1, Streams: streamops.New(x.Catalog, x.Classes, reader)}
-	readOnly := Handler(d)
+	d := setup{Reader: reader, Catalog: x.Catalog, Epoch: 1, Shards: 1, Streams: streamops.New(x.Catalog, x.Classes, reader)}
+	readOnly := handlerOf(d)
 	d.Trimmer = x.Catalog
-	h := Handler(d)
+	h := handlerOf(d)
 	for _, c := range []struct{ request, body, want string }{
 		{"PUT /v1/retention?prefix=&age=24h", "", `"age":"1d"`},
 		{"PUT /v1/retention?age=1d", "", "invalid-request"},

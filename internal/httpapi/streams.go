@@ -1,19 +1,14 @@
 package httpapi
 
 import (
-	"cmp"
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/streamops"
-	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -53,30 +48,18 @@ const (
 
 // list streams the names that begin with ?prefix= and come behind ?after=, in order.
 func (s *server) list(w http.ResponseWriter, r *http.Request) {
-	q := r.URL.Query()
-	limit, err := limitOf(q.Get("limit"), defaultList, MaxList)
-	if err != nil {
-		s.fail(w, r, err)
-		return
-	}
-	details, err := s.detailerFor(q)
+	query, err := streamQueryOf(r.URL.Query())
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
 	var lines [][]byte
-	err = streamops.EachStream(r.Context(), s.Catalog, q.Get("prefix"), q.Get("after"), func(st *catalog.Stream) (_ bool, err error) {
-		out := StreamOut{
-			Stream: st.Name, LiveFrom: Position(st.LiveFrom), Last: Position(st.Last), Deleted: st.Deleted, Created: st.Created.UTC(),
-		}
-		if details != nil {
-			if out.Details, err = details(r.Context(), st); err != nil {
-				return false, err
-			}
-		}
-		line, err := json.Marshal(out)
+	err = s.session(w, r).Streams(r.Context(), query, func(st *broker.Stream) error {
+		line, err := json.Marshal(StreamOut{
+			Stream: st.Name, LiveFrom: Position(st.LiveFrom), Last: Position(st.Last), Deleted: st.Deleted, Created: st.Created.UTC(), Details: detailsOf(st),
+		})
 		lines = append(lines, line)
-		return len(lines) < limit, err
+		return err
 	})
 	if err != nil {
 		s.fail(w, r, err)
@@ -100,7 +83,7 @@ func limitOf(text string, standard, most int) (int, error) {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 || n > most {
-		return 0, fmt.Errorf("%w: limit=%q: must be 1 to %d", errBadRequest, text, most)
+		return 0, fmt.Errorf("%w: limit=%q: must be 1 to %d", broker.ErrInvalid, text, most)
 	}
 	return n, nil
 }
@@ -116,53 +99,20 @@ func (s *server) trim(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *server) trimmed(w http.ResponseWriter, r *http.Request) (out Trimmed, err error) {
-	stream := r.PathValue("stream")
-	if err := s.mayTrim(r.Context(), stream); err != nil {
-		return out, err
-	}
+	stream, session := r.PathValue("stream"), s.session(w, r)
 	below, before, err := belowOf(w, r)
 	if err != nil {
 		return out, err
 	}
 	if before != "" {
-		return s.trimBefore(r.Context(), w, stream, before)
+		return trimBefore(w, r, session, before)
 	}
-	st, err := s.trimBelow(r, stream, below)
-	return Trimmed{Stream: st.Name, LiveFrom: Position(st.LiveFrom)}, err
-}
-
-func (s *server) trimBelow(r *http.Request, stream, below string) (st catalog.Stream, err error) {
-	pos, tok, err := positionOf("below", below, s.Epoch)
-	if err == nil && tok != nil {
-		err = s.Reader.Check(r.Context(), stream, *tok)
-	}
+	pos, err := broker.ParsePosition("below", below, session.Epoch())
 	if err != nil {
-		return st, err
+		return out, err
 	}
-	if err := CheckBareTrim(r.Context(), s.Catalog, stream, below, pos); errors.Is(err, ErrAmbiguousSeq) {
-		return st, fmt.Errorf("%w: %w", errBadRequest, err)
-	} else if err != nil {
-		return st, err
-	}
-	st, err = s.Trimmer.TrimStream(r.Context(), stream, pos)
-	if !errors.Is(err, catalog.ErrBeyondTip) && !errors.Is(err, catalog.ErrNotFound) {
-		return st, err
-	}
-	// What was appended just now is not absorbed yet: its owner makes it so.
-	if flushed, flushErr := s.flushed(r.Context(), stream); flushErr != nil || !flushed {
-		return st, errors.Join(flushErr, err)
-	}
-	return s.Trimmer.TrimStream(r.Context(), stream, pos)
-}
-
-// errNoTrimmer: this process only reads, and nobody is known who owns the stream's shard.
-var errNoTrimmer = errors.New("this server cannot delete rows; send the request to a writer")
-
-func (s *server) mayTrim(ctx context.Context, stream string) error {
-	if err := segment.CheckStream(stream); err != nil || s.Trimmer != nil {
-		return err
-	}
-	return cmp.Or(s.servedElsewhere(ctx, stream), errNoTrimmer)
+	st, err := session.Trim(r.Context(), stream, pos)
+	return Trimmed{Stream: st.Name, LiveFrom: Position(st.LiveFrom)}, err
 }
 
 // belowOf reads {"below": "SEQ or TOKEN"}; a bare number will do. The alternative is {"before": "TIME"}.
@@ -178,11 +128,11 @@ func belowOf(w http.ResponseWriter, r *http.Request) (below, before string, _ er
 	text := string(in.Below)
 	if strings.HasPrefix(text, `"`) {
 		if err := json.Unmarshal(in.Below, &text); err != nil {
-			return "", "", fmt.Errorf("%w: %w; %s", errBadRequest, err, want)
+			return "", "", fmt.Errorf("%w: %w; %s", broker.ErrInvalid, err, want)
 		}
 	}
 	if (text == "" || text == "null") == (in.Before == "") {
-		return "", "", fmt.Errorf("%w: %s", errBadRequest, want)
+		return "", "", fmt.Errorf("%w: %s", broker.ErrInvalid, want)
 	}
 	return text, in.Before, nil
 }
@@ -195,78 +145,25 @@ func decodeBody(w http.ResponseWriter, r *http.Request, most int64, to any) erro
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, most))
 	d.DisallowUnknownFields()
 	if err := d.Decode(to); err != nil {
-		return fmt.Errorf("%w: read the body: %w", errBadRequest, err)
+		return fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
 	}
 	if d.More() {
-		return fmt.Errorf("%w: read the body: unexpected data after the JSON document", errBadRequest)
+		return fmt.Errorf("%w: read the body: unexpected data after the JSON document", broker.ErrInvalid)
 	}
 	return nil
 }
 
-// flushed makes what the stream's owner acknowledged absorbed, if that owner is here.
-func (s *server) flushed(ctx context.Context, stream string) (bool, error) {
-	src := streamSource{server: s, name: stream}
-	t := src.owner()
-	if t == nil {
-		return false, nil
-	}
-	return true, t.writer.Flush(ctx)
-}
-
-// remove is flush, then trim through the tip, then listed as deleted. Another process's
-// rows that are not absorbed yet can only be flushed there.
 func (s *server) remove(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	purge, err := strconv.ParseBool(q.Get("purge"))
 	if err != nil && q.Has("purge") {
-		s.fail(w, r, fmt.Errorf("%w: purge=%q: use true or false", errBadRequest, q.Get("purge")))
+		s.fail(w, r, fmt.Errorf("%w: purge=%q: use true or false", broker.ErrInvalid, q.Get("purge")))
 		return
 	}
-	st, err := s.removed(r.Context(), r.PathValue("stream"))
-	if err == nil && purge {
-		if err = s.Trimmer.Arm(r.Context(), catalog.DutyPurge, catalog.StreamID(st.ID), "", 0); err != nil {
-			err = fmt.Errorf("stream %q is deleted, but its purge was not scheduled; repeat the request: %w", st.Name, err)
-		}
-	}
+	st, err := s.session(w, r).Delete(r.Context(), r.PathValue("stream"), purge)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
 	reply(w, http.StatusOK, Trimmed{Stream: st.Name, LiveFrom: Position(st.LiveFrom), Deleted: true, Purging: purge})
-}
-
-func (s *server) removed(ctx context.Context, stream string) (st catalog.Stream, err error) {
-	if err := s.mayTrim(ctx, stream); err != nil {
-		return st, err
-	}
-	here, err := s.flushed(ctx, stream)
-	if err != nil {
-		return st, fmt.Errorf("delete %q: flush it first: %w", stream, err)
-	}
-	if !here {
-		if err := s.servedElsewhere(ctx, stream); err != nil {
-			return st, err
-		}
-	}
-	return s.Trimmer.DeleteStream(ctx, stream)
-}
-
-// servedElsewhere is the owner's address while another process serves the stream. Nobody's
-// rows are left to flush where there is none.
-func (s *server) servedElsewhere(ctx context.Context, stream string) error {
-	n, err := s.shardsOf(ctx, s.Epoch)
-	if err != nil || n == 0 {
-		return err
-	}
-	c := segment.Chain{Epoch: s.Epoch, Shard: segment.ShardOf(stream, n)}
-	row, err := s.Catalog.Chain(ctx, c)
-	switch {
-	case errors.Is(err, catalog.ErrNotFound):
-		return nil
-	case err != nil:
-		return err
-	case row.Closed || row.Address == "" || row.LeaseEnd.Before(time.Now()):
-		return nil
-	}
-	return &localtier.NotOwnerError{Stream: stream, Shard: c.Shard, Owner: row.Address}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -88,7 +89,7 @@ func TestTrimAndDelete(t *testing.T) {
 	if _, p := ask(t, s, true, "DELETE", "/v1/streams/none", ""); p.Code != "no-such-stream" {
 		t.Errorf("%+v", p)
 	}
-	readOnly := newServer(Deps{Reader: s.reader, Catalog: s.cat, Epoch: 1, Shards: 1}).handler()
+	readOnly := serverOf(setup{Reader: s.reader, Catalog: s.cat, Epoch: 1, Shards: 1}).handler()
 	if w, p := do(t, readOnly, "DELETE", "/v1/streams/a", "", nil); w.Code != 421 || p.Owner == "" {
 		t.Errorf("%+v", p)
 	}
@@ -145,7 +146,7 @@ func TestListPages(t *testing.T) {
 	for i := range 2*defaultList + 5 {
 		p.names = append(p.names, fmt.Sprintf("s%06d", i))
 	}
-	h := newServer(Deps{Reader: p.bucket, Catalog: p, Epoch: 1, Shards: 1}).handler()
+	h := serverOf(setup{Reader: p.bucket, Catalog: p, Epoch: 1, Shards: 1}).handler()
 	w, _ := do(t, h, "GET", "/v1/streams?limit=10000", "", nil)
 	if got := listed(t, w.Body); len(got) != len(p.names) || got[len(got)-1].Stream != p.names[len(p.names)-1] {
 		t.Errorf("%d of %d", len(got), len(p.names))
@@ -159,7 +160,7 @@ func TestReadyCheck(t *testing.T) {
 		asked := 0
 		var answer error
 		hang := false
-		h := newServer(Deps{Reader: &bucket{}, Catalog: &bucket{}, ReadyCheck: func(ctx context.Context) error {
+		h := serverOf(setup{Reader: &bucket{}, Catalog: &bucket{}, ReadyCheck: func(ctx context.Context) error {
 			asked++
 			if hang {
 				<-ctx.Done()
@@ -184,17 +185,17 @@ func TestReadyCheck(t *testing.T) {
 		}
 		answer = errors.New("the catalog is away")
 		ready(200)
-		time.Sleep(checkEvery)
+		time.Sleep(broker.ReadyCheckEvery)
 		ready(503)
 		answer, hang = nil, true
-		time.Sleep(checkEvery)
+		time.Sleep(broker.ReadyCheckEvery)
 		began := time.Now()
 		ready(503)
-		if time.Since(began) != checkTime {
+		if time.Since(began) != broker.ReadyCheckTime {
 			t.Errorf("a check that hangs took %v", time.Since(began))
 		}
 		hang = false
-		time.Sleep(checkEvery)
+		time.Sleep(broker.ReadyCheckEvery)
 		ready(200)
 	})
 }

@@ -2,15 +2,12 @@ package httpapi
 
 import (
 	"encoding/json"
-	"errors"
 	"net/http"
 	"net/url"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -60,31 +57,6 @@ func TestPullOmitsDeletedRows(t *testing.T) {
 			var got ConsumerOut
 			if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || got.Cursor < 9 || got.Lag != 0 {
 				t.Errorf("the consumer did not pass the deleted rows: %s, %v", w.Body, err)
-			}
-		})
-	}
-}
-
-func TestStalledLocalReadHonoursTrim(t *testing.T) {
-	rows := func(yield func(coldload.ShardRow, error) bool) {
-		for seq := range segment.Seq(5) {
-			if !yield(coldload.ShardRow{Stream: "s", Epoch: 1, Row: segment.Row{Seq: seq + 1}}, nil) {
-				return
-			}
-		}
-	}
-	for _, strict := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			cat := &bucket{}
-			f := trimFilter{catalog: cat, liveAt: time.Now(), strict: strict}
-			var got []segment.Seq
-			var end error
-			for row, err := range f.apply(t.Context(), rows) {
-				got, end, cat.live = append(got, row.Seq), err, segment.Pos{Epoch: 1, Seq: 5}
-				time.Sleep(trimCheckEvery)
-			}
-			if len(got) != 2 || errors.Is(end, coldload.ErrTrimmed) != strict || !strict && got[1] != 5 {
-				t.Errorf("strict %t: rows %v, %v", strict, got, end)
 			}
 		})
 	}

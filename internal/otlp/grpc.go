@@ -14,6 +14,7 @@ import (
 	_ "google.golang.org/grpc/encoding/gzip" // senders compress with it by default
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
 )
 
 // Limits of the gRPC server; those of calls are in admit.go.
@@ -148,7 +149,7 @@ func (r *Receiver) export(ctx context.Context, in *raw) (*raw, error) {
 		r.end(ctx, 0, rejected{}, in.refused)
 		return nil, verdictOf(in.refused).status().Err()
 	}
-	no, err := r.take(ctx, in.body, in.mine)
+	no, err := r.take(withToken(ctx, metadata.ValueFromIncomingContext(ctx, "authorization")), in.body, in.mine)
 	if err != nil {
 		return nil, verdictOf(err).status().Err()
 	}

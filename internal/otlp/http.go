@@ -61,7 +61,7 @@ func (r *Receiver) serve(w http.ResponseWriter, req *http.Request, form string, 
 		r.end(req.Context(), 0, rejected{}, err)
 		return rejected{}, err
 	}
-	return r.take(req.Context(), body, mine)
+	return r.take(withToken(req.Context(), req.Header.Values("Authorization")), body, mine)
 }
 
 // fail answers with google.rpc.Status in the request's form.

@@ -92,6 +92,31 @@ func TestImportTable(t *testing.T) {
 	}
 }
 
+// TestServingLayers keeps the serving rules in the broker: it knows no wire protocol, and the
+// protocols reach the writer and the bucket only through it.
+func TestServingLayers(t *testing.T) {
+	forbidden := map[string][]string{
+		"internal/broker":  {"net/http", "google.golang.org/grpc", module + "/client", module + "/internal/httpapi", module + "/internal/otlp"},
+		"internal/httpapi": {module + "/internal/node", module + "/internal/backlog", module + "/internal/assign"},
+		"internal/otlp":    {module + "/internal/node", module + "/internal/httpapi", module + "/coldload", module + "/catalog"},
+	}
+	storage := regexp.MustCompile(`\b(localtier\.(Writer|Open)|coldload\.(Reader|New)|streamops\.(Manager|New)|broker\.(Writer|Reader|Trimmer))\b`)
+	for _, file := range goFiles(t) {
+		dir := path.Dir(file)
+		if forbidden[dir] == nil || strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		for _, imported := range importsOf(t, file) {
+			if slices.ContainsFunc(forbidden[dir], func(p string) bool { return imported == p || strings.HasPrefix(imported, p+"/") }) {
+				t.Errorf("%s imports %s", file, imported)
+			}
+		}
+		if name := storage.Find(read(t, file)); name != nil && dir != "internal/broker" {
+			t.Errorf("%s uses %s: call a broker session instead", file, name)
+		}
+	}
+}
+
 // TestArchitectureHasTheTable: docs/architecture.md says of every room what mayImport
 // says.
 func TestArchitectureHasTheTable(t *testing.T) {

@@ -14,7 +14,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/segment"
 )
@@ -60,9 +62,9 @@ func (p *process) server() (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	return httpapi.Handler(httpapi.Deps{
-		Reader: r, Catalog: p.catalog, Epoch: 1, Shards: p.sim.cfg.Shards, Logger: p.log(), FollowPoll: followPoll,
-	}), nil
+	b := broker.Parts{Reader: r, Catalog: p.catalog}.New(broker.RoleReader, broker.Options{Logger: p.log(), FollowPoll: followPoll})
+	b.Serve(nil, catalog.Topology{Epoch: 1, Shards: p.sim.cfg.Shards})
+	return httpapi.Handler(httpapi.Deps{Broker: b, Logger: p.log()}), nil
 }
 
 // runFollower serves a client that takes a few rows, stays away for a while, and comes back

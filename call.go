@@ -1,0 +1,114 @@
+package strandline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/localtier/wal"
+)
+
+// movePause separates attempts while a reshard moves a shard.
+const movePause = 50 * time.Millisecond
+
+// operation is one call of the broker.
+type operation struct {
+	name   string // for errors
+	stream string // empty if it concerns none
+	// changes means that it needs a writable DB, and that a failed attempt may have been applied.
+	changes bool
+	// atMostOnce forbids repeating an attempt that may have been applied.
+	atMostOnce bool
+}
+
+// call runs attempt until it succeeds or fails permanently. It retries, and reports errors, as
+// package client does.
+func (db *DB) call(ctx context.Context, op operation, attempt func(context.Context, *broker.Session) error) error {
+	if err := db.admit(op.changes); err != nil {
+		return op.failed(err, false)
+	}
+	if op.changes {
+		defer db.requests.Done()
+	} else {
+		db.requests.Done() // the caller of a read may close the DB between two rows
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(db.life, func() { cancel(context.Cause(db.life)) })()
+	var stoppedSince time.Time
+	for uncertain := false; ; {
+		err := attempt(ctx, db.session(ctx))
+		if err == nil {
+			return nil
+		}
+		p := httpapi.ClientError(err)
+		temporary := errors.Is(p, client.ErrUnavailable) && p.Durable == nil
+		uncertain = uncertain || op.changes && temporary && !broker.Rejected(err)
+		if !broker.LogStopped(err) && !errors.Is(err, wal.ErrPoisoned) {
+			stoppedSince = time.Time{}
+		} else if stoppedSince.IsZero() {
+			stoppedSince = time.Now()
+		}
+		pause := p.RetryAfter
+		if broker.Moved(err) {
+			pause = movePause
+		}
+		switch cause := cmp.Or(context.Cause(db.life), context.Cause(ctx)); {
+		case cause != nil:
+			return op.failed(cause, uncertain)
+		case !temporary, uncertain && op.atMostOnce, !op.changes && errors.Is(err, catalog.ErrRolledBack),
+			!stoppedSince.IsZero() && time.Since(stoppedSince) >= client.DefaultPatience:
+			return op.failed(p, uncertain)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return op.failed(fmt.Errorf("%w: %w", context.Cause(ctx), p), uncertain)
+		}
+	}
+}
+
+func (op operation) failed(err error, uncertain bool) error {
+	name := op.name
+	if op.stream != "" {
+		name += " " + strconv.Quote(op.stream)
+	}
+	if uncertain {
+		return fmt.Errorf("%s: %w: it may have been applied: %w", name, client.ErrUnknown, err)
+	}
+	return fmt.Errorf("%s: %w", name, err)
+}
+
+// admit counts a request in db.requests unless it returns an error.
+func (db *DB) admit(changes bool) error {
+	db.mu.RLock()
+	defer db.mu.RUnlock()
+	switch {
+	case db.life.Err() != nil:
+		return context.Cause(db.life)
+	case changes && db.broker.Role() != broker.RoleWriter:
+		return ErrReadOnly
+	}
+	db.requests.Add(1)
+	return nil
+}
+
+// session begins a session in the newest epoch.
+func (db *DB) session(ctx context.Context) *broker.Session {
+	db.refresh(ctx)
+	return db.broker.As(broker.Caller{})
+}
+
+// refresh moves a read-only DB to the newest epoch.
+func (db *DB) refresh(ctx context.Context) {
+	if db.broker.Role() == broker.RoleReader {
+		_ = db.broker.Refresh(ctx) // the operation reports a catalog failure itself
+	}
+}

@@ -1,0 +1,175 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// Cursors returns a page of cursors, and q.After for the next page. Their lag includes the
+// unpublished rows on this process's disk.
+func (s *Session) Cursors(ctx context.Context, q streamops.CursorQuery) (_ []streamops.CursorStatus, next string, _ error) {
+	if err := s.Authorize(access.Read); err != nil {
+		return nil, "", err
+	}
+	if err := segment.CheckStream(q.Stream); err != nil && q.Stream != "" {
+		return nil, "", err
+	}
+	q.Local = func(stream string, from segment.Pos) int64 { return s.countLocal(ctx, stream, from) }
+	return s.streams.Cursors(ctx, q)
+}
+
+// countLocal counts a stream's rows on this writer's disk from a position on, as far as it can read them.
+func (b *Broker) countLocal(ctx context.Context, stream string, from segment.Pos) int64 {
+	log := b.streamLog(stream)
+	if !log.exists() {
+		return 0
+	}
+	first, next, err := log.span(ctx)
+	if from = later(from, log.pos(first)); err != nil || from.Epoch != log.chain.Epoch || from.Seq >= next {
+		return 0
+	}
+	n, _ := streamops.Count(log.epoch.diskRows(ctx, stream, from.Seq, next-1))
+	return n
+}
+
+// preferOwner refers a request to the stream's owner, which has rows that are not uploaded yet.
+// Without a live owner, any process that may change the catalog serves it.
+func (e *epoch) preferOwner(ctx context.Context, stream string) error {
+	if err := e.checkTrimmer(ctx, stream); errors.Is(err, ErrCannotDelete) {
+		return ErrReadOnly
+	} else if err != nil || e.writer == nil || e.streamLog(stream).exists() {
+		return err
+	}
+	return e.servedElsewhere(ctx, stream)
+}
+
+// checkCursor returns nil if the caller may use a cursor, and this process should serve it.
+func (s *Session) checkCursor(ctx context.Context, scope string, id streamops.CursorID) error {
+	if err := cmp.Or(s.Authorize(scope), id.Check()); err != nil {
+		return err
+	}
+	return s.preferOwner(ctx, id.Stream)
+}
+
+// PullCursor yields up to r.Limit rows after a cursor, which is created if necessary and does not
+// move. With r.From, it yields the rest of an interrupted pull instead.
+func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range) iter.Seq2[Row, error] {
+	err := s.checkCursor(ctx, access.Read, id)
+	if err == nil && r.From == (segment.Pos{}) {
+		r.From, r.Token, err = s.streams.OpenCursor(ctx, id, func() error { return s.checkExists(ctx, id.Stream) })
+	}
+	if err != nil {
+		return failed(err)
+	}
+	unread := func(yield func(coldload.ShardRow, error) bool) {
+		for row, err := range s.checkedRows(ctx, id.Stream, &r) {
+			// The cursor can be at the end of a stream that has no uploaded row yet.
+			if errors.Is(err, catalog.ErrNotFound) || !yield(row, err) {
+				return
+			}
+		}
+	}
+	return withTerms(unread, s.termsOf(ctx, id.Stream))
+}
+
+// checkExists returns catalog.ErrNotFound if a stream has no row in the bucket or on this disk.
+func (e *epoch) checkExists(ctx context.Context, stream string) error {
+	for _, err := range e.streamRows(ctx, stream, segment.Pos{}, coldload.Bounds{Limit: 1}) {
+		if !errors.Is(err, localtier.ErrNotOwner) {
+			return err
+		}
+	}
+	return fmt.Errorf("stream %q: %w", stream, catalog.ErrNotFound)
+}
+
+// termsOf returns a function that gives the term for the tokens of a stream's rows in an epoch.
+func (e *epoch) termsOf(ctx context.Context, stream string) func(segment.Epoch) segment.Term {
+	src, terms := streamSource{e, stream}, map[segment.Epoch]segment.Term{}
+	if log := src.log(); log.exists() {
+		terms[log.chain.Epoch] = log.term
+	}
+	return func(number segment.Epoch) segment.Term {
+		term, known := terms[number]
+		if !known {
+			// These rows are uploaded. If the lookup fails they have no token, and EPOCH.SEQ serves as one.
+			if chain, err := src.chain(ctx, number); err == nil {
+				if row, err := e.catalog.Chain(ctx, chain); err == nil {
+					term = row.LastTerm
+				}
+			}
+			terms[number] = term
+		}
+		return term
+	}
+}
+
+// AckCursor advances a cursor past a row, and returns the cursor's next position.
+func (s *Session) AckCursor(ctx context.Context, id streamops.CursorID, row Position) (next segment.Pos, err error) {
+	if err := s.checkCursor(ctx, access.Read, id); err != nil {
+		return next, err
+	}
+	if row.Bare || row.Seq == 0 { // a bare seq would be ambiguous after a reshard
+		return next, fmt.Errorf("%w: give the token, or EPOCH.SEQ, of the last processed row", ErrInvalid)
+	}
+	last := segment.Token{Epoch: row.Epoch, Seq: row.Seq}
+	if row.Token != nil {
+		last = *row.Token
+	}
+	var localEnd segment.Token
+	if log := s.streamLog(id.Stream); log.exists() {
+		_, end, err := log.span(ctx)
+		if err != nil {
+			return next, err
+		}
+		localEnd = log.token(max(end, 1) - 1)
+	}
+	return s.streams.Ack(ctx, id, last, localEnd)
+}
+
+// ResetCursor creates or moves a cursor so that it continues at a position, and returns that
+// position. The zero position is the first live row, and streamops.End follows the last.
+func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Position) (next segment.Pos, err error) {
+	if err := s.checkCursor(ctx, access.Admin, id); err != nil {
+		return next, err
+	}
+	if _, err := s.flushStream(ctx, id.Stream); err != nil {
+		return next, err
+	}
+	if err := s.checkToken(ctx, id.Stream, to); err != nil {
+		return next, err
+	}
+	return s.streams.ResetCursor(ctx, id, to.Pos)
+}
+
+func (b *Broker) checkToken(ctx context.Context, stream string, p Position) error {
+	if p.Token == nil {
+		return nil
+	}
+	return b.reader.Check(ctx, stream, *p.Token)
+}
+
+// RemoveCursor deletes a cursor.
+func (s *Session) RemoveCursor(ctx context.Context, id streamops.CursorID) error {
+	if err := s.checkChange(); err != nil {
+		return err
+	}
+	return s.streams.RemoveCursor(ctx, id)
+}
+
+// checkChange returns nil if the caller may change the catalog through this process.
+func (s *Session) checkChange() error {
+	if err := s.Authorize(access.Admin); err != nil || s.trimmer != nil {
+		return err
+	}
+	return ErrReadOnly
+}

@@ -1,0 +1,89 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/objstore"
+)
+
+// The broker's own error kinds. Errors of the writer, reader and catalog pass through unchanged.
+var (
+	ErrInvalid    = errors.New("bad request")
+	ErrBusy       = errors.New("too many requests in flight")
+	ErrStopping   = errors.New("this process is stopping")
+	ErrChainEnded = errors.New("the chain is closed and all of its rows were sent")
+	ErrKeyReused  = errors.New("idempotency key was used with other rows")
+	// ErrReadOnly and ErrCannotDelete mean that this process changes nothing and knows of no owner.
+	ErrReadOnly     = errors.New("this server is read-only; send the request to a writer")
+	ErrCannotDelete = errors.New("this server cannot delete rows; send the request to a writer")
+)
+
+// UnreachableError means that a request could not be delivered to the shard's owner.
+type UnreachableError struct {
+	Owner string // empty if the shard has none
+	Cause error
+	// Sent means that the request may have been applied.
+	Sent bool
+	// Redirect means that the client has a better chance of reaching the owner than this process.
+	Redirect bool
+}
+
+func (e *UnreachableError) Error() string {
+	switch {
+	case e.Sent:
+		return fmt.Sprintf("no response from the owner %s: %v; the request may have been applied: retry it with the same key or producer", e.Owner, e.Cause)
+	case e.Redirect:
+		return fmt.Sprintf("cannot forward to the owner %s: %v; send the request there, or check the writers' --advertise, --ca and --client-cert", e.Owner, e.Cause)
+	case e.Owner == "":
+		return fmt.Sprintf("%v: retry, or see strandline status", e.Cause)
+	}
+	return fmt.Sprintf("cannot forward to the owner %s: %v; retry, or see strandline status", e.Owner, e.Cause)
+}
+
+// OwnerError is an owner's refusal of a forwarded request.
+type OwnerError struct {
+	Code       string // the stable code, such as "backpressure"
+	Message    string
+	RetryAfter time.Duration
+}
+
+func (e *OwnerError) Error() string { return fmt.Sprintf("%s (%s)", e.Message, e.Code) }
+
+// Moved reports whether a request had no effect and may succeed at the shard's next owner.
+func Moved(err error) bool {
+	var over *localtier.EpochError
+	//nolint:errorlint // a wrapped ErrClosed can follow a write
+	return err == localtier.ErrClosed || errors.Is(err, localtier.ErrNotOwner) || errors.As(err, &over)
+}
+
+// Rejected reports whether a request was refused before anything was written, for a reason that passes.
+func Rejected(err error) bool {
+	return Moved(err) || isAny(err, ErrBusy, localtier.ErrBackpressure, localtier.ErrDiskFull, wal.ErrBackpressure, wal.ErrFull)
+}
+
+// LogStopped reports whether a local log no longer serves rows, so that the bucket has all there is.
+func LogStopped(err error) bool {
+	return isAny(err, localtier.ErrNotOwner, localtier.ErrFenced, localtier.ErrLeaseLost, localtier.ErrClosed, localtier.ErrHalted,
+		localtier.ErrChainClosed, localtier.ErrRolledBack, wal.ErrClosed)
+}
+
+// isOutage reports whether the catalog or the bucket did not respond.
+func isOutage(err error) bool {
+	return isAny(err, catalog.ErrUnavailable, catalog.ErrAmbiguous, objstore.ErrUnavailable, objstore.ErrShort, context.DeadlineExceeded)
+}
+
+func isAny(err error, kinds ...error) bool {
+	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
+}
+
+// MaxTurns bounds how often a read goes back to the bucket because a local segment was deleted.
+const MaxTurns = 10
+
+var errTooManyTurns = fmt.Errorf("%w: local segments were deleted during the read; try again", catalog.ErrUnavailable)

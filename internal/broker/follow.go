@@ -1,0 +1,242 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/segment"
+)
+
+// A follower works in rounds: it sends all rows there are, then waits for more. At the chain's
+// owner a round reads the local log. Elsewhere it reads the bucket, and waits for the next poll of
+// the catalog. The follower changes source when ownership changes. It keeps its position and, while
+// that position depends on unpublished rows, a token that shows whether a takeover dropped them.
+
+const (
+	// HeartbeatEvery is the longest time for which a follower's sink receives nothing.
+	HeartbeatEvery = 15 * time.Second
+	// followPause separates two rounds on a busy log, so that one round covers many commits.
+	followPause = 20 * time.Millisecond
+	// followPatience is how long a follower retries while the catalog or bucket is unreachable.
+	followPatience = 30 * time.Second
+)
+
+var (
+	errLimit     = errors.New("the follower wants no more rows")
+	errHeartbeat = errors.New("a heartbeat is due")
+)
+
+// Follow sends a stream's rows to out, in order and each once, and waits for new ones. It returns
+// nil once r.Limit rows are sent, and leaves the last Flush to the caller.
+func (s *Session) Follow(ctx context.Context, stream string, r Range, out Sink) error {
+	if err := cmp.Or(s.Authorize(access.Read), CheckReadable(stream)); err != nil {
+		return err
+	}
+	var resume *Range
+	if r.FromEnd {
+		if err := s.seekFollower(ctx, stream, &r); err != nil {
+			return err
+		}
+		resume = &Range{From: r.From, Start: r.Start}
+	}
+	return s.follow(ctx, &streamSource{s.epoch, stream}, &r, out, resume)
+}
+
+// FollowShard is Follow for all streams of a shard. It ends with ErrChainEnded after the last row
+// of a closed chain.
+func (s *Session) FollowShard(ctx context.Context, ref ShardRef, r Range, out Sink) error {
+	c := s.Chain(ref)
+	if err := cmp.Or(s.Authorize(access.Read), r.checkWithin(c)); err != nil {
+		return err
+	}
+	return s.follow(ctx, &chainSource{s.epoch, c}, &r, out, nil)
+}
+
+func (s *Session) seekFollower(ctx context.Context, stream string, r *Range) error {
+	select {
+	case s.seeks <- struct{}{}:
+		defer func() { <-s.seeks }()
+		_, err := s.seekEnd(ctx, stream, r, true)
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// follower is one call of Follow or FollowShard.
+type follower struct {
+	*Session
+	src  source
+	out  Sink
+	feed *feed
+
+	began   time.Time
+	since   time.Time // lets the first read of the bucket skip older rows
+	minTime int64     // earlier rows are omitted
+	left    int       // rows until the limit
+
+	// pos is the position before which no row is missing. Zero is the first live row.
+	pos  segment.Pos
+	sent segment.Pos // the last row that the client has
+	// claim is the token that pos depends on, until that is known to be published.
+	claim *segment.Token
+	log   localLog // the log that pos is in; none means the bucket
+	// atTip is when the local log last had no row from pos on. A follower that keeps up gets
+	// rows before they can be trimmed, and need not query the catalog.
+	atTip   time.Time
+	current bool // it kept up with the bucket in its last round
+
+	round   time.Time // when the last round began
+	failing time.Time // when rounds began to fail, or zero
+
+	accepted bool      // the sink has been flushed or has received a row
+	buffered bool      // the sink has received rows since it was flushed
+	flushed  time.Time // when the client last received something
+}
+
+func (s *Session) follow(ctx context.Context, src source, r *Range, out Sink, resume *Range) error {
+	defer s.tips.hold(src.key())()
+	feed, leave := s.feeds.join(src.key(), out.Format(), s.opts.Stopping)
+	defer leave()
+	now := time.Now()
+	f := &follower{
+		Session: s, src: src, out: out, feed: feed, began: now, flushed: now,
+		since: r.Since, minTime: r.bounds().MinTime(), left: cmp.Or(r.Limit, math.MaxInt), pos: r.From, claim: r.Start,
+	}
+	if r.Token != nil {
+		f.claim, f.sent = r.Token, r.Token.Pos()
+	}
+	start := Start{Resume: resume}
+	if c, err := src.chain(ctx, s.number); err == nil { // otherwise the first round reports the error
+		start.Origin = s.origin(c)
+		start.Owner = s.ownerHint(ctx, start.Origin)
+	}
+	out.Start(start)
+	ctx, end := feed.untilStop(ctx)
+	defer end()
+	if err := f.run(ctx); !errors.Is(err, errLimit) {
+		return err
+	}
+	return nil
+}
+
+// untilStop returns a context that also ends when the process begins to stop.
+func (f *feed) untilStop(ctx context.Context) (_ context.Context, end func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	unwatch := context.AfterFunc(f.open, func() {
+		cancel(fmt.Errorf("%w: reconnect to this or another server and resume after the last token", ErrStopping))
+	})
+	return ctx, func() { unwatch(); cancel(nil) }
+}
+
+func (f *follower) run(ctx context.Context) error {
+	for {
+		f.round = time.Now()
+		err := f.sendRound(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err == nil:
+			f.failing = time.Time{}
+		case !f.accepted || !isOutage(err):
+			return err
+		case f.failing.IsZero():
+			f.failing = f.round
+		case f.round.Sub(f.failing) > followPatience:
+			return err
+		}
+		if err := f.wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (f *follower) sendRound(ctx context.Context) error {
+	if log := f.src.log(); log.exists() && f.pos.Epoch <= log.chain.Epoch {
+		if err := f.sendLocal(ctx, log); !LogStopped(err) {
+			return err
+		}
+	}
+	f.log = localLog{}
+	if published, err := f.resolveClaim(ctx); err != nil || !published {
+		return err // the chain's owner has not published as far as this follower has read
+	}
+	return f.sendPublished(ctx, false)
+}
+
+func (f *follower) sendRow(row *Row) error {
+	pos := segment.Pos{Epoch: row.Epoch, Seq: row.Seq}
+	if pos.Less(f.pos) {
+		return nil
+	}
+	if row.Time < f.minTime {
+		f.pos = pos.Next()
+		return nil
+	}
+	f.accepted, f.buffered = true, true
+	if err := f.out.Row(row); err != nil {
+		return err
+	}
+	f.pos, f.sent = pos.Next(), pos
+	if f.left--; f.left == 0 {
+		return errLimit
+	}
+	return nil
+}
+
+func (f *follower) flush() error {
+	if f.accepted && !f.buffered {
+		return nil
+	}
+	f.accepted, f.buffered, f.flushed = true, false, time.Now()
+	return f.out.Flush()
+}
+
+func (f *follower) heartbeatAt() time.Time { return f.flushed.Add(HeartbeatEvery) }
+
+func (f *follower) heartbeat() error {
+	f.accepted, f.buffered, f.flushed = true, false, time.Now()
+	return f.out.Heartbeat()
+}
+
+// wait returns when there may be more rows, and sends heartbeats meanwhile.
+func (f *follower) wait(ctx context.Context) error {
+	if err := f.flush(); err != nil {
+		return err
+	}
+	for {
+		err := f.waitOnce(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case !errors.Is(err, errHeartbeat):
+			return nil // the next round meets any error of the log again
+		}
+		if err := f.heartbeat(); err != nil {
+			return err
+		}
+	}
+}
+
+func (f *follower) waitOnce(ctx context.Context) error {
+	ctx, cancel := context.WithDeadlineCause(ctx, f.heartbeatAt(), errHeartbeat)
+	defer cancel()
+	if !f.log.exists() || !f.failing.IsZero() {
+		_, left := f.tips.turn(f.src.key())
+		return sleep(ctx, left)
+	}
+	keptUp := time.Since(f.atTip) < TrimCheckEvery
+	err := f.log.epoch.writer.Await(ctx, f.log.chain.Shard, f.pos.Seq)
+	if keptUp {
+		f.atTip = time.Now()
+	}
+	if err != nil {
+		return err
+	}
+	return sleep(ctx, followPause-time.Since(f.round))
+}

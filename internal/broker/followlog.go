@@ -1,0 +1,130 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// sendLocal sends the rows in this process's log.
+func (f *follower) sendLocal(ctx context.Context, log localLog) error {
+	if f.log != log {
+		if err := f.enterLog(ctx, log); err != nil || f.log != log {
+			return err
+		}
+	}
+	for range MaxTurns {
+		began := time.Now()
+		_, next, err := log.span(ctx)
+		if err != nil {
+			return err
+		}
+		err = f.sendBefore(ctx, log, next)
+		var notLocal *localtier.NotLocalError
+		switch {
+		case errors.As(err, &notLocal):
+			// Rows leave the disk only after they are absorbed, so the bucket has all before First.
+			if err := f.sendPublished(ctx, true); err != nil {
+				return err
+			}
+			f.pos = later(f.pos, log.pos(notLocal.First))
+		case err != nil:
+			return err
+		default:
+			f.pos, f.claim, f.atTip = later(f.pos, log.pos(next)), new(log.token(next-1)), began
+			return nil
+		}
+	}
+	return errTooManyTurns
+}
+
+// sendBefore sends the log's rows before next.
+func (f *follower) sendBefore(ctx context.Context, log localLog, next segment.Seq) error {
+	if f.pos.Seq >= next {
+		return nil
+	}
+	defer func() {
+		// If the log is lost from here on, this token shows whether the client's rows survived.
+		if f.sent.Epoch == log.chain.Epoch {
+			f.claim = new(log.token(max(f.sent.Seq, f.pos.Seq-1)))
+		}
+	}()
+	trims := trimFilter{catalog: f.catalog, liveAt: f.atTip, strict: f.src.failsOnTrim()}
+	row, err := Row{Term: log.term}, error(nil)
+	for row.ShardRow, err = range trims.apply(ctx, f.src.local(ctx, log, f.pos.Seq, next-1)) {
+		if err != nil {
+			return err
+		}
+		if err := f.sendRow(&row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// enterLog moves the follower to a log, after sending what the bucket has. It leaves f.log
+// unchanged while its claim in an earlier epoch is undecided.
+func (f *follower) enterLog(ctx context.Context, log localLog) error {
+	if _, _, err := log.span(ctx); err != nil {
+		return err // saves the catalog queries below
+	}
+	published, err := f.resolveClaim(ctx)
+	if err != nil {
+		return err
+	}
+	if !published && f.claim.Epoch != log.chain.Epoch {
+		return nil
+	}
+	// Read before the bucket, which then reports any row below it that this follower missed.
+	var live segment.Pos
+	if f.pos.Epoch < log.chain.Epoch {
+		if live, err = f.src.liveIn(ctx, log.chain); err != nil {
+			return err
+		}
+	}
+	// An undecided claim belongs to this log, or to a term that it continues: an owner serves only
+	// after its term has begun, or with the history that it published itself.
+	if published {
+		if err := f.sendPublished(ctx, true); err != nil {
+			return err
+		}
+	}
+	if f.pos.Epoch < log.chain.Epoch {
+		f.pos = later(log.pos(1), live)
+	}
+	f.log = log
+	return nil
+}
+
+// resolveClaim reports whether the rows before pos are published. If a takeover dropped rows that
+// the client has, the error is a *catalog.ForkedError. If it dropped only other rows, the follower
+// moves back to where the log diverged.
+func (f *follower) resolveClaim(ctx context.Context) (published bool, err error) {
+	if f.claim == nil {
+		return true, nil
+	}
+	chain, err := f.src.chain(ctx, f.claim.Epoch)
+	if err != nil {
+		return false, err
+	}
+	row, err := f.catalog.Chain(ctx, chain) // read first, so that the terms cover every absorbed row
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return false, err
+	}
+	err = f.src.check(ctx, *f.claim)
+	var forked *catalog.ForkedError
+	switch {
+	case errors.As(err, &forked) && (f.sent.Epoch != f.claim.Epoch || f.sent.Seq < forked.Forked):
+		f.pos = segment.Pos{Epoch: f.claim.Epoch, Seq: forked.Forked}
+	case err != nil:
+		return false, err
+	case row.NextSeq <= f.claim.Seq:
+		return false, nil
+	}
+	f.claim = nil
+	return true, nil
+}

@@ -1,0 +1,140 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// HoldTime is how long requests wait for a shard without a reachable owner. It covers a planned
+	// move or a reshard. After it, requests fail at once, so that they do not pile up in an outage.
+	HoldTime = 8 * time.Second
+	holdPoll = 50 * time.Millisecond
+	// ownerTTL is how long an owner's address is used without checking the catalog.
+	ownerTTL = time.Second
+)
+
+// peers tracks the other writers.
+type peers struct {
+	broker  *Broker
+	catalog Catalog
+	remote  Remote
+
+	owners atomic.Pointer[ownerTable]
+
+	mu      sync.Mutex
+	lookup  *lookup // in flight, or nil
+	outages map[segment.Chain]outage
+	states  map[string]*peerState // by address
+}
+
+// ownerTable has the address of each open chain's owner, or "" if no lease is valid.
+type ownerTable struct {
+	addresses map[segment.Chain]string
+	embedded  map[segment.Chain]bool // the lease is valid, but its holder has no address
+	overdue   map[string]bool        // by address: automatic writers that have missed heartbeats
+	read      time.Time
+	failed    bool // the last lookup failed at read, and the rest is older
+}
+
+// outage is a series of failed deliveries to one owner.
+type outage struct {
+	owner       string
+	first, last time.Time
+}
+
+func newPeers(b *Broker) *peers {
+	return &peers{broker: b, catalog: b.catalog, remote: b.opts.Remote, outages: map[segment.Chain]outage{}, states: map[string]*peerState{}}
+}
+
+func (p *peers) readOwners(ctx context.Context) (map[segment.Chain]string, []catalog.ChainRow, error) {
+	rows, err := p.catalog.Chains(ctx)
+	if err != nil {
+		return nil, nil, fmt.Errorf("look up the shards' owners: %w", err)
+	}
+	now, err := p.catalog.Now(ctx)
+	if err != nil {
+		return nil, nil, fmt.Errorf("look up the shards' owners: %w", err)
+	}
+	addresses := map[segment.Chain]string{}
+	for i := range rows {
+		switch row := &rows[i]; {
+		case row.Closed:
+		case now.Before(row.LeaseEnd):
+			addresses[row.Chain] = strings.TrimSuffix(row.Address, "/")
+		default:
+			addresses[row.Chain] = ""
+		}
+	}
+	return addresses, rows, nil
+}
+
+// addressIn finds this writer's address among the owners.
+func (b *Broker) addressIn(owners map[segment.Chain]string) string {
+	for c, address := range owners {
+		if address != "" && b.Owns(c) {
+			return address
+		}
+	}
+	return ""
+}
+
+func (p *peers) unserved(c segment.Chain, owner string) error {
+	cause := fmt.Errorf("no writer is serving shard %d", c.Shard)
+	if table := p.owners.Load(); table != nil && table.embedded[c] {
+		cause = fmt.Errorf("%w over HTTP: its owner has no address, so it is probably a program that embeds Strandline; use that program or stop it", cause)
+	}
+	return &UnreachableError{Owner: owner, Cause: cause}
+}
+
+// superseded reports whether a later epoch has writers, whose rows a read of c's epoch would miss.
+func (p *peers) superseded(c segment.Chain) bool {
+	for other, address := range p.owners.Load().addresses {
+		if other.Epoch > c.Epoch && address != "" {
+			return true
+		}
+	}
+	return false
+}
+
+// holds records a failed delivery and reports whether to keep waiting.
+func (p *peers) holds(c segment.Chain, owner string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	o, now := p.outages[c], time.Now()
+	if o.owner != owner || now.Sub(o.last) > p.broker.opts.Hold {
+		o = outage{owner: owner, first: now}
+	}
+	o.last = now
+	p.outages[c] = o
+	return now.Sub(o.first) < p.broker.opts.Hold
+}
+
+var errOwnerReplaced = errors.New("the shard has a new owner")
+
+// whileOwner returns a context that ends a while after the chain has moved on, or when its owner
+// is silent, so that a frozen owner does not keep requests. A healthy one has responded by then.
+func (p *peers) whileOwner(ctx context.Context, c segment.Chain, owner string) (_ context.Context, stop func()) {
+	const checks = 3
+	ctx, cancel := context.WithCancelCause(ctx)
+	watch := time.AfterFunc(ownerTTL, func() {
+		for replaced := 0; replaced < checks && sleep(ctx, ownerTTL) == nil; {
+			if now, err := p.owner(ctx, c, ownerTTL); err == nil && now != owner {
+				replaced++
+			}
+			if p.silent(ctx, owner) {
+				cancel(errOwnerSilent)
+			}
+		}
+		cancel(errOwnerReplaced)
+	})
+	return ctx, func() { watch.Stop(); cancel(nil) }
+}

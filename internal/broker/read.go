@@ -1,0 +1,120 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"iter"
+
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/segment"
+)
+
+// Row is a stored row. Its bytes are valid until the next row is requested.
+type Row struct {
+	coldload.ShardRow
+	// Term completes the row's token. If it is 0, the row is published and EPOCH.SEQ identifies it.
+	Term segment.Term
+}
+
+// Token returns the row's token, which is only meaningful if Term is set.
+func (r *Row) Token() segment.Token { return segment.Token{Epoch: r.Epoch, Term: r.Term, Seq: r.Seq} }
+
+// Origin describes where rows come from.
+type Origin struct {
+	Chain segment.Chain
+	// Term is the owner's term if its unpublished rows are included, and otherwise 0.
+	Term segment.Term
+	// Owner is the address of the chain's owner, if that is another process and was looked up.
+	Owner string
+}
+
+// CheckReadable accepts the names of streams that can be read, which include reserved ones.
+func CheckReadable(stream string) error {
+	if err := segment.CheckStream(stream); err != nil && segment.CheckReserved(stream) != nil {
+		return err
+	}
+	return nil
+}
+
+// Read yields a stream's rows in order, each once, or ends with an error. It includes unpublished
+// rows if this process owns the stream's shard, which the Origin reports.
+func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, iter.Seq2[Row, error]) {
+	if err := cmp.Or(s.Authorize(access.Read), CheckReadable(stream)); err != nil {
+		return Origin{}, failed(err)
+	}
+	origin := s.origin(s.ChainOf(stream))
+	if r.FromEnd {
+		origin.Owner = s.ownerHint(ctx, origin)
+		rows, err := s.seekEnd(ctx, stream, &r, false)
+		if err != nil {
+			return origin, failed(err)
+		}
+		if rows == 0 {
+			return origin, func(func(Row, error) bool) {}
+		}
+		r.Limit = min(cmp.Or(r.Limit, rows), rows)
+	}
+	return origin, withTerms(s.checkedRows(ctx, stream, &r), origin.termIn)
+}
+
+func (b *Broker) origin(c segment.Chain) Origin { return Origin{Chain: c, Term: b.logOf(c).term} }
+
+func (o Origin) termIn(e segment.Epoch) segment.Term {
+	if e == o.Chain.Epoch {
+		return o.Term
+	}
+	return 0
+}
+
+// ownerHint returns the address at which a caller would get rows sooner, if there is one.
+func (b *Broker) ownerHint(ctx context.Context, o Origin) string {
+	if o.Term != 0 {
+		return ""
+	}
+	row, err := b.catalog.Chain(ctx, o.Chain)
+	if err != nil || row.Closed {
+		return ""
+	}
+	return row.Address
+}
+
+func failed(err error) iter.Seq2[Row, error] {
+	return func(yield func(Row, error) bool) { yield(Row{}, err) }
+}
+
+func withTerms(rows iter.Seq2[coldload.ShardRow, error], termIn func(segment.Epoch) segment.Term) iter.Seq2[Row, error] {
+	return func(yield func(Row, error) bool) {
+		for row, err := range rows {
+			if err != nil {
+				yield(Row{}, err)
+				return
+			}
+			if !yield(Row{row, termIn(row.Epoch)}, nil) {
+				return
+			}
+		}
+	}
+}
+
+func ofStream(stream string, rows iter.Seq2[coldload.Row, error]) iter.Seq2[coldload.ShardRow, error] {
+	return func(yield func(coldload.ShardRow, error) bool) {
+		for row, err := range rows {
+			if !yield(coldload.ShardRow{Stream: stream, Epoch: row.Epoch, Row: row.Row}, err) {
+				return
+			}
+		}
+	}
+}
+
+// bounded wraps yield so that it omits rows outside the time range and stops at b.Limit.
+func bounded(b coldload.Bounds, yield func(coldload.ShardRow, error) bool) func(coldload.ShardRow, error) bool {
+	minTime, maxTime, rows := b.MinTime(), b.MaxTime(), 0
+	return func(row coldload.ShardRow, err error) bool {
+		if err == nil && (row.Time < minTime || row.Time > maxTime) {
+			return true
+		}
+		rows++
+		return yield(row, err) && rows != b.Limit
+	}
+}

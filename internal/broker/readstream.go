@@ -1,0 +1,175 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"math"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// checkedRows is streamRows, and checks the range's token against the history.
+func (e *epoch) checkedRows(ctx context.Context, stream string, r *Range) iter.Seq2[coldload.ShardRow, error] {
+	return coldload.Checked(e.streamRows(ctx, stream, r.From, r.bounds()), r.Token, func(tok segment.Token) error {
+		return e.reader.Check(ctx, stream, tok)
+	})
+}
+
+// streamRows reads published rows from the bucket, then unpublished ones from the writer's disk.
+// If segments are published and deleted in between, it goes back to the bucket for them.
+func (e *epoch) streamRows(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.ShardRow, error] {
+	return func(yield func(coldload.ShardRow, error) bool) {
+		r := &streamRead{epoch: e, stream: stream, next: from, bounds: b, yield: bounded(b, yield)}
+		if err := r.run(ctx); err != nil && !r.done {
+			yield(coldload.ShardRow{}, err)
+		}
+	}
+}
+
+// streamRead is one call of streamRows.
+type streamRead struct {
+	*epoch
+	stream string
+	next   segment.Pos // the first position that has not been delivered
+	bounds coldload.Bounds
+	yield  func(coldload.ShardRow, error) bool
+	done   bool // the caller wants no more rows
+	exists bool // the catalog has the stream, or a row was delivered
+	// deleted is the bucket's error for a read from the start of a deleted stream. It is held back,
+	// because rows appended since may be on the disk.
+	deleted error
+}
+
+func (r *streamRead) run(ctx context.Context) error {
+	for range MaxTurns {
+		trims := trimFilter{catalog: r.catalog, liveAt: time.Now(), strict: true} // readBucket checks for trims
+		if err := r.readBucket(ctx); err != nil || r.done {
+			return err
+		}
+		if r.writer == nil {
+			return r.ifAbsent(nil)
+		}
+		if err := r.enterEpoch(ctx); err != nil || r.done {
+			return err
+		}
+		err := r.deliver(trims.apply(ctx, r.localRows(ctx)))
+		var notLocal *localtier.NotLocalError
+		switch {
+		case r.done:
+			return nil
+		case errors.As(err, &notLocal):
+			// Rows leave the disk only after they are absorbed, so the bucket now has all before First.
+			if err := r.readBucket(ctx); err != nil || r.done {
+				return err
+			}
+			r.next = later(r.next, segment.Pos{Epoch: r.number, Seq: notLocal.First})
+		case err == nil:
+			return r.ifAbsent(nil)
+		case r.peers != nil && Moved(err):
+			// The shard may have been handed over during this read, which publishes its rows.
+			if err := r.readBucket(ctx); err != nil || r.done {
+				return err
+			}
+			return r.ifAbsent(err)
+		case errors.Is(err, localtier.ErrNotOwner):
+			return r.ifAbsent(err) // its owner may have it
+		default:
+			return err
+		}
+	}
+	return errTooManyTurns
+}
+
+// ifAbsent returns an error if neither the bucket nor the writer has the stream.
+func (r *streamRead) ifAbsent(cause error) error {
+	if r.exists {
+		return nil
+	}
+	return cmp.Or(r.deleted, cause, fmt.Errorf("stream %q: %w", r.stream, catalog.ErrNotFound))
+}
+
+// enterEpoch moves a read from an earlier epoch to the stream's first live position in the
+// writer's epoch, which the local files do not record.
+func (r *streamRead) enterEpoch(ctx context.Context) error {
+	if r.next.Epoch > r.number {
+		_, err := r.shardsIn(ctx, r.next.Epoch) // fails if there is no such epoch
+		return err
+	}
+	if r.next.Epoch == r.number {
+		return nil
+	}
+	p, err := r.catalog.Plan(ctx, catalog.PlanRequest{Stream: r.stream, From: segment.Pos{Epoch: r.number, Seq: 1}, Limit: 1})
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil
+	}
+	if err == nil && r.next != (segment.Pos{}) && r.next.Less(p.LiveFrom) && !p.Stream.Last.Less(r.next) {
+		// Rows were absorbed since the bucket was read, and may have expired already.
+		err = r.readBucket(ctx)
+	}
+	r.next = later(r.next, p.LiveFrom)
+	return err
+}
+
+func (r *streamRead) readBucket(ctx context.Context) error {
+	if to := r.bounds.To; to != (segment.Pos{}) && to.Less(r.next) {
+		return nil
+	}
+	err := r.deliver(ofStream(r.stream, r.reader.RowsWithin(ctx, r.stream, r.next, r.bounds)))
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil
+	}
+	if gone := (*coldload.ReadError)(nil); r.writer != nil && r.next == (segment.Pos{}) && errors.Is(err, coldload.ErrDeleted) && errors.As(err, &gone) {
+		r.deleted, r.next = err, gone.First
+		return nil
+	}
+	r.exists = r.exists || err == nil && r.deleted == nil
+	return err
+}
+
+func (r *streamRead) deliver(rows iter.Seq2[coldload.ShardRow, error]) error {
+	for row, err := range rows {
+		if err != nil {
+			return err
+		}
+		if !r.yield(row, nil) {
+			r.done = true
+			return nil
+		}
+		r.next, r.exists = segment.Pos{Epoch: row.Epoch, Seq: row.Seq + 1}, true
+	}
+	return nil
+}
+
+// localRows yields the rest of the read from the writer, which has only its own epoch.
+func (r *streamRead) localRows(ctx context.Context) iter.Seq2[coldload.ShardRow, error] {
+	to := r.bounds.To
+	if to != (segment.Pos{}) && (to.Epoch < r.number || to.Less(r.next)) {
+		return func(func(coldload.ShardRow, error) bool) {}
+	}
+	first, last := segment.Seq(0), segment.Seq(math.MaxUint64)
+	if r.next.Epoch == r.number {
+		first = r.next.Seq
+	}
+	if to.Epoch == r.number {
+		last = to.Seq
+	}
+	return r.diskRows(ctx, r.stream, first, last)
+}
+
+// diskRows yields a stream's rows in the writer's files, including trimmed ones.
+func (e *epoch) diskRows(ctx context.Context, stream string, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error] {
+	return func(yield func(coldload.ShardRow, error) bool) {
+		for row, err := range e.writer.Read(ctx, stream, from, to) {
+			if !yield(coldload.ShardRow{Stream: stream, Epoch: e.number, Row: row}, err) {
+				return
+			}
+		}
+	}
+}

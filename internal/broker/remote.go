@@ -1,0 +1,22 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// Remote calls other writers. Each method makes one attempt. Its error is localtier.ErrNotOwner if
+// the writer does not have the shard, an *UnreachableError if there was no valid response, or wraps
+// an *OwnerError.
+type Remote interface {
+	Append(ctx context.Context, owner string, c Caller, a *Append) (localtier.Result, error)
+	// AppendMany returns a result for each append, or errors.ErrUnsupported if the owner can only take
+	// them singly. The appends have the same Ack and Key.
+	AppendMany(ctx context.Context, owner string, c Caller, appends []Append) ([]AppendResult, error)
+	// Flush returns the shards that the owner published. A nil list means all that it owns.
+	Flush(ctx context.Context, owner string, c Caller) ([]segment.Shard, error)
+	// Responds reports whether the writer responds at all.
+	Responds(ctx context.Context, owner string) bool
+}

@@ -1,0 +1,147 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// Delivery is one request on its way to a shard's owner.
+type Delivery struct {
+	// Chain returns the request's chain in a session's epoch.
+	Chain func(*Session) segment.Chain
+	// Local serves the request in this process.
+	Local func(*Session) error
+	// Remote sends it to an owner, with the errors of a Remote. If it passes the response on by
+	// itself, it must call NoteResponse first.
+	Remote func(ctx context.Context, owner string) error
+	// Repeatable allows sending it again after a lost response.
+	Repeatable bool
+	// Fallback tries Local when there is no reachable owner; the catalog and bucket may be enough.
+	Fallback bool
+	// Redirectable allows referring the caller to the owner as a last resort.
+	Redirectable bool
+}
+
+// Deliver runs a request here or at its shard's owner, and retries while the shard moves. Append
+// and Flush use it. A protocol can use it to relay other requests unchanged.
+func (s *Session) Deliver(ctx context.Context, d Delivery) error {
+	switch {
+	case s.caller.Forwarding == ForwardDone:
+		if c := d.Chain(s); !s.serves(ctx, c) || d.Local(s) != nil {
+			return &localtier.NotOwnerError{Shard: c.Shard}
+		}
+		return nil
+	case !s.Forwards():
+		return s.acrossHandover(ctx, func() error { return d.Local(s) })
+	}
+	return s.peers.deliver(ctx, s.caller, &d)
+}
+
+// NoteResponse records that an owner responded to a relayed request, which may have changed its shard.
+func (b *Broker) NoteResponse(ctx context.Context, owner string, changed bool) {
+	b.peers.noteResponse(ctx, owner, changed)
+}
+
+func (d *Delivery) retries(failed *UnreachableError) bool {
+	return failed != nil && !failed.Redirect && (!failed.Sent || d.Repeatable)
+}
+
+func (p *peers) deliver(ctx context.Context, caller Caller, d *Delivery) error {
+	began := time.Now()
+	var unanswered error // of an attempt that may have been applied
+	for maxAge := ownerTTL; ; maxAge = holdPoll {
+		s := p.broker.As(caller)
+		c := d.Chain(s)
+		owner, err := p.attempt(ctx, s, d, maxAge)
+		failed, _ := errors.AsType[*UnreachableError](err)
+		if !Moved(err) && !d.retries(failed) {
+			p.mu.Lock()
+			delete(p.outages, c)
+			p.mu.Unlock()
+			return err
+		}
+		if failed != nil && failed.Sent {
+			unanswered = failed
+		}
+		waited := !p.holds(c, owner) || time.Since(began) > 2*s.opts.Hold
+		if d.Redirectable && failed != nil && !failed.Sent && p.onlyClientsReach(ctx, owner, waited) {
+			failed.Redirect = true
+			return failed
+		}
+		if waited || sleep(ctx, holdPoll) != nil {
+			if errors.Is(err, localtier.ErrNotOwner) {
+				err = p.unserved(c, owner)
+			}
+			return cmp.Or(unanswered, err)
+		}
+	}
+}
+
+func (p *peers) attempt(ctx context.Context, s *Session, d *Delivery, maxAge time.Duration) (owner string, err error) {
+	c := d.Chain(s)
+	if s.serves(ctx, c) || uint32(c.Shard) >= s.shards || c.Epoch < s.number {
+		// A replaced owner can learn of its successor before it stops.
+		if err := d.Local(s); !errors.Is(err, localtier.ErrNotOwner) {
+			return "", err
+		}
+	}
+	if owner, err = p.owner(ctx, c, maxAge); err != nil {
+		return "", err
+	}
+	switch {
+	case owner == "":
+		err = localtier.ErrNotOwner
+	case p.silent(ctx, owner):
+		err = &UnreachableError{Owner: owner, Cause: errOwnerSilent}
+	default:
+		watched, stop := p.whileOwner(ctx, c, owner)
+		defer stop()
+		err = d.Remote(watched, owner)
+		p.noteResult(ctx, owner, false, err)
+	}
+	var failed *UnreachableError
+	if !d.Fallback || owner != "" && (!errors.As(err, &failed) || failed.Sent && !d.Repeatable) {
+		return owner, err
+	}
+	if now, lookupErr := p.owner(ctx, c, 0); lookupErr != nil || now != owner && now != "" || p.superseded(c) {
+		return owner, localtier.ErrNotOwner
+	}
+	if localErr := d.Local(s); !Moved(localErr) {
+		return owner, localErr
+	}
+	return owner, err
+}
+
+// serves reports whether this writer has a chain and has not released it at the end of its epoch.
+func (b *Broker) serves(ctx context.Context, c segment.Chain) bool {
+	log := b.logOf(c)
+	if !log.exists() {
+		return false
+	}
+	_, _, err := log.span(ctx)
+	return !Moved(err)
+}
+
+// redirectsHere reports whether err names this writer as the owner. The catalog names an automatic
+// writer just before it serves a shard, and just after it has released one.
+func (b *Broker) redirectsHere(err error) bool {
+	refusal, ok := errors.AsType[*localtier.NotOwnerError](err)
+	return ok && b.Automatic() && refusal.Owner == b.opts.AutoAddress
+}
+
+// acrossHandover repeats try while it would redirect the client to this writer.
+func (b *Broker) acrossHandover(ctx context.Context, try func() error) error {
+	for began := time.Now(); ; {
+		if err := try(); !b.redirectsHere(err) {
+			return err
+		}
+		if time.Since(began) > HoldTime || sleep(ctx, holdPoll) != nil {
+			return &UnreachableError{Cause: errors.New("the shard's handover has not finished")}
+		}
+	}
+}

@@ -1,0 +1,107 @@
+package broker
+
+import (
+	"context"
+	"encoding/binary"
+	"iter"
+
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/segment"
+)
+
+// Sink receives a follower's rows in one protocol's encoding. An error from a method ends the follow.
+type Sink interface {
+	// Format is constant for a sink.
+	Format() Format
+	// Start is called once, before the methods below. It must not send anything, because the
+	// follow can still be refused.
+	Start(Start)
+	// Row buffers one row. It may send the buffer.
+	Row(row *Row) error
+	// Shared sends rows that are already encoded.
+	Shared(rows Encoded) error
+	// Flush sends what is buffered. The first call also tells the client that the follow was accepted.
+	Flush() error
+	// Heartbeat shows an idle client that the server is alive.
+	Heartbeat() error
+}
+
+// Format encodes rows. Followers whose formats have the same name share encoded rows.
+type Format struct {
+	Name   string
+	Append func(buf []byte, row *Row) []byte
+}
+
+// Start describes the beginning of a follow.
+type Start struct {
+	Origin
+	// Resume is set if the broker chose the position, for Range.FromEnd. A client that reconnects
+	// before its first row must use it: repeating the request would skip the rows appended meanwhile.
+	// Only its From and Start are set.
+	Resume *Range
+}
+
+// Encoded are consecutive rows in a sink's format. Other followers use the same bytes.
+type Encoded struct {
+	page *page
+	rows []pageRow
+}
+
+// Bytes returns all the rows.
+func (e Encoded) Bytes() []byte { return e.page.data[e.rows[0].start:e.rows[len(e.rows)-1].end] }
+
+// All yields each row with its token.
+func (e Encoded) All(yield func(segment.Token, []byte) bool) {
+	for _, row := range e.rows {
+		if !yield(e.page.token(row.seq), e.page.data[row.start:row.end]) {
+			return
+		}
+	}
+}
+
+// FollowRows is Follow as an iterator, for callers in this process.
+func (s *Session) FollowRows(ctx context.Context, stream string, r Range, started func(Start)) iter.Seq2[Row, error] {
+	return func(yield func(Row, error) bool) {
+		out := &yieldSink{yield: yield, started: started}
+		if err := s.Follow(ctx, stream, r, out); err != nil && !out.done {
+			yield(Row{}, err)
+		}
+	}
+}
+
+// yieldSink passes rows to an iterator's caller.
+type yieldSink struct {
+	yield   func(Row, error) bool
+	started func(Start)
+	done    bool
+}
+
+// Format stores the length of the transaction ID, the ID and the payload. A page has the other fields.
+func (*yieldSink) Format() Format {
+	return Format{Name: "rows", Append: func(buf []byte, row *Row) []byte {
+		return append(append(binary.AppendUvarint(buf, uint64(len(row.Txn))), row.Txn...), row.Payload...)
+	}}
+}
+
+func (y *yieldSink) Start(s Start)  { y.started(s) }
+func (*yieldSink) Flush() error     { return nil }
+func (*yieldSink) Heartbeat() error { return nil }
+
+func (y *yieldSink) Row(row *Row) error {
+	if y.done = !y.yield(*row, nil); y.done {
+		return errLimit
+	}
+	return nil
+}
+
+func (y *yieldSink) Shared(e Encoded) error {
+	for _, r := range e.rows {
+		data := e.page.data[r.start:r.end]
+		txnBytes, n := binary.Uvarint(data)
+		stored := segment.Row{Seq: r.seq, Time: r.time, Txn: data[n:][:txnBytes], Payload: data[n:][txnBytes:]}
+		if err := y.Row(&Row{coldload.ShardRow{Stream: r.stream, Epoch: e.page.chain.Epoch, Row: stored}, e.page.term}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,62 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// setup describes a test's broker and server.
+type setup struct {
+	Writer  broker.Writer
+	Reader  broker.Reader
+	Catalog broker.Catalog
+	Trimmer broker.Trimmer
+	Streams *streamops.Manager
+	Epoch   segment.Epoch
+	Shards  uint32
+
+	AutoAddress      string
+	Hold, FollowPoll time.Duration
+	ReadyCheck       func(context.Context) error
+	Stopping         <-chan struct{}
+
+	Remote        *Remote
+	Bodies        *Bodies
+	Ack, LogsAck  localtier.Ack
+	Status        func(ctx context.Context, objects bool) (any, error)
+	Explain       func(ctx context.Context, q Question) (any, error)
+	Holds         func() []string
+	Guard, Wrap   func(string, http.Handler) http.Handler
+	Logs, Metrics http.Handler
+	LogsForm      func(http.Handler) http.Handler
+}
+
+func (s setup) deps() Deps {
+	role := broker.RoleReader
+	if s.Writer != nil {
+		role = broker.RoleWriter
+	} else if s.Reader == nil && s.Catalog != nil {
+		role = broker.RoleAuditor
+	}
+	o := broker.Options{AutoAddress: s.AutoAddress, Hold: s.Hold, FollowPoll: s.FollowPoll, ReadyCheck: s.ReadyCheck, Stopping: s.Stopping}
+	if s.Remote != nil {
+		o.Remote = s.Remote
+	}
+	b := broker.Parts{Catalog: s.Catalog, Reader: s.Reader, Trimmer: s.Trimmer, Streams: s.Streams}.New(role, o)
+	b.Serve(s.Writer, catalog.Topology{Epoch: s.Epoch, Shards: s.Shards})
+	return Deps{
+		Broker: b, Remote: s.Remote, Bodies: s.Bodies, Ack: s.Ack, LogsAck: s.LogsAck, Status: s.Status, Explain: s.Explain, Holds: s.Holds,
+		Guard: s.Guard, Wrap: s.Wrap, Logs: s.Logs, Metrics: s.Metrics, LogsForm: s.LogsForm,
+	}
+}
+
+func handlerOf(s setup) http.Handler { return Handler(s.deps()) }
+
+func serverOf(s setup) *server { return newServer(s.deps()) }

@@ -1,0 +1,81 @@
+package strandline
+
+import (
+	"cmp"
+	"context"
+	"iter"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/segment"
+)
+
+// reading is one range over DB.Rows. After a temporary failure it resumes after the last row.
+type reading struct {
+	db      *DB
+	stream  string
+	options ReadOptions
+	yield   func(Row, error) bool
+
+	rest *broker.Range // what remains to be read; nil before the first attempt
+	done bool          // the caller's loop has ended
+}
+
+func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
+	if r.rest == nil {
+		all, err := rangeOf(&r.options, s.Epoch())
+		if err != nil {
+			return err
+		}
+		r.rest = &all
+	}
+	var last segment.Token
+	defer func() { r.resumeAfter(last) }()
+	for row, err := range r.rows(ctx, s) {
+		if err = cmp.Or(err, r.db.life.Err()); err != nil {
+			return err
+		}
+		last = row.Token()
+		r.done = !r.yield(Row{Stream: r.stream, Epoch: row.Epoch, Term: row.Term, Row: row.Clone()}, nil)
+		if r.done || r.rest.Limit == 1 {
+			break
+		}
+		r.rest.Limit = max(r.rest.Limit-1, 0)
+	}
+	return nil
+}
+
+func (r *reading) rows(ctx context.Context, s *broker.Session) iter.Seq2[broker.Row, error] {
+	if !r.options.Follow {
+		_, rows := s.Read(ctx, r.stream, *r.rest)
+		return rows
+	}
+	return s.FollowRows(ctx, r.stream, *r.rest, func(start broker.Start) {
+		if at := start.Resume; at != nil {
+			r.rest.From, r.rest.Start, r.rest.FromEnd = at.From, at.Start, false
+		}
+	})
+}
+
+func (r *reading) resumeAfter(last segment.Token) {
+	if last.Seq == 0 {
+		return
+	}
+	r.rest.From, r.rest.Token, r.rest.Start, r.rest.FromEnd = last.Pos().Next(), nil, nil, false
+	if last.Term != 0 {
+		r.rest.Token = &last
+	}
+}
+
+func rangeOf(o *ReadOptions, epoch segment.Epoch) (broker.Range, error) {
+	from, fromEnd := o.From, o.Tail > 0
+	if from == client.FromNow && !fromEnd {
+		from, fromEnd = "", true
+	}
+	r, err := broker.ParseRange(from, o.After, o.To, epoch)
+	r.Limit, r.Since, r.Until, r.FromEnd, r.Tail = o.Limit, o.Since, o.Until, fromEnd, o.Tail
+	if o.Tail > 0 && !o.Follow {
+		r.Limit = min(cmp.Or(r.Limit, o.Tail), o.Tail) // a resumed read must not run on into newer rows
+	}
+	return r, err
+}
