@@ -229,7 +229,7 @@ func TestTokensAndProducers(t *testing.T) {
 	}
 	second := appendJSON("c\n", "--ack", "shared", "--producer", "p", "--sequence", "2")
 	cli(t, "x\n", "append", name, "--server", w.url, "--producer", "p", "--sequence", "1").want(t, exitFailed, "sequence", "continue with 3", "per shard")
-	cli(t, "x\n", "append", name, "--server", w.url, "--producer", "p", "--sequence", "9").want(t, exitFailed, "resend from 3", "per shard")
+	cli(t, "x\n", "append", name, "--server", w.url, "--producer", "p", "--sequence", "9").want(t, exitFailed, "up to sequence 2", "new producer", "per shard")
 	if want := fmt.Sprintf("e1.t%d.%d", first.Term, first.Last); first.LastToken != want {
 		t.Errorf("token %s, want %s", first.LastToken, want)
 	}
