@@ -85,15 +85,18 @@ func (db *DB) append(ctx context.Context, stream string, rows []Record, o *Appen
 		a.Producer = localtier.Producer{ID: db.id + strconv.FormatUint(db.appends.Add(1), 36), Sequence: 1}
 	}
 	var res localtier.Result
+	reportRepeat := o.ReportRepeat
 	if err := db.call(ctx, op, func(ctx context.Context, s *broker.Session) (err error) {
-		res, err = s.Append(ctx, a)
+		if res, err = s.Append(ctx, a); err != nil && !broker.Rejected(err) {
+			reportRepeat = false // this attempt may have stored the rows
+		}
 		return err
 	}); err != nil {
 		return client.Appended{}, err
 	}
 	return client.Appended{
 		Stream: stream, Epoch: res.Epoch, Shard: res.Shard, Term: res.Term, First: res.First, Last: res.Last, Rows: len(rows),
-		FirstToken: res.Token(res.First).String(), LastToken: res.Token(res.Last).String(),
+		FirstToken: res.Token(res.First).String(), LastToken: res.Token(res.Last).String(), Repeated: res.Repeated && reportRepeat,
 	}, nil
 }
 

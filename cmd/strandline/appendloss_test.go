@@ -94,6 +94,20 @@ func TestProducerAfterRebuild(t *testing.T) {
 	cli(t, "", "cat", "s", "--server", w.url).wantOut(t, "published salvaged next")
 }
 
+func TestAppendReportsARepeat(t *testing.T) {
+	t.Parallel()
+	w := startWriter(t, shared(t), t.TempDir())
+	args := []string{"append", "s", "--server", w.url, "--producer", "import", "--sequence", "1", "--ack", "shared"}
+	if first := cli(t, "a\nb\n", args...); first.code != exitOK || first.err != "" {
+		t.Fatalf("%+v", first)
+	}
+	cli(t, "", "rm", "s", "--server", w.url).want(t, exitOK)
+	cli(t, "a\nb\n", args...).want(t, exitOK, "nothing new")
+	if again := cli(t, "a\nb\n", with(args, "--json")...); !strings.Contains(again.out, `"repeated"`) {
+		t.Errorf("%+v", again)
+	}
+}
+
 func flushWriter(t *testing.T, server string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, server+"/v1/flush", http.NoBody)

@@ -83,7 +83,7 @@ func (s *Session) deliverAppend(ctx context.Context, a Append) (res localtier.Re
 
 // appendHere leaves missing times to the writer, which needs to see them to verify a retry.
 func (e *epoch) appendHere(ctx context.Context, a *Append) (localtier.Result, error) {
-	o := localtier.AppendOptions{Ack: a.Ack, Producer: a.Producer, Keyed: a.Key != "", ExactTimes: true, IfLast: a.IfLast}
+	o := localtier.AppendOptions{Ack: a.Ack, Producer: a.Producer, Keyed: a.Key != "", ExactTimes: true, IfLast: a.IfLast, ReportRepeat: true}
 	if o.Keyed {
 		o.Producer = ProducerOfKey(a.Stream, a.Key, a.Rows)
 	}

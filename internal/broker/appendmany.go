@@ -104,18 +104,27 @@ func (s *Session) appendAtOwners(ctx context.Context, appends []Append) []Append
 			if owner != here {
 				g.SetLimit(singleForwards)
 			}
+			unanswered := false
 			if owner != here && owner != unknown && !s.peers.silent(ctx, owner) {
 				part := make([]Append, len(group))
 				for n, i := range group {
 					part[n] = appends[i]
 				}
-				for n, res := range s.forwardAppends(ctx, owner, part) {
+				var forwarded []AppendResult
+				forwarded, unanswered = s.forwardAppends(ctx, owner, part)
+				for n, res := range forwarded {
 					results[group[n]] = res
 				}
 			}
 			for _, i := range group {
 				if res := results[i]; res == (AppendResult{}) || errors.Is(res.Err, localtier.ErrNotOwner) {
-					g.Go(func() error { results[i] = s.appendOne(ctx, &appends[i]); return nil })
+					g.Go(func() error {
+						results[i] = s.appendOne(ctx, &appends[i])
+						if failed, ok := errors.AsType[*UnreachableError](results[i].Err); ok && unanswered {
+							failed.Undelivered = false
+						}
+						return nil
+					})
 				}
 			}
 			_ = g.Wait() // errors are in the results
@@ -126,14 +135,15 @@ func (s *Session) appendAtOwners(ctx context.Context, appends []Append) []Append
 }
 
 // forwardAppends makes one attempt. Appends left without a result are safe to send again.
-func (s *Session) forwardAppends(ctx context.Context, owner string, appends []Append) []AppendResult {
+// unanswered means that the owner may have stored them.
+func (s *Session) forwardAppends(ctx context.Context, owner string, appends []Append) (_ []AppendResult, unanswered bool) {
 	ctx, stop := s.peers.whileOwner(ctx, s.ChainOf(appends[0].Stream), owner)
 	defer stop()
 	results, err := s.peers.remote.AppendMany(ctx, owner, s.caller, appends)
 	s.peers.noteResult(ctx, owner, true, err)
 	failed, unreachable := errors.AsType[*UnreachableError](err)
 	if err == nil || Moved(err) || errors.Is(err, errors.ErrUnsupported) || unreachable && !failed.Sent {
-		return results
+		return results, false
 	}
 	results = make([]AppendResult, len(appends))
 	for i := range appends {
@@ -141,5 +151,5 @@ func (s *Session) forwardAppends(ctx context.Context, owner string, appends []Ap
 			results[i].Err = err
 		}
 	}
-	return results
+	return results, unreachable
 }

@@ -31,6 +31,8 @@ type UnreachableError struct {
 	Cause error
 	// Sent means that the request may have been applied.
 	Sent bool
+	// Undelivered means that no attempt was sent, so the caller's whole request had no effect.
+	Undelivered bool
 	// Redirect means that the client has a better chance of reaching the owner than this process.
 	Redirect bool
 }
@@ -65,6 +67,9 @@ func Moved(err error) bool {
 
 // Rejected reports whether a request was refused before anything was written, for a reason that passes.
 func Rejected(err error) bool {
+	if failed, ok := errors.AsType[*UnreachableError](err); ok {
+		return failed.Undelivered
+	}
 	return Moved(err) || isAny(err, ErrBusy, localtier.ErrBackpressure, localtier.ErrDiskFull, wal.ErrBackpressure, wal.ErrFull)
 }
 

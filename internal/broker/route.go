@@ -77,6 +77,9 @@ func (p *peers) deliver(ctx context.Context, caller Caller, d *Delivery) error {
 			if errors.Is(err, localtier.ErrNotOwner) {
 				err = p.unserved(c, owner)
 			}
+			if failed, ok := errors.AsType[*UnreachableError](err); ok {
+				failed.Undelivered = unanswered == nil
+			}
 			return cmp.Or(unanswered, err)
 		}
 	}
@@ -141,7 +144,7 @@ func (b *Broker) acrossHandover(ctx context.Context, try func() error) error {
 			return err
 		}
 		if time.Since(began) > HoldTime || sleep(ctx, holdPoll) != nil {
-			return &UnreachableError{Cause: errors.New("the shard's handover has not finished")}
+			return &UnreachableError{Cause: errors.New("the shard's handover has not finished"), Undelivered: true}
 		}
 	}
 }

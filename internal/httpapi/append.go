@@ -25,6 +25,8 @@ type Appended struct {
 	// from or after, and it says if the history went on without it.
 	FirstToken string `json:"first_token"`
 	LastToken  string `json:"last_token"`
+	// Repeated means that an earlier attempt stored the rows, and this one stored nothing.
+	Repeated bool `json:"repeated,omitempty"`
 }
 
 // appendOptionsOf reads everything but the stream and the rows.
@@ -61,7 +63,7 @@ func (s *server) append(w http.ResponseWriter, r *http.Request) {
 func appendedOf(stream string, res localtier.Result, rows int) *Appended {
 	return &Appended{
 		Stream: stream, Epoch: res.Epoch, Shard: res.Shard, Term: res.Term,
-		First: res.First, Last: res.Last, Rows: rows,
+		First: res.First, Last: res.Last, Rows: rows, Repeated: res.Repeated,
 		FirstToken: res.Token(res.First).String(), LastToken: res.Token(res.Last).String(),
 	}
 }

@@ -811,6 +811,9 @@ components:
         rows: {type: integer, minimum: 1}
         first_token: {$ref: "#/components/schemas/Token"}
         last_token: {$ref: "#/components/schemas/Token"}
+        repeated:
+          description: An earlier attempt with this key, or producer and sequence, stored the rows, and this one stored nothing. They may have been deleted since.
+          type: boolean
     AppendHeader:
       description: A stream or producer may appear only once in a request.
       type: object
@@ -1030,6 +1033,9 @@ components:
           description: The stream's last position, or none (condition-failed).
           type: string
         expect: {$ref: "#/components/schemas/Seq"}
+        not_applied:
+          description: The request never reached the shard's owner, so it had no effect (lease-lost).
+          type: boolean
         durable:
           description: The leading rows of a rejected append that were stored anyway (disk-full or backpressure, without a producer or key). Resend only the rest.
           type: object

@@ -41,6 +41,8 @@ type problem struct {
 	// Durable are the rows of a refused append that are there all the same (codes disk-full and
 	// backpressure, of an append without a producer and a key).
 	Durable *durable `json:"durable,omitempty"`
+	// NotApplied means that the request never reached the shard's owner (code lease-lost).
+	NotApplied bool `json:"not_applied,omitempty"`
 	// RequestID is the answer's X-Request-Id.
 	RequestID string `json:"request_id,omitempty"`
 }
@@ -186,6 +188,7 @@ func problemOf(err error) problem {
 // its outcome as unknown. They would retry a new code forever.
 func unreachableProblem(e *broker.UnreachableError) problem {
 	p := problem{Status: http.StatusServiceUnavailable, Code: "lease-lost", Title: "the shard's owner is unavailable", Detail: e.Error(), Owner: e.Owner}
+	p.NotApplied = e.Undelivered
 	if e.Redirect {
 		p.Status, p.Code = http.StatusMisdirectedRequest, "not-owner"
 	}

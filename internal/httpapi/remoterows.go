@@ -57,7 +57,7 @@ func (p *Remote) Append(ctx context.Context, owner string, c broker.Caller, a *b
 }
 
 func (a *Appended) result() localtier.Result {
-	return localtier.Result{Epoch: a.Epoch, Shard: a.Shard, Term: a.Term, First: a.First, Last: a.Last}
+	return localtier.Result{Epoch: a.Epoch, Shard: a.Shard, Term: a.Term, First: a.First, Last: a.Last, Repeated: a.Repeated}
 }
 
 // appendCall returns the request for re-encoded rows, without its body.
