@@ -14,6 +14,13 @@ import (
 // refuse): a COMMIT behind it in the same round trip is not carried out.
 const moment = "SELECT clock_timestamp() FROM goose_db_version WHERE is_applied HAVING 1 / (CASE WHEN max(version_id) > $1::bigint THEN 0 ELSE 1 END) = 1"
 
+// withSchemaCheck makes a query fail like moment. The server evaluates the condition once, also
+// if the query has no rows.
+func withSchemaCheck(query string) string {
+	return fmt.Sprintf(`WITH q AS (%s) SELECT * FROM q
+ WHERE (SELECT 1 / (CASE WHEN max(version_id) > %d THEN 0 ELSE 1 END) FROM goose_db_version WHERE is_applied) = 1`, query, schemaVersion)
+}
+
 // newerWait bounds the question for the version behind a verb that was refused.
 const newerWait = 5 * time.Second
 

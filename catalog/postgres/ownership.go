@@ -99,7 +99,7 @@ func (t *tx) askChains(out *[]catalog.ChainRow, how string) {
 // Terms lists a chain's terms.
 func (d *DB) Terms(ctx context.Context, c segment.Chain) (out []catalog.TermRow, err error) {
 	err = d.read(ctx, "Terms", func(t *tx) error {
-		out = nil
+		out, t.clockless = nil, true
 		t.ask("SELECT "+column.Terms+" FROM term WHERE epoch = $1::int8 AND shard = $2::int8 ORDER BY term", func(scan column.Scan) error {
 			r, err := column.Term(scan)
 			out = append(out, r)

@@ -12,6 +12,7 @@ import (
 func (d *DB) Stream(ctx context.Context, name string) (catalog.Stream, error) {
 	var m *maybeStream
 	err := d.read(ctx, "Stream", func(t *tx) error {
+		t.clockless = true
 		m = t.askStream("s.name = $1", []byte(name), "")
 		return nil
 	})

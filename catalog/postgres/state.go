@@ -33,7 +33,7 @@ func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int
 	var records []catalog.StateRecord
 	var done *tx // its clock is read in the round trip that commits
 	read := func(t *tx) (err error) {
-		records, done = nil, t
+		records, done, t.clockless = nil, t, verb == "GetState"
 		if exists, err = d.stateExists(t); err != nil || !exists {
 			return err
 		}
@@ -66,6 +66,11 @@ func (d *DB) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([
 		if err := d.ensureState(ctx); err != nil {
 			return err
 		}
+		if len(changes) == 1 && changes[0].Expect > 0 && !changes[0].Delete {
+			if swapped, err := d.swapState(ctx, changes[0], &out[0]); swapped || err != nil {
+				return err
+			}
+		}
 		return d.write(ctx, "UpdateState", func(t *tx) error {
 			version, err := t.updateState(sorted)
 			for i, c := range changes {
@@ -82,6 +87,25 @@ func (d *DB) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([
 		return nil, err
 	}
 	return out, nil
+}
+
+// swapState replaces one record in a single statement, if it has the expected version.
+func (d *DB) swapState(ctx context.Context, c catalog.StateChange, out *catalog.StateRecord) (swapped bool, err error) {
+	var version, updated int64
+	err = d.write(ctx, "UpdateState", func(t *tx) error {
+		swapped, t.clockless = false, true
+		var now *int64
+		if t.clock != nil {
+			now = new(int64)
+			*now = column.Nanos(t.clock())
+		}
+		t.askOne(`UPDATE state SET value = $2::bytea, version = nextval('marker_version'),
+ updated = coalesce($4::int8, (extract(epoch FROM clock_timestamp()) * 1000000)::int8 * 1000)
+ WHERE key = $1::bytea AND version = $3::int8 RETURNING version, updated`, []any{[]byte(c.Key), c.Value, c.Expect, now}, &swapped, &version, &updated)
+		return nil
+	})
+	*out = staterules.Result(c, version, column.At(updated))
+	return swapped, err
 }
 
 // updateState locks the rows that exist. A concurrent insert of a missing key violates the

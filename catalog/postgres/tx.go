@@ -31,6 +31,8 @@ type tx struct {
 	begun  bool
 	timed  bool // the clock is read, or about to be
 	checks bool // a queued statement may yet say that a row moved
+	// clockless: the operation does not use now. If it is a single query, nothing else is sent.
+	clockless bool
 }
 
 // The two kinds of transactions (see doc.go).
@@ -185,6 +187,13 @@ func (t *tx) end() (committing bool, err error) {
 	}
 	if !t.begun && t.queue.Len() == 0 {
 		return false, nil
+	}
+	if !t.begun && t.clockless && t.queue.Len() == 1 {
+		t.begun, t.timed = true, true
+		q := t.queue.QueuedQueries[0]
+		q.SQL = withSchemaCheck(q.SQL)
+		t.recheckPolicies(&t.queue)
+		return t.begin == beginWrite, t.flush()
 	}
 	if !t.begun && t.begin == beginRead && t.queue.Len() == 1 {
 		t.begun = true // one query sees one snapshot without BEGIN and COMMIT

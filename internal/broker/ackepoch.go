@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/backlog"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -41,6 +42,29 @@ func (e *epoch) checkBareAck(ctx context.Context, c segment.Chain, name string, 
 	return nil
 }
 
+// checkAckAfterTakeover refuses a position without a term that may name a row of a replaced owner.
+func (e *epoch) checkAckAfterTakeover(ctx context.Context, c segment.Chain, name string, row Position) error {
+	if row.Token != nil || !e.writes(c) {
+		return nil
+	}
+	pulled := e.deliveries.get(c, name).pulled
+	if term := e.logOf(c).term; term <= 1 || pulled == term {
+		return nil
+	}
+	k, err := e.consumer(ctx, c, name)
+	if err != nil || row.Seq <= k.Cursor {
+		return err
+	}
+	terms, err := e.catalog.Terms(ctx, c)
+	if err != nil {
+		return fmt.Errorf("read the terms of chain %s: %w", c, err)
+	}
+	return streamops.BareAck{
+		Name: name, Next: segment.Pos{Epoch: c.Epoch, Seq: k.Cursor + 1}, Last: segment.Pos{Epoch: c.Epoch, Seq: row.Seq},
+		Pulled: pulled, LocalEnd: k.Cursor + segment.Seq(k.Lag),
+	}.Check(terms)
+}
+
 // deliveries records the highest seq that this process has sent to each consumer. Forgetting an
 // entry is safe: it can only cause a bare seq to be refused.
 type deliveries struct {
@@ -61,6 +85,7 @@ type delivered struct {
 	from     segment.Chain // of the latest rows
 	seq      segment.Seq
 	caughtUp segment.Term // the owner's term when no earlier epoch had rows left
+	pulled   segment.Term // the owner's term at the creation, or at the latest pull with rows of this chain
 }
 
 func (d *deliveries) get(c segment.Chain, name string) delivered {

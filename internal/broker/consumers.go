@@ -125,6 +125,10 @@ func (s *Session) CreateConsumer(ctx context.Context, ref ShardRef, name string,
 	if err != nil {
 		return out, err
 	}
+	if !out.Existed { // it cannot have rows of an earlier owner
+		term := s.logOf(c).term
+		s.deliveries.update(c, name, func(d *delivered) { d.pulled = term })
+	}
 	out.Clamped = !out.Existed && after.Seq != 0 && out.Cursor != after.Seq
 	err = s.addBacklog(ctx, ref, &out.ConsumerStatus)
 	return out, err
@@ -170,6 +174,9 @@ func (s *Session) AckConsumer(ctx context.Context, ref ShardRef, name string, ro
 	}
 	c, err := s.ackedChain(ctx, ref, name, row)
 	if err != nil {
+		return got, err
+	}
+	if err := s.checkAckAfterTakeover(ctx, c, name, row); err != nil {
 		return got, err
 	}
 	if s.writes(c) {

@@ -79,7 +79,23 @@ func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range
 			}
 		}
 	}
-	return withTerms(unread, s.termsOf(ctx, id.Stream))
+	return s.recordPull(ctx, id, withTerms(unread, s.termsOf(ctx, id.Stream)))
+}
+
+// recordPull stores the term of the rows before they are delivered, so that AckCursor can tell
+// which row EPOCH.SEQ names after a takeover.
+func (b *Broker) recordPull(ctx context.Context, id streamops.CursorID, rows iter.Seq2[Row, error]) iter.Seq2[Row, error] {
+	return func(yield func(Row, error) bool) {
+		var recorded segment.Epoch
+		for row, err := range rows {
+			if err == nil && row.Epoch != recorded && row.Term != 0 {
+				recorded, err = row.Epoch, b.streams.RecordPull(ctx, id, row.Epoch, row.Term)
+			}
+			if !yield(row, err) || err != nil {
+				return
+			}
+		}
+	}
 }
 
 // checkExists returns catalog.ErrNotFound if a stream has no row in the bucket or on this disk.

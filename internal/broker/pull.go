@@ -80,6 +80,9 @@ func (p *consumerPull) send(rows iter.Seq2[coldload.ShardRow, error], term segme
 		if err != nil {
 			return err
 		}
+		if p.sent == 0 && row.Epoch == p.chain.Epoch {
+			p.deliveries.update(p.chain, p.name, func(d *delivered) { d.pulled = term })
+		}
 		if p.sent++; !p.yield(Row{row, term}, nil) {
 			break
 		}

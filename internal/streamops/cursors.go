@@ -54,9 +54,12 @@ type cursor struct {
 	// and reuse its seq, so the cursor must then move back, but never before Uploaded.
 	Term     segment.Term `json:"term,omitempty"`
 	Uploaded segment.Pos  `json:"uploaded,omitzero"`
+	// Pulled is the term of the last rows that were delivered.
+	Pulled epochTerm `json:"pulled,omitzero"`
 
 	id      CursorID
 	version int64
+	rewound epochTerm // the takeover that moved it back, if any
 }
 
 func (c *cursor) token() *segment.Token {
@@ -87,25 +90,41 @@ func (m *Manager) loadCursor(ctx context.Context, id CursorID) (cursor, error) {
 
 // resolveCursor decodes a record, and moves the cursor back if its last rows were lost.
 func (m *Manager) resolveCursor(ctx context.Context, rec *catalog.StateRecord) (cursor, error) {
+	c, err := decodeCursor(rec)
+	if err != nil {
+		return c, err
+	}
+	err = c.rewind(ctx, m.historyOf(c.id.Stream))
+	return c, err
+}
+
+func decodeCursor(rec *catalog.StateRecord) (cursor, error) {
 	encoded, name, _ := strings.Cut(strings.TrimPrefix(rec.Key, cursorsPrefix), "/")
 	stream, err := hex.DecodeString(encoded)
 	c := cursor{id: CursorID{string(stream), name}, version: rec.Version}
 	if err != nil || json.Unmarshal(rec.Value, &c) != nil {
 		return c, unreadable(rec.Key)
 	}
+	return c, nil
+}
+
+// rewind moves the cursor back if its last rows were lost.
+func (c *cursor) rewind(ctx context.Context, h *history) error {
 	if c.Term == 0 {
-		return c, nil
+		return nil
 	}
 	var forked *catalog.ForkedError
-	switch err := m.reader.Check(ctx, c.id.Stream, *c.token()); {
+	epoch := c.Next.Epoch
+	switch err := h.check(ctx, *c.token()); {
 	case errors.As(err, &forked):
-		c.Next, c.Term = later(c.Uploaded, segment.Pos{Epoch: c.Next.Epoch, Seq: forked.Forked}), 0
+		c.Next, c.Term = later(c.Uploaded, segment.Pos{Epoch: epoch, Seq: forked.Forked}), 0
+		c.rewound = epochTerm{epoch, forked.Term}
 	case errors.Is(err, catalog.ErrNoPosition): // a rebuilt catalog may not know the term
 		c.Next, c.Term = c.Uploaded, 0
 	case err != nil:
-		return c, err
+		return err
 	}
-	return c, nil
+	return nil
 }
 
 func (m *Manager) saveCursor(ctx context.Context, c *cursor) error {
@@ -140,6 +159,10 @@ func (m *Manager) OpenCursor(ctx context.Context, id CursorID, exists func() err
 			from, err = m.createCursor(ctx, id, exists)
 			return err
 		}
+		if err == nil && c.rewound.Term != 0 {
+			c.Pulled = c.rewound // this pull starts again at the takeover
+			err = m.saveCursor(ctx, &c)
+		}
 		if err != nil {
 			return err
 		}
@@ -165,49 +188,6 @@ func (m *Manager) createCursor(ctx context.Context, id CursorID, exists func() e
 		return segment.Pos{}, err
 	}
 	return plan.LiveFrom, m.saveCursorDurably(ctx, &cursor{id: id, Next: plan.LiveFrom})
-}
-
-// Ack advances a cursor past the row at last, whose Term may be 0, and returns the cursor's next
-// position. It never moves the cursor back. localEnd is the last durable row of the stream's
-// shard if the caller owns it. Otherwise it is zero, and only uploaded rows can be acknowledged.
-func (m *Manager) Ack(ctx context.Context, id CursorID, last, localEnd segment.Token) (next segment.Pos, err error) {
-	err = retryConflicts(ctx, func() error {
-		c, err := m.loadCursor(ctx, id)
-		if err != nil {
-			return err
-		}
-		moved, err := m.cursorAfter(ctx, id, last, localEnd)
-		if next = later(c.Next, moved.Next); err != nil || next == c.Next {
-			return err
-		}
-		moved.version = c.version
-		return m.saveCursor(ctx, &moved)
-	})
-	return next, err
-}
-
-func (m *Manager) cursorAfter(ctx context.Context, id CursorID, last, localEnd segment.Token) (cursor, error) {
-	c := cursor{id: id, Next: last.Pos().Next()}
-	// The stream is read first, so that the token check knows of every fork up to its last row.
-	s, err := m.cat.Stream(ctx, id.Stream)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return c, err
-	}
-	if last.Term != 0 {
-		if err := m.reader.Check(ctx, id.Stream, last); err != nil {
-			return c, err
-		}
-	}
-	if !s.Last.Less(last.Pos()) {
-		return c, nil
-	}
-	if last.Epoch != localEnd.Epoch || last.Seq > localEnd.Seq {
-		return c, fmt.Errorf("%w: stream %q has no row at %s; acknowledge a position that a pull returned", catalog.ErrBeyondTip, id.Stream, last.Pos())
-	}
-	if c.Term = localEnd.Term; err == nil {
-		c.Uploaded = s.Last.Next()
-	}
-	return c, nil
 }
 
 // End makes ResetCursor skip all uploaded rows.

@@ -3,6 +3,7 @@ package streamops
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
@@ -23,6 +24,8 @@ type Manager struct {
 	state   catalog.StateStore
 	classes objstore.Classes
 	reader  *coldload.Reader
+
+	epochs atomic.Pointer[[]catalog.Topology] // cached for their shard counts, which never change
 }
 
 // New returns a Manager. Rules and expiry read no rows, and work with a nil reader.
