@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -135,6 +136,8 @@ type cursorResult struct {
 	Stream string           `json:"stream"`
 	Name   string           `json:"name"`
 	Next   *client.Position `json:"next,omitempty"`
+	// Created is set by a reset of a cursor that did not exist.
+	Created bool `json:"created,omitempty"`
 }
 
 func (a *app) cursorsReset() *cobra.Command {
@@ -147,11 +150,20 @@ func (a *app) cursorsReset() *cobra.Command {
 	to := cmd.Flags().String("to", "start", "the next row to consume: start (the oldest retained row), end (only new rows) or a position")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.withTarget(cmd.Context(), a.flushingOwner(tg, args[0]), node.ModeWrite, func(c *client.Client) error {
+			// A reset also repairs an unreadable cursor, so it must not depend on the listing.
+			before, listErr := c.Cursors(cmd.Context(), args[0])
 			next, err := c.ResetCursor(cmd.Context(), args[0], args[1], *to)
 			if err != nil {
 				return err
 			}
-			return printResult(a, cursorResult{args[0], args[1], &next}, fmt.Sprintf("Reset cursor %q on %q to %s.", args[1], args[0], nextText(next)))
+			result := cursorResult{Stream: args[0], Name: args[1], Next: &next}
+			text := "Reset cursor %q on %q to %s."
+			if listErr != nil {
+				text = "Reset or created cursor %q on %q at %s."
+			} else if result.Created = !slices.ContainsFunc(before, func(k client.Cursor) bool { return k.Name == args[1] }); result.Created {
+				text = "Created cursor %q on %q at %s; it did not exist. To see the others, run strandline cursors ls."
+			}
+			return printResult(a, result, fmt.Sprintf(text, args[1], args[0], nextText(next)))
 		})
 	}
 	return cmd

@@ -60,7 +60,9 @@ func TestRulesAndCursorsSurvive(t *testing.T) {
 	})
 	direct("consume", "s", "--name", "fast").wantOut(t, "")
 	direct("consume", "s", "--name", "slow").want(t, exitFailed, "trimmed", "cursors reset")
-	direct("cursors", "reset", "s", "slow").want(t, exitOK)
+	direct("cursors", "reset", "s", "slwo").want(t, exitOK, "Created")
+	direct("cursors", "rm", "s", "slwo").want(t, exitOK)
+	direct("cursors", "reset", "s", "slow").want(t, exitOK, "Reset cursor")
 	direct("consume", "s", "--name", "slow").wantOut(t, "")
 }
 
