@@ -35,11 +35,18 @@ func AcquireRow(row ChainRow, a *Acquire, epoch *Topology, now time.Time) (next 
 		return row, "", err
 	}
 	if row.Owner != a.Owner && row.Owner != (segment.UUID{}) {
-		takeover = fmt.Sprintf("term %d: %s takes over from %s", row.Term+1, a.Owner, row.Owner)
+		takeover = fmt.Sprintf("term %d: %s takes over from %s", row.Term+1, writerName(a.Owner, a.Address), writerName(row.Owner, row.Address))
 	}
 	row.Term++
 	row.Owner, row.Address, row.LeaseEnd = a.Owner, a.Address, now.Add(a.Lease)
 	return row, takeover, nil
+}
+
+func writerName(id segment.UUID, address string) string {
+	if address == "" {
+		return id.String()
+	}
+	return fmt.Sprintf("%s (%s)", address, id)
 }
 
 // checkAcquire holds an acquire against the chain row.

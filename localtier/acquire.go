@@ -21,9 +21,6 @@ func (s *shardLog) acquire(ctx context.Context, before catalog.ChainRow) error {
 	// A crash from here on leaves an empty directory, which never resumes: the next
 	// start takes another term and comes by here again.
 	if before.Owner != uuid.Nil {
-		if err := s.auditTakeover(ctx, before); err != nil {
-			return err
-		}
 		if row, err = s.takeOver(ctx, row, false); err != nil {
 			return err
 		}
@@ -86,14 +83,6 @@ func (s *shardLog) takeoverError(doing string, err error) error {
 		return s.refuse(ErrHeld, err, "another writer acquired the chain at the same time; restart this writer")
 	}
 	return fmt.Errorf("%s: %w", doing, err)
-}
-
-func (s *shardLog) auditTakeover(ctx context.Context, before catalog.ChainRow) error {
-	detail := fmt.Sprintf("writer %s took term %d; before: writer %s, term %d", s.owner, s.term, before.Owner, before.Term)
-	if err := s.catalog.Audit(ctx, "takeover", s.chain.String(), detail); err != nil {
-		return fmt.Errorf("record the takeover: %w", err)
-	}
-	return nil
 }
 
 func (s *shardLog) caller() absorb.Caller { return absorb.Caller{Owner: s.owner, Term: s.term} }

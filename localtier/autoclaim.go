@@ -134,9 +134,9 @@ func (s *shardLog) allowLocal(ctx context.Context) error {
 		a.used.Store(true)
 	}
 	if a.local.Load() {
-		return nil
+		return s.markLocal(ctx)
 	}
-	return s.withClaim(ctx, func(ctx context.Context) error {
+	err := s.withClaim(ctx, func(ctx context.Context) error {
 		if a.local.Load() {
 			return nil
 		}
@@ -144,6 +144,10 @@ func (s *shardLog) allowLocal(ctx context.Context) error {
 		a.local.Store(err == nil)
 		return err
 	})
+	if err != nil {
+		return err
+	}
+	return s.markLocal(ctx)
 }
 
 // localIdle reports whether all local rows are published and none came for a whole lease.
@@ -165,7 +169,10 @@ func (s *shardLog) syncClaim(ctx context.Context, idle bool) error {
 			a.local.Store(false)
 			idle = !a.used.Load()
 		}
-		return s.putClaim(ctx, assign.Claim{Member: a.member, Local: !idle})
+		if err := s.putClaim(ctx, assign.Claim{Member: a.member, Local: !idle}); err != nil || !idle {
+			return err
+		}
+		return s.unmarkLocal(ctx)
 	})
 }
 
@@ -191,6 +198,9 @@ func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err e
 func (w *Writer) beginAppend(ctx context.Context, stream string, ack Ack) (*shardLog, error) {
 	for {
 		s, err := w.route(ctx, stream)
+		if err == nil && s.auto == nil && s.acksLocally(ack) {
+			err = s.markLocal(ctx)
+		}
 		if err != nil || s.auto == nil {
 			return s, err
 		}

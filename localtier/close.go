@@ -93,7 +93,10 @@ func (s *shardLog) leave(ctx context.Context, cause error) error {
 		err = &LeftError{Chain: s.chain, Dir: s.dir, Segments: left, Bytes: bytes, Cause: orUnknown(cause)}
 	case cause == nil:
 		// A crash before this leaves a lease that ends by itself.
-		err = s.notReleased(s.catalog.ReleaseChain(ctx, s.chain, s.owner, s.term))
+		if err = s.unmarkLocal(ctx); err == nil {
+			err = s.catalog.ReleaseChain(ctx, s.chain, s.owner, s.term)
+		}
+		err = s.notReleased(err)
 	default:
 		err = cause
 	}

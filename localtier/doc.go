@@ -41,7 +41,8 @@
 //	           consumerspublish.go publishes a new consumer before it is used;
 //	           carried.go is what every SegmentStart repeats of them and of producers
 //	aside      quarantine.go lists, quarantineremove.go gives up, quarantineroom.go weighs,
-//	           salvage.go appends again
+//	           salvage.go appends again, except what salvagefilter.go finds deleted;
+//	           localmark.go lets a new owner report rows that may be left on the old disk
 //	assign     auto.go joins and leaves the automatic writers; autoloop.go and autojobs.go act
 //	           on internal/assign; automove.go takes and hands over; autoclaim.go records
 //	           local acknowledgements; shardset.go is the changing set of shards

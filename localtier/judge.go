@@ -12,6 +12,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
+	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -120,6 +122,11 @@ func (s *shardLog) verdictOf(ctx context.Context, q Quarantine) (*verdict, error
 	v = &verdict{Version: verdictVersion, ID: uuid.New(), Since: s.now().UTC(), Left: left}
 	if err := s.auditAside(ctx, q, v); err != nil {
 		return nil, err
+	}
+	if len(left) == 0 {
+		if err := stranded.Resolve(ctx, statetable.Writable(s.catalog), s.chain, q.Writer); err != nil {
+			return nil, err
+		}
 	}
 	b, err := json.Marshal(v)
 	if err != nil {

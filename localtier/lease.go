@@ -73,6 +73,7 @@ func (s *shardLog) renewLoop(ctx context.Context) {
 		case err == nil:
 			s.mended(renewing) // a shard without rows absorbs nothing that would
 			wait = every
+			s.retryMark(ctx)
 		case errors.Is(err, catalog.ErrFenced):
 			s.stopAndTell(ctx, s.fenced(fmt.Sprintf("the lease could not be renewed: %v", err)))
 			return

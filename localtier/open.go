@@ -54,6 +54,7 @@ type shardLog struct {
 
 	auto *autoShard // nil unless Options.Auto
 
+	mark      localMark
 	carried   carried
 	ancestors []ancestorEpoch // newest first; read-only after opening
 	snapshots snapshotFloor
@@ -165,6 +166,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 	}
 	s.lease = lease{life: o.Config.LeaseTime, now: o.Now}
 	s.progress.changed = make(chan struct{})
+	s.mark.lock = make(chan struct{}, 1)
 	s.sealSoon, s.sealAtOnce = make(chan struct{}, 1), make(chan struct{}, 1)
 	s.disk = freeDisk{dir: s.dir, least: o.Config.MinFreeDisk, now: o.Now}
 	return s

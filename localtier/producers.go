@@ -95,7 +95,7 @@ func (s *shardLog) confirmRefusal(ctx context.Context, stream string, err error)
 // while number is held.
 func (s *shardLog) nextOf(p Producer) bool {
 	last, known, _ := s.carried.producer(p.ID)
-	return !known || p.Sequence == last.Sequence+1
+	return !known || p.follows(last.Sequence)
 }
 
 // appendNext is the append; errTaken if another attempt was faster.
@@ -135,7 +135,7 @@ func (s *shardLog) appendAgain(ctx context.Context, q *request, ack Ack) (Result
 		}
 	}
 	switch {
-	case p.Sequence == last.Sequence+1:
+	case p.follows(last.Sequence):
 		return Result{}, errTaken
 	case p.Sequence != last.Sequence:
 		return Result{}, &SequenceError{Chain: s.chain, Producer: p.ID, Sequence: p.Sequence, Expect: last.Sequence + 1}

@@ -51,6 +51,7 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 		switch {
 		case err == nil:
 			tries, logged = 0, time.Time{}
+			s.retryMark(ctx)
 			continue
 		case ctx.Err() != nil || errors.Is(err, errCut):
 			return

@@ -37,11 +37,6 @@ func (s *shardLog) takeBack(ctx context.Context, before catalog.ChainRow) error 
 	if err != nil {
 		return err
 	}
-	if before.Owner != s.owner {
-		if err := s.auditTakeover(ctx, before); err != nil {
-			return err
-		}
-	}
 	local, st := s.wal.Sealed(), s.wal.State()
 	if row, err = s.passOver(ctx, row, local, st); err != nil {
 		return err

@@ -12,6 +12,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
+	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -38,6 +41,11 @@ func isSalvage(p Producer) bool {
 	return ok && uuid.Validate(id) == nil
 }
 
+// follows reports whether p is the append after last. Salvage skips the sequences of deleted rows.
+func (p Producer) follows(last uint64) bool {
+	return p.Sequence == last+1 || p.Sequence > last && isSalvage(p)
+}
+
 // Salvager appends one frame's rows; Writer.AppendAs is one, or a client of it. A
 // *SequenceError has to come through as such: it tells rows that stand already.
 type Salvager func(ctx context.Context, p Producer, stream string, rows []segment.Row) error
@@ -58,6 +66,9 @@ type Salvager func(ctx context.Context, p Producer, stream string, rows []segmen
 // their own client appended again since, with or without a producer: what is salvaged comes
 // in beside them.
 //
+// Salvage has no catalog, so it also appends rows of streams that were deleted since, and the
+// failover stays in strandline status. Use SalvageWith instead.
+//
 // ErrUnjudged: start a writer on the directory first. wal.ErrLocked: another salvage runs.
 func Salvage(ctx context.Context, q Quarantine, shards uint32, send Salvager) (rows uint64, err error) {
 	return SalvageOn(ctx, wal.OSFS(false), q, shards, send)
@@ -65,60 +76,142 @@ func Salvage(ctx context.Context, q Quarantine, shards uint32, send Salvager) (r
 
 // SalvageOn is Salvage on another file layer.
 func SalvageOn(ctx context.Context, fsys wal.FS, q Quarantine, shards uint32, send Salvager) (rows uint64, err error) {
-	return salvage(ctx, fsys, q, shards, send)
+	result, err := salvage(ctx, q, SalvageOptions{FS: fsys, Shards: shards, Send: send})
+	return result.Rows, err
 }
 
-func salvage(ctx context.Context, fsys wal.FS, q Quarantine, shards uint32, send Salvager) (rows uint64, err error) {
-	lock, err := lockAside(fsys, q.Dir)
-	if err != nil {
-		return 0, err
+// SalvageOptions are the options of SalvageWith.
+type SalvageOptions struct {
+	Catalog catalog.Catalog
+	// Shards is the shard count of the open epoch.
+	Shards uint32
+	Send   Salvager
+	// IncludeDeleted appends the rows that would be skipped, and those that earlier runs skipped.
+	IncludeDeleted bool
+	// DryRun changes nothing, and does not call Send.
+	DryRun bool
+	FS     wal.FS // nil: the operating system's
+}
+
+// SalvageResult is what SalvageWith did or, in a dry run, would do.
+type SalvageResult struct {
+	Rows uint64
+	// Skipped counts, by stream, the rows that this and earlier runs left out.
+	Skipped map[string]uint64
+	// Recreated lists the streams that were empty before the quarantined rows and were started
+	// again after the takeover. Two appends with IfLast "none" may both have succeeded.
+	Recreated []string
+	// Undeleted lists the deleted streams that get rows, because the deletion came before them.
+	Undeleted []string
+}
+
+// SalvageWith is Salvage, except that it skips the rows of streams that were deleted, or trimmed
+// past them, after they were written. Once it has finished, strandline status no longer reports
+// the failover. Each frame is checked just before it is sent, so a delete that runs at the same
+// moment can miss that one frame.
+func SalvageWith(ctx context.Context, q Quarantine, o SalvageOptions) (SalvageResult, error) {
+	if o.Catalog == nil || o.Shards == 0 || o.Send == nil && !o.DryRun {
+		return SalvageResult{}, fmt.Errorf("%w: SalvageOptions needs Catalog, Shards and Send", ErrInvalid)
 	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
-	v, err := readVerdict(fsys, q.Dir)
+	if o.FS == nil {
+		o.FS = wal.OSFS(false)
+	}
+	result, err := salvage(ctx, q, o)
+	if err != nil || o.DryRun {
+		return result, err
+	}
+	return result, stranded.Resolve(ctx, statetable.Writable(o.Catalog), q.Chain, q.Writer)
+}
+
+func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResult, err error) {
+	if !o.DryRun {
+		lock, lockErr := lockAside(o.FS, q.Dir)
+		if lockErr != nil {
+			return SalvageResult{}, lockErr
+		}
+		defer func() { err = errors.Join(err, lock.Close()) }()
+	}
+	v, err := readVerdict(o.FS, q.Dir)
 	if err != nil {
-		return 0, err
+		return SalvageResult{}, err
 	}
 	if v == nil {
-		return 0, fmt.Errorf("salvage %s: %w: start a writer on %s to determine which rows are missing from the log", q.Dir, ErrUnjudged, filepath.Dir(filepath.Dir(q.Dir)))
+		return SalvageResult{}, fmt.Errorf("salvage %s: %w: start a writer on %s to determine which rows are missing from the log", q.Dir, ErrUnjudged, filepath.Dir(filepath.Dir(q.Dir)))
 	}
-	p, err := readProgress(fsys, q.Dir)
-	if err != nil {
-		return 0, err
+	job := salvageJob{SalvageOptions: o, dir: q.Dir, left: v.Left}
+	if job.progress, err = readProgress(o.FS, q.Dir); err != nil {
+		return SalvageResult{}, err
 	}
-	if p.Verdict != v.ID {
-		p = salvageProgress{Verdict: v.ID}
+	if job.progress.Verdict != v.ID {
+		job.progress = salvageProgress{Verdict: v.ID}
 	}
-	job := salvageJob{fs: fsys, dir: q.Dir, shards: shards, send: send, progress: p}
-	if p.Done {
-		return 0, nil
+	if job.skipped, err = readSkipped(o.FS, q.Dir); err != nil {
+		return SalvageResult{}, err
 	}
-	for _, l := range v.Left {
-		if err := job.segment(ctx, l); err != nil {
-			return job.rows, errors.Join(err, job.record())
+	if o.Catalog != nil && len(v.Left) > 0 {
+		if job.filter, err = newSalvageFilter(ctx, o.Catalog, q.Chain, v.Left[0].Base); err != nil {
+			return SalvageResult{}, err
 		}
 	}
-	job.progress.Done = true
-	return job.rows, job.record()
+	err = job.run(ctx)
+	job.result.Skipped = job.skipped.counts()
+	return job.result, err
 }
 
 // salvageJob is one run.
 type salvageJob struct {
-	fs       wal.FS
-	dir      string
-	shards   uint32
-	send     Salvager
-	producer string                   // of the present segment
-	next     map[segment.Shard]uint64 // its sequences
+	SalvageOptions
+	dir    string
+	left   []leftOver
+	filter *salvageFilter // nil without a catalog
 
 	frames   uint64 // seen
 	progress salvageProgress
-	rows     uint64
+	skipped  skippedRows
+	result   SalvageResult
 }
 
-// segment sends the frames of one segment that were not acknowledged before.
-func (j *salvageJob) segment(ctx context.Context, l leftOver) (err error) {
+// leftFrame is the part of a frame that the chain does not have.
+type leftFrame struct {
+	segment.Batch
+	of leftOver
+	// ordinal counts the segment's frames that go to the same shard, from 1.
+	ordinal uint64
+}
+
+func (j *salvageJob) run(ctx context.Context) error {
+	if j.IncludeDeleted && len(j.skipped) > 0 {
+		if err := j.eachFrame(ctx, j.sendSkipped); err != nil {
+			return err
+		}
+		clear(j.skipped)
+		if err := j.record(); err != nil {
+			return err
+		}
+	}
+	if j.progress.Done {
+		return nil
+	}
+	if err := j.eachFrame(ctx, j.sendNew); err != nil {
+		return errors.Join(err, j.record())
+	}
+	j.progress.Done = true
+	return j.record()
+}
+
+func (j *salvageJob) eachFrame(ctx context.Context, visit func(context.Context, *leftFrame) error) error {
+	for _, l := range j.left {
+		if err := j.segment(ctx, l, visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// segment visits the frames of one segment that the chain does not have.
+func (j *salvageJob) segment(ctx context.Context, l leftOver, visit func(context.Context, *leftFrame) error) (err error) {
 	path := filepath.Join(j.dir, segment.FileName(l.ID))
-	f, err := j.fs.Open(path)
+	f, err := j.FS.Open(path)
 	if err != nil {
 		return err
 	}
@@ -130,7 +223,7 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver) (err error) {
 	if sc.UUID() != l.UUID {
 		return &segment.CorruptionError{File: path, Segment: l.ID, UUID: sc.UUID(), Reason: fmt.Sprintf("the verdict is about segment %s", l.UUID)}
 	}
-	j.producer, j.next = salvagePrefix+l.UUID.String(), make(map[segment.Shard]uint64)
+	ordinals := make(map[segment.Shard]uint64)
 	for {
 		frame, err := sc.Next()
 		if errors.Is(err, io.EOF) {
@@ -146,45 +239,41 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver) (err error) {
 		if err != nil {
 			return segment.InFile(err, path, l.ID)
 		}
-		if err := j.batch(ctx, b, l.Base); err != nil {
+		if isReserved(b.Stream) {
+			continue // a system record: what it records went another way
+		}
+		// Counted whoever has it: another copy's verdict may leave more of the segment.
+		shard := segment.ShardOf(b.Stream, j.Shards)
+		if ordinals[shard]++; b.Last() < l.Base {
+			continue
+		}
+		if b.First < l.Base {
+			b.Rows, b.First = b.Rows[l.Base-b.First:], l.Base // a trim can end inside a frame
+		}
+		if err := visit(ctx, &leftFrame{b, l, ordinals[shard]}); err != nil {
 			return fmt.Errorf("salvage rows %d to %d of stream %q: %w", b.First, b.Last(), b.Stream, err)
 		}
 	}
 }
 
-// batch sends a frame's rows, unless the chain, which goes on from base, has them, or an
-// earlier run sent them.
-func (j *salvageJob) batch(ctx context.Context, b segment.Batch, base segment.Seq) error {
-	if strings.HasPrefix(b.Stream, "~") {
-		return nil // a system record: what it records went another way
-	}
-	// Counted whoever has it: another copy's verdict may leave more of the segment.
-	shard := segment.ShardOf(b.Stream, j.shards)
-	j.next[shard]++
-	sequence := j.next[shard]
-	if b.Last() < base {
+// sendNew sends a frame's live rows, unless an earlier run dealt with it.
+func (j *salvageJob) sendNew(ctx context.Context, f *leftFrame) error {
+	if j.frames++; j.frames <= j.progress.Frames {
+		j.filter.noteSent(f.Stream)
 		return nil
 	}
-	if b.First < base {
-		b.Rows = b.Rows[base-b.First:] // a trim can end inside a frame
+	deleted := 0
+	if j.filter != nil && !j.IncludeDeleted {
+		var err error
+		if deleted, err = j.filter.check(ctx, f, &j.result); err != nil {
+			return err
+		}
+		j.skipped.add(f.Stream, f.First, deleted)
 	}
-	j.frames++
-	if j.frames <= j.progress.Frames {
-		return nil
-	}
-	if err := ctx.Err(); err != nil {
-		return context.Cause(ctx)
-	}
-	err := j.send(ctx, Producer{ID: j.producer, Sequence: sequence}, b.Stream, b.Rows)
-	var seq *SequenceError
-	switch {
-	case errors.As(err, &seq) && seq.Taken() && sequence+1 != seq.Expect:
-		// A run before this one got it in, and was cut before it could say so. The producer's
-		// last sequence is refused only if its rows differ, which is an error.
-	case err != nil:
-		return err
-	default:
-		j.rows += uint64(len(b.Rows))
+	if deleted < len(f.Rows) {
+		if err := j.send(ctx, Producer{ID: salvagePrefix + f.of.UUID.String(), Sequence: f.ordinal}, f.Stream, f.Rows[deleted:]); err != nil {
+			return err
+		}
 	}
 	j.progress.Frames = j.frames
 	if j.frames%progressEvery == 0 {
@@ -193,12 +282,52 @@ func (j *salvageJob) batch(ctx context.Context, b segment.Batch, base segment.Se
 	return nil
 }
 
+// sendSkipped uses a producer of its own, because the usual one has passed these sequences.
+func (j *salvageJob) sendSkipped(ctx context.Context, f *leftFrame) error {
+	span := j.skipped[f.Stream]
+	first, last := max(f.First, span.First), min(f.Last(), span.Last)
+	if first > last {
+		return nil
+	}
+	id := salvagePrefix + uuid.NewSHA1(f.of.UUID, []byte("deleted")).String()
+	return j.send(ctx, Producer{ID: id, Sequence: f.ordinal}, f.Stream, f.Rows[first-f.First:last-f.First+1])
+}
+
+func (j *salvageJob) send(ctx context.Context, p Producer, stream string, rows []segment.Row) (err error) {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if !j.DryRun {
+		err = j.Send(ctx, p, stream, rows)
+	}
+	var seq *SequenceError
+	switch {
+	case errors.As(err, &seq) && seq.Taken() && p.Sequence+1 != seq.Expect:
+		// A run before this one got it in, and was cut before it could say so. The producer's
+		// last sequence is refused only if its rows differ, which is an error.
+	case seq != nil && p.Sequence > seq.Expect:
+		return fmt.Errorf("the stream's owner cannot continue after skipped rows; upgrade it, then run salvage again: %w", err)
+	case err != nil:
+		return err
+	default:
+		j.result.Rows += uint64(len(rows))
+	}
+	return nil
+}
+
 func (j *salvageJob) record() error {
+	if j.DryRun {
+		return nil
+	}
+	// First, so that the progress never covers skipped rows that are not listed.
+	if err := j.skipped.store(j.FS, j.dir); err != nil {
+		return err
+	}
 	b, err := json.Marshal(j.progress)
 	if err != nil {
 		return err
 	}
-	return wal.ReplaceFile(j.fs, filepath.Join(j.dir, progressFile), b)
+	return wal.ReplaceFile(j.FS, filepath.Join(j.dir, progressFile), b)
 }
 
 // maxProgress bounds the progress file.

@@ -36,6 +36,9 @@ func (s *shardLog) take(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.reportStranded(ctx); err != nil {
+		return err
+	}
 	s.abortLeftovers(ctx)
 	// Behind the fence, so that what is in the chain by now is all that ever will be.
 	return s.judgeAside(ctx)

@@ -48,6 +48,10 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard)
 	s.owner = uuid.New() // of this act: nothing resumes it
 	row, err := s.closeChain(ctx, preempt)
+	if err == nil {
+		s.term = row.Term + 1 // the chain may have been closed by an earlier run
+		err = s.reportStranded(ctx)
+	}
 	if err != nil {
 		return row, &ShardError{Chain: s.chain, Dir: "", Doing: "close the chain", Err: err}
 	}
@@ -79,8 +83,8 @@ func (s *shardLog) closeChain(ctx context.Context, preempt bool) (catalog.ChainR
 	}
 	// A crash from here on leaves a chain without a writer: run it again, with steal, or
 	// after the lease's end.
-	if err := s.catalog.Audit(ctx, "takeover", s.chain.String(), fmt.Sprintf("term %d closes the chain", s.term)); err != nil {
-		return row, fmt.Errorf("record the takeover: %w", err)
+	if err := s.catalog.Audit(ctx, "close", s.chain.String(), fmt.Sprintf("term %d closes the chain", s.term)); err != nil {
+		return row, fmt.Errorf("record the closing: %w", err)
 	}
 	return s.takeOver(ctx, row, true)
 }

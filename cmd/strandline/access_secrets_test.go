@@ -53,7 +53,7 @@ var alsoNeeded = map[string][]string{
 var arguments = map[string][]string{
 	"append": {"s"}, "cat": {"s"}, "scan": {"0"}, "rm": {"s"}, "trim": {"s", "1"}, "explain": {"seg/x"}, "inspect": {"seg/x"}, "accept-loss": {"seg/x"},
 	"consumers list": {"0"}, "consumers create": {"0", "c"}, "consumers pull": {"0", "c"}, "consumers ack": {"0", "c", "1"}, "consumers rm": {"0", "c"},
-	"quarantine rm": {"x"}, "salvage": {"/dev/null/none"}, "topology set": {"--shards", "2"}, "token new": {"x", "--scopes", "read"}, "token hash": {"x", "--scopes", "read"},
+	"quarantine rm": {"x"}, "quarantine dismiss": {"x"}, "salvage": {"/dev/null/none"}, "topology set": {"--shards", "2"}, "token new": {"x", "--scopes", "read"}, "token hash": {"x", "--scopes", "read"},
 }
 
 // leaves are all commands that do something, by their path.

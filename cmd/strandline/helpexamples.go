@@ -150,6 +150,9 @@ func examples() map[string][]string {
 		},
 		"quarantine":    {"strandline quarantine ls --dir ./w0"},
 		"quarantine ls": {"strandline quarantine ls --dir ./w0"},
+		"quarantine dismiss": {
+			`strandline quarantine dismiss "$WRITER"`,
+		},
 		"quarantine rm": {
 			`strandline quarantine rm "$NAME" --dir ./w0 --dry-run`,
 			`strandline quarantine rm "$NAME" --dir ./w0 --yes`,

@@ -59,7 +59,7 @@ func (a *app) quarantineCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.quarantineLs(), a.quarantineRm())
+	cmd.AddCommand(a.quarantineLs(), a.quarantineRm(), a.quarantineDismiss())
 	return cmd
 }
 

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,6 +27,7 @@ type salvageFlags struct {
 	caller  callerFlags
 	all     bool
 	dryRun  bool
+	deleted bool
 }
 
 func (a *app) salvageCommand() *cobra.Command {
@@ -33,6 +37,7 @@ func (a *app) salvageCommand() *cobra.Command {
 		Short: "Append quarantined rows to their streams again",
 		Long: whatQuarantineIs + "\n\nSalvaged rows get new positions and keep their timestamp, transaction and payload. Running salvage again after an " +
 			"error is safe. It only duplicates rows that a client has also resent.\n\n" +
+			"Rows of a stream that was deleted, or trimmed past them, after they were written are skipped and listed.\n\n" +
 			"DIRECTORY is a path or a name from quarantine ls. It is kept until you run quarantine rm.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -61,6 +66,7 @@ func (a *app) salvageCommand() *cobra.Command {
 	f.backend.register(fs)
 	fs.BoolVar(&f.all, "all", false, "salvage every quarantined directory under --dir")
 	f.caller.register(fs)
+	fs.BoolVar(&f.deleted, "include-deleted", false, "also append the rows of streams that were deleted or trimmed since")
 	fs.BoolVar(&f.dryRun, "dry-run", false, "print what would be appended without appending it")
 	return cmd
 }
@@ -70,6 +76,12 @@ type salvaged struct {
 	quarantineOut
 	Sent uint64 `json:"sent"`
 	Err  string `json:"error,omitempty"`
+	// WouldSend replaces Sent in a dry run.
+	WouldSend *uint64 `json:"would_send,omitempty"`
+	// The rest is as in localtier.SalvageResult.
+	Skipped   map[string]uint64 `json:"skipped,omitempty"`
+	Recreated []string          `json:"recreated,omitempty"`
+	Undeleted []string          `json:"undeleted,omitempty"`
 }
 
 // A directory is judged in milliseconds, on a busy machine in a second or two.
@@ -79,9 +91,10 @@ const (
 )
 
 // once waits for a writer that was just started and judges what it set aside.
-func (s *salvager) once(ctx context.Context, q localtier.Quarantine) (sent uint64, err error) {
+func (s *salvager) once(ctx context.Context, q localtier.Quarantine, f *salvageFlags) (sent localtier.SalvageResult, err error) {
+	o := localtier.SalvageOptions{Catalog: s.tier.Catalog, Shards: s.shards, Send: s.send, DryRun: f.dryRun, IncludeDeleted: f.deleted}
 	for tries := 0; ; tries++ {
-		sent, err = localtier.Salvage(ctx, q, s.shards, s.send)
+		sent, err = localtier.SalvageWith(ctx, q, o)
 		if !errors.Is(err, wal.ErrLocked) || tries == judgeTries {
 			return sent, err
 		}
@@ -108,8 +121,17 @@ func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []loca
 	var errs []error
 	for i := range list {
 		one := salvaged{quarantineOut: quarantineOf(&list[i])}
-		if !f.dryRun {
-			one.Sent, err = s.once(ctx, list[i])
+		if f.dryRun {
+			one.WouldSend = &list[i].Rows // an upper bound, if the rows cannot be checked
+		}
+		if !f.dryRun || list[i].Judged && list[i].Damage == "" {
+			result, err := s.once(ctx, list[i], f)
+			one.Skipped, one.Recreated, one.Undeleted = result.Skipped, result.Recreated, result.Undeleted
+			if f.dryRun {
+				one.WouldSend = &result.Rows
+			} else {
+				one.Sent = result.Rows
+			}
 			switch {
 			case err != nil && gone(list[i].Dir):
 				// Judged since it was listed: the chain has all of it, or somebody removed it.
@@ -137,15 +159,15 @@ func (a *app) printSalvaged(out []salvaged, dryRun bool) error {
 		said := fmt.Sprintf("%s appended again", countOf(s.Sent, "row"))
 		switch {
 		case dryRun:
-			said = fmt.Sprintf("%s would be appended again (%s)", countOf(s.Rows, "row"), s.State)
+			said = fmt.Sprintf("%s would be appended again (%s)", countOf(*s.WouldSend, "row"), s.State)
 		case s.Err != "":
 			said += ", then it failed"
 		case s.State == "gone":
 			said = "nothing to salvage: the writer found all its rows in the log and removed it, unless you removed it yourself"
-		case s.Sent == 0:
+		case s.Sent == 0 && (s.State == "salvaged" || len(s.Skipped) == 0):
 			said = "already salvaged"
 		}
-		if _, err := fmt.Fprintf(a.out, "%s: %s\n", s.Dir, said); err != nil {
+		if _, err := fmt.Fprintf(a.out, "%s: %s\n%s", s.Dir, said, s.notes()); err != nil {
 			return err
 		}
 	}
@@ -154,6 +176,24 @@ func (a *app) printSalvaged(out []salvaged, dryRun bool) error {
 		return err
 	}
 	return nil
+}
+
+// notes lists the streams that need the operator's attention, one per line.
+func (s *salvaged) notes() string {
+	var b strings.Builder
+	for _, stream := range slices.Sorted(maps.Keys(s.Skipped)) {
+		fmt.Fprintf(&b, "  skipped: %s of stream %q, which was deleted or trimmed since\n", countOf(s.Skipped[stream], "row"), stream)
+	}
+	if len(s.Skipped) > 0 {
+		b.WriteString("  Skipped rows stay on this disk. Delete them with strandline quarantine rm, or append them with --include-deleted.\n")
+	}
+	for _, stream := range s.Recreated {
+		fmt.Fprintf(&b, "  warning: stream %q was started both by these rows and after the takeover; if clients use if_last=none, check it for two first rows\n", stream)
+	}
+	for _, stream := range s.Undeleted {
+		fmt.Fprintf(&b, "  warning: stream %q is deleted, but no deletion is recorded after these rows, so they bring it back\n", stream)
+	}
+	return b.String()
 }
 
 // salvager sends rows to the owners of their shards.

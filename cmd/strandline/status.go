@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/internal/statetable"
+	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -43,6 +44,8 @@ type statusOut struct {
 	Untaken *untaken `json:"untaken,omitempty"`
 	// Members are the writers started with --shards auto.
 	Members []memberOut `json:"members,omitempty"`
+	// Stranded are the failovers that may have left acknowledged rows on the old disk.
+	Stranded []stranded.Failover `json:"stranded,omitempty"`
 	// Shards as their writers see them, each asked over HTTP: those that answered.
 	Shards []shardOut `json:"shards"`
 	// Silent are the addresses of living writers that did not answer, and why.
@@ -158,6 +161,9 @@ func statusOf(ctx context.Context, t *tier, objects bool) (*statusOut, error) {
 	out.Dead = catalog.SumDead(dead, st.Now)
 	out.Untaken = untakenOf(tops, rows, st.Now)
 	if out.Members, err = membersOf(ctx, t.Catalog, tops); err != nil {
+		return nil, err
+	}
+	if out.Stranded, err = stranded.List(ctx, catalog.StateOf(t.Catalog)); err != nil {
 		return nil, err
 	}
 	if out.Alarms, err = recentAlarms(ctx, t.Catalog); err != nil {

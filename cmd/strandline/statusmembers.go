@@ -31,6 +31,8 @@ type memberOut struct {
 	Shards    []segment.Shard `json:"shards"`
 	// Local lists the shards that may hold unpublished local rows, and so fail over slowly.
 	Local []segment.Shard `json:"local_shards"`
+	// LeaseEnd is when the last of those shards can be taken over, unless the writer renews its lease.
+	LeaseEnd time.Time `json:"local_lease_end,omitzero"`
 	// Quarantined counts the rows on its disk that await salvage.
 	Quarantined uint64 `json:"quarantined_rows,omitempty"`
 }
@@ -50,6 +52,9 @@ func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology
 			if s := &view.Shards[i]; s.Member() == m.ID {
 				if o.Shards = append(o.Shards, s.Row.Shard); !s.Published() {
 					o.Local = append(o.Local, s.Row.Shard)
+					if s.Row.LeaseEnd.After(o.LeaseEnd) {
+						o.LeaseEnd = s.Row.LeaseEnd.UTC()
+					}
 				}
 			}
 		}
@@ -91,7 +96,7 @@ func (st *statusOut) memberProblems() (out []problem) {
 		case memberSilent:
 			next := "Restart it. Otherwise another automatic writer, if there is one, takes over within 15 s."
 			if len(m.Local) > 0 {
-				next = fmt.Sprintf("Restart it on the same disk. It may hold unpublished rows of %s, so failover waits for the lease.", shardList(m.Local))
+				next = fmt.Sprintf("Restart it on the same disk. It may hold unpublished rows of %s, so %s.", shardList(m.Local), takeoverText(m.LeaseEnd, st.Time))
 			}
 			silence := st.Time.Sub(m.Heartbeat).Round(time.Second)
 			out = append(out, problem{fmt.Sprintf("The writer of %s at %s has sent no heartbeat for %v.", shardList(m.Shards), m.Address, silence), next})
@@ -100,4 +105,11 @@ func (st *statusOut) memberProblems() (out []problem) {
 		}
 	}
 	return out
+}
+
+func takeoverText(leaseEnd, now time.Time) string {
+	if !now.Before(leaseEnd) {
+		return "failover waited for its lease, which has ended; another automatic writer, if there is one, takes over shortly"
+	}
+	return fmt.Sprintf("failover waits until its lease ends at %s, in %v", leaseEnd.Format(time.RFC3339), leaseEnd.Sub(now).Round(time.Second))
 }

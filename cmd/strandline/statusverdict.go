@@ -27,7 +27,7 @@ func overdueAfter(duty string) time.Duration {
 type problem struct{ what, next string }
 
 func (st *statusOut) problems() []problem {
-	return slices.Concat(st.alarmProblems(), st.recoveryProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.auditorProblems(), st.quarantineProblems())
+	return slices.Concat(st.strandedProblems(), st.alarmProblems(), st.recoveryProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.auditorProblems(), st.quarantineProblems())
 }
 
 // verdict is the first paragraph of status.
@@ -90,6 +90,21 @@ func (st *statusOut) uploadText() string {
 		return "all rows uploaded"
 	}
 	return countOf(pending, "row") + " waiting for upload"
+}
+
+// strandedProblems reports one problem per writer.
+func (st *statusOut) strandedProblems() (out []problem) {
+	shards := map[string][]string{}
+	for _, f := range st.Stranded {
+		shards[f.Name()] = append(shards[f.Name()], fmt.Sprintf("shard %d after %s", f.Shard, f.LastSafePos()))
+	}
+	for _, writer := range sorted(shards) {
+		out = append(out, problem{
+			fmt.Sprintf("The writer %s was replaced, and acknowledged rows on its disk may be missing from the log: %s.", writer, strings.Join(shards[writer], ", ")),
+			"Restart it on that disk, then run with its --dir: strandline salvage --all. If the disk is lost, run: strandline quarantine dismiss " + writer,
+		})
+	}
+	return out
 }
 
 // alarmProblems reports the latest recent alarm of each kind.

@@ -36,8 +36,11 @@ func TestStatusVerdict(t *testing.T) {
 		"no auditor":      {func(s *statusOut) { s.Auditors = 0 }, false, "strandline auditor"},
 		"job fails":       {func(s *statusOut) { s.Markers["gc"] = markersOut{LastError: "denied"} }, false, "denied"},
 		"job overdue":     {func(s *statusOut) { s.Markers["gc"] = markersOut{Due: 1, Oldest: &old} }, false, "48h"},
-		"on a writer":     {func(s *statusOut) { s.Members = []memberOut{{Quarantined: 2}} }, false, "2 quarantined rows"},
-		"quarantine":      {func(s *statusOut) { s.Quarantine = []quarantineOut{{State: "waits"}} }, false, "strandline salvage"},
+		"failover waits": {func(s *statusOut) {
+			s.Members = []memberOut{{State: memberSilent, Local: []segment.Shard{0}, LeaseEnd: now.Add(90 * time.Second)}}
+		}, false, "2026-03-01T12:01:30Z, in 1m30s"},
+		"on a writer": {func(s *statusOut) { s.Members = []memberOut{{Quarantined: 2}} }, false, "2 quarantined rows"},
+		"quarantine":  {func(s *statusOut) { s.Quarantine = []quarantineOut{{State: "waits"}} }, false, "strandline salvage"},
 	} {
 		st := &statusOut{
 			Time: now, Auditors: 1, Markers: map[string]markersOut{},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/internal/telemetry"
 	"github.com/strandline/strandline/objstore"
 )
@@ -71,6 +72,9 @@ func (t *tier) watched() telemetry.Sources {
 // audited adds what an auditor has.
 func (t *tier) audited(src telemetry.Sources, aud *auditor.Auditor) telemetry.Sources {
 	src.Auditor, src.Chains = aud.Summary, t.Catalog.Chains
+	src.Stranded = func(ctx context.Context) ([]stranded.Failover, error) {
+		return stranded.List(ctx, catalog.StateOf(t.Catalog))
+	}
 	return src
 }
 

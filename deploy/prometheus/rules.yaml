@@ -138,6 +138,15 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} found a corrupt local segment in shard {{ $labels.shard }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinelocaldamage
+      - alert: StrandlineRowsStranded
+        expr: >-
+          min by (epoch, shard, writer) (strandline_stranded_last_safe_seq)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Writer {{ $labels.writer }} may hold acknowledged rows of shard {{ $labels.shard }} after position {{ $labels.epoch }}.{{ $value | printf "%.0f" }} that are missing from the log.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinerowsstranded
       - alert: StrandlineQuarantine
         expr: >-
           strandline_quarantine_bytes > 0

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/statetable"
+	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/internal/verbs"
 	"github.com/strandline/strandline/segment"
 )
@@ -27,11 +28,33 @@ func (c *journaled) TrimStream(ctx context.Context, name string, pos segment.Pos
 	return change(ctx, c.j, func() (catalog.Stream, error) { return c.j.cat.TrimStream(ctx, name, pos) }, (*batch).noteTrim)
 }
 
-func (c *journaled) DeleteStream(ctx context.Context, name string) (catalog.Stream, error) {
-	return change(ctx, c.j, func() (catalog.Stream, error) { return c.j.cat.DeleteStream(ctx, name) }, (*batch).noteTrim)
+func (c *journaled) DeleteStream(ctx context.Context, name string) (s catalog.Stream, err error) {
+	err = Batch(ctx, func(ctx context.Context) (err error) {
+		if s, err = change(ctx, c.j, func() (catalog.Stream, error) { return c.j.cat.DeleteStream(ctx, name) }, (*batch).noteTrim); err != nil {
+			return err
+		}
+		return stranded.RecordDeletes(ctx, c, []catalog.Stream{s})
+	})
+	return s, err
 }
 
-func (c *journaled) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error) {
+func (c *journaled) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (streams []catalog.Stream, err error) {
+	err = Batch(ctx, func(ctx context.Context) (err error) {
+		if streams, err = c.trimStreams(ctx, cuts); err != nil {
+			return err
+		}
+		var deleted []catalog.Stream
+		for i := range cuts {
+			if cuts[i].Delete {
+				deleted = append(deleted, streams[i])
+			}
+		}
+		return stranded.RecordDeletes(ctx, c, deleted)
+	})
+	return streams, err
+}
+
+func (c *journaled) trimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error) {
 	commit := func() ([]catalog.Stream, error) { return catalog.TrimStreams(ctx, c.j.cat, cuts) }
 	return change(ctx, c.j, commit, func(b *batch, streams []catalog.Stream) {
 		for _, s := range streams {

@@ -75,7 +75,7 @@ func TestImportTable(t *testing.T) {
 			if (target == "internal/unwrap" || target == "internal/statetable") && (room == "catalog" || slices.Contains(allowed, "catalog")) {
 				continue
 			}
-			if dir == "localtier" && target == "internal/assign" {
+			if dir == "localtier" && (target == "internal/assign" || target == "internal/stranded") {
 				continue
 			}
 			if target == "internal/slotread" && slices.Contains(allowed, "absorb") {

@@ -11,12 +11,15 @@ import (
 const (
 	Arrivals   = "arrivals/"
 	Cursors    = "cursors/"
+	Deleted    = "deleted/"
 	Drain      = "drain/"
 	Expiry     = "expiry/"
 	Generation = catalog.GenerationKey
 	Journal    = "journal/"
+	Local      = "local/"
 	Rebuild    = "rebuild/"
 	Retention  = "retention/" // includes catalog.PrefixRulesKey
+	Stranded   = "stranded/"
 	Witness    = "witness"
 	Writers    = "writers/"
 )
@@ -43,12 +46,15 @@ type Family struct {
 var Families = []Family{
 	{Arrivals, Journaled},
 	{Cursors, Journaled},
+	{Deleted, Journaled},
 	{Drain, Transient},
 	{Expiry, Transient},
 	{Generation, Recreated},
 	{Journal, Recreated},
+	{Local, Transient},
 	{Rebuild, Journaled},
 	{Retention, Journaled},
+	{Stranded, Journaled},
 	{Witness, Recreated},
 	{Writers, Transient},
 }

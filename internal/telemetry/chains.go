@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
 )
 
 const (
@@ -18,11 +19,14 @@ const (
 )
 
 // chainsLook remembers the chains as the catalog had them.
-type chainsLook struct {
+type chainsLook = catalogLook[catalog.ChainRow]
+
+// catalogLook caches one listing of the catalog.
+type catalogLook[T any] struct {
 	now func() time.Time
 
 	mu      sync.Mutex
-	rows    []catalog.ChainRow
+	rows    []T
 	read    time.Time // when rows were; zero: never
 	asked   time.Time
 	asking  chan struct{} // closed when the question under way is answered; nil: none is
@@ -32,7 +36,7 @@ type chainsLook struct {
 
 // look returns the rows of a moment ago, asking for newer ones if they are old. A catalog
 // that is away does not hold up a scrape: it has the last ones, with their age.
-func (c *chainsLook) look(ctx context.Context, ask func(context.Context) ([]catalog.ChainRow, error)) ([]catalog.ChainRow, time.Time) {
+func (c *catalogLook[T]) look(ctx context.Context, ask func(context.Context) ([]T, error)) ([]T, time.Time) {
 	c.mu.Lock()
 	if !c.closed && c.asking == nil && (c.asked.IsZero() || c.now().Sub(c.asked) >= chainsEvery) {
 		c.asked, c.asking = c.now(), make(chan struct{})
@@ -54,7 +58,7 @@ func (c *chainsLook) look(ctx context.Context, ask func(context.Context) ([]cata
 	return c.rows, c.read
 }
 
-func (c *chainsLook) ask(ctx context.Context, ask func(context.Context) ([]catalog.ChainRow, error)) {
+func (c *catalogLook[T]) ask(ctx context.Context, ask func(context.Context) ([]T, error)) {
 	ctx, cancel := context.WithTimeout(ctx, chainsTimeout)
 	defer cancel()
 	rows, err := ask(ctx)
@@ -67,7 +71,7 @@ func (c *chainsLook) ask(ctx context.Context, ask func(context.Context) ([]catal
 	c.asking = nil
 }
 
-func (c *chainsLook) close() {
+func (c *catalogLook[T]) close() {
 	c.mu.Lock()
 	c.closed = true
 	c.mu.Unlock()
@@ -102,6 +106,29 @@ func (p *Provider) observeChains(ctx context.Context, s sink, src *Sources) {
 	}
 	for state, n := range count {
 		s.put("strandline_chains", float64(n), state)
+	}
+}
+
+func (p *Provider) observeStranded(ctx context.Context, s sink, src *Sources) {
+	if src.Stranded == nil {
+		return
+	}
+	failovers, read := p.stranded.look(ctx, src.Stranded)
+	if read.IsZero() {
+		return
+	}
+	s.put("strandline_stranded_shards", float64(len(failovers)))
+	// One address can have lost a shard several times. The earliest position counts.
+	lastSafe := map[[3]string]segment.Seq{}
+	for _, f := range failovers {
+		epoch, shard := chainLabel(f.Chain())
+		labels := [3]string{epoch, shard, f.Name()}
+		if seq, seen := lastSafe[labels]; !seen || f.LastSafe < seq {
+			lastSafe[labels] = f.LastSafe
+		}
+	}
+	for labels, seq := range lastSafe {
+		s.put("strandline_stranded_last_safe_seq", float64(seq), labels[:]...)
 	}
 }
 

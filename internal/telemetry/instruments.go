@@ -139,6 +139,7 @@ func (p *Provider) observe(ctx context.Context, o metric.Observer) error {
 	src.observeWriter(s, p.cfg.Now())
 	src.observeDuties(s)
 	p.observeChains(ctx, s, src)
+	p.observeStranded(ctx, s, src)
 	src.observeStores(s)
 	src.observeCache(s)
 	return nil

@@ -17,6 +17,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/prometheus/otlptranslator"
+
+	"github.com/strandline/strandline/internal/stranded"
 	"go.opentelemetry.io/otel/attribute"
 	otelprom "go.opentelemetry.io/otel/exporters/prometheus"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
@@ -36,13 +38,14 @@ type Provider struct {
 	traces *sdktrace.TracerProvider // nil: nothing is traced
 	tracer trace.Tracer             // nil likewise
 
-	sources atomic.Pointer[Sources]
-	chains  chainsLook
-	ins     instruments
-	push    pushState
-	labels  labelSets
-	began   time.Time // from when on counters count
-	closing sync.Once
+	sources  atomic.Pointer[Sources]
+	chains   chainsLook
+	stranded catalogLook[stranded.Failover]
+	ins      instruments
+	push     pushState
+	labels   labelSets
+	began    time.Time // from when on counters count
+	closing  sync.Once
 }
 
 // Start makes the meters, and begins to push if there is somewhere to push to: whether
@@ -62,7 +65,7 @@ func Start(ctx context.Context, cfg Config) (*Provider, error) {
 	}
 	p := &Provider{cfg: cfg, reg: prometheus.NewRegistry(), began: time.Now()}
 	p.sources.Store(&Sources{})
-	p.chains.now = cfg.Now
+	p.chains.now, p.stranded.now = cfg.Now, cfg.Now
 	where := cfg.endpoints()
 	res := p.resource(ctx)
 	readers, err := p.readers(ctx, where)
@@ -152,6 +155,7 @@ func (p *Provider) Close(ctx context.Context) error {
 		both.Go(func() { p.dropped(p.meters.Shutdown(ctx)) })
 		both.Wait()
 		p.chains.close()
+		p.stranded.close()
 	})
 	return nil
 }

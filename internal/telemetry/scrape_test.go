@@ -19,6 +19,7 @@ import (
 	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/internal/objcache/instance"
 	"github.com/strandline/strandline/internal/otlp"
+	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -140,6 +141,9 @@ func everything(t *testing.T, now time.Time) Sources {
 		Stale: func() error { return nil },
 		Ready: func() error { return nil }, Writer: func() Shards { return shards{status} }, Disk: &Disk{Dir: t.TempDir(), MinFree: 6, QuarantineMax: 8},
 		Auditor: func() auditor.Summary { return sum }, Chains: func(context.Context) ([]catalog.ChainRow, error) { return rows, nil },
+		Stranded: func(context.Context) ([]stranded.Failover, error) {
+			return []stranded.Failover{{Holder: stranded.Holder{Epoch: 1, Shard: 2, Address: "w1:8420"}, LastSafe: 41}}, nil
+		},
 		OTLP:   func() otlp.Counts { return otlp.Counts{Taken: 1, Later: 2, Records: 3} },
 		Pool:   func() catalog.Pool { return catalog.Pool{Open: 3, InUse: 1, Max: 4, Waits: 2, Waited: time.Second} },
 		Stores: func() []*objstore.Store { return []*objstore.Store{store, through} },

@@ -8,13 +8,14 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/objcache/instance"
 	"github.com/strandline/strandline/internal/otlp"
+	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 )
 
 // Sources are what a process gives to be looked at. A nil one is not there, and its
 // metrics are not served. Each may be called at any time, by several at once, and asks
-// neither the bucket nor the catalog, but for Chains.
+// neither the bucket nor the catalog, but for Chains and Stranded.
 type Sources struct {
 	// Ready is what /readyz says.
 	Ready func() error
@@ -29,8 +30,9 @@ type Sources struct {
 	RewritingHeld func() string
 	// Auditor is its summary so far.
 	Auditor func() auditor.Summary
-	// Chains is the one verb that a scrape may cost; it is asked at most every 15 seconds.
-	Chains func(ctx context.Context) ([]catalog.ChainRow, error)
+	// Chains and Stranded read the catalog; each is called at most every 15 seconds.
+	Chains   func(ctx context.Context) ([]catalog.ChainRow, error)
+	Stranded func(ctx context.Context) ([]stranded.Failover, error)
 	// Pool of the catalog's connections.
 	Pool func() catalog.Pool
 	// Stores are all that this process asks. Several around one bucket are one store.

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/printable"
+	"github.com/strandline/strandline/internal/stranded"
+)
+
+func (a *app) quarantineDismiss() *cobra.Command {
+	var b backendFlags
+	cmd := &cobra.Command{
+		Use: "dismiss WRITER", Short: "Stop reporting rows that a failover may have left on a lost disk",
+		Long: "WRITER is the address or ID that status shows. This deletes no rows: if the disk returns, they can still be salvaged.",
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			t, err := b.open(cmd.Context(), node.ModeWrite)
+			if err != nil {
+				return err
+			}
+			defer func() { err = closing(err, t) }()
+			dismissed, err := dismiss(cmd.Context(), t.Catalog, args[0])
+			if err != nil {
+				return err
+			}
+			if a.json {
+				return a.printJSON(dismissed)
+			}
+			for _, f := range dismissed {
+				fmt.Fprintf(a.out, "Dismissed the failover of shard %d from %s; its last safe position is %s.\n", f.Shard, printable.Text(f.Name()), f.LastSafePos())
+			}
+			return nil
+		},
+	}
+	b.register(cmd.Flags())
+	return cmd
+}
+
+func dismiss(ctx context.Context, cat catalog.Catalog, writer string) ([]stranded.Failover, error) {
+	failovers, err := stranded.List(ctx, catalog.StateOf(cat))
+	if err != nil {
+		return nil, err
+	}
+	failovers = slices.DeleteFunc(failovers, func(f stranded.Failover) bool { return f.Address != writer && f.Writer.String() != writer })
+	if len(failovers) == 0 {
+		return nil, fmt.Errorf("%w: no failover from writer %q is reported; see strandline status", catalog.ErrNotFound, writer)
+	}
+	return failovers, journal.Batch(ctx, func(ctx context.Context) error {
+		for _, f := range failovers {
+			detail := fmt.Sprintf("an operator dismissed the rows that writer %s may hold after position %s", f.Name(), f.LastSafePos())
+			if err := cat.Audit(ctx, "dismissed", f.Chain().String(), detail); err != nil {
+				return err
+			}
+			if err := stranded.Resolve(ctx, catalog.StateOf(cat), f.Chain(), f.Writer); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

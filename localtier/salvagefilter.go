@@ -1,0 +1,91 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
+	"github.com/strandline/strandline/internal/stranded"
+	"github.com/strandline/strandline/segment"
+)
+
+// salvageFilter finds the quarantined rows that were deleted after they were written. It compares
+// positions and terms, never clocks.
+type salvageFilter struct {
+	cat catalog.Catalog
+	// fork is where the log continued without the directory's rows. They were all acknowledged
+	// before the row that now has this position.
+	fork segment.Pos
+	sent map[string]bool // streams
+}
+
+func newSalvageFilter(ctx context.Context, cat catalog.Catalog, chain segment.Chain, firstLeft segment.Seq) (*salvageFilter, error) {
+	f := &salvageFilter{cat: cat, fork: segment.Pos{Epoch: chain.Epoch, Seq: firstLeft}, sent: map[string]bool{}}
+	row, err := cat.Chain(ctx, chain)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return f, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read chain %s: %w", chain, err)
+	}
+	if !row.Rebuilt() {
+		return f, nil
+	}
+	// The rows of a slot that a rebuild could not read are still part of the chain's history.
+	lost, err := (&shardLog{chain: chain, catalog: cat}).lostSlotRows(ctx, row)
+	for i := range lost {
+		if lost[i].First <= firstLeft && firstLeft < lost[i].Next {
+			f.fork.Seq = row.NextSeq
+		}
+	}
+	return f, err
+}
+
+func (f *salvageFilter) noteSent(stream string) {
+	if f != nil {
+		f.sent[stream] = true
+	}
+}
+
+// check returns how many of the frame's first rows are deleted. For the first rows that a stream
+// gets, it adds any warning to result.
+func (f *salvageFilter) check(ctx context.Context, frame *leftFrame, result *SalvageResult) (deleted int, _ error) {
+	s, err := f.cat.Stream(ctx, frame.Stream)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return 0, fmt.Errorf("check whether the stream was deleted: %w", err)
+	}
+	deletion, err := stranded.DeletionOf(ctx, statetable.Of(f.cat), frame.Stream)
+	if err != nil {
+		return 0, fmt.Errorf("check whether the stream was deleted: %w", err)
+	}
+	if f.fork.Less(s.LiveFrom) || deletion.Covers(f.fork, frame.of.Term) {
+		return len(frame.Rows), nil
+	}
+	if s.LiveFrom.Epoch == f.fork.Epoch && s.LiveFrom.Seq > frame.First {
+		deleted = int(min(s.LiveFrom.Seq, frame.Last()+1) - frame.First)
+	}
+	if deleted == len(frame.Rows) || f.sent[frame.Stream] {
+		return deleted, nil
+	}
+	f.noteSent(frame.Stream)
+	return deleted, f.warn(ctx, &s, result)
+}
+
+func (f *salvageFilter) warn(ctx context.Context, s *catalog.Stream, result *SalvageResult) error {
+	if s.Deleted {
+		result.Undeleted = append(result.Undeleted, s.Name)
+	}
+	if s.Last.Less(f.fork) {
+		return nil
+	}
+	plan, err := f.cat.Plan(ctx, catalog.PlanRequest{Stream: s.Name, Limit: 1})
+	if err != nil {
+		return fmt.Errorf("read the start of the stream: %w", err)
+	}
+	if len(plan.Refs) > 0 && !plan.Refs[0].FirstPos().Less(f.fork) {
+		result.Recreated = append(result.Recreated, s.Name)
+	}
+	return nil
+}

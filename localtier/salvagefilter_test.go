@@ -1,0 +1,168 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/stranded"
+	"github.com/strandline/strandline/segment"
+)
+
+func (f *fleet) trySalvage(from, to *fleetWriter, o SalvageOptions) (SalvageResult, error) {
+	f.Helper()
+	list, err := ListQuarantine(f.Context(), from.dir)
+	if err != nil || len(list) != 1 {
+		f.Fatalf("in quarantine: %+v, %v", list, err)
+	}
+	if o.Catalog, o.Shards = f.cat, 1; o.Send == nil {
+		o.Send = to.appendSalvaged
+	}
+	return SalvageWith(f.Context(), list[0], o)
+}
+
+func (f *fleet) salvage(from, to *fleetWriter, o SalvageOptions) SalvageResult {
+	f.Helper()
+	result, err := f.trySalvage(from, to, o)
+	noError(f.T, err)
+	return result
+}
+
+func (w *fleetWriter) appendSalvaged(ctx context.Context, p Producer, stream string, rows []segment.Row) error {
+	_, err := w.AppendAs(ctx, p, stream, rows, AckShared)
+	return err
+}
+
+func (f *fleet) write(w *fleetWriter, ack Ack, streams ...string) {
+	f.Helper()
+	for _, stream := range streams {
+		_, err := w.Append(f.Context(), stream, []segment.Row{{Payload: []byte("row")}}, ack)
+		noError(f.T, err)
+	}
+}
+
+func (f *fleet) remove(stream string) {
+	f.Helper()
+	s, err := f.cat.DeleteStream(f.Context(), stream)
+	noError(f.T, err)
+	noError(f.T, stranded.RecordDeletes(f.Context(), f.cat, []catalog.Stream{s}))
+}
+
+func (f *fleet) trim(stream string, below segment.Seq) {
+	f.Helper()
+	_, err := f.cat.TrimStream(f.Context(), stream, segment.Pos{Epoch: 1, Seq: below})
+	noError(f.T, err)
+}
+
+// salvageScene publishes "s" at seq 1 and "other" at seq 2, and strands two rows of each.
+type salvageScene struct {
+	beforeRows, ownerDead func(*fleet)
+	afterTakeover         func(f *fleet, b *fleetWriter)
+}
+
+func (c salvageScene) play(f *fleet) (a, b *fleetWriter) {
+	a = f.start("a")
+	f.write(a, AckShared, "s", "other")
+	if c.beforeRows != nil {
+		c.beforeRows(f)
+	}
+	f.write(a, AckLocal, "other", "s", "s", "other")
+	a.kill()
+	time.Sleep(fleetLease)
+	if c.ownerDead != nil {
+		c.ownerDead(f)
+	}
+	b = f.start("b", stealing)
+	if c.afterTakeover != nil {
+		c.afterTakeover(f, b)
+	}
+	return f.start("a"), b
+}
+
+func TestSalvageSkipsRowsDeletedSince(t *testing.T) {
+	t.Parallel()
+	const skipped, appended = "{2 map[s:2] [] []}", "{4 map[] [] []}"
+	remove := func(f *fleet) { f.remove("s") }
+	removeAfter := func(f *fleet, _ *fleetWriter) { f.remove("s") }
+	for name, c := range map[string]struct {
+		salvageScene
+		want string
+	}{
+		"untouched":                     {salvageScene{}, appended},
+		"deleted":                       {salvageScene{afterTakeover: removeAfter}, skipped},
+		"deleted before the takeover":   {salvageScene{ownerDead: remove}, skipped},
+		"deleted before the rows":       {salvageScene{beforeRows: remove}, "{4 map[] [] [s]}"},
+		"deleted before and after them": {salvageScene{beforeRows: remove, afterTakeover: removeAfter}, skipped},
+		"deleted and appended to":       {salvageScene{afterTakeover: func(f *fleet, b *fleetWriter) { f.remove("s"); f.write(b, AckShared, "s") }}, skipped},
+		"appended to and deleted":       {salvageScene{afterTakeover: func(f *fleet, b *fleetWriter) { f.write(b, AckShared, "s"); f.remove("s") }}, skipped},
+		"appended to":                   {salvageScene{afterTakeover: func(f *fleet, b *fleetWriter) { f.write(b, AckShared, "s") }}, appended},
+		"trimmed before them":           {salvageScene{afterTakeover: func(f *fleet, _ *fleetWriter) { f.trim("s", 2) }}, appended},
+		"trimmed past them":             {salvageScene{afterTakeover: func(f *fleet, b *fleetWriter) { f.write(b, AckShared, "s", "s"); f.trim("s", 4) }}, skipped},
+		"started by both owners":        {salvageScene{beforeRows: remove, afterTakeover: func(f *fleet, b *fleetWriter) { f.write(b, AckShared, "s") }}, "{4 map[] [s] []}"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, 1, func(f *fleet) {
+				a, b := c.play(f)
+				before := b.Status()[0].NextSeq
+				dry, done := f.salvage(a, b, SalvageOptions{DryRun: true}), f.salvage(a, b, SalvageOptions{})
+				if fmt.Sprint(dry) != c.want || fmt.Sprint(done) != c.want {
+					f.Errorf("the dry run gave %v and salvage %v, want %s", dry, done, c.want)
+				}
+				if grown := b.Status()[0].NextSeq - before; uint64(grown) != done.Rows {
+					f.Errorf("the log grew by %d rows", grown)
+				}
+				for _, want := range []uint64{4 - done.Rows, 0} {
+					if got := f.salvage(a, b, SalvageOptions{IncludeDeleted: true}); got.Rows != want || len(got.Skipped) > 0 {
+						f.Errorf("with IncludeDeleted: %v, want %d rows", got, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestSalvageStoresNoRowTwiceIfAStreamIsDeletedBetweenRuns(t *testing.T) {
+	t.Parallel()
+	for frames := range 5 {
+		withFleet(t, 1, func(f *fleet) {
+			a, b := salvageScene{}.play(f)
+			sent := 0
+			_, err := f.trySalvage(a, b, SalvageOptions{Send: func(ctx context.Context, p Producer, stream string, rows []segment.Row) error {
+				if sent++; sent > frames {
+					return context.Canceled
+				}
+				return b.appendSalvaged(ctx, p, stream, rows)
+			}})
+			if err != nil && !errors.Is(err, context.Canceled) {
+				f.Fatal(err)
+			}
+			progress, _ := filepath.Glob(filepath.Join(a.dir, quarantineDir, "*", progressFile))
+			noError(f.T, os.Remove(progress[0])) // as after a crash
+			f.remove("s")
+			f.salvage(a, b, SalvageOptions{})
+			for stream, want := range map[string]int{"s": 0, "other": 3} {
+				if plan, err := f.cat.Plan(f.Context(), catalog.PlanRequest{Stream: stream}); err != nil || len(plan.Refs) != want {
+					f.Errorf("interrupted after %d frames: %q has %d rows, want %d: %v", frames, stream, len(plan.Refs), want, err)
+				}
+			}
+		})
+	}
+}
+
+func TestDeleteWithoutAFailoverStoresNoRecord(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 1, func(f *fleet) {
+		f.write(f.start("a", static), AckShared, "s")
+		f.members[0].kill()
+		f.write(f.start("a", static), AckLocal, "other")
+		f.remove("s")
+		if d, err := stranded.DeletionOf(f.Context(), f.cat, "s"); err != nil || d != (stranded.Deletion{}) {
+			f.Errorf("recorded %+v: %v", d, err)
+		}
+	})
+}
