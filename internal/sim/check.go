@@ -33,6 +33,11 @@ type checker struct {
 
 	closing map[segment.Epoch]time.Time // when a reshard first marked the epoch closing
 
+	consumers  map[segment.Chain]consumerPromise
+	expiring   bool             // a script applies shard retention through trims
+	cuts       map[string][]cut // by stream
+	unsalvaged map[string]bool  // streams that salvage listed as skipped
+
 	preempted   []termOf  // terms that an automatic writer ended without waiting for the lease
 	pinnedUntil time.Time // a scenario allows no shard to move before this
 
@@ -42,8 +47,8 @@ type checker struct {
 
 func newChecker(s *Sim) *checker {
 	return &checker{
-		closing: map[segment.Epoch]time.Time{},
-		sim:     s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
+		closing: map[segment.Epoch]time.Time{}, consumers: map[segment.Chain]consumerPromise{}, cuts: map[string][]cut{}, unsalvaged: map[string]bool{},
+		sim: s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
 		rows: map[segment.Chain]catalog.ChainRow{}, live: map[string]segment.Pos{}, trims: map[string]segment.Pos{},
 		asked: map[segment.Chain]segment.Seq{}, removed: map[segment.Chain]bool{}, owners: map[termOf]string{}, doomed: map[string]bool{}, lost: map[string]*content{}, promised: newPromises(),
 	}
@@ -80,6 +85,8 @@ func (k *checker) after(c *call) {
 		k.resharded(v, c)
 		k.trimmed(v, c)
 		k.burned(v, c)
+		k.noteCut(v, c)
+		k.consumersKept(v)
 		switch c.what {
 		case "cat AbsorbSlot", "cat CommitRewrite", "cat RetireRefs", "cat TrimStream", "cat DeleteStream", "cat RaiseWatermark", "cat AcceptLoss":
 			k.refs(v)
@@ -188,6 +195,7 @@ func (k *checker) consumerGoes(c segment.Chain) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
 	k.removed[c] = true
+	delete(k.consumers, c)
 }
 
 // openFailed takes in why a writer did not start.

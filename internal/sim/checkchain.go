@@ -153,6 +153,8 @@ func (k *checker) happened(c segment.Chain, r slotRow) {
 		k.violated("I1", "chain %s seq %d of %q holds %q, which nobody appended", c, r.seq, r.stream, short(r.payload))
 	case rec.stream != r.stream:
 		k.violated("I1", "%q was appended to %q and stands in %q", short(r.payload), rec.stream, r.stream)
+	case rec.deleted:
+		k.violated(ruleSalvage, "%q of %q was deleted, and is back at %s seq %d", short(r.payload), r.stream, c, r.seq)
 	case rec.inHistory:
 		k.violated("I1", "%q is twice in the history, the second time at %s seq %d", short(r.payload), c, r.seq)
 	default:

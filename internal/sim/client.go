@@ -144,14 +144,15 @@ func (c *client) ask(ctx context.Context, as localtier.Producer, stream string, 
 
 // consume is a durable consumer's life.
 func (p *process) consume(ctx context.Context, w *localtier.Writer, t catalog.Topology, rng *rand.Rand) {
-	const name = "c1"
+	const name = consumerName
 	for p.pause(ctx, 3*time.Second+time.Duration(rng.Int64N(int64(4*time.Second)))) {
 		shard := segment.Shard(rng.IntN(int(t.Shards)))
 		chain := segment.Chain{Epoch: t.Epoch, Shard: shard}
 		switch n := rng.IntN(20); {
 		case n < 3:
-			_, err := w.CreateConsumer(ctx, shard, name, 0)
-			p.hit("consumer create " + kindOf(err))
+			p.hit("consumer create " + kindOf(p.createConsumer(ctx, w, chain)))
+		case n >= 17:
+			p.hit("consumer pull " + kindOf(p.pull(ctx, w, chain)))
 		case n < 4:
 			p.sim.check.consumerGoes(chain)
 			err := w.RemoveConsumer(ctx, shard, name)

@@ -132,12 +132,16 @@ func (s *Sim) salvage() error {
 				return fmt.Errorf("%s: quarantine %s: %s", name, q.Dir, q.Damage)
 			}
 			err := s.withWriter(m, func(p *process, w *localtier.Writer) error {
-				n, err := localtier.SalvageOn(p.ctx, m.disk, q, o(w), func(ctx context.Context, pr localtier.Producer, stream string, rows []segment.Row) error {
+				send := func(ctx context.Context, pr localtier.Producer, stream string, rows []segment.Row) error {
 					_, err := w.AppendAs(ctx, pr, stream, rows, localtier.AckShared)
 					return err
-				})
-				if n > 0 {
+				}
+				result, err := localtier.SalvageWith(p.ctx, q, localtier.SalvageOptions{Catalog: p.catalog, FS: m.disk, Shards: o(w), Send: send})
+				if result.Rows > 0 {
 					s.cover.hitLocked(s, "salvaged")
+				}
+				for stream := range result.Skipped {
+					s.check.unsalvaged[stream] = true
 				}
 				return err
 			})

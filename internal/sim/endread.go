@@ -61,7 +61,7 @@ func (p *process) readThrough(r *coldload.Reader, stream string) error {
 // kept is I1 for all that was ever acknowledged: it is in the history, unless it was
 // acknowledged as local on a disk that is lost.
 func (k *checker) kept() {
-	for _, r := range k.model.records {
+	for i, r := range k.model.records {
 		switch {
 		case r.acked == localtier.AckShared && r.inHistory && !r.destroyed && (r.in != r.chain || r.at != r.seq):
 			k.violated("I8", "%q was acknowledged as shared at %s seq %d, but is at %s seq %d", short(r.payload), r.chain, r.seq, r.in, r.at)
@@ -70,6 +70,8 @@ func (k *checker) kept() {
 			k.sim.cover.hitLocked(k.sim, "row destroyed with its object and the catalog")
 		case r.acked == localtier.AckLocal && r.life != r.machine.life:
 			k.sim.cover.hitLocked(k.sim, "row lost with its disk")
+		case k.maySkip(i):
+			k.sim.cover.hitLocked(k.sim, "deleted row not salvaged")
 		default:
 			k.violated("I1", "%q of %q, acknowledged as %s at %s seq %d by %s, is nowhere", short(r.payload), r.stream, r.acked, r.chain, r.seq, r.machine.name)
 		}

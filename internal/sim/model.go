@@ -32,6 +32,7 @@ type record struct {
 	seq   segment.Seq
 
 	inHistory bool
+	deleted   bool          // while only a quarantine had it
 	destroyed bool          // with both its object and its catalog entry
 	was       bool          // until the catalog was rolled back
 	in        segment.Chain // where, and at

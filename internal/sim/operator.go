@@ -58,8 +58,10 @@ func (s *Sim) operatorTrim() {
 		if !ok {
 			return nil
 		}
+		succeeded := s.check.beginCut(stream, at)
 		trimmed, err := p.catalog.TrimStream(ctx, stream, at)
 		if err == nil {
+			succeeded()
 			s.check.trimAcknowledged(trimmed)
 		}
 		if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, catalog.ErrBeyondTip) {
@@ -85,8 +87,10 @@ func (k *checker) trimTo(stream string, draw float64) (segment.Pos, bool) {
 func (s *Sim) operatorRemove() {
 	stream := streamNames[s.rng.IntN(len(streamNames))]
 	s.operate("rm", 3, func(ctx context.Context, p *process) error {
+		succeeded := s.check.beginCut(stream, segment.Pos{})
 		deleted, err := p.catalog.DeleteStream(ctx, stream)
 		if err == nil {
+			succeeded()
 			s.check.trimAcknowledged(deleted)
 		}
 		if err == nil && s.cfg.purges() {

@@ -1,0 +1,83 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/stranded"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// ruleSalvage: a row that a takeover left behind never enters the log once its stream was
+	// deleted or trimmed past it.
+	ruleSalvage Rule = "salvage"
+	// ruleUnreported: while such a row is missing, the catalog records the failover.
+	ruleUnreported Rule = "unreported"
+)
+
+// isLeftBehind reports whether only salvage can still add a row to the log.
+func (k *checker) isLeftBehind(r *record) bool {
+	row := k.rows[r.chain]
+	return r.acked == localtier.AckLocal && !r.inHistory && !r.was && (row.Closed || row.LastTerm > r.term)
+}
+
+// beginCut precedes a trim below a position or, with the zero position, a delete. The returned
+// function follows its success.
+func (k *checker) beginCut(stream string, below segment.Pos) (succeeded func()) {
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	era := k.era()
+	var covered []*record
+	for _, r := range k.model.records {
+		if r.stream == stream && k.isLeftBehind(r) && (below == segment.Pos{} || segment.Pos{Epoch: r.chain.Epoch, Seq: r.seq}.Less(below)) {
+			covered = append(covered, r)
+		}
+	}
+	return func() {
+		k.sim.applying.Lock()
+		defer k.sim.applying.Unlock()
+		for _, r := range covered {
+			r.deleted = r.deleted || era >= 0 && era == k.era()
+		}
+	}
+}
+
+// cut is the state of the run when a trim or delete was applied.
+type cut struct {
+	attempted int                            // rows
+	ended     map[segment.Chain]segment.Term // terms up to this one had lost their lease
+}
+
+func (k *checker) noteCut(v memory.View, c *call) {
+	if c.what != "cat TrimStream" && c.what != "cat DeleteStream" {
+		return
+	}
+	applied := cut{len(k.model.records), map[segment.Chain]segment.Term{}}
+	for row := range v.Chains() {
+		if applied.ended[row.Chain] = row.Term; row.Term > 0 && !row.Closed && k.sim.databaseNow().Before(row.LeaseEnd) {
+			applied.ended[row.Chain]--
+		}
+	}
+	stream, _, _ := strings.Cut(c.key, " ")
+	k.cuts[stream] = append(k.cuts[stream], applied)
+}
+
+// maySkip reports whether salvage listed the i-th row's stream, and a trim or delete came after
+// the row or after the end of its term.
+func (k *checker) maySkip(i int) bool {
+	r := k.model.records[i]
+	return k.unsalvaged[r.stream] && slices.ContainsFunc(k.cuts[r.stream], func(c cut) bool { return i < c.attempted || r.term <= c.ended[r.chain] })
+}
+
+// expectReported checks that a failover is reported exactly if rows are missing.
+func (s *script) expectReported() {
+	p := s.spawn("op9")
+	failovers, err := stranded.List(p.ctx, catalog.StateOf(p.catalog))
+	s.must(err)
+	missing := slices.ContainsFunc(s.model.records, s.check.isLeftBehind)
+	s.expect(missing == (len(failovers) > 0), ruleUnreported, "rows are missing: %t; reported failovers: %+v", missing, failovers)
+}
