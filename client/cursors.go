@@ -42,11 +42,18 @@ func cursorCall(method, what, stream, name string) (*call, error) {
 // starts at the first live row. The error is ErrTrimmed or ErrDeleted if rows were deleted before
 // the cursor acknowledged them.
 func (c *Client) PullCursor(ctx context.Context, stream, name string, limit int) iter.Seq2[Row, error] {
+	return c.pullCursor(ctx, stream, name, limit, false)
+}
+
+func (c *Client) pullCursor(ctx context.Context, stream, name string, limit int, wait bool) iter.Seq2[Row, error] {
 	q, err := cursorCall(http.MethodPost, "pull for", stream, name)
 	if err != nil {
 		return failing(err)
 	}
 	q.path += "/pull"
+	if wait {
+		q.query.Set("wait", consumeWait)
+	}
 	return c.read(ctx, *q, ReadOptions{Limit: cmp.Or(limit, 1000)})
 }
 
@@ -120,7 +127,9 @@ const (
 	// A batch is what a crash can deliver twice.
 	consumeRows  = 10_000
 	consumeBytes = 8 << 20
-	// An idle follower polls less and less often within these bounds.
+	// consumeWait is below the 60 seconds after which common proxies end a silent request.
+	consumeWait = "45s"
+	// If the server does not wait, an idle follower polls less and less often within these bounds.
 	consumePollMin = 50 * time.Millisecond
 	consumePollMax = time.Second
 	// ackGrace lets a handled batch be acknowledged after the context has ended.
@@ -134,16 +143,21 @@ func (c *Client) Consume(ctx context.Context, stream string, o ConsumeOptions, h
 	if o.Limit < 0 {
 		return fmt.Errorf("consume %q: %w: Limit %d", stream, ErrConfig, o.Limit)
 	}
-	left, pause := cmp.Or(o.Limit, math.MaxInt), consumePollMin
+	left, pause, wait := cmp.Or(o.Limit, math.MaxInt), consumePollMin, o.Follow
 	for left > 0 {
-		batch, more, err := c.pullBatch(ctx, stream, o.Name, min(left, consumeRows))
+		began := time.Now()
+		batch, more, err := c.pullBatch(ctx, stream, o.Name, min(left, consumeRows), wait)
+		if wait && len(batch) == 0 && errors.Is(err, ErrInvalid) { // an older server refuses the parameter
+			wait = false
+			continue
+		}
 		if len(batch) > 0 {
 			last := batch[len(batch)-1].Position()
 			if err := handle(batch); err != nil {
 				return err
 			}
 			left, pause = left-len(batch), consumePollMin
-			if err = c.ackHandled(ctx, stream, o.Name, last); err == nil && more {
+			if err = c.ackHandled(ctx, stream, o.Name, last); err == nil && (more || wait) {
 				continue
 			}
 		}
@@ -152,7 +166,7 @@ func (c *Client) Consume(ctx context.Context, stream string, o ConsumeOptions, h
 		if !retry {
 			return err
 		}
-		if !sleep(ctx, pause) {
+		if !sleep(ctx, pause-time.Since(began)) {
 			return context.Cause(ctx)
 		}
 		pause = min(2*pause, consumePollMax)
@@ -161,9 +175,9 @@ func (c *Client) Consume(ctx context.Context, stream string, o ConsumeOptions, h
 }
 
 // pullBatch also returns the rows before an error. more means that further rows may follow.
-func (c *Client) pullBatch(ctx context.Context, stream, name string, limit int) (batch []Row, more bool, _ error) {
+func (c *Client) pullBatch(ctx context.Context, stream, name string, limit int, wait bool) (batch []Row, more bool, _ error) {
 	size := 0
-	for row, err := range c.PullCursor(ctx, stream, name, limit) {
+	for row, err := range c.pullCursor(ctx, stream, name, limit, wait) {
 		if err != nil {
 			return batch, true, err // the next pull reports a lasting error again
 		}

@@ -23,11 +23,13 @@ type Position struct {
 
 // Stream is a stream as the catalog knows it.
 type Stream struct {
-	Name     string    `json:"stream"`
-	LiveFrom Position  `json:"live_from"` // the first position that no trim gave up
-	Last     Position  `json:"last"`      // the last row that is absorbed
-	Deleted  bool      `json:"deleted"`
-	Created  time.Time `json:"created"`
+	Name     string   `json:"stream"`
+	LiveFrom Position `json:"live_from"` // the first position that no trim gave up
+	Last     Position `json:"last"`      // the last row that is absorbed
+	// Unpublished is the last acknowledged row if that is after Last, and otherwise zero. Only writers report it.
+	Unpublished Position  `json:"unpublished,omitzero"`
+	Deleted     bool      `json:"deleted"`
+	Created     time.Time `json:"created"`
 }
 
 // StreamInfo is a Stream with its details.

@@ -64,13 +64,15 @@ type Broker struct {
 	shardCounts shardCounts
 	tips        tips
 	feeds       feeds
-	seeks       chan struct{} // limits followers that search for a stream's end
+	watchers    watchers
+	sharedRefs  sharedRefs
+	reads       chan struct{} // see admitRead
 	deliveries  deliveries
 	readiness   cachedCheck
 }
 
-// maxSeeks is far below the limit on followers, because each search may read ahead in the bucket.
-const maxSeeks = 128
+// maxReads is far below the limit on followers, because each read may fetch ahead from the bucket.
+const maxReads = 128
 
 // New returns the broker of a node. Call Serve or Refresh before it serves rows.
 func New(n *node.Node, role Role, o Options) (*Broker, error) {
@@ -94,7 +96,8 @@ func (p Parts) New(role Role, o Options) *Broker {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.FollowPoll = cmp.Or(o.FollowPoll, DefaultFollowPoll)
 	o.Hold = cmp.Or(o.Hold, HoldTime)
-	b := &Broker{role: role, opts: o, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, seeks: make(chan struct{}, maxSeeks)}
+	b := &Broker{role: role, opts: o, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
+	b.watchers.byLog, b.feeds.catalog = map[localLog]*watcher{}, p.Catalog
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
 	b.feeds.catchUps.slots, b.feeds.tipLoads.slots = make(chan struct{}, MaxCatchUps), make(chan struct{}, maxTipLoads)
 	if o.Remote != nil {

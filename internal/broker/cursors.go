@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
@@ -62,9 +63,44 @@ func (s *Session) checkCursor(ctx context.Context, scope string, id streamops.Cu
 }
 
 // PullCursor yields up to r.Limit rows after a cursor, which is created if necessary and does not
-// move. With r.From, it yields the rest of an interrupted pull instead.
-func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range) iter.Seq2[Row, error] {
-	err := s.checkCursor(ctx, access.Read, id)
+// move. With r.From, it yields the rest of an interrupted pull instead. If there is no row, or no
+// stream yet, it waits for one up to wait.
+func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range, wait time.Duration) iter.Seq2[Row, error] {
+	if err := s.checkCursor(ctx, access.Read, id); err != nil {
+		return failed(err)
+	}
+	likelyIdle := wait > 0 && r.From == segment.Pos{}
+	return waitingPull{Session: s, src: &streamSource{s.epoch, id.Stream}, pull: func() iter.Seq2[Row, error] {
+		idle := likelyIdle && s.isIdle(ctx, id)
+		if likelyIdle = false; idle {
+			return func(func(Row, error) bool) {}
+		}
+		return s.pullCursor(ctx, id, r)
+	}}.rows(ctx, wait)
+}
+
+// isIdle reports that no row follows a cursor, if the stream's owner can tell that cheaply.
+func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID) bool {
+	log := b.streamLog(id.Stream)
+	if !log.exists() {
+		return false
+	}
+	first, _, err := log.span(ctx) // before the catalog, which then has every row before first
+	if err != nil {
+		return false
+	}
+	next, caughtUp, err := b.streams.CaughtUp(ctx, id)
+	if next = later(next, log.pos(first)); err != nil || !caughtUp || next.Epoch != log.chain.Epoch {
+		return false
+	}
+	for range log.epoch.diskRows(ctx, id.Stream, next.Seq, 0) {
+		return false
+	}
+	return true
+}
+
+func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range) iter.Seq2[Row, error] {
+	err := s.Authorize(access.Read) // the token may have been revoked during the wait
 	if err == nil && r.From == (segment.Pos{}) {
 		r.From, r.Token, err = s.streams.OpenCursor(ctx, id, func() error { return s.checkExists(ctx, id.Stream) })
 	}
@@ -72,7 +108,7 @@ func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range
 		return failed(err)
 	}
 	unread := func(yield func(coldload.ShardRow, error) bool) {
-		for row, err := range s.checkedRows(ctx, id.Stream, &r) {
+		for row, err := range s.checkedRows(ctx, id.Stream, &r, true) {
 			// The cursor can be at the end of a stream that has no uploaded row yet.
 			if errors.Is(err, catalog.ErrNotFound) || !yield(row, err) {
 				return
@@ -98,14 +134,14 @@ func (b *Broker) recordPull(ctx context.Context, id streamops.CursorID, rows ite
 	}
 }
 
-// checkExists returns catalog.ErrNotFound if a stream has no row in the bucket or on this disk.
+// checkExists returns ErrNoStream if a stream has no row in the bucket or on this disk.
 func (e *epoch) checkExists(ctx context.Context, stream string) error {
-	for _, err := range e.streamRows(ctx, stream, segment.Pos{}, coldload.Bounds{Limit: 1}) {
+	for _, err := range e.streamRows(ctx, stream, segment.Pos{}, coldload.Bounds{Limit: 1}, false) {
 		if !errors.Is(err, localtier.ErrNotOwner) {
 			return err
 		}
 	}
-	return fmt.Errorf("stream %q: %w", stream, catalog.ErrNotFound)
+	return noStream(stream)
 }
 
 // termsOf returns a function that gives the term for the tokens of a stream's rows in an epoch.

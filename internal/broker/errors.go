@@ -25,6 +25,16 @@ var (
 	ErrCannotDelete = errors.New("this server cannot delete rows; send the request to a writer")
 )
 
+// ErrNoStream means that a stream has no row. It also matches catalog.ErrNotFound.
+var ErrNoStream error = noStreamError{}
+
+type noStreamError struct{}
+
+func (noStreamError) Error() string { return "no such stream" }
+func (noStreamError) Unwrap() error { return catalog.ErrNotFound }
+
+func noStream(name string) error { return fmt.Errorf("stream %q: %w", name, ErrNoStream) }
+
 // UnreachableError means that a request could not be delivered to the shard's owner.
 type UnreachableError struct {
 	Owner string // empty if the shard has none

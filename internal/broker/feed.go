@@ -27,10 +27,11 @@ const (
 
 // feeds is the page cache of a broker.
 type feeds struct {
-	mu    sync.Mutex // also guards the mutable fields of each feed, page and load
-	byKey map[string]*feed
-	order list.List // of loaded pages, oldest first
-	bytes int
+	mu      sync.Mutex // also guards the mutable fields of each feed, page and load
+	catalog Catalog
+	byKey   map[string]*feed
+	order   list.List // of loaded pages, oldest first
+	bytes   int
 
 	// Reads of new rows have their own lane, so that they never queue behind a backlog.
 	catchUps, tipLoads lane
@@ -51,10 +52,12 @@ type feed struct {
 	loads   map[*load]struct{}
 	running sync.WaitGroup
 	trims   feedTrims
+	live    *live // the latest source of new rows, or nil
 
 	// open ends when the process stops. One goroutine watches for that on behalf of all followers.
-	open  context.Context
-	close context.CancelFunc
+	open    context.Context
+	close   context.CancelFunc
+	unwatch func()
 }
 
 // pageKey is the read that a page begins: rows before minTime may be missing from it.
@@ -66,7 +69,8 @@ type pageKey struct {
 // page holds all rows from its key up to next. They belong to one epoch.
 type page struct {
 	pageKey
-	load   *load
+	load   *load // nil for a page of live
+	live   *live
 	offset int // bytes that its load produced before it
 	ready  chan struct{}
 
@@ -94,6 +98,12 @@ func (p *page) pos(i int) segment.Pos { return segment.Pos{Epoch: p.chain.Epoch,
 
 func (p *page) token(seq segment.Seq) segment.Token {
 	return segment.Token{Epoch: p.chain.Epoch, Term: p.term, Seq: seq}
+}
+
+func (p *page) add(format Format, row *Row) {
+	start := len(p.data)
+	p.data = format.Append(p.data, row)
+	p.rows = append(p.rows, pageRow{stream: row.Stream, seq: row.Seq, time: row.Time, start: start, end: len(p.data)})
 }
 
 func (p *page) size() int { return pageOverhead + cap(p.data) + pageRowOverhead*cap(p.rows) }
@@ -138,6 +148,7 @@ func (c *feeds) join(source string, format Format, stopping <-chan struct{}) (_ 
 			c.remove(p)
 		}
 		c.mu.Unlock()
+		f.unwatch()
 		f.close()
 		f.running.Wait()
 	}
@@ -146,19 +157,29 @@ func (c *feeds) join(source string, format Format, stopping <-chan struct{}) (_ 
 func (c *feeds) newFeed(format Format, stopping <-chan struct{}) *feed {
 	f := &feed{cache: c, format: format, pages: map[pageKey]*page{}, loads: map[*load]struct{}{}, trims: feedTrims{lock: make(chan struct{}, 1)}}
 	f.open, f.close = context.WithCancel(context.Background())
-	f.running.Go(func() {
-		select {
-		case <-stopping:
-			f.close()
-		case <-f.open.Done():
-		}
-	})
+	f.unwatch = onClose(stopping, f.close)
 	return f
+}
+
+// onClose calls f if ch is closed before release is called.
+func onClose(ch <-chan struct{}, f func()) (release func()) {
+	released, done := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(done)
+		select {
+		case <-ch:
+			f()
+		case <-released:
+		}
+	}()
+	return func() { close(released); <-done }
 }
 
 // remove takes a page out of the cache, if it is there. The caller holds mu.
 func (c *feeds) remove(p *page) {
-	if pages := p.load.feed.pages; pages[p.pageKey] == p {
+	if p.live != nil {
+		p.live.dropOldest()
+	} else if pages := p.load.feed.pages; pages[p.pageKey] == p {
 		delete(pages, p.pageKey)
 	}
 	if p.cached != nil {

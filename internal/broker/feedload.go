@@ -33,13 +33,12 @@ type lane struct {
 
 // load is one read of the bucket into a feed's pages.
 type load struct {
-	feed    *feed
-	src     source
-	catalog Catalog
-	lane    *lane
-	before  segment.Pos
-	since   time.Time
-	stop    context.CancelFunc
+	feed   *feed
+	src    source
+	lane   *lane
+	before segment.Pos
+	since  time.Time
+	stop   context.CancelFunc
 
 	wanted atomic.Int64 // the highest page offset that a follower has requested
 	wake   chan struct{}
@@ -126,11 +125,9 @@ func (l *load) add(ctx context.Context, row *coldload.ShardRow) error {
 	if p.data == nil && p.offset > 0 { // a long read fills its pages
 		p.data = make([]byte, 0, PageBytes+PageBytes/4)
 	}
-	start := len(p.data)
 	p.chain, p.term = l.chain, l.term
 	l.row = Row{*row, l.term}
-	p.data = l.feed.format.Append(p.data, &l.row)
-	p.rows = append(p.rows, pageRow{stream: row.Stream, seq: row.Seq, time: row.Time, start: start, end: len(p.data)})
+	p.add(l.feed.format, &l.row)
 	return nil
 }
 
@@ -140,7 +137,7 @@ func (l *load) enterEpoch(ctx context.Context, epoch segment.Epoch) (err error) 
 	if l.chain, err = l.src.chain(ctx, epoch); err != nil {
 		return err
 	}
-	l.term, err = absorbedTerm(ctx, l.catalog, l.chain)
+	l.term, err = absorbedTerm(ctx, l.feed.cache.catalog, l.chain)
 	return err
 }
 

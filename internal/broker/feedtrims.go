@@ -40,7 +40,7 @@ func (f *feed) isLive(ctx context.Context, p *page, at time.Time) (bool, error) 
 	if t.loadedAt.Before(at) {
 		t.loadedAt, t.chains = time.Now(), map[segment.Chain]chainTrims{}
 	}
-	if live, err := t.check(ctx, p); !live {
+	if live, err := t.check(ctx, f.cache.catalog, p); !live {
 		return false, err
 	}
 	f.cache.mu.Lock()
@@ -55,10 +55,10 @@ func (f *feed) checkedSince(p *page, at time.Time) bool {
 	return !p.liveAt.Before(at)
 }
 
-func (t *feedTrims) check(ctx context.Context, p *page) (bool, error) {
+func (t *feedTrims) check(ctx context.Context, cat Catalog, p *page) (bool, error) {
 	c, ok := t.chains[p.chain]
 	if !ok {
-		row, err := p.load.catalog.Chain(ctx, p.chain)
+		row, err := cat.Chain(ctx, p.chain)
 		if err != nil {
 			return false, err
 		}
@@ -69,7 +69,7 @@ func (t *feedTrims) check(ctx context.Context, p *page) (bool, error) {
 	for i := range p.rows {
 		names[i] = p.rows[i].stream
 	}
-	if err := c.streams.Load(ctx, p.load.catalog, p.chain.Epoch, names); err != nil {
+	if err := c.streams.Load(ctx, cat, p.chain.Epoch, names); err != nil {
 		return false, err
 	}
 	return !slices.ContainsFunc(p.rows, func(r pageRow) bool { return r.seq <= c.watermark || r.seq < c.streams[r.stream] }), nil

@@ -165,11 +165,9 @@ func (f *flushing) callOwner(ctx context.Context, owner string, rows []catalog.C
 // checkUnserved deals with shards that no writer is serving.
 func (f *flushing) checkUnserved(ctx context.Context, rows []catalog.ChainRow) error {
 	for _, row := range rows {
-		record, err := catalog.StateOf(f.peers.catalog).GetState(ctx, assign.ClaimKey(row.Chain))
-		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-			return fmt.Errorf("look up the owner of shard %d: %w", row.Shard, err)
-		}
-		if shard := (assign.Shard{Row: row, Claim: assign.ClaimOf(record)}); shard.Published() {
+		if published, err := f.peers.broker.isPublished(ctx, &row); err != nil {
+			return err
+		} else if published {
 			continue
 		}
 		if !f.scope.skipUnserved && f.requires(ctx, strings.TrimSuffix(row.Address, "/")) {

@@ -9,13 +9,15 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
-// A follower works in rounds: it sends all rows there are, then waits for more. At the chain's
-// owner a round reads the local log. Elsewhere it reads the bucket, and waits for the next poll of
-// the catalog. The follower changes source when ownership changes. It keeps its position and, while
-// that position depends on unpublished rows, a token that shows whether a takeover dropped them.
+// A follower works in rounds. At the chain's owner a round reads the local log, and on another
+// writer it reads the bucket and then the owner. Either way it goes on with the new rows that all
+// followers share (live.go). Without an owner to read from, a round reads the bucket and waits for
+// the next poll of the catalog. A follower keeps its position and, while that depends on
+// unpublished rows, a token that shows whether a takeover dropped them.
 
 const (
 	// HeartbeatEvery is the longest time for which a follower's sink receives nothing.
@@ -26,10 +28,7 @@ const (
 	followPatience = 30 * time.Second
 )
 
-var (
-	errLimit     = errors.New("the follower wants no more rows")
-	errHeartbeat = errors.New("a heartbeat is due")
-)
+var errLimit = errors.New("the follower wants no more rows")
 
 // Follow sends a stream's rows to out, in order and each once, and waits for new ones. It returns
 // nil once r.Limit rows are sent, and leaves the last Flush to the caller.
@@ -37,14 +36,15 @@ func (s *Session) Follow(ctx context.Context, stream string, r Range, out Sink) 
 	if err := cmp.Or(s.Authorize(access.Read), CheckReadable(stream)); err != nil {
 		return err
 	}
+	src := &streamSource{s.epoch, stream}
 	var resume *Range
 	if r.FromEnd {
-		if err := s.seekFollower(ctx, stream, &r); err != nil {
+		if err := s.seekFollower(ctx, src, &r); err != nil {
 			return err
 		}
 		resume = &Range{From: r.From, Start: r.Start}
 	}
-	return s.follow(ctx, &streamSource{s.epoch, stream}, &r, out, resume)
+	return s.follow(ctx, src, &r, out, resume)
 }
 
 // FollowShard is Follow for all streams of a shard. It ends with ErrChainEnded after the last row
@@ -57,15 +57,16 @@ func (s *Session) FollowShard(ctx context.Context, ref ShardRef, r Range, out Si
 	return s.follow(ctx, &chainSource{s.epoch, c}, &r, out, nil)
 }
 
-func (s *Session) seekFollower(ctx context.Context, stream string, r *Range) error {
-	select {
-	case s.seeks <- struct{}{}:
-		defer func() { <-s.seeks }()
-		_, err := s.seekEnd(ctx, stream, r, true)
+func (s *Session) seekFollower(ctx context.Context, src source, r *Range) error {
+	release, err := s.admitRead(ctx)
+	if err != nil {
 		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
+	defer release()
+	if !s.seekAtOwner(ctx, src, r) {
+		_, err = s.seekEnd(ctx, src.stream(), r, true)
+	}
+	return err
 }
 
 // follower is one call of Follow or FollowShard.
@@ -84,12 +85,11 @@ type follower struct {
 	pos  segment.Pos
 	sent segment.Pos // the last row that the client has
 	// claim is the token that pos depends on, until that is known to be published.
-	claim *segment.Token
-	log   localLog // the log that pos is in; none means the bucket
-	// atTip is when the local log last had no row from pos on. A follower that keeps up gets
-	// rows before they can be trimmed, and need not query the catalog.
-	atTip   time.Time
-	current bool // it kept up with the bucket in its last round
+	claim      *segment.Token
+	log        localLog  // the log that pos is in; none means the bucket
+	relayAfter time.Time // when it may read from another writer again
+	sinkErr    error     // why readFromOwner could not send a row
+	current    bool      // it kept up with the bucket in its last round
 
 	round   time.Time // when the last round began
 	failing time.Time // when rounds began to fail, or zero
@@ -111,18 +111,29 @@ func (s *Session) follow(ctx context.Context, src source, r *Range, out Sink, re
 	if r.Token != nil {
 		f.claim, f.sent = r.Token, r.Token.Pos()
 	}
-	start := Start{Resume: resume}
-	if c, err := src.chain(ctx, s.number); err == nil { // otherwise the first round reports the error
-		start.Origin = s.origin(c)
-		start.Owner = s.ownerHint(ctx, start.Origin)
-	}
-	out.Start(start)
+	out.Start(Start{f.findOrigin(ctx), resume})
 	ctx, end := feed.untilStop(ctx)
 	defer end()
 	if err := f.run(ctx); !errors.Is(err, errLimit) {
 		return err
 	}
 	return nil
+}
+
+func (f *follower) findOrigin(ctx context.Context) Origin {
+	c, err := f.src.chain(ctx, f.number)
+	if err != nil {
+		return Origin{} // the first round reports the error
+	}
+	origin := f.origin(c)
+	if origin.Term != 0 {
+		return origin
+	}
+	if l := f.relay(ctx); l != nil {
+		return Origin{Chain: l.chain, Term: l.term, Owner: l.owner}
+	}
+	origin.Owner = f.ownerHint(ctx, origin)
+	return origin
 }
 
 // untilStop returns a context that also ends when the process begins to stop.
@@ -137,7 +148,7 @@ func (f *feed) untilStop(ctx context.Context) (_ context.Context, end func()) {
 func (f *follower) run(ctx context.Context) error {
 	for {
 		f.round = time.Now()
-		err := f.sendRound(ctx)
+		fromOwner, err := f.sendRound(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -150,23 +161,34 @@ func (f *follower) run(ctx context.Context) error {
 		case f.round.Sub(f.failing) > followPatience:
 			return err
 		}
-		if err := f.wait(ctx); err != nil {
+		if err := f.wait(ctx, fromOwner && err == nil); err != nil {
 			return err
 		}
 	}
 }
 
-func (f *follower) sendRound(ctx context.Context) error {
+// sendRound reports whether it read from the chain's owner.
+func (f *follower) sendRound(ctx context.Context) (fromOwner bool, err error) {
 	if log := f.src.log(); log.exists() && f.pos.Epoch <= log.chain.Epoch {
-		if err := f.sendLocal(ctx, log); !LogStopped(err) {
-			return err
+		l := f.localLive(ctx, log) // started first, so that it has every row that sendLocal leaves
+		if err = f.sendLocal(ctx, log); err == nil && l != nil && f.log == log {
+			err = f.sendLive(ctx, l)
+		}
+		if !LogStopped(err) {
+			return f.log == log, err
 		}
 	}
 	f.log = localLog{}
-	if published, err := f.resolveClaim(ctx); err != nil || !published {
-		return err // the chain's owner has not published as far as this follower has read
+	if f.caller.Forwarding == ForwardDone {
+		return false, localtier.ErrNotOwner // the writer that asked finds the next owner
 	}
-	return f.sendPublished(ctx, false)
+	if l := f.relay(ctx); l != nil {
+		return f.sendRelayed(ctx, l)
+	}
+	if published, err := f.resolveClaim(ctx); err != nil || !published {
+		return false, err // the chain's owner has not published as far as this follower has read
+	}
+	return false, f.sendPublished(ctx, false)
 }
 
 func (f *follower) sendRow(row *Row) error {
@@ -204,39 +226,32 @@ func (f *follower) heartbeat() error {
 	return f.out.Heartbeat()
 }
 
-// wait returns when there may be more rows, and sends heartbeats meanwhile.
-func (f *follower) wait(ctx context.Context) error {
+// wait pauses between two rounds: briefly, or until the next poll of the catalog.
+func (f *follower) wait(ctx context.Context, briefly bool) error {
 	if err := f.flush(); err != nil {
 		return err
 	}
-	for {
-		err := f.waitOnce(ctx)
-		switch {
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case !errors.Is(err, errHeartbeat):
-			return nil // the next round meets any error of the log again
-		}
-		if err := f.heartbeat(); err != nil {
-			return err
-		}
+	pause := followPause
+	if !briefly {
+		_, pause = f.tips.turn(f.src.key())
 	}
+	over := make(chan struct{})
+	defer time.AfterFunc(pause, func() { close(over) }).Stop()
+	return f.awaitClosed(ctx, over)
 }
 
-func (f *follower) waitOnce(ctx context.Context) error {
-	ctx, cancel := context.WithDeadlineCause(ctx, f.heartbeatAt(), errHeartbeat)
-	defer cancel()
-	if !f.log.exists() || !f.failing.IsZero() {
-		_, left := f.tips.turn(f.src.key())
-		return sleep(ctx, left)
+// awaitClosed sends heartbeats until a channel is closed.
+func (f *follower) awaitClosed(ctx context.Context, ch <-chan struct{}) error {
+	for {
+		select {
+		case <-ch:
+			return nil
+		case <-time.After(time.Until(f.heartbeatAt())):
+			if err := f.heartbeat(); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
-	keptUp := time.Since(f.atTip) < TrimCheckEvery
-	err := f.log.epoch.writer.Await(ctx, f.log.chain.Shard, f.pos.Seq)
-	if keptUp {
-		f.atTip = time.Now()
-	}
-	if err != nil {
-		return err
-	}
-	return sleep(ctx, followPause-time.Since(f.round))
 }

@@ -37,20 +37,28 @@ func (f *follower) sendPublished(ctx context.Context, fresh bool) error {
 	return nil
 }
 
-// nextPage returns the page with the follower's position. It reflects all trims made before the
-// request began or more than TrimCheckEvery ago.
-func (f *follower) nextPage(ctx context.Context, before segment.Pos) (*page, error) {
-	liveAt := time.Now().Add(-TrimCheckEvery)
-	if liveAt.Before(f.began) {
-		liveAt = f.began
+// liveAt is the time up to which a page must reflect trims: the start of the request, or
+// TrimCheckEvery ago if that is later.
+func (f *follower) liveAt() time.Time {
+	if at := time.Now().Add(-TrimCheckEvery); at.After(f.began) {
+		return at
 	}
+	return f.began
+}
+
+// nextPage returns the page with the follower's position.
+func (f *follower) nextPage(ctx context.Context, before segment.Pos) (*page, error) {
+	liveAt := f.liveAt()
 	key := pageKey{f.pos, coldload.Bounds{Since: f.since}.MinTime()}
 	for {
 		p := f.feed.page(ctx, key, func() *load { return f.newLoad(before) })
-		if err := f.awaitPage(ctx, p); errors.Is(err, errLoadStopped) {
-			continue
-		} else if err != nil {
+		if err := f.awaitClosed(ctx, p.ready); err != nil {
 			return nil, err
+		}
+		if errors.Is(p.err, errLoadStopped) {
+			continue
+		} else if p.err != nil {
+			return nil, p.err
 		}
 		if live, err := f.feed.isLive(ctx, p, liveAt); live || err != nil {
 			return p, err
@@ -61,29 +69,13 @@ func (f *follower) nextPage(ctx context.Context, before segment.Pos) (*page, err
 
 func (f *follower) newLoad(before segment.Pos) *load {
 	l := &load{
-		feed: f.feed, src: f.src, catalog: f.catalog, before: before, since: f.since, wake: make(chan struct{}, 1),
+		feed: f.feed, src: f.src, before: before, since: f.since, wake: make(chan struct{}, 1),
 		lane: &f.feeds.catchUps,
 	}
 	if f.current {
 		l.lane = &f.feeds.tipLoads
 	}
 	return l
-}
-
-// awaitPage sends heartbeats until a page is ready, and returns its error.
-func (f *follower) awaitPage(ctx context.Context, p *page) error {
-	for {
-		select {
-		case <-p.ready:
-			return p.err
-		case <-time.After(time.Until(f.heartbeatAt())):
-			if err := f.heartbeat(); err != nil {
-				return err
-			}
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
 }
 
 // sendPage sends the rows of a page that the follower wants, in runs of consecutive rows.

@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/localtier"
@@ -18,7 +17,6 @@ func (f *follower) sendLocal(ctx context.Context, log localLog) error {
 		}
 	}
 	for range MaxTurns {
-		began := time.Now()
 		_, next, err := log.span(ctx)
 		if err != nil {
 			return err
@@ -35,7 +33,7 @@ func (f *follower) sendLocal(ctx context.Context, log localLog) error {
 		case err != nil:
 			return err
 		default:
-			f.pos, f.claim, f.atTip = later(f.pos, log.pos(next)), new(log.token(next-1)), began
+			f.pos, f.claim = later(f.pos, log.pos(next)), new(log.token(next-1))
 			return nil
 		}
 	}
@@ -53,7 +51,7 @@ func (f *follower) sendBefore(ctx context.Context, log localLog, next segment.Se
 			f.claim = new(log.token(max(f.sent.Seq, f.pos.Seq-1)))
 		}
 	}()
-	trims := trimFilter{catalog: f.catalog, liveAt: f.atTip, strict: f.src.failsOnTrim()}
+	trims := trimFilter{catalog: f.catalog, strict: f.src.failsOnTrim()}
 	row, err := Row{Term: log.term}, error(nil)
 	for row.ShardRow, err = range trims.apply(ctx, f.src.local(ctx, log, f.pos.Seq, next-1)) {
 		if err != nil {
@@ -72,32 +70,38 @@ func (f *follower) enterLog(ctx context.Context, log localLog) error {
 	if _, _, err := log.span(ctx); err != nil {
 		return err // saves the catalog queries below
 	}
-	published, err := f.resolveClaim(ctx)
-	if err != nil {
-		return err
-	}
-	if !published && f.claim.Epoch != log.chain.Epoch {
-		return nil
-	}
-	// Read before the bucket, which then reports any row below it that this follower missed.
 	var live segment.Pos
-	if f.pos.Epoch < log.chain.Epoch {
-		if live, err = f.src.liveIn(ctx, log.chain); err != nil {
-			return err
-		}
-	}
-	// An undecided claim belongs to this log, or to a term that it continues: an owner serves only
-	// after its term has begun, or with the history that it published itself.
-	if published {
-		if err := f.sendPublished(ctx, true); err != nil {
-			return err
-		}
+	ok, err := f.sendPublishedBefore(ctx, log.chain, &live)
+	if !ok || err != nil {
+		return err
 	}
 	if f.pos.Epoch < log.chain.Epoch {
 		f.pos = later(log.pos(1), live)
 	}
 	f.log = log
 	return nil
+}
+
+// sendPublishedBefore prepares the follower for the rows of a chain's owner, which must already be
+// serving. It reports false while the follower's claim in an earlier epoch is undecided. If live is
+// set, it receives the source's first live position in the chain.
+func (f *follower) sendPublishedBefore(ctx context.Context, c segment.Chain, live *segment.Pos) (bool, error) {
+	published, err := f.resolveClaim(ctx)
+	if err != nil || !published && f.claim.Epoch != c.Epoch {
+		return false, err
+	}
+	// Read before the bucket, which then reports any row below it that this follower missed.
+	if live != nil && f.pos.Epoch < c.Epoch {
+		if *live, err = f.src.liveIn(ctx, c); err != nil {
+			return false, err
+		}
+	}
+	// An undecided claim belongs to the owner's log, or to a term that it continues: an owner serves
+	// only after its term has begun, or with the history that it published itself.
+	if !published {
+		return true, nil
+	}
+	return true, f.sendPublished(ctx, true)
 }
 
 // resolveClaim reports whether the rows before pos are published. If a takeover dropped rows that

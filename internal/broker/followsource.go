@@ -17,6 +17,10 @@ import (
 type source interface {
 	// key identifies the source among those that are followed.
 	key() string
+	// stream is empty for a chain.
+	stream() string
+	// newestChain returns the chain that takes the source's new rows, if any does.
+	newestChain() segment.Chain
 	// log returns the log that has the source's new rows, if this process owns it.
 	log() localLog
 	// chain returns the source's chain in an epoch.
@@ -49,6 +53,10 @@ func (s *streamSource) key() string        { return streamKeyPrefix + s.name }
 func (s *streamSource) log() localLog      { return s.streamLog(s.name) }
 func (s *streamSource) mayBeCreated() bool { return true }
 func (s *streamSource) failsOnTrim() bool  { return true }
+
+func (s *streamSource) stream() string { return s.name }
+
+func (s *streamSource) newestChain() segment.Chain { return s.current.Load().ChainOf(s.name) }
 
 func (s *streamSource) chain(ctx context.Context, e segment.Epoch) (segment.Chain, error) {
 	n, err := s.shardsIn(ctx, e)
@@ -103,6 +111,10 @@ func (s *chainSource) key() string        { return "chain " + s.of.String() }
 func (s *chainSource) log() localLog      { return s.logOf(s.of) }
 func (s *chainSource) mayBeCreated() bool { return false } // an epoch's chains are created with it
 func (s *chainSource) failsOnTrim() bool  { return false }
+
+func (s *chainSource) stream() string { return "" }
+
+func (s *chainSource) newestChain() segment.Chain { return s.of }
 
 func (s *chainSource) chain(_ context.Context, e segment.Epoch) (segment.Chain, error) {
 	if e != s.of.Epoch && e != s.number {

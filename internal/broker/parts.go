@@ -30,6 +30,7 @@ type Writer interface {
 	Read(ctx context.Context, stream string, from, to segment.Seq) iter.Seq2[segment.Row, error]
 	ShardLog
 	Await(ctx context.Context, shard segment.Shard, seq segment.Seq) error
+	StreamEnds(ctx context.Context, shard segment.Shard, from segment.Seq) (ends map[string]segment.Seq, next segment.Seq, err error)
 	LocalShard(ctx context.Context, shard segment.Shard) (first, next segment.Seq, err error)
 
 	CreateConsumer(ctx context.Context, shard segment.Shard, name string, after segment.Seq) (localtier.ConsumerStatus, error)

@@ -59,6 +59,21 @@ func (p *peers) owner(ctx context.Context, c segment.Chain, maxAge time.Duration
 	return p.owners.Load().addresses[c], nil
 }
 
+// recentOwner is owner for callers that ask again and again: that there is none is cached too.
+func (p *peers) recentOwner(ctx context.Context, c segment.Chain) string {
+	if table := p.owners.Load(); table == nil || time.Since(table.read) >= ownerTTL {
+		l, _ := p.startLookup(ctx, lookupTime)
+		select {
+		case <-l.done:
+		case <-ctx.Done():
+		}
+	}
+	if table := p.owners.Load(); table != nil {
+		return table.addresses[c]
+	}
+	return ""
+}
+
 // awaitLookup waits for a lookup that began after the call.
 func (p *peers) awaitLookup(ctx context.Context, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit+holdPoll) // the lookup's own error says more

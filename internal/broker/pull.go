@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
@@ -14,8 +15,22 @@ import (
 )
 
 // PullConsumer yields up to limit rows after a consumer's cursor, and creates the consumer if
-// necessary. The cursor does not move, unless only deleted rows follow it.
-func (s *Session) PullConsumer(ctx context.Context, ref ShardRef, name string, limit int) iter.Seq2[Row, error] {
+// necessary. The cursor does not move, unless only deleted rows follow it. If there is no row, it
+// waits for one up to wait.
+func (s *Session) PullConsumer(ctx context.Context, ref ShardRef, name string, limit int, wait time.Duration) iter.Seq2[Row, error] {
+	if err := s.Authorize(access.Read); err != nil {
+		return failed(err)
+	}
+	c := s.Chain(ref)
+	return waitingPull{
+		Session: s, src: &chainSource{s.epoch, c},
+		pull: func() iter.Seq2[Row, error] { return s.pullConsumer(ctx, ref, name, limit) },
+		// Another shard is delivering an earlier epoch.
+		pollsCatalog: func() bool { return s.spansEpochs(ref) && !s.caughtUp(c, name) },
+	}.rows(ctx, wait)
+}
+
+func (s *Session) pullConsumer(ctx context.Context, ref ShardRef, name string, limit int) iter.Seq2[Row, error] {
 	if err := s.Authorize(access.Read); err != nil {
 		return failed(err)
 	}

@@ -55,7 +55,7 @@ func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, ite
 		}
 		r.Limit = min(cmp.Or(r.Limit, rows), rows)
 	}
-	return origin, withTerms(s.checkedRows(ctx, stream, &r), origin.termIn)
+	return origin, withTerms(s.checkedRows(ctx, stream, &r, false), origin.termIn)
 }
 
 func (b *Broker) origin(c segment.Chain) Origin { return Origin{Chain: c, Term: b.logOf(c).term} }

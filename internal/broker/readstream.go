@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"math"
 	"time"
@@ -16,17 +15,17 @@ import (
 )
 
 // checkedRows is streamRows, and checks the range's token against the history.
-func (e *epoch) checkedRows(ctx context.Context, stream string, r *Range) iter.Seq2[coldload.ShardRow, error] {
-	return coldload.Checked(e.streamRows(ctx, stream, r.From, r.bounds()), r.Token, func(tok segment.Token) error {
+func (e *epoch) checkedRows(ctx context.Context, stream string, r *Range, shared bool) iter.Seq2[coldload.ShardRow, error] {
+	return coldload.Checked(e.streamRows(ctx, stream, r.From, r.bounds(), shared), r.Token, func(tok segment.Token) error {
 		return e.reader.Check(ctx, stream, tok)
 	})
 }
 
-// streamRows reads published rows from the bucket, then unpublished ones from the writer's disk.
-// If segments are published and deleted in between, it goes back to the bucket for them.
-func (e *epoch) streamRows(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.ShardRow, error] {
+// streamRows reads from the bucket, then from the writer's disk. If segments are deleted in between,
+// it goes back to the bucket for them. With shared, it may use sharedRefs.
+func (e *epoch) streamRows(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds, shared bool) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
-		r := &streamRead{epoch: e, stream: stream, next: from, bounds: b, yield: bounded(b, yield)}
+		r := &streamRead{epoch: e, stream: stream, next: from, bounds: b, yield: bounded(b, yield), shared: shared}
 		if err := r.run(ctx); err != nil && !r.done {
 			yield(coldload.ShardRow{}, err)
 		}
@@ -45,12 +44,16 @@ type streamRead struct {
 	// deleted is the bucket's error for a read from the start of a deleted stream. It is held back,
 	// because rows appended since may be on the disk.
 	deleted error
+
+	shared     bool
+	skipped    bool // published rows were left to the disk
+	bucketOnly bool // that failed, so they are read from the bucket
 }
 
 func (r *streamRead) run(ctx context.Context) error {
 	for range MaxTurns {
-		trims := trimFilter{catalog: r.catalog, liveAt: time.Now(), strict: true} // readBucket checks for trims
-		if err := r.readBucket(ctx); err != nil || r.done {
+		trims := trimFilter{catalog: r.catalog, liveAt: time.Now(), strict: true} // readPublished checks for trims
+		if err := r.readPublished(ctx); err != nil || r.done {
 			return err
 		}
 		if r.writer == nil {
@@ -64,9 +67,11 @@ func (r *streamRead) run(ctx context.Context) error {
 		switch {
 		case r.done:
 			return nil
+		case err != nil && r.skipped && !errors.As(err, &notLocal):
+			r.skipped, r.bucketOnly = false, true
 		case errors.As(err, &notLocal):
 			// Rows leave the disk only after they are absorbed, so the bucket now has all before First.
-			if err := r.readBucket(ctx); err != nil || r.done {
+			if err := r.readPublished(ctx); err != nil || r.done {
 				return err
 			}
 			r.next = later(r.next, segment.Pos{Epoch: r.number, Seq: notLocal.First})
@@ -74,7 +79,7 @@ func (r *streamRead) run(ctx context.Context) error {
 			return r.ifAbsent(nil)
 		case r.peers != nil && Moved(err):
 			// The shard may have been handed over during this read, which publishes its rows.
-			if err := r.readBucket(ctx); err != nil || r.done {
+			if err := r.readBucket(ctx, r.bounds); err != nil || r.done {
 				return err
 			}
 			return r.ifAbsent(err)
@@ -92,7 +97,7 @@ func (r *streamRead) ifAbsent(cause error) error {
 	if r.exists {
 		return nil
 	}
-	return cmp.Or(r.deleted, cause, fmt.Errorf("stream %q: %w", r.stream, catalog.ErrNotFound))
+	return cmp.Or(r.deleted, cause, noStream(r.stream))
 }
 
 // enterEpoch moves a read from an earlier epoch to the stream's first live position in the
@@ -111,17 +116,17 @@ func (r *streamRead) enterEpoch(ctx context.Context) error {
 	}
 	if err == nil && r.next != (segment.Pos{}) && r.next.Less(p.LiveFrom) && !p.Stream.Last.Less(r.next) {
 		// Rows were absorbed since the bucket was read, and may have expired already.
-		err = r.readBucket(ctx)
+		err = r.readBucket(ctx, r.bounds)
 	}
 	r.next = later(r.next, p.LiveFrom)
 	return err
 }
 
-func (r *streamRead) readBucket(ctx context.Context) error {
-	if to := r.bounds.To; to != (segment.Pos{}) && to.Less(r.next) {
+func (r *streamRead) readBucket(ctx context.Context, b coldload.Bounds) error {
+	if b.To != (segment.Pos{}) && b.To.Less(r.next) {
 		return nil
 	}
-	err := r.deliver(ofStream(r.stream, r.reader.RowsWithin(ctx, r.stream, r.next, r.bounds)))
+	err := r.deliver(ofStream(r.stream, r.reader.RowsWithin(ctx, r.stream, r.next, b)))
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil
 	}

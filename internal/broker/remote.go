@@ -17,6 +17,28 @@ type Remote interface {
 	AppendMany(ctx context.Context, owner string, c Caller, appends []Append) ([]AppendResult, error)
 	// Flush returns the shards that the owner published. A nil list means all that it owns.
 	Flush(ctx context.Context, owner string, c Caller) ([]segment.Shard, error)
+	// Read starts a read or a follow. The caller must close the result.
+	Read(ctx context.Context, owner string, c Caller, read RemoteRead) (Upstream, error)
+	// Unpublished lists the owner's streams with unpublished rows.
+	Unpublished(ctx context.Context, owner string, c Caller, q StreamQuery) (Unpublished, error)
 	// Responds reports whether the writer responds at all.
 	Responds(ctx context.Context, owner string) bool
+}
+
+// RemoteRead selects rows at their owner.
+type RemoteRead struct {
+	Stream string // empty for all streams of Chain
+	Chain  segment.Chain
+	Range  Range // without Limit, Until and Start
+	Follow bool
+}
+
+// Upstream is an owner's response to a RemoteRead.
+type Upstream interface {
+	Start() Start
+	// Next waits for the next row. It returns io.EOF at the end of a complete read.
+	Next() (Row, error)
+	// Buffered reports whether another row has begun to arrive.
+	Buffered() bool
+	Close()
 }

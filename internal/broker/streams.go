@@ -1,11 +1,17 @@
 package broker
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"math"
+	"slices"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/segment"
 )
 
 // StreamQuery selects streams.
@@ -19,28 +25,76 @@ type StreamQuery struct {
 // Stream is a listed stream.
 type Stream struct {
 	catalog.Stream
-	Details *streamops.Details // nil unless requested
-	Cursors []streamops.CursorStatus
+	// Unpublished is the last acknowledged row if that is after Last, and otherwise zero.
+	Unpublished segment.Pos
+	Details     *streamops.Details // nil unless requested
+	Cursors     []streamops.CursorStatus
 }
 
 // listedCursors is how many of a stream's cursors a listing has.
 const listedCursors = 100
 
-// Streams calls each for the selected streams, by name.
-func (s *Session) Streams(ctx context.Context, q StreamQuery, each func(*Stream) error) error {
+// Streams calls each for the selected streams, by name, including those with only unpublished rows.
+// The skipped shards may have more of those. Another writer's request gets only such streams.
+func (s *Session) Streams(ctx context.Context, q StreamQuery, each func(*Stream) error) (skipped []segment.Shard, _ error) {
 	if err := s.Authorize(access.Read); err != nil {
+		return nil, err
+	}
+	pending, err := s.unpublished(ctx, &q) // before the catalog, so that an upload in between hides no stream
+	if err != nil {
+		return nil, err
+	}
+	l := &listing{pending: pending.Last, names: slices.Sorted(maps.Keys(pending.Last)), left: cmp.Or(q.Limit, math.MaxInt), each: each, describe: s.describer(q)}
+	if s.caller.Forwarding != ForwardDone {
+		err = streamops.EachStream(ctx, s.catalog, q.Prefix, q.After, func(st *catalog.Stream) (bool, error) {
+			err := l.addPendingBefore(ctx, st.Name)
+			if err == nil {
+				err = l.add(ctx, *st)
+			}
+			return l.left > 0, err
+		})
+	}
+	if err == nil {
+		err = l.addPendingBefore(ctx, "")
+	}
+	return pending.Skipped, err
+}
+
+// listing merges the catalog's streams with those that have unpublished rows.
+type listing struct {
+	pending  map[string]segment.Pos
+	names    []string // of pending, in order; those that were listed are removed
+	left     int
+	each     func(*Stream) error
+	describe func(context.Context, *Stream) error
+}
+
+// addPendingBefore adds the streams that the catalog lacks before a name, or all if that is empty.
+func (l *listing) addPendingBefore(ctx context.Context, name string) error {
+	for l.left > 0 && len(l.names) > 0 && (name == "" || l.names[0] < name) {
+		if err := l.add(ctx, catalog.Stream{Name: l.names[0], Created: time.Now()}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *listing) add(ctx context.Context, st catalog.Stream) error {
+	if l.left == 0 {
+		return nil
+	}
+	l.left--
+	if len(l.names) > 0 && l.names[0] == st.Name {
+		l.names = l.names[1:]
+	}
+	out := Stream{Stream: st}
+	if err := l.describe(ctx, &out); err != nil {
 		return err
 	}
-	describe := s.describer(q)
-	listed := 0
-	return streamops.EachStream(ctx, s.catalog, q.Prefix, q.After, func(st *catalog.Stream) (bool, error) {
-		out := Stream{Stream: *st}
-		if err := describe(ctx, &out); err != nil {
-			return false, err
-		}
-		listed++
-		return listed != q.Limit, each(&out)
-	})
+	if last := l.pending[st.Name]; st.Last.Less(last) {
+		out.Unpublished, out.Deleted = last, false
+	}
+	return l.each(&out)
 }
 
 // describer returns a function that adds what a query asks for.

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"strings"
@@ -93,8 +94,9 @@ func (s *server) deleteConsumer(w http.ResponseWriter, r *http.Request, session 
 // pull streams the rows after a consumer's cursor, each with its token.
 func (s *server) pull(w http.ResponseWriter, r *http.Request, session *broker.Session, ref broker.ShardRef) error {
 	limit, err := limitOf(r.URL.Query().Get("limit"), defaultPull, MaxPull)
-	if err == nil {
-		s.stream(w, r, session.PullConsumer(r.Context(), ref, r.PathValue("name"), limit), true)
+	wait, waitErr := waitOf(r)
+	if err = cmp.Or(err, waitErr); err == nil {
+		s.stream(w, r, session.PullConsumer(r.Context(), ref, r.PathValue("name"), limit, wait), true)
 	}
 	return err
 }

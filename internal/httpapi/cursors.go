@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"strings"
@@ -42,11 +43,12 @@ func (s *server) pullCursor(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		rows.Limit, err = limitOf(q.Get("limit"), defaultPull, MaxPull)
 	}
-	if err != nil {
+	wait, waitErr := waitOf(r)
+	if err = cmp.Or(err, waitErr); err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	s.stream(w, r, session.PullCursor(r.Context(), cursorOf(r), rows), true)
+	s.stream(w, r, session.PullCursor(r.Context(), cursorOf(r), rows, wait), true)
 }
 
 func (s *server) ackCursor(w http.ResponseWriter, r *http.Request) (out cursorMoved, err error) {

@@ -24,7 +24,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	segment.KeepCoders(16) // for sites in virtual time
+	goleak.VerifyTestMain(m)
+}
 
 // writer is a scripted one: each Read takes the next step of its script.
 type writer struct {
@@ -66,6 +69,10 @@ func (w *writer) Await(ctx context.Context, _ segment.Shard, _ segment.Seq) erro
 
 func (w *writer) LocalShard(context.Context, segment.Shard) (first, next segment.Seq, err error) {
 	return 1, 1, nil
+}
+
+func (w *writer) StreamEnds(context.Context, segment.Shard, segment.Seq) (map[string]segment.Seq, segment.Seq, error) {
+	return nil, 1, nil
 }
 
 func (w *writer) Ready() error { return w.ready }

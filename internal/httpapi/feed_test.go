@@ -25,7 +25,7 @@ func TestFollowersShareOneGetPerSlot(t *testing.T) {
 		t.Run(path, func(t *testing.T) {
 			s := newSite(t, 1)
 			var followers []*following
-			for i := range MaxFollowers + 10 {
+			for i := range 266 {
 				f, p, err := followed(t.Context(), s.other.URL, path, url.Values{"since": {"1h"}}, i%2 == 0)
 				if err != nil || p != nil {
 					t.Fatalf("follower %d: %+v, %v", i, p, err)

@@ -62,6 +62,8 @@ func (s *server) atOwner(route Route, next http.Handler) http.Handler {
 		places := s.places.forwards
 		if appends && s.acksShared(r) {
 			places = s.places.sharedForwards
+		} else if !appends && waits(r) {
+			places = s.places.follows
 		}
 		var err error
 		switch {
@@ -83,8 +85,8 @@ func (s *server) atOwner(route Route, next http.Handler) http.Handler {
 	})
 }
 
-// isFollow reports whether a request follows rows. A non-owner serves it from the bucket, so it
-// outlives the owner and never receives rows that a lost disk could take back.
+// isFollow reports whether a request follows rows. The broker serves it on any writer, so that it
+// outlives the owner and shares one upstream with other followers.
 func isFollow(r *http.Request) bool {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return false

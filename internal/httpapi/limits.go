@@ -26,9 +26,7 @@ const (
 	MaxReads = 128
 	// MaxFollowers at once: they stay, so they have places of their own and take none from
 	// those who append.
-	MaxFollowers = 256
-	// maxReaderFollowers applies instead without a writer, where followers share their reads.
-	maxReaderFollowers = 16_384
+	MaxFollowers = 16_384
 	// maxForwards is separate from MaxRequests, so that a stalled peer does not block local shards.
 	maxForwards = 2048
 

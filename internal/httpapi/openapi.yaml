@@ -190,8 +190,16 @@ paths:
         - $ref: "#/components/parameters/endMarker"
       responses:
         "200":
-          description: One stream per line (schema StreamOut).
-          headers: {Strandline-End-Marker: {$ref: "#/components/headers/endMarker"}, X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          description: One stream per line (schema StreamOut). A writer includes streams that have only unpublished rows.
+          headers:
+            Strandline-End-Marker: {$ref: "#/components/headers/endMarker"}
+            X-Request-Id: {$ref: "#/components/headers/requestId"}
+            Strandline-Served-By:
+              description: owner_resident if the server is a writer.
+              schema: {type: string}
+            Strandline-Skipped-Shards:
+              description: The shards whose owner could not be asked, such as 0,3. Their unpublished streams may be missing.
+              schema: {type: string}
           content:
             application/x-ndjson: {schema: {type: string}}
         default: {$ref: "#/components/responses/problem"}
@@ -327,6 +335,7 @@ paths:
           in: query
           description: Continue an interrupted pull after this token, instead of at the cursor.
           schema: {type: string}
+        - $ref: "#/components/parameters/wait"
         - $ref: "#/components/parameters/endMarker"
       responses:
         "200": {$ref: "#/components/responses/rows"}
@@ -452,6 +461,7 @@ paths:
         - name: limit
           in: query
           schema: {type: integer, minimum: 1, maximum: 100000, default: 1000}
+        - $ref: "#/components/parameters/wait"
         - $ref: "#/components/parameters/endMarker"
       responses:
         "200": {$ref: "#/components/responses/rows"}
@@ -613,6 +623,11 @@ components:
       description: The client's request ID if it is 1 to 128 letters, digits, dots, underscores or hyphens; otherwise a generated ID.
       schema: {type: string, pattern: "^[A-Za-z0-9._-]{1,128}$"}
   parameters:
+    wait:
+      name: wait
+      in: query
+      description: If there is no row, or no stream yet, wait this long for one, such as 30s. The limit is 60s. The response can be empty earlier, if the shard moves or the server stops.
+      schema: {type: string}
     stream:
       name: stream
       in: path
@@ -857,6 +872,7 @@ components:
       required: [stream, live_from, last, deleted, created]
       additionalProperties: false
       properties:
+        unpublished: {$ref: "#/components/schemas/Position"}
         stream: {type: string}
         live_from: {$ref: "#/components/schemas/Position"}
         last: {$ref: "#/components/schemas/Position"}

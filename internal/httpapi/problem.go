@@ -112,6 +112,7 @@ var kinds = []struct {
 	{segment.ErrCorrupt, http.StatusInternalServerError, "corrupt"},
 	{catalog.ErrCorrupt, http.StatusInternalServerError, "corrupt"},
 	{check.ErrNothing, http.StatusNotFound, "nothing-to-explain"},
+	{broker.ErrNoStream, http.StatusNotFound, "no-such-stream"},
 	{catalog.ErrNotFound, http.StatusNotFound, "no-such-stream"},
 	{catalog.ErrBeyondTip, http.StatusConflict, "beyond-tip"},
 	{catalog.ErrUnavailable, http.StatusServiceUnavailable, "catalog-unavailable"},

@@ -68,11 +68,7 @@ func newServer(d Deps) *server {
 	if d.Bodies == nil {
 		d.Bodies = NewBodies()
 	}
-	s := &server{Deps: d, places: newPlaces()}
-	if d.Broker.Role() != broker.RoleWriter {
-		s.places.follows = make(chan struct{}, maxReaderFollowers)
-	}
-	return s
+	return &server{Deps: d, places: newPlaces()}
 }
 
 func (s *server) handler() http.Handler {

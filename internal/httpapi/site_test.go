@@ -73,7 +73,8 @@ const (
 	sitePoll  = 20 * time.Millisecond
 )
 
-func newSite(t testing.TB, shards uint32) *site {
+// newStorage is a site without a writer or listeners.
+func newStorage(t testing.TB, shards uint32) *site {
 	t.Helper()
 	ctx := context.Background()
 	s := &site{t: t, dir: t.TempDir(), stop: make(chan struct{})}
@@ -92,6 +93,12 @@ func newSite(t testing.TB, shards uint32) *site {
 	s.topo = s.epoch(1, shards, catalog.TopologyOpen)
 	s.reader, err = coldload.New(s.cat, s.classes, coldload.Config{})
 	s.must(err)
+	return s
+}
+
+func newSite(t testing.TB, shards uint32) *site {
+	t.Helper()
+	s := newStorage(t, shards)
 	s.plain = serverOf(setup{Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Epoch: 1, Shards: shards, FollowPoll: sitePoll, Stopping: s.stop})
 	s.other = httptest.NewUnstartedServer(nil)
 	s.other.Config = NewServer(s.plain.handler(), slog.New(slog.DiscardHandler))
@@ -103,10 +110,10 @@ func newSite(t testing.TB, shards uint32) *site {
 	t.Cleanup(func() {
 		s.owner.Close()
 		s.other.Close()
-		if err := s.writer.Close(ctx); err != nil {
+		if err := s.writer.Close(context.Background()); err != nil {
 			t.Logf("close the writer: %v", err) // it may have been fenced on purpose
 		}
-		s.must(mem.Close())
+		s.must(s.cat.Close())
 	})
 	return s
 }
@@ -130,8 +137,12 @@ func (s *site) epoch(e segment.Epoch, shards uint32, state catalog.TopologyState
 func (s *site) open(steal bool) {
 	s.t.Helper()
 	s.dirs++
+	address := ""
+	if s.owner != nil {
+		address = s.owner.URL
+	}
 	w, err := localtier.Open(context.Background(), localtier.Options{
-		Dir: filepath.Join(s.dir, fmt.Sprint("w", s.dirs)), Catalog: s.cat, Classes: s.classes, Topology: s.topo, Address: s.owner.URL, Steal: steal,
+		Dir: filepath.Join(s.dir, fmt.Sprint("w", s.dirs)), Catalog: s.cat, Classes: s.classes, Topology: s.topo, Address: address, Steal: steal,
 		Config: localtier.Config{
 			Backoff: time.Millisecond, MaxBackoff: 4 * time.Millisecond, SharedWindow: time.Millisecond, LeaseTime: time.Hour,
 			MinFreeDisk: -1, Housekeeping: time.Second, TopologyEvery: 10 * time.Millisecond,

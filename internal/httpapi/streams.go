@@ -20,12 +20,14 @@ type Position struct {
 
 // StreamOut is a stream as listed.
 type StreamOut struct {
-	Stream   string         `json:"stream"`
-	LiveFrom Position       `json:"live_from"`
-	Last     Position       `json:"last"` // absorbed
-	Deleted  bool           `json:"deleted"`
-	Created  time.Time      `json:"created"`
-	Details  *StreamDetails `json:"details,omitempty"`
+	Stream   string   `json:"stream"`
+	LiveFrom Position `json:"live_from"`
+	Last     Position `json:"last"` // absorbed
+	// Unpublished is the last acknowledged row, if that is not absorbed yet.
+	Unpublished Position       `json:"unpublished,omitzero"`
+	Deleted     bool           `json:"deleted"`
+	Created     time.Time      `json:"created"`
+	Details     *StreamDetails `json:"details,omitempty"`
 }
 
 // Trimmed is the answer to a trim and to a delete.
@@ -46,6 +48,9 @@ const (
 	maxTrimBody = 4 << 10
 )
 
+// skippedHeader lists the shards whose unpublished streams may be missing from a list.
+const skippedHeader = "Strandline-Skipped-Shards"
+
 // list streams the names that begin with ?prefix= and come behind ?after=, in order.
 func (s *server) list(w http.ResponseWriter, r *http.Request) {
 	query, err := streamQueryOf(r.URL.Query())
@@ -54,9 +59,10 @@ func (s *server) list(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var lines [][]byte
-	err = s.session(w, r).Streams(r.Context(), query, func(st *broker.Stream) error {
+	skipped, err := s.session(w, r).Streams(r.Context(), query, func(st *broker.Stream) error {
 		line, err := json.Marshal(StreamOut{
-			Stream: st.Name, LiveFrom: Position(st.LiveFrom), Last: Position(st.Last), Deleted: st.Deleted, Created: st.Created.UTC(), Details: detailsOf(st),
+			Stream: st.Name, LiveFrom: Position(st.LiveFrom), Last: Position(st.Last), Deleted: st.Deleted, Created: st.Created.UTC(),
+			Unpublished: Position(st.Unpublished), Details: detailsOf(st),
 		})
 		lines = append(lines, line)
 		return err
@@ -64,6 +70,12 @@ func (s *server) list(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		s.fail(w, r, err)
 		return
+	}
+	if s.Broker.Role() == broker.RoleWriter {
+		w.Header().Set(servedByHeader, byOwner)
+	}
+	if len(skipped) > 0 {
+		w.Header().Set(skippedHeader, strings.ReplaceAll(strings.Trim(fmt.Sprint(skipped), "[]"), " ", ","))
 	}
 	w.Header().Set("Content-Type", ndjsonType)
 	out := newRowWriter(w, r)

@@ -65,7 +65,7 @@ func (m *Manager) NewDescriber() *Describer {
 
 // Describe returns a stream's details.
 func (d *Describer) Describe(ctx context.Context, s *catalog.Stream) (out Details, err error) {
-	if catalog.EpochIn(d.epochs, s.Last.Epoch) == nil {
+	if len(d.epochs) == 0 || s.Last.Epoch != 0 && catalog.EpochIn(d.epochs, s.Last.Epoch) == nil {
 		if d.rules, err = d.m.Rules(ctx); err != nil {
 			return out, err
 		}
@@ -75,7 +75,7 @@ func (d *Describer) Describe(ctx context.Context, s *catalog.Stream) (out Detail
 	}
 	out.Shard = segment.ShardOf(s.Name, d.epochs[len(d.epochs)-1].Shards)
 	out.RulePrefix, out.RuleAge = d.rules.Match(s.Name)
-	if out.LastWrite, err = d.lastWrite(ctx, s); err != nil || s.Deleted {
+	if out.LastWrite, err = d.lastWrite(ctx, s); err != nil || s.Deleted || s.Last.Epoch == 0 {
 		return out, err
 	}
 	plan, err := d.m.cat.Plan(ctx, catalog.PlanRequest{Stream: s.Name, Limit: batchSize})
