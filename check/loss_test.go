@@ -172,6 +172,9 @@ func TestLossOfChunksApart(t *testing.T) {
 // TestLossUnproven: no call that fails or comes short, whichever it is, ends in a proof,
 // neither of a sound object nor of a damaged one; nor does one bad moment of a disk.
 func TestLossUnproven(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fails every read of a proof in turn")
+	}
 	var fate func() faultstore.Fault
 	tier, object, _ := settledTier(t, func(d objstore.Driver) objstore.Driver {
 		return faultstore.Wrap(d, func(c faultstore.Call) faultstore.Fault {

@@ -58,7 +58,11 @@ func (h *held) ranges(t *testing.T, at int) {
 
 // TestIndex holds an index, and clones taken on the way, against maps.
 func TestIndex(t *testing.T) {
-	for seed := range uint64(4) {
+	seeds := uint64(4)
+	if testing.Short() {
+		seeds = 1
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 7))
 			live := &held{newIndex[int, int](cmp.Compare[int]), map[int]int{}}

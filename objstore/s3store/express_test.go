@@ -82,6 +82,9 @@ func openExpress(t *testing.T, s http.Handler, prefix string) *Driver {
 // TestExpress runs the conformance suite through the real client: session auth, the zonal
 // host name, shuffled pages with empty ones between.
 func TestExpress(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs the conformance suite on two emulated buckets")
+	}
 	for name, opts := range map[string]s3express.Options{
 		"shuffled":    {Seed: 1},
 		"small pages": {Seed: 2, PageSize: 3, EmptyPages: true},
