@@ -41,8 +41,10 @@ func (a *Auditor) checkWith(ctx context.Context, check func(context.Context) err
 	if err := a.checkCatalog(ctx); err != nil {
 		return err
 	}
-	if err := a.witness.RequireState(ctx); err != nil {
-		return err
+	if _, own := a.Catalog.(catalog.StateStore); !own {
+		if err := a.witness.RequireState(ctx); err != nil {
+			return err
+		}
 	}
 	err := check(ctx)
 	if witness.IsStale(err) && !a.cfg.DryRun {
