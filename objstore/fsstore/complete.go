@@ -35,7 +35,8 @@ func (d *Driver) Complete(ctx context.Context, key, id string, parts []objstore.
 	if err != nil {
 		return objstore.Info{}, fsError(string(op), key, err)
 	}
-	if err := d.publish(ctx, op, key, tmp, opts); err != nil {
+	defer closeTemp(tmp)
+	if err := d.publish(ctx, op, key, tmp.Name(), opts); err != nil {
 		return objstore.Info{}, err // a lost race leaves the upload alive
 	}
 	// A crash here leaves object and upload: a repeated complete finds the object,

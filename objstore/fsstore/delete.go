@@ -16,6 +16,7 @@ func (d *Driver) Delete(ctx context.Context, keys []string) ([]objstore.DeleteRe
 	if len(keys) > maxDelete {
 		return nil, invalid(op, keys[0], "%d keys, the limit is %d per call: use Store.Delete", len(keys), maxDelete)
 	}
+	d.removeAbandoned() // a crashed write may have left a copy of these objects
 	out := make([]objstore.DeleteResult, len(keys))
 	dirs := map[string]error{}
 	for i, key := range keys {

@@ -7,7 +7,7 @@
 //	DIR/%s%t/…              upper case is "%" and the lower-case letter, so that keys
 //	                        stay apart on file systems that fold case
 //	DIR/aaaa…aa+/aaa@       a segment too long for a file name, in pieces
-//	DIR/@tmp/               files being written; leftovers are swept by Open after an hour
+//	DIR/@tmp/               files being written, each locked; temp.go removes those of crashes
 //	DIR/@uploads/ID/        an unfinished upload: its description and its parts
 //	DIR/@locks/00 … 3f      flock stripes for replace and delete
 //

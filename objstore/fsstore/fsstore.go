@@ -42,6 +42,8 @@ type Driver struct {
 
 	stripes [stripeCount]chan struct{} // held by the goroutine that holds the flock
 
+	firstWrite sync.Once
+
 	mu      sync.Mutex
 	durable map[string]identity // directories whose entry in their parent is durable; mu
 }

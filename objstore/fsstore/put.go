@@ -34,7 +34,8 @@ func (d *Driver) Put(ctx context.Context, key string, body io.ReadSeeker, size i
 	if err != nil {
 		return objstore.Info{}, fsError(string(op), key, err)
 	}
-	if err := d.publish(ctx, op, key, tmp, opts); err != nil {
+	defer closeTemp(tmp)
+	if err := d.publish(ctx, op, key, tmp.Name(), opts); err != nil {
 		return objstore.Info{}, err
 	}
 	return r.info(key), nil
@@ -72,26 +73,25 @@ func copyBody(ctx context.Context, f *os.File, body io.Reader, size int64) error
 }
 
 // writeTemp writes an object's file into @tmp, fsynced if durable is set. On an
-// error nothing is left there.
-func (d *Driver) writeTemp(op objstore.Op, r record, durable bool, write func(*os.File) error) (path string, err error) {
+// error nothing is left there. The caller passes the file to closeTemp.
+func (d *Driver) writeTemp(op objstore.Op, r record, durable bool, write func(*os.File) error) (*os.File, error) {
 	tail, err := r.tail()
 	if err != nil {
-		return "", invalid(op, "metadata", "%w", err)
+		return nil, invalid(op, "metadata", "%w", err)
 	}
-	path = filepath.Join(d.root, tmpDir, string(op)+"-"+uuid.NewString())
+	d.firstWrite.Do(d.removeAbandoned)
 	if err := d.at("create"); err != nil {
-		return "", err
+		return nil, err
 	}
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+	f, err := d.createTemp(op)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	// A crash from here to publish leaves a file in @tmp, which Open sweeps later.
-	err = errors.Join(d.fillTemp(f, tail, durable, write), f.Close())
-	if err != nil {
-		return "", errors.Join(err, os.Remove(path))
+	// A crash from here to publish leaves a file in @tmp for removeAbandoned.
+	if err := d.fillTemp(f, tail, durable, write); err != nil {
+		return nil, errors.Join(err, os.Remove(f.Name()), f.Close())
 	}
-	return path, nil
+	return f, nil
 }
 
 func (d *Driver) fillTemp(f *os.File, tail []byte, durable bool, write func(*os.File) error) error {

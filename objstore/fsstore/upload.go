@@ -165,11 +165,12 @@ func (d *Driver) addPart(op objstore.Op, key, id string, p objstore.Part, write 
 	if err != nil {
 		return objstore.Part{}, fsError(string(op), key, err)
 	}
-	if err := os.Rename(tmp, filepath.Join(d.uploadPath(id), partName(p.Number))); err != nil {
+	defer closeTemp(tmp)
+	if err := os.Rename(tmp.Name(), filepath.Join(d.uploadPath(id), partName(p.Number))); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			err = noUpload(op, key, id) // aborted meanwhile
 		}
-		return objstore.Part{}, fsError(string(op), key, errors.Join(err, os.Remove(tmp)))
+		return objstore.Part{}, fsError(string(op), key, errors.Join(err, os.Remove(tmp.Name())))
 	}
 	p.ETag = r.info(key).ETag
 	return p, nil
@@ -189,7 +190,7 @@ func (d *Driver) Abort(ctx context.Context, key, id string) error {
 }
 
 func (d *Driver) dropUpload(id string) error {
-	gone := filepath.Join(d.root, tmpDir, "dropped-"+uuid.NewString())
+	gone := filepath.Join(d.root, tmpDir, droppedPrefix+uuid.NewString())
 	if err := os.Rename(d.uploadPath(id), gone); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -200,6 +201,7 @@ func (d *Driver) dropUpload(id string) error {
 // ListUploads implements objstore.Driver.
 func (d *Driver) ListUploads(ctx context.Context, prefix string) ([]objstore.Upload, error) {
 	const op = "list-uploads"
+	d.removeAbandoned() // every sweep for unfinished writes comes here
 	entries, err := os.ReadDir(filepath.Join(d.root, uploadsDir))
 	if errors.Is(err, fs.ErrNotExist) { // a read-only copy may lack the directory
 		return nil, d.stands(objstore.OpListUploads, prefix)

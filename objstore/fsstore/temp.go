@@ -1,0 +1,76 @@
+package fsstore
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/google/uuid"
+	"golang.org/x/sys/unix"
+
+	"github.com/strandline/strandline/objstore"
+)
+
+// lockedSuffix marks a temporary file whose writer holds its lock. Without the lock, it is left
+// from a crash. Earlier releases take no lock, so only its age shows that for one of their files.
+const lockedSuffix = ".locked"
+
+// droppedPrefix marks the parts of an upload that has ended.
+const droppedPrefix = "dropped-"
+
+// createTemp returns a new, locked file in @tmp. Close it only after it has been renamed or removed.
+func (d *Driver) createTemp(op objstore.Op) (*os.File, error) {
+	for {
+		path := filepath.Join(d.root, tmpDir, string(op)+"-"+uuid.NewString()+lockedSuffix)
+		f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+		if err != nil {
+			return nil, err
+		}
+		if err := flock(context.Background(), f); err != nil { // a sweep holds it only for an unlink
+			return nil, errors.Join(err, os.Remove(path))
+		}
+		_, err = os.Stat(path)
+		if err == nil {
+			return f, nil
+		}
+		_ = f.Close() // it is empty
+		if !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		// A sweep removed it before it was locked.
+	}
+}
+
+// closeTemp unlocks a temporary file. Errors of its data were reported by the write or the sync.
+func closeTemp(f *os.File) { _ = f.Close() }
+
+// removeAbandoned deletes what crashed writes left in @tmp, because it may hold deleted rows.
+// What it cannot delete is left to the next call.
+func (d *Driver) removeAbandoned() {
+	tmp := filepath.Join(d.root, tmpDir)
+	entries, _ := os.ReadDir(tmp)
+	for _, e := range entries {
+		path := filepath.Join(tmp, e.Name())
+		switch info, err := e.Info(); {
+		case err != nil:
+		case strings.HasSuffix(e.Name(), lockedSuffix):
+			removeUnlocked(path)
+		case strings.HasPrefix(e.Name(), droppedPrefix), d.clock().Sub(info.ModTime()) > leftoverAge:
+			_ = os.RemoveAll(path)
+		}
+	}
+}
+
+func removeUnlocked(path string) {
+	f, err := os.Open(path)
+	if err != nil {
+		return
+	}
+	defer closeTemp(f)
+	if unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil {
+		_ = os.Remove(path)
+	}
+}
