@@ -129,6 +129,9 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 		} else if err != nil {
 			return nil, errors.Join(err, d.Close())
 		}
+		if err := d.write(ctx, "check the sequences", func(t *tx) error { return t.raiseSequences(d.hasState.Load()) }); err != nil {
+			return nil, errors.Join(err, d.Close())
+		}
 	}
 	d.serves = true
 	return d, nil

@@ -119,6 +119,14 @@ func (t *tx) updateState(changes []catalog.StateChange) (version int64, err erro
 	if _, err := t.one("SELECT nextval('marker_version')", nil, &version); err != nil {
 		return 0, err
 	}
+	if slices.ContainsFunc(stored, func(v int64) bool { return v >= version }) { // the catalog moved while this process ran
+		if err := t.raiseSequences(true); err != nil {
+			return 0, err
+		}
+		if _, err := t.one("SELECT nextval('marker_version')", nil, &version); err != nil {
+			return 0, err
+		}
+	}
 	for i, c := range changes {
 		if err := staterules.Compare(c, stored[i]); err != nil {
 			return 0, err
