@@ -47,7 +47,7 @@ func (d *DB) inSession(ctx context.Context, verb string, fn func(*tx) error) fun
 // With its name back (the newest copy, moved aside for a while) it goes on.
 func (d *DB) stands() error {
 	if d.session() == replaced {
-		return fmt.Errorf("%w: %s was replaced or deleted after this process opened it: restart the process, after strandline rebuild if the catalog is lost", catalog.ErrUnavailable, d.opt.Path)
+		return fmt.Errorf("%w: %w: %s was replaced or deleted after this process opened it: restart the process, after strandline rebuild if the catalog is lost", catalog.ErrUnavailable, catalog.ErrRolledBack, d.opt.Path)
 	}
 	return nil
 }

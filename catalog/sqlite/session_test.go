@@ -49,7 +49,7 @@ func TestSessionOfAFile(t *testing.T) {
 	if _, err := d.Chains(ctx); !errors.Is(err, catalog.ErrUnavailable) || !strings.Contains(err.Error(), "restart the process") {
 		t.Errorf("a read in the file before: %v", err)
 	}
-	if err := d.Audit(ctx, "test", "", ""); !errors.Is(err, catalog.ErrUnavailable) {
+	if err := d.Audit(ctx, "test", "", ""); !errors.Is(err, catalog.ErrUnavailable) || !errors.Is(err, catalog.ErrRolledBack) {
 		t.Errorf("a write in it: %v", err)
 	}
 	if s, err := d.Session(ctx); !errors.Is(err, catalog.ErrUnavailable) || !strings.Contains(err.Error(), "restart the process") {
