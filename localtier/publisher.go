@@ -166,7 +166,7 @@ func (s *shardLog) publish(ctx context.Context, seg wal.SealedSegment, doubt boo
 		return err
 	}
 	row := s.chainRow()
-	if row.LastUUID == seg.UUID {
+	if row.LastUUID == seg.UUID && row.NextSeq == seg.Next { // a cloned disk can end the same segment elsewhere
 		// Absorbed already: by an attempt whose answer was lost, or by another who may.
 		return s.finish(ctx, seg)
 	}
