@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -36,15 +38,22 @@ func (w *walk) heads(ctx context.Context) error {
 	return g.Wait()
 }
 
+// registerLimit is far more than a running writer needs to register a slot, and than clocks differ.
+const registerLimit = time.Minute
+
 // tail fails if a listed object is the first unregistered slot of a chain, and the slots from
-// there on show that the catalog has lost commits.
-func (w *walk) tail(ctx context.Context, at place, s standing) error {
+// there on show that the catalog has lost commits. It reports a single slot that has waited too long.
+func (w *walk) tail(ctx context.Context, at place, s standing, info objstore.Info) error {
 	if !at.deciding || s.key.Kind != segment.KeySlot || s.chain == nil || s.key.ID != s.chain.AbsorbedEnd {
 		return nil
 	}
 	tail, err := witness.CheckChain(ctx, w.cat, at.store, s.key.Chain, 2)
 	if err != nil {
 		return err
+	}
+	if tail.HasRows() && !w.cfg.Settled && w.now.Sub(info.Modified) > registerLimit { // Settled reports every waiting object
+		item := OwedItem{What: "object", ID: info.Key, Bucket: at.store.Name(), Why: "uploaded, but not in the catalog; start its shard's writer, or run an auditor once the lease has ended"}
+		w.add(func(r *Report) { add(&r.Owed, &r.OwedTotal, w.cfg.MaxFindings, item) })
 	}
 	return tail.Incomplete()
 }

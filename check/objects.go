@@ -107,7 +107,7 @@ func (w *walk) unnamed(ctx context.Context, at place, info objstore.Info) error 
 	if s.stray, err = w.isStray(ctx, at, s); err != nil {
 		return err
 	}
-	if err := w.tail(ctx, at, s); err != nil {
+	if err := w.tail(ctx, at, s, info); err != nil {
 		return err
 	}
 	f := judge(s)

@@ -19,13 +19,12 @@ func ValidateSchema(name string) error {
 	return nil
 }
 
-// catalogSchemas reads pg_class, which also shows schemas that the role may not use. The limit
-// keeps an error message readable.
+// catalogSchemas reads pg_class, which also shows schemas that the role may not use.
 const catalogSchemas = `SELECT nspname::text FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
 	WHERE relname IN ('goose_db_version', 'settings', 'chain', 'ref', 'marker', 'intent') AND nspname <> $1
-	GROUP BY nspname HAVING count(*) = 6 ORDER BY nspname LIMIT 20`
+	GROUP BY nspname HAVING count(*) = 6 ORDER BY nspname`
 
-// Schemas returns the schema that Open uses with these options, and up to 20 other schemas of the
+// Schemas returns the schema that Open uses with these options, and the other schemas of the
 // database that hold a catalog. It changes nothing.
 func Schemas(ctx context.Context, opt Options) (used string, others []string, err error) {
 	defaultSchema := opt.Schema == ""

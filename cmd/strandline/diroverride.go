@@ -39,16 +39,12 @@ func (a *app) flagOverriding(cmd *cobra.Command, bucket string) string {
 	if err != nil || a.typed(cmd, "server") {
 		return ""
 	}
-	inherited := func(flag string) bool {
-		kind := a.set.Source(pathOf(cmd), flag).Kind
-		return kind == settings.FromEnv || kind == settings.FromFile
-	}
 	// salvage reads --dir and appends to --server.
-	if inherited("server") && cmd.Flag("server").Value.String() != "" && cmd.Name() != "salvage" {
+	if a.inheritedFrom(cmd, "server") != "" && cmd.Flag("server").Value.String() != "" && cmd.Name() != "salvage" {
 		return "server"
 	}
 	stores, err := cmd.Flags().GetStringArray("store")
-	if err != nil || !inherited("store") {
+	if err != nil || a.inheritedFrom(cmd, "store") == "" {
 		return ""
 	}
 	specs, err := node.ParseClasses(stores)
@@ -61,6 +57,14 @@ func (a *app) flagOverriding(cmd *cobra.Command, bucket string) string {
 		}
 	}
 	return "store"
+}
+
+// inheritedFrom returns the variable or settings file that sets a flag, or "".
+func (a *app) inheritedFrom(cmd *cobra.Command, flag string) string {
+	if source := a.set.Source(pathOf(cmd), flag); source.Kind == settings.FromEnv || source.Kind == settings.FromFile {
+		return source.String()
+	}
+	return ""
 }
 
 func namesDirectory(storeURL string, dir os.FileInfo) bool {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/witness"
 )
 
 // fsckAtOnce is how many objects fsck looks into at once: footers are small, and a
@@ -28,7 +29,7 @@ func (a *app) fsckCommand() *cobra.Command {
 			"  clean       no problems found (exit 0)\n" +
 			"  garbage     unreferenced objects (exit 1): pending ones are deleted after their grace, leaked ones by auditor --sweep," +
 			" unknown ones never\n" +
-			"  unsettled   with --settled, work is still pending (exit 1)\n" +
+			"  unsettled   an uploaded segment is not in the catalog or, with --settled, any work is pending (exit 1)\n" +
 			"  rotten      an object is corrupt, but its live rows have a valid copy (exit 3)\n" +
 			"  damage      rows are missing or corrupt (exit 3)\n" +
 			"  unreadable  the bucket responds, but reads of some objects fail (exit 5)\n\n" +
@@ -64,8 +65,11 @@ func (a *app) fsck(ctx context.Context, b *backendFlags, cfg check.Config) (err 
 	defer func() { err = closing(err, t) }()
 	bar := a.progress(-1, "objects")
 	cfg.Progress = func(_, bytes int64) { _ = bar.Set64(bytes) } // a bar that cannot be drawn is no reason to stop
-	report, err := check.Fsck(ctx, t.Catalog, t.Classes, cfg)
+	report, err := check.Fsck(ctx, witness.RegisteredOnly(t.Catalog), t.Classes, cfg)
 	_ = bar.Finish() // likewise
+	if err == nil && report.Verdict == check.Clean {
+		err = addUnregistered(ctx, t, report)
+	}
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
 		err = context.Cause(ctx) // names the signal
 	}
@@ -76,6 +80,16 @@ func (a *app) fsck(ctx context.Context, b *backendFlags, cfg check.Config) (err 
 		return err
 	}
 	return verdictExit(report.Verdict)
+}
+
+// addUnregistered withdraws a clean verdict while reads fail for a slot that is too young for Fsck to judge.
+func addUnregistered(ctx context.Context, t *tier, r *check.Report) error {
+	slots, err := t.Witness.Unregistered(ctx)
+	for _, s := range slots {
+		r.Owed = append(r.Owed, check.OwedItem{What: "object", ID: s.Key, Why: s.Error()})
+		r.OwedTotal, r.Verdict = r.OwedTotal+1, check.Unsettled
+	}
+	return err
 }
 
 func verdictExit(v check.Verdict) error {

@@ -65,8 +65,9 @@ func examples() map[string][]string {
 			"strandline retention set logs/audit/ --age 1y",
 			"strandline retention set logs/legal/ --age forever",
 		},
-		"retention ls": {"strandline retention ls"},
-		"retention rm": {"strandline retention rm logs/audit/"},
+		"retention confirm": {"strandline retention confirm"},
+		"retention ls":      {"strandline retention ls"},
+		"retention rm":      {"strandline retention rm logs/audit/"},
 		"consume": {
 			"strandline consume orders --name billing --limit 100",
 			"strandline consume orders --name billing --follow --server http://127.0.0.1:8420",

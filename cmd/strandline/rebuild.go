@@ -35,9 +35,11 @@ func (a *app) rebuildCommand() *cobra.Command {
 		Short: "Recreate a lost, corrupt or stale catalog from the bucket",
 		Long: "Stop all Strandline processes first. Rows keep their positions, and new rows go to a new epoch. An existing catalog is " +
 			"kept under another name and can no longer be used with this bucket. No object is deleted.\n\n" +
-			"If the command is interrupted, run it again. Exit code 3 means that the catalog was rebuilt but the listed rows are missing.",
+			"If the command is interrupted, run it again. Exit code 3 means that the catalog was rebuilt but the listed rows are missing, or deletes and settings may have been undone.",
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.rebuild(cmd.Context(), &f) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.rebuild(cmd.Context(), &f, a.inheritedFrom(cmd, "catalog"))
+		},
 	}
 	f.backend.register(cmd.Flags())
 	f.check.register(cmd.Flags())
@@ -49,7 +51,7 @@ func (a *app) rebuildCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) rebuild(ctx context.Context, f *rebuildFlags) error {
+func (a *app) rebuild(ctx context.Context, f *rebuildFlags, catalogSource string) error {
 	log, err := a.loggerFrom(slog.LevelWarn)
 	if err != nil {
 		return err
@@ -59,6 +61,9 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags) error {
 	cfg, err := f.backend.config()
 	if err != nil {
 		return err
+	}
+	if cfg.Catalog != "" {
+		cfg.CatalogSource = catalogSource
 	}
 	if err := checkRebuildDir(cfg); err != nil {
 		return err
@@ -85,7 +90,7 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags) error {
 		}
 		return err
 	}
-	if err := a.printText(rebuildOutput{out}); err != nil || !out.Incomplete() {
+	if err := a.printText(rebuildOutput{out}); err != nil || !out.Incomplete() && !out.ExpiryHeld {
 		return err
 	}
 	return &exitError{code: exitDamage}
@@ -115,6 +120,9 @@ func (a *app) confirmRebuild(ctx context.Context, cfg node.Config, yes bool) err
 		return err
 	}
 	fmt.Fprintf(a.err, "Catalog: %s\n", printable.Text(node.ShownCatalog(cfg.Catalog)))
+	if node.IsPostgres(cfg.Catalog) {
+		fmt.Fprintf(a.err, "Schema:  %s\n", printable.Text(cfg.SchemaInUse(ctx)))
+	}
 	for _, spec := range specs {
 		for _, bucket := range spec.URLs {
 			fmt.Fprintf(a.err, "Bucket:  %s\n", printable.Text(spec.Class+"="+objstore.Shown(bucket)))
@@ -165,6 +173,9 @@ func (o rebuildOutput) Text() string {
 	}
 	if o.Incomplete() {
 		b.WriteString("If you have copies of these objects, put them back and rebuild again.\n")
+	}
+	if o.ExpiryHeld && !o.DryRun {
+		b.WriteString("No rows expire until you check strandline retention ls and strandline topology show, and run strandline retention confirm.\n")
 	}
 	if slices.ContainsFunc(o.Missing, func(m rebuild.Missing) bool { return m.Possible && !strings.HasPrefix(m.Stream, "~") }) {
 		b.WriteString("Reads of a stream that may have lost rows fail at that range and report where to resume. To let them skip it, rebuild with --ignore-possible-loss.\n")

@@ -24,7 +24,7 @@ func (a *app) retentionCommand() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.retentionSet(), a.retentionLs(), a.retentionRm())
+	cmd.AddCommand(a.retentionSet(), a.retentionLs(), a.retentionRm(), a.retentionConfirm())
 	return cmd
 }
 

@@ -38,6 +38,10 @@ type statusOut struct {
 	RetentionRules int `json:"retention_rules,omitempty"`
 	// NoStateTable means that the catalog lacks the table for the witness and the journal.
 	NoStateTable bool `json:"no_state_table,omitempty"`
+	// ExpiryHeld means that a rebuild may have lost a rule, and nothing expires until they are confirmed.
+	ExpiryHeld bool `json:"expiry_held,omitempty"`
+	// Unregistered are the keys of uploaded segments that the catalog lacks.
+	Unregistered []string `json:"unregistered,omitempty"`
 	// Dead are the deleted rows that are still stored.
 	Dead catalog.DeadTotals `json:"dead"`
 	// Untaken are the shards of the open epoch that no living writer has; nil: each is taken.
@@ -154,7 +158,18 @@ func statusOf(ctx context.Context, t *tier, objects bool) (*statusOut, error) {
 	if err != nil {
 		return nil, err
 	}
+	out.ExpiryHeld = rules.Held()
+	delete(rules, catalog.ExpiryHold)
 	out.RetentionRules = len(rules)
+	if t.Witness != nil {
+		slots, err := t.Witness.Unregistered(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range slots {
+			out.Unregistered = append(out.Unregistered, s.Key)
+		}
+	}
 	if out.NoStateTable, err = statetable.Missing(ctx, t.Catalog); err != nil {
 		return nil, err
 	}

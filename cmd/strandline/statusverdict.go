@@ -133,6 +133,18 @@ func (st *statusOut) recoveryProblems() (out []problem) {
 			"Start a writer or an auditor of this release. On PostgreSQL, its role needs CREATE on the schema once.",
 		})
 	}
+	if st.ExpiryHeld {
+		out = append(out, problem{
+			"No rows expire, because a rebuild found a gap in the recovery journal. Recent deletes and retention rules may be lost.",
+			"Repeat recent deletes, check strandline retention ls and strandline topology show, then run: strandline retention confirm",
+		})
+	}
+	for _, key := range st.Unregistered {
+		out = append(out, problem{
+			fmt.Sprintf("The uploaded segment %s is not in the catalog, so reads of its rows fail.", key),
+			"Start its shard's writer, or run an auditor once the lease has ended.",
+		})
+	}
 	return out
 }
 

@@ -97,7 +97,7 @@ func (c *recording) record(ctx context.Context, due []catalog.SlotRow, limit int
 	}
 	added := map[segment.Chain]segment.ID{due[0].Chain: due[len(due)-1].ID}
 	err := c.j.write(ctx, false, func(e *entry) error {
-		if err := e.addSlots(ctx, due); err != nil {
+		if err := c.addSlots(ctx, e, due); err != nil {
 			return err
 		}
 		return c.addOthers(ctx, e, added, limit)
@@ -124,7 +124,7 @@ func (c *recording) addOthers(ctx context.Context, e *entry, added map[segment.C
 			return err
 		}
 		if slots := c.unrecorded(plan.Slots); len(slots) > 0 {
-			if err := e.addSlots(ctx, slots); err != nil {
+			if err := c.addSlots(ctx, e, slots); err != nil {
 				return err
 			}
 			added[row.Chain] = slots[len(slots)-1].ID
@@ -146,12 +146,15 @@ func (c *recording) unrecorded(slots []catalog.SlotRow) []catalog.SlotRow {
 }
 
 // addSlots adds which streams have the rows of consecutive slots.
-func (e *entry) addSlots(ctx context.Context, slots []catalog.SlotRow) error {
+func (c *recording) addSlots(ctx context.Context, e *entry, slots []catalog.SlotRow) error {
 	if err := e.addRange(ctx, Range{slots[0].Chain, slots[0].First, slots[len(slots)-1].Next}); err != nil {
 		return err
 	}
 	row, err := e.cat.Chain(ctx, slots[0].Chain)
 	if err != nil {
+		return err
+	}
+	if err := c.addExpired(ctx, e, &row, slots); err != nil {
 		return err
 	}
 	for slots = slices.Clone(slots); len(slots) > slotsPerEntry; {

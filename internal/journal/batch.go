@@ -24,6 +24,8 @@ type batch struct {
 	lost     []catalog.Ref
 	chains   []segment.Chain        // closed ones whose consumers changed
 	settings []func(*Settings) bool // whether a change is in effect
+	purges   []string               // marker IDs
+	repeats  bool                   // see BatchRepeatable
 	founds   bool                   // the first epoch was created
 }
 
@@ -33,19 +35,25 @@ type batchKey struct{}
 // catalog from Journal.Catalog, even if fn fails. Those changes may be concurrent. Writes to
 // durable state records are included; outside a batch they are left to Maintain.
 func Batch(ctx context.Context, fn func(context.Context) error) error {
+	return runBatch(ctx, false, fn)
+}
+
+// BatchRepeatable is Batch for changes that are made again without an operator if a rebuild undoes
+// them. Its entry is not linked, which saves a PUT.
+func BatchRepeatable(ctx context.Context, fn func(context.Context) error) error {
+	return runBatch(ctx, true, fn)
+}
+
+func runBatch(ctx context.Context, repeats bool, fn func(context.Context) error) error {
 	if batchOf(ctx) != nil {
 		return fn(ctx)
 	}
-	b := &batch{trims: map[string]segment.Pos{}, state: map[string]int64{}}
+	b := &batch{trims: map[string]segment.Pos{}, state: map[string]int64{}, repeats: repeats}
 	failed := fn(context.WithValue(ctx, batchKey{}, b))
-	if len(b.trims)+len(b.state)+len(b.lost)+len(b.chains)+len(b.settings) == 0 {
+	if len(b.trims)+len(b.state)+len(b.lost)+len(b.chains)+len(b.settings)+len(b.purges) == 0 {
 		return failed
 	}
 	err := b.write(ctx)
-	if err == nil {
-		// A rebuild that has started may have listed the journal before this entry.
-		err = b.journal.witness.Check(ctx)
-	}
 	if errors.Is(err, objstore.ErrDenied) {
 		effect := "the change took effect"
 		if len(b.trims) > 0 {
@@ -58,12 +66,22 @@ func Batch(ctx context.Context, fn func(context.Context) error) error {
 	return cmp.Or(failed, err)
 }
 
-func (b *batch) write(ctx context.Context) error {
+// write ends by consulting the witness, because a rebuild that has started may have listed the
+// journal before this entry.
+func (b *batch) write(ctx context.Context) (err error) {
 	fill := func(e *entry) error { return b.fill(ctx, e) }
-	if b.founds {
-		return b.journal.writeFirst(ctx, fill)
+	switch {
+	case b.founds:
+		err = b.journal.writeFirst(ctx, fill)
+	case b.repeats:
+		err = b.journal.write(ctx, false, fill)
+	default:
+		return b.journal.writeLinked(ctx, fill)
 	}
-	return b.journal.write(ctx, false, fill)
+	if err != nil {
+		return err
+	}
+	return b.journal.witness.Check(ctx)
 }
 
 func batchOf(ctx context.Context) *batch {
@@ -96,7 +114,7 @@ func change[T any](ctx context.Context, j *Journal, commit func() (T, error), no
 }
 
 func (b *batch) fill(ctx context.Context, e *entry) error {
-	for _, add := range []func(context.Context, *entry) error{b.addSettings, b.addTrims, b.addLosses, b.addState, b.addChains} {
+	for _, add := range []func(context.Context, *entry) error{b.addSettings, b.addTrims, b.addPurges, b.addLosses, b.addState, b.addChains} {
 		if err := add(ctx, e); err != nil {
 			return err
 		}

@@ -11,4 +11,7 @@
 //
 // An entry therefore reflects every commit that led to an entry with a lower number. The
 // highest number wins, and a checkpoint, which holds everything, replaces all entries before it.
+//
+// The entry of an acknowledged change is also linked, so that a rebuild notices its loss: the
+// witness names the newest such entry, and each names those before it (links.go).
 package journal

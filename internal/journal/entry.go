@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/statetable"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -20,12 +21,14 @@ const (
 // entry reads a catalog into records of bounded size.
 type entry struct {
 	cat catalog.Catalog
+	id  witness.Entry
 	put func(part uint32, r *Record) error
 
 	record Record
 	size   int
 	parts  uint32
 	covers []Range
+	after  []uint64
 }
 
 // added counts an item and writes the record if it is full.
@@ -41,7 +44,7 @@ func (e *entry) added(extraBytes int) error {
 
 // finish writes the last record.
 func (e *entry) finish(part uint32) error {
-	e.record.Parts, e.record.Covers = int(e.parts)+1, e.covers
+	e.record.Parts, e.record.Covers, e.record.After = int(e.parts)+1, e.covers, e.after
 	return e.put(part, &e.record)
 }
 
@@ -156,6 +159,9 @@ func (e *entry) addEverything(ctx context.Context) error {
 		}
 	}
 	if err := e.addAllStreams(ctx); err != nil {
+		return err
+	}
+	if err := e.addAllPurges(ctx); err != nil {
 		return err
 	}
 	if err := e.addAllChains(ctx); err != nil {

@@ -56,7 +56,7 @@ func (j *Journal) write(ctx context.Context, checkpoint bool, fill func(*entry) 
 	} else if last < n {
 		return errUndone
 	}
-	e := &entry{cat: j.cat, put: func(part uint32, r *Record) error {
+	e := &entry{cat: witness.RegisteredOnly(j.cat), id: witness.Entry{Generation: generation, Number: n}, put: func(part uint32, r *Record) error {
 		check := j.witness.Check
 		if part == 0 {
 			check = j.witness.Recheck // the bucket's mark was seen a moment ago
@@ -127,9 +127,12 @@ func Export(ctx context.Context, cat catalog.Catalog, current bool) (map[string]
 	return records, e.finish(e.parts)
 }
 
+// IsExport reports whether a record comes from Export.
+func IsExport(k segment.Key) bool { return k.ID >= exportPart && k.ID != CheckpointPart }
+
 // Rank orders the entries of one generation. The records of an entry have the same rank.
 func Rank(k segment.Key) uint64 {
-	if k.ID >= exportPart && k.ID != CheckpointPart {
+	if IsExport(k) {
 		return 2*k.N + 1
 	}
 	return 2 * k.N

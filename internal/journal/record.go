@@ -39,11 +39,14 @@ type Record struct {
 	Streams  []Stream           `json:"streams,omitempty"`
 	Spans    []Span             `json:"spans,omitempty"`
 	State    []State            `json:"state,omitempty"`
+	Purges   []string           `json:"purges,omitempty"` // the streams whose purge may be pending
 
 	// Parts and Covers are set in an entry's last record: the number of its records, and the
 	// ranges in which their spans list every live row.
 	Parts  int     `json:"parts,omitempty"`
 	Covers []Range `json:"covers,omitempty"`
+	// After is also set there, in a linked entry: the numbers of stored entries of its generation.
+	After []uint64 `json:"after,omitempty"`
 }
 
 // Settings are the epochs and the graces. A grace of zero was never set.

@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/internal/journal"
 	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/settle"
 )
 
@@ -27,14 +28,17 @@ type AuditorConfig struct {
 
 // NewAuditor wires an auditor with its budget and settler.
 func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
-	id := n.newID()
+	id, base := n.newID(), n.Catalog
+	if n.Witness != nil {
+		base = witness.RegisteredOnly(base)
+	}
 	budget, err := auditor.NewBudget(auditor.BudgetDeps{
-		ID: id, Catalog: n.Catalog, Clock: n.now, Lease: cfg.Duties.Lease, Movers: cfg.Duties.Movers(),
+		ID: id, Catalog: base, Clock: n.now, Lease: cfg.Duties.Lease, Movers: cfg.Duties.Movers(),
 	}, cfg.Limits)
 	if err != nil {
 		return nil, err
 	}
-	recording := journal.New(n.monitored(n.Catalog), n.Classes).AuditorCatalog()
+	recording := journal.New(n.monitored(base), n.Classes).AuditorCatalog()
 	settler, err := settle.New(settle.Deps{
 		Catalog: recording, Classes: n.Classes, Clock: n.now, Logger: n.log(),
 		NewNonce: n.newID, NewUUID: func() uuid.UUID { return uuid.Must(uuid.NewV7()) }, Budget: budget, Trace: cfg.Trace,
@@ -45,12 +49,12 @@ func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
 	if cfg.Room != nil {
 		cfg.Around = cfg.Room.around(cfg.Around)
 	}
-	cat := n.Catalog
+	cat := base
 	if !cfg.Duties.DryRun {
 		cat, cfg.Around = recording, n.maintainingJournal(cfg.Around, cfg.Once)
 	}
 	return auditor.New(auditor.Deps{
 		ID: id, Catalog: n.monitored(cat), Classes: n.Classes, Settler: settler, Budget: budget, Logger: n.log(), Clock: n.now, Around: cfg.Around,
-		Expirer: streamops.New(n.Catalog, n.Classes, nil),
+		Expirer: streamops.New(base, n.Classes, nil),
 	}, cfg.Duties)
 }

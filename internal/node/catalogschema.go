@@ -66,7 +66,16 @@ func (c *Config) describeSchemas(ctx context.Context) string {
 	if len(others) == 0 {
 		return "--catalog-schema " + used
 	}
-	return fmt.Sprintf("--catalog-schema %s; this database has a catalog in schema %s", used, strings.Join(others, ", "))
+	return fmt.Sprintf("--catalog-schema %s; this database has a catalog in schema %s", used, strings.Join(others[:min(len(others), maxShownSchemas)], ", "))
+}
+
+// maxShownSchemas keeps an error message readable.
+const maxShownSchemas = 20
+
+// SchemaInUse returns the PostgreSQL schema that c selects, or the default if the server does not respond.
+func (c *Config) SchemaInUse(ctx context.Context) string {
+	used, _, _ := postgres.Schemas(ctx, postgres.Options{DSN: c.Catalog, Schema: c.CatalogSchema, ReadOnly: true})
+	return used
 }
 
 // nameSchemas adds the schemas to an error that a wrong --catalog-schema may have caused.

@@ -28,6 +28,8 @@ type Config struct {
 	MaxConnsSet bool
 	// CatalogSchema is the PostgreSQL schema; empty is the default.
 	CatalogSchema string
+	// CatalogSource is the variable or file that set Catalog, if the user did not type it. Only Rebuild uses it.
+	CatalogSource string
 	// FullFsync makes a SQLite catalog flush the drive's cache on macOS.
 	FullFsync bool
 	// SQLiteCacheBytes is the page cache of a SQLite catalog; 0 is the default.
@@ -95,6 +97,9 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 		return n, c.nameSchemas(ctx, err)
 	}
 	n.Direct = n.Catalog
+	if err := n.refuseOtherCopy(ctx); err != nil {
+		return n, err
+	}
 	if c.Check != nil && !m.readsOnly() { // repair commands have no Check, and must open any bucket
 		if err := n.refuseOutdated(ctx); err != nil {
 			return n, err

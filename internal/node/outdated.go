@@ -33,6 +33,30 @@ func (n *Node) refuseOutdated(ctx context.Context) error {
 		"if only this copy is left, run strandline rebuild, which drops the later changes", check.ErrNotMine, store.Name(), evidence)
 }
 
+// refuseOtherCopy fails if the catalog was rebuilt from another copy of the bucket. A rebuild marks
+// the bucket before it creates the catalog, so otherwise the bucket's generation is never lower.
+func (n *Node) refuseOtherCopy(ctx context.Context) error {
+	generation, err := catalog.Generation(ctx, catalog.StateOf(n.Direct))
+	set := n.Classes[string(segment.ClassStandard)]
+	if err != nil || generation == 0 || len(set) == 0 || isAway(set.First()) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, outdatedLimit)
+	defer cancel()
+	stamp, _, found, err := check.Stamp(ctx, set.First())
+	var mark witness.Mark
+	if err == nil && found && stamp.Generation < generation {
+		if mark, err = witness.Read(ctx, n.Classes); err == nil && mark.Generation < generation {
+			return fmt.Errorf("%w: the catalog was rebuilt from another copy of the bucket (generation %d, but %s has %d); set --store to that copy, or run strandline rebuild on this one",
+				check.ErrNotMine, generation, set.First().Name(), stamp.Generation)
+		}
+	}
+	if err != nil { // as in refuseOutdated, an inconclusive check passes
+		n.log().Debug("could not compare the generations of the catalog and the bucket", "error", err)
+	}
+	return nil
+}
+
 // outdated returns its evidence, or "". The bucket's witness lags the catalog's by at most one mark,
 // after a crash. A missing slot alone is damage, which must not prevent a start. So the evidence is
 // a greater lag, or both together. A bucket without a witness, such as a replica, gives none.

@@ -78,6 +78,9 @@ func Rebuild(ctx context.Context, c Config, o rebuild.Options) (out Rebuilt, err
 		n.OnClose(o.Previous.Close)
 	}
 	if !o.DryRun {
+		if err := c.checkTarget(ctx, n.Classes); err != nil {
+			return out, err
+		}
 		if err := c.checkBeforeRebuild(ctx, o.Previous, n.Classes); err != nil {
 			return out, err
 		}
@@ -215,7 +218,7 @@ func (c *Config) keepCatalog(ctx context.Context) (name string, err error) {
 	at := strings.Replace(time.Now().UTC().Format("20060102_150405.000"), ".", "_", 1)
 	var found bool
 	if IsPostgres(c.Catalog) {
-		name = "strandline_before_rebuild_" + at
+		name = keptSchemaPrefix + at
 		found, err = postgres.Rename(ctx, postgres.Options{DSN: c.Catalog, Schema: c.CatalogSchema}, name)
 	} else {
 		name = c.sqlitePath() + ".before-rebuild-" + at

@@ -4,6 +4,7 @@
 //	primary.go   check that each class is given with its primary bucket
 //	scan.go      list each bucket once and read every footer
 //	records.go   read the journal, heads, trims and epochs
+//	gaps.go      notice lost journal entries, and hold expiry
 //	fence.go     find the end of each chain and close it
 //	history.go   follow the links back from there; derive slot and term rows
 //	restored.go  accept slots that were put back after an earlier rebuild

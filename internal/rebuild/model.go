@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -31,6 +32,7 @@ type contents struct {
 	sorted    []*stream // by name
 
 	checkpointed bool // the bucket has a complete checkpoint of the journal
+	links        journalLinks
 
 	cuts      map[cut]segment.Tally // decoded so far
 	estimates []Missing
@@ -42,6 +44,7 @@ func newContents() *contents {
 	return &contents{
 		objects: map[string]*object{}, state: map[string][]byte{}, recorded: map[segment.Epoch]catalog.Topology{},
 		chains: map[segment.Chain]*chain{}, streams: map[string]*stream{}, cuts: map[cut]segment.Tally{},
+		links:  journalLinks{complete: map[witness.Entry]bool{}},
 		report: Report{Missing: []Missing{}, Accepted: []Missing{}, Damaged: []Damaged{}, Notes: []string{}},
 	}
 }
@@ -90,6 +93,7 @@ type stream struct {
 	name           string
 	liveFrom, last segment.Pos
 	removed        bool // the trim to liveFrom deleted the stream
+	purging        bool // a purge was requested, and may not have finished
 	created        time.Time
 	tracks         []*track // by epoch
 }

@@ -61,6 +61,7 @@ type run struct {
 	generation      uint32
 	unfinishedFrom  uint32 // see firstGeneration
 	mark            witness.Mark
+	lastEntry       witness.Entry            // the newest linked entry of the journal, by the witness
 	previousCurrent bool                     // Previous had lost no commits
 	exported        map[string][]byte        // journal records from Previous
 	notes           []string                 // about the buckets and Previous
@@ -95,7 +96,7 @@ func (r *run) reconstruct(ctx context.Context) error {
 	for attempt := 1; ; attempt++ {
 		r.contents = newContents()
 		var err error
-		for _, step := range []func(context.Context) error{r.list, r.readRecords, r.readFooters, r.findEpochs, r.closeChains, r.coverStreams} {
+		for _, step := range []func(context.Context) error{r.list, r.readRecords, r.checkGaps, r.readFooters, r.findEpochs, r.closeChains, r.coverStreams} {
 			if err = step(ctx); err != nil {
 				break
 			}

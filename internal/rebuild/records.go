@@ -103,13 +103,14 @@ func (r *run) unlessDamaged(rec *record, err error) error {
 		return err
 	}
 	r.damaged(rec.name, causeOf(err))
-	if rec.Kind == segment.KeyTrim || rec.Kind == segment.KeyJournal {
-		r.caveat(lostRecordNote)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.links.lostTrims = r.links.lostTrims || rec.Kind == segment.KeyTrim
+	if rec.Kind == segment.KeyJournal {
+		r.links.damaged = append(r.links.damaged, entryOf(rec.Key))
 	}
 	return nil
 }
-
-const lostRecordNote = "A record of deletions or settings is missing or corrupt. Deleted rows may have returned: repeat recent trims and deletes, and check retention and graces."
 
 func (r *run) readEpoch(ctx context.Context, rec *record) error {
 	t, _, err := readRecord(ctx, rec.bucket.Store, rec.name, segment.DecodeTopology)
@@ -252,9 +253,7 @@ func (r *run) readJournalRecord(ctx context.Context, rec *record, decoding chan 
 func (r *run) applyEntry(e journalEntry) error {
 	complete := e.complete()
 	r.checkpointed = r.checkpointed || complete && e.checkpoint() && e[0].bucket != nil && e[0].N > 0
-	if !complete && e[len(e)-1].parts > 0 {
-		r.caveat(lostRecordNote)
-	}
+	r.links.add(e)
 	for _, rec := range e {
 		if rec.body == nil {
 			continue
@@ -265,6 +264,9 @@ func (r *run) applyEntry(e journalEntry) error {
 		}
 		if !complete {
 			decoded.Covers = nil
+		}
+		for _, n := range decoded.After {
+			r.links.named = append(r.links.named, witness.Entry{Generation: rec.Revision, Number: n})
 		}
 		r.applyState(decoded)
 		r.applyChains(decoded)
@@ -284,6 +286,9 @@ func (r *run) applyState(rec *journal.Record) {
 		} else {
 			r.state[string(s.Key)] = s.Value
 		}
+	}
+	for _, name := range rec.Purges {
+		r.stream(name).purging = true
 	}
 	for _, saved := range rec.Streams {
 		s := r.stream(saved.Name)

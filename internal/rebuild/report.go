@@ -30,6 +30,9 @@ type Report struct {
 	Accepted []Missing `json:"accepted"` // by an operator, before this rebuild
 	Damaged  []Damaged `json:"damaged"`
 	Notes    []string  `json:"notes"`
+	// ExpiryHeld means that deletes or settings may have been undone, so nothing expires until an
+	// operator confirms the retention rules.
+	ExpiryHeld bool `json:"expiry_held,omitempty"`
 }
 
 // Missing is a range of a shard in which rows could not be recovered.

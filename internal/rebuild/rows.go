@@ -106,6 +106,9 @@ func (r *run) streamPages(yield func(*catalog.LoadPage) bool) bool {
 	}
 	for i, s := range r.sorted {
 		page.Streams = append(page.Streams, r.streamRow(s, int64(i+1)))
+		if s.purging {
+			page.Markers = append(page.Markers, catalog.LoadMarkers{Duty: catalog.DutyPurge, Markers: []catalog.Armed{{ID: catalog.StreamID(int64(i + 1))}}})
+		}
 		for ref := range s.refs {
 			ref.StreamID = int64(i + 1)
 			if page.Refs = append(page.Refs, ref); !flushFull(i) {

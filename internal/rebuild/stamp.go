@@ -54,7 +54,7 @@ func (r *run) readStamps(ctx context.Context) error {
 			return err
 		}
 	}
-	r.generation = max(r.generation, mark.Generation) + 1
+	r.generation, r.lastEntry = max(r.generation, mark.Generation)+1, mark.Entry()
 	r.unfinishedFrom = r.firstGeneration()
 	if home := r.buckets[0]; home.etag == "" && mark == (witness.Mark{}) {
 		// Without its stamp, only another record shows that this is the right bucket.

@@ -162,6 +162,9 @@ func (s *Sim) adoptRebuilt() {
 	if done.report.Incomplete() && len(s.check.lost) == 0 {
 		s.check.violated(ruleRebuild, "no object was lost, but the rebuild reports %+v", done.report.Missing)
 	}
+	if done.report.ExpiryHeld && len(s.check.lost) == 0 {
+		s.check.violated(ruleRebuild, "no record was lost, but the rebuild holds expiry: %+v", done.report.Damaged)
+	}
 	if done.report.Epoch == 0 {
 		s.check.violated(ruleRebuild, "the rebuild found no epoch")
 	}

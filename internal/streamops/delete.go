@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/journal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -48,7 +49,7 @@ func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptio
 	}
 	var batch []catalog.StreamCut
 	flush := func() error {
-		if err := m.deleteBatch(ctx, batch, o); err != nil {
+		if err := journal.Batch(ctx, func(ctx context.Context) error { return m.deleteBatch(ctx, batch, o) }); err != nil {
 			return err
 		}
 		for _, cut := range batch[:min(len(batch), sampleSize-len(done.Sample))] {

@@ -63,7 +63,7 @@ var errRulesChanged = errors.New("the retention rules changed")
 // Expire trims the rows that have outlived their rule, and returns the number of trims. It calls
 // allow before each batch of trims, and stops with its error.
 func (m *Manager) Expire(ctx context.Context, allow func(context.Context) error) (trims int, err error) {
-	err = journal.Batch(ctx, func(ctx context.Context) (err error) {
+	err = journal.BatchRepeatable(ctx, func(ctx context.Context) (err error) {
 		trims, err = m.expire(ctx, allow)
 		return err
 	})
@@ -72,7 +72,7 @@ func (m *Manager) Expire(ctx context.Context, allow func(context.Context) error)
 
 func (m *Manager) expire(ctx context.Context, allow func(context.Context) error) (trims int, err error) {
 	rules, version, err := catalog.ReadPrefixRules(ctx, m.state)
-	if err != nil || len(rules) == 0 {
+	if err != nil || len(rules) == 0 || rules.Held() {
 		return 0, err
 	}
 	stored, err := m.loadProgress(ctx, version)

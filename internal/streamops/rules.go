@@ -49,10 +49,21 @@ func FormatAge(age time.Duration) string {
 	return timetext.FormatDuration(age)
 }
 
-// Rules returns all retention rules.
+// Rules returns all retention rules, whether or not expiry is on hold.
 func (m *Manager) Rules(ctx context.Context) (catalog.PrefixRules, error) {
 	rules, _, err := catalog.ReadPrefixRules(ctx, m.state)
+	delete(rules, catalog.ExpiryHold)
 	return rules, err
+}
+
+// ConfirmRules ends the hold that a rebuild put on expiry, and reports whether there was one.
+func (m *Manager) ConfirmRules(ctx context.Context) (held bool, err error) {
+	err = m.updateRules(ctx, func(rules catalog.PrefixRules) (catalog.PrefixRules, error) {
+		held = rules.Held()
+		delete(rules, catalog.ExpiryHold)
+		return rules, nil
+	})
+	return held, err
 }
 
 // RuleChange sets or removes the rule for a prefix. The empty prefix matches every stream.
@@ -85,12 +96,16 @@ func (c RuleChange) applyTo(rules catalog.PrefixRules) (catalog.PrefixRules, err
 
 // ChangeRule stores a change. It takes effect at the next run of Expire.
 func (m *Manager) ChangeRule(ctx context.Context, c RuleChange) error {
+	return m.updateRules(ctx, c.applyTo)
+}
+
+func (m *Manager) updateRules(ctx context.Context, update func(catalog.PrefixRules) (catalog.PrefixRules, error)) error {
 	return retryConflicts(ctx, func() error {
 		rules, version, err := catalog.ReadPrefixRules(ctx, m.state)
 		if err != nil {
 			return err
 		}
-		if rules, err = c.applyTo(rules); err != nil {
+		if rules, err = update(rules); err != nil {
 			return err
 		}
 		value, err := json.Marshal(rules)

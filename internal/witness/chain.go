@@ -1,6 +1,7 @@
 package witness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,7 +46,12 @@ type Tail struct {
 	// upload or after a crash. More are not, because a slot is created only after its predecessor
 	// is registered.
 	Unregistered int
+
+	first *segment.Footer // of the first of them
 }
+
+// HasRows reports whether the first unregistered slot holds rows.
+func (t Tail) HasRows() bool { return t.first != nil && len(t.first.Chunks) > 0 }
 
 // Incomplete returns an error if reads would omit acknowledged rows until the slots are replayed.
 func (t Tail) Incomplete() error {
@@ -67,24 +73,24 @@ func CheckChain(ctx context.Context, cat ChainReader, store *objstore.Store, c s
 	}
 	for t.Unregistered < limit {
 		id := row.AbsorbedEnd + segment.ID(t.Unregistered)
-		slot, err := readSlot(ctx, store, c, id)
-		if slot == nil && err == nil {
-			slot = readReplicas(ctx, replicas, c, id)
+		footer, err := readSlot(ctx, store, c, id)
+		if footer == nil && err == nil {
+			footer = readReplicas(ctx, replicas, c, id)
 		}
-		if slot == nil {
+		if footer == nil {
 			return t, err
 		}
 		// Only a row read after the slot can contradict it.
 		if t.Row, err = cat.Chain(ctx, c); err != nil {
 			return t, err
 		}
-		if slot.Term > t.Row.Term {
+		if slot := footer.Slot; slot.Term > t.Row.Term {
 			return t, Stale("slot %d of chain %s was written in term %d, but the catalog's last term is %d", slot.ID, c, slot.Term, t.Row.Term)
 		}
 		if t.Row.AbsorbedEnd != row.AbsorbedEnd {
 			return Tail{Row: t.Row}, nil // another process is registering them
 		}
-		t.Unregistered++
+		t.Unregistered, t.first = t.Unregistered+1, cmp.Or(t.first, footer)
 	}
 	return t, nil
 }
@@ -93,7 +99,7 @@ func CheckChain(ctx context.Context, cat ChainReader, store *objstore.Store, c s
 const replicaPatience = 500 * time.Millisecond
 
 // readReplicas returns nil if no replica that responds has the slot.
-func readReplicas(ctx context.Context, replicas []*objstore.Store, c segment.Chain, id segment.ID) *segment.Slot {
+func readReplicas(ctx context.Context, replicas []*objstore.Store, c segment.Chain, id segment.ID) *segment.Footer {
 	for _, replica := range replicas {
 		bounded, cancel := context.WithTimeout(ctx, replicaPatience)
 		slot, err := readSlot(bounded, replica, c, id)
@@ -106,7 +112,7 @@ func readReplicas(ctx context.Context, replicas []*objstore.Store, c segment.Cha
 }
 
 // readSlot returns nil if no valid slot is at the position.
-func readSlot(ctx context.Context, store *objstore.Store, c segment.Chain, id segment.ID) (*segment.Slot, error) {
+func readSlot(ctx context.Context, store *objstore.Store, c segment.Chain, id segment.ID) (*segment.Footer, error) {
 	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
 		tail, info, err := store.ReadSuffix(ctx, segment.SlotKey(c, id), n)
 		return tail, info.Size, err
@@ -119,5 +125,5 @@ func readSlot(ctx context.Context, store *objstore.Store, c segment.Chain, id se
 	case footer.Slot == nil || footer.Slot.Chain != c || footer.Slot.ID != id:
 		return nil, nil
 	}
-	return footer.Slot, nil
+	return footer, nil
 }

@@ -23,8 +23,6 @@ const (
 	// bucket or the cache may serve them, and are not delayed again for retryAfter.
 	patience   = 5 * time.Second
 	retryAfter = 30 * time.Second
-	// uploadTime is how long a writer gets to register a slot before readers warn about it.
-	uploadTime = 500 * time.Millisecond
 )
 
 // Guard makes reads fail while the catalog is stale. It checks only the chains that are read.
@@ -51,6 +49,7 @@ type scope struct {
 // subject is what a read depends on: a stream, a chain or, if zero, everything.
 type subject struct {
 	stream string
+	to     segment.Pos // the end of a read of the stream, if it has one
 	chain  segment.Chain
 }
 
@@ -116,7 +115,7 @@ func (g *Guard) Catalog() catalog.Catalog {
 		case "Plan", "Stream", "ChainRefs":
 			switch about := v.About[0].(type) {
 			case catalog.PlanRequest:
-				read.stream = about.Stream
+				read.stream, read.to = about.Stream, about.To
 			case string:
 				read.stream = about
 			case segment.Chain:
@@ -136,6 +135,13 @@ func (g *Guard) Catalog() catalog.Catalog {
 		if err := g.admit(ctx, read); err != nil {
 			return err
 		}
+		// Status must work in any state. FindStreams of all chains serves only to look up trims.
+		needsRows := v.Name != "Status" && (v.Name != "FindStreams" || read != subject{}) && ctx.Value(registeredKey{}) == nil
+		if needsRows {
+			if err := g.awaitSlots(ctx, read); err != nil {
+				return err
+			}
+		}
 		err := g.timed(func() error { return do(ctx) })
 		if !g.interrupted.Load() || errors.Is(err, catalog.ErrUnavailable) {
 			return err
@@ -143,6 +149,9 @@ func (g *Guard) Catalog() catalog.Catalog {
 		// The driver may have waited out a restore and read the restored catalog.
 		if err := g.admit(ctx, read); err != nil {
 			return err
+		}
+		if pending := g.pendingFor(read); needsRows && len(pending) > 0 {
+			return pending[0].err()
 		}
 		return err
 	})
@@ -215,9 +224,8 @@ func (g *Guard) refresh(ctx context.Context, read subject) error {
 	}
 	bounded, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	switch tails, err := g.scan(bounded, time.Now(), s.has); {
+	switch err := g.scan(bounded, time.Now(), s.has); {
 	case err == nil, IsStale(err):
-		g.warnUnregistered(bounded, tails)
 		s.until = time.Now().Add(trustFor)
 		g.scope.Store(s)
 	case ctx.Err() != nil:
@@ -253,24 +261,6 @@ func (g *Guard) failOpen(s *scope, cause error) {
 	s.failed, s.until = true, time.Now().Add(retryAfter)
 	if !g.scope.Swap(s).failed {
 		g.log.Warn("cannot verify that the catalog is current; reads continue", "error", cause)
-	}
-}
-
-// warnUnregistered reports chains that end in one slot that no writer is about to register.
-func (g *Guard) warnUnregistered(ctx context.Context, tails []Tail) {
-	deadline := time.Now().Add(uploadTime)
-	for _, t := range tails {
-		for t.Unregistered == 1 {
-			row, err := g.cat.Chain(ctx, t.Row.Chain)
-			if err != nil || row.AbsorbedEnd != t.Row.AbsorbedEnd {
-				break
-			}
-			if time.Now().After(deadline) || !sleep(ctx, uploadTime/20) {
-				g.log.Warn("a shard's last uploaded segment is not in the catalog, after a crash or a catalog restore; its rows become readable once a writer or auditor registers it",
-					"epoch", row.Epoch, "shard", row.Shard)
-				break
-			}
-		}
 	}
 }
 

@@ -2,6 +2,7 @@ package witness_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/audittest"
 	"github.com/strandline/strandline/internal/verbs"
 	"github.com/strandline/strandline/internal/witness"
@@ -127,7 +129,7 @@ func TestReadsOverLostRegistrations(t *testing.T) {
 			var log strings.Builder
 			cat := witness.NewGuard(db, x.Classes, slog.New(slog.NewTextHandler(&log, nil))).Catalog()
 			_, err := cat.Plan(x.Ctx(), catalog.PlanRequest{Stream: "s"})
-			if witness.IsStale(err) != (lost == 2) || strings.Contains(log.String(), "WARN") != (lost == 1) {
+			if (err == nil) != (lost == 0) || witness.IsStale(err) != (lost == 2) || strings.Contains(log.String(), "WARN") != (lost == 1) {
 				t.Errorf("%d lost slots: error %v, log %q", lost, err, log.String())
 			}
 			x.Clock.Advance(2 * audittest.OwnerLease)
@@ -135,6 +137,48 @@ func TestReadsOverLostRegistrations(t *testing.T) {
 			x.Must(err)
 			if s, err := cat.Stream(x.Ctx(), "s"); err != nil || int(s.Last.Seq) != 1+lost {
 				t.Errorf("after replaying %d slots: %+v, %v", lost, s, err)
+			}
+		})
+	}
+}
+
+func TestReadsAroundOneUnregisteredSlot(t *testing.T) {
+	t.Parallel()
+	for _, registered := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			x := audittest.New(t, memstore.Options{})
+			db := x.DB.(*memory.Catalog)
+			x.Slot(audittest.Write{Stream: "s", Rows: 1}, audittest.Write{Stream: "other", Rows: 1})
+			before := db.Snapshot()
+			x.Slot(audittest.Write{Stream: "s", Rows: 1})
+			after := db.Snapshot()
+			db.Restore(before)
+			defer db.Restore(after)
+			guard := witness.NewGuard(db, x.Classes, slog.New(slog.DiscardHandler))
+			cat := guard.Catalog()
+			for _, unaffected := range []catalog.PlanRequest{{Stream: "other"}, {Stream: "s", To: segment.Pos{Epoch: 1, Seq: 2}}} {
+				_, err := cat.Plan(x.Ctx(), unaffected)
+				x.Must(err)
+			}
+			_, err := witness.RegisteredOnly(cat).Plan(x.Ctx(), catalog.PlanRequest{Stream: "s"})
+			x.Must(err)
+			if registered { // by a slow writer
+				time.AfterFunc(3*time.Second, func() { db.Restore(after) })
+			}
+			plan, err := cat.Plan(x.Ctx(), catalog.PlanRequest{Stream: "s"})
+			if registered && (err != nil || len(plan.Refs) != 2) || !registered && !errors.Is(err, catalog.ErrUnavailable) {
+				t.Errorf("registered %t: %d refs, %v", registered, len(plan.Refs), err)
+			}
+			_, listed := cat.Streams(x.Ctx(), "", 10)
+			_, scanned := cat.ChainRefs(x.Ctx(), x.Chain, 1, 10)
+			slots, err := guard.Unregistered(x.Ctx())
+			if x.Must(err); (listed == nil) != registered || (scanned == nil) != registered || (len(slots) == 0) != registered {
+				t.Errorf("registered %t: %v; %v; %v", registered, listed, scanned, slots)
+			}
+			x.Clock.Advance(time.Hour)
+			report, err := check.Fsck(x.Ctx(), db, x.Classes, check.Config{})
+			if x.Must(err); (report.Verdict == check.Clean) != registered {
+				t.Errorf("registered %t: fsck says %s", registered, report.Verdict)
 			}
 		})
 	}

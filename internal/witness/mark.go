@@ -3,7 +3,6 @@ package witness
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -33,8 +32,6 @@ type Mark struct {
 	Count      uint64
 	Nonce      string
 }
-
-func (m Mark) next() Mark { return Mark{m.Generation, m.Count + 1, rand.Text()} }
 
 func (m Mark) after(o Mark) bool {
 	return cmp.Or(cmp.Compare(m.Generation, o.Generation), cmp.Compare(m.Count, o.Count)) > 0
@@ -83,7 +80,9 @@ func (e rebuildingError) Error() string {
 func (rebuildingError) Unwrap() error { return catalog.ErrRolledBack }
 
 // IsStale reports whether err is a verdict against the catalog, as opposed to a failed check.
-func IsStale(err error) bool { return errors.Is(err, catalog.ErrRolledBack) }
+func IsStale(err error) bool {
+	return errors.Is(err, catalog.ErrRolledBack) && !errors.As(err, new(*UnregisteredError))
+}
 
 // compare requires that published was read before committed.
 func compare(published, committed Mark) error {
@@ -160,7 +159,7 @@ func Revoke(ctx context.Context, classes objstore.Classes, generation uint32) (M
 		if err != nil && o.etag == "" {
 			return Mark{}, err
 		}
-		m := o.next()
+		m := o.next(Entry{})
 		m.Generation = max(m.Generation, generation)
 		if _, err = store.PutIfMatch(ctx, Key, m.encode(), o.etag); err == nil {
 			return m, nil

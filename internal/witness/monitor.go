@@ -42,11 +42,15 @@ type Monitor struct {
 
 	verdict           sync.Mutex
 	stale, incomplete error
+	pending           map[segment.Chain]*pendingSlot
 }
 
 // NewMonitor returns a monitor that has checked nothing yet.
 func NewMonitor(cat Catalog, classes objstore.Classes) *Monitor {
-	return &Monitor{Witness: New(cat, classes), cat: cat, classes: classes, scanning: make(turn, 1), verified: map[segment.Chain]segment.Head{}}
+	return &Monitor{
+		Witness: New(cat, classes), cat: cat, classes: classes, scanning: make(turn, 1),
+		verified: map[segment.Chain]segment.Head{}, pending: map[segment.Chain]*pendingSlot{},
+	}
 }
 
 // Verify checks a whole catalog once, and also fails if slots are waiting to be replayed.
@@ -74,16 +78,15 @@ func (m *Monitor) Err() error {
 
 // Scan polls the witness and all chains. A scan that cannot complete keeps the previous verdict.
 func (m *Monitor) Scan(ctx context.Context, now time.Time) error {
-	_, err := m.scan(ctx, now, func(segment.Chain) bool { return true })
-	return err
+	return m.scan(ctx, now, func(segment.Chain) bool { return true })
 }
 
-// scan returns the tails of the chains that it compared with the bucket.
-func (m *Monitor) scan(ctx context.Context, now time.Time, wanted func(segment.Chain) bool) (tails []Tail, err error) {
+func (m *Monitor) scan(ctx context.Context, now time.Time, wanted func(segment.Chain) bool) (err error) {
 	if err := m.scanning.take(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	defer m.scanning.release()
+	var tails []Tail
 	if err = m.pollWitness(ctx, now); err == nil {
 		tails, err = m.scanChains(ctx, wanted)
 	}
@@ -95,7 +98,7 @@ func (m *Monitor) scan(ctx context.Context, now time.Time, wanted func(segment.C
 	for _, t := range tails {
 		m.incomplete = cmp.Or(m.incomplete, t.Incomplete())
 	}
-	return tails, err
+	return err
 }
 
 func cursors(r *catalog.ChainRow) segment.Head {
@@ -115,6 +118,7 @@ func (m *Monitor) scanChains(ctx context.Context, wanted func(segment.Chain) boo
 	var due []segment.Chain
 	for i := range rows {
 		row := &rows[i]
+		m.noteRegistered(row)
 		if seen, ok := m.verified[row.Chain]; ok && catalog.CheckHead(seen, *row) == nil {
 			m.verified[row.Chain] = cursors(row)
 		} else if delete(m.verified, row.Chain); wanted(row.Chain) {
@@ -148,6 +152,7 @@ func (m *Monitor) checkChains(ctx context.Context, epochs []catalog.Topology, ch
 	for i, c := range chains {
 		if errs[i] == nil && tails[i].Incomplete() == nil {
 			m.verified[c] = cursors(&tails[i].Row)
+			m.notePending(&tails[i])
 		}
 	}
 	if i := slices.IndexFunc(errs, IsStale); i >= 0 {

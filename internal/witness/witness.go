@@ -29,6 +29,7 @@ type Witness struct {
 	published   object    // the newest version seen in the bucket
 	polled      Mark      // the catalog's mark at the last Poll
 	checked     time.Time // when Poll last read the bucket; zero if it must do so again
+	entry       Entry     // the newest that was passed to Record
 	unsupported bool
 }
 
@@ -225,7 +226,7 @@ func (w *Witness) advance(ctx context.Context) error {
 // publishNext publishes the catalog's pending mark, after committing one if there is none.
 func (w *Witness) publishNext(ctx context.Context, o *object, r *record) error {
 	if r.Mark == o.Mark {
-		next := r.next()
+		next := r.next(w.recordedEntry())
 		put, err := w.state.UpdateState(ctx, append(next.changes(r.version), catalog.StateChange{Key: r.guardKey(), Expect: r.version, Delete: true})...)
 		if err != nil {
 			return err

@@ -199,6 +199,27 @@ func TestHiddenStateStoreRaisesNoAlarm(t *testing.T) {
 	s.must(errors.Join(w.Check(ctx), w.Advance(ctx), w.Poll(ctx, time.Now())))
 }
 
+func TestMarksKeepTheNewestEntry(t *testing.T) {
+	t.Parallel()
+	s, ctx := newSite(t), t.Context()
+	newest := witness.Entry{Generation: 1, Number: 7}
+	s.must(errors.Join(s.process().Record(ctx, newest), s.process().Record(ctx, witness.Entry{Number: 9}), s.process().Advance(ctx)))
+	mark, err := witness.Revoke(ctx, s.classes, 2)
+	if s.must(err); mark.Entry() != newest {
+		t.Errorf("%v names entry %v", mark, mark.Entry())
+	}
+}
+
+func FuzzMarkEntry(f *testing.F) {
+	f.Add("A.1.7")
+	f.Add("A.4294967296.1")
+	f.Fuzz(func(t *testing.T, nonce string) {
+		if e := (witness.Mark{Nonce: nonce}).Entry(); e != (witness.Entry{}) && strings.Count(nonce, ".") < 2 {
+			t.Errorf("%q names entry %v", nonce, e)
+		}
+	})
+}
+
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"version":1,"generation":0,"count":1,"nonce":"A","crc":"00000000"}` + "\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
