@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/backlog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -52,7 +53,7 @@ func (e *epoch) caughtUp(c segment.Chain, name string) bool {
 }
 
 func drainKey(closed segment.Chain, name string) string {
-	return "drain/" + closed.String() + "/" + url.PathEscape(name) + "/"
+	return statetable.Drain + closed.String() + "/" + url.PathEscape(name) + "/"
 }
 
 // claimDrain lets one shard at a time deliver a closed chain, so that the workers of a split

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/journal"
 	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/segment"
 )
@@ -92,13 +93,16 @@ func (s *Session) Delete(ctx context.Context, stream string, purge bool) (st cat
 			return st, err
 		}
 	}
-	if st, err = s.trimmer.DeleteStream(ctx, stream); err != nil || !purge {
-		return st, err
-	}
-	if err := s.trimmer.Arm(ctx, catalog.DutyPurge, catalog.StreamID(st.ID), "", 0); err != nil {
-		return st, fmt.Errorf("stream %q is deleted, but its purge was not scheduled; repeat the request: %w", st.Name, err)
-	}
-	return st, nil
+	err = journal.Batch(ctx, func(ctx context.Context) (err error) {
+		if st, err = s.trimmer.DeleteStream(ctx, stream); err != nil || !purge {
+			return err
+		}
+		if err := s.trimmer.Arm(ctx, catalog.DutyPurge, catalog.StreamID(st.ID), "", 0); err != nil {
+			return fmt.Errorf("stream %q is deleted, but its purge was not scheduled; repeat the request: %w", st.Name, err)
+		}
+		return nil
+	})
+	return st, err
 }
 
 // DeletePrefix deletes all streams whose name starts with prefix. The skipped shards had no

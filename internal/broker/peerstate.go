@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/localtier"
 )
 
 // A static writer stores one catalog record for each owner that it has forwarded changes to. After
 // a restart or behind a balancer, a flush needs it to know which owners may have the caller's rows.
 const (
-	forwardedPrefix = "writers/forwarded/"
+	forwardedPrefix = statetable.Writers + "forwarded/"
 	recordTimeout   = 2 * time.Second
 	recordRetry     = 10 * time.Second // so that a catalog outage delays few requests
 )
