@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/verbs"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier"
 )
@@ -52,7 +52,7 @@ func TestDeleteDecidedAfterRevocationIsReported(t *testing.T) {
 		restoreHarmlessly(s)
 		beginRebuild(s)
 		a := s.spawn("a1")
-		a.catalog = struct{ catalog.Catalog }{a.catalog} // hides the witness
+		a.catalog = hidesWitness{verbs.Forward(a.catalog)}
 		s.must(s.audit(a))
 	})(&cfg)
 	synctest.Test(t, func(t *testing.T) {
