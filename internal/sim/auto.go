@@ -35,7 +35,7 @@ func (c Config) WithAutoWriters() Config {
 
 func (p *process) automatic() bool {
 	cfg := &p.sim.cfg
-	return cfg.auto && p.name[0] == 'w' && (p.name != "w3" || cfg.Seed%4 != 0)
+	return cfg.auto && p.name[0] == 'w' && (p.name != "w3" || cfg.Seed%4 != 0 || cfg.brokers)
 }
 
 // statefulCatalog is a catalog with its state store, for wrappers that override either.

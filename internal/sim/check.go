@@ -41,6 +41,9 @@ type checker struct {
 	preempted   []termOf  // terms that an automatic writer ended without waiting for the lease
 	pinnedUntil time.Time // a scenario allows no shard to move before this
 
+	pending   []func() // checks that need the final history
+	salvaging bool     // they have run
+
 	mu       sync.Mutex // findings
 	findings []Finding
 }

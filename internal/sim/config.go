@@ -9,6 +9,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/backlog"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -55,6 +57,8 @@ type Config struct {
 	// auto: writers share the shards among themselves.
 	auto     bool
 	incident incident // nil: none
+	// brokers: writers serve HTTP to clients and to each other.
+	brokers bool
 	// takerDelay widens the windows before and after a taker's claim.
 	takerDelay time.Duration
 	extraDrain time.Duration // added to a reshard's drain
@@ -97,6 +101,8 @@ type Hooks struct {
 	Reshard func(ctx context.Context, r *node.Reshard, c node.Change) error
 	// Backlog changes which closed chains a consumer of c reads.
 	Backlog func(p *backlog.Plan, c segment.Chain)
+	// Broker changes what a writer's broker is built on.
+	Broker func(*broker.Parts, *httpapi.Remote)
 	// NoJournal leaves changes out of the recovery journal.
 	NoJournal bool
 	// Skip names guards that the catalog does not ask.

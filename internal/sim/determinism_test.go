@@ -34,22 +34,28 @@ func TestOneSeedOneRun(t *testing.T) {
 	}
 	hashes := map[uint64]uint64{}
 	for _, seed := range replayed() {
-		var traces [2]bytes.Buffer
-		var results [2]sim.Result
-		for i := range results {
-			cfg := sim.Default(seed)
-			cfg.Trace = &traces[i]
-			results[i] = run(t, cfg)
-		}
-		a, b := results[0], results[1]
-		if a.Hash != b.Hash || a.Steps != b.Steps || !maps.Equal(a.Coverage, b.Coverage) {
-			t.Errorf("seed %d: %d steps with hash %x, then %d with %x; they part at\n%s%s", seed, a.Steps, a.Hash, b.Steps, b.Hash, parting(&traces[0], &traces[1]), counted(a.Coverage, b.Coverage))
-		}
+		a := replay(t, sim.Default(seed))
 		if of, there := hashes[a.Hash]; there {
 			t.Errorf("seeds %d and %d run alike", of, seed)
 		}
 		hashes[a.Hash] = seed
 	}
+}
+
+// replay runs cfg twice, and fails the test if the runs differ.
+func replay(t *testing.T, cfg sim.Config) sim.Result {
+	t.Helper()
+	var traces [2]bytes.Buffer
+	var results [2]sim.Result
+	for i := range results {
+		cfg.Trace = &traces[i]
+		results[i] = run(t, cfg)
+	}
+	a, b := results[0], results[1]
+	if a.Hash != b.Hash || a.Steps != b.Steps || !maps.Equal(a.Coverage, b.Coverage) {
+		t.Errorf("seed %d: %d steps with hash %x, then %d with %x; they part at\n%s%s", cfg.Seed, a.Steps, a.Hash, b.Steps, b.Hash, parting(&traces[0], &traces[1]), counted(a.Coverage, b.Coverage))
+	}
+	return a
 }
 
 // parting is the first line in which two traces differ.

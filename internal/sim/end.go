@@ -27,6 +27,7 @@ func (s *Sim) settleAll() {
 		{"look at what is watched", func() error { s.check.watched(); return nil }},
 		{"finish the topology", s.finishTopology},
 		{"reopen", s.reopen},
+		{"check the clients", s.checkCallers},
 		{"salvage", s.salvage},
 		{"accept losses", s.acceptLosses},
 		{"run dry", s.runDry},

@@ -139,7 +139,7 @@ func (s *Sim) draw(c *call, rng *rand.Rand) fate {
 
 // away says that the call falls into an outage.
 func (s *Sim) away(c *call) bool {
-	if c.p.immune {
+	if c.p.immune || c.network() {
 		return false
 	}
 	now := time.Now()

@@ -42,9 +42,11 @@ type line struct {
 
 // said is a problem's part that counts.
 type said struct {
-	Code   string `json:"code"`
-	Detail string `json:"detail"`
-	From   string `json:"from"` // where to go on
+	Code   string      `json:"code"`
+	Detail string      `json:"detail"`
+	From   string      `json:"from"` // where to go on
+	Status int         `json:"status"`
+	Forked segment.Seq `json:"forked"`
 }
 
 // row is the line's, as it was appended.
@@ -54,6 +56,14 @@ func (l *line) row() got {
 		r.Payload = []byte(*l.Payload)
 	}
 	return got{segment.Pos{Epoch: l.Epoch, Seq: l.Seq}, segment.RowSum(r)}
+}
+
+// text returns the payload, which is always UTF-8 here.
+func (l *line) text() string {
+	if l.Payload == nil {
+		return ""
+	}
+	return *l.Payload
 }
 
 // server is the process's interface to readers.
@@ -113,7 +123,7 @@ func (p *process) followed(h http.Handler, f *following, limit int, d time.Durat
 	if !p.alive() {
 		return // what it sent last may have come, or not
 	}
-	lines, end, err := linesOf(w)
+	lines, end, err := linesOf(w.Code, w.Body.Bytes())
 	if err != nil {
 		p.sim.check.violated("I7", "%s followed %q: %v", p.name, f.stream, err)
 		return
@@ -123,18 +133,18 @@ func (p *process) followed(h http.Handler, f *following, limit int, d time.Durat
 }
 
 // linesOf reads an answer; one that ends in no error is "fine".
-func linesOf(w *httptest.ResponseRecorder) (lines []line, end said, err error) {
+func linesOf(status int, body []byte) (lines []line, end said, err error) {
 	end.Code = "fine"
-	if w.Code != http.StatusOK {
-		return nil, end, json.Unmarshal(w.Body.Bytes(), &end)
+	if status != http.StatusOK {
+		return nil, end, json.Unmarshal(body, &end)
 	}
-	for d := json.NewDecoder(bytes.NewReader(w.Body.Bytes())); ; {
+	for d := json.NewDecoder(bytes.NewReader(body)); ; {
 		var l line
 		switch err := d.Decode(&l); {
 		case errors.Is(err, io.EOF):
 			return lines, end, nil
 		case err != nil:
-			return lines, end, fmt.Errorf("a body of %d bytes: %w", w.Body.Len(), err)
+			return lines, end, fmt.Errorf("a body of %d bytes: %w", len(body), err)
 		case l.Error != nil:
 			return lines, *l.Error, nil
 		}

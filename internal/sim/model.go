@@ -24,7 +24,8 @@ type record struct {
 	payload string
 	stream  string
 	machine *machine
-	life    int // of the machine's disk
+	life    int  // of the machine's disk
+	retried bool // it may have been sent to more than one owner
 
 	acked localtier.Ack // "": nobody was told that it is there
 	chain segment.Chain // where it was said to be
@@ -107,7 +108,10 @@ func (m *model) attempt(p *process, stream string, n, size int) []*record {
 	for i := range out {
 		m.rows++
 		// The number is of the client's own: two clients may come in either order.
-		r := &record{payload: payloadOf(m.rows, size), stream: stream, machine: p.machine, life: p.machine.life}
+		r := &record{payload: payloadOf(m.rows, size), stream: stream, machine: p.machine}
+		if p.machine != nil { // otherwise the acknowledgement sets both
+			r.life = p.machine.life
+		}
 		m.byPayload[r.payload] = r
 		m.records = append(m.records, r)
 		out[i] = r

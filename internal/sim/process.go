@@ -275,6 +275,11 @@ func (p *process) runWriter() {
 func (p *process) runEpochs() error {
 	ctx, stop := context.WithCancel(p.ctx)
 	defer stop()
+	serveHTTP, stopHTTP, err := p.listen(ctx)
+	if err != nil {
+		return err
+	}
+	defer stopHTTP()
 	var serving sync.WaitGroup
 	stopClients := func() {}
 	epochs := &node.Epochs{
@@ -286,6 +291,7 @@ func (p *process) runEpochs() error {
 		},
 		Serve: func(ctx context.Context, w *localtier.Writer, t catalog.Topology) {
 			p.writer.Store(w)
+			serveHTTP(w, t)
 			ctx, stopClients = context.WithCancel(ctx)
 			serving.Go(func() {
 				if p.serve(ctx, w, t); ctx.Err() == nil {
@@ -297,7 +303,7 @@ func (p *process) runEpochs() error {
 	if err := epochs.Start(ctx, catalog.Topology{}); err != nil {
 		return err
 	}
-	err := epochs.Run(ctx)
+	err = epochs.Run(ctx)
 	stop()
 	serving.Wait()
 	closing, cancel := context.WithTimeout(p.ctx, epochs.CloseTimeout)

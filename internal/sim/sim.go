@@ -42,8 +42,10 @@ type Sim struct {
 	cover       Coverage
 	terms       map[string]bool // roles that are asked to end in order
 	catalogAway time.Time
-	localFrom   time.Time     // when an incident switches clients to local acknowledgements
-	stepped     time.Duration // what the database's clock is ahead
+	localFrom   time.Time            // when an incident switches clients to local acknowledgements
+	stepped     time.Duration        // what the database's clock is ahead
+	listeners   map[string]*listener // by address
+	placed      map[placement]recordingWriter
 
 	// The scheduler's own.
 	events    []event
@@ -95,6 +97,7 @@ func Run(cfg Config) Result {
 		terms: map[string]bool{}, lives: map[string]int{}, processes: map[string]*process{}, followers: map[string]*following{}, back: newRollback(), machines: map[string]*machine{},
 	}
 	s.trace = trace{all: cfg.Trace, began: time.Now()}
+	s.listeners, s.placed = map[string]*listener{}, map[placement]recordingWriter{}
 	s.check = newChecker(s)
 	s.end = time.Now().Add(cfg.Span)
 	s.build()
@@ -230,6 +233,7 @@ func (s *Sim) start() {
 	}
 	s.drawEvents()
 	s.drawIncident()
+	s.startCallers()
 }
 
 // begin starts a process of a role.
@@ -250,6 +254,8 @@ func (s *Sim) begin(name string) {
 		run = p.runAuditor
 	case 'f':
 		run = p.runFollower
+	case 'c':
+		p.immune, run = true, p.runCaller
 	}
 	s.running.Go(run)
 }
