@@ -71,7 +71,7 @@ func (s *server) atOwner(route Route, next http.Handler) http.Handler {
 			err = f.deliver(session)
 		case !session.Forwards() && session.Automatic() && !appends && !isFollow(r):
 			err = f.run(session)
-		case !session.Forwards(), !here && isFollow(r):
+		case !session.Forwards(), isFollow(r):
 			next.ServeHTTP(w, r)
 		case here:
 			err = f.run(session)

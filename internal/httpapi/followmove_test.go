@@ -1,0 +1,40 @@
+package httpapi
+
+import (
+	"bufio"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+// A writer keeps a stopped log until its next epoch opens. A follow that begins there in the
+// meantime must outlive the shard's next owner too.
+func TestFollowAtFormerOwnerOutlivesTheNextOwner(t *testing.T) {
+	t.Parallel()
+	a, b := newPeerPair(t)
+	s := a.site
+	_, stream := nameOnShard("s", 0)
+	move := func(from, to *peer, row string) {
+		s.must(from.writer.Close(t.Context()))
+		s.must(to.writer.Close(t.Context()))
+		to.own(0)
+		to.expect("POST "+stream+"/rows", row, http.StatusOK, `"rows":1`)
+	}
+	move(a, b, "one")
+
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, a.URL+stream+"/rows?follow=true&limit=2", http.NoBody)
+	s.must(err)
+	resp, err := a.Client().Do(req)
+	s.must(err)
+	defer func() { s.must(resp.Body.Close()) }()
+	lines := bufio.NewScanner(resp.Body)
+	expect := func(payload string) {
+		t.Helper()
+		if !lines.Scan() || !strings.Contains(lines.Text(), `"payload":"`+payload+`"`) {
+			t.Fatalf("got %q, %v; want the row %q", lines.Text(), lines.Err(), payload)
+		}
+	}
+	expect("one")
+	move(b, s.newPeer(1), "two")
+	expect("two")
+}
