@@ -36,6 +36,10 @@ func TestErrorsUseLibraryTerms(t *testing.T) {
 	db := open(t, strandline.Options{Dir: dir, Shards: 1})
 	second := strandline.Options{Dir: t.TempDir(), Stores: []string{"file://" + dir + "/bucket"}, Catalog: "sqlite://" + dir + "/catalog.db"}
 	check(opening(second), localtier.ErrHeld, "embedded")
+	other := t.TempDir()
+	noError(t, open(t, strandline.Options{Dir: other}).Close())
+	check(opening(strandline.Options{Dir: other, Stores: second.Stores}), nil, "Options.Catalog")
+	check(opening(strandline.Options{Dir: other, CatalogSchema: "logs"}), nil, "Options.CatalogSchema")
 	_, err := db.Append(ctx, "s", []byte("a"))
 	noError(t, err)
 	check(db.Trim(ctx, "s", ""), client.ErrInvalid, "Row.Position")

@@ -18,6 +18,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/node"
@@ -75,7 +76,7 @@ func Open(ctx context.Context, o Options) (*DB, error) {
 	db.life, db.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	db.close = sync.OnceValue(db.shutdown)
 	if err := db.open(ctx, o); err != nil {
-		return nil, &libraryError{fmt.Errorf("open strandline: %w", errors.Join(err, db.Close())), o.Dir}
+		return nil, fmt.Errorf("open strandline: %w", libraryError{errors.Join(err, db.Close())})
 	}
 	return db, nil
 }
@@ -121,7 +122,9 @@ func (db *DB) open(ctx context.Context, o Options) error {
 	if o.ReadOnly {
 		role = broker.RoleReader
 	}
-	if db.broker, err = broker.New(n, role, broker.Options{Reads: memlimit.Current().Reader()}); err != nil {
+	if db.broker, err = broker.New(n, role, broker.Options{
+		Reads: memlimit.Current().Reader(), Process: health.Process{Shards: db.shards},
+	}); err != nil {
 		return err
 	}
 	routes := httpapi.Handler(httpapi.Deps{Broker: db.broker, Logger: o.Logger})
@@ -173,17 +176,24 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 	return nil
 }
 
+func (db *DB) shards() []localtier.ShardStatus {
+	if w := db.writer.Load(); w != nil {
+		return w.Status()
+	}
+	return nil
+}
+
 // serve directs new calls to an epoch.
 func (db *DB) serve(_ context.Context, w *localtier.Writer, top catalog.Topology) {
 	db.writer.Store(w)
-	db.broker.Serve(w, top)
+	db.broker.Serve(broker.CheckedWriter{Writer: w, Node: db.node, MinFreeDisk: localtier.DefaultMinFreeDisk}, top)
 }
 
 // run starts a background task whose failure stops the DB.
 func (db *DB) run(name string, task func(context.Context) error) {
 	db.background.Go(func() (failure error) {
 		if err := task(db.life); err != nil && db.life.Err() == nil {
-			failure = &libraryError{cause: fmt.Errorf("the %s stopped: %w; close the DB and open it again", name, err)}
+			failure = fmt.Errorf("the %s stopped: %w; close the DB and open it again", name, libraryError{err})
 			db.cancel(failure)
 		}
 		return failure

@@ -3,9 +3,12 @@ package strandline
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/segment"
 )
@@ -19,6 +22,8 @@ type reading struct {
 
 	rest *broker.Range // what remains to be read; nil before the first attempt
 	done bool          // the caller's loop has ended
+	// incomplete means that another process may have unpublished rows that the read selects.
+	incomplete bool
 }
 
 func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
@@ -32,12 +37,16 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 	var last segment.Token
 	defer func() { r.resumeAfter(last) }()
 	for row, err := range r.rows(ctx, s) {
+		if r.needsOwner() && (r.options.Tail > 0 || errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted)) {
+			return nil
+		}
 		if err = cmp.Or(err, r.db.life.Err()); err != nil {
 			return err
 		}
 		last = row.Token()
 		r.done = !r.yield(Row{Stream: r.stream, Epoch: row.Epoch, Term: row.Term, Row: row.Clone()}, nil)
 		if r.done || r.rest.Limit == 1 {
+			r.incomplete = false
 			break
 		}
 		r.rest.Limit = max(r.rest.Limit-1, 0)
@@ -45,9 +54,13 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 	return nil
 }
 
+// needsOwner reports whether the read must end with client.ErrIncomplete.
+func (r *reading) needsOwner() bool { return r.options.Owner && r.incomplete }
+
 func (r *reading) rows(ctx context.Context, s *broker.Session) iter.Seq2[broker.Row, error] {
 	if !r.options.Follow {
-		_, rows := s.Read(ctx, r.stream, *r.rest)
+		origin, rows := s.Read(ctx, r.stream, *r.rest)
+		r.incomplete = !origin.Complete()
 		return rows
 	}
 	return s.FollowRows(ctx, r.stream, *r.rest, func(start broker.Start) {

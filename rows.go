@@ -101,7 +101,8 @@ func (db *DB) append(ctx context.Context, stream string, rows []Record, o *Appen
 }
 
 // Rows yields a stream's rows in order, each once, or ends with an error. The caller may keep
-// them. A writable DB includes rows that are not in the bucket yet.
+// them. A writable DB includes rows that are not in the bucket yet. A read-only DB does not; with
+// ReadOptions.Owner, it ends with client.ErrIncomplete if a writer may have such rows.
 func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		op, err := operation{name: "read", stream: stream}, o.Validate()
@@ -113,7 +114,10 @@ func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[
 			return
 		}
 		r := &reading{db: db, stream: stream, options: o, yield: yield}
-		if err := db.call(ctx, op, r.attempt); err != nil && !r.done {
+		if err = db.call(ctx, op, r.attempt); err == nil && r.needsOwner() {
+			err = op.failed(client.ErrIncomplete, false)
+		}
+		if err != nil && !r.done {
 			yield(Row{}, err)
 		}
 	}
@@ -146,6 +150,5 @@ func (db *DB) Flush(ctx context.Context) error {
 //   - cursors: Consume, Cursors, ResetCursor, RemoveCursor
 //   - retention: SetRetention, PreviewRetention, RetentionRules, RemoveRetention
 //   - listing and deleting: DescribeStreams, TrimBefore, Delete, Purge, DeletePrefix
-//
-// Its Status, Shards and Explain need a server.
+//   - diagnosis: Status, Shards, Events, Explain
 func (db *DB) Client() *client.Client { return db.client }

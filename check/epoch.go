@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/advice"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -100,8 +101,8 @@ func sameEpoch(ctx context.Context, store *objstore.Store, want *segment.Topolog
 		return err
 	}
 	if have.Shards != want.Shards || have.Class != want.Class || have.Settle != want.Settle || !slices.Equal(have.Buckets, want.Buckets) {
-		return fmt.Errorf("%w: it records %d shards, class %s, buckets %q, settle %t; the catalog %d, %s, %q, %t; check --store and --catalog", ErrNotMine,
-			have.Shards, have.Class, have.Buckets, have.Settle, want.Shards, want.Class, want.Buckets, want.Settle)
+		return advice.Errorf("%w: it records %d shards, class %s, buckets %q, settle %t; the catalog %d, %s, %q, %t; check %s and %s", ErrNotMine,
+			have.Shards, have.Class, have.Buckets, have.Settle, want.Shards, want.Class, want.Buckets, want.Settle, advice.Store, advice.Catalog)
 	}
 	return nil
 }

@@ -2,9 +2,9 @@ package check
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
+	"github.com/strandline/strandline/internal/advice"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -31,8 +31,8 @@ func ordered(ctx context.Context, cat StampCatalog, classes objstore.Classes) er
 		decides := tops[i].Buckets[0]
 		is := func(s *objstore.Store) bool { return s.Name() == decides }
 		if !is(set[0]) && slices.ContainsFunc(set[1:], is) {
-			return fmt.Errorf("%w: class %s: %s is listed first, but the primary is %s (epoch %d); list the buckets in --store %s= in the order of topology show --json",
-				ErrNotMine, class, set[0].Name(), decides, tops[i].Epoch, class)
+			return advice.Errorf("%w: class %s: %s is listed first, but the primary is %s (epoch %d); list the buckets in %s %s= in the order of topology show --json",
+				ErrNotMine, class, set[0].Name(), decides, tops[i].Epoch, advice.Store, class)
 		}
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/advice"
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
@@ -29,11 +30,11 @@ var (
 // founder is between its two steps (the catalog's row comes first, 03 §0).
 type UnstampedError struct{ Store string }
 
-func (e *UnstampedError) Error() string {
-	return fmt.Sprintf("%v: %s has no deployment ID object; is this the right --store?", ErrNotMine, e.Store)
-}
+func (e *UnstampedError) Error() string { return e.Unwrap().Error() }
 
-func (e *UnstampedError) Unwrap() error { return ErrNotMine }
+func (e *UnstampedError) Unwrap() error {
+	return advice.Errorf("%w: %s has no deployment ID object; is this the right %s?", ErrNotMine, e.Store, advice.Store)
+}
 
 // StampCatalog is what a start asks of the catalog.
 type StampCatalog interface {
@@ -50,7 +51,7 @@ const maxRecord = 1 << 20
 func Verify(ctx context.Context, cat StampCatalog, classes objstore.Classes) error {
 	settings, err := cat.Settings(ctx)
 	if errors.Is(err, catalog.ErrNotFound) {
-		return fmt.Errorf("%w: the catalog is empty; start one with strandline up, or recover a lost catalog with strandline rebuild", ErrNoDeployment)
+		return advice.Errorf("%w: the catalog is empty; %s, or recover a lost catalog with strandline rebuild", ErrNoDeployment, advice.Create("strandline up"))
 	}
 	if err != nil {
 		return err
@@ -90,8 +91,8 @@ func checkGeneration(ctx context.Context, cat StampCatalog, stamp segment.Stamp,
 	if err != nil || generation >= stamp.Generation {
 		return err
 	}
-	return fmt.Errorf("%w: this catalog is of generation %d, but %s is of generation %d; point --catalog at the rebuilt catalog, or run strandline rebuild",
-		catalog.ErrRolledBack, generation, where, stamp.Generation)
+	return advice.Errorf("%w: this catalog is of generation %d, but %s is of generation %d; point %s at the rebuilt catalog, or run strandline rebuild",
+		catalog.ErrRolledBack, generation, where, stamp.Generation, advice.Catalog)
 }
 
 // Ensure is Verify for whoever may found a deployment: on a first start the
@@ -196,7 +197,7 @@ func refuseEmptied(ctx context.Context, cat StampCatalog, class segment.Class, n
 	for i := range rows {
 		// Slots go to their epoch's class, whatever is settled to the standard one.
 		if rows[i].AbsorbedEnd > 1 && (ofClass[rows[i].Epoch] || class == segment.ClassStandard) {
-			return fmt.Errorf("%w: %s is empty, but the catalog has rows in class %s; is this the right --store?", ErrNotMine, name, class)
+			return advice.Errorf("%w: %s is empty, but the catalog has rows in class %s; is this the right %s?", ErrNotMine, name, class, advice.Store)
 		}
 	}
 	return nil
@@ -241,9 +242,9 @@ func readRecord(ctx context.Context, store *objstore.Store, key string, decode f
 func compare(deployment segment.UUID, class string, stamp segment.Stamp, where string) error {
 	switch {
 	case stamp.Deployment != deployment:
-		return fmt.Errorf("%w: %s belongs to deployment %s, but the catalog to %s; check --store and --catalog", ErrNotMine, where, stamp.Deployment, deployment)
+		return advice.Errorf("%w: %s belongs to deployment %s, but the catalog to %s; check %s and %s", ErrNotMine, where, stamp.Deployment, deployment, advice.Store, advice.Catalog)
 	case string(stamp.Class) != class:
-		return fmt.Errorf("%w: %s serves class %q, but is given as %q; check --store", ErrNotMine, where, stamp.Class, class)
+		return advice.Errorf("%w: %s serves class %q, but is given as %q; check %s", ErrNotMine, where, stamp.Class, class, advice.Store)
 	}
 	return nil
 }

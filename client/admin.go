@@ -19,6 +19,30 @@ func (c *Client) Status(ctx context.Context, out any) error {
 	return c.get(ctx, "status", "/v1/status", nil, out)
 }
 
+// StatusOptions select the costly parts of a status.
+type StatusOptions struct {
+	// Objects counts the objects in the buckets, at one LIST request per 1,000.
+	Objects bool
+	// Writers makes a writer query the others, so that shards and problems cover all of them.
+	// A server that is too old for this returns ErrInvalid.
+	Writers bool
+}
+
+// StatusWith is Status with options.
+func (c *Client) StatusWith(ctx context.Context, o StatusOptions, out any) error {
+	q := url.Values{"objects": {strconv.FormatBool(o.Objects)}}
+	if o.Writers {
+		q.Set("writers", "true")
+	}
+	return c.get(ctx, "status", "/v1/status", q, out)
+}
+
+// Events decodes GET /v1/events into out: up to limit events with IDs below before, or the newest if before is 0.
+func (c *Client) Events(ctx context.Context, before int64, limit int, out any) error {
+	q := url.Values{"before": {strconv.FormatInt(before, 10)}, "limit": {strconv.Itoa(limit)}}
+	return c.get(ctx, "list events", "/v1/events", q, out)
+}
+
 // Shards decodes GET /v1/shards of a server into out: the shards that it serves itself.
 func (c *Client) Shards(ctx context.Context, out any) error {
 	return c.get(ctx, "list shards", "/v1/shards", nil, out)

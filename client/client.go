@@ -74,7 +74,12 @@ type Config struct {
 	// Setting it adds one read per shard after a change of owner. Without the read scope, a loss
 	// is found only if the same stream's next append reveals it.
 	OnLoss func(stream string, last segment.Token)
-	// Logger gets each attempt that failed, at level debug, and lost rows as warnings. Default: none.
+	// OnIncomplete is called when a read, pull or stream list was served without a shard's owner,
+	// so that recently acknowledged rows may be missing. op names the call, as in its errors. It
+	// runs before that call ends, and must not block. See also ReadOptions.Owner.
+	OnIncomplete func(op string)
+	// Logger gets each attempt that failed, at level debug. Lost rows, and the first read that may
+	// be incomplete, are warnings. Default: none.
 	Logger *slog.Logger
 }
 
@@ -87,7 +92,8 @@ type Client struct {
 	log   *slog.Logger
 	plain atomic.Bool // a server refused an encoding
 	// reached says that some server answered once.
-	reached atomic.Bool
+	reached          atomic.Bool
+	warnedIncomplete atomic.Bool
 
 	forwarding forwarding
 	atRisk     appendsAtRisk

@@ -62,6 +62,8 @@ var (
 	ErrCut = errors.New("the response was truncated")
 	// ErrOrder: a server sent a row that was delivered before, or belongs before one that was.
 	ErrOrder = errors.New("row out of order")
+	// ErrIncomplete: a read with ReadOptions.Owner could not reach the owner, which may have more rows.
+	ErrIncomplete = errors.New("the shard's owner is unreachable, so recent rows may be missing")
 	// ErrAnswer: an answer that is not what the routes give; is the URL a Strandline server's?
 	ErrAnswer = errors.New("invalid response")
 	// ErrConfig: a Config or an argument that cannot work.

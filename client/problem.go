@@ -43,6 +43,8 @@ type Problem struct {
 	RetryAfter time.Duration `json:"-"`
 	// Server is the URL that answered so.
 	Server string `json:"-"`
+
+	origin origin
 }
 
 // Durable are the first rows of an append, and where they stand.
@@ -87,7 +89,7 @@ func problemOf(server string, status int, h http.Header, body []byte) *Problem {
 	if json.Unmarshal(body, p) != nil || p.Code == "" {
 		p = &Problem{Title: http.StatusText(status), Detail: fmt.Sprintf("%.200q", body)}
 	}
-	p.Status, p.Server = status, server
+	p.Status, p.Server, p.origin = status, server, originOf(h)
 	if p.RequestID == "" {
 		p.RequestID = h.Get("X-Request-Id")
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ type reading struct {
 	since, until time.Time
 	filters      bool // the server does not support time bounds, so they are applied here
 	pinned       bool // the server chose the start; see pinStart
+	reported     bool // Config.OnIncomplete was called
 
 	yield func(Row, error) bool
 	over  bool // the caller's loop ended, or the limit is met
@@ -43,19 +45,37 @@ func (r *reading) run(ctx context.Context) error {
 		if r.filterLocally(err) || r.restartAtFork(err) {
 			continue
 		}
+		if p, ok := errors.AsType[*Problem](err); ok && (errors.Is(p, ErrNoStream) || errors.Is(p, ErrDeleted)) {
+			if r.toOwner(p.origin, p.Server) { // it may have the stream's first rows
+				continue
+			}
+			return cmp.Or(r.checkComplete(p.origin), err)
+		}
 		if err != nil {
 			return err
 		}
-		if r.toOwner(a) {
+		from := originOf(a.header)
+		if r.toOwner(from, a.server) {
+			a.close()
 			continue
+		}
+		// Missing rows also change which rows are the last, so a limit does not make these complete.
+		if r.follow || r.q.query.Has("tail") {
+			if err := r.checkComplete(from); err != nil {
+				a.close()
+				return err
+			}
 		}
 		r.pinStart(a)
 		r.moved = false
 		if err = r.deliver(ctx, a); r.restartAtFork(err) {
 			continue
 		}
-		if r.over || err == nil && !r.follow {
+		if r.over {
 			return nil
+		}
+		if err == nil && !r.follow {
+			return r.checkComplete(from)
 		}
 		if ctx.Err() != nil {
 			return fmt.Errorf("%s: %w", r.q.op, context.Cause(ctx))
@@ -123,21 +143,54 @@ func (r *reading) restartAtFork(err error) bool {
 // ownerHeader names the shard's owner, if it is another process than the one that answers.
 const ownerHeader = "Strandline-Owner"
 
-// toOwner leaves an answer of another server for the owner's, once for each owner: one that does
-// not answer is no reason not to read what is absorbed.
-func (r *reading) toOwner(a *answer) bool {
-	owner := a.header.Get(ownerHeader)
-	if !r.owner || owner == "" || owner == r.went {
+// origin is what a response says about the rows that only the shard's owner has.
+type origin struct {
+	owner     string
+	published bool // there are none
+	cold      bool // the response lacks them
+}
+
+func originOf(h http.Header) origin {
+	return origin{
+		owner: h.Get(ownerHeader), published: h.Get("Strandline-Complete") == "true",
+		cold: h.Get("Strandline-Served-By") == "non_owner_cold_load",
+	}
+}
+
+// toOwner reports whether to repeat the request at the owner. It tries each owner once.
+func (r *reading) toOwner(from origin, server string) bool {
+	if !r.owner || from.owner == "" || from.owner == r.went || from.published && !r.follow {
 		return false
 	}
-	r.went = owner
-	base, err := trusted(owner, a.server)
-	if err != nil || base == a.server {
+	r.went = from.owner
+	base, err := trusted(from.owner, server)
+	if err != nil || base == server {
 		return false
 	}
-	a.close()
 	r.remember(r.q.place, base)
 	return true
+}
+
+// checkComplete fails or reports a read that may lack acknowledged rows.
+func (r *reading) checkComplete(from origin) error {
+	switch {
+	case !from.cold || from.published:
+	case r.owner && !r.follow:
+		return fmt.Errorf("%s: %w", r.q.op, ErrIncomplete)
+	case !r.reported:
+		r.reported = true
+		r.reportIncomplete(r.q.op)
+	}
+	return nil
+}
+
+func (c *Client) reportIncomplete(op string) {
+	if !c.warnedIncomplete.Swap(true) {
+		c.log.Warn("recent rows may be missing: the server answered without the shard's owner", "op", op)
+	}
+	if c.cfg.OnIncomplete != nil {
+		c.cfg.OnIncomplete(op)
+	}
 }
 
 // ask sets where the next answer begins.

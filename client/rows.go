@@ -41,9 +41,9 @@ type ReadOptions struct {
 	After string // the row before the first; instead of From
 	To    string // the last row; empty: the tip. Not with Follow
 	Limit int    // rows; 0: no limit
-	// Owner asks the shard's owner, whose disk has rows that are not in the bucket yet, and which
-	// has new ones at once. Else whatever server answers will do: a reader, or a writer of other
-	// shards, has rows once they are absorbed.
+	// Owner asks the shard's owner, which has the rows that are not in the bucket yet. The read then
+	// includes every acknowledged row, or ends with ErrIncomplete. A follow continues from the
+	// bucket instead. Without Owner, any server will do; see Config.OnIncomplete.
 	Owner bool
 	// Follow goes on behind the tip, until the context ends.
 	Follow bool

@@ -124,6 +124,9 @@ func (c *Client) streamsPage(ctx context.Context, prefix, after string, details 
 	if err != nil {
 		return nil, err
 	}
+	if a.header.Get("Strandline-Skipped-Shards") != "" {
+		c.reportIncomplete(q.op)
+	}
 	var page []StreamInfo
 	d := json.NewDecoder(bytes.NewReader(a.body))
 	for {

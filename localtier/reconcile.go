@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/advice"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -169,12 +170,17 @@ func (s *shardLog) leaveHeld(ctx context.Context, row catalog.ChainRow, d decisi
 	if refusal := (*ShardError)(nil); errors.As(held, &refusal) {
 		switch {
 		case replaced:
-			refusal.Next = "that writer replaced this one, so leave it running; " + salvageNext
+			const replacedNext = "that writer replaced this one, so leave it running; "
+			return advise(refusal, advice.Term{Command: replacedNext + salvageNext, Library: replacedNext + salvageInLibrary})
 		case len(quarantined) > 0:
-			refusal.Next = salvageNext + "; pass --steal only if that writer has failed"
+			return advise(refusal, advice.Term{Command: salvageNext + "; pass --steal only if that writer has failed", Library: salvageInLibrary})
 		}
 	}
 	return held
 }
 
-const salvageNext = "any unpublished rows are quarantined: with this --dir, run strandline quarantine ls to list them and strandline salvage --all to append them again"
+const (
+	salvageCommands  = "run strandline quarantine ls to list them and strandline salvage --all to append them again"
+	salvageNext      = "any unpublished rows are quarantined: with this --dir, " + salvageCommands
+	salvageInLibrary = "any unpublished rows are quarantined: on this directory, " + salvageCommands
+)

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/advice"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -115,8 +116,9 @@ func (s *shardLog) fits(ctx context.Context, row catalog.ChainRow) (decision, er
 	local, st := s.wal.Sealed(), s.wal.State()
 	d := decide(row, s.owner, local, st)
 	if st.Segment != 0 && row.Owner == uuid.Nil {
-		return d, s.refuse(ErrLeftover, errors.New("the catalog has no record of an owner for the chain"),
-			"check that --catalog matches this directory; if it does, move the directory elsewhere to keep its rows, and start with an empty one")
+		const next = " matches this directory; if it does, move the directory elsewhere to keep its rows, and start with an empty one"
+		return d, advise(s.notAcquired(ErrLeftover, errors.New("the catalog has no record of an owner for the chain")),
+			advice.Term{Command: "check that " + advice.Catalog.Command + next, Library: "check that " + advice.Catalog.Library + next})
 	}
 	// A term has one owner, so the second is as clear as the first.
 	if st.Segment != 0 && (st.Start.Term > row.Term || st.Start.Term == row.Term && row.Owner != s.owner) {
@@ -145,10 +147,21 @@ func (s *shardLog) held(ctx context.Context, row catalog.ChainRow, d decision) e
 	if row.Owner == s.owner {
 		cause = fmt.Errorf("%w; this directory has that writer's ID but does not continue the chain: is it an old copy?", cause)
 	}
-	return s.refuse(ErrHeld, cause, heldNext)
+	return advise(s.notAcquired(ErrHeld, cause), heldNext)
 }
 
-const heldNext = "stop that writer, wait for its lease to end, or pass --steal"
+var heldNext = advice.Term{
+	Command: "stop that writer, wait for its lease to end, or pass --steal",
+	Library: "stop that writer or wait for its lease to end",
+}
+
+// advise sets the next step of a refusal.
+func advise(refusal *ShardError, next advice.Term) error {
+	refusal.Next = next.Library
+	library := refusal.Error()
+	refusal.Next = next.Command
+	return advice.With(refusal, library)
+}
 
 // look reads the chain's row and compares it with the bucket (03 §0).
 func (s *shardLog) look(ctx context.Context) (catalog.ChainRow, error) {
@@ -195,7 +208,13 @@ func (s *shardLog) whyLeftover(row catalog.ChainRow) error {
 }
 
 func (s *shardLog) refuse(kind, cause error, next string) error {
-	return &ShardError{Chain: s.chain, Dir: s.dir, Doing: "acquire the chain", Kind: kind, Err: cause, Next: next}
+	refusal := s.notAcquired(kind, cause)
+	refusal.Next = next
+	return refusal
+}
+
+func (s *shardLog) notAcquired(kind, cause error) *ShardError {
+	return &ShardError{Chain: s.chain, Dir: s.dir, Doing: "acquire the chain", Kind: kind, Err: cause}
 }
 
 // movedOn says that the chain row changed, or may have, between a look and the
@@ -222,7 +241,7 @@ func (s *shardLog) acquireTerm(ctx context.Context, row catalog.ChainRow, resume
 		s.lease.extend(asked)
 		return got, s.at(StepAcquired)
 	case errors.As(err, &c) && c.Guard == "lease":
-		return got, s.refuse(ErrHeld, err, heldNext)
+		return got, advise(s.notAcquired(ErrHeld, err), heldNext)
 	}
 	// A lost answer is met again as a term that moved on: the next look resumes or
 	// acquires above it.

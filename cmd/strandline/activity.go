@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/reap"
 )
 
@@ -16,11 +17,6 @@ const (
 	activityKept  = 50
 )
 
-type activityOut struct {
-	Time time.Time `json:"time"`
-	Text string    `json:"text"`
-}
-
 // activityLog turns changes in an auditor's counters into sentences. It is kept in memory,
 // because routine work would push alarms out of the audit table.
 type activityLog struct {
@@ -28,7 +24,7 @@ type activityLog struct {
 
 	mu     sync.Mutex
 	seen   auditor.Summary
-	recent []activityOut // newest first
+	recent []health.Activity // newest first
 }
 
 func (l *activityLog) run(ctx context.Context) error {
@@ -44,7 +40,7 @@ func (l *activityLog) run(ctx context.Context) error {
 	}
 }
 
-func (l *activityLog) sample() (*auditor.Summary, []activityOut) {
+func (l *activityLog) sample() (*auditor.Summary, []health.Activity) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.auditor.Summary()
@@ -61,7 +57,7 @@ func (l *activityLog) sample() (*auditor.Summary, []activityOut) {
 		{catalog.DutyGC, "streams purged", "Finished purging", "stream", ""},
 	} {
 		if n := now.Duties[string(k.duty)].Outcomes[k.outcome] - l.seen.Duties[string(k.duty)].Outcomes[k.outcome]; n > 0 {
-			l.recent = slices.Insert(l.recent, 0, activityOut{time.Now().UTC(), k.verb + " " + countOf(n, k.noun) + k.rest + "."})
+			l.recent = slices.Insert(l.recent, 0, health.Activity{time.Now().UTC(), k.verb + " " + countOf(n, k.noun) + k.rest + "."})
 		}
 	}
 	l.seen, l.recent = now, l.recent[:min(len(l.recent), activityKept)]

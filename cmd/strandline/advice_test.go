@@ -84,7 +84,7 @@ func TestStreamCommandMessages(t *testing.T) {
 	}
 	served("row", "append other").want(t, exitOK)
 	for _, args := range []string{"streams", "streams --long", "streams --json"} {
-		if r := served("", args); r.code != exitOK || !strings.Contains(r.err, "--ack shared") {
+		if r := served("", args); r.code != exitOK || !strings.Contains(r.out, "other") || r.err != "" {
 			t.Errorf("%s before the first upload: %+v", args, r)
 		}
 	}

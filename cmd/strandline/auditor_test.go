@@ -1,11 +1,8 @@
 package main
 
 import (
-	"context"
-	"fmt"
 	"testing"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/node"
 )
 
@@ -76,35 +73,4 @@ func TestAlarmsStandInStatus(t *testing.T) {
 	}
 	cli(t, "", "status", "--dir", dir).want(t, exitOK, "latest alarms", "bucket auditor: it was emptied")
 	cli(t, "", "status", "--dir", dir, "--json").want(t, exitOK, `"alarms"`, `"kind": "bucket"`)
-}
-
-// audited is an audit table of n rows, the first being from.
-type audited struct {
-	catalog.Inspector
-	from, n int64
-}
-
-func (a audited) AuditRows(_ context.Context, after int64, limit int) (out []catalog.AuditRow, err error) {
-	for seq := max(a.from, after+1); seq < a.from+a.n && len(out) < limit; seq++ {
-		kind := "takeover"
-		if seq%3 == 0 {
-			kind = "lost"
-		}
-		out = append(out, catalog.AuditRow{Seq: seq, Kind: kind, Subject: fmt.Sprint(seq)})
-	}
-	return out, nil
-}
-
-// TestRecentAlarms finds the end of the table, wherever it begins and ends.
-func TestRecentAlarms(t *testing.T) {
-	for _, c := range []struct {
-		from, n int64
-		first   string // of those shown; "" for none
-		shown   int
-	}{{1, 0, "", 0}, {1, 1, "", 0}, {1, 3, "3", 1}, {1, 64, "36", 10}, {1, 100_000, "99972", 10}, {5000, 1, "", 0}, {5001, 1, "5001", 1}, {123_456, 100_000, "223428", 10}} {
-		got, err := recentAlarms(t.Context(), audited{from: c.from, n: c.n})
-		if err != nil || len(got) != c.shown || c.shown > 0 && got[0].Subject != c.first {
-			t.Errorf("rows %d to %d: %d alarms, %v, %v", c.from, c.from+c.n-1, len(got), got, err)
-		}
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/httpapi"
 )
 
@@ -49,19 +50,13 @@ func (s *auditService) run(ctx context.Context) error {
 	activity := &activityLog{auditor: s.aud}
 	b, err := around.newBroker(s.tier, broker.RoleAuditor, broker.Options{
 		Logger: s.log, Stopping: stop.drains, ReadyCheck: func(context.Context) error { return p.ready() },
+		Process: health.Process{Audit: activity.sample},
 	})
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
 	deps := httpapi.Deps{
-		Broker: b, Logger: s.log, Explain: s.tier.answer,
-		Status: func(ctx context.Context, objects bool) (any, error) {
-			st, err := statusOf(ctx, s.tier, objects)
-			if err != nil {
-				return nil, err
-			}
-			return st.served(activity, p.ready()), nil
-		},
+		Broker: b, Logger: s.log,
 		// Not unready for these: a restart or another process would hold them, too.
 		Holds: func() []string { return s.aud.Summary().Holds },
 	}

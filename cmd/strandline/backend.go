@@ -43,6 +43,9 @@ func (b *backendFlags) register(f *pflag.FlagSet) {
 	b.maxConnsFlag = f.Lookup("catalog-max-conns")
 }
 
+// cold reports whether reads use only the catalog and bucket, and ask no writer.
+func (b *backendFlags) cold() bool { return len(b.stores) > 0 && b.catalog != "" }
+
 // tier is an opened deployment with its telemetry.
 type tier struct {
 	*node.Node

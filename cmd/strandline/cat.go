@@ -18,18 +18,22 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
+// whereRowsComeFrom is part of the help of the commands that read.
+const whereRowsComeFrom = "With a data directory, reads the bucket and asks the running writer for rows that are not uploaded yet. " +
+	"If it cannot, it warns that recent rows may be missing. With no deployment in the current directory, it uses the same server " +
+	"as append. With --catalog and --store, it reads only uploaded rows."
+
 func (a *app) catCommand() *cobra.Command {
 	var r readFlags
 	cmd := &cobra.Command{
 		Use:   "cat STREAM",
 		Short: "Print a stream's rows, one per line",
-		Long: "Reads from the bucket, so no server is needed, but rows appear only after they are uploaded. To include the newest rows," +
-			" use --server with --owner.\n\n" +
+		Long: whereRowsComeFrom + "\n\n" +
 			"A position is SEQ, EPOCH.SEQ or a token such as e1.t3.4711, as printed by append. --from with a token exits 1 if the log" +
 			" diverged from that position after a takeover.\n\n" +
 			"--since and --until filter by row timestamp; timestamps need not be in order. --tail takes the last rows that match, " +
 			"and --from now starts after the last row. --follow continues across restarts and takeovers. " +
-			"Without --server it polls the catalog every second.",
+			"Without the owner it polls the catalog every second.",
 	}
 	cmd.Flags().IntVar(&r.tail, "tail", 0, "start this many rows before the end")
 	return a.streamReadCommand(cmd, &r, "tail")
@@ -40,8 +44,7 @@ func (a *app) tailCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tail STREAM",
 		Short: "Print a stream's last rows",
-		Long: "The same as cat --tail. Reads from the bucket, where rows appear once they are uploaded. To include the newest rows, " +
-			"use --server with --owner.",
+		Long:  "The same as cat --tail. " + whereRowsComeFrom,
 	}
 	cmd.Flags().IntVarP(&r.tail, "lines", "n", 10, "start this many rows before the end")
 	lines := cmd.Flags().Lookup("lines")
@@ -76,7 +79,6 @@ func (r *readFlags) checkTail(flag string, given bool) error {
 
 // streamReadCommand adds what cat and tail have in common.
 func (a *app) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFlag string) *cobra.Command {
-	var b backendFlags
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if err := firstOf(r.check(a, cmd.Flags()), r.checkTail(tailFlag, cmd.Flags().Changed(tailFlag))); err != nil {
@@ -88,20 +90,18 @@ func (a *app) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFlag strin
 		if r.server != "" {
 			return r.watched(cmd.Context(), a.catFrom(cmd.Context(), args[0], r))
 		}
-		t, err := a.openCold(cmd.Context(), &b)
+		t, err := a.openCold(cmd.Context(), &r.backend)
 		if err != nil {
 			return err
 		}
 		defer func() { err = closing(err, t) }()
 		return r.watched(cmd.Context(), a.cat(cmd.Context(), t, args[0], r))
 	}
-	b.register(cmd.Flags())
-	b.cache.register(cmd.Flags())
 	r.register(cmd.Flags())
 	return cmd
 }
 
-// cat reads from the bucket.
+// cat reads without --server.
 func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) error {
 	session, tops, err := commandSession(ctx, t, 0)
 	if err != nil {
@@ -116,33 +116,36 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 			return err
 		}
 	}
-	if r.follow {
-		return a.followCold(t, node.Newest(tops), r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
-			if o.From != client.FromNow && want.Token == nil && want.From != (segment.Pos{}) {
+	err = a.readDirect(t, r, directRead{
+		doing: "cat " + stream, top: node.Newest(tops), origins: ofStream(stream),
+		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) { return session.Read(ctx, stream, want) },
+		rest: func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+			if o.From != client.FromNow && o.After == "" && want.Token == nil && want.From != (segment.Pos{}) {
 				o.From = want.From.String()
 			}
 			return c.Rows(ctx, stream, o)
-		})
-	}
-	_, rows := session.Read(ctx, stream, want)
-	if err = a.printRows("cat "+stream, r, rows); errors.Is(err, catalog.ErrNotFound) {
+		},
+	})
+	if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, client.ErrNoStream) {
 		return noSuchStream(stream)
 	}
 	return err
 }
 
-// printRows prints rows. What was read before an error is printed before the error.
-func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, error]) error {
+// printRows returns the last position and the number of rows printed. What was read before an
+// error is printed before the error.
+func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, error]) (last segment.Pos, n int, _ error) {
 	out := r.printer(a)
 	for row, err := range rows {
 		if err != nil {
-			return fmt.Errorf("%s: %w", doing, firstOf(err, out.flush()))
+			return last, n, fmt.Errorf("%s: %w", doing, firstOf(err, out.flush()))
 		}
 		if err := out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Row: row.Row}); err != nil {
-			return err
+			return last, n, err
 		}
+		last, n = segment.Pos{Epoch: row.Epoch, Seq: row.Seq}, n+1
 	}
-	return out.flush()
+	return last, n, out.flush()
 }
 
 // catFrom asks a server.
@@ -165,7 +168,7 @@ func closing(err error, t *tier) error { return firstOf(err, t.Close()) }
 
 // noSuchStream is what the catalog's "not found" means to whoever named a stream.
 func noSuchStream(name string) error {
-	return fmt.Errorf("%q: no such stream; new rows appear once their segment is uploaded, or immediately with append --ack shared; see strandline streams", name)
+	return fmt.Errorf("%q: no such stream; a read without its writer finds it only after an upload, or append --ack shared; see strandline streams", name)
 }
 
 // explainNoStream rewords a server's error about an unknown stream, and keeps its problem code.

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/internal/rowformat"
@@ -25,6 +26,7 @@ import (
 // readFlags are those of cat and scan.
 type readFlags struct {
 	clientFlags
+	backend backendFlags
 
 	from, to, sinceText   string
 	ndjson                bool
@@ -40,12 +42,14 @@ type readFlags struct {
 }
 
 func (r *readFlags) register(f *pflag.FlagSet) {
+	r.backend.register(f)
+	r.backend.cache.register(f)
 	r.clientFlags.register(f, "", "read from these comma-separated writer or reader URLs instead of the bucket")
 	f.StringVar(&r.from, "from", "", "first position to read (inclusive)")
 	f.StringVar(&r.to, "to", "", "last position to read (inclusive)")
 	f.StringVar(&r.sinceText, "since", "", "only rows at or after this time: a duration such as 10m or 7d, a date, or a time such as 2026-01-02T15:04:05Z")
 	f.StringVar(&r.untilText, "until", "", "only rows before this time, written as for --since")
-	f.BoolVar(&r.owner, "owner", false, "with --server, read from the shard's owner to include rows not uploaded yet")
+	f.BoolVar(&r.owner, "owner", false, "read from the shard's owner, and exit 5 instead of warning if acknowledged rows may be missing")
 	r.registerOutput(f)
 }
 
@@ -63,8 +67,8 @@ func (r *readFlags) check(a *app, f *pflag.FlagSet) (err error) {
 		return usage("--follow and --to cannot be used together")
 	case r.follow && r.untilText != "":
 		return usage("--follow and --until cannot be used together")
-	case r.owner && r.server == "":
-		return usage("--owner requires --server")
+	case r.owner && (a.defaultServer || r.server == "" && r.backend.cold()):
+		return usage("--owner requires --server or a data directory")
 	case f.Changed("limit") && r.limit < 1:
 		return usage("--limit %d: use a number of rows from 1", r.limit)
 	}
@@ -109,7 +113,7 @@ func beginSince(ctx context.Context, cat catalog.Catalog, stream string, at time
 	for {
 		p, err := cat.Plan(ctx, catalog.PlanRequest{Stream: stream, From: from, Limit: planRefs})
 		if errors.Is(err, catalog.ErrNotFound) {
-			return from, noSuchStream(stream)
+			return segment.Pos{}, nil // the read reports it, unless the owner has the stream
 		}
 		if err != nil || len(p.Refs) == 0 {
 			return from, err
@@ -159,13 +163,39 @@ func (a *app) readFrom(r *readFlags, rows rowSource) error {
 	return a.copyRows(c, r, rows)
 }
 
-// followCold follows catalog and bucket: a reader within this process.
-func (a *app) followCold(t *tier, top catalog.Topology, r *readFlags, rows rowSource) error {
-	c, err := catalogClient(t, top)
+// directRead is a read without --server.
+type directRead struct {
+	doing   string
+	top     catalog.Topology
+	origins originsFunc
+	// bucket reads the published rows, and rest those that the options select through a client.
+	bucket func() (broker.Origin, iter.Seq2[broker.Row, error])
+	rest   rowSource
+}
+
+// readDirect prints the published rows straight from the bucket, which is fastest, and then asks
+// the owner for the rest. The owner serves all of a follow, and of a read relative to the end.
+func (a *app) readDirect(t *tier, r *readFlags, d directRead) error {
+	c, err := a.ownerFirstClient(t, d.top, target{backend: &r.backend, at: &r.clientFlags}, d.origins)
 	if err != nil {
 		return err
 	}
-	return a.copyRows(c, r, rows)
+	if r.follow || r.fromEnd && !r.backend.cold() {
+		return a.copyRows(c, r, d.rest)
+	}
+	origin, rows := d.bucket()
+	last, n, err := a.printRows(d.doing, r, rows)
+	// The owner may have a stream that the bucket lacks, or that was deleted and appended to again.
+	absent := n == 0 && (errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted))
+	if r.backend.cold() || origin.Complete() || err != nil && !absent || n > 0 && n == r.limit {
+		return err
+	}
+	return a.copyRows(c, r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+		if n > 0 {
+			o.From, o.After, o.Limit = "", last.String(), max(o.Limit-n, 0)
+		}
+		return d.rest(c, o)
+	})
 }
 
 func (a *app) copyRows(c *client.Client, r *readFlags, rows rowSource) error {

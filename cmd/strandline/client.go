@@ -52,8 +52,11 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 		OnRetry: func(op string, err error) {
 			fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %s\n", clear, op, printable.Text(err.Error()))
 		},
+		OnIncomplete: func(string) { a.warnIncomplete(errServedCold) },
 	}, nil
 }
+
+var errServedCold = errors.New("the server answered without the shard's owner, which may have rows that are not uploaded yet")
 
 // unsent tells the client what this process refuses to send.
 type unsent struct{ http.RoundTripper }
@@ -104,7 +107,7 @@ func exitOfClient(err error) (int, bool) {
 		return exitFailed, true
 	case errors.Is(err, client.ErrConfig):
 		return exitUsage, true
-	case errors.Is(err, client.ErrUnreachable), errors.Is(err, client.ErrUnknown), errors.Is(err, client.ErrCut):
+	case errors.Is(err, client.ErrUnreachable), errors.Is(err, client.ErrUnknown), errors.Is(err, client.ErrCut), errors.Is(err, client.ErrIncomplete):
 		return exitUnavailable, true
 	case errors.Is(err, client.ErrOrder):
 		return exitDamage, true
@@ -127,6 +130,8 @@ func asked(err error) error {
 		return fmt.Errorf("%w; the server does not use TLS: use an http:// URL", err)
 	case errors.Is(err, client.ErrUnknown):
 		return fmt.Errorf("%w; check with cat before retrying", err)
+	case errors.Is(err, client.ErrIncomplete):
+		return fmt.Errorf("%w; see strandline status, or omit --owner to accept that", err)
 	case errors.Is(err, client.ErrUnreachable):
 		return fmt.Errorf("%w; is strandline up or writer running there?", err)
 	}

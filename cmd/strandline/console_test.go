@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/browsertest"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/pgserver"
 )
@@ -169,7 +170,7 @@ func TestConsoleRoutes(t *testing.T) {
 			}
 			up.end(t)
 			server := start(t, with("reader")...).url
-			if problems := fetchJSON[struct{ Problems []problemOut }](t, server+"/v1/status?objects=false").Problems; len(problems) == 0 {
+			if problems := fetchJSON[struct{ Problems []health.Problem }](t, server+"/v1/status?objects=false").Problems; len(problems) == 0 {
 				t.Error("a deployment without a writer has no problems")
 			}
 			before := checkLiveBytes(t, server, 10, 10, 10)

@@ -21,7 +21,7 @@ func (a *app) consumeCommand() *cobra.Command {
 		Short: "Print a stream's unread rows and remember the position",
 		Long: "Prints like cat, and advances a durable cursor after each batch is written. A new cursor starts at the first row. " +
 			"Delivery is at least once: a crash can repeat the last batch. Run one consumer per cursor.\n\n" +
-			"Without --server, rows appear only after they are uploaded. If rows expire or are deleted before they are consumed, " +
+			whereRowsComeFrom + "\n\nIf rows expire or are deleted before they are consumed, " +
 			"the command fails until you run cursors reset.",
 		Args: cobra.ExactArgs(1),
 	}
@@ -40,7 +40,7 @@ func (a *app) consumeCommand() *cobra.Command {
 		if r.follow {
 			tg.patience = followPatience
 		}
-		err := a.withTarget(ctx, tg, node.ModeWrite, func(c *client.Client) error {
+		err := a.withReader(ctx, tg, node.ModeWrite, ofStream(stream), func(c *client.Client) error {
 			out := r.printer(a)
 			return c.Consume(ctx, stream, client.ConsumeOptions{Name: *name, Limit: r.limit, Follow: r.follow}, func(rows []client.Row) error {
 				n, err := out.batch(rows)
@@ -86,16 +86,16 @@ func (a *app) cursorsCommand() *cobra.Command {
 func (a *app) cursorsLs() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ls [STREAM]", Short: "List cursors with their lag in rows",
-		Long: "A ~ marks an estimate. Rows that are not uploaded yet count only if --server is the stream's owner.",
+		Long: "A ~ marks an estimate. Rows that are not uploaded yet count for the streams of one writer: the data directory's, or the one in --server.",
 		Args: cobra.MaximumNArgs(1),
 	}
 	tg := newTarget(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		stream := ""
+		stream, origins := "", originsFunc(ofAllStreams)
 		if len(args) > 0 {
-			stream = args[0]
+			stream, origins = args[0], ofStream(args[0])
 		}
-		return a.withTarget(cmd.Context(), tg, node.ModeRead, func(c *client.Client) error {
+		return a.withReader(cmd.Context(), tg, node.ModeRead, origins, func(c *client.Client) error {
 			cursors, err := c.Cursors(cmd.Context(), stream)
 			if err != nil {
 				return err

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/health"
 )
 
 // printDead reports deleted rows that are still stored, if there are any.
@@ -20,7 +21,7 @@ func (a *app) printDead(d catalog.DeadTotals, now time.Time) {
 }
 
 // printDeletions is the part of status about dead bytes and purges.
-func (a *app) printDeletions(st *statusOut) {
+func (a *app) printDeletions(st *health.Status) {
 	a.printDead(st.Dead, st.Time)
 	if n := st.Markers[string(catalog.DutyPurge)].Standing; n > 0 {
 		fmt.Fprintf(a.out, "Purge in progress for %s.\n", countOf(n, "stream"))

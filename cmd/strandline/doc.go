@@ -1,4 +1,5 @@
 // Command strandline is a shared log tier on object storage: one binary, a
+
 // subcommand per file. It only wires: flags in, rooms called, results out.
 //
 //	root.go      global flags, environment, exit codes
@@ -10,7 +11,7 @@
 //	settings.go        flags, variables and the file (internal/settings); config.go shows them
 //	service.go         a process that owns shards: up.go, writer.go, owner.go, nextepoch.go
 //	leftshards.go      rows on its disk of shards that it was not started with
-//	listen.go          HTTP, and the order of the way out, which wayout.go bounds; ready.go, pulse.go: /readyz
+//	listen.go          HTTP, and the order of the way out, which wayout.go bounds; pulse.go: /readyz
 //	ports.go           is anybody listening there already?
 //	access.go          who may call us; accesscaller.go who we are to others
 //	otlp.go            logs in, and on to the owner of their shard
@@ -18,6 +19,7 @@
 //	auditorflags.go    the duties' knobs; auditorserve.go an auditor's routes
 //	client.go          commands through a server; owners.go who answers for a shard
 //	appendrows.go, catrows.go   rows in, rows out
-//	alarms.go, statuslocal.go, unread.go, untaken.go   what status says; doctorprint.go: what doctor says
+//	ownerfirst.go, defaultserver.go   where reads go without --server
+//	alarms.go, statuslocal.go, unread.go, untaken.go   how status is printed (internal/health decides it); doctorprint.go: what doctor says
 //	exit.go, help.go   exit codes, help
 package main

@@ -8,12 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
 )
 
 func (a *app) eventsCommand() *cobra.Command {
-	var b backendFlags
+	var tg target
 	var before int64
 	var limit int
 	cmd := &cobra.Command{
@@ -29,7 +30,16 @@ func (a *app) eventsCommand() *cobra.Command {
 			if before < 0 {
 				return usage("--before %d: use an event ID", before)
 			}
-			t, err := b.open(cmd.Context(), node.ModeRead)
+			if tg.at.server != "" {
+				return a.withTarget(cmd.Context(), tg, node.ModeRead, func(c *client.Client) error {
+					var page httpapi.EventPage
+					if err := c.Events(cmd.Context(), before, limit, &page); err != nil {
+						return err
+					}
+					return a.printEvents(page)
+				})
+			}
+			t, err := tg.backend.open(cmd.Context(), node.ModeRead)
 			if err != nil {
 				return err
 			}
@@ -41,7 +51,7 @@ func (a *app) eventsCommand() *cobra.Command {
 			return a.printEvents(page)
 		},
 	}
-	b.register(cmd.Flags())
+	tg = newTarget(cmd.Flags())
 	cmd.Flags().Int64Var(&before, "before", 0, "list events with IDs below this one")
 	cmd.Flags().IntVar(&limit, "limit", httpapi.DefaultPage, "maximum number of events, 1 to 1000")
 	return cmd

@@ -2,19 +2,17 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/check"
-	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/segment"
 )
 
 func (a *app) explainCommand() *cobra.Command {
-	var b backendFlags
+	var tg target
 	var read bool
 	cmd := &cobra.Command{
 		Use:   "explain KEY | STREAM POS",
@@ -24,13 +22,12 @@ func (a *app) explainCommand() *cobra.Command {
 			"EPOCH.SEQ or a token such as e1.t3.4711.\n\n" +
 			"Changes nothing. Exits 3 if rows are missing or corrupt, and 1 if there is nothing to explain.",
 		Args: cobra.RangeArgs(1, 2),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			t, err := b.open(cmd.Context(), node.ModeRead)
-			if err != nil {
-				return err
+		RunE: func(cmd *cobra.Command, args []string) error {
+			q := broker.Question{Key: args[0], Read: read}
+			if len(args) == 2 {
+				q = broker.Question{Stream: args[0], Pos: args[1], Read: read}
 			}
-			defer func() { err = closing(err, t) }()
-			e, err := explain(cmd.Context(), t, args, read)
+			e, err := a.explain(cmd.Context(), tg, q)
 			if err != nil {
 				return err
 			}
@@ -43,71 +40,24 @@ func (a *app) explainCommand() *cobra.Command {
 			return nil
 		},
 	}
-	b.register(cmd.Flags())
+	tg = newTarget(cmd.Flags())
 	cmd.Flags().BoolVar(&read, "read", false, "also read the row from its object to verify it")
 	return cmd
 }
 
-// explain answers KEY, or STREAM and POS.
-func explain(ctx context.Context, t *tier, args []string, read bool) (*check.Explanation, error) {
-	x := &check.Explainer{Catalog: t.Catalog, Classes: t.Classes}
-	if len(args) == 1 {
-		return explainKey(ctx, x, args[0])
+func (a *app) explain(ctx context.Context, tg target, q broker.Question) (e *check.Explanation, err error) {
+	if tg.at.server != "" {
+		e = &check.Explanation{}
+		return e, a.withTarget(ctx, tg, node.ModeRead, func(c *client.Client) error { return c.Explain(ctx, client.Question(q), e) })
 	}
-	q := check.RowQuestion{Stream: args[0], Read: read}
-	switch args[1] {
-	case "first":
-		q.Word = check.FirstRow
-	case "last", "tip":
-		q.Word = check.LastRow
-	default:
-		tops, err := t.Catalog.Topologies(ctx)
-		if err != nil {
-			return nil, err
-		}
-		var newest segment.Epoch
-		if len(tops) > 0 {
-			newest = node.Newest(tops).Epoch
-		}
-		at, err := position(tops, newest, "POS", args[1])
-		if err != nil || at.Seq == 0 {
-			return nil, fmt.Errorf("%w; use first for the first live row", firstOf(err, badPosition("POS", args[1])))
-		}
-		q.Pos, q.Token = at.Pos, at.Token
-	}
-	return x.Row(ctx, q)
-}
-
-// explainKey knows that people give a stream where a key is asked for.
-func explainKey(ctx context.Context, x *check.Explainer, key string) (*check.Explanation, error) {
-	e, err := x.Key(ctx, key)
-	if !errors.Is(err, check.ErrNothing) || isKey(key) {
-		return e, err
-	}
-	if _, serr := x.Catalog.Stream(ctx, key); serr == nil {
-		return nil, usage("%q is a stream: add a position, as in strandline explain %s last", key, key)
-	}
-	return nil, err
-}
-
-func isKey(s string) bool {
-	_, err := segment.ParseKey(s)
-	return err == nil
-}
-
-// answer is explain over HTTP.
-func (t *tier) answer(ctx context.Context, q httpapi.Question) (any, error) {
-	args := []string{q.Key}
-	if q.Stream != "" {
-		args = []string{q.Stream, q.Pos}
-	}
-	e, err := explain(ctx, t, args, q.Read)
-	var wrong *exitError
-	if errors.As(err, &wrong) && wrong.code == exitUsage {
-		err = httpapi.Refused(err)
-	}
+	t, err := tg.backend.open(ctx, node.ModeRead)
 	if err != nil {
-		return nil, err // not a typed nil
+		return nil, err
 	}
-	return e, nil
+	defer func() { err = closing(err, t) }()
+	b, err := broker.New(t.Node, broker.RoleCommand, broker.Options{})
+	if err != nil {
+		return nil, err
+	}
+	return b.As(broker.Caller{}).Explain(ctx, q)
 }

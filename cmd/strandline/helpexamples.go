@@ -94,6 +94,7 @@ func examples() map[string][]string {
 		"status": {
 			"strandline status",
 			"strandline status --dir ./data --verbose",
+			"strandline status --server https://logs.example.com --token-from ./token",
 			"strandline status --catalog postgres://db/logs --store standard=s3://logs/prod",
 		},
 		"ready": {"strandline ready --server http://127.0.0.1:8420"},

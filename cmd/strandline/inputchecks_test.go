@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/health"
 )
 
 func TestTrimRefusesAmbiguousSeq(t *testing.T) {
@@ -75,7 +76,7 @@ func TestDeadBytesPastDeadline(t *testing.T) {
 }
 
 func TestRetentionTextCoversUnreadRows(t *testing.T) {
-	if got := (retentionOut{Mode: catalog.RetentionInterest, Age: "1h"}).String(); !strings.Contains(got, "read or not") {
+	if got := (health.Retention{Mode: catalog.RetentionInterest, Age: "1h"}).String(); !strings.Contains(got, "read or not") {
 		t.Error(got)
 	}
 }

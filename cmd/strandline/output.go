@@ -74,17 +74,11 @@ func (a *app) sayListening(scheme string, addr net.Addr) {
 	fmt.Fprintf(a.out, "listening on %s://%s\n", scheme, addr)
 }
 
-func bytesText(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
+func bytesText(n int64) string { return printable.Bytes(n) }
 
 func countText(n int64) string { return humanize.Comma(n) }
 
-// countOf is a number of things that are named by their singular: 1 row, 1,234 rows.
-func countOf[T ~int | ~uint32 | ~int64 | ~uint64](n T, one string) string {
-	if n != 1 {
-		one += "s"
-	}
-	return countText(int64(n)) + " " + one //nolint:gosec // counts are far below
-}
+func countOf[T printable.Number](n T, one string) string { return printable.Count(n, one) }
 
 func num[T ~uint32 | ~uint64 | ~int64 | ~int](n T) string { return strconv.FormatInt(int64(n), 10) }
 

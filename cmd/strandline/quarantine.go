@@ -4,48 +4,13 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
-	"github.com/strandline/strandline/segment"
 )
-
-// quarantineOut is one for machines.
-type quarantineOut struct {
-	Dir      string        `json:"dir"`
-	Epoch    segment.Epoch `json:"epoch"`
-	Shard    segment.Shard `json:"shard"`
-	Writer   segment.UUID  `json:"writer"`
-	Segments int           `json:"segments"`
-	Rows     uint64        `json:"rows"`
-	Bytes    int64         `json:"bytes"`
-	Since    *time.Time    `json:"since,omitempty"`
-	State    string        `json:"state"`
-	Damage   string        `json:"damage,omitempty"`
-}
-
-func quarantineOf(q *localtier.Quarantine) quarantineOut {
-	out := quarantineOut{
-		Dir: q.Dir, Epoch: q.Chain.Epoch, Shard: q.Chain.Shard, Writer: q.Writer,
-		Segments: q.Segments, Rows: q.Rows, Bytes: q.Bytes, State: "waits", Damage: q.Damage,
-	}
-	switch {
-	case q.Damage != "":
-		out.State = "damaged"
-	case !q.Judged:
-		out.State = "not judged yet"
-	case q.Salvaged:
-		out.State = "salvaged"
-	}
-	if !q.Since.IsZero() {
-		since := q.Since.UTC()
-		out.Since = &since
-	}
-	return out
-}
 
 // whatQuarantineIs is said in every help text that needs it.
 const whatQuarantineIs = "When a shard is taken over or its epoch is closed, the old writer may have acknowledged rows that it never uploaded. It " +
@@ -80,9 +45,9 @@ func (a *app) quarantineLs() *cobra.Command {
 }
 
 func (a *app) printQuarantine(list []localtier.Quarantine) error {
-	out := make([]quarantineOut, len(list))
+	out := make([]health.Quarantine, len(list))
 	for i := range list {
-		out[i] = quarantineOf(&list[i])
+		out[i] = health.QuarantineOf(&list[i])
 	}
 	if a.json {
 		return a.printJSON(out)
@@ -162,9 +127,9 @@ func (a *app) quarantineRm() *cobra.Command {
 func (a *app) printRemoved(q *localtier.Quarantine, removed bool) error {
 	if a.json {
 		return a.printJSON(struct {
-			quarantineOut
+			health.Quarantine
 			Removed bool `json:"removed"`
-		}{quarantineOf(q), removed})
+		}{health.QuarantineOf(q), removed})
 	}
 	verb := "would be deleted"
 	if removed {

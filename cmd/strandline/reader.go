@@ -143,19 +143,11 @@ func (s *readService) run(ctx context.Context) (err error) {
 	s.sayListening(s.around.scheme(), listener.Addr())
 	err = serveHTTP(ctx, &httpService{
 		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
-		handler: s.around.handler(httpapi.Deps{Broker: s.broker, Logger: s.log, Status: s.status, Explain: s.tier.answer}),
+		handler: s.around.handler(httpapi.Deps{Broker: s.broker, Logger: s.log}),
 		parts:   []func(context.Context) error{s.pulse.run, s.follow},
 	})
 	s.log.Info("stopped", "requests", requestsOf(s.tier))
 	return err
-}
-
-func (s *readService) status(ctx context.Context, objects bool) (any, error) {
-	st, err := statusOf(ctx, s.tier, objects)
-	if err != nil {
-		return nil, err
-	}
-	return st.served(nil, s.pulse.ready()), nil
 }
 
 // firstEpoch waits a while for the epoch that routes need.

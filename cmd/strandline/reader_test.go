@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/pgserver"
 	"github.com/strandline/strandline/internal/realstore"
 	"github.com/strandline/strandline/segment"
@@ -205,7 +206,7 @@ func TestManyMachines(t *testing.T) {
 	}
 	// Rows as few as these are settled into packs, of all streams together.
 	eventually(t, "an auditor has settled something", func() bool {
-		var st statusOut
+		var st health.Status
 		r := cli(t, "", "status", "--json")
 		return r.code == exitOK && json.Unmarshal([]byte(r.out), &st) == nil && st.Objects["pack"].Objects > 0
 	})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -30,6 +31,9 @@ type app struct {
 	checks   checks
 	// settingsFault is what is wrong with environment and file; only config goes on with it.
 	settingsFault error
+
+	defaultServer    bool // see chooseServer
+	warnedIncomplete atomic.Bool
 }
 
 // run executes one command line and returns the exit code of design 05.
@@ -40,7 +44,7 @@ func run(ctx context.Context, args []string, s streams) int {
 	root.SetIn(s.in)
 	root.SetOut(s.out)
 	root.SetErr(s.err)
-	err := interrupted(ctx, root.ExecuteContext(ctx))
+	err := a.explainDefaultServer(interrupted(ctx, root.ExecuteContext(ctx)))
 	if err == nil {
 		return exitOK
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
@@ -73,7 +74,7 @@ func (a *app) salvageCommand() *cobra.Command {
 
 // salvaged is what became of one directory.
 type salvaged struct {
-	quarantineOut
+	health.Quarantine
 	Sent uint64 `json:"sent"`
 	Err  string `json:"error,omitempty"`
 	// WouldSend replaces Sent in a dry run.
@@ -120,7 +121,7 @@ func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []loca
 	out := []salvaged{}
 	var errs []error
 	for i := range list {
-		one := salvaged{quarantineOut: quarantineOf(&list[i])}
+		one := salvaged{Quarantine: health.QuarantineOf(&list[i])}
 		if f.dryRun {
 			one.WouldSend = &list[i].Rows // an upper bound, if the rows cannot be checked
 		}

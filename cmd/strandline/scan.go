@@ -14,14 +14,12 @@ import (
 )
 
 func (a *app) scanCommand() *cobra.Command {
-	var b backendFlags
 	r := readFlags{streams: true}
 	var epoch uint32
 	cmd := &cobra.Command{
 		Use:   "scan SHARD",
 		Short: "Print the rows of all streams in a shard, in order",
-		Long: "Prints one row per line: the stream, a tab and the payload. Reads uploaded rows from the bucket unless --server is set." +
-			"\n\n" +
+		Long: "Prints one row per line: the stream, a tab and the payload. " + whereRowsComeFrom + "\n\n" +
 			"A position is a sequence number or a token. --from with a token exits 1 if the log diverged after a takeover, and prints" +
 			" where to resume. --since and --until filter by row timestamp. --follow ends when the epoch closes.",
 		Args: cobra.ExactArgs(1),
@@ -39,7 +37,7 @@ func (a *app) scanCommand() *cobra.Command {
 					return c.ShardRows(cmd.Context(), chain, o)
 				}))
 			}
-			t, err := a.openCold(cmd.Context(), &b)
+			t, err := a.openCold(cmd.Context(), &r.backend)
 			if err != nil {
 				return err
 			}
@@ -47,8 +45,6 @@ func (a *app) scanCommand() *cobra.Command {
 			return r.watched(cmd.Context(), a.scan(cmd.Context(), t, chain, &r))
 		},
 	}
-	b.register(cmd.Flags())
-	b.cache.register(cmd.Flags())
 	r.register(cmd.Flags())
 	cmd.Flags().Uint32Var(&epoch, "epoch", 0, "epoch of the shard (default: the newest)")
 	return cmd
@@ -72,11 +68,13 @@ func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFla
 			return usage("position %s is from another epoch than the shard's (%d): set --epoch", p, chain.Epoch)
 		}
 	}
-	if r.follow {
-		return a.followCold(t, *catalog.EpochIn(tops, chain.Epoch), r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+	return a.readDirect(t, r, directRead{
+		doing: fmt.Sprintf("scan shard %d", chain.Shard), top: *catalog.EpochIn(tops, chain.Epoch), origins: ofChain(chain),
+		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) {
+			return session.ReadShard(ctx, broker.ShardRef{Shard: chain.Shard}, want)
+		},
+		rest: func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
 			return c.ShardRows(ctx, chain, o)
-		})
-	}
-	_, rows := session.ReadShard(ctx, broker.ShardRef{Shard: chain.Shard}, want)
-	return a.printRows(fmt.Sprintf("scan shard %d", chain.Shard), r, rows)
+		},
+	})
 }

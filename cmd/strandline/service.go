@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/node"
@@ -106,6 +107,7 @@ func (s *service) equip(address string) (in *logs, err error) {
 		return nil, err
 	}
 	o := broker.Options{Logger: s.log, Remote: s.remote, Stopping: s.stopping.drains}
+	o.Process, o.Writers = s.process(), writerProbe{s.remote.Transport}
 	if s.auto {
 		o.AutoAddress = s.advertised(address)
 	}
@@ -164,22 +166,30 @@ func (s *service) begin(ctx context.Context, w *localtier.Writer, top catalog.To
 	sayLeft(s.log, left, err)
 }
 
+func (s *service) serving(w *localtier.Writer) broker.CheckedWriter {
+	return broker.CheckedWriter{Writer: w, Node: s.tier.Node, MinFreeDisk: s.flags.writer.MinFreeDisk, Room: s.room, Migrated: s.tier.newer}
+}
+
 func (s *service) handler() http.Handler {
 	return s.around.handler(httpapi.Deps{
 		Broker: s.broker, Remote: s.remote, Logger: s.log, Ack: s.flags.writer.Ack, LogsAck: localtier.Ack(s.flags.otlp.ack),
-		Status: s.status, Served: func() any { return shardsOf(s.now.Load().writer) }, Explain: s.tier.answer,
 	})
 }
 
-func (s *service) status(ctx context.Context, objects bool) (any, error) {
-	st, err := statusOf(ctx, s.tier, objects)
-	if err != nil {
-		return nil, err
+// process is this writer's part of the status.
+func (s *service) process() health.Process {
+	p := health.Process{
+		Shards: func() []localtier.ShardStatus { return s.now.Load().writer.Status() },
+		Left: func(ctx context.Context) ([]node.LeftShard, error) {
+			now := s.now.Load()
+			return s.left(ctx, now.top, now.writer.Status())
+		},
+		RewritingHeld: s.room.Held,
 	}
-	now := s.now.Load()
-	st.Shards, st.RewritingHeld = shardsOf(now.writer), s.room.Held()
-	st.Left, err = s.left(ctx, now.top, now.writer.Status())
-	return st.served(s.activity, now.writer.Ready()), err
+	if s.activity != nil {
+		p.Audit = s.activity.sample
+	}
+	return p
 }
 
 func (s *service) openWriter(ctx context.Context, top catalog.Topology, address string) (*localtier.Writer, error) {

@@ -79,6 +79,9 @@ func (a *app) configure(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return usage("%w", err)
 	}
+	if err := a.chooseServer(cmd); err != nil {
+		return err
+	}
 	return a.checkDirOverride(cmd)
 }
 

@@ -2,229 +2,56 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/check"
-	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/printable"
-	"github.com/strandline/strandline/internal/statetable"
-	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/segment"
 )
 
-// statusOut is the form of status --json.
-type statusOut struct {
-	Time           time.Time              `json:"time"`
-	Deployment     segment.UUID           `json:"deployment"`
-	ReadGrace      string                 `json:"read_grace"`
-	OrphanGrace    string                 `json:"orphan_grace"`
-	Chains         []chainOut             `json:"chains"`
-	Streams        int64                  `json:"streams"`
-	DeletedStreams int64                  `json:"deleted_streams"`
-	Refs           map[string]int64       `json:"refs"`
-	Markers        map[string]markersOut  `json:"markers"`
-	Intents        map[string]int64       `json:"intents"`
-	Objects        map[string]check.Count `json:"objects,omitzero"` // nil unless the buckets were listed
-	Auditors       int                    `json:"auditors"`
-	Epochs         []epochOut             `json:"epochs"`
-	Alarms         []alarmOut             `json:"alarms"` // the latest of the audit table
-	// RetentionRules counts the rules by prefix, which override the epochs' retention.
-	RetentionRules int `json:"retention_rules,omitempty"`
-	// NoStateTable means that the catalog lacks the table for the witness and the journal.
-	NoStateTable bool `json:"no_state_table,omitempty"`
-	// ExpiryHeld means that a rebuild may have lost a rule, and nothing expires until they are confirmed.
-	ExpiryHeld bool `json:"expiry_held,omitempty"`
-	// Unregistered are the keys of uploaded segments that the catalog lacks.
-	Unregistered []string `json:"unregistered,omitempty"`
-	// Dead are the deleted rows that are still stored.
-	Dead catalog.DeadTotals `json:"dead"`
-	// Untaken are the shards of the open epoch that no living writer has; nil: each is taken.
-	Untaken *untaken `json:"untaken,omitempty"`
-	// Members are the writers started with --shards auto.
-	Members []memberOut `json:"members,omitempty"`
-	// Stranded are the failovers that may have left acknowledged rows on the old disk.
-	Stranded []stranded.Failover `json:"stranded,omitempty"`
-	// Shards as their writers see them, each asked over HTTP: those that answered.
-	Shards []shardOut `json:"shards"`
-	// Silent are the addresses of living writers that did not answer, and why.
-	Silent map[string]string `json:"silent,omitempty"`
-	// Left are the shards that the disk of the writer that was asked (GET /v1/status) has
-	// unpublished rows of, and it was not started with.
-	Left []node.LeftShard `json:"left_behind,omitempty"`
-	// RewritingHeld is why the auditor of an up settles nothing (GET /v1/status).
-	RewritingHeld string `json:"rewriting_held,omitempty"`
-	// Quarantine of --dir, if it has a writer's directory.
-	Quarantine []quarantineOut `json:"quarantine,omitempty"`
-	// notReady holds the readiness errors of writers, by address.
-	notReady map[string]string
-}
-
-type chainOut struct {
-	Epoch       segment.Epoch `json:"epoch"`
-	Shard       segment.Shard `json:"shard"`
-	Owner       segment.UUID  `json:"owner"`
-	Address     string        `json:"address,omitempty"`
-	Term        segment.Term  `json:"term"`
-	LeaseEnd    time.Time     `json:"lease_end"`
-	NextSeq     segment.Seq   `json:"next_seq"`
-	AbsorbedEnd segment.ID    `json:"absorbed_end"`
-	Rewritten   segment.ID    `json:"rewritten"`
-	Condemned   segment.ID    `json:"condemned"`
-	Trimmed     segment.ID    `json:"trimmed"`
-	Watermark   segment.Seq   `json:"watermark_seq"`
-	Consumers   []consumerOut `json:"consumers"` // as of the last absorbed slot
-	Transit     int64         `json:"transit_bytes"`
-	Closed      bool          `json:"closed"`
-}
-
-type markersOut struct {
-	Standing  int64      `json:"standing"`
-	Due       int64      `json:"due"`
-	Oldest    *time.Time `json:"oldest_due,omitempty"`
-	Attempts  int64      `json:"attempts"`
-	LastError string     `json:"last_error,omitempty"`
-}
-
 func (a *app) statusCommand() *cobra.Command {
-	var b backendFlags
-	var caller callerFlags
+	var tg target
 	var verbose, noObjects bool
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show whether the deployment is healthy and what to do if not",
 		Long: "Prints a verdict, then retention, shards, consumers and recent alarms. Reads the catalog and queries each running " +
-			"writer; it also works with no server running. It does not verify stored data: use fsck for that.\n\n" +
+			"writer; it also works with no server running. With --server, or with no deployment in the current directory, a writer does " +
+			"that for you. It does not verify stored data: use fsck for that.\n\n" +
 			"Exits 0 whenever the status could be read, whatever the verdict. For a health check, use ready.",
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			t, err := b.open(cmd.Context(), node.ModeRead)
-			if err != nil {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			read := catalogStatus
+			if tg.at.server != "" {
+				read = a.serverStatus
+			}
+			report, err := read(cmd.Context(), tg, broker.StatusQuery{Objects: (a.json || verbose) && !noObjects, Writers: true})
+			switch {
+			case err != nil:
 				return err
+			case !a.json:
+				return a.printStatus(report, verbose)
+			case tg.at.server != "":
+				return a.printJSON(report)
 			}
-			defer func() { err = closing(err, t) }()
-			st, err := statusOf(cmd.Context(), t, (a.json || verbose) && !noObjects)
-			if err != nil {
-				return err
-			}
-			a.askWriters(cmd.Context(), st, &caller)
-			if err := st.quarantineOf(cmd.Context(), t); err != nil {
-				return err
-			}
-			if a.json {
-				return a.printJSON(st)
-			}
-			return a.printStatus(st, verbose)
+			return a.printJSON(report.Status)
 		},
 	}
-	b.register(cmd.Flags())
-	caller.register(cmd.Flags())
+	tg = newTarget(cmd.Flags())
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "also show internal cursors, object counts and queued tasks")
 	cmd.Flags().BoolVar(&noObjects, "no-objects", false, "with --json or --verbose, omit the object counts, which cost one LIST request per 1,000 objects")
 	return cmd
 }
 
-// statusOf reads the catalog. With objects it also lists every bucket to count them.
-func statusOf(ctx context.Context, t *tier, objects bool) (*statusOut, error) {
-	st, err := t.Catalog.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	out := countsOf(&st)
-	rows, err := t.Catalog.Chains(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for i := range rows {
-		out.Chains = append(out.Chains, chainOf(&rows[i]))
-	}
-	if out.Epochs, err = epochsOf(ctx, t); err != nil {
-		return nil, err
-	}
-	tops, err := t.Catalog.Topologies(ctx)
-	if err != nil {
-		return nil, err
-	}
-	dead, err := catalog.DeadObjects(ctx, t.Catalog, "")
-	if err != nil {
-		return nil, err
-	}
-	rules, _, err := catalog.ReadPrefixRules(ctx, catalog.StateOf(t.Catalog))
-	if err != nil {
-		return nil, err
-	}
-	out.ExpiryHeld = rules.Held()
-	delete(rules, catalog.ExpiryHold)
-	out.RetentionRules = len(rules)
-	if t.Witness != nil {
-		slots, err := t.Witness.Unregistered(ctx)
-		if err != nil {
-			return nil, err
-		}
-		for _, s := range slots {
-			out.Unregistered = append(out.Unregistered, s.Key)
-		}
-	}
-	if out.NoStateTable, err = statetable.Missing(ctx, t.Catalog); err != nil {
-		return nil, err
-	}
-	out.Dead = catalog.SumDead(dead, st.Now)
-	out.Untaken = untakenOf(tops, rows, st.Now)
-	if out.Members, err = membersOf(ctx, t.Catalog, tops); err != nil {
-		return nil, err
-	}
-	if out.Stranded, err = stranded.List(ctx, catalog.StateOf(t.Catalog)); err != nil {
-		return nil, err
-	}
-	if out.Alarms, err = recentAlarms(ctx, t.Catalog); err != nil {
-		return nil, err
-	}
-	if objects {
-		out.Objects, err = check.Census(ctx, t.Classes)
-	}
-	return out, err
-}
-
-func countsOf(st *catalog.Status) *statusOut {
-	out := &statusOut{
-		Time: st.Now.UTC(), Deployment: st.Settings.Deployment,
-		ReadGrace:   st.Settings.ReadGrace.Deleting(st.Now, catalog.DefaultReadGrace).String(),
-		OrphanGrace: st.Settings.OrphanGrace.Deleting(st.Now, catalog.DefaultOrphanGrace).String(),
-		Chains:      []chainOut{}, Streams: st.Streams, DeletedStreams: st.Deleted, Auditors: st.Auditors, Shards: []shardOut{},
-		Refs: map[string]int64{}, Markers: map[string]markersOut{}, Intents: map[string]int64{},
-	}
-	for kind, n := range st.Refs {
-		out.Refs[string(kind)] = n
-	}
-	for state, n := range st.Intents {
-		out.Intents[string(state)] = n
-	}
-	for duty, m := range st.Markers {
-		mo := markersOut{Standing: m.Standing, Due: m.Due, Attempts: m.Attempts, LastError: m.LastError}
-		if !m.Oldest.IsZero() {
-			oldest := m.Oldest.UTC()
-			mo.Oldest = &oldest
-		}
-		out.Markers[string(duty)] = mo
-	}
-	return out
-}
-
-func chainOf(r *catalog.ChainRow) chainOut {
-	return chainOut{
-		Epoch: r.Epoch, Shard: r.Shard, Owner: r.Owner, Address: r.Address, Term: r.Term, LeaseEnd: r.LeaseEnd.UTC(),
-		NextSeq: r.NextSeq, AbsorbedEnd: r.AbsorbedEnd, Rewritten: r.Rewritten, Condemned: r.Condemned, Trimmed: r.Trimmed,
-		Watermark: r.WatermarkSeq, Consumers: consumersIn(r), Transit: r.TransitBytes, Closed: r.Closed,
-	}
-}
-
-func (a *app) printStatus(st *statusOut, verbose bool) error {
-	fmt.Fprint(a.out, printable.Text(st.verdict()))
+func (a *app) printStatus(report *health.Report, verbose bool) error {
+	st := report.Status
+	fmt.Fprint(a.out, printable.Text(report.Verdict()))
 	a.printDeletions(st)
 	fmt.Fprintf(a.out, "\ndeployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, countOf(st.Auditors, "auditor"))
 	tables := [][][]string{memberLines(st), shardLines(st), consumerLines(st), quarantineLines(st)}
@@ -249,9 +76,9 @@ func (a *app) printStatus(st *statusOut, verbose bool) error {
 }
 
 // shardLines is the table of the shards that are not closed.
-func shardLines(st *statusOut) [][]string {
+func shardLines(st *health.Status) [][]string {
 	lines := [][]string{{"SHARD", "STATE", "WRITER", "LAST UPLOADED", "ROWS PENDING"}}
-	views := st.writerViews()
+	views := st.WriterViews()
 	for i := range st.Chains {
 		c := &st.Chains[i]
 		if c.Closed {
@@ -262,7 +89,7 @@ func shardLines(st *statusOut) [][]string {
 			state, writer = "unknown", cmp.Or(c.Address, "-")
 		}
 		if s := views[segment.Chain{Epoch: c.Epoch, Shard: c.Shard}]; s != nil {
-			state, pending = string(s.State), num(pendingRows(c, s))
+			state, pending = string(s.State), num(health.PendingRows(c, s))
 		}
 		if c.NextSeq > 1 {
 			last = num(c.Epoch) + "." + num(c.NextSeq-1)
@@ -273,7 +100,7 @@ func shardLines(st *statusOut) [][]string {
 }
 
 // chainLines are the table of chains.
-func chainLines(st *statusOut) [][]string {
+func chainLines(st *health.Status) [][]string {
 	lines := [][]string{{"CHAIN", "TERM", "LEASE", "NEXT SEQ", "WATERMARK", "TRIMMED", "CONDEMNED", "REWRITTEN", "ABSORBED", "TRANSIT"}}
 	for i := range st.Chains {
 		c := &st.Chains[i]
@@ -286,7 +113,7 @@ func chainLines(st *statusOut) [][]string {
 }
 
 // leaseText says how long a chain's owner has it yet.
-func leaseText(c *chainOut, now time.Time) string {
+func leaseText(c *health.Chain, now time.Time) string {
 	left := c.LeaseEnd.Sub(now)
 	switch {
 	case c.Closed:
@@ -301,7 +128,7 @@ func leaseText(c *chainOut, now time.Time) string {
 }
 
 // objectLines are the table of what is in the buckets.
-func objectLines(st *statusOut) [][]string {
+func objectLines(st *health.Status) [][]string {
 	lines := [][]string{{"OBJECTS", "COUNT", "BYTES"}}
 	for _, kind := range sorted(st.Objects) {
 		lines = append(lines, []string{kind, countText(st.Objects[kind].Objects), bytesText(st.Objects[kind].Bytes)})
@@ -310,7 +137,7 @@ func objectLines(st *statusOut) [][]string {
 }
 
 // dutyLines are the table of what is owed: markers by duty, and announced objects by state.
-func dutyLines(st *statusOut) [][]string {
+func dutyLines(st *health.Status) [][]string {
 	lines := [][]string{{"DUTY", "QUEUED", "DUE NOW", "FIRST DUE", "ATTEMPTS", "LAST ERROR"}}
 	for _, duty := range sorted(st.Markers) {
 		m := st.Markers[duty]
@@ -337,11 +164,12 @@ func dueText(d time.Duration) string {
 	return "since " + (-d).String()
 }
 
-func sorted[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
+func sorted[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+func memberLines(st *health.Status) [][]string {
+	lines := [][]string{{"AUTOMATIC WRITER", "STATE", "SHARDS", "MAY HOLD LOCAL ROWS"}}
+	for _, m := range st.Members {
+		lines = append(lines, []string{m.Address, string(m.State), cmp.Or(health.ShardsText(m.Shards), "-"), cmp.Or(health.ShardsText(m.Local), "-")})
 	}
-	slices.Sort(keys)
-	return keys
+	return lines
 }

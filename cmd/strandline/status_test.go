@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -11,4 +12,28 @@ func TestDueText(t *testing.T) {
 			t.Errorf("due %v from now: %q, want %q", d, got, want)
 		}
 	}
+}
+
+func TestStatusOfDeployment(t *testing.T) {
+	dir := t.TempDir()
+	up := startUp(t, dir, "--shards", "2")
+	for _, stream := range []string{"kept", "deleted"} {
+		cli(t, "x\n", "append", stream, "--ack", "shared", "--server", up.url).want(t, exitOK)
+	}
+	cli(t, "", "rm", "deleted", "--dir", dir).want(t, exitOK)
+	var r result
+	eventually(t, "the auditor has registered", func() bool {
+		r = cli(t, "", "status", "--dir", dir)
+		return !strings.Contains(r.out, "No auditor")
+	})
+	if !strings.HasPrefix(r.out, "Healthy. 2 shards, 1 stream, all rows uploaded.\n") || strings.Contains(r.out, "CONDEMNED") {
+		t.Errorf("%+v", r)
+	}
+	cli(t, "", "status", "--dir", dir, "--verbose").want(t, exitOK, "Healthy.", "CONDEMNED", "OBJECTS")
+	up.end(t)
+	cli(t, "", "status", "--dir", dir).want(t, exitOK, "Needs attention", "shards 0-1", "strandline up")
+
+	up = startUp(t, dir, "--min-free-disk", "1EiB")
+	cli(t, "", "status", "--dir", dir).want(t, exitOK, "Needs attention", "--min-free-disk")
+	up.end(t)
 }

@@ -27,15 +27,11 @@ func (a *app) listStreams(ctx context.Context, t *tier, prefix string) error {
 	return list.finish()
 }
 
-func (a *app) listStreamsFrom(ctx context.Context, from *clientFlags, prefix string) error {
-	c, err := a.newClient(from.server, &from.caller)
-	if err != nil {
-		return err
-	}
+func (a *app) listStreamsFrom(ctx context.Context, c *client.Client, prefix string) error {
 	list := streamList{out: a.out, stderr: a.err, json: a.json}
 	for s, err := range c.Streams(ctx, prefix) {
 		if err != nil {
-			return asked(err)
+			return err
 		}
 		if err := list.add(lineOfListed(&s)); err != nil {
 			return err
@@ -62,7 +58,7 @@ func (a *app) listStreamDetails(ctx context.Context, c *client.Client, prefix st
 func lineOfListed(s *client.Stream) streamLine {
 	return streamLine{
 		Name: s.Name, LiveFrom: positionOut(s.LiveFrom), Last: positionOut(s.Last), Deleted: s.Deleted,
-		Created: s.Created.UTC().Format(createdForm),
+		Unpublished: positionOut(s.Unpublished), Created: s.Created.UTC().Format(createdForm),
 	}
 }
 
@@ -117,7 +113,7 @@ func (l *streamList) flush() (err error) {
 
 func (l *streamList) finish() error {
 	if !l.started && len(l.page) == 0 {
-		fmt.Fprintln(l.stderr, "strandline: no streams found; a new stream is listed once its first rows are uploaded, or immediately with append --ack shared")
+		fmt.Fprintln(l.stderr, "strandline: no streams found; a list without the writers has a new stream only after an upload, or append --ack shared")
 	}
 	if err := l.flush(); err != nil || !l.json {
 		return err
@@ -159,7 +155,7 @@ func (l *streamList) printRows() error {
 		if s.Deleted {
 			state = "deleted"
 		}
-		row := []string{printable.Name(s.Name), nextText(client.Position(s.LiveFrom)), segment.Pos(s.Last).String(), state}
+		row := []string{printable.Name(s.Name), nextText(client.Position(s.LiveFrom)), later(segment.Pos(s.Last), segment.Pos(s.Unpublished)).String(), state}
 		if l.long {
 			row = slices.Insert(row, 1, detailCells(s.StreamDetails)...)
 		}

@@ -20,6 +20,7 @@ type streamLine struct {
 	Name                  string      `json:"name"`
 	LiveFrom              positionOut `json:"live_from"`
 	Last                  positionOut `json:"last"`
+	Unpublished           positionOut `json:"unpublished,omitzero"` // the last acknowledged row, if it is after Last
 	Deleted               bool        `json:"deleted"`
 	Created               string      `json:"created"`
 	*client.StreamDetails             // with --long
@@ -47,19 +48,19 @@ func (a *app) streamsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "streams",
 		Short: "List streams with their first and last positions",
-		Long: "Lists only uploaded rows, also with --server. Acknowledged rows, and a new stream, appear after the next upload: " +
-			"in about 10 seconds, or at once with append --ack shared.\n\n" +
+		Long: whereRowsComeFrom + "\n\n" +
 			"With --long, sizes are after compression. A ~ marks an estimate after a trim, and a > marks a lower bound. " +
 			"The last write is an arrival time, not a row timestamp.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if long {
-				return a.withTarget(cmd.Context(), target{backend: &b, at: &from}, node.ModeRead, func(c *client.Client) error {
-					return a.listStreamDetails(cmd.Context(), c, prefix)
+			if long || from.server != "" || !b.cold() {
+				list := a.listStreamsFrom
+				if long {
+					list = a.listStreamDetails
+				}
+				return a.withReader(cmd.Context(), target{backend: &b, at: &from}, node.ModeRead, ofAllStreams, func(c *client.Client) error {
+					return list(cmd.Context(), c, prefix)
 				})
-			}
-			if from.server != "" {
-				return a.listStreamsFrom(cmd.Context(), &from, prefix)
 			}
 			t, err := b.open(cmd.Context(), node.ModeRead)
 			if err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/health"
 )
 
 // TestLogDurations: a duration in a JSON log is read by people, and by whoever reads flags.
@@ -48,7 +49,7 @@ func TestDutyLines(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	for d, want := range map[time.Duration]string{90 * time.Second: "in 1m30s", 300 * time.Millisecond: "now", -3 * time.Second: "since 3s"} {
 		at := now.Add(d)
-		lines := dutyLines(&statusOut{Time: now, Markers: map[string]markersOut{"settle": {Standing: 2, Due: 1, Oldest: &at}}})
+		lines := dutyLines(&health.Status{Time: now, Markers: map[string]health.Markers{"settle": {Standing: 2, Due: 1, Oldest: &at}}})
 		if head := strings.Join(lines[0], "|"); head != "DUTY|QUEUED|DUE NOW|FIRST DUE|ATTEMPTS|LAST ERROR" || lines[1][3] != want {
 			t.Errorf("%s: %q, want %q", head, lines[1], want)
 		}

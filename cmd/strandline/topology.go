@@ -3,15 +3,14 @@ package main
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/segment"
 )
 
 // topologyFlags are the knobs of `topology set`.
@@ -55,7 +54,7 @@ func (a *app) topologyShow() *cobra.Command {
 				return err
 			}
 			defer func() { err = closing(err, t) }()
-			epochs, err := epochsOf(cmd.Context(), t)
+			epochs, err := health.EpochsOf(cmd.Context(), t.Node)
 			if err != nil {
 				return err
 			}
@@ -162,70 +161,7 @@ func (f *topologyFlags) policy(r catalog.Retention) (catalog.Retention, error) {
 	return r, nil
 }
 
-// epochOut is an epoch for machines.
-type epochOut struct {
-	Epoch     segment.Epoch         `json:"epoch"`
-	State     catalog.TopologyState `json:"state"`
-	Shards    uint32                `json:"shards"`
-	Closed    int                   `json:"closed_chains"`
-	Class     segment.Class         `json:"class"`
-	Buckets   []string              `json:"buckets"`
-	Settle    bool                  `json:"settle"`
-	Retention retentionOut          `json:"retention"`
-}
-
-type retentionOut struct {
-	Mode         catalog.RetentionMode `json:"mode"`
-	Rows         uint64                `json:"rows,omitempty"`
-	Bytes        int64                 `json:"bytes,omitempty"`
-	Age          string                `json:"age,omitempty"`
-	Segments     uint64                `json:"segments,omitempty"`
-	SegmentBytes int64                 `json:"segment_bytes"`
-	MinSegments  uint64                `json:"min_segments"`
-}
-
-func retentionOf(r catalog.Retention) retentionOut {
-	out := retentionOut{
-		Mode: r.Mode, Rows: r.Rows, Bytes: r.Bytes, Segments: r.Segments,
-		SegmentBytes: r.SegmentBytes, MinSegments: r.MinSegments,
-	}
-	if out.Mode == "" {
-		out.Mode = catalog.RetentionKeep
-	}
-	if r.Age > 0 {
-		out.Age = r.Age.String()
-	}
-	if out.SegmentBytes == 0 {
-		out.SegmentBytes = catalog.DefaultSegmentBytes
-	}
-	if out.MinSegments == 0 {
-		out.MinSegments = catalog.DefaultMinSegments
-	}
-	return out
-}
-
-func (r retentionOut) String() string {
-	if r.Mode != catalog.RetentionInterest {
-		return string(r.Mode)
-	}
-	var limits []string
-	limit := func(set bool, format string, args ...any) {
-		if set {
-			limits = append(limits, fmt.Sprintf(format, args...))
-		}
-	}
-	limit(r.Rows > 0, "beyond %s", countOf(r.Rows, "row"))
-	limit(r.Bytes > 0, "beyond %s", bytesText(r.Bytes))
-	limit(r.Age != "", "older than %s", r.Age)
-	limit(r.Segments > 0, "beyond %s", countOf(r.Segments, "segment"))
-	what := "deletes rows"
-	if len(limits) > 0 {
-		what += " " + strings.Join(limits, " or ")
-	}
-	return fmt.Sprintf("%s, read or not, unless a consumer has yet to acknowledge them; always keeps the newest %s of %s per shard", what, countOf(r.MinSegments, "segment"), bytesText(r.SegmentBytes))
-}
-
-func (a *app) printEpochs(epochs []epochOut) error {
+func (a *app) printEpochs(epochs []health.Epoch) error {
 	if a.json {
 		return a.printJSON(epochs)
 	}

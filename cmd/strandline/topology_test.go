@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
@@ -42,7 +43,7 @@ func TestTopologyUsage(t *testing.T) {
 }
 
 // epochs as topology show --json prints them.
-func epochs(t *testing.T, args ...string) (out []epochOut) {
+func epochs(t *testing.T, args ...string) (out []health.Epoch) {
 	t.Helper()
 	r := cli(t, "", with([]string{"topology", "show", "--json"}, args...)...)
 	r.want(t, exitOK)
@@ -183,7 +184,7 @@ func TestShardsThatNobodyTakes(t *testing.T) {
 
 func TestShardsText(t *testing.T) {
 	for want, shards := range map[string][]segment.Shard{"": nil, "7": {7}, "0-1": {0, 1}, "0-3,5,7-8": {0, 1, 2, 3, 5, 7, 8}} {
-		if got := shardsText(shards); got != want {
+		if got := health.ShardsText(shards); got != want {
 			t.Errorf("%v: %q", shards, got)
 		}
 	}
@@ -269,7 +270,7 @@ func TestReshardTakesOver(t *testing.T) {
 	left := leaveUnpublished(t, tier, disk, name, "lost?\n")
 	cli(t, "", with([]string{"topology", "set", "--shards", "2", "--drain", "0s"}, tier...)...).want(t, exitOK, "closed")
 	w := startWriter(t, tier, disk) // serves the new epoch; finds its chains closed, and sets its directory aside
-	var q []quarantineOut
+	var q []health.Quarantine
 	for deadline := time.Now().Add(time.Minute); ; {
 		ls := cli(t, "", "quarantine", "ls", "--dir", disk, "--json")
 		if err := json.Unmarshal([]byte(ls.out), &q); err == nil && len(q) == 1 && q[0].State == "waits" && q[0].Rows == uint64(left) {
@@ -325,7 +326,7 @@ func TestPolicyFlags(t *testing.T) {
 	if want := (catalog.Retention{Mode: catalog.RetentionInterest, Age: time.Hour, Rows: 5}); err != nil || got != want {
 		t.Errorf("%+v, %v", got, err)
 	}
-	if s := fmt.Sprint(retentionOf(catalog.Retention{Mode: "newer:x"})); s != "newer:x" {
+	if s := fmt.Sprint(health.RetentionOf(catalog.Retention{Mode: "newer:x"})); s != "newer:x" {
 		t.Errorf("an unknown mode reads %q", s)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -91,12 +92,12 @@ func (o epochOwners) warnings(epoch segment.Epoch, drain time.Duration) (out []s
 		}
 		out = append(out, fmt.Sprintf("the writer of %s of epoch %d (%s) is down or unreachable and may hold unpublished rows. %s"+
 			"Unless it stopped cleanly, start it before resharding, or recover the rows from its disk afterwards with strandline salvage",
-			shardList(o.atRisk[address]), epoch, address, stall))
+			health.ShardList(o.atRisk[address]), epoch, address, stall))
 	}
 	for _, address := range sorted(o.displaced) {
 		out = append(out, fmt.Sprintf("the static writer of %s of epoch %d (%s) runs alongside automatic writers, which may take its shards of the new epoch. "+
 			"It then stops with exit code 4. Restart it with --shards auto before resharding",
-			shardList(o.displaced[address]), epoch, cmp.Or(address, "embedded")))
+			health.ShardList(o.displaced[address]), epoch, cmp.Or(address, "embedded")))
 	}
 	return out
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/node"
 )
 
@@ -39,7 +40,7 @@ func (a *app) printPlan(ctx context.Context, r *node.Reshard, plan node.Plan) er
 		add("create the first epoch with %s, class %s", countOf(next.Shards, "shard"), next.Class)
 	case next != nil:
 		add("create epoch %d with %s, class %s (%s), settle %t, retention: %s",
-			next.Epoch, countOf(next.Shards, "shard"), next.Class, strings.Join(next.Buckets, ", "), next.Settle, retentionOf(next.Retention))
+			next.Epoch, countOf(next.Shards, "shard"), next.Class, strings.Join(next.Buckets, ", "), next.Settle, health.RetentionOf(next.Retention))
 		for _, old := range plan.Close {
 			view, err := assign.Read(ctx, r.Node.Catalog, old.Epoch)
 			if err != nil {
@@ -54,7 +55,7 @@ func (a *app) printPlan(ctx context.Context, r *node.Reshard, plan node.Plan) er
 		add("open epoch %d", next.Epoch)
 	}
 	for _, epoch := range plan.Retain {
-		add("set the retention of epoch %d: %s", epoch, retentionOf(plan.Retention))
+		add("set the retention of epoch %d: %s", epoch, health.RetentionOf(plan.Retention))
 	}
 	return a.printWould(w)
 }

@@ -5,35 +5,9 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/segment"
 )
-
-// epochsOf lists the epochs with how many of their chains are closed.
-func epochsOf(ctx context.Context, t *tier) ([]epochOut, error) {
-	tops, err := t.Catalog.Topologies(ctx)
-	if err != nil {
-		return nil, err
-	}
-	chains, err := t.Catalog.Chains(ctx)
-	if err != nil {
-		return nil, err
-	}
-	closed := map[segment.Epoch]int{}
-	for i := range chains {
-		if chains[i].Closed {
-			closed[chains[i].Epoch]++
-		}
-	}
-	out := make([]epochOut, len(tops))
-	for i, top := range tops {
-		out[i] = epochOut{
-			Epoch: top.Epoch, State: top.State, Shards: top.Shards, Closed: closed[top.Epoch], Class: top.Class,
-			Buckets: top.Buckets, Settle: top.Settle, Retention: retentionOf(top.Retention),
-		}
-	}
-	return out, nil
-}
 
 // setTopology is `topology set`.
 func (a *app) setTopology(ctx context.Context, f *topologyFlags) (err error) {
@@ -80,7 +54,7 @@ func (a *app) setTopology(ctx context.Context, f *topologyFlags) (err error) {
 			return err
 		}
 	}
-	epochs, err := epochsOf(ctx, t)
+	epochs, err := health.EpochsOf(ctx, t.Node)
 	if err != nil {
 		return err
 	}

@@ -3,13 +3,12 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
-	"github.com/strandline/strandline/segment"
 )
 
 // takenWithin is how long running writers have to take their share of a new epoch: they hear
@@ -20,68 +19,8 @@ const (
 	quietFor = 3 * time.Second
 )
 
-// untaken are the shards of the open epoch that no living writer has: what is appended to
-// their streams is refused until one takes them.
-type untaken struct {
-	Epoch  segment.Epoch   `json:"epoch"`
-	Shards []segment.Shard `json:"shards"`
-}
-
-// untakenOf looks at the leases; nil: no epoch is open, or each of its shards is taken.
-func untakenOf(tops []catalog.Topology, chains []catalog.ChainRow, now time.Time) *untaken {
-	for _, top := range tops {
-		if top.State != catalog.TopologyOpen {
-			continue
-		}
-		taken := map[segment.Shard]bool{}
-		for i := range chains {
-			if c := &chains[i]; c.Epoch == top.Epoch && now.Before(c.LeaseEnd) {
-				taken[c.Shard] = true
-			}
-		}
-		out := &untaken{Epoch: top.Epoch}
-		for shard := range segment.Shard(top.Shards) {
-			if !taken[shard] {
-				out.Shards = append(out.Shards, shard)
-			}
-		}
-		if len(out.Shards) > 0 {
-			return out
-		}
-	}
-	return nil
-}
-
-// String is the finding with the next step.
-func (u *untaken) String() string {
-	shards, subject := shardsText(u.Shards), "no writer is running for shard"
-	if len(u.Shards) > 1 {
-		subject += "s"
-	}
-	return fmt.Sprintf("%s %s of epoch %d, so appends there are rejected; run: strandline writer --shards %s",
-		subject, shards, u.Epoch, shards)
-}
-
-// shardsText writes shards as --shards reads them: 0-3,7.
-func shardsText(shards []segment.Shard) string {
-	var parts []string
-	for i := 0; i < len(shards); {
-		last := i
-		for last+1 < len(shards) && shards[last+1] == shards[last]+1 {
-			last++
-		}
-		if part := num(shards[i]); last == i {
-			parts = append(parts, part)
-		} else {
-			parts = append(parts, part+"-"+num(shards[last]))
-		}
-		i = last + 1
-	}
-	return strings.Join(parts, ",")
-}
-
 // untakenNow asks the catalog.
-func untakenNow(ctx context.Context, cat catalog.Catalog) (u *untaken, living int, err error) {
+func untakenNow(ctx context.Context, cat catalog.Catalog) (u *health.Untaken, living int, err error) {
 	now, err := cat.Now(ctx)
 	if err != nil {
 		return nil, 0, err
@@ -96,7 +35,7 @@ func untakenNow(ctx context.Context, cat catalog.Catalog) (u *untaken, living in
 			living++
 		}
 	}
-	return untakenOf(tops, chains, now), living, err
+	return health.UntakenOf(tops, chains, now), living, err
 }
 
 // noteUntaken tells who changed the topology which shards of the open epoch nobody has. Writers

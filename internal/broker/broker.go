@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/segment"
 )
 
 // Role is what a process does in the deployment.
@@ -45,6 +47,9 @@ type Options struct {
 	FollowPoll time.Duration
 	// ReadyCheck reports whether the catalog and bucket respond, for a process without a writer.
 	ReadyCheck func(ctx context.Context) error
+	// Process and Writers complete the status.
+	Process health.Process
+	Writers WriterProbe
 	// Stopping is closed when the process begins to stop. Followers then end with ErrStopping.
 	Stopping <-chan struct{}
 }
@@ -59,8 +64,11 @@ type Broker struct {
 	streams *streamops.Manager
 	peers   *peers // nil without Options.Remote
 
+	inspector Inspector
+
 	current atomic.Pointer[epoch]
 
+	deployment  segment.UUID
 	shardCounts shardCounts
 	tips        tips
 	feeds       feeds
@@ -76,7 +84,7 @@ const maxReads = 128
 
 // New returns the broker of a node. Call Serve or Refresh before it serves rows.
 func New(n *node.Node, role Role, o Options) (*Broker, error) {
-	parts := Parts{Catalog: n.Catalog}
+	parts := Parts{Inspector: nodeInspector{n}, Catalog: n.Catalog}
 	if role != RoleAuditor {
 		reader, err := coldload.New(n.Catalog, n.Reads, o.Reads)
 		if err != nil {
@@ -88,7 +96,9 @@ func New(n *node.Node, role Role, o Options) (*Broker, error) {
 		parts.Trimmer = n.Catalog
 	}
 	o.Logger = cmp.Or(o.Logger, n.Logger)
-	return parts.New(role, o), nil
+	b := parts.New(role, o)
+	b.deployment = n.Deployment
+	return b, nil
 }
 
 // New is the package's New for tests that replace parts.
@@ -98,6 +108,7 @@ func (p Parts) New(role Role, o Options) *Broker {
 	o.Hold = cmp.Or(o.Hold, HoldTime)
 	b := &Broker{role: role, opts: o, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
 	b.watchers.byLog, b.feeds.catalog = map[localLog]*watcher{}, p.Catalog
+	b.inspector = p.Inspector
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
 	b.feeds.catchUps.slots, b.feeds.tipLoads.slots = make(chan struct{}, MaxCatchUps), make(chan struct{}, maxTipLoads)
 	if o.Remote != nil {
@@ -109,6 +120,9 @@ func (p Parts) New(role Role, o Options) *Broker {
 
 // Role returns the role that the broker was created with.
 func (b *Broker) Role() Role { return b.role }
+
+// Deployment returns the ID of the deployment.
+func (b *Broker) Deployment() segment.UUID { return b.deployment }
 
 // Catalog returns the catalog, for listings that involve no row.
 func (b *Broker) Catalog() Catalog { return b.catalog }

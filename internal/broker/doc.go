@@ -1,6 +1,7 @@
 // Package broker holds the rules for serving rows: append, read, follow, cursors, consumers, trim,
-// delete, flush, routing to a shard's owner, authorisation and readiness. HTTP, OTLP, the embedded
-// library, the command line and the simulator all call it, so they agree about rows that are
+
+// delete, flush, routing to a shard's owner, authorisation, readiness and health. HTTP, OTLP, the
+// embedded library, the command line and the simulator all call it, so they agree about rows that are
 // acknowledged but not yet published.
 //
 // A process has one [Broker]. Each request takes a [Session] from it, which pins the caller and the

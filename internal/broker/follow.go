@@ -125,14 +125,13 @@ func (f *follower) findOrigin(ctx context.Context) Origin {
 	if err != nil {
 		return Origin{} // the first round reports the error
 	}
-	origin := f.origin(c)
-	if origin.Term != 0 {
-		return origin
+	if log := f.logOf(c); log.exists() {
+		return Origin{Chain: c, Term: log.term}
 	}
 	if l := f.relay(ctx); l != nil {
 		return Origin{Chain: l.chain, Term: l.term, Owner: l.owner}
 	}
-	origin.Owner = f.ownerHint(ctx, origin)
+	origin, _ := f.chainOrigin(ctx, c, segment.Pos{})
 	return origin
 }
 

@@ -14,10 +14,11 @@ import (
 
 // Parts are what a broker is built on. Every method that a safety check needs is required here.
 type Parts struct {
-	Catalog Catalog
-	Reader  Reader
-	Trimmer Trimmer // nil if the process changes nothing
-	Streams *streamops.Manager
+	Catalog   Catalog
+	Reader    Reader
+	Trimmer   Trimmer // nil if the process changes nothing
+	Streams   *streamops.Manager
+	Inspector Inspector
 }
 
 // Writer is the part of a *localtier.Writer that the broker uses.

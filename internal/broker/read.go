@@ -20,15 +20,6 @@ type Row struct {
 // Token returns the row's token, which is only meaningful if Term is set.
 func (r *Row) Token() segment.Token { return segment.Token{Epoch: r.Epoch, Term: r.Term, Seq: r.Seq} }
 
-// Origin describes where rows come from.
-type Origin struct {
-	Chain segment.Chain
-	// Term is the owner's term if its unpublished rows are included, and otherwise 0.
-	Term segment.Term
-	// Owner is the address of the chain's owner, if that is another process and was looked up.
-	Owner string
-}
-
 // CheckReadable accepts the names of streams that can be read, which include reserved ones.
 func CheckReadable(stream string) error {
 	if err := segment.CheckStream(stream); err != nil && segment.CheckReserved(stream) != nil {
@@ -43,9 +34,8 @@ func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, ite
 	if err := cmp.Or(s.Authorize(access.Read), CheckReadable(stream)); err != nil {
 		return Origin{}, failed(err)
 	}
-	origin := s.origin(s.ChainOf(stream))
+	origin := s.streamOrigin(ctx, stream, r.To)
 	if r.FromEnd {
-		origin.Owner = s.ownerHint(ctx, origin)
 		rows, err := s.seekEnd(ctx, stream, &r, false)
 		if err != nil {
 			return origin, failed(err)
@@ -56,27 +46,6 @@ func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, ite
 		r.Limit = min(cmp.Or(r.Limit, rows), rows)
 	}
 	return origin, withTerms(s.checkedRows(ctx, stream, &r, false), origin.termIn)
-}
-
-func (b *Broker) origin(c segment.Chain) Origin { return Origin{Chain: c, Term: b.logOf(c).term} }
-
-func (o Origin) termIn(e segment.Epoch) segment.Term {
-	if e == o.Chain.Epoch {
-		return o.Term
-	}
-	return 0
-}
-
-// ownerHint returns the address at which a caller would get rows sooner, if there is one.
-func (b *Broker) ownerHint(ctx context.Context, o Origin) string {
-	if o.Term != 0 {
-		return ""
-	}
-	row, err := b.catalog.Chain(ctx, o.Chain)
-	if err != nil || row.Closed {
-		return ""
-	}
-	return row.Address
 }
 
 func failed(err error) iter.Seq2[Row, error] {

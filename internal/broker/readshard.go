@@ -32,7 +32,7 @@ func (s *Session) ReadShard(ctx context.Context, ref ShardRef, r Range) (Origin,
 	if err := cmp.Or(s.Authorize(access.Read), r.checkWithin(c)); err != nil {
 		return Origin{}, failed(err)
 	}
-	origin := s.origin(c)
+	origin, _ := s.chainOrigin(ctx, c, r.To)
 	rows := coldload.Checked(s.shardSource(c).RowsWithin(ctx, c, r.From.Seq, r.bounds()), r.Token, func(tok segment.Token) error {
 		return s.reader.CheckShard(ctx, c.Shard, tok)
 	})

@@ -34,6 +34,13 @@ func (u *Unpublished) merge(other Unpublished) {
 // unpublished asks this process's writer, and the other owners if the session may.
 func (s *Session) unpublished(ctx context.Context, q *StreamQuery) (Unpublished, error) {
 	all := s.unpublishedHere(ctx, q)
+	if s.role == RoleReader {
+		incomplete, err := s.Incomplete(ctx)
+		for _, o := range incomplete {
+			all.Skipped = append(all.Skipped, o.Chain.Shard)
+		}
+		return all, err
+	}
 	if !s.Forwards() {
 		return all, nil
 	}
@@ -92,7 +99,7 @@ func (s *Session) unpublishedAt(ctx context.Context, owner string, rows []catalo
 		}
 	}
 	for i := range rows {
-		if published, err := s.isPublished(ctx, &rows[i]); err != nil || !published {
+		if published, err := s.isPublished(ctx, &rows[i]); err != nil || !published && !s.originOf(ctx, &rows[i]).Published {
 			got.Skipped = append(got.Skipped, rows[i].Shard)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -333,7 +334,7 @@ func TestRoutes(t *testing.T) {
 	if rec, p := do(t, h, "GET", "/readyz", "", nil); rec.Code != 503 || p.Code != "not-ready" {
 		t.Errorf("%d %+v", rec.Code, p)
 	}
-	bad := handlerOf(setup{Status: func(context.Context, bool) (any, error) { return nil, errors.New("no") }})
+	bad := handlerOf(setup{Status: func(context.Context, bool) (*health.Status, error) { return nil, errors.New("no") }})
 	if rec, p := do(t, bad, "GET", "/v1/status", "", nil); rec.Code != 500 || p.Code != "internal" {
 		t.Errorf("%d %+v", rec.Code, p)
 	}

@@ -48,6 +48,7 @@ func (s *server) pullCursor(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
+	setOrigin(w, session.Origin(r.Context(), r.PathValue("stream")))
 	s.stream(w, r, session.PullCursor(r.Context(), cursorOf(r), rows, wait), true)
 }
 

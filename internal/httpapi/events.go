@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/health"
 )
 
 // Page sizes of events and objects.
@@ -42,7 +43,7 @@ func Events(ctx context.Context, cat catalog.Inspector, before int64, limit int)
 	if err != nil || len(oldest) == 0 {
 		return page, err
 	}
-	high, err := LastEvent(ctx, cat)
+	high, err := health.LastEvent(ctx, cat)
 	if err != nil {
 		return page, err
 	}
@@ -81,36 +82,4 @@ func (s *server) events(r *http.Request, cat inventory) (EventPage, error) {
 		return EventPage{}, fmt.Errorf("%w: before=%.64q: use an event ID", broker.ErrInvalid, q.Get("before"))
 	}
 	return Events(r.Context(), cat, before, limit)
-}
-
-// LastEvent finds the newest ID by binary search, because the table is only read forwards.
-func LastEvent(ctx context.Context, cat catalog.Inspector) (int64, error) {
-	beyond := func(seq int64) (bool, error) {
-		rows, err := cat.AuditRows(ctx, seq, 1)
-		return len(rows) == 0, err
-	}
-	low, high := int64(0), int64(1) // a row is beyond low or there is none; none is beyond high in the end
-	for {
-		none, err := beyond(high)
-		if err != nil {
-			return 0, err
-		}
-		if none {
-			break
-		}
-		low, high = high, 2*high
-	}
-	for low < high {
-		middle := low + (high-low)/2
-		none, err := beyond(middle)
-		if err != nil {
-			return 0, err
-		}
-		if none {
-			high = middle
-		} else {
-			low = middle + 1
-		}
-	}
-	return high, nil
 }

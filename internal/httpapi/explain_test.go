@@ -10,21 +10,22 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/broker"
 )
 
 func TestExplainRoute(t *testing.T) {
-	var asked Question
+	var asked broker.Question
 	var fault error
-	h := handlerOf(setup{Explain: func(_ context.Context, q Question) (any, error) {
+	h := handlerOf(setup{Explain: func(_ context.Context, q broker.Question) (*check.Explanation, error) {
 		asked = q
-		return map[string]string{"situation": "live"}, fault
+		return &check.Explanation{Situation: check.IsLive}, fault
 	}})
 	get := func(query string) (int, string) {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/v1/explain"+query, nil))
 		return w.Code, w.Body.String()
 	}
-	for query, want := range map[string]Question{
+	for query, want := range map[string]broker.Question{
 		"?key=seg/1":                      {Key: "seg/1"},
 		"?stream=a%20b&pos=e1.t3.7":       {Stream: "a b", Pos: "e1.t3.7"},
 		"?stream=s&pos=first&read=true":   {Stream: "s", Pos: "first", Read: true},
@@ -35,13 +36,13 @@ func TestExplainRoute(t *testing.T) {
 		}
 	}
 	for _, query := range []string{"", "?key=a&stream=b&pos=1", "?key=a&pos=1", "?stream=b", "?pos=1", "?key=a&other=1"} {
-		asked = Question{}
-		if code, body := get(query); code != http.StatusBadRequest || asked != (Question{}) || !strings.Contains(body, "invalid-request") {
+		asked = broker.Question{}
+		if code, body := get(query); code != http.StatusBadRequest || asked != (broker.Question{}) || !strings.Contains(body, "invalid-request") {
 			t.Errorf("%s: %d %s, asked %+v", query, code, body, asked)
 		}
 	}
 	for err, want := range map[error]int{
-		fmt.Errorf("%w: x", check.ErrNothing): http.StatusNotFound, Refused(errors.New("pos 0")): http.StatusBadRequest, errors.New("x"): http.StatusInternalServerError,
+		fmt.Errorf("%w: x", check.ErrNothing): http.StatusNotFound, fmt.Errorf("%w: pos 0", broker.ErrInvalid): http.StatusBadRequest, errors.New("x"): http.StatusInternalServerError,
 	} {
 		fault = err
 		if code, body := get("?key=a"); code != want {

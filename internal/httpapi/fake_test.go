@@ -220,7 +220,7 @@ func (b *bucket) AckClosed(_ context.Context, c segment.Chain, name string, seq 
 }
 
 func handler(w *writer, b *bucket) http.Handler {
-	d := setup{Reader: b, Catalog: b, Epoch: 1, Shards: 1, Status: func(context.Context, bool) (any, error) { return map[string]int{"a": 1}, nil }}
+	d := setup{Reader: b, Catalog: b, Epoch: 1, Shards: 1, Status: emptyStatus}
 	if w != nil {
 		d.Writer = w
 	}

@@ -169,7 +169,7 @@ func (f *forwarding) serve(session *broker.Session) error {
 	f.session, f.moved = session, nil
 	f.local.ServeHTTP(f.w, r)
 	if f.moved != nil {
-		for _, name := range []string{servedByHeader, termHeader, epochHeader, ownerHeader, endMarkerHeader} {
+		for _, name := range []string{servedByHeader, termHeader, epochHeader, ownerHeader, completeHeader, endMarkerHeader} {
 			f.w.Header().Del(name)
 		}
 	}

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
@@ -146,7 +145,7 @@ func FuzzRequest(f *testing.F) {
 	w := taking(&got)
 	w.consumers = consumers{}
 	b := &bucket{looks: [][]segment.Seq{{}}}
-	s := serverOf(setup{Writer: w, Reader: b, Catalog: b, Epoch: 1, Shards: 1, Status: func(context.Context, bool) (any, error) { return map[string]int{}, nil }})
+	s := serverOf(setup{Writer: w, Reader: b, Catalog: b, Epoch: 1, Shards: 1, Status: emptyStatus})
 	h := s.handler()
 	f.Fuzz(func(t *testing.T, method, target, accept, coding, last string, body []byte) {
 		if u, err := url.ParseRequestURI(target); err != nil || u.Path == "" || u.Host != "" || strings.Contains(u.RawQuery, "follow") || !validMethod(method) {

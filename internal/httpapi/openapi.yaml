@@ -508,6 +508,10 @@ paths:
           in: query
           description: With false, omit the object counts, which cost one LIST request per 1,000 objects in the bucket.
           schema: {type: boolean, default: true}
+        - name: writers
+          in: query
+          description: With true, a writer also queries the other writers, so that shards and problems cover all of them.
+          schema: {type: boolean, default: false}
       responses:
         "200": {$ref: "#/components/responses/document"}
         default: {$ref: "#/components/responses/problem"}
@@ -755,6 +759,9 @@ components:
         Strandline-Served-By:
           description: Whether the response comes from the shard's owner, which also has rows not uploaded yet.
           schema: {type: string, enum: [owner_resident, non_owner_cold_load]}
+        Strandline-Complete:
+          description: With non_owner_cold_load, the bucket has every acknowledged row that was requested. Without this header, recent rows may be missing.
+          schema: {type: string, enum: ["true"]}
         Strandline-Term:
           description: the owner's term
           schema: {type: string, pattern: "^[0-9]+$"}
@@ -762,7 +769,7 @@ components:
           description: The epoch that plain sequence numbers refer to.
           schema: {type: string, pattern: "^[0-9]+$"}
         Strandline-Owner:
-          description: The owner that served a forwarded request. With follow or tail, the address of a server that would deliver rows sooner.
+          description: The owner that served a forwarded request. Otherwise, the last known owner, which would deliver rows sooner.
           schema: {type: string}
       content:
         application/x-ndjson: {schema: {type: string}}

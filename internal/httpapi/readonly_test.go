@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -83,8 +85,8 @@ func TestTrimWhereNothingIsGivenUp(t *testing.T) {
 // TestWithoutAReader: an auditor has no rows to serve, and says so of their paths.
 func TestWithoutAReader(t *testing.T) {
 	h := handlerOf(setup{
-		Catalog: &bucket{}, Epoch: 1, Shards: 1, Status: func(context.Context, bool) (any, error) { return 1, nil },
-		Explain: func(context.Context, Question) (any, error) { return 1, nil }, Metrics: http.NotFoundHandler(),
+		Catalog: &bucket{}, Epoch: 1, Shards: 1, Status: emptyStatus,
+		Explain: func(context.Context, broker.Question) (*check.Explanation, error) { return &check.Explanation{}, nil }, Metrics: http.NotFoundHandler(),
 	})
 	served := map[string]bool{"/v1/status": true, "/v1/explain": true, "/healthz": true, "/readyz": true, "/metrics": true, "/v1/openapi.json": true, "/v1/openapi.yaml": true}
 	tried := 0

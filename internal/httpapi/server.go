@@ -1,10 +1,7 @@
 package httpapi
 
 import (
-	"cmp"
-	"context"
 	"encoding/json"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -22,13 +19,7 @@ type Deps struct {
 	Broker *broker.Broker
 	// Remote relays requests to other writers. It is the Remote of the Broker, or nil if that has none.
 	Remote *Remote
-	// Status is of the whole deployment; Served of this process's shards only, and costs
-	// no request. Served may be nil. Status lists the buckets only if objects is true.
-	Status func(ctx context.Context, objects bool) (any, error)
-	Served func() any
-	// Explain answers questions about keys and rows; nil: there is no such route.
-	Explain func(ctx context.Context, q Question) (any, error)
-	Logger  *slog.Logger
+	Logger *slog.Logger
 
 	// Guard wraps a route of that scope with authentication; nil: none (loopback only). A
 	// request's id stands in the answer's X-Request-Id before it is called.
@@ -160,29 +151,6 @@ func NewServer(h http.Handler, logger *slog.Logger) *http.Server {
 	}
 }
 
-func (s *server) status(w http.ResponseWriter, r *http.Request) {
-	text := cmp.Or(r.URL.Query().Get("objects"), "true")
-	objects, err := strconv.ParseBool(text)
-	if err != nil {
-		s.fail(w, r, fmt.Errorf("%w: objects=%q: use true or false", broker.ErrInvalid, text))
-		return
-	}
-	st, err := s.Status(r.Context(), objects)
-	if err != nil {
-		s.fail(w, r, err)
-		return
-	}
-	reply(w, http.StatusOK, st)
-}
-
-func (s *server) served(w http.ResponseWriter, _ *http.Request) {
-	if s.Served == nil {
-		reply(w, http.StatusOK, []any{})
-		return
-	}
-	reply(w, http.StatusOK, s.Served())
-}
-
 // logs hands OTLP on; its memory is bounded as an append's is.
 func (s *server) logs(w http.ResponseWriter, r *http.Request) {
 	held := s.Bodies.newRoom(s.acksShared(r))
@@ -209,6 +177,7 @@ const (
 	termHeader     = "Strandline-Term"
 	epochHeader    = "Strandline-Epoch"
 	ownerHeader    = "Strandline-Owner"
+	completeHeader = "Strandline-Complete" // a read without the owner omits no acknowledged row
 	// As seed 000 calls them.
 	byOwner    = "owner_resident"
 	byColdLoad = "non_owner_cold_load"
@@ -222,6 +191,9 @@ func setOrigin(w http.ResponseWriter, o broker.Origin) {
 	}
 	if o.Term == 0 {
 		h.Set(servedByHeader, byColdLoad)
+		if o.Published {
+			h.Set(completeHeader, "true")
+		}
 		return
 	}
 	h.Set(servedByHeader, byOwner)

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -30,8 +32,8 @@ type setup struct {
 	Remote        *Remote
 	Bodies        *Bodies
 	Ack, LogsAck  localtier.Ack
-	Status        func(ctx context.Context, objects bool) (any, error)
-	Explain       func(ctx context.Context, q Question) (any, error)
+	Status        func(ctx context.Context, objects bool) (*health.Status, error)
+	Explain       func(ctx context.Context, q broker.Question) (*check.Explanation, error)
 	Holds         func() []string
 	Guard, Wrap   func(string, http.Handler) http.Handler
 	Logs, Metrics http.Handler
@@ -49,10 +51,14 @@ func (s setup) deps() Deps {
 	if s.Remote != nil {
 		o.Remote = s.Remote
 	}
-	b := broker.Parts{Catalog: s.Catalog, Reader: s.Reader, Trimmer: s.Trimmer, Streams: s.Streams}.New(role, o)
+	parts := broker.Parts{Catalog: s.Catalog, Reader: s.Reader, Trimmer: s.Trimmer, Streams: s.Streams}
+	if s.Status != nil || s.Explain != nil {
+		parts.Inspector = inspector{&s}
+	}
+	b := parts.New(role, o)
 	b.Serve(s.Writer, catalog.Topology{Epoch: s.Epoch, Shards: s.Shards})
 	return Deps{
-		Broker: b, Remote: s.Remote, Bodies: s.Bodies, Ack: s.Ack, LogsAck: s.LogsAck, Status: s.Status, Explain: s.Explain, Holds: s.Holds,
+		Broker: b, Remote: s.Remote, Bodies: s.Bodies, Ack: s.Ack, LogsAck: s.LogsAck, Holds: s.Holds,
 		Guard: s.Guard, Wrap: s.Wrap, Logs: s.Logs, Metrics: s.Metrics, LogsForm: s.LogsForm,
 	}
 }
@@ -60,3 +66,18 @@ func (s setup) deps() Deps {
 func handlerOf(s setup) http.Handler { return Handler(s.deps()) }
 
 func serverOf(s setup) *server { return newServer(s.deps()) }
+
+type inspector struct{ of *setup }
+
+func (i inspector) Status(ctx context.Context, q broker.StatusQuery) (*health.Status, error) {
+	return i.of.Status(ctx, q.Objects)
+}
+
+func (i inspector) Explain(ctx context.Context, q broker.Question) (*check.Explanation, error) {
+	if i.of.Explain == nil {
+		return nil, check.ErrNothing
+	}
+	return i.of.Explain(ctx, q)
+}
+
+func emptyStatus(context.Context, bool) (*health.Status, error) { return &health.Status{}, nil }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/advice"
 	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/miniostore"
@@ -328,19 +329,19 @@ func (c *Config) held(ctx context.Context, n *Node, class string, d objstore.Dri
 func dial(ctx context.Context, raw string) (objstore.Driver, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
-		return nil, Usagef("--store: %q is not a URL", objstore.Shown(raw))
+		return nil, Usagef("%s: %q is not a URL", advice.Store, objstore.Shown(raw))
 	}
 	switch u.Scheme {
 	case "minio":
 		cfg, err := miniostore.ParseURL(raw)
 		if err != nil {
-			return nil, Usagef("--store: %w", err)
+			return nil, Usagef("%s: %w", advice.Store, err)
 		}
 		return miniostore.Dial(ctx, cfg)
 	case "s3":
 		cfg, err := s3store.ParseURL(raw)
 		if err != nil {
-			return nil, Usagef("--store: %w", err)
+			return nil, Usagef("%s: %w", advice.Store, err)
 		}
 		return s3store.Dial(ctx, cfg)
 	default: // a directory is there, or it is not

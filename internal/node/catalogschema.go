@@ -3,12 +3,12 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/advice"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -36,8 +36,8 @@ func (c *Config) openCatalogFor(ctx context.Context, specs []ClassSpec, m Mode) 
 	if cat, err = again.openPostgres(ctx, ModeWrite); !errors.Is(err, catalog.ErrNotFound) {
 		return cat, err
 	}
-	return nil, fmt.Errorf("%w: %s belongs to a deployment, but there is no catalog at %s (%s); check the database name and --catalog-schema, or use an empty prefix; "+
-		"run strandline rebuild only if the catalog is lost", check.ErrNotMine, bucket, ShownCatalog(c.Catalog), c.describeSchemas(ctx))
+	return nil, advice.Errorf("%w: %s belongs to a deployment, but there is no catalog at %s (%s); check the database name and %s, or use an empty prefix; "+
+		"run strandline rebuild only if the catalog is lost", check.ErrNotMine, bucket, ShownCatalog(c.Catalog), c.describeSchemas(ctx), advice.CatalogSchema)
 }
 
 // claimedBucket returns the name of the first standard bucket if it has a deployment ID object.
@@ -61,12 +61,12 @@ func claimedBucket(ctx context.Context, specs []ClassSpec) (name string, err err
 }
 
 // describeSchemas names the schema in use and those that the user may have meant.
-func (c *Config) describeSchemas(ctx context.Context) string {
+func (c *Config) describeSchemas(ctx context.Context) advice.Term {
 	used, others, _ := postgres.Schemas(ctx, postgres.Options{DSN: c.Catalog, Schema: c.CatalogSchema, ReadOnly: true}) // only a hint
-	if len(others) == 0 {
-		return "--catalog-schema " + used
+	if len(others) > 0 {
+		used += "; this database has a catalog in schema " + strings.Join(others[:min(len(others), maxShownSchemas)], ", ")
 	}
-	return fmt.Sprintf("--catalog-schema %s; this database has a catalog in schema %s", used, strings.Join(others[:min(len(others), maxShownSchemas)], ", "))
+	return advice.Term{Command: advice.CatalogSchema.Command + " " + used, Library: advice.CatalogSchema.Library + " " + used}
 }
 
 // maxShownSchemas keeps an error message readable.
@@ -83,5 +83,5 @@ func (c *Config) nameSchemas(ctx context.Context, err error) error {
 	if !IsPostgres(c.Catalog) || !errors.Is(err, check.ErrNotMine) && !errors.Is(err, check.ErrNoDeployment) {
 		return err
 	}
-	return fmt.Errorf("%w; but first check the schema in use (%s)", err, c.describeSchemas(ctx))
+	return advice.Errorf("%w; but first check the schema in use (%s)", err, c.describeSchemas(ctx))
 }

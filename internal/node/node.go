@@ -2,7 +2,6 @@ package node
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"path/filepath"
 	"slices"
@@ -11,10 +10,12 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/advice"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
 )
 
 // WriterDir holds the segments, below --dir.
@@ -27,6 +28,9 @@ type Node struct {
 	Classes objstore.Classes
 	Reads   objstore.Classes // for cold reads: the same buckets, perhaps through the object cache
 	Dir     string           // empty if the process has no data directory
+
+	// Deployment is the ID that the catalog and the buckets share. Only Open sets it.
+	Deployment segment.UUID
 
 	// Witness guards the reads of Catalog. Only Open sets it.
 	Witness *witness.Guard
@@ -103,4 +107,4 @@ type UsageError struct{ error }
 func (e *UsageError) Unwrap() error { return e.error }
 
 // Usagef formats a UsageError.
-func Usagef(format string, args ...any) error { return &UsageError{fmt.Errorf(format, args...)} }
+func Usagef(format string, args ...any) error { return &UsageError{advice.Errorf(format, args...)} }

@@ -3,13 +3,13 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/url"
 	"os"
 	"path/filepath"
 
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/advice"
 	"github.com/strandline/strandline/internal/journal"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/objcache"
@@ -96,7 +96,11 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	if err := c.waiting("the bucket identity and capability checks", func() error { return c.stamped(ctx, n, m) }); err != nil {
 		return n, c.nameSchemas(ctx, err)
 	}
-	n.Direct = n.Catalog
+	stored, err := n.Catalog.Settings(ctx)
+	if err != nil {
+		return n, err
+	}
+	n.Deployment, n.Direct = stored.Deployment, n.Catalog
 	if err := n.refuseOtherCopy(ctx); err != nil {
 		return n, err
 	}
@@ -161,7 +165,7 @@ func (c *Config) Complete() error {
 	if c.Dir != "" {
 		abs, err := filepath.Abs(c.Dir)
 		if err != nil {
-			return Usagef("--dir: %w", err)
+			return Usagef("%s: %w", advice.Dir, err)
 		}
 		c.Dir = abs
 		if len(c.Stores) == 0 {
@@ -172,7 +176,7 @@ func (c *Config) Complete() error {
 		}
 	}
 	if len(c.Stores) == 0 || c.Catalog == "" {
-		return Usagef("--store and --catalog must be used together; or use --dir DIR")
+		return Usagef("%s and %s must be used together; or use %s DIR", advice.Store, advice.Catalog, advice.Dir)
 	}
 	return nil
 }
@@ -184,18 +188,18 @@ func (c *Config) layout(m Mode) error {
 	}
 	if m == ModeCreate {
 		if err := os.MkdirAll(c.Dir, 0o755); err != nil {
-			return fmt.Errorf("create --dir: %w; choose a writable location", err)
+			return advice.Errorf("create %s: %w; choose a writable location", advice.Dir, err)
 		}
 		return nil
 	}
 	info, err := os.Stat(c.Dir)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return fmt.Errorf("%w: %s does not exist; start one with strandline up --dir %s", check.ErrNoDeployment, c.Dir, c.Dir)
+		return advice.Errorf("%w: %s does not exist; %s", check.ErrNoDeployment, c.Dir, advice.Create("strandline up --dir "+c.Dir))
 	case err != nil:
-		return fmt.Errorf("--dir: %w", err)
+		return advice.Errorf("%s: %w", advice.Dir, err)
 	case !info.IsDir():
-		return Usagef("--dir %s is not a directory", c.Dir)
+		return Usagef("%s %s is not a directory", advice.Dir, c.Dir)
 	}
 	return nil
 }

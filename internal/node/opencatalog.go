@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/advice"
 	"github.com/strandline/strandline/internal/memlimit"
 )
 
@@ -38,12 +38,13 @@ func (c *Config) OpenCatalog(ctx context.Context, m Mode) (catalog.Catalog, erro
 	}
 	cat, err := open(ctx, m)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, catalog.ErrNotFound) {
-		where, hint := ShownCatalog(c.Catalog), ""
+		const next = "%s, or recover a lost one with strandline rebuild"
+		where, create := ShownCatalog(c.Catalog), advice.Create("strandline up or strandline writer")
 		if IsPostgres(c.Catalog) {
-			where += " (" + c.describeSchemas(ctx) + ")"
-			hint = "if the deployment exists, check the database name and --catalog-schema; otherwise "
+			return nil, advice.Errorf("%w: no catalog at %s (%s); if the deployment exists, check the database name and %s; otherwise "+next,
+				check.ErrNoDeployment, where, c.describeSchemas(ctx), advice.CatalogSchema, create)
 		}
-		return nil, fmt.Errorf("%w: no catalog at %s; %sstart one with strandline up or strandline writer, or recover a lost one with strandline rebuild", check.ErrNoDeployment, where, hint)
+		return nil, advice.Errorf("%w: no catalog at %s; "+next, check.ErrNoDeployment, where, create)
 	}
 	return cat, err
 }
@@ -54,10 +55,10 @@ func (m Mode) readsOnly() bool { return m == ModeRead || m == ModeCold }
 func (c *Config) openSQLite(ctx context.Context, m Mode) (catalog.Catalog, error) {
 	u, err := url.Parse(c.Catalog)
 	if err != nil || u.Scheme != "sqlite" || u.Host != "" || u.Path == "" {
-		return nil, Usagef("--catalog %q: use %s", ShownCatalog(c.Catalog), CatalogURLs)
+		return nil, Usagef("%s %q: use %s", advice.Catalog, ShownCatalog(c.Catalog), CatalogURLs)
 	}
 	if c.CatalogSchema != "" {
-		return nil, Usagef("--catalog-schema needs a postgres:// --catalog")
+		return nil, Usagef("%s needs a postgres:// %s", advice.CatalogSchema, advice.Catalog)
 	}
 	cacheBytes := c.SQLiteCacheBytes
 	if heap := memlimit.Current(); heap != 0 {
@@ -116,7 +117,7 @@ func (c *Config) openPostgres(ctx context.Context, m Mode) (catalog.Catalog, err
 		return nil, Usagef("--catalog-max-conns %d: must be %d to %d", c.MaxConns, LeastMaxConns, MostMaxConns)
 	}
 	if err := postgres.ValidateSchema(c.CatalogSchema); err != nil {
-		return nil, Usagef("--catalog-schema %q: %w", c.CatalogSchema, err)
+		return nil, Usagef("%s %q: %w", advice.CatalogSchema, c.CatalogSchema, err)
 	}
 	maxConns := c.MaxConns
 	if maxConns == DefaultMaxConns && !c.MaxConnsSet {
@@ -126,7 +127,7 @@ func (c *Config) openPostgres(ctx context.Context, m Mode) (catalog.Catalog, err
 		DSN: c.Catalog, Schema: c.CatalogSchema, Logger: c.Logger, MaxConns: maxConns, ReadOnly: m.readsOnly(), MustExist: m != ModeCreate,
 	})
 	if errors.Is(err, catalog.ErrInvalid) {
-		return nil, Usagef("--catalog %s: %w", ShownCatalog(c.Catalog), err)
+		return nil, Usagef("%s %s: %w", advice.Catalog, ShownCatalog(c.Catalog), err)
 	}
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/strandline/strandline/internal/advice"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
@@ -29,7 +30,7 @@ type ClassSpec struct {
 func ParseStores(flags []string) ([]ClassSpec, error) {
 	specs, err := ParseClasses(flags)
 	if err == nil && !slices.ContainsFunc(specs, func(s ClassSpec) bool { return s.Class == string(segment.ClassStandard) }) {
-		err = Usagef("--store: the class standard is missing; use --store standard=URL")
+		err = Usagef("%s: the class standard is missing; use %s standard=URL", advice.Store, advice.Store)
 	}
 	return specs, err
 }
@@ -41,10 +42,10 @@ func ParseClasses(flags []string) ([]ClassSpec, error) {
 	for _, flag := range flags {
 		class, urls, ok := strings.Cut(flag, "=")
 		if !ok || class == "" || strings.Contains(class, ":") {
-			return nil, Usagef("--store %q: use CLASS=URL, for example standard=file:///data/bucket", objstore.Shown(flag))
+			return nil, Usagef("%s %q: use CLASS=URL, for example standard=file:///data/bucket", advice.Store, objstore.Shown(flag))
 		}
 		if seen[class] {
-			return nil, Usagef("--store: class %q is given twice; list the buckets of a class with commas", class)
+			return nil, Usagef("%s: class %q is given twice; list the buckets of a class with commas", advice.Store, class)
 		}
 		seen[class] = true
 		specs = append(specs, ClassSpec{class, strings.Split(urls, ",")})
@@ -88,7 +89,7 @@ func openClass(ctx context.Context, n *Node, spec ClassSpec, open func(ctx conte
 		n.OnClose(store.Close)
 		// A copy in the bucket itself is none, and nothing would ever say so.
 		if slices.ContainsFunc(n.Classes[spec.Class], func(s *objstore.Store) bool { return s.Name() == store.Name() }) {
-			return Usagef("--store %s: %s is given twice; each replica needs a different bucket", spec.Class, store.Name())
+			return Usagef("%s %s: %s is given twice; each replica needs a different bucket", advice.Store, spec.Class, store.Name())
 		}
 		n.Classes[spec.Class] = append(n.Classes[spec.Class], store)
 	}
@@ -108,27 +109,27 @@ func storeConfig(d objstore.Driver) objstore.Config {
 func OpenDriver(ctx context.Context, raw string, m Mode) (objstore.Driver, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
-		return nil, Usagef("--store: %q is not a URL", objstore.Shown(raw))
+		return nil, Usagef("%s: %q is not a URL", advice.Store, objstore.Shown(raw))
 	}
 	switch u.Scheme {
 	case "file":
 		if u.Host != "" || u.Path == "" {
-			return nil, Usagef("--store %q: use file:///absolute/dir", objstore.Shown(raw))
+			return nil, Usagef("%s %q: use file:///absolute/dir", advice.Store, objstore.Shown(raw))
 		}
 		return fsstore.Open(u.Path, fsstore.Options{Create: m == ModeCreate})
 	case "minio":
 		cfg, err := miniostore.ParseURL(raw)
 		if err != nil {
-			return nil, Usagef("--store: %w", err)
+			return nil, Usagef("%s: %w", advice.Store, err)
 		}
 		return miniostore.Open(ctx, cfg)
 	case "s3":
 		cfg, err := s3store.ParseURL(raw)
 		if err != nil {
-			return nil, Usagef("--store: %w", err)
+			return nil, Usagef("%s: %w", advice.Store, err)
 		}
 		return s3store.Open(ctx, cfg)
 	default:
-		return nil, Usagef("--store %q: the scheme must be file, minio or s3", objstore.Shown(raw))
+		return nil, Usagef("%s %q: the scheme must be file, minio or s3", advice.Store, objstore.Shown(raw))
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/advice"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -29,8 +30,8 @@ func (n *Node) refuseOutdated(ctx context.Context) error {
 	if evidence == "" {
 		return nil
 	}
-	return fmt.Errorf("%w: %s is an outdated copy of the bucket: %s; set --store to the bucket that was used last, such as the --to of migrate-bucket; "+
-		"if only this copy is left, run strandline rebuild, which drops the later changes", check.ErrNotMine, store.Name(), evidence)
+	return advice.Errorf("%w: %s is an outdated copy of the bucket: %s; set %s to the bucket that was used last, such as the --to of migrate-bucket; "+
+		"if only this copy is left, run strandline rebuild, which drops the later changes", check.ErrNotMine, store.Name(), evidence, advice.Store)
 }
 
 // refuseOtherCopy fails if the catalog was rebuilt from another copy of the bucket. A rebuild marks
@@ -47,8 +48,8 @@ func (n *Node) refuseOtherCopy(ctx context.Context) error {
 	var mark witness.Mark
 	if err == nil && found && stamp.Generation < generation {
 		if mark, err = witness.Read(ctx, n.Classes); err == nil && mark.Generation < generation {
-			return fmt.Errorf("%w: the catalog was rebuilt from another copy of the bucket (generation %d, but %s has %d); set --store to that copy, or run strandline rebuild on this one",
-				check.ErrNotMine, generation, set.First().Name(), stamp.Generation)
+			return advice.Errorf("%w: the catalog was rebuilt from another copy of the bucket (generation %d, but %s has %d); set %s to that copy, or run strandline rebuild on this one",
+				check.ErrNotMine, generation, set.First().Name(), stamp.Generation, advice.Store)
 		}
 	}
 	if err != nil { // as in refuseOutdated, an inconclusive check passes

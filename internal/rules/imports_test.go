@@ -75,6 +75,9 @@ func TestImportTable(t *testing.T) {
 			if (target == "internal/unwrap" || target == "internal/statetable") && (room == "catalog" || slices.Contains(allowed, "catalog")) {
 				continue
 			}
+			if target == "internal/advice" && slices.Contains(allowed, "catalog") {
+				continue
+			}
 			if dir == "localtier" && (target == "internal/assign" || target == "internal/stranded") {
 				continue
 			}

@@ -1,7 +1,6 @@
-package main
+package health
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -23,8 +23,8 @@ const (
 	memberSilent   memberState = "silent"
 )
 
-// memberOut is a writer started with --shards auto.
-type memberOut struct {
+// Member is a writer started with --shards auto.
+type Member struct {
 	Address   string          `json:"address"`
 	State     memberState     `json:"state"`
 	Heartbeat time.Time       `json:"heartbeat"`
@@ -37,7 +37,7 @@ type memberOut struct {
 	Quarantined uint64 `json:"quarantined_rows,omitempty"`
 }
 
-func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology) (out []memberOut, _ error) {
+func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology) (out []Member, _ error) {
 	if len(tops) == 0 {
 		return nil, nil
 	}
@@ -46,7 +46,7 @@ func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology
 		return nil, err
 	}
 	for _, m := range view.Members {
-		o := memberOut{Address: m.Address, State: memberServing, Heartbeat: view.Now.Add(-m.Age), Shards: []segment.Shard{}, Local: []segment.Shard{}}
+		o := Member{Address: m.Address, State: memberServing, Heartbeat: view.Now.Add(-m.Age), Shards: []segment.Shard{}, Local: []segment.Shard{}}
 		o.Quarantined = m.Quarantined
 		for i := range view.Shards {
 			if s := &view.Shards[i]; s.Member() == m.ID {
@@ -76,19 +76,11 @@ func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology
 	return out, nil
 }
 
-func memberLines(st *statusOut) [][]string {
-	lines := [][]string{{"AUTOMATIC WRITER", "STATE", "SHARDS", "MAY HOLD LOCAL ROWS"}}
-	for _, m := range st.Members {
-		lines = append(lines, []string{m.Address, string(m.State), cmp.Or(shardsText(m.Shards), "-"), cmp.Or(shardsText(m.Local), "-")})
-	}
-	return lines
-}
-
-func (st *statusOut) memberProblems() (out []problem) {
+func (st *Status) memberProblems() (out []Problem) {
 	for _, m := range st.Members {
 		if m.Quarantined > 0 {
-			out = append(out, problem{
-				fmt.Sprintf("The writer at %s holds %s, missing from the log.", m.Address, countOf(m.Quarantined, "quarantined row")),
+			out = append(out, Problem{
+				fmt.Sprintf("The writer at %s holds %s, missing from the log.", m.Address, printable.Count(m.Quarantined, "quarantined row")),
 				"Unless clients have resent them, run with that writer's --dir: strandline salvage --all --dry-run",
 			})
 		}
@@ -96,12 +88,12 @@ func (st *statusOut) memberProblems() (out []problem) {
 		case memberSilent:
 			next := "Restart it. Otherwise another automatic writer, if there is one, takes over within 15 s."
 			if len(m.Local) > 0 {
-				next = fmt.Sprintf("Restart it on the same disk. It may hold unpublished rows of %s, so %s.", shardList(m.Local), takeoverText(m.LeaseEnd, st.Time))
+				next = fmt.Sprintf("Restart it on the same disk. It may hold unpublished rows of %s, so %s.", ShardList(m.Local), takeoverText(m.LeaseEnd, st.Time))
 			}
 			silence := st.Time.Sub(m.Heartbeat).Round(time.Second)
-			out = append(out, problem{fmt.Sprintf("The writer of %s at %s has sent no heartbeat for %v.", shardList(m.Shards), m.Address, silence), next})
+			out = append(out, Problem{fmt.Sprintf("The writer of %s at %s has sent no heartbeat for %v.", ShardList(m.Shards), m.Address, silence), next})
 		case memberDegraded:
-			out = append(out, problem{fmt.Sprintf("The writer at %s cannot take shards.", m.Address), "Check its log, its free disk space and its access to the bucket."})
+			out = append(out, Problem{fmt.Sprintf("The writer at %s cannot take shards.", m.Address), "Check its log, its free disk space and its access to the bucket."})
 		}
 	}
 	return out

@@ -1,4 +1,4 @@
-package main
+package health
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -23,29 +24,32 @@ func overdueAfter(duty string) time.Duration {
 	return time.Hour
 }
 
-// problem is one reason why a deployment is not healthy, with the operator's next step.
-type problem struct{ what, next string }
+// Problem is one reason why a deployment is not healthy, with the operator's next step.
+type Problem struct {
+	What string `json:"what"`
+	Next string `json:"next"`
+}
 
-func (st *statusOut) problems() []problem {
+func (st *Status) problems() []Problem {
 	return slices.Concat(st.strandedProblems(), st.alarmProblems(), st.recoveryProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.auditorProblems(), st.quarantineProblems())
 }
 
-// verdict is the first paragraph of status.
-func (st *statusOut) verdict() string {
-	problems := st.problems()
+// Verdict is the first paragraph of status.
+func (st *Report) Verdict() string {
+	problems := st.Problems
 	if len(problems) == 0 {
-		return fmt.Sprintf("Healthy. %s, %s, %s.\n", countOf(st.openShards(), "shard"), countOf(st.Streams-st.DeletedStreams, "stream"), st.uploadText())
+		return fmt.Sprintf("Healthy. %s, %s, %s.\n", printable.Count(st.openShards(), "shard"), printable.Count(st.Streams-st.DeletedStreams, "stream"), st.uploadText())
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "Needs attention: %s.\n", countOf(len(problems), "problem"))
+	fmt.Fprintf(&b, "Needs attention: %s.\n", printable.Count(len(problems), "problem"))
 	for _, p := range problems {
-		fmt.Fprintf(&b, "  - %s\n    %s\n", strings.ReplaceAll(p.what, "\n", "; "), p.next)
+		fmt.Fprintf(&b, "  - %s\n    %s\n", strings.ReplaceAll(p.What, "\n", "; "), p.Next)
 	}
 	return b.String()
 }
 
 // openShards is the shard count of the open epoch, or 0 if no epoch is open.
-func (st *statusOut) openShards() uint32 {
+func (st *Status) openShards() uint32 {
 	for _, e := range st.Epochs {
 		if e.State == catalog.TopologyOpen {
 			return e.Shards
@@ -54,9 +58,9 @@ func (st *statusOut) openShards() uint32 {
 	return 0
 }
 
-// writerViews indexes the writers' responses. A former owner's response is left out.
-func (st *statusOut) writerViews() map[segment.Chain]*shardOut {
-	views := map[segment.Chain]*shardOut{}
+// WriterViews indexes the writers' responses. A former owner's response is left out.
+func (st *Status) WriterViews() map[segment.Chain]*Shard {
+	views := map[segment.Chain]*Shard{}
 	for i := range st.Shards {
 		s := &st.Shards[i]
 		if chain := (segment.Chain{Epoch: s.Epoch, Shard: s.Shard}); views[chain] == nil || views[chain].Term < s.Term {
@@ -66,14 +70,14 @@ func (st *statusOut) writerViews() map[segment.Chain]*shardOut {
 	return views
 }
 
-// pendingRows counts the rows that the writer has and the catalog does not.
-func pendingRows(c *chainOut, s *shardOut) uint64 {
+// PendingRows counts the rows that the writer has and the catalog does not.
+func PendingRows(c *Chain, s *Shard) uint64 {
 	uploaded := max(c.NextSeq, 1)
 	return uint64(max(s.NextSeq, uploaded) - uploaded)
 }
 
-func (st *statusOut) uploadText() string {
-	views := st.writerViews()
+func (st *Status) uploadText() string {
+	views := st.WriterViews()
 	var pending uint64
 	for i := range st.Chains {
 		c := &st.Chains[i]
@@ -84,22 +88,22 @@ func (st *statusOut) uploadText() string {
 		if s == nil { // an embedded writer has no address to query
 			return "upload progress unknown"
 		}
-		pending += pendingRows(c, s)
+		pending += PendingRows(c, s)
 	}
 	if pending == 0 {
 		return "all rows uploaded"
 	}
-	return countOf(pending, "row") + " waiting for upload"
+	return printable.Count(pending, "row") + " waiting for upload"
 }
 
 // strandedProblems reports one problem per writer.
-func (st *statusOut) strandedProblems() (out []problem) {
+func (st *Status) strandedProblems() (out []Problem) {
 	shards := map[string][]string{}
 	for _, f := range st.Stranded {
 		shards[f.Name()] = append(shards[f.Name()], fmt.Sprintf("shard %d after %s", f.Shard, f.LastSafePos()))
 	}
 	for _, writer := range sorted(shards) {
-		out = append(out, problem{
+		out = append(out, Problem{
 			fmt.Sprintf("The writer %s was replaced, and acknowledged rows on its disk may be missing from the log: %s.", writer, strings.Join(shards[writer], ", ")),
 			"Restart it on that disk, then run with its --dir: strandline salvage --all. If the disk is lost, run: strandline quarantine dismiss " + writer,
 		})
@@ -108,8 +112,8 @@ func (st *statusOut) strandedProblems() (out []problem) {
 }
 
 // alarmProblems reports the latest recent alarm of each kind.
-func (st *statusOut) alarmProblems() (out []problem) {
-	latest := map[string]alarmOut{}
+func (st *Status) alarmProblems() (out []Problem) {
+	latest := map[string]Alarm{}
 	for _, al := range st.Alarms {
 		if st.Time.Sub(al.Time) < alarmWindow {
 			latest[al.Kind] = al
@@ -121,26 +125,26 @@ func (st *statusOut) alarmProblems() (out []problem) {
 			next = "Run: strandline doctor"
 		}
 		al := latest[kind]
-		out = append(out, problem{fmt.Sprintf("A %q alarm was raised %v ago: %s", kind, st.Time.Sub(al.Time).Round(time.Second), al.Detail), next})
+		out = append(out, Problem{fmt.Sprintf("A %q alarm was raised %v ago: %s", kind, st.Time.Sub(al.Time).Round(time.Second), al.Detail), next})
 	}
 	return out
 }
 
-func (st *statusOut) recoveryProblems() (out []problem) {
+func (st *Status) recoveryProblems() (out []Problem) {
 	if st.NoStateTable {
-		out = append(out, problem{
+		out = append(out, Problem{
 			"The catalog has no state table, so a restored catalog may go unnoticed and a rebuild may undo deletes.",
 			"Start a writer or an auditor of this release. On PostgreSQL, its role needs CREATE on the schema once.",
 		})
 	}
 	if st.ExpiryHeld {
-		out = append(out, problem{
+		out = append(out, Problem{
 			"No rows expire, because a rebuild found a gap in the recovery journal. Recent deletes and retention rules may be lost.",
 			"Repeat recent deletes, check strandline retention ls and strandline topology show, then run: strandline retention confirm",
 		})
 	}
 	for _, key := range st.Unregistered {
-		out = append(out, problem{
+		out = append(out, Problem{
 			fmt.Sprintf("The uploaded segment %s is not in the catalog, so reads of its rows fail.", key),
 			"Start its shard's writer, or run an auditor once the lease has ended.",
 		})
@@ -148,31 +152,35 @@ func (st *statusOut) recoveryProblems() (out []problem) {
 	return out
 }
 
-func (st *statusOut) ownerProblems() (out []problem) {
+func (st *Status) ownerProblems() (out []Problem) {
 	if st.openShards() == 0 {
-		out = append(out, problem{"No epoch is open, so appends are rejected.", "Unless it is still running, repeat: strandline topology set --shards N"})
+		out = append(out, Problem{"No epoch is open, so appends are rejected.", "Unless it is still running, repeat: strandline topology set --shards N"})
 	}
 	if u := st.Untaken; u != nil {
-		next := "Run: strandline writer --shards " + shardsText(u.Shards)
+		next := "Run: strandline writer --shards " + ShardsText(u.Shards)
 		if len(u.Shards) == int(st.openShards()) {
 			next = "Run: strandline up (or strandline writer)"
 		}
 		if len(st.Members) > 0 {
 			next = "An automatic writer should take over shortly. If none does, check the writers' logs."
 		}
-		out = append(out, problem{fmt.Sprintf("No writer is running for %s of epoch %d, so appends there are rejected.", shardList(u.Shards), u.Epoch), next})
+		out = append(out, Problem{fmt.Sprintf("No writer is running for %s of epoch %d, so appends there are rejected.", ShardList(u.Shards), u.Epoch), next})
 	}
 	for _, address := range sorted(st.Silent) {
-		out = append(out, problem{fmt.Sprintf("Cannot query the writer at %s: %s", address, st.Silent[address]), "Run: strandline ready --server " + address})
+		next := "Run: strandline ready --server " + address
+		if slices.Contains(st.needToken, address) {
+			next = "Give a token with the read scope: strandline status --token-from FILE, or set STRANDLINE_TOKEN"
+		}
+		out = append(out, Problem{fmt.Sprintf("Cannot query the writer at %s: %s", address, st.Silent[address]), next})
 	}
-	for _, address := range sorted(st.notReady) {
-		out = append(out, problem{fmt.Sprintf("The writer at %s reports: %s", address, st.notReady[address]), "Fix the cause, then run: strandline ready --server " + address})
+	for _, address := range sorted(st.NotReady) {
+		out = append(out, Problem{fmt.Sprintf("The writer at %s reports: %s", address, st.NotReady[address]), "Fix the cause, then run: strandline ready --server " + address})
 	}
 	return out
 }
 
 // shardProblems reports one problem per state, so that an outage of many shards stays readable.
-func (st *statusOut) shardProblems() (out []problem) {
+func (st *Status) shardProblems() (out []Problem) {
 	shards, cause := map[localtier.State][]segment.Shard{}, map[localtier.State]string{}
 	for i := range st.Shards {
 		s := &st.Shards[i]
@@ -194,21 +202,21 @@ func (st *statusOut) shardProblems() (out []problem) {
 		case localtier.StateFenced:
 			what, next = "was replaced by another writer", "Restart it, then run: strandline quarantine ls"
 		}
-		out = append(out, problem{fmt.Sprintf("The writer of %s %s%s", shardList(shards[state]), what, cause[state]), next})
+		out = append(out, Problem{fmt.Sprintf("The writer of %s %s%s", ShardList(shards[state]), what, cause[state]), next})
 	}
 	return out
 }
 
-func (st *statusOut) auditorProblems() (out []problem) {
+func (st *Status) auditorProblems() (out []Problem) {
 	if st.Auditors == 0 {
-		out = append(out, problem{"No auditor is running, so nothing is compacted or removed from the bucket.", "Run: strandline auditor (strandline up includes one)"})
+		out = append(out, Problem{"No auditor is running, so nothing is compacted or removed from the bucket.", "Run: strandline auditor (strandline up includes one)"})
 	}
 	for _, duty := range sorted(st.Markers) {
 		switch m := st.Markers[duty]; {
 		case m.LastError != "":
-			out = append(out, problem{fmt.Sprintf("The %s job is failing: %s", duty, m.LastError), "Check the auditor's log, then run: strandline fsck"})
+			out = append(out, Problem{fmt.Sprintf("The %s job is failing: %s", duty, m.LastError), "Check the auditor's log, then run: strandline fsck"})
 		case st.Auditors > 0 && m.Oldest != nil && st.Time.Sub(*m.Oldest) > overdueAfter(duty):
-			out = append(out, problem{
+			out = append(out, Problem{
 				fmt.Sprintf("The %s job is %v overdue.", duty, st.Time.Sub(*m.Oldest).Round(time.Minute)),
 				"Check the auditor's log and budgets, then run: strandline auditor --once --dry-run",
 			})
@@ -217,19 +225,21 @@ func (st *statusOut) auditorProblems() (out []problem) {
 	return out
 }
 
-func (st *statusOut) quarantineProblems() (out []problem) {
+func (st *Status) quarantineProblems() (out []Problem) {
 	for _, q := range st.Quarantine {
 		if q.State != "salvaged" {
-			out = append(out, problem{fmt.Sprintf("%s holds %s.", q.Dir, countOf(q.Rows, "quarantined row")), "Run: strandline salvage --all --dry-run"})
+			out = append(out, Problem{fmt.Sprintf("%s holds %s.", q.Dir, printable.Count(q.Rows, "quarantined row")), "Run: strandline salvage --all --dry-run"})
 		}
 	}
 	return out
 }
 
-// shardList formats sorted shards as "shard 2" or "shards 0-3,7".
-func shardList(shards []segment.Shard) string {
+// ShardList formats sorted shards as "shard 2" or "shards 0-3,7".
+func ShardList(shards []segment.Shard) string {
 	if len(shards) == 1 {
-		return "shard " + shardsText(shards)
+		return "shard " + ShardsText(shards)
 	}
-	return "shards " + shardsText(shards)
+	return "shards " + ShardsText(shards)
 }
+
+func sorted[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

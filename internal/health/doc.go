@@ -1,0 +1,5 @@
+// Package health describes a deployment and decides whether it needs attention.
+
+// [Read] takes a [Status] from the catalog. The broker adds what the writers and its own process
+// know, and returns a [Report] with the verdict. The JSON forms of these types are released.
+package health
