@@ -131,7 +131,7 @@ func (db *DB) Trim(ctx context.Context, stream, before string) error {
 	return db.call(ctx, operation{name: "trim", stream: stream, changes: true}, func(ctx context.Context, s *broker.Session) error {
 		below, err := broker.ParsePosition("before", before, s.Epoch())
 		if err == nil {
-			_, err = s.Trim(ctx, stream, below)
+			_, err = s.Trim(ctx, stream, below, broker.DeleteOptions{})
 		}
 		return err
 	})

@@ -12,12 +12,37 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// DeleteOptions of DeletePrefix.
+// DeleteOptions of DeletePrefix and DeleteWith.
 type DeleteOptions struct {
 	// DryRun only counts the streams.
 	DryRun bool
 	// Purge applies Client.Purge to each stream, including those that are already deleted.
 	Purge bool
+	// Force proceeds without a writer that cannot be reached, instead of failing with ErrUnpublished.
+	// Rows that are only on its disk may return. The result lists its shards.
+	Force bool
+}
+
+func (o DeleteOptions) query() url.Values {
+	q := url.Values{}
+	for name, on := range map[string]bool{"dry_run": o.DryRun, "purge": o.Purge, "force": o.Force} {
+		if on { // an older server refuses a parameter that it does not know
+			q.Set(name, "true")
+		}
+	}
+	return q
+}
+
+// DeleteWith is Delete with options. It returns the stream's shard if it needed o.Force.
+func (c *Client) DeleteWith(ctx context.Context, stream string, o DeleteOptions) (_ Trimmed, skipped []segment.Shard, _ error) {
+	got, err := document[struct {
+		Trimmed
+		Skipped []segment.Shard `json:"skipped_shards"`
+	}](ctx, c, &call{
+		op: "delete " + strconv.Quote(stream), method: http.MethodDelete, path: "/v1/streams/" + segmentOf(stream),
+		place: appendsOf(stream), query: o.query(),
+	})
+	return got.Trimmed, got.Skipped, err
 }
 
 // PrefixDeleted is the result of DeletePrefix.
@@ -34,9 +59,10 @@ type PrefixDeleted struct {
 // DeletePrefix permanently deletes all streams whose name starts with prefix, which must not be
 // empty. It is not atomic: after an error, call it again to delete the rest.
 func (c *Client) DeletePrefix(ctx context.Context, prefix string, o DeleteOptions) (PrefixDeleted, error) {
+	query := o.query()
+	query.Set("prefix", prefix)
 	return document[PrefixDeleted](ctx, c, &call{
-		op: "delete prefix " + strconv.Quote(prefix), method: http.MethodDelete, path: "/v1/streams", place: anywhere,
-		query: url.Values{"prefix": {prefix}, "dry_run": {strconv.FormatBool(o.DryRun)}, "purge": {strconv.FormatBool(o.Purge)}},
+		op: "delete prefix " + strconv.Quote(prefix), method: http.MethodDelete, path: "/v1/streams", place: anywhere, query: query,
 	})
 }
 

@@ -35,6 +35,8 @@ var (
 	ErrTooLarge = errors.New("too large")
 	// ErrBeyondTip: a trim to above the stream's last row.
 	ErrBeyondTip = errors.New("beyond the tip")
+	// ErrUnpublished: a delete would miss rows of a writer that cannot be reached; see DeleteOptions.Force.
+	ErrUnpublished = errors.New("unpublished rows")
 	// ErrUnauthenticated: no token, or one that the server does not know.
 	ErrUnauthenticated = errors.New("unauthenticated")
 	// ErrForbidden: the token has not the scope for this.
@@ -88,5 +90,5 @@ var kinds = map[string]error{
 	"idempotency-key-reused": ErrKeyReused, "invalid-request": ErrInvalid, "invalid-name": ErrInvalid,
 	"too-large": ErrTooLarge, "beyond-tip": ErrBeyondTip, "unauthenticated": ErrUnauthenticated,
 	"forbidden": ErrForbidden, "fenced": ErrFenced, "lost": ErrDamage, "corrupt": ErrDamage,
-	"condition-failed": ErrCondition, "no-such-rule": ErrNoRule,
+	"condition-failed": ErrCondition, "no-such-rule": ErrNoRule, "unpublished-rows": ErrUnpublished,
 }

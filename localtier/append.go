@@ -92,6 +92,9 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	if p.ID != "" && !s.nextOf(p) {
 		return 0, queued, errTaken
 	}
+	if err := s.checkPaused(q); err != nil {
+		return 0, queued, err
+	}
 	if q.tip != nil {
 		if err := s.confirmTip(ctx, stream, q.tip); err != nil {
 			return 0, queued, err

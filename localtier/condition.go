@@ -56,13 +56,14 @@ func parseIfLast(text string) (segment.Token, error) {
 
 // streamTip is the end of a stream at one moment, and the result of comparing it.
 type streamTip struct {
-	last     segment.Pos
-	since    segment.Epoch // of the oldest live row; 0 if the stream is empty
-	deleted  bool
-	unshared segment.ID  // the segment of the last row, unless that is absorbed
-	through  segment.Seq // the shard's rows before this were considered
-	matches  bool
-	queued   <-chan struct{} // closed when a newer frame of the stream is durable or has failed
+	last        segment.Pos
+	since       segment.Epoch // of the oldest live row; 0 if the stream is empty
+	deleted     bool
+	unshared    segment.ID  // the segment of the last row, unless that is absorbed
+	through     segment.Seq // the shard's rows before this were considered
+	matches     bool
+	pausesEnded uint64          // before the catalog was read
+	queued      <-chan struct{} // closed when a newer frame of the stream is durable or has failed
 }
 
 var errTipMoved = errors.New("the stream changed while its end was read")
@@ -71,9 +72,22 @@ var errTipMoved = errors.New("the stream changed while its end was read")
 // without the number lock, which then only has to confirm that no frame was added. Plain
 // appends therefore maintain no state for it.
 func (s *shardLog) enqueueIf(ctx context.Context, q *request, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
-	if q.IfLast == "" {
-		return s.enqueue(ctx, q, frames, size)
+	for {
+		if q.IfLast == "" {
+			first, queued, err = s.enqueue(ctx, q, frames, size)
+		} else {
+			first, queued, err = s.enqueueConditional(ctx, q, frames, size)
+		}
+		if !errors.Is(err, errPaused) {
+			return first, queued, err
+		}
+		if err := awaitClosed(ctx, q.paused); err != nil {
+			return 0, queued, err
+		}
 	}
+}
+
+func (s *shardLog) enqueueConditional(ctx context.Context, q *request, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
 	if len(frames) > 1 {
 		return 0, queued, fmt.Errorf("%w: a conditional append must fit one frame of %d bytes: append fewer rows at once", ErrTooLarge, segment.MaxFrameBytes)
 	}
@@ -82,7 +96,7 @@ func (s *shardLog) enqueueIf(ctx context.Context, q *request, frames [][]segment
 		return 0, queued, err
 	}
 	for {
-		q.tip = &streamTip{}
+		q.tip = &streamTip{pausesEnded: s.pausesEnded.Load()}
 		if err = s.readTip(ctx, q.stream, want, q.tip); err == nil {
 			first, queued, err = s.enqueue(ctx, q, frames, size)
 		}
@@ -198,6 +212,9 @@ func (s *shardLog) inHistory(ctx context.Context, stream string, tok segment.Tok
 
 // confirmTip decides a conditional append. The number lock is held.
 func (s *shardLog) confirmTip(ctx context.Context, stream string, tip *streamTip) error {
+	if tip.pausesEnded != s.pausesEnded.Load() { // the stream may have been deleted
+		return errTipMoved
+	}
 	if !tip.matches {
 		return ErrCondition
 	}

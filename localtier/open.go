@@ -67,7 +67,9 @@ type shardLog struct {
 	stalled time.Time  // number: when a write was taken back; zero if none was
 	// number: why appends stalled last, and the failure after which they went on.
 	stalledBy, resumed error
-	shutBy             error // number: nothing more is numbered, and why
+	shutBy             error          // number: nothing more is numbered, and why
+	pauses             []*streamPause // number
+	pausesEnded        atomic.Uint64  // changed under number
 	// cursors: held while a consumer is made, and while retention plans and commits. Taken
 	// before number.
 	cursors sync.Mutex

@@ -57,10 +57,15 @@ func (q *pendingFrames) push(f pendingFrame) {
 
 // find returns the Done channel of a stream's newest queued frame, or nil if it has none.
 func (q *pendingFrames) find(stream string) <-chan struct{} {
+	return q.findFunc(func(other string) bool { return other == stream })
+}
+
+// findFunc is find for the streams that match.
+func (q *pendingFrames) findFunc(match func(stream string) bool) <-chan struct{} {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for i := q.n - 1; i >= 0; i-- {
-		if f := &q.ring[(q.head+i)%len(q.ring)]; f.stream == stream {
+		if f := &q.ring[(q.head+i)%len(q.ring)]; match(f.stream) {
 			return f.ticket.Done()
 		}
 	}

@@ -59,7 +59,8 @@ type request struct {
 	AppendOptions
 	stream string
 	rows   []segment.Row
-	tip    *streamTip // nil without IfLast
+	tip    *streamTip      // nil without IfLast
+	paused <-chan struct{} // see errPaused
 
 	// For producers only: which rows stamp changed, and the time it gave them.
 	stamped  []bool

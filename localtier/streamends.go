@@ -16,6 +16,10 @@ func (w *Writer) StreamEnds(ctx context.Context, shard segment.Shard, from segme
 	if err != nil {
 		return nil, 0, err
 	}
+	return s.streamEnds(ctx, from)
+}
+
+func (s *shardLog) streamEnds(ctx context.Context, from segment.Seq) (ends map[string]segment.Seq, next segment.Seq, err error) {
 	if _, next, err = s.localSpan(); err != nil {
 		return nil, 0, err
 	}

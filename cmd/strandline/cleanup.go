@@ -3,12 +3,13 @@ package main
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/internal/streamops"
@@ -27,15 +28,25 @@ func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 		return usage("--prefix: %w", err)
 	}
 	a.warnIfWildcard(f.prefix)
-	tg.flush = func(ctx context.Context, t *tier) error { return a.flushOwners(ctx, t, &tg.at.caller) }
 	run := func(o client.DeleteOptions) (got client.PrefixDeleted, err error) {
 		mode := node.ModeWrite
 		if o.DryRun {
 			mode = node.ModeRead
 		}
-		err = a.withTarget(ctx, tg, mode, func(c *client.Client) (err error) {
-			got, err = c.DeletePrefix(ctx, f.prefix, o)
-			return err
+		err = a.runDeletion(ctx, tg, mode, deletion{
+			force: o.Force || o.DryRun,
+			here: func(s *broker.Session, _ []catalog.Topology, force bool) error {
+				done, err := s.DeletePrefix(ctx, broker.PrefixDelete{Prefix: f.prefix, DryRun: o.DryRun, Purge: o.Purge, Force: force})
+				got = client.PrefixDeleted{
+					Prefix: f.prefix, Streams: done.Streams, Sample: done.Sample,
+					DryRun: o.DryRun, Purging: o.Purge && !o.DryRun, SkippedShards: done.Skipped,
+				}
+				return err
+			},
+			atServer: func(c *client.Client) (err error) {
+				got, err = c.DeletePrefix(ctx, f.prefix, o)
+				return err
+			},
 		})
 		return got, err
 	}
@@ -44,7 +55,10 @@ func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 		if err != nil {
 			return err
 		}
-		if f.DryRun || found.Streams == 0 {
+		if len(found.SkippedShards) > 0 {
+			a.warnIncomplete(fmt.Errorf("shards %v have no reachable writer", found.SkippedShards))
+		}
+		if f.DryRun || found.Streams == 0 && len(found.SkippedShards) == 0 {
 			return printResult(a, found, describeMatches(found)+"Nothing was deleted.")
 		}
 		fmt.Fprint(a.err, describeMatches(found))
@@ -56,9 +70,7 @@ func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 	if err != nil {
 		return err
 	}
-	if len(done.SkippedShards) > 0 {
-		fmt.Fprintf(a.err, "strandline: warning: shards %v have no reachable writer; rows not uploaded yet were not deleted: run this again once they have one\n", done.SkippedShards)
-	}
+	a.warnSkipped(done.SkippedShards)
 	text := fmt.Sprintf("Deleted %s with prefix %q.", countOf(done.Streams, "stream"), f.prefix)
 	if done.Purging && done.Streams > 0 {
 		text += " The purge is scheduled; see strandline status."
@@ -103,18 +115,24 @@ func (a *app) trimBefore(ctx context.Context, tg target, stream, text string) er
 	if err = firstOf(err, segment.CheckStream(stream)); err != nil {
 		return err
 	}
-	return a.withTarget(ctx, a.flushingOwner(tg, stream), node.ModeWrite, func(c *client.Client) error {
-		got, err := c.TrimBefore(ctx, stream, before)
-		if errors.Is(err, client.ErrNoStream) {
-			return noSuchStream(stream)
-		}
-		if err != nil {
+	var got client.Trimmed
+	err = a.runDeletion(ctx, tg, node.ModeWrite, deletion{
+		here: func(s *broker.Session, _ []catalog.Topology, _ bool) error {
+			done, err := s.TrimBefore(ctx, stream, before, broker.DeleteOptions{})
+			got = client.Trimmed{Stream: stream, LiveFrom: client.Position(done.LiveFrom), Unchanged: done.Unchanged}
 			return err
-		}
-		if got.Unchanged {
-			return printResult(a, got, fmt.Sprintf("%s: nothing was deleted; the stream does not start with a row older than %s",
-				printable.Name(stream), before.UTC().Format(time.RFC3339)))
-		}
-		return a.printTrimmed(got, "trimmed")
+		},
+		atServer: func(c *client.Client) (err error) {
+			got, err = c.TrimBefore(ctx, stream, before)
+			return err
+		},
 	})
+	if err != nil {
+		return explainMissing(stream, err)
+	}
+	if got.Unchanged {
+		return printResult(a, got, fmt.Sprintf("%s: nothing was deleted; the stream does not start with a row older than %s",
+			printable.Name(stream), before.UTC().Format(time.RFC3339)))
+	}
+	return a.printTrimmed(got, "trimmed")
 }

@@ -229,7 +229,7 @@ func (o *ownerFirst) search(ctx context.Context, header http.Header) (_ *url.URL
 		default:
 			tried[origin.Owner] = true
 			address := strings.TrimSuffix(origin.Owner, "/")
-			if err := o.probe(ctx, address, header); err != nil {
+			if err := probeWriter(ctx, o.remote, o.broker.Deployment(), address, header); err != nil {
 				cause = fmt.Errorf("cannot query the writer at %s: %w", address, err)
 				continue
 			}
@@ -239,9 +239,9 @@ func (o *ownerFirst) search(ctx context.Context, header http.Header) (_ *url.URL
 	return nil, cause
 }
 
-// probe checks that a writer responds in time and accepts the token. After a crash, a server of
+// probeWriter checks that a writer responds in time and accepts the token. After a crash, a server of
 // another deployment may be listening at its address.
-func (o *ownerFirst) probe(ctx context.Context, address string, header http.Header) error {
+func probeWriter(ctx context.Context, remote http.RoundTripper, deployment segment.UUID, address string, header http.Header) error {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address+"/v1/shards", http.NoBody)
@@ -249,7 +249,7 @@ func (o *ownerFirst) probe(ctx context.Context, address string, header http.Head
 		return err
 	}
 	req.Header["Authorization"] = header["Authorization"]
-	resp, err := o.remote.RoundTrip(req)
+	resp, err := remote.RoundTrip(req)
 	if err != nil {
 		return asked(err)
 	}
@@ -259,7 +259,7 @@ func (o *ownerFirst) probe(ctx context.Context, address string, header http.Head
 		return errors.New("it requires a token with the read scope; set --token-from or " + tokenVariable)
 	case resp.StatusCode != http.StatusOK:
 		return fmt.Errorf("it responded with %s; see strandline status", resp.Status)
-	case theirs != "" && theirs != o.broker.Deployment().String():
+	case theirs != "" && theirs != deployment.String():
 		return errors.New("that address now serves another deployment; see strandline status")
 	}
 	return nil

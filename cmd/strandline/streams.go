@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/segment"
@@ -87,7 +87,7 @@ func (a *app) trimCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "trim STREAM {POS | --before TIME}",
 		Short: "Permanently delete a stream's rows before a position or a time",
-		Long: "POS is SEQ, EPOCH.SEQ or a token, and can be at most one past the last uploaded row. The row at POS is kept. Earlier " +
+		Long: "POS is SEQ, EPOCH.SEQ or a token, and can be at most one past the last row. The row at POS is kept. Earlier " +
 			"rows are no longer returned, and the auditor later removes them from the bucket.\n\n" +
 			"A bare SEQ is in the current epoch, so all rows of older epochs are deleted too. It is refused if it falls within the " +
 			"stream's live rows in an older epoch: use EPOCH.SEQ.\n\n" +
@@ -103,7 +103,7 @@ func (a *app) trimCommand() *cobra.Command {
 			if at.server != "" {
 				return a.trimAt(cmd.Context(), &at, args[0], args[1])
 			}
-			return a.trim(cmd.Context(), &b, args[0], args[1])
+			return a.trim(cmd.Context(), target{backend: &b, at: &at}, args[0], args[1])
 		},
 	}
 	b.register(cmd.Flags())
@@ -113,40 +113,27 @@ func (a *app) trimCommand() *cobra.Command {
 }
 
 // trim goes to the catalog itself.
-func (a *app) trim(ctx context.Context, b *backendFlags, stream, below string) (err error) {
-	t, err := b.open(ctx, node.ModeWrite)
+func (a *app) trim(ctx context.Context, tg target, stream, below string) error {
+	s, err := a.deleteStreamDirectly(ctx, tg, stream, deletion{
+		here: func(session *broker.Session, tops []catalog.Topology, _ bool) error {
+			pos, err := position(tops, session.Epoch(), "POS", below)
+			if err != nil {
+				return err
+			}
+			if _, err = session.Trim(ctx, stream, pos, broker.DeleteOptions{}); err != nil {
+				return fmt.Errorf("trim %s: %w", stream, err)
+			}
+			return nil
+		},
+		atServer: func(c *client.Client) error {
+			_, err := c.Trim(ctx, stream, below)
+			return err
+		},
+	})
 	if err != nil {
 		return err
-	}
-	defer func() { err = closing(err, t) }()
-	session, tops, err := commandSession(ctx, t, 0)
-	if err != nil {
-		return err
-	}
-	pos, err := position(tops, session.Epoch(), "POS", below)
-	if err != nil {
-		return err
-	}
-	if err := checkBeforeDelete(ctx, t, stream); err != nil {
-		return err
-	}
-	s, err := session.Trim(ctx, stream, pos)
-	if errors.Is(err, catalog.ErrNotFound) {
-		return noSuchStream(stream)
-	}
-	if err != nil {
-		return fmt.Errorf("trim %s: %w", stream, err)
 	}
 	return a.printStream(&s, "trimmed")
-}
-
-// checkBeforeDelete refuses a catalog that lacks some of the stream's slots. A delete would commit
-// there and then fail. Other errors are left to the delete.
-func checkBeforeDelete(ctx context.Context, t *tier, stream string) error {
-	if _, err := t.Catalog.Stream(ctx, stream); errors.Is(err, catalog.ErrRolledBack) {
-		return fmt.Errorf("nothing was deleted from %q: %w", stream, err)
-	}
-	return nil
 }
 
 // trimAt asks a server.
@@ -182,7 +169,6 @@ func (a *app) printDeletion(stream, done string, liveFrom segment.Pos) error {
 }
 
 func (a *app) rmCommand() *cobra.Command {
-	var purge bool
 	var bulk bulkDelete
 	var b backendFlags
 	var at clientFlags
@@ -190,92 +176,77 @@ func (a *app) rmCommand() *cobra.Command {
 		Use:   "rm {STREAM | --prefix PREFIX}",
 		Short: "Permanently delete a stream, or all streams with a prefix",
 		Long: "Positions are not reused: later appends to the same name continue at higher sequence numbers.\n\n" +
-			"The shard's owner first uploads its pending rows so that they are deleted too. If it is unreachable, rm prints a " +
-			"warning, and those rows recreate the stream when they are uploaded.",
+			"Every acknowledged row is deleted, including those that are not uploaded yet. If the writer that may have such rows " +
+			"cannot be reached, rm fails. With --force it proceeds, and those rows recreate the stream if they are uploaded later.",
 		Args: cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			bulk.Force = bulk.Force && a.typed(cmd, "force")
 			switch byPrefix := a.typed(cmd, "prefix"); {
 			case byPrefix == (len(args) == 1):
 				return usage("give either STREAM or --prefix; usage: %s", cmd.UseLine())
 			case byPrefix:
-				bulk.Purge = purge
 				return a.rmPrefix(cmd.Context(), target{backend: &b, at: &at}, bulk)
 			case a.typed(cmd, "dry-run") && bulk.DryRun:
 				return usage("--dry-run requires --prefix; nothing was deleted")
 			}
-			if at.server != "" {
-				return a.rmAt(cmd.Context(), &at, args[0], purge)
-			}
-			t, err := b.open(cmd.Context(), node.ModeWrite)
-			if err != nil {
-				return err
-			}
-			defer func() { err = closing(err, t) }()
-			if err := checkBeforeDelete(cmd.Context(), t, args[0]); err != nil {
-				return err
-			}
-			if err := a.flushOwner(cmd.Context(), t, &at.caller, args[0]); err != nil {
-				fmt.Fprintf(a.err, "strandline: warning: rows that the owner has not published yet were not deleted: %v\n", err)
-			}
-			s, err := t.Catalog.DeleteStream(cmd.Context(), args[0])
-			if errors.Is(err, catalog.ErrNotFound) {
-				return noSuchStream(args[0])
-			}
-			if err != nil {
-				return fmt.Errorf("rm %s: %w", args[0], err)
-			}
-			if purge {
-				return a.schedulePurge(cmd.Context(), t, &s)
-			}
-			return a.printStream(&s, "deleted")
+			return a.rm(cmd.Context(), target{backend: &b, at: &at}, args[0], bulk.DeleteOptions)
 		},
 	}
 	cmd.Flags().StringVar(&bulk.prefix, "prefix", "", "delete every stream whose name starts with this text, after asking for confirmation")
 	cmd.Flags().BoolVar(&bulk.yes, "yes", false, "with --prefix, do not ask for confirmation")
 	cmd.Flags().BoolVar(&bulk.DryRun, "dry-run", false, "with --prefix, count the streams and delete nothing")
-	cmd.Flags().BoolVar(&purge, "purge", false, "remove the rows from storage in about 30 minutes (three read graces) instead of after --gc-max-age; needs a running auditor, and also works on a deleted stream")
+	cmd.Flags().BoolVar(&bulk.Force, "force", false, "delete even if a shard's writer cannot be reached; rows that it has not uploaded may return")
+	cmd.Flags().BoolVar(&bulk.Purge, "purge", false, "remove the rows from storage in about 30 minutes (three read graces) instead of after --gc-max-age; needs a running auditor, and also works on a deleted stream")
 	b.register(cmd.Flags())
 	at.register(cmd.Flags(), "", askServer)
 	return cmd
 }
 
-func (a *app) schedulePurge(ctx context.Context, t *tier, s *catalog.Stream) error {
-	if err := t.Catalog.Arm(ctx, catalog.DutyPurge, catalog.StreamID(s.ID), "", 0); err != nil {
-		return fmt.Errorf("stream %q is deleted, but its purge was not scheduled; run the same command again: %w", s.Name, err)
+func (a *app) rm(ctx context.Context, tg target, stream string, o client.DeleteOptions) (err error) {
+	var got client.Trimmed
+	var skipped []segment.Shard
+	defer func() { a.warnSkipped(skipped) }()
+	o.DryRun = false
+	d := deletion{
+		force: o.Force,
+		here: func(s *broker.Session, _ []catalog.Topology, force bool) error {
+			done, err := s.Delete(ctx, stream, broker.DeleteOptions{Purge: o.Purge, Force: force})
+			if skipped = done.Skipped; err != nil {
+				return fmt.Errorf("rm %s: %w", stream, err)
+			}
+			return nil
+		},
+		atServer: func(c *client.Client) (err error) {
+			got, skipped, err = c.DeleteWith(ctx, stream, o)
+			return err
+		},
 	}
-	if a.json {
+	var s catalog.Stream
+	if tg.at.server != "" {
+		err = explainNoStream(stream, a.runDeletion(ctx, tg, node.ModeWrite, d))
+	} else {
+		s, err = a.deleteStreamDirectly(ctx, tg, stream, d)
+	}
+	switch {
+	case err != nil:
+		return err
+	case o.Purge && !a.json:
+		return a.printPurging(stream)
+	case tg.at.server != "":
+		return a.printTrimmed(got, "deleted")
+	case o.Purge:
 		return a.printJSON(struct {
 			streamLine
 			Purging bool `json:"purging"`
-		}{lineOfStream(s), true})
+		}{lineOfStream(&s), true})
 	}
-	return a.printPurging(s.Name)
+	return a.printStream(&s, "deleted")
 }
 
 func (a *app) printPurging(stream string) error {
 	_, err := fmt.Fprintf(a.out, "Deleted stream %q and scheduled its purge. A running auditor removes the rows in about three read graces\n"+
 		"(30 minutes by default); see strandline status. A stopped writer removes its local copies when it next runs.\n", stream)
 	return err
-}
-
-// rmAt asks a server.
-func (a *app) rmAt(ctx context.Context, at *clientFlags, stream string, purge bool) error {
-	c, err := a.newClient(at.server, &at.caller)
-	if err != nil {
-		return err
-	}
-	remove := c.Delete
-	if purge {
-		remove = c.Purge
-	}
-	got, err := remove(ctx, stream)
-	if err != nil {
-		return explainNoStream(stream, asked(err))
-	}
-	if purge && !a.json {
-		return a.printPurging(stream)
-	}
-	return a.printTrimmed(got, "deleted")
 }
 
 // flushOwner asks the living owner of a stream's shard, if there is one, to publish.

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -70,26 +69,6 @@ func (a *app) withTarget(ctx context.Context, tg target, mode node.Mode, f func(
 func (a *app) flushingOwner(tg target, stream string) target {
 	tg.flush = func(ctx context.Context, t *tier) error { return a.flushOwner(ctx, t, &tg.at.caller, stream) }
 	return tg
-}
-
-// flushOwners asks every live owner to upload its pending rows.
-func (a *app) flushOwners(ctx context.Context, t *tier, caller *callerFlags) error {
-	chains, err := t.Catalog.Chains(ctx)
-	if err != nil {
-		return err
-	}
-	now, err := t.Catalog.Now(ctx)
-	if err != nil {
-		return err
-	}
-	flushed := map[string]bool{}
-	for i := range chains {
-		if row := &chains[i]; live(row, now) && !row.Closed && !flushed[row.Address] {
-			flushed[row.Address] = true
-			err = errors.Join(err, a.flushAt(ctx, row.Address, caller))
-		}
-	}
-	return err
 }
 
 // typed reports whether a flag is on the command line. A setting that is shared with other

@@ -194,8 +194,12 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 	if err := s.checkCursor(ctx, access.Admin, id); err != nil {
 		return next, err
 	}
-	if _, err := s.flushStream(ctx, id.Stream); err != nil {
-		return next, err
+	if log := s.streamLog(id.Stream); log.exists() { // the position may be that of an unpublished row
+		_, resume, err := log.epoch.writer.PauseStreams(ctx, id.Stream, false)
+		if err != nil {
+			return next, err
+		}
+		resume()
 	}
 	if err := s.checkToken(ctx, id.Stream, to); err != nil {
 		return next, err

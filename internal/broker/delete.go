@@ -10,9 +10,29 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/journal"
-	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
+
+// DeleteOptions apply to trims and deletes.
+type DeleteOptions struct {
+	// IfLast deletes only if the stream's last row is at this position, or with "none", if it is
+	// empty. Otherwise the error is a *localtier.ConditionError.
+	IfLast string
+	// Purge schedules the early removal of a deleted stream's rows from the bucket.
+	Purge bool
+	// Force proceeds without an owner that cannot be reached. Its unpublished rows may return.
+	Force bool
+}
+
+// Deleted is the result of a trim or a delete.
+type Deleted struct {
+	catalog.Stream
+	// Unchanged means that a trim by time found no row to delete.
+	Unchanged bool
+	// Skipped is the stream's shard if Force was needed.
+	Skipped []segment.Shard
+}
 
 // checkTrimmer returns nil if this process can delete a stream's rows.
 func (e *epoch) checkTrimmer(ctx context.Context, stream string) error {
@@ -29,95 +49,123 @@ func (s *Session) checkDelete(ctx context.Context, stream string) error {
 	return s.checkTrimmer(ctx, stream)
 }
 
-// flushStream publishes a stream's acknowledged rows, if this process owns it.
-func (b *Broker) flushStream(ctx context.Context, stream string) (owned bool, _ error) {
-	log := b.streamLog(stream)
-	if !log.exists() {
-		return false, nil
-	}
-	return true, log.epoch.writer.Flush(ctx)
-}
-
 // Trim permanently deletes a stream's rows before a position.
-func (s *Session) Trim(ctx context.Context, stream string, below Position) (st catalog.Stream, err error) {
+func (s *Session) Trim(ctx context.Context, stream string, below Position, o DeleteOptions) (out Deleted, err error) {
 	if err := s.checkDelete(ctx, stream); err != nil {
-		return st, err
+		return out, err
 	}
 	if err := s.checkToken(ctx, stream, below); err != nil {
-		return st, err
+		return out, err
 	}
 	if err := checkBareTrim(ctx, s.catalog, stream, below); err != nil {
-		return st, err
+		return out, err
 	}
-	st, err = s.trimmer.TrimStream(ctx, stream, below.Pos)
-	if !errors.Is(err, catalog.ErrBeyondTip) && !errors.Is(err, catalog.ErrNotFound) {
-		return st, err
+	trim := func() (err error) {
+		out.Stream, err = s.trimmer.TrimStream(ctx, stream, below.Pos)
+		return err
 	}
-	// The position may be that of an unpublished row.
-	if owned, flushErr := s.flushStream(ctx, stream); flushErr != nil || !owned {
-		return st, errors.Join(flushErr, err)
+	out.Skipped, err = s.trim(ctx, stream, o, trim, trim)
+	return out, err
+}
+
+// trim first tries within the published rows. That needs no owner, because it changes the result
+// of no append.
+func (s *Session) trim(ctx context.Context, stream string, o DeleteOptions, withinPublished, ofAllRows func() error) ([]segment.Shard, error) {
+	if o.IfLast == "" {
+		if err := s.checkCurrent(ctx, stream); err != nil {
+			return nil, err
+		}
+		if err := withinPublished(); !errors.Is(err, catalog.ErrBeyondTip) && !errors.Is(err, catalog.ErrNotFound) {
+			return nil, err
+		}
 	}
-	return s.trimmer.TrimStream(ctx, stream, below.Pos)
+	return s.withAllRows(ctx, stream, o, ofAllRows)
 }
 
 // TrimBefore permanently deletes a stream's rows up to the first whose timestamp is t or later.
-// unchanged reports that there was no such row to delete.
-func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time) (st catalog.Stream, unchanged bool, err error) {
+func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o DeleteOptions) (out Deleted, err error) {
 	if err := s.checkDelete(ctx, stream); err != nil {
-		return st, false, err
+		return out, err
 	}
 	if s.streams == nil {
-		return st, false, ErrCannotDelete
+		return out, ErrCannotDelete
 	}
-	if err := s.preferOwner(ctx, stream); err != nil {
-		return st, false, err
-	}
-	if _, err := s.flushStream(ctx, stream); err != nil {
-		return st, false, err
-	}
-	return s.streams.TrimBefore(ctx, stream, t)
-}
-
-// Delete permanently deletes all rows of a stream. With purge, it also schedules their early
-// removal from the bucket.
-func (s *Session) Delete(ctx context.Context, stream string, purge bool) (st catalog.Stream, err error) {
-	if err := s.checkDelete(ctx, stream); err != nil {
-		return st, err
-	}
-	owned, err := s.flushStream(ctx, stream)
-	if err != nil {
-		return st, fmt.Errorf("delete %q: flush it first: %w", stream, err)
-	}
-	if !owned {
-		if err := s.servedElsewhere(ctx, stream); err != nil {
-			return st, err
-		}
-	}
-	err = journal.Batch(ctx, func(ctx context.Context) (err error) {
-		if st, err = s.trimmer.DeleteStream(ctx, stream); err != nil || !purge {
-			return err
-		}
-		if err := s.trimmer.Arm(ctx, catalog.DutyPurge, catalog.StreamID(st.ID), "", 0); err != nil {
-			return fmt.Errorf("stream %q is deleted, but its purge was not scheduled; repeat the request: %w", st.Name, err)
-		}
-		return nil
+	out.Skipped, err = s.trim(ctx, stream, o, func() (err error) {
+		out.Stream, out.Unchanged, err = s.streams.TrimWithin(ctx, stream, t)
+		return err
+	}, func() (err error) {
+		out.Stream, out.Unchanged, err = s.streams.TrimBefore(ctx, stream, t)
+		return err
 	})
-	return st, err
+	return out, err
 }
 
-// DeletePrefix deletes all streams whose name starts with prefix. The skipped shards had no
-// reachable writer, so rows that were only on its disk are not deleted.
-func (s *Session) DeletePrefix(ctx context.Context, prefix string, o streamops.DeleteOptions) (done streamops.Deletion, skipped []segment.Shard, err error) {
-	if err := cmp.Or(s.Authorize(access.Admin), streamops.CheckDeletePrefix(prefix)); err != nil {
-		return done, nil, err
+// Delete permanently deletes every row of a stream that was acknowledged before the call.
+func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (out Deleted, err error) {
+	if err := s.checkDelete(ctx, stream); err != nil {
+		return out, err
 	}
-	if s.trimmer == nil {
-		return done, nil, ErrCannotDelete
+	out.Skipped, err = s.withAllRows(ctx, stream, o, func() error {
+		return journal.Batch(ctx, func(ctx context.Context) (err error) {
+			if out.Stream, err = s.trimmer.DeleteStream(ctx, stream); err != nil || !o.Purge {
+				return err
+			}
+			if err := s.trimmer.Arm(ctx, catalog.DutyPurge, catalog.StreamID(out.ID), "", 0); err != nil {
+				return fmt.Errorf("stream %q is deleted, but its purge was not scheduled; repeat the request: %w", out.Name, err)
+			}
+			return nil
+		})
+	})
+	return out, err
+}
+
+// checkCurrent refuses a catalog that lacks some of the stream's slots. A delete would commit there
+// and then fail. Other errors are left to the delete.
+func (b *Broker) checkCurrent(ctx context.Context, stream string) error {
+	if _, err := b.catalog.Stream(ctx, stream); errors.Is(err, catalog.ErrRolledBack) {
+		return fmt.Errorf("nothing was deleted from %q: %w", stream, err)
 	}
-	// A dry run flushes too, so that it counts the same streams.
-	if skipped, err = s.flushAll(ctx, FlushScope{All: true, skipUnserved: true}); err != nil {
-		return done, nil, fmt.Errorf("nothing was deleted, because a writer could not upload its pending rows: %w", err)
+	return nil
+}
+
+// checkLast evaluates a condition, once the catalog has all of the stream's rows.
+func (s *Session) checkLast(ctx context.Context, stream, ifLast string) error {
+	if ifLast == "" {
+		return s.checkCurrent(ctx, stream)
 	}
-	done, err = s.streams.DeletePrefix(ctx, prefix, o)
-	return done, skipped, err
+	p, err := s.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return err
+	}
+	mismatch := conditionError{&localtier.ConditionError{Stream: stream, Expected: ifLast, Current: "none"}}
+	if len(p.Refs) > 0 {
+		mismatch.Current = p.Stream.Last.String()
+	}
+	if ifLast == "none" && len(p.Refs) == 0 {
+		return nil
+	}
+	if ifLast == "none" {
+		return mismatch
+	}
+	want, err := ParsePosition("if_last", ifLast, s.number)
+	if err != nil {
+		return err
+	}
+	if p.Stream.Deleted || want.Pos != p.Stream.Last {
+		return mismatch
+	}
+	if err = s.checkToken(ctx, stream, want); errors.Is(err, catalog.ErrForked) {
+		return mismatch
+	}
+	return err
+}
+
+// conditionError words a failed condition for a delete.
+type conditionError struct{ *localtier.ConditionError }
+
+func (e conditionError) Unwrap() error { return e.ConditionError }
+
+func (e conditionError) Error() string {
+	return fmt.Sprintf("the last row of stream %q is %s, expected %s; nothing was deleted: read the newer rows, then retry with the current position",
+		e.Stream, e.Current, e.Expected)
 }

@@ -27,8 +27,6 @@ const optionalFlushWait = 8 * time.Second
 type FlushScope struct {
 	All    bool
 	Shards map[segment.Shard]bool // if set, no other shard's owner is called
-	// skipUnserved tolerates shards that have no writer to call. The caller must report them.
-	skipUnserved bool
 }
 
 // Flushed is the result of Flush.
@@ -153,7 +151,6 @@ func (f *flushing) callOwner(ctx context.Context, owner string, rows []catalog.C
 	}
 	if failed, ok := errors.AsType[*UnreachableError](err); ok && failed.Redirect {
 		failed.Redirect = false // no other writer could confirm all shards either
-		required = required && !f.scope.skipUnserved
 	}
 	if required {
 		return err
@@ -170,7 +167,7 @@ func (f *flushing) checkUnserved(ctx context.Context, rows []catalog.ChainRow) e
 		} else if published {
 			continue
 		}
-		if !f.scope.skipUnserved && f.requires(ctx, strings.TrimSuffix(row.Address, "/")) {
+		if f.requires(ctx, strings.TrimSuffix(row.Address, "/")) {
 			return &UnreachableError{Cause: fmt.Errorf("no writer is serving shard %d, and its last owner may have unpublished rows", row.Shard)}
 		}
 		f.skip(row)

@@ -25,6 +25,7 @@ type Parts struct {
 type Writer interface {
 	AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error)
 	Flush(ctx context.Context) error
+	PauseStreams(ctx context.Context, name string, prefix bool) (shards []segment.Shard, resume func(), err error)
 	Ready() error
 	Term(shard segment.Shard) segment.Term
 

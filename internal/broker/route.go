@@ -114,6 +114,7 @@ func (p *peers) attempt(ctx context.Context, s *Session, d *Delivery, maxAge tim
 	if now, lookupErr := p.owner(ctx, c, 0); lookupErr != nil || now != owner && now != "" || p.superseded(c) {
 		return owner, localtier.ErrNotOwner
 	}
+	s.fallback = true
 	if localErr := d.Local(s); !Moved(localErr) {
 		return owner, localErr
 	}

@@ -34,10 +34,12 @@ type Caller struct {
 type Session struct {
 	*epoch
 	caller Caller
+	// fallback means that the request runs here because its owner could not be reached.
+	fallback bool
 }
 
 // As begins a session.
-func (b *Broker) As(c Caller) *Session { return &Session{b.current.Load(), c} }
+func (b *Broker) As(c Caller) *Session { return &Session{epoch: b.current.Load(), caller: c} }
 
 // Authorize returns an error unless the caller has a scope. Every operation calls it, so a revoked
 // token stops working in the middle of a connection.

@@ -99,7 +99,7 @@ func (s *Session) unpublishedAt(ctx context.Context, owner string, rows []catalo
 		}
 	}
 	for i := range rows {
-		if published, err := s.isPublished(ctx, &rows[i]); err != nil || !published && !s.originOf(ctx, &rows[i]).Published {
+		if !s.leftNoRows(ctx, &rows[i]) {
 			got.Skipped = append(got.Skipped, rows[i].Shard)
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 )
 
-// conditionOf returns an append's expected last position, or "" if it is unconditional. The
-// writer validates the position.
+// conditionOf returns a request's expected last position, or "" if it is unconditional. The
+// broker validates the position.
 func conditionOf(r *http.Request, q url.Values) (string, error) {
 	given := q["if_last"]
 	for _, tag := range r.Header.Values("If-Match") {
@@ -31,4 +31,33 @@ func conditionOf(r *http.Request, q url.Values) (string, error) {
 		return "", fmt.Errorf("%w: give one condition, in if_last, If-Match or If-None-Match; use none for an empty stream", broker.ErrInvalid)
 	}
 	return given[0], nil
+}
+
+// refuseCondition is for routes that change something and cannot evaluate a condition.
+func refuseCondition(h http.Header) error {
+	for _, name := range []string{"If-Match", "If-None-Match"} {
+		if len(h.Values(name)) > 0 {
+			return fmt.Errorf("%w: this route cannot evaluate %s; remove the header", broker.ErrInvalid, name)
+		}
+	}
+	return nil
+}
+
+// relayedTarget returns a request's path and query for its owner. It has the condition as if_last,
+// which an older owner refuses where it would ignore the header. An owner needs no force.
+func relayedTarget(r *http.Request) (string, error) {
+	u, q := *r.URL, r.URL.Query()
+	if len(r.Header["If-Match"])+len(r.Header["If-None-Match"]) == 0 && !q.Has("force") || r.Method == http.MethodGet || r.Method == http.MethodHead {
+		return u.RequestURI(), nil
+	}
+	if _, err := url.ParseQuery(u.RawQuery); err != nil {
+		return "", fmt.Errorf("%w: the query: %w", broker.ErrInvalid, err)
+	}
+	ifLast, err := conditionOf(r, q)
+	if ifLast != "" {
+		q.Set("if_last", ifLast)
+	}
+	q.Del("force")
+	u.RawQuery = q.Encode()
+	return u.RequestURI(), err
 }

@@ -9,7 +9,7 @@
 //	read*.go, position.go, shards.go   reads
 //	follow.go, outlet.go               followers, as NDJSON or server-sent events
 //	consumers.go, cursors.go           pulls and acknowledgements
-//	streams.go, cleanup.go             listing, trimming and deleting
+//	streams.go, delete.go              listing, trimming and deleting
 //	forward.go                         relaying a request unchanged to a shard's owner
 //	remote*.go                         the broker's calls to other writers
 //	events.go, storage.go, objects.go  listings from the catalog alone

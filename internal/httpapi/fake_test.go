@@ -75,6 +75,10 @@ func (w *writer) StreamEnds(context.Context, segment.Shard, segment.Seq) (map[st
 	return nil, 1, nil
 }
 
+func (w *writer) PauseStreams(context.Context, string, bool) ([]segment.Shard, func(), error) {
+	return []segment.Shard{0}, func() {}, nil
+}
+
 func (w *writer) Ready() error { return w.ready }
 
 func (w *writer) Read(_ context.Context, _ string, from, to segment.Seq) iter.Seq2[segment.Row, error] {

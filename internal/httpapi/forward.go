@@ -188,9 +188,13 @@ func (f *forwarding) relay(whileOwner context.Context, owner string) error {
 	}
 	silent := time.AfterFunc(patience, func() { cancel(context.DeadlineExceeded) })
 	defer silent.Stop()
+	target, err := relayedTarget(f.r)
+	if err != nil {
+		return err
+	}
 	header := f.r.Header.Clone()
 	header.Set(requestHeader, requestID(f.w))
-	resp, err := f.server.Remote.send(ctx, owner, peerCall{method: f.r.Method, target: f.r.URL.RequestURI(), header: header, body: f.body})
+	resp, err := f.server.Remote.send(ctx, owner, peerCall{method: f.r.Method, target: target, header: header, body: f.body})
 	if err != nil {
 		return err
 	}

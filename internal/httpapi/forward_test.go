@@ -19,6 +19,7 @@ import (
 	"github.com/strandline/strandline/catalog/memory"
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -78,7 +79,10 @@ func (p *peer) serve() {
 		p.served.Broker.Serve(p.writer, s.topo)
 		return
 	}
-	p.served = serverOf(setup{Writer: p.writer, Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Epoch: 1, Shards: 2, Remote: p.remote, Hold: p.hold})
+	p.served = serverOf(setup{
+		Writer: p.writer, Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Streams: streamops.New(s.cat, s.classes, s.reader),
+		Epoch: 1, Shards: 2, Remote: p.remote, Hold: p.hold,
+	})
 	p.routes.Store(new(p.served.handler()))
 }
 

@@ -135,6 +135,10 @@ paths:
       operationId: trimStream
       summary: Permanently delete a stream's rows before a position or a time
       description: A bare seq is in the current epoch. It gets 400 if it falls within the stream's live rows in an older epoch; use EPOCH.SEQ.
+      parameters:
+        - $ref: "#/components/parameters/deleteIfLast"
+        - $ref: "#/components/parameters/deleteIfMatch"
+        - $ref: "#/components/parameters/force"
       requestBody:
         required: true
         content:
@@ -152,6 +156,9 @@ paths:
     delete:
       operationId: deleteStream
       parameters:
+        - $ref: "#/components/parameters/deleteIfLast"
+        - $ref: "#/components/parameters/deleteIfMatch"
+        - $ref: "#/components/parameters/force"
         - name: purge
           in: query
           description: Remove the rows from storage in about three read graces (30 minutes by default) instead of after --gc-max-age. Also works on a stream that is already deleted.
@@ -206,7 +213,7 @@ paths:
     delete:
       operationId: deleteStreams
       summary: Permanently delete all streams with a name prefix
-      description: All writers upload their pending rows first. It is not atomic; after an error, repeat the request.
+      description: Each writer deletes the streams of its own shards. It is not atomic; after an error, repeat the request.
       parameters:
         - name: prefix
           in: query
@@ -214,6 +221,11 @@ paths:
           description: Literal text, not a pattern.
           schema: {type: string, minLength: 1}
         - $ref: "#/components/parameters/dryRun"
+        - $ref: "#/components/parameters/force"
+        - name: owned
+          in: query
+          description: Delete only in this writer's shards. Writers use it to call each other.
+          schema: {type: boolean, default: false}
         - name: purge
           in: query
           description: Also purge each stream, including those that are already deleted.
@@ -627,6 +639,21 @@ components:
       description: The client's request ID if it is 1 to 128 letters, digits, dots, underscores or hyphens; otherwise a generated ID.
       schema: {type: string, pattern: "^[A-Za-z0-9._-]{1,128}$"}
   parameters:
+    deleteIfLast:
+      name: if_last
+      in: query
+      description: Delete only if the stream's last row is at this position, or the stream is empty (none). Otherwise 412, with the position in current.
+      schema: {type: string, minLength: 1}
+    deleteIfMatch:
+      name: If-Match
+      in: header
+      description: An alternative to if_last. The position may be quoted.
+      schema: {type: string, minLength: 1}
+    force:
+      name: force
+      in: query
+      description: Proceed without a writer that cannot be reached, instead of failing with unpublished-rows. Rows that are only on its disk may return.
+      schema: {type: boolean, default: false}
     wait:
       name: wait
       in: query
@@ -946,7 +973,9 @@ components:
         prefix: {type: string}
         streams: {type: integer}
         sample: {type: array, items: {type: string}, description: The first ten names.}
-        skipped_shards: {type: array, items: {type: integer}, description: Shards whose writer could not be asked to upload. Rows on its disk were not deleted.}
+        skipped_shards: {type: array, items: {type: integer}, description: Shards whose writer could not be reached. Rows on its disk are not included.}
+        epoch: {type: integer, description: The epoch of shards.}
+        shards: {type: array, items: {type: integer}, description: The shards that a request with owned covered.}
         dry_run: {type: boolean}
         purging: {type: boolean}
     Trim:
@@ -969,6 +998,7 @@ components:
         live_from: {$ref: "#/components/schemas/Position"}
         deleted: {type: boolean}
         purging: {type: boolean, description: The purge is scheduled; an auditor carries it out.}
+        skipped_shards: {type: array, items: {type: integer}, description: The shard of the stream if force was needed.}
         unchanged: {type: boolean, description: A trim with before found no row to delete.}
     Consumer:
       type: object
@@ -1041,6 +1071,7 @@ components:
             - too-many-consumers
             - trimmed
             - unauthenticated
+            - unpublished-rows
             - unsupported-encoding
             - unsupported-media-type
         title: {type: string}

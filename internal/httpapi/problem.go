@@ -104,6 +104,7 @@ var kinds = []struct {
 	{streamops.ErrNoRule, http.StatusNotFound, "no-such-rule"},
 	{streamops.ErrNoCursor, http.StatusNotFound, "no-such-consumer"},
 	{streamops.ErrTooManyCursors, http.StatusConflict, "too-many-consumers"},
+	{broker.ErrUnpublished, http.StatusConflict, "unpublished-rows"},
 	{catalog.ErrForked, http.StatusConflict, "forked"},
 	{coldload.ErrTrimmed, http.StatusGone, "trimmed"},
 	{coldload.ErrDeleted, http.StatusGone, "deleted"},

@@ -30,7 +30,7 @@ const (
 
 // forwardedHeaders are the request headers that an owner receives.
 var forwardedHeaders = []string{
-	"Authorization", "Accept", "Content-Type", "Content-Encoding", "If-Match", "If-None-Match", "Traceparent", "Tracestate",
+	"Authorization", "Accept", "Content-Type", "Content-Encoding", "Traceparent", "Tracestate",
 	idempotencyHeader, lastEventHeader, endMarkerHeader, requestHeader,
 }
 

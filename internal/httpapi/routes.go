@@ -87,10 +87,10 @@ func (s *server) table() []route {
 		appends(rowsPattern, s.append, "ack", "producer", "sequence", "if_last", "format", "time_field", "txn"),
 		appends("/v1/rows", s.appendMany, "ack"),
 		rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow"),
-		unary("POST", streamPattern+"/trim", ScopeAdmin, s.trim),
-		unary("DELETE", streamPattern, ScopeAdmin, s.remove, "purge"),
+		unary("POST", streamPattern+"/trim", ScopeAdmin, replying(s, s.trim), "if_last", "force"),
+		unary("DELETE", streamPattern, ScopeAdmin, replying(s, s.remove), "purge", "if_last", "force"),
 		giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit", "details", "cursors")),
-		managed(unary("DELETE", "/v1/streams", ScopeAdmin, replying(s, s.removePrefix), "prefix", "dry_run", "purge")),
+		managed(unary("DELETE", "/v1/streams", ScopeAdmin, replying(s, s.removePrefix), "prefix", "dry_run", "purge", "force", "owned")),
 		managed(unary("GET", retentionPattern, ScopeRead, replying(s, s.listRules))),
 		managed(unary("PUT", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "age", "dry_run")),
 		managed(unary("DELETE", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "dry_run")),
@@ -176,6 +176,9 @@ func (s *server) asked(r route) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		err := checkQuery(req.URL.RawQuery, r.query)
+		if err == nil && r.Method != http.MethodGet && r.Pattern != "/v1/rows" && !slices.Contains(r.query, "if_last") {
+			err = refuseCondition(req.Header)
+		}
 		if err == nil && r.gives != "" {
 			// JSON is for those who know no more of NDJSON than that.
 			err = mustAccept(req.Header, r.gives, jsonType)

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -14,7 +15,7 @@ func TestStreamJobRoutes(t *testing.T) {
 	x := tiertest.New(t, nil)
 	x.Slot(tiertest.Write{Stream: "s", Rows: 3, Size: 8}, tiertest.Write{Stream: "/", Rows: 1, Size: 8})
 	reader, err := coldload.New(x.Catalog, x.Classes, coldload.Config{})
-	if err != nil {
+	if err = errors.Join(err, x.Catalog.ReleaseChain(t.Context(), x.Chain, x.Owner, x.Term)); err != nil {
 		t.Fatal(err)
 	}
 	d := setup{Reader: reader, Catalog: x.Catalog, Epoch: 1, Shards: 1, Streams: streamops.New(x.Catalog, x.Classes, reader)}

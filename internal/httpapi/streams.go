@@ -30,16 +30,6 @@ type StreamOut struct {
 	Details     *StreamDetails `json:"details,omitempty"`
 }
 
-// Trimmed is the answer to a trim and to a delete.
-type Trimmed struct {
-	Stream   string   `json:"stream"`
-	LiveFrom Position `json:"live_from"`
-	Deleted  bool     `json:"deleted,omitempty"`
-	Purging  bool     `json:"purging,omitempty"`
-	// Unchanged means that a trim by time found no row to delete.
-	Unchanged bool `json:"unchanged,omitempty"`
-}
-
 // Limits of a list.
 const (
 	defaultList = 1000
@@ -100,33 +90,6 @@ func limitOf(text string, standard, most int) (int, error) {
 	return n, nil
 }
 
-// trim gives up a stream's rows below a position.
-func (s *server) trim(w http.ResponseWriter, r *http.Request) {
-	out, err := s.trimmed(w, r)
-	if err != nil {
-		s.fail(w, r, err)
-		return
-	}
-	reply(w, http.StatusOK, out)
-}
-
-func (s *server) trimmed(w http.ResponseWriter, r *http.Request) (out Trimmed, err error) {
-	stream, session := r.PathValue("stream"), s.session(w, r)
-	below, before, err := belowOf(w, r)
-	if err != nil {
-		return out, err
-	}
-	if before != "" {
-		return trimBefore(w, r, session, before)
-	}
-	pos, err := broker.ParsePosition("below", below, session.Epoch())
-	if err != nil {
-		return out, err
-	}
-	st, err := session.Trim(r.Context(), stream, pos)
-	return Trimmed{Stream: st.Name, LiveFrom: Position(st.LiveFrom)}, err
-}
-
 // belowOf reads {"below": "SEQ or TOKEN"}; a bare number will do. The alternative is {"before": "TIME"}.
 func belowOf(w http.ResponseWriter, r *http.Request) (below, before string, _ error) {
 	var in struct {
@@ -163,19 +126,4 @@ func decodeBody(w http.ResponseWriter, r *http.Request, most int64, to any) erro
 		return fmt.Errorf("%w: read the body: unexpected data after the JSON document", broker.ErrInvalid)
 	}
 	return nil
-}
-
-func (s *server) remove(w http.ResponseWriter, r *http.Request) {
-	q := r.URL.Query()
-	purge, err := strconv.ParseBool(q.Get("purge"))
-	if err != nil && q.Has("purge") {
-		s.fail(w, r, fmt.Errorf("%w: purge=%q: use true or false", broker.ErrInvalid, q.Get("purge")))
-		return
-	}
-	st, err := s.session(w, r).Delete(r.Context(), r.PathValue("stream"), purge)
-	if err != nil {
-		s.fail(w, r, err)
-		return
-	}
-	reply(w, http.StatusOK, Trimmed{Stream: st.Name, LiveFrom: Position(st.LiveFrom), Deleted: true, Purging: purge})
 }

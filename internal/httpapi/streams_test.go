@@ -44,7 +44,7 @@ func TestTrimAndDelete(t *testing.T) {
 	s := newSite(t, 1)
 	res := s.append("a", "1", "2", "3")
 	// Not absorbed yet: the owner makes it so, a reader cannot.
-	if _, p := ask(t, s, false, "POST", "/v1/streams/a/trim", `{"below":"2"}`); p.Code != "no-such-stream" {
+	if _, p := ask(t, s, false, "POST", "/v1/streams/a/trim", `{"below":"2"}`); p.Code != "not-owner" || p.Owner != s.owner.URL {
 		t.Errorf("a reader, of what only the owner has: %+v", p)
 	}
 	w, p := ask(t, s, true, "POST", "/v1/streams/a/trim", fmt.Sprintf(`{"below":%q}`, res.Token(res.First+1)))

@@ -3,6 +3,7 @@ package streamops
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -15,7 +16,8 @@ import (
 
 // DeleteOptions of DeletePrefix.
 type DeleteOptions struct {
-	DryRun bool
+	// Only, if set, limits the delete to some of the matching streams.
+	Only func(stream string) bool
 	// Purge also schedules a purge, and includes streams that are already deleted.
 	Purge bool
 }
@@ -24,6 +26,14 @@ type DeleteOptions struct {
 type Deletion struct {
 	Streams int      `json:"streams"`
 	Sample  []string `json:"sample"` // the first names
+}
+
+// Add counts other streams too.
+func (d *Deletion) Add(other Deletion) {
+	d.Streams, d.Sample = d.Streams+other.Streams, append(d.Sample, other.Sample...)
+	slices.Sort(d.Sample)
+	d.Sample = slices.Compact(d.Sample)
+	d.Sample = d.Sample[:min(len(d.Sample), sampleSize)]
 }
 
 const (
@@ -59,7 +69,7 @@ func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptio
 		return nil
 	}
 	err := EachStream(ctx, m.cat, prefix, "", func(s *catalog.Stream) (bool, error) {
-		if !s.Deleted || o.Purge {
+		if (!s.Deleted || o.Purge) && (o.Only == nil || o.Only(s.Name)) {
 			batch = append(batch, catalog.StreamCut{Name: s.Name, Delete: true})
 		}
 		if len(batch) < batchSize {
@@ -70,16 +80,13 @@ func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptio
 	if err == nil {
 		err = flush()
 	}
-	if err != nil && !o.DryRun {
+	if err != nil {
 		err = fmt.Errorf("deleting prefix %q stopped after %d streams; repeat it to continue: %w", prefix, done.Streams, err)
 	}
 	return done, err
 }
 
 func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o DeleteOptions) error {
-	if o.DryRun {
-		return nil
-	}
 	deleted, err := catalog.TrimStreams(ctx, m.cat, cuts)
 	if err != nil || !o.Purge {
 		return err
@@ -95,10 +102,23 @@ func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o D
 // TrimBefore deletes a stream's uploaded rows up to the first whose timestamp is t or later.
 // unchanged reports that there was no such row to delete.
 func (m *Manager) TrimBefore(ctx context.Context, stream string, t time.Time) (s catalog.Stream, unchanged bool, err error) {
+	return m.trimBefore(ctx, stream, t, true)
+}
+
+// TrimWithin is TrimBefore, but fails with catalog.ErrBeyondTip unless an uploaded row is kept.
+// Rows that are not uploaded yet therefore cannot change its result.
+func (m *Manager) TrimWithin(ctx context.Context, stream string, t time.Time) (s catalog.Stream, unchanged bool, err error) {
+	return m.trimBefore(ctx, stream, t, false)
+}
+
+func (m *Manager) trimBefore(ctx context.Context, stream string, t time.Time, toEnd bool) (s catalog.Stream, unchanged bool, err error) {
 	if err := segment.CheckStream(stream); err != nil {
 		return s, false, err
 	}
 	s, err = m.cat.Stream(ctx, stream)
+	if err == nil && !toEnd && s.Last.Less(s.LiveFrom) {
+		err = catalog.ErrBeyondTip
+	}
 	if err != nil || s.Last.Less(s.LiveFrom) {
 		return s, err == nil, err
 	}
@@ -108,6 +128,9 @@ func (m *Manager) TrimBefore(ctx context.Context, stream string, t time.Time) (s
 			return s, false, fmt.Errorf("find the first row to keep: %w", err)
 		}
 		below = row.Pos()
+	}
+	if !toEnd && s.Last.Less(below) {
+		return s, false, catalog.ErrBeyondTip
 	}
 	// LiveFrom can advance without passing a row of this stream, so only the first row shows whether
 	// any is deleted. If it is unreadable, it counts as deleted: that must not prevent the trim.

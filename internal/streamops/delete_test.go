@@ -12,9 +12,9 @@ func TestDeletePrefixWorksInBatches(t *testing.T) {
 	if _, err := w.DeletePrefix(w.ctx, "", DeleteOptions{}); !errors.Is(err, ErrInvalid) {
 		t.Errorf("empty prefix: %v", err)
 	}
-	for i, want := range []int{2501, 2501, 0} {
+	for i, want := range []int{2501, 0} {
 		w.calls.Store(0)
-		got, err := w.DeletePrefix(w.ctx, "t/", DeleteOptions{DryRun: i == 0})
+		got, err := w.DeletePrefix(w.ctx, "t/", DeleteOptions{})
 		if err != nil || got.Streams != want || len(got.Sample) != min(want, sampleSize) || w.calls.Load() > 7 {
 			t.Errorf("run %d: %+v, %v, in %d catalog operations", i, got, err, w.calls.Load())
 		}

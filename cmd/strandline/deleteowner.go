@@ -1,0 +1,110 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// deletion is a trim or a delete, in both forms that a command may need.
+type deletion struct {
+	force bool
+	// here runs on the catalog. It fails with the owner's address if the owner must run it.
+	here func(s *broker.Session, tops []catalog.Topology, force bool) error
+	// atServer runs at the server that --server names, or at that owner.
+	atServer func(*client.Client) error
+}
+
+// runDeletion runs d at its target.
+func (a *app) runDeletion(ctx context.Context, tg target, mode node.Mode, d deletion) (err error) {
+	if tg.at.server != "" {
+		return a.withTarget(ctx, tg, mode, d.atServer)
+	}
+	t, err := tg.backend.open(ctx, mode)
+	if err != nil {
+		return err
+	}
+	defer func() { err = closing(err, t) }()
+	return a.deleteDirectly(ctx, t, &tg.at.caller, d)
+}
+
+// deleteDirectly runs d on an opened deployment, or at the owner if there is one.
+func (a *app) deleteDirectly(ctx context.Context, t *tier, caller *callerFlags, d deletion) error {
+	session, tops, err := commandSession(ctx, t, 0)
+	if err != nil {
+		return err
+	}
+	err = d.here(session, tops, false)
+	if elsewhere, ok := errors.AsType[*localtier.NotOwnerError](err); ok {
+		owner, cause := a.reachWriter(ctx, session, elsewhere.Owner, caller)
+		if cause == nil {
+			if cause = asked(d.atServer(owner)); !errors.Is(cause, client.ErrForbidden) && !errors.Is(cause, client.ErrUnreachable) {
+				return cause
+			}
+		}
+		err = broker.RefuseDelete(elsewhere.Shard, fmt.Sprintf("its writer at %s cannot be asked to delete them (%v); fix that", elsewhere.Owner, cause))
+	}
+	if d.force && errors.Is(err, broker.ErrUnpublished) {
+		return d.here(session, tops, true)
+	}
+	return err
+}
+
+// reachWriter returns a client for the writer at an address from the catalog.
+func (a *app) reachWriter(ctx context.Context, s *broker.Session, address string, caller *callerFlags) (*client.Client, error) {
+	cfg, err := a.clientConfig(caller)
+	if err != nil {
+		return nil, err
+	}
+	header := http.Header{}
+	if cfg.Token != nil {
+		token, err := cfg.Token(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if token != "" {
+			header.Set("Authorization", "Bearer "+token)
+		}
+	}
+	if err := probeWriter(ctx, cfg.HTTP.Transport, s.Deployment(), address, header); err != nil {
+		return nil, err
+	}
+	cfg.URL = address
+	return client.New(cfg)
+}
+
+// deleteStreamDirectly is deleteDirectly for one stream, and returns that stream afterwards.
+func (a *app) deleteStreamDirectly(ctx context.Context, tg target, stream string, d deletion) (s catalog.Stream, err error) {
+	t, err := tg.backend.open(ctx, node.ModeWrite)
+	if err != nil {
+		return s, err
+	}
+	defer func() { err = closing(err, t) }()
+	if err = a.deleteDirectly(ctx, t, &tg.at.caller, d); err != nil {
+		return s, explainMissing(stream, err)
+	}
+	return t.Catalog.Stream(ctx, stream)
+}
+
+func explainMissing(stream string, err error) error {
+	if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, client.ErrNoStream) {
+		return noSuchStream(stream)
+	}
+	return err
+}
+
+// warnSkipped reports the shards in which a delete was forced.
+func (a *app) warnSkipped(shards []segment.Shard) {
+	if len(shards) > 0 {
+		fmt.Fprintf(a.err, "strandline: warning: shards %v have no reachable writer; rows that it has not uploaded were not deleted and "+
+			"may return: run this again once they have one\n", shards)
+	}
+}

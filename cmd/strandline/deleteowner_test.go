@@ -1,0 +1,70 @@
+package main
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/strandline/strandline"
+	"github.com/strandline/strandline/client"
+)
+
+func TestDeletesReachTheOwner(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	up := startUp(t, dir, "--shards", "1", "--segment-age", "1h")
+	direct := func(args string) result { return cli(t, "", with(strings.Fields(args), "--dir", dir)...) }
+	for stream, args := range map[string]string{
+		"whole": "rm whole --json", "purged": "rm purged --purge", "p/1": "rm --prefix p/ --yes", "aged": "trim aged --before 2999-01-01",
+	} {
+		cli(t, "a\nb\n", "append", stream, "--server", up.url).want(t, exitOK)
+		direct(args).want(t, exitOK)
+		cli(t, "c\n", "append", stream, "--server", up.url, "--ack", "shared").want(t, exitOK)
+		direct("cat "+stream).wantRows(t, "c", false)
+	}
+	cli(t, "a\nb\n", "append", "s", "--server", up.url).want(t, exitOK)
+	direct("rm --prefix s --dry-run").want(t, exitOK, "matches 1 stream")
+	direct("trim s 14").want(t, exitOK)
+	direct("cat s").wantRows(t, "b", false)
+}
+
+// wantDeletesRefused needs a directory whose stream s has the published row a, and a writer that cannot be asked.
+func wantDeletesRefused(t *testing.T, dir, cause string) {
+	t.Helper()
+	direct := func(args string) result { return cli(t, "", with(strings.Fields(args), "--dir", dir)...) }
+	for _, args := range []string{"rm s", "rm s --purge", "rm --prefix s --yes", "trim s --before 2999-01-01", "trim s 3"} {
+		direct(args).want(t, exitFailed, "nothing was deleted", cause, "--force")
+	}
+	direct("trim s --before 2000-01-01").want(t, exitOK)
+	direct("cat s").wantRows(t, "a", true)
+	direct("rm s --force").want(t, exitOK, "may return")
+	direct("rm --prefix s --yes --force").want(t, exitOK, "may return")
+}
+
+func TestDeletesFailWithoutTheOwner(t *testing.T) {
+	t.Parallel()
+	t.Run("address reused", func(t *testing.T) {
+		t.Parallel()
+		other := startUp(t, t.TempDir(), "--shards", "1")
+		cli(t, "x\n", "append", "s", "--server", other.url).want(t, exitOK)
+		dir := t.TempDir()
+		up := startUp(t, dir, "--shards", "1", "--segment-age", "1h", "--advertise", other.url)
+		cli(t, "a\n", "append", "s", "--server", up.url, "--ack", "shared").want(t, exitOK)
+		cli(t, "b\n", "append", "s", "--server", up.url).want(t, exitOK)
+		wantDeletesRefused(t, dir, "another deployment")
+		cli(t, "", "cat", "s", "--server", other.url).wantRows(t, "x", false)
+	})
+	t.Run("embedded", func(t *testing.T) {
+		t.Parallel()
+		dir := t.TempDir()
+		db, err := strandline.Open(t.Context(), strandline.Options{Dir: dir, Shards: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = db.AppendRows(t.Context(), "s", []strandline.Record{{Payload: []byte("a")}}, strandline.AppendOptions{Ack: client.AckShared})
+		wantDeletesRefused(t, dir, "embeds")
+		if err := errors.Join(err, db.Close()); err != nil {
+			t.Fatal(err)
+		}
+	})
+}

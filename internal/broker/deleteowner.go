@@ -1,0 +1,167 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// A delete changes only the catalog, so it is final only if the catalog has every acknowledged row
+// and no append comes in between. The shard's owner ensures both. Without an owner, the last one
+// must be known to have published everything.
+
+// ErrUnpublished means that a shard may have acknowledged rows that a delete would miss.
+var ErrUnpublished = errors.New("a shard may have unpublished rows")
+
+// holder is who may have a chain's unpublished rows.
+type holder struct {
+	chain segment.Chain
+	term  segment.Term
+	state holderState
+	owner string // the last known address
+}
+
+type holderState int
+
+const (
+	heldByNobody holderState = iota // the catalog has every row
+	heldHere
+	heldByPeer     // a process with a lease and an address
+	heldByEmbedded // a process with a lease and no address
+	heldByStopped
+)
+
+// holderOf classifies a chain. paused means that this process has paused its shard of that number.
+func (s *Session) holderOf(ctx context.Context, row *catalog.ChainRow, now time.Time, paused bool) holder {
+	h := holder{chain: row.Chain, term: row.Term, owner: strings.TrimSuffix(row.Address, "/")}
+	leased := now.Before(row.LeaseEnd)
+	switch {
+	case row.Closed || row.Term == 0:
+		return holder{chain: row.Chain}
+	case paused && row.Epoch == s.number && s.writer.Term(row.Shard) == row.Term:
+		h.state = heldHere
+	case leased && h.owner != "":
+		h.state = heldByPeer
+	case leased:
+		h.state = heldByEmbedded
+	case !s.leftNoRows(ctx, row):
+		h.state = heldByStopped
+	}
+	return h
+}
+
+// refusal explains why a delete cannot cover the chain.
+func (h *holder) refusal() error {
+	why := "its writer stopped before it uploaded them; restart that writer"
+	switch h.state {
+	case heldByPeer:
+		why = "its writer at " + h.owner + " cannot be reached; retry when it can"
+	case heldByEmbedded:
+		why = "its writer has no address, so it is probably a program that embeds Strandline; delete through that program or stop it"
+	default:
+	}
+	return RefuseDelete(h.chain.Shard, why)
+}
+
+// RefuseDelete returns the ErrUnpublished of a shard, given the cause and its remedy.
+func RefuseDelete(shard segment.Shard, why string) error {
+	return fmt.Errorf("%w: nothing was deleted from shard %d: %s, or force the delete (rm --force, or force=true), after which those rows may return",
+		ErrUnpublished, shard, why)
+}
+
+// streamHolder returns who may have a stream's unpublished rows, in any epoch that is not closed.
+func (s *Session) streamHolder(ctx context.Context, stream string, paused bool) (h holder, _ error) {
+	tops, err := s.catalog.Topologies(ctx)
+	if err != nil {
+		return h, err
+	}
+	now, err := s.catalog.Now(ctx)
+	if err != nil {
+		return h, err
+	}
+	for i := range tops {
+		if tops[i].State == catalog.TopologyClosed {
+			continue
+		}
+		row, err := s.catalog.Chain(ctx, segment.Chain{Epoch: tops[i].Epoch, Shard: segment.ShardOf(stream, tops[i].Shards)})
+		if errors.Is(err, catalog.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return h, err
+		}
+		if h = s.holderOf(ctx, &row, now, paused); h.state != heldByNobody {
+			return h, nil
+		}
+	}
+	return holder{}, nil
+}
+
+// pause is Writer.PauseStreams, but pauses nothing if this process has no such shard or is releasing it.
+func (s *Session) pause(ctx context.Context, name string, prefix bool) (shards []segment.Shard, resume func(), err error) {
+	if s.writer != nil && (prefix || s.Owns(s.ChainOf(name))) {
+		if shards, resume, err = s.writer.PauseStreams(ctx, name, prefix); err == nil {
+			return shards, resume, nil
+		}
+		if !Moved(err) && !errors.Is(err, localtier.ErrClosed) {
+			return nil, nil, fmt.Errorf("nothing was deleted, because pending rows could not be uploaded: %w", err)
+		}
+	}
+	return nil, func() {}, nil
+}
+
+// withAllRows runs change while the catalog has every acknowledged row of a stream and none is
+// appended. It returns the stream's shard if o.Force made it run without that guarantee.
+func (s *Session) withAllRows(ctx context.Context, stream string, o DeleteOptions, change func() error) (skipped []segment.Shard, _ error) {
+	paused, resume, err := s.pause(ctx, stream, false)
+	if err != nil {
+		return nil, err
+	}
+	defer resume()
+	h, err := s.streamHolder(ctx, stream, paused != nil)
+	switch {
+	case err != nil:
+		return nil, err
+	case h.state == heldHere, h.state == heldByNobody:
+	case h.state == heldByPeer && !s.ownerTried(o.Force):
+		return nil, &localtier.NotOwnerError{Stream: stream, Shard: h.chain.Shard, Owner: h.owner}
+	case h.state == heldByEmbedded && s.Owns(h.chain):
+		return nil, fmt.Errorf("%w: shard %d is moving to a new epoch; retry", ErrBusy, h.chain.Shard)
+	case !o.Force || o.IfLast != "":
+		return nil, h.refusal()
+	default:
+		skipped = []segment.Shard{h.chain.Shard}
+	}
+	if err := s.checkLast(ctx, stream, o.IfLast); err != nil {
+		return nil, err
+	}
+	if err := change(); err != nil || skipped != nil {
+		return skipped, err
+	}
+	// A writer that took the shard meanwhile may have acknowledged rows before the commit.
+	after, err := s.streamHolder(ctx, stream, paused != nil)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("the published rows are deleted, but others may remain; repeat the request: %w", err)
+	case after == h:
+		return nil, nil
+	case o.IfLast == "" && after.state == heldByPeer && after.term != h.term:
+		return nil, &localtier.NotOwnerError{Stream: stream, Shard: after.chain.Shard, Owner: after.owner}
+	}
+	return nil, movedDuringDelete(cmp.Or(after.chain, h.chain).Shard)
+}
+
+// ownerTried reports whether the request has already failed to reach a shard's owner. A command
+// tries the owner itself before it forces a delete.
+func (s *Session) ownerTried(force bool) bool { return s.fallback || force && s.role == RoleCommand }
+
+func movedDuringDelete(shard segment.Shard) error {
+	return &UnreachableError{Cause: fmt.Errorf("shard %d changed its owner during the delete, so rows may remain", shard)}
+}

@@ -1,0 +1,243 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// PrefixDelete deletes all streams whose name starts with Prefix.
+type PrefixDelete struct {
+	Prefix string
+	// DryRun only counts the streams. Purge and Force are as in DeleteOptions.
+	DryRun, Purge, Force bool
+	// OwnedOnly limits it to this process's shards. Another writer sets it.
+	OwnedOnly bool
+}
+
+// PrefixDeleted is the result of DeletePrefix.
+type PrefixDeleted struct {
+	streamops.Deletion
+	// Skipped shards had no reachable writer, and may have rows that return.
+	Skipped []segment.Shard
+	// Owned are the chains that an OwnedOnly request covered.
+	Owned []segment.Chain
+}
+
+// DeletePrefix is Delete for many streams. Each owner deletes those of its own shards. It is not
+// atomic: after an error, repeat it.
+func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDeleted, error) {
+	d := &prefixDeletion{Session: s, q: q, out: PrefixDeleted{Deletion: streamops.Deletion{Sample: []string{}}}}
+	if err := cmp.Or(s.Authorize(access.Admin), streamops.CheckDeletePrefix(q.Prefix)); err != nil {
+		return d.out, err
+	}
+	if s.trimmer == nil {
+		return d.out, ErrCannotDelete
+	}
+	if q.DryRun {
+		err := d.count(ctx)
+		return d.out, err
+	}
+	for began := time.Now(); ; {
+		err := d.attempt(ctx)
+		if !errors.Is(err, errShardMoved) {
+			return d.out, err
+		}
+		if d.Session = s.As(s.caller); time.Since(began) > s.opts.Hold || sleep(ctx, holdPoll) != nil {
+			return d.out, &UnreachableError{Cause: err}
+		}
+	}
+}
+
+var errShardMoved = errors.New("a shard changed its owner during the delete, so streams may remain")
+
+// prefixDeletion is one call of DeletePrefix.
+type prefixDeletion struct {
+	*Session
+	q   PrefixDelete
+	out PrefixDeleted
+}
+
+func (d *prefixDeletion) count(ctx context.Context) (err error) {
+	if d.role == RoleCommand && !d.q.Force {
+		holders, err := d.holders(ctx, nil)
+		if err = cmp.Or(err, referToPeer(holders)); err != nil {
+			return err
+		}
+	}
+	d.out.Skipped, err = d.Streams(ctx, StreamQuery{Prefix: d.q.Prefix}, func(st *Stream) error {
+		if !st.Deleted || d.q.Purge {
+			d.out.Add(streamops.Deletion{Streams: 1, Sample: []string{st.Name}})
+		}
+		return nil
+	})
+	return err
+}
+
+func referToPeer(holders []holder) error {
+	for _, h := range holders {
+		if h.state == heldByPeer {
+			return &localtier.NotOwnerError{Shard: h.chain.Shard, Owner: h.owner}
+		}
+	}
+	return nil
+}
+
+// holders lists the chains that may have unpublished rows. They are all in one epoch.
+func (d *prefixDeletion) holders(ctx context.Context, paused []segment.Shard) (holders []holder, _ error) {
+	rows, err := d.catalog.Chains(ctx)
+	if err != nil {
+		return nil, err
+	}
+	now, err := d.catalog.Now(ctx)
+	for i := 0; i < len(rows) && err == nil; i++ {
+		if h := d.holderOf(ctx, &rows[i], now, slices.Contains(paused, rows[i].Shard)); h.state != heldByNobody {
+			holders = append(holders, h)
+		}
+	}
+	return holders, err
+}
+
+func (d *prefixDeletion) attempt(ctx context.Context) error {
+	d.out.Skipped = nil
+	var elsewhere []segment.Chain // covered by their owners, or skipped
+	var delegated []segment.Chain // of those, the ones that their owners covered
+	if !d.q.OwnedOnly {
+		// Own shards are paused only afterwards, or two writers could wait for each other.
+		var err error
+		if delegated, elsewhere, err = d.deleteAtPeers(ctx); err != nil {
+			return err
+		}
+	}
+	paused, resume, err := d.pause(ctx, d.q.Prefix, true)
+	if err != nil {
+		return err
+	}
+	defer resume()
+	before, err := d.holdersExcept(ctx, paused, elsewhere)
+	if err != nil {
+		return err
+	}
+	d.out.Owned = nil
+	for _, h := range before {
+		if h.state != heldHere {
+			return errShardMoved
+		}
+		d.out.Owned = append(d.out.Owned, h.chain)
+	}
+	if d.q.OwnedOnly {
+		err = d.deleteIn(ctx, d.out.Owned, true)
+	} else {
+		err = d.deleteIn(ctx, delegated, false)
+	}
+	if err != nil {
+		return err
+	}
+	after, err := d.holdersExcept(ctx, paused, elsewhere)
+	if err == nil && !slices.Equal(before, after) {
+		return errShardMoved
+	}
+	return err
+}
+
+// holdersExcept returns the holders that the rest of the delete depends on.
+func (d *prefixDeletion) holdersExcept(ctx context.Context, paused []segment.Shard, done []segment.Chain) ([]holder, error) {
+	holders, err := d.holders(ctx, paused)
+	return slices.DeleteFunc(holders, func(h holder) bool {
+		return slices.Contains(done, h.chain) || d.q.OwnedOnly && h.state != heldHere
+	}), err
+}
+
+// deleteIn deletes the matching streams that are in the given chains, or with inside false, all others.
+func (d *prefixDeletion) deleteIn(ctx context.Context, chains []segment.Chain, inside bool) (err error) {
+	c, shards := segment.Chain{}, uint32(1)
+	if len(chains) > 0 {
+		c = chains[0]
+		if shards, err = d.shardsIn(ctx, c.Epoch); err != nil {
+			return err
+		}
+	}
+	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: func(stream string) bool {
+		c.Shard = segment.ShardOf(stream, shards)
+		return slices.Contains(chains, c) == inside
+	}})
+	d.out.Add(done)
+	return err
+}
+
+// deleteAtPeers returns the chains whose owners deleted their streams, and those together with
+// the chains whose published rows are all that this process must delete.
+func (d *prefixDeletion) deleteAtPeers(ctx context.Context) (delegated, handled []segment.Chain, _ error) {
+	holders, err := d.holders(ctx, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	holders = slices.DeleteFunc(holders, func(h holder) bool { return d.serves(ctx, h.chain) || h.state == heldByEmbedded && d.Owns(h.chain) })
+	if err := referToPeer(holders); err != nil && !d.Forwards() && !d.ownerTried(d.q.Force) {
+		return nil, nil, err
+	}
+	byOwner := map[string][]holder{}
+	for _, h := range holders {
+		if h.state == heldByPeer && d.Forwards() {
+			byOwner[h.owner] = append(byOwner[h.owner], h)
+		} else if err := d.skip(h); err != nil {
+			return nil, nil, err
+		}
+		handled = append(handled, h.chain)
+	}
+	for _, owner := range slices.Sorted(maps.Keys(byOwner)) {
+		covered, err := d.deleteAt(ctx, byOwner[owner])
+		if err != nil {
+			return nil, nil, err
+		}
+		delegated = append(delegated, covered...)
+	}
+	return delegated, handled, nil
+}
+
+func (d *prefixDeletion) skip(holders ...holder) error {
+	for _, h := range holders {
+		if !d.q.Force {
+			return h.refusal()
+		}
+		d.out.Skipped = append(d.out.Skipped, h.chain.Shard)
+	}
+	slices.Sort(d.out.Skipped)
+	return nil
+}
+
+// deleteAt asks the owner of some chains, and returns those in which it deleted.
+func (d *prefixDeletion) deleteAt(ctx context.Context, holders []holder) ([]segment.Chain, error) {
+	owner := holders[0].owner
+	if d.peers.silent(ctx, owner) {
+		return nil, d.skip(holders...)
+	}
+	ctx, stop := d.peers.whileOwner(ctx, holders[0].chain, owner)
+	defer stop()
+	got, err := d.peers.remote.DeletePrefix(ctx, owner, d.caller, PrefixDelete{Prefix: d.q.Prefix, Purge: d.q.Purge, OwnedOnly: true})
+	if errors.Is(err, errors.ErrUnsupported) { // an older writer can only publish its rows
+		if _, err = d.peers.remote.Flush(ctx, owner, d.caller); err == nil {
+			return nil, nil
+		}
+	}
+	if failed, ok := errors.AsType[*UnreachableError](err); ok && (!failed.Sent || d.q.Force) {
+		return nil, d.skip(holders...)
+	}
+	if err != nil {
+		return nil, err
+	}
+	d.out.Add(got.Deletion)
+	missing := slices.DeleteFunc(holders, func(h holder) bool { return slices.Contains(got.Owned, h.chain) })
+	if len(missing) > 0 && !d.q.Force { // it is handing them over, or has restarted on an empty disk
+		return nil, errShardMoved
+	}
+	return got.Owned, d.skip(missing...)
+}

@@ -1,0 +1,144 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/strandline/strandline/segment"
+	"golang.org/x/sync/errgroup"
+)
+
+// streamPause holds the appends to one stream, or to all streams with a prefix, in one shard.
+type streamPause struct {
+	name   string
+	prefix bool
+	ended  chan struct{}
+}
+
+func (p *streamPause) covers(stream string) bool {
+	return stream == p.name || p.prefix && strings.HasPrefix(stream, p.name)
+}
+
+// errPaused makes an append wait for request.paused and try again.
+var errPaused = errors.New("the stream's appends are paused")
+
+// PauseStreams publishes the acknowledged rows of a stream, and holds its further appends until
+// resume is called. The catalog has the stream's true end meanwhile, so a delete in that time is
+// ordered with every append. With prefix, it covers all streams whose name starts with name, in the
+// shards that it returns. It uploads only shards with pending rows of those streams, within the
+// budget for shared acknowledgements.
+func (w *Writer) PauseStreams(ctx context.Context, name string, prefix bool) (shards []segment.Shard, resume func(), err error) {
+	logs := w.held()
+	if !prefix {
+		s, err := w.route(ctx, name)
+		if err != nil {
+			return nil, nil, err
+		}
+		logs = []*shardLog{s}
+	}
+	p, paused := &streamPause{name: name, prefix: prefix, ended: make(chan struct{})}, 0
+	release := func() {
+		for _, s := range logs[:paused] {
+			s.endPause(p)
+		}
+		close(p.ended)
+	}
+	for _, s := range logs { // in order, so that two pauses cannot wait for each other
+		if err := s.beginPause(ctx, p); err != nil {
+			release()
+			return nil, nil, err
+		}
+		shards, paused = append(shards, s.chain.Shard), paused+1
+	}
+	var g errgroup.Group
+	for _, s := range logs {
+		g.Go(func() error { return s.publishPaused(ctx, p) })
+	}
+	if err := g.Wait(); err != nil {
+		release()
+		return nil, nil, err
+	}
+	return shards, release, nil
+}
+
+// beginPause first waits for the end of every pause that overlaps p.
+func (s *shardLog) beginPause(ctx context.Context, p *streamPause) error {
+	for {
+		s.number.Lock()
+		i := slices.IndexFunc(s.pauses, func(other *streamPause) bool { return other.covers(p.name) || p.covers(other.name) })
+		if i < 0 {
+			s.pauses = append(s.pauses, p)
+			s.number.Unlock()
+			return nil
+		}
+		ended := s.pauses[i].ended
+		s.number.Unlock()
+		if err := awaitClosed(ctx, ended); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *shardLog) endPause(p *streamPause) {
+	s.number.Lock()
+	defer s.number.Unlock()
+	s.pauses = slices.DeleteFunc(s.pauses, func(other *streamPause) bool { return other == p })
+	s.pausesEnded.Add(1)
+}
+
+// checkPaused is called with the number lock held.
+func (s *shardLog) checkPaused(q *request) error {
+	for _, p := range s.pauses {
+		if p.covers(q.stream) {
+			q.paused = p.ended
+			return errPaused
+		}
+	}
+	return nil
+}
+
+func (s *shardLog) publishPaused(ctx context.Context, p *streamPause) error {
+	// An append whose caller has gone can still be on its way to the disk.
+	if queued := s.index.pending.findFunc(p.covers); queued != nil {
+		if err := awaitClosed(ctx, queued); err != nil {
+			return err
+		}
+	}
+	for {
+		if _, _, err := s.localSpan(); err != nil {
+			return err
+		}
+		id, err := s.lastUnpublished(ctx, p)
+		switch {
+		case errors.Is(err, errTipMoved), errors.Is(err, errNotHere): // published meanwhile
+		case err != nil || id == 0:
+			return err
+		default:
+			return s.waitShared(ctx, id)
+		}
+	}
+}
+
+// lastUnpublished returns the segment of the last unpublished row that p covers, or 0.
+func (s *shardLog) lastUnpublished(ctx context.Context, p *streamPause) (segment.ID, error) {
+	if !p.prefix {
+		_, id, err := s.lastLocal(ctx, p.name, s.chainRow().NextSeq)
+		return id, err
+	}
+	ends, _, err := s.streamEnds(ctx, 0)
+	var last segment.Seq
+	for stream, end := range ends {
+		if p.covers(stream) {
+			last = max(last, end)
+		}
+	}
+	if err != nil || last == 0 {
+		return 0, err
+	}
+	h := s.index.holds.begin()
+	defer h.end()
+	v, err := s.index.look(ctx, last, "", h)
+	return v.id, err
+}
