@@ -57,7 +57,7 @@ func (l *activityLog) sample() (*auditor.Summary, []health.Activity) {
 		{catalog.DutyGC, "streams purged", "Finished purging", "stream", ""},
 	} {
 		if n := now.Duties[string(k.duty)].Outcomes[k.outcome] - l.seen.Duties[string(k.duty)].Outcomes[k.outcome]; n > 0 {
-			l.recent = slices.Insert(l.recent, 0, health.Activity{time.Now().UTC(), k.verb + " " + countOf(n, k.noun) + k.rest + "."})
+			l.recent = slices.Insert(l.recent, 0, health.Activity{Time: time.Now().UTC(), Text: k.verb + " " + countOf(n, k.noun) + k.rest + "."})
 		}
 	}
 	l.seen, l.recent = now, l.recent[:min(len(l.recent), activityKept)]
