@@ -80,7 +80,7 @@ func (e *epoch) streamOrigin(ctx context.Context, stream string, to segment.Pos)
 // chainOrigin returns the origin of a chain's rows up to a position; zero is no bound. active means
 // that the chain has had a writer and is not closed. If the catalog fails, rows may be missing.
 func (b *Broker) chainOrigin(ctx context.Context, c segment.Chain, to segment.Pos) (_ Origin, active bool) {
-	if log := b.logOf(c); log.exists() {
+	if log := b.logOf(c); log.exists() && b.serves(ctx, c) { // a stopped log may have a successor
 		return Origin{Chain: c, Term: log.term}, true
 	}
 	row, err := b.catalog.Chain(ctx, c)

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bufio"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 )
@@ -37,4 +38,22 @@ func TestFollowAtFormerOwnerOutlivesTheNextOwner(t *testing.T) {
 	expect("one")
 	move(b, s.newPeer(1), "two")
 	expect("two")
+}
+
+func TestReadAtFormerOwnerIsMarkedAsPublishedRowsOnly(t *testing.T) {
+	t.Parallel()
+	a, b := newPeerPair(t)
+	s := a.site
+	_, stream := nameOnShard("s", 0)
+	a.expect("POST "+stream+"/rows", "one", http.StatusOK, `"last":1`)
+	s.must(a.writer.Close(t.Context()))
+	s.must(b.writer.Close(t.Context()))
+	b.own(0)
+	b.expect("POST "+stream+"/rows", "two", http.StatusOK, `"last":2`)
+	r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, stream+"/rows", http.NoBody), httptest.NewRecorder()
+	r.Header.Set(forwardHeader, forwardOff)
+	a.ServeHTTP(w, r)
+	if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), "one") || w.Header().Get(servedByHeader) != byColdLoad {
+		t.Errorf("%d %s with %v; want the published row, marked %s", w.Code, w.Body, w.Header(), byColdLoad)
+	}
 }
