@@ -37,15 +37,31 @@ func (s *Sim) startCallers() {
 	}
 	if s.cfg.incident == nil {
 		s.in(s.between(10*time.Second, s.cfg.Span), s.eventTerm)
+		s.in(s.between(10*time.Second, s.cfg.Span), s.freezeOwner)
 		s.in(s.between(10*time.Second, s.cfg.Span/2), s.loseOwnersDisk)
+	}
+}
+
+// firstStreamsOwner returns nil if that writer is not running.
+func (s *Sim) firstStreamsOwner() *process {
+	epochs := s.epochs()
+	t := epochs[len(epochs)-1]
+	return s.processes[s.check.rows[segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(streamNames[0], t.Shards)}].Address]
+}
+
+// freezeOwner stalls the owner of the first stream, often until it has been replaced.
+func (s *Sim) freezeOwner() {
+	if owner, d := s.firstStreamsOwner(), s.between(5*time.Second, 2*s.cfg.Lease); owner != nil {
+		s.note(owner.name, "stalls", d.String())
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		owner.stalledUntil = time.Now().Add(d)
 	}
 }
 
 // loseOwnersDisk kills the owner of the first stream. It restarts with an empty disk.
 func (s *Sim) loseOwnersDisk() {
-	epochs := s.epochs()
-	t := epochs[len(epochs)-1]
-	owner := s.processes[s.check.rows[segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(streamNames[0], t.Shards)}].Address]
+	owner := s.firstStreamsOwner()
 	if owner == nil {
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -199,14 +200,14 @@ func (c *httpClient) consume() {
 	c.outcome("ack", &r, "forked", "beyond-tip") // without an owner, only published rows can be acknowledged
 }
 
-// read reads a whole stream.
+// read reads a whole stream, with or without forwarding.
 func (c *httpClient) read() {
 	k := c.p.sim.check
 	c.stream = streamNames[c.rng.IntN(2)]
 	before := k.acknowledgedIn(c.stream)
-	r := c.do(http.MethodGet, "rows", "", http.Header{})
+	r := c.do(http.MethodGet, "rows", "", http.Header{"Strandline-Forward": {strconv.FormatBool(c.rng.IntN(3) > 0)}})
 	k.consecutive(ruleRead, c, r.lines, true)
-	code := c.outcome("read", &r, "no-such-stream", "trimmed", "deleted")
+	code := c.outcome("read", &r, "no-such-stream", "not-owner", "trimmed", "deleted")
 	if owner, err := segment.ParseToken("e" + r.header.Get("Strandline-Epoch") + ".t" + r.header.Get("Strandline-Term") + ".1"); err == nil && (code == "fine" || code == "no-such-stream") {
 		c.p.hit("broker read at the owner")
 		k.readAtOwner(c, owner, before, r.lines)
