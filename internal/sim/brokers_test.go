@@ -10,7 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/sim"
 )
 
-var brokerSeeds = flag.Uint64("brokerseeds", 20, "how many seeds TestBrokers runs, starting at -from")
+var brokerSeeds = flag.Uint64("brokerseeds", 40, "how many seeds TestBrokers runs, starting at -from")
 
 // TestBrokers runs appends, reads, follows and cursors through any writer, under random faults.
 func TestBrokers(t *testing.T) {
@@ -36,7 +36,7 @@ func TestBrokers(t *testing.T) {
 	for _, what := range coverage.Names() {
 		t.Logf("%6d %s", coverage[what], what)
 	}
-	if seeds < 20 {
+	if seeds < 40 {
 		return
 	}
 	for _, what := range coverage.Missing([]string{
