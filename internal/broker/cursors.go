@@ -93,8 +93,10 @@ func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID) bool {
 	if next = later(next, log.pos(first)); err != nil || !caughtUp || next.Epoch != log.chain.Epoch {
 		return false
 	}
-	for range log.epoch.diskRows(ctx, id.Stream, next.Seq, 0) {
-		return false
+	for row, err := range log.epoch.diskRows(ctx, id.Stream, next.Seq, 0) {
+		if err != nil || row.Seq >= next.Seq {
+			return false
+		}
 	}
 	return true
 }

@@ -4,8 +4,11 @@ package cluster
 
 import (
 	"context"
+	"slices"
 
+	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -17,6 +20,34 @@ func (r *run) objects(prefix string) map[string]string {
 		out[info.Key] = info.ETag
 	}
 	return out
+}
+
+// scheduleLateSlots brings the daily check of a chain forward if a frozen writer has uploaded a
+// slot whose position a later term had already filled and trimmed. Only that check deletes it. A
+// chain with any other slot below its trimmed position is left as it is, to be reported as a leak.
+func (r *run) scheduleLateSlots() (scheduled bool) {
+	bucket := absorb.Bucket{Set: objstore.Set{r.site.store}, Class: segment.ClassStandard}
+	for _, row := range retry(r, "read the chains", r.catalog.Chains) {
+		terms, err := r.catalog.Terms(r.ctx, row.Chain)
+		r.must(err)
+		late, leaked := false, false
+		for key := range r.objects(segment.SlotPrefix(row.Chain)) {
+			k, err := segment.ParseKey(key)
+			if err != nil || k.Kind != segment.KeySlot || k.ID >= row.Trimmed {
+				continue
+			}
+			slot, err := absorb.Read(r.ctx, bucket, row.Chain, k.ID)
+			superseded := err == nil && slices.ContainsFunc(terms, func(t catalog.TermRow) bool {
+				return t.Term > slot.Footer.Slot.Term && t.First != 0 && t.First <= k.ID
+			})
+			late, leaked = late || superseded, leaked || !superseded
+		}
+		if late && !leaked {
+			r.must(r.catalog.Arm(r.ctx, catalog.DutySweep, catalog.ChainID(row.Chain), "", 0))
+			scheduled = true
+		}
+	}
+	return scheduled
 }
 
 // judgeBucket checks, without fsck's code, that an idle bucket holds what refs name, the

@@ -22,6 +22,9 @@ func (r *run) finish() {
 		r.salvage()
 	}
 	r.cleanUp()
+	if r.scheduleLateSlots() {
+		r.cleanUp()
+	}
 	r.judgeAll()
 	for _, m := range running(r.readers) {
 		r.stop(m)
