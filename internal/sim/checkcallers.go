@@ -2,6 +2,8 @@ package sim
 
 import (
 	"slices"
+	"strings"
+	"syscall"
 
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/httpapi"
@@ -51,10 +53,12 @@ func (t *timeline) has(r got) bool {
 	return i < len(t.at) && t.row(i) == r
 }
 
+// unexpected reports an error, unless an injected disk fault or a lost object explains it.
 func (k *checker) unexpected(request string, end said) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	if end.Code != "lost" || len(k.lost) == 0 {
+	diskFault := end.Code == "internal" && strings.Contains(end.Detail, syscall.EIO.Error())
+	if !diskFault && (end.Code != "lost" || len(k.lost) == 0) {
 		k.violated(ruleResponse, "%s: %s: %s", request, end.Code, end.Detail)
 	}
 }
