@@ -34,7 +34,7 @@ func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 			mode = node.ModeRead
 		}
 		err = a.runDeletion(ctx, tg, mode, deletion{
-			force: o.Force || o.DryRun,
+			forcible: true, force: f.Force || f.DryRun,
 			here: func(s *broker.Session, _ []catalog.Topology, force bool) error {
 				done, err := s.DeletePrefix(ctx, broker.PrefixDelete{Prefix: f.prefix, DryRun: o.DryRun, Purge: o.Purge, Force: force})
 				got = client.PrefixDeleted{
@@ -56,7 +56,7 @@ func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 			return err
 		}
 		if len(found.SkippedShards) > 0 {
-			a.warnIncomplete(fmt.Errorf("shards %v have no reachable writer", found.SkippedShards))
+			a.warnIncomplete(fmt.Errorf("the writers of shards %v could not be asked", found.SkippedShards))
 		}
 		if f.DryRun || found.Streams == 0 && len(found.SkippedShards) == 0 {
 			return printResult(a, found, describeMatches(found)+"Nothing was deleted.")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
@@ -16,7 +17,8 @@ import (
 
 // deletion is a trim or a delete, in both forms that a command may need.
 type deletion struct {
-	force bool
+	// forcible means that the command has --force.
+	forcible, force bool
 	// here runs on the catalog. It fails with the owner's address if the owner must run it.
 	here func(s *broker.Session, tops []catalog.Topology, force bool) error
 	// atServer runs at the server that --server names, or at that owner.
@@ -50,7 +52,10 @@ func (a *app) deleteDirectly(ctx context.Context, t *tier, caller *callerFlags, 
 				return cause
 			}
 		}
-		err = broker.RefuseDelete(elsewhere.Shard, fmt.Sprintf("its writer at %s cannot be asked to delete them (%v); fix that", elsewhere.Owner, cause))
+		err = broker.RefuseDelete(elsewhere.Shard, fmt.Sprintf("its writer at %s cannot be asked to delete them (%v); retry when it can", elsewhere.Owner, cause))
+		if d.forcible {
+			err = broker.OfferForce(err)
+		}
 	}
 	if d.force && errors.Is(err, broker.ErrUnpublished) {
 		return d.here(session, tops, true)
@@ -74,7 +79,7 @@ func (a *app) reachWriter(ctx context.Context, s *broker.Session, address string
 			header.Set("Authorization", "Bearer "+token)
 		}
 	}
-	if err := probeWriter(ctx, cfg.HTTP.Transport, s.Deployment(), address, header); err != nil {
+	if err := probeWriter(ctx, cfg.HTTP.Transport, s.Deployment(), address, access.Admin, header); err != nil {
 		return nil, err
 	}
 	cfg.URL = address
@@ -96,7 +101,7 @@ func (a *app) deleteStreamDirectly(ctx context.Context, tg target, stream string
 
 func explainMissing(stream string, err error) error {
 	if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, client.ErrNoStream) {
-		return noSuchStream(stream)
+		return fmt.Errorf("%q: no such stream; see strandline streams", stream)
 	}
 	return err
 }
@@ -104,7 +109,7 @@ func explainMissing(stream string, err error) error {
 // warnSkipped reports the shards in which a delete was forced.
 func (a *app) warnSkipped(shards []segment.Shard) {
 	if len(shards) > 0 {
-		fmt.Fprintf(a.err, "strandline: warning: shards %v have no reachable writer; rows that it has not uploaded were not deleted and "+
-			"may return: run this again once they have one\n", shards)
+		fmt.Fprintf(a.err, "strandline: warning: no writer could be reached for shards %v. Their unpublished rows were not deleted and "+
+			"may return: run this again once the writer is back\n", shards)
 	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -28,13 +29,33 @@ func TestDeletesReachTheOwner(t *testing.T) {
 	direct("cat s").wantRows(t, "b", false)
 }
 
+func TestDeletesNeedOnlyTheAdminScope(t *testing.T) {
+	t.Parallel()
+	k, dir := newKeyring(t, "a admin", "r read", "w append"), t.TempDir()
+	up := startUp(t, dir, "--shards", "1", "--segment-age", "1h", "--token-file", k.file)
+	as := func(token, args string) result {
+		return cli(t, "x\n", with(strings.Fields(args), "--token-from", filepath.Join(k.dir, token))...)
+	}
+	as("w", "append s --server "+up.url).want(t, exitOK)
+	as("r", "rm s --dir "+dir).want(t, exitFailed, "nothing was deleted", "admin")
+	as("a", "rm --prefix s --dry-run --dir "+dir).want(t, exitOK, "matches 1 stream")
+	as("a", "rm s --dir "+dir).want(t, exitOK, "deleted")
+}
+
 // wantDeletesRefused needs a directory whose stream s has the published row a, and a writer that cannot be asked.
 func wantDeletesRefused(t *testing.T, dir, cause string) {
 	t.Helper()
 	direct := func(args string) result { return cli(t, "", with(strings.Fields(args), "--dir", dir)...) }
-	for _, args := range []string{"rm s", "rm s --purge", "rm --prefix s --yes", "trim s --before 2999-01-01", "trim s 3"} {
+	for _, args := range []string{"rm s", "rm s --purge", "rm --prefix s --yes", "rm --prefix none"} {
 		direct(args).want(t, exitFailed, "nothing was deleted", cause, "--force")
 	}
+	for _, args := range []string{"trim s --before 2999-01-01", "trim s 3"} {
+		r := direct(args)
+		if r.want(t, exitFailed, "nothing was deleted", cause); strings.Contains(r.err, "--force") {
+			t.Errorf("%s recommends a delete: %s", args, r.err)
+		}
+	}
+	direct("rm --prefix none --dry-run").want(t, exitOK, incompleteWarning)
 	direct("trim s --before 2000-01-01").want(t, exitOK)
 	direct("cat s").wantRows(t, "a", true)
 	direct("rm s --force").want(t, exitOK, "may return")

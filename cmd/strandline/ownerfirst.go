@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/inproc"
@@ -229,7 +230,7 @@ func (o *ownerFirst) search(ctx context.Context, header http.Header) (_ *url.URL
 		default:
 			tried[origin.Owner] = true
 			address := strings.TrimSuffix(origin.Owner, "/")
-			if err := probeWriter(ctx, o.remote, o.broker.Deployment(), address, header); err != nil {
+			if err := probeWriter(ctx, o.remote, o.broker.Deployment(), address, access.Read, header); err != nil {
 				cause = fmt.Errorf("cannot query the writer at %s: %w", address, err)
 				continue
 			}
@@ -241,7 +242,7 @@ func (o *ownerFirst) search(ctx context.Context, header http.Header) (_ *url.URL
 
 // probeWriter checks that a writer responds in time and accepts the token. After a crash, a server of
 // another deployment may be listening at its address.
-func probeWriter(ctx context.Context, remote http.RoundTripper, deployment segment.UUID, address string, header http.Header) error {
+func probeWriter(ctx context.Context, remote http.RoundTripper, deployment segment.UUID, address, scope string, header http.Header) error {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address+"/v1/shards", http.NoBody)
@@ -255,12 +256,15 @@ func probeWriter(ctx context.Context, remote http.RoundTripper, deployment segme
 	}
 	defer func() { _ = resp.Body.Close() }() // only the header matters
 	switch theirs := resp.Header.Get(httpapi.DeploymentHeader); {
-	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
-		return errors.New("it requires a token with the read scope; set --token-from or " + tokenVariable)
-	case resp.StatusCode != http.StatusOK:
-		return fmt.Errorf("it responded with %s; see strandline status", resp.Status)
 	case theirs != "" && theirs != deployment.String():
 		return errors.New("that address now serves another deployment; see strandline status")
+	case resp.StatusCode == http.StatusForbidden && theirs != "" && scope != access.Read: // the request itself is checked later
+	case resp.StatusCode == http.StatusForbidden && scope != access.Read:
+		return fmt.Errorf("it requires a token with the read and %s scopes; set --token-from or %s", scope, tokenVariable)
+	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
+		return fmt.Errorf("it requires a token with the %s scope; set --token-from or %s", scope, tokenVariable)
+	case resp.StatusCode != http.StatusOK:
+		return fmt.Errorf("it responded with %s; see strandline status", resp.Status)
 	}
 	return nil
 }

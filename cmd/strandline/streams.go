@@ -208,7 +208,7 @@ func (a *app) rm(ctx context.Context, tg target, stream string, o client.DeleteO
 	defer func() { a.warnSkipped(skipped) }()
 	o.DryRun = false
 	d := deletion{
-		force: o.Force,
+		forcible: true, force: o.Force,
 		here: func(s *broker.Session, _ []catalog.Topology, force bool) error {
 			done, err := s.Delete(ctx, stream, broker.DeleteOptions{Purge: o.Purge, Force: force})
 			if skipped = done.Skipped; err != nil {

@@ -116,6 +116,9 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 			return nil
 		})
 	})
+	if o.IfLast == "" { // a condition cannot be forced
+		err = OfferForce(err)
+	}
 	return out, err
 }
 
@@ -131,7 +134,7 @@ func (b *Broker) checkCurrent(ctx context.Context, stream string) error {
 // checkLast evaluates a condition, once the catalog has all of the stream's rows.
 func (s *Session) checkLast(ctx context.Context, stream, ifLast string) error {
 	if ifLast == "" {
-		return s.checkCurrent(ctx, stream)
+		return nil
 	}
 	p, err := s.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {

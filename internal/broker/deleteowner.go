@@ -72,8 +72,16 @@ func (h *holder) refusal() error {
 
 // RefuseDelete returns the ErrUnpublished of a shard, given the cause and its remedy.
 func RefuseDelete(shard segment.Shard, why string) error {
-	return fmt.Errorf("%w: nothing was deleted from shard %d: %s, or force the delete (rm --force, or force=true), after which those rows may return",
-		ErrUnpublished, shard, why)
+	return fmt.Errorf("%w: nothing was deleted from shard %d: %s", ErrUnpublished, shard, why)
+}
+
+// OfferForce adds the other remedy to the ErrUnpublished of a delete. It is not for trims, whose
+// user would delete the whole stream by following it.
+func OfferForce(err error) error {
+	if !errors.Is(err, ErrUnpublished) {
+		return err
+	}
+	return fmt.Errorf("%w, or force the delete (rm --force, or force=true), after which those rows may return", err)
 }
 
 // streamHolder returns who may have a stream's unpublished rows, in any epoch that is not closed.
@@ -125,6 +133,9 @@ func (s *Session) withAllRows(ctx context.Context, stream string, o DeleteOption
 		return nil, err
 	}
 	defer resume()
+	if err := s.checkCurrent(ctx, stream); err != nil {
+		return nil, err
+	}
 	h, err := s.streamHolder(ctx, stream, paused != nil)
 	switch {
 	case err != nil:

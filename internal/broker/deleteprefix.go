@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
@@ -46,6 +48,10 @@ func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDelet
 		err := d.count(ctx)
 		return d.out, err
 	}
+	// The holders mean nothing in a catalog that has lost commits, which a listing detects.
+	if err := streamops.EachStream(ctx, s.catalog, q.Prefix, "", func(*catalog.Stream) (bool, error) { return false, nil }); err != nil {
+		return d.out, fmt.Errorf("nothing was deleted: %w", err)
+	}
 	for began := time.Now(); ; {
 		err := d.attempt(ctx)
 		if !errors.Is(err, errShardMoved) {
@@ -66,20 +72,22 @@ type prefixDeletion struct {
 	out PrefixDeleted
 }
 
-func (d *prefixDeletion) count(ctx context.Context) (err error) {
-	if d.role == RoleCommand && !d.q.Force {
-		holders, err := d.holders(ctx, nil)
-		if err = cmp.Or(err, referToPeer(holders)); err != nil {
-			return err
-		}
-	}
-	d.out.Skipped, err = d.Streams(ctx, StreamQuery{Prefix: d.q.Prefix}, func(st *Stream) error {
+func (d *prefixDeletion) count(ctx context.Context) error {
+	skipped, err := d.listStreams(ctx, StreamQuery{Prefix: d.q.Prefix}, func(st *Stream) error {
 		if !st.Deleted || d.q.Purge {
 			d.out.Add(streamops.Deletion{Streams: 1, Sample: []string{st.Name}})
 		}
 		return nil
 	})
-	return err
+	if err != nil || d.role != RoleCommand {
+		d.out.Skipped = skipped
+		return err
+	}
+	holders, err := d.holders(ctx, nil) // a command has asked none of them
+	if err == nil && !d.q.Force {
+		err = referToPeer(holders)
+	}
+	return cmp.Or(err, d.skip(holders...))
 }
 
 func referToPeer(holders []holder) error {
@@ -206,7 +214,7 @@ func (d *prefixDeletion) deleteAtPeers(ctx context.Context) (delegated, handled 
 func (d *prefixDeletion) skip(holders ...holder) error {
 	for _, h := range holders {
 		if !d.q.Force {
-			return h.refusal()
+			return OfferForce(h.refusal())
 		}
 		d.out.Skipped = append(d.out.Skipped, h.chain.Shard)
 	}

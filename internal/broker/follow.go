@@ -125,7 +125,7 @@ func (f *follower) findOrigin(ctx context.Context) Origin {
 	if err != nil {
 		return Origin{} // the first round reports the error
 	}
-	if log := f.logOf(c); log.exists() {
+	if log := f.logOf(c); log.exists() && f.serves(ctx, c) {
 		return Origin{Chain: c, Term: log.term}
 	}
 	if l := f.relay(ctx); l != nil {

@@ -49,7 +49,7 @@ func (s *Session) ShardOrigin(ctx context.Context, ref ShardRef) Origin {
 func (s *Session) Incomplete(ctx context.Context) (out []Origin, _ error) {
 	rows, err := s.catalog.Chains(ctx)
 	for i := range rows {
-		if o := s.originOf(ctx, &rows[i]); !s.Owns(o.Chain) && !o.Published {
+		if o := s.originOf(ctx, &rows[i]); !s.serves(ctx, o.Chain) && !o.Published {
 			out = append(out, o)
 		}
 	}

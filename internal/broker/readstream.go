@@ -51,6 +51,7 @@ type streamRead struct {
 }
 
 func (r *streamRead) run(ctx context.Context) error {
+	end := r.localEnd(ctx)
 	for range MaxTurns {
 		trims := trimFilter{catalog: r.catalog, liveAt: time.Now(), strict: true} // readPublished checks for trims
 		if err := r.readPublished(ctx); err != nil || r.done {
@@ -79,7 +80,11 @@ func (r *streamRead) run(ctx context.Context) error {
 			return r.ifAbsent(nil)
 		case r.peers != nil && Moved(err):
 			// The shard may have been handed over during this read, which publishes its rows.
+			published := r.publishedUpTo(ctx, end)
 			if err := r.readBucket(ctx, r.bounds); err != nil || r.done {
+				return err
+			}
+			if !published {
 				return err
 			}
 			return r.ifAbsent(err)
@@ -90,6 +95,26 @@ func (r *streamRead) run(ctx context.Context) error {
 		}
 	}
 	return errTooManyTurns
+}
+
+// localEnd returns the next seq of the stream's shard if this writer serves it, and otherwise 0.
+func (r *streamRead) localEnd(ctx context.Context) segment.Seq {
+	if r.writer == nil || r.peers == nil {
+		return 0
+	}
+	if _, next, err := r.writer.LocalShard(ctx, r.ChainOf(r.stream).Shard); err == nil {
+		return next
+	}
+	return 0
+}
+
+// publishedUpTo reports whether the bucket has the shard's rows before end.
+func (r *streamRead) publishedUpTo(ctx context.Context, end segment.Seq) bool {
+	if end == 0 {
+		return true
+	}
+	row, err := r.catalog.Chain(ctx, r.ChainOf(r.stream))
+	return err == nil && row.NextSeq >= end
 }
 
 // ifAbsent returns an error if neither the bucket nor the writer has the stream.

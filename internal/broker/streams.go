@@ -40,6 +40,10 @@ func (s *Session) Streams(ctx context.Context, q StreamQuery, each func(*Stream)
 	if err := s.Authorize(access.Read); err != nil {
 		return nil, err
 	}
+	return s.listStreams(ctx, q, each)
+}
+
+func (s *Session) listStreams(ctx context.Context, q StreamQuery, each func(*Stream) error) (skipped []segment.Shard, _ error) {
 	pending, err := s.unpublished(ctx, &q) // before the catalog, so that an upload in between hides no stream
 	if err != nil {
 		return nil, err

@@ -2,10 +2,16 @@ package httpapi
 
 import (
 	"bufio"
+	"context"
+	"iter"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
 )
 
 // A writer keeps a stopped log until its next epoch opens. A follow that begins there in the
@@ -55,5 +61,28 @@ func TestReadAtFormerOwnerIsMarkedAsPublishedRowsOnly(t *testing.T) {
 	a.ServeHTTP(w, r)
 	if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), "one") || w.Header().Get(servedByHeader) != byColdLoad {
 		t.Errorf("%d %s with %v; want the published row, marked %s", w.Code, w.Body, w.Header(), byColdLoad)
+	}
+}
+
+// closedOnRead is a writer that loses its shard after a read has begun.
+type closedOnRead struct{ broker.Writer }
+
+func (closedOnRead) Read(context.Context, string, segment.Seq, segment.Seq) iter.Seq2[segment.Row, error] {
+	return func(yield func(segment.Row, error) bool) { yield(segment.Row{}, localtier.ErrClosed) }
+}
+
+func TestReadFailsIfItsLogStopsWithUnpublishedRows(t *testing.T) {
+	t.Parallel()
+	a, _ := newPeerPair(t)
+	_, stream := nameOnShard("s", 0)
+	a.expect("POST "+stream+"/rows?ack=shared", "one", http.StatusOK, "")
+	a.expect("POST "+stream+"/rows", "two", http.StatusOK, "")
+	a.served.Broker.Serve(closedOnRead{a.writer}, a.site.topo)
+	a.expect("GET "+stream+"/rows", "", http.StatusOK, `{"error":`)
+	a.site.must(a.writer.Flush(t.Context()))
+	r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, stream+"/rows", http.NoBody), httptest.NewRecorder()
+	a.ServeHTTP(w, r)
+	if body := w.Body.String(); !strings.Contains(body, "two") || strings.Contains(body, "error") {
+		t.Errorf("after the upload: %s", body)
 	}
 }

@@ -34,6 +34,13 @@ func boolParameter(r *http.Request, name, standard string) (bool, error) {
 }
 
 func (s *server) served(w http.ResponseWriter, r *http.Request) ([]health.Shard, error) {
-	w.Header().Set(DeploymentHeader, s.Broker.Deployment().String())
 	return s.session(w, r).OwnShards()
+}
+
+// namingDeployment sets DeploymentHeader, also for a token that can delete but not read.
+func (s *server) namingDeployment(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(DeploymentHeader, s.Broker.Deployment().String())
+		next.ServeHTTP(w, r)
+	})
 }
