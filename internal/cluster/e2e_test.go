@@ -29,7 +29,7 @@ func TestEndToEnd(t *testing.T) {
 		victim, survivor := r.writers[1], r.writers[2] // writer i owns shard i
 		r.consume("projector", r.pace)
 		r.follow(r.nameOn(1, "small"), r.client(r.readers...), client.ReadOptions{})
-		r.follow(r.nameOn(1, "small"), r.client(survivor), client.ReadOptions{})
+		r.followUnpublished(r.nameOn(1, "small"), r.client(survivor))
 		r.follow(r.nameOn(2, "small"), r.client(survivor), client.ReadOptions{Owner: true})
 		r.produce()
 		services := []string{r.nameOn(1, "otlp-grpc"), r.nameOn(0, "otlp-http")}

@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/child"
+	"github.com/strandline/strandline/segment"
 )
 
 // recording holds the rows that a client received, without audit records.
@@ -50,6 +52,23 @@ type follower struct {
 
 // follow starts a follower. Only the loss of the catalog may interrupt it.
 func (r *run) follow(stream string, caller *client.Client, o client.ReadOptions) {
+	r.startFollower(stream, caller, o, false)
+}
+
+// followUnpublished starts a follower that receives local rows of a disk that will be lost. It
+// must then be told from where to discard them.
+func (r *run) followUnpublished(stream string, caller *client.Client) {
+	r.startFollower(stream, caller, client.ReadOptions{}, true)
+}
+
+// discardFrom forgets the rows from a position on.
+func (r *recording) discardFrom(first pos) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.seen = slices.DeleteFunc(slices.Clone(r.seen), func(x row) bool { return x.seq >= first })
+}
+
+func (r *run) startFollower(stream string, caller *client.Client, o client.ReadOptions, mayFork bool) {
 	ctx, stop := context.WithCancel(r.ctx)
 	f := &follower{stream: stream, stop: stop}
 	r.followers, o.Follow = append(r.followers, f), true
@@ -62,9 +81,13 @@ func (r *run) follow(stream string, caller *client.Client, o client.ReadOptions)
 					break
 				}
 				f.keep(rowOf(x))
-				o.After, catalogLost = x.Position(), r.catalogLost()
+				o.After, o.From, catalogLost = x.Position(), "", r.catalogLost()
 			}
-			if ctx.Err() == nil && !catalogLost() {
+			if p, ok := errors.AsType[*client.Problem](ended); ok && mayFork && p.Forked != nil {
+				fork := segment.Pos{Epoch: 1, Seq: *p.Forked}
+				f.discardFrom(posOf(fork))
+				o.After, o.From = "", fork.String()
+			} else if ctx.Err() == nil && !catalogLost() {
 				r.must(fmt.Errorf("a follower of %s stopped: %w", stream, ended))
 			}
 		}

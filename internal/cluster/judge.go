@@ -33,7 +33,7 @@ func (r *run) judgeRows() {
 		if liveFrom > max(s.asked, 1) {
 			r.complain("loss: %s begins at %v, nobody asked for more than %v", name, liveFrom, s.asked)
 		}
-		j := judgement{run: r, s: s, begins: max(liveFrom, s.given)}
+		j := judgement{run: r, s: s, liveFrom: liveFrom, begins: max(liveFrom, s.given)}
 		if !r.sharedOnly {
 			chain := r.chain(s.shard)
 			terms, err := r.catalog.Terms(r.ctx, chain.Chain)
@@ -97,12 +97,13 @@ func (r *run) judgeLosses(s segment.Shard, h history) {
 // judgement is of one stream, row by row in the order in which they were read.
 type judgement struct {
 	*run
-	s       *streamLog
-	history history
-	begins  pos // live_from
-	last    pos
-	at      map[pos]uint64
-	places  map[uint64]int // how often a row was there
+	s        *streamLog
+	history  history
+	liveFrom pos // in the catalog
+	begins   pos // of the rows that a read must return
+	last     pos
+	at       map[pos]uint64
+	places   map[uint64]int // how often a row was there
 
 	lastNumber uint64
 }
@@ -170,9 +171,17 @@ func (j *judgement) missing() (out []string) {
 			if again || j.strict {
 				j.add("local rows lost in a takeover", 1)
 			}
-			if j.places[e.n] > 0 && again {
+			// Salvage must skip a row whose stream was since deleted, or trimmed past the takeover.
+			deleted := i < j.s.removed || j.liveFrom > j.history[e.term]+1
+			switch {
+			case !again:
+			case j.places[e.n] > 0 && deleted && !e.straddled:
+				out = append(out, "salvaged although it was deleted: "+e.String())
+			case j.places[e.n] > 0:
 				j.add("local rows salvaged", 1)
-			} else if again && !j.ledger.deleted[j.ledger.excuse(j.s.shard, e).disk] {
+			case deleted || i < j.s.mayBeRemoved:
+				j.add("deleted local rows not salvaged", 1)
+			case !j.ledger.deleted[j.ledger.excuse(j.s.shard, e).disk]:
 				out = append(out, "not salvaged: "+e.String())
 			}
 		default:

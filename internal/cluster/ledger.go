@@ -50,6 +50,9 @@ type streamLog struct {
 	// by one that is over, since givenAt.
 	asked, given pos
 	givenAt      time.Time
+	// The first removed rows were acknowledged before a successful rm began, and the first
+	// mayBeRemoved before any rm ended.
+	removed, mayBeRemoved int
 }
 
 type shardTerm struct {
@@ -197,6 +200,22 @@ func (l *ledger) gave(stream string, liveFrom pos) {
 		l.complain("loss: live_from of %s is %v, nobody asked for more than %v", stream, liveFrom, s.asked)
 	}
 	s.given, s.asked, s.givenAt = liveFrom, liveFrom, time.Now()
+}
+
+// removing begins an rm, and returns the function that ends it.
+func (l *ledger) removing(stream string) (end func(succeeded bool)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.streams[stream]
+	before := len(s.acked)
+	s.asked = math.MaxUint64
+	return func(succeeded bool) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if s.mayBeRemoved = len(s.acked); succeeded {
+			s.removed = before
+		}
+	}
 }
 
 // attempted ends a trim or delete that failed. A rebuild may keep or forget its effect.

@@ -4,7 +4,6 @@ package cluster
 
 import (
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -74,8 +73,10 @@ func (r *run) trim(stream string, share float64) {
 
 // remove deletes a stream while its producer continues.
 func (r *run) remove(stream string) {
-	r.ledger.asks(stream, math.MaxUint64)
-	from := r.deleted(stream, r.command("rm %s", stream))
+	end := r.ledger.removing(stream)
+	code := r.command("rm %s", stream)
+	end(code == exitOK)
+	from := r.deleted(stream, code)
 	if last := posOf(r.stream(stream).Last); from > last+1 {
 		r.complain("loss: rm of %s deleted rows below %v, beyond its last row %v", stream, from, last)
 	}
