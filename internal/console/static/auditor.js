@@ -19,6 +19,9 @@ const DUTIES = {
 // By kind: the badge's tone, and a sentence in which % is the subject.
 const EVENTS = {
   "takeover": ["", "A writer took over %."],
+  "close": ["", "A topology change closed %."],
+  "stranded": ["bad", "A failover may have left acknowledged rows of % on its old writer's disk."],
+  "dismissed": ["warn", "An operator dismissed the report of rows left behind in %."],
   "fenced": ["warn", "The writer of % was replaced and stopped."],
   "quarantine": ["warn", "Unpublished rows of % were quarantined."],
   "void": ["warn", "An invalid slot was skipped: %."],
@@ -34,9 +37,9 @@ const EVENTS = {
   "rolled-back": ["bad", "The catalog is older than the bucket."],
 };
 
-// Routine steps of a reshard are recorded under the same kinds as takeovers and quarantines.
+// Routine steps of a reshard are recorded as quarantines, and by older writers as takeovers.
 function describe({ kind, detail }) {
-  if (kind === "takeover" && detail.endsWith("closes the chain")) return ["", "A topology change closed %."];
+  if (kind === "takeover" && detail.endsWith("closes the chain")) return EVENTS.close;
   if (kind === "quarantine" && !detail.includes("salvage")) return ["", "An old directory of % had no unpublished rows."];
   return EVENTS[kind] ?? ["", "Recorded for %."];
 }
