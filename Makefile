@@ -8,7 +8,7 @@ SEEDS ?= 2000
 JOBS ?= $(if $(filter test-long test-packages,$@),6,4)
 
 # go test starts packages in the order given, so the longest come first.
-PKGS ?= ./cmd/strandline ./internal/cluster ./localtier ./localtier/wal ./internal/sim ./settle ./auditor ./reap ./objstore/... ./...
+PKGS ?= ./catalog/postgres ./cmd/strandline ./internal/cluster ./objstore/faultproxy ./localtier ./localtier/wal ./internal/sim ./settle ./auditor ./reap ./objstore/... ./...
 # Only make test uses Go's test cache, and not in CI: the cache cannot see a change to an outside server.
 GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS) $(if $(CI)$(filter-out test,$@),-count=1)
 

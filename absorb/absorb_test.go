@@ -27,13 +27,14 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // world is a chain of shard 0 with slots made by hand.
 type world struct {
-	t     *testing.T
-	mem   *memstore.Driver
-	b     Bucket
-	cat   *sqlite.DB
-	now   *clock
-	chain segment.Chain
-	who   Caller
+	fences bool // makeSlot makes fences
+	t      *testing.T
+	mem    *memstore.Driver
+	b      Bucket
+	cat    *sqlite.DB
+	now    *clock
+	chain  segment.Chain
+	who    Caller
 
 	prev segment.UUID
 	next segment.Seq
@@ -157,7 +158,7 @@ func (w *world) makeSlot(term segment.Term, streams ...string) slot {
 		w.t.Fatal(err)
 	}
 	var body bytes.Buffer
-	f, err := bundle.WriteTo(&body, segment.BundleOptions{Object: uuid.New(), Writer: "test", ID: w.at, Sealed: 1})
+	f, err := bundle.WriteTo(&body, segment.BundleOptions{Object: uuid.New(), Writer: "test", ID: w.at, Sealed: 1, Fence: w.fences})
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -45,6 +45,11 @@ func All(ctx context.Context, cat Catalog, b Bucket, c segment.Chain, who Caller
 
 // next absorbs or voids what stands at absorbed_end. more is false if nothing does.
 func next(ctx context.Context, cat Catalog, b Bucket, row catalog.ChainRow, who Caller, done *Report) (more bool, err error) {
+	if who == (Caller{}) {
+		if leave, err := overtakenFence(ctx, b, &row); leave || err != nil {
+			return false, err
+		}
+	}
 	got, err := Slot(ctx, cat, b, row.Chain, row.AbsorbedEnd, who)
 	var found *Finding
 	switch {
@@ -76,6 +81,32 @@ func next(ctx context.Context, cat Catalog, b Bucket, row catalog.ChainRow, who 
 		return false, errors.Join(err, rerr)
 	}
 	return false, err
+}
+
+// overtakenFence reports whether the next slot is the fence of a term that a later one replaced
+// before it began. That later owner may have acknowledged rows on its disk, which would lose their
+// positions if the fence counted. Only an owner can decide that.
+func overtakenFence(ctx context.Context, b Bucket, row *catalog.ChainRow) (bool, error) {
+	if row.Term <= row.LastTerm+1 {
+		return false, nil
+	}
+	found, err := Read(ctx, b, row.Chain, row.AbsorbedEnd)
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrStructural) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	fence := found.Footer.Slot
+	if !fence.Fence || fence.Closed || fence.Term <= row.LastTerm || fence.Term >= row.Term {
+		return false, nil
+	}
+	// If a slot builds on it, the term did begin, and the catalog has lost that.
+	after, err := Read(ctx, b, row.Chain, fence.ID+1)
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrStructural) {
+		return true, nil
+	}
+	return err == nil && after.Footer.Slot.Prev != fence.UUID, err
 }
 
 func stillMine(row catalog.ChainRow, who Caller) error {

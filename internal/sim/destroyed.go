@@ -81,3 +81,10 @@ func (t *timeline) remove(at segment.Pos) {
 		}
 	}
 }
+
+// destroyedAt reports whether a stream's row at a position was written off.
+func (k *checker) destroyedAt(stream string, at segment.Pos) bool {
+	return slices.ContainsFunc(k.model.records, func(r *record) bool {
+		return r.destroyed && r.stream == stream && r.in.Epoch == at.Epoch && r.at == at.Seq
+	})
+}

@@ -186,6 +186,13 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 			f.next, f.token, f.from = segment.Pos{}, "", "" // it begins anew at the first that is left
 		case "lost":
 			k.followedToLoss(v, p, f, end)
+		case "forked":
+			last := segment.Pos{Epoch: f.next.Epoch, Seq: f.next.Seq - 1}
+			if !k.destroyedAt(f.stream, last) || end.Forked > last.Seq {
+				k.violated("I7", "%s followed %q to %s, whose last row was not destroyed: %s", p.name, f.stream, f.next, end.Detail)
+			}
+			f.next.Seq = end.Forked
+			f.token, f.from = "", f.next.String()
 		default:
 			k.violated("I7", "%s followed %q to %s: %s: %s", p.name, f.stream, f.next, end.Code, end.Detail)
 		}
