@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -151,7 +152,7 @@ func (f *follower) run(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case err == nil:
+		case err == nil, awaitsRegistration(err):
 			f.failing = time.Time{}
 		case !f.accepted || !isOutage(err):
 			return err
@@ -164,6 +165,13 @@ func (f *follower) run(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// awaitsRegistration reports whether a read needs an uploaded slot that the catalog lacks. A
+// follower gets its rows once a writer or an auditor registers it, and misses none by waiting.
+func awaitsRegistration(err error) bool {
+	var pending *witness.UnregisteredError
+	return errors.As(err, &pending)
 }
 
 // sendRound reports whether it read from the chain's owner.

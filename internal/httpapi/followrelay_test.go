@@ -186,3 +186,14 @@ func FuzzDecodeLine(f *testing.F) {
 		}
 	})
 }
+
+func TestFollowerWaitsForAnUnregisteredSlot(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	s.append("a", "one")
+	s.flush()
+	s.cat.unregistered.Store(true)
+	f := mustFollow(t, s.other.URL, "/v1/streams/a/rows", nil)
+	s.cat.unregistered.Store(false)
+	mustNext(t, f, "one")
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/memstore"
@@ -51,6 +52,7 @@ type site struct {
 type counting struct {
 	*memory.Catalog
 	streams, chains, plans atomic.Int64
+	unregistered           atomic.Bool // Plan fails as it does while a slot is not registered
 }
 
 func (c *counting) Stream(ctx context.Context, name string) (catalog.Stream, error) {
@@ -65,6 +67,9 @@ func (c *counting) Chain(ctx context.Context, ch segment.Chain) (catalog.ChainRo
 
 func (c *counting) Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error) {
 	c.plans.Add(1)
+	if c.unregistered.Load() {
+		return catalog.Plan{}, &witness.UnregisteredError{}
+	}
 	return c.Catalog.Plan(ctx, r)
 }
 
