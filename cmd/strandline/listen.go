@@ -162,7 +162,7 @@ func (l *listenFlags) surround(log *slog.Logger) (*surroundings, error) {
 	return s, l.access.around(s, log)
 }
 
-// handler gives the routes what stands around them.
+// handler returns the routes with their middleware.
 func (s *surroundings) handler(d httpapi.Deps) http.Handler {
 	d.Guard, d.Wrap, d.Metrics, d.Logs, d.LogsForm = s.guard, s.wrap, s.metrics, s.logs, otlp.InForm
 	return httpapi.Handler(d)

@@ -175,7 +175,7 @@ func (s *readService) follow(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if err := s.broker.Refresh(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, catalog.ErrUnavailable) { // readiness tells of a catalog that is away
+		if err := s.broker.Refresh(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, catalog.ErrUnavailable) { // the readiness check reports an unavailable catalog
 			return err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 )
 
-// TestForwardedWithoutToken: who runs a writer whose logs another refuses is told how to mend it.
+// If an owner refuses forwarded logs for lack of a token, the forwarding writer reports how to fix it.
 func TestForwardedWithoutToken(t *testing.T) {
 	refusal := &broker.OwnerError{}
 	refusal.Code = "unauthenticated"
