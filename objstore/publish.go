@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 )
 
 // publication is a conditional write that must end as won, lost or unknown.
@@ -53,7 +54,7 @@ func (s *Store) publish(ctx context.Context, p publication) (Info, error) {
 		case !p.retryable(err):
 			return Info{}, p.verdict(err, unknown)
 		}
-		if n+1 >= s.cfg.Attempts || s.pause(ctx, n, RetryAfter(err)) != nil {
+		if n+1 >= s.cfg.Attempts || s.pause(ctx, n, p.delay(err)) != nil {
 			return Info{}, p.verdict(err, unknown)
 		}
 		if p.before != nil {
@@ -65,12 +66,28 @@ func (s *Store) publish(ctx context.Context, p publication) (Info, error) {
 }
 
 func (s *Store) publishOnce(ctx context.Context, p publication) (info Info, err error) {
-	err = s.attempt(ctx, p.op, p.key, func(ctx context.Context) (err error) {
+	b := &s.brake
+	if p.etag != "" {
+		b = &brake{backoff: s.cfg.Backoff} // the limit may be this key's alone, so other calls do not pause
+	}
+	err = s.attemptWith(ctx, b, p.op, p.key, func(ctx context.Context) (err error) {
 		info, err = p.call(ctx)
 		return err
 	})
 	info.Key = p.key
 	return info, err
+}
+
+// rewriteInterval is how often R2 and Google Cloud Storage accept a write to one key.
+const rewriteInterval = time.Second
+
+// delay is the minimum pause after a failed attempt.
+func (p publication) delay(err error) time.Duration {
+	after, throttled := asked(err)
+	if throttled && p.etag != "" {
+		return max(after, rewriteInterval)
+	}
+	return after
 }
 
 // decisive answers are about what stands under the key: they call for a read.

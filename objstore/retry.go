@@ -13,6 +13,11 @@ func known(err error) bool { return kindOf(err) < len(kindNames) }
 // attempt makes one driver call under its own deadline and counts it. An error
 // outside the closed set is taken at its worst: a mutation may have happened.
 func (s *Store) attempt(ctx context.Context, op Op, key string, call func(context.Context) error) error {
+	return s.attemptWith(ctx, &s.brake, op, key, call)
+}
+
+// attemptWith is attempt, with throttling reported to b.
+func (s *Store) attemptWith(ctx context.Context, b *brake, op Op, key string, call func(context.Context) error) error {
 	if err := ctx.Err(); err != nil {
 		return notStarted(ctx, op, key)
 	}
@@ -29,7 +34,7 @@ func (s *Store) attempt(ctx context.Context, op Op, key string, call func(contex
 	if err == nil {
 		return nil
 	}
-	if s.brake.heed(began, err) {
+	if b.heed(began, err) {
 		s.stats.throttled.Add(1)
 	}
 	if known(err) {
