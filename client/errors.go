@@ -46,7 +46,7 @@ var (
 	// ErrDamage: rows that must be there are lost or corrupt. Run fsck; where an operator accepted
 	// the loss, Problem.From is where to go on.
 	ErrDamage = errors.New("rows are lost or corrupt")
-	// ErrUnavailable: a fault that may pass: any 503, 429, and 507, which is a writer without room
+	// ErrUnavailable: a fault that may pass: any 503 but store-denied, 429, and 507, which is a writer without room
 	// on its disk (code disk-full).
 	ErrUnavailable = errors.New("unavailable")
 	// ErrPartial: of an append without key and producer the first Problem.Durable.Rows rows are

@@ -197,7 +197,7 @@ var moving = []string{"fenced", "closing", "halted", "poisoned", "lease-lost", "
 // refused: come back later. A server that will take the rows answers, so patience begins anew.
 // What was taken in part is the caller's: all of it again would be there twice.
 func (j *journey) refused(p *Problem) (time.Duration, bool) {
-	if p.Durable != nil {
+	if p.Durable != nil || p.Code == codeStoreDenied {
 		return 0, false
 	}
 	if !j.q.repeat && !p.wroteNothing() {

@@ -72,10 +72,16 @@ func (p *Problem) Error() string {
 	return fmt.Sprintf("%s (%s)", text, p.Code)
 }
 
+// codeStoreDenied is a 503 that is not retried, because only an operator can replace a refused key.
+const codeStoreDenied = "store-denied"
+
 // Is makes errors.Is(err, ErrTrimmed) and its like true.
 func (p *Problem) Is(kind error) bool {
 	switch kind {
 	case ErrUnavailable:
+		if p.Code == codeStoreDenied {
+			return false
+		}
 		return p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests || p.Status == http.StatusInsufficientStorage
 	case ErrPartial:
 		return p.Durable != nil

@@ -119,7 +119,7 @@ var kinds = []struct {
 	{catalog.ErrUnavailable, http.StatusServiceUnavailable, "catalog-unavailable"},
 	{catalog.ErrAmbiguous, http.StatusServiceUnavailable, "catalog-unavailable"},
 	{catalog.ErrNoSpace, http.StatusInsufficientStorage, "disk-full"},
-	{objstore.ErrDenied, http.StatusInternalServerError, "store-denied"},
+	{objstore.ErrDenied, http.StatusServiceUnavailable, "store-denied"},
 	{objstore.ErrUnavailable, http.StatusServiceUnavailable, "store-unavailable"},
 	{objstore.ErrShort, http.StatusServiceUnavailable, "store-unavailable"},
 	{context.DeadlineExceeded, http.StatusServiceUnavailable, "timeout"},

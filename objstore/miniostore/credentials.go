@@ -31,7 +31,8 @@ const ways = "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (with AWS_SESSION_TOKE
 type source struct {
 	credentials *credentials.Credentials
 	client      *http.Client
-	renewing    sync.Mutex // held while credentials are renewed, so that they are once
+	renewing    sync.Mutex    // held while credentials are renewed, so that they are once
+	files       *s3wire.Files // nil if the keys were given in Config
 }
 
 // newSource finds the way that is set up here and fetches credentials once.
@@ -41,6 +42,7 @@ func newSource(ctx context.Context, cfg Config) (*source, error) {
 		s.credentials = credentials.NewStaticV4(cfg.AccessKey, cfg.SecretKey, cfg.SessionToken)
 		return s, nil
 	}
+	s.files = s3wire.SharedFiles()
 	s.credentials = credentials.New(&chain{store: cfg, client: s.client})
 	_, err := s.credentials.GetWithContext(&credentials.CredContext{Context: ctx, Client: s.client})
 	var failed *s3wire.SourceError
@@ -79,6 +81,9 @@ type chain struct {
 	store   Config
 	client  *http.Client
 	current credentials.Provider
+	// fromFile is the last key without an expiry that a profile held. minio-go reads such a
+	// profile again for every request.
+	fromFile credentials.Value
 }
 
 // way is one place to look at.
@@ -145,12 +150,18 @@ func (c *chain) RetrieveWithCredContext(cc *credentials.CredContext) (credential
 	for _, w := range c.ways() {
 		v, status, err := c.ask(ctx, w)
 		complete := v.AccessKeyID != "" && v.SecretAccessKey != ""
+		_, isFile := w.provider.(*credentials.FileAWSCredentials)
 		switch {
 		case err == nil && complete:
-			c.current = w.provider
+			c.current, c.fromFile = w.provider, credentials.Value{}
+			if isFile && v.Expiration.IsZero() {
+				c.fromFile = v
+			}
 			return v, nil
 		case ctx.Err() != nil:
 			return credentials.Value{}, ctx.Err()
+		case isFile && c.fromFile.AccessKeyID != "":
+			return c.fromFile, nil // the file is being rewritten
 		case w.optional && w.metadata && status < http.StatusInternalServerError:
 			detail = "none is set, and no instance's role is offered here"
 		case w.optional && !w.metadata && (err == nil || absent(err)):

@@ -66,6 +66,10 @@ type source struct {
 	cfg      Config
 	chain    atomic.Pointer[chain]
 	renewing sync.Mutex // held while credentials are renewed, so that they are once
+
+	files     *s3wire.Files
+	reloading sync.Mutex
+	loaded    atomic.Pointer[time.Time] // the last change of files that chain reflects
 }
 
 // chain is what the SDK found once: a cache around one source.
@@ -74,15 +78,38 @@ type chain struct {
 	last atomic.Pointer[aws.Credentials] // of the cache, whose end is ahead of the real one
 }
 
-func newSource(cfg Config, loaded aws.Config) *source {
-	s := &source{cfg: cfg}
+func newSource(cfg Config, loaded aws.Config, files *s3wire.Files) *source {
+	s := &source{cfg: cfg, files: files}
+	s.loaded.Store(&time.Time{})
 	s.chain.Store(&chain{CredentialsProvider: loaded.Credentials})
 	return s
 }
 
 // Retrieve is called for each request.
 func (s *source) Retrieve(ctx context.Context) (aws.Credentials, error) {
+	if s.files.Changed().After(*s.loaded.Load()) {
+		s.reload(ctx)
+	}
 	return s.chain.Load().retrieve(ctx)
+}
+
+// reload follows a change of the shared files. While they are invalid or empty, as in the middle
+// of a rewrite, the previous credentials stay in use.
+func (s *source) reload(ctx context.Context) {
+	s.reloading.Lock()
+	defer s.reloading.Unlock()
+	changed := s.files.Changed()
+	if !changed.After(*s.loaded.Load()) {
+		return
+	}
+	if loaded, err := s.cfg.load(context.WithoutCancel(ctx)); err == nil {
+		// Without a profile the SDK falls back to the machine's role, which is another identity.
+		next := &chain{CredentialsProvider: loaded.Credentials}
+		if origin := next.origin(); origin != aws.CredentialSourceIMDS && origin != aws.CredentialSourceHTTP {
+			s.chain.Store(next)
+		}
+	}
+	s.loaded.Store(&changed)
 }
 
 func (c *chain) retrieve(parent context.Context) (aws.Credentials, error) {

@@ -30,6 +30,7 @@ func Credentials(t *testing.T, open Opener) {
 	t.Run("Expired", func(t *testing.T) { expire(t, open) })
 	t.Run("ShortLived", func(t *testing.T) { shortLived(t, open) })
 	t.Run("ExpiredForGood", func(t *testing.T) { expiredForGood(t, open) })
+	t.Run("Rotated", func(t *testing.T) { rotated(t, open) })
 }
 
 // everyWay leads to a real MinIO, which checks access key, session token and signature.

@@ -144,6 +144,10 @@ func refusals(t *testing.T, open Opener) {
 		{http.StatusNotImplemented, "NotImplemented", objstore.ErrUnsupported, ""},
 		{http.StatusInsufficientStorage, "XMinioStorageFull", objstore.ErrNoSpace, "free space"},
 		{http.StatusNotFound, "kms:KeyNotFound", objstore.ErrDenied, "sse-kms-key-id"},
+		{http.StatusBadRequest, "KMS.DisabledException", objstore.ErrDenied, "KMS key"},
+		{http.StatusBadRequest, "KMS.KMSInvalidStateException", objstore.ErrDenied, "KMS key"},
+		{http.StatusBadRequest, "KMS.ThrottlingException", objstore.ErrUnavailable, ""},
+		{http.StatusBadRequest, "KMS.KeyUnavailableException", objstore.ErrUnavailable, ""},
 	} {
 		for _, c := range calls() {
 			if c.name == "head" {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/strandline/strandline/objstore"
 )
@@ -42,6 +43,8 @@ type Exchange struct {
 
 	stop context.CancelFunc // ends the library's call once it has failed; nil: the library ends by itself
 
+	started time.Time // before the request was signed
+
 	mu        sync.Mutex
 	signer    Signer // in the request's signature; stores quote it in messages
 	plain     bool   // the request went without TLS, to a store not yet known to accept that
@@ -62,7 +65,7 @@ type Exchange struct {
 
 // NewExchange starts the record of one call and returns the context to make it with.
 func NewExchange(ctx context.Context, op objstore.Op) (context.Context, *Exchange) {
-	ex := &Exchange{Op: op}
+	ex := &Exchange{Op: op, started: time.Now()}
 	return context.WithValue(ctx, exchangeKey{}, ex), ex
 }
 

@@ -74,6 +74,10 @@ func (t *Transport) renewal(ctx context.Context, ex *Exchange) {
 		}
 		return
 	}
+	if (forgotten(code) || ex.Status() == http.StatusForbidden || ex.Status() == http.StatusUnauthorized) && t.files.changed(0).After(ex.started) {
+		ex.renewed(nil) // the next request is signed with the files' new content
+		return
+	}
 	known := t.proven.Load()
 	if !expired(code) && (!forgotten(code) || used.Token == "" || known == nil || *known != used) {
 		return
@@ -107,7 +111,7 @@ func (ex *Exchange) judgeExpiry() (hint string, kind error) {
 	var source *SourceError
 	switch {
 	case ex.renewal == nil && ex.asked:
-		return "the credentials had expired, newer ones are in place: try again", objstore.ErrUnavailable
+		return "the credentials had expired or been replaced, newer ones are in place: try again", objstore.ErrUnavailable
 	case errors.As(ex.renewal, &source):
 		return "the credentials have expired: " + source.Error(), source.Kind
 	case errors.Is(ex.renewal, context.Canceled), errors.Is(ex.renewal, context.DeadlineExceeded):

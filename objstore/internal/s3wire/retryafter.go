@@ -63,7 +63,7 @@ func (ex *Exchange) overloaded() bool {
 func loadCode(code string) bool {
 	switch code {
 	case "SlowDown", "SlowDownRead", "SlowDownWrite", "ServiceUnavailable", "Throttling", "ThrottlingException",
-		"RequestLimitExceeded", "RequestThrottled", "TooManyRequests", "Busy":
+		"RequestLimitExceeded", "RequestThrottled", "TooManyRequests", "Busy", "KMS.ThrottlingException":
 		return true
 	}
 	return false

@@ -48,12 +48,14 @@ type Options struct {
 	CAFile      string // PEM file of certificates to trust beside the system's; "": that of AWS_CA_BUNDLE, if set
 	Plain       bool   // the store is asked without TLS: no certificates are read, which takes a short command's time
 	Renew       Renew  // asked when a store finds credentials expired; nil: they cannot be renewed
+	Files       *Files // read again when a store refuses a request; nil if credentials cannot come from files
 }
 
 // Transport is the one way to the network of a driver.
 type Transport struct {
 	http   *http.Transport
 	renew  Renew
+	files  *Files
 	server atomic.Pointer[string]
 	proven atomic.Pointer[Signer] // the last that this store took
 
@@ -77,7 +79,7 @@ func NewTransport(o Options) (*Transport, error) {
 		}
 	}
 	dialer := &net.Dialer{Timeout: dialTimeout, KeepAlive: keepAlivePeriod}
-	return &Transport{renew: o.Renew, http: &http.Transport{
+	return &Transport{renew: o.Renew, files: o.Files, http: &http.Transport{
 		Proxy:       http.ProxyFromEnvironment,
 		DialContext: dialer.DialContext,
 		// No HTTP/2: bulk transfers over one TCP connection would wait for each other.

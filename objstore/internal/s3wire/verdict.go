@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/objstore"
@@ -88,7 +89,16 @@ func (ex *Exchange) judgeAnswer() (hint string, kind error) {
 	if hint, kind := kindOfCode(ex.Op, ex.code); kind != nil {
 		return hint, kind
 	}
+	if ex.keyRefused() {
+		return "check that the KMS key exists and is enabled, that the credentials may use it, and sse-kms-key-id in the store's URL", objstore.ErrDenied
+	}
 	return ex.judgeStatus()
+}
+
+// keyRefused reports whether the store's key service rejected the encryption key. AWS passes such
+// errors on as 400 KMS.NAME, and MinIO as kms:NAME.
+func (ex *Exchange) keyRefused() bool {
+	return ex.status/100 == 4 && ex.status != http.StatusTooManyRequests && (strings.HasPrefix(ex.code, "KMS.") || strings.HasPrefix(ex.code, "kms:"))
 }
 
 // wrongRegion reports whether the response rejects the request's region and names the right one.
@@ -175,7 +185,7 @@ func kindOfCode(op objstore.Op, code string) (hint string, kind error) {
 		return "check region and endpoint", objstore.ErrInvalid
 
 	// Refused by the store, in its own words: nothing was applied.
-	case "RequestTimeout", "XMinioServerNotInitialized":
+	case "RequestTimeout", "XMinioServerNotInitialized", "KMS.KMSInternalException", "KMS.DependencyTimeoutException", "KMS.KeyUnavailableException":
 		return "", objstore.ErrUnavailable
 	// The bytes changed or were cut on the way; the store did not take them.
 	case "BadDigest", "InvalidDigest", "XAmzContentChecksumMismatch", "XAmzContentSHA256Mismatch", "IncompleteBody", "MalformedXML":
