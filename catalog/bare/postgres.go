@@ -16,7 +16,12 @@ type Postgres struct {
 
 // OpenPostgres connects to the database of a catalog that stands in a schema.
 func OpenPostgres(ctx context.Context, dsn, schema string) (*Postgres, error) {
-	conn, err := pgx.Connect(ctx, dsn)
+	config, err := pgx.ParseConfig(dsn)
+	if err != nil {
+		return nil, err
+	}
+	delete(config.RuntimeParams, "pooler") // the catalog's own parameter
+	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, err // pgx says where, and leaves the password out
 	}

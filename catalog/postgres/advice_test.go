@@ -31,7 +31,7 @@ func connectOnce(t *testing.T, dsn string) error {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return mapError("open", new(serverInfo).read(t.Context(), config.ConnConfig, true))
+	return mapError("open", new(serverInfo).read(t.Context(), config, true))
 }
 
 func TestOptionsThroughPgBouncer(t *testing.T) {

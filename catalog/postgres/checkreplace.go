@@ -23,7 +23,7 @@ func CheckReplace(ctx context.Context, opt Options) (err error) {
 	if err != nil {
 		return err
 	}
-	server, err := inspectServer(ctx, config.ConnConfig, opt.Schema, defaultSchema)
+	server, err := inspectServer(ctx, config, opt.Schema, defaultSchema)
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,14 @@ import (
 // searchPathOption matches search_path in the options parameter, where a backslash escapes a space.
 var searchPathOption = regexp.MustCompile(`(^|\s)(-c\s*|--)search[_-]path=(\\.|\S)*`)
 
-func poolConfig(opt *Options) (*pgxpool.Config, error) {
+// connConfig is the driver's configuration and what this package adds to it.
+type connConfig struct {
+	*pgxpool.Config
+	dialer *dialer
+	pooler poolerSetting
+}
+
+func poolConfig(opt *Options) (*connConfig, error) {
 	config, err := pgxpool.ParseConfig(opt.DSN)
 	if err != nil {
 		// The driver's error has the DSN without its password.
@@ -30,6 +37,12 @@ func poolConfig(opt *Options) (*pgxpool.Config, error) {
 	if c.ConnectTimeout == 0 {
 		c.ConnectTimeout = connectTimeout
 	}
+	pooler, err := takePoolerSetting(c.RuntimeParams)
+	if err != nil {
+		return nil, err
+	}
+	dialer := newDialer(c.ConnectTimeout, opt.StatementTimeout)
+	c.DialFunc = dialer.dial
 	c.ValidateConnect = hostValidator(&c.Config, opt.ReadOnly)
 	if c.RuntimeParams["application_name"] == "" {
 		c.RuntimeParams["application_name"] = "strandline"
@@ -45,8 +58,12 @@ func poolConfig(opt *Options) (*pgxpool.Config, error) {
 		delete(c.RuntimeParams, "options")
 	}
 	c.OnNotice = hear
-	config.AfterConnect = opt.prepareConn
-	return config, nil
+	config.BeforeConnect, config.AfterConnect = opt.reloadCredentials, opt.prepareConn
+	config.ShouldPing, config.BeforeClose = shouldPing, expectPromptResponse
+	if opt.ReadOnly {
+		followPrimary(config, readOnlyServerLifetime)
+	}
+	return &connConfig{config, dialer, pooler}, nil
 }
 
 // hostValidator chooses among the hosts of the DSN. A reader prefers a writable server and
@@ -84,6 +101,8 @@ func (o *Options) prepareConn(ctx context.Context, c *pgx.Conn) error {
 		fmt.Sprint("statement_timeout = ", max(1, o.StatementTimeout.Milliseconds())),
 		fmt.Sprint("lock_timeout = ", max(1, o.LockTimeout.Milliseconds())),
 		fmt.Sprint("idle_in_transaction_session_timeout = ", idleTimeout.Milliseconds()),
+		// The server frees the sessions that we abandoned during a network fault.
+		"tcp_keepalives_idle = 30", "tcp_keepalives_interval = 10", "tcp_keepalives_count = 3",
 		// Only a warning reveals a cancelled wait for the synchronous standby.
 		"client_min_messages = warning",
 		// Single queries run without BEGIN, and a standby refuses SERIALIZABLE.

@@ -21,6 +21,8 @@ type Options struct {
 	// of those the one that takes writes is used (target_session_attrs=read-write, unless
 	// the DSN says otherwise). ReadOnly also accepts a primary that this role may only read,
 	// and a standby if it is the only host. A search_path in it is ignored.
+	// pooler=none or pooler=session overrides the detection of a connection pooler. The password
+	// file and the TLS files are read again for each new connection.
 	DSN string
 	// Schema holds everything (default "strandline"); it is created if it is missing.
 	Schema string
@@ -32,7 +34,8 @@ type Options struct {
 	MaxConns    int
 	AcquireWait time.Duration
 	// StatementTimeout bounds each statement (default 30 s), LockTimeout the wait for a
-	// lock (default 10 s), both at the server.
+	// lock (default 10 s), both at the server. A connection that is silent for 5 s longer than
+	// StatementTimeout counts as lost.
 	StatementTimeout time.Duration
 	LockTimeout      time.Duration
 	// Logger receives warnings about the configuration. It may be nil.
@@ -63,6 +66,8 @@ const (
 // DB implements catalog.Catalog.
 type DB struct {
 	pool        *pgxpool.Pool
+	dialer      *dialer
+	sequences   sequenceCheck
 	schema      string
 	clock       func() time.Time // nil: the database's
 	windowRefs  int
@@ -70,7 +75,7 @@ type DB struct {
 	goneFor     time.Duration
 	hook        *hook // nil, but in tests
 	readOnly    bool
-	pooled      bool
+	pooled      bool                  // there may be a pooler
 	serves      bool                  // Open is done
 	newer       atomic.Pointer[error] // what moment found
 	hasState    atomic.Bool           // the state table is known to exist
@@ -93,7 +98,7 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := inspectServer(ctx, config.ConnConfig, opt.Schema, defaultSchema)
+	found, err := inspectServer(ctx, config, opt.Schema, defaultSchema)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +110,7 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 		}
 	}
 	if found.pooled {
-		sharePooler(config, opt.AcquireWait)
+		sharePooler(config.Config, opt.AcquireWait)
 		if defaultConns {
 			config.MaxConns = pooledMaxConns
 		}
@@ -115,11 +120,15 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 			return nil, err
 		}
 	}
-	pool, err := pgxpool.NewWithConfig(ctx, config)
-	if err != nil {
+	d := &DB{dialer: config.dialer, schema: opt.Schema, clock: opt.Clock, windowRefs: opt.WindowRefs, acquireWait: opt.AcquireWait, goneFor: goneFor, readOnly: opt.ReadOnly}
+	d.pooled = found.pooled || config.pooler != poolerAuto
+	if !opt.ReadOnly {
+		d.sequences.checkOnConnect(config.Config)
+	}
+	if d.pool, err = pgxpool.NewWithConfig(ctx, config.Config); err != nil {
 		return nil, mapError("open", err)
 	}
-	d := &DB{pool: pool, schema: opt.Schema, clock: opt.Clock, windowRefs: opt.WindowRefs, acquireWait: opt.AcquireWait, goneFor: goneFor, readOnly: opt.ReadOnly, pooled: found.pooled}
+	d.dialer.pool.Store(d.pool)
 	if _, err := d.Now(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
@@ -127,9 +136,6 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 		if err := d.ensureState(ctx); errors.Is(err, catalog.ErrNoState) {
 			opt.Logger.Warn("the catalog has no state table, so a restored catalog may go unnoticed and a rebuild may undo deletes", "error", err)
 		} else if err != nil {
-			return nil, errors.Join(err, d.Close())
-		}
-		if err := d.write(ctx, "check the sequences", func(t *tx) error { return t.raiseSequences(d.hasState.Load()) }); err != nil {
 			return nil, errors.Join(err, d.Close())
 		}
 	}

@@ -41,6 +41,9 @@
 // therefore that of synchronous_commit = on, which every new connection is asked for, and
 // keeps for itself, whatever the server's configuration says later.
 //
+// A connection that stays silent beyond the statement timeout is closed and counts as a lost
+// server (dial.go).
+//
 // Times are the database's clock, read once a transaction behind its first locks. With it
 // goes a look at the schema's version: under one that a newer build brought up while this
 // process runs, the server ends the transaction, and the verb is catalog.ErrNewer.
@@ -54,6 +57,8 @@
 //
 //	db.go         options, Open and Close
 //	connect.go    choice of host, and session settings; pooler.go: PgBouncer
+//	dial.go       client-side timeouts; reconnect.go: new credentials, and readers after a failover
+//	sequences.go  sequences that were not copied with the rows
 //	pool.go       how many connections there are, for those who watch
 //	schema.go     migrations, forward only; migrations/*.sql
 //	standing.go   a schema that has to be there already

@@ -178,7 +178,7 @@ func refusedFor(err error) string {
 	var connect *pgconn.ConnectError
 	switch code := codeOf(err); {
 	case code == codePassword:
-		return "; set the password in PGPASSWORD, PGPASSFILE or ~/.pgpass, or correct the user"
+		return "; set the password in PGPASSWORD, PGPASSFILE or ~/.pgpass, or correct the user; only the files are read again without a restart"
 	case code == codeNoLogin:
 		return "; correct the DSN's user, or grant it LOGIN and add it to pg_hba.conf"
 	case code == codeNoDatabase:

@@ -25,7 +25,7 @@ func Rename(ctx context.Context, opt Options, to string) (found bool, err error)
 	if err != nil {
 		return false, err
 	}
-	server, err := inspectServer(ctx, config.ConnConfig, opt.Schema, defaultSchema)
+	server, err := inspectServer(ctx, config, opt.Schema, defaultSchema)
 	if err != nil {
 		return false, err
 	}

@@ -66,6 +66,10 @@ func (d *DB) run(ctx context.Context, verb, begin string, fn func(*tx) error) er
 		case catalog.KindOf(err) != nil:
 			return err
 		case conflicted(err):
+			if repeatedID(err) {
+				d.sequences.checked.Store(nil)
+				d.pool.Reset() // the next connection advances the sequences
+			}
 			wait, again = lost.next(conflictFirst, conflictWait), lost.tries <= conflictTries
 		case d.readOnly && blockedByPolicy(err) && !reconnected:
 			d.pool.Reset() // the policies may have changed since these connections checked them
@@ -198,6 +202,9 @@ func (d *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 		// Somebody changed the server since Open, and may change it back: wait, and do not halt.
 		// So the error is not wrapped: what is invalid would halt.
 		return nil, fmt.Errorf("%w: %s", catalog.ErrUnavailable, err.Error())
+	}
+	if d.serves && loginRefused(err) { // a password is being rotated
+		return nil, fmt.Errorf("%w: %w%s", catalog.ErrUnavailable, err, refusedFor(err))
 	}
 	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
 		if d.pool.Stat().AcquiredConns() < d.pool.Config().MaxConns {

@@ -80,7 +80,8 @@ func migrateOn(ctx context.Context, db *sql.DB, schema string, from fs.FS) error
 	case have == want:
 		return nil // no lock is taken at an ordinary start
 	}
-	_, err = p.Up(ctx)
+	db.SetMaxIdleConns(0) // the idle connection has the ordinary timeout
+	_, err = p.Up(migrating(ctx))
 	return err
 }
 

@@ -42,7 +42,7 @@ func (s serverInfo) warn(opt *Options) {
 }
 
 // inspectServer retries while the server is unreachable.
-func inspectServer(ctx context.Context, config *pgx.ConnConfig, schema string, defaultSchema bool) (serverInfo, error) {
+func inspectServer(ctx context.Context, config *connConfig, schema string, defaultSchema bool) (serverInfo, error) {
 	var away backoff
 	for {
 		info := serverInfo{schema: schema}
@@ -63,15 +63,15 @@ const misplacedSchema = `SELECT coalesce((SELECT current_schema()::text
 	AND (SELECT count(to_regclass(quote_ident(current_schema()) || '.' || name)) = 5
 		FROM unnest(ARRAY['goose_db_version', 'chain', 'ref', 'marker', 'intent']) name)), '` + DefaultSchema + `')`
 
-func (s *serverInfo) read(ctx context.Context, config *pgx.ConnConfig, defaultSchema bool) (err error) {
-	c, err := pgx.ConnectConfig(ctx, config)
+func (s *serverInfo) read(ctx context.Context, config *connConfig, defaultSchema bool) (err error) {
+	c, err := pgx.ConnectConfig(ctx, config.ConnConfig)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, defaultStatementTimeout)
 	defer cancel()
 	defer func() { err = errors.Join(err, c.Close(ctx)) }()
-	if s.pooled, err = detectPooler(ctx, c); err != nil {
+	if s.pooled, err = config.pooler.resolve(ctx, c); err != nil {
 		return err
 	}
 	if defaultSchema {

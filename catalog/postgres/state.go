@@ -120,7 +120,7 @@ func (t *tx) updateState(changes []catalog.StateChange) (version int64, err erro
 		return 0, err
 	}
 	if slices.ContainsFunc(stored, func(v int64) bool { return v >= version }) { // the catalog moved while this process ran
-		if err := t.raiseSequences(true); err != nil {
+		if err := t.raiseSequences(true, 0); err != nil {
 			return 0, err
 		}
 		if _, err := t.one("SELECT nextval('marker_version')", nil, &version); err != nil {

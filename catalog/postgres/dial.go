@@ -1,0 +1,167 @@
+package postgres
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// A failover can leave connections open but silent. The kernel notices a host that has stopped
+// acknowledging packets. A proxy keeps acknowledging them, so each connection also has a timer.
+const (
+	// unackedTimeout is the kernel's limit. It exceeds the default lock timeout, because a
+	// server that waits for a lock does not read the rest of a large batch.
+	unackedTimeout = 15 * time.Second
+	// responseMargin gives a live server time to report its own statement timeout.
+	responseMargin = 5 * time.Second
+	// pingTimeout bounds the requests that need no work: a ping, and closing the connection.
+	pingTimeout = 3 * time.Second
+	// migrationTimeout allows for building an index.
+	migrationTimeout = time.Hour
+)
+
+var errSilent = errors.New("the server stopped responding")
+
+// dialer opens connections on which no read or write blocks without limit.
+type dialer struct {
+	connectTimeout time.Duration
+	response, ping atomic.Int64                 // durations; tests shorten them
+	pool           atomic.Pointer[pgxpool.Pool] // reset when a connection times out
+}
+
+func newDialer(connectTimeout, statementTimeout time.Duration) *dialer {
+	d := &dialer{connectTimeout: connectTimeout}
+	d.response.Store(int64(statementTimeout + responseMargin))
+	d.ping.Store(int64(pingTimeout))
+	return d
+}
+
+type migratingKey struct{}
+
+// migrating gives the connections that are opened with the returned context migrationTimeout.
+func migrating(ctx context.Context) context.Context {
+	return context.WithValue(ctx, migratingKey{}, true)
+}
+
+func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	tcp := net.Dialer{
+		Timeout: d.connectTimeout, Control: setUserTimeout,
+		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: unackedTimeout * 2 / 5, Interval: unackedTimeout / 5, Count: 3},
+	}
+	raw, err := tcp.DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	// The driver bounds a login by connectTimeout itself, but not a cancel request.
+	return &timedConn{Conn: raw, dialer: d, migrating: ctx.Value(migratingKey{}) != nil, next: d.connectTimeout + time.Second}, nil
+}
+
+// timedConn closes itself when a read or write has made no progress for too long. It does not
+// use the socket's deadlines, which the driver needs for contexts.
+type timedConn struct {
+	net.Conn
+	dialer    *dialer
+	migrating bool
+	expired   atomic.Bool
+
+	mu      sync.Mutex
+	timer   *time.Timer
+	pending int           // the driver can read and write at once
+	next    time.Duration // if set, the limit until the next bytes arrive
+}
+
+func (c *timedConn) Read(p []byte) (int, error) {
+	c.track(1, false)
+	n, err := c.Conn.Read(p)
+	c.track(-1, n > 0)
+	return n, c.explain("read", err)
+}
+
+func (c *timedConn) Write(p []byte) (int, error) {
+	c.track(1, false)
+	n, err := c.Conn.Write(p)
+	c.track(-1, false)
+	return n, c.explain("write", err)
+}
+
+func (c *timedConn) track(calls int, received bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pending += calls; received {
+		c.next = 0
+	}
+	c.restartTimer()
+}
+
+// restartTimer needs c.mu.
+func (c *timedConn) restartTimer() {
+	limit := time.Duration(c.dialer.response.Load())
+	if c.next > 0 {
+		limit = c.next
+	} else if c.migrating {
+		limit = migrationTimeout
+	}
+	if c.timer == nil {
+		c.timer = time.AfterFunc(limit, c.expire)
+	}
+	if c.pending > 0 {
+		c.timer.Reset(limit)
+	} else {
+		c.timer.Stop()
+	}
+}
+
+// expire also discards the pool's other connections, which lead to the same server.
+func (c *timedConn) expire() {
+	if c.expired.Swap(true) {
+		return
+	}
+	if pool := c.dialer.pool.Load(); pool != nil {
+		pool.Reset()
+	}
+	_ = c.Close() // the blocked call reports errSilent
+}
+
+// explain returns an error that is not a timeout, because the driver keeps a connection after one.
+func (c *timedConn) explain(op string, err error) error {
+	if errors.Is(err, syscall.ETIMEDOUT) {
+		c.expire()
+	}
+	if err == nil || !c.expired.Load() {
+		return err
+	}
+	return &net.OpError{Op: op, Net: c.RemoteAddr().Network(), Addr: c.RemoteAddr(), Err: fmt.Errorf("%w, so the connection was closed", errSilent)}
+}
+
+// expectPromptResponse applies pingTimeout to the next response on c.
+func expectPromptResponse(c *pgx.Conn) {
+	raw := c.PgConn().Conn()
+	if encrypted, ok := raw.(*tls.Conn); ok {
+		raw = encrypted.NetConn()
+	}
+	if timed, ok := raw.(*timedConn); ok {
+		timed.mu.Lock()
+		defer timed.mu.Unlock()
+		timed.next = time.Duration(timed.dialer.ping.Load())
+		timed.restartTimer()
+	}
+}
+
+// shouldPing checks a connection that has been idle for a second, as the pool does by default.
+// An operation that starts later than that after a failover thus waits only for pingTimeout.
+func shouldPing(_ context.Context, p pgxpool.ShouldPingParams) bool {
+	if p.IdleDuration <= time.Second {
+		return false
+	}
+	expectPromptResponse(p.Conn)
+	return true
+}
