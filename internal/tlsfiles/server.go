@@ -114,15 +114,15 @@ func (s *Server) use(texts [3][]byte) error {
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
 	}
 	end := expires(cert)
-	if left := time.Until(end); left < soon {
-		s.log.Warn("the certificate has expired or expires soon: renew it", "file", s.cfg.Cert, "expires", end)
-	}
 	s.ends.Store(end.Unix())
 	// Tickets of a session are good for one of these configs only: a client CA that is gone
 	// lets nobody in by an old ticket.
 	grpc := cfg.Clone()
 	grpc.NextProtos = []string{"h2"}
 	s.now.Store(&set{http: cfg, grpc: grpc})
+	if left := time.Until(end); left < soon {
+		s.log.Warn("the certificate has expired or expires soon: renew it", "file", s.cfg.Cert, "expires", end)
+	}
 	return nil
 }
 
