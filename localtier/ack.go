@@ -10,8 +10,14 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// acknowledge says yes to rows that are durable up to end, as asked.
-func (s *shardLog) acknowledge(ctx context.Context, end wal.Offset, ack Ack) error {
+func (a Ack) known() bool { return a == AckLocal || a == AckMirrored || a == AckShared }
+
+// acknowledge says yes to rows that are durable up to end, as asked. last is the last of them.
+func (s *shardLog) acknowledge(ctx context.Context, end wal.Offset, last segment.Seq, ack Ack) error {
+	if ack == AckMirrored {
+		// The gate takes the place of the lease.
+		return s.waitMirrored(ctx, end.Segment, last)
+	}
 	if ack == AckShared {
 		// No look at the lease: the absorb is guarded by the catalog itself.
 		ctx, done := s.traced(ctx, Traced{Step: TraceShared, Segment: end.Segment})

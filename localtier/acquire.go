@@ -43,10 +43,13 @@ func (s *shardLog) acquire(ctx context.Context, before catalog.ChainRow) error {
 	return nil
 }
 
-// takeOver stops the owner before: absorb what it published, then fence. A chain
-// that nobody owned has nobody to stop. One that was closed meanwhile is over.
+// takeOver stops the owner before: absorb what it published, publish what it mirrored, then fence.
+// A chain that nobody owned has nobody to stop. One that was closed meanwhile is over.
 func (s *shardLog) takeOver(ctx context.Context, row catalog.ChainRow, closing bool) (catalog.ChainRow, error) {
 	row, err := s.absorbStanding(ctx, row)
+	if err == nil {
+		row, err = s.publishMirrored(ctx, row)
+	}
 	switch {
 	case err != nil:
 		return row, err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -21,6 +22,9 @@ const (
 	AckDefault Ack = ""       // Config.Ack
 	AckLocal   Ack = "local"  // fsynced on this disk
 	AckShared  Ack = "shared" // published and absorbed
+	// AckMirrored is fsynced and copied to the catalog, from where a new owner publishes it. If the
+	// catalog has no mirror, or the mirror is overloaded, it waits as AckShared does.
+	AckMirrored Ack = "mirrored"
 )
 
 // Catalog is what a writer needs of one.
@@ -69,7 +73,8 @@ type Options struct {
 	// For tests and the simulator; nil otherwise.
 	Cut func(Step) error
 
-	witness *witness.Witness // set by complete; shared by all shards
+	witness *witness.Witness  // set by complete; shared by all shards
+	mirror  mirrortable.Store // likewise
 }
 
 // Step names a crash point of this package.
@@ -152,4 +157,8 @@ type ShardStatus struct {
 	Corrupt   int64            // finds of damage in local files since the start
 	Log       wal.Metrics      // frames, bytes, fsyncs … since it was opened
 	Consumers []ConsumerStatus // by name
+
+	// MirrorAcks counts the AckMirrored appends that needed no early upload, and MirrorFallbacks
+	// those that did. MirrorBytes is the size of the shard's rows in the catalog.
+	MirrorAcks, MirrorFallbacks, MirrorBytes int64
 }

@@ -13,10 +13,6 @@ import (
 // append is 03 §1 for one shard: admit, number and queue, wait for the disk,
 // answer as asked.
 func (s *shardLog) append(ctx context.Context, q *request) (Result, error) {
-	ack, err := s.ackMode(q.Ack)
-	if err != nil {
-		return Result{}, err
-	}
 	var one [1][]segment.Row // on the stack: nearly every append is one frame
 	frames, size, err := s.admit(one[:0], q)
 	if err != nil {
@@ -26,22 +22,11 @@ func (s *shardLog) append(ctx context.Context, q *request) (Result, error) {
 	if err != nil {
 		return Result{}, s.partly(ctx, first, frames, queued, err)
 	}
-	res, err := s.answer(ctx, queued.last, ack, first, len(q.rows))
+	res, err := s.answer(ctx, queued.last, q.Ack, first, len(q.rows))
 	if err != nil && isDone(queued.last) && queued.last.Err() != nil {
 		err = s.partly(ctx, first, frames, queued, err)
 	}
 	return res, err
-}
-
-// ackMode is what the caller waits for.
-func (s *shardLog) ackMode(ack Ack) (Ack, error) {
-	if ack == AckDefault {
-		ack = s.cfg.Ack
-	}
-	if ack != AckLocal && ack != AckShared {
-		return ack, fmt.Errorf("%w: acknowledgement %q: use local or shared", ErrInvalid, ack)
-	}
-	return ack, nil
 }
 
 // answer waits for the last frame of an append and says where its rows are.
@@ -56,7 +41,7 @@ func (s *shardLog) answer(ctx context.Context, last wal.Ticket, ack Ack, first s
 	if err != nil {
 		return Result{}, s.notDurable("append: the rows", last, err)
 	}
-	if err := s.acknowledge(ctx, end, ack); err != nil {
+	if err := s.acknowledge(ctx, end, first+segment.Seq(rows)-1, ack); err != nil {
 		return Result{}, err
 	}
 	return s.result(first, first+segment.Seq(rows)-1), nil

@@ -72,12 +72,12 @@ func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) 
 	}
 	w := &Writer{opts: o, shards: map[segment.Shard]*shardLog{}, over: make(chan struct{})}
 	w.auto = &assigner{
-		w: w, id: id.String(), chains: chains, bucket: b, limits: newLimits(o.Config), lock: lock, rounds: newRounds(o),
+		w: w, id: id.String(), chains: chains, bucket: b, limits: newLimits(o), lock: lock, rounds: newRounds(o),
 		started: make(chan error, 1), leave: make(chan struct{}, 1), left: make(chan struct{}), stopped: make(chan struct{}),
 		heard: lease{life: assign.DeadAfter / 2, now: time.Now},
 	}
 	w.auto.start()
-	w.serve()
+	w.serve(w.auto.limits)
 	select {
 	case err = <-w.auto.started:
 	case <-w.auto.stopped: // the epoch is already ending

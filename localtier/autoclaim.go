@@ -198,7 +198,7 @@ func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err e
 func (w *Writer) beginAppend(ctx context.Context, stream string, ack Ack) (*shardLog, error) {
 	for {
 		s, err := w.route(ctx, stream)
-		if err == nil && s.auto == nil && s.acksLocally(ack) {
+		if err == nil && s.auto == nil && ack == AckLocal {
 			err = s.markLocal(ctx)
 		}
 		if err != nil || s.auto == nil {
@@ -208,7 +208,7 @@ func (w *Writer) beginAppend(ctx context.Context, stream string, ack Ack) (*shar
 			s.auto.appends.Add(-1)
 			continue
 		}
-		if s.acksLocally(ack) && s.progress.refusal() == nil {
+		if ack == AckLocal && s.progress.refusal() == nil {
 			err = s.allowLocal(ctx)
 		}
 		if err == nil {
@@ -228,12 +228,8 @@ func (s *shardLog) endAppend(ctx context.Context, ack Ack, err error) error {
 		return err
 	}
 	defer s.auto.appends.Add(-1)
-	if err == nil && s.acksLocally(ack) {
+	if err == nil && ack == AckLocal {
 		return s.allowLocal(ctx)
 	}
 	return err
-}
-
-func (s *shardLog) acksLocally(ack Ack) bool {
-	return ack == AckLocal || ack == AckDefault && s.cfg.Ack == AckLocal
 }

@@ -15,8 +15,8 @@ func TestLongerCopyOfAPublishedSegmentIsNotAcknowledged(t *testing.T) {
 	w.slots(a, 1)
 	row := w.chain(0)
 	longer := wal.SealedSegment{ID: 1, UUID: row.LastUUID, Base: 1, Next: row.NextSeq + 1}
-	if err := a.shard(0).publish(t.Context(), longer, false); !errors.Is(err, ErrHalted) {
-		t.Errorf("got %v, want the shard to halt", err)
+	if err := a.shard(0).publish(t.Context(), longer, false); !errors.Is(err, ErrFenced) {
+		t.Errorf("got %v, want the shard to be fenced, so that its other rows are quarantined", err)
 	}
 	t.Log(a.Close(t.Context()))
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -233,7 +234,7 @@ func (s *shardLog) confirmTip(ctx context.Context, stream string, tip *streamTip
 // append would have been.
 func (s *shardLog) reportMismatch(ctx context.Context, q *request) error {
 	tip := q.tip
-	if tip.unshared != 0 && cmp.Or(q.Ack, s.cfg.Ack) == AckShared && s.waitShared(ctx, tip.unshared) != nil {
+	if tip.unshared != 0 && q.Ack != AckLocal && s.acknowledge(ctx, wal.Offset{Segment: tip.unshared}, tip.last.Seq, q.Ack) != nil {
 		return fmt.Errorf("nothing was appended: publish the end of stream %q: %w", q.stream, cmp.Or(context.Cause(ctx), s.refusal()))
 	}
 	// A replaced owner does not know its successor's producers, and would refuse the winner's retry.

@@ -17,6 +17,10 @@ const (
 	DefaultSharedWindow = 250 * time.Millisecond
 	// DefaultPublishRate lets eight shards seal once per default window.
 	DefaultPublishRate = 32
+	// DefaultMirrorRate lets a few writers share one ordinary database.
+	DefaultMirrorRate = 8 << 20
+	// DefaultMirrorMax bounds the database space that a bucket outage can take.
+	DefaultMirrorMax = 1 << 30
 	// DefaultLeaseTime is how long appends survive a catalog that is away.
 	DefaultLeaseTime = 5 * time.Minute
 	// DefaultMaxUnpublished bounds the disk that a bucket outage can take.
@@ -52,7 +56,8 @@ const (
 type Config struct {
 	// WAL: segment size and age, batch window. Its own zero fields take its defaults.
 	WAL wal.Config
-	// Ack is what AckDefault means; AckLocal if it is zero.
+	// Ack is what AckDefault means. If it is zero, that is AckMirrored while mirroring is
+	// enabled in the catalog, and AckLocal otherwise.
 	Ack Ack
 	// SharedWindow is the minimum interval between a shard's early seals for shared
 	// acknowledgements (at most 10 s). An idle shard seals at once.
@@ -60,6 +65,9 @@ type Config struct {
 	// PublishRate limits the early seals per second of all shards together. Seals by size,
 	// age, stream count and Flush are not counted.
 	PublishRate int
+	// MirrorRate limits the bytes per second that the writer copies to the catalog, and MirrorMax
+	// the bytes it keeps there. Beyond either, AckMirrored waits as AckShared does.
+	MirrorRate, MirrorMax int64
 	// LeaseTime is the life of the lease (1 s to 1 h), renewed three times in it.
 	LeaseTime time.Duration
 	// AckAfterLease goes on with local acknowledgements after the lease has run out.
@@ -108,7 +116,8 @@ type Config struct {
 const minConsumerHold = 64 << 20
 
 func (c Config) withDefaults() Config {
-	set(&c.Ack, AckLocal)
+	set(&c.MirrorRate, DefaultMirrorRate)
+	set(&c.MirrorMax, DefaultMirrorMax)
 	set(&c.SharedWindow, DefaultSharedWindow)
 	set(&c.PublishRate, DefaultPublishRate)
 	set(&c.LeaseTime, DefaultLeaseTime)
@@ -145,7 +154,9 @@ func (c Config) Validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	bad(c.Ack != AckLocal && c.Ack != AckShared, "ack %q: use local or shared", c.Ack)
+	bad(c.Ack != AckDefault && !c.Ack.known(), "ack %q: use local, mirrored or shared", c.Ack)
+	bad(c.MirrorRate < 1, "mirror rate %d: must be at least 1 byte per second", c.MirrorRate)
+	bad(c.MirrorMax < 1, "mirror cap %d: must be at least 1 byte", c.MirrorMax)
 	bad(c.SharedWindow < 0 || c.SharedWindow > 10*time.Second, "shared window %v: must be positive and at most 10s", c.SharedWindow)
 	bad(c.PublishRate < 1, "publish rate %d: must be at least 1 per second", c.PublishRate)
 	bad(c.LeaseTime < time.Second || c.LeaseTime > time.Hour, "lease time %v: must be 1s to 1h", c.LeaseTime)

@@ -170,7 +170,7 @@ func (s *shardLog) changeConsumer(ctx context.Context, r consumerRequest) (Consu
 			case err != nil:
 				return ConsumerStatus{}, s.notDurable(fmt.Sprintf("consumer %q: the change", r.name), got.ticket, err)
 			}
-			if err := s.acknowledge(ctx, end, AckLocal); err != nil {
+			if err := s.acknowledge(ctx, end, 0, AckLocal); err != nil {
 				return ConsumerStatus{}, err
 			}
 		}

@@ -28,6 +28,8 @@
 //	           condition.go checks IfLast, ancestors.go has the producers of earlier epochs,
 //	           producers.go answers retries, ack.go answers; seal.go seals early for those
 //	           who wait
+//	mirror     mirrorack.go waits, mirrorsend.go commits for all shards, mirrorpieces.go reads
+//	           their files, mirrorkeys.go rotates the key; mirrorreplay.go is the new owner's part
 //	publish    publisher.go is the loop; parcel.go the bundle and its create-once PUT
 //	           (uploads.go remembers those that have not ended), verdict.go what a 412
 //	           means, and the absorb; copies.go the copies that a bucket missed;
@@ -57,6 +59,7 @@
 // What an acknowledgement means. AckLocal: the row's frame was fsynced on this
 // disk while the lease was good. AckShared: its slot stands in the bucket and was
 // absorbed under the catalog's guards; it survives this process and this disk.
+// AckMirrored: the frame was fsynced and copied to the catalog, or else as AckShared.
 // Never from memory. An append that ends in an error may still have become
 // durable; one that ends in a refusal (NotOwnerError, BackpressureError, NameError,
 // ErrTooLarge) has not.
@@ -76,5 +79,5 @@
 // What it does not do. It deletes nothing in the bucket; it does not delete what is in
 // quarantine and not proven absorbed; it does not give up rows by itself, but by the
 // epoch's policy. It has no second copy of a row that only one disk has: that is what
-// AckShared is for.
+// AckMirrored and AckShared are for.
 package localtier

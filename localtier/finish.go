@@ -38,6 +38,7 @@ func (s *shardLog) absorbedThrough(seg wal.SealedSegment) {
 		p.sealedBytes.Add(-seg.Bytes)
 	}
 	p.absorbed = max(p.absorbed, seg.ID)
+	s.releaseMirrored(seg.ID)
 	p.lastErr, p.lastAbsorbed = nil, s.now()
 	p.broadcast()
 }

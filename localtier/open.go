@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -53,6 +54,10 @@ type shardLog struct {
 	lapsed       atomic.Bool // the lease expired since the witness was last checked
 
 	auto *autoShard // nil unless Options.Auto
+
+	mirrorTable   mirrortable.Store
+	mirror        shardMirror
+	mirrorSession catalog.Session // the sender's own: the session of mirror.sent
 
 	mark      localMark
 	carried   carried
@@ -105,10 +110,12 @@ type limits struct {
 	fetch   chan struct{}
 	spares  spareKeepers
 	closed  closedTables
+	mirror  *mirrorSender
 }
 
-func newLimits(c Config) *limits {
-	return &limits{uploads: newUploadBudget(c.Publishing), seals: newSealBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating)}
+func newLimits(o Options) *limits {
+	c := o.Config
+	return &limits{uploads: newUploadBudget(c.Publishing), seals: newSealBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating), mirror: newMirrorSender(o)}
 }
 
 // openShard recovers a shard's directory and looks whether it may have its chain. It
@@ -164,7 +171,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 	s := &shardLog{
 		chain: chain, dir: filepath.Join(o.Dir, chain.String()), cfg: o.Config,
 		catalog: o.Catalog, bucket: b, classes: o.Classes, address: o.Address, steal: o.Steal, witness: o.witness,
-		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry,
+		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry, mirrorTable: o.mirror,
 	}
 	s.lease = lease{life: o.Config.LeaseTime, now: o.Now}
 	s.progress.changed = make(chan struct{})

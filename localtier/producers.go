@@ -45,10 +45,7 @@ func (w *Writer) AppendAs(ctx context.Context, p Producer, stream string, rows [
 // appendAs appends unless the sequence was taken: then it answers for who took it.
 // Each round waits for another attempt's outcome, or is the last.
 func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
-	ack, err := s.ackMode(q.Ack)
-	if err != nil {
-		return Result{}, err
-	}
+	ack := q.Ack
 	for {
 		if err := s.refusal(); err != nil {
 			return Result{}, err
@@ -147,10 +144,10 @@ func (s *shardLog) appendAgain(ctx context.Context, q *request, ack Ack) (Result
 		// Other rows: their answer would acknowledge what was never written.
 		return Result{}, &SequenceError{Chain: s.chain, Producer: p.ID, Sequence: p.Sequence, Expect: last.Sequence + 1, Others: true}
 	}
-	if ack == AckShared && pending == nil {
+	if ack != AckLocal && pending == nil {
 		end.Segment = s.segmentOf(last)
 	}
-	if err := s.acknowledge(ctx, end, ack); err != nil {
+	if err := s.acknowledge(ctx, end, last.Last, ack); err != nil {
 		return Result{}, err
 	}
 	return s.repeated(q, s.result(last.First, last.Last)), nil

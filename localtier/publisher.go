@@ -170,6 +170,10 @@ func (s *shardLog) publish(ctx context.Context, seg wal.SealedSegment, doubt boo
 		// Absorbed already: by an attempt whose answer was lost, or by another who may.
 		return s.finish(ctx, seg)
 	}
+	if row.LastUUID == seg.UUID {
+		// A stalled taker published its mirrored rows. The rest must be quarantined.
+		return s.fenced(fmt.Sprintf("segment %d was published through seq %d by another writer", seg.ID, row.NextSeq-1))
+	}
 	if row.LastUUID != seg.Prev || row.NextSeq != seg.Base {
 		return s.halted("publish", fmt.Errorf("segment %d follows %s at seq %d, the chain is at %s and seq %d",
 			seg.ID, seg.Prev, seg.Base, row.LastUUID, row.NextSeq))

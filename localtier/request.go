@@ -37,6 +37,12 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 			return Result{}, fmt.Errorf("producer: %w", err)
 		}
 	}
+	if o.Ack == AckDefault {
+		o.Ack = w.DefaultAck()
+	}
+	if !o.Ack.known() {
+		return Result{}, fmt.Errorf("%w: acknowledgement %q: use local, mirrored or shared", ErrInvalid, o.Ack)
+	}
 	s, err := w.beginAppend(ctx, stream, o.Ack)
 	if err != nil {
 		return Result{}, err

@@ -127,6 +127,12 @@ func overtaken(found absorb.Standing, row catalog.ChainRow, term segment.Term) *
 
 // goOn serves what lies here, in the term just taken.
 func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segment.ID) error {
+	switch complete, err := s.hasMirrored(ctx, row); {
+	case err != nil:
+		return err
+	case !complete:
+		return s.letGo(ctx, row)
+	}
 	if err := s.confirmTerm(ctx, row); err != nil {
 		return err
 	}

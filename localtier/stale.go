@@ -41,8 +41,7 @@ func (s *shardLog) stillHas(ctx context.Context, row catalog.ChainRow) (catalog.
 // confirmTerm runs before a new term acknowledges anything. A writer that displaced nobody may
 // start while the bucket rejects writes; its publisher then confirms the term first.
 func (s *shardLog) confirmTerm(ctx context.Context, row catalog.ChainRow) error {
-	row.Owner, row.Term = s.owner, s.term // the row may have been read after they were lost
-	err := s.confirm(ctx, row)
+	err := s.confirmOwnTerm(ctx, row)
 	var storeErr *objstore.Error
 	if errors.As(err, &storeErr) && ctx.Err() == nil && (s.seen.Owner == s.owner || s.seen.Owner == uuid.Nil) {
 		s.unconfirmed.Store(true)
@@ -50,6 +49,11 @@ func (s *shardLog) confirmTerm(ctx context.Context, row catalog.ChainRow) error 
 		return nil
 	}
 	return err
+}
+
+func (s *shardLog) confirmOwnTerm(ctx context.Context, row catalog.ChainRow) error {
+	row.Owner, row.Term = s.owner, s.term // the row may have been read after they were lost
+	return s.confirm(ctx, row)
 }
 
 // reconfirm does the confirmation that the publisher owes, if any.

@@ -86,6 +86,7 @@ func (s *shardLog) stop(err error) {
 	first := p.stopped == nil
 	if first {
 		p.stopped = err
+		s.releaseMirrored(wal.NoFloor)
 		p.broadcast()
 	}
 	p.mu.Unlock()
@@ -112,6 +113,7 @@ func (s *shardLog) retire() {
 	if p.stopped == nil {
 		p.stopped = ErrClosed
 	}
+	s.releaseMirrored(wal.NoFloor)
 	p.broadcast()
 }
 

@@ -21,6 +21,10 @@ func (s *shardLog) status() ShardStatus {
 	stopped, last := p.stopped, p.lastErr
 	out.Position, out.LastErrorAt, out.LastAbsorbed = p.row.AbsorbedEnd, p.lastErrAt, p.lastAbsorbed
 	out.Row = p.row
+	out.MirrorAcks, out.MirrorFallbacks = s.mirror.acked.Load(), s.mirror.fallbacks.Load()
+	for _, held := range s.mirror.held {
+		out.MirrorBytes += held.bytes
+	}
 	if len(p.sealed) > 0 {
 		out.UnabsorbedSince = p.sealed[0].SealedAt
 	}

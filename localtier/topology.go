@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -43,6 +44,9 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 	}
 	set, err := o.Classes.Set(string(o.Topology.Class))
 	if err != nil {
+		return catalog.ChainRow{}, err
+	}
+	if o.mirror, err = mirrortable.Of(ctx, o.Catalog); err != nil {
 		return catalog.ChainRow{}, err
 	}
 	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard)

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/segment"
@@ -53,11 +54,15 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	if err := o.witness.Poll(ctx, o.Now()); err != nil {
 		return nil, err
 	}
+	if o.mirror, err = mirrortable.Of(ctx, o.Catalog); err != nil {
+		return nil, err
+	}
 	o.warnWithoutState()
 	if o.Auto {
 		return openAuto(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})
 	}
-	fit, err := openAll(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})
+	shared := newLimits(o)
+	fit, err := openAll(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shared)
 	if err != nil {
 		return nil, o.blameCatalog(ctx, err)
 	}
@@ -80,24 +85,23 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	if err != nil {
 		return nil, errors.Join(o.blameCatalog(ctx, err), w.each(func(s *shardLog) error { return s.giveBack(ctx) }))
 	}
-	w.serve()
+	w.serve(shared)
 	return w, nil
 }
 
 // serve starts what all shards share.
-func (w *Writer) serve() {
+func (w *Writer) serve(shared *limits) {
 	ctx, end := context.WithCancel(context.Background())
 	w.end = end
-	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop} {
+	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, shared.mirror.run} {
 		w.running.Go(func() { loop(ctx) })
 	}
 	w.running.Go(func() { reconcileEnded(ctx, w.opts) })
 }
 
 // openAll recovers every shard's directory; all fit, or none is left open.
-func openAll(ctx context.Context, o Options, b absorb.Bucket) ([]*shardLog, error) {
+func openAll(ctx context.Context, o Options, b absorb.Bucket, limits *limits) ([]*shardLog, error) {
 	opened := make([]*shardLog, len(o.Shards))
-	limits := newLimits(o.Config)
 	var g errgroup.Group
 	for i, shard := range o.Shards {
 		g.Go(func() (err error) {

@@ -39,6 +39,9 @@ func (t *tx) absorb(a *catalog.Absorb) (catalog.Absorbed, error) {
 	if err != nil || already {
 		return catalog.Absorbed{Chain: row, Already: already && err == nil}, err
 	}
+	if err := t.mirrorAbsorbed(a, row.Term); err != nil {
+		return catalog.Absorbed{Chain: row}, err
+	}
 	if a.Void {
 		err = t.absorbVoid(a, &row)
 		return catalog.Absorbed{Chain: row}, err

@@ -33,6 +33,7 @@ type Catalog struct {
 	t        *tables // under mu
 	changes  uint64  // under mu
 	sessions int     // under mu: how many ended
+	mirrored bool    // under mu: mirroring has been enabled
 }
 
 var _ catalog.Catalog = (*Catalog)(nil)

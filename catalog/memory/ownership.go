@@ -48,6 +48,7 @@ func (c *Catalog) AcquireChain(ctx context.Context, a catalog.Acquire) (row cata
 			return fmt.Errorf("%w: term %d of chain %s already exists; run fsck", catalog.ErrCorrupt, row.Term, row.Chain)
 		}
 		t.term.set(k, &catalog.TermRow{Chain: row.Chain, Term: row.Term, Owner: row.Owner})
+		t.mirrorAcquired(&row)
 		return t.putChain(&row)
 	})
 	return row, err

@@ -41,6 +41,7 @@ func (c *Catalog) RestoreUnseen(s *Snapshot) {
 // restore has c.mu held.
 func (c *Catalog) restore(s *Snapshot) {
 	c.t = s.t.clone()
+	c.mirrored = c.mirrored || c.t.mirroring
 	c.changes++
 }
 

@@ -1,10 +1,12 @@
 package memory
 
 import (
+	"bytes"
 	"cmp"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -37,6 +39,10 @@ type tables struct {
 	audit   *index[int64, catalog.AuditRow]
 	state   *index[string, catalog.StateRecord]
 
+	gate      *index[segment.Chain, mirrortable.Gate]
+	piece     *index[mirrortable.Cursor, *pieceRow]
+	mirrorKey *index[mirrortable.KeyID, mirrortable.Key]
+
 	all []undoable // every index above
 }
 
@@ -47,6 +53,8 @@ type scalars struct {
 	lastStream  int64
 	lastAudit   int64
 	lastState   int64
+	mirroring   bool
+	draining    bool
 }
 
 type undoable interface {
@@ -74,13 +82,16 @@ func newTables() *tables {
 		auditor:    newIndex[string, int64](strings.Compare),
 		audit:      newIndex[int64, catalog.AuditRow](cmp.Compare[int64]),
 		state:      newIndex[string, catalog.StateRecord](strings.Compare),
+		gate:       newIndex[segment.Chain, mirrortable.Gate](byChain),
+		piece:      newIndex[mirrortable.Cursor, *pieceRow](mirrortable.Cursor.Compare),
+		mirrorKey:  newIndex[mirrortable.KeyID, mirrortable.Key](func(a, b mirrortable.KeyID) int { return bytes.Compare(a[:], b[:]) }),
 	}).listed()
 }
 
 func (t *tables) listed() *tables {
 	t.all = []undoable{
 		t.topology, t.chain, t.term, t.slot, t.owed, t.stream, t.streamName, t.streamHash, t.ref, t.refName, t.refLast, t.refOdd,
-		t.marker, t.markerDue, t.lease, t.intent, t.auditor, t.audit, t.state,
+		t.marker, t.markerDue, t.lease, t.intent, t.auditor, t.audit, t.state, t.gate, t.piece, t.mirrorKey,
 	}
 	return t
 }
@@ -95,6 +106,7 @@ func (t *tables) clone() *tables {
 		ref: t.ref.clone(), refName: t.refName.clone(), refLast: t.refLast.clone(), refOdd: t.refOdd.clone(),
 		marker: t.marker.clone(), markerDue: t.markerDue.clone(), lease: t.lease.clone(), intent: t.intent.clone(),
 		auditor: t.auditor.clone(), audit: t.audit.clone(), state: t.state.clone(),
+		gate: t.gate.clone(), piece: t.piece.clone(), mirrorKey: t.mirrorKey.clone(),
 	}).listed()
 }
 

@@ -1,0 +1,133 @@
+package mirror
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/segment"
+)
+
+// ErrAbsorbed means that the chain advanced while its pieces were read. Read its row again.
+var ErrAbsorbed = errors.New("the mirrored rows were published meanwhile")
+
+// DamageError names the mirrored rows that cannot be published. It matches ErrDamaged.
+type DamageError struct {
+	Chain      segment.Chain
+	From, Next segment.Seq
+	Cause      error
+}
+
+func (e *DamageError) Error() string {
+	return fmt.Sprintf("seqs %d to %d of chain %s cannot be recovered from the mirror (%v); restart their writer on its disk, or mark them lost with strandline accept-loss --mirror",
+		e.From, e.Next-1, e.Chain, e.Cause)
+}
+
+func (e *DamageError) Unwrap() []error { return []error{ErrDamaged, e.Cause} }
+
+// NextSegment joins the pieces of the segment that continues a chain, and returns it as a sealed
+// file. Every caller gets the same bytes, provided that the gate was closed before extents were
+// read. The chain must have mirrored rows; see mirrortable.End.
+//
+// If the pieces are damaged or incomplete, the error is a *DamageError.
+func (r *Keyring) NextSegment(ctx context.Context, table mirrortable.Store, row *catalog.ChainRow, extents []mirrortable.Extent) ([]byte, error) {
+	damage := &DamageError{Chain: row.Chain, From: row.NextSeq, Next: mirrortable.End(row.NextSeq, extents)}
+	i := slices.IndexFunc(extents, func(e mirrortable.Extent) bool { return e.Prev == row.LastUUID && e.Base == row.NextSeq })
+	var joined joinedSegment
+	if i >= 0 {
+		joined.Extent = extents[i]
+		if err := r.join(ctx, table, &joined); err != nil {
+			return nil, err
+		}
+	}
+	if len(joined.file) > 0 && joined.next == joined.Next {
+		file, err := sealed(joined.file)
+		if err == nil {
+			return file, nil
+		}
+		joined.next, joined.damage = 0, err
+	}
+	// An absorb deletes pieces, which looks like damage.
+	page, err := table.Read(ctx, mirrortable.Query{After: []mirrortable.Cursor{{Chain: row.Chain}}, Bytes: 1})
+	if err != nil {
+		return nil, err
+	}
+	if page.NextSeq[row.Chain] != row.NextSeq {
+		return nil, ErrAbsorbed
+	}
+	if damage.From, damage.Cause = max(damage.From, joined.next), joined.damage; damage.Cause == nil {
+		damage.Cause = errors.New("a piece is missing")
+	}
+	return nil, damage
+}
+
+// joinedSegment is the longest prefix of a segment file that its pieces provide.
+type joinedSegment struct {
+	mirrortable.Extent
+	file   []byte
+	next   segment.Seq // after the rows in file
+	damage error       // of the first piece that could not be opened
+}
+
+func (r *Keyring) join(ctx context.Context, table mirrortable.Store, s *joinedSegment) error {
+	after := mirrortable.Cursor{Chain: s.Chain, Base: s.Base, ID: s.ID}
+	for int64(len(s.file)) < s.To {
+		page, err := table.Read(ctx, mirrortable.Query{After: []mirrortable.Cursor{after}, Bytes: min(s.Stored, mirrortable.PageBytes)})
+		if err != nil {
+			return fmt.Errorf("read the mirrored rows of chain %s: %w", s.Chain, err)
+		}
+		for i := range page.Pieces {
+			p := &page.Pieces[i]
+			if p.UUID != s.UUID {
+				return nil
+			}
+			if err := r.extend(ctx, s, p); err != nil {
+				return err
+			}
+			after = p.Cursor()
+		}
+		if !page.More {
+			break
+		}
+	}
+	return nil
+}
+
+// extend skips a piece that is damaged or leaves a gap, since a later one may overlap it.
+func (r *Keyring) extend(ctx context.Context, s *joinedSegment, p *mirrortable.Piece) error {
+	have := int64(len(s.file))
+	if p.From > have || p.To <= have {
+		return nil
+	}
+	switch raw, err := r.Open(ctx, p); {
+	case err == nil:
+		s.file, s.next = append(s.file, raw[have-p.From:]...), p.Next
+	case !errors.Is(err, ErrDamaged):
+		return err
+	case s.damage == nil:
+		s.damage = err
+	}
+	return nil
+}
+
+// sealed verifies the frames of a segment file, and adds a Seal if it has none.
+func sealed(file []byte) ([]byte, error) {
+	scanner, err := segment.NewScanner(bytes.NewReader(file), int64(len(file)))
+	var frame segment.Frame
+	for err == nil {
+		err = scanner.NextInto(&frame)
+	}
+	if !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	if scanner.Sealed() != nil {
+		return file, nil
+	}
+	seal := segment.AppendSeal(nil, segment.Seal{Frames: scanner.Frames(), Next: scanner.NextSeq(), Digest: scanner.Digest()})
+	return segment.AppendFrame(file, scanner.UUID(), int64(len(file)), segment.KindSeal, uint32(len(file)), seal)
+}

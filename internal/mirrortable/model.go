@@ -1,0 +1,115 @@
+package mirrortable
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/strandline/strandline/segment"
+)
+
+// KeyID names an encryption key. The key itself is in the bucket.
+type KeyID = segment.UUID
+
+// KeyLife is the age from which an unused key is retired. Writers change keys a little earlier.
+const KeyLife = 10 * time.Minute
+
+// Segment identifies a segment file and its place in a chain.
+type Segment struct {
+	Chain segment.Chain
+	Term  segment.Term
+	ID    segment.ID // the file's number, which is not always its slot's position
+	UUID  segment.UUID
+	Prev  segment.UUID
+	Base  segment.Seq
+}
+
+// Piece is a run of whole frames of a segment file. Pieces may overlap, because a commit whose
+// outcome is unknown is sent again with later frames. Its Cursor is its primary key.
+type Piece struct {
+	Segment
+	From, To    int64       // byte offsets in the file
+	First, Next segment.Seq // its rows; equal if it has none
+	Streams     []int64     // the StreamHash of each stream with rows in it, sorted
+	Key         KeyID
+	Data        []byte // compressed, then encrypted
+}
+
+// StreamHash lets a read select pieces without decrypting them.
+func StreamHash(name string) int64 { return int64(xxhash.Sum64String(name)) }
+
+// Cursor is a place in the order of a chain's pieces. With only Chain set, it precedes them all.
+type Cursor struct {
+	Chain segment.Chain
+	Base  segment.Seq
+	ID    segment.ID
+	To    int64
+}
+
+// Cursor returns the place of the piece.
+func (p *Piece) Cursor() Cursor { return Cursor{p.Chain, p.Base, p.ID, p.To} }
+
+// Compare orders cursors by chain, and then as their bytes were written.
+func (c Cursor) Compare(o Cursor) int {
+	return cmp.Or(cmp.Compare(c.Chain.Epoch, o.Chain.Epoch), cmp.Compare(c.Chain.Shard, o.Chain.Shard),
+		cmp.Compare(c.Base, o.Base), cmp.Compare(c.ID, o.ID), cmp.Compare(c.To, o.To))
+}
+
+// Extent sums up the pieces of one segment.
+type Extent struct {
+	Segment
+	Next   segment.Seq // after the last mirrored row
+	To     int64       // after the last mirrored byte
+	Pieces int
+	Stored int64     // bytes of Data
+	Oldest time.Time // when the first piece was stored, by the catalog's clock
+}
+
+// Gate controls which pieces a chain accepts. A chain without one is closed.
+type Gate struct {
+	Chain   segment.Chain
+	Term    segment.Term // zero if closed
+	NextSeq segment.Seq  // rows before it are absorbed
+}
+
+// Key is a registered encryption key. Times are by the catalog's clock.
+type Key struct {
+	ID      KeyID
+	Created time.Time
+	Retired time.Time // zero while pieces may name it
+}
+
+// Query selects pieces.
+type Query struct {
+	// After lists the chains to read, and where to start in each. If it is empty, all are read.
+	After []Cursor
+	// Stream, if set, selects only the pieces with this stream's hash.
+	Stream string
+	// Bytes ends the page once its Data reaches this size. Zero means PageBytes.
+	Bytes int64
+}
+
+// PageBytes is the default size of a page. It holds a few of the largest pieces.
+const PageBytes = 16 << 20
+
+// Page is part of a query's result, read from one snapshot.
+type Page struct {
+	Pieces []Piece // in the order of their cursors
+	More   bool
+	// NextSeq is the first row that is not absorbed, for each chain in Query.After and each
+	// chain with a piece in the page.
+	NextSeq map[segment.Chain]segment.Seq
+	// Last is the last absorbed row of Query.Stream. It is zero if the catalog has no such stream.
+	Last segment.Pos
+}
+
+// Status describes the whole mirror, from one snapshot.
+type Status struct {
+	Enabled  bool
+	Draining bool
+	Gates    []Gate   // by chain
+	Extents  []Extent // by chain, and then in order
+	Keys     []Key    // oldest first
+	Now      time.Time
+}

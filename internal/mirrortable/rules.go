@@ -1,0 +1,63 @@
+package mirrortable
+
+import (
+	"fmt"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
+)
+
+// Validate checks the arguments of Store.Append.
+func Validate(pieces []Piece) error {
+	for i := range pieces {
+		p := &pieces[i]
+		if p.Term == 0 || p.From < 0 || p.To <= p.From || p.Base == 0 || p.First < p.Base || p.Next < p.First || len(p.Data) == 0 {
+			return catalog.Invalid("AppendMirror", "piece %d has term %d, bytes %d to %d and seqs %d to %d", i, p.Term, p.From, p.To, p.First, p.Next)
+		}
+		if i == 0 {
+			continue
+		}
+		if before := &pieces[i-1]; before.Cursor().Compare(p.Cursor()) >= 0 || before.Key != p.Key || before.Chain == p.Chain && before.Term != p.Term {
+			return catalog.Invalid("AppendMirror", "piece %d is out of order, or has another key or term than the one before it", i)
+		}
+	}
+	return nil
+}
+
+// CheckAbsorb refuses a slot that would displace mirrored rows: a shorter copy of their segment,
+// another segment in their place, or the fence of a later term. Void slots are not checked.
+func CheckAbsorb(slot *catalog.SlotRow, extents []Extent) error {
+	for _, e := range extents {
+		contains := e.UUID == slot.UUID && slot.Next >= e.Next
+		precedes := e.UUID != slot.UUID && slot.Next <= e.Base && slot.Term <= e.Term && !slot.Closed
+		if e.Next > slot.First && !contains && !precedes {
+			return catalog.Conflict("AbsorbSlot", "mirrored rows",
+				fmt.Sprintf("segment %s of term %d through seq %d", e.UUID, e.Term, e.Next-1),
+				fmt.Sprintf("segment %s of term %d through seq %d", slot.UUID, slot.Term, slot.Next-1))
+		}
+	}
+	return nil
+}
+
+// Replaces reports whether a segment's pieces are deleted once a slot has passed CheckAbsorb.
+func Replaces(slot *catalog.SlotRow, s *Segment) bool {
+	return s.UUID == slot.UUID || s.Base < slot.Next || s.Term < slot.Term
+}
+
+// GateAfter returns a chain's gate once a slot that is not void has been absorbed. term is the
+// chain's current term.
+func GateAfter(slot *catalog.SlotRow, term segment.Term, draining bool) Gate {
+	gate := Gate{Chain: slot.Chain, NextSeq: slot.Next}
+	if slot.Term == term && !slot.Closed && !draining {
+		gate.Term = term
+	}
+	return gate
+}
+
+// End returns the seq after a chain's last row, absorbed or mirrored. absorbed is its NextSeq.
+func End(absorbed segment.Seq, extents []Extent) segment.Seq {
+	for _, e := range extents {
+		absorbed = max(absorbed, e.Next)
+	}
+	return absorbed
+}

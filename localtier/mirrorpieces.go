@@ -1,0 +1,88 @@
+package localtier
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+// mirrorSpan is the part of a segment file that is durable, but neither mirrored nor absorbed.
+type mirrorSpan struct {
+	mirrortable.Segment
+	from, to int64
+	first    segment.Seq
+}
+
+// unmirrored returns everything that a successor lacks, including local rows and earlier
+// segments. It omits unsynced bytes, because a failed write gives their seqs to other rows.
+func (s *shardLog) unmirrored() (spans []mirrorSpan, size int64) {
+	st := s.wal.State() // first, so that every earlier segment is in progress.sealed or absorbed
+	p := &s.progress
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	sent := s.mirror.sent
+	if !s.gateOpen() || s.mirror.wanted < sent.next {
+		return nil, 0
+	}
+	add := func(seg mirrortable.Segment, end int64) {
+		span := mirrorSpan{Segment: seg, to: end, first: seg.Base}
+		if seg.ID == sent.offset.Segment {
+			span.from, span.first = sent.offset.Byte, sent.next
+		}
+		if seg.ID > p.absorbed && seg.ID >= sent.offset.Segment && span.from < span.to {
+			spans, size = append(spans, span), size+span.to-span.from
+		}
+	}
+	last := p.absorbed
+	for i := range p.sealed {
+		seg := &p.sealed[i]
+		add(mirrortable.Segment{Chain: s.chain, Term: seg.Term, ID: seg.ID, UUID: seg.UUID, Prev: seg.Prev, Base: seg.Base}, seg.Bytes)
+		last = seg.ID
+	}
+	if st.Segment == last+1 && st.Durable.Segment == st.Segment {
+		add(mirrortable.Segment{Chain: s.chain, Term: st.Start.Term, ID: st.Segment, UUID: st.UUID, Prev: st.Start.Prev, Base: st.Start.Base}, st.Durable.Byte)
+	}
+	return spans, size
+}
+
+func (s *shardLog) cutPieces(spans []mirrorSpan, key *mirror.Key) ([]mirrortable.Piece, error) {
+	pieces := make([]mirrortable.Piece, len(spans))
+	for i, span := range spans {
+		raw, err := s.readSpan(span)
+		if err == nil {
+			pieces[i], err = key.Seal(span.Segment, span.from, span.first, raw)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read segment %d: %w", span.ID, err)
+		}
+	}
+	return pieces, nil
+}
+
+func (s *shardLog) readSpan(span mirrorSpan) ([]byte, error) {
+	file, err := s.wal.OpenSegment(span.ID)
+	if err != nil {
+		return nil, err
+	}
+	raw := make([]byte, span.to-span.from)
+	_, err = io.ReadFull(io.NewSectionReader(file, span.from, int64(len(raw))), raw)
+	return raw, errors.Join(err, file.Close())
+}
+
+// mirrored records a piece that the catalog has.
+func (s *shardLog) mirrored(p *mirrortable.Piece) {
+	s.changeMirror(func(m *shardMirror) {
+		m.sent = mirrorEnd{wal.Offset{Segment: p.ID, UUID: p.UUID, Byte: p.To}, p.Next}
+		s.holdMirrored(p)
+	})
+}
+
+// suspendMirror makes appends wait for the bucket until a segment is absorbed.
+func (s *shardLog) suspendMirror(until segment.ID) {
+	s.changeMirror(func(m *shardMirror) { m.suspended = max(m.suspended, until) })
+}

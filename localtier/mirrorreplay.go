@@ -1,0 +1,99 @@
+package localtier
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/localtier/wal"
+)
+
+// mirroredExtents returns the chain's mirrored segments. They are final once this shard has
+// acquired its term, until its first slot is absorbed.
+func (s *shardLog) mirroredExtents(ctx context.Context) ([]mirrortable.Extent, error) {
+	if s.mirrorTable.Known() == mirrortable.Unused {
+		return nil, nil
+	}
+	extents, err := s.mirrorTable.Extents(ctx, s.chain)
+	if err != nil {
+		return nil, fmt.Errorf("look for mirrored rows: %w", err)
+	}
+	return extents, nil
+}
+
+// publishMirrored publishes the previous owner's mirrored rows as that owner would have: in
+// their own segments and term. It precedes the fence.
+func (s *shardLog) publishMirrored(ctx context.Context, row catalog.ChainRow) (catalog.ChainRow, error) {
+	keys := mirror.NewKeyring(s.classes)
+	for confirmed := false; !row.Closed; confirmed = true {
+		extents, err := s.mirroredExtents(ctx)
+		if err != nil || mirrortable.End(row.NextSeq, extents) == row.NextSeq {
+			return row, err
+		}
+		// If the catalog lost this term, the old owner could mirror more rows behind the slot.
+		if !confirmed {
+			if err := s.confirmOwnTerm(ctx, row); err != nil {
+				return row, err
+			}
+		}
+		// A crash in here leaves a slot or its pieces. The next owner continues from either.
+		next, err := s.publishMirroredSegment(ctx, keys, row, extents)
+		var taken *occupiedError
+		if errors.As(err, &taken) || errors.Is(err, errVanished) || errors.Is(err, mirror.ErrAbsorbed) {
+			next, err = s.absorbStanding(ctx, row) // the old owner's own upload arrived first
+		}
+		if err != nil {
+			return row, s.takeoverError("publish mirrored rows", err)
+		}
+		row = next
+	}
+	return row, nil
+}
+
+func (s *shardLog) publishMirroredSegment(ctx context.Context, keys *mirror.Keyring, row catalog.ChainRow, extents []mirrortable.Extent) (catalog.ChainRow, error) {
+	// Large segments are restored in memory, so few shards do that at once.
+	if s.fetch != nil && extents[0].To > smallSlot {
+		select {
+		case s.fetch <- struct{}{}:
+			defer func() { <-s.fetch }()
+		case <-ctx.Done():
+			return row, context.Cause(ctx)
+		}
+	}
+	file, err := keys.NextSegment(ctx, s.mirrorTable, &row, extents)
+	if err != nil {
+		return row, err
+	}
+	p, err := s.pack(bytes.NewReader(file), int64(len(file)), row.AbsorbedEnd, s.now())
+	if err != nil {
+		return row, err
+	}
+	standing, err := s.placeFence(ctx, p)
+	if err != nil {
+		return row, err
+	}
+	done, err := absorb.Commit(ctx, s.catalog, s.bucket, standing, s.caller())
+	if err == nil {
+		s.log.Info("published the previous owner's mirrored rows", "chain", s.chain.String(), "rows", done.Chain.NextSeq-row.NextSeq)
+	}
+	return done.Chain, err
+}
+
+// hasMirrored reports whether the directory holds every mirrored row. An old copy of it may not.
+func (s *shardLog) hasMirrored(ctx context.Context, row catalog.ChainRow) (bool, error) {
+	extents, err := s.mirroredExtents(ctx)
+	if err != nil || mirrortable.End(row.NextSeq, extents) == row.NextSeq {
+		return err == nil, err
+	}
+	last, st := extents[len(extents)-1], s.wal.State()
+	if st.UUID == last.UUID {
+		return st.DurableNext >= last.Next, nil
+	}
+	return slices.ContainsFunc(s.wal.Sealed(), func(seg wal.SealedSegment) bool { return seg.UUID == last.UUID && seg.Next >= last.Next }), nil
+}

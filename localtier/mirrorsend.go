@@ -1,0 +1,252 @@
+package localtier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/localtier/wal"
+)
+
+const (
+	// mirrorBusyPause is about the time for which an absorb locks a gate.
+	mirrorBusyPause = time.Millisecond
+	// mirrorCommitBytes bounds the memory of one commit. Further shards join the next one.
+	mirrorCommitBytes = 16 << 20
+	// mirrorWarnEvery keeps a lasting fault from flooding the log.
+	mirrorWarnEvery = time.Minute
+)
+
+// mirrorSender copies the unpublished bytes of all of a writer's shards to the catalog. One commit
+// is in flight at a time, and whatever becomes durable meanwhile forms the next.
+type mirrorSender struct {
+	opts Options
+	rate *rate.Limiter
+	held atomic.Int64 // bytes of this writer's pieces
+	keys mirrorKeys
+
+	mu      sync.Mutex // taken after progress.mu
+	waiting []*shardLog
+	wake    chan struct{} // capacity 1
+
+	// The fields below belong to run.
+	session catalog.Session // the witness was checked in it; empty if it has to be checked
+	warned  time.Time
+}
+
+func newMirrorSender(o Options) *mirrorSender {
+	perSecond := o.Config.MirrorRate
+	return &mirrorSender{
+		opts: o, keys: mirrorKeys{opts: o}, wake: make(chan struct{}, 1),
+		rate: rate.NewLimiter(rate.Limit(perSecond), int(min(perSecond, 1<<30))),
+	}
+}
+
+func (m *mirrorSender) enqueue(shards ...*shardLog) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.waiting = append(m.waiting, shards...)
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+}
+
+// take returns the waiting shards in order.
+func (m *mirrorSender) take() []*shardLog {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	shards := m.waiting
+	m.waiting = nil
+	slices.SortFunc(shards, func(a, b *shardLog) int { return cmp.Compare(a.chain.Shard, b.chain.Shard) })
+	return shards
+}
+
+func (m *mirrorSender) run(ctx context.Context) {
+	defer m.keys.wait()
+	for failures := 0; ; {
+		select {
+		case <-m.wake:
+		case <-ctx.Done():
+			return
+		}
+		// Like the log's batch window, this makes a group independent of goroutine scheduling.
+		if window := m.opts.Config.WAL.BatchWindow; window > 0 && !pause(ctx, min(window, time.Millisecond)) {
+			return
+		}
+		shards := m.take()
+		busy, err := m.send(ctx, shards)
+		delay := time.Duration(0)
+		switch {
+		case err == nil && busy:
+			failures, delay = 0, mirrorBusyPause
+		case err == nil:
+			failures = 0
+		case ctx.Err() != nil:
+			return
+		case failures == 0 && (errors.Is(err, catalog.ErrSessionEnded) || errors.Is(err, mirrortable.ErrKeyRetired)):
+			failures, err = 1, nil // send has dealt with the cause
+		default:
+			m.warn("cannot mirror rows; appends wait for the bucket until a retry succeeds", "error", err)
+			cfg := m.opts.Config
+			cfg.MaxBackoff = cfg.outageBackoff
+			failures, delay = failures+1, backoff(cfg, failures, err)
+		}
+		for _, s := range shards {
+			s.mirrorAttempted(err)
+		}
+		if delay > 0 && !pause(ctx, delay) {
+			return
+		}
+	}
+}
+
+func (m *mirrorSender) warn(message, key string, cause error) {
+	if now := m.opts.Now(); now.Sub(m.warned).Abs() >= mirrorWarnEvery {
+		m.warned = now
+		m.opts.Logger.Warn(message, key, cause)
+	}
+}
+
+// mirrorAttempted queues the shard again if an append still waits for it.
+func (s *shardLog) mirrorAttempted(err error) {
+	s.changeMirror(func(m *shardMirror) {
+		m.queued = s.gateOpen() && m.wanted >= max(m.sent.next, s.progress.row.NextSeq)
+		if m.failed = err != nil && m.queued; m.queued {
+			s.limits.mirror.enqueue(s)
+		}
+	})
+}
+
+// send makes one commit, and reports whether a shard has to try again shortly.
+func (m *mirrorSender) send(ctx context.Context, shards []*shardLog) (busy bool, err error) {
+	if len(shards) == 0 {
+		return false, nil
+	}
+	if err := m.checkSession(ctx, shards); err != nil {
+		return false, err
+	}
+	key, err := m.keys.current(ctx)
+	if err != nil {
+		return false, err
+	}
+	pieces, senders := m.collect(shards, key)
+	if len(pieces) == 0 {
+		return true, nil // rows that are still wanted are in a segment that is being sealed
+	}
+	outcomes, err := m.opts.mirror.Append(catalog.Within(ctx, m.session), pieces)
+	switch {
+	case errors.Is(err, catalog.ErrSessionEnded):
+		m.session = ""
+	case errors.Is(err, mirrortable.ErrKeyRetired):
+		m.keys.discard(key)
+	}
+	if err != nil {
+		return false, err
+	}
+	// A crash here leaves rows that a successor publishes, although nobody was told of them.
+	for i := range pieces {
+		s := senders[i]
+		switch outcomes[s.chain] {
+		case mirrortable.Stored:
+			s.mirrored(&pieces[i])
+		case mirrortable.Closed:
+			// The publisher finds out why: the chain has a new owner, or the mirror is new or draining.
+			s.suspendMirror(pieces[i].ID)
+		case mirrortable.Busy:
+			busy = true
+		}
+	}
+	return busy, nil
+}
+
+// collect returns the shards' unsent pieces, and the shard of each.
+func (m *mirrorSender) collect(shards []*shardLog, key *mirror.Key) (pieces []mirrortable.Piece, senders []*shardLog) {
+	var total int64
+	for _, s := range shards {
+		if total >= mirrorCommitBytes {
+			break
+		}
+		spans, size := s.unmirrored()
+		if len(spans) == 0 && s.wal.Err() != nil {
+			s.suspendMirror(wal.NoFloor)
+		}
+		if len(spans) == 0 || len(senders) > 0 && senders[len(senders)-1].chain == s.chain {
+			continue
+		}
+		err := m.admit(total, size)
+		var cut []mirrortable.Piece
+		if err == nil {
+			cut, err = s.cutPieces(spans, key)
+		}
+		if err != nil {
+			m.warn("a shard cannot mirror its rows; appends wait for the bucket until its current segment is published", "reason", fmt.Errorf("chain %s: %w", s.chain, err))
+			s.suspendMirror(spans[len(spans)-1].ID)
+			continue
+		}
+		total += size
+		pieces, senders = append(pieces, cut...), append(senders, slices.Repeat([]*shardLog{s}, len(cut))...)
+	}
+	return pieces, senders
+}
+
+// admit protects the database from more than it can take. collected bytes precede these in the commit.
+func (m *mirrorSender) admit(collected, size int64) error {
+	switch cfg := &m.opts.Config; {
+	case size > mirror.MaxPieceBytes:
+		return fmt.Errorf("it has %d bytes to send, and the limit is %d", size, mirror.MaxPieceBytes)
+	case m.held.Load()+collected+size > cfg.MirrorMax:
+		return fmt.Errorf("the writer's unpublished rows would exceed --mirror-max (%d bytes)", cfg.MirrorMax)
+	case !m.rate.AllowN(time.Now(), int(size)):
+		return fmt.Errorf("the writer exceeds --mirror-rate (%d bytes per second)", cfg.MirrorRate)
+	}
+	return nil
+}
+
+// checkSession makes sure that the database has lost no takeover. After a restart or failover it
+// may also have lost pieces, so each shard starts again from its first unabsorbed byte.
+func (m *mirrorSender) checkSession(ctx context.Context, shards []*shardLog) error {
+	if m.session == "" {
+		session, err := m.opts.Catalog.Session(ctx)
+		if err == nil {
+			err = m.opts.witness.Check(catalog.Within(ctx, session))
+		}
+		if err != nil {
+			stopAllIfStale(ctx, shards, err)
+			return fmt.Errorf("check the catalog: %w", err)
+		}
+		m.session = session
+	}
+	for _, s := range shards {
+		if s.mirrorSession != m.session && s.mirrorSession != "" {
+			s.changeMirror(func(m *shardMirror) { m.sent = mirrorEnd{} })
+			if err := s.lookAgain(catalog.Within(ctx, m.session)); isFatal(err) {
+				s.stopAndTell(ctx, err)
+			} else if err != nil {
+				m.session = ""
+				return err
+			}
+		}
+		s.mirrorSession = m.session
+	}
+	return nil
+}
+
+func stopAllIfStale(ctx context.Context, shards []*shardLog, err error) {
+	for _, s := range shards {
+		if witness.IsStale(err) && s.stoppedBy() == nil {
+			s.stopAndTell(ctx, err)
+		}
+	}
+}
