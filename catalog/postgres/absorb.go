@@ -10,7 +10,7 @@ import (
 )
 
 // AbsorbSlot takes a published slot into the history (03 §2 step 3): at most six round
-// trips, whatever the number of refs.
+// trips, whatever the number of refs, and one more while mirroring is enabled.
 //
 // Against an acquire, another absorb, the trim-check and retention it holds the chain's
 // row; against a trim of one of its streams the stream's, from before it decides which
@@ -68,7 +68,9 @@ func (t *tx) absorb(a *catalog.Absorb) (out catalog.Absorbed, err error) {
 		row.AddTransit(&a.Slot)
 		t.arm(catalog.DutySettle, catalog.SettleID(row.Chain, a.Slot.ID), a.Class, 0)
 	}
-	err = t.advanceChain(a, &row, in)
+	if err = t.advanceChain(a, &row, in); err == nil && t.mirroring() {
+		err = t.absorbMirrored(&a.Slot, row.Term)
+	}
 	out.Chain = row
 	return out, err
 }

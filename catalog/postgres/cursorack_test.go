@@ -49,7 +49,7 @@ func TestSingleStatementsRefuseANewerSchema(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.pool.Exec(ctx, "INSERT INTO goose_db_version (version_id, is_applied) VALUES ($1, true)", schemaVersion+1); err != nil {
+	if _, err := d.pool.Exec(ctx, "INSERT INTO goose_db_version (version_id, is_applied) VALUES ($1, true)", mirrorVersion+1); err != nil {
 		t.Fatal(err)
 	}
 	_, noRows := d.GetState(ctx, "missing")

@@ -30,7 +30,7 @@ type Options struct {
 	// schema. ReadOnly is that, brings no schema up, and refuses every writing verb.
 	MustExist, ReadOnly bool
 	// MaxConns bounds the pool (default 16, or 4 behind a pooler). A verb holds one connection, and waits for one
-	// as long as AcquireWait (default 10 s).
+	// as long as AcquireWait (default 10 s). A writer that mirrors rows opens one more.
 	MaxConns    int
 	AcquireWait time.Duration
 	// StatementTimeout bounds each statement (default 30 s), LockTimeout the wait for a
@@ -66,6 +66,8 @@ const (
 // DB implements catalog.Catalog.
 type DB struct {
 	pool        *pgxpool.Pool
+	appendPool  *pgxpool.Pool // see newAppendPool; nil if readOnly
+	mode        mirrorMode
 	dialer      *dialer
 	sequences   sequenceCheck
 	schema      string
@@ -129,6 +131,11 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 		return nil, mapError("open", err)
 	}
 	d.dialer.pool.Store(d.pool)
+	if !opt.ReadOnly {
+		if d.appendPool, err = newAppendPool(ctx, config.Config); err != nil {
+			return nil, errors.Join(mapError("open", err), d.Close())
+		}
+	}
 	if _, err := d.Now(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
@@ -173,6 +180,9 @@ func (d *DB) Close() error {
 	if !d.closed {
 		d.closed = true
 		d.pool.Close()
+		if d.appendPool != nil {
+			d.appendPool.Close()
+		}
 	}
 	return nil
 }

@@ -26,6 +26,8 @@
 //	marker row   its version: who changes it names it                     markers.go
 //	stream row   trims, and the absorb that moves its tip                 absorb.go
 //	ref row      is deleted as it was read                                refs.go
+//	mirror key   appending pieces, retiring the key                       mirror.go
+//	mirror gate  appending pieces, which never waits; acquire, absorb     mirrorappend.go
 //
 // Locks are taken in the order of this list (streams behind the chain), and within a kind
 // in the order of the keys, so that verbs seldom meet crosswise; where they do, PostgreSQL
@@ -73,5 +75,6 @@
 //	intent.go judge.go forget.go   intents and what condemns them
 //	markers.go    due-dates
 //	trim.go slotrows.go watermark.go across.go teardown.go loss.go   what goes
+//	mirror*.go    unpublished rows of ack=mirrored; mirrorswitch.go: schema version 2
 //	reader.go plan.go inspect.go   what only reads
 package postgres

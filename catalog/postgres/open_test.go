@@ -179,14 +179,14 @@ func TestMigrations(t *testing.T) {
 	}
 	next["00001_catalog.sql"] = &fstest.MapFile{Data: first}
 	// One that fails half-way leaves the version that stood.
-	next["00002_test.sql"] = &fstest.MapFile{Data: []byte("-- +goose Up\nALTER TABLE ref ADD COLUMN extra bigint NOT NULL DEFAULT 7;\nSELECT 1 / 0;\n")}
+	next["00003_test.sql"] = &fstest.MapFile{Data: []byte("-- +goose Up\nALTER TABLE ref ADD COLUMN extra bigint NOT NULL DEFAULT 7;\nSELECT 1 / 0;\n")}
 	if err := migrate(t.Context(), config.ConnConfig, opt.Schema, next); err == nil {
 		t.Fatal("migrated over a division by zero")
 	}
 	if err := migrate(t.Context(), config.ConnConfig, opt.Schema, migrations); err != nil {
 		t.Fatalf("the version that stood: %v", err)
 	}
-	next["00002_test.sql"] = &fstest.MapFile{Data: []byte("-- +goose Up\nALTER TABLE stream ADD COLUMN extra bigint NOT NULL DEFAULT 7;\n")}
+	next["00003_test.sql"] = &fstest.MapFile{Data: []byte("-- +goose Up\nALTER TABLE stream ADD COLUMN extra bigint NOT NULL DEFAULT 7;\n")}
 	for range 2 { // once migrated, it is left alone
 		if err := migrate(t.Context(), config.ConnConfig, opt.Schema, next); err != nil {
 			t.Fatal(err)

@@ -30,6 +30,9 @@ func (d *DB) AcquireChain(ctx context.Context, a catalog.Acquire) (row catalog.C
 		if takeover != "" {
 			t.audit("takeover", a.Chain.String(), takeover)
 		}
+		if t.mirroring() {
+			t.closeGate(a.Chain)
+		}
 		t.exec("INSERT INTO term VALUES ($1::int8, $2::int8, $3, $4, 0, 0, 0)", int64(row.Epoch), int64(row.Shard), int64(row.Term), row.Owner[:])
 		return t.putChain(&row)
 	})

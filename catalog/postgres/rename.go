@@ -13,7 +13,8 @@ import (
 // The version table is last because every transaction reads it after locking others.
 var relations = []string{
 	"settings", "topology", "chain", "term", "slot", "stream", "object", "ref",
-	"marker", "marker_version", "lease", "intent", "auditor", "audit", "state", "goose_db_version",
+	"marker", "marker_version", "lease", "intent", "auditor", "audit", "state",
+	"mirror_drain", "mirror_key", "mirror_gate", "mirror", "goose_db_version",
 }
 
 // Rename moves a catalog's tables to the new schema to, in one transaction and without reading

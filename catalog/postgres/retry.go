@@ -52,7 +52,7 @@ func (d *DB) run(ctx context.Context, verb, begin string, fn func(*tx) error) er
 	defer d.closing.RUnlock()
 	fn = inSession(ctx, verb, fn)
 	var lost, away backoff
-	reconnected := false
+	reconnected, rechecked := false, false
 	for {
 		err := d.attempt(ctx, begin, fn)
 		var wait time.Duration
@@ -74,6 +74,9 @@ func (d *DB) run(ctx context.Context, verb, begin string, fn func(*tx) error) er
 		case d.readOnly && blockedByPolicy(err) && !reconnected:
 			d.pool.Reset() // the policies may have changed since these connections checked them
 			again, reconnected = true, true
+		case codeOf(err) == codeByZero && !rechecked:
+			// A single statement does not tell which version it found.
+			fn, again, rechecked = withClock(fn), true, true
 		case gone(err):
 			d.pool.Reset() // idle connections lead to the same server
 			wait, again = away.next(goneFirst, goneWait), away.spent <= d.goneFor
@@ -81,6 +84,15 @@ func (d *DB) run(ctx context.Context, verb, begin string, fn func(*tx) error) er
 		if !again || !sleep(ctx, wait) {
 			return mapError(verb, d.refused(ctx, err))
 		}
+	}
+}
+
+// withClock makes a transaction read the clock, and with it the schema version.
+func withClock(fn func(*tx) error) func(*tx) error {
+	return func(t *tx) error {
+		err := fn(t)
+		t.clockless = false
+		return err
 	}
 }
 
@@ -124,7 +136,7 @@ func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) erro
 		return err
 	}
 	defer c.Release() // one within a transaction is closed, and with it the transaction
-	t := &tx{ctx: ctx, c: c.Conn(), begin: begin, clock: d.clock, hook: d.hook}
+	t := &tx{ctx: ctx, c: c.Conn(), begin: begin, clock: d.clock, hook: d.hook, mode: &d.mode, began: d.mode.get()}
 	err = fn(t)
 	if err == nil {
 		err = ctx.Err()

@@ -30,8 +30,13 @@ var migrations = func() fs.FS {
 	return sub
 }()
 
-// schemaVersion is the number of the last migration.
-const schemaVersion = 1
+const (
+	// schemaVersion is the number of the last migration.
+	schemaVersion = 1
+	// mirrorVersion is the version while mirroring is enabled, which keeps older builds out. It has
+	// no migration, and no later migration may take its number.
+	mirrorVersion = 2
+)
 
 // migrate brings the schema up to the last of these migrations. It connects by itself:
 // building an index may take longer than any verb's statement.
@@ -75,9 +80,9 @@ func migrateOn(ctx context.Context, db *sql.DB, schema string, from fs.FS) error
 	switch {
 	case err != nil:
 		return err
-	case have > want:
+	case have > max(want, mirrorVersion):
 		return newer(schema, have)
-	case have == want:
+	case have >= want:
 		return nil // no lock is taken at an ordinary start
 	}
 	db.SetMaxIdleConns(0) // the idle connection has the ordinary timeout
@@ -88,7 +93,7 @@ func migrateOn(ctx context.Context, db *sql.DB, schema string, from fs.FS) error
 // newer refuses what this build does not know.
 func newer(schema string, have int64) error {
 	return fmt.Errorf("%w: schema %s of the catalog has version %d, this build supports %d: a newer strandline wrote it; run that version or a newer one",
-		catalog.ErrInvalid, schema, have, int64(schemaVersion))
+		catalog.ErrInvalid, schema, have, int64(mirrorVersion))
 }
 
 // provider runs one process at a time through the migrations, each in a transaction of

@@ -49,7 +49,11 @@ func (t *tx) askSettings(how string) *catalog.Settings {
 
 func (t *tx) settings(how string) (*catalog.Settings, error) {
 	s := t.askSettings(how)
-	return s, t.flush()
+	err := t.flush()
+	if t.mirroring() {
+		s.Schema = mirrorVersion
+	}
+	return s, err
 }
 
 // grace is how long whoever deletes has to wait, read in this transaction.

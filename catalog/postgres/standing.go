@@ -16,9 +16,9 @@ func standing(schema string, have int64, readOnly bool) error {
 	switch {
 	case have == 0:
 		return fmt.Errorf("%w: catalog: the database has no schema %s", catalog.ErrNotFound, schema)
-	case have > schemaVersion:
+	case have > mirrorVersion:
 		return newer(schema, have)
-	case readOnly && have != schemaVersion:
+	case readOnly && have < schemaVersion:
 		return fmt.Errorf("%w: schema %s of the catalog has version %d, this build reads %d: start a writer or an auditor of this version once to migrate it",
 			catalog.ErrInvalid, schema, have, schemaVersion)
 	}

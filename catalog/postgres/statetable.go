@@ -10,24 +10,29 @@ import (
 const codeNoTable = "42P01"
 
 // createState adds the state table without changing the schema version, because builds that
-// do not know the table would refuse the catalog. The table gets the grants and, if permitted,
-// the owner of the marker table, so that existing roles need no new grants.
-const createState = `DO $$
+// do not know the table would refuse the catalog.
+var createState = addTable("state", "CREATE TABLE state (key bytea PRIMARY KEY, value bytea, version bigint NOT NULL, updated bigint NOT NULL) WITH (fillfactor = 50)")
+
+// addTable returns a statement that runs create unless the table exists. The table gets the grants
+// and, if permitted, the owner of the marker table, so that existing roles need no new grants.
+func addTable(name, create string) string {
+	return fmt.Sprintf(`DO $$
 DECLARE g record;
 BEGIN
 	PERFORM pg_advisory_xact_lock('marker'::regclass::oid::bigint);
 	BEGIN
-		CREATE TABLE state (key bytea PRIMARY KEY, value bytea, version bigint NOT NULL, updated bigint NOT NULL) WITH (fillfactor = 50);
+		%[2]s;
 	EXCEPTION WHEN duplicate_table THEN RETURN;
 	END;
 	BEGIN
-		EXECUTE format('ALTER TABLE state OWNER TO %s', (SELECT relowner::regrole FROM pg_class WHERE oid = 'marker'::regclass));
+		EXECUTE format('ALTER TABLE %[1]s OWNER TO %%s', (SELECT relowner::regrole FROM pg_class WHERE oid = 'marker'::regclass));
 	EXCEPTION WHEN insufficient_privilege THEN NULL;
 	END;
 	FOR g IN SELECT a.* FROM pg_class c, aclexplode(coalesce(c.relacl, acldefault('r', c.relowner))) a WHERE c.oid = 'marker'::regclass LOOP
-		EXECUTE format('GRANT %s ON state TO %s', g.privilege_type, CASE g.grantee WHEN 0 THEN 'PUBLIC' ELSE g.grantee::regrole::text END);
+		EXECUTE format('GRANT %%s ON %[1]s TO %%s', g.privilege_type, CASE g.grantee WHEN 0 THEN 'PUBLIC' ELSE g.grantee::regrole::text END);
 	END LOOP;
-END $$`
+END $$`, name, create)
+}
 
 // stateExists reports whether the state table exists. Only a positive result is cached.
 func (d *DB) stateExists(t *tx) (exists bool, err error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/mirrortable"
 )
 
 // tx is what a verb works with: one transaction, and the one moment at which the verb
@@ -26,6 +27,10 @@ type tx struct {
 	clock func() time.Time // nil: the database's
 	hook  *hook
 	now   time.Time // zero until the first answer
+
+	mode    *mirrorMode
+	began   mirrortable.Mode // the mode when the transaction began
+	version int64            // the schema's; read with now
 
 	queue  pgx.Batch
 	begun  bool
@@ -171,10 +176,18 @@ func (t *tx) readClock(b *pgx.Batch) {
 	t.timed = true
 	if t.clock != nil {
 		t.now = t.clock()
-		b.Queue(moment, schemaVersion)
-		return
 	}
-	b.Queue(moment, schemaVersion).QueryRow(func(row pgx.Row) error { return row.Scan(&t.now) })
+	b.Queue(moment, mirrorVersion).QueryRow(func(row pgx.Row) error {
+		var now time.Time
+		if err := row.Scan(&now, &t.version); err != nil {
+			return err
+		}
+		if t.clock == nil {
+			t.now = now
+		}
+		t.mode.saw(t.version, t.began)
+		return nil
+	})
 }
 
 // end sends the rest of the queue with the commit behind it. A crash of the server before
@@ -191,7 +204,7 @@ func (t *tx) end() (committing bool, err error) {
 	if !t.begun && t.clockless && t.queue.Len() == 1 {
 		t.begun, t.timed = true, true
 		q := t.queue.QueuedQueries[0]
-		q.SQL = withSchemaCheck(q.SQL)
+		q.SQL = withSchemaCheck(q.SQL, versionIn(t.began))
 		t.recheckPolicies(&t.queue)
 		return t.begin == beginWrite, t.flush()
 	}

@@ -1,0 +1,125 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/segment"
+)
+
+// Mirror gives Strandline's own packages the tables of ack=mirrored.
+func (d *DB) Mirror(context.Context) (mirrortable.Store, error) { return mirrorStore{d}, nil }
+
+type mirrorStore struct{ d *DB }
+
+func (m mirrorStore) Known() mirrortable.Mode { return m.d.mode.get() }
+
+// change runs fn if mirroring is enabled, and otherwise returns off. Its lock keeps Disable
+// waiting until it commits.
+func (m mirrorStore) change(ctx context.Context, verb string, off error, fn func(*tx) error) error {
+	return m.d.write(ctx, verb, func(t *tx) error {
+		t.exec("LOCK TABLE chain IN ROW SHARE MODE")
+		if err := t.flush(); err != nil || !t.mirroring() {
+			return cmp.Or(err, off)
+		}
+		return fn(t)
+	})
+}
+
+// read tells fn whether it may query the mirror's tables, which exist from the first Enable on.
+// If mirroring was enabled a moment ago, that takes no round trip.
+func (m mirrorStore) read(ctx context.Context, verb string, fn func(t *tx, hasTables bool) error) error {
+	if m.Known() == mirrortable.Enabled {
+		err := m.d.read(ctx, verb, func(t *tx) error { return fn(t, true) })
+		if codeOf(err) != codeNoTable { // the catalog was rebuilt or restored
+			return err
+		}
+	}
+	return m.d.read(ctx, verb, func(t *tx) error {
+		if err := t.know(); err != nil {
+			return err
+		}
+		return fn(t, t.mirroring())
+	})
+}
+
+func (m mirrorStore) Discard(ctx context.Context, c segment.Chain, from segment.Seq) error {
+	return m.change(ctx, "DiscardMirror", nil, func(t *tx) error {
+		t.closeGate(c)
+		t.exec("DELETE FROM mirror WHERE epoch = $1::int8 AND shard = $2::int8 AND next > $3", int64(c.Epoch), int64(c.Shard), column.Seq(from))
+		return nil
+	})
+}
+
+func (m mirrorStore) RegisterKey(ctx context.Context, id mirrortable.KeyID) error {
+	return m.change(ctx, "RegisterMirrorKey", mirrortable.ErrOff, func(t *tx) error {
+		// A repeated call also writes, so that its commit waits for the synchronous standby.
+		var retired int64
+		_, err := t.one("INSERT INTO mirror_key VALUES ($1, $2, 0) ON CONFLICT (id) DO UPDATE SET created = mirror_key.created RETURNING retired",
+			[]any{id[:], column.Nanos(t.now)}, &retired)
+		if err == nil && retired != 0 {
+			return mirrortable.ErrKeyRetired
+		}
+		return err
+	})
+}
+
+// RetireKeys looks for pieces again once it has locked a key, because Append holds the key's row
+// until it commits. The key column has no index, which every Append would have to maintain.
+func (m mirrorStore) RetireKeys(ctx context.Context, age time.Duration) error {
+	const unused = "retired = 0 AND NOT EXISTS (SELECT FROM mirror m WHERE m.key = k.id)"
+	return m.change(ctx, "RetireMirrorKeys", nil, func(t *tx) error {
+		var locked [][]byte
+		err := t.query("SELECT id FROM mirror_key k WHERE created <= $1 AND "+unused+" ORDER BY id FOR UPDATE", func(scan column.Scan) error {
+			locked = append(locked, nil)
+			return scan(&locked[len(locked)-1])
+		}, column.Nanos(t.now.Add(-age)))
+		if len(locked) > 0 {
+			t.exec("UPDATE mirror_key k SET retired = $1 WHERE id = ANY ($2::bytea[]) AND "+unused, column.Nanos(t.now), locked)
+		}
+		return err
+	})
+}
+
+func (m mirrorStore) ForgetKey(ctx context.Context, id mirrortable.KeyID) error {
+	return m.change(ctx, "ForgetMirrorKey", nil, func(t *tx) error {
+		t.exec("DELETE FROM mirror_key WHERE id = $1 AND retired <> 0", id[:])
+		return nil
+	})
+}
+
+// closeGate waits for the Append that holds the gate, if there is one.
+func (t *tx) closeGate(c segment.Chain) {
+	t.exec("UPDATE mirror_gate SET term = 0 WHERE epoch = $1::int8 AND shard = $2::int8", int64(c.Epoch), int64(c.Shard))
+}
+
+// absorbMirrored is the last step of AbsorbSlot, because the chain's appends wait from here until
+// the commit. term is the chain's current term. A chain without a gate accepts no pieces, and only
+// a holder of the chain's row creates one.
+func (t *tx) absorbMirrored(slot *catalog.SlotRow, term segment.Term) error {
+	epoch, shard := int64(slot.Epoch), int64(slot.Shard)
+	var draining bool
+	var extents []mirrortable.Extent
+	t.askDraining(&draining)
+	t.exec("SELECT FROM mirror_gate WHERE epoch = $1::int8 AND shard = $2::int8 FOR UPDATE", epoch, shard)
+	t.askExtents(&extents, piecesOfChain, epoch, shard)
+	if err := t.flush(); err != nil {
+		return err
+	}
+	if err := mirrortable.CheckAbsorb(slot, extents); err != nil {
+		return err
+	}
+	gate := mirrortable.GateAfter(slot, term, draining)
+	t.exec(`INSERT INTO mirror_gate VALUES ($1::int8, $2::int8, $3, $4)
+ ON CONFLICT (epoch, shard) DO UPDATE SET term = excluded.term, next_seq = excluded.next_seq`, epoch, shard, int64(gate.Term), int64(gate.NextSeq))
+	for _, e := range extents {
+		if mirrortable.Replaces(slot, &e.Segment) {
+			t.exec("DELETE FROM mirror "+piecesOfChain+" AND base = $3 AND id = $4 AND uuid = $5", epoch, shard, int64(e.Base), int64(e.ID), e.UUID[:])
+		}
+	}
+	return nil
+}

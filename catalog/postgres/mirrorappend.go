@@ -1,0 +1,206 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	appendVerb = "AppendMirror"
+	// appendTimeout bounds one Append, including its wait for a connection and for a synchronous
+	// standby. Its callers have long since fallen back to the bucket.
+	appendTimeout = 5 * time.Second
+	// sessionKey is where a connection's custom data holds its catalog.Session.
+	sessionKey = "strandline.session"
+	// gateBusy is the term that appendPieces returns for a gate that it could not lock.
+	gateBusy = -1
+)
+
+// appendPieces is one statement, and so one round trip with its commit. A row lock returns the
+// row's latest version, so the term, next_seq and key that it checks hold until that commit.
+// Each gate is locked once, which keeps a chain's pieces from being stored in part.
+var appendPieces = fmt.Sprintf(`WITH version AS MATERIALIZED (
+	SELECT max(version_id) AS v FROM goose_db_version WHERE is_applied
+), key AS MATERIALIZED (
+	SELECT FROM mirror_key WHERE id = $1::bytea AND retired = 0 FOR SHARE
+), gates AS MATERIALIZED (
+	SELECT array_agg(coalesce(g.term, (SELECT %d FROM mirror_gate WHERE epoch = c.epoch AND shard = c.shard), 0) ORDER BY c.i) AS term,
+		array_agg(g.next_seq ORDER BY c.i) AS next_seq
+	FROM unnest($2::int8[], $3::int8[]) WITH ORDINALITY c(epoch, shard, i)
+	LEFT JOIN LATERAL (SELECT term, next_seq FROM mirror_gate WHERE epoch = c.epoch AND shard = c.shard FOR SHARE SKIP LOCKED) g ON true
+), stored AS (
+	INSERT INTO mirror (epoch, shard, base, id, to_offset, from_offset, term, first, next, created, size, uuid, prev, key, streams, data)
+	SELECT $2[p.chain], $3[p.chain], p.base, p.id, p.to_offset, p.from_offset, p.term, p.first, p.next,
+		coalesce($18::int8, (extract(epoch FROM statement_timestamp()) * 1000000)::int8 * 1000), octet_length(p.data),
+		p.uuid, p.prev, $1, ($17::int8[])[p.streams_from:p.streams_to], p.data
+	FROM gates, unnest($4::int8[], $5::int8[], $6::int8[], $7::int8[], $8::int8[], $9::int8[], $10::int8[], $11::int8[], $12::int8[], $13::int8[], $14::bytea[], $15::bytea[], $16::bytea[])
+		p(chain, base, id, to_offset, from_offset, term, first, next, streams_from, streams_to, uuid, prev, data)
+	WHERE (SELECT v FROM version) = %d AND EXISTS (SELECT FROM key) AND p.term = gates.term[p.chain] AND p.base >= gates.next_seq[p.chain]
+	ON CONFLICT DO NOTHING
+)
+SELECT v, EXISTS (SELECT FROM key), gates.term FROM version, gates`, gateBusy, mirrorVersion)
+
+// newAppendPool returns the one connection that Append uses, so that it never queues behind other
+// operations. It connects on first use.
+func newAppendPool(ctx context.Context, config *pgxpool.Config) (*pgxpool.Pool, error) {
+	config = config.Copy()
+	config.MaxConns, config.MinConns, config.MinIdleConns = 1, 0, 0
+	config.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false }
+	prepare := config.AfterConnect
+	config.AfterConnect = func(ctx context.Context, c *pgx.Conn) error {
+		if err := prepare(ctx, c); err != nil {
+			return err
+		}
+		// Planning the statement takes longer than running it.
+		if _, err := c.Exec(ctx, "SET plan_cache_mode = force_generic_plan"); err != nil {
+			return err
+		}
+		var session catalog.Session
+		err := c.QueryRow(ctx, askSession, pgx.QueryExecModeExec).Scan(&session)
+		c.PgConn().CustomData()[sessionKey] = session
+		return err
+	}
+	return pgxpool.NewWithConfig(ctx, config)
+}
+
+// appendResult is the row that appendPieces returns.
+type appendResult struct {
+	version  int64
+	keyValid bool
+	terms    []int64 // of the gates
+}
+
+func (m mirrorStore) Append(ctx context.Context, pieces []mirrortable.Piece) (map[segment.Chain]mirrortable.Outcome, error) {
+	d := m.d
+	if d.readOnly {
+		return nil, fmt.Errorf("%w: %s", catalog.ErrReadOnly, appendVerb)
+	}
+	if err := mirrortable.Validate(pieces); err != nil || len(pieces) == 0 {
+		return nil, err
+	}
+	before := m.Known()
+	args, chains := d.appendArguments(pieces)
+	result, err := d.appendWithRetry(ctx, args)
+	if codeOf(err) != "" && catalog.KindOf(err) == nil || result.version > mirrorVersion {
+		// An ordinary transaction finds out whether the schema is newer, or has no mirror.
+		if _, checkErr := d.Now(ctx); checkErr != nil {
+			return nil, checkErr
+		}
+		if m.Known() != mirrortable.Enabled {
+			return nil, mirrortable.ErrOff
+		}
+	}
+	if err != nil {
+		return nil, mapError(appendVerb, err)
+	}
+	switch d.mode.saw(result.version, before); {
+	case result.version != mirrorVersion:
+		return nil, mirrortable.ErrOff
+	case !result.keyValid:
+		return nil, mirrortable.ErrKeyRetired
+	}
+	outcomes := make(map[segment.Chain]mirrortable.Outcome, len(chains))
+	for i, first := range chains {
+		switch result.terms[i] {
+		case int64(first.Term):
+			outcomes[first.Chain] = mirrortable.Stored
+		case gateBusy:
+			outcomes[first.Chain] = mirrortable.Busy
+		default:
+			outcomes[first.Chain] = mirrortable.Closed
+		}
+	}
+	return outcomes, nil
+}
+
+// appendArguments also returns the first piece of each chain.
+func (d *DB) appendArguments(pieces []mirrortable.Piece) (args []any, chains []*mirrortable.Piece) {
+	var epochs, shards []int64
+	var numbers [10][]int64
+	var blobs [3][][]byte
+	streams := []int64{}
+	for i := range pieces {
+		p := &pieces[i]
+		if i == 0 || p.Chain != pieces[i-1].Chain {
+			chains, epochs, shards = append(chains, p), append(epochs, int64(p.Chain.Epoch)), append(shards, int64(p.Chain.Shard))
+		}
+		for k, n := range [len(numbers)]int64{
+			int64(len(chains)), int64(p.Base), int64(p.ID), p.To, p.From, int64(p.Term), int64(p.First), int64(p.Next),
+			int64(len(streams) + 1), int64(len(streams) + len(p.Streams)),
+		} {
+			numbers[k] = append(numbers[k], n)
+		}
+		for k, b := range [len(blobs)][]byte{p.UUID[:], p.Prev[:], p.Data} {
+			blobs[k] = append(blobs[k], b)
+		}
+		streams = append(streams, p.Streams...)
+	}
+	args = []any{pieces[0].Key[:], epochs, shards}
+	for _, values := range numbers {
+		args = append(args, values)
+	}
+	var now *int64
+	if d.clock != nil {
+		now = new(int64)
+		*now = column.Nanos(d.clock())
+	}
+	return append(args, blobs[0], blobs[1], blobs[2], streams, now), chains
+}
+
+// appendWithRetry tries a second connection at once, because the first is not pinged and may have
+// been closed, or its server replaced, while it was idle. Longer outages are left to the caller.
+func (d *DB) appendWithRetry(ctx context.Context, args []any) (appendResult, error) {
+	if err := d.enter(); err != nil {
+		return appendResult{}, err
+	}
+	defer d.closing.RUnlock()
+	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
+	defer cancel()
+	result, sent, err := d.appendOnce(ctx, args)
+	unknown := sent && err != nil && !certain(err)
+	if gone(err) || conflicted(err) || errors.Is(err, catalog.ErrSessionEnded) {
+		result, sent, err = d.appendOnce(ctx, args)
+		unknown = unknown || sent && err != nil && !certain(err)
+	}
+	if err != nil && unknown && catalog.KindOf(err) == nil {
+		err = fmt.Errorf("%w: %s: %w", catalog.ErrAmbiguous, appendVerb, err)
+	}
+	return result, err
+}
+
+func (d *DB) appendOnce(ctx context.Context, args []any) (r appendResult, sent bool, err error) {
+	c, err := d.appendPool.Acquire(ctx)
+	if errors.Is(err, catalog.ErrInvalid) || loginRefused(err) { // as in acquire, neither is final
+		return r, false, fmt.Errorf("%w: %s%s", catalog.ErrUnavailable, err.Error(), refusedFor(err))
+	}
+	if err != nil {
+		return r, false, err
+	}
+	defer c.Release()
+	err = catalog.CheckSession(ctx, appendVerb, func() catalog.Session {
+		session, _ := c.Conn().PgConn().CustomData()[sessionKey].(catalog.Session)
+		return session
+	})
+	if sent = err == nil; sent {
+		noticesOf(c.Conn()).forget()
+		err = c.QueryRow(ctx, appendPieces, args...).Scan(&r.version, &r.keyValid, &r.terms)
+	}
+	if err != nil {
+		_ = c.Conn().Close(ctx) // it may lead to a former primary
+		return appendResult{}, sent, err
+	}
+	if warning := noticesOf(c.Conn()).warning(); warning != "" { // see notices
+		return appendResult{}, true, fmt.Errorf("%w: %s: %s", catalog.ErrAmbiguous, appendVerb, warning)
+	}
+	return r, true, nil
+}
