@@ -65,6 +65,8 @@ type Auditor struct {
 	judge    *orphan.Judge
 	sweeper  *orphan.Sweeper
 
+	versioning versioning
+
 	appliedGrace atomic.Int64 // the read grace that applyShorterGrace last ran for
 	deadChanged  atomic.Bool  // a dead-bytes record changed since Summary.Dead was read
 	scanWanted   atomic.Bool  // scan for dead bytes even if no scan is due
@@ -118,6 +120,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		sweeper:  orphan.NewSweeper(d.Catalog, d.Classes, del, cfg.Sweep),
 		failures: map[string]error{}, chains: map[segment.Chain]pause{}, met: map[catalog.MarkerRef]int{}, told: map[string]bool{},
 	}
+	a.versioning.enabled = map[string]time.Time{}
 	a.witness = a.deleteWitness()
 	if !cfg.DryRun {
 		del.Asking(a.witnessed, a.still).Confirming(a.confirmDelete)
@@ -131,6 +134,7 @@ func (a *Auditor) Summary() Summary {
 	s := a.ledger.snapshot(a.Clock(), 2*a.cfg.BackoffMax)
 	s.DryRun = a.del.Lines()
 	s.Lost = len(a.lostKeys())
+	s.Versioned = a.versioning.count()
 	s.Budget = a.Budget.summary()
 	return s
 }

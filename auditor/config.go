@@ -63,6 +63,8 @@ type Config struct {
 	GCMaxAge time.Duration
 	// Duties to run; empty: all.
 	Duties []string
+	// AcceptVersioned lets purges complete although a bucket keeps old versions, and raises no alarm.
+	AcceptVersioned bool
 }
 
 func (c Config) withDefaults() Config {

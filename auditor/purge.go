@@ -49,20 +49,23 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 			p.pending[name], p.failed[name] = p.pending[name] || busy, cmp.Or(p.failed[name], err)
 		}
 	}
-	done := 0
+	// After the search, so that the result covers every delete that the search relies on.
+	caveats, kept := a.checkVersioning(ctx)
+	var done []string
 	for i, m := range markers {
 		switch err := cmp.Or(errs[i], p.failed[names[i]]); {
 		case err != nil:
 			a.putBack(ctx, m, err)
 		case p.pending[names[i]]:
 			a.settleFate(ctx, m, a.leave(ctx, m, grace))
+		case kept != nil:
+			a.putBack(ctx, m, kept)
 		case a.settleFate(ctx, m, a.Catalog.Resolve(ctx, m.MarkerRef)):
-			a.Logger.Info("purge complete", "stream", names[i])
-			done++
+			done = append(done, names[i])
 		}
 	}
-	a.ledger.count(string(catalog.DutyGC), "streams purged", done)
-	return done, nil
+	a.ledger.count(string(catalog.DutyGC), "streams purged", len(done))
+	return len(done), a.reportPurged(ctx, done, caveats)
 }
 
 // add includes a marker's stream in the search, and makes its slots due.

@@ -65,6 +65,7 @@ func (a *Auditor) keepLease(ctx context.Context) {
 		}
 		bound, cancel := context.WithTimeout(ctx, a.cfg.Lease/3)
 		a.lookAtLost(bound)
+		a.watchVersioning(bound)
 		cancel()
 		a.forget()
 		if a.Wait(ctx, a.cfg.Lease/3) != nil {

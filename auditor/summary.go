@@ -46,6 +46,8 @@ type Summary struct {
 	Budget   *BudgetSummary   `json:"budget,omitempty"`
 	// Dead covers the whole deployment, as last read by the gc duty.
 	Dead catalog.DeadTotals `json:"dead"`
+	// Versioned counts the buckets that keep deleted objects, unless Config.AcceptVersioned is set.
+	Versioned int `json:"versioned_buckets,omitempty"`
 }
 
 // ledger gathers the summary. It is safe for concurrent use.

@@ -140,7 +140,7 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 	if err := r.flags.affords(ctx, t.Catalog, log); err != nil {
 		return err
 	}
-	r.flags.once = r.once
+	r.flags.once, r.flags.config.AcceptVersioned = r.once, r.proving.accept
 	aud, err := r.flags.build(t)
 	if err != nil {
 		return err

@@ -98,6 +98,7 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 	}
 	u.auditor.room = node.RewriteRoomOf(t.Node, &u.owner.writer, log)
 	u.auditor.config.RetentionEvery = u.owner.writer.RetentionEvery // owners wait for older epochs to expire
+	u.auditor.config.AcceptVersioned = u.proving.accept
 	aud, err := u.auditor.build(t)
 	if err != nil {
 		return err

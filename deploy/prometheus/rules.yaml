@@ -129,6 +129,15 @@ groups:
         annotations:
           summary: 'An object with live rows is missing from every bucket.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinelostobject
+      - alert: StrandlineBucketVersioned
+        expr: >-
+          strandline_versioned_buckets > 0
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A bucket has versioning enabled, so deleted data stays in it.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinebucketversioned
       - alert: StrandlineLocalDamage
         expr: >-
           strandline_wal_corrupt_frames_total > 0

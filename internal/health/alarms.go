@@ -18,7 +18,7 @@ type Alarm struct {
 
 // alarming are the kinds of audit rows that are no news of usual work.
 func alarming() []string {
-	return []string{"clock", "bucket", "rolled-back", "lost", "damage", "corruption"}
+	return []string{"clock", "bucket", "rolled-back", "lost", "damage", "corruption", "versioning"}
 }
 
 const (

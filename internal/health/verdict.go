@@ -121,7 +121,7 @@ func (st *Status) alarmProblems() (out []Problem) {
 	}
 	for _, kind := range sorted(latest) {
 		next := "Run: strandline fsck"
-		if kind == "clock" || kind == "bucket" {
+		if kind == "clock" || kind == "bucket" || kind == "versioning" {
 			next = "Run: strandline doctor"
 		}
 		al := latest[kind]

@@ -34,6 +34,8 @@ const EVENTS = {
   "corruption": ["bad", "Found corrupt data in %."],
   "clock": ["bad", "Deletion was paused because a clock jumped."],
   "bucket": ["bad", "A bucket failed its deployment check."],
+  "versioning": ["bad", "The bucket % keeps deleted data as old versions."],
+  "purge-versions": ["warn", "The purge of % finished, but the bucket may keep old versions."],
   "rolled-back": ["bad", "The catalog is older than the bucket."],
 };
 

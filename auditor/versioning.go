@@ -1,0 +1,146 @@
+package auditor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// versioningEvery costs three requests per bucket, about half a cent per month on S3.
+	versioningEvery = 10 * time.Minute
+	// versioningAlarmEvery repeats the alarm before status stops showing it, which is after a day.
+	versioningAlarmEvery = 6 * time.Hour
+)
+
+// versioning holds what is known of the buckets that keep deleted objects.
+type versioning struct {
+	checked time.Time // guarded by Auditor.mu
+
+	mu      sync.Mutex
+	enabled map[string]time.Time // by bucket name: when its alarm was last recorded
+}
+
+// count is the number of buckets with versioning that the operator has not accepted.
+func (v *versioning) count() int {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return len(v.enabled)
+}
+
+// watchVersioning checks the buckets if that is due.
+func (a *Auditor) watchVersioning(ctx context.Context) {
+	if !a.restsFrom(&a.versioning.checked, versioningEvery) {
+		if _, err := a.checkVersioning(ctx); err != nil && !errors.Is(err, errVersioned) {
+			a.Logger.Debug("could not check the buckets' versioning", "error", err)
+		}
+	}
+}
+
+var errVersioned = errors.New("deleted data stays in the bucket as old versions")
+
+// checkVersioning fails if a bucket keeps deleted objects, or should be able to say and did not.
+// caveats name the buckets that may keep them without that being an error.
+func (a *Auditor) checkVersioning(ctx context.Context) (caveats []string, err error) {
+	for _, class := range slices.Sorted(maps.Keys(a.Classes)) {
+		for _, store := range a.Classes[class] {
+			caveat, storeErr := a.checkVersions(ctx, store)
+			if err = errors.Join(err, storeErr); caveat != "" {
+				caveats = append(caveats, store.Name()+": "+caveat)
+			}
+		}
+	}
+	return caveats, err
+}
+
+func (a *Auditor) checkVersions(ctx context.Context, store *objstore.Store) (caveat string, _ error) {
+	inspector, ok := store.Driver().(objstore.Inspector)
+	if !ok {
+		return "", nil // a store without bucket settings, as at startup
+	}
+	bounded, cancel := context.WithTimeout(ctx, a.cfg.Lease/3)
+	defer cancel()
+	settings, err := inspector.Settings(bounded)
+	if err == nil && !settings.ObjectLock { // an object lock implies versioning
+		err = settings.Unknown["Versioning"]
+	}
+	switch {
+	case errors.Is(err, objstore.ErrUnsupported):
+		return "", nil
+	case err != nil:
+		return a.unanswered(bounded, store, err)
+	case settings.Versioning != "Enabled" && !settings.ObjectLock:
+		a.versioning.mu.Lock()
+		defer a.versioning.mu.Unlock()
+		if delete(a.versioning.enabled, store.Name()); settings.Versioning != "" {
+			return "versioning is suspended, and versions written while it was enabled remain until you remove them", nil
+		}
+		return "", nil
+	case a.cfg.AcceptVersioned:
+		return "versioning is enabled, so old versions remain until you remove them", nil
+	}
+	err = fmt.Errorf("%s has versioning enabled: %w; suspend versioning and remove the noncurrent versions, or pass --accept-versioned", store.Name(), errVersioned)
+	a.alarmVersioned(ctx, store.Name(), err)
+	return "", err
+}
+
+// unanswered tells credentials that may never read the setting from a failure that will pass.
+func (a *Auditor) unanswered(ctx context.Context, store *objstore.Store, cause error) (caveat string, _ error) {
+	a.versioning.mu.Lock()
+	_, wasEnabled := a.versioning.enabled[store.Name()]
+	a.versioning.mu.Unlock()
+	if !wasEnabled && (errors.Is(cause, objstore.ErrDenied) || errors.Is(cause, objstore.ErrInvalid)) {
+		// A revoked key is denied too, but cannot read objects either.
+		if _, err := store.Head(ctx, segment.StampKey()); err == nil {
+			return "versioning could not be checked, so old versions may remain; allow s3:GetBucketVersioning", nil
+		}
+	}
+	return "", fmt.Errorf("check the versioning of %s: %w", store.Name(), cause)
+}
+
+func (a *Auditor) alarmVersioned(ctx context.Context, name string, cause error) {
+	v := &a.versioning
+	v.mu.Lock()
+	last := v.enabled[name]
+	due := last.IsZero() || a.Clock().Sub(last) >= versioningAlarmEvery
+	v.enabled[name] = last
+	v.mu.Unlock()
+	if !due {
+		return
+	}
+	a.Logger.Error("bucket versioning is enabled; purges do not complete", "store", name, "error", cause)
+	if err := a.Catalog.Audit(ctx, "versioning", name, cause.Error()); err != nil {
+		a.Logger.Warn("could not record the versioning alarm", "error", err)
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.enabled[name] = a.Clock()
+}
+
+// reportPurged logs finished purges, and records an event if a bucket may still hold their rows.
+func (a *Auditor) reportPurged(ctx context.Context, streams, caveats []string) error {
+	caveat := strings.Join(caveats, "; ")
+	for _, name := range streams {
+		if caveat == "" {
+			a.Logger.Info("purge complete", "stream", name)
+		} else {
+			a.Logger.Warn("purge complete, but the bucket may keep old versions", "stream", name, "detail", caveat)
+		}
+	}
+	if caveat == "" || len(streams) == 0 {
+		return nil
+	}
+	if len(streams) > 1 {
+		caveat = fmt.Sprintf("also for %d other streams: %s", len(streams)-1, caveat)
+	}
+	return a.Catalog.Audit(ctx, "purge-versions", streams[0], caveat)
+}
