@@ -109,11 +109,17 @@ func (s *shardLog) loadClosed(ctx context.Context, b absorb.Bucket, c *closedPro
 		return err
 	}
 	table, err := slotread.Producers(ctx, b, row)
+	if isUnchecked(err) {
+		if cached := s.cachedProducers(row); cached != nil {
+			table, err = cached, nil
+		}
+	}
 	if segment.IsStructural(err) {
 		err = s.catalog.Audit(ctx, "damage", c.chain.String(), "producer state was lost: "+err.Error())
 	}
 	if err == nil {
 		c.term, c.table = row.LastTerm, table
+		s.cacheProducers(row, table)
 	}
 	return err
 }

@@ -72,9 +72,13 @@ type Options struct {
 	// Cut is asked at every step; an error stops the shard there as a crash would.
 	// For tests and the simulator; nil otherwise.
 	Cut func(Step) error
+	// ProducerCache is a directory for copies of the producer tables of earlier epochs, which a
+	// start without the bucket needs. If it is empty, none are kept.
+	ProducerCache string
 
-	witness *witness.Witness  // set by complete; shared by all shards
-	mirror  mirrortable.Store // likewise
+	unchecked bool              // the witness was unreachable at Open; see unchecked.go
+	witness   *witness.Witness  // set by complete; shared by all shards
+	mirror    mirrortable.Store // likewise
 }
 
 // Step names a crash point of this package.

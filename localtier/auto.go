@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -75,6 +76,9 @@ func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) 
 		w: w, id: id.String(), chains: chains, bucket: b, limits: newLimits(o), lock: lock, rounds: newRounds(o),
 		started: make(chan error, 1), leave: make(chan struct{}, 1), left: make(chan struct{}), stopped: make(chan struct{}),
 		heard: lease{life: assign.DeadAfter / 2, now: time.Now},
+	}
+	if o.unchecked {
+		w.auto.bucketErr = witness.ErrUnchecked // until the first probe
 	}
 	w.auto.start()
 	w.serve(w.auto.limits)

@@ -129,8 +129,12 @@ func (a *assigner) round(ctx context.Context) error {
 	}
 	a.maintain(view)
 	a.heard.extend(a.beatAt)
-	if a.bucketErr != nil {
+	resumable := a.resumable(view, dirs)
+	if a.bucketErr != nil && len(resumable) == 0 {
 		a.self.Offering = false
+		if !a.serving && isUnchecked(a.bucketErr) {
+			return nil
+		}
 		return a.bucketErr
 	}
 	if a.planner.Observe(view, time.Now()) {
@@ -141,6 +145,11 @@ func (a *assigner) round(ctx context.Context) error {
 	}
 	a.members.Store(int64(a.plan.Members))
 	a.waiting.Store(int64(a.plan.Waiting))
+	if a.bucketErr != nil {
+		a.plan.Take, a.plan.Give = slices.DeleteFunc(a.plan.Take, func(s *assign.Shard) bool { return !resumable[s.Row.Shard] }), nil
+		a.startMoves()
+		return nil
+	}
 	a.startMoves()
 	a.startTidying(view, dirs)
 	if len(a.plan.Delete) > 0 {

@@ -22,7 +22,7 @@
 //	           resume.go (it goes on, or takes the chain back from a taker that never
 //	           began), acquire.go and fence.go (an empty one), carriedslot.go (what a lost
 //	           directory carried), reconcile.go (set aside), judge.go (what of it the
-//	           chain has)
+//	           chain has); unchecked.go resumes while the bucket is unreachable
 //	append     writer.go routes, admit.go refuses, append.go numbers and queues (pending.go),
 //	           partly.go says what of a refused append is durable,
 //	           condition.go checks IfLast, ancestors.go has the producers of earlier epochs,

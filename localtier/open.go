@@ -53,6 +53,10 @@ type shardLog struct {
 	unconfirmed  atomic.Bool // the witness must advance before the next upload
 	lapsed       atomic.Bool // the lease expired since the witness was last checked
 
+	startedUnchecked bool   // Options.unchecked
+	unchecked        bool   // resumed without the bucket; the publisher's own after opening
+	producerCache    string // Options.ProducerCache
+
 	auto *autoShard // nil unless Options.Auto
 
 	mirrorTable   mirrortable.Store
@@ -128,7 +132,7 @@ func openShard(ctx context.Context, o Options, b absorb.Bucket, shard segment.Sh
 		return nil, s.opening("recover the directory", s.tellDamage(ctx, err))
 	}
 	var err error
-	if s.seen, err = s.look(ctx); err == nil {
+	if s.seen, err = s.lookToTake(ctx); err == nil {
 		var d decision
 		switch d, err = s.fits(ctx, s.seen); {
 		case err == nil && d.way == wayClosed:
@@ -174,6 +178,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry, mirrorTable: o.mirror,
 	}
 	s.lease = lease{life: o.Config.LeaseTime, now: o.Now}
+	s.startedUnchecked, s.producerCache = o.unchecked, o.ProducerCache
 	s.progress.changed = make(chan struct{})
 	s.mark.lock = make(chan struct{}, 1)
 	s.sealSoon, s.sealAtOnce = make(chan struct{}, 1), make(chan struct{}, 1)

@@ -104,7 +104,7 @@ func (s *shardLog) ready() error {
 // the end is noticed soon, unless each attempt has to build a large slot.
 func (s *shardLog) retryDelay(seg wal.SealedSegment, tries int, err error) time.Duration {
 	cfg := s.cfg
-	if errors.Is(err, errProbe) || errors.Is(err, catalog.ErrUnavailable) || s.silent && seg.Bytes <= smallSlot {
+	if errors.Is(err, errProbe) || isUnchecked(err) || errors.Is(err, catalog.ErrUnavailable) || s.silent && seg.Bytes <= smallSlot {
 		cfg.MaxBackoff = cfg.outageBackoff
 	}
 	return backoff(cfg, tries, err)

@@ -58,6 +58,9 @@ func (s *shardLog) confirmOwnTerm(ctx context.Context, row catalog.ChainRow) err
 
 // reconfirm does the confirmation that the publisher owes, if any.
 func (s *shardLog) reconfirm(ctx context.Context) error {
+	if err := s.checkResumed(ctx); err != nil {
+		return err
+	}
 	if !s.unconfirmed.Swap(false) {
 		return nil
 	}

@@ -29,7 +29,7 @@ func (s *shardLog) take(ctx context.Context) error {
 		if !movedOn(err) && !errors.Is(err, errSetAside) {
 			break
 		}
-		if s.seen, err = s.look(ctx); err != nil {
+		if s.seen, err = s.lookToTake(ctx); err != nil {
 			return err
 		}
 		err = s.takeFrom(ctx, s.seen)
@@ -37,7 +37,7 @@ func (s *shardLog) take(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.reportStranded(ctx); err != nil {
+	if err := s.reportStranded(ctx); err != nil || s.unchecked {
 		return err
 	}
 	s.abortLeftovers(ctx)
@@ -49,6 +49,10 @@ func (s *shardLog) takeFrom(ctx context.Context, row catalog.ChainRow) error {
 	d, err := s.fits(ctx, row)
 	if err != nil {
 		return err
+	}
+	if s.unchecked {
+		absorbed, _ := linksTo(row, s.wal.Sealed(), s.wal.State())
+		return s.resume(ctx, row, absorbed)
 	}
 	switch d.way {
 	case wayResume:

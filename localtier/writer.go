@@ -51,7 +51,8 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := o.witness.Poll(ctx, o.Now()); err != nil {
+	err = o.witness.Poll(ctx, o.Now())
+	if o.unchecked = isUnchecked(err); err != nil && !o.unchecked {
 		return nil, err
 	}
 	if o.mirror, err = mirrortable.Of(ctx, o.Catalog); err != nil {
@@ -96,7 +97,11 @@ func (w *Writer) serve(shared *limits) {
 	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, shared.mirror.run} {
 		w.running.Go(func() { loop(ctx) })
 	}
-	w.running.Go(func() { reconcileEnded(ctx, w.opts) })
+	w.running.Go(func() {
+		if w.opts.awaitBucket(ctx) {
+			reconcileEnded(ctx, w.opts)
+		}
+	})
 }
 
 // openAll recovers every shard's directory; all fit, or none is left open.

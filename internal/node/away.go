@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net/url"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/advice"
 	"github.com/strandline/strandline/internal/objcache"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/miniostore"
 	"github.com/strandline/strandline/objstore/s3store"
@@ -42,6 +44,8 @@ type away struct {
 	// hold says whether it is this deployment's bucket, and fit, and what it can do.
 	hold func(ctx context.Context, d objstore.Driver) (objstore.Capabilities, error)
 	log  *slog.Logger // nil: nothing is said
+
+	primary bool // the first bucket of its class; see deferChecks
 
 	life context.Context // of looks
 	end  context.CancelFunc
@@ -134,19 +138,30 @@ func (a *away) unmet() error {
 
 // look asks the bucket once.
 func (a *away) look(looking chan struct{}) {
-	ctx, cancel := context.WithTimeoutCause(a.life, awayPatience, errAway)
+	limit, every := awayPatience, awayEvery
+	if a.primary {
+		limit = deferredLimit
+	}
+	ctx, cancel := context.WithTimeoutCause(a.life, limit, errAway)
 	defer cancel()
 	err := a.meet(ctx)
+	outage := errors.Is(err, objstore.ErrUnavailable)
+	if a.primary && err != nil {
+		err = primaryError(a.Name(), err)
+		if outage = errors.Is(err, witness.ErrUnchecked); outage {
+			every = deferredEvery
+		}
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	defer close(looking)
 	switch {
 	case err == nil:
 		a.say(slog.LevelInfo, "a bucket that was unreachable at startup is now in use", nil)
-	case !errors.Is(err, objstore.ErrUnavailable) && !told(a.err, err):
+	case !outage && !told(a.err, err):
 		a.say(slog.LevelError, "a bucket that was unreachable at startup failed its checks and is not used", err)
 	}
-	a.looking, a.err, a.next = nil, err, time.Now().Add(awayEvery)
+	a.looking, a.err, a.next = nil, err, time.Now().Add(every)
 }
 
 func (a *away) meet(ctx context.Context) error {
@@ -268,14 +283,19 @@ func isAway(s *objstore.Store) bool {
 }
 
 // opener opens the i-th bucket of a class. A standing deployment's may be away, but for the
-// only one of a class, and for whoever writes the one that decides, the first (03 §2).
+// only one of a class, and for whoever writes the one that decides, the first (03 §2). A writer
+// also starts without a first bucket that its disk last used.
 func (c *Config) opener(n *Node, spec ClassSpec, m Mode) func(ctx context.Context, i int) (objstore.Driver, error) {
 	return func(ctx context.Context, i int) (driver objstore.Driver, err error) {
 		raw := spec.URLs[i]
 		mayBeAway := len(spec.URLs) > 1 && (m == ModeCold || m == ModeWrite && c.Patient && i > 0)
+		var primary string
+		if i == 0 && !strings.HasPrefix(raw, "file:") {
+			primary = n.lastUsed.Primaries[spec.Class]
+		}
 		err = c.waiting("the store "+objstore.Shown(raw)+" to respond", func() (err error) {
-			if mayBeAway {
-				driver, err = c.openOrAway(ctx, n, spec.Class, raw)
+			if mayBeAway || primary != "" {
+				driver, err = c.openOrAway(ctx, n, spec.Class, raw, primary)
 			} else {
 				driver, err = OpenDriver(ctx, raw, m)
 			}
@@ -286,12 +306,16 @@ func (c *Config) opener(n *Node, spec ClassSpec, m Mode) func(ctx context.Contex
 }
 
 // openOrAway is OpenDriver for one of several buckets of a class, the others of which will
-// do for a while.
-func (c *Config) openOrAway(ctx context.Context, n *Node, class, raw string) (objstore.Driver, error) {
+// do for a while. If primary is set, it is for the first one, which must have that name.
+func (c *Config) openOrAway(ctx context.Context, n *Node, class, raw, primary string) (objstore.Driver, error) {
 	opening, cancel := context.WithCancelCause(ctx)
 	// Not before: a driver may renew its credentials under the context it was opened with.
 	n.OnClose(func() error { cancel(nil); return nil })
-	patience := time.AfterFunc(awayPatience, func() { cancel(errAway) })
+	limit := awayPatience
+	if len(n.deferred) > 0 {
+		limit = outagePatience
+	}
+	patience := time.AfterFunc(limit, func() { cancel(errAway) })
 	defer patience.Stop()
 	driver, err := OpenDriver(opening, raw, ModeCold)
 	if !errors.Is(err, objstore.ErrUnavailable) || ctx.Err() != nil {
@@ -301,7 +325,14 @@ func (c *Config) openOrAway(ctx context.Context, n *Node, class, raw string) (ob
 	if derr != nil {
 		return nil, errors.Join(err, derr)
 	}
+	if primary != "" && dialled.Name() != primary {
+		return nil, errors.Join(fmt.Errorf("%w; this writer can start during an outage only with the store it last used, %s", err, primary), dialled.Close())
+	}
 	a := newAway(ctx, dialled, err, c.Logger)
+	if primary != "" {
+		c.deferChecks(n, class, a)
+		return a, nil
+	}
 	a.hold = func(ctx context.Context, d objstore.Driver) (objstore.Capabilities, error) {
 		return c.held(ctx, n, class, d)
 	}
@@ -350,10 +381,13 @@ func dial(ctx context.Context, raw string) (objstore.Driver, error) {
 }
 
 // answering are the buckets that answered. A class without one is an error, and so is one
-// whose first bucket is away where that decides.
+// whose first bucket is away where that decides. Classes with a deferred primary are left out.
 func answering(classes objstore.Classes) (objstore.Classes, error) {
 	out := objstore.Classes{}
 	for class, set := range classes {
+		if isDeferred(set) {
+			continue
+		}
 		var errs []error
 		for _, s := range set {
 			if a, is := awayOf(s); is {

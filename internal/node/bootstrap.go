@@ -77,6 +77,9 @@ func (n *Node) ensureEpoch(ctx context.Context, shards uint32) (catalog.Topology
 		if shards != 0 && shards != top.Shards {
 			return top, Usagef("--shards %d: this deployment has %s; change that with strandline topology set", shards, english.Plural(int(top.Shards), "shard", ""))
 		}
+		if isDeferred(n.Classes[string(top.Class)]) {
+			return top, nil // see checkPrimary
+		}
 		return check.EnsureEpoch(ctx, n.Catalog, here, top)
 	}
 	top := n.FirstTopology()

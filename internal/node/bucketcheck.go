@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -53,6 +54,11 @@ func BucketCheck(opts doctor.Options, log *slog.Logger) func(context.Context, ob
 }
 
 func prove(ctx context.Context, class string, store *objstore.Store, opts doctor.Options, log *slog.Logger) error {
+	tolerate, _ := ctx.Value(onVersionedKey{}).(onVersioned)
+	if opts.AcceptVersioned {
+		tolerate = nil
+	}
+	opts.AcceptVersioned = opts.AcceptVersioned || tolerate != nil
 	report, err := doctor.Quick(ctx, store.Driver(), opts)
 	if err != nil {
 		return fmt.Errorf("check %s: %w", store.Name(), err)
@@ -65,6 +71,10 @@ func prove(ctx context.Context, class string, store *objstore.Store, opts doctor
 	}
 	findings := report.Unproven()
 	for _, r := range findings {
+		if what, accepted := strings.CutSuffix(r.Detail, "; accepted by --accept-versioned"); accepted && tolerate != nil {
+			tolerate(ctx, store.Name(), what+": deleted data stays in the bucket as old versions; suspend versioning and remove the noncurrent versions, or pass --accept-versioned")
+			continue
+		}
 		message := "a bucket check did not complete at startup; run strandline doctor"
 		if r.Outcome == doctor.Missing {
 			message = "a bucket check found a problem; run strandline doctor"

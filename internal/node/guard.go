@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/segment"
 )
 
 // standbyLag is how far a PostgreSQL standby may lag before its readers call it stale.
@@ -17,6 +18,9 @@ func (n *Node) guard(ctx context.Context, mayBeStandby bool) error {
 	n.Witness = witness.NewGuard(n.Catalog, n.Classes, n.log())
 	if mayBeStandby {
 		n.Witness.Lag = standbyLag
+	}
+	if isDeferred(n.Classes[string(segment.ClassStandard)]) {
+		n.Witness.Expect(n.lastUsed.mark())
 	}
 	n.Catalog = n.Witness.Catalog()
 	return n.Witness.Start(ctx)

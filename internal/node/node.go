@@ -44,6 +44,11 @@ type Node struct {
 	heap       memlimit.Heap // set by Open
 	closers    []func() error
 	unverified []*unverified // see BucketsVerified
+
+	// Only a writer has these; see deferChecks.
+	lastUsed      lastUsed
+	deferred      []*away
+	producerCache string
 }
 
 // OnClose registers a function for Close, which calls them in reverse order.
@@ -76,7 +81,7 @@ func (n *Node) Stores() (all []*objstore.Store) {
 func (n *Node) WriterOptions(top catalog.Topology) localtier.Options {
 	return localtier.Options{
 		Dir: filepath.Join(n.Dir, WriterDir), Catalog: n.monitored(n.Catalog), Classes: n.Classes, Topology: top, Logger: n.Logger, Now: n.Now,
-		Config: n.heap.Writer(localtier.Config{}, top.Shards),
+		Config: n.heap.Writer(localtier.Config{}, top.Shards), ProducerCache: n.producerCache,
 	}
 }
 

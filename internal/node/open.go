@@ -38,7 +38,8 @@ type Config struct {
 	Check func(ctx context.Context, classes objstore.Classes) error
 	// Cache is used if it lists instances.
 	Cache objcache.Config
-	// Patient lets a service that writes start while replica buckets are unreachable.
+	// Patient lets a service that writes start while replica buckets are unreachable. With ModeCreate
+	// and a Check, it also lets a writer restart without the buckets that its Dir last used.
 	Patient bool
 	Logger  *slog.Logger // may be nil
 }
@@ -87,6 +88,13 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
+	writer := m == ModeCreate && c.Patient && c.Check != nil && c.Dir != ""
+	if writer && stores == ModeWrite { // the deployment exists
+		c.tolerateVersioning(n)
+		if err := n.loadLastUsed(ctx); err != nil {
+			return nil, err
+		}
+	}
 	for _, spec := range specs {
 		open := c.opener(n, spec, stores)
 		if err := openClass(ctx, n, spec, open); err != nil {
@@ -114,7 +122,13 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	}
 	n.Catalog = journal.New(n.monitored(n.Catalog), n.Classes).Catalog()
 	n.Reads = n.Classes
-	return n, n.useCache(ctx, c.Cache)
+	if err := n.useCache(ctx, c.Cache); err != nil {
+		return n, err
+	}
+	if writer {
+		n.keepLastUsed(ctx)
+	}
+	return n, nil
 }
 
 // stamped proves the stores and holds their stamps against the catalog, or sets them.
@@ -129,6 +143,9 @@ func (c *Config) stamped(ctx context.Context, n *Node, m Mode) error {
 		return err
 	}
 	if m == ModeCreate {
+		if err := n.verifyReplicas(ctx); err != nil {
+			return err
+		}
 		_, err := check.Ensure(ctx, n.Catalog, classes)
 		if cause := n.BucketsVerified(); errors.Is(err, errUnverified) && cause != nil {
 			return cause // which write it prevented does not matter

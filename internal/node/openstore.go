@@ -99,7 +99,10 @@ func openClass(ctx context.Context, n *Node, spec ClassSpec, open func(ctx conte
 // storeConfig: one that is known to be away is not asked again and again.
 func storeConfig(d objstore.Driver) objstore.Config {
 	cfg := memlimit.Current().Store()
-	if _, is := d.(*away); is {
+	switch a, is := d.(*away); {
+	case is && a.primary:
+		cfg.Sleep = a.pauseToRetry
+	case is:
 		cfg.Attempts = 1
 	}
 	return cfg

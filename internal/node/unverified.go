@@ -81,8 +81,10 @@ func (c *Config) suspendWrites(ctx context.Context, n *Node, class string, i int
 	return nil
 }
 
-// BucketsVerified returns an error while writes to the first bucket of a class are suspended.
+// BucketsVerified returns an error while writes to the first bucket of a class are suspended,
+// unless that is because it has been unreachable since the start.
 func (n *Node) BucketsVerified() (err error) {
+	err = n.failedDeferred()
 	for _, u := range n.unverified {
 		err = errors.Join(err, u.err())
 	}

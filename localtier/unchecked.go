@@ -1,0 +1,131 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+// A writer can start while its bucket fails with witness.ErrUnchecked. It resumes only the chains
+// that the catalog assigns to its own directories, and compares each with the bucket before the
+// first upload.
+
+func isUnchecked(err error) bool { return errors.Is(err, witness.ErrUnchecked) }
+
+// lookToTake is look, but it accepts an unchecked bucket if this directory can resume the chain.
+func (s *shardLog) lookToTake(ctx context.Context) (row catalog.ChainRow, err error) {
+	if s.startedUnchecked {
+		err = s.witness.Check(ctx) // the witness may be in another bucket than the chain
+	}
+	if err == nil {
+		row, err = s.look(ctx)
+	}
+	if s.unchecked = isUnchecked(err); !s.unchecked {
+		return row, err
+	}
+	row, rowErr := s.catalog.Chain(ctx, s.chain)
+	if rowErr != nil {
+		return row, fmt.Errorf("read the chain row: %w", rowErr)
+	}
+	d, fitErr := s.fits(ctx, row)
+	if witness.IsStale(fitErr) {
+		return row, fitErr
+	}
+	// wayTakeBack includes a restart whose term opened no segment.
+	_, links := linksTo(row, s.wal.Sealed(), s.wal.State())
+	if row.Owner == s.owner && links && (d.way == wayResume || d.way == wayTakeBack) {
+		return row, nil
+	}
+	return row, fmt.Errorf("this directory cannot resume the shard, and taking it needs the bucket: %w", err)
+}
+
+// checkResumed does what a start with an unchecked bucket left out. It precedes the first upload.
+func (s *shardLog) checkResumed(ctx context.Context) error {
+	if !s.unchecked {
+		return nil
+	}
+	if err := s.witness.Check(ctx); err != nil {
+		return err
+	}
+	if _, err := witness.CheckChain(ctx, s.catalog, s.bucket.Set.First(), s.chain, math.MaxInt); err != nil {
+		return err
+	}
+	s.abortLeftovers(ctx)
+	if err := s.judgeAside(ctx); err != nil {
+		return err
+	}
+	s.unchecked = false
+	return nil
+}
+
+// awaitBucket returns once the bucket is no longer unchecked, or false if ctx ends first.
+func (o Options) awaitBucket(ctx context.Context) bool {
+	for o.unchecked && isUnchecked(o.witness.Check(ctx)) {
+		if !pause(ctx, time.Second) {
+			return false
+		}
+	}
+	return true
+}
+
+// resumable returns the shards that an automatic writer may open although its bucket is unchecked.
+func (a *assigner) resumable(v *assign.View, dirs map[segment.Shard]segment.UUID) map[segment.Shard]bool {
+	own := map[segment.Shard]bool{}
+	for i := range v.Shards {
+		row := &v.Shards[i].Row
+		if identity, onDisk := dirs[row.Shard]; onDisk && identity == row.Owner && isUnchecked(a.bucketErr) {
+			own[row.Shard] = true
+		}
+	}
+	return own
+}
+
+func (s *shardLog) cachedProducersPath(chain segment.Chain) string {
+	return filepath.Join(s.producerCache, chain.String())
+}
+
+// cachedProducers returns the local copy of a closed chain's producers, or nil if there is none.
+func (s *shardLog) cachedProducers(row catalog.ChainRow) *segment.Producers {
+	if s.producerCache == "" {
+		return nil
+	}
+	body, err := wal.ReadFile(s.fs(), s.cachedProducersPath(row.Chain), segment.MaxHeadBytes)
+	if err != nil {
+		return nil
+	}
+	saved, err := segment.DecodeProducerRecord(body)
+	if err != nil || saved.UUID != row.LastUUID || saved.Segment != row.AbsorbedEnd-1 {
+		return nil
+	}
+	table := segment.NewProducers(saved.Producers)
+	table.AddDigests(saved.Digests...)
+	return table
+}
+
+// cacheProducers keeps a closed chain's producers for a start without the bucket.
+func (s *shardLog) cacheProducers(row catalog.ChainRow, table *segment.Producers) {
+	if s.producerCache == "" || row.NextSeq <= 1 || s.cachedProducers(row) != nil {
+		return
+	}
+	body, err := segment.EncodeProducerRecord(segment.ProducerRecord{
+		Segment: row.AbsorbedEnd - 1, UUID: row.LastUUID, Producers: table.List(), Digests: table.Digests(),
+	})
+	if err == nil {
+		err = s.fs().MkdirAll(s.producerCache)
+	}
+	if err == nil {
+		err = wal.ReplaceFile(s.fs(), s.cachedProducersPath(row.Chain), body)
+	}
+	if err != nil {
+		s.log.Warn("cannot save the producers of a closed shard; a restart will need the bucket", "chain", row.Chain.String(), "error", err)
+	}
+}
