@@ -58,7 +58,7 @@ func (db *DB) Append(ctx context.Context, stream string, payloads ...[]byte) (cl
 }
 
 // AppendRows is Append with times, transaction IDs and options. With Ack "shared" it returns
-// once the rows are in the bucket.
+// once the rows are in the bucket, and with "mirrored" once they are in the catalog or the bucket.
 func (db *DB) AppendRows(ctx context.Context, stream string, rows []Record, o AppendOptions) (client.Appended, error) {
 	return db.append(ctx, stream, slices.Clone(rows), &o)
 }

@@ -20,6 +20,9 @@ const (
 	AckDefault Ack = ""       // the writer's own
 	AckLocal   Ack = "local"  // durable on the writer's disk: losing that disk can lose what is not published yet
 	AckShared  Ack = "shared" // in the bucket and absorbed: survives the writer and its disk
+	// AckMirrored is on the writer's disk and in the catalog, and survives the loss of either. Without
+	// a mirror, or when it is overloaded, it waits as AckShared does.
+	AckMirrored Ack = "mirrored"
 )
 
 // AppendOptions of one append. The zero value is for rows that must not come in twice and must
@@ -159,8 +162,8 @@ func (o *AppendOptions) check(stream string, rows []segment.Row) error {
 // Validate returns an error for options that no append accepts. The server checks IfLast.
 func (o *AppendOptions) Validate() error {
 	switch {
-	case o.Ack != AckDefault && o.Ack != AckLocal && o.Ack != AckShared:
-		return fmt.Errorf("%w: ack %q: use local or shared", ErrConfig, o.Ack)
+	case o.Ack != AckDefault && o.Ack != AckLocal && o.Ack != AckMirrored && o.Ack != AckShared:
+		return fmt.Errorf("%w: ack %q: use local, mirrored or shared", ErrConfig, o.Ack)
 	case o.Key != "" && o.Producer != "", o.AtMostOnce && (o.Key != "" || o.Producer != ""):
 		return fmt.Errorf("%w: set at most one of Key, Producer and AtMostOnce", ErrConfig)
 	case o.Producer == "" && o.Sequence != 0:

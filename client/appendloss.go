@@ -59,6 +59,7 @@ func (a *Appender) acknowledged(ctx context.Context, got Appended) {
 		a.client.reportLoss(a.last) // its positions were assigned again
 	}
 	a.last = &lastAppend{shardTerm: shardTerm{got.Epoch, got.Shard, got.Term}, stream: a.stream, last: got.Last}
+	// Mirrored rows are watched too: they are lost if the catalog loses them and the writer fails.
 	if c := a.client; c.cfg.OnLoss != nil && a.options.Ack != AckShared {
 		for _, ended := range c.atRisk.add(a.last) {
 			c.checkForLoss(ctx, ended)

@@ -76,7 +76,7 @@ func (a *app) appendCommand() *cobra.Command {
 	f.StringVar(&o.timeField, "time-field", "", "take each row's time from this JSON field: RFC 3339 or a common variant, or Unix seconds to nanoseconds")
 	f.StringVar(&o.txn, "txn", "", "transaction ID to store with each row that has none")
 	f.StringVar(&o.keyField, "key-field", "", "append each JSON line to the stream named by this field")
-	f.StringVar(&o.ack, "ack", "", "acknowledge once rows are on the writer's disk (local) or in the bucket (shared) (default: the writer's --ack)")
+	f.StringVar(&o.ack, "ack", "", "acknowledge once rows are on the writer's disk (local), also in the catalog (mirrored), or in the bucket (shared) (default: the writer's --ack)")
 	f.StringVar(&o.ifLast, "if-last", "", "append only if the stream's last row is at this position; none means an empty stream")
 	f.DurationVar(&o.retryFor, "retry-for", commandPatience, "how long to retry each batch while its writer is unreachable; if given, also waits for a writer at startup")
 	f.StringVar(&o.producer.ID, "producer", "", "producer name for an idempotent append; requires --sequence")
@@ -99,8 +99,8 @@ func checkProducer(cmd *cobra.Command, p localtier.Producer, keyField string) er
 
 func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	ack := client.Ack(o.ack)
-	if ack != client.AckDefault && ack != client.AckLocal && ack != client.AckShared {
-		return usage("--ack %q: use local or shared", o.ack)
+	if ack != client.AckDefault && ack != client.AckLocal && ack != client.AckMirrored && ack != client.AckShared {
+		return usage("--ack %q: use local, mirrored or shared", o.ack)
 	}
 	lost := &lostRows{warnings: a.err, streams: map[string]segment.Token{}}
 	c, err := a.appendClient(o, lost)

@@ -144,7 +144,7 @@ func TestUsageErrors(t *testing.T) {
 		"stream and key":     {[]string{"append", "s", "--key-field", "k"}, "--key-field"},
 		"no stream":          {[]string{"append"}, "STREAM"},
 		"bad server":         {[]string{"append", "s", "--server", "localhost"}, "http://"},
-		"bad ack":            {[]string{"append", "s", "--ack", "maybe"}, "local or shared"},
+		"bad ack":            {[]string{"append", "s", "--ack", "maybe"}, "local, mirrored or shared"},
 		"reserved name":      {[]string{"append", "~audit/0"}, "~"},
 		"empty name":         {[]string{"append", ""}, "empty"},
 		"long name":          {[]string{"append", strings.Repeat("n", 201)}, "200"},

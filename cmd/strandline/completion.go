@@ -34,8 +34,8 @@ func (a *app) completionCommand() *cobra.Command {
 func completeFlagValues(cmd *cobra.Command) error {
 	var errs []error
 	for name, values := range map[string][]string{
-		"ack":         {"local", "shared"},
-		"otlp-ack":    {"local", "shared"},
+		"ack":         {"local", "mirrored", "shared"},
+		"otlp-ack":    {"local", "mirrored", "shared"},
 		"format":      {"lines", "json", "envelope", "raw"},
 		"log-level":   {"debug", "info", "warn", "error"},
 		"preallocate": {"auto", "off"},

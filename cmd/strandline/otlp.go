@@ -28,7 +28,7 @@ func (o *otlpFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&o.grpc, "otlp-grpc", "", "listen address for OTLP logs over gRPC, such as 127.0.0.1:4317 (default: only HTTP, at POST /v1/logs)")
 	f.StringVar(&o.attribute, "otlp-stream-attribute", otlp.DefaultAttribute, "attribute that names a log record's stream; looked up on the resource, then the scope, then the record")
 	f.StringVar(&o.stream, "otlp-default-stream", otlp.DefaultStream, "stream for log records without the stream attribute")
-	f.StringVar(&o.ack, "otlp-ack", "", "acknowledgement level for OTLP requests: local or shared (default: same as --ack)")
+	f.StringVar(&o.ack, "otlp-ack", "", "acknowledgement level for OTLP requests: local, mirrored or shared (default: same as --ack)")
 	o.maxBody = otlp.MaxBodyBytes
 	f.Var(&o.maxBody, "otlp-max-body", "largest OTLP request after decompression, over HTTP and gRPC, 1KiB to 256MiB")
 	f.BoolVar(&o.deduplicate, "otlp-deduplicate", false, "treat an OTLP request that equals a recent one as a retry and store it once; can drop real repeats")
@@ -57,8 +57,8 @@ func (o *otlpFlags) validate(listen *listenFlags) error {
 	if err := segment.CheckStream(o.stream); err != nil {
 		errs = append(errs, fmt.Errorf("--otlp-default-stream: %w", err))
 	}
-	if o.ack != "" && o.ack != string(localtier.AckLocal) && o.ack != string(localtier.AckShared) {
-		errs = append(errs, fmt.Errorf("--otlp-ack %q: use local or shared", o.ack))
+	if o.ack != "" && o.ack != string(localtier.AckLocal) && o.ack != string(localtier.AckMirrored) && o.ack != string(localtier.AckShared) {
+		errs = append(errs, fmt.Errorf("--otlp-ack %q: use local, mirrored or shared", o.ack))
 	}
 	return errors.Join(append(errs, o.caller.validate())...)
 }

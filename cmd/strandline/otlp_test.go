@@ -311,7 +311,7 @@ func TestOTLPUsage(t *testing.T) {
 		"not loopback":            {"--otlp-grpc", "0.0.0.0:4317"},
 		"--otlp-stream-attribute": {"--otlp-stream-attribute", ""},
 		"--otlp-default-stream":   {"--otlp-default-stream", "~x"},
-		"local or shared":         {"--otlp-ack", "soon"},
+		"mirrored or shared":      {"--otlp-ack", "soon"},
 	} {
 		cli(t, "", append([]string{"up", "--dir", dir}, args...)...).want(t, exitUsage, text)
 	}

@@ -36,7 +36,7 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	o.listen.registerAdvertise(f)
 	o.otlp.register(f)
 	f.BoolVar(&o.steal, "steal", false, "take over shards even if another writer's lease has not expired")
-	f.StringVar(&o.ack, "ack", "local", "by default, acknowledge once rows are on this disk (local) or in the bucket (shared)")
+	f.StringVar(&o.ack, "ack", "", "by default, acknowledge once rows are on this disk (local), also in the catalog (mirrored), or in the bucket (shared) (default: mirrored after mirror enable, otherwise local)")
 	f.Var(&o.segBytes, "segment-size", "seal and upload a segment at this size, 17MiB to 2GiB")
 	f.DurationVar(&o.segAge, "segment-age", wal.DefaultSegmentAge, "seal and upload a segment at this age, 1s to 24h")
 	f.DurationVar(&o.writer.WAL.BatchWindow, "batch-window", 0, "time to wait for more appends before each fsync, 0 to 10s")
@@ -47,6 +47,9 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	f.DurationVar(&o.writer.Housekeeping, "housekeeping", localtier.DefaultHousekeeping, "interval between cleanups of local segments that are already uploaded, 1s to 1h")
 	f.DurationVar(&o.writer.SharedWindow, "shared-window", localtier.DefaultSharedWindow, "minimum interval between a shard's uploads for ack=shared; an idle shard uploads at once")
 	f.IntVar(&o.writer.PublishRate, "publish-rate", localtier.DefaultPublishRate, "maximum uploads per second for ack=shared, over all shards of this writer")
+	o.writer.MirrorRate, o.writer.MirrorMax = localtier.DefaultMirrorRate, localtier.DefaultMirrorMax
+	f.Var((*sizeFlag)(&o.writer.MirrorRate), "mirror-rate", "maximum bytes per second that this writer copies to the catalog; beyond it, ack=mirrored waits for the bucket")
+	f.Var((*sizeFlag)(&o.writer.MirrorMax), "mirror-max", "maximum bytes that this writer keeps in the catalog; beyond it, ack=mirrored waits for the bucket")
 	f.DurationVar(&o.writer.LeaseTime, "lease-time", localtier.DefaultLeaseTime, "shard lease duration, which is how long appends continue while the catalog is unreachable, 1s to 1h")
 	f.Var((*sizeFlag)(&o.writer.MinFreeDisk), "min-free-disk", "reject appends when free disk space is below this size")
 	o.consumerHold, o.quarantineMax = localtier.DefaultConsumerHold, localtier.DefaultQuarantineMax
@@ -79,6 +82,8 @@ func (o *ownerFlags) validate() error {
 		{"housekeeping", o.writer.Housekeeping == 0},
 		{"shared-window", o.writer.SharedWindow == 0},
 		{"publish-rate", o.writer.PublishRate == 0},
+		{"mirror-rate", o.writer.MirrorRate == 0},
+		{"mirror-max", o.writer.MirrorMax == 0},
 		{"lease-time", o.writer.LeaseTime == 0},
 		{"consumer-hold-max", o.consumerHold == 0},
 		{"quarantine-max", o.quarantineMax == 0},

@@ -172,8 +172,15 @@ func (s *service) serving(w *localtier.Writer) broker.CheckedWriter {
 
 func (s *service) handler() http.Handler {
 	return s.around.handler(httpapi.Deps{
-		Broker: s.broker, Remote: s.remote, Logger: s.log, Ack: s.flags.writer.Ack, LogsAck: localtier.Ack(s.flags.otlp.ack),
+		Broker: s.broker, Remote: s.remote, Logger: s.log, DefaultAck: s.defaultAck, LogsAck: localtier.Ack(s.flags.otlp.ack),
 	})
+}
+
+func (s *service) defaultAck() localtier.Ack {
+	if now := s.now.Load(); now != nil {
+		return now.writer.DefaultAck()
+	}
+	return s.flags.writer.Ack
 }
 
 // process is this writer's part of the status.

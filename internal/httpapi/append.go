@@ -32,8 +32,8 @@ type Appended struct {
 // appendOptionsOf reads everything but the stream and the rows.
 func appendOptionsOf(r *http.Request, q url.Values) (a broker.Append, err error) {
 	a.Ack = localtier.Ack(q.Get("ack"))
-	if a.Ack != localtier.AckDefault && a.Ack != localtier.AckLocal && a.Ack != localtier.AckShared {
-		return a, fmt.Errorf("%w: ack=%s: use local or shared", broker.ErrInvalid, a.Ack)
+	if a.Ack != localtier.AckDefault && a.Ack != localtier.AckLocal && a.Ack != localtier.AckMirrored && a.Ack != localtier.AckShared {
+		return a, fmt.Errorf("%w: ack=%s: use local, mirrored or shared", broker.ErrInvalid, a.Ack)
 	}
 	if a.Producer, err = producerOf(q); err != nil {
 		return a, err

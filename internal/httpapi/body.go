@@ -47,7 +47,7 @@ func (u *unpackers) buffer() *[]byte {
 // body reads a request's body, unpacked, and no more than MaxBodyBytes of it however it is
 // packed. done gives the bytes and their room back.
 func (s *server) body(r *http.Request) (body []byte, held *room, done func(), err error) {
-	held = s.Bodies.newRoom(s.acksShared(r))
+	held = s.Bodies.newRoom(s.ackOf(r))
 	buf := s.unpack.buffer()
 	done = func() {
 		held.release()

@@ -60,9 +60,9 @@ func (s *server) atOwner(route Route, next http.Handler) http.Handler {
 		}
 		f := &forwarding{server: s, route: route, local: next, appends: appends, w: w, r: r}
 		places := s.places.forwards
-		if appends && s.acksShared(r) {
-			places = s.places.sharedForwards
-		} else if !appends && waits(r) {
+		if appends {
+			places = s.places.appendForwards(s.ackOf(r))
+		} else if waits(r) {
 			places = s.places.follows
 		}
 		var err error
@@ -130,7 +130,11 @@ func (f *forwarding) run(session *broker.Session) (err error) {
 		return errBodySize
 	}
 	if r.ContentLength != 0 {
-		held := s.Bodies.newRoom(f.appends && s.acksShared(r))
+		ack := localtier.AckLocal
+		if f.appends {
+			ack = s.ackOf(r)
+		}
+		held := s.Bodies.newRoom(ack)
 		defer held.release()
 		if f.body, err = readAll(r.Body, nil, int(r.ContentLength)+1, func(n int) error { return held.grow(int64(n)) }); err != nil {
 			return err

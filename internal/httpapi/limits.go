@@ -20,7 +20,7 @@ const (
 	MaxBodiesBytes = 256 << 20
 	// MaxRows of one append call: an empty row takes no byte of a body, but 64 in memory.
 	MaxRows = 1 << 18
-	// MaxRequests under way at once, reads, followers and ack=shared appends apart; more are told to come back.
+	// MaxRequests under way at once, reads, followers and shared and mirrored appends apart; more are told to come back.
 	MaxRequests = 512
 	// MaxReads under way at once. Each may hold what its reader fetches ahead.
 	MaxReads = 128
@@ -48,12 +48,14 @@ const (
 type places struct {
 	unary, reads, follows, lingers chan struct{}
 	forwards, sharedForwards       chan struct{} // the latter for ack=shared appends; see sharedLimit
+	mirroredForwards               chan struct{}
 }
 
 func newPlaces() places {
 	return places{
 		unary: make(chan struct{}, MaxRequests), reads: make(chan struct{}, MaxReads), follows: make(chan struct{}, MaxFollowers),
 		lingers: make(chan struct{}, MaxRequests), forwards: make(chan struct{}, maxForwards), sharedForwards: make(chan struct{}, maxForwards),
+		mirroredForwards: make(chan struct{}, maxForwards),
 	}
 }
 

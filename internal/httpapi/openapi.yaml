@@ -22,8 +22,8 @@ paths:
       parameters:
         - name: ack
           in: query
-          description: Acknowledge once the rows are on the owner's disk (local) or in the bucket (shared).
-          schema: {type: string, enum: [local, shared]}
+          description: Acknowledge once the rows are on the owner's disk (local), also in the catalog (mirrored), or in the bucket (shared). Without a mirror, mirrored waits for the bucket.
+          schema: {type: string, enum: [local, mirrored, shared]}
         - name: producer
           in: query
           description: Producer name for an idempotent append.
@@ -108,7 +108,7 @@ paths:
       parameters:
         - name: ack
           in: query
-          schema: {type: string, enum: [local, shared]}
+          schema: {type: string, enum: [local, mirrored, shared]}
         - name: Idempotency-Key
           in: header
           description: Applies to each stream's append, so that the request can be retried. Cannot be combined with producers.

@@ -5,18 +5,21 @@ import (
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/memlimit"
+	"github.com/strandline/strandline/localtier"
 )
 
 // Bodies is the memory that appends under way take in a process, MaxBodiesBytes at most.
 type Bodies struct {
-	free   *memlimit.Pool
-	shared *sharedLimit
+	free             *memlimit.Pool
+	shared, mirrored *sharedLimit
 }
 
 // NewBodies is sized from the memory limit of the process.
-func NewBodies() *Bodies {
-	size := memlimit.Current().Share(4, MaxBodiesBytes)
-	return &Bodies{memlimit.NewPool(size), newSharedLimit(size)}
+func NewBodies() *Bodies { return newBodies(memlimit.Current().Share(4, MaxBodiesBytes)) }
+
+func newBodies(size int64) *Bodies {
+	shared, mirrored := newSharedLimits(size)
+	return &Bodies{memlimit.NewPool(size), shared, mirrored}
 }
 
 // room is what one request holds of it.
@@ -26,11 +29,8 @@ type room struct {
 	shared *sharedLimit // nil unless the request waits for the bucket
 }
 
-func (b *Bodies) newRoom(shared bool) *room {
-	if shared {
-		return &room{of: b.free, shared: b.shared}
-	}
-	return &room{of: b.free}
+func (b *Bodies) newRoom(ack localtier.Ack) *room {
+	return &room{of: b.free, shared: b.limitOf(ack)}
 }
 
 func (r *room) set(n int64) {

@@ -36,8 +36,10 @@ type Deps struct {
 	Metrics http.Handler
 	// Bodies is the memory of appends in flight. If nil, it is sized from the process's memory limit.
 	Bodies *Bodies
-	// Ack is the writer's default, and LogsAck that of OTLP if it differs. They only select limits.
-	Ack, LogsAck localtier.Ack
+	// DefaultAck returns the writer's current default, and may be nil. LogsAck is that of OTLP if it
+	// differs. They only select limits.
+	DefaultAck func() localtier.Ack
+	LogsAck    localtier.Ack
 	// Holds names what of its work a process that is ready holds back, and why: an answer of
 	// /readyz has it, and is no other for it. nil: nothing.
 	Holds func() []string
@@ -153,7 +155,7 @@ func NewServer(h http.Handler, logger *slog.Logger) *http.Server {
 
 // logs hands OTLP on; its memory is bounded as an append's is.
 func (s *server) logs(w http.ResponseWriter, r *http.Request) {
-	held := s.Bodies.newRoom(s.acksShared(r))
+	held := s.Bodies.newRoom(s.ackOf(r))
 	defer held.release()
 	n, limit := r.ContentLength, int64(MaxBodyBytes)
 	if logs, ok := s.Logs.(interface{ BodyLimit() int64 }); ok {

@@ -58,7 +58,7 @@ func (s setup) deps() Deps {
 	b := parts.New(role, o)
 	b.Serve(s.Writer, catalog.Topology{Epoch: s.Epoch, Shards: s.Shards})
 	return Deps{
-		Broker: b, Remote: s.Remote, Bodies: s.Bodies, Ack: s.Ack, LogsAck: s.LogsAck, Holds: s.Holds,
+		Broker: b, Remote: s.Remote, Bodies: s.Bodies, DefaultAck: func() localtier.Ack { return s.Ack }, LogsAck: s.LogsAck, Holds: s.Holds,
 		Guard: s.Guard, Wrap: s.Wrap, Logs: s.Logs, Metrics: s.Metrics, LogsForm: s.LogsForm,
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -27,6 +26,10 @@ func TestWaitingSharedAppendsLeaveCapacity(t *testing.T) {
 		"many streams": {target: "/v1/rows?ack=shared", body: `{"stream":"s","rows":1}` + "\na\n", least: requests, most: requests},
 		"OTLP":         {logsAck: localtier.AckShared, target: logsPattern, body: "a", least: requests, most: requests},
 		"large bodies": {target: "/v1/streams/s/rows?ack=shared", body: large, least: 12, most: 48},
+
+		"mirrored":              {target: "/v1/streams/s/rows?ack=mirrored", body: "a", least: requests, most: requests},
+		"mirrored by default":   {ack: localtier.AckMirrored, target: "/v1/streams/s/rows", body: "a", least: requests, most: requests},
+		"large mirrored bodies": {target: "/v1/streams/s/rows?ack=mirrored", body: large, least: 14, most: 56},
 	} {
 		t.Run(name, func(t *testing.T) {
 			admitted, uploaded := make(chan bool), make(chan struct{})
@@ -34,12 +37,12 @@ func TestWaitingSharedAppendsLeaveCapacity(t *testing.T) {
 				admitted <- true
 				<-uploaded
 			}
-			bodies := &Bodies{memlimit.NewPool(bodyBytes), newSharedLimit(bodyBytes)}
+			bodies := newBodies(bodyBytes)
 			h := handlerOf(setup{
 				Epoch: 1, Shards: 1, Ack: c.ack, LogsAck: c.logsAck, Bodies: bodies,
 				Logs: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { wait() }),
-				Writer: &writer{append: func(_ context.Context, _ string, _ []segment.Row, ack localtier.Ack) (localtier.Result, error) {
-					if cmp.Or(ack, c.ack) == localtier.AckShared {
+				Writer: &writer{append: func(_ context.Context, stream string, _ []segment.Row, ack localtier.Ack) (localtier.Result, error) {
+					if stream == "s" && cmp.Or(ack, c.ack) != localtier.AckLocal {
 						wait()
 					}
 					return localtier.Result{}, nil
@@ -68,6 +71,11 @@ func TestWaitingSharedAppendsLeaveCapacity(t *testing.T) {
 			if code := send(http.MethodPost, "/v1/streams/s/rows?ack=local", large); code != http.StatusOK {
 				t.Errorf("a local append gets %d", code)
 			}
+			if !strings.Contains(name, "mirrored") {
+				if code := send(http.MethodPost, "/v1/streams/other/rows?ack=mirrored", large); code != http.StatusOK {
+					t.Errorf("a mirrored append gets %d", code)
+				}
+			}
 			if code := send(http.MethodGet, "/v1/shards", ""); code != http.StatusOK {
 				t.Errorf("another request gets %d", code)
 			}
@@ -87,6 +95,18 @@ func TestForwardedSharedAppendsHaveTheirOwnLimit(t *testing.T) {
 	}
 	a.expect("POST "+stream+"/rows?ack=shared", "x", http.StatusServiceUnavailable, "")
 	a.expect("POST "+stream+"/rows?ack=local", "x", http.StatusOK, `"last":1`)
+	a.expect("POST "+stream+"/rows?ack=mirrored", "x", http.StatusOK, `"last":2`)
 	<-a.served.places.sharedForwards
-	a.expect("POST "+stream+"/rows?ack=shared", "x", http.StatusOK, `"last":2`)
+	a.expect("POST "+stream+"/rows?ack=shared", "x", http.StatusOK, `"last":3`)
+}
+
+func TestOlderOwnerRefusesMirroredAppends(t *testing.T) {
+	t.Parallel()
+	a, b := newPeerPair(t)
+	name, stream := nameOnShard("s", 1)
+	b.routes.Store(new(http.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		reply(w, http.StatusBadRequest, problem{Code: "bad-request", Detail: "bad request: ack=mirrored: use local or shared"})
+	}))))
+	a.expect("POST "+stream+"/rows?ack=mirrored", "x", http.StatusBadRequest, "upgrade that writer")
+	a.expect("POST /v1/rows?ack=mirrored", `{"stream":"`+name+`","rows":1}`+"\nx\n", http.StatusMultiStatus, "upgrade that writer")
 }
