@@ -64,6 +64,7 @@ type Auditor struct {
 	reaper   *reap.Reaper
 	judge    *orphan.Judge
 	sweeper  *orphan.Sweeper
+	keys     keySchedule
 
 	versioning versioning
 

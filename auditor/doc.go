@@ -10,7 +10,7 @@
 //	              chain, the refs below a raised watermark
 //	trim-check    slots: condemn, and a grace later delete
 //	reap-check    settled objects: probe, confirm, and a grace later delete
-//	orphan        intents older than the orphan grace
+//	orphan        intents older than the orphan grace; mirror keys
 //	teardown      refs below a raised live_from
 //	sweep         daily: uploads and keys that nothing watches, strays below trimmed
 //
@@ -37,6 +37,7 @@
 //	settling.go  settle's: by chain, not by marker
 //	rewriting.go pack-merge's, tail-fill's and gc's: by marker
 //	retaining.go  retention of chains without an owner, and every chain's reclaim
+//	mirrorkeys.go  retiring and deleting the keys of mirrored rows; mirrorpurge.go: for a purge
 //	clock.go     the clock rule, pure
 //	stale.go     the witness checks before heads are written and objects deleted
 //	guard.go     may deletes go on: the clocks' state

@@ -35,6 +35,11 @@ func (a *Auditor) dryDuty(ctx context.Context, d catalog.Duty, now time.Time) er
 			return err
 		}
 	}
+	if d == catalog.DutyOrphan {
+		if _, err := a.runMirrorKeys(ctx); err != nil {
+			return err
+		}
+	}
 	var due []catalog.Marker
 	err := a.markersOf(ctx, d, func(m catalog.Marker) {
 		switch {

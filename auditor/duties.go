@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"
 )
@@ -124,17 +125,22 @@ func (a *Auditor) runReap(ctx context.Context) (int, error) {
 	return done, a.recordProbes(ctx, results)
 }
 
-// runOrphan judges the due intents.
+// runOrphan judges the due intents, and deletes the mirror keys that are no longer needed.
 func (a *Auditor) runOrphan(ctx context.Context) (int, error) {
 	markers, err := a.take(ctx, catalog.DutyOrphan)
-	if err != nil || len(markers) == 0 {
+	if err != nil {
 		return 0, err
 	}
-	return a.each(ctx, markers, a.judgeOne), nil
+	judged := a.each(ctx, markers, a.judgeOne)
+	deleted, err := a.runMirrorKeys(ctx)
+	return judged + deleted, err
 }
 
 func (a *Auditor) judgeOne(ctx context.Context, m catalog.Marker) error {
 	const name = string(catalog.DutyOrphan)
+	if id, ok := mirror.KeyOfObject(m.ID); ok {
+		return a.judgeMirrorKey(ctx, m, id)
+	}
 	r, err := a.judge.RunOnce(ctx, m)
 	a.countAborts(name, r.Aborts)
 	if err != nil {

@@ -21,6 +21,7 @@ type purge struct {
 	*Auditor
 	liveFrom map[string]segment.Pos
 	prefixes map[string][]string // key prefix -> streams that may have rows under it
+	keyLists bool                // the streams have purgeKeys records
 
 	mu      sync.Mutex
 	pending map[string]bool // streams whose rows may still be stored
@@ -43,6 +44,7 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 		a.unmeet(m.MarkerRef) // it is polled until the rows are deleted
 		names[i], errs[i] = p.add(ctx, l, m)
 	}
+	p.checkMirrorKeys(ctx, grace)
 	for _, prefix := range slices.Sorted(maps.Keys(p.prefixes)) {
 		busy, err := p.search(ctx, prefix)
 		for _, name := range p.prefixes[prefix] {
@@ -60,7 +62,7 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 			a.settleFate(ctx, m, a.leave(ctx, m, grace))
 		case kept != nil:
 			a.putBack(ctx, m, kept)
-		case a.settleFate(ctx, m, a.Catalog.Resolve(ctx, m.MarkerRef)):
+		case a.settleFate(ctx, m, p.resolve(ctx, m, names[i])):
 			done = append(done, names[i])
 		}
 	}

@@ -63,7 +63,7 @@ func (a *Auditor) witnessed(ctx context.Context, writeHead func(context.Context)
 
 // confirmDelete ensures that any catalog that does not allow these deletes is detected as stale.
 func (a *Auditor) confirmDelete(ctx context.Context, keys []string) error {
-	var objects []string
+	var objects, mirrorKeys []string
 	var lastSlot segment.Key // one request deletes slots of one chain
 	for _, key := range keys {
 		switch k, err := segment.ParseKey(key); {
@@ -71,15 +71,20 @@ func (a *Auditor) confirmDelete(ctx context.Context, keys []string) error {
 			return err
 		case k.Kind == segment.KeyStream, k.Kind == segment.KeyPack:
 			objects = append(objects, key)
+		case k.Kind == segment.KeyMirror:
+			mirrorKeys = append(mirrorKeys, key)
 		case k.Kind == segment.KeySlot && k.ID > lastSlot.ID:
 			lastSlot = k
 		}
 	}
 	check := a.witness.Check // for slots, the witness advanced when the head was written
-	if len(objects) > 0 || a.guard.startUnverified() {
+	if len(objects)+len(mirrorKeys) > 0 || a.guard.startUnverified() {
 		check = a.advanceAndCompareClocks
 	}
 	if err := a.checkWith(ctx, check); err != nil {
+		return err
+	}
+	if err := a.confirmKeysRetired(ctx, mirrorKeys); err != nil {
 		return err
 	}
 	for _, key := range objects {

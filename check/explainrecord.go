@@ -1,6 +1,9 @@
 package check
 
-import "github.com/strandline/strandline/segment"
+import (
+	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/segment"
+)
 
 // recordIs explains the records of 02.
 func (f *KeyFacts) recordIs(e *Explanation) {
@@ -17,6 +20,12 @@ func (f *KeyFacts) recordIs(e *Explanation) {
 	case segment.KeyJournal:
 		e.is(IsRecord, "a recovery journal record: settings, deletions and row ranges for strandline rebuild")
 		e.next("the auditor deletes it after writing a newer checkpoint")
+		return
+	case segment.KeyMirror:
+		e.is(IsRecord, "a mirror key: encrypts the unpublished rows that a writer copies to the catalog")
+		e.next("the auditor retires it once it is %s old and those rows are published, and deletes it one read grace (%s) later",
+			spanText(mirrortable.KeyLife), spanText(f.ReadGrace))
+		e.next("if the catalog does not list it, it is deleted after the orphan grace (%s), unless a rebuild holds it", spanText(f.OrphanGrace))
 		return
 	case segment.KeyTopology:
 		e.is(IsRecord, "the record of epoch %d: shards, class, buckets", k.Chain.Epoch)

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -78,7 +79,7 @@ func Fsck(ctx context.Context, cat Catalog, classes objstore.Classes, cfg Config
 		passed: map[string]bool{},
 		held:   semaphore.NewWeighted(refsAtOnce), decoding: semaphore.NewWeighted(deepBytes),
 	}
-	steps := []func(context.Context) error{w.begin, w.heads, w.chainRows, w.buckets, w.uploads, w.streams, w.reclaims}
+	steps := []func(context.Context) error{w.begin, w.heads, w.chainRows, w.mirrored, w.buckets, w.uploads, w.streams, w.reclaims}
 	if cfg.Settled {
 		steps = append(steps, w.settled)
 	}
@@ -111,6 +112,7 @@ type walk struct {
 	chains   map[segment.Chain]catalog.ChainRow
 	epochs   map[segment.Epoch]segment.Class
 	settles  map[segment.Epoch]bool
+	mirror   mirrortable.Status
 }
 
 func (w *walk) begin(ctx context.Context) error {

@@ -22,6 +22,8 @@ type standing struct {
 	epoch   bool              // the catalog has the key's epoch
 	old     bool              // as old as no running doctor is
 	stray   bool              // it stands in a bucket for copies, and not in the one that decides
+
+	unregistered bool // a mirror key older than the orphan grace that the catalog does not list
 }
 
 // finding is what an object without a ref is.
@@ -49,6 +51,11 @@ func judge(s standing) finding {
 		}
 		return finding{}
 	case segment.KeyStamp, segment.KeyWitness, segment.KeyJournal, segment.KeyProducers:
+		return finding{}
+	case segment.KeyMirror:
+		if s.unregistered {
+			return finding{state: Pending, why: "a mirror key that the catalog does not list; the auditor deletes it unless a rebuild holds it"}
+		}
 		return finding{}
 	case segment.KeyDoctor:
 		return judgeProbe(s)
@@ -210,6 +217,7 @@ func (w *walk) standing(ctx context.Context, info objstore.Info) (standing, erro
 	}
 	s.key = k
 	s.old = w.now.Sub(info.Modified) >= doctor.LeftoverAge
+	s.unregistered = w.unregistered(info)
 	_, s.epoch = w.epochs[k.Chain.Epoch]
 	if row, ok := w.chains[k.Chain]; ok {
 		s.chain = &row

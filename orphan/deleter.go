@@ -92,6 +92,16 @@ func (d *Deleter) TrimRecords(ctx context.Context, class segment.Class, keys []s
 	return d.keys(ctx, class, keys)
 }
 
+// MirrorKeys deletes encryption keys of mirrored rows. It refuses every other key.
+func (d *Deleter) MirrorKeys(ctx context.Context, keys []string) ([]objstore.DeleteResult, error) {
+	for _, key := range keys {
+		if k, err := segment.ParseKey(key); err != nil || k.Kind != segment.KeyMirror {
+			return nil, fmt.Errorf("%w: %s is not a mirror key: nothing was deleted", objstore.ErrInvalid, key)
+		}
+	}
+	return d.keys(ctx, segment.ClassStandard, keys)
+}
+
 func (d *Deleter) keys(ctx context.Context, class segment.Class, keys []string) (results []objstore.DeleteResult, err error) {
 	if d.dry {
 		return nil, fmt.Errorf("%w: a dry run deletes nothing", objstore.ErrInvalid)

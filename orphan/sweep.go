@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -164,6 +165,15 @@ func (s *Sweeper) act(ctx context.Context, aborts []strayUpload, orphans []stray
 		errs = append(errs, abortOne(ctx, u.store, u.Key, u.ID, &r.Aborts))
 	}
 	for _, o := range orphans {
+		if strings.HasPrefix(o.key, segment.MirrorPrefix) {
+			// The auditor's orphan check deletes it unless it is in use.
+			if s.del.Dry() {
+				s.del.Stays(o.class, o.key, "a mirror key older than the orphan grace: the sweep schedules its orphan check")
+			} else {
+				errs = append(errs, s.cat.Arm(ctx, catalog.DutyOrphan, o.key, o.class, 0))
+			}
+			continue
+		}
 		if s.del.Dry() || !s.reclaim {
 			s.del.Stays(o.class, o.key, "not tracked by the catalog: pass --sweep to delete it")
 			continue

@@ -10,8 +10,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// seeKeys lists a bucket and returns the settled keys that nothing watches. All
-// other unwatched or unknown keys are only reported.
+// seeKeys lists a bucket and returns the settled keys that nothing watches, and old mirror
+// keys. All other unwatched or unknown keys are only reported.
 func (s *Sweeper) seeKeys(ctx context.Context, store *objstore.Store, class segment.Class, seen view, r *SweepReport) ([]strayKey, error) {
 	var out []strayKey
 	for info, err := range store.List(ctx, "", "") {
@@ -23,6 +23,12 @@ func (s *Sweeper) seeKeys(ctx context.Context, store *objstore.Store, class segm
 		if perr != nil {
 			r.Unknown++
 			r.found(Found{store.Name(), info.Key, info.Size, "not a Strandline key: it is never modified or deleted"})
+			continue
+		}
+		if k.Kind == segment.KeyMirror {
+			if info.Modified.Before(seen.old) {
+				out = append(out, strayKey{info.Key, class})
+			}
 			continue
 		}
 		reason, err := s.unwatched(ctx, k, info, seen)

@@ -33,6 +33,9 @@ const (
 	// ProducersPrefix holds the producer tables of chains whose slots were deleted.
 	ProducersPrefix = MetaPrefix + "producers/"
 
+	// MirrorPrefix holds the encryption keys of mirrored rows.
+	MirrorPrefix = MetaPrefix + "mirror/"
+
 	stampKey   = MetaPrefix + "strandline"
 	witnessKey = MetaPrefix + "witness"
 )
@@ -58,13 +61,14 @@ const (
 	KeyWitness
 	KeyJournal
 	KeyProducers
+	KeyMirror
 )
 
 func (k KeyKind) String() string {
-	if k < KeySlot || k > KeyProducers {
+	if k < KeySlot || k > KeyMirror {
 		return fmt.Sprintf("key(%d)", uint8(k))
 	}
-	return [...]string{"slot", "head", "stamp", "topology", "trim", "stream", "pack", "doctor", "witness", "journal", "producers"}[k-KeySlot]
+	return [...]string{"slot", "head", "stamp", "topology", "trim", "stream", "pack", "doctor", "witness", "journal", "producers", "mirror-key"}[k-KeySlot]
 }
 
 // Key is a parsed key. Which fields count depends on Kind.
@@ -78,7 +82,7 @@ type Key struct {
 	First      Seq    // stream
 	Revision   uint32 // stream, pack; journal: the generation
 	N          uint64 // trim, journal
-	Probe      string // doctor: all after its prefix, the run first
+	Probe      string // doctor: all after its prefix, the run first; mirror key: its UUID
 }
 
 // SlotKey is where the slot at a position stands.
@@ -217,6 +221,8 @@ func (k Key) String() string {
 		return JournalKey(k.Revision, k.N, uint32(k.ID))
 	case KeyDoctor:
 		return DoctorPrefix + k.Probe
+	case KeyMirror:
+		return MirrorPrefix + k.Probe
 	case KeyStream:
 		if k.Stream != "" {
 			return StreamKey(k.Stream, k.Chain.Epoch, k.First, k.Revision)

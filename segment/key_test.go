@@ -100,6 +100,7 @@ func TestUnknownKeys(t *testing.T) {
 		"obj/000/a/00000001.0000000000000001", "obj/d24/=61/00000001.0000000000000001", "obj/d24/=6/00000001.0000000000000001",
 		"obj/d24/~a/00000001.0000000000000001", "obj/d24//00000001.0000000000000001", "obj/d24/a/b/00000001.0000000000000001",
 		"obj/d24/=h00/00000001.0000000000000001", "obj/d24/a/00000001.0000000000000001~1", "obj/d24/a",
+		"meta/mirror/", "meta/mirror/0123456789abcdef0123456789abcdef", "meta/mirror/01234567-89AB-cdef-0123-456789abcdef",
 		"meta/doctor/", "meta/doctor/run", "meta/doctor/run/", "meta/doctor//x", "meta/doctor/run/../x", "meta/doctor/run/a b", "meta/doctor2/run/x",
 	} {
 		if k, err := ParseKey(s); !errors.Is(err, ErrUnknownKey) {

@@ -24,6 +24,8 @@ func ParseKey(s string) (Key, error) {
 		k.ID = ID(p.hex(8))
 	case p.lit(ProducersPrefix):
 		k = Key{Kind: KeyProducers, Chain: p.chain()}
+	case p.lit(MirrorPrefix):
+		k = Key{Kind: KeyMirror, Probe: p.uuid()}
 	case p.lit(DoctorPrefix):
 		k = Key{Kind: KeyDoctor, Probe: p.probe()}
 	case p.lit(SegPrefix):
@@ -100,6 +102,16 @@ func (p *keyParser) chain() (c Chain) {
 	p.must(".")
 	c.Shard = Shard(p.hex(8))
 	return c
+}
+
+// uuid reads a UUID in its canonical form.
+func (p *keyParser) uuid() string {
+	s := p.digits(8)
+	for _, n := range [...]int{4, 4, 4, 12} {
+		p.must("-")
+		s += "-" + p.digits(n)
+	}
+	return s
 }
 
 // revision reads "~" and eight digits, or nothing. Revision 0 has the bare key.

@@ -39,7 +39,7 @@ func (m mirrorStore) Append(ctx context.Context, pieces []mirrortable.Piece) (ma
 			return mirrortable.ErrOff
 		}
 		for _, p := range pieces {
-			if key, ok := t.mirrorKey.get(p.Key); (!ok || !key.Retired.IsZero()) && !t.skip[retiredKey] {
+			if key, ok := t.mirrorKey.get(p.Key); (!ok || key.Revoked || !key.Retired.IsZero()) && !t.skip[retiredKey] {
 				return mirrortable.ErrKeyRetired
 			}
 			outcomes[p.Chain] = t.addPiece(p)
@@ -145,8 +145,25 @@ func (m mirrorStore) RegisterKey(ctx context.Context, id mirrortable.KeyID) erro
 			return mirrortable.ErrOff
 		case !exists:
 			t.mirrorKey.set(id, mirrortable.Key{ID: id, Created: t.now})
-		case !key.Retired.IsZero():
+		case key.Revoked || !key.Retired.IsZero():
 			return mirrortable.ErrKeyRetired
+		}
+		return nil
+	})
+}
+
+func (m mirrorStore) RevokeKeys(ctx context.Context, ids []mirrortable.KeyID) error {
+	return m.c.write(ctx, "RevokeMirrorKeys", func(t *tx) error {
+		if !t.mirroring {
+			return nil
+		}
+		for _, id := range ids {
+			key, exists := t.mirrorKey.get(id)
+			if !exists {
+				key = mirrortable.Key{ID: id, Created: t.now}
+			}
+			key.Revoked = true
+			t.mirrorKey.set(id, key)
 		}
 		return nil
 	})
@@ -159,7 +176,7 @@ func (m mirrorStore) RetireKeys(ctx context.Context, age time.Duration) error {
 			used[p.Key] = !t.skip[keyInUse]
 		}
 		for _, key := range slices.Collect(values(t.mirrorKey.all())) {
-			if key.Retired.IsZero() && !used[key.ID] && t.now.Sub(key.Created) >= age {
+			if key.Retired.IsZero() && !used[key.ID] && (key.Revoked || t.now.Sub(key.Created) >= age) {
 				key.Retired = t.now
 				t.mirrorKey.set(key.ID, key)
 			}

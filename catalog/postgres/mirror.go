@@ -58,13 +58,26 @@ func (m mirrorStore) Discard(ctx context.Context, c segment.Chain, from segment.
 func (m mirrorStore) RegisterKey(ctx context.Context, id mirrortable.KeyID) error {
 	return m.change(ctx, "RegisterMirrorKey", mirrortable.ErrOff, func(t *tx) error {
 		// A repeated call also writes, so that its commit waits for the synchronous standby.
-		var retired int64
-		_, err := t.one("INSERT INTO mirror_key VALUES ($1, $2, 0) ON CONFLICT (id) DO UPDATE SET created = mirror_key.created RETURNING retired",
-			[]any{id[:], column.Nanos(t.now)}, &retired)
-		if err == nil && retired != 0 {
+		var refused bool
+		_, err := t.one("INSERT INTO mirror_key VALUES ($1, $2, 0, false) ON CONFLICT (id) DO UPDATE SET created = mirror_key.created RETURNING revoked OR retired <> 0",
+			[]any{id[:], column.Nanos(t.now)}, &refused)
+		if err == nil && refused {
 			return mirrortable.ErrKeyRetired
 		}
 		return err
+	})
+}
+
+// RevokeKeys locks rows in the same order as RetireKeys.
+func (m mirrorStore) RevokeKeys(ctx context.Context, ids []mirrortable.KeyID) error {
+	keys := make([][]byte, len(ids))
+	for i := range ids {
+		keys[i] = ids[i][:]
+	}
+	return m.change(ctx, "RevokeMirrorKeys", nil, func(t *tx) error {
+		t.exec(`INSERT INTO mirror_key SELECT DISTINCT id, $2::int8, 0, true FROM unnest($1::bytea[]) k(id) ORDER BY id
+ ON CONFLICT (id) DO UPDATE SET revoked = true`, keys, column.Nanos(t.now))
+		return nil
 	})
 }
 
@@ -74,7 +87,7 @@ func (m mirrorStore) RetireKeys(ctx context.Context, age time.Duration) error {
 	const unused = "retired = 0 AND NOT EXISTS (SELECT FROM mirror m WHERE m.key = k.id)"
 	return m.change(ctx, "RetireMirrorKeys", nil, func(t *tx) error {
 		var locked [][]byte
-		err := t.query("SELECT id FROM mirror_key k WHERE created <= $1 AND "+unused+" ORDER BY id FOR UPDATE", func(scan column.Scan) error {
+		err := t.query("SELECT id FROM mirror_key k WHERE (revoked OR created <= $1) AND "+unused+" ORDER BY id FOR UPDATE", func(scan column.Scan) error {
 			locked = append(locked, nil)
 			return scan(&locked[len(locked)-1])
 		}, column.Nanos(t.now.Add(-age)))

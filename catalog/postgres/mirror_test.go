@@ -152,7 +152,7 @@ func mirrorSwitch(w *mirrorWorld, _ *catalogtest.Clock) {
 		w.t.Helper()
 		w.refuses(mirrortable.ErrOff, w.piece(c, 2, 0))
 		w.is(w.RegisterKey(ctx, w.key), mirrortable.ErrOff)
-		w.ok(errors.Join(w.Discard(ctx, c, 0), w.RetireKeys(ctx, 0), w.ForgetKey(ctx, w.key), w.Drain(ctx), w.Disable(ctx)))
+		w.ok(errors.Join(w.Discard(ctx, c, 0), w.RevokeKeys(ctx, []mirrortable.KeyID{w.key}), w.RetireKeys(ctx, 0), w.ForgetKey(ctx, w.key), w.Drain(ctx), w.Disable(ctx)))
 		w.holds()
 		wantSame(w.t, "extents", must(w.Extents(ctx, c)), nil)
 		s := w.status()
@@ -300,4 +300,14 @@ func mirrorKeys(w *mirrorWorld, clock *catalogtest.Clock) {
 	w.ok(w.ForgetKey(ctx, unused))
 	wantSame(w.t, "number of keys", len(w.status().Keys), 2)
 	w.holds(w.piece(c, 2, 0))
+
+	unknown := uuidOf(22)
+	w.ok(errors.Join(w.RevokeKeys(ctx, []mirrortable.KeyID{unknown, w.key, unknown}), w.RetireKeys(ctx, time.Hour)))
+	wantSame(w.t, "keys", w.status().Keys, []mirrortable.Key{
+		{ID: w.key, Created: created, Revoked: true},
+		{ID: young, Created: clock.Now()},
+		{ID: unknown, Created: clock.Now(), Revoked: true, Retired: clock.Now()},
+	})
+	w.refuses(mirrortable.ErrKeyRetired, w.piece(c, 2, 1))
+	w.is(w.RegisterKey(ctx, w.key), mirrortable.ErrKeyRetired)
 }

@@ -32,7 +32,7 @@ const (
 var appendPieces = fmt.Sprintf(`WITH version AS MATERIALIZED (
 	SELECT max(version_id) AS v FROM goose_db_version WHERE is_applied
 ), key AS MATERIALIZED (
-	SELECT FROM mirror_key WHERE id = $1::bytea AND retired = 0 FOR SHARE
+	SELECT FROM mirror_key WHERE id = $1::bytea AND retired = 0 AND NOT revoked FOR SHARE
 ), gates AS MATERIALIZED (
 	SELECT array_agg(coalesce(g.term, (SELECT %d FROM mirror_gate WHERE epoch = c.epoch AND shard = c.shard), 0) ORDER BY c.i) AS term,
 		array_agg(g.next_seq ORDER BY c.i) AS next_seq

@@ -164,11 +164,12 @@ func (m mirrorStore) Status(ctx context.Context) (s mirrortable.Status, err erro
 			s.Gates = append(s.Gates, g)
 			return err
 		})
-		t.ask("SELECT id, created, retired FROM mirror_key ORDER BY created, id", func(scan column.Scan) error {
+		t.ask("SELECT id, created, retired, revoked FROM mirror_key ORDER BY created, id", func(scan column.Scan) error {
 			var id []byte
 			var created, retired int64
-			err := scan(&id, &created, &retired)
-			k := mirrortable.Key{Created: column.At(created), Retired: column.At(retired)}
+			var revoked bool
+			err := scan(&id, &created, &retired, &revoked)
+			k := mirrortable.Key{Created: column.At(created), Revoked: revoked, Retired: column.At(retired)}
 			copy(k.ID[:], id)
 			s.Keys = append(s.Keys, k)
 			return err

@@ -15,7 +15,7 @@ import (
 // a page, and vacuumed eagerly. Truncating the file would take a lock that stalls appends.
 var mirrorTables = []struct{ name, create string }{
 	{"mirror_drain", "CREATE TABLE mirror_drain (draining boolean PRIMARY KEY)"}, // one row while draining
-	{"mirror_key", "CREATE TABLE mirror_key (id bytea PRIMARY KEY, created bigint NOT NULL, retired bigint NOT NULL) WITH (fillfactor = 50, vacuum_truncate = off)"},
+	{"mirror_key", "CREATE TABLE mirror_key (id bytea PRIMARY KEY, created bigint NOT NULL, retired bigint NOT NULL, revoked boolean NOT NULL) WITH (fillfactor = 50, vacuum_truncate = off)"},
 	{"mirror_gate", `CREATE TABLE mirror_gate (
 		epoch int NOT NULL, shard int NOT NULL, term bigint NOT NULL, next_seq bigint NOT NULL, PRIMARY KEY (epoch, shard)
 	) WITH (fillfactor = 50, vacuum_truncate = off)`},

@@ -129,6 +129,8 @@ func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string
 			tail, _, err := store.ReadSuffix(ctx, key, n)
 			return tail, err
 		})
+	case segment.KeyMirror:
+		return a.printText(mirrorKeyInfo{Key: key, Kind: k.Kind.String(), Bytes: info.Size})
 	case segment.KeyJournal:
 		body, _, err := store.ReadAll(ctx, key, journal.MaxRecordBytes)
 		if err != nil {
@@ -147,6 +149,17 @@ func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string
 		_, err = fmt.Fprintf(a.out, "%s\n", body)
 		return err
 	}
+}
+
+// mirrorKeyInfo describes a mirror key without reading it.
+type mirrorKeyInfo struct {
+	Key   string `json:"key"`
+	Kind  string `json:"kind"`
+	Bytes int64  `json:"bytes"`
+}
+
+func (k mirrorKeyInfo) Text() string {
+	return fmt.Sprintf("%s is an encryption key for mirrored rows (%d bytes). Its contents are secret and are not shown.\n", k.Key, k.Bytes)
 }
 
 // showObject reads as much of an object's end as its footer needs.

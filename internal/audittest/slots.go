@@ -68,8 +68,12 @@ func (w *Writer) PublishOnly(writes ...Write) {
 
 func (w *Writer) publish(writes []Write, opt segment.BundleOptions) (*segment.Footer, string, int64) {
 	w.x.T.Helper()
+	return w.upload(w.segment(writes), opt)
+}
+
+func (w *Writer) upload(body []byte, opt segment.BundleOptions) (*segment.Footer, string, int64) {
+	w.x.T.Helper()
 	x := w.x
-	body := w.segment(writes)
 	plan, err := segment.PlanBundle(bytes.NewReader(body), int64(len(body)))
 	x.Must(err)
 	var obj bytes.Buffer

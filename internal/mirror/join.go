@@ -36,34 +36,73 @@ func (e *DamageError) Unwrap() []error { return []error{ErrDamaged, e.Cause} }
 //
 // If the pieces are damaged or incomplete, the error is a *DamageError.
 func (r *Keyring) NextSegment(ctx context.Context, table mirrortable.Store, row *catalog.ChainRow, extents []mirrortable.Extent) ([]byte, error) {
-	damage := &DamageError{Chain: row.Chain, From: row.NextSeq, Next: mirrortable.End(row.NextSeq, extents)}
+	file, _, err := r.SegmentAfter(ctx, table, row, extents)
+	if !errors.Is(err, ErrDamaged) {
+		return file, err
+	}
+	// An absorb deletes pieces, which looks like damage.
+	page, readErr := table.Read(ctx, mirrortable.Query{After: []mirrortable.Cursor{{Chain: row.Chain}}, Bytes: 1})
+	if readErr != nil {
+		return nil, readErr
+	}
+	if page.NextSeq[row.Chain] != row.NextSeq {
+		return nil, ErrAbsorbed
+	}
+	return nil, err
+}
+
+// SegmentAfter is NextSegment for a row that may be ahead of the catalog's. It also returns the
+// segment's extent. It takes pieces that were absorbed meanwhile for damage.
+func (r *Keyring) SegmentAfter(ctx context.Context, table mirrortable.Store, row *catalog.ChainRow, extents []mirrortable.Extent) ([]byte, mirrortable.Extent, error) {
 	i := slices.IndexFunc(extents, func(e mirrortable.Extent) bool { return e.Prev == row.LastUUID && e.Base == row.NextSeq })
 	var joined joinedSegment
 	if i >= 0 {
 		joined.Extent = extents[i]
 		if err := r.join(ctx, table, &joined); err != nil {
-			return nil, err
+			return nil, joined.Extent, err
 		}
 	}
 	if len(joined.file) > 0 && joined.next == joined.Next {
 		file, err := sealed(joined.file)
 		if err == nil {
-			return file, nil
+			return file, joined.Extent, nil
 		}
 		joined.next, joined.damage = 0, err
 	}
-	// An absorb deletes pieces, which looks like damage.
-	page, err := table.Read(ctx, mirrortable.Query{After: []mirrortable.Cursor{{Chain: row.Chain}}, Bytes: 1})
+	if joined.damage == nil {
+		joined.damage = errors.New("a piece is missing")
+	}
+	return nil, joined.Extent, &DamageError{
+		Chain: row.Chain, From: max(row.NextSeq, joined.next), Next: mirrortable.End(row.NextSeq, extents), Cause: joined.damage,
+	}
+}
+
+// ChainReader is the part of a catalog that Verify needs.
+type ChainReader interface {
+	Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error)
+}
+
+// Verify decodes a chain's mirrored rows as a takeover would, and returns the damage that would
+// halt it, or nil. If the chain advances meanwhile it has an owner, and the result is nil.
+func (r *Keyring) Verify(ctx context.Context, cat ChainReader, table mirrortable.Store, c segment.Chain) (*DamageError, error) {
+	start, err := cat.Chain(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	if page.NextSeq[row.Chain] != row.NextSeq {
-		return nil, ErrAbsorbed
+	extents, err := table.Extents(ctx, c)
+	for row := start; err == nil && mirrortable.End(row.NextSeq, extents) > row.NextSeq; {
+		var e mirrortable.Extent
+		_, e, err = r.SegmentAfter(ctx, table, &row, extents)
+		row.LastUUID, row.NextSeq = e.UUID, e.Next
 	}
-	if damage.From, damage.Cause = max(damage.From, joined.next), joined.damage; damage.Cause == nil {
-		damage.Cause = errors.New("a piece is missing")
+	var damage *DamageError
+	if !errors.As(err, &damage) {
+		return nil, err
 	}
-	return nil, damage
+	if row, err := cat.Chain(ctx, c); err != nil || row.LastUUID != start.LastUUID {
+		return nil, err
+	}
+	return damage, nil
 }
 
 // joinedSegment is the longest prefix of a segment file that its pieces provide.
@@ -83,7 +122,7 @@ func (r *Keyring) join(ctx context.Context, table mirrortable.Store, s *joinedSe
 		}
 		for i := range page.Pieces {
 			p := &page.Pieces[i]
-			if p.UUID != s.UUID {
+			if p.UUID != s.UUID || p.To > s.To {
 				return nil
 			}
 			if err := r.extend(ctx, s, p); err != nil {

@@ -9,13 +9,15 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/google/uuid"
+
 	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
 // KeyPrefix is where the key objects are, in the bucket that KeyStore returns.
-const KeyPrefix = segment.MetaPrefix + "mirror/"
+const KeyPrefix = segment.MirrorPrefix
 
 const (
 	formatVersion = 1
@@ -32,6 +34,34 @@ type Key struct {
 
 // KeyObject returns the name of a key's object.
 func KeyObject(id mirrortable.KeyID) string { return KeyPrefix + id.String() }
+
+// KeyOfObject is the inverse of KeyObject. It reports false for any other object.
+func KeyOfObject(object string) (mirrortable.KeyID, bool) {
+	k, err := segment.ParseKey(object)
+	if err != nil || k.Kind != segment.KeyMirror {
+		return mirrortable.KeyID{}, false
+	}
+	id, err := uuid.Parse(k.Probe)
+	return id, err == nil
+}
+
+// StoredKeys lists the keys in the bucket, registered or not.
+func StoredKeys(ctx context.Context, classes objstore.Classes) ([]mirrortable.KeyID, error) {
+	store, err := KeyStore(classes)
+	if err != nil {
+		return nil, err
+	}
+	var ids []mirrortable.KeyID
+	for info, err := range store.ListSorted(ctx, KeyPrefix) {
+		if err != nil {
+			return nil, fmt.Errorf("list the mirror keys: %w", err)
+		}
+		if id, ok := KeyOfObject(info.Key); ok {
+			ids = append(ids, id)
+		}
+	}
+	return ids, nil
+}
 
 // KeyStore returns the bucket that holds the keys.
 func KeyStore(classes objstore.Classes) (*objstore.Store, error) {
@@ -57,6 +87,10 @@ func CreateKey(ctx context.Context, table mirrortable.Store, classes objstore.Cl
 	// A crash here leaves an object that protects nothing. The auditor deletes it.
 	if err := table.RegisterKey(ctx, id); err != nil {
 		return nil, fmt.Errorf("register a mirror key: %w", err)
+	}
+	// If this process stalled before it registered the key, the auditor may have deleted it.
+	if _, err := store.Head(ctx, KeyObject(id)); err != nil {
+		return nil, fmt.Errorf("confirm a new mirror key: %w", err)
 	}
 	return parseKey(id, object)
 }
@@ -94,6 +128,12 @@ func (r *Keyring) Open(ctx context.Context, p *mirrortable.Piece) ([]byte, error
 		return nil, err
 	}
 	return key.open(p)
+}
+
+// CheckKey returns ErrDamaged if a key is missing or corrupt.
+func (r *Keyring) CheckKey(ctx context.Context, id mirrortable.KeyID) error {
+	_, err := r.key(ctx, id)
+	return err
 }
 
 func (r *Keyring) key(ctx context.Context, id mirrortable.KeyID) (*Key, error) {

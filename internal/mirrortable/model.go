@@ -2,6 +2,7 @@ package mirrortable
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -77,6 +78,7 @@ type Gate struct {
 type Key struct {
 	ID      KeyID
 	Created time.Time
+	Revoked bool      // no new piece may name it
 	Retired time.Time // zero while pieces may name it
 }
 
@@ -112,4 +114,13 @@ type Status struct {
 	Extents  []Extent // by chain, and then in order
 	Keys     []Key    // oldest first
 	Now      time.Time
+}
+
+// Key returns the record of a key, if it is registered.
+func (s *Status) Key(id KeyID) (Key, bool) {
+	i := slices.IndexFunc(s.Keys, func(k Key) bool { return k.ID == id })
+	if i < 0 {
+		return Key{}, false
+	}
+	return s.Keys[i], true
 }

@@ -14,7 +14,7 @@ import (
 var (
 	// ErrOff means that mirroring is not enabled. It matches catalog.ErrConflict.
 	ErrOff = fmt.Errorf("%w: mirroring is not enabled", catalog.ErrConflict)
-	// ErrKeyRetired means that a piece names a key that is retired or was never registered.
+	// ErrKeyRetired means that a piece names a key that is retired, revoked or not registered.
 	// It matches catalog.ErrConflict.
 	ErrKeyRetired = fmt.Errorf("%w: the mirror key is retired", catalog.ErrConflict)
 	// ErrUnsupported means that the catalog cannot have a mirror.
@@ -62,9 +62,12 @@ type Store interface {
 	Discard(ctx context.Context, c segment.Chain, from segment.Seq) error
 	Status(ctx context.Context) (Status, error)
 
-	// RegisterKey lets pieces name a key. It returns ErrKeyRetired if the key is retired.
+	// RegisterKey lets pieces name a key. It returns ErrKeyRetired if the key is retired or revoked.
 	RegisterKey(ctx context.Context, id KeyID) error
-	// RetireKeys retires each key that is at least this old and that no piece names.
+	// RevokeKeys makes Append refuse these keys, even while pieces name them. It registers unknown
+	// keys as revoked. Writers then create new keys.
+	RevokeKeys(ctx context.Context, ids []KeyID) error
+	// RetireKeys retires each key that no piece names, if it is revoked or at least this old.
 	RetireKeys(ctx context.Context, age time.Duration) error
 	// ForgetKey removes a retired key's record. It leaves any other key alone.
 	ForgetKey(ctx context.Context, id KeyID) error
@@ -100,13 +103,15 @@ type None struct{}
 func (None) Known() Mode { return Unused }
 
 func (None) Append(context.Context, []Piece) (map[segment.Chain]Outcome, error) { return nil, ErrOff }
-func (None) Read(context.Context, Query) (Page, error)                          { return Page{}, nil }
-func (None) Extents(context.Context, segment.Chain) ([]Extent, error)           { return nil, nil }
-func (None) Discard(context.Context, segment.Chain, segment.Seq) error          { return nil }
-func (None) Status(context.Context) (Status, error)                             { return Status{}, nil }
-func (None) RegisterKey(context.Context, KeyID) error                           { return ErrOff }
-func (None) RetireKeys(context.Context, time.Duration) error                    { return nil }
-func (None) ForgetKey(context.Context, KeyID) error                             { return nil }
-func (None) Enable(context.Context) error                                       { return ErrUnsupported }
-func (None) Drain(context.Context) error                                        { return nil }
-func (None) Disable(context.Context) error                                      { return nil }
+
+func (None) Read(context.Context, Query) (Page, error)                 { return Page{}, nil }
+func (None) Extents(context.Context, segment.Chain) ([]Extent, error)  { return nil, nil }
+func (None) Discard(context.Context, segment.Chain, segment.Seq) error { return nil }
+func (None) Status(context.Context) (Status, error)                    { return Status{}, nil }
+func (None) RegisterKey(context.Context, KeyID) error                  { return ErrOff }
+func (None) RevokeKeys(context.Context, []KeyID) error                 { return nil }
+func (None) RetireKeys(context.Context, time.Duration) error           { return nil }
+func (None) ForgetKey(context.Context, KeyID) error                    { return nil }
+func (None) Enable(context.Context) error                              { return ErrUnsupported }
+func (None) Drain(context.Context) error                               { return nil }
+func (None) Disable(context.Context) error                             { return nil }

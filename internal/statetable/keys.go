@@ -17,6 +17,7 @@ const (
 	Generation = catalog.GenerationKey
 	Journal    = "journal/"
 	Local      = "local/"
+	Purge      = "purge/"
 	Rebuild    = "rebuild/"
 	Retention  = "retention/" // includes catalog.PrefixRulesKey
 	Stranded   = "stranded/"
@@ -52,6 +53,7 @@ var Families = []Family{
 	{Generation, Recreated},
 	{Journal, Recreated},
 	{Local, Transient},
+	{Purge, Transient},
 	{Rebuild, Journaled},
 	{Retention, Journaled},
 	{Stranded, Journaled},

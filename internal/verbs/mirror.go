@@ -62,6 +62,10 @@ func (m aroundMirror) RegisterKey(ctx context.Context, id mirrortable.KeyID) err
 	return m.change(ctx, "RegisterMirrorKey", func(ctx context.Context) error { return m.store.RegisterKey(ctx, id) })
 }
 
+func (m aroundMirror) RevokeKeys(ctx context.Context, ids []mirrortable.KeyID) error {
+	return m.change(ctx, "RevokeMirrorKeys", func(ctx context.Context) error { return m.store.RevokeKeys(ctx, ids) })
+}
+
 func (m aroundMirror) RetireKeys(ctx context.Context, age time.Duration) error {
 	return m.change(ctx, "RetireMirrorKeys", func(ctx context.Context) error { return m.store.RetireKeys(ctx, age) })
 }
