@@ -81,7 +81,7 @@ func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) 
 		w.auto.bucketErr = witness.ErrUnchecked // until the first probe
 	}
 	w.auto.start()
-	w.serve(w.auto.limits)
+	w.serve(ctx, w.auto.limits)
 	select {
 	case err = <-w.auto.started:
 	case <-w.auto.stopped: // the epoch is already ending

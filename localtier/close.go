@@ -94,6 +94,7 @@ func (s *shardLog) leave(ctx context.Context, cause error) error {
 	case cause == nil:
 		// A crash before this leaves a lease that ends by itself.
 		if err = s.unmarkLocal(ctx); err == nil {
+			s.recordCleanEnd(ctx)
 			err = s.catalog.ReleaseChain(ctx, s.chain, s.owner, s.term)
 		}
 		err = s.notReleased(err)

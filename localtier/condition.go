@@ -63,6 +63,7 @@ type streamTip struct {
 	unshared    segment.ID  // the segment of the last row, unless that is absorbed
 	through     segment.Seq // the shard's rows before this were considered
 	matches     bool
+	anyEnd      bool            // only a delete invalidates the condition
 	pausesEnded uint64          // before the catalog was read
 	queued      <-chan struct{} // closed when a newer frame of the stream is durable or has failed
 }
@@ -74,9 +75,12 @@ var errTipMoved = errors.New("the stream changed while its end was read")
 // appends therefore maintain no state for it.
 func (s *shardLog) enqueueIf(ctx context.Context, q *request, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
 	for {
-		if q.IfLast == "" {
+		switch from, salvaged := q.salvagedFrom(); {
+		case q.IfLast == "":
 			first, queued, err = s.enqueue(ctx, q, frames, size)
-		} else {
+		case salvaged:
+			first, queued, err = s.enqueueUnlessDeleted(ctx, q, from, frames, size)
+		default:
 			first, queued, err = s.enqueueConditional(ctx, q, frames, size)
 		}
 		if !errors.Is(err, errPaused) {
@@ -215,6 +219,9 @@ func (s *shardLog) inHistory(ctx context.Context, stream string, tok segment.Tok
 func (s *shardLog) confirmTip(ctx context.Context, stream string, tip *streamTip) error {
 	if tip.pausesEnded != s.pausesEnded.Load() { // the stream may have been deleted
 		return errTipMoved
+	}
+	if tip.anyEnd {
+		return nil
 	}
 	if !tip.matches {
 		return ErrCondition

@@ -233,7 +233,8 @@ func (e *SequenceError) Error() string {
 	// Salvage appends under its own producer, so the gap remains after it has restored the rows.
 	return fmt.Sprintf("chain %s has appends from producer %q up to sequence %d, so there is a gap before %d; nothing was appended: "+
 		"continue under a new producer name with the first unacknowledged append. Do not resend acknowledged appends: "+
-		"if a takeover or rebuild left them unpublished, strandline salvage restores them (%s)",
+		"if a takeover or rebuild left them unpublished, strandline salvage restores them. "+
+		"It may also restore an append that got no response, which is then stored twice (%s)",
 		e.Chain, e.Producer, e.Expect-1, e.Sequence, perShard)
 }
 

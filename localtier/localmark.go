@@ -100,3 +100,20 @@ func (s *shardLog) reportStranded(ctx context.Context) error {
 	}
 	return err
 }
+
+// recordCleanEnd follows the publication of a term's last row. Without the record, a consumer only
+// has to pull again before it acknowledges without a token.
+func (s *shardLog) recordCleanEnd(ctx context.Context) {
+	s.progress.mu.Lock()
+	noSuccessor := s.progress.epoch != nil
+	s.progress.mu.Unlock()
+	if noSuccessor {
+		return
+	}
+	err := within(ctx, markTimeout, func(ctx context.Context) error {
+		return stranded.RecordCleanTerm(ctx, statetable.Writable(s.catalog), s.chain, s.term)
+	})
+	if err != nil && !errors.Is(err, catalog.ErrNoState) {
+		s.log.Info("cannot record that the term ended with all rows published", "chain", s.chain.String(), "error", err)
+	}
+}

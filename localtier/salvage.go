@@ -76,7 +76,10 @@ func Salvage(ctx context.Context, q Quarantine, shards uint32, send Salvager) (r
 
 // SalvageOn is Salvage on another file layer.
 func SalvageOn(ctx context.Context, fsys wal.FS, q Quarantine, shards uint32, send Salvager) (rows uint64, err error) {
-	result, err := salvage(ctx, q, SalvageOptions{FS: fsys, Shards: shards, Send: send})
+	sendAs := func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error) {
+		return Result{}, send(ctx, o.Producer, stream, rows)
+	}
+	result, err := salvage(ctx, q, SalvageOptions{FS: fsys, Shards: shards, Send: sendAs})
 	return result.Rows, err
 }
 
@@ -85,7 +88,9 @@ type SalvageOptions struct {
 	Catalog catalog.Catalog
 	// Shards is the shard count of the open epoch.
 	Shards uint32
-	Send   Salvager
+	// Send is Writer.AppendWith, or a client of it. It must pass on the options, and return a
+	// *SequenceError and ErrCondition as such. Its Result is ignored.
+	Send func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error)
 	// IncludeDeleted appends the rows that would be skipped, and those that earlier runs skipped.
 	IncludeDeleted bool
 	// DryRun changes nothing, and does not call Send.
@@ -107,8 +112,7 @@ type SalvageResult struct {
 
 // SalvageWith is Salvage, except that it skips the rows of streams that were deleted, or trimmed
 // past them, after they were written. Once it has finished, strandline status no longer reports
-// the failover. Each frame is checked just before it is sent, so a delete that runs at the same
-// moment can miss that one frame.
+// the failover.
 func SalvageWith(ctx context.Context, q Quarantine, o SalvageOptions) (SalvageResult, error) {
 	if o.Catalog == nil || o.Shards == 0 || o.Send == nil && !o.DryRun {
 		return SalvageResult{}, fmt.Errorf("%w: SalvageOptions needs Catalog, Shards and Send", ErrInvalid)
@@ -262,19 +266,22 @@ func (j *salvageJob) sendNew(ctx context.Context, f *leftFrame) error {
 		j.filter.noteSent(f.Stream)
 		return nil
 	}
-	deleted := 0
+	o, deleted := AppendOptions{Producer: Producer{ID: salvagePrefix + f.of.UUID.String(), Sequence: f.ordinal}}, 0
 	if j.filter != nil && !j.IncludeDeleted {
 		var err error
 		if deleted, err = j.filter.check(ctx, f, &j.result); err != nil {
 			return err
 		}
-		j.skipped.add(f.Stream, f.First, deleted)
+		o.IfLast = j.filter.condition(f.of.Term)
 	}
 	if deleted < len(f.Rows) {
-		if err := j.send(ctx, Producer{ID: salvagePrefix + f.of.UUID.String(), Sequence: f.ordinal}, f.Stream, f.Rows[deleted:]); err != nil {
+		if err := j.send(ctx, f.Stream, f.Rows[deleted:], o); errors.Is(err, ErrCondition) {
+			deleted = len(f.Rows)
+		} else if err != nil {
 			return err
 		}
 	}
+	j.skipped.add(f.Stream, f.First, deleted)
 	j.progress.Frames = j.frames
 	if j.frames%progressEvery == 0 {
 		return j.record()
@@ -290,15 +297,17 @@ func (j *salvageJob) sendSkipped(ctx context.Context, f *leftFrame) error {
 		return nil
 	}
 	id := salvagePrefix + uuid.NewSHA1(f.of.UUID, []byte("deleted")).String()
-	return j.send(ctx, Producer{ID: id, Sequence: f.ordinal}, f.Stream, f.Rows[first-f.First:last-f.First+1])
+	return j.send(ctx, f.Stream, f.Rows[first-f.First:last-f.First+1], AppendOptions{Producer: Producer{ID: id, Sequence: f.ordinal}})
 }
 
-func (j *salvageJob) send(ctx context.Context, p Producer, stream string, rows []segment.Row) (err error) {
+func (j *salvageJob) send(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (err error) {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	p := o.Producer
 	if !j.DryRun {
-		err = j.Send(ctx, p, stream, rows)
+		o.Ack, o.ExactTimes = AckShared, true
+		_, err = j.Send(ctx, stream, rows, o)
 	}
 	var seq *SequenceError
 	switch {

@@ -52,15 +52,11 @@ func (f *salvageFilter) noteSent(stream string) {
 // check returns how many of the frame's first rows are deleted. For the first rows that a stream
 // gets, it adds any warning to result.
 func (f *salvageFilter) check(ctx context.Context, frame *leftFrame, result *SalvageResult) (deleted int, _ error) {
-	s, err := f.cat.Stream(ctx, frame.Stream)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return 0, fmt.Errorf("check whether the stream was deleted: %w", err)
-	}
-	deletion, err := stranded.DeletionOf(ctx, statetable.Of(f.cat), frame.Stream)
+	s, all, err := deletedSince(ctx, f.cat, frame.Stream, f.fork, frame.of.Term)
 	if err != nil {
-		return 0, fmt.Errorf("check whether the stream was deleted: %w", err)
+		return 0, err
 	}
-	if f.fork.Less(s.LiveFrom) || deletion.Covers(f.fork, frame.of.Term) {
+	if all {
 		return len(frame.Rows), nil
 	}
 	if s.LiveFrom.Epoch == f.fork.Epoch && s.LiveFrom.Seq > frame.First {
@@ -71,6 +67,23 @@ func (f *salvageFilter) check(ctx context.Context, frame *leftFrame, result *Sal
 	}
 	f.noteSent(frame.Stream)
 	return deleted, f.warn(ctx, &s, result)
+}
+
+type streamLookup interface {
+	Stream(ctx context.Context, name string) (catalog.Stream, error)
+}
+
+// deletedSince reports whether a delete or trim covers all of a stream's rows that a term left at a fork.
+func deletedSince(ctx context.Context, cat streamLookup, stream string, fork segment.Pos, term segment.Term) (catalog.Stream, bool, error) {
+	s, err := cat.Stream(ctx, stream)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return s, false, fmt.Errorf("check whether the stream was deleted: %w", err)
+	}
+	deletion, err := stranded.DeletionOf(ctx, statetable.Of(cat), stream)
+	if err != nil {
+		return s, false, fmt.Errorf("check whether the stream was deleted: %w", err)
+	}
+	return s, fork.Less(s.LiveFrom) || deletion.Covers(fork, term), nil
 }
 
 func (f *salvageFilter) warn(ctx context.Context, s *catalog.Stream, result *SalvageResult) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,7 +22,7 @@ func (f *fleet) trySalvage(from, to *fleetWriter, o SalvageOptions) (SalvageResu
 		f.Fatalf("in quarantine: %+v, %v", list, err)
 	}
 	if o.Catalog, o.Shards = f.cat, 1; o.Send == nil {
-		o.Send = to.appendSalvaged
+		o.Send = to.AppendWith
 	}
 	return SalvageWith(f.Context(), list[0], o)
 }
@@ -31,11 +32,6 @@ func (f *fleet) salvage(from, to *fleetWriter, o SalvageOptions) SalvageResult {
 	result, err := f.trySalvage(from, to, o)
 	noError(f.T, err)
 	return result
-}
-
-func (w *fleetWriter) appendSalvaged(ctx context.Context, p Producer, stream string, rows []segment.Row) error {
-	_, err := w.AppendAs(ctx, p, stream, rows, AckShared)
-	return err
 }
 
 func (f *fleet) write(w *fleetWriter, ack Ack, streams ...string) {
@@ -132,11 +128,11 @@ func TestSalvageStoresNoRowTwiceIfAStreamIsDeletedBetweenRuns(t *testing.T) {
 		withFleet(t, 1, func(f *fleet) {
 			a, b := salvageScene{}.play(f)
 			sent := 0
-			_, err := f.trySalvage(a, b, SalvageOptions{Send: func(ctx context.Context, p Producer, stream string, rows []segment.Row) error {
+			_, err := f.trySalvage(a, b, SalvageOptions{Send: func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error) {
 				if sent++; sent > frames {
-					return context.Canceled
+					return Result{}, context.Canceled
 				}
-				return b.appendSalvaged(ctx, p, stream, rows)
+				return b.AppendWith(ctx, stream, rows, o)
 			}})
 			if err != nil && !errors.Is(err, context.Canceled) {
 				f.Fatal(err)
@@ -150,6 +146,40 @@ func TestSalvageStoresNoRowTwiceIfAStreamIsDeletedBetweenRuns(t *testing.T) {
 					f.Errorf("interrupted after %d frames: %q has %d rows, want %d: %v", frames, stream, len(plan.Refs), want, err)
 				}
 			}
+		})
+	}
+}
+
+func TestSalvageSkipsAFrameWhoseStreamIsDeletedAfterItsCheck(t *testing.T) {
+	t.Parallel()
+	for name, held := range map[string]bool{"before the owner's check": false, "after the owner's check": true} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, 1, func(f *fleet) {
+				a, b := salvageScene{}.play(f)
+				var once sync.Once
+				var deleting sync.WaitGroup
+				got := f.salvage(a, b, SalvageOptions{Send: func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error) {
+					if stream == "s" {
+						once.Do(func() {
+							_, resume, err := b.PauseStreams(ctx, "s", false)
+							noError(f.T, err)
+							deleting.Go(func() {
+								defer resume()
+								time.Sleep(time.Second) // virtual: an append reaches the pause meanwhile
+								f.remove("s")
+							})
+							if !held {
+								deleting.Wait()
+							}
+						})
+					}
+					return b.AppendWith(ctx, stream, rows, o)
+				}})
+				deleting.Wait()
+				if got.Rows != 2 || got.Skipped["s"] != 2 {
+					f.Errorf("got %+v, want both rows of s skipped", got)
+				}
+			})
 		})
 	}
 }

@@ -180,7 +180,7 @@ func (s *shardLog) letEpochGo(ctx context.Context) {
 }
 
 // reconcileEnded sets aside, under dir, what chains of other epochs left that have ended
-// meanwhile. Nothing that serves waits on it: what does not work now is told, and tried
+// meanwhile. Only a start after a rebuild waits on it. What does not work now is told, and tried
 // again by the next start.
 func reconcileEnded(ctx context.Context, o Options) {
 	fsys := o.fs()
@@ -199,6 +199,21 @@ func reconcileEnded(ctx context.Context, o Options) {
 		}
 	}
 	judgeOthers(ctx, o)
+}
+
+// hasRebuiltDirs reports whether o.Dir may have shard directories of an epoch that a rebuild closed.
+func hasRebuiltDirs(ctx context.Context, o Options) bool {
+	names, _ := o.fs().ReadDir(o.Dir) // reconcileEnded reports a failure
+	seen := map[segment.Epoch]bool{o.Topology.Epoch: true}
+	for _, name := range names {
+		if chain, ok := parseChain(name); ok && !seen[chain.Epoch] {
+			seen[chain.Epoch] = true
+			if row, err := o.Catalog.Chain(ctx, chain); err != nil || row.Rebuilt() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // judgeOthers judges what lies in quarantine of chains that this writer does not serve:

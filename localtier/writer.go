@@ -86,22 +86,29 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	if err != nil {
 		return nil, errors.Join(o.blameCatalog(ctx, err), w.each(func(s *shardLog) error { return s.giveBack(ctx) }))
 	}
-	w.serve(shared)
+	w.serve(ctx, shared)
 	return w, nil
 }
 
 // serve starts what all shards share.
-func (w *Writer) serve(shared *limits) {
+func (w *Writer) serve(opening context.Context, shared *limits) {
 	ctx, end := context.WithCancel(context.Background())
 	w.end = end
 	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, shared.mirror.run} {
 		w.running.Go(func() { loop(ctx) })
 	}
+	// After a rebuild, the operator salvages as soon as the writer is ready. After a reshard,
+	// appends are waiting for this writer.
+	wait, reconciled := !w.opts.unchecked && hasRebuiltDirs(opening, w.opts), make(chan struct{})
 	w.running.Go(func() {
+		defer close(reconciled)
 		if w.opts.awaitBucket(ctx) {
 			reconcileEnded(ctx, w.opts)
 		}
 	})
+	if wait {
+		_ = awaitClosed(opening, reconciled) // it continues in the background
+	}
 }
 
 // openAll recovers every shard's directory; all fit, or none is left open.

@@ -206,16 +206,23 @@ type salvager struct {
 	clients map[segment.Shard]*client.Client
 }
 
-func (s *salvager) send(ctx context.Context, p localtier.Producer, stream string, rows []segment.Row) error {
+func (s *salvager) send(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (none localtier.Result, err error) {
 	shard := segment.ShardOf(stream, s.shards)
 	c := s.clients[shard]
 	if c == nil {
-		var err error
 		if c, err = s.ownerOf(ctx, s.tier, s.caller, segment.Chain{Shard: shard}); err != nil {
-			return err
+			return none, err
 		}
 		s.clients[shard] = c
 	}
-	_, err := c.Append(ctx, stream, rows, client.AppendOptions{Producer: p.ID, Sequence: p.Sequence, ExactTimes: true})
-	return asSequence(err, p)
+	options := client.AppendOptions{Producer: o.Producer.ID, Sequence: o.Producer.Sequence, ExactTimes: true, IfLast: o.IfLast}
+	_, err = c.Append(ctx, stream, rows, options)
+	if errors.Is(err, client.ErrInvalid) && o.IfLast != "" { // an older owner, whose deletes are not ordered with any append
+		options.IfLast = ""
+		_, err = c.Append(ctx, stream, rows, options)
+	}
+	if errors.Is(err, client.ErrCondition) {
+		return none, errors.Join(localtier.ErrCondition, err)
+	}
+	return none, asSequence(err, o.Producer)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
-	"github.com/strandline/strandline/segment"
 )
 
 // settleAll is the end of a run: the faults are over, every process is opened again on
@@ -133,11 +132,7 @@ func (s *Sim) salvage() error {
 				return fmt.Errorf("%s: quarantine %s: %s", name, q.Dir, q.Damage)
 			}
 			err := s.withWriter(m, func(p *process, w *localtier.Writer) error {
-				send := func(ctx context.Context, pr localtier.Producer, stream string, rows []segment.Row) error {
-					_, err := w.AppendAs(ctx, pr, stream, rows, localtier.AckShared)
-					return err
-				}
-				result, err := localtier.SalvageWith(p.ctx, q, localtier.SalvageOptions{Catalog: p.catalog, FS: m.disk, Shards: o(w), Send: send})
+				result, err := localtier.SalvageWith(p.ctx, q, localtier.SalvageOptions{Catalog: p.catalog, FS: m.disk, Shards: o(w), Send: w.AppendWith})
 				if result.Rows > 0 {
 					s.cover.hitLocked(s, "salvaged")
 				}

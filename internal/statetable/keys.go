@@ -10,6 +10,7 @@ import (
 // The prefixes of the key families. To add one, list it in Families and in docs/formats.md.
 const (
 	Arrivals   = "arrivals/"
+	Clean      = "clean/"
 	Cursors    = "cursors/"
 	Deleted    = "deleted/"
 	Drain      = "drain/"
@@ -46,6 +47,7 @@ type Family struct {
 // Families is sorted by prefix. No prefix begins with another.
 var Families = []Family{
 	{Arrivals, Journaled},
+	{Clean, Transient},
 	{Cursors, Journaled},
 	{Deleted, Journaled},
 	{Drain, Transient},
