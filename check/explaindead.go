@@ -149,7 +149,7 @@ func (f *RowFacts) remainsNext(e *Explanation) {
 }
 
 func deadlineText(deadline, now time.Time, grace time.Duration) string {
-	when := "is rewritten without its deleted rows by " + deadline.Format(time.RFC3339) + " (--gc-max-age)"
+	when := "will be rewritten without its deleted rows by " + deadline.Format(time.RFC3339) + " (--gc-max-age)"
 	if !deadline.After(now) {
 		when = "reached its deadline at " + deadline.Format(time.RFC3339) + ": an auditor rewrites it"
 	}
@@ -164,7 +164,7 @@ func slotDeletionText(c *ChainFact, id segment.ID, deadline, now time.Time, grac
 	case id < c.Rewritten:
 		return fmt.Sprintf("is no longer needed: an auditor deletes it within about two read graces (%s)", spanText(2*grace))
 	case deadline.After(now):
-		return fmt.Sprintf("is deleted at the latest about three read graces (%s) after %s (--gc-max-age)", spanText(3*grace), deadline.Format(time.RFC3339))
+		return fmt.Sprintf("will be deleted at most about three read graces (%s) after %s (--gc-max-age)", spanText(3*grace), deadline.Format(time.RFC3339))
 	}
 	return fmt.Sprintf("has been queued for removal since %s: an auditor deletes it within about three read graces (%s) once no live row needs it", deadline.Format(time.RFC3339), spanText(3*grace))
 }

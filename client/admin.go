@@ -81,9 +81,10 @@ func (c *Client) get(ctx context.Context, op, path string, query url.Values, out
 
 // Flush returns when every row that servers acknowledged to this Client is in the bucket and
 // absorbed; a Client without appends asks the first URL that answers. An error names the servers
-// that could not say so: their rows may be on their disks only.
+// that could not say so: their rows may be on their disks only. Rows that a takeover has lost
+// cannot be flushed; Config.OnLoss reports them before Flush returns.
 func (c *Client) Flush(ctx context.Context) error {
-	servers := c.takers()
+	unconfirmed, servers := c.atRisk.snapshot(), c.takers()
 	if len(servers) == 0 {
 		q := flushCall(anywhere)
 		q.direct = true
@@ -91,6 +92,7 @@ func (c *Client) Flush(ctx context.Context) error {
 		return err
 	}
 	var errs []error
+	var current []shardTerm
 	for _, s := range slices.Sorted(maps.Keys(servers)) {
 		// Only this very server can say so.
 		one := &Client{cfg: c.cfg, urls: []string{s}, http: c.http, log: c.log, owners: map[place]string{}}
@@ -98,14 +100,22 @@ func (c *Client) Flush(ctx context.Context) error {
 		q := flushCall(anywhere)
 		q.direct = !slices.Contains(c.urls, s) // a configured URL may be a balancer
 		q.header = http.Header{"Strandline-Flush": {servers[s].flushScope()}}
-		if _, err := one.do(ctx, q); err != nil {
+		if len(unconfirmed) > 0 {
+			q.header.Set("Prefer", "return=representation")
+		}
+		if a, err := one.do(ctx, q); err == nil {
+			current = append(current, flushedTerms(a)...)
+		} else {
 			for shard := range servers[s] {
 				c.tookRows(s, shard) // still owed
 			}
 			errs = append(errs, fmt.Errorf("%s: %w", s, err))
 		}
 	}
-	return errors.Join(errs...)
+	if len(errs) > 0 {
+		return errors.Join(errs...)
+	}
+	return c.confirmFlushed(ctx, unconfirmed, current)
 }
 
 type shardSet map[segment.Shard]struct{}

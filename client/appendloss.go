@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -62,14 +63,16 @@ func (a *Appender) acknowledged(ctx context.Context, got Appended) {
 	// Mirrored rows are watched too: they are lost if the catalog loses them and the writer fails.
 	if c := a.client; c.cfg.OnLoss != nil && a.options.Ack != AckShared {
 		for _, ended := range c.atRisk.add(a.last) {
-			c.checkForLoss(ctx, ended)
+			if err := c.checkForLoss(ctx, ended); err != nil {
+				c.log.Warn("cannot check whether acknowledged rows were lost", "err", err)
+			}
 		}
 	}
 }
 
 // checkForLoss reports those of one term's appends that are not in the log. A term loses only its
 // newest rows, so one read after the newest append decides for all streams.
-func (c *Client) checkForLoss(ctx context.Context, appends []*lastAppend) {
+func (c *Client) checkForLoss(ctx context.Context, appends []*lastAppend) error {
 	newest := appends[0]
 	for _, l := range appends {
 		if l.last > newest.last {
@@ -92,8 +95,41 @@ func (c *Client) checkForLoss(ctx context.Context, appends []*lastAppend) {
 			}
 		}
 	case err != nil && !errors.Is(err, ErrTrimmed) && !errors.Is(err, ErrDeleted):
-		c.log.Warn("cannot check whether acknowledged rows were lost", "stream", newest.stream, "last", position.String(), "err", err)
+		return fmt.Errorf("stream %q up to %s: %w", newest.stream, position, err)
 	}
+	return nil
+}
+
+// flushedTerms returns the current terms in a flush's response. An older server sends none.
+func flushedTerms(a *answer) (terms []shardTerm) {
+	var body struct {
+		Terms []struct {
+			Epoch segment.Epoch
+			Shard segment.Shard
+			Term  segment.Term
+		}
+	}
+	_ = a.into(&body) // without terms, every append is checked
+	for _, t := range body.Terms {
+		terms = append(terms, shardTerm{t.Epoch, t.Shard, t.Term})
+	}
+	return terms
+}
+
+// confirmFlushed checks the appends whose term is not known to be current. A new owner confirms a
+// flush although it never had their rows.
+func (c *Client) confirmFlushed(ctx context.Context, appends map[shardTerm][]*lastAppend, current []shardTerm) error {
+	for _, term := range current {
+		delete(appends, term)
+	}
+	var errs []error
+	for _, ofTerm := range appends {
+		// With an older server, a token that cannot read has no way to check.
+		if err := c.checkForLoss(ctx, ofTerm); err != nil && (len(current) > 0 || !errors.Is(err, ErrForbidden)) {
+			errs = append(errs, fmt.Errorf("a takeover may have lost acknowledged rows; see strandline status: %w", err))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // appendsAtRisk has each stream's last append, for the terms that are not known to have ended.
@@ -127,4 +163,15 @@ func (r *appendsAtRisk) add(l *lastAppend) (ended [][]*lastAppend) {
 	}
 	r.terms[l.shardTerm] = map[string]*lastAppend{l.stream: l}
 	return ended
+}
+
+// snapshot returns the recorded appends by term.
+func (r *appendsAtRisk) snapshot() map[shardTerm][]*lastAppend {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := make(map[shardTerm][]*lastAppend, len(r.terms))
+	for term, streams := range r.terms {
+		all[term] = slices.Collect(maps.Values(streams))
+	}
+	return all
 }

@@ -149,7 +149,7 @@ func (a *app) cursorsReset() *cobra.Command {
 	tg := newTarget(cmd.Flags())
 	to := cmd.Flags().String("to", "start", "the next row to consume: start (the oldest retained row), end (only new rows) or a position")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.withTarget(cmd.Context(), a.flushingOwner(tg, args[0]), node.ModeWrite, func(c *client.Client) error {
+		return a.withStreamOwner(cmd.Context(), tg, args[0], func(c *client.Client) error {
 			// A reset also repairs an unreadable cursor, so it must not depend on the listing.
 			before, listErr := c.Cursors(cmd.Context(), args[0])
 			next, err := c.ResetCursor(cmd.Context(), args[0], args[1], *to)

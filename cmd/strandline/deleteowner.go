@@ -96,7 +96,10 @@ func (a *app) deleteStreamDirectly(ctx context.Context, tg target, stream string
 	if err = a.deleteDirectly(ctx, t, &tg.at.caller, d); err != nil {
 		return s, explainMissing(stream, err)
 	}
-	return t.Catalog.Stream(ctx, stream)
+	if s, err = t.Catalog.Stream(ctx, stream); d.force && errors.Is(err, catalog.ErrNotFound) {
+		return catalog.Stream{Name: stream, Deleted: true}, nil
+	}
+	return s, err
 }
 
 func explainMissing(stream string, err error) error {

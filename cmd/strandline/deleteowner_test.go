@@ -39,6 +39,7 @@ func TestDeletesNeedOnlyTheAdminScope(t *testing.T) {
 	as("w", "append s --server "+up.url).want(t, exitOK)
 	as("r", "rm s --dir "+dir).want(t, exitFailed, "nothing was deleted", "admin")
 	as("a", "rm --prefix s --dry-run --dir "+dir).want(t, exitOK, "matches 1 stream")
+	as("a", "cursors reset s c --to end --dir "+dir).want(t, exitOK, "1.2")
 	as("a", "rm s --dir "+dir).want(t, exitOK, "deleted")
 }
 
@@ -58,6 +59,10 @@ func wantDeletesRefused(t *testing.T, dir, cause string) {
 	direct("rm --prefix none --dry-run").want(t, exitOK, incompleteWarning)
 	direct("trim s --before 2000-01-01").want(t, exitOK)
 	direct("cat s").wantRows(t, "a", true)
+	direct("cursors reset s c --to end").want(t, exitFailed, "not moved", cause)
+	direct("cursors reset s c").want(t, exitOK)
+	direct("rm unpublished").want(t, exitFailed, "--force")
+	direct("rm unpublished --force").want(t, exitOK, "no uploaded rows", "may return")
 	direct("rm s --force").want(t, exitOK, "may return")
 	direct("rm --prefix s --yes --force").want(t, exitOK, "may return")
 }

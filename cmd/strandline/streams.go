@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -230,6 +229,9 @@ func (a *app) rm(ctx context.Context, tg target, stream string, o client.DeleteO
 	switch {
 	case err != nil:
 		return err
+	case skipped != nil && s.LiveFrom == segment.Pos{} && got.LiveFrom == client.Position{} && !a.json:
+		_, err = fmt.Fprintf(a.out, "Stream %q has no uploaded rows to delete.\n", stream)
+		return err
 	case o.Purge && !a.json:
 		return a.printPurging(stream)
 	case tg.at.server != "":
@@ -248,37 +250,6 @@ func (a *app) printPurging(stream string) error {
 		"(30 minutes by default); see strandline status. A stopped writer removes its local copies when it next runs.\n", stream)
 	return err
 }
-
-// flushOwner asks the living owner of a stream's shard, if there is one, to publish.
-func (a *app) flushOwner(ctx context.Context, t *tier, caller *callerFlags, stream string) error {
-	tops, err := t.Catalog.Topologies(ctx)
-	if err != nil || len(tops) == 0 {
-		return err
-	}
-	top := node.Newest(tops)
-	row, err := t.Catalog.Chain(ctx, segment.Chain{Epoch: top.Epoch, Shard: segment.ShardOf(stream, top.Shards)})
-	if err != nil {
-		return err
-	}
-	now, err := t.Catalog.Now(ctx)
-	if err != nil || !live(&row, now) {
-		return err // nobody serves it: nothing is on its way
-	}
-	return a.flushAt(ctx, row.Address, caller)
-}
-
-func (a *app) flushAt(ctx context.Context, address string, caller *callerFlags) error {
-	c, err := a.newClient(address, caller)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, flushWait)
-	defer cancel()
-	return asked(c.Flush(ctx))
-}
-
-// flushWait bounds the wait for an owner that may be stuck.
-const flushWait = 30 * time.Second
 
 func (a *app) printStream(s *catalog.Stream, done string) error {
 	if a.json {

@@ -3,7 +3,9 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,8 +22,6 @@ type target struct {
 	at      *clientFlags
 
 	patience time.Duration // with an unreachable server; 0 is commandPatience
-	// flush asks owners to upload their pending rows, as a server would. It may be nil.
-	flush func(context.Context, *tier) error
 }
 
 func newTarget(f *pflag.FlagSet) target {
@@ -45,11 +45,6 @@ func (a *app) withTarget(ctx context.Context, tg target, mode node.Mode, f func(
 		return err
 	}
 	defer func() { err = closing(err, t) }()
-	if tg.flush != nil {
-		if err := tg.flush(ctx, t); err != nil {
-			fmt.Fprintf(a.err, "strandline: warning: rows that a writer has not uploaded yet are not included: %v\n", err)
-		}
-	}
 	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err
@@ -65,10 +60,35 @@ func (a *app) withTarget(ctx context.Context, tg target, mode node.Mode, f func(
 	return f(c)
 }
 
-// flushingOwner returns tg with a flush of one stream's owner.
-func (a *app) flushingOwner(tg target, stream string) target {
-	tg.flush = func(ctx context.Context, t *tier) error { return a.flushOwner(ctx, t, &tg.at.caller, stream) }
-	return tg
+// withStreamOwner is withTarget for an admin request that the running owner of a stream should serve,
+// because it has the unpublished rows. If it cannot be asked, f runs on the catalog.
+func (a *app) withStreamOwner(ctx context.Context, tg target, stream string, f func(*client.Client) error) (err error) {
+	if tg.at.server != "" {
+		return a.withTarget(ctx, tg, node.ModeWrite, f)
+	}
+	t, err := tg.backend.open(ctx, node.ModeWrite)
+	if err != nil {
+		return err
+	}
+	defer func() { err = closing(err, t) }()
+	session, tops, err := commandSession(ctx, t, 0)
+	if err != nil {
+		return err
+	}
+	if o := session.Origin(ctx, stream); o.Leased && o.Owner != "" {
+		owner, cause := a.reachWriter(ctx, session, strings.TrimSuffix(o.Owner, "/"), &tg.at.caller)
+		if cause == nil {
+			if cause = asked(f(owner)); !errors.Is(cause, client.ErrForbidden) && !errors.Is(cause, client.ErrUnreachable) {
+				return cause
+			}
+		}
+		a.warnIncomplete(fmt.Errorf("cannot query the writer at %s: %w", o.Owner, cause))
+	}
+	c, err := catalogClient(t, node.Newest(tops))
+	if err != nil {
+		return err
+	}
+	return f(c)
 }
 
 // typed reports whether a flag is on the command line. A setting that is shared with other

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"sync"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/backlog"
 	"github.com/strandline/strandline/internal/streamops"
@@ -62,7 +63,7 @@ func (e *epoch) checkAckAfterTakeover(ctx context.Context, c segment.Chain, name
 	return streamops.BareAck{
 		Name: name, Next: segment.Pos{Epoch: c.Epoch, Seq: k.Cursor + 1}, Last: segment.Pos{Epoch: c.Epoch, Seq: row.Seq},
 		Pulled: pulled, LocalEnd: k.Cursor + segment.Seq(k.Lag),
-	}.Check(terms)
+	}.Check(ctx, catalog.StateOf(e.catalog), terms)
 }
 
 // deliveries records the highest seq that this process has sent to each consumer. Forgetting an

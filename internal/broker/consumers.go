@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -117,9 +118,15 @@ func (s *Session) CreateConsumer(ctx context.Context, ref ShardRef, name string,
 	if err != nil && !errors.Is(err, localtier.ErrNoConsumer) {
 		return out, err
 	}
-	if out.Existed = err == nil; !out.Existed && after.Seq == 0 && s.spansEpochs(ref) {
+	switch out.Existed = err == nil; {
+	case !out.Existed && after.Seq == 0 && s.spansEpochs(ref):
 		out.ConsumerStatus, err = s.createFromOldest(ctx, c, name)
-	} else {
+	case !out.Existed && after.Seq != 0:
+		var deleted segment.Seq
+		if deleted, err = s.deletedThrough(ctx, c); err == nil {
+			out.ConsumerStatus, err = s.writer.CreateConsumer(ctx, c.Shard, name, max(after.Seq, deleted))
+		}
+	default:
 		out.ConsumerStatus, err = s.writer.CreateConsumer(ctx, c.Shard, name, after.Seq)
 	}
 	if err != nil {
@@ -132,6 +139,25 @@ func (s *Session) CreateConsumer(ctx context.Context, ref ShardRef, name string,
 	out.Clamped = !out.Existed && after.Seq != 0 && out.Cursor != after.Seq
 	err = s.addBacklog(ctx, ref, &out.ConsumerStatus)
 	return out, err
+}
+
+// deletedThrough returns the seq before the oldest live row of a chain that this process owns.
+// Trims and prefix retention delete rows without raising the chain's watermark.
+func (e *epoch) deletedThrough(ctx context.Context, c segment.Chain) (segment.Seq, error) {
+	_, next, err := e.writer.LocalShard(ctx, c.Shard) // first, so that the read covers every row before it
+	if err != nil {
+		return 0, err
+	}
+	for row, err := range e.shardSource(c).RowsWithin(ctx, c, 0, coldload.Bounds{Limit: 1}) {
+		switch {
+		case err == nil:
+			return row.Seq - 1, nil
+		case errors.Is(err, coldload.ErrLost), errors.Is(err, coldload.ErrCorrupt), errors.Is(err, coldload.ErrTrimmed):
+			return 0, nil // the consumer may start after those rows; otherwise its pull reports them
+		}
+		return 0, fmt.Errorf("find the oldest row of shard %d: %w", c.Shard, err)
+	}
+	return max(next, 1) - 1, nil
 }
 
 // checkInChain refuses a position in another epoch, and a token that a takeover has invalidated.

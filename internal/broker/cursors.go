@@ -196,12 +196,20 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 	if err := s.checkCursor(ctx, access.Admin, id); err != nil {
 		return next, err
 	}
-	if log := s.streamLog(id.Stream); log.exists() { // the position may be that of an unpublished row
-		_, resume, err := log.epoch.writer.PauseStreams(ctx, id.Stream, false)
+	paused, resume, err := s.pause(ctx, id.Stream, false) // the position may be that of an unpublished row
+	if err != nil {
+		return next, err
+	}
+	resume()
+	if to.Pos == streamops.End {
+		h, unreachable, err := s.reachHolder(ctx, id.Stream, paused != nil, true)
+		if unreachable {
+			err = fmt.Errorf("%w: the end of stream %q in shard %d is unknown, so the cursor was not moved: %s, or reset the cursor to a position",
+				ErrUnpublished, id.Stream, h.chain.Shard, h.obstacle())
+		}
 		if err != nil {
 			return next, err
 		}
-		resume()
 	}
 	if err := s.checkToken(ctx, id.Stream, to); err != nil {
 		return next, err

@@ -71,10 +71,10 @@ func (s *Session) Trim(ctx context.Context, stream string, below Position, o Del
 // trim first tries within the published rows. That needs no owner, because it changes the result
 // of no append.
 func (s *Session) trim(ctx context.Context, stream string, o DeleteOptions, withinPublished, ofAllRows func() error) ([]segment.Shard, error) {
+	if err := s.checkCurrent(ctx, stream); err != nil {
+		return nil, err
+	}
 	if o.IfLast == "" {
-		if err := s.checkCurrent(ctx, stream); err != nil {
-			return nil, err
-		}
 		if err := withinPublished(); !errors.Is(err, catalog.ErrBeyondTip) && !errors.Is(err, catalog.ErrNotFound) {
 			return nil, err
 		}
@@ -105,6 +105,9 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 	if err := s.checkDelete(ctx, stream); err != nil {
 		return out, err
 	}
+	if err := s.checkCurrent(ctx, stream); err != nil {
+		return out, err
+	}
 	out.Skipped, err = s.withAllRows(ctx, stream, o, func() error {
 		return journal.Batch(ctx, func(ctx context.Context) (err error) {
 			if out.Stream, err = s.trimmer.DeleteStream(ctx, stream); err != nil || !o.Purge {
@@ -116,6 +119,9 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 			return nil
 		})
 	})
+	if out.Skipped != nil && errors.Is(err, catalog.ErrNotFound) { // all its rows may be unpublished
+		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, nil
+	}
 	if o.IfLast == "" { // a condition cannot be forced
 		err = OfferForce(err)
 	}

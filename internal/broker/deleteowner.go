@@ -58,16 +58,18 @@ func (s *Session) holderOf(ctx context.Context, row *catalog.ChainRow, now time.
 }
 
 // refusal explains why a delete cannot cover the chain.
-func (h *holder) refusal() error {
-	why := "its writer stopped before it uploaded them; restart that writer"
+func (h *holder) refusal() error { return RefuseDelete(h.chain.Shard, h.obstacle()) }
+
+// obstacle says why the chain's unpublished rows are out of reach, and what to do about it.
+func (h *holder) obstacle() string {
 	switch h.state {
 	case heldByPeer:
-		why = "its writer at " + h.owner + " cannot be reached; retry when it can"
+		return "its writer at " + h.owner + " cannot be reached; retry when it can"
 	case heldByEmbedded:
-		why = "its writer has no address, so it is probably a program that embeds Strandline; delete through that program or stop it"
+		return "its writer has no address, so it is probably a program that embeds Strandline; do this through that program or stop it"
 	default:
+		return "its writer stopped before it uploaded them; restart that writer"
 	}
-	return RefuseDelete(h.chain.Shard, why)
 }
 
 // RefuseDelete returns the ErrUnpublished of a shard, given the cause and its remedy.
@@ -119,10 +121,25 @@ func (s *Session) pause(ctx context.Context, name string, prefix bool) (shards [
 			return shards, resume, nil
 		}
 		if !Moved(err) && !errors.Is(err, localtier.ErrClosed) {
-			return nil, nil, fmt.Errorf("nothing was deleted, because pending rows could not be uploaded: %w", err)
+			return nil, nil, fmt.Errorf("nothing was changed, because pending rows could not be uploaded: %w", err)
 		}
 	}
 	return nil, func() {}, nil
+}
+
+// reachHolder is streamHolder for a request that needs all of a stream's rows. It returns an error
+// if the request should go elsewhere or be retried. Otherwise, unless the holder is unreachable,
+// the catalog has every row.
+func (s *Session) reachHolder(ctx context.Context, stream string, paused, force bool) (h holder, unreachable bool, err error) {
+	switch h, err = s.streamHolder(ctx, stream, paused); {
+	case err != nil, h.state == heldHere, h.state == heldByNobody:
+		return h, false, err
+	case h.state == heldByPeer && !s.ownerTried(force):
+		return h, false, &localtier.NotOwnerError{Stream: stream, Shard: h.chain.Shard, Owner: h.owner}
+	case h.state == heldByEmbedded && s.Owns(h.chain):
+		return h, false, fmt.Errorf("%w: shard %d is moving to a new epoch; retry", ErrBusy, h.chain.Shard)
+	}
+	return h, true, nil
 }
 
 // withAllRows runs change while the catalog has every acknowledged row of a stream and none is
@@ -133,18 +150,11 @@ func (s *Session) withAllRows(ctx context.Context, stream string, o DeleteOption
 		return nil, err
 	}
 	defer resume()
-	if err := s.checkCurrent(ctx, stream); err != nil {
-		return nil, err
-	}
-	h, err := s.streamHolder(ctx, stream, paused != nil)
+	h, unreachable, err := s.reachHolder(ctx, stream, paused != nil, o.Force)
 	switch {
 	case err != nil:
 		return nil, err
-	case h.state == heldHere, h.state == heldByNobody:
-	case h.state == heldByPeer && !s.ownerTried(o.Force):
-		return nil, &localtier.NotOwnerError{Stream: stream, Shard: h.chain.Shard, Owner: h.owner}
-	case h.state == heldByEmbedded && s.Owns(h.chain):
-		return nil, fmt.Errorf("%w: shard %d is moving to a new epoch; retry", ErrBusy, h.chain.Shard)
+	case !unreachable:
 	case !o.Force || o.IfLast != "":
 		return nil, h.refusal()
 	default:

@@ -72,22 +72,45 @@ type prefixDeletion struct {
 	out PrefixDeleted
 }
 
+// count divides the work as a delete does, so it needs no other scope at the peers.
 func (d *prefixDeletion) count(ctx context.Context) error {
-	skipped, err := d.listStreams(ctx, StreamQuery{Prefix: d.q.Prefix}, func(st *Stream) error {
-		if !st.Deleted || d.q.Purge {
+	holders, err := d.holders(ctx, nil)
+	if err != nil {
+		return err
+	}
+	holders = slices.DeleteFunc(holders, func(h holder) bool {
+		here := d.serves(ctx, h.chain)
+		if here {
+			d.out.Owned = append(d.out.Owned, h.chain)
+		}
+		return here
+	})
+	if d.q.OwnedOnly {
+		return d.countIn(ctx, d.out.Owned, true)
+	}
+	if err := referToPeer(holders); err != nil && d.role == RoleCommand && !d.q.Force {
+		return err
+	}
+	d.q.Force = d.q.Force || d.role != RoleCommand // a server lists the shards that it cannot reach
+	delegated, _, err := d.delegate(ctx, holders)
+	return cmp.Or(err, d.countIn(ctx, delegated, false))
+}
+
+// countIn counts the streams that deleteIn would delete.
+func (d *prefixDeletion) countIn(ctx context.Context, chains []segment.Chain, inside bool) error {
+	selected, err := d.selector(ctx, chains, inside)
+	if err != nil {
+		return err
+	}
+	alone := &Session{epoch: d.epoch, caller: Caller{Forwarding: ForwardDeclined}}
+	skipped, err := alone.listStreams(ctx, StreamQuery{Prefix: d.q.Prefix}, func(st *Stream) error {
+		if (!st.Deleted || d.q.Purge) && selected(st.Name) {
 			d.out.Add(streamops.Deletion{Streams: 1, Sample: []string{st.Name}})
 		}
 		return nil
 	})
-	if err != nil || d.role != RoleCommand {
-		d.out.Skipped = skipped
-		return err
-	}
-	holders, err := d.holders(ctx, nil) // a command has asked none of them
-	if err == nil && !d.q.Force {
-		err = referToPeer(holders)
-	}
-	return cmp.Or(err, d.skip(holders...))
+	d.out.Skipped = slices.Compact(slices.Sorted(slices.Values(append(d.out.Skipped, skipped...))))
+	return err
 }
 
 func referToPeer(holders []holder) error {
@@ -164,19 +187,26 @@ func (d *prefixDeletion) holdersExcept(ctx context.Context, paused []segment.Sha
 	}), err
 }
 
-// deleteIn deletes the matching streams that are in the given chains, or with inside false, all others.
-func (d *prefixDeletion) deleteIn(ctx context.Context, chains []segment.Chain, inside bool) (err error) {
+// selector selects the streams that are in the given chains, or with inside false, all others.
+func (d *prefixDeletion) selector(ctx context.Context, chains []segment.Chain, inside bool) (_ func(stream string) bool, err error) {
 	c, shards := segment.Chain{}, uint32(1)
 	if len(chains) > 0 {
 		c = chains[0]
-		if shards, err = d.shardsIn(ctx, c.Epoch); err != nil {
-			return err
-		}
+		shards, err = d.shardsIn(ctx, c.Epoch)
 	}
-	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: func(stream string) bool {
+	return func(stream string) bool {
 		c.Shard = segment.ShardOf(stream, shards)
 		return slices.Contains(chains, c) == inside
-	}})
+	}, err
+}
+
+// deleteIn deletes the matching streams that selector selects.
+func (d *prefixDeletion) deleteIn(ctx context.Context, chains []segment.Chain, inside bool) error {
+	selected, err := d.selector(ctx, chains, inside)
+	if err != nil {
+		return err
+	}
+	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: selected})
 	d.out.Add(done)
 	return err
 }
@@ -192,6 +222,11 @@ func (d *prefixDeletion) deleteAtPeers(ctx context.Context) (delegated, handled 
 	if err := referToPeer(holders); err != nil && !d.Forwards() && !d.ownerTried(d.q.Force) {
 		return nil, nil, err
 	}
+	return d.delegate(ctx, holders)
+}
+
+// delegate sends the request to each holder that is a reachable peer, and skips the others.
+func (d *prefixDeletion) delegate(ctx context.Context, holders []holder) (delegated, handled []segment.Chain, _ error) {
 	byOwner := map[string][]holder{}
 	for _, h := range holders {
 		if h.state == heldByPeer && d.Forwards() {
@@ -230,7 +265,10 @@ func (d *prefixDeletion) deleteAt(ctx context.Context, holders []holder) ([]segm
 	}
 	ctx, stop := d.peers.whileOwner(ctx, holders[0].chain, owner)
 	defer stop()
-	got, err := d.peers.remote.DeletePrefix(ctx, owner, d.caller, PrefixDelete{Prefix: d.q.Prefix, Purge: d.q.Purge, OwnedOnly: true})
+	got, err := d.peers.remote.DeletePrefix(ctx, owner, d.caller, PrefixDelete{Prefix: d.q.Prefix, DryRun: d.q.DryRun, Purge: d.q.Purge, OwnedOnly: true})
+	if errors.Is(err, errors.ErrUnsupported) && d.q.DryRun {
+		return nil, d.skip(holders...)
+	}
 	if errors.Is(err, errors.ErrUnsupported) { // an older writer can only publish its rows
 		if _, err = d.peers.remote.Flush(ctx, owner, d.caller); err == nil {
 			return nil, nil

@@ -27,6 +27,8 @@ const optionalFlushWait = 8 * time.Second
 type FlushScope struct {
 	All    bool
 	Shards map[segment.Shard]bool // if set, no other shard's owner is called
+	// ListChains fills in Flushed.Chains.
+	ListChains bool
 }
 
 // Flushed is the result of Flush.
@@ -35,6 +37,9 @@ type Flushed struct {
 	Owned []segment.Shard
 	// Skipped shards were not confirmed, and did not have to be.
 	Skipped []segment.Shard
+	// Chains are the open chains in scope afterwards, if the catalog responded. Rows
+	// that were acknowledged in their current terms are published.
+	Chains []catalog.ChainRow
 }
 
 // Flush publishes the rows of every writer in scope: behind a balancer, any may have the caller's.
@@ -50,8 +55,12 @@ func (s *Session) Flush(ctx context.Context, scope FlushScope) (out Flushed, err
 			}
 		}
 	}
-	out.Skipped, err = s.flushAll(ctx, scope)
-	return out, err
+	if out.Skipped, err = s.flushAll(ctx, scope); err != nil || !scope.ListChains {
+		return out, err
+	}
+	rows, _ := s.catalog.Chains(ctx) // without them, a client checks its rows by reading
+	out.Chains = slices.DeleteFunc(rows, func(row catalog.ChainRow) bool { return row.Closed || scope.Shards != nil && !scope.Shards[row.Shard] })
+	return out, nil
 }
 
 func (s *Session) flushAll(ctx context.Context, scope FlushScope) (skipped []segment.Shard, err error) {
@@ -162,9 +171,10 @@ func (f *flushing) callOwner(ctx context.Context, owner string, rows []catalog.C
 // checkUnserved deals with shards that no writer is serving.
 func (f *flushing) checkUnserved(ctx context.Context, rows []catalog.ChainRow) error {
 	for _, row := range rows {
-		if published, err := f.peers.broker.isPublished(ctx, &row); err != nil {
+		// Only a claim confirms a flush. A static writer of an older release keeps no mark.
+		if shard, err := f.peers.broker.withClaim(ctx, &row); err != nil {
 			return err
-		} else if published {
+		} else if shard.Published() {
 			continue
 		}
 		if f.requires(ctx, strings.TrimSuffix(row.Address, "/")) {

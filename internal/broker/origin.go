@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -104,15 +105,21 @@ func (b *Broker) originOf(ctx context.Context, row *catalog.ChainRow) Origin {
 
 // leftNoRows reports whether a chain's last owner published every row that it acknowledged.
 func (b *Broker) leftNoRows(ctx context.Context, row *catalog.ChainRow) bool {
-	record, err := catalog.StateOf(b.catalog).GetState(ctx, assign.ClaimKey(row.Chain))
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return false
-	}
-	if shard := (assign.Shard{Row: *row, Claim: assign.ClaimOf(record)}); shard.Published() || shard.Current() {
-		return shard.Published()
+	shard, err := b.withClaim(ctx, row)
+	if err != nil || shard.Published() || shard.Current() {
+		return err == nil && shard.Published()
 	}
 	// A static writer has no claim. It keeps a mark while it may have such rows.
 	mark := stranded.Holder{Epoch: row.Epoch, Shard: row.Shard, Writer: row.Owner}.Mark()
 	_, err = catalog.StateOf(b.catalog).GetState(ctx, mark.Key)
 	return errors.Is(err, catalog.ErrNotFound) && !errors.Is(err, catalog.ErrNoState)
+}
+
+// withClaim adds the claim of an automatic writer, if there is one, to a chain's row.
+func (b *Broker) withClaim(ctx context.Context, row *catalog.ChainRow) (assign.Shard, error) {
+	record, err := catalog.StateOf(b.catalog).GetState(ctx, assign.ClaimKey(row.Chain))
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return assign.Shard{}, fmt.Errorf("look up the owner of shard %d: %w", row.Shard, err)
+	}
+	return assign.Shard{Row: *row, Claim: assign.ClaimOf(record)}, nil
 }

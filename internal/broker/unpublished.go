@@ -2,15 +2,12 @@ package broker
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -104,14 +101,4 @@ func (s *Session) unpublishedAt(ctx context.Context, owner string, rows []catalo
 		}
 	}
 	return got
-}
-
-// isPublished reports whether the catalog shows that a chain has no unpublished acknowledged row.
-func (b *Broker) isPublished(ctx context.Context, row *catalog.ChainRow) (bool, error) {
-	record, err := catalog.StateOf(b.catalog).GetState(ctx, assign.ClaimKey(row.Chain))
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return false, fmt.Errorf("look up the owner of shard %d: %w", row.Shard, err)
-	}
-	shard := assign.Shard{Row: *row, Claim: assign.ClaimOf(record)}
-	return shard.Published(), nil
 }

@@ -14,6 +14,9 @@ import (
 func conditionOf(r *http.Request, q url.Values) (string, error) {
 	given := q["if_last"]
 	for _, tag := range r.Header.Values("If-Match") {
+		if tag == "*" {
+			return "", fmt.Errorf("%w: If-Match: * is not supported; give the position of the stream's last row in If-Match or if_last, or omit the condition", broker.ErrInvalid)
+		}
 		given = append(given, strings.Trim(tag, `"`))
 	}
 	for _, tag := range r.Header.Values("If-None-Match") {

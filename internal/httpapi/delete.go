@@ -115,6 +115,7 @@ func (s *server) removePrefix(w http.ResponseWriter, r *http.Request) (prefixDel
 // DeletePrefix implements broker.Remote.
 func (p *Remote) DeletePrefix(ctx context.Context, owner string, c broker.Caller, q broker.PrefixDelete) (broker.PrefixDeleted, error) {
 	query := url.Values{"prefix": {q.Prefix}, "purge": {strconv.FormatBool(q.Purge)}, "owned": {strconv.FormatBool(q.OwnedOnly)}}
+	query.Set("dry_run", strconv.FormatBool(q.DryRun))
 	got, err := callPeer[prefixDeleted](ctx, p, owner, callFor(c, http.MethodDelete, "/v1/streams?"+query.Encode()))
 	if refused, ok := errors.AsType[*ownerRefusal](err); ok && (refused.Status == http.StatusBadRequest || refused.Status == http.StatusMethodNotAllowed) {
 		err = errors.ErrUnsupported

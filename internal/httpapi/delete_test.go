@@ -50,16 +50,32 @@ func TestDeleteRefusesToMissUnpublishedRows(t *testing.T) {
 			a.expect("POST "+stream+"/trim", `{"before":"2999-01-01"}`, http.StatusConflict, "unpublished-rows")
 			a.expect("POST "+stream+"/trim", `{"below":3}`, http.StatusConflict, "unpublished-rows")
 			a.expect("DELETE "+stream+"?force=true&if_last=1.1", "", http.StatusConflict, "unpublished-rows")
+			a.expect("DELETE /v1/streams?prefix=s&dry_run=true", "", http.StatusOK, `"skipped_shards":[1]`)
 			a.expect("GET "+stream+"/rows", "", http.StatusOK, "published")
 			a.expect("GET "+other+"/rows", "", http.StatusOK, "kept")
 
 			a.expect("POST "+stream+"/trim", `{"before":"2000-01-01"}`, http.StatusOK, `"unchanged":true`)
 			a.expect("POST "+stream+"/trim", `{"below":2}`, http.StatusOK, `"seq":2`)
 			a.expect("DELETE "+stream+"?force=true", "", http.StatusOK, `"skipped_shards":[1]`)
+			_, unknown := nameOnShard("never-published", 1)
+			a.expect("DELETE "+unknown+"?force=true", "", http.StatusOK, `"skipped_shards":[1]`)
 			a.expect("DELETE /v1/streams?prefix=s&force=true", "", http.StatusOK, `"skipped_shards":[1]`)
 			a.expect("GET "+other+"/rows", "", http.StatusGone, "deleted")
 		})
 	}
+}
+
+func TestCursorResetRefusesToMissUnpublishedRows(t *testing.T) {
+	t.Parallel()
+	a, b := newPeerPair(t)
+	_, stream := nameOnShard("s", 1)
+	a.expect("POST "+stream+"/rows", "one", http.StatusOK, "")
+	a.expect("PUT "+stream+"/cursors/c?to=end", "", http.StatusOK, `"seq":2`)
+	a.expect("POST "+stream+"/rows", "two", http.StatusOK, "")
+	b.crash(1)
+	a.closeIdleConnections()
+	a.expect("PUT "+stream+"/cursors/c?to=end", "", http.StatusConflict, "unpublished-rows")
+	a.expect("PUT "+stream+"/cursors/c?to=start", "", http.StatusOK, "")
 }
 
 func TestDeleteAfterACleanStopNeedsNoOwner(t *testing.T) {
@@ -81,7 +97,7 @@ func TestDeleteHonoursConditions(t *testing.T) {
 		a.expect("POST "+stream+"/rows", "one\ntwo", http.StatusOK, "")
 		a.expect("DELETE "+stream, "", http.StatusPreconditionFailed, `"current":"1.2"`, "If-Match", `"1.1"`)
 		a.expect("DELETE "+stream, "", http.StatusPreconditionFailed, "nothing was deleted", "If-None-Match", "*")
-		a.expect("DELETE "+stream, "", http.StatusBadRequest, "if_last", "If-Match", "*")
+		a.expect("DELETE "+stream, "", http.StatusBadRequest, "If-Match: *", "If-Match", "*")
 		a.expect("POST "+stream+"/trim", `{"below":2}`, http.StatusPreconditionFailed, "", "If-Match", "1.1")
 		a.expect("POST "+stream+"/trim?if_last=1.1", `{"before":"2999-01-01"}`, http.StatusPreconditionFailed, "")
 		a.expect("GET "+stream+"/rows", "", http.StatusOK, "one")
@@ -99,13 +115,40 @@ func TestConditionReachesAnOlderOwnerAsAParameter(t *testing.T) {
 	_, stream := nameOnShard("s", 1)
 	// Like an older server, it ignores the headers and refuses the parameter.
 	b.routes.Store(new(http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Has("if_last") {
-			w.WriteHeader(http.StatusBadRequest)
+		if err := checkQuery(r.URL.RawQuery, []string{"ack"}); err != nil {
+			writeProblem(w, problemOf(err))
 		}
 	}))))
-	a.expect("POST "+stream+"/rows", "x", http.StatusBadRequest, "", "If-Match", "1.9")
-	a.expect("POST "+stream+"/rows", "x", http.StatusBadRequest, "", "If-None-Match", "*")
-	a.expect("DELETE "+stream, "", http.StatusBadRequest, "", "If-Match", "1.9")
+	a.expect("POST "+stream+"/rows", "x", http.StatusBadRequest, "too old", "If-Match", "1.9")
+	a.expect("POST "+stream+"/rows", "x", http.StatusBadRequest, "too old", "If-None-Match", "*")
+	a.expect("POST "+stream+"/rows?if_last=none", "x", http.StatusBadRequest, "too old")
+	a.expect("DELETE "+stream, "", http.StatusBadRequest, "too old", "If-Match", "1.9")
+	a.expect("DELETE "+stream+"?mistyped=1", "", http.StatusBadRequest, "no such parameter")
+}
+
+func TestDryRunCountsUnpublishedStreamsWithoutReadingAtPeers(t *testing.T) {
+	t.Parallel()
+	a, b := newPeerPair(t)
+	for i := range segment.Shard(4) {
+		_, stream := nameOnShard(fmt.Sprint("s", i), i%2)
+		a.expect("POST "+stream+"/rows?ack="+[]string{"shared", "local"}[i/2], "x", http.StatusOK, "")
+	}
+	routes := *b.routes.Load()
+	b.routes.Store(new(http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet { // as for a token with only the admin scope
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		routes.ServeHTTP(w, r)
+	}))))
+	a.expect("DELETE /v1/streams?prefix=s&dry_run=true", "", http.StatusOK, `"streams":4`)
+	a.expect("DELETE /v1/streams?prefix=s", "", http.StatusOK, `"streams":4`)
+}
+
+func TestUnescapedSlashInAStreamName(t *testing.T) {
+	t.Parallel()
+	a, _ := newPeerPair(t)
+	a.expect("POST /v1/streams/logs/app/rows", "x", http.StatusNotFound, "%2F")
 }
 
 func TestDeleteUploadsOnlyWhatItMust(t *testing.T) {

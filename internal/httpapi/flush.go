@@ -36,6 +36,14 @@ type flushResult struct {
 	Skipped []segment.Shard `json:"skipped,omitempty"`
 	// Shards tells a forwarding writer what was flushed. The first release does not send it.
 	Shards []segment.Shard `json:"shards,omitzero"`
+	// Terms are the current terms of the selected shards, if the client prefers a full response.
+	Terms []shardTerm `json:"terms,omitempty"`
+}
+
+type shardTerm struct {
+	Epoch segment.Epoch `json:"epoch"`
+	Shard segment.Shard `json:"shard"`
+	Term  segment.Term  `json:"term"`
 }
 
 func (s *server) flush(w http.ResponseWriter, r *http.Request) {
@@ -44,10 +52,16 @@ func (s *server) flush(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
+	scope.ListChains = r.Header.Get("Prefer") == "return=representation"
 	flushed, err := s.session(w, r).Flush(r.Context(), scope)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	reply(w, http.StatusOK, flushResult{Status: "flushed", Skipped: flushed.Skipped, Shards: flushed.Owned})
+	out := flushResult{Status: "flushed", Skipped: flushed.Skipped, Shards: flushed.Owned}
+	for i := range flushed.Chains {
+		row := &flushed.Chains[i]
+		out.Terms = append(out.Terms, shardTerm{row.Epoch, row.Shard, row.Term})
+	}
+	reply(w, http.StatusOK, out)
 }

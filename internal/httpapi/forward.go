@@ -46,8 +46,8 @@ func (s *server) offerForwarding(w http.ResponseWriter, p *problem) {
 }
 
 // atOwner serves a route at the owner of the request's shard. It runs inside the access guard.
-func (s *server) atOwner(route Route, next http.Handler) http.Handler {
-	if s.Remote == nil || !ownerBound(route) {
+func (s *server) atOwner(route route, next http.Handler) http.Handler {
+	if s.Remote == nil || !ownerBound(route.Route) {
 		return next
 	}
 	appends := route.Method == http.MethodPost && route.Pattern == rowsPattern
@@ -98,7 +98,7 @@ func isFollow(r *http.Request) bool {
 // forwarding is one HTTP request that may be served here or by another writer.
 type forwarding struct {
 	server  *server
-	route   Route
+	route   route
 	local   http.Handler
 	appends bool
 	w       http.ResponseWriter
@@ -206,7 +206,9 @@ func (f *forwarding) relay(whileOwner context.Context, owner string) error {
 	f.server.Broker.NoteResponse(ctx, owner, f.route.Method != http.MethodGet)
 	if resp.ContentLength >= 0 {
 		body, err := readResponse(owner, resp)
-		if err == nil {
+		if p := f.oldOwnerRefusal(owner, resp.StatusCode, body); p != nil {
+			writeProblem(f.w, *p)
+		} else if err == nil {
 			f.writeHeader(owner, resp)
 			_, _ = f.w.Write(body) // the client may be gone
 		}

@@ -491,6 +491,10 @@ paths:
           in: header
           description: The shards whose owners must confirm the flush, as all or a list such as 0,3. The default is all with automatic writers, and otherwise the owners that may hold forwarded rows.
           schema: {type: string}
+        - name: Prefer
+          in: header
+          description: With return=representation, the response has terms.
+          schema: {type: string}
       responses:
         "200":
           description: Success.
@@ -510,6 +514,10 @@ paths:
                     description: The shards that were flushed. Only sent to a forwarding writer.
                     type: array
                     items: {type: integer, minimum: 0}
+                  terms:
+                    description: The current term of each selected shard, if Prefer asks for it. Rows of an earlier term may have been left behind by a failover.
+                    type: array
+                    items: {type: object, properties: {epoch: {type: integer}, shard: {type: integer}, term: {type: integer}}}
         default: {$ref: "#/components/responses/problem"}
   /v1/status:
     get:

@@ -198,6 +198,7 @@ func callPeer[T any](ctx context.Context, p *Remote, owner string, c peerCall) (
 	case !ok && json.Unmarshal(body, &refusal.problem) == nil && refusal.Code != "":
 		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // optional
 		refusal.Status, refusal.retryAfter = resp.StatusCode, time.Duration(seconds)*time.Second
+		refusal.blameOldOwner(owner)
 		return out, refusal
 	}
 	return out, &broker.UnreachableError{Owner: owner, Cause: fmt.Errorf("unexpected body with status %d", resp.StatusCode), Sent: true}

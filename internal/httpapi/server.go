@@ -95,7 +95,11 @@ func straight(next http.Handler) http.Handler {
 }
 
 func noRoute(w http.ResponseWriter, r *http.Request) {
-	writeProblem(w, problem{Status: http.StatusNotFound, Code: "no-such-route", Title: "no such route", Detail: r.Method + " " + r.URL.Path + " is not served here: GET /v1/openapi.json lists the routes; an auditor does not serve rows"})
+	advice := "GET /v1/openapi.json lists the routes; an auditor does not serve rows"
+	if rest, ok := strings.CutPrefix(r.URL.EscapedPath(), "/v1/streams/"); ok && strings.Contains(path.Dir(rest), "/") && !strings.Contains(rest, "/cursors/") {
+		advice = "write a slash in a stream's name as %2F; " + advice
+	}
+	writeProblem(w, problem{Status: http.StatusNotFound, Code: "no-such-route", Title: "no such route", Detail: r.Method + " " + r.URL.Path + " is not served here: " + advice})
 }
 
 // stray answers what no route takes. ServeMux takes the one segment "%2F" for a

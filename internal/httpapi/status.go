@@ -1,10 +1,7 @@
 package httpapi
 
 import (
-	"cmp"
-	"fmt"
 	"net/http"
-	"strconv"
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/health"
@@ -13,24 +10,14 @@ import (
 // DeploymentHeader names the deployment in the response to GET /v1/shards.
 const DeploymentHeader = "Strandline-Deployment"
 
-func (s *server) status(w http.ResponseWriter, r *http.Request) (_ *health.Report, err error) {
+func (s *server) status(w http.ResponseWriter, r *http.Request) (*health.Report, error) {
 	var q broker.StatusQuery
-	if q.Objects, err = boolParameter(r, "objects", "true"); err != nil {
+	params := r.URL.Query()
+	if err := boolParams(params, map[string]*bool{"objects": &q.Objects, "writers": &q.Writers}); err != nil {
 		return nil, err
 	}
-	if q.Writers, err = boolParameter(r, "writers", "false"); err != nil {
-		return nil, err
-	}
+	q.Objects = q.Objects || !params.Has("objects")
 	return s.session(w, r).Status(r.Context(), q)
-}
-
-func boolParameter(r *http.Request, name, standard string) (bool, error) {
-	text := cmp.Or(r.URL.Query().Get(name), standard)
-	value, err := strconv.ParseBool(text)
-	if err != nil {
-		return false, fmt.Errorf("%w: %s=%q: use true or false", broker.ErrInvalid, name, text)
-	}
-	return value, nil
 }
 
 func (s *server) served(w http.ResponseWriter, r *http.Request) ([]health.Shard, error) {

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -106,7 +108,7 @@ func (c *cursor) checkUnambiguous(ctx context.Context, h *history, last segment.
 	if localEnd.Epoch == last.Epoch {
 		ack.LocalEnd = localEnd.Seq
 	}
-	return ack.Check(terms)
+	return ack.Check(ctx, h.m.state, terms)
 }
 
 // BareAck is an acknowledgement that names no term, by a cursor or a shard consumer.
@@ -122,14 +124,21 @@ type BareAck struct {
 
 // Check refuses a position that may name a row which the consumer received from a replaced owner.
 // That needs a takeover between Next and Last, no pull since then, and rows of the new owner that
-// the acknowledgement would skip. The error matches *catalog.ForkedError.
-func (a BareAck) Check(terms []catalog.TermRow) error {
+// the acknowledgement would skip. A clean handover is no takeover. The error matches *catalog.ForkedError.
+func (a BareAck) Check(ctx context.Context, state catalog.StateStore, terms []catalog.TermRow) error {
 	end := a.LocalEnd
 	for i := range terms {
 		end = max(end, terms[i].LastSeq)
 	}
 	for _, t := range takeoversIn(terms) {
-		if first := (segment.Pos{Epoch: a.Last.Epoch, Seq: t.first}); !first.Less(a.Next) && t.first <= min(a.Last.Seq, end) && a.Pulled < t.term {
+		if first := (segment.Pos{Epoch: a.Last.Epoch, Seq: t.first}); first.Less(a.Next) || t.first > min(a.Last.Seq, end) || a.Pulled >= t.term {
+			continue
+		}
+		clean, err := stranded.CleanTerms(ctx, state, terms[0].Chain)
+		if err != nil {
+			return err
+		}
+		if !slices.Contains(clean, t.term-1) {
 			return &ambiguousError{a.Name, &catalog.ForkedError{Token: segment.Token{Epoch: a.Last.Epoch, Seq: a.Last.Seq}, Forked: t.first, Term: t.term}}
 		}
 	}
