@@ -32,7 +32,7 @@ func (s *Sim) startCallers() {
 	if !s.cfg.brokers {
 		return
 	}
-	for _, name := range sortedKeys(callers) {
+	for _, name := range sortedKeys(s.cfg.callers()) {
 		s.begin(name)
 	}
 	if s.cfg.incident == nil {
@@ -96,7 +96,7 @@ func (p *process) listen(ctx context.Context) (serve func(*localtier.Writer, cat
 	})
 	l := &listener{p: p, handler: httpapi.Handler(httpapi.Deps{Broker: b, Remote: remote, Logger: p.log()})}
 	serve = func(w *localtier.Writer, t catalog.Topology) {
-		b.Serve(recordingWriter{w, p, p.machine.life}, t)
+		b.Serve(s.cfg.Hooks.writer(recordingWriter{w, p, p.machine.life}), t)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.listeners[p.name] = l

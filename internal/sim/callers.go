@@ -40,7 +40,7 @@ type httpClient struct {
 func (p *process) runCaller() {
 	c := &httpClient{p: p, rng: p.rand("caller", 0), stream: streamNames[0], processed: map[got]int{}}
 	for ; c.pause(3 * time.Second); c.turn++ {
-		callers[p.name](c)
+		p.sim.cfg.callers()[p.name](c)
 	}
 }
 
@@ -61,7 +61,7 @@ func (c *httpClient) do(method, path, body string, header http.Header) (r reply)
 	ctx, cancel := context.WithTimeout(c.p.ctx, 2*time.Second+time.Duration(c.rng.Int64N(int64(12*time.Second))))
 	defer cancel()
 	r.end.Code = codeNoResponse
-	target := fmt.Sprintf("w%d/v1/streams/%s/%s", 1+c.rng.IntN(c.p.sim.cfg.Writers), url.PathEscape(c.stream), path)
+	target := strings.TrimSuffix(fmt.Sprintf("w%d/v1/streams/%s/%s", 1+c.rng.IntN(c.p.sim.cfg.Writers), url.PathEscape(c.stream), path), "/")
 	req, err := http.NewRequestWithContext(ctx, method, target, strings.NewReader(body))
 	if err != nil {
 		c.p.sim.check.violated(ruleStart, "%s: %v", c.p.name, err)

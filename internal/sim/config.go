@@ -59,6 +59,8 @@ type Config struct {
 	incident incident // nil: none
 	// brokers: writers serve HTTP to clients and to each other.
 	brokers bool
+	// deletes: their clients are deleteCallers.
+	deletes bool
 	// takerDelay widens the windows before and after a taker's claim.
 	takerDelay time.Duration
 	extraDrain time.Duration // added to a reshard's drain
@@ -103,6 +105,8 @@ type Hooks struct {
 	Backlog func(p *backlog.Plan, c segment.Chain)
 	// Broker changes what a writer's broker is built on.
 	Broker func(*broker.Parts, *httpapi.Remote)
+	// Writer wraps the writer below a broker.
+	Writer func(broker.Writer) broker.Writer
 	// NoJournal leaves changes out of the recovery journal.
 	NoJournal bool
 	// Skip names guards that the catalog does not ask.
@@ -135,6 +139,13 @@ func (h *Hooks) above(name string, c catalog.Catalog) catalog.Catalog {
 		return c
 	}
 	return withState(h.Above(name, c), c)
+}
+
+func (h *Hooks) writer(w broker.Writer) broker.Writer {
+	if h.Writer == nil {
+		return w
+	}
+	return h.Writer(w)
 }
 
 func (h *Hooks) disk(name string, fs wal.FS) wal.FS {

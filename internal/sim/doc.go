@@ -43,6 +43,7 @@
 //	follower.go      clients that follow a stream over HTTP, with pauses
 //	brokers.go       writers that serve HTTP; network.go their requests as steps;
 //	                 callers.go their clients; checkcallers.go the rules for those
+//	deletes.go       their clients that delete a stream during conditional appends
 //	event.go         what befalls the world; loss.go what is lost, and given up
 //	rollback.go      a catalog that lost its last commits; rebase.go what is known of it then;
 //	                 rebuild.go the real rebuild; promises.go what must survive both

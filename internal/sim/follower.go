@@ -47,6 +47,8 @@ type said struct {
 	From   string      `json:"from"` // where to go on
 	Status int         `json:"status"`
 	Forked segment.Seq `json:"forked"`
+
+	Current string `json:"current"` // after a failed condition
 }
 
 // row is the line's, as it was appended.

@@ -27,6 +27,8 @@ type record struct {
 	life    int  // of the machine's disk
 	retried bool // it may have been sent to more than one owner
 
+	follows segment.Pos // its condition, if that is a position
+
 	acked localtier.Ack // "": nobody was told that it is there
 	chain segment.Chain // where it was said to be
 	term  segment.Term
@@ -117,4 +119,13 @@ func (m *model) attempt(p *process, stream string, n, size int) []*record {
 		out[i] = r
 	}
 	return out
+}
+
+// resent notes that rows were sent again in another term.
+func (m *model) resent(p *process, rows []*record) {
+	p.sim.applying.Lock()
+	defer p.sim.applying.Unlock()
+	for _, r := range rows {
+		r.retried = true
+	}
 }
