@@ -5,6 +5,9 @@
 // and downloads them with a read-ahead that starts small and grows. A scan reads slots while
 // they exist and refs below them, and merges the chunks of all streams by seq.
 //
+// Both then yield the rows that are mirrored in the catalog but not yet published. The response
+// that has those also shows what is published, so a read plans again if that has moved.
+//
 // Memory is bounded by Config.MemoryBytes for all that is fetched and decoded ahead, plus the
 // chunks being decoded; it does not grow with the stream. A scan also holds Config.ScanRefs
 // refs, and moves chunks that do not fit to unlinked temporary files. All reads of a Reader

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -42,6 +43,7 @@ type Reader struct {
 	classes objstore.Classes
 	cfg     Config
 	footers *footerCache
+	mirror  *mirror.Source
 	reads   atomic.Int64 // under way
 	pages   pages
 	spooled atomic.Int64 // bytes in temporary files
@@ -55,7 +57,7 @@ func New(cat Catalog, classes objstore.Classes, cfg Config) (*Reader, error) {
 	}
 	footers := newFooterCache(cfg.Footers)
 	footers.maxWeight = cfg.Footers * weightPerFooter
-	return &Reader{catalog: cat, classes: classes, cfg: cfg, footers: footers}, nil
+	return &Reader{catalog: cat, classes: classes, cfg: cfg, footers: footers, mirror: mirror.NewSource(cat, classes)}, nil
 }
 
 // Row is a row with the epoch of its position. Its bytes are those of the chunk it came in,
@@ -64,6 +66,9 @@ func New(cat Catalog, classes objstore.Classes, cfg Config) (*Reader, error) {
 type Row struct {
 	Epoch segment.Epoch
 	segment.Row
+	// Term completes the token of a row that is mirrored but not yet published. It is 0 for a
+	// published row, which its position identifies.
+	Term segment.Term
 }
 
 // Pos is the row's position in its stream.
@@ -73,7 +78,7 @@ func (r *Row) Pos() segment.Pos { return segment.Pos{Epoch: r.Epoch, Seq: r.Seq}
 // in order, each once. The zero from is the first live row, and ErrDeleted of a stream that
 // was deleted and has had no row since; an explicit one below the first live row is
 // ErrTrimmed (ErrDeleted). The zero to is the tip as the catalog has it when the last
-// plan is made.
+// plan is made, including the rows acknowledged with ack=mirrored.
 //
 // The last pair carries an error if the read could not be completed: nothing is
 // ever skipped silently. Faults of store and catalog come through with their own kinds.
@@ -131,7 +136,10 @@ func (rd *reading) run(ctx context.Context) error {
 			continue
 		}
 		if err != nil {
-			return err
+			if again, err := rd.mirrored(ctx, &p.Plan, err); !again {
+				return err
+			}
+			continue
 		}
 		if rd.next.Less(p.LiveFrom) {
 			rd.next = p.LiveFrom
@@ -139,8 +147,12 @@ func (rd *reading) run(ctx context.Context) error {
 		rd.plan = p
 		err = rd.page(ctx, p.Refs)
 		switch {
-		case rd.over, err == nil && !p.More:
+		case rd.over:
 			return nil
+		case err == nil && !p.More:
+			if again, err := rd.mirrored(ctx, &p.Plan, nil); !again {
+				return err
+			}
 		case err == nil:
 		case isGone(err), errors.Is(err, errRefsChanged):
 			if err := rd.again(err); err != nil {

@@ -19,10 +19,11 @@ type ShardRow struct {
 	Stream string
 	Epoch  segment.Epoch
 	segment.Row
+	Term segment.Term // as in Row
 }
 
 // Scan yields the rows of a whole chain from a seq on, in seq order, each once,
-// up to what is absorbed when the scan gets there. The zero from is the first row
+// up to what is absorbed or mirrored when the scan gets there. The zero from is the first row
 // above the chain's watermark; an explicit one at or below it is ErrTrimmed.
 //
 // A chain's seqs have no holes, so every seq that a scan leaves out is a row of a
@@ -128,7 +129,7 @@ func (sc *scan) run(ctx context.Context) error {
 		p.next, p.chunks, p.slot, p.linked = sc.pos(sc.next), sc.chunks, sc.slot, sc.linked
 		sc.reader.pages.keep(p, sc.reader.cfg.TotalBytes/2)
 	}()
-	return sc.stretches(ctx, row)
+	return sc.withMirrored(ctx, row)
 }
 
 // border is the last seq worth planning. A limited scan plans as many seqs as it needs rows,

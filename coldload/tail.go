@@ -2,10 +2,13 @@ package coldload
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -16,9 +19,12 @@ import (
 func (r *Reader) TailStart(ctx context.Context, stream string, from segment.Pos, b Bounds, n int) (start segment.Pos, rows int, err error) {
 	for range r.cfg.Replans {
 		s := tailSearch{reader: r, stream: stream, from: from, bounds: b, want: n}
-		if err = s.run(ctx); !s.started || !isGone(err) && !isTrimmed(err) {
+		if err = s.run(ctx); !errors.Is(err, mirror.ErrAbsorbed) && (!s.started || !isGone(err) && !isTrimmed(err)) {
 			return s.start, s.found, err
 		}
+	}
+	if errors.Is(err, mirror.ErrAbsorbed) {
+		err = &ReadError{Stream: stream, Kind: objstore.ErrUnavailable, Err: errRefsChanged}
 	}
 	if isGone(err) {
 		err = &ReadError{Stream: stream, Kind: ErrLost, Detail: "the catalog references a missing object", Err: err}
@@ -54,16 +60,17 @@ func (s *tailSearch) done() bool {
 
 func (s *tailSearch) run(ctx context.Context) error {
 	p, err := s.plan(ctx, s.bounds.To, segment.Pos{}, 1)
-	if err != nil {
-		return err
+	if err == nil && p.Stream.Deleted {
+		err = checkStart(p, s.stream, s.from)
 	}
-	if p.Stream.Deleted {
-		if err := checkStart(p, s.stream, s.from); err != nil {
-			return err
-		}
+	if err != nil {
+		return s.searchMirror(ctx, &p, err)
 	}
 	s.started, s.last = true, p.Stream.Last
 	s.start = later(s.from, later(s.last.Next(), p.LiveIn(s.last.Epoch)))
+	if err := s.searchMirror(ctx, &p, nil); err != nil {
+		return err
+	}
 	if to := s.bounds.To; to != (segment.Pos{}) && to.Less(s.last) {
 		if s.last = to; len(p.Refs) > 0 && to.Less(p.Refs[0].FirstPos()) {
 			s.last = p.Refs[0].PrevLast

@@ -21,7 +21,7 @@ func (r *Reader) Resume(ctx context.Context, stream string, tok segment.Token, t
 }
 
 // Checked holds a token against the history, by Check or CheckShard, before the first row is
-// given out. Not before the first row is here: it was absorbed, and with it the term that wrote
+// given out. Not before the first row is here: it was absorbed or mirrored, so the term that wrote
 // it has begun, so the check knows of every fork that the row lies behind. What follows an
 // absorbed row in the catalog is the same history. A nil token is not checked.
 func Checked[R any](rows iter.Seq2[R, error], tok *segment.Token, check func(segment.Token) error) iter.Seq2[R, error] {

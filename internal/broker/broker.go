@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/health"
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/segment"
@@ -60,6 +61,7 @@ type Broker struct {
 	opts    Options
 	catalog Catalog
 	reader  Reader
+	mirror  *mirror.Source
 	trimmer Trimmer // nil if the process changes nothing
 	streams *streamops.Manager
 	peers   *peers // nil without Options.Remote
@@ -84,7 +86,7 @@ const maxReads = 128
 
 // New returns the broker of a node. Call Serve or Refresh before it serves rows.
 func New(n *node.Node, role Role, o Options) (*Broker, error) {
-	parts := Parts{Inspector: nodeInspector{n}, Catalog: n.Catalog}
+	parts := Parts{Inspector: nodeInspector{n}, Catalog: n.Catalog, Classes: n.Reads}
 	if role != RoleAuditor {
 		reader, err := coldload.New(n.Catalog, n.Reads, o.Reads)
 		if err != nil {
@@ -108,7 +110,7 @@ func (p Parts) New(role Role, o Options) *Broker {
 	o.Hold = cmp.Or(o.Hold, HoldTime)
 	b := &Broker{role: role, opts: o, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
 	b.watchers.byLog, b.feeds.catalog = map[localLog]*watcher{}, p.Catalog
-	b.inspector = p.Inspector
+	b.inspector, b.mirror = p.Inspector, mirror.NewSource(p.Catalog, p.Classes)
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
 	b.feeds.catchUps.slots, b.feeds.tipLoads.slots = make(chan struct{}, MaxCatchUps), make(chan struct{}, maxTipLoads)
 	if o.Remote != nil {

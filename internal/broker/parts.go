@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -16,6 +17,7 @@ import (
 type Parts struct {
 	Catalog   Catalog
 	Reader    Reader
+	Classes   objstore.Classes // for the keys of mirrored rows
 	Trimmer   Trimmer // nil if the process changes nothing
 	Streams   *streamops.Manager
 	Inspector Inspector

@@ -28,8 +28,8 @@ func CheckReadable(stream string) error {
 	return nil
 }
 
-// Read yields a stream's rows in order, each once, or ends with an error. It includes unpublished
-// rows if this process owns the stream's shard, which the Origin reports.
+// Read yields a stream's rows in order, each once, or ends with an error. It includes mirrored
+// rows, and all other unpublished ones if this process owns the stream's shard, which the Origin reports.
 func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, iter.Seq2[Row, error]) {
 	if err := cmp.Or(s.Authorize(access.Read), CheckReadable(stream)); err != nil {
 		return Origin{}, failed(err)
@@ -59,7 +59,7 @@ func withTerms(rows iter.Seq2[coldload.ShardRow, error], termIn func(segment.Epo
 				yield(Row{}, err)
 				return
 			}
-			if !yield(Row{row, termIn(row.Epoch)}, nil) {
+			if !yield(Row{row, cmp.Or(row.Term, termIn(row.Epoch))}, nil) {
 				return
 			}
 		}
@@ -69,7 +69,7 @@ func withTerms(rows iter.Seq2[coldload.ShardRow, error], termIn func(segment.Epo
 func ofStream(stream string, rows iter.Seq2[coldload.Row, error]) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
 		for row, err := range rows {
-			if !yield(coldload.ShardRow{Stream: stream, Epoch: row.Epoch, Row: row.Row}, err) {
+			if !yield(coldload.ShardRow{Stream: stream, Epoch: row.Epoch, Term: row.Term, Row: row.Row}, err) {
 				return
 			}
 		}

@@ -18,7 +18,7 @@ func (r *streamRead) readPublished(ctx context.Context) error {
 		case !ok:
 			return r.readBucket(ctx, r.bounds)
 		case ref == nil:
-			return nil
+			return r.readMirrored(ctx)
 		case onDisk && (atDisk || !start.Less(disk)):
 			r.next, r.exists, r.skipped = later(start, disk), true, true
 			return nil
@@ -34,6 +34,17 @@ func (r *streamRead) readPublished(ctx context.Context) error {
 		if err := r.readBucket(ctx, b); err != nil || r.done {
 			return err
 		}
+	}
+	return r.readBucket(ctx, r.bounds)
+}
+
+// readMirrored delivers the rows after the published ones, unless the writer's disk has them.
+func (r *streamRead) readMirrored(ctx context.Context) error {
+	if r.owned {
+		return nil
+	}
+	if table, err := r.mirror.Table(ctx); table == nil {
+		return err
 	}
 	return r.readBucket(ctx, r.bounds)
 }

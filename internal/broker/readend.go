@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -53,7 +54,7 @@ func (b *Broker) findEnd(ctx context.Context, stream string, r *Range, follow bo
 	if search.log.exists() {
 		switch err := search.run(ctx); {
 		case err == nil:
-			end = search.end
+			end, ctx = search.end, mirror.Omit(ctx)
 		case !follow || !LogStopped(err):
 			return end, err
 		default:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -45,6 +46,7 @@ type streamRead struct {
 	// because rows appended since may be on the disk.
 	deleted error
 
+	owned      bool // the writer's disk has the mirrored rows too
 	shared     bool
 	skipped    bool // published rows were left to the disk
 	bucketOnly bool // that failed, so they are read from the bucket
@@ -52,6 +54,7 @@ type streamRead struct {
 
 func (r *streamRead) run(ctx context.Context) error {
 	end := r.localEnd(ctx)
+	r.owned = r.Owns(r.ChainOf(r.stream))
 	for range MaxTurns {
 		trims := trimFilter{catalog: r.catalog, liveAt: time.Now(), strict: true} // readPublished checks for trims
 		if err := r.readPublished(ctx); err != nil || r.done {
@@ -79,6 +82,7 @@ func (r *streamRead) run(ctx context.Context) error {
 		case err == nil:
 			return r.ifAbsent(nil)
 		case r.peers != nil && Moved(err):
+			r.owned = false
 			// The shard may have been handed over during this read, which publishes its rows.
 			published := r.publishedUpTo(ctx, end)
 			if err := r.readBucket(ctx, r.bounds); err != nil || r.done {
@@ -88,6 +92,8 @@ func (r *streamRead) run(ctx context.Context) error {
 				return err
 			}
 			return r.ifAbsent(err)
+		case errors.Is(err, localtier.ErrNotOwner) && r.owned:
+			r.owned = false
 		case errors.Is(err, localtier.ErrNotOwner):
 			return r.ifAbsent(err) // its owner may have it
 		default:
@@ -150,6 +156,9 @@ func (r *streamRead) enterEpoch(ctx context.Context) error {
 func (r *streamRead) readBucket(ctx context.Context, b coldload.Bounds) error {
 	if b.To != (segment.Pos{}) && b.To.Less(r.next) {
 		return nil
+	}
+	if r.owned {
+		ctx = mirror.Omit(ctx)
 	}
 	err := r.deliver(ofStream(r.stream, r.reader.RowsWithin(ctx, r.stream, r.next, b)))
 	if errors.Is(err, catalog.ErrNotFound) {

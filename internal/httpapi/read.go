@@ -24,7 +24,7 @@ type Line struct {
 	TxnB64  []byte        `json:"txn_base64,omitempty"` // when it is not UTF-8
 	Payload *string       `json:"payload,omitempty"`
 	Base64  []byte        `json:"payload_base64,omitempty"` // when the payload is not UTF-8
-	Token   string        `json:"token,omitempty"`          // of rows that a consumer pulled: what it acknowledges
+	Token   string        `json:"token,omitempty"`          // of pulled, followed and mirrored rows
 }
 
 // LineOf turns a row into its line.
@@ -96,7 +96,7 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request, rows iter.Seq2[b
 			return
 		}
 		token := ""
-		if tokens && row.Term != 0 {
+		if mirrored := row.ShardRow.Term != 0; mirrored || tokens && row.Term != 0 {
 			token = row.Token().String()
 		}
 		out.buf = appendLine(out.buf, &row.ShardRow, token)

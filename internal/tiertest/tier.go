@@ -134,7 +134,11 @@ func (x *Tier) Slot(writes ...Write) string {
 
 func (x *Tier) publish(writes []Write, opt segment.BundleOptions) string {
 	x.T.Helper()
-	body := x.segment(writes)
+	return x.publishFile(x.segment(writes), opt)
+}
+
+func (x *Tier) publishFile(body []byte, opt segment.BundleOptions) string {
+	x.T.Helper()
 	plan, err := segment.PlanBundle(bytes.NewReader(body), int64(len(body)))
 	x.must(err)
 	var obj bytes.Buffer

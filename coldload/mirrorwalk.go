@@ -1,0 +1,195 @@
+package coldload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/segment"
+)
+
+// mirrorTTL is the longest time for which mirrored rows are yielded without checking that they
+// are still unpublished. Only a published row can be deleted.
+const mirrorTTL = time.Second
+
+// mirrorWalk yields the mirrored rows of a stream, or of one chain, that follow the published
+// rows which its caller has planned.
+type mirrorWalk struct {
+	reader *Reader
+	table  mirrortable.Store
+	query  mirrortable.Query
+	ttl    time.Duration // of the caller's plan, or zero
+	yield  func(ShardRow) bool
+
+	planned segment.Pos // the caller has dealt with the published rows before it
+	next    segment.Pos // the first position that has not been yielded or skipped
+	to      segment.Pos // zero until the end of the read is known
+
+	found   bool // there are rows after the planned ones, wanted or not
+	over    bool
+	expires time.Time
+	damage  *mirrorDamage // of rows that a later piece may have too
+}
+
+// mirrorDamage is a mirrored row that cannot be read.
+type mirrorDamage struct {
+	at          segment.Pos
+	kind, cause error
+}
+
+func (e *mirrorDamage) Error() string { return e.cause.Error() }
+
+const mirrorAdvice = "the row becomes readable once its writer uploads it; if that writer's disk is gone, see strandline accept-loss --mirror"
+
+// run returns mirror.ErrAbsorbed if the caller must plan again from w.next, up to w.to.
+func (w *mirrorWalk) run(ctx context.Context) error {
+	w.query.Bytes = min(w.reader.share()/4, mirrortable.PageBytes)
+	for more := true; more && !w.over; {
+		page, err := w.read(ctx, w.query)
+		if more = page.More; !more && (err == nil || errors.Is(err, mirror.ErrAbsorbed)) {
+			w.fixEnd(&page)
+		}
+		for i := 0; i < len(page.Pieces) && err == nil && !w.over; i++ {
+			err = w.deliver(ctx, &page, &page.Pieces[i])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if w.damage == nil {
+		return nil
+	}
+	// The piece may have been absorbed, and its key deleted, since it was read.
+	if err := w.revalidate(ctx); err != nil {
+		return err
+	}
+	return w.damage
+}
+
+// read returns a page, with mirror.ErrAbsorbed if rows that the walk needs have left the mirror.
+func (w *mirrorWalk) read(ctx context.Context, q mirrortable.Query) (mirrortable.Page, error) {
+	page, err := w.table.Read(ctx, q)
+	if err != nil {
+		return page, fmt.Errorf("read mirrored rows: %w", err)
+	}
+	ttl := mirrorTTL
+	if w.ttl > 0 {
+		ttl = min(ttl, w.ttl)
+	}
+	w.expires = w.reader.cfg.Clock().Add(ttl)
+	if last := w.lastAbsorbed(&page); last.Seq != 0 && !last.Less(w.planned) {
+		if w.found = true; !last.Less(w.next) {
+			return page, mirror.ErrAbsorbed
+		}
+	}
+	return page, nil
+}
+
+func (w *mirrorWalk) lastAbsorbed(page *mirrortable.Page) segment.Pos {
+	if w.query.Stream != "" {
+		return page.Last
+	}
+	c := w.query.After[0].Chain
+	return segment.Pos{Epoch: c.Epoch, Seq: max(page.NextSeq[c], 1) - 1}
+}
+
+// revalidate is read without the pieces.
+func (w *mirrorWalk) revalidate(ctx context.Context) error {
+	q := w.query
+	q.After = slices.Clone(q.After)
+	for i := range q.After {
+		q.After[i].Base = math.MaxInt64
+	}
+	_, err := w.read(ctx, q)
+	return err
+}
+
+// fixEnd ends the read with the mirror's last page, so that a slow caller does not chase a writer.
+func (w *mirrorWalk) fixEnd(page *mirrortable.Page) {
+	end := w.lastAbsorbed(page)
+	for i := range page.Pieces {
+		end = later(end, segment.Pos{Epoch: page.Pieces[i].Chain.Epoch, Seq: page.Pieces[i].Next - 1})
+	}
+	if w.to == (segment.Pos{}) || end.Less(w.to) {
+		w.to = end
+	}
+}
+
+func (w *mirrorWalk) beyond(pos segment.Pos) bool { return w.to != (segment.Pos{}) && w.to.Less(pos) }
+
+func (w *mirrorWalk) deliver(ctx context.Context, page *mirrortable.Page, p *mirrortable.Piece) error {
+	for i := range w.query.After {
+		if w.query.After[i].Chain == p.Chain {
+			w.query.After[i] = p.Cursor()
+		}
+	}
+	w.found = true
+	first, end := segment.Pos{Epoch: p.Chain.Epoch, Seq: p.First}, segment.Pos{Epoch: p.Chain.Epoch, Seq: p.Next}
+	if !w.next.Less(end) {
+		return nil
+	}
+	if gap := w.gapBefore(page, p); w.damage == nil && gap != (segment.Pos{}) && !w.beyond(gap) {
+		w.damage = &mirrorDamage{gap, ErrLost, errors.New("a piece of the mirror is missing")}
+	}
+	if w.damage != nil && w.damage.at.Less(first) {
+		return nil
+	}
+	if w.over = w.beyond(later(first, w.next)); w.over {
+		return nil
+	}
+	batches, err := w.reader.mirror.Decode(ctx, p, w.query.Stream)
+	if errors.Is(err, mirror.ErrDamaged) {
+		if w.damage == nil {
+			w.damage = &mirrorDamage{later(first, w.next), ErrCorrupt, err}
+		}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	w.damage = nil
+	for i := 0; i < len(batches) && !w.over; i++ {
+		if err := w.deliverBatch(ctx, p, &batches[i]); err != nil {
+			return err
+		}
+	}
+	if !w.over {
+		w.next = end
+	}
+	return nil
+}
+
+// gapBefore returns the first wanted position before a piece that no piece has, or zero.
+func (w *mirrorWalk) gapBefore(_ *mirrortable.Page, p *mirrortable.Piece) segment.Pos {
+	if w.query.Stream == "" && w.next.Seq < p.First {
+		return w.next
+	}
+	return segment.Pos{}
+}
+
+func (w *mirrorWalk) deliverBatch(ctx context.Context, p *mirrortable.Piece, batch *segment.Batch) error {
+	for i := range batch.Rows {
+		pos := segment.Pos{Epoch: p.Chain.Epoch, Seq: batch.Rows[i].Seq}
+		if pos.Less(w.next) {
+			continue
+		}
+		if w.over = w.beyond(pos); w.over {
+			return nil
+		}
+		if i%clockEvery == 0 && w.reader.cfg.Clock().After(w.expires) {
+			if err := w.revalidate(ctx); err != nil {
+				return err
+			}
+		}
+		w.next = pos.Next()
+		if w.over = !w.yield(ShardRow{Stream: batch.Stream, Epoch: pos.Epoch, Term: p.Term, Row: batch.Rows[i]}); w.over {
+			return nil
+		}
+	}
+	return nil
+}
