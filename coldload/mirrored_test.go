@@ -153,6 +153,12 @@ func TestDamagedMirrorFailsTheRead(t *testing.T) {
 			bad.Data[20]++
 			u.Mirror(u.Piece(0, 2), bad, u.Piece(3, 4), u.Piece(0, 5))
 		}},
+		"missing piece": {want: coldload.ErrLost, at: 13, damage: func(_ *tiertest.Tier, u *tiertest.Unpublished) {
+			u.Mirror(u.Piece(0, 2), u.Piece(3, 5))
+		}},
+		"missing piece with the last rows of a stream": {want: coldload.ErrLost, at: 13, damage: func(_ *tiertest.Tier, u *tiertest.Unpublished) {
+			u.Mirror(u.Piece(0, 2), u.Piece(3, 4))
+		}},
 		"missing key": {want: coldload.ErrCorrupt, at: 7, damage: func(x *tiertest.Tier, u *tiertest.Unpublished) {
 			u.Mirror(u.Piece(0, 5))
 			x.Delete(mirror.KeyObject(u.Key.ID))

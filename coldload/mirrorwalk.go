@@ -1,6 +1,7 @@
 package coldload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ type mirrorWalk struct {
 	over    bool
 	expires time.Time
 	damage  *mirrorDamage // of rows that a later piece may have too
+	gap     *mirrorDamage
 }
 
 // mirrorDamage is a mirrored row that cannot be read.
@@ -48,27 +50,28 @@ const mirrorAdvice = "the row becomes readable once its writer uploads it; if th
 
 // run returns mirror.ErrAbsorbed if the caller must plan again from w.next, up to w.to.
 func (w *mirrorWalk) run(ctx context.Context) error {
-	w.query.Bytes = min(w.reader.share()/4, mirrortable.PageBytes)
+	w.query.Bytes, w.query.Gaps = min(w.reader.share()/4, mirrortable.PageBytes), true
 	for more := true; more && !w.over; {
 		page, err := w.read(ctx, w.query)
-		if more = page.More; !more && (err == nil || errors.Is(err, mirror.ErrAbsorbed)) {
+		if more, w.gap = page.More, w.firstGap(&page); !more && w.gap == nil && (err == nil || errors.Is(err, mirror.ErrAbsorbed)) {
 			w.fixEnd(&page)
 		}
 		for i := 0; i < len(page.Pieces) && err == nil && !w.over; i++ {
-			err = w.deliver(ctx, &page, &page.Pieces[i])
+			err = w.deliver(ctx, &page.Pieces[i])
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if w.damage == nil {
+	missing := cmp.Or(w.damage, w.gap)
+	if missing == nil || w.over && w.damage == nil {
 		return nil
 	}
 	// The piece may have been absorbed, and its key deleted, since it was read.
 	if err := w.revalidate(ctx); err != nil {
 		return err
 	}
-	return w.damage
+	return missing
 }
 
 // read returns a page, with mirror.ErrAbsorbed if rows that the walk needs have left the mirror.
@@ -101,7 +104,7 @@ func (w *mirrorWalk) lastAbsorbed(page *mirrortable.Page) segment.Pos {
 // revalidate is read without the pieces.
 func (w *mirrorWalk) revalidate(ctx context.Context) error {
 	q := w.query
-	q.After = slices.Clone(q.After)
+	q.After, q.Gaps = slices.Clone(q.After), false
 	for i := range q.After {
 		q.After[i].Base = math.MaxInt64
 	}
@@ -122,7 +125,7 @@ func (w *mirrorWalk) fixEnd(page *mirrortable.Page) {
 
 func (w *mirrorWalk) beyond(pos segment.Pos) bool { return w.to != (segment.Pos{}) && w.to.Less(pos) }
 
-func (w *mirrorWalk) deliver(ctx context.Context, page *mirrortable.Page, p *mirrortable.Piece) error {
+func (w *mirrorWalk) deliver(ctx context.Context, p *mirrortable.Piece) error {
 	for i := range w.query.After {
 		if w.query.After[i].Chain == p.Chain {
 			w.query.After[i] = p.Cursor()
@@ -133,10 +136,7 @@ func (w *mirrorWalk) deliver(ctx context.Context, page *mirrortable.Page, p *mir
 	if !w.next.Less(end) {
 		return nil
 	}
-	if gap := w.gapBefore(page, p); w.damage == nil && gap != (segment.Pos{}) && !w.beyond(gap) {
-		w.damage = &mirrorDamage{gap, ErrLost, errors.New("a piece of the mirror is missing")}
-	}
-	if w.damage != nil && w.damage.at.Less(first) {
+	if missing := cmp.Or(w.damage, w.gap); missing != nil && missing.at.Less(first) {
 		return nil
 	}
 	if w.over = w.beyond(later(first, w.next)); w.over {
@@ -164,12 +164,15 @@ func (w *mirrorWalk) deliver(ctx context.Context, page *mirrortable.Page, p *mir
 	return nil
 }
 
-// gapBefore returns the first wanted position before a piece that no piece has, or zero.
-func (w *mirrorWalk) gapBefore(_ *mirrortable.Page, p *mirrortable.Piece) segment.Pos {
-	if w.query.Stream == "" && w.next.Seq < p.First {
-		return w.next
+// firstGap returns the first position that the walk needs and no piece has, or nil.
+func (w *mirrorWalk) firstGap(page *mirrortable.Page) *mirrorDamage {
+	for _, g := range page.Gaps {
+		at := later(w.next, segment.Pos{Epoch: g.Chain.Epoch, Seq: g.First})
+		if at.Less(segment.Pos{Epoch: g.Chain.Epoch, Seq: g.Next}) && !w.beyond(at) {
+			return &mirrorDamage{at, ErrLost, fmt.Errorf("the mirror lacks seqs %d to %d of chain %s", g.First, g.Next-1, g.Chain)}
+		}
 	}
-	return segment.Pos{}
+	return nil
 }
 
 func (w *mirrorWalk) deliverBatch(ctx context.Context, p *mirrortable.Piece, batch *segment.Batch) error {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -91,6 +92,9 @@ func (t *tx) readPieces(q mirrortable.Query) mirrortable.Page {
 		after[cursor.Chain] = cursor
 		report(cursor.Chain)
 	}
+	if q.Gaps {
+		page.Gaps = t.gaps(page.NextSeq)
+	}
 	room, hash := cmp.Or(q.Bytes, mirrortable.PageBytes), mirrortable.StreamHash(q.Stream)
 	for cursor, p := range t.piece.all() {
 		start, listed := after[p.Chain]
@@ -105,6 +109,21 @@ func (t *tx) readPieces(q mirrortable.Query) mirrortable.Page {
 		report(p.Chain)
 	}
 	return page
+}
+
+// gaps returns the gaps of some chains, given their first unabsorbed seqs.
+func (t *tx) gaps(next map[segment.Chain]segment.Seq) (gaps []mirrortable.Gap) {
+	next = maps.Clone(next)
+	for _, p := range slices.SortedFunc(values(t.piece.all()), func(a, b *pieceRow) int {
+		return cmp.Or(mirrortable.Cursor{Chain: a.Chain}.Compare(mirrortable.Cursor{Chain: b.Chain}), cmp.Compare(a.First, b.First))
+	}) {
+		if have, listed := next[p.Chain]; listed {
+			if next[p.Chain] = max(have, p.Next); p.First > have {
+				gaps = append(gaps, mirrortable.Gap{Chain: p.Chain, First: have, Next: p.First})
+			}
+		}
+	}
+	return gaps
 }
 
 func (m mirrorStore) Extents(ctx context.Context, c segment.Chain) (extents []mirrortable.Extent, err error) {

@@ -236,6 +236,17 @@ func mirrorRead(w *mirrorWorld, _ *catalogtest.Clock) {
 		w.t.Errorf("next seqs: %v", page.NextSeq)
 	}
 	w.read(mirrortable.Query{After: []mirrortable.Cursor{{Chain: away}}}, false)
+
+	w.append(mirrortable.Stored, w.piece(away, 2, 1))
+	gaps := func(c segment.Chain) []mirrortable.Gap {
+		return w.read(mirrortable.Query{After: []mirrortable.Cursor{{Chain: c}}, Stream: "missing", Gaps: true}, false).Gaps
+	}
+	wantSame(w.t, "gap between pieces", gaps(home), []mirrortable.Gap{{Chain: home, First: 7, Next: 9}})
+	wantSame(w.t, "gap before the first piece", gaps(away), []mirrortable.Gap{{Chain: away, First: 5, Next: 6}})
+	overlapping := w.piece(home, 2, 3)
+	overlapping.First = 5
+	w.append(mirrortable.Stored, overlapping)
+	wantSame(w.t, "gaps under a longer piece", gaps(home), nil)
 }
 
 func mirrorRules(w *mirrorWorld, _ *catalogtest.Clock) {

@@ -53,6 +53,9 @@ func (m mirrorStore) Read(ctx context.Context, q mirrortable.Query) (mirrortable
 		if !hasTables {
 			return nil
 		}
+		if q.Gaps && len(q.After) > 0 {
+			t.askGaps(&page.Gaps, epochs, shards)
+		}
 		var hash *int64
 		if q.Stream != "" {
 			hash = new(int64)
@@ -108,6 +111,19 @@ func (t *tx) askNextSeqs(out map[segment.Chain]segment.Seq, epochs, shards []int
 		var next segment.Seq
 		err := scan(&c.Epoch, &c.Shard, &next)
 		out[c] = next
+		return err
+	}, epochs, shards)
+}
+
+func (t *tx) askGaps(out *[]mirrortable.Gap, epochs, shards []int64) {
+	t.ask(`SELECT c.epoch, c.shard, m.have, m.first FROM unnest($1::int8[], $2::int8[]) j(epoch, shard)
+ JOIN chain c ON c.epoch = j.epoch AND c.shard = j.shard,
+ LATERAL (SELECT first, greatest(c.next_seq, max(next) OVER (ORDER BY first ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING)) AS have
+  FROM mirror WHERE epoch = j.epoch AND shard = j.shard) m
+ WHERE m.first > m.have ORDER BY 1, 2, 3`, func(scan column.Scan) error {
+		var g mirrortable.Gap
+		err := scan(&g.Chain.Epoch, &g.Chain.Shard, &g.First, &g.Next)
+		*out = append(*out, g)
 		return err
 	}, epochs, shards)
 }

@@ -90,6 +90,14 @@ type Query struct {
 	Stream string
 	// Bytes ends the page once its Data reaches this size. Zero means PageBytes.
 	Bytes int64
+	// Gaps asks for Page.Gaps, which a selection of pieces cannot show.
+	Gaps bool
+}
+
+// Gap is a run of unabsorbed rows that no piece has, although a piece has later ones.
+type Gap struct {
+	Chain       segment.Chain
+	First, Next segment.Seq
 }
 
 // PageBytes is the default size of a page. It holds a few of the largest pieces.
@@ -104,6 +112,8 @@ type Page struct {
 	NextSeq map[segment.Chain]segment.Seq
 	// Last is the last absorbed row of Query.Stream. It is zero if the catalog has no such stream.
 	Last segment.Pos
+	// Gaps are those of the whole chains in Query.After, in order, if Query.Gaps is set.
+	Gaps []Gap
 }
 
 // Status describes the whole mirror, from one snapshot.
