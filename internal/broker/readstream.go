@@ -94,6 +94,10 @@ func (r *streamRead) run(ctx context.Context) error {
 			return r.ifAbsent(err)
 		case errors.Is(err, localtier.ErrNotOwner) && r.owned:
 			r.owned = false
+			if err := r.readMirrored(ctx); err != nil || r.done {
+				return err
+			}
+			return r.ifAbsent(err)
 		case errors.Is(err, localtier.ErrNotOwner):
 			return r.ifAbsent(err) // its owner may have it
 		default:
