@@ -81,6 +81,7 @@ func (a *app) reader(ctx context.Context, r *readerFlags) error {
 	if err != nil {
 		return err
 	}
+	surviveHangups()
 	return r.listen.within(ctx, log, func() error { return a.readerUntil(ctx, r, log) })
 }
 

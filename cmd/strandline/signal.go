@@ -33,3 +33,10 @@ func signalContext() (context.Context, context.CancelFunc) {
 	}()
 	return ctx, func() { cancel(nil) }
 }
+
+// surviveHangups keeps a server running when its terminal or the reader of its log goes away.
+// Other commands must still end on SIGPIPE, as in "cat | head".
+func surviveHangups() {
+	// Unlike signal.Ignore, this is not inherited by child processes.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP, syscall.SIGPIPE)
+}

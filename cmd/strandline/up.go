@@ -67,6 +67,7 @@ func (a *app) up(ctx context.Context, u *upFlags) error {
 	if err != nil {
 		return err
 	}
+	surviveHangups()
 	return u.owner.listen.within(ctx, log, func() error { return a.upUntil(ctx, u, log) })
 }
 

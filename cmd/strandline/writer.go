@@ -136,6 +136,7 @@ func (a *app) writer(ctx context.Context, w *writerFlags) error {
 	if err != nil {
 		return err
 	}
+	surviveHangups()
 	return w.owner.listen.within(ctx, log, func() error { return a.writerUntil(ctx, w, log) })
 }
 
