@@ -70,6 +70,14 @@ func (a *answer) into(out any) error {
 
 // attempt asks one server once. An error means that there is no whole answer.
 func (c *Client) attempt(ctx context.Context, q *call, base string) (*answer, error) {
+	if err := c.checkPath(ctx, q.path, base); err != nil {
+		return nil, err
+	}
+	return c.exchange(ctx, q, base)
+}
+
+// exchange sends one request and receives its response.
+func (c *Client) exchange(ctx context.Context, q *call, base string) (*answer, error) {
 	req, err := c.request(ctx, q, base)
 	if err != nil {
 		return nil, err
@@ -136,6 +144,9 @@ func (c *Client) request(ctx context.Context, q *call, base string) (*http.Reque
 		req.Header[name] = v
 	}
 	req.Header.Set(endMarkerHeader, "true")
+	if fragile, _ := pathRisk(q.path); fragile {
+		req.Header.Set(pathHeader, q.path)
+	}
 	if q.direct && !c.forwarding.wanted() {
 		req.Header.Set(forwardHeader, "false")
 	}

@@ -95,8 +95,9 @@ type Client struct {
 	reached          atomic.Bool
 	warnedIncomplete atomic.Bool
 
-	forwarding forwarding
-	atRisk     appendsAtRisk
+	forwarding   forwarding
+	checkedPaths checkedPaths
+	atRisk       appendsAtRisk
 
 	mu     sync.Mutex
 	owners map[place]string    // where a place was served last
