@@ -173,6 +173,7 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 	}
 	db.run("writer", epochs.Run)
 	db.run("auditor", aud.Run)
+	db.run("stall reporter", health.StallReporter{State: catalog.StateOf(n.Catalog), Logger: n.Logger, Shards: db.shards, Auditor: aud}.Run)
 	return nil
 }
 

@@ -54,6 +54,7 @@ type Auditor struct {
 	cfg     Config
 	duties  []duty
 	ledger  *ledger
+	stalls  *stalls
 	guard   *guard
 	monitor *witness.Monitor
 	witness *witness.Witness // consulted before each delete
@@ -127,12 +128,14 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		del.Asking(a.witnessed, a.still).Confirming(a.confirmDelete)
 	}
 	a.duties = a.wire()
+	a.stalls = newStalls(a.duties)
 	return a, nil
 }
 
 // Summary is what was done so far.
 func (a *Auditor) Summary() Summary {
 	s := a.ledger.snapshot(a.Clock(), 2*a.cfg.BackoffMax)
+	a.stalls.show(&s)
 	s.DryRun = a.del.Lines()
 	s.Lost = len(a.lostKeys())
 	s.Versioned = a.versioning.count()

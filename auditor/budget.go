@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
 
+	"github.com/strandline/strandline/internal/stall"
 	"github.com/strandline/strandline/settle"
 )
 
@@ -31,11 +33,12 @@ type Budget struct {
 
 	bytes, requests *rate.Limiter // nil: not bounded
 
-	mu     sync.Mutex // all below
-	live   int
-	asked  time.Time // when the share was last asked for, from before the question
-	from   time.Time // no spending before
-	waited time.Duration
+	// Changed under mu. The summary reads them without it, because mu is held across catalog calls.
+	live, waited atomic.Int64
+
+	mu    sync.Mutex // all below
+	asked time.Time  // when the share was last asked for, from before the question
+	from  time.Time  // no spending before
 }
 
 var _ settle.Budget = (*Budget)(nil)
@@ -118,10 +121,11 @@ func (b *Budget) register(ctx context.Context) (int, error) {
 	if joins && live > 1 {
 		b.from = after.Add(b.fresh())
 	}
-	if joins || live != b.live {
+	if joins || int64(live) != b.live.Load() {
 		b.divide(after, live, joins)
 	}
-	b.live, b.asked = live, before
+	b.live.Store(int64(live))
+	b.asked = before
 	return live, nil
 }
 
@@ -188,6 +192,7 @@ func (b *Budget) reserve(ctx context.Context, bytes *int64, requests *int) time.
 	if d := b.from.Sub(now); d > 0 {
 		return b.wait(min(d, b.fresh()/2)) // asks again meanwhile: the lease is to be kept
 	}
+	stall.Progress(ctx) // a job that waits for its budget is not stalled
 	var d time.Duration
 	if n := piece(b.bytes, *bytes); n > 0 {
 		d = b.bytes.ReserveN(now, n).DelayFrom(now)
@@ -210,7 +215,7 @@ func piece(l *rate.Limiter, n int64) int {
 
 // wait counts a wait. b.mu is held.
 func (b *Budget) wait(d time.Duration) time.Duration {
-	b.waited += d
+	b.waited.Add(int64(d))
 	return d
 }
 
@@ -227,7 +232,7 @@ func (b *Budget) BytesWithin(d time.Duration) int64 {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	share := float64(b.limits.Bytes) / float64(max(b.live, 1))
+	share := float64(b.limits.Bytes) / float64(max(b.live.Load(), 1))
 	return max(1, int64(share*d.Seconds())/int64(margin*b.deps.Movers))
 }
 
@@ -243,8 +248,7 @@ func (b *Budget) summary() *BudgetSummary {
 	if b == nil || b.bytes == nil && b.requests == nil {
 		return nil
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	n := float64(max(b.live, 1))
-	return &BudgetSummary{b.live, float64(b.limits.Bytes) / n, float64(b.limits.Requests) / n, b.waited.Seconds()}
+	live := int(b.live.Load())
+	n := float64(max(live, 1))
+	return &BudgetSummary{live, float64(b.limits.Bytes) / n, float64(b.limits.Requests) / n, time.Duration(b.waited.Load()).Seconds()}
 }

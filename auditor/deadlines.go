@@ -32,6 +32,7 @@ func (a *Auditor) runGC(ctx context.Context) (int, error) {
 	var errs []error
 	if !a.restsFrom(&a.reviewed, reviewEvery) {
 		errs = append(errs, a.applyShorterGrace(ctx), a.reviewRecords(ctx), a.scanIfDue(ctx))
+		a.stalls.result(task{catalog.DutyGC, reviewTask}, errors.Join(errs...))
 	}
 	worked := 0
 	for _, step := range []func(context.Context) (int, error){a.runPurges, a.runDeadlines, a.runRewrites(catalog.DutyGC)} {

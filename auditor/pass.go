@@ -201,6 +201,7 @@ func (a *Auditor) settleFate(ctx context.Context, m catalog.Marker, err error) b
 // fail remembers an error until the same thing succeeds.
 func (a *Auditor) fail(d catalog.Duty, id string, err error) {
 	a.ledger.fail(string(d), err)
+	a.stalls.result(task{d, id}, err)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.failures) < maxFailures {
@@ -213,6 +214,9 @@ func (a *Auditor) fail(d catalog.Duty, id string, err error) {
 }
 
 func (a *Auditor) clear(d catalog.Duty, id string) {
+	if d != catalog.DutySettle { // see forgetSettledChains
+		a.stalls.result(task{d, id}, nil)
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.failures, string(d)+" "+id)

@@ -32,7 +32,7 @@ func (a *Auditor) loop(ctx context.Context, d duty, slots chan struct{}) {
 		case <-ctx.Done():
 			return
 		}
-		worked, err := a.pass(ctx, d)
+		worked, err := a.watchedPass(ctx, d)
 		<-slots
 		if worked > 0 && err == nil {
 			continue
@@ -64,6 +64,7 @@ func (a *Auditor) keepLease(ctx context.Context) {
 			a.ledger.debts(&owed)
 		}
 		bound, cancel := context.WithTimeout(ctx, a.cfg.Lease/3)
+		a.forgetFinishedTasks(bound)
 		a.lookAtLost(bound)
 		a.watchVersioning(bound)
 		cancel()

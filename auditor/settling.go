@@ -59,7 +59,9 @@ func (a *Auditor) runSettle(ctx context.Context) (int, error) {
 			return nil
 		})
 	}
-	err = cmp.Or(small.Wait(), err)
+	if err = cmp.Or(small.Wait(), err); err == nil {
+		a.forgetSettledChains(ctx, rows)
+	}
 	return int(worked.Load()), err
 }
 

@@ -30,6 +30,10 @@ type DutySummary struct {
 	DebtAge     float64          `json:"oldest_debt_age_seconds"` // how long that has been due, by the database's clock
 	Standing    int64            `json:"markers_standing"`        // of this duty, as last read
 	Due         int64            `json:"markers_due"`             // of them
+
+	// Stalled describes why the duty, or one of its tasks, has made no progress for a minute. It is
+	// empty if the duty is idle or progressing.
+	Stalled string `json:"stalled,omitempty"`
 }
 
 // Summary is what an auditor did so far.

@@ -165,4 +165,7 @@ type ShardStatus struct {
 	// MirrorAcks counts the AckMirrored appends that needed no early upload, and MirrorFallbacks
 	// those that did. MirrorBytes is the size of the shard's rows in the catalog.
 	MirrorAcks, MirrorFallbacks, MirrorBytes int64
+	// Stalled describes why pending rows have made no progress towards the bucket for a minute, or
+	// is empty. A disk that hangs is noticed only if Status is called regularly.
+	Stalled string
 }

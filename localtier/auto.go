@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -39,6 +40,7 @@ type assigner struct {
 	bucket absorb.Bucket
 	limits *limits
 	lock   io.Closer
+	prober *assign.Prober
 
 	started chan error    // receives the outcome of the first shards
 	leave   chan struct{} // asks the loop to drain; capacity 1
@@ -53,6 +55,7 @@ type assigner struct {
 	members, waiting     atomic.Int64
 	handovers, failovers atomic.Int64
 	unready              atomic.Pointer[error]
+	usableUntil          atomic.Pointer[time.Time] // without the catalog; see cutOff
 
 	rounds
 }
@@ -75,7 +78,7 @@ func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) 
 	w.auto = &assigner{
 		w: w, id: id.String(), chains: chains, bucket: b, limits: newLimits(o), lock: lock, rounds: newRounds(o),
 		started: make(chan error, 1), leave: make(chan struct{}, 1), left: make(chan struct{}), stopped: make(chan struct{}),
-		heard: lease{life: assign.DeadAfter / 2, now: time.Now},
+		heard: lease{life: assign.DeadAfter / 2, now: time.Now}, prober: assign.NewProber(ctx),
 	}
 	if o.unchecked {
 		w.auto.bucketErr = witness.ErrUnchecked // until the first probe
@@ -124,6 +127,7 @@ func (a *assigner) start() {
 	go func() {
 		defer close(a.stopped)
 		a.run(loop)
+		a.prober.Wait()
 		a.jobs.Wait()
 	}()
 }
@@ -200,6 +204,38 @@ func (a *assigner) refusal() error {
 		}
 	}
 	return nil
+}
+
+// noteView records how long this writer can store or forward an append if it loses the catalog now.
+// Only a shard that may hold local rows is safe from a takeover, until its lease ends.
+func (a *assigner) noteView(v *assign.View) {
+	left := assign.DeadAfter
+	for i := range v.Shards {
+		if s := &v.Shards[i]; !s.Published() {
+			left = max(left, s.Row.LeaseEnd.Sub(v.Now))
+		}
+	}
+	until := time.Now().Add(left)
+	a.usableUntil.Store(&until)
+}
+
+// cutOff returns an error if the writer can take no append for lack of the catalog.
+func (a *assigner) cutOff() error {
+	if a == nil {
+		return nil
+	}
+	if until := a.usableUntil.Load(); until == nil || time.Now().Before(*until) {
+		return nil
+	}
+	select {
+	case <-a.stopped:
+		return nil
+	default:
+	}
+	if slices.ContainsFunc(a.w.held(), func(s *shardLog) bool { return s.auto.local.Load() && s.refusal() == nil }) {
+		return nil
+	}
+	return fmt.Errorf("%w: this writer's heartbeats fail, and no shard can accept appends without them; restore its connection to the catalog", catalog.ErrUnavailable)
 }
 
 // Assignment reports on automatic assignment. It is zero without Options.Auto.

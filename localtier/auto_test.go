@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,11 +32,12 @@ const fleetLease = time.Minute
 // fleet runs automatic writers in virtual time.
 type fleet struct {
 	*testing.T
-	root  string
-	cat   *memory.Catalog
-	mem   *memstore.Driver
-	top   catalog.Topology
-	ahead atomic.Int64 // of the catalog's clock
+	root    string
+	cat     *memory.Catalog
+	mem     *memstore.Driver
+	top     catalog.Topology
+	ahead   atomic.Int64    // of the catalog's clock
+	opening context.Context // if set, the context of Open
 
 	mu      sync.Mutex
 	members []*fleetWriter
@@ -88,7 +90,7 @@ func (f *fleet) start(name string, change ...func(*Options)) *fleetWriter {
 		c(&o)
 	}
 	var err error
-	w.Writer, err = Open(f.Context(), o)
+	w.Writer, err = Open(cmp.Or(f.opening, f.Context()), o)
 	noError(f.T, err)
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -75,7 +75,7 @@ func (a *assigner) collect() {
 		if r.kind != jobTidy || r.err != nil {
 			delete(a.tidied, r.shard)
 		}
-		if r.err == nil || errors.Is(r.err, errLostRace) || errors.Is(r.err, ErrChainClosed) {
+		if r.err == nil || errors.Is(r.err, errLostRace) || errors.Is(r.err, ErrChainClosed) || errors.Is(r.err, assign.ErrUnreachable) {
 			delete(a.failures, r.jobKey)
 			continue
 		}

@@ -43,7 +43,9 @@ type rounds struct {
 	stableAt      time.Time
 	receiveUntil  time.Time
 	giveUpDrainAt time.Time
-	serving, gone bool // started and left have been signalled
+	drainedAt     time.Time // when the drain began
+	probing       bool      // a probe may yet find a successor for the drain
+	serving, gone bool      // started and left have been signalled
 
 	jobCtx   context.Context
 	jobs     sync.WaitGroup
@@ -63,7 +65,7 @@ func newRounds(o Options) rounds {
 }
 
 func (a *assigner) run(ctx context.Context) {
-	a.self.ID = a.id
+	a.self.ID, a.self.Run = a.id, a.prober.Run
 	for failing := false; ; {
 		err := a.round(ctx)
 		if ctx.Err() != nil {
@@ -82,7 +84,7 @@ func (a *assigner) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-a.leave:
-			a.self.Draining, a.giveUpDrainAt = true, time.Now().Add(successorWait)
+			a.self.Draining, a.drainedAt, a.giveUpDrainAt = true, time.Now(), time.Now().Add(successorWait)
 		case <-time.After(wait - a.w.opts.Config.jitter(wait/10)):
 		}
 	}
@@ -97,7 +99,7 @@ func (a *assigner) signal(err error) {
 	}
 	if moving && err == nil {
 		a.giveUpDrainAt = time.Now().Add(successorWait)
-	} else if a.self.Draining && !a.gone && (!a.self.Offering || time.Now().After(a.giveUpDrainAt)) {
+	} else if a.self.Draining && !a.gone && (!a.self.Offering && !a.probing || time.Now().After(a.giveUpDrainAt)) {
 		a.gone = true
 		close(a.left)
 	}
@@ -114,6 +116,8 @@ func later(a, b time.Time) time.Time {
 func (a *assigner) round(ctx context.Context) error {
 	a.collect() // before the read, so that the view includes what finished jobs did
 	a.probe(ctx)
+	loop := ctx
+	a.probing = false
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
 	dirs, dirErr := a.idleDirs()
@@ -129,6 +133,8 @@ func (a *assigner) round(ctx context.Context) error {
 	}
 	a.maintain(view)
 	a.heard.extend(a.beatAt)
+	a.noteView(view)
+	a.probePeers(loop, view)
 	resumable := a.resumable(view, dirs)
 	if a.bucketErr != nil && len(resumable) == 0 {
 		a.self.Offering = false
@@ -157,6 +163,17 @@ func (a *assigner) round(ctx context.Context) error {
 	}
 	a.self.Receiving = a.serving && time.Now().Before(a.receiveUntil) && !a.self.Draining
 	return nil
+}
+
+// probePeers updates which members this writer can reach, and logs each that it newly cannot.
+func (a *assigner) probePeers(ctx context.Context, v *assign.View) {
+	unreached, pending := a.prober.Update(ctx, v, a.id, a.drainedAt)
+	for _, m := range v.Members {
+		if reason := unreached[m.ID]; reason != "" && a.self.Unreached[m.ID] == "" {
+			a.w.opts.Logger.Warn("cannot reach another writer, so it gets no shards; check its --advertise", "address", m.Address, "error", reason)
+		}
+	}
+	a.self.Unreached, a.probing = unreached, pending && len(a.w.held()) > 0
 }
 
 // writesSuspended reports whether the bucket has yet to pass its startup check.

@@ -54,6 +54,9 @@ func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) erro
 	if err := within(ctx, backlogTimeout, s.flush); err != nil {
 		return err
 	}
+	if err := a.prober.Check(ctx, to); err != nil {
+		return err
+	}
 	ended := make(chan struct{})
 	s.auto.paused.Store(&ended)
 	if err := within(ctx, pauseTimeout, s.finishAppends); err != nil {

@@ -69,6 +69,7 @@ type shardLog struct {
 	snapshots snapshotFloor
 	lease     lease
 	progress  progress
+	stalls    stalls
 	index     index
 	disk      freeDisk
 

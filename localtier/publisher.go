@@ -42,9 +42,10 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 		if !ok {
 			return
 		}
-		tctx, done := s.traced(ctx, Traced{Step: TracePublish, Segment: seg.ID, Bytes: seg.Bytes, Rows: int(seg.Next - seg.Base)})
+		tctx, done := s.traced(s.stalls.publishing.Begin(ctx), Traced{Step: TracePublish, Segment: seg.ID, Bytes: seg.Bytes, Rows: int(seg.Next - seg.Base)})
 		err := s.publish(tctx, seg, doubt)
 		done(err)
+		s.stalls.published(err)
 		s.trackDenial(err)
 		doubt = doubtful(err)
 		s.failing = err != nil && !errors.Is(err, errProbe)

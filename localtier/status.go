@@ -31,7 +31,7 @@ func (s *shardLog) status() ShardStatus {
 	p.mu.Unlock()
 	out.Unabsorbed = uint64(max(st.DurableNext, out.Row.NextSeq) - out.Row.NextSeq)
 	out.Behind = s.behind(out.Consumers)
-	out.State = s.stateOf(stopped)
+	out.State, out.Stalled = s.stateOf(stopped), s.stallReason()
 	if stopped != nil {
 		last = stopped
 	}

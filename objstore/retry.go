@@ -5,6 +5,8 @@ import (
 	"errors"
 	"math/rand/v2"
 	"time"
+
+	"github.com/strandline/strandline/internal/stall"
 )
 
 // known says that a driver kept to the closed set.
@@ -32,6 +34,7 @@ func (s *Store) attemptWith(ctx context.Context, b *brake, op Op, key string, ca
 	err := call(ctx)
 	t.took(time.Since(began), err)
 	if err == nil {
+		stall.Progress(ctx)
 		return nil
 	}
 	if b.heed(began, err) {

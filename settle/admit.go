@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/stall"
 )
 
 // largeBatchRefs is the number of refs, some 30 MB of memory, above which a batch is large.
@@ -18,6 +19,7 @@ type admission struct {
 	largeRefs int
 	large     *semaphore.Weighted // held while a large batch runs
 	loading   *semaphore.Weighted // held while the refs of packs, of unknown number, are loaded
+	queue     stall.Queue         // of large
 }
 
 func newAdmission() *admission {
@@ -32,6 +34,7 @@ func (a *admission) admit(ctx context.Context, l *lease, plan func() (batch, err
 	}
 	done = func() { a.large.Release(1) }
 	if a.large.TryAcquire(1) {
+		a.queue.Hold(ctx)
 		return b, done, nil
 	}
 	if err := a.wait(ctx, l); err != nil {
@@ -52,9 +55,12 @@ func (a *admission) wait(ctx context.Context, l *lease) error {
 		defer close(stopped)
 		l.hold(ctx, cancel)
 	}()
+	defer a.queue.Wait(ctx)()
 	err := a.large.Acquire(ctx, 1)
 	if err != nil {
 		err = context.Cause(ctx)
+	} else {
+		a.queue.Hold(ctx)
 	}
 	cancel(nil)
 	<-stopped

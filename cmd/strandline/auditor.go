@@ -7,12 +7,14 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/node"
 )
 
@@ -98,6 +100,9 @@ func (a *app) runAuditor(ctx context.Context, r *auditorRun) error {
 	if err != nil {
 		return err
 	}
+	if !r.once {
+		surviveHangups()
+	}
 	return r.listen.within(ctx, log, func() error { return a.auditUntil(ctx, r, log) })
 }
 
@@ -151,9 +156,18 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 		if r.listen.http != "" {
 			run = (&auditService{app: a, flags: &r.listen, tier: t, aud: aud, log: log}).run
 		}
+		defer reportStalls(ctx, health.StallReporter{State: catalog.StateOf(t.Catalog), Logger: log, Auditor: aud})()
 		return firstOf(ignoreCancel(ctx, run(ctx)), a.printSummary(t, aud.Summary()))
 	}
 	return a.auditOnce(ctx, r, t, aud)
+}
+
+// reportStalls runs a reporter until stop is called.
+func reportStalls(ctx context.Context, r health.StallReporter) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { _ = r.Run(ctx) }) // it returns nil
+	return func() { cancel(); running.Wait() }
 }
 
 // auditOnce works until nothing is due, and waits for what its own work makes due.

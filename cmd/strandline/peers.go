@@ -8,10 +8,17 @@ import (
 	"github.com/strandline/strandline/internal/httpapi"
 )
 
+// peerSilence is how long a connection to another writer may drop packets before it is closed.
+const peerSilence = 20 * time.Second
+
 // peerTransport connects to other writers.
 func peerTransport(c caller) http.RoundTripper {
 	t := http.DefaultTransport.(*http.Transport).Clone()
-	t.DialContext = (&net.Dialer{Timeout: 2 * time.Second}).DialContext
+	t.DialContext = (&net.Dialer{
+		Timeout: 2 * time.Second, Control: limitUnacked,
+		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: peerSilence / 4, Interval: peerSilence / 4, Count: 3},
+	}).DialContext
+	t.HTTP2 = &http.HTTP2Config{SendPingTimeout: peerSilence / 2, PingTimeout: peerSilence / 2}
 	t.MaxIdleConns, t.MaxIdleConnsPerHost, t.DisableCompression = 0, httpapi.MaxRequests, true
 	return c.transport(t)
 }
@@ -27,5 +34,8 @@ func (s *service) newRemote() (*httpapi.Remote, error) {
 	if relay.tls = relay.tls.Clone(); relay.tls != nil && s.flags.listen.access.tls.ClientCA == "" {
 		relay.tls.Certificates, relay.tls.GetClientCertificate = nil, nil
 	}
-	return &httpapi.Remote{Transport: peerTransport(relay), Own: httpapi.Identity{Transport: peerTransport(*own), Token: own.token}}, nil
+	return &httpapi.Remote{
+		Transport: peerTransport(relay), Own: httpapi.Identity{Transport: peerTransport(*own), Token: own.token},
+		DefaultAck: s.defaultAck,
+	}, nil
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/httpapi"
@@ -40,6 +42,7 @@ type service struct {
 
 	broker   *broker.Broker
 	remote   *httpapi.Remote
+	runID    string // identifies an automatic writer's process
 	around   *surroundings
 	stopping stopping
 	onRetry  func(producer string, rows int)
@@ -85,10 +88,11 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 	if part != nil {
 		parts = append(parts, part)
 	}
+	stalls := health.StallReporter{State: catalog.StateOf(s.tier.Catalog), Logger: s.log, Shards: s.process().Shards, Auditor: s.audited}
 	err = serveHTTP(ctx, &httpService{
 		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
 		handler: s.handler(),
-		parts:   append(parts, s.watchLeft, epochs.Run),
+		parts:   append(parts, s.watchLeft, s.broker.WatchOwners, stalls.Run, epochs.Run),
 		leave:   func(ctx context.Context) { s.now.Load().writer.Leave(ctx) },
 		flush:   func(ctx context.Context) error { return s.now.Load().writer.Flush(ctx) },
 		finish:  func(ctx context.Context) error { return s.now.Load().writer.Close(ctx) },
@@ -109,7 +113,7 @@ func (s *service) equip(address string) (in *logs, err error) {
 	o := broker.Options{Logger: s.log, Remote: s.remote, Stopping: s.stopping.drains}
 	o.Process, o.Writers = s.process(), writerProbe{s.remote.Transport}
 	if s.auto {
-		o.AutoAddress = s.advertised(address)
+		o.AutoAddress, s.runID = s.advertised(address), rand.Text()
 	}
 	if s.broker, err = s.around.newBroker(s.tier, broker.RoleWriter, o); err != nil {
 		return nil, err
@@ -172,7 +176,7 @@ func (s *service) serving(w *localtier.Writer) broker.CheckedWriter {
 
 func (s *service) handler() http.Handler {
 	return s.around.handler(httpapi.Deps{
-		Broker: s.broker, Remote: s.remote, Logger: s.log, DefaultAck: s.defaultAck, LogsAck: localtier.Ack(s.flags.otlp.ack),
+		Broker: s.broker, Remote: s.remote, Run: s.runID, Logger: s.log, DefaultAck: s.defaultAck, LogsAck: localtier.Ack(s.flags.otlp.ack),
 	})
 }
 
@@ -210,6 +214,9 @@ func (s *service) openWriter(ctx context.Context, top catalog.Topology, address 
 	o := s.tier.WriterOptions(top)
 	o.Auto, o.Shards, o.Address, o.Steal = s.auto, shards, s.advertised(address), s.flags.steal
 	o.Config, o.Trace, o.OnRetry = memlimit.Current().Writer(s.flags.writer, top.Shards), s.tier.watch.Appends(), s.onRetry
+	if s.auto {
+		ctx = assign.WithNetwork(ctx, assign.Network{Run: s.runID, Identify: s.remote.Identify})
+	}
 	return localtier.Open(ctx, o)
 }
 

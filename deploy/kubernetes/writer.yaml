@@ -9,6 +9,7 @@ spec:
   replicas: 3
   serviceName: strandline-writer
   podManagementPolicy: Parallel
+  minReadySeconds: 40 # a new pod gets shards only once its name resolves, and DNS is cached for 30 s
   selector:
     matchLabels: {app.kubernetes.io/name: strandline, app.kubernetes.io/component: writer}
   template:

@@ -6,7 +6,7 @@ groups:
       - alert: StrandlineDown
         expr: >-
           up{job="strandline"} == 0
-        for: 2m
+        for: 1m
         labels:
           severity: critical
         annotations:
@@ -93,6 +93,15 @@ groups:
         annotations:
           summary: 'Shards keep failing over between writers.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinefailoverrepeated
+      - alert: StrandlineShardStalled
+        expr: >-
+          strandline_shard_stalled == 1
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Shard {{ $labels.shard }} of {{ $labels.instance }} has been unable to publish rows for over a minute.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineshardstalled
       - alert: StrandlineRowsOnOneDisk
         expr: >-
           strandline_cursor_lag_seconds{cursor="absorbed"} > 120
@@ -210,6 +219,15 @@ groups:
         annotations:
           summary: 'Compaction of shard {{ $labels.shard }} is lagging by {{ $value | humanizeDuration }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinesettlebehind
+      - alert: StrandlineDutyStalled
+        expr: >-
+          strandline_duty_stalled == 1
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The {{ $labels.duty }} job on {{ $labels.instance }} has made no progress for over a minute.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinedutystalled
       - alert: StrandlineOldDebt
         expr: >-
           max by (duty) (strandline_duty_oldest_debt_seconds) > 3600
@@ -231,7 +249,7 @@ groups:
       - alert: StrandlineNoAuditor
         expr: >-
           absent(strandline_auditors_live) or (max(strandline_auditors_live) == 0)
-        for: 5m
+        for: 1m
         labels:
           severity: critical
         annotations:

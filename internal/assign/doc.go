@@ -12,6 +12,9 @@
 //	fast failover  the owner is silent, and its claim shows no local acknowledgements
 //	slow failover  the owner is silent or static, and its lease has run out
 //
+// Members probe each other's addresses and publish the failures. A shard goes to a member that the
+// others cannot reach only if its rows are on that member's disk, or if nobody else can take it.
+//
 // Waits run on the planner's own clock, which stops while its writer cannot reach the catalog
 // or the bucket. Neither an outage nor a step of the database clock shortens them.
 package assign

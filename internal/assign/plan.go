@@ -40,16 +40,23 @@ type planning struct {
 	self   Member
 	takers []Member
 	owned  map[string][]segment.Shard
+
+	probers   int             // other responsive members that probe
+	unreached map[string]bool // by one of them
+	failing   map[string]int  // how many of them keep failing to reach a member
 }
 
 // Plan decides on the view last observed. dirs holds the identities of the shard directories
 // that are on the member's disk and not being served.
 func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID) Plan {
-	g := planning{Planner: p, view: v, self: self, owned: map[string][]segment.Shard{}}
+	g := planning{Planner: p, view: v, self: self, owned: map[string][]segment.Shard{}, unreached: map[string]bool{}, failing: map[string]int{}}
 	for _, m := range v.Members {
 		if g.responsive(m.ID) {
 			g.Members++
 			g.Offered = g.Offered || m.Offering && m.ID != self.ID
+			if m.Run != "" && m.ID != self.ID {
+				g.addProbes(m)
+			}
 		}
 		if g.accepts(m.ID) {
 			g.takers = append(g.takers, m)
@@ -58,7 +65,10 @@ func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID
 	vacant := g.classify(dirs)
 	g.fill(vacant, dirs)
 	if self.Draining {
-		g.drain()
+		g.drain(g.reachedByAll)
+		g.drain(g.reachedBySelf)
+	} else if g.isolated() {
+		g.drain(func(m Member) bool { return m.Stable && g.reachedByAll(m) })
 	} else if len(vacant) == 0 {
 		g.balance()
 	}
@@ -80,6 +90,31 @@ func (g *planning) responsive(id string) bool {
 
 func (g *planning) accepts(id string) bool {
 	return g.responsive(id) && !g.peers[id].Draining && !g.peers[id].Unfit
+}
+
+// addProbes takes in what another responsive member has not reached.
+func (g *planning) addProbes(m Member) {
+	g.probers++
+	for id, reason := range m.Unreached {
+		if g.unreached[id] = true; reason != "" {
+			g.failing[id]++
+		}
+	}
+}
+
+func (g *planning) reachedBySelf(m Member) bool {
+	_, unreached := g.self.Unreached[m.ID]
+	return !unreached
+}
+
+// reachedByAll reports whether every writer can forward to a member. Their DNS caches may differ.
+func (g *planning) reachedByAll(m Member) bool {
+	return g.reachedBySelf(m) && !g.unreached[m.ID]
+}
+
+// isolated reports whether all other writers keep failing to reach this one.
+func (g *planning) isolated() bool {
+	return g.failing[g.self.ID] > 0 && g.failing[g.self.ID] == g.probers
 }
 
 // classify attributes shards to their members and returns those that anyone may take.
@@ -142,9 +177,13 @@ func (g *planning) fill(vacant []*Shard, dirs map[segment.Shard]segment.UUID) {
 		}
 		_, onDisk := dirs[n]
 		able := func(m Member) bool { return !slices.Contains(m.Failed, n) }
-		if (onDisk || g.clock-since[n] >= takeAnywayAfter) && g.accepts(g.self.ID) && able(g.self) {
+		suitable := func(m Member) bool { return able(m) && g.failing[m.ID] == 0 && g.self.Unreached[m.ID] == "" }
+		if !slices.ContainsFunc(g.takers, suitable) {
+			suitable = able
+		}
+		if g.accepts(g.self.ID) && (onDisk && able(g.self) || g.clock-since[n] >= takeAnywayAfter && suitable(g.self)) {
 			g.assign(s, g.self.ID)
-		} else if m, ok := g.leastLoaded(able); ok {
+		} else if m, ok := g.leastLoaded(suitable); ok {
 			g.assign(s, m.ID)
 		}
 	}
@@ -161,9 +200,10 @@ func (g *planning) move(from string, to Member) {
 	}
 }
 
-func (g *planning) drain() {
+// drain plans the handover of all of this member's shards.
+func (g *planning) drain(eligible func(Member) bool) {
 	for len(g.owned[g.self.ID]) > 0 {
-		to, ok := g.leastLoaded(func(m Member) bool { return m.ID != g.self.ID })
+		to, ok := g.leastLoaded(func(m Member) bool { return m.ID != g.self.ID && eligible(m) })
 		if !ok {
 			return
 		}
@@ -177,7 +217,7 @@ func (g *planning) balance() {
 		return
 	}
 	for {
-		to, ok := g.leastLoaded(func(m Member) bool { return m.Stable })
+		to, ok := g.leastLoaded(func(m Member) bool { return m.Stable && g.reachedByAll(m) })
 		if !ok {
 			return
 		}

@@ -41,6 +41,11 @@ type Member struct {
 	// Lock identifies the lock file that the member holds, if known. No two running members
 	// have the same one, even if one disk is a copy of the other.
 	Lock string `json:"lock,omitempty"`
+	// Run is the member's Network.Run. It is empty if the member neither probes nor identifies itself.
+	Run string `json:"run,omitempty"`
+	// Unreached has the IDs of the members that this one has not reached at their addresses. The
+	// value is the error once probes keep failing, and empty before.
+	Unreached map[string]string `json:"unreached,omitempty"`
 }
 
 // Put is the change that stores the heartbeat.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
@@ -181,6 +182,9 @@ func (s *Session) RemoveConsumer(ctx context.Context, ref ShardRef, name string)
 		if _, err := s.consumer(ctx, c, name); err != nil {
 			return err
 		}
+		if err := s.referToWriter(ctx, c); err != nil {
+			return err
+		}
 		return s.setClosed(ctx, c, name, false)
 	}
 	err := s.writer.RemoveConsumer(ctx, c.Shard, name)
@@ -250,6 +254,9 @@ func (e *epoch) ackClosed(ctx context.Context, c segment.Chain, name string, seq
 	if _, err := e.consumer(ctx, c, name); err != nil { // also refuses an open chain
 		return got, err
 	}
+	if err := e.referToWriter(ctx, c); err != nil {
+		return got, err
+	}
 	row, err := e.catalog.AckClosed(ctx, c, name, seq)
 	if err != nil {
 		return got, err
@@ -263,4 +270,23 @@ func (e *epoch) ackClosed(ctx context.Context, c segment.Chain, name string, seq
 		}
 	}
 	return got, noConsumer(c, name)
+}
+
+// referToWriter refuses a change to a closed chain on a reader. Any writer can make it, so the
+// *localtier.NotOwnerError names one that is running, if there is one.
+func (b *Broker) referToWriter(ctx context.Context, c segment.Chain) error {
+	if b.role != RoleReader {
+		return nil
+	}
+	rows, err := b.catalog.Chains(ctx)
+	if err != nil {
+		return err
+	}
+	refusal := &localtier.NotOwnerError{Shard: c.Shard}
+	for i := range rows {
+		if row := &rows[i]; !row.Closed && row.Address != "" && time.Now().Before(row.LeaseEnd) && (refusal.Owner == "" || row.Shard == c.Shard) {
+			refusal.Owner = row.Address
+		}
+	}
+	return refusal
 }

@@ -21,6 +21,8 @@ const (
 	lookupGrace = 250 * time.Millisecond
 	// probeTime is how long a writer with an overdue heartbeat gets to respond.
 	probeTime = 2 * time.Second
+	// staticOwnersAge spaces the lookups of an idle static writer, whose peers rarely change.
+	staticOwnersAge = 3 * time.Second
 )
 
 var errOwnerSilent = errors.New("it sends no heartbeats and does not respond")
@@ -187,4 +189,32 @@ func (p *peers) probe(ctx context.Context, owner string) {
 		close(peer.probing)
 		peer.probing, peer.probedAt, peer.silent = nil, time.Now(), silent
 	})
+}
+
+// WatchOwners keeps the owner table current until ctx ends, so that a writer that has forwarded
+// nothing yet can do so during a catalog outage. It returns nil.
+func (b *Broker) WatchOwners(ctx context.Context) error {
+	maxAge := staticOwnersAge
+	if b.Automatic() {
+		maxAge = ownerTTL
+	}
+	for b.peers != nil {
+		if table := b.peers.owners.Load(); !b.ownsAll() && (table == nil || time.Since(table.read) >= maxAge) {
+			_ = b.peers.awaitLookup(ctx, lookupTime) // after a failure, the table keeps the last owners
+		}
+		if sleep(ctx, ownerTTL) != nil {
+			break
+		}
+	}
+	return nil
+}
+
+func (b *Broker) ownsAll() bool {
+	e := b.current.Load()
+	for shard := range segment.Shard(e.Shards()) {
+		if !b.Owns(segment.Chain{Epoch: e.number, Shard: shard}) {
+			return false
+		}
+	}
+	return true
 }

@@ -125,3 +125,17 @@ func TestForwardingNamesAnEmbeddedOwner(t *testing.T) {
 		}
 	})
 }
+
+func TestFirstForwardDuringCatalogOutage(t *testing.T) {
+	withRemoteOwner(t, "the owners are known", "http://b", func(t *testing.T, o *remoteOwner) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go func() { _ = o.broker.WatchOwners(ctx) }()
+		synctest.Wait()
+		o.outage.Store(true)
+		time.Sleep(time.Minute)
+		if _, err := o.forward(ctx, 0); err != nil || o.received.Load() != 1 {
+			t.Errorf("%d requests arrived: %v", o.received.Load(), err)
+		}
+	})
+}

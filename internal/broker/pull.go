@@ -182,7 +182,7 @@ func (e *epoch) skipDeleted(ctx context.Context, c segment.Chain, k localtier.Co
 	last := k.Cursor + segment.Seq(k.Lag)
 	if e.writes(c) {
 		_, err = e.writer.Ack(ctx, c.Shard, k.Name, last)
-	} else {
+	} else if e.role != RoleReader {
 		_, err = e.catalog.AckClosed(ctx, c, k.Name, last)
 	}
 	return err

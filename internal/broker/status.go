@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 
@@ -94,6 +95,9 @@ func (s *Session) queryWriters(ctx context.Context, st *health.Status) {
 		g.Go(func() error {
 			var notReady error
 			shards, err := s.opts.Writers.Shards(ctx, address, s.caller)
+			if err == nil && misdirected(st, address, shards) {
+				shards, err = nil, errors.New("a writer of other shards responds at that --advertise address")
+			}
 			if err == nil {
 				notReady = s.opts.Writers.Ready(ctx, address)
 			}
@@ -111,4 +115,24 @@ func (s *Session) queryWriters(ctx context.Context, st *health.Status) {
 	slices.SortFunc(st.Shards, func(x, y health.Shard) int {
 		return cmp.Or(cmp.Compare(x.Shard, y.Shard), cmp.Compare(x.Epoch, y.Epoch))
 	})
+}
+
+// misdirected reports whether a static writer's address leads to another writer of the same epoch.
+// Automatic writers check each other's addresses, and their shards may move during a status.
+func misdirected(st *health.Status, address string, got []health.Shard) bool {
+	if len(got) == 0 || len(st.Members) > 0 {
+		return false
+	}
+	var expected bool
+	for i := range st.Chains {
+		c := &st.Chains[i]
+		if c.Address != address || c.Closed || c.Epoch != got[0].Epoch || !st.Time.Before(c.LeaseEnd) {
+			continue
+		}
+		if slices.ContainsFunc(got, func(x health.Shard) bool { return x.Shard == c.Shard }) {
+			return false
+		}
+		expected = true
+	}
+	return expected
 }

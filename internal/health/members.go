@@ -35,6 +35,9 @@ type Member struct {
 	LeaseEnd time.Time `json:"local_lease_end,omitzero"`
 	// Quarantined counts the rows on its disk that await salvage.
 	Quarantined uint64 `json:"quarantined_rows,omitempty"`
+	// Unreachable is why the writer at UnreachableFrom cannot reach it at Address.
+	Unreachable     string `json:"unreachable,omitempty"`
+	UnreachableFrom string `json:"unreachable_from,omitempty"`
 }
 
 func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology) (out []Member, _ error) {
@@ -48,6 +51,9 @@ func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology
 	for _, m := range view.Members {
 		o := Member{Address: m.Address, State: memberServing, Heartbeat: view.Now.Add(-m.Age), Shards: []segment.Shard{}, Local: []segment.Shard{}}
 		o.Quarantined = m.Quarantined
+		if m.Age <= 2*assign.Heartbeat { // otherwise it has probably stopped
+			o.UnreachableFrom, o.Unreachable = view.Unreachable(m.ID)
+		}
 		for i := range view.Shards {
 			if s := &view.Shards[i]; s.Member() == m.ID {
 				if o.Shards = append(o.Shards, s.Row.Shard); !s.Published() {
@@ -59,7 +65,7 @@ func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology
 			}
 		}
 		restarted := slices.ContainsFunc(view.Members, func(x assign.Member) bool { return x.Address == m.Address && x.Age < m.Age })
-		switch silent := restarted || m.Age > assign.OverdueAfter; {
+		switch silent := restarted && o.Unreachable == "" || m.Age > assign.OverdueAfter; {
 		case silent && len(o.Shards) == 0:
 			continue
 		case silent:
@@ -82,6 +88,12 @@ func (st *Status) memberProblems() (out []Problem) {
 			out = append(out, Problem{
 				fmt.Sprintf("The writer at %s holds %s, missing from the log.", m.Address, printable.Count(m.Quarantined, "quarantined row")),
 				"Unless clients have resent them, run with that writer's --dir: strandline salvage --all --dry-run",
+			})
+		}
+		if m.Unreachable != "" {
+			out = append(out, Problem{
+				fmt.Sprintf("The writer with --advertise %s cannot be reached from %s, so it gets no shards: %s", m.Address, m.UnreachableFrom, m.Unreachable),
+				"Correct its --advertise, or the DNS or network between the writers. A new name can take 30 s to resolve.",
 			})
 		}
 		switch m.State {

@@ -41,7 +41,12 @@ type Process struct {
 
 // Report completes a status and judges it. notReady is the process's readiness error, or nil.
 func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Report, err error) {
-	out := &Report{Status: st, Problems: append([]Problem{}, st.problems()...)}
+	out := &Report{Status: st}
+	if p.Audit != nil {
+		out.Audit, out.Activity = p.Audit()
+	}
+	st.mergeStalls(out.Audit)
+	out.Problems = append([]Problem{}, st.problems()...)
 	add := func(what, next string) { out.Problems = append(out.Problems, Problem{what, next}) }
 	if notReady != nil {
 		add("This server is not ready: "+notReady.Error(), "Fix the cause, then run: strandline ready")
@@ -56,10 +61,8 @@ func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Rep
 			add("This disk has unpublished rows of "+printable.Count(len(st.Left), "shard")+" that this writer does not serve.", "Follow the instructions in this writer's log.")
 		}
 	}
-	if p.Audit != nil {
-		if out.Audit, out.Activity = p.Audit(); len(out.Audit.Holds) > 0 {
-			add("Deletion is paused: "+cmp.Or(out.Audit.Held, strings.Join(out.Audit.Holds, ", ")), "Check the auditor's log, then run: strandline doctor")
-		}
+	if out.Audit != nil && len(out.Audit.Holds) > 0 {
+		add("Deletion is paused: "+cmp.Or(out.Audit.Held, strings.Join(out.Audit.Holds, ", ")), "Check the auditor's log, then run: strandline doctor")
 	}
 	return out, err
 }

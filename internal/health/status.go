@@ -44,6 +44,8 @@ type Status struct {
 	Members []Member `json:"members,omitempty"`
 	// Stranded are the failovers that may have left acknowledged rows on the old disk.
 	Stranded []stranded.Failover `json:"stranded,omitempty"`
+	// Stalls are the shards and background jobs that are making no progress.
+	Stalls []Stall `json:"stalls,omitempty"`
 	// Shards as their writers see them, each asked over HTTP: those that answered.
 	Shards []Shard `json:"shards"`
 	// Silent are the addresses of living writers that did not answer, and why.
@@ -139,6 +141,9 @@ func Read(ctx context.Context, n *node.Node, objects bool) (*Status, error) {
 		return nil, err
 	}
 	if out.Stranded, err = stranded.List(ctx, catalog.StateOf(n.Catalog)); err != nil {
+		return nil, err
+	}
+	if out.Stalls, err = readStalls(ctx, catalog.StateOf(n.Catalog), st.Now); err != nil {
 		return nil, err
 	}
 	if out.Alarms, err = recentAlarms(ctx, n.Catalog); err != nil {

@@ -31,7 +31,7 @@ type Problem struct {
 }
 
 func (st *Status) problems() []Problem {
-	return slices.Concat(st.strandedProblems(), st.alarmProblems(), st.recoveryProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.auditorProblems(), st.quarantineProblems())
+	return slices.Concat(st.strandedProblems(), st.alarmProblems(), st.recoveryProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.stallProblems(), st.auditorProblems(), st.quarantineProblems())
 }
 
 // Verdict is the first paragraph of status.
@@ -167,7 +167,7 @@ func (st *Status) ownerProblems() (out []Problem) {
 		out = append(out, Problem{fmt.Sprintf("No writer is running for %s of epoch %d, so appends there are rejected.", ShardList(u.Shards), u.Epoch), next})
 	}
 	for _, address := range sorted(st.Silent) {
-		next := "Run: strandline ready --server " + address
+		next := "If it is running, check its --advertise. Run: strandline ready --server " + address
 		if slices.Contains(st.needToken, address) {
 			next = "Give a token with the read scope: strandline status --token-from FILE, or set STRANDLINE_TOKEN"
 		}

@@ -186,9 +186,11 @@ func (f *forwarding) relay(whileOwner context.Context, owner string) error {
 	defer cancel(nil)
 	unwatch := context.AfterFunc(whileOwner, func() { cancel(context.Cause(whileOwner)) })
 	defer unwatch()
-	patience := unaryTime + writeTime
+	patience := peerCallTime
 	if f.route.Method == http.MethodGet {
 		patience = readPatience
+	} else if f.appends {
+		patience = f.server.Remote.appendTime(localtier.Ack(f.r.URL.Query().Get("ack")))
 	}
 	silent := time.AfterFunc(patience, func() { cancel(context.DeadlineExceeded) })
 	defer silent.Stop()

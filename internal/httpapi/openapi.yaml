@@ -1067,6 +1067,7 @@ components:
             - not-owner
             - not-ready
             - nothing-to-explain
+            - path-changed
             - poisoned
             - read-only
             - request-timeout

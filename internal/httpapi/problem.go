@@ -68,6 +68,7 @@ var kinds = []struct {
 	{broker.ErrBusy, http.StatusServiceUnavailable, "busy"},
 	{broker.ErrStopping, http.StatusServiceUnavailable, "closing"},
 	{errBodyTime, http.StatusRequestTimeout, "request-timeout"},
+	{errPathChanged, http.StatusBadRequest, "path-changed"},
 	{errEncoding, http.StatusUnsupportedMediaType, "unsupported-encoding"},
 	{errMedia, http.StatusUnsupportedMediaType, "unsupported-media-type"},
 	{errAccept, http.StatusNotAcceptable, "not-acceptable"},

@@ -29,5 +29,8 @@ func (s *server) ready(w http.ResponseWriter, r *http.Request) {
 // alive is cheap: a busy process is not a dead one, and one whose catalog is away is not
 // mended by a restart.
 func (s *server) alive(w http.ResponseWriter, _ *http.Request) {
+	if s.Run != "" {
+		w.Header().Set(runHeader, s.Run)
+	}
 	reply(w, http.StatusOK, map[string]string{"status": "alive"})
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,6 +30,16 @@ const (
 	forwardDone   = "done"  // the request was forwarded once, which is the limit
 )
 
+// runHeader carries Deps.Run in the response to /healthz.
+const runHeader = "Strandline-Run"
+
+const (
+	// peerCallTime exceeds the owner's own limit for a request, so that its error arrives first.
+	peerCallTime = unaryTime + writeTime
+	// localAppendTime limits a forwarded append that waits only for the owner's disk.
+	localAppendTime = 30 * time.Second
+)
+
 // forwardedHeaders are the request headers that an owner receives.
 var forwardedHeaders = []string{
 	"Authorization", "Accept", "Content-Type", "Content-Encoding", "Traceparent", "Tracestate",
@@ -41,6 +52,20 @@ type Remote struct {
 	Transport http.RoundTripper
 	// Own is used for callers with broker.ForwardAsWriter.
 	Own Identity
+	// DefaultAck returns this writer's default, which the owner is assumed to share. It only selects
+	// time limits, and may be nil.
+	DefaultAck func() localtier.Ack
+}
+
+// appendTime returns the time limit of a forwarded append.
+func (p *Remote) appendTime(ack localtier.Ack) time.Duration {
+	if ack == localtier.AckDefault && p.DefaultAck != nil {
+		ack = p.DefaultAck()
+	}
+	if ack == localtier.AckLocal {
+		return localAppendTime
+	}
+	return peerCallTime
 }
 
 // Identity is how a writer calls others under its own name.
@@ -112,6 +137,29 @@ func (p *Remote) Responds(ctx context.Context, owner string) bool {
 	return err == nil || refusedByTLS(err)
 }
 
+// Identify is the function of that name in assign.Network.
+func (p *Remote) Identify(ctx context.Context, address string) (run string, _ error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodHead, strings.TrimSuffix(address, "/")+"/healthz", http.NoBody)
+	if err != nil {
+		return "", err
+	}
+	resp, err := p.Transport.RoundTrip(req)
+	var op *net.OpError
+	switch {
+	case errors.As(err, &x509.UnknownAuthorityError{}), errors.As(err, &op) && op.Op == "remote error":
+		// The certificate has the right name, but this writer lacks --ca or --client-cert. It
+		// redirects clients instead of forwarding.
+		return "", errors.ErrUnsupported
+	case err != nil:
+		return "", err
+	}
+	_ = resp.Body.Close() // it is empty
+	if resp.StatusCode >= http.StatusInternalServerError {
+		return "", fmt.Errorf("/healthz returned status %d", resp.StatusCode)
+	}
+	return resp.Header.Get(runHeader), nil
+}
+
 // send makes one attempt and follows no redirect. A 421 becomes localtier.ErrNotOwner.
 func (p *Remote) send(ctx context.Context, owner string, c peerCall) (*http.Response, error) {
 	var dialled, connected atomic.Bool
@@ -129,6 +177,9 @@ func (p *Remote) send(ctx context.Context, owner string, c peerCall) (*http.Resp
 		}
 	}
 	req.Header.Set(forwardHeader, forwardDone)
+	if path, _, _ := strings.Cut(c.target, "?"); strings.Contains(path, "%") {
+		req.Header.Set(pathHeader, path)
+	}
 	transport := p.Transport
 	if c.asWriter {
 		transport = p.Own.Transport
@@ -142,6 +193,9 @@ func (p *Remote) send(ctx context.Context, owner string, c peerCall) (*http.Resp
 	case ctx.Err() == nil && (!dialled.Load() || refusedByTLS(err)):
 		return nil, &broker.UnreachableError{Owner: owner, Cause: err, Redirect: true}
 	default:
+		if idle, ok := transport.(interface{ CloseIdleConnections() }); ok && errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
+			idle.CloseIdleConnections() // they are probably dead too
+		}
 		return nil, &broker.UnreachableError{Owner: owner, Cause: err, Sent: connected.Load()}
 	}
 	if resp.StatusCode == http.StatusMisdirectedRequest {
@@ -182,6 +236,8 @@ func refusedLevel(owner string, body []byte) error {
 
 // callPeer sends a request whose response is a JSON document.
 func callPeer[T any](ctx context.Context, p *Remote, owner string, c peerCall) (out T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, peerCallTime)
+	defer cancel()
 	resp, err := p.send(ctx, owner, c)
 	if err != nil {
 		return out, err

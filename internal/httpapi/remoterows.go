@@ -43,7 +43,7 @@ func (p *Remote) Append(ctx context.Context, owner string, c broker.Caller, a *b
 	lines := plainRows(a.Rows)
 	call := appendCall(c, a, streamPath(a.Stream)+"/rows", query, lines)
 	call.body = encodeRows(nil, a.Rows, lines)
-	timeout := unaryTime
+	timeout := p.appendTime(a.Ack)
 	if call.asWriter {
 		timeout = asWriterTimeout
 	}
@@ -117,6 +117,8 @@ func (p *Remote) AppendMany(ctx context.Context, owner string, c broker.Caller, 
 		}
 		call.body = encodeRows(append(b, "}\n"...), a.Rows, lines)
 	}
+	ctx, cancel := context.WithTimeout(ctx, p.appendTime(appends[0].Ack))
+	defer cancel()
 	got, err := callPeer[appendResults](ctx, p, owner, call)
 	refused, _ := errors.AsType[*ownerRefusal](err)
 	switch {

@@ -20,6 +20,8 @@ type Deps struct {
 	// Remote relays requests to other writers. It is the Remote of the Broker, or nil if that has none.
 	Remote *Remote
 	Logger *slog.Logger
+	// Run identifies an automatic writer's process to the others; see Remote.Identify.
+	Run string
 
 	// Guard wraps a route of that scope with authentication; nil: none (loopback only). A
 	// request's id stands in the answer's X-Request-Id before it is called.
@@ -67,7 +69,7 @@ func newServer(d Deps) *server {
 func (s *server) handler() http.Handler {
 	// Browsers are kept from sending here what another site made them send: a process
 	// without authentication listens on loopback, where its user's browser is, too.
-	return identified(s.paced(straight(s.sameOrigin(s.mux()))))
+	return identified(s.paced(asSent(straight(s.sameOrigin(s.mux())))))
 }
 
 func (s *server) sameOrigin(next http.Handler) http.Handler {
@@ -97,7 +99,7 @@ func straight(next http.Handler) http.Handler {
 func noRoute(w http.ResponseWriter, r *http.Request) {
 	advice := "GET /v1/openapi.json lists the routes; an auditor does not serve rows"
 	if rest, ok := strings.CutPrefix(r.URL.EscapedPath(), "/v1/streams/"); ok && strings.Contains(path.Dir(rest), "/") && !strings.Contains(rest, "/cursors/") {
-		advice = "write a slash in a stream's name as %2F; " + advice
+		advice = "write a slash in a stream's name as %2F, and check that no proxy decodes it; " + advice
 	}
 	writeProblem(w, problem{Status: http.StatusNotFound, Code: "no-such-route", Title: "no such route", Detail: r.Method + " " + r.URL.Path + " is not served here: " + advice})
 }

@@ -78,6 +78,9 @@ func TestImportTable(t *testing.T) {
 			if (target == "internal/advice" || target == "internal/mirror") && slices.Contains(allowed, "catalog") {
 				continue
 			}
+			if target == "internal/stall" && (dir == "objstore" || slices.Contains(allowed, "objstore")) {
+				continue
+			}
 			if dir == "localtier" && (target == "internal/assign" || target == "internal/stranded") {
 				continue
 			}

@@ -21,6 +21,7 @@ const (
 	Purge      = "purge/"
 	Rebuild    = "rebuild/"
 	Retention  = "retention/" // includes catalog.PrefixRulesKey
+	Stalls     = "stalls/"
 	Stranded   = "stranded/"
 	Witness    = "witness"
 	Writers    = "writers/"
@@ -58,6 +59,7 @@ var Families = []Family{
 	{Purge, Transient},
 	{Rebuild, Journaled},
 	{Retention, Journaled},
+	{Stalls, Transient},
 	{Stranded, Journaled},
 	{Witness, Recreated},
 	{Writers, Transient},

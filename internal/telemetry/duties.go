@@ -45,6 +45,7 @@ func observeDuty(s sink, name string, d *auditor.DutySummary) {
 	s.put("strandline_duty_moved_bytes_total", float64(d.ServerSide), name, "server-side")
 	s.put("strandline_duty_output_bytes_total", float64(d.Bytes), name)
 	s.put("strandline_duty_last_success_timestamp_seconds", stamp(d.LastSuccess), name)
+	s.put("strandline_duty_stalled", truth(d.Stalled != ""), name)
 	s.put("strandline_duty_oldest_debt_seconds", d.DebtAge, name)
 	s.put("strandline_duty_markers", float64(d.Due), name, "due")
 	s.put("strandline_duty_markers", float64(d.Standing-d.Due), name, "waiting")

@@ -16,6 +16,7 @@ func dutyTable() []Group {
 			{Name: "strandline_duty_output_bytes_total", Kind: Counter, Unit: Bytes, Labels: []string{"duty"}, Help: "Bytes of objects written; for reap-check, bytes deleted."},
 			{Name: "strandline_duty_requests_total", Kind: Counter, Unit: None, Labels: []string{"duty", "op"}, Help: "Store requests during the job's runs. Concurrent jobs count each other's requests."},
 			{Name: "strandline_duty_last_success_timestamp_seconds", Kind: Gauge, Unit: Seconds, Labels: []string{"duty"}, Help: "Start of the last successful run, including idle runs; 0 if none."},
+			{Name: "strandline_duty_stalled", Kind: Gauge, Unit: None, Labels: []string{"duty"}, Help: "1 while the job, or one of its tasks, has made no progress for a minute."},
 			{Name: "strandline_duty_oldest_debt_seconds", Kind: Gauge, Unit: Seconds, Labels: []string{"duty"}, Help: "How long the oldest task has been due, by the database clock; 0 if none is due."},
 			{Name: "strandline_duty_markers", Kind: Gauge, Unit: None, Labels: []string{"duty", "state"}, Help: "Queued tasks by state (due, waiting). Those of trim-check, reap-check and orphan wait for a grace period."},
 		}},

@@ -61,6 +61,7 @@ func walTable() []Metric {
 func shardTable() []Metric {
 	return []Metric{
 		{Name: "strandline_shard_state", Kind: Gauge, Unit: None, Labels: chainAnd("state"), Help: "1 for the shard's current state (serving, lease-lost, fenced, halted, closed), 0 for the others."},
+		{Name: "strandline_shard_stalled", Kind: Gauge, Unit: None, Labels: chainLabels, Help: "1 while pending rows have made no progress towards the bucket for a minute."},
 		{Name: "strandline_shard_term", Kind: Gauge, Unit: None, Labels: chainLabels, Help: "Ownership term. It increases on every restart and takeover."},
 		{Name: "strandline_shard_next_seq", Kind: Gauge, Unit: None, Labels: chainLabels, Help: "Sequence number of the next row."},
 		{Name: "strandline_shard_lease_seconds", Kind: Gauge, Unit: Seconds, Labels: chainLabels, Help: "Time left on the lease. Below 0, appends are rejected unless --ack-after-lease is set."},

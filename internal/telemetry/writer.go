@@ -109,6 +109,7 @@ func observeShard(s sink, st *localtier.ShardStatus, now time.Time) {
 		name string
 		v    float64
 	}{
+		{"strandline_shard_stalled", truth(st.Stalled != "")},
 		{"strandline_shard_term", float64(st.Term)},
 		{"strandline_shard_next_seq", float64(st.NextSeq)},
 		{"strandline_shard_lease_seconds", st.LeaseEnd.Sub(now).Seconds()},

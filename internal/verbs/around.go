@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/stall"
 )
 
 // Verb is one call of a catalog.
@@ -19,7 +20,15 @@ type Verb struct {
 type Func func(ctx context.Context, v Verb, do func(ctx context.Context) error) error
 
 // Around is c with f around every verb. It is as safe for concurrent use as c and f are.
-func Around(c catalog.Catalog, f Func) catalog.Catalog { return &around{catalog: c, call: f} }
+func Around(c catalog.Catalog, f Func) catalog.Catalog {
+	return &around{catalog: c, call: func(ctx context.Context, v Verb, do func(context.Context) error) error {
+		err := f(ctx, v, do)
+		if err == nil && v.Name != "LeaseDuty" { // a job that hangs still renews its lease
+			stall.Progress(ctx)
+		}
+		return err
+	}}
+}
 
 type around struct {
 	catalog catalog.Catalog

@@ -37,6 +37,14 @@ var stories = map[string]story{
 		[]string{`strandline_shard_failovers_total{instance="w"} 0+1` + constant, `strandline_writers_live{instance="w"} 2` + constant},
 		[]string{`strandline_shard_failovers_total{instance="w"} 9` + constant, `strandline_writers_live{instance="w"} 2` + constant},
 	},
+	"StrandlineShardStalled": {
+		[]string{one("strandline_shard_stalled", shard, "1"+constant)},
+		[]string{one("strandline_shard_stalled", shard, "0"+constant)},
+	},
+	"StrandlineDutyStalled": {
+		[]string{`strandline_duty_stalled{instance="a",duty="gc"} 1` + constant},
+		[]string{`strandline_duty_stalled{instance="a",duty="gc"} 0` + constant},
+	},
 	"StrandlineRowsOnOneDisk": {
 		[]string{one("strandline_cursor_lag_seconds", shard+`,cursor="absorbed"`, "0+30"+constant)},
 		[]string{one("strandline_cursor_lag_seconds", shard+`,cursor="absorbed"`, "10"+constant), one("strandline_cursor_lag_seconds", shard+`,cursor="rewritten"`, "900"+constant)},

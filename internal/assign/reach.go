@@ -1,0 +1,157 @@
+package assign
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+const (
+	// probeTimeout exceeds a connection attempt between writers.
+	probeTimeout = 2500 * time.Millisecond
+	// recheckAfter is how long a successful probe is trusted. A handover makes its own.
+	recheckAfter = 10 * time.Second
+	// confirmAfter is how long probes must fail before a member counts as unreachable.
+	confirmAfter = 2 * time.Second
+	// maxReason keeps heartbeats small.
+	maxReason = 200
+)
+
+// ErrUnreachable means that a member does not respond at its address.
+var ErrUnreachable = errors.New("the writer cannot be reached at its address")
+
+// Network is how a server checks the other writers' addresses.
+type Network struct {
+	// Run identifies this process. It is what Identify returns for its address.
+	Run string
+	// Identify returns the Run of the process that responds at an address, which is empty for an
+	// older release. It returns errors.ErrUnsupported if this writer's own settings prevent the check.
+	Identify func(ctx context.Context, address string) (run string, err error)
+}
+
+type networkKey struct{}
+
+// WithNetwork returns the context for opening an automatic writer that probes the others. Without
+// it, as in a program that embeds a writer and forwards nothing, every member counts as reachable.
+func WithNetwork(ctx context.Context, n Network) context.Context {
+	return context.WithValue(ctx, networkKey{}, n)
+}
+
+// Prober tracks which members one writer can reach. It is safe for concurrent use.
+type Prober struct {
+	Network
+	running sync.WaitGroup
+
+	mu      sync.Mutex
+	targets map[string]*target // by member ID
+}
+
+type target struct {
+	probing      bool
+	listening    bool      // it has been Stable, so its startup is over
+	probedAt     time.Time // when the latest finished probe began
+	err          error
+	failingSince time.Time // zero unless it was listening
+}
+
+// NewProber returns the prober for the Network in ctx.
+func NewProber(ctx context.Context) *Prober {
+	n, _ := ctx.Value(networkKey{}).(Network)
+	return &Prober{Network: n, targets: map[string]*target{}}
+}
+
+// Update starts the probes that are due and returns the value for Member.Unreached. pending means
+// that one of those members has not been probed since fresh, and may yet be reached.
+func (p *Prober) Update(ctx context.Context, v *View, self string, fresh time.Time) (unreached map[string]string, pending bool) {
+	if p.Identify == nil {
+		return nil, false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	unreached, known := map[string]string{}, p.targets
+	p.targets = map[string]*target{}
+	for _, m := range v.Members {
+		if m.ID == self || m.Address == "" || m.Draining || m.Age > OverdueAfter {
+			continue
+		}
+		t := known[m.ID]
+		if t == nil {
+			t = &target{err: ErrUnreachable}
+		}
+		p.targets[m.ID], t.listening = t, t.listening || m.Stable
+		if !t.probing && (t.err != nil && (time.Since(t.probedAt) >= Heartbeat/2 || t.probedAt.Before(fresh)) || time.Since(t.probedAt) >= recheckAfter) {
+			t.probing = true
+			p.running.Go(func() {
+				_ = p.Check(ctx, m) // recorded in t
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				t.probing = false
+			})
+		}
+		if t.err != nil {
+			unreached[m.ID], pending = t.reason(), pending || t.probedAt.Before(fresh)
+		}
+	}
+	return unreached, pending
+}
+
+// reason is empty until the failure is confirmed.
+func (t *target) reason() string {
+	if t.failingSince.IsZero() || t.probedAt.Sub(t.failingSince) < confirmAfter {
+		return ""
+	}
+	return fmt.Sprintf("%.*s", maxReason, t.err)
+}
+
+// Check probes a member now. Its error wraps ErrUnreachable.
+func (p *Prober) Check(ctx context.Context, m Member) error {
+	if p.Identify == nil || m.Address == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	began := time.Now()
+	run, err := p.Identify(ctx, m.Address)
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		err = nil
+	case errors.Is(err, context.DeadlineExceeded):
+		err = errors.New("the connection timed out")
+	case err == nil && run != m.Run:
+		err = errors.New("a different process responds there")
+	}
+	p.record(m.ID, began, err)
+	if err != nil {
+		return fmt.Errorf("%w %s: %w", ErrUnreachable, m.Address, err)
+	}
+	return nil
+}
+
+func (p *Prober) record(id string, began time.Time, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	t := p.targets[id]
+	if t == nil || began.Before(t.probedAt) {
+		return
+	}
+	if t.probedAt, t.err = began, err; err == nil {
+		t.failingSince = time.Time{}
+	} else if t.listening && t.failingSince.IsZero() {
+		t.failingSince = began
+	}
+}
+
+// Wait returns when the probes that Update started have ended.
+func (p *Prober) Wait() { p.running.Wait() }
+
+// Unreachable returns the address of a responsive member whose probes of id keep failing, and why.
+func (v *View) Unreachable(id string) (from, reason string) {
+	for _, m := range v.Members {
+		if m.Age <= OverdueAfter && m.Unreached[id] != "" {
+			return m.Address, m.Unreached[id]
+		}
+	}
+	return "", ""
+}

@@ -1,0 +1,122 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
+)
+
+// network connects the writers of a fleet. A writer's address and run are its name.
+type network struct {
+	*fleet
+	routes sync.Map // "from to" or "* to": the run that responds, or "" if none does
+}
+
+func withNetwork(t *testing.T, name string, shards uint32, test func(*network)) {
+	t.Run(name, func(t *testing.T) {
+		t.Parallel()
+		withFleet(t, shards, func(f *fleet) { test(&network{fleet: f}) })
+	})
+}
+
+func (n *network) join(name string) *fleetWriter {
+	n.opening = assign.WithNetwork(n.Context(), assign.Network{Run: name, Identify: func(ctx context.Context, address string) (string, error) {
+		for _, from := range []string{name, "*"} {
+			if run, ok := n.routes.Load(from + " " + address); ok && run == "" {
+				<-ctx.Done()
+				return "", ctx.Err()
+			} else if ok {
+				return run.(string), nil
+			}
+		}
+		return address, nil
+	}})
+	return n.start(name)
+}
+
+func TestShardsMoveOnlyToReachableWriters(t *testing.T) {
+	t.Parallel()
+	for name, responds := range map[string]string{"nothing responds": "", "another writer responds": "a"} {
+		withNetwork(t, name, 4, func(n *network) {
+			n.routes.Store("* b", responds)
+			a, b := n.join("a"), n.join("b")
+			n.after(30*time.Second, "[0]", b)
+			v, err := assign.Read(n.Context(), n.cat, 1)
+			noError(n.T, err)
+			if from, reason := v.Unreachable(b.auto.id); from != "a" || reason == "" {
+				n.Errorf("unreachable from %q: %q", from, reason)
+			}
+			n.routes.Clear()
+			n.after(10*time.Second, "[2 2]", a, b)
+		})
+	}
+	withNetwork(t, "only the owner reaches it", 6, func(n *network) {
+		a, b := n.join("a"), n.join("b")
+		n.routes.Store("b c", "")
+		c := n.join("c")
+		n.after(30*time.Second, "[3 3]", a, b)
+		noError(n.T, a.Close(n.Context()))
+		n.after(5*time.Second, "[0]", c)
+	})
+	withNetwork(t, "it fails just before a shutdown", 2, func(n *network) {
+		a, b, c := n.join("a"), n.join("b"), n.join("c")
+		n.after(15*time.Second, "[1 1]", a, b)
+		n.routes.Store("* c", "")
+		noError(n.T, a.Close(n.Context()))
+		n.after(time.Second, "[0 2]", b, c)
+	})
+	withNetwork(t, "a shutdown waits for the first probe", 2, func(n *network) {
+		a, b := n.join("a"), n.join("b")
+		noError(n.T, a.Close(n.Context()))
+		if n.after(time.Second, "[2]", b); a.Assignment().Handovers != 2 {
+			n.Errorf("%+v", a.Assignment())
+		}
+	})
+	withNetwork(t, "failover", 4, func(n *network) {
+		n.routes.Store("* c", "")
+		a, b, c := n.join("a"), n.join("b"), n.join("c")
+		n.after(15*time.Second, "[2 2]", a, b)
+		a.kill()
+		if n.after(15*time.Second, "[4]", b); c.Assignment().Failovers != 0 {
+			n.Errorf("%+v", c.Assignment())
+		}
+		noError(n.T, b.Close(n.Context()))
+		n.after(5*time.Second, "[4]", c) // nobody else is left
+	})
+	withNetwork(t, "the first writer is unreachable", 4, func(n *network) {
+		n.routes.Store("* a", "")
+		a := n.join("a")
+		noError(n.T, a.put(AckLocal))
+		b := n.join("b")
+		n.after(20*time.Second, "[4]", b)
+		n.expectRows(1, 0, a, b)
+	})
+}
+
+func TestReadinessWithoutTheCatalog(t *testing.T) {
+	t.Parallel()
+	for _, ack := range []Ack{AckShared, AckLocal} {
+		withStandby(t, string(ack), ack, func(f *fleet, owner, standby *fleetWriter) {
+			time.Sleep(2 * time.Second)
+			expect := func(wait time.Duration, down, ready bool) {
+				f.Helper()
+				owner.noCatalog.Store(down)
+				standby.noCatalog.Store(down)
+				time.Sleep(wait)
+				for _, w := range []*fleetWriter{owner, standby} {
+					if err := w.Ready(); ready && err != nil || !ready && !errors.Is(err, catalog.ErrUnavailable) {
+						f.Errorf("%s: Ready() = %v", w.dir, err)
+					}
+				}
+			}
+			expect(15*time.Second, true, ack == AckLocal)
+			expect(fleetLease, true, false)
+			expect(30*time.Second, false, true)
+		})
+	}
+}

@@ -1,0 +1,127 @@
+package localtier
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/internal/stall"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+// stalls observes the three steps from an append to the bucket: write, seal and publish. The
+// first two are sampled by the calls of Status and Ready.
+type stalls struct {
+	publishing stall.Watch
+	writing    unchanged[wal.Offset]
+	sealing    unchanged[segment.ID]
+	overLimit  atomic.Pointer[refusedAppend] // the latest that Config.MaxUnpublished refused
+}
+
+// published records an attempt to publish. After a failure the work continues, through the backoff.
+func (s *stalls) published(err error) {
+	if s.publishing.Result(err); err == nil {
+		s.publishing.End()
+	}
+}
+
+// refusedAppend is the state of a shard when it refused an append.
+type refusedAppend struct {
+	next     segment.Seq
+	absorbed segment.ID
+}
+
+// unchanged measures how long samples have shown pending work at the same position.
+type unchanged[T comparable] struct {
+	mu       sync.Mutex
+	position T
+	since    time.Time // zero if no work was pending
+}
+
+func (u *unchanged[T]) sample(position T, pending bool) time.Duration {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if !pending {
+		u.since = time.Time{}
+		return 0
+	}
+	if u.since.IsZero() || position != u.position {
+		u.position, u.since = position, time.Now()
+	}
+	return time.Since(u.since)
+}
+
+// stallReason describes why the shard's rows do not reach the bucket, or returns "".
+func (s *shardLog) stallReason() string {
+	if s.stoppedBy() != nil {
+		return "" // its state reports that
+	}
+	return cmp.Or(s.writeStalled(), s.stalls.publishing.Stalled(), s.sealStalled())
+}
+
+func (s *shardLog) writeStalled() string {
+	if d := s.stalls.writing.sample(s.wal.State().Durable, s.wal.Unflushed() > 0); d >= stall.After {
+		return fmt.Sprintf("no write to %s has finished for %v", s.dir, d.Round(time.Second))
+	}
+	return ""
+}
+
+func (s *shardLog) sealStalled() string {
+	st := s.wal.State()
+	hasRows := st.Open && st.DurableNext > st.Start.Base
+	age := cmp.Or(s.cfg.WAL.SegmentAge, wal.DefaultSegmentAge)
+	if d := s.stalls.sealing.sample(st.Segment, hasRows) - age; d >= stall.After {
+		return fmt.Sprintf("segment %d in %s should have been sealed %v ago", st.Segment, s.dir, d.Round(time.Second))
+	}
+	return ""
+}
+
+func (s *shardLog) appendState() refusedAppend {
+	return refusedAppend{next: s.wal.State().Next, absorbed: s.lastAbsorbed()}
+}
+
+// noteOverLimit records that Config.MaxUnpublished has refused an append.
+func (s *shardLog) noteOverLimit() {
+	now := s.appendState()
+	s.stalls.overLimit.Store(&now)
+}
+
+// backlogged reports whether the shard refuses appends until its publisher recovers. A publisher
+// that is merely slower than the clients does not count.
+func (s *shardLog) backlogged() bool {
+	if refused := s.stalls.overLimit.Load(); refused == nil || *refused != s.appendState() {
+		return false
+	}
+	if segments, _ := s.unpublished(); segments == 0 {
+		return false // the append alone exceeded the limit
+	}
+	s.progress.mu.Lock()
+	failing := s.progress.lastErr != nil
+	s.progress.mu.Unlock()
+	return failing || s.stallReason() != ""
+}
+
+// stallRefusal returns an error if a disk hangs, or if no shard has room for another append.
+func (w *Writer) stallRefusal() error {
+	var errs []error
+	held, backlogged := w.held(), 0
+	for _, s := range held {
+		if why := s.writeStalled(); why != "" {
+			errs = append(errs, &ShardError{Chain: s.chain, Dir: s.dir, Doing: "append", Err: errors.New(why), Next: "check the disk"})
+		}
+		if s.backlogged() {
+			backlogged++
+		}
+	}
+	if backlogged > 0 && backlogged == len(held) {
+		errs = append(errs, &BackpressureError{
+			Chain: held[0].chain, RetryAfter: retryPublish,
+			Reason: "every shard of this writer has reached its limit of unpublished bytes and cannot publish; run strandline status",
+		})
+	}
+	return errors.Join(errs...)
+}
