@@ -138,6 +138,9 @@ func (g *Guard) Catalog() catalog.Catalog {
 		// Status must work in any state. FindStreams of all chains serves only to look up trims.
 		needsRows := v.Name != "Status" && (v.Name != "FindStreams" || read != subject{}) && ctx.Value(registeredKey{}) == nil
 		if needsRows {
+			if err := g.probeEnds(ctx, read); err != nil {
+				return err
+			}
 			if err := g.awaitSlots(ctx, read); err != nil {
 				return err
 			}

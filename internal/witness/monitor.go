@@ -23,19 +23,21 @@ type Catalog interface {
 }
 
 // Monitor keeps checking a whole catalog. It compares each chain with the bucket once, and again
-// only if its row moves backwards, so its idle cost does not depend on the number of shards.
-// It only reads, and is safe for concurrent use.
+// only if its row moves backwards or a probe finds a slot after it (frozen.go), so its idle
+// cost does not depend on the number of shards. It only reads, and is safe for concurrent use.
 type Monitor struct {
 	*Witness
 	cat     Catalog
 	classes objstore.Classes
 
 	// Lag is how long the catalog gets to catch up before it is called stale, if it may be a
-	// standby. Set it before the first check.
+	// standby. It also makes a Guard probe the chains that are read. Set it before the first check.
 	Lag time.Duration
 
 	scanning turn
 	verified map[segment.Chain]segment.Head // the cursors last seen; guarded by scanning
+
+	ends endWatch
 
 	reporting sync.Mutex
 	reported  map[segment.Chain]segment.Head // see Report
@@ -119,6 +121,9 @@ func (m *Monitor) scanChains(ctx context.Context, wanted func(segment.Chain) boo
 	for i := range rows {
 		row := &rows[i]
 		m.noteRegistered(row)
+		if m.ends.observe(row, time.Now()) {
+			delete(m.verified, row.Chain)
+		}
 		if seen, ok := m.verified[row.Chain]; ok && catalog.CheckHead(seen, *row) == nil {
 			m.verified[row.Chain] = cursors(row)
 		} else if delete(m.verified, row.Chain); wanted(row.Chain) {
@@ -153,6 +158,7 @@ func (m *Monitor) checkChains(ctx context.Context, epochs []catalog.Topology, ch
 		if errs[i] == nil && tails[i].Incomplete() == nil {
 			m.verified[c] = cursors(&tails[i].Row)
 			m.notePending(&tails[i])
+			m.ends.checked(&tails[i].Row, time.Now())
 		}
 	}
 	if i := slices.IndexFunc(errs, IsStale); i >= 0 {
@@ -161,12 +167,16 @@ func (m *Monitor) checkChains(ctx context.Context, epochs []catalog.Topology, ch
 	return tails, cmp.Or(errs...)
 }
 
-func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c segment.Chain) (Tail, error) {
+func (m *Monitor) storesOf(epochs []catalog.Topology, c segment.Chain) (objstore.Set, error) {
 	epoch := catalog.EpochIn(epochs, c.Epoch)
 	if epoch == nil {
-		return Tail{}, catalog.NoTopology(c.Epoch)
+		return nil, catalog.NoTopology(c.Epoch)
 	}
-	set, err := m.classes.Set(string(epoch.Class))
+	return m.classes.Set(string(epoch.Class))
+}
+
+func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c segment.Chain) (Tail, error) {
+	set, err := m.storesOf(epochs, c)
 	if err != nil {
 		return Tail{}, err
 	}
