@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/statetable"
@@ -22,6 +23,7 @@ type Journal struct {
 	store   *objstore.Store // nil without a standard class
 	classes objstore.Classes
 	witness *witness.Witness
+	ordered atomic.Bool // see ensureOrder
 }
 
 // New returns the journal of a catalog.
@@ -38,6 +40,9 @@ func (j *Journal) write(ctx context.Context, checkpoint bool, fill func(*entry) 
 	state := catalog.StateOf(j.cat)
 	generation, err := catalog.Generation(ctx, state)
 	if err != nil || j.store == nil {
+		return err
+	}
+	if err := j.ensureOrder(ctx); err != nil {
 		return err
 	}
 	taken, err := state.UpdateState(ctx, catalog.StateChange{Key: numberKey, Expect: catalog.AnyVersion})

@@ -43,6 +43,9 @@ type progress struct {
 // watermarks, changes by older releases), and writes a checkpoint when one is due. It makes
 // no bucket request if nothing has changed.
 func (j *Journal) Maintain(ctx context.Context) error {
+	if err := j.ensureOrder(ctx); err != nil {
+		return err
+	}
 	state := catalog.StateOf(j.cat)
 	page, err := state.ListState(ctx, progressKey, "", 1)
 	if err != nil || j.store == nil {
