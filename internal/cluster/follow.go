@@ -50,7 +50,7 @@ type follower struct {
 	stop   context.CancelFunc
 }
 
-// follow starts a follower. Only the loss of the catalog may interrupt it.
+// follow starts a follower. Only the loss of the catalog or a refused key may interrupt it.
 func (r *run) follow(stream string, caller *client.Client, o client.ReadOptions) {
 	r.startFollower(stream, caller, o, false)
 }
@@ -87,6 +87,8 @@ func (r *run) startFollower(stream string, caller *client.Client, o client.ReadO
 				fork := segment.Pos{Epoch: 1, Seq: *p.Forked}
 				f.discardFrom(posOf(fork))
 				o.After, o.From = "", fork.String()
+			} else if ok && p.Code == "store-denied" && r.keyRevoked.Load() {
+				r.add("follows resumed after a refused key", 1) // package client leaves this retry to its caller
 			} else if ctx.Err() == nil && !catalogLost() {
 				r.must(fmt.Errorf("a follower of %s stopped: %w", stream, ended))
 			}

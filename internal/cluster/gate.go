@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"sync"
 )
@@ -23,16 +24,17 @@ const (
 // was cut does; Refuse resets connections, as a server that is down. It is safe for
 // concurrent use.
 type Gate struct {
-	upstream string
 	listener net.Listener
 	wait     sync.WaitGroup
 
-	mu      sync.Mutex // all below
-	state   gateState
-	changed chan struct{} // closed when the state changes
-	conns   map[*net.TCPConn]struct{}
-	closed  bool
-	hits    map[gateState]int
+	mu       sync.Mutex // all below
+	upstream string
+	state    gateState
+	changed  chan struct{} // closed when the state changes
+	conns    map[*net.TCPConn]struct{}
+	dropped  map[*net.TCPConn]struct{} // see Blackhole
+	closed   bool
+	hits     map[gateState]int
 }
 
 // OpenGate listens on a free port of 127.0.0.1 until Close.
@@ -60,6 +62,40 @@ func (g *Gate) Refuse() { g.become(gateRefusing) }
 
 // Open serves again. What was sent meanwhile is lost with its connection.
 func (g *Gate) Open() { g.become(gateOpen) }
+
+// Blackhole discards everything on the open connections, including their end, while new ones
+// work. Call release to reset them, before the next Blackhole and before Close.
+func (g *Gate) Blackhole() (release func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.dropped = maps.Clone(g.conns)
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		for c := range g.dropped {
+			reset(c)
+		}
+		g.dropped = nil
+	}
+}
+
+// drops reports whether a direction of a connection is blackholed, and counts a hit if so.
+func (g *Gate) drops(from *net.TCPConn, counts bool) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	_, dropped := g.dropped[from]
+	if dropped && counts {
+		g.hits[gateSilent]++
+	}
+	return dropped
+}
+
+// Redirect sends new connections to another server.
+func (g *Gate) Redirect(upstream string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.upstream = upstream
+}
 
 // Hits says how often what a client sent, a connection or bytes of it, met silence, and
 // how often a reset.
@@ -114,7 +150,10 @@ func (g *Gate) serve(client *net.TCPConn) {
 		reset(client)
 		return
 	}
-	up, err := net.Dial("tcp", g.upstream)
+	g.mu.Lock()
+	upstream := g.upstream
+	g.mu.Unlock()
+	up, err := net.Dial("tcp", upstream)
 	if err != nil {
 		reset(client)
 		return
@@ -153,6 +192,12 @@ func (g *Gate) carry(to, from *net.TCPConn, fromClient bool) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buf)
+		if g.drops(from, fromClient && n > 0) {
+			if err != nil {
+				return
+			}
+			continue
+		}
 		if !g.pass(fromClient && n > 0) {
 			break
 		}

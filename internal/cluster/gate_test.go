@@ -3,8 +3,10 @@
 package cluster
 
 import (
+	"errors"
 	"io"
 	"net"
+	"os"
 	"runtime"
 	"strings"
 	"testing"
@@ -118,5 +120,25 @@ func TestGate(t *testing.T) {
 	}
 	if n, err := c.Read(make([]byte, 4)); err == nil {
 		t.Errorf("after a silence %d bytes of it arrive", n)
+	}
+}
+
+func TestBlackholeSparesNewConnections(t *testing.T) {
+	t.Parallel()
+	g := echo(t)
+	old, err := net.Dial("tcp", g.Address())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = old.Close() }() // the gate has reset it
+	if err := said(t, g, old, time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	defer g.Blackhole()()
+	if err := said(t, g, old, 50*time.Millisecond); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("an old connection: %v, want silence", err)
+	}
+	if err := said(t, g, nil, time.Minute); err != nil {
+		t.Errorf("a new connection: %v", err)
 	}
 }

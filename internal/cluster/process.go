@@ -115,6 +115,8 @@ func (s *Site) Start(ctx context.Context, name string, args ...string) (*Process
 
 // Run runs a command to completion. An exit code other than 0 is a *child.EndedError.
 func (s *Site) Run(ctx context.Context, args ...string) (*Process, error) {
+	s.logins.RLock()
+	defer s.logins.RUnlock()
 	p, err := launch(args[0], s.newLog(args[0]), s.Command(ctx, "", args...))
 	if err != nil {
 		return nil, err

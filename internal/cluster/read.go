@@ -59,6 +59,8 @@ func (r *run) readCold(rng *rand.Rand, stream string) {
 // runWithFreeze sometimes suspends a read midway for longer than the read grace, so that the
 // objects it planned to read are gone.
 func (r *run) runWithFreeze(rng *rand.Rand, args []string) *Process {
+	r.site.logins.RLock()
+	defer r.site.logins.RUnlock()
 	out, in := io.Pipe()
 	defer func() { _ = out.Close() }() // closing a pipe cannot fail
 	cmd := r.site.Command(r.ctx, "", args...)

@@ -64,6 +64,7 @@ type run struct {
 	// catalogMu is locked, and catalogFaults is odd, from the loss of the catalog until its rebuild.
 	catalogMu     sync.RWMutex
 	catalogFaults atomic.Int64
+	keyRevoked    atomic.Bool // the bucket's key is being rotated
 }
 
 // run starts the deployment in dir, calls script, and stops everything.

@@ -10,6 +10,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/child"
@@ -33,9 +35,11 @@ type Servers struct {
 	Postgres bool
 	// Standby adds a PostgreSQL replica. The catalog then has no Gate.
 	Standby, Synchronous bool
-	FileBucket           bool   // a directory instead of MinIO
-	Direct               bool   // no proxies, for measurements
-	Binary               string // the command; built if empty
+	FileBucket           bool // a directory instead of MinIO
+	Direct               bool // no proxies, for measurements
+	// Managed puts the primary and its standby behind one address, and credentials in files.
+	Managed bool
+	Binary  string // the command; built if empty
 }
 
 // Site is a deployment's directory, bucket, catalog and processes.
@@ -45,13 +49,17 @@ type Site struct {
 
 	primary, standby        *pgserver.Server
 	bucketGate, catalogGate *Gate
-	proxy                   *faultproxy.Proxy // counts requests
-	store                   *objstore.Store   // bypasses the proxies
+	harnessGate             *Gate // the harness's stable address of a managed catalog
+	// logins is read-locked by each command, because one that starts with a rejected credential exits.
+	logins sync.RWMutex
+	proxy  *faultproxy.Proxy // counts requests
+	store  *objstore.Store   // bypasses the proxies
 
 	dir, storeURL, catalogURL string
 	env                       []string
 	started                   atomic.Int64
 	closers                   []func() error
+	keepPostgresLog           func() error // runs before the first server is closed
 }
 
 // Open starts the servers. Close stops them and leaves the files in dir.
@@ -64,6 +72,9 @@ func Open(ctx context.Context, dir string, servers Servers) (*Site, error) {
 	}
 	if err == nil {
 		err = errors.Join(s.startBucket(ctx), s.startCatalog(ctx))
+	}
+	if err == nil && s.Managed {
+		err = s.startManaged(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -81,13 +92,21 @@ func (s *Site) startBucket(ctx context.Context) (err error) {
 		s.storeURL = "file://" + s.Dir("bucket")
 		driver, err = node.OpenDriver(ctx, s.storeURL, node.ModeCreate)
 	} else if err = s.startMinio(ctx); err == nil {
-		driver, err = miniostore.Open(ctx, miniostore.Config{
-			Endpoint: s.Minio.Endpoint, Bucket: BucketName, Prefix: prefix, PathStyle: true, AccessKey: s.Minio.AccessKey, SecretKey: s.Minio.SecretKey,
-		})
+		driver, err = s.openMinio(ctx)
 	}
 	if err != nil {
 		return err
 	}
+	return s.useDriver(driver)
+}
+
+func (s *Site) openMinio(ctx context.Context) (objstore.Driver, error) {
+	return miniostore.Open(ctx, miniostore.Config{
+		Endpoint: s.Minio.Endpoint, Bucket: BucketName, Prefix: prefix, PathStyle: true, AccessKey: s.Minio.AccessKey, SecretKey: s.Minio.SecretKey,
+	})
+}
+
+func (s *Site) useDriver(driver objstore.Driver) (err error) {
 	s.closers = append(s.closers, driver.Close)
 	s.store, err = objstore.New(driver, objstore.Config{})
 	return err
@@ -122,8 +141,8 @@ func (s *Site) startCatalog(ctx context.Context) (err error) {
 	if s.primary, err = pgserver.Open(ctx, pgserver.Options{}); err != nil {
 		return err
 	}
-	keepLog := func() error { return os.WriteFile(s.Dir("logs/postgres.txt"), []byte(s.primary.Log()), 0o644) }
-	s.closers, s.env = append(s.closers, s.primary.Close, keepLog), append(s.env, "PGPASSWORD="+s.primary.Password())
+	s.keepPostgresLog = sync.OnceValue(func() error { return os.WriteFile(s.Dir("logs/postgres.txt"), []byte(s.primary.Log()), 0o644) })
+	s.closers, s.env = append(s.closers, s.primary.Close, s.keepPostgresLog), append(s.env, "PGPASSWORD="+s.primary.Password())
 	if err := s.primary.Recreate(ctx, database); err != nil {
 		return err
 	}
@@ -151,6 +170,8 @@ func (s *Site) startCatalog(ctx context.Context) (err error) {
 // directCatalog is the catalog's URL with its password and without the Gate.
 func (s *Site) directCatalog() string {
 	switch {
+	case s.harnessGate != nil:
+		return strings.Replace(pgserver.DSN(database, s.primary), s.primary.Address(), s.harnessGate.Address(), 1)
 	case s.Standby:
 		return pgserver.DSN(database, s.primary, s.standby)
 	case s.Postgres:

@@ -16,7 +16,7 @@ import (
 var (
 	duration = flag.Duration("duration", 30*time.Second, "minimum time of random faults; each kind occurs at least once")
 	pace     = flag.Duration("pace", 400*time.Millisecond, "a producer's longest pause; a longer one lightens all load")
-	modes    = flag.String("modes", "auto+rebuild,auto,sqlite,postgres", "soaks to run, each sqlite, postgres, auto, rebuild or auto+rebuild")
+	modes    = flag.String("modes", "auto+rebuild,auto,sqlite,postgres", "soaks to run, each sqlite, postgres, auto, rebuild, auto+rebuild or managed")
 )
 
 func staticSoak() scenario {
@@ -49,8 +49,12 @@ func TestSoak(t *testing.T) {
 	least := map[string]int{"rows compared under load": 1, "rows compared at the end": 1, "objects reaped": 1, "takeovers": 1}
 	for mode := range strings.SplitSeq(*modes, ",") {
 		t.Run(mode, func(t *testing.T) {
-			if !slices.Contains([]string{"sqlite", "postgres", "auto", "rebuild", "auto+rebuild"}, mode) {
+			if !slices.Contains([]string{"sqlite", "postgres", "auto", "rebuild", "auto+rebuild", "managed"}, mode) {
 				t.Fatal("unknown mode; see -modes")
+			}
+			if mode == "managed" {
+				soakManaged(t)
+				return
 			}
 			s, rebuilds := staticSoak(), strings.HasSuffix(mode, "rebuild")
 			s.Postgres, s.auto = mode != "sqlite", strings.HasPrefix(mode, "auto")
@@ -83,4 +87,19 @@ func TestSoak(t *testing.T) {
 			})
 		})
 	}
+}
+
+// soakManaged injects the routine events of managed services, and restarts no process.
+func soakManaged(t *testing.T) {
+	s := scenario{
+		Servers: Servers{Postgres: true, Managed: true}, auto: true, sharedOnly: true,
+		shards: 4, writerCount: 2, auditorCount: 1, readerCount: 1, pace: *pace, fatStreams: 1,
+	}
+	s.test(t, map[string]int{"rows compared under load": 1, "rows compared at the end": 1}, func(r *run) {
+		r.soakLoad()
+		c := &chaos{run: r, rng: rand.New(rand.NewPCG(r.seed, 0))}
+		c.inject(*duration, c.managedFaults())
+		r.awaitCount("rows acknowledged as shared", 100)
+		r.finish()
+	})
 }

@@ -30,6 +30,7 @@
 //	keeper.go    what ends a server when we are gone
 //	processes_*.go a server's child processes
 //	replica.go   standby and promotion
+//	roles.go     logins besides the superuser
 //	pgbouncer.go a pooler in front of a server
 //	testing.go   one server a test binary, databases, clean-up
 package pgserver

@@ -62,9 +62,10 @@ func (s *Server) Restart(ctx context.Context) error {
 	return s.run(ctx)
 }
 
-// Close ends the server for good and removes its directory.
-func (s *Server) Close() error {
-	return errors.Join(s.Kill(), s.keeper.release())
+// Close ends the server for good and removes its directory. It may be called again.
+func (s *Server) Close() (err error) {
+	s.closed.Do(func() { err = errors.Join(s.Kill(), s.keeper.release()) })
+	return err
 }
 
 // Running says whether the server was started and not ended by us.

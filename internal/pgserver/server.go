@@ -41,6 +41,7 @@ type Server struct {
 	primary  *Server // whose standby this one is; nil after promotion
 	owner    *syscall.Credential
 	keeper   *keeper
+	closed   sync.Once
 
 	mu     sync.Mutex // cmd, awaits
 	cmd    *exec.Cmd
@@ -252,6 +253,9 @@ func DSN(database string, servers ...*Server) string {
 	u.RawQuery = query.Encode()
 	return u.String()
 }
+
+// Address is the server's host and port.
+func (s *Server) Address() string { return "127.0.0.1:" + strconv.Itoa(s.port) }
 
 // Password is what the DSN holds, for tests that look for it where it must not be.
 func (s *Server) Password() string { return s.password }
