@@ -7,7 +7,7 @@ data:
   strandline.yaml: |
     store:
       - standard=s3://strandline-example?region=eu-central-1
-    catalog: postgres://strandline@postgres.example.com:5432/strandline?sslmode=verify-full&sslrootcert=/etc/strandline/database/ca.crt
+    catalog: postgres://strandline@postgres.example.com:5432/strandline?sslmode=verify-full&sslrootcert=/etc/strandline/database/ca.crt&passfile=/etc/strandline/password/pgpass
     # 7 pods, and 2 more during a rolling update, use at most 72 of PostgreSQL's default 100 connections.
     catalog-max-conns: 8
     http: 0.0.0.0:8420

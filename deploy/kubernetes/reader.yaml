@@ -35,6 +35,7 @@ spec:
             - {name: access, mountPath: /etc/strandline/access, readOnly: true}
             - {name: caller, mountPath: /etc/strandline/caller, readOnly: true}
             - {name: database-ca, mountPath: /etc/strandline/database, readOnly: true}
+            - {name: database-password, mountPath: /etc/strandline/password, readOnly: true}
             - {name: tls, mountPath: /etc/strandline/tls, readOnly: true}
             - {name: tmp, mountPath: /tmp}
       volumes:
@@ -42,6 +43,7 @@ spec:
         - {name: access, secret: {secretName: strandline-access}}
         - {name: caller, secret: {secretName: strandline-caller}}
         - {name: database-ca, secret: {secretName: strandline-database-ca}}
+        - {name: database-password, secret: {secretName: strandline-database-password, optional: true}}
         - {name: tls, secret: {secretName: strandline-tls}}
         - {name: tmp, emptyDir: {sizeLimit: 1Gi}}
 ---

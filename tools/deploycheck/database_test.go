@@ -20,6 +20,11 @@ func (p *pod) checkDatabase(f *faults, k knobs, files map[string]file) {
 	if _, mounted := files[ca]; !mounted {
 		f.add(p.name, "the database CA %q is not mounted", ca)
 	}
+	if password := u.Query().Get("passfile"); password != "" {
+		if _, mounted := files[password]; !mounted {
+			f.add(p.name, "the password file %q is not mounted", password)
+		}
+	}
 	pods := 0
 	for _, w := range p.workloads {
 		pods += int(w.replicas)

@@ -40,6 +40,7 @@ func manifestMistakes() []mutation {
 		{config, "drain-delay: 10s", "drain-delay: 10m", "--drain-delay"},
 		{config, "    tls-cert: /etc/strandline/tls/tls.crt\n", "", "tls-cert"},
 		{config, "database/ca.crt", "database/ca.pem", "database CA"},
+		{config, "password/pgpass", "password/password", "password file"},
 		{config, "catalog-max-conns: 8", "catalog-max-conns: 16", "exceed PostgreSQL"},
 		{config, "sslmode=verify-full", "sslmode=disable", "without TLS"},
 		{config, "?region=eu-central-1", "?tls=false", "without TLS"},
