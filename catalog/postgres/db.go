@@ -130,12 +130,12 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 	if d.pool, err = pgxpool.NewWithConfig(ctx, config.Config); err != nil {
 		return nil, mapError("open", err)
 	}
-	d.dialer.pool.Store(d.pool)
 	if !opt.ReadOnly {
 		if d.appendPool, err = newAppendPool(ctx, config.Config); err != nil {
 			return nil, errors.Join(mapError("open", err), d.Close())
 		}
 	}
+	d.dialer.db.Store(d)
 	if _, err := d.Now(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}

@@ -34,8 +34,8 @@ var errSilent = errors.New("the server stopped responding")
 // dialer opens connections on which no read or write blocks without limit.
 type dialer struct {
 	connectTimeout time.Duration
-	response, ping atomic.Int64                 // durations; tests shorten them
-	pool           atomic.Pointer[pgxpool.Pool] // reset when a connection times out
+	response, ping atomic.Int64       // durations; tests shorten them
+	db             atomic.Pointer[DB] // its pools are reset when a connection times out
 }
 
 func newDialer(connectTimeout, statementTimeout time.Duration) *dialer {
@@ -120,13 +120,16 @@ func (c *timedConn) restartTimer() {
 	}
 }
 
-// expire also discards the pool's other connections, which lead to the same server.
+// expire also discards the other connections, which lead to the same server.
 func (c *timedConn) expire() {
 	if c.expired.Swap(true) {
 		return
 	}
-	if pool := c.dialer.pool.Load(); pool != nil {
-		pool.Reset()
+	if d := c.dialer.db.Load(); d != nil {
+		d.pool.Reset()
+		if d.appendPool != nil {
+			d.appendPool.Reset()
+		}
 	}
 	_ = c.Close() // the blocked call reports errSilent
 }
