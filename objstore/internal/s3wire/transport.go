@@ -125,8 +125,12 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		req.Header = req.Header.Clone()
 		req.Header.Set("Expect", "100-continue")
 	}
+	began := time.Now()
 	resp, err := t.http.RoundTrip(req)
 	if err != nil {
+		if time.Since(began) > responseHeaderTimeout/2 {
+			t.http.CloseIdleConnections() // they may be silent too, and each would cost a retry as long
+		}
 		ex.failed(err)
 		ex.end()
 		return nil, err
