@@ -114,6 +114,7 @@ func (c *chaos) rotate(revoke, replaceFile func() error) {
 	c.site.logins.Lock()
 	defer c.site.logins.Unlock()
 	c.must(revoke())
+	c.event("  the server has the new credential")
 	c.sleep(between(c.rng, time.Second, 3*time.Second))
 	c.must(replaceFile())
 	c.awaitRecovery()
