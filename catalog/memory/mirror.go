@@ -40,7 +40,8 @@ func (m mirrorStore) Append(ctx context.Context, pieces []mirrortable.Piece) (ma
 			return mirrortable.ErrOff
 		}
 		for _, p := range pieces {
-			if key, ok := t.mirrorKey.get(p.Key); (!ok || key.Revoked || !key.Retired.IsZero()) && !t.skip[retiredKey] {
+			gate, _ := t.gate.get(p.Chain)
+			if key, ok := t.mirrorKey.get(p.Key); gate.Term == p.Term && (!ok || key.Revoked || !key.Retired.IsZero()) && !t.skip[retiredKey] {
 				return mirrortable.ErrKeyRetired
 			}
 			outcomes[p.Chain] = t.addPiece(p)

@@ -178,7 +178,9 @@ func mirrorSwitch(w *mirrorWorld, _ *catalogtest.Clock) {
 	w.append(mirrortable.Stored, w.piece(c, 4, 0))
 	w.ok(errors.Join(w.Drain(ctx), w.absorb(slotOf(c, 4, slotRows))))
 	w.is(w.Disable(ctx), catalog.ErrConflict) // the key remains
-	w.ok(errors.Join(w.RetireKeys(ctx, 0), w.ForgetKey(ctx, w.key), w.Disable(ctx)))
+	w.ok(w.RetireKeys(ctx, 0))
+	w.append(mirrortable.Closed, w.piece(c, 5, 0))
+	w.ok(errors.Join(w.ForgetKey(ctx, w.key), w.Disable(ctx)))
 	off(mirrortable.Disabled)
 
 	w.ok(errors.Join(w.Enable(ctx), w.RegisterKey(ctx, w.key)))

@@ -103,16 +103,21 @@ func (m mirrorStore) Append(ctx context.Context, pieces []mirrortable.Piece) (ma
 	if err != nil {
 		return nil, mapError(appendVerb, err)
 	}
-	switch d.mode.saw(result.version, before); {
-	case result.version != mirrorVersion:
+	d.mode.saw(result.version, before)
+	return result.outcomes(chains)
+}
+
+func (r *appendResult) outcomes(chains []*mirrortable.Piece) (map[segment.Chain]mirrortable.Outcome, error) {
+	if r.version != mirrorVersion {
 		return nil, mirrortable.ErrOff
-	case !result.keyValid:
-		return nil, mirrortable.ErrKeyRetired
 	}
 	outcomes := make(map[segment.Chain]mirrortable.Outcome, len(chains))
 	for i, first := range chains {
-		switch result.terms[i] {
+		switch r.terms[i] {
 		case int64(first.Term):
+			if !r.keyValid {
+				return nil, mirrortable.ErrKeyRetired
+			}
 			outcomes[first.Chain] = mirrortable.Stored
 		case gateBusy:
 			outcomes[first.Chain] = mirrortable.Busy

@@ -52,7 +52,8 @@ type Store interface {
 	// Append stores pieces of any number of chains in one commit. They are in cursor order and
 	// name one key, and those of one chain have one term. It never waits for a gate. It skips
 	// pieces that exist, and those whose Base is before the gate's NextSeq. It stores nothing if
-	// it returns ErrKeyRetired.
+	// it returns ErrKeyRetired. Only an open gate refuses a key, so that writers do not keep
+	// creating keys while the mirror drains.
 	Append(ctx context.Context, pieces []Piece) (map[segment.Chain]Outcome, error)
 	// Read returns at least one piece if any matches.
 	Read(ctx context.Context, q Query) (Page, error)
