@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/internal/telemetry"
@@ -53,6 +54,8 @@ type tier struct {
 	watch *telemetry.Provider // nil: a command that serves nothing
 	pool  func() catalog.Pool // of the catalog's connections; nil: it has none
 	newer func() error        // the catalog's schema is none of this build's any more; nil: nobody looks
+
+	mirror mirrortable.Store // for metrics; nil unless watch is set
 }
 
 func (b *backendFlags) config() (node.Config, error) {

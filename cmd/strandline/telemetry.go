@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/internal/telemetry"
 	"github.com/strandline/strandline/objstore"
@@ -57,12 +58,13 @@ func (f *telemetryFlags) start(ctx context.Context, command string, t *tier, log
 	}
 	t.Catalog = p.Catalog(t.Catalog)
 	t.WatchCatalog(ctx)
-	return nil
+	t.mirror, err = mirrortable.Of(ctx, t.Catalog)
+	return err
 }
 
 // watched is what every process has to be looked at.
 func (t *tier) watched() telemetry.Sources {
-	src := telemetry.Sources{Stores: func() []*objstore.Store { return t.Stores() }, Pool: t.pool}
+	src := telemetry.Sources{Stores: func() []*objstore.Store { return t.Stores() }, Pool: t.pool, Mirror: t.mirror}
 	if t.Catalog != nil {
 		src.Stale = t.Stale
 	}

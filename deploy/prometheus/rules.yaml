@@ -165,6 +165,17 @@ groups:
         annotations:
           summary: 'Writer {{ $labels.writer }} may hold acknowledged rows of shard {{ $labels.shard }} after position {{ $labels.epoch }}.{{ $value | printf "%.0f" }} that are missing from the log.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinerowsstranded
+      - alert: StrandlineMirrorFallback
+        expr: >-
+          sum by (instance) (rate(strandline_mirror_fallbacks_total[5m])) > 0.1
+          and sum by (instance) (rate(strandline_mirror_fallbacks_total[5m])) > 0.1 * sum by (instance) (rate(strandline_mirror_acks_total[5m]))
+          and on (instance) strandline_mirror_enabled == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Mirrored appends on {{ $labels.instance }} keep waiting for the bucket, which is slower and costs more.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinemirrorfallback
       - alert: StrandlineQuarantine
         expr: >-
           strandline_quarantine_bytes > 0

@@ -140,6 +140,7 @@ func (p *Provider) observe(ctx context.Context, o metric.Observer) error {
 	src.observeDuties(s)
 	p.observeChains(ctx, s, src)
 	p.observeStranded(ctx, s, src)
+	p.observeMirror(ctx, s, src)
 	src.observeStores(s)
 	src.observeCache(s)
 	return nil

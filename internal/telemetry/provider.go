@@ -41,11 +41,13 @@ type Provider struct {
 	sources  atomic.Pointer[Sources]
 	chains   chainsLook
 	stranded catalogLook[stranded.Failover]
-	ins      instruments
-	push     pushState
-	labels   labelSets
-	began    time.Time // from when on counters count
-	closing  sync.Once
+
+	mirrorAges catalogLook[float64] // in seconds
+	ins        instruments
+	push       pushState
+	labels     labelSets
+	began      time.Time // from when on counters count
+	closing    sync.Once
 }
 
 // Start makes the meters, and begins to push if there is somewhere to push to: whether
@@ -65,7 +67,7 @@ func Start(ctx context.Context, cfg Config) (*Provider, error) {
 	}
 	p := &Provider{cfg: cfg, reg: prometheus.NewRegistry(), began: time.Now()}
 	p.sources.Store(&Sources{})
-	p.chains.now, p.stranded.now = cfg.Now, cfg.Now
+	p.chains.now, p.stranded.now, p.mirrorAges.now = cfg.Now, cfg.Now, cfg.Now
 	where := cfg.endpoints()
 	res := p.resource(ctx)
 	readers, err := p.readers(ctx, where)
@@ -156,6 +158,7 @@ func (p *Provider) Close(ctx context.Context) error {
 		both.Wait()
 		p.chains.close()
 		p.stranded.close()
+		p.mirrorAges.close()
 	})
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/internal/objcache/instance"
 	"github.com/strandline/strandline/internal/otlp"
@@ -92,6 +93,18 @@ func value(t *testing.T, families map[string]*dto.MetricFamily, name string, lab
 	return 0
 }
 
+// mirrorAt is an enabled mirror whose oldest piece is 45 seconds old.
+type mirrorAt struct {
+	mirrortable.None
+	now time.Time
+}
+
+func (mirrorAt) Known() mirrortable.Mode { return mirrortable.Enabled }
+
+func (m mirrorAt) Status(context.Context) (mirrortable.Status, error) {
+	return mirrortable.Status{Enabled: true, Now: m.now, Extents: []mirrortable.Extent{{Oldest: m.now.Add(-45 * time.Second)}, {Oldest: m.now}}}, nil
+}
+
 // shards is a writer at one moment.
 type shards []localtier.ShardStatus
 
@@ -121,6 +134,7 @@ func everything(t *testing.T, now time.Time) Sources {
 		Chain: segment.Chain{Epoch: 1, Shard: 2}, State: localtier.StateLeaseLost, Term: 3, NextSeq: 100, LeaseEnd: now.Add(-time.Second),
 		UnpublishedBytes: 5, UnpublishedSegments: 1, Unabsorbed: 40, UnabsorbedSince: now.Add(-90 * time.Second), Behind: now.Add(-time.Minute),
 		Consumers: []localtier.ConsumerStatus{{Name: "a", Lag: 7}, {Name: "b", Lag: 9}}, Hydrated: 1, HydrateTotal: 2, Owed: 4, Corrupt: 1, LastAbsorbed: now,
+		MirrorAcks: 21, MirrorFallbacks: 22, MirrorBytes: 23,
 		Log: wal.Metrics{Frames: 11, Syncs: 3, SyncTime: time.Second, SyncBuckets: []int64{1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0}, Checkpoint: wal.Offset{Segment: 6, Byte: 7}},
 	}
 	sum := auditor.Summary{
@@ -138,7 +152,7 @@ func everything(t *testing.T, now time.Time) Sources {
 		{Chain: segment.Chain{Epoch: 1, Shard: 4}, AbsorbedEnd: 2, Rewritten: 2, Condemned: 2, Trimmed: 2, Closed: true},
 	}
 	return Sources{
-		Stale: func() error { return nil },
+		Stale: func() error { return nil }, Mirror: mirrorAt{now: now},
 		Ready: func() error { return nil }, Writer: func() Shards { return shards{status} }, Disk: &Disk{Dir: t.TempDir(), MinFree: 6, QuarantineMax: 8},
 		Auditor: func() auditor.Summary { return sum }, Chains: func(context.Context) ([]catalog.ChainRow, error) { return rows, nil },
 		Stranded: func(context.Context) ([]stranded.Failover, error) {

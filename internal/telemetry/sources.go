@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/objcache/instance"
 	"github.com/strandline/strandline/internal/otlp"
 	"github.com/strandline/strandline/internal/stranded"
@@ -15,7 +16,7 @@ import (
 
 // Sources are what a process gives to be looked at. A nil one is not there, and its
 // metrics are not served. Each may be called at any time, by several at once, and asks
-// neither the bucket nor the catalog, but for Chains and Stranded.
+// neither the bucket nor the catalog, but for Chains, Stranded and Mirror.
 type Sources struct {
 	// Ready is what /readyz says.
 	Ready func() error
@@ -33,6 +34,8 @@ type Sources struct {
 	// Chains and Stranded read the catalog; each is called at most every 15 seconds.
 	Chains   func(ctx context.Context) ([]catalog.ChainRow, error)
 	Stranded func(ctx context.Context) ([]stranded.Failover, error)
+	// Mirror is asked for its status as often, and only if Chains is set and mirroring is enabled.
+	Mirror mirrortable.Store
 	// Pool of the catalog's connections.
 	Pool func() catalog.Pool
 	// Stores are all that this process asks. Several around one bucket are one store.

@@ -12,6 +12,12 @@ func writerTable() []Group {
 	return []Group{
 		{Title: "Write-ahead log", From: from, Metrics: walTable()},
 		{Title: "Owned shards", From: from, Metrics: shardTable()},
+		{Title: "Mirror", From: from, Metrics: []Metric{
+			{Name: "strandline_mirror_enabled", Kind: Gauge, Unit: None, Help: "1 while mirroring is enabled in the catalog, as this writer last saw it."},
+			{Name: "strandline_mirror_acks_total", Kind: Counter, Unit: None, Labels: chainLabels, Help: "Appends with ack=mirrored that needed no early upload."},
+			{Name: "strandline_mirror_fallbacks_total", Kind: Counter, Unit: None, Labels: chainLabels, Help: "Appends with ack=mirrored that fell back to an upload, as for ack=shared. All do while mirroring is disabled."},
+			{Name: "strandline_mirror_bytes", Kind: Gauge, Unit: Bytes, Labels: chainLabels, Help: "Bytes of unpublished rows that this writer keeps in the catalog. --mirror-max limits their sum."},
+		}},
 		{Title: "OTLP ingestion", From: from, Metrics: []Metric{
 			{Name: "strandline_otlp_requests_total", Kind: Counter, Unit: None, Labels: []string{"outcome"}, Help: "HTTP and gRPC requests: taken (accepted), partial (some records rejected), refused (permanent error), later (retryable error)."},
 			{Name: "strandline_otlp_deduplicated_records_total", Kind: Counter, Unit: None, Help: "Log records of repeated requests that --otlp-deduplicate acknowledged without storing them again."},

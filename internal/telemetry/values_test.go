@@ -40,6 +40,11 @@ func TestValues(t *testing.T) {
 		want   float64
 	}{
 		{"strandline_wal_appends_total", chain, 11},
+		{"strandline_mirror_enabled", nil, 1},
+		{"strandline_mirror_acks_total", chain, 21},
+		{"strandline_mirror_fallbacks_total", chain, 22},
+		{"strandline_mirror_bytes", chain, 23},
+		{"strandline_mirror_oldest_age_seconds", nil, 45},
 		{"strandline_wal_sync_seconds", chain, 3},
 		{"strandline_wal_checkpoint_segment", chain, 6},
 		{"strandline_shard_state", append([]string{"state=lease-lost"}, chain...), 1},

@@ -1,6 +1,7 @@
 package deploycheck
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -18,6 +19,14 @@ const (
 )
 
 func one(name, labels, values string) string { return name + labels + "} " + values }
+
+func mirroring(instance, enabled, acks, fallbacks string) []string {
+	labels := `{instance="` + instance + `"`
+	return []string{
+		one("strandline_mirror_enabled", labels, enabled+constant),
+		one("strandline_mirror_acks_total", labels, acks+constant), one("strandline_mirror_fallbacks_total", labels, fallbacks+constant),
+	}
+}
 
 // stories has one of each alert; TestAlertsFire fails for an alert without.
 var stories = map[string]story{
@@ -65,6 +74,10 @@ var stories = map[string]story{
 	"StrandlineBucketVersioned": {
 		[]string{`strandline_versioned_buckets{instance="a"} 1` + constant},
 		[]string{`strandline_versioned_buckets{instance="a"} 0` + constant},
+	},
+	"StrandlineMirrorFallback": {
+		mirroring("w", "1", "0+300", "0+300"),
+		slices.Concat(mirroring("disabled", "0", "0+0", "0+300"), mirroring("busy", "1", "0+30000", "0+300"), mirroring("quiet", "1", "0+0", "0+1")),
 	},
 	"StrandlineRowsStranded": {
 		[]string{`strandline_stranded_last_safe_seq{instance="a",epoch="1",shard="0",writer="w"} 0` + constant},
