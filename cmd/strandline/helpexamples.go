@@ -108,6 +108,13 @@ func examples() map[string][]string {
 			"strandline topology set --retention interest --retain-age 168h",
 			"strandline topology set --retention keep",
 		},
+		"mirror": {
+			"strandline mirror status",
+			"strandline mirror enable --config strandline.yaml",
+		},
+		"mirror enable":  {"strandline mirror enable --config strandline.yaml --yes"},
+		"mirror disable": {"strandline mirror disable --config strandline.yaml --yes"},
+		"mirror status":  {"strandline mirror status --config strandline.yaml"},
 		"grace": {
 			"strandline grace",
 			"strandline grace --read-grace 30m --orphan-grace 2h",

@@ -9,5 +9,5 @@
 //
 // The cipher also authenticates a piece's place: its segment, byte offsets and seqs.
 //
-// The package does not decide when to send, publish or delete anything.
+// Enable and Disable switch a deployment's mirror. The package does not decide when rows are sent or published.
 package mirror

@@ -20,6 +20,7 @@ const DUTIES = {
 const EVENTS = {
   "takeover": ["", "A writer took over %."],
   "close": ["", "A topology change closed %."],
+  "mirror": ["", "An operator % the mirror."],
   "stranded": ["bad", "A failover may have left acknowledged rows of % on its old writer's disk."],
   "dismissed": ["warn", "An operator dismissed the report of rows left behind in %."],
   "fenced": ["warn", "The writer of % was replaced and stopped."],
