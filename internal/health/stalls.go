@@ -88,7 +88,7 @@ func (r StallReporter) Run(ctx context.Context) error {
 		stalls := r.sample()
 		if len(stalls) > logged {
 			for _, s := range stalls {
-				r.Logger.Error("background work has stalled", "problem", s.problem().What)
+				r.Logger.Warn("background work has stalled", "problem", s.problem().What)
 			}
 		}
 		if logged = len(stalls); logged > 0 || stored {

@@ -2,9 +2,11 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/powercut"
@@ -25,6 +27,38 @@ func (c Config) WithBrokers() Config {
 	c.Rates.Wait, c.Rates.Crash = 3, 0
 	c.Rates.AwayCatalogMax, c.Rates.AwayStoreMax = 15*time.Second, 15*time.Second
 	return c
+}
+
+// WithProbes is WithBrokers, with writers that check each other's addresses before a shard moves.
+func (c Config) WithProbes() Config {
+	c = c.WithBrokers()
+	c.probes = true
+	return c
+}
+
+// runID identifies a writer's process, and is empty in a run without probes.
+func (p *process) runID() string {
+	if !p.sim.cfg.probes {
+		return ""
+	}
+	return fmt.Sprint(p.name, "/", p.life)
+}
+
+// probing returns the context for opening the process's writer.
+func (p *process) probing(ctx context.Context) context.Context {
+	if !p.sim.cfg.probes {
+		return ctx
+	}
+	remote := &httpapi.Remote{Transport: transport{p}}
+	return assign.WithNetwork(ctx, assign.Network{Run: p.runID(), Identify: func(ctx context.Context, address string) (string, error) {
+		run, err := remote.Identify(ctx, address)
+		if err == nil {
+			p.hit("probe fine")
+		} else {
+			p.hit("probe failed")
+		}
+		return run, err
+	}})
 }
 
 // startCallers begins the clients, and draws the faults that they must meet in every run.
@@ -94,7 +128,7 @@ func (p *process) listen(ctx context.Context) (serve func(*localtier.Writer, cat
 	b := parts.New(broker.RoleWriter, broker.Options{
 		Logger: p.log(), Remote: remote, AutoAddress: p.name, Hold: brokerHold, FollowPoll: followPoll, Stopping: ctx.Done(),
 	})
-	l := &listener{p: p, handler: httpapi.Handler(httpapi.Deps{Broker: b, Remote: remote, Logger: p.log()})}
+	l := &listener{p: p, handler: httpapi.Handler(httpapi.Deps{Broker: b, Remote: remote, Run: p.runID(), Logger: p.log()})}
 	serve = func(w *localtier.Writer, t catalog.Topology) {
 		b.Serve(s.cfg.Hooks.writer(recordingWriter{w, p, p.machine.life}), t)
 		s.mu.Lock()

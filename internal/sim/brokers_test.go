@@ -20,7 +20,7 @@ func TestBrokers(t *testing.T) {
 		seeds = 2
 	}
 	for n := *from; n < *from+seeds; n++ {
-		cfg := sim.Default(n).WithBrokers()
+		cfg := sim.Default(n).WithProbes()
 		if *show {
 			cfg.Trace = os.Stdout
 		}
@@ -41,7 +41,7 @@ func TestBrokers(t *testing.T) {
 	}
 	for _, what := range coverage.Missing([]string{
 		"broker forwarded append fine", "broker forwarded pull fine", "broker forwarded ack fine", "broker forwarded read fine",
-		"broker read at the owner", "broker follow fine", "broker follow forked", "handover", "slow failover", "row lost with its disk",
+		"broker read at the owner", "broker follow fine", "broker follow forked", "probe fine", "probe failed", "handover", "slow failover", "row lost with its disk",
 	}) {
 		t.Errorf("no seed had: %s", what)
 	}

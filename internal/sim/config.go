@@ -59,6 +59,7 @@ type Config struct {
 	incident incident // nil: none
 	// brokers: writers serve HTTP to clients and to each other.
 	brokers bool
+	probes  bool // see WithProbes
 	// deletes: their clients are deleteCallers.
 	deletes bool
 	// takerDelay widens the windows before and after a taker's claim.
