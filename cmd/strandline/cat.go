@@ -21,7 +21,7 @@ import (
 // whereRowsComeFrom is part of the help of the commands that read.
 const whereRowsComeFrom = "With a data directory, reads the bucket and asks the running writer for rows that are not uploaded yet. " +
 	"If it cannot, it warns that recent rows may be missing. With no deployment in the current directory, it uses the same server " +
-	"as append. With --catalog and --store, it reads only uploaded rows."
+	"as append. With --catalog and --store, it reads only uploaded and mirrored rows."
 
 func (a *app) catCommand() *cobra.Command {
 	var r readFlags
@@ -33,7 +33,7 @@ func (a *app) catCommand() *cobra.Command {
 			" diverged from that position after a takeover.\n\n" +
 			"--since and --until filter by row timestamp; timestamps need not be in order. --tail takes the last rows that match, " +
 			"and --from now starts after the last row. --follow continues across restarts and takeovers. " +
-			"Without the owner it polls the catalog every second.",
+			"Without the owner it polls the catalog every second, or every 100 ms for mirrored rows.",
 	}
 	cmd.Flags().IntVar(&r.tail, "tail", 0, "start this many rows before the end")
 	return a.streamReadCommand(cmd, &r, "tail")

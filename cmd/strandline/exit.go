@@ -72,6 +72,7 @@ var byKind = []struct {
 	{catalog.ErrNoSpace, exitUnavailable},
 	{localtier.ErrLeaseLost, exitUnavailable},
 	{localtier.ErrUnpublished, exitUnavailable},
+	{broker.ErrMirroredRows, exitUnavailable},
 	{objstore.ErrUnavailable, exitUnavailable},
 	{objstore.ErrAmbiguous, exitUnavailable},
 	{objstore.ErrConflict, exitUnavailable}, // another operation was in the way

@@ -219,22 +219,29 @@ func (o *ownerFirst) search(ctx context.Context, header http.Header) (_ *url.URL
 	if err != nil {
 		return nil, err
 	}
-	tried := map[string]bool{}
+	failed := map[string]error{} // by owner
 	for _, origin := range origins {
+		var why error
 		switch {
-		case origin.Complete(), tried[origin.Owner]:
+		case origin.Term != 0, origin.Published:
+			continue
 		case !origin.Leased:
-			cause = fmt.Errorf("the writer of shard %d stopped before it uploaded everything; restart it, or see strandline status", origin.Chain.Shard)
+			why = fmt.Errorf("the writer of shard %d stopped before it uploaded everything; restart it, or see strandline status", origin.Chain.Shard)
 		case origin.Owner == "":
-			cause = fmt.Errorf("the writer of shard %d has no address, so it is probably a program that embeds Strandline; its rows appear once they are uploaded", origin.Chain.Shard)
+			why = fmt.Errorf("the writer of shard %d has no address, so it is probably a program that embeds Strandline; its rows appear once they are uploaded", origin.Chain.Shard)
+		case failed[origin.Owner] != nil:
+			why = failed[origin.Owner]
 		default:
-			tried[origin.Owner] = true
 			address := strings.TrimSuffix(origin.Owner, "/")
-			if err := probeWriter(ctx, o.remote, o.broker.Deployment(), address, access.Read, header); err != nil {
-				cause = fmt.Errorf("cannot query the writer at %s: %w", address, err)
-				continue
+			err := probeWriter(ctx, o.remote, o.broker.Deployment(), address, access.Read, header)
+			if err == nil {
+				return url.Parse(address)
 			}
-			return url.Parse(address)
+			why = fmt.Errorf("cannot query the writer at %s: %w", address, err)
+			failed[origin.Owner] = why
+		}
+		if !origin.Complete() {
+			cause = why
 		}
 	}
 	return nil, cause

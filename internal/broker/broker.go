@@ -73,6 +73,7 @@ type Broker struct {
 	deployment  segment.UUID
 	shardCounts shardCounts
 	tips        tips
+	mirrorTails mirrorTails
 	feeds       feeds
 	watchers    watchers
 	sharedRefs  sharedRefs
@@ -112,6 +113,7 @@ func (p Parts) New(role Role, o Options) *Broker {
 	b.watchers.byLog, b.feeds.catalog = map[localLog]*watcher{}, p.Catalog
 	b.inspector, b.mirror = p.Inspector, mirror.NewSource(p.Catalog, p.Classes)
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
+	b.mirrorTails = mirrorTails{source: b.mirror, catalog: p.Catalog, polls: &b.tips.polls, byChain: map[segment.Chain]*polledChain{}}
 	b.feeds.catchUps.slots, b.feeds.tipLoads.slots = make(chan struct{}, MaxCatchUps), make(chan struct{}, maxTipLoads)
 	if o.Remote != nil {
 		b.peers = newPeers(b)

@@ -17,7 +17,7 @@ import (
 )
 
 // Cursors returns a page of cursors, and q.After for the next page. Their lag includes the
-// unpublished rows on this process's disk.
+// unpublished rows on this process's disk, or else the mirrored ones.
 func (s *Session) Cursors(ctx context.Context, q streamops.CursorQuery) (_ []streamops.CursorStatus, next string, _ error) {
 	if err := s.Authorize(access.Read); err != nil {
 		return nil, "", err
@@ -33,13 +33,20 @@ func (s *Session) Cursors(ctx context.Context, q streamops.CursorQuery) (_ []str
 func (b *Broker) countLocal(ctx context.Context, stream string, from segment.Pos) int64 {
 	log := b.streamLog(stream)
 	if !log.exists() {
-		return 0
+		return b.countMirrored(ctx, stream, from)
 	}
 	first, next, err := log.span(ctx)
 	if from = later(from, log.pos(first)); err != nil || from.Epoch != log.chain.Epoch || from.Seq >= next {
 		return 0
 	}
 	n, _ := streamops.Count(log.epoch.diskRows(ctx, stream, from.Seq, next-1))
+	return n
+}
+
+func (b *Broker) countMirrored(ctx context.Context, stream string, from segment.Pos) (n int64) {
+	if b.mirrors(ctx) {
+		n, _ = streamops.Count(b.reader.RowsWithin(ctx, stream, from, coldload.Bounds{}))
+	}
 	return n
 }
 
@@ -187,7 +194,28 @@ func (s *Session) AckCursor(ctx context.Context, id streamops.CursorID, row Posi
 		}
 		localEnd = log.token(max(end, 1) - 1)
 	}
-	return s.streams.Ack(ctx, id, last, localEnd)
+	if next, err = s.streams.Ack(ctx, id, last, localEnd); localEnd.Term != 0 || !errors.Is(err, catalog.ErrBeyondTip) {
+		return next, err
+	}
+	return s.ackMirrored(ctx, id, last, err)
+}
+
+// ackMirrored acknowledges a row that was not published, if it is mirrored or published by now.
+func (s *Session) ackMirrored(ctx context.Context, id streamops.CursorID, last segment.Token, beyondTip error) (next segment.Pos, _ error) {
+	if !s.mirrors(ctx) {
+		return next, beyondTip
+	}
+	chain, err := (&streamSource{s.epoch, id.Stream}).chain(ctx, last.Epoch)
+	if errors.Is(err, ErrInvalid) {
+		return next, beyondTip
+	} else if err != nil {
+		return next, err
+	}
+	end, err := s.mirroredEnd(ctx, chain)
+	if err != nil {
+		return next, err
+	}
+	return s.streams.Ack(ctx, id, last, end)
 }
 
 // ResetCursor creates or moves a cursor so that it continues at a position, and returns that
@@ -214,7 +242,11 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 	if err := s.checkToken(ctx, id.Stream, to); err != nil {
 		return next, err
 	}
-	return s.streams.ResetCursor(ctx, id, to.Pos)
+	next, err = s.streams.ResetCursor(ctx, id, to.Pos)
+	if paused == nil && isAny(err, catalog.ErrBeyondTip, catalog.ErrNotFound) {
+		err = cmp.Or(s.checkAbsorbed(ctx, id.Stream), err)
+	}
+	return next, err
 }
 
 func (b *Broker) checkToken(ctx context.Context, stream string, p Position) error {

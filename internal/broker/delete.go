@@ -22,6 +22,7 @@ type DeleteOptions struct {
 	// Purge schedules the early removal of a deleted stream's rows from the bucket.
 	Purge bool
 	// Force proceeds without an owner that cannot be reached. Its unpublished rows may return.
+	// It never skips mirrored rows.
 	Force bool
 }
 

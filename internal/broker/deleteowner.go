@@ -15,7 +15,7 @@ import (
 
 // A delete changes only the catalog, so it is final only if the catalog has every acknowledged row
 // and no append comes in between. The shard's owner ensures both. Without an owner, the last one
-// must be known to have published everything.
+// must be known to have published everything. Mirrored rows have their own rule; see mirrored.go.
 
 // ErrUnpublished means that a shard may have acknowledged rows that a delete would miss.
 var ErrUnpublished = errors.New("a shard may have unpublished rows")
@@ -31,7 +31,7 @@ type holder struct {
 type holderState int
 
 const (
-	heldByNobody holderState = iota // the catalog has every row
+	heldByNobody holderState = iota // every row is published or mirrored
 	heldHere
 	heldByPeer     // a process with a lease and an address
 	heldByEmbedded // a process with a lease and no address
@@ -132,14 +132,17 @@ func (s *Session) pause(ctx context.Context, name string, prefix bool) (shards [
 // the catalog has every row.
 func (s *Session) reachHolder(ctx context.Context, stream string, paused, force bool) (h holder, unreachable bool, err error) {
 	switch h, err = s.streamHolder(ctx, stream, paused); {
-	case err != nil, h.state == heldHere, h.state == heldByNobody:
+	case err != nil, h.state == heldHere:
 		return h, false, err
 	case h.state == heldByPeer && !s.ownerTried(force):
 		return h, false, &localtier.NotOwnerError{Stream: stream, Shard: h.chain.Shard, Owner: h.owner}
 	case h.state == heldByEmbedded && s.Owns(h.chain):
 		return h, false, fmt.Errorf("%w: shard %d is moving to a new epoch; retry", ErrBusy, h.chain.Shard)
 	}
-	return h, true, nil
+	if err := s.checkAbsorbed(ctx, stream); err != nil {
+		return h, false, err
+	}
+	return h, h.state != heldByNobody, nil
 }
 
 // withAllRows runs change while the catalog has every acknowledged row of a stream and none is

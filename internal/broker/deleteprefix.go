@@ -93,6 +93,9 @@ func (d *prefixDeletion) count(ctx context.Context) error {
 	}
 	d.q.Force = d.q.Force || d.role != RoleCommand // a server lists the shards that it cannot reach
 	delegated, _, err := d.delegate(ctx, holders)
+	if err == nil {
+		err = d.checkPrefixAbsorbed(ctx, slices.Concat(delegated, d.out.Owned))
+	}
 	return cmp.Or(err, d.countIn(ctx, delegated, false))
 }
 
@@ -166,7 +169,7 @@ func (d *prefixDeletion) attempt(ctx context.Context) error {
 	}
 	if d.q.OwnedOnly {
 		err = d.deleteIn(ctx, d.out.Owned, true)
-	} else {
+	} else if err = d.checkPrefixAbsorbed(ctx, slices.Concat(delegated, d.out.Owned)); err == nil {
 		err = d.deleteIn(ctx, delegated, false)
 	}
 	if err != nil {

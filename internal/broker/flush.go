@@ -174,7 +174,7 @@ func (f *flushing) checkUnserved(ctx context.Context, rows []catalog.ChainRow) e
 		// Only a claim confirms a flush. A static writer of an older release keeps no mark.
 		if shard, err := f.peers.broker.withClaim(ctx, &row); err != nil {
 			return err
-		} else if shard.Published() {
+		} else if shard.Published() && !f.peers.broker.mayHaveMirrored(ctx, row.Chain) {
 			continue
 		}
 		if f.requires(ctx, strings.TrimSuffix(row.Address, "/")) {

@@ -16,8 +16,8 @@ import (
 
 // A follower works in rounds. At the chain's owner a round reads the local log, and on another
 // writer it reads the bucket and then the owner. Either way it goes on with the new rows that all
-// followers share (live.go). Without an owner to read from, a round reads the bucket and waits for
-// the next poll of the catalog. A follower keeps its position and, while that depends on
+// followers share (live.go). Without an owner to read from, a round reads the bucket and the
+// mirror, and waits for the next poll of either. A follower keeps its position and, while that depends on
 // unpublished rows, a token that shows whether a takeover dropped them.
 
 const (
@@ -77,6 +77,9 @@ type follower struct {
 	out  Sink
 	feed *feed
 
+	mirrored *mirrorWatch
+	tipAfter int64 // it needs a tip from a later poll; see mirrorTail.absorbPoll
+
 	began   time.Time
 	since   time.Time // lets the first read of the bucket skip older rows
 	minTime int64     // earlier rows are omitted
@@ -109,6 +112,8 @@ func (s *Session) follow(ctx context.Context, src source, r *Range, out Sink, re
 		Session: s, src: src, out: out, feed: feed, began: now, flushed: now,
 		since: r.Since, minTime: r.bounds().MinTime(), left: cmp.Or(r.Limit, math.MaxInt), pos: r.From, claim: r.Start,
 	}
+	f.mirrored = s.mirrorTails.watch(src.stream())
+	defer f.mirrored.close()
 	if r.Token != nil {
 		f.claim, f.sent = r.Token, r.Token.Pos()
 	}
@@ -192,10 +197,7 @@ func (f *follower) sendRound(ctx context.Context) (fromOwner bool, err error) {
 	if l := f.relay(ctx); l != nil {
 		return f.sendRelayed(ctx, l)
 	}
-	if published, err := f.resolveClaim(ctx); err != nil || !published {
-		return false, err // the chain's owner has not published as far as this follower has read
-	}
-	return false, f.sendPublished(ctx, false)
+	return false, f.sendWithoutOwner(ctx)
 }
 
 func (f *follower) sendRow(row *Row) error {
@@ -233,7 +235,8 @@ func (f *follower) heartbeat() error {
 	return f.out.Heartbeat()
 }
 
-// wait pauses between two rounds: briefly, or until the next poll of the catalog.
+// wait pauses between two rounds: briefly, or until the next poll of the catalog, or until
+// there are new mirrored rows.
 func (f *follower) wait(ctx context.Context, briefly bool) error {
 	if err := f.flush(); err != nil {
 		return err
@@ -242,12 +245,11 @@ func (f *follower) wait(ctx context.Context, briefly bool) error {
 	if !briefly {
 		_, pause = f.tips.turn(f.src.key())
 	}
-	over := make(chan struct{})
-	defer time.AfterFunc(pause, func() { close(over) }).Stop()
-	return f.awaitClosed(ctx, over)
+	defer time.AfterFunc(pause, f.mirrored.notify).Stop()
+	return f.awaitClosed(ctx, f.mirrored.wake)
 }
 
-// awaitClosed sends heartbeats until a channel is closed.
+// awaitClosed sends heartbeats until a channel is closed or has a value.
 func (f *follower) awaitClosed(ctx context.Context, ch <-chan struct{}) error {
 	for {
 		select {

@@ -109,7 +109,7 @@ func (f *follower) tip(ctx context.Context, fresh bool) (tip, error) {
 	if fresh {
 		return f.src.tip(ctx)
 	}
-	return f.tips.get(ctx, f.src.key(), f.src.tip)
+	return f.tips.get(ctx, f.src.key(), f.tipAfter, f.src.tip)
 }
 
 // skipTrim moves the follower past a trim that deleted no row that it had yet to receive.

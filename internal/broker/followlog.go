@@ -52,16 +52,7 @@ func (f *follower) sendBefore(ctx context.Context, log localLog, next segment.Se
 		}
 	}()
 	trims := trimFilter{catalog: f.catalog, strict: f.src.failsOnTrim()}
-	row, err := Row{Term: log.term}, error(nil)
-	for row.ShardRow, err = range trims.apply(ctx, f.src.local(ctx, log, f.pos.Seq, next-1)) {
-		if err != nil {
-			return err
-		}
-		if err := f.sendRow(&row); err != nil {
-			return err
-		}
-	}
-	return nil
+	return f.sendIn(log.term, trims.apply(ctx, f.src.local(ctx, log, f.pos.Seq, next-1)))
 }
 
 // enterLog moves the follower to a log, after sending what the bucket has. It leaves f.log

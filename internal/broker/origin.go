@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/segment"
 )
@@ -21,12 +23,15 @@ type Origin struct {
 	// that its lease has not ended.
 	Owner  string
 	Leased bool
-	// Published means that the bucket is known to have every acknowledged row that was requested.
+	// Published means that no owner needs to be asked: the bucket and the mirror are known to have
+	// every acknowledged row that was requested.
 	Published bool
+	// Mirrored means the same of a chain whose owner has a lease, and may take local rows later.
+	Mirrored bool
 }
 
 // Complete reports whether a read includes every row that was acknowledged before it began.
-func (o Origin) Complete() bool { return o.Term != 0 || o.Published }
+func (o Origin) Complete() bool { return o.Term != 0 || o.Published || o.Mirrored }
 
 func (o Origin) termIn(e segment.Epoch) segment.Term {
 	if e == o.Chain.Epoch {
@@ -46,11 +51,20 @@ func (s *Session) ShardOrigin(ctx context.Context, ref ShardRef) Origin {
 	return o
 }
 
-// Incomplete returns the origins of all chains that may have rows which this process cannot read.
+// Incomplete returns the origins of all chains whose rows this process may be unable to list,
+// now or later. A listing does not read the mirror.
 func (s *Session) Incomplete(ctx context.Context) (out []Origin, _ error) {
 	rows, err := s.catalog.Chains(ctx)
+	if err != nil {
+		return nil, err
+	}
+	mirrored, err := s.mirroredChains(ctx)
 	for i := range rows {
-		if o := s.originOf(ctx, &rows[i]); !s.serves(ctx, o.Chain) && !o.Published {
+		o := s.originOf(ctx, &rows[i])
+		if slices.ContainsFunc(mirrored, func(e mirrortable.Extent) bool { return e.Chain == o.Chain }) {
+			o.Published, o.Mirrored = false, false
+		}
+		if !s.serves(ctx, o.Chain) && !o.Published {
 			out = append(out, o)
 		}
 	}
@@ -100,10 +114,11 @@ func (b *Broker) originOf(ctx context.Context, row *catalog.ChainRow) Origin {
 	}
 	o := Origin{Chain: row.Chain, Owner: row.Address, Leased: time.Now().Before(row.LeaseEnd)}
 	o.Published = !o.Leased && b.leftNoRows(ctx, row)
+	o.Mirrored = o.Leased && b.mirrors(ctx) && b.leftNoRows(ctx, row)
 	return o
 }
 
-// leftNoRows reports whether a chain's last owner published every row that it acknowledged.
+// leftNoRows reports whether a chain's last owner published or mirrored every row that it acknowledged.
 func (b *Broker) leftNoRows(ctx context.Context, row *catalog.ChainRow) bool {
 	shard, err := b.withClaim(ctx, row)
 	if err != nil || shard.Published() || shard.Current() {

@@ -46,10 +46,11 @@ type followed struct {
 
 // poll is one query, for one chain or for many streams.
 type poll struct {
-	turn int64
-	done chan struct{} // closed once tips and err are set
-	tips map[string]tip
-	err  error
+	turn   int64
+	number int64         // counts all polls
+	done   chan struct{} // closed once tips and err are set
+	tips   map[string]tip
+	err    error
 }
 
 const streamKeyPrefix = "stream "
@@ -90,12 +91,16 @@ func (t *tips) turn(key string) (turn int64, left time.Duration) {
 	return int64(since / t.every), t.every - since%t.every
 }
 
-// get returns the tip as of this interval. The first caller in an interval runs the query.
-func (t *tips) get(ctx context.Context, key string, query func(context.Context) (tip, error)) (tip, error) {
+// serves reports whether a poll is of an interval, and began after another.
+func (p *poll) serves(turn, after int64) bool { return p.turn == turn && p.number > after }
+
+// get returns the tip as of this interval, and as of a poll with a higher number than after. The
+// first caller that needs a query runs it.
+func (t *tips) get(ctx context.Context, key string, after int64, query func(context.Context) (tip, error)) (tip, error) {
 	t.mu.Lock()
 	turn, _ := t.turn(key)
 	p := t.of[key].poll
-	if p != nil && p.turn == turn {
+	if p != nil && p.serves(turn, after) {
 		t.mu.Unlock()
 		select {
 		case <-p.done:
@@ -104,14 +109,13 @@ func (t *tips) get(ctx context.Context, key string, query func(context.Context) 
 			return tip{}, context.Cause(ctx)
 		}
 	}
-	p = &poll{turn: turn, done: make(chan struct{}), tips: map[string]tip{}}
-	streams := t.assign(key, p)
+	p = &poll{turn: turn, number: t.polls.Add(1), done: make(chan struct{}), tips: map[string]tip{}}
+	streams := t.assign(key, p, after)
 	t.mu.Unlock()
 	defer close(p.done)
 	// Other followers wait for the result, so the query outlives this caller.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tipTime)
 	defer cancel()
-	t.polls.Add(1)
 	if len(streams) > 1 {
 		p.err = t.findStreams(ctx, streams, p.tips)
 	} else {
@@ -122,13 +126,13 @@ func (t *tips) get(ctx context.Context, key string, query func(context.Context) 
 
 // assign makes p the poll of key. For a stream that was polled before, p also covers all other
 // such streams, and assign returns their names. The caller holds mu.
-func (t *tips) assign(key string, p *poll) (streams []string) {
+func (t *tips) assign(key string, p *poll, after int64) (streams []string) {
 	if l := t.of[key]; l.poll == nil || !strings.HasPrefix(key, streamKeyPrefix) {
 		l.poll = p
 		return nil
 	}
 	for key, l := range t.of {
-		if name, ok := strings.CutPrefix(key, streamKeyPrefix); ok && l.poll != nil && l.poll.turn != p.turn {
+		if name, ok := strings.CutPrefix(key, streamKeyPrefix); ok && l.poll != nil && !l.poll.serves(p.turn, after) {
 			l.poll, streams = p, append(streams, name)
 		}
 	}

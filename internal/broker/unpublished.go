@@ -34,7 +34,9 @@ func (s *Session) unpublished(ctx context.Context, q *StreamQuery) (Unpublished,
 	if s.role == RoleReader {
 		incomplete, err := s.Incomplete(ctx)
 		for _, o := range incomplete {
-			all.Skipped = append(all.Skipped, o.Chain.Shard)
+			if !o.Mirrored {
+				all.Skipped = append(all.Skipped, o.Chain.Shard)
+			}
 		}
 		return all, err
 	}
@@ -96,7 +98,7 @@ func (s *Session) unpublishedAt(ctx context.Context, owner string, rows []catalo
 		}
 	}
 	for i := range rows {
-		if !s.leftNoRows(ctx, &rows[i]) {
+		if !s.leftNoRows(ctx, &rows[i]) || s.mayHaveMirrored(ctx, rows[i].Chain) {
 			got.Skipped = append(got.Skipped, rows[i].Shard)
 		}
 	}

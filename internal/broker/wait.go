@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
 )
 
 // MaxWait is the longest time for which a pull may wait.
@@ -81,26 +82,38 @@ func (w waitingPull) watch(ctx context.Context) (await func() bool, release func
 	}, sub.close
 }
 
-// watchCatalog waits for published rows. A writer stops after one poll, so that the next request
-// finds the shard's owner as soon as there is one.
+// watchCatalog waits for published or mirrored rows. A writer stops after one polling interval, so
+// that the next request finds the shard's owner as soon as there is one.
 func (w waitingPull) watchCatalog(ctx context.Context) (await func() bool, release func()) {
-	key := w.src.key()
-	release = w.tips.hold(key)
+	key, mirrored := w.src.key(), w.mirrorTails.watch(w.src.stream())
+	releaseTip := w.tips.hold(key)
 	seen, _ := w.src.tip(ctx) // after an error, the next poll differs and causes one more pull
+	var unseen segment.Seq    // the first mirrored row that no pull has followed
 	return func() bool {
-		for {
-			if _, left := w.tips.turn(key); sleep(ctx, left) != nil {
-				return false
-			}
-			if now, err := w.tips.get(ctx, key, w.src.tip); now != seen || err != nil && !errors.Is(err, catalog.ErrNotFound) {
-				seen = now
+		for began, _ := w.tips.turn(key); ; {
+			tail := mirrored.tail(ctx, w.src.newestChain())
+			from := unseen
+			if unseen = tail.next; tail.mayHave(w.src.stream(), from) {
 				return true
 			}
-			if w.Forwards() {
+			turn, left := w.tips.turn(key)
+			if turn != began || tail.absorbPoll != 0 {
+				if now, err := w.tips.get(ctx, key, tail.absorbPoll, w.src.tip); now != seen || err != nil && !errors.Is(err, catalog.ErrNotFound) && turn != began {
+					seen = now
+					return true
+				}
+			}
+			if turn != began && w.Forwards() {
+				return false
+			}
+			select {
+			case <-mirrored.wake:
+			case <-time.After(left):
+			case <-ctx.Done():
 				return false
 			}
 		}
-	}, release
+	}, func() { mirrored.close(); releaseTip() }
 }
 
 // admitRead waits for one of the reads that followers and waiting pulls may run at once.

@@ -795,7 +795,7 @@ components:
           description: Whether the response comes from the shard's owner, which also has rows not uploaded yet.
           schema: {type: string, enum: [owner_resident, non_owner_cold_load]}
         Strandline-Complete:
-          description: With non_owner_cold_load, the bucket has every acknowledged row that was requested. Without this header, recent rows may be missing.
+          description: With non_owner_cold_load, every acknowledged row that was requested is published or mirrored. Without this header, recent rows may be missing.
           schema: {type: string, enum: ["true"]}
         Strandline-Term:
           description: the owner's term

@@ -199,7 +199,7 @@ func setOrigin(w http.ResponseWriter, o broker.Origin) {
 	}
 	if o.Term == 0 {
 		h.Set(servedByHeader, byColdLoad)
-		if o.Published {
+		if o.Complete() {
 			h.Set(completeHeader, "true")
 		}
 		return

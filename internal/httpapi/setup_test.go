@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -18,6 +19,7 @@ import (
 type setup struct {
 	Writer  broker.Writer
 	Reader  broker.Reader
+	Classes objstore.Classes
 	Catalog broker.Catalog
 	Trimmer broker.Trimmer
 	Streams *streamops.Manager
@@ -51,7 +53,7 @@ func (s setup) deps() Deps {
 	if s.Remote != nil {
 		o.Remote = s.Remote
 	}
-	parts := broker.Parts{Catalog: s.Catalog, Reader: s.Reader, Trimmer: s.Trimmer, Streams: s.Streams}
+	parts := broker.Parts{Catalog: s.Catalog, Reader: s.Reader, Classes: s.Classes, Trimmer: s.Trimmer, Streams: s.Streams}
 	if s.Status != nil || s.Explain != nil {
 		parts.Inspector = inspector{&s}
 	}

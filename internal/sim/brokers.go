@@ -119,7 +119,7 @@ func (p *process) listen(ctx context.Context) (serve func(*localtier.Writer, cat
 	if err != nil {
 		return nil, nil, err
 	}
-	parts := broker.Parts{Catalog: p.catalog, Reader: reader, Trimmer: p.catalog, Streams: streamops.New(p.catalog, p.classes, reader)}
+	parts := broker.Parts{Catalog: p.catalog, Reader: reader, Classes: p.classes, Trimmer: p.catalog, Streams: streamops.New(p.catalog, p.classes, reader)}
 	remote := &httpapi.Remote{Transport: transport{p}}
 	if plant := s.cfg.Hooks.Broker; plant != nil {
 		plant(&parts, remote)

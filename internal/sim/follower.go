@@ -74,7 +74,7 @@ func (p *process) server() (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := broker.Parts{Reader: r, Catalog: p.catalog}.New(broker.RoleReader, broker.Options{Logger: p.log(), FollowPoll: followPoll})
+	b := broker.Parts{Reader: r, Catalog: p.catalog, Classes: p.classes}.New(broker.RoleReader, broker.Options{Logger: p.log(), FollowPoll: followPoll})
 	b.Serve(nil, catalog.Topology{Epoch: 1, Shards: p.sim.cfg.Shards})
 	return httpapi.Handler(httpapi.Deps{Broker: b, Logger: p.log()}), nil
 }

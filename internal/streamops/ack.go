@@ -45,7 +45,7 @@ func (m *Manager) storedCursor(ctx context.Context, id CursorID) (cursor, error)
 
 // Ack advances a cursor past the row at last, and returns the cursor's next position. It never
 // moves the cursor back. localEnd is the last durable row of the stream's shard if the caller
-// owns it. Otherwise it is zero, and only uploaded rows can be acknowledged.
+// owns it, or else its last mirrored row. If it is zero, only uploaded rows can be acknowledged.
 //
 // last.Term may be 0. If a takeover then makes the position ambiguous, the error matches
 // *catalog.ForkedError.
