@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/stall"
+	stalls "github.com/strandline/strandline/internal/stall"
 )
 
 // largeBatchRefs is the number of refs, some 30 MB of memory, above which a batch is large.
@@ -19,7 +19,7 @@ type admission struct {
 	largeRefs int
 	large     *semaphore.Weighted // held while a large batch runs
 	loading   *semaphore.Weighted // held while the refs of packs, of unknown number, are loaded
-	queue     stall.Queue         // of large
+	queue     stalls.Queue        // of large
 }
 
 func newAdmission() *admission {
