@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -38,13 +39,18 @@ func (p *process) automatic() bool {
 	return cfg.auto && p.name[0] == 'w' && (p.name != "w3" || cfg.Seed%4 != 0 || cfg.brokers)
 }
 
-// statefulCatalog is a catalog with its state store, for wrappers that override either.
+// statefulCatalog is a catalog with its state store and mirror, for wrappers that override any of them.
 type statefulCatalog struct {
 	catalog.Catalog
 	catalog.StateStore
+	mirrored catalog.Catalog
 }
 
-func stateful(c catalog.Catalog) statefulCatalog { return statefulCatalog{c, catalog.StateOf(c)} }
+func (c statefulCatalog) Mirror(ctx context.Context) (mirrortable.Store, error) {
+	return mirrortable.Of(ctx, c.mirrored)
+}
+
+func stateful(c catalog.Catalog) statefulCatalog { return statefulCatalog{c, catalog.StateOf(c), c} }
 
 // assignmentChecker sees an automatic writer's catalog calls as they are applied.
 type assignmentChecker struct {

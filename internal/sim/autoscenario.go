@@ -69,18 +69,26 @@ func (s *Sim) addMachine() *machine {
 	return m
 }
 
+// copyDisk returns a snapshot of a running machine's disk, for the machine with this name.
+func (s *Sim) copyDisk(m *machine, name string) *powercut.FS {
+	disk, files := powercut.New(), m.disk.Dump()
+	disk.Quiet()
+	for _, from := range sortedKeys(files) {
+		to := strings.Replace(from, m.name, name, 1)
+		if err := errors.Join(disk.MkdirAll(filepath.Dir(to)), disk.WriteFile(to, files[from])); err != nil {
+			s.check.violated(ruleStart, "clone %s: %v", from, err)
+		}
+	}
+	return disk
+}
+
 // clonedDisk starts a writer on a snapshot of the owner's disk. The owner then acknowledges
 // local rows that the snapshot lacks, and dies.
 func clonedDisk(s *Sim, owner *process) {
 	s.localFrom, s.check.pinnedUntil = time.Now(), s.end
 	s.in(2*time.Second, func() {
-		clone, files := s.addMachine(), owner.machine.disk.Dump()
-		for _, name := range sortedKeys(files) {
-			to := strings.Replace(name, owner.name, clone.name, 1)
-			if err := errors.Join(clone.disk.MkdirAll(filepath.Dir(to)), clone.disk.WriteFile(to, files[name])); err != nil {
-				s.check.violated(ruleStart, "clone %s: %v", name, err)
-			}
-		}
+		clone := s.addMachine()
+		clone.disk = s.copyDisk(owner.machine, clone.name)
 		s.begin(clone.name)
 	})
 	s.in(s.between(5*time.Second, 8*time.Second), func() { s.killWithLocalRows(owner) })

@@ -107,10 +107,7 @@ func (c *httpClient) outcome(what string, r *reply, codes ...string) string {
 func (c *httpClient) append() {
 	s := c.p.sim
 	c.stream = streamNames[c.rng.IntN(3)/2]
-	ack := localtier.AckLocal
-	if s.wantsShared(c.rng) {
-		ack = localtier.AckShared
-	}
+	ack := s.drawAck(c.rng)
 	path, header, tries := "rows?ack="+string(ack), http.Header{"Content-Type": {"text/plain"}}, 5
 	id := fmt.Sprintf("%s-%d", c.p.name, c.turn)
 	switch kind := c.rng.IntN(3); {

@@ -23,7 +23,7 @@ func withState(wrapper, inner catalog.Catalog) catalog.Catalog {
 	if _, ok := wrapper.(catalog.StateStore); ok {
 		return wrapper
 	}
-	return statefulCatalog{wrapper, catalog.StateOf(inner)}
+	return statefulCatalog{wrapper, catalog.StateOf(inner), inner}
 }
 
 type stepCatalog struct{ catalog.Catalog }

@@ -29,6 +29,7 @@ type checker struct {
 	doomed   map[string]bool        // keys that were condemned while an object stood there
 	lost     map[string]*content    // keys that an event took out of every bucket
 	promised promises
+	mirror   mirrorModel
 	changes  uint64
 
 	closing map[segment.Epoch]time.Time // when a reshard first marked the epoch closing
@@ -95,6 +96,7 @@ func (k *checker) after(c *call) {
 			k.refs(v)
 		}
 	})
+	k.mirrored()
 }
 
 func (k *checker) afterRequest(c *call) {
@@ -116,6 +118,9 @@ func (k *checker) afterRequest(c *call) {
 
 // written decodes what stands at a key now.
 func (k *checker) written(p *process, key string) {
+	if isMirrorKey(key) {
+		return
+	}
 	parsed, err := segment.ParseKey(key)
 	if err != nil {
 		k.violated("key-format", "key %q of no shape of ours: %v", key, err)
@@ -176,8 +181,9 @@ func (k *checker) acknowledged(p *process, recs []*record, res localtier.Result,
 		past := int(r.seq) <= len(h.rows)
 		switch {
 		case past && r.inHistory:
-		case ack == localtier.AckShared && !r.was:
-			k.violated("I8", "%s acknowledged %q as shared, at %s seq %d, where the history has %d rows and this is not among them", p.name, short(r.payload), chain, r.seq, len(h.rows))
+		case ack == localtier.AckMirrored && r.mirrored && len(k.sim.back.former) > 0: // the catalog has lost it, or the slot before it
+		case ack != localtier.AckLocal && !r.was:
+			k.violated("I8", "%s acknowledged %q as %s, at %s seq %d, where the history has %d rows and this is not among them", p.name, short(r.payload), ack, chain, r.seq, len(h.rows))
 		case !past:
 			h.waiting[r.seq] = append(h.waiting[r.seq], r)
 		}

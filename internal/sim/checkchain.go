@@ -120,19 +120,21 @@ func (k *checker) absorbed(v memory.View, row *catalog.ChainRow, id segment.ID) 
 		return
 	}
 	h := k.model.chain(row.Chain)
-	if int(slot.First) != len(h.rows)+1 {
+	next := slot.First // the history may be ahead by mirrored rows
+	if int(next) > len(h.rows)+1 || int(next) <= len(h.rows) && !k.sim.cfg.mirror {
 		k.violated("I8", "chain %s: slot %d begins at seq %d, the history ends at %d", row.Chain, id, slot.First, len(h.rows))
 		return
 	}
 	for _, r := range o.rows {
-		if int(r.seq) != len(h.rows)+1 {
-			k.violated("I8", "chain %s: slot %d has seq %d after %d", row.Chain, id, r.seq, len(h.rows))
+		if r.seq != next {
+			k.violated("I8", "chain %s: slot %d has seq %d after %d", row.Chain, id, r.seq, next-1)
 			return
 		}
-		k.happened(row.Chain, r)
+		k.extendHistory(row.Chain, r)
+		next++
 	}
-	if int(slot.Next) != len(h.rows)+1 {
-		k.violated("I8", "chain %s: slot %d is said to end before seq %d, and holds rows up to %d", row.Chain, id, slot.Next, len(h.rows))
+	if slot.Next != next {
+		k.violated("I8", "chain %s: slot %d is said to end before seq %d, and holds rows up to %d", row.Chain, id, slot.Next, next-1)
 	}
 }
 

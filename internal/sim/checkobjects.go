@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -10,6 +11,12 @@ import (
 
 // deleting holds a delete that is about to happen to I1, I2 and I4.
 func (k *checker) deleting(d *stepStore, keys []string) {
+	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
+		if isMirrorKey(key) {
+			k.mayDeleteKey(key)
+		}
+		return isMirrorKey(key)
+	})
 	k.sim.cat.View(func(v memory.View) {
 		if b := &k.sim.back; b.stale && b.behind {
 			v = b.lastValid.View() // a stale catalog can authorise nothing
@@ -80,7 +87,7 @@ func (k *checker) watched() {
 func (k *checker) isWatched(v memory.View, key string) bool {
 	parsed, err := segment.ParseKey(key)
 	if err != nil {
-		return false
+		return isMirrorKey(key)
 	}
 	switch parsed.Kind {
 	case segment.KeyStream, segment.KeyPack:

@@ -94,7 +94,7 @@ func (k *checker) linked(v memory.View, t *timeline, r *catalog.Ref) {
 	k.violated("I1", "stream %q: ref at %s in %s follows %s, the row before it is %s", r.Stream, r.FirstPos(), r.Key, r.PrevLast, before)
 }
 
-// liveRows counts a stream's rows at or above its effective live_from.
+// liveRows counts a stream's absorbed rows at or above its effective live_from.
 func (k *checker) liveRows(v memory.View, name string) int {
 	t := k.model.streams[name]
 	var from segment.Pos
@@ -109,7 +109,11 @@ func (k *checker) liveRows(v memory.View, name string) int {
 		if row := v.Chain(c); row != nil && row.WatermarkSeq > 0 {
 			first = max(first, t.find(segment.Pos{Epoch: c.Epoch, Seq: row.WatermarkSeq + 1}))
 		}
-		n += max(0, end-first)
+		absorbed := end
+		if row := v.Chain(c); row != nil {
+			absorbed = min(end, t.find(segment.Pos{Epoch: c.Epoch, Seq: row.NextSeq}))
+		}
+		n += max(0, absorbed-first)
 		i = end
 	}
 	return n

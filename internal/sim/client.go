@@ -92,10 +92,7 @@ func (c *client) append(ctx context.Context) {
 	p, s, rng := c.p, c.p.sim, c.rng
 	number := rng.IntN(len(streamNames))
 	stream := streamNames[number]
-	ack := localtier.AckLocal
-	if s.wantsShared(rng) {
-		ack = localtier.AckShared
-	}
+	ack := s.drawAck(rng)
 	n := 1 + rng.IntN(3)
 	size := 10 + rng.IntN(60)
 	if rng.IntN(6) == 0 {

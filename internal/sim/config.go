@@ -67,6 +67,9 @@ type Config struct {
 	extraDrain time.Duration // added to a reshard's drain
 	// extraStreams raises the number of streams that seals a segment.
 	extraStreams int
+	// mirror: mirroring is enabled. mirrorMax replaces the writers' default limit.
+	mirror    bool
+	mirrorMax int64
 	// calm: nothing goes wrong, and what it costs is counted.
 	calm bool
 	// gracesUnset leaves the catalog without graces, as a deployment with no flags has it.

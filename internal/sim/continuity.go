@@ -62,7 +62,7 @@ func (s *Sim) retryLastAppends(ctx context.Context, w *localtier.Writer) {
 	for _, id := range sortedKeys(s.model.lastAppends) {
 		last := s.model.lastAppends[id]
 		first := last.rows[0]
-		if first.acked != localtier.AckShared || s.check.producersDestroyed(first) {
+		if !first.isSafe() || s.check.producersDestroyed(first) {
 			continue
 		}
 		rows := make([]segment.Row, len(last.rows))

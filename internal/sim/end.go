@@ -45,6 +45,7 @@ func (s *Sim) settleAll() {
 	s.check.watched()
 	s.check.strays()
 	s.check.kept()
+	s.check.mirrorDrained()
 	s.check.erased()
 	s.check.cost()
 	s.checkContinuity()

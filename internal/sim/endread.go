@@ -63,12 +63,14 @@ func (p *process) readThrough(r *coldload.Reader, stream string) error {
 func (k *checker) kept() {
 	for i, r := range k.model.records {
 		switch {
-		case r.acked == localtier.AckShared && r.inHistory && !r.destroyed && (r.in != r.chain || r.at != r.seq):
-			k.violated("I8", "%q was acknowledged as shared at %s seq %d, but is at %s seq %d", short(r.payload), r.chain, r.seq, r.in, r.at)
+		case r.isSafe() && r.inHistory && !r.destroyed && (r.in != r.chain || r.at != r.seq):
+			k.violated("I8", "%q was acknowledged as %s at %s seq %d, but is at %s seq %d", short(r.payload), r.acked, r.chain, r.seq, r.in, r.at)
+		case r.acked == localtier.AckMirrored && r.isSafe() && r.inHistory:
+			k.tokenValid(r)
 		case r.acked == "" || r.inHistory:
 		case r.destroyed:
 			k.sim.cover.hitLocked(k.sim, "row destroyed with its object and the catalog")
-		case r.acked == localtier.AckLocal && r.life != r.machine.life:
+		case !r.isSafe() && r.life != r.machine.life:
 			k.sim.cover.hitLocked(k.sim, "row lost with its disk")
 		case k.maySkip(i):
 			k.sim.cover.hitLocked(k.sim, "deleted row not salvaged")

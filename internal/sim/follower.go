@@ -190,7 +190,7 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 			k.followedToLoss(v, p, f, end)
 		case "forked":
 			last := segment.Pos{Epoch: f.next.Epoch, Seq: f.next.Seq - 1}
-			if !k.destroyedAt(f.stream, last) || end.Forked > last.Seq {
+			if !k.destroyedAt(f.stream, last) && !k.wasDropped(f.stream, last) || end.Forked > last.Seq {
 				k.violated("I7", "%s followed %q to %s, whose last row was not destroyed: %s", p.name, f.stream, f.next, end.Detail)
 			}
 			f.next.Seq = end.Forked

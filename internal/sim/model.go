@@ -37,6 +37,8 @@ type record struct {
 	inHistory bool
 	deleted   bool          // while only a quarantine had it
 	destroyed bool          // with both its object and its catalog entry
+	mirrored  bool          // a piece has held it
+	dropped   bool          // only the mirror had it when the catalog lost commits
 	was       bool          // until the catalog was rolled back
 	in        segment.Chain // where, and at
 	at        segment.Seq
@@ -128,4 +130,9 @@ func (m *model) resent(p *process, rows []*record) {
 	for _, r := range rows {
 		r.retried = true
 	}
+}
+
+// isSafe reports whether the row's acknowledgement covers the loss of its writer's disk.
+func (r *record) isSafe() bool {
+	return r.acked == localtier.AckShared || r.acked == localtier.AckMirrored && !r.dropped
 }

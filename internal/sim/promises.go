@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/segment"
@@ -64,7 +66,7 @@ func (k *checker) promisesKept(v memory.View) {
 func (k *checker) everStored(p *process, stream string, rows []got) {
 	for _, r := range rows {
 		n, sum := k.model.stream(stream).span(r.at, r.at)
-		found := n == 1 && sum == r.sum
+		found := n == 1 && sum == r.sum || slices.Contains(k.mirror.dropped, droppedRow{past{stream, r.sum}, r.at})
 		for c, lost := range k.sim.back.lost {
 			found = found || c.Epoch == r.at.Epoch && lost[r.at.Seq] == past{stream, r.sum}
 		}

@@ -31,7 +31,7 @@ type recovery struct {
 // dropCatalog destroys the catalog.
 func (s *Sim) dropCatalog() {
 	s.note("", "catalog dropped", "")
-	s.dropDue = false
+	s.dropDue, s.back.commitsLost = false, true
 	s.recovery.dropped, s.recovery.requested = true, true
 	s.halt()
 }
@@ -169,6 +169,9 @@ func (s *Sim) adoptRebuilt() {
 		s.check.violated(ruleRebuild, "the rebuild found no epoch")
 	}
 	s.replaceCatalog(done.result, done.report.Missing)
+	if err := s.enableMirror(); err != nil {
+		s.check.violated(ruleStart, "enable mirroring: %v", err)
+	}
 }
 
 // recoverCatalog finishes a recovery after the faults. An operator who has seen no refusal

@@ -25,6 +25,8 @@ type rollback struct {
 	former []*memory.Snapshot
 	// behind is true from a rollback until a rebuild, and stale once the witness proves it.
 	behind, stale bool
+	// commitsLost is true once the catalog was rolled back or dropped.
+	commitsLost bool
 	// refused is true if the readers' check rejected the restored catalog.
 	refused bool
 	// lastValid decides which deletes are allowed while the catalog is behind and stale. It is the
@@ -95,7 +97,7 @@ func (s *Sim) rollBack() {
 	s.note("", "catalog rolled back", "")
 	s.applying.Lock()
 	b := &s.back
-	b.dueStep, b.behind = 0, true
+	b.dueStep, b.behind, b.commitsLost = 0, true, true
 	s.replaceCatalog(b.backup, nil)
 	b.lastValid = b.former[len(b.former)-1]
 	s.applying.Unlock()
@@ -106,12 +108,14 @@ func (s *Sim) rollBack() {
 func (s *Sim) replaceCatalog(with *memory.Snapshot, missing []rebuild.Missing) {
 	b := &s.back
 	b.former = append(b.former, s.cat.Snapshot())
+	s.check.dropMirrored(b.commitsLost)
 	s.cat.Restore(with)
 	s.mu.Lock()
 	s.late = slices.DeleteFunc(s.late, func(c *call) bool { return !c.store() }) // sent to the old database
 	s.mu.Unlock()
 	s.compareMarks()
 	s.check.rebase(missing)
+	s.check.mirrored()
 }
 
 // compareMarks updates back.stale from the real bucket and catalog.

@@ -185,7 +185,7 @@ func (s *script) dieBefore(p *process, prefix string, action func() error) (deli
 	})
 	s.expect(action() != nil, ruleScript, "%s succeeded without %s", p.name, prefix)
 	return func() {
-		if !s.check.broken() {
+		if s.expect(sent != nil, ruleScript, "%s never sent %s", p.name, prefix); !s.check.broken() {
 			s.took(sent, fate{kind: FaultLateApplied})
 			s.perform(sent, fate{})
 		}

@@ -173,8 +173,10 @@ func (s *Sim) found() error {
 			return err
 		}
 	}
-	_, err = p.node().Bootstrap(ctx, s.cfg.Shards)
-	return err
+	if _, err = p.node().Bootstrap(ctx, s.cfg.Shards); err != nil {
+		return err
+	}
+	return s.enableMirror()
 }
 
 // epochs are those of the catalog.

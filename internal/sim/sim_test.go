@@ -15,11 +15,12 @@ import (
 )
 
 var (
-	seeds = flag.Int("seeds", 24, "how many seeds to run; 0: until stopped")
-	from  = flag.Uint64("from", 1, "the first of them; 0: drawn at random")
-	one   = flag.Uint64("seed", 0, "run this seed alone")
-	show  = flag.Bool("show", false, "print every step")
-	logs  = flag.Bool("logs", false, "print what the processes log")
+	seeds    = flag.Int("seeds", 24, "how many seeds to run; 0: until stopped")
+	from     = flag.Uint64("from", 1, "the first of them; 0: drawn at random")
+	one      = flag.Uint64("seed", 0, "run this seed alone")
+	show     = flag.Bool("show", false, "print every step")
+	mirrored = flag.Bool("mirror", false, "enable mirroring in every seed of TestSim, not in every fifth")
+	logs     = flag.Bool("logs", false, "print what the processes log")
 )
 
 func TestMain(m *testing.M) {
@@ -90,6 +91,9 @@ func seed(t *testing.T, n uint64) sim.Result {
 	cfg := sim.Default(n)
 	if n%11 == 5 && !cfg.Rollback { // a rollback is drawn in graces, and the default one is longer than a run
 		cfg = cfg.WithGracesUnset()
+	}
+	if n%5 == 1 || *mirrored {
+		cfg = cfg.WithMirror()
 	}
 	if *show {
 		cfg.Trace = os.Stdout

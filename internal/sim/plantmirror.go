@@ -1,0 +1,211 @@
+package sim
+
+import (
+	"context"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/internal/verbs"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// Guards of the in-memory mirror.
+const (
+	guardGateClosed   memory.Guard = "mirror: acquire closes the gate"
+	guardGateAtAbsorb memory.Guard = "mirror: only an absorb opens the gate"
+	guardMirroredRows memory.Guard = "mirror: no slot passes mirrored rows"
+	guardLaterPieces  memory.Guard = "mirror: an absorb keeps later pieces"
+	guardVoidPieces   memory.Guard = "mirror: a void keeps pieces"
+	guardLatePiece    memory.Guard = "mirror: a piece of an absorbed segment"
+	guardRetiredKey   memory.Guard = "mirror: retired key"
+	guardKeyInUse     memory.Guard = "mirror: key in use"
+)
+
+// mirrorPlants are scenarios for ack=mirrored, each with a bug that it must expose.
+func mirrorPlants() []Plant {
+	plant := func(name string, actions func(*script), bugs ...func(*Config)) Plant {
+		return Plant{Name: "mirror: " + name, Rules: []Rule{ruleMirror, "I1", "I2", "I7", "I8"}, tune: mirrorScript(actions), plant: func(cfg *Config) {
+			for _, bug := range bugs {
+				bug(cfg)
+			}
+		}}
+	}
+	skip := func(g memory.Guard) func(*Config) { return func(cfg *Config) { cfg.skip(g) } }
+	noCommit := sending(func([]mirrortable.Piece) []mirrortable.Piece { return nil })
+	noReplay := inMirror(func(m mirrortable.Store) mirrortable.Store { return noExtents{m} })
+	gateAtAcquire := inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return termBegunAtAcquire{c} })
+	busy := plant("a busy gate acknowledged", diskLost, inMirror(func(m mirrortable.Store) mirrortable.Store { return ignoresBusy{m} }))
+	busy.tune = func(cfg *Config) {
+		mirrorScript(diskLost)(cfg)
+		cfg.Hooks.Catalog = func(_ string, c catalog.Catalog) catalog.Catalog {
+			return withMirror{verbs.Forward(c), func(m mirrortable.Store) mirrortable.Store { return &busyOnce{Store: m} }}
+		}
+	}
+	return []Plant{
+		plant("acknowledged before the commit", diskLost, noCommit),
+		plant("fence without replay", diskLost, noReplay, skip(guardMirroredRows)),
+		plant("acquire leaves the gate open", frozenOwnerWakes, skip(guardGateClosed)),
+		plant("gate opened at acquire, with a clone", cloneDuringUpload, gateAtAcquire, skip(guardGateAtAbsorb)),
+		plant("gate opened at acquire, with a late fence", lateFenceAfterTakeBack, gateAtAcquire, skip(guardGateAtAbsorb)),
+		plant("only the UUID of an absorbed segment compared", lateReplayAfterTakeBack, inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return assumesWholeSegment{c} })),
+		plant("no restart check", oldSnapshotRestarts, noReplay),
+		plant("predecessor skipped", rotationDuringOutage, sending(func(p []mirrortable.Piece) []mirrortable.Piece { return p[len(p)-1:] })),
+		plant("pieces keyed by their start", longerResend, inMirror(func(m mirrortable.Store) mirrortable.Store { return keyedByStart{m} })),
+		plant("next seq ignored", commitAfterAbsorb, skip(guardLatePiece)),
+		busy,
+		plant("replay without rereading", longerSlotWins, func(cfg *Config) {
+			cfg.Hooks.Requests = func(_ string, d objstore.Driver) objstore.Driver { return existsIsMine{d} }
+		}),
+		plant("absorb deletes all pieces", crashBetweenReplayedSegments, skip(guardLaterPieces)),
+		plant("void deletes pieces", corruptSlotVoided, skip(guardVoidPieces)),
+		plant("replay under the new term", diskLost, skip(guardMirroredRows), inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return absorbsInOwnTerm{c} })),
+		plant("retry answered without waiting", localAppendRetriedAsMirrored, noCommit),
+		plant("unmirrored position reported", conditionFailsThenDiskLost, noCommit),
+		plant("chain closed without replay", reshardWithDeadOwner, noReplay, skip(guardMirroredRows)),
+		plant("pieces from a later snapshot", absorbDuringRead, inMirror(func(m mirrortable.Store) mirrortable.Store { return noSnapshot{m} })),
+		plant("follower not given mirrored rows", followerCrossesAbsorb, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m} })),
+		plant("confirmed offset kept after a failover", rollbackLosesPieces, inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return noSessions{c} })),
+		plant("replay uploaded before confirming", rollbackLosesAcquire, inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return skipsWitness{c, nil} })),
+		plant("rebuild leaves gates open", rebuildWithLiveWriter, inMirror(func(m mirrortable.Store) mirrortable.Store { return noDrain{m} })),
+		plant("retired key accepted", ownerWakesAfterItsKeyIsRetired, skip(guardRetiredKey)),
+		plant("key in use retired", auditWithDeadOwner, skip(guardKeyInUse)),
+	}
+}
+
+func inCatalog(wrap func(*verbs.Forwarder) catalog.Catalog) func(*Config) {
+	return func(cfg *Config) {
+		cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(verbs.Forward(c)) }
+	}
+}
+
+func inMirror(wrap func(mirrortable.Store) mirrortable.Store) func(*Config) {
+	return inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return withMirror{c, wrap} })
+}
+
+type withMirror struct {
+	*verbs.Forwarder
+	wrap func(mirrortable.Store) mirrortable.Store
+}
+
+func (c withMirror) Mirror(ctx context.Context) (mirrortable.Store, error) {
+	store, err := c.Forwarder.Mirror(ctx)
+	return c.wrap(store), err
+}
+
+// sending stores only some pieces of each commit, and reports success for all.
+func sending(pick func([]mirrortable.Piece) []mirrortable.Piece) func(*Config) {
+	return inMirror(func(m mirrortable.Store) mirrortable.Store { return sendsSome{m, pick} })
+}
+
+type sendsSome struct {
+	mirrortable.Store
+	pick func([]mirrortable.Piece) []mirrortable.Piece
+}
+
+func (m sendsSome) Append(ctx context.Context, pieces []mirrortable.Piece) (map[segment.Chain]mirrortable.Outcome, error) {
+	_, err := m.Store.Append(ctx, m.pick(pieces))
+	return map[segment.Chain]mirrortable.Outcome{scriptChain: mirrortable.Stored}, err
+}
+
+type keyedByStart struct{ mirrortable.Store }
+
+func (m keyedByStart) Append(ctx context.Context, pieces []mirrortable.Piece) (map[segment.Chain]mirrortable.Outcome, error) {
+	stored, err := m.Read(ctx, mirrortable.Query{})
+	if err != nil {
+		return m.Store.Append(ctx, pieces)
+	}
+	return sendsSome{m.Store, func(pieces []mirrortable.Piece) []mirrortable.Piece {
+		return slices.DeleteFunc(slices.Clone(pieces), func(p mirrortable.Piece) bool {
+			return slices.ContainsFunc(stored.Pieces, func(s mirrortable.Piece) bool { return s.UUID == p.UUID && s.From == p.From })
+		})
+	}}.Append(ctx, pieces)
+}
+
+// busyOnce finds the gate locked at the first commit, as PostgreSQL does during an absorb.
+type busyOnce struct {
+	mirrortable.Store
+	tried bool
+}
+
+func (m *busyOnce) Append(ctx context.Context, pieces []mirrortable.Piece) (map[segment.Chain]mirrortable.Outcome, error) {
+	if m.tried {
+		return m.Store.Append(ctx, pieces)
+	}
+	m.tried = true
+	return map[segment.Chain]mirrortable.Outcome{scriptChain: mirrortable.Busy}, nil
+}
+
+type ignoresBusy struct{ mirrortable.Store }
+
+func (m ignoresBusy) Append(ctx context.Context, pieces []mirrortable.Piece) (map[segment.Chain]mirrortable.Outcome, error) {
+	return sendsSome{m.Store, slices.Clone[[]mirrortable.Piece]}.Append(ctx, pieces)
+}
+
+type noExtents struct{ mirrortable.Store }
+
+func (noExtents) Extents(context.Context, segment.Chain) ([]mirrortable.Extent, error) {
+	return nil, nil
+}
+
+type noDrain struct{ mirrortable.Store }
+
+func (noDrain) Drain(context.Context) error { return nil }
+
+type noPieces struct{ mirrortable.Store }
+
+func (m noPieces) Read(ctx context.Context, q mirrortable.Query) (mirrortable.Page, error) {
+	page, err := m.Store.Read(ctx, q)
+	page.Pieces = nil
+	return page, err
+}
+
+// noSnapshot does not tell a reader how far the catalog has advanced since its plan.
+type noSnapshot struct{ mirrortable.Store }
+
+func (m noSnapshot) Read(ctx context.Context, q mirrortable.Query) (mirrortable.Page, error) {
+	page, err := m.Store.Read(ctx, q)
+	page.Last, page.NextSeq = segment.Pos{}, nil
+	return page, err
+}
+
+type noSessions struct{ *verbs.Forwarder }
+
+func (noSessions) Session(context.Context) (catalog.Session, error) { return "", nil }
+
+// termBegunAtAcquire makes a writer believe that its term already has a slot.
+type termBegunAtAcquire struct{ *verbs.Forwarder }
+
+func (c termBegunAtAcquire) AcquireChain(ctx context.Context, a catalog.Acquire) (catalog.ChainRow, error) {
+	row, err := c.Forwarder.AcquireChain(ctx, a)
+	row.LastTerm = row.Term
+	return row, err
+}
+
+func (c termBegunAtAcquire) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
+	row, err := c.Forwarder.Chain(ctx, chain)
+	if row.Address == "w1" && row.Term > 1 {
+		row.LastTerm = row.Term
+	}
+	return row, err
+}
+
+// assumesWholeSegment reports the owner's three local rows as part of the replayed slot.
+type assumesWholeSegment struct{ *verbs.Forwarder }
+
+func (c assumesWholeSegment) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
+	row, err := c.Forwarder.Chain(ctx, chain)
+	if row.AbsorbedEnd == 3 && row.LastTerm == 1 {
+		row.NextSeq += 3
+	}
+	return row, err
+}
+
+type absorbsInOwnTerm struct{ *verbs.Forwarder }
+
+func (c absorbsInOwnTerm) AbsorbSlot(ctx context.Context, a catalog.Absorb) (catalog.Absorbed, error) {
+	a.Slot.Term = max(a.Slot.Term, a.CallerTerm)
+	return c.Forwarder.AbsorbSlot(ctx, a)
+}
