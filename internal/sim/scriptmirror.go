@@ -262,8 +262,8 @@ func corruptSlotVoided(s *script) {
 	_, err := s.mem.Put(context.Background(), key, strings.NewReader("not a slot"), 10, objstore.PutOptions{})
 	s.must(err)
 	s.takeOver("w2")
-	operator := s.spawn("op1")
-	s.must(operator.acceptLoss(operator.ctx, key))
+	_, err = s.cat.AcceptLoss(context.Background(), key, "")
+	s.must(err)
 }
 
 func localAppendRetriedAsMirrored(s *script) {
