@@ -7,7 +7,6 @@ import (
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -42,10 +41,7 @@ func (c *httpClient) appendIfLast() {
 	s, last := c.p.sim, "none"
 	c.stream = deletedStream
 	for n := 0; n < 8 && c.pause(200*time.Millisecond); n++ {
-		ack := localtier.AckLocal
-		if s.wantsShared(c.rng) {
-			ack = localtier.AckShared
-		}
+		ack := s.drawAck(c.rng)
 		recs := s.model.attempt(c.p, c.stream, 1, 20)
 		s.check.conditional(recs[0], last)
 		r := c.do(http.MethodPost, "rows?ack="+string(ack)+"&if_last="+last, recs[0].payload+"\n", http.Header{"Content-Type": {"text/plain"}})

@@ -47,6 +47,7 @@ func (s *Sim) drawAck(rng *rand.Rand) localtier.Ack {
 // mirrorModel is what the checker knows of the mirror.
 type mirrorModel struct {
 	table   mirrortable.Store
+	classes objstore.Classes // without steps or faults
 	keys    *mirror.Keyring
 	rows    map[pieceID][]slotRow
 	dropped []droppedRow // were only in the mirror when the catalog lost commits
@@ -72,7 +73,8 @@ func (s *Sim) enableMirror() error {
 		return err
 	}
 	m := &s.check.mirror
-	m.keys, m.rows = mirror.NewKeyring(objstore.Classes{string(segment.ClassStandard): {store}}), map[pieceID][]slotRow{}
+	m.classes = objstore.Classes{string(segment.ClassStandard): {store}}
+	m.keys, m.rows = mirror.NewKeyring(m.classes), map[pieceID][]slotRow{}
 	if m.table, err = s.cat.Mirror(context.Background()); err != nil {
 		return err
 	}

@@ -30,12 +30,7 @@ func runClean(t *testing.T, cfg Config) {
 // TestMirrorScenarios runs each scenario without a bug. TestPlants adds the bugs.
 func TestMirrorScenarios(t *testing.T) {
 	t.Parallel()
-	scenarios := []Plant{
-		{Name: "disk fills", tune: mirrorScript(diskFills)},
-		{Name: "interleaved local rows", tune: mirrorScript(interleavedLocalRows)},
-		{Name: "long bucket outage", tune: mirrorScript(longBucketOutage)},
-	}
-	for _, p := range append(scenarios, mirrorPlants()...) {
+	for _, p := range mirrorPlants() {
 		t.Run(strings.TrimPrefix(p.Name, "mirror: "), func(t *testing.T) {
 			t.Parallel()
 			runClean(t, p.Tuned(Default(1)))
@@ -43,7 +38,7 @@ func TestMirrorScenarios(t *testing.T) {
 	}
 }
 
-// TestMirrorWithAutoWriters covers failovers and, in every second seed, clients of brokers.
+// TestMirrorWithAutoWriters covers failovers, clients of brokers, and deletes.
 // TestSim mirrors with fixed writers.
 func TestMirrorWithAutoWriters(t *testing.T) {
 	t.Parallel()
@@ -54,11 +49,8 @@ func TestMirrorWithAutoWriters(t *testing.T) {
 	for n := *mirrorFrom; n < *mirrorFrom+seeds; n++ {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
-			cfg := Default(n).WithAutoWriters()
-			if n/2%2 == 1 {
-				cfg = Default(n).WithBrokers()
-			}
-			runClean(t, cfg.WithMirror())
+			with := []func(Config) Config{Config.WithAutoWriters, Config.WithBrokers, Config.WithDeletes}[n/4%3]
+			runClean(t, with(Default(n)).WithMirror())
 		})
 	}
 }

@@ -2,12 +2,17 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/verbs"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -27,7 +32,7 @@ const (
 // mirrorPlants are scenarios for ack=mirrored, each with a bug that it must expose.
 func mirrorPlants() []Plant {
 	plant := func(name string, actions func(*script), bugs ...func(*Config)) Plant {
-		return Plant{Name: "mirror: " + name, Rules: []Rule{ruleMirror, "I1", "I2", "I7", "I8"}, tune: mirrorScript(actions), plant: func(cfg *Config) {
+		return Plant{Name: "mirror: " + name, Rules: []Rule{ruleMirror, ruleDelete, "I1", "I2", "I7", "I8"}, tune: mirrorScript(actions), plant: func(cfg *Config) {
 			for _, bug := range bugs {
 				bug(cfg)
 			}
@@ -50,8 +55,11 @@ func mirrorPlants() []Plant {
 		plant("acquire leaves the gate open", frozenOwnerWakes, skip(guardGateClosed)),
 		plant("gate opened at acquire, with a clone", cloneDuringUpload, gateAtAcquire, skip(guardGateAtAbsorb)),
 		plant("gate opened at acquire, with a late fence", lateFenceAfterTakeBack, gateAtAcquire, skip(guardGateAtAbsorb)),
-		plant("only the UUID of an absorbed segment compared", lateReplayAfterTakeBack, inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return assumesWholeSegment{c} })),
+		plant("only the UUID of an absorbed segment compared", lateReplayAfterTakeBack, inCatalogOf("w1", func(c *verbs.Forwarder) catalog.Catalog { return assumesWholeSegment{c} })),
 		plant("no restart check", oldSnapshotRestarts, noReplay),
+		plant("unsynced bytes sent", diskFills, editingFrames(addUnsyncedFrame)),
+		plant("only mirrored frames sent", interleavedLocalRows, editingFrames(dropLocalFrame)),
+		plant("acknowledged at the cap", longBucketOutage, answeredLocally(isNearCap)),
 		plant("predecessor skipped", rotationDuringOutage, sending(func(p []mirrortable.Piece) []mirrortable.Piece { return p[len(p)-1:] })),
 		plant("pieces keyed by their start", longerResend, inMirror(func(m mirrortable.Store) mirrortable.Store { return keyedByStart{m} })),
 		plant("next seq ignored", commitAfterAbsorb, skip(guardLatePiece)),
@@ -62,23 +70,96 @@ func mirrorPlants() []Plant {
 		plant("absorb deletes all pieces", crashBetweenReplayedSegments, skip(guardLaterPieces)),
 		plant("void deletes pieces", corruptSlotVoided, skip(guardVoidPieces)),
 		plant("replay under the new term", diskLost, skip(guardMirroredRows), inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return absorbsInOwnTerm{c} })),
-		plant("retry answered without waiting", localAppendRetriedAsMirrored, noCommit),
-		plant("unmirrored position reported", conditionFailsThenDiskLost, noCommit),
+		plant("retry answered without waiting", localAppendRetriedAsMirrored, answeredLocally(func(_ broker.Writer, o localtier.AppendOptions) bool { return o.Producer.ID != "" })),
+		plant("unmirrored position reported", conditionFailsThenDiskLost, answeredLocally(func(_ broker.Writer, o localtier.AppendOptions) bool { return o.IfLast == "none" })),
 		plant("chain closed without replay", reshardWithDeadOwner, noReplay, skip(guardMirroredRows)),
 		plant("pieces from a later snapshot", absorbDuringRead, inMirror(func(m mirrortable.Store) mirrortable.Store { return noSnapshot{m} })),
-		plant("follower not given mirrored rows", followerCrossesAbsorb, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m} })),
+		plant("follower not given mirrored rows", followerCrossesAbsorb, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".poll"} })),
+		plant("delete without waiting", deleteWithDeadOwner, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".checkAbsorbed"} })),
 		plant("confirmed offset kept after a failover", rollbackLosesPieces, inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return noSessions{c} })),
-		plant("replay uploaded before confirming", rollbackLosesAcquire, inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return skipsWitness{c, nil} })),
-		plant("rebuild leaves gates open", rebuildWithLiveWriter, inMirror(func(m mirrortable.Store) mirrortable.Store { return noDrain{m} })),
+		plant("replay uploaded before confirming", rollbackLosesAcquire, inCatalogOf("w2", func(c *verbs.Forwarder) catalog.Catalog { return skipsWitness{c, catalog.ErrNoState} })),
 		plant("retired key accepted", ownerWakesAfterItsKeyIsRetired, skip(guardRetiredKey)),
 		plant("key in use retired", auditWithDeadOwner, skip(guardKeyInUse)),
 	}
 }
 
 func inCatalog(wrap func(*verbs.Forwarder) catalog.Catalog) func(*Config) {
+	return inCatalogOf("", wrap)
+}
+
+// inCatalogOf wraps the catalog of the processes whose names have a prefix.
+func inCatalogOf(prefix string, wrap func(*verbs.Forwarder) catalog.Catalog) func(*Config) {
 	return func(cfg *Config) {
-		cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(verbs.Forward(c)) }
+		cfg.Hooks.Above = func(name string, c catalog.Catalog) catalog.Catalog {
+			if !strings.HasPrefix(name, prefix) {
+				return c
+			}
+			return wrap(verbs.Forward(c))
+		}
 	}
+}
+
+// answeredLocally acknowledges the appends that match after their fsync alone.
+func answeredLocally(match func(broker.Writer, localtier.AppendOptions) bool) func(*Config) {
+	return func(cfg *Config) {
+		cfg.Hooks.Writer = func(w broker.Writer) broker.Writer { return skipsMirror{w, match} }
+	}
+}
+
+type skipsMirror struct {
+	broker.Writer
+	match func(broker.Writer, localtier.AppendOptions) bool
+}
+
+func (w skipsMirror) AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error) {
+	if w.match(w.Writer, o) {
+		o.Ack = localtier.AckLocal
+	}
+	return w.Writer.AppendWith(ctx, stream, rows, o)
+}
+
+// editingFrames changes the frames of each piece after a segment's first. edit may move its start.
+func editingFrames(edit func(p *mirrortable.Piece, raw []byte) ([]byte, error)) func(*Config) {
+	return func(cfg *Config) {
+		actions := cfg.script
+		cfg.script = func(s *script) {
+			ctx, m := context.Background(), &s.check.mirror
+			key, err := mirror.CreateKey(ctx, m.table, m.classes, segment.UUID{1})
+			s.must(err)
+			sending(func(pieces []mirrortable.Piece) []mirrortable.Piece {
+				if p := pieces[0]; p.From > 0 {
+					raw, openErr := m.keys.Open(ctx, &p)
+					raw, editErr := edit(&p, raw)
+					p, err = key.Seal(p.Segment, p.From, p.First, raw)
+					s.must(errors.Join(openErr, editErr, err))
+					return []mirrortable.Piece{p}
+				}
+				return pieces
+			})(&s.cfg)
+			actions(s)
+		}
+	}
+}
+
+func isNearCap(w broker.Writer, _ localtier.AppendOptions) bool {
+	writer, ok := w.(*localtier.Writer)
+	return ok && writer.Status()[0].MirrorBytes > 1<<10
+}
+
+// dropLocalFrame omits the first frame, which has the script's three local rows.
+func dropLocalFrame(p *mirrortable.Piece, raw []byte) ([]byte, error) {
+	n := segment.FrameLen(raw)
+	p.From, p.First = p.From+n, p.First+3
+	return raw[n:], nil
+}
+
+// addUnsyncedFrame adds a row whose write then fails.
+func addUnsyncedFrame(p *mirrortable.Piece, raw []byte) ([]byte, error) {
+	batch, err := segment.AppendBatch(nil, &segment.Batch{Stream: scriptStream, First: p.Next, Rows: []segment.Row{{Payload: []byte("unsynced")}}})
+	if err != nil {
+		return nil, err
+	}
+	return segment.AppendFrame(raw, p.UUID, p.To, segment.KindBatch, 0, batch)
 }
 
 func inMirror(wrap func(mirrortable.Store) mirrortable.Store) func(*Config) {
@@ -154,11 +235,17 @@ type noDrain struct{ mirrortable.Store }
 
 func (noDrain) Drain(context.Context) error { return nil }
 
-type noPieces struct{ mirrortable.Store }
+// noPieces hides all pieces from one function.
+type noPieces struct {
+	mirrortable.Store
+	caller string
+}
 
 func (m noPieces) Read(ctx context.Context, q mirrortable.Query) (mirrortable.Page, error) {
 	page, err := m.Store.Read(ctx, q)
-	page.Pieces = nil
+	if calledFrom(m.caller) {
+		page.Pieces = nil
+	}
 	return page, err
 }
 

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/powercut"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
@@ -78,7 +80,7 @@ func (s *script) try(p *process, o localtier.AppendOptions, recs []*record) erro
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, time.Minute)
 	defer cancel()
-	res, err := p.writer.Load().AppendWith(ctx, scriptStream, rows, o)
+	res, err := s.cfg.Hooks.writer(p.writer.Load()).AppendWith(ctx, scriptStream, rows, o)
 	if err == nil {
 		s.check.acknowledged(p, recs, res, o.Ack)
 	}
@@ -146,7 +148,8 @@ func lateReplayAfterTakeBack(s *script) {
 		s.must(s.absorbNext())
 	})
 	s.must(s.open(owner))
-	s.expect(s.tryMirrored(owner) != nil, ruleMirror, "the owner continued after a shorter copy of its segment was published")
+	err := s.tryMirrored(owner)
+	s.expect(errors.Is(err, localtier.ErrFenced), ruleMirror, "a shorter copy of the owner's segment was published, and its append returned %v", err)
 	s.crash(owner)
 }
 
@@ -297,6 +300,29 @@ func reshardWithDeadOwner(s *script) {
 	time.Sleep(s.cfg.Lease)
 	operator := s.spawn("op1")
 	s.must(operator.reshard(operator.ctx, 2, true))
+}
+
+// deleteWithDeadOwner forces a delete before the failover and again after it.
+func deleteWithDeadOwner(s *script) {
+	s.loseDisk(s.mirroringOwner())
+	operator := s.spawn("op1")
+	b, err := broker.New(operator.node(), broker.RoleCommand, broker.Options{})
+	if s.must(err); err != nil {
+		return
+	}
+	b.Serve(nil, node.Newest(s.epochs()))
+	remove := func() error {
+		deleted, err := b.As(broker.Caller{}).Delete(operator.ctx, scriptStream, broker.DeleteOptions{Force: true})
+		s.expect(err != nil || deleted.LiveFrom.Seq > 6, ruleDelete, "a delete succeeded, and the stream is live from %s", deleted.LiveFrom)
+		return err
+	}
+	time.Sleep(s.cfg.Lease)
+	err = remove()
+	s.expect(errors.Is(err, broker.ErrMirroredRows), ruleScript, "the first delete returned %v", err)
+	if taker := s.publish(s.spawn("w2")); !s.check.broken() {
+		s.must(taker.writer.Load().Close(taker.ctx))
+		s.must(remove())
+	}
 }
 
 // rollbackLosesPieces requires the owner to send the lost pieces again before it acknowledges more.
