@@ -104,6 +104,18 @@ func TestUnregisteredMirrorKeyIsDeleted(t *testing.T) {
 	}
 }
 
+func TestDisableHandsAnUnregisteredKeyToTheAuditor(t *testing.T) {
+	t.Parallel()
+	x := newTier(t)
+	x.EnableMirror()
+	id := strayKey(x)
+	_, err := mirror.Disable(x.Ctx(), x.DB, x.Classes, nil)
+	x.Must(err)
+	if markers := x.Markers(catalog.DutyOrphan); len(markers) != 1 || markers[0].ID != mirror.KeyObject(id) {
+		t.Errorf("markers: %+v", markers)
+	}
+}
+
 // stalledRegistration runs a function between a key's upload and its registration.
 type stalledRegistration struct {
 	mirrortable.Store

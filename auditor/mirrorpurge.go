@@ -51,7 +51,7 @@ func (p *purge) awaitedKeys(ctx context.Context) (map[string][]mirrortable.KeyID
 	if err != nil {
 		return nil, err
 	}
-	// Keys from before a rebuild, or before mirroring was disabled, have orphan markers.
+	// The keys that a rebuild or disabling the mirror leaves behind have orphan markers.
 	list, used := p.markedKeys, table.Known() != mirrortable.Unused
 	if used || blind {
 		list = func(ctx context.Context) ([]mirrortable.KeyID, error) { return mirror.StoredKeys(ctx, p.Classes) }

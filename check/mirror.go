@@ -20,16 +20,13 @@ func (w *walk) mirrored(ctx context.Context) error {
 		return fmt.Errorf("read the mirror's status: %w", err)
 	}
 	keys := mirror.NewKeyring(w.classes)
-	for i, e := range w.mirror.Extents {
-		if i > 0 && w.mirror.Extents[i-1].Chain == e.Chain {
-			continue
-		}
-		damage, err := keys.Verify(ctx, w.cat, table, e.Chain)
+	for _, c := range w.mirror.Chains() {
+		damage, err := keys.Verify(ctx, w.cat, table, c)
 		if err != nil {
-			return fmt.Errorf("verify the mirrored rows of chain %s: %w", e.Chain, err)
+			return fmt.Errorf("verify the mirrored rows of chain %s: %w", c, err)
 		}
 		if damage != nil {
-			w.report.addDamage(w.cfg.MaxFindings, DamageItem{Epoch: e.Chain.Epoch, First: damage.From, Last: damage.Next - 1, Why: damage.Error()})
+			w.report.addDamage(w.cfg.MaxFindings, DamageItem{Epoch: c.Epoch, First: damage.From, Last: damage.Next - 1, Why: damage.Error()})
 		}
 	}
 	for _, key := range w.mirror.Keys {

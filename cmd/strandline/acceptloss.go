@@ -15,7 +15,7 @@ import (
 
 // lossFlags are how far an operator's word goes.
 type lossFlags struct {
-	yes, dryRun, withSound, unreadable bool
+	yes, dryRun, withSound, unreadable, mirror bool
 }
 
 func (a *app) acceptLossCommand() *cobra.Command {
@@ -28,8 +28,18 @@ func (a *app) acceptLossCommand() *cobra.Command {
 			"is unreachable. Prints the affected rows and changes nothing without --yes.\n\n" +
 			"Afterwards, reading these rows returns an error, the surrounding rows are read and compacted as usual, and the object is" +
 			" deleted. Readable rows in the same range are lost too: copy them first, then pass --with-sound-rows.\n\n" +
-			"Without STREAM, KEY must be a void slot: a published segment that was rejected and never became part of the log.",
-		Args: cobra.RangeArgs(1, 2),
+			"Without STREAM, KEY must be a void slot: a published segment that was rejected and never became part of the log.\n\n" +
+			"--mirror takes no KEY. It deletes the damaged mirrored rows that halt a takeover, and all later ones of that shard; new rows " +
+			"reuse their positions. It also releases the keys of mirrored rows that a rebuild could not publish.",
+		Args: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case !f.mirror:
+				return cobra.RangeArgs(1, 2)(cmd, args)
+			case len(args) > 0 || f.unreadable || f.withSound:
+				return usage("--mirror takes no KEY, STREAM, --unreadable or --with-sound-rows")
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			stream := ""
 			if len(args) == 2 {
@@ -46,6 +56,9 @@ func (a *app) acceptLossCommand() *cobra.Command {
 				return err
 			}
 			defer func() { err = closing(err, t) }()
+			if f.mirror {
+				return a.acceptMirrorLoss(cmd.Context(), t, f)
+			}
 			return a.acceptLoss(cmd.Context(), t, f, [2]string{args[0], stream})
 		},
 	}
@@ -53,6 +66,7 @@ func (a *app) acceptLossCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "permanently mark the rows as lost")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "verify the loss and print the affected rows without changing anything")
 	cmd.Flags().BoolVar(&f.unreadable, "unreadable", false, "treat the object as lost if it exists but three reads of it are truncated")
+	cmd.Flags().BoolVar(&f.mirror, "mirror", false, "accept the loss of damaged mirrored rows instead of an object")
 	cmd.Flags().BoolVar(&f.withSound, "with-sound-rows", false, "also delete the rows in the range that are still readable")
 	return cmd
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
@@ -66,6 +67,7 @@ var byKind = []struct {
 	{objstore.ErrCorrupt, exitDamage},
 	{catalog.ErrCorrupt, exitDamage},
 	{localtier.ErrHalted, exitDamage},
+	{mirror.ErrDamaged, exitDamage},
 	{localtier.ErrBackpressure, exitUnavailable},
 	{wal.ErrFull, exitUnavailable},
 	{objstore.ErrNoSpace, exitUnavailable},

@@ -146,6 +146,7 @@ func examples() map[string][]string {
 		"accept-loss": {
 			`strandline accept-loss "$KEY" orders --dry-run`,
 			`strandline accept-loss "$KEY" orders --yes`,
+			"strandline accept-loss --mirror --dry-run",
 		},
 		"migrate-bucket": {"strandline migrate-bucket --to s3://logs/prod"},
 		"doctor":         {"strandline doctor --store standard=s3://logs/prod"},

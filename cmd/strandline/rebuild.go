@@ -171,7 +171,7 @@ func (o rebuildOutput) Text() string {
 	} else if o.KeptAs != "" {
 		fmt.Fprintf(&b, "The previous catalog is kept as %s.\n", o.KeptAs)
 	}
-	if o.Incomplete() {
+	if slices.ContainsFunc(o.Missing, func(m rebuild.Missing) bool { return !m.Mirrored }) {
 		b.WriteString("If you have copies of these objects, put them back and rebuild again.\n")
 	}
 	if o.ExpiryHeld && !o.DryRun {

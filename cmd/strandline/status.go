@@ -53,6 +53,11 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 	st := report.Status
 	fmt.Fprint(a.out, printable.Text(report.Verdict()))
 	a.printDeletions(st)
+	if m := st.Mirror; m != nil && m.Draining {
+		fmt.Fprintln(a.out, "Mirroring is being turned off; see strandline mirror status.")
+	} else if m != nil && m.Enabled {
+		fmt.Fprintln(a.out, "Mirroring is on.")
+	}
 	fmt.Fprintf(a.out, "\ndeployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, countOf(st.Auditors, "auditor"))
 	tables := [][][]string{memberLines(st), shardLines(st), consumerLines(st), quarantineLines(st)}
 	if verbose {
@@ -90,6 +95,8 @@ func shardLines(st *health.Status) [][]string {
 		}
 		if s := views[segment.Chain{Epoch: c.Epoch, Shard: c.Shard}]; s != nil {
 			state, pending = string(s.State), num(health.PendingRows(c, s))
+		} else if n := st.MirroredRows(c); n > 0 {
+			pending = num(n) + " mirrored"
 		}
 		if c.NextSeq > 1 {
 			last = num(c.Epoch) + "." + num(c.NextSeq-1)

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/health"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -23,7 +24,12 @@ func (a *app) confirmReshard(ctx context.Context, cat catalog.Catalog, closing [
 		if err != nil {
 			return err
 		}
+		table, err := mirrortable.Of(ctx, cat)
+		if err != nil {
+			return err
+		}
 		owners := checkOwners(ctx, view)
+		owners.mirrored = table.Known() == mirrortable.Enabled
 		for _, warning := range owners.warnings(top.Epoch, f.drain) {
 			warned = true
 			fmt.Fprintf(a.err, "strandline: warning: %s\n", warning)
@@ -49,6 +55,8 @@ type epochOwners struct {
 	awaited map[string]bool
 	// displaced are the shards of static writers that run alongside automatic ones.
 	displaced map[string][]segment.Shard
+
+	mirrored bool // mirroring is on
 }
 
 func checkOwners(ctx context.Context, v *assign.View) epochOwners {
@@ -89,6 +97,9 @@ func (o epochOwners) warnings(epoch segment.Epoch, drain time.Duration) (out []s
 		stall := ""
 		if o.awaited[address] {
 			stall = fmt.Sprintf("Appends to all shards pause for up to %v (--drain) while the reshard waits for it. ", drain)
+		}
+		if o.mirrored {
+			stall += "The reshard publishes its mirrored rows, so only ack=local rows are at risk. "
 		}
 		out = append(out, fmt.Sprintf("the writer of %s of epoch %d (%s) is down or unreachable and may hold unpublished rows. %s"+
 			"Unless it stopped cleanly, start it before resharding, or recover the rows from its disk afterwards with strandline salvage",

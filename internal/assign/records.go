@@ -111,7 +111,7 @@ func (s *Shard) Member() string {
 	return ""
 }
 
-// Published reports whether every acknowledged row is known to be in the bucket.
+// Published reports whether every acknowledged row is known to be in the bucket or mirrored.
 func (s *Shard) Published() bool {
 	return s.Row.Owner == segment.UUID{} || s.Current() && !s.Claim.Local || s.pending() && s.Claim.Preempts
 }

@@ -38,6 +38,8 @@ type Status struct {
 	Unregistered []string `json:"unregistered,omitempty"`
 	// Dead are the deleted rows that are still stored.
 	Dead catalog.DeadTotals `json:"dead"`
+	// Mirror is nil unless mirroring is on, or a rebuild has kept its keys.
+	Mirror *Mirror `json:"mirror,omitempty"`
 	// Untaken are the shards of the open epoch that no living writer has; nil: each is taken.
 	Untaken *Untaken `json:"untaken,omitempty"`
 	// Members are the writers started with --shards auto.
@@ -133,6 +135,9 @@ func Read(ctx context.Context, n *node.Node, objects bool) (*Status, error) {
 		}
 	}
 	if out.NoStateTable, err = statetable.Missing(ctx, n.Catalog); err != nil {
+		return nil, err
+	}
+	if out.Mirror, err = readMirror(ctx, n, rows); err != nil {
 		return nil, err
 	}
 	out.Dead = catalog.SumDead(dead, st.Now)

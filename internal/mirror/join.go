@@ -52,7 +52,8 @@ func (r *Keyring) NextSegment(ctx context.Context, table mirrortable.Store, row 
 }
 
 // SegmentAfter is NextSegment for a row that may be ahead of the catalog's. It also returns the
-// segment's extent. It takes pieces that were absorbed meanwhile for damage.
+// segment's extent. It takes pieces that were absorbed meanwhile for damage. With a *DamageError
+// it returns the intact rows before the damage as a sealed file, if there are any.
 func (r *Keyring) SegmentAfter(ctx context.Context, table mirrortable.Store, row *catalog.ChainRow, extents []mirrortable.Extent) ([]byte, mirrortable.Extent, error) {
 	i := slices.IndexFunc(extents, func(e mirrortable.Extent) bool { return e.Prev == row.LastUUID && e.Base == row.NextSeq })
 	var joined joinedSegment
@@ -62,17 +63,19 @@ func (r *Keyring) SegmentAfter(ctx context.Context, table mirrortable.Store, row
 			return nil, joined.Extent, err
 		}
 	}
-	if len(joined.file) > 0 && joined.next == joined.Next {
-		file, err := sealed(joined.file)
-		if err == nil {
+	var file []byte
+	if complete := len(joined.file) > 0 && joined.next == joined.Next; complete || joined.next > row.NextSeq {
+		var err error
+		if file, err = sealed(joined.file); err != nil {
+			file, joined.next, joined.damage = nil, 0, err
+		} else if complete {
 			return file, joined.Extent, nil
 		}
-		joined.next, joined.damage = 0, err
 	}
 	if joined.damage == nil {
 		joined.damage = errors.New("a piece is missing")
 	}
-	return nil, joined.Extent, &DamageError{
+	return file, joined.Extent, &DamageError{
 		Chain: row.Chain, From: max(row.NextSeq, joined.next), Next: mirrortable.End(row.NextSeq, extents), Cause: joined.damage,
 	}
 }

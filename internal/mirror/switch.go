@@ -129,7 +129,15 @@ func Disable(ctx context.Context, cat catalog.Catalog, classes objstore.Classes,
 			return true, err
 		}
 	}
-	return changed, s.witness.Advance(ctx)
+	if err := s.witness.Advance(ctx); err != nil || !changed {
+		return changed, err
+	}
+	// Any key that is left was not registered. After a crash here the daily sweep finds it.
+	left, err := StoredKeys(ctx, classes)
+	if err != nil {
+		return true, err
+	}
+	return true, checkOrphans(ctx, cat, left)
 }
 
 // drainStep does the next thing that keeps mirroring from being turned off.

@@ -134,3 +134,21 @@ func (s *Status) Key(id KeyID) (Key, bool) {
 	}
 	return s.Keys[i], true
 }
+
+// Chains returns the chains that have pieces.
+func (s *Status) Chains() (chains []segment.Chain) {
+	for i := range s.Extents {
+		chains = append(chains, s.Extents[i].Chain)
+	}
+	return slices.Compact(chains)
+}
+
+// ExtentsOf returns the extents of one chain.
+func (s *Status) ExtentsOf(c segment.Chain) (extents []Extent) {
+	for i := range s.Extents {
+		if s.Extents[i].Chain == c {
+			extents = append(extents, s.Extents[i])
+		}
+	}
+	return extents
+}

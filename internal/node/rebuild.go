@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/rebuild"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
@@ -87,6 +88,7 @@ func Rebuild(ctx context.Context, c Config, o rebuild.Options) (out Rebuilt, err
 	}
 	unfinished := leftByRebuild(ctx, o.Previous, n.Classes)
 	o.Classes, o.Now, o.NewID = n.Classes, time.Now, uuid.New
+	o.DrainPrevious, o.CanMirror = c.drainMirror, IsPostgres(c.Catalog)
 	o.Create = func(ctx context.Context) (cat catalog.Catalog, err error) {
 		if o.Previous != nil {
 			_ = o.Previous.Close() // it was only read, and may be corrupt
@@ -105,6 +107,19 @@ func Rebuild(ctx context.Context, c Config, o rebuild.Options) (out Rebuilt, err
 		err = fmt.Errorf("%w (the previous catalog is now %s)", err, out.KeptAs)
 	}
 	return out, err
+}
+
+// drainMirror opens the catalog for the one change that a rebuild makes to it.
+func (c *Config) drainMirror(ctx context.Context) error {
+	cat, err := c.OpenCatalog(ctx, ModeWrite)
+	if err != nil {
+		return err
+	}
+	table, err := mirrortable.Of(ctx, cat)
+	if err == nil {
+		err = table.Drain(ctx)
+	}
+	return errors.Join(err, cat.Close())
 }
 
 // checkBeforeRebuild finds the obstacles that would otherwise end a rebuild after it has stopped

@@ -5,6 +5,7 @@
 //	scan.go      list each bucket once and read every footer
 //	records.go   read the journal, heads, trims and epochs
 //	gaps.go      notice lost journal entries, and hold expiry
+//	mirror.go    publish the previous catalog's mirrored rows
 //	fence.go     find the end of each chain and close it
 //	history.go   follow the links back from there; derive slot and term rows
 //	restored.go  accept slots that were put back after an earlier rebuild

@@ -87,6 +87,9 @@ func (r *run) closeChain(ctx context.Context, c *chain) error {
 		return err
 	}
 	for range fenceAttempts {
+		if err := r.replayMirror(ctx, c); err != nil {
+			return fmt.Errorf("publish the mirrored rows of chain %s: %w", c.Chain, err)
+		}
 		if c.row = c.end(); c.row.Closed {
 			return nil
 		}

@@ -34,6 +34,8 @@ type contents struct {
 	checkpointed bool // the bucket has a complete checkpoint of the journal
 	links        journalLinks
 
+	mirrorKeys []string // the key objects in the buckets
+
 	cuts      map[cut]segment.Tally // decoded so far
 	estimates []Missing
 	caveats   caveats
@@ -167,6 +169,8 @@ type chain struct {
 	knownRows  intervals // the result of accounted
 	unverified bool
 	openEnded  bool // its last seq represents the unknown number of rows of a corrupt slot
+
+	mirrorFault string // why mirrored rows could not be published
 }
 
 func (c *contents) chain(id segment.Chain) *chain {

@@ -32,9 +32,13 @@ var ErrSuperseded = errors.New("another rebuild has started on this bucket; let 
 // Options are the dependencies of a rebuild.
 type Options struct {
 	Classes objstore.Classes
-	// Previous is the catalog being replaced, or nil. It is only read, before Create is
-	// called, for what the bucket does not record.
+	// Previous is the catalog being replaced, or nil. It is read, before Create is called, for
+	// what the bucket does not record. Its only change is that its mirror is drained.
 	Previous catalog.Catalog
+	// DrainPrevious drains that mirror if Previous is read-only. It may be nil.
+	DrainPrevious func(context.Context) error
+	// CanMirror means that a lost catalog may have had a mirror.
+	CanMirror bool
 	// Create returns an empty catalog that is a catalog.Loader. The caller closes it.
 	Create func(context.Context) (catalog.Catalog, error)
 	Now    func() time.Time
@@ -67,6 +71,7 @@ type run struct {
 	notes           []string                 // about the buckets and Previous
 	promoted        map[segment.Class]string // a note for each class whose primary bucket is lost
 	marked          bool                     // a bucket is marked as rebuilding
+	mirror          previousMirror
 
 	mu sync.Mutex // guards contents and Progress during concurrent steps
 	*contents
@@ -76,9 +81,11 @@ type run struct {
 func Run(ctx context.Context, o Options) (*Report, error) {
 	o.Concurrency = cmp.Or(o.Concurrency, defaultConcurrency)
 	r := &run{Options: o, promoted: map[segment.Class]string{}}
-	steps := []func(context.Context) error{r.readStamps, r.checkPrimaries, r.readPrevious, r.reconstruct}
+	steps := []func(context.Context) error{r.readStamps, r.checkPrimaries, r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror}
 	if !o.DryRun {
-		steps = []func(context.Context) error{r.readStamps, r.checkPrimaries, r.stopOldProcesses, r.readPrevious, r.reconstruct, r.load, r.finishStamps}
+		steps = []func(context.Context) error{
+			r.readStamps, r.checkPrimaries, r.stopOldProcesses, r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror, r.load, r.finishStamps,
+		}
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {

@@ -49,6 +49,8 @@ type Missing struct {
 	Possible bool `json:"possible,omitempty"`
 	// OpenEnded means that the rows may have continued after Last, to an unknown end of the epoch.
 	OpenEnded bool `json:"open_ended,omitempty"`
+	// Mirrored means that the rows were never published: only the previous catalog had them.
+	Mirrored bool `json:"mirrored,omitempty"`
 }
 
 // Damaged is an object that is corrupt, absent or in conflict with another.

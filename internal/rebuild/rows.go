@@ -235,5 +235,5 @@ func (r *run) objectMarkers() []catalog.LoadMarkers {
 			}
 		}
 	}
-	return []catalog.LoadMarkers{dead, spare, merge}
+	return []catalog.LoadMarkers{dead, spare, merge, r.mirrorKeyMarkers()}
 }

@@ -42,6 +42,9 @@ func (r *run) addKey(b *bucket, k segment.Key, info *objstore.Info) {
 	case segment.KeyTopology, segment.KeyTrim, segment.KeyHead, segment.KeyJournal:
 		r.records = append(r.records, &record{Key: k, name: info.Key, bucket: b})
 		return
+	case segment.KeyMirror:
+		r.mirrorKeys = append(r.mirrorKeys, info.Key)
+		return
 	case segment.KeySlot:
 		kind = catalog.RefSlot
 	case segment.KeyStream:
