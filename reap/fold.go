@@ -1,10 +1,8 @@
 package reap
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -16,8 +14,6 @@ import (
 const (
 	// foldMin records are worth a snapshot: below it, reading them is as cheap.
 	foldMin = 64
-	// foldStreams bounds a snapshot, and with it memory: about 200 B a stream.
-	foldStreams = 200_000
 	// trimMax bounds the bytes of one record.
 	trimMax = 64 << 20
 )
@@ -26,95 +22,64 @@ const (
 type FoldReport struct {
 	Records int
 	Folded  int // records that a new snapshot says
-	Deleted int // records that a snapshot replaced a grace ago
-}
-
-// trimRecordAt is a record as it stands in the bucket.
-type trimRecordAt struct {
-	key      string
-	modified time.Time
-	rec      *segment.TrimRecord
+	Deleted int // records that a snapshot replaced
 }
 
 // Fold keeps a chain's trim journal short: many records become one snapshot that
 // says all that they said, and one grace later they go. A snapshot takes the number
 // right behind the records that it was made from, created once: should a walk have taken
 // that number meanwhile, its record is not in the snapshot, and there is none this time.
+//
+// A journal that is too large for one record, or that keeps losing that race, is rewritten instead.
 func (t *Trimmer) Fold(ctx context.Context, chain segment.Chain) (FoldReport, error) {
-	var r FoldReport
-	at, err := t.placeOf(ctx, chain)
-	if err != nil {
-		return r, err
-	}
 	old, err := t.graceAgo(ctx)
 	if err != nil {
+		return FoldReport{}, err
+	}
+	j, err := t.openJournal(ctx, chain)
+	r := FoldReport{Records: len(j.records)}
+	if err != nil || len(j.records) == 0 {
 		return r, err
 	}
-	records, err := readJournal(ctx, at.set.First(), chain)
+	streams, more, err := j.merge(ctx, "")
 	if err != nil {
-		return r, fmt.Errorf("trim journal of %s: %w", chain, err)
-	}
-	r.Records = len(records)
-	if len(records) == 0 {
-		return r, nil
-	}
-	if err := CheckHead(ctx, at.set.First(), t.cat, chain); err != nil {
 		return r, err
 	}
-	replaced, snapshot := planFold(records, old)
-	if r.Deleted, err = t.deleteRecords(ctx, at, replaced); err != nil {
+	replaced, loose := planFold(j.records, old)
+	if r.Deleted, err = t.deleteRecords(ctx, j.at, replaced); err != nil || loose < foldMin {
 		return r, err
 	}
-	if snapshot == nil {
-		return r, nil
+	j.records = slices.DeleteFunc(j.records, func(at trimRecordAt) bool {
+		_, found := slices.BinarySearch(replaced, at.key)
+		return found
+	})
+	if !more && len(streams) <= j.limits.part {
+		snapshot := &segment.TrimRecord{Epoch: chain.Epoch, Shard: chain.Shard, N: j.records[len(j.records)-1].n + 1, Snapshot: true, Streams: streams}
+		written, err := t.putSnapshot(ctx, j.at.set.First(), chain, snapshot)
+		if written {
+			r.Folded = len(j.records)
+		}
+		if written || err != nil || loose < 2*foldMin {
+			return r, err
+		}
 	}
-	written, err := t.putSnapshot(ctx, at.set.First(), chain, snapshot)
-	if written {
-		r.Folded = len(records) - len(replaced)
-	}
+	deleted, err := t.rewriteJournal(ctx, j, streams, more)
+	r.Folded, r.Deleted = deleted, r.Deleted+deleted
 	return r, err
 }
 
-// readJournal reads every record of a chain, in order. A listing or a read that
-// failed ends it: nothing is decided on a part.
-func readJournal(ctx context.Context, store *objstore.Store, chain segment.Chain) ([]trimRecordAt, error) {
-	var out []trimRecordAt
-	for info, err := range store.List(ctx, segment.TrimPrefix(chain), "") {
-		if err != nil {
-			return nil, err
-		}
-		k, err := segment.ParseKey(info.Key)
-		if err != nil || k.Kind != segment.KeyTrim || k.Chain != chain {
-			continue // of unknown shape: the sweep reports it
-		}
-		body, _, err := store.ReadAll(ctx, info.Key, trimMax)
-		if err != nil {
-			return nil, err
-		}
-		rec, err := segment.DecodeTrim(body)
-		if err == nil && (rec.N != k.N || rec.Chain() != chain) {
-			err = &segment.CorruptionError{File: info.Key, Reason: fmt.Sprintf("it identifies itself as record %d of chain %s", rec.N, rec.Chain())}
-		}
-		if err != nil {
-			return nil, segment.InFile(err, info.Key, 0)
-		}
-		out = append(out, trimRecordAt{info.Key, info.Modified, rec})
-	}
-	slices.SortFunc(out, func(a, b trimRecordAt) int { return cmp.Compare(a.rec.N, b.rec.N) })
-	return out, nil
-}
-
-// planFold is pure. replaced are the records before the newest snapshot that is
-// older than a grace; snapshot is what to write now, nil if there is nothing to gain.
-func planFold(records []trimRecordAt, old time.Time) (replaced []string, snapshot *segment.TrimRecord) {
-	newest, standing := -1, -1
+// planFold is pure. replaced are the records before the newest snapshot that is older than a
+// grace, in order. loose counts the records after the newest snapshot that are not full.
+func planFold(records []trimRecordAt, old time.Time) (replaced []string, loose int) {
+	standing := -1
 	for i := range records {
-		if !records[i].rec.Snapshot {
-			continue
-		}
-		newest = i
-		if records[i].modified.Before(old) {
-			standing = i
+		switch at := &records[i]; {
+		case at.snapshot && at.modified.Before(old):
+			standing, loose = i, 0
+		case at.snapshot:
+			loose = 0
+		case !at.full:
+			loose++
 		}
 	}
 	for i := range max(standing, 0) {
@@ -124,26 +89,7 @@ func planFold(records []trimRecordAt, old time.Time) (replaced []string, snapsho
 			replaced = append(replaced, records[i].key)
 		}
 	}
-	if len(records)-newest-1 < foldMin {
-		return replaced, nil
-	}
-	streams := map[string]segment.StreamTrim{}
-	for _, at := range records {
-		for _, s := range at.rec.Streams {
-			if have, ok := streams[s.Name]; !ok || !s.LiveFrom.Less(have.LiveFrom) {
-				streams[s.Name] = s
-			}
-		}
-	}
-	if len(streams) > foldStreams {
-		return replaced, nil
-	}
-	last := records[len(records)-1].rec
-	snapshot = &segment.TrimRecord{Epoch: last.Epoch, Shard: last.Shard, N: last.N + 1, Snapshot: true}
-	for _, s := range streams {
-		snapshot.Streams = append(snapshot.Streams, s)
-	}
-	return replaced, snapshot
+	return replaced, loose
 }
 
 func (t *Trimmer) deleteRecords(ctx context.Context, at place, keys []string) (int, error) {

@@ -132,3 +132,50 @@ func TestFoldLosesToAWalk(t *testing.T) {
 		t.Fatalf("%d records", got)
 	}
 }
+
+// A journal with more streams than fit in memory is split, and keeps the highest trim of each.
+func TestFoldSplitsALargeJournal(t *testing.T) {
+	t.Parallel()
+	const streams, part = 95, 10
+	x := tiertest.New(t, nil)
+	for i := range 2 * streams {
+		record(t, x, uint64(i+1), fmt.Sprint("s", i*7%streams), segment.Seq(100-i/streams), false)
+	}
+	trimmer := reap.NewTrimmer(x.Catalog, x.Classes, orphan.NewDeleter(x.Classes), 0)
+	trimmer.SetFoldLimits(30, part)
+	for _, want := range []int{2 * streams, 0} {
+		if r, err := trimmer.Fold(t.Context(), x.Chain); err != nil || r.Folded != want || r.Deleted != want {
+			t.Fatalf("%+v, %v; want %d folded", r, err, want)
+		}
+	}
+	left, seen := journal(t, x), map[string]bool{}
+	for _, rec := range left {
+		if rec.Snapshot || len(rec.Streams) > part {
+			t.Errorf("record %d: snapshot %t, %d streams", rec.N, rec.Snapshot, len(rec.Streams))
+		}
+		for _, s := range rec.Streams {
+			if seen[s.Name] || s.LiveFrom.Seq != 100 {
+				t.Errorf("%+v is repeated or not the highest trim", s)
+			}
+			seen[s.Name] = true
+		}
+	}
+	if len(left) != 10 || len(seen) != streams {
+		t.Fatalf("%d records with %d streams", len(left), len(seen))
+	}
+}
+
+func TestFoldOvertakesWalks(t *testing.T) {
+	t.Parallel()
+	x := tiertest.New(t, nil)
+	for n := range uint64(128) {
+		record(t, x, n+1, "s", segment.Seq(100+n), false)
+	}
+	if err := x.Catalog.AdvanceJournal(t.Context(), x.Chain, 129); err != nil {
+		t.Fatal(err)
+	}
+	r, err := reap.NewTrimmer(x.Catalog, x.Classes, orphan.NewDeleter(x.Classes), 0).Fold(t.Context(), x.Chain)
+	if left := journal(t, x); err != nil || len(left) != 1 || left[130].Streams[0].LiveFrom.Seq != 227 {
+		t.Fatalf("%+v, %v, %d records", r, err, len(left))
+	}
+}

@@ -66,23 +66,37 @@ func (w *Walker) journalBatch(ctx context.Context, chain segment.Chain, topologi
 	if err != nil {
 		return err
 	}
+	trims := make([]segment.StreamTrim, len(streams))
+	for i, s := range streams {
+		trims[i] = segment.StreamTrim{Name: s.Name, LiveFrom: s.LiveFrom, Deleted: s.Deleted}
+	}
+	return putNext(ctx, w.cat, set.First(), chain, trims)
+}
+
+// journalNumbers hands out the numbers of trim records.
+type journalNumbers interface {
+	Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error)
+	AdvanceJournal(ctx context.Context, c segment.Chain, n uint64) error
+}
+
+func putNext(ctx context.Context, cat journalNumbers, store *objstore.Store, chain segment.Chain, trims []segment.StreamTrim) error {
 	for range journalTries {
-		row, err := w.cat.Chain(ctx, chain)
+		row, err := cat.Chain(ctx, chain)
 		if err != nil {
 			return err
 		}
-		body, err := segment.EncodeTrim(trimRecord(chain, row.TrimJournal, streams))
+		body, err := segment.EncodeTrim(&segment.TrimRecord{Epoch: chain.Epoch, Shard: chain.Shard, N: row.TrimJournal, Streams: trims})
 		if err != nil {
 			return err
 		}
-		_, err = set.First().PutOnce(ctx, segment.TrimKey(chain, row.TrimJournal), body, nil)
+		_, err = store.PutOnce(ctx, segment.TrimKey(chain, row.TrimJournal), body, nil)
 		taken := errors.Is(err, objstore.ErrExists)
 		if err != nil && !taken {
 			return err // also an unknown outcome: the record, if it stands, is true
 		}
 		// Crash here: the record stands under a number that the row still calls free.
 		// The next writer finds it, moves the row past it and takes the next one.
-		if err := w.cat.AdvanceJournal(ctx, chain, row.TrimJournal); err != nil && !errors.Is(err, catalog.ErrConflict) {
+		if err := cat.AdvanceJournal(ctx, chain, row.TrimJournal); err != nil && !errors.Is(err, catalog.ErrConflict) {
 			return err
 		}
 		if !taken {
@@ -90,12 +104,4 @@ func (w *Walker) journalBatch(ctx context.Context, chain segment.Chain, topologi
 		}
 	}
 	return fmt.Errorf("%w: %d records of chain %s in a row were taken by others", catalog.ErrConflict, journalTries, chain)
-}
-
-func trimRecord(chain segment.Chain, n uint64, streams []catalog.Stream) *segment.TrimRecord {
-	rec := &segment.TrimRecord{Epoch: chain.Epoch, Shard: chain.Shard, N: n}
-	for _, s := range streams {
-		rec.Streams = append(rec.Streams, segment.StreamTrim{Name: s.Name, LiveFrom: s.LiveFrom, Deleted: s.Deleted})
-	}
-	return rec
 }

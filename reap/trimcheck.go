@@ -59,6 +59,8 @@ type Trimmer struct {
 	classes objstore.Classes
 	del     *orphan.Deleter
 	holdMax int64
+
+	foldLimits foldLimits // zero selects the default
 }
 
 // NewTrimmer wires a trimmer. consumerHoldMax is how many bytes of slots a slow
