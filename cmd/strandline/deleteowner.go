@@ -52,6 +52,11 @@ func (a *app) deleteDirectly(ctx context.Context, t *tier, caller *callerFlags, 
 				return cause
 			}
 		}
+		if elsewhere.Stream != "" && !d.force { // forcing it would not help, so do not advise that
+			if err := session.CheckAbsorbed(ctx, elsewhere.Stream); err != nil {
+				return err
+			}
+		}
 		err = broker.RefuseDelete(elsewhere.Shard, fmt.Sprintf("its writer at %s cannot be asked to delete them (%v); retry when it can", elsewhere.Owner, cause))
 		if d.forcible {
 			err = broker.OfferForce(err)

@@ -36,7 +36,7 @@ func (a *app) readerCommand() *cobra.Command {
 		Use:   "reader",
 		Short: "Run a stateless, read-only HTTP server",
 		Long: "Serves rows, stream listings, status and explain from the catalog and bucket. Any number of readers can run, and none " +
-			"needs a local disk. Rows appear once their writer has uploaded them. Reads continue if one bucket of a replicated set is" +
+			"needs a local disk. Rows appear once their writer has uploaded or mirrored them. Reads continue if one bucket of a replicated set is" +
 			" unreachable.\n\n" +
 			"Appends, trims, deletes and consumer requests return 421 with the owner's address, or 501.",
 		Args: cobra.NoArgs,

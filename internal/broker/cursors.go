@@ -244,7 +244,7 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 	}
 	next, err = s.streams.ResetCursor(ctx, id, to.Pos)
 	if paused == nil && isAny(err, catalog.ErrBeyondTip, catalog.ErrNotFound) {
-		err = cmp.Or(s.checkAbsorbed(ctx, id.Stream), err)
+		err = cmp.Or(s.CheckAbsorbed(ctx, id.Stream), err)
 	}
 	return next, err
 }

@@ -139,7 +139,7 @@ func (s *Session) reachHolder(ctx context.Context, stream string, paused, force 
 	case h.state == heldByEmbedded && s.Owns(h.chain):
 		return h, false, fmt.Errorf("%w: shard %d is moving to a new epoch; retry", ErrBusy, h.chain.Shard)
 	}
-	if err := s.checkAbsorbed(ctx, stream); err != nil {
+	if err := s.CheckAbsorbed(ctx, stream); err != nil {
 		return h, false, err
 	}
 	return h, h.state != heldByNobody, nil

@@ -74,8 +74,8 @@ func awaitsPublishing(shard segment.Shard, of string) *UnreachableError {
 	return &UnreachableError{Cause: fmt.Errorf("nothing was changed in shard %d, which has mirrored rows of %s; %w", shard, of, ErrMirroredRows)}
 }
 
-// checkAbsorbed fails if a stream has mirrored rows.
-func (b *Broker) checkAbsorbed(ctx context.Context, stream string) error {
+// CheckAbsorbed fails if a stream has mirrored rows.
+func (b *Broker) CheckAbsorbed(ctx context.Context, stream string) error {
 	table, err := b.mirror.Table(ctx)
 	if table == nil {
 		return err
@@ -117,7 +117,7 @@ func (d *prefixDeletion) mirroredShards(ctx context.Context, covered []segment.C
 	return shards, nil
 }
 
-// checkPrefixAbsorbed is checkAbsorbed for all streams of the prefix.
+// checkPrefixAbsorbed is CheckAbsorbed for all streams of the prefix.
 func (d *prefixDeletion) checkPrefixAbsorbed(ctx context.Context, covered []segment.Chain) error {
 	shards, err := d.mirroredShards(ctx, covered)
 	if len(shards) == 0 {
