@@ -78,6 +78,7 @@ func mirrorPlants() []Plant {
 		plant("delete without waiting", deleteWithDeadOwner, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".checkAbsorbed"} })),
 		plant("confirmed offset kept after a failover", rollbackLosesPieces, inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return noSessions{c} })),
 		plant("replay uploaded before confirming", rollbackLosesAcquire, inCatalogOf("w2", func(c *verbs.Forwarder) catalog.Catalog { return skipsWitness{c, catalog.ErrNoState} })),
+		plant("rebuild leaves gates open", rebuildWithLiveWriter, inMirror(func(m mirrortable.Store) mirrortable.Store { return noDrain{m} })),
 		plant("retired key accepted", ownerWakesAfterItsKeyIsRetired, skip(guardRetiredKey)),
 		plant("key in use retired", auditWithDeadOwner, skip(guardKeyInUse)),
 	}
