@@ -75,7 +75,7 @@ func mirrorPlants() []Plant {
 		plant("chain closed without replay", reshardWithDeadOwner, noReplay, skip(guardMirroredRows)),
 		plant("pieces from a later snapshot", absorbDuringRead, inMirror(func(m mirrortable.Store) mirrortable.Store { return noSnapshot{m} })),
 		plant("follower not given mirrored rows", followerCrossesAbsorb, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".poll"} })),
-		plant("delete without waiting", deleteWithDeadOwner, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".checkAbsorbed"} })),
+		plant("delete without waiting", deleteWithDeadOwner, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".CheckAbsorbed"} })),
 		plant("confirmed offset kept after a failover", rollbackLosesPieces, inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return noSessions{c} })),
 		plant("replay uploaded before confirming", rollbackLosesAcquire, inCatalogOf("w2", func(c *verbs.Forwarder) catalog.Catalog { return skipsWitness{c, catalog.ErrNoState} })),
 		plant("rebuild leaves gates open", rebuildWithLiveWriter, inMirror(func(m mirrortable.Store) mirrortable.Store { return noDrain{m} })),
