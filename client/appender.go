@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/strandline/strandline/internal/resumed"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -52,10 +53,10 @@ func (a *Appender) send(ctx context.Context, rows []segment.Row) (Appended, erro
 	got, err := a.attempt(ctx, rows)
 	if a.behind(err) {
 		// The owner's disk went with numbers that were acknowledged locally: its heir knows
-		// less of this producer, and refuses the gap. It has none of these rows, and nobody
-		// else can bring any into the history, so they are a new producer's.
+		// less of this producer, and refuses the gap. It has none of these rows, so they are
+		// a new producer's. Its name lets salvage recognise an attempt that reached that disk.
 		a.client.reportLoss(a.last)
-		a.producer = ""
+		a.producer, a.sequence = resumed.Name(a.producer, a.sequence), 0
 		a.advance()
 		got, err = a.attempt(ctx, rows)
 	}

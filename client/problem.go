@@ -29,7 +29,8 @@ type Problem struct {
 	// Forked is the first seq that is not the token's history (ErrForked).
 	Forked *segment.Seq `json:"forked,omitempty"`
 	// Expect is the sequence after the last one that the shard has (ErrSequence). If it is lower
-	// than the one sent, continue under a new producer name, and do not resend acknowledged rows.
+	// than the one sent, continue from sequence 1 under the new producer name NAME/resumed-SEQUENCE,
+	// and do not resend acknowledged rows.
 	Expect *uint64 `json:"expect,omitempty"`
 	// Current is the stream's last position, or "none" (ErrCondition).
 	Current string `json:"current,omitempty"`

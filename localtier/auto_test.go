@@ -46,6 +46,7 @@ type fleet struct {
 type fleetWriter struct {
 	*Writer
 	dir                 string
+	classes             objstore.Classes
 	noCatalog, noBucket atomic.Bool
 	onVerb              atomic.Pointer[func(verbs.Verb)]
 }
@@ -89,6 +90,7 @@ func (f *fleet) start(name string, change ...func(*Options)) *fleetWriter {
 	for _, c := range change {
 		c(&o)
 	}
+	w.classes = o.Classes
 	var err error
 	w.Writer, err = Open(cmp.Or(f.opening, f.Context()), o)
 	noError(f.T, err)

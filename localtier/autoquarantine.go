@@ -19,7 +19,7 @@ func (a *assigner) countQuarantined() {
 		return // Ready reports a quarantine that cannot be listed
 	}
 	if rows > a.self.Quarantined {
-		o.Logger.Warn("quarantined rows are missing from the log; run strandline salvage --all with this writer's --dir to append them, unless clients have resent them", "rows", rows, "dir", o.Dir)
+		o.Logger.Warn("quarantined rows are missing from the log; run strandline salvage --all with this writer's --dir to append them, unless clients have resent them as new appends", "rows", rows, "dir", o.Dir)
 	}
 	a.self.Quarantined = rows
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/resumed"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -230,12 +231,15 @@ func (e *SequenceError) Error() string {
 		return fmt.Sprintf("chain %s has appends from producer %q up to sequence %d: %d was already used and its result is no longer stored; continue with %d (%s)",
 			e.Chain, e.Producer, e.Expect-1, e.Sequence, e.Expect, perShard)
 	}
+	next := "a new producer name"
+	if name := resumed.Name(e.Producer, e.Sequence); name != "" {
+		next = fmt.Sprintf("the new producer name %q with sequence 1, which lets salvage recognise an earlier attempt", name)
+	}
 	// Salvage appends under its own producer, so the gap remains after it has restored the rows.
 	return fmt.Sprintf("chain %s has appends from producer %q up to sequence %d, so there is a gap before %d; nothing was appended: "+
-		"continue under a new producer name with the first unacknowledged append. Do not resend acknowledged appends: "+
-		"if a takeover or rebuild left them unpublished, strandline salvage restores them. "+
-		"It may also restore an append that got no response, which is then stored twice (%s)",
-		e.Chain, e.Producer, e.Expect-1, e.Sequence, perShard)
+		"send this append again under %s. Do not resend acknowledged appends: "+
+		"if a takeover or rebuild left them unpublished, strandline salvage restores them (%s)",
+		e.Chain, e.Producer, e.Expect-1, e.Sequence, next, perShard)
 }
 
 func (e *SequenceError) Unwrap() error { return ErrSequence }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/slotread"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -91,7 +92,21 @@ func (s *shardLog) compareShared(ctx context.Context, epoch segment.Epoch, c *co
 }
 
 func (s *shardLog) compareRef(ctx context.Context, c *comparison, ref *catalog.Ref) error {
-	set, err := s.classes.Set(string(ref.Class))
+	from, to := max(c.from, ref.First), min(c.last.Last, ref.Last)
+	return eachStoredFrame(ctx, s.classes, ref, from, to, func(f *segment.Frame) (more bool, _ error) {
+		rows := f.Rows()
+		for row := (segment.Row{}); rows.Next(&row); {
+			if from <= row.Seq && row.Seq <= to {
+				c.add(row)
+			}
+		}
+		return true, rows.Err()
+	})
+}
+
+// eachStoredFrame visits the frames of those chunks of a ref that have rows in [from, to].
+func eachStoredFrame(ctx context.Context, classes objstore.Classes, ref *catalog.Ref, from, to segment.Seq, visit func(*segment.Frame) (more bool, _ error)) error {
+	set, err := classes.Set(string(ref.Class))
 	if err != nil {
 		return err
 	}
@@ -102,7 +117,6 @@ func (s *shardLog) compareRef(ctx context.Context, c *comparison, ref *catalog.R
 	if err != nil {
 		return err
 	}
-	from, to := max(c.from, ref.First), min(c.last.Last, ref.Last)
 	var wanted segment.Footer
 	for _, chunk := range footer.Chunks {
 		if chunk.Stream == ref.Stream && chunk.Epoch == ref.Epoch && chunk.Last >= from && chunk.First <= to {
@@ -112,32 +126,19 @@ func (s *shardLog) compareRef(ctx context.Context, c *comparison, ref *catalog.R
 	chunks := slotread.NewChunks(ctx, set.First(), ref.Key, &wanted)
 	for i := range wanted.Chunks {
 		raw, err := chunks.Raw(i)
-		if err == nil {
-			err = c.addChunk(raw, from, to)
-		}
 		if err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-func (c *comparison) addChunk(raw []byte, from, to segment.Seq) error {
-	for len(raw) > 0 {
-		f, n, err := segment.ParseChunkFrame(raw)
-		if err != nil {
-			return err
-		}
-		rows := f.Rows()
-		for row := (segment.Row{}); rows.Next(&row); {
-			if from <= row.Seq && row.Seq <= to {
-				c.add(row)
+		for len(raw) > 0 {
+			f, n, err := segment.ParseChunkFrame(raw)
+			if err != nil {
+				return err
 			}
+			if more, err := visit(&f); err != nil || !more {
+				return err
+			}
+			raw = raw[n:]
 		}
-		if err := rows.Err(); err != nil {
-			return err
-		}
-		raw = raw[n:]
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -66,7 +67,7 @@ type Salvager func(ctx context.Context, p Producer, stream string, rows []segmen
 // their own client appended again since, with or without a producer: what is salvaged comes
 // in beside them.
 //
-// Salvage has no catalog, so it also appends rows of streams that were deleted since, and the
+// Salvage has no catalog, so it also appends rows that were deleted or resent since, and the
 // failover stays in strandline status. Use SalvageWith instead.
 //
 // ErrUnjudged: start a writer on the directory first. wal.ErrLocked: another salvage runs.
@@ -86,6 +87,11 @@ func SalvageOn(ctx context.Context, fsys wal.FS, q Quarantine, shards uint32, se
 // SalvageOptions are the options of SalvageWith.
 type SalvageOptions struct {
 	Catalog catalog.Catalog
+	// Classes are the buckets, as in Options. They are searched for appends that clients have resent.
+	Classes objstore.Classes
+	// Flush publishes the rows that a shard of the open epoch has accepted, as its owner's Writer.Flush
+	// does. It is called at most once per shard, before that search.
+	Flush func(ctx context.Context, shard segment.Shard) error
 	// Shards is the shard count of the open epoch.
 	Shards uint32
 	// Send is Writer.AppendWith, or a client of it. It must pass on the options, and return a
@@ -93,7 +99,7 @@ type SalvageOptions struct {
 	Send func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error)
 	// IncludeDeleted appends the rows that would be skipped, and those that earlier runs skipped.
 	IncludeDeleted bool
-	// DryRun changes nothing, and does not call Send.
+	// DryRun changes nothing, and calls neither Send nor Flush. So it finds only resent rows that are published.
 	DryRun bool
 	FS     wal.FS // nil: the operating system's
 }
@@ -101,8 +107,13 @@ type SalvageOptions struct {
 // SalvageResult is what SalvageWith did or, in a dry run, would do.
 type SalvageResult struct {
 	Rows uint64
-	// Skipped counts, by stream, the rows that this and earlier runs left out.
+	// Skipped counts, by stream, the deleted rows that this and earlier runs left out.
 	Skipped map[string]uint64
+	// Resent likewise counts the rows left out because a client's retry has stored them.
+	Resent map[string]uint64
+	// Unchecked lists the streams whose search for resent rows met a missing or corrupt object.
+	// Their rows are appended, and may be stored twice.
+	Unchecked []string
 	// Recreated lists the streams that were empty before the quarantined rows and were started
 	// again after the takeover. Two appends with IfLast "none" may both have succeeded.
 	Recreated []string
@@ -111,11 +122,11 @@ type SalvageResult struct {
 }
 
 // SalvageWith is Salvage, except that it skips the rows of streams that were deleted, or trimmed
-// past them, after they were written. Once it has finished, strandline status no longer reports
-// the failover.
+// past them, after they were written. It also skips an append that the log has with the same
+// producer, sequence and rows. Once it has finished, strandline status no longer reports the failover.
 func SalvageWith(ctx context.Context, q Quarantine, o SalvageOptions) (SalvageResult, error) {
-	if o.Catalog == nil || o.Shards == 0 || o.Send == nil && !o.DryRun {
-		return SalvageResult{}, fmt.Errorf("%w: SalvageOptions needs Catalog, Shards and Send", ErrInvalid)
+	if o.Catalog == nil || o.Classes == nil || o.Shards == 0 || (o.Send == nil || o.Flush == nil) && !o.DryRun {
+		return SalvageResult{}, fmt.Errorf("%w: SalvageOptions needs Catalog, Classes, Shards, Send and Flush", ErrInvalid)
 	}
 	if o.FS == nil {
 		o.FS = wal.OSFS(false)
@@ -149,16 +160,20 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	if job.progress.Verdict != v.ID {
 		job.progress = salvageProgress{Verdict: v.ID}
 	}
-	if job.skipped, err = readSkipped(o.FS, q.Dir); err != nil {
+	if job.skipped, err = readSkipped(o.FS, filepath.Join(q.Dir, skippedFile)); err != nil {
+		return SalvageResult{}, err
+	}
+	if job.resent, err = readSkipped(o.FS, filepath.Join(q.Dir, resentFile)); err != nil {
 		return SalvageResult{}, err
 	}
 	if o.Catalog != nil && len(v.Left) > 0 {
 		if job.filter, err = newSalvageFilter(ctx, o.Catalog, q.Chain, v.Left[0].Base); err != nil {
 			return SalvageResult{}, err
 		}
+		job.finder = &resentFinder{job: &job}
 	}
 	err = job.run(ctx)
-	job.result.Skipped = job.skipped.counts()
+	job.result.Skipped, job.result.Resent = job.skipped.counts(), job.resent.counts()
 	return job.result, err
 }
 
@@ -168,10 +183,12 @@ type salvageJob struct {
 	dir    string
 	left   []leftOver
 	filter *salvageFilter // nil without a catalog
+	finder *resentFinder  // likewise
 
 	frames   uint64 // seen
 	progress salvageProgress
 	skipped  skippedRows
+	resent   skippedRows
 	result   SalvageResult
 }
 
@@ -181,6 +198,8 @@ type leftFrame struct {
 	of leftOver
 	// ordinal counts the segment's frames that go to the same shard, from 1.
 	ordinal uint64
+	// digest is the last one before the frame. It is the frame's own if First is the same.
+	digest segment.RowsDigest
 }
 
 func (j *salvageJob) run(ctx context.Context) error {
@@ -228,6 +247,7 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver, visit func(context
 		return &segment.CorruptionError{File: path, Segment: l.ID, UUID: sc.UUID(), Reason: fmt.Sprintf("the verdict is about segment %s", l.UUID)}
 	}
 	ordinals := make(map[segment.Shard]uint64)
+	var digest segment.RowsDigest
 	for {
 		frame, err := sc.Next()
 		if errors.Is(err, io.EOF) {
@@ -235,6 +255,11 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver, visit func(context
 		}
 		if err != nil {
 			return segment.InFile(err, path, l.ID)
+		}
+		if frame.Kind == segment.KindDigest {
+			if digest, err = segment.DecodeDigest(frame.Payload); err != nil {
+				return segment.InFile(err, path, l.ID)
+			}
 		}
 		if frame.Kind != segment.KindBatch {
 			continue // consumers and producers are the chain's, and went on without it
@@ -254,7 +279,7 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver, visit func(context
 		if b.First < l.Base {
 			b.Rows, b.First = b.Rows[l.Base-b.First:], l.Base // a trim can end inside a frame
 		}
-		if err := visit(ctx, &leftFrame{b, l, ordinals[shard]}); err != nil {
+		if err := visit(ctx, &leftFrame{b, l, ordinals[shard], digest}); err != nil {
 			return fmt.Errorf("salvage rows %d to %d of stream %q: %w", b.First, b.Last(), b.Stream, err)
 		}
 	}
@@ -266,20 +291,9 @@ func (j *salvageJob) sendNew(ctx context.Context, f *leftFrame) error {
 		j.filter.noteSent(f.Stream)
 		return nil
 	}
-	o, deleted := AppendOptions{Producer: Producer{ID: salvagePrefix + f.of.UUID.String(), Sequence: f.ordinal}}, 0
-	if j.filter != nil && !j.IncludeDeleted {
-		var err error
-		if deleted, err = j.filter.check(ctx, f, &j.result); err != nil {
-			return err
-		}
-		o.IfLast = j.filter.condition(f.of.Term)
-	}
-	if deleted < len(f.Rows) {
-		if err := j.send(ctx, f.Stream, f.Rows[deleted:], o); errors.Is(err, ErrCondition) {
-			deleted = len(f.Rows)
-		} else if err != nil {
-			return err
-		}
+	deleted, err := j.sendLive(ctx, f)
+	if err != nil {
+		return err
 	}
 	j.skipped.add(f.Stream, f.First, deleted)
 	j.progress.Frames = j.frames
@@ -289,12 +303,48 @@ func (j *salvageJob) sendNew(ctx context.Context, f *leftFrame) error {
 	return nil
 }
 
+// sendLive sends the rows of a frame that are neither deleted nor resent.
+func (j *salvageJob) sendLive(ctx context.Context, f *leftFrame) (deleted int, err error) {
+	var stream catalog.Stream
+	guarded := j.filter != nil && !j.IncludeDeleted
+	if guarded {
+		if stream, deleted, err = j.filter.check(ctx, f); err != nil || deleted == len(f.Rows) {
+			return deleted, err
+		}
+	}
+	if resent, err := j.skipIfResent(ctx, f); err != nil || resent {
+		return 0, err
+	}
+	o := AppendOptions{Producer: Producer{ID: salvagePrefix + f.of.UUID.String(), Sequence: f.ordinal}}
+	if guarded {
+		if err := j.filter.warn(ctx, f.Stream, &stream, &j.result); err != nil {
+			return 0, err
+		}
+		o.IfLast = j.filter.condition(f.of.Term)
+	}
+	if err = j.send(ctx, f.Stream, f.Rows[deleted:], o); errors.Is(err, ErrCondition) {
+		return len(f.Rows), nil
+	}
+	return deleted, err
+}
+
+func (j *salvageJob) skipIfResent(ctx context.Context, f *leftFrame) (bool, error) {
+	resent, err := j.finder.has(ctx, f)
+	if resent {
+		j.resent.add(f.Stream, f.First, len(f.Rows))
+	}
+	return resent, err
+}
+
 // sendSkipped uses a producer of its own, because the usual one has passed these sequences.
 func (j *salvageJob) sendSkipped(ctx context.Context, f *leftFrame) error {
 	span := j.skipped[f.Stream]
 	first, last := max(f.First, span.First), min(f.Last(), span.Last)
 	if first > last {
 		return nil
+	}
+	if resent, err := j.skipIfResent(ctx, f); err != nil || resent {
+		return err
 	}
 	id := salvagePrefix + uuid.NewSHA1(f.of.UUID, []byte("deleted")).String()
 	return j.send(ctx, f.Stream, f.Rows[first-f.First:last-f.First+1], AppendOptions{Producer: Producer{ID: id, Sequence: f.ordinal}})
@@ -329,7 +379,10 @@ func (j *salvageJob) record() error {
 		return nil
 	}
 	// First, so that the progress never covers skipped rows that are not listed.
-	if err := j.skipped.store(j.FS, j.dir); err != nil {
+	if err := j.skipped.store(j.FS, filepath.Join(j.dir, skippedFile)); err != nil {
+		return err
+	}
+	if err := j.resent.store(j.FS, filepath.Join(j.dir, resentFile)); err != nil {
 		return err
 	}
 	b, err := json.Marshal(j.progress)

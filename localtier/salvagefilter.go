@@ -49,24 +49,19 @@ func (f *salvageFilter) noteSent(stream string) {
 	}
 }
 
-// check returns how many of the frame's first rows are deleted. For the first rows that a stream
-// gets, it adds any warning to result.
-func (f *salvageFilter) check(ctx context.Context, frame *leftFrame, result *SalvageResult) (deleted int, _ error) {
+// check returns the frame's stream, and how many of the frame's first rows are deleted.
+func (f *salvageFilter) check(ctx context.Context, frame *leftFrame) (_ catalog.Stream, deleted int, _ error) {
 	s, all, err := deletedSince(ctx, f.cat, frame.Stream, f.fork, frame.of.Term)
 	if err != nil {
-		return 0, err
+		return s, 0, err
 	}
 	if all {
-		return len(frame.Rows), nil
+		return s, len(frame.Rows), nil
 	}
 	if s.LiveFrom.Epoch == f.fork.Epoch && s.LiveFrom.Seq > frame.First {
 		deleted = int(min(s.LiveFrom.Seq, frame.Last()+1) - frame.First)
 	}
-	if deleted == len(frame.Rows) || f.sent[frame.Stream] {
-		return deleted, nil
-	}
-	f.noteSent(frame.Stream)
-	return deleted, f.warn(ctx, &s, result)
+	return s, deleted, nil
 }
 
 type streamLookup interface {
@@ -86,7 +81,12 @@ func deletedSince(ctx context.Context, cat streamLookup, stream string, fork seg
 	return s, fork.Less(s.LiveFrom) || deletion.Covers(fork, term), nil
 }
 
-func (f *salvageFilter) warn(ctx context.Context, s *catalog.Stream, result *SalvageResult) error {
+// warn adds any warning to result, before the first rows that a stream gets.
+func (f *salvageFilter) warn(ctx context.Context, stream string, s *catalog.Stream, result *SalvageResult) error {
+	if f.sent[stream] {
+		return nil
+	}
+	f.noteSent(stream)
 	if s.Deleted {
 		result.Undeleted = append(result.Undeleted, s.Name)
 	}

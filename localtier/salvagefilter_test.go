@@ -24,6 +24,12 @@ func (f *fleet) trySalvage(from, to *fleetWriter, o SalvageOptions) (SalvageResu
 	if o.Catalog, o.Shards = f.cat, 1; o.Send == nil {
 		o.Send = to.AppendWith
 	}
+	if o.Classes == nil {
+		o.Classes = to.classes
+	}
+	if o.Flush == nil {
+		o.Flush = func(ctx context.Context, _ segment.Shard) error { return to.Flush(ctx) }
+	}
 	return SalvageWith(f.Context(), list[0], o)
 }
 
@@ -106,7 +112,10 @@ func TestSalvageSkipsRowsDeletedSince(t *testing.T) {
 				a, b := c.play(f)
 				before := b.Status()[0].NextSeq
 				dry, done := f.salvage(a, b, SalvageOptions{DryRun: true}), f.salvage(a, b, SalvageOptions{})
-				if fmt.Sprint(dry) != c.want || fmt.Sprint(done) != c.want {
+				text := func(r SalvageResult) string {
+					return fmt.Sprintf("{%d %v %v %v}", r.Rows, r.Skipped, r.Recreated, r.Undeleted)
+				}
+				if text(dry) != c.want || text(done) != c.want {
 					f.Errorf("the dry run gave %v and salvage %v, want %s", dry, done, c.want)
 				}
 				if grown := b.Status()[0].NextSeq - before; uint64(grown) != done.Rows {

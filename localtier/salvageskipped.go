@@ -4,16 +4,18 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"path/filepath"
 
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
-// skippedFile lists the rows of a quarantined directory that salvage left out.
-const skippedFile = "skipped.json"
+// These files list the rows of a quarantined directory that salvage left out.
+const (
+	skippedFile = "skipped.json" // deleted since
+	resentFile  = "resent.json"  // already in the log
+)
 
-// skippedRows is the content of skippedFile, by stream.
+// skippedRows is the content of such a file, by stream.
 type skippedRows map[string]skippedSpan
 
 type skippedSpan struct {
@@ -42,8 +44,7 @@ func (s skippedRows) counts() map[string]uint64 {
 	return counts
 }
 
-func (s skippedRows) store(fsys wal.FS, dir string) error {
-	path := filepath.Join(dir, skippedFile)
+func (s skippedRows) store(fsys wal.FS, path string) error {
 	if len(s) == 0 {
 		if err := fsys.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -57,8 +58,8 @@ func (s skippedRows) store(fsys wal.FS, dir string) error {
 	return wal.ReplaceFile(fsys, path, b)
 }
 
-func readSkipped(fsys wal.FS, dir string) (skippedRows, error) {
-	s, path := skippedRows{}, filepath.Join(dir, skippedFile)
+func readSkipped(fsys wal.FS, path string) (skippedRows, error) {
+	s := skippedRows{}
 	b, err := wal.ReadFile(fsys, path, maxVerdict)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil

@@ -112,8 +112,8 @@ func TestProducerAfterRebuild(t *testing.T) {
 	w = start(t, args(restored)...)
 	cli(t, "", "salvage", "--all", "--dir", restored).want(t, exitOK, "1 row")
 
-	send("next", "p", "3", "local").want(t, exitFailed, "(sequence)", "new producer", "salvage")
-	send("next", "p-2", "3", "local").want(t, exitOK)
+	send("next", "p", "3", "local").want(t, exitFailed, "(sequence)", `"p/resumed-3"`, "salvage")
+	send("next", "p/resumed-3", "1", "local").want(t, exitOK)
 	cli(t, "", "cat", "s", "--server", w.url).wantOut(t, "published salvaged next")
 }
 

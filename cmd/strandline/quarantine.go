@@ -54,13 +54,7 @@ func (a *app) printQuarantine(list []localtier.Quarantine) error {
 	}
 	rows := [][]string{{"DIRECTORY", "EPOCH", "SHARD", "ROWS", "BYTES", "STATE"}}
 	for _, q := range out {
-		state := q.State
-		switch state {
-		case "waits":
-			state = "awaiting salvage"
-		case "not judged yet":
-			state = "not yet compared with the log"
-		}
+		state := quarantineState(q.State)
 		if q.Damage != "" {
 			state += ": " + q.Damage
 		}
@@ -146,4 +140,15 @@ func (a *app) printRemoved(q *localtier.Quarantine, removed bool) error {
 	}
 	_, err := fmt.Fprintf(a.out, "%s: %s %s\n", q.Dir, what, verb)
 	return err
+}
+
+// quarantineState is the text for a state as JSON has it.
+func quarantineState(state string) string {
+	switch state {
+	case "waits":
+		return "awaiting salvage"
+	case "not judged yet":
+		return "not yet compared with the log"
+	}
+	return state
 }

@@ -37,8 +37,9 @@ func (a *app) salvageCommand() *cobra.Command {
 		Use:   "salvage [DIRECTORY]",
 		Short: "Append quarantined rows to their streams again",
 		Long: whatQuarantineIs + "\n\nSalvaged rows get new positions and keep their timestamp, transaction and payload. Running salvage again after an " +
-			"error is safe. It only duplicates rows that a client has also resent.\n\n" +
-			"Rows of a stream that was deleted, or trimmed past them, after they were written are skipped and listed.\n\n" +
+			"error is safe. It only duplicates rows that a client has resent without their original producer or key, or that are in two quarantines.\n\n" +
+			"Salvage skips and lists rows of a stream that was deleted, or trimmed past them, after they were written, and " +
+			"appends that a retry with the same producer or key has already stored.\n\n" +
 			"DIRECTORY is a path or a name from quarantine ls. It is kept until you run quarantine rm.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -81,6 +82,8 @@ type salvaged struct {
 	WouldSend *uint64 `json:"would_send,omitempty"`
 	// The rest is as in localtier.SalvageResult.
 	Skipped   map[string]uint64 `json:"skipped,omitempty"`
+	Resent    map[string]uint64 `json:"resent,omitempty"`
+	Unchecked []string          `json:"unchecked,omitempty"`
 	Recreated []string          `json:"recreated,omitempty"`
 	Undeleted []string          `json:"undeleted,omitempty"`
 }
@@ -93,7 +96,10 @@ const (
 
 // once waits for a writer that was just started and judges what it set aside.
 func (s *salvager) once(ctx context.Context, q localtier.Quarantine, f *salvageFlags) (sent localtier.SalvageResult, err error) {
-	o := localtier.SalvageOptions{Catalog: s.tier.Catalog, Shards: s.shards, Send: s.send, DryRun: f.dryRun, IncludeDeleted: f.deleted}
+	o := localtier.SalvageOptions{
+		Catalog: s.tier.Catalog, Classes: s.tier.Classes, Shards: s.shards, Send: s.send, Flush: s.flush, DryRun: f.dryRun, IncludeDeleted: f.deleted,
+	}
+	s.flushed = map[string]bool{}
 	for tries := 0; ; tries++ {
 		sent, err = localtier.SalvageWith(ctx, q, o)
 		if !errors.Is(err, wal.ErrLocked) || tries == judgeTries {
@@ -117,7 +123,7 @@ func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []loca
 	if err != nil {
 		return err
 	}
-	s := &salvager{app: a, tier: t, shards: top.Shards, caller: &f.caller, clients: map[segment.Shard]*client.Client{}}
+	s := &salvager{app: a, tier: t, epoch: top.Epoch, shards: top.Shards, caller: &f.caller, clients: map[segment.Shard]*client.Client{}}
 	out := []salvaged{}
 	var errs []error
 	for i := range list {
@@ -128,6 +134,7 @@ func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []loca
 		if !f.dryRun || list[i].Judged && list[i].Damage == "" {
 			result, err := s.once(ctx, list[i], f)
 			one.Skipped, one.Recreated, one.Undeleted = result.Skipped, result.Recreated, result.Undeleted
+			one.Resent, one.Unchecked = result.Resent, result.Unchecked
 			if f.dryRun {
 				one.WouldSend = &result.Rows
 			} else {
@@ -160,12 +167,12 @@ func (a *app) printSalvaged(out []salvaged, dryRun bool) error {
 		said := fmt.Sprintf("%s appended again", countOf(s.Sent, "row"))
 		switch {
 		case dryRun:
-			said = fmt.Sprintf("%s would be appended again (%s)", countOf(*s.WouldSend, "row"), s.State)
+			said = fmt.Sprintf("%s would be appended again (%s)", countOf(*s.WouldSend, "row"), quarantineState(s.State))
 		case s.Err != "":
 			said += ", then it failed"
 		case s.State == "gone":
 			said = "nothing to salvage: the writer found all its rows in the log and removed it, unless you removed it yourself"
-		case s.Sent == 0 && (s.State == "salvaged" || len(s.Skipped) == 0):
+		case s.Sent == 0 && (s.State == "salvaged" || len(s.Skipped)+len(s.Resent) == 0):
 			said = "already salvaged"
 		}
 		if _, err := fmt.Fprintf(a.out, "%s: %s\n%s", s.Dir, said, s.notes()); err != nil {
@@ -182,11 +189,17 @@ func (a *app) printSalvaged(out []salvaged, dryRun bool) error {
 // notes lists the streams that need the operator's attention, one per line.
 func (s *salvaged) notes() string {
 	var b strings.Builder
+	for _, stream := range slices.Sorted(maps.Keys(s.Resent)) {
+		fmt.Fprintf(&b, "  skipped: %s of stream %q, which a client's retry has already stored\n", countOf(s.Resent[stream], "row"), stream)
+	}
 	for _, stream := range slices.Sorted(maps.Keys(s.Skipped)) {
 		fmt.Fprintf(&b, "  skipped: %s of stream %q, which was deleted or trimmed since\n", countOf(s.Skipped[stream], "row"), stream)
 	}
 	if len(s.Skipped) > 0 {
-		b.WriteString("  Skipped rows stay on this disk. Delete them with strandline quarantine rm, or append them with --include-deleted.\n")
+		b.WriteString("  The deleted rows stay on this disk. Remove them with strandline quarantine rm, or append them with --include-deleted.\n")
+	}
+	for _, stream := range s.Unchecked {
+		fmt.Fprintf(&b, "  warning: stream %q has a missing or corrupt object, so rows that a client has resent may be stored twice; run strandline fsck\n", stream)
 	}
 	for _, stream := range s.Recreated {
 		fmt.Fprintf(&b, "  warning: stream %q was started both by these rows and after the takeover; if clients use if_last=none, check it for two first rows\n", stream)
@@ -201,16 +214,50 @@ func (s *salvaged) notes() string {
 type salvager struct {
 	*app
 	tier    *tier
+	epoch   segment.Epoch
 	shards  uint32
 	caller  *callerFlags
 	clients map[segment.Shard]*client.Client
+	flushed map[string]bool // owners' addresses, for the current directory
+}
+
+// owner waits for a shard that has none: the writer that returns with the quarantine makes shards move.
+func (s *salvager) owner(ctx context.Context, shard segment.Shard) (*client.Client, error) {
+	for tries := 0; ; tries++ {
+		c, err := s.ownerOf(ctx, s.tier, s.caller, segment.Chain{Shard: shard})
+		if exit, ok := errors.AsType[*exitError](err); !ok || exit.code != exitUnavailable || tries == judgeTries {
+			return c, err
+		}
+		select {
+		case <-time.After(judgePause):
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
+}
+
+// flush calls each owner once, because a flush covers all of its shards.
+func (s *salvager) flush(ctx context.Context, shard segment.Shard) error {
+	c, err := s.owner(ctx, shard)
+	if err != nil {
+		return err
+	}
+	row, err := s.tier.Catalog.Chain(ctx, segment.Chain{Epoch: s.epoch, Shard: shard})
+	if err != nil || s.flushed[row.Address] {
+		return err
+	}
+	s.flushed[row.Address] = true
+	if err = c.Flush(ctx); errors.Is(err, client.ErrForbidden) { // salvage itself needs only the append scope
+		_, err = fmt.Fprintf(s.err, "strandline: warning: the token lacks the admin scope to flush %s, so rows that a client has resent and that are not uploaded yet may be stored twice\n", row.Address)
+	}
+	return err
 }
 
 func (s *salvager) send(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (none localtier.Result, err error) {
 	shard := segment.ShardOf(stream, s.shards)
 	c := s.clients[shard]
 	if c == nil {
-		if c, err = s.ownerOf(ctx, s.tier, s.caller, segment.Chain{Shard: shard}); err != nil {
+		if c, err = s.owner(ctx, shard); err != nil {
 			return none, err
 		}
 		s.clients[shard] = c

@@ -125,7 +125,7 @@ func writerLines(st *health.Status) [][]string {
 func quarantineLines(st *health.Status) [][]string {
 	rows := [][]string{{"QUARANTINE", "ROWS", "BYTES", "STATE"}}
 	for _, q := range st.Quarantine {
-		rows = append(rows, []string{q.Dir, countText(int64(q.Rows)), bytesText(q.Bytes), q.State})
+		rows = append(rows, []string{q.Dir, countText(int64(q.Rows)), bytesText(q.Bytes), quarantineState(q.State)})
 	}
 	return rows
 }

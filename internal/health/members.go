@@ -87,7 +87,7 @@ func (st *Status) memberProblems() (out []Problem) {
 		if m.Quarantined > 0 {
 			out = append(out, Problem{
 				fmt.Sprintf("The writer at %s holds %s, missing from the log.", m.Address, printable.Count(m.Quarantined, "quarantined row")),
-				"Unless clients have resent them, run with that writer's --dir: strandline salvage --all --dry-run",
+				"Unless clients have resent them as new appends, run with that writer's --dir: strandline salvage --all --dry-run",
 			})
 		}
 		if m.Unreachable != "" {

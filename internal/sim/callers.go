@@ -124,7 +124,7 @@ func (c *httpClient) append() {
 	}
 	recs, body := s.model.attempt(c.p, c.stream, 1+c.rng.IntN(3), 20), ""
 	for _, r := range recs {
-		r.retried, body = tries > 1, body+r.payload+"\n"
+		body += r.payload + "\n"
 	}
 	for ; tries > 0 && c.pause(time.Second); tries-- {
 		r := c.do(http.MethodPost, path, body, header)

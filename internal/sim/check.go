@@ -43,7 +43,7 @@ type checker struct {
 	pinnedUntil time.Time // a scenario allows no shard to move before this
 
 	pending   []func() // checks that need the final history
-	salvaging bool     // they have run
+	salvaging string   // the producer of salvage's append in flight
 
 	mu       sync.Mutex // findings
 	findings []Finding

@@ -29,7 +29,6 @@ func (s *Sim) checkCallers() error {
 	for _, check := range s.check.pending {
 		check()
 	}
-	s.check.salvaging = true
 	return nil
 }
 

@@ -157,11 +157,11 @@ func (k *checker) happened(c segment.Chain, r slotRow) {
 		k.violated("I1", "%q was appended to %q and stands in %q", short(r.payload), rec.stream, r.stream)
 	case rec.deleted:
 		k.violated(ruleSalvage, "%q of %q was deleted, and is back at %s seq %d", short(r.payload), r.stream, c, r.seq)
-	case rec.inHistory && rec.retried && k.salvaging: // salvage cannot know that the client retried at the next owner
+	case rec.inHistory && k.hiddenFromSalvage(rec):
 	case rec.inHistory:
 		k.violated("I1", "%q is twice in the history, the second time at %s seq %d", short(r.payload), c, r.seq)
 	default:
-		rec.inHistory, rec.in, rec.at = true, c, r.seq
+		rec.inHistory, rec.in, rec.at, rec.salvagedBy = true, c, r.seq, k.salvaging
 	}
 }
 

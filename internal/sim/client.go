@@ -23,7 +23,7 @@ func (p *process) serve(ctx context.Context, w *localtier.Writer, t catalog.Topo
 	ctx, end := context.WithCancel(ctx)
 	for i := range clients {
 		n := p.served*clients + i
-		c := &client{p: p, w: w, shards: t.Shards, rng: p.rand("client", n), name: fmt.Sprintf("%s-%d-%d", p.name, p.life, n)}
+		c := &client{p: p, w: w, rng: p.rand("client", n), name: fmt.Sprintf("%s-%d-%d", p.name, p.life, n)}
 		p.done.Go(func() { c.run(ctx) })
 	}
 	rng := p.rand("consumer", p.served)
@@ -73,13 +73,12 @@ func (p *process) closing() bool {
 
 // client appends rows now and then, half of them as a producer that asks again.
 type client struct {
-	p      *process
-	w      *localtier.Writer
-	shards uint32
-	rng    *rand.Rand
-	name   string
-	told   [5]uint64 // by stream, the producer's last sequence
-	gave   int       // how often it gave a batch up: another producer begins
+	p    *process
+	w    *localtier.Writer
+	rng  *rand.Rand
+	name string
+	told [5]uint64 // by stream, the producer's last sequence
+	gave int       // how often it gave a batch up: another producer begins
 }
 
 func (c *client) run(ctx context.Context) {
@@ -111,15 +110,10 @@ func (c *client) append(ctx context.Context) {
 		s.sending(as, recs)
 		tries += rng.IntN(4)
 	}
-	shard := segment.ShardOf(stream, c.shards)
-	firstTerm := c.w.Term(shard)
 	for try := range tries {
 		res, err := c.ask(ctx, as, stream, rows, ack)
 		if try > 0 {
 			p.hit("append again " + kindOf(err))
-		}
-		if try > 0 && c.w.Term(shard) != firstTerm { // an automatic writer can lose a shard and regain it
-			s.model.resent(p, recs)
 		}
 		if err == nil && p.alive() {
 			s.check.acknowledged(p, recs, res, ack)

@@ -133,9 +133,12 @@ func (s *Sim) salvage() error {
 				return fmt.Errorf("%s: quarantine %s: %s", name, q.Dir, q.Damage)
 			}
 			err := s.withWriter(m, func(p *process, w *localtier.Writer) error {
-				result, err := localtier.SalvageWith(p.ctx, q, localtier.SalvageOptions{Catalog: p.catalog, FS: m.disk, Shards: o(w), Send: w.AppendWith})
+				result, err := localtier.SalvageWith(p.ctx, q, p.salvageOptions(w, w.AppendWith))
 				if result.Rows > 0 {
 					s.cover.hitLocked(s, "salvaged")
+				}
+				if len(result.Resent) > 0 {
+					s.cover.hitLocked(s, "resent rows not salvaged")
 				}
 				for stream := range result.Skipped {
 					s.check.unsalvaged[stream] = true

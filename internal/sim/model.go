@@ -24,8 +24,7 @@ type record struct {
 	payload string
 	stream  string
 	machine *machine
-	life    int  // of the machine's disk
-	retried bool // it may have been sent to more than one owner
+	life    int // of the machine's disk
 
 	follows segment.Pos // its condition, if that is a position
 
@@ -42,6 +41,8 @@ type record struct {
 	was       bool          // until the catalog was rolled back
 	in        segment.Chain // where, and at
 	at        segment.Seq
+
+	salvagedBy string // the producer, which names the quarantined segment
 }
 
 // history is a chain's rows, from seq 1 on.
@@ -121,15 +122,6 @@ func (m *model) attempt(p *process, stream string, n, size int) []*record {
 		out[i] = r
 	}
 	return out
-}
-
-// resent notes that rows were sent again in another term.
-func (m *model) resent(p *process, rows []*record) {
-	p.sim.applying.Lock()
-	defer p.sim.applying.Unlock()
-	for _, r := range rows {
-		r.retried = true
-	}
 }
 
 // isSafe reports whether the row's acknowledgement covers the loss of its writer's disk.

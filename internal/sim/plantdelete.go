@@ -117,7 +117,7 @@ func deleteDuringSalvage(s *script) {
 		s.remove()
 		return owner.AppendWith(ctx, stream, rows, o)
 	}
-	result, err := localtier.SalvageWith(p.ctx, all[0], localtier.SalvageOptions{Catalog: p.catalog, FS: p.machine.disk, Shards: 1, Send: send})
+	result, err := localtier.SalvageWith(p.ctx, all[0], p.salvageOptions(p.writer.Load(), send))
 	s.must(err)
 	s.expect(result.Skipped[scriptStream] == 3, ruleScript, "salvage reported %+v", result)
 }

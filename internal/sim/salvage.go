@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -18,6 +19,45 @@ const (
 	// ruleUnreported: while such a row is missing, the catalog records the failover.
 	ruleUnreported Rule = "unreported"
 )
+
+type sendFunc = func(context.Context, string, []segment.Row, localtier.AppendOptions) (localtier.Result, error)
+
+// salvageOptions salvage the process's disk through w, which serves every shard.
+func (p *process) salvageOptions(w *localtier.Writer, send sendFunc) localtier.SalvageOptions {
+	sending := func(producer string) {
+		p.sim.applying.Lock()
+		defer p.sim.applying.Unlock()
+		p.sim.check.salvaging = producer
+	}
+	return localtier.SalvageOptions{
+		Catalog: p.catalog, Classes: p.classes, FS: p.machine.disk, Shards: o(w),
+		Flush: func(ctx context.Context, _ segment.Shard) error { return w.Flush(ctx) },
+		Send: func(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error) {
+			sending(o.Producer.ID)
+			defer sending("")
+			return send(ctx, stream, rows, o)
+		},
+	}
+}
+
+// hiddenFromSalvage reports whether salvage is appending a row whose first copy it cannot find.
+func (k *checker) hiddenFromSalvage(r *record) bool {
+	var why string
+	switch {
+	case k.salvaging == "":
+		return false
+	case r.salvagedBy != "" && r.salvagedBy != k.salvaging: // that copy does not carry the client's producer
+		why = "came from another quarantine"
+	case r.at <= k.rows[r.in].WatermarkSeq:
+		why = "has expired"
+	case k.isLost(r.stream, segment.Pos{Epoch: r.in.Epoch, Seq: r.at}):
+		why = "is lost"
+	default:
+		return false
+	}
+	k.sim.cover.hitLocked(k.sim, "salvaged a row whose first copy "+why)
+	return true
+}
 
 // isLeftBehind reports whether only salvage can still add a row to the log.
 func (k *checker) isLeftBehind(r *record) bool {

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"sync/atomic"
+	"testing"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/segment"
+)
+
+// TestSalvageSkipsAnAppendersRetry loses an acknowledged append and the response to the next one,
+// so the new owner refuses the retry and the appender changes its producer.
+func TestSalvageSkipsAnAppendersRetry(t *testing.T) {
+	t.Parallel()
+	tier, live, disk := shared(t), t.TempDir(), t.TempDir()
+	cli(t, "", with([]string{"topology", "set", "--shards", "1"}, tier...)...).want(t, exitOK)
+	old := startWriter(t, tier, live, "--segment-age", "1h")
+
+	var owner atomic.Pointer[string]
+	var loseResponse atomic.Bool
+	owner.Store(&old.url)
+	stored, failedOver := make(chan struct{}), make(chan struct{})
+	proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		target, _ := url.Parse(*owner.Load()) // a writer's own address
+		r.SetURL(target)
+	}}
+	balancer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !loseResponse.Swap(false) {
+			proxy.ServeHTTP(w, r)
+			return
+		}
+		proxy.ServeHTTP(httptest.NewRecorder(), r)
+		close(stored)
+		select {
+		case <-failedOver:
+		case <-t.Context().Done():
+		}
+		panic(http.ErrAbortHandler)
+	}))
+	t.Cleanup(balancer.Close)
+
+	c, err := client.New(client.Config{URL: balancer.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	appender, results := c.NewAppender("s", client.AppendOptions{}), make(chan error, 3)
+	send := func(payload string) {
+		_, err := appender.Append(t.Context(), []segment.Row{{Payload: []byte(payload)}})
+		results <- err
+	}
+	send("published")
+	flushWriter(t, old.url)
+	send("acknowledged")
+	loseResponse.Store(true)
+	go send("retried")
+	<-stored
+	if err := os.CopyFS(disk, os.DirFS(live)); err != nil {
+		t.Fatal(err)
+	}
+	next := startWriter(t, tier, t.TempDir(), "--steal", "--segment-age", "1h")
+	owner.Store(&next.url)
+	close(failedOver)
+	for range cap(results) {
+		if err := <-results; err != nil {
+			t.Fatal(err)
+		}
+	}
+	old.stop()
+	<-old.done // it fails, because it is fenced
+	old.done = nil
+
+	cli(t, "", with([]string{"writer", "--dir", disk, "--http", "127.0.0.1:0"}, tier...)...).want(t, exitFenced)
+	salvage := with([]string{"salvage", "--all", "--dir", disk}, tier...)
+	cli(t, "", salvage...).want(t, exitOK, "1 row appended", `skipped: 1 row of stream "s"`)
+	cli(t, "", with(salvage, "--json")...).want(t, exitOK, `"resent"`)
+	cli(t, "", "cat", "s", "--server", next.url).wantOut(t, "published retried acknowledged")
+}

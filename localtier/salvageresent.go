@@ -1,0 +1,180 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/resumed"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// An append that got no response can be in a quarantine and, once its client has retried it at the
+// next owner, in the log too. Batches keep their producer in the bucket, so salvage can find the retry.
+
+// resentPage is how many refs are planned at once.
+const resentPage = 64
+
+// candidate is a quarantined append with a producer.
+type candidate struct {
+	first    segment.Seq // in the quarantine
+	sequence uint64
+	// stamped marks the rows whose time may be the writer's, and so differs in a retry.
+	stamped []bool
+	sum     uint64
+}
+
+func newCandidate(f *leftFrame, sequence uint64) candidate {
+	c := candidate{first: f.First, sequence: sequence, stamped: make([]bool, len(f.Rows))}
+	for i := range f.Rows {
+		// Without a digest, either the sequence is derived from the rows or the release is too old to tell.
+		c.stamped[i] = f.digest.First != f.First || f.digest.Assigned != 0 && f.Rows[i].Time == f.digest.Assigned
+	}
+	c.sum = c.sumOf(&f.Batch)
+	return c
+}
+
+func (c *candidate) sumOf(b *segment.Batch) uint64 {
+	rows := slices.Clone(b.Rows)
+	for i := range rows {
+		if c.stamped[i] {
+			rows[i].Time = 0
+		}
+	}
+	return segment.SumRows(b.Stream, rows)
+}
+
+// sameRows is checked because the next owner accepts other rows under a sequence it never saw.
+func (c *candidate) sameRows(b *segment.Batch) bool {
+	return len(b.Rows) == len(c.stamped) && c.sumOf(b) == c.sum
+}
+
+// candidates are one stream's, by producer, in the order of the quarantine.
+type candidates map[string][]candidate
+
+// resentFinder finds the quarantined frames that the log has after the fork.
+type resentFinder struct {
+	job     *salvageJob
+	pending map[string]candidates // of the streams not searched yet; nil before the first search
+	flushed map[segment.Shard]bool
+	found   map[segment.Seq]bool // by the frame's first seq
+}
+
+// has searches a stream the first time that one of its frames has a producer.
+func (r *resentFinder) has(ctx context.Context, f *leftFrame) (bool, error) {
+	if r == nil || f.Producer == "" {
+		return false, nil
+	}
+	if r.pending == nil {
+		r.pending, r.flushed, r.found = map[string]candidates{}, map[segment.Shard]bool{}, map[segment.Seq]bool{}
+		// Damage to the directory does not hold up the frames before it. The salvage fails when it gets there.
+		if err := r.job.eachFrame(ctx, r.collect); err != nil && !segment.IsStructural(err) && !errors.Is(err, fs.ErrNotExist) {
+			return false, err
+		}
+	}
+	if wanted, ok := r.pending[f.Stream]; ok {
+		if err := r.search(ctx, f.Stream, wanted); err != nil {
+			return false, fmt.Errorf("check whether a client has resent them: %w", err)
+		}
+		delete(r.pending, f.Stream)
+	}
+	return r.found[f.First], nil
+}
+
+func (r *resentFinder) collect(_ context.Context, f *leftFrame) error {
+	if f.Producer == "" {
+		return nil
+	}
+	if r.pending[f.Stream] == nil {
+		r.pending[f.Stream] = candidates{}
+	}
+	producer, sequence := resumed.Original(f.Producer, f.Sequence)
+	r.pending[f.Stream][producer] = append(r.pending[f.Stream][producer], newCandidate(f, sequence))
+	return nil
+}
+
+func (r *resentFinder) flush(ctx context.Context, stream string) error {
+	shard := segment.ShardOf(stream, r.job.Shards)
+	if r.job.DryRun || r.flushed[shard] {
+		return nil
+	}
+	r.flushed[shard] = true
+	return r.job.Flush(ctx, shard)
+}
+
+// search reads a stream from the fork until no candidate is left, or to the end that it has now.
+func (r *resentFinder) search(ctx context.Context, stream string, wanted candidates) error {
+	if err := r.flush(ctx, stream); err != nil {
+		return err
+	}
+	page := catalog.PlanRequest{Stream: stream, From: r.job.filter.fork, Limit: resentPage}
+	failed, incomplete := "", false // the last object that was missing or corrupt
+	for more := true; more && len(wanted) > 0; {
+		plan, err := r.job.Catalog.Plan(ctx, page)
+		if errors.Is(err, catalog.ErrNotFound) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		if more = plan.More; page.To == (segment.Pos{}) {
+			page.To = plan.Stream.Last
+		}
+		for i := 0; i < len(plan.Refs) && len(wanted) > 0; i++ {
+			ref := &plan.Refs[i]
+			err := r.searchRef(ctx, ref, page.From, wanted)
+			if err != nil && !errors.Is(err, objstore.ErrNotFound) && !segment.IsStructural(err) {
+				return err
+			}
+			if err != nil && ref.Key != failed {
+				failed, more = ref.Key, true // plan again: compaction may have replaced it
+				break
+			}
+			incomplete = incomplete || err != nil
+			page.From = ref.LastPos().Next()
+		}
+	}
+	if incomplete {
+		r.job.result.Unchecked = append(r.job.result.Unchecked, stream)
+	}
+	return nil
+}
+
+// searchRef skips rows that are marked lost: the quarantine then has the only copy.
+func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from segment.Pos, wanted candidates) error {
+	if ref.Kind == catalog.RefLost {
+		return nil
+	}
+	first := ref.First
+	if from.Epoch == ref.Epoch {
+		first = max(first, from.Seq)
+	}
+	return eachStoredFrame(ctx, r.job.Classes, ref, first, ref.Last, func(f *segment.Frame) (more bool, _ error) {
+		p, ok, err := segment.BatchProducer(f.Payload)
+		if err != nil || !ok || p.First < first || p.First > ref.Last {
+			return true, err
+		}
+		if p.ID, p.Sequence = resumed.Original(p.ID, p.Sequence); wanted[p.ID] == nil {
+			return true, nil
+		}
+		b, err := segment.DecodeBatch(f.Payload)
+		if err != nil {
+			return false, err
+		}
+		// Once the log has a sequence, the owner refuses it and those before it.
+		left := wanted[p.ID]
+		for ; len(left) > 0 && left[0].sequence <= p.Sequence; left = left[1:] {
+			if left[0].sequence == p.Sequence && left[0].sameRows(&b) {
+				r.found[left[0].first] = true
+			}
+		}
+		if wanted[p.ID] = left; len(left) == 0 {
+			delete(wanted, p.ID)
+		}
+		return len(wanted) > 0, nil
+	})
+}
