@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 
 	"github.com/jackc/pgx/v5"
 
@@ -44,9 +45,15 @@ func (s serverInfo) warn(opt *Options) {
 // inspectServer retries while the server is unreachable.
 func inspectServer(ctx context.Context, config *connConfig, schema string, defaultSchema bool) (serverInfo, error) {
 	var away backoff
+	var refusal error
 	for {
 		info := serverInfo{schema: schema}
 		err := info.read(ctx, config, defaultSchema)
+		if codeOf(err) != "" {
+			refusal = err
+		} else if refusal != nil && timedOut(err) {
+			err = refusal // says more than the deadline that cut a retry short
+		}
 		if !gone(err) {
 			return info, mapError("open", err)
 		}
@@ -92,4 +99,9 @@ func (s *serverInfo) read(ctx context.Context, config *connConfig, defaultSchema
 		return err
 	}
 	return errRowSecurity
+}
+
+func timedOut(err error) bool {
+	var network net.Error
+	return errors.As(err, &network) && network.Timeout()
 }

@@ -129,11 +129,11 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 	return out, err
 }
 
-// checkCurrent refuses a catalog that lacks some of the stream's slots. A delete would commit there
-// and then fail. Other errors are left to the delete.
+// checkCurrent refuses a catalog that lacks some of the stream's slots. A change would commit there
+// and then fail. Other errors are left to the change.
 func (b *Broker) checkCurrent(ctx context.Context, stream string) error {
 	if _, err := b.catalog.Stream(ctx, stream); errors.Is(err, catalog.ErrRolledBack) {
-		return fmt.Errorf("nothing was deleted from %q: %w", stream, err)
+		return fmt.Errorf("nothing was changed in stream %q: %w", stream, err)
 	}
 	return nil
 }
