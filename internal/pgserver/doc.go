@@ -31,6 +31,7 @@
 //	processes_*.go a server's child processes
 //	replica.go   standby and promotion
 //	roles.go     logins besides the superuser
+//	probe.go     a bare commit and table sizes, for benchmarks
 //	pgbouncer.go a pooler in front of a server
 //	testing.go   one server a test binary, databases, clean-up
 package pgserver

@@ -39,6 +39,14 @@ func scenarios() []scenario {
 		{"shared-64", 64, sharedAcks(2.5)},
 		{"window", 1, shortWindow},
 		{"outage", 4, outageRecovery},
+		{"mirror-4", 4, onDisk(nil, mirroredAcks)},
+		{"mirror-16", 16, onDisk(nil, mirroredAcks)},
+		{"mirror-64", 64, onDisk(nil, mirroredAcks)},
+		{"mirror-bulk", 64, onDisk(nil, mirroredBulk)},
+		{"mirror-bill", 16, mirrorBill},
+		{"mirror-failover", 4, onDisk(nil, mirrorFailover)},
+		{"mirror-reads", 4, onDisk(nil, mirrorReads)},
+		{"mirror-table", 16, onDisk(map[string]string{"autovacuum_naptime": "1s"}, mirrorTable)},
 		{"slot-size", 1, slotSize},
 		{"backlog", 1, backlogUpload},
 		{"history", 1, settledHistory},
@@ -100,7 +108,7 @@ func runS3(ctx context.Context, args []string) (err error) {
 	b := &s3Bench{profile: faultproxy.S3Profile(), out: os.Stdout}
 	fs := flag.NewFlagSet("figures s3", flag.ExitOnError)
 	list := fs.String("rows", "", "comma-separated names or patterns (default: all but "+millionStreams+"): "+scenarioNames())
-	dir := fs.String("dir", os.TempDir(), "directory for buckets, catalogs and writers")
+	dir := fs.String("dir", os.TempDir(), "directory for buckets, catalogs and writers; the mirror scenarios keep only the bucket there, and the rest in TMPDIR")
 	fs.StringVar(&b.binary, "binary", "bin/strandline", "the binary to measure")
 	fs.Float64Var(&b.scale, "scale", 1, "factor on sizes and durations; the targets apply at 1")
 	fs.Float64Var(&b.profile.Jitter, "jitter", 0, "mean extra latency as a fraction of the fixed latency")

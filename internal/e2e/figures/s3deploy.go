@@ -26,6 +26,8 @@ import (
 type deployment struct {
 	*s3Bench
 	dir, bucket, catalog string
+	disks                string // holds the writers' directories; deleted at the end
+	created              bool
 	shards               int
 	proxy                *faultproxy.Proxy
 	bare                 *miniostore.Bare
@@ -42,6 +44,7 @@ func (b *s3Bench) deploy(ctx context.Context, shards int, work func(context.Cont
 		return err
 	}
 	d.bucket, d.catalog = filepath.Base(d.dir), "sqlite://"+filepath.Join(d.dir, "catalog.db")
+	d.disks = d.dir
 	if err := b.minio.CreateBucket(ctx, d.bucket); err != nil {
 		return err
 	}
@@ -53,7 +56,7 @@ func (b *s3Bench) deploy(ctx context.Context, shards int, work func(context.Cont
 			err = errors.Join(err, s.Kill())
 		}
 		d.http.CloseIdleConnections()
-		err = errors.Join(err, d.proxy.Close(), os.RemoveAll(d.dir))
+		err = errors.Join(err, d.proxy.Close(), os.RemoveAll(d.dir), os.RemoveAll(d.disks))
 	}()
 	d.bare, err = miniostore.OpenBare(ctx, miniostore.Config{
 		Endpoint: d.proxy.Endpoint(), Bucket: d.bucket, PathStyle: true, AccessKey: b.minio.AccessKey, SecretKey: b.minio.SecretKey,
@@ -138,12 +141,22 @@ type server struct {
 
 // writer starts a writer on an empty directory. The first one creates the deployment.
 func (d *deployment) writer(ctx context.Context, flags ...string) (*server, error) {
-	if len(d.servers) == 0 {
-		if err := d.prepare(ctx, "topology", "set", "--shards", fmt.Sprint(d.shards)); err != nil {
-			return nil, err
-		}
+	if err := d.create(ctx); err != nil {
+		return nil, err
 	}
-	return d.serve(ctx, append([]string{"writer", "--dir", filepath.Join(d.dir, fmt.Sprint("writer", len(d.servers)))}, flags...)...)
+	return d.serve(ctx, append([]string{"writer", "--dir", d.writerDir(len(d.servers))}, flags...)...)
+}
+
+// writerDir is the directory of the deployment's nth server.
+func (d *deployment) writerDir(n int) string { return filepath.Join(d.disks, fmt.Sprint("writer", n)) }
+
+// create initialises the deployment, unless it exists.
+func (d *deployment) create(ctx context.Context) error {
+	if d.created || len(d.servers) > 0 {
+		return nil
+	}
+	d.created = true
+	return d.prepare(ctx, "topology", "set", "--shards", fmt.Sprint(d.shards))
 }
 
 func (d *deployment) serve(ctx context.Context, args ...string) (_ *server, err error) {

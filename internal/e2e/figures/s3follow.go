@@ -24,6 +24,7 @@ type audience struct {
 	*deployment
 	writer, reader *server
 	stream         string
+	ack            client.Ack
 	reading        int
 	received       chan error // one value per row and reading follower
 	followers      sync.WaitGroup
@@ -61,12 +62,12 @@ func (a *audience) follow(ctx context.Context, stalled bool) error {
 	return nil
 }
 
-// broadcast publishes slots of one row and returns the longest time, in seconds, from an
+// broadcast appends single rows and returns the longest time, in seconds, from an
 // acknowledgement until all reading followers had the row.
 func (a *audience) broadcast(ctx context.Context, slots, rowBytes int) (slowest float64, err error) {
 	row := []segment.Row{{Payload: bytes.Repeat([]byte{'x'}, rowBytes)}}
 	for range slots {
-		if _, err := a.writer.client.Append(ctx, a.stream, row, client.AppendOptions{Ack: client.AckShared}); err != nil {
+		if _, err := a.writer.client.Append(ctx, a.stream, row, client.AppendOptions{Ack: a.ack}); err != nil {
 			return 0, err
 		}
 		start, timeout := time.Now(), time.After(time.Minute)
@@ -98,7 +99,7 @@ func manyFollowers(ctx context.Context, d *deployment) error {
 	}
 	const slots = 8 // with rows of 2 MB, more than the socket buffers of a stalled follower hold
 	trial := func(stream string, reading, stalled, rowBytes int) (c *cost, slowest float64, err error) {
-		a := &audience{deployment: d, writer: w, reader: r, stream: stream, received: make(chan error, reading)}
+		a := &audience{deployment: d, writer: w, reader: r, stream: stream, ack: client.AckShared, received: make(chan error, reading)}
 		ctx, cancel := context.WithCancel(ctx)
 		defer a.followers.Wait()
 		defer cancel()

@@ -42,13 +42,18 @@ type load struct {
 
 func p99(list []float64) float64 { return slices.Sorted(slices.Values(list))[len(list)*99/100] }
 
-// sharedLoad appends to all shards in turn.
-func (d *deployment) sharedLoad(ctx context.Context, w *server, due []time.Duration) (l load, err error) {
+func (d *deployment) streamPerShard() []string {
 	streams := make([]string, d.shards)
 	for n := 0; slices.Contains(streams, ""); n++ {
 		name := fmt.Sprint("s", n)
 		streams[segment.ShardOf(name, uint32(d.shards))] = name
 	}
+	return streams
+}
+
+// sharedLoad appends to all shards in turn.
+func (d *deployment) sharedLoad(ctx context.Context, w *server, due []time.Duration) (l load, err error) {
+	streams := d.streamPerShard()
 	if err := w.client.Flush(ctx); err != nil { // the first slot of each term is not part of the load
 		return l, err
 	}
