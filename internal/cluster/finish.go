@@ -101,6 +101,9 @@ func (r *run) judgeAll() {
 	r.event("check rows and bucket")
 	r.judgeRows()
 	r.judgeBucket()
+	if r.mirrored {
+		r.judgeMirror()
+	}
 	p := r.cli("fsck --settled --json")
 	var got struct{ Verdict string }
 	if json.Unmarshal([]byte(p.out.String()), &got) != nil || p.Code() != exitOK || got.Verdict != "clean" {

@@ -80,6 +80,9 @@ func (r *run) startFleet() {
 		return r.catalog.Close()
 	})
 	r.ok(r.cli("topology set --shards %d", r.shards))
+	if r.mirrored {
+		r.ok(r.cli("mirror enable --yes"))
+	}
 	r.connect()
 	r.writers, r.auditors, r.readers = r.newMembers("writer", r.writerCount), r.newMembers("auditor", r.auditorCount), r.newMembers("reader", r.readerCount)
 	for _, m := range r.members() {

@@ -73,6 +73,7 @@ func (r *run) startFollower(stream string, caller *client.Client, o client.ReadO
 	f := &follower{stream: stream, stop: stop}
 	r.followers, o.Follow = append(r.followers, f), true
 	r.following.Go(func() {
+		epoch := segment.Epoch(1) // of the last row
 		for child.Pause(ctx, 100*time.Millisecond) {
 			catalogLost, ended := r.catalogLost(), io.EOF
 			for x, err := range caller.Rows(ctx, stream, o) {
@@ -81,10 +82,10 @@ func (r *run) startFollower(stream string, caller *client.Client, o client.ReadO
 					break
 				}
 				f.keep(rowOf(x))
-				o.After, o.From, catalogLost = x.Position(), "", r.catalogLost()
+				o.After, o.From, catalogLost, epoch = x.Position(), "", r.catalogLost(), x.Epoch
 			}
 			if p, ok := errors.AsType[*client.Problem](ended); ok && mayFork && p.Forked != nil {
-				fork := segment.Pos{Epoch: 1, Seq: *p.Forked}
+				fork := segment.Pos{Epoch: epoch, Seq: *p.Forked}
 				f.discardFrom(posOf(fork))
 				o.After, o.From = "", fork.String()
 			} else if ok && p.Code == "store-denied" && r.keyRevoked.Load() {

@@ -77,7 +77,7 @@ func (c *chaos) blackhole(g *Gate, meanwhile func()) {
 // awaitRecovery waits until appends, reads and compaction make progress again.
 func (c *chaos) awaitRecovery() {
 	c.awaitAppends()
-	for _, m := range c.members() {
+	for _, m := range running(c.members()) {
 		retry(c.run, m.name+" is ready", func(context.Context) ([]byte, error) {
 			return c.fetch(callTimeout, http.MethodGet, m.url()+"/readyz", nil)
 		})

@@ -58,7 +58,9 @@ func (r *run) awaitAppends() {
 
 func (p *producer) append(n int, shared bool) {
 	rc, ack := receipt{stream: p.log.name, n: p.next, rows: n, shared: shared}, client.AckLocal
-	if shared {
+	if shared && p.mirrored {
+		ack = client.AckMirrored
+	} else if shared {
 		ack = client.AckShared
 	}
 	rows := make([]segment.Row, n)

@@ -30,6 +30,9 @@ type scenario struct {
 	auto bool
 	// sharedOnly makes every append ack=shared, so that no row may be missing or doubled.
 	sharedOnly bool
+	// mirrored enables the mirror and sends ack=mirrored in place of ack=shared. The ledger
+	// demands the same of both.
+	mirrored bool
 	// strict expects that faults stay invisible: calls of package client never fail, and no
 	// process logs an unexpected error.
 	strict       bool

@@ -16,7 +16,7 @@ import (
 var (
 	duration = flag.Duration("duration", 30*time.Second, "minimum time of random faults; each kind occurs at least once")
 	pace     = flag.Duration("pace", 400*time.Millisecond, "a producer's longest pause; a longer one lightens all load")
-	modes    = flag.String("modes", "auto+rebuild,auto,sqlite,postgres", "soaks to run, each sqlite, postgres, auto, rebuild, auto+rebuild or managed")
+	modes    = flag.String("modes", "auto+rebuild,auto,sqlite,postgres", "soaks to run, each sqlite, postgres, auto, rebuild, auto+rebuild, managed or mirror")
 )
 
 func staticSoak() scenario {
@@ -35,6 +35,9 @@ func (r *run) soakLoad() {
 		r.consume("slow", r.pace*8)
 		r.ok(r.cli("topology set --retention interest --retain-segment-size 64KiB --min-retained-segments 1"))
 	}
+	if r.mirrored {
+		r.followUnpublished(r.nameOn(2, "a/b"), r.client(r.writers...))
+	}
 	r.produce()
 	r.every(r.pace, func(*rand.Rand) { r.watch.poll() })
 	r.awaitAppends()
@@ -49,11 +52,15 @@ func TestSoak(t *testing.T) {
 	least := map[string]int{"rows compared under load": 1, "rows compared at the end": 1, "objects reaped": 1, "takeovers": 1}
 	for mode := range strings.SplitSeq(*modes, ",") {
 		t.Run(mode, func(t *testing.T) {
-			if !slices.Contains([]string{"sqlite", "postgres", "auto", "rebuild", "auto+rebuild", "managed"}, mode) {
+			if !slices.Contains([]string{"sqlite", "postgres", "auto", "rebuild", "auto+rebuild", "managed", "mirror"}, mode) {
 				t.Fatal("unknown mode; see -modes")
 			}
 			if mode == "managed" {
 				soakManaged(t)
+				return
+			}
+			if mode == "mirror" {
+				soakMirror(t)
 				return
 			}
 			s, rebuilds := staticSoak(), strings.HasSuffix(mode, "rebuild")
@@ -100,6 +107,22 @@ func soakManaged(t *testing.T) {
 		c := &chaos{run: r, rng: rand.New(rand.NewPCG(r.seed, 0))}
 		c.inject(*duration, c.managedFaults())
 		r.awaitCount("rows acknowledged as shared", 100)
+		r.finish()
+	})
+}
+
+// soakMirror loses disks and fails the catalog over while acknowledged rows are only mirrored.
+func soakMirror(t *testing.T) {
+	s := scenario{
+		Servers: Servers{Postgres: true, Managed: true}, auto: true, sharedOnly: true, mirrored: true,
+		shards: 4, writerCount: 4, auditorCount: 2, readerCount: 1, pace: *pace, fatStreams: 1,
+	}
+	least := map[string]int{"rows compared under load": 1, "rows compared at the end": 1, "mirrored rows on lost disks": 1, "takeovers": 1}
+	s.test(t, least, func(r *run) {
+		r.soakLoad()
+		c := &chaos{run: r, rng: rand.New(rand.NewPCG(r.seed, 0))}
+		c.inject(*duration, slices.Concat(c.commonFaults(), c.autoFaults(), c.mirrorFaults()))
+		r.awaitCount("rows acknowledged as mirrored", 500)
 		r.finish()
 	})
 }
