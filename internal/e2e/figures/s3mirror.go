@@ -164,7 +164,7 @@ func (b *bill) run(ack client.Ack) func(context.Context, *durable) error {
 		if err := d.touchShards(ctx, w, client.AckShared); err != nil {
 			return err
 		}
-		appends := d.appends(ctx, w, ack, textRows(1), schedule(d.scaled(2500), 100))
+		appends := d.appends(ctx, w, ack, batch{1, smallRow}, schedule(d.scaled(2500), 100))
 		b.load, err = d.measure(w, func() error { return errors.Join(runPaced(ctx, appends), w.client.Flush(ctx)) })
 		if err != nil {
 			return err
@@ -191,11 +191,12 @@ func mirrorTable(ctx context.Context, d *durable) error {
 	if err != nil {
 		return err
 	}
-	body, due := kibRows(10), schedule(d.scaled(3000), 100)
+	b, due := batch{10, 1 << 10}, schedule(d.scaled(3000), 100)
+	perHalf := len(due) * b.rows * b.rowBytes
 	var sizes [2]int64
 	c, err := d.measure(w, func() (err error) {
 		for half := 0; half < len(sizes) && err == nil; half++ {
-			if err = runPaced(ctx, d.appends(ctx, w, client.AckMirrored, body, due)); err == nil {
+			if err = runPaced(ctx, d.appends(ctx, w, client.AckMirrored, b, due)); err == nil {
 				sizes[half], err = d.pg.TableBytes(ctx, mirrorDatabase, "mirror")
 			}
 		}
@@ -205,7 +206,7 @@ func mirrorTable(ctx context.Context, d *durable) error {
 		return err
 	}
 	c.steady = true
-	d.row(fmt.Sprintf("mirror table after %d MB of rows", 2*len(due)*len(body)/1e6), float64(sizes[1])/1e6, "MB", target{}, c)
-	d.row("  growth in the second half, per byte appended", float64(sizes[1]-sizes[0])/float64(len(due)*len(body)), "x", atMost(0.1), nil)
+	d.row(fmt.Sprintf("mirror table after %d MB of rows", 2*perHalf/1e6), float64(sizes[1])/1e6, "MB", target{}, c)
+	d.row("  growth in the second half, per byte appended", float64(sizes[1]-sizes[0])/float64(perHalf), "x", atMost(0.1), nil)
 	return nil
 }

@@ -5,12 +5,10 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -62,21 +60,19 @@ func shifted(due []time.Duration, share float64) []time.Duration {
 	return due
 }
 
-// appends sends the same body to all shards in turn.
-func (d *durable) appends(ctx context.Context, w *server, ack client.Ack, body []byte, due []time.Duration) *paced {
+// appends sends random rows to all shards in turn.
+func (d *durable) appends(ctx context.Context, w *server, ack client.Ack, b batch, due []time.Duration) *paced {
 	return &paced{due: due, call: func(i int) error {
-		_, err := d.request(ctx, http.MethodPost, w.url+"/v1/streams/"+d.streams[i%d.shards]+"/rows?ack="+string(ack), body)
+		_, err := d.request(ctx, http.MethodPost, w.url+"/v1/streams/"+d.streams[i%d.shards]+"/rows?ack="+string(ack), b.body())
 		return err
 	}}
 }
 
-// kibRows returns n lines of 1 KiB.
-func kibRows(n int) (body []byte) {
-	for row := range slices.Chunk(randomBytes(n*768), 768) {
-		body = append(base64.StdEncoding.AppendEncode(body, row), '\n')
-	}
-	return body
-}
+// batch is the shape of one append.
+type batch struct{ rows, rowBytes int }
+
+// body returns new lines each time, because repeated ones would compress to nothing.
+func (b batch) body() []byte { return textLines(b.rows, b.rowBytes) }
 
 // ackFloor returns a loop of one fdatasync followed by one bare commit. Like the log, it overwrites
 // allocated blocks, so that the file system has no metadata to sync.
@@ -109,32 +105,38 @@ func (d *durable) ackFloor(ctx context.Context, body []byte, due []time.Duration
 type ackRun struct {
 	*cost
 	acks, floor, empty []float64
+	idleFloor          []float64 // just before the load, which can saturate the machine and so raise the floor
 	fallbacks          float64
 }
 
-func (d *durable) mirroredLoad(ctx context.Context, w *server, body []byte, rate, seconds int) (r ackRun, err error) {
+func (d *durable) mirroredLoad(ctx context.Context, w *server, b batch, rate, seconds int) (r ackRun, err error) {
 	const fallbacks = "strandline_mirror_fallbacks_total"
 	probes := d.scaled(seconds * probeRate)
-	floor, release, err := d.ackFloor(ctx, body, shifted(schedule(probes, probeRate), 1.0/3))
+	floor, release, err := d.ackFloor(ctx, b.body(), shifted(schedule(probes, probeRate), 1.0/3))
 	if err != nil {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, release()) }()
+	idle := &paced{due: floor.due[:min(probes, probeRate)], call: floor.call}
+	if err := runPaced(ctx, idle); err != nil {
+		return r, err
+	}
 	empty := &paced{due: shifted(schedule(probes, probeRate), 2.0/3), call: func(int) error {
 		_, err := d.request(ctx, http.MethodGet, w.url+"/healthz", nil)
 		return err
 	}}
-	acks := d.appends(ctx, w, client.AckMirrored, body, schedule(d.scaled(seconds*rate), float64(rate)))
+	acks := d.appends(ctx, w, client.AckMirrored, b, schedule(d.scaled(seconds*rate), float64(rate)))
 	before, beforeErr := d.metric(ctx, w, fallbacks)
 	c, err := d.measure(w, func() error { return runPaced(ctx, acks, floor, empty) })
 	after, afterErr := d.metric(ctx, w, fallbacks)
 	c.steady = true
-	return ackRun{c, acks.millis, floor.millis, empty.millis, after - before}, cmp.Or(beforeErr, err, afterErr)
+	return ackRun{c, acks.millis, floor.millis, empty.millis, idle.millis, after - before}, cmp.Or(beforeErr, err, afterErr)
 }
 
 func (d *durable) medianRows(work string, r ackRun, floors float64) {
 	d.row(work+", p50", median(r.acks), "ms", target{}, r.cost)
 	d.row("  floor: one fsync and one commit, p50", median(r.floor), "ms", target{}, nil)
+	d.row("  the floor without the load, p50", median(r.idleFloor), "ms", target{}, nil)
 	d.row("  empty HTTP request, p50", median(r.empty), "ms", target{}, nil)
 	d.row("  p50 compared with the floor", median(r.acks)/median(r.floor), "x", atMost(floors), nil)
 	d.row("  fallbacks", r.fallbacks, "appends", atMost(0), nil)
@@ -145,7 +147,7 @@ func mirroredAcks(ctx context.Context, d *durable) error {
 	if err != nil {
 		return err
 	}
-	r, err := d.mirroredLoad(ctx, w, textRows(1), probeRate, 20)
+	r, err := d.mirroredLoad(ctx, w, batch{1, smallRow}, probeRate, 20)
 	if err != nil {
 		return err
 	}
@@ -169,12 +171,12 @@ func mirroredBulk(ctx context.Context, d *durable) error {
 	if err != nil {
 		return err
 	}
-	for _, batch := range []int{10, 1} {
-		r, err := d.mirroredLoad(ctx, w, kibRows(batch), 5000/batch, 15)
+	for _, n := range []int{10, 1} {
+		r, err := d.mirroredLoad(ctx, w, batch{n, 1 << 10}, 5000/n, 15)
 		if err = errors.Join(err, w.client.Flush(ctx)); err != nil {
 			return err
 		}
-		d.medianRows(fmt.Sprintf("5,000 rows/s of 1 KiB, %d per append", batch), r, 3)
+		d.medianRows(fmt.Sprintf("5,000 rows/s of 1 KiB, %d per append", n), r, 3)
 	}
 	return nil
 }

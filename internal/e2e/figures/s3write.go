@@ -79,9 +79,12 @@ func (d *deployment) sharedLoad(ctx context.Context, w *server, due []time.Durat
 }
 
 // textRows returns n lines of smallRow bytes that compress to about three quarters.
-func textRows(n int) []byte {
-	b := base64.StdEncoding.AppendEncode(nil, randomBytes(n*smallRow*3/4))
-	for i := smallRow - 1; i < len(b); i += smallRow {
+func textRows(n int) []byte { return textLines(n, smallRow) }
+
+// textLines needs a multiple of four as lineBytes.
+func textLines(n, lineBytes int) []byte {
+	b := base64.StdEncoding.AppendEncode(nil, randomBytes(n*lineBytes*3/4))
+	for i := lineBytes - 1; i < len(b); i += lineBytes {
 		b[i] = '\n'
 	}
 	return b
