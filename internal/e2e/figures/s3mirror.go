@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -59,9 +58,6 @@ func onDisk(settings map[string]string, work func(context.Context, *durable) err
 		defer func() { err = errors.Join(err, pg.Close()) }()
 		d.catalog = pgserver.DSN(mirrorDatabase, pg)
 		if err := pg.Recreate(ctx, mirrorDatabase); err != nil {
-			return err
-		}
-		if err := exec.CommandContext(ctx, "sync").Run(); err != nil { // keeps the writeback of initdb out of the measurement
 			return err
 		}
 		return work(ctx, &durable{deployment: d, pg: pg, streams: d.streamPerShard()})
