@@ -103,7 +103,10 @@ func (x *Explainer) Row(ctx context.Context, q RowQuestion) (*Explanation, error
 	f := &RowFacts{Stream: q.Stream, Way: []string{}}
 	s, err := x.Catalog.Stream(ctx, q.Stream)
 	if errors.Is(err, catalog.ErrNotFound) {
-		return nil, fmt.Errorf("%w: %q: no such stream; new rows appear once their segment is published; see strandline streams", ErrNothing, q.Stream)
+		if e, err := x.mirroredRow(ctx, f, &q); e != nil || err != nil {
+			return e, err
+		}
+		return nil, fmt.Errorf("%w: %q: no such stream in the bucket, and no such row in the mirror; ack=local rows appear once their segment is published; see strandline streams", ErrNothing, q.Stream)
 	}
 	if err != nil {
 		return nil, err
@@ -120,6 +123,11 @@ func (x *Explainer) Row(ctx context.Context, q RowQuestion) (*Explanation, error
 	} {
 		if err := step(ctx, f, &q); err != nil {
 			return nil, err
+		}
+	}
+	if f.Forked == "" && f.Tip.Less(f.pos()) {
+		if e, err := x.mirroredRow(ctx, f, &q); e != nil || err != nil {
+			return e, err
 		}
 	}
 	return explainRow(f), nil

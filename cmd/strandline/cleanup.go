@@ -34,7 +34,7 @@ func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 			mode = node.ModeRead
 		}
 		err = a.runDeletion(ctx, tg, mode, deletion{
-			forcible: true, force: f.Force || f.DryRun,
+			forcible: true, force: f.Force || f.DryRun, prefix: f.prefix,
 			here: func(s *broker.Session, _ []catalog.Topology, force bool) error {
 				done, err := s.DeletePrefix(ctx, broker.PrefixDelete{Prefix: f.prefix, DryRun: o.DryRun, Purge: o.Purge, Force: force})
 				got = client.PrefixDeleted{

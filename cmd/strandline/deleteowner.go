@@ -19,6 +19,8 @@ import (
 type deletion struct {
 	// forcible means that the command has --force.
 	forcible, force bool
+	// prefix is set for a delete of many streams.
+	prefix string
 	// here runs on the catalog. It fails with the owner's address if the owner must run it.
 	here func(s *broker.Session, tops []catalog.Topology, force bool) error
 	// atServer runs at the server that --server names, or at that owner.
@@ -52,10 +54,8 @@ func (a *app) deleteDirectly(ctx context.Context, t *tier, caller *callerFlags, 
 				return cause
 			}
 		}
-		if elsewhere.Stream != "" && !d.force { // forcing it would not help, so do not advise that
-			if err := session.CheckAbsorbed(ctx, elsewhere.Stream); err != nil {
-				return err
-			}
+		if err := d.checkForcible(ctx, session, elsewhere.Stream); err != nil {
+			return err
 		}
 		err = broker.RefuseDelete(elsewhere.Shard, fmt.Sprintf("its writer at %s cannot be asked to delete them (%v); retry when it can", elsewhere.Owner, cause))
 		if d.forcible {
@@ -66,6 +66,19 @@ func (a *app) deleteDirectly(ctx context.Context, t *tier, caller *callerFlags, 
 		return d.here(session, tops, true)
 	}
 	return err
+}
+
+// checkForcible fails if mirrored rows would also stop a forced delete, so that no error advises one.
+func (d deletion) checkForcible(ctx context.Context, s *broker.Session, stream string) error {
+	switch {
+	case d.force:
+		return nil // the forced attempt checks this itself
+	case d.prefix != "":
+		return s.CheckPrefixAbsorbed(ctx, d.prefix)
+	case stream != "":
+		return s.CheckAbsorbed(ctx, stream)
+	}
+	return nil
 }
 
 // reachWriter returns a client for the writer at an address from the catalog.

@@ -20,7 +20,8 @@ type deadMirror struct {
 	dir, dsn string
 }
 
-func newDeadMirror(t *testing.T) *deadMirror {
+// newDeadMirror also mirrors one row of each of the other streams.
+func newDeadMirror(t *testing.T, others ...string) *deadMirror {
 	if testing.Short() {
 		t.Skip("needs PostgreSQL")
 	}
@@ -31,6 +32,9 @@ func newDeadMirror(t *testing.T) *deadMirror {
 	w := startProcess(t, buildBinary(t), d.writer("old", "--segment-age", "1h")...)
 	for _, row := range []string{"published", "one", "two", "three"} { // the first opens the gate
 		cli(t, row, "append", "s", "--ack", "mirrored", "--server", w.url).want(t, exitOK)
+	}
+	for _, stream := range others {
+		cli(t, "row", "append", stream, "--ack", "mirrored", "--server", w.url).want(t, exitOK)
 	}
 	if err := w.end(syscall.SIGKILL); err == nil {
 		t.Fatal("the writer stopped cleanly")
@@ -117,4 +121,20 @@ func TestOldDiskEndsAHaltedTakeover(t *testing.T) {
 	cli(t, "", d.writer("new", "--steal")...).want(t, exitDamage)
 	start(t, d.writer("old", "--steal")...).end(t)
 	d.wantRows("published one two three")
+}
+
+func TestCommandsSeeADeadWritersMirroredRows(t *testing.T) {
+	d := newDeadMirror(t, "new")
+	for _, args := range [][]string{{"s", "3"}, {"s", "e1.t1.4"}, {"new", "5"}, {"new", "first"}, {"new", "last"}} {
+		d.run(with([]string{"explain", "--json"}, args...)...).want(t, exitOK, `"situation": "live"`, "meta/mirror/")
+	}
+	d.run("explain", "--json", "s", "5").want(t, exitOK, `"situation": "beyond-tip"`)
+	d.run("explain", "new", "4").want(t, exitFailed)
+
+	d.run("streams").want(t, exitOK, "warning", "--server")
+	d.run("streams", "--long").want(t, exitOK, "warning", "--server")
+
+	// Forcing cannot skip mirrored rows, so only a prefix without them is offered --force.
+	d.run("rm", "--prefix", "ne", "--yes").want(t, exitUnavailable, "mirrored rows")
+	d.run("rm", "--prefix", "other", "--yes").want(t, exitFailed, "--force")
 }

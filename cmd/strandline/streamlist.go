@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -11,10 +12,35 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/segment"
 )
+
+// listUploadedStreams lists from the catalog alone. Reads there return mirrored rows, but a list
+// lacks them, so it warns.
+func (a *app) listUploadedStreams(ctx context.Context, t *tier, prefix string, long bool) error {
+	table, err := mirrortable.Of(ctx, t.Catalog)
+	if err != nil {
+		return err
+	}
+	status, err := table.Status(ctx) // before the list, so that an upload in between hides no stream
+	if err != nil {
+		return fmt.Errorf("look up mirrored rows: %w", err)
+	}
+	if slices.ContainsFunc(status.Extents, func(e mirrortable.Extent) bool { return e.Next > e.Base }) {
+		a.warnIncomplete(errors.New("this list omits mirrored rows that are not uploaded yet; to include them, name a writer with --server"))
+	}
+	if !long {
+		return a.listStreams(ctx, t, prefix)
+	}
+	c, err := newestCatalogClient(ctx, t)
+	if err != nil {
+		return err
+	}
+	return a.listStreamDetails(ctx, c, prefix)
+}
 
 func (a *app) listStreams(ctx context.Context, t *tier, prefix string) error {
 	list := streamList{out: a.out, stderr: a.err, json: a.json}

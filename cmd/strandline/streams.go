@@ -52,7 +52,7 @@ func (a *app) streamsCommand() *cobra.Command {
 			"The last write is an arrival time, not a row timestamp.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if long || from.server != "" || !b.cold() {
+			if from.server != "" || !b.cold() {
 				list := a.listStreamsFrom
 				if long {
 					list = a.listStreamDetails
@@ -66,7 +66,7 @@ func (a *app) streamsCommand() *cobra.Command {
 				return err
 			}
 			defer func() { err = closing(err, t) }()
-			return a.listStreams(cmd.Context(), t, prefix)
+			return a.listUploadedStreams(cmd.Context(), t, prefix, long)
 		},
 	}
 	b.register(cmd.Flags())

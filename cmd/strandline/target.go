@@ -45,19 +45,24 @@ func (a *app) withTarget(ctx context.Context, tg target, mode node.Mode, f func(
 		return err
 	}
 	defer func() { err = closing(err, t) }()
-	tops, err := t.Catalog.Topologies(ctx)
-	if err != nil {
-		return err
-	}
-	top, err := epochOf(tops, 0)
-	if err != nil {
-		return err
-	}
-	c, err := catalogClient(t, top)
+	c, err := newestCatalogClient(ctx, t)
 	if err != nil {
 		return err
 	}
 	return f(c)
+}
+
+// newestCatalogClient is catalogClient in the newest epoch.
+func newestCatalogClient(ctx context.Context, t *tier) (*client.Client, error) {
+	tops, err := t.Catalog.Topologies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	top, err := epochOf(tops, 0)
+	if err != nil {
+		return nil, err
+	}
+	return catalogClient(t, top)
 }
 
 // withStreamOwner is withTarget for an admin request that the running owner of a stream should serve,

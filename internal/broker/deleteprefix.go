@@ -234,7 +234,7 @@ func (d *prefixDeletion) delegate(ctx context.Context, holders []holder) (delega
 	for _, h := range holders {
 		if h.state == heldByPeer && d.Forwards() {
 			byOwner[h.owner] = append(byOwner[h.owner], h)
-		} else if err := d.skip(h); err != nil {
+		} else if err := d.skip(ctx, h); err != nil {
 			return nil, nil, err
 		}
 		handled = append(handled, h.chain)
@@ -249,11 +249,11 @@ func (d *prefixDeletion) delegate(ctx context.Context, holders []holder) (delega
 	return delegated, handled, nil
 }
 
-func (d *prefixDeletion) skip(holders ...holder) error {
+func (d *prefixDeletion) skip(ctx context.Context, holders ...holder) error {
+	if len(holders) > 0 && !d.q.Force {
+		return d.refuse(ctx, holders)
+	}
 	for _, h := range holders {
-		if !d.q.Force {
-			return OfferForce(h.refusal())
-		}
 		d.out.Skipped = append(d.out.Skipped, h.chain.Shard)
 	}
 	slices.Sort(d.out.Skipped)
@@ -264,21 +264,21 @@ func (d *prefixDeletion) skip(holders ...holder) error {
 func (d *prefixDeletion) deleteAt(ctx context.Context, holders []holder) ([]segment.Chain, error) {
 	owner := holders[0].owner
 	if d.peers.silent(ctx, owner) {
-		return nil, d.skip(holders...)
+		return nil, d.skip(ctx, holders...)
 	}
-	ctx, stop := d.peers.whileOwner(ctx, holders[0].chain, owner)
+	asking, stop := d.peers.whileOwner(ctx, holders[0].chain, owner)
 	defer stop()
-	got, err := d.peers.remote.DeletePrefix(ctx, owner, d.caller, PrefixDelete{Prefix: d.q.Prefix, DryRun: d.q.DryRun, Purge: d.q.Purge, OwnedOnly: true})
+	got, err := d.peers.remote.DeletePrefix(asking, owner, d.caller, PrefixDelete{Prefix: d.q.Prefix, DryRun: d.q.DryRun, Purge: d.q.Purge, OwnedOnly: true})
 	if errors.Is(err, errors.ErrUnsupported) && d.q.DryRun {
-		return nil, d.skip(holders...)
+		return nil, d.skip(ctx, holders...)
 	}
 	if errors.Is(err, errors.ErrUnsupported) { // an older writer can only publish its rows
-		if _, err = d.peers.remote.Flush(ctx, owner, d.caller); err == nil {
+		if _, err = d.peers.remote.Flush(asking, owner, d.caller); err == nil {
 			return nil, nil
 		}
 	}
 	if failed, ok := errors.AsType[*UnreachableError](err); ok && (!failed.Sent || d.q.Force) {
-		return nil, d.skip(holders...)
+		return nil, d.skip(ctx, holders...)
 	}
 	if err != nil {
 		return nil, err
@@ -288,5 +288,5 @@ func (d *prefixDeletion) deleteAt(ctx context.Context, holders []holder) ([]segm
 	if len(missing) > 0 && !d.q.Force { // it is handing them over, or has restarted on an empty disk
 		return nil, errShardMoved
 	}
-	return got.Owned, d.skip(missing...)
+	return got.Owned, d.skip(ctx, missing...)
 }

@@ -127,5 +127,29 @@ func (d *prefixDeletion) checkPrefixAbsorbed(ctx context.Context, covered []segm
 		d.out.Skipped = append(d.out.Skipped, shards...)
 		return nil
 	}
-	return awaitsPublishing(shards[0], fmt.Sprintf("streams with the prefix %q", d.q.Prefix))
+	return d.awaitsPublishing(shards[0])
+}
+
+func (d *prefixDeletion) awaitsPublishing(shard segment.Shard) error {
+	return awaitsPublishing(shard, fmt.Sprintf("streams with the prefix %q", d.q.Prefix))
+}
+
+// refuse returns the error for holders that cannot be asked. It offers force only if that would succeed.
+func (d *prefixDeletion) refuse(ctx context.Context, holders []holder) error {
+	shards, err := d.mirroredShards(ctx, nil)
+	if err != nil {
+		return err
+	}
+	for _, h := range holders {
+		if slices.Contains(shards, h.chain.Shard) {
+			return d.awaitsPublishing(h.chain.Shard)
+		}
+	}
+	return OfferForce(holders[0].refusal())
+}
+
+// CheckPrefixAbsorbed fails if a stream with the prefix has mirrored rows.
+func (s *Session) CheckPrefixAbsorbed(ctx context.Context, prefix string) error {
+	d := &prefixDeletion{Session: s, q: PrefixDelete{Prefix: prefix}}
+	return d.checkPrefixAbsorbed(ctx, nil)
 }

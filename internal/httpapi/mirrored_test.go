@@ -372,6 +372,9 @@ func TestWriterServesMirroredRowsOfADeadPeer(t *testing.T) {
 	a.expect("GET "+stream+"/rows?tail=1", "", http.StatusOK, `"payload":"mirrored"`)
 	a.expect("POST "+stream+"/cursors/c/pull", "", http.StatusOK, `"payload":"mirrored"`)
 
+	// Force cannot skip mirrored rows, so the delete is to be retried after the failover.
+	a.expect("DELETE /v1/streams?prefix=s", "", http.StatusServiceUnavailable, "mirrored rows")
+
 	// An automatic writer's claim says only that it has no local rows.
 	st := b.writer.Status()[0]
 	claim, err := json.Marshal(assign.Claim{Member: "b", Term: st.Term, Owner: st.Owner})
