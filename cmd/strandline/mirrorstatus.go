@@ -56,7 +56,7 @@ func (a *app) showMirror(_ context.Context, r *mirrorRun) error {
 	case report.Draining:
 		fmt.Fprintln(a.out, "The mirror is being disabled, and mirrored appends wait for the bucket. Run strandline mirror disable to finish.")
 	default:
-		fmt.Fprintf(a.out, "The mirror is enabled, and open for %s. A shard opens with its next upload.\n", countOf(report.OpenShards, "shard"))
+		fmt.Fprintf(a.out, "The mirror is enabled, and accepts the rows of %s. Any other shard joins after its next upload.\n", countOf(report.OpenShards, "shard"))
 	}
 	fmt.Fprintf(a.out, "It holds %s (%s) and has %s.\n", countOf(report.Rows, "unpublished row"), bytesText(report.Bytes), countOf(report.Keys, "encryption key"))
 	if len(report.Shards) == 0 {

@@ -111,6 +111,18 @@ func (st *Status) memberProblems() (out []Problem) {
 	return out
 }
 
+// stoppedAt reports whether an address belongs only to automatic writers that send no heartbeats.
+func (st *Status) stoppedAt(address string) (stopped bool) {
+	for _, m := range st.Members {
+		if m.Address == address {
+			if stopped = m.State == memberSilent; !stopped {
+				break
+			}
+		}
+	}
+	return stopped
+}
+
 func takeoverText(leaseEnd, now time.Time) string {
 	if !now.Before(leaseEnd) {
 		return "failover waited for its lease, which has ended; another automatic writer, if there is one, takes over shortly"

@@ -167,6 +167,9 @@ func (st *Status) ownerProblems() (out []Problem) {
 		out = append(out, Problem{fmt.Sprintf("No writer is running for %s of epoch %d, so appends there are rejected.", ShardList(u.Shards), u.Epoch), next})
 	}
 	for _, address := range sorted(st.Silent) {
+		if st.stoppedAt(address) {
+			continue // memberProblems reports it, with its failover
+		}
 		next := "If it is running, check its --advertise. Run: strandline ready --server " + address
 		if slices.Contains(st.needToken, address) {
 			next = "Give a token with the read scope: strandline status --token-from FILE, or set STRANDLINE_TOKEN"

@@ -64,3 +64,17 @@ func TestStatusVerdict(t *testing.T) {
 		}
 	}
 }
+
+func TestADeadWriterIsOneProblem(t *testing.T) {
+	t.Parallel()
+	dead, restarted := Member{Address: "http://w", State: memberSilent}, Member{Address: "http://w", State: memberStandby}
+	for want, members := range map[int][]Member{1: {dead}, 2: {restarted, dead}} {
+		st := &Status{
+			Auditors: 1, Members: members, Silent: map[string]string{"http://w": "refused"},
+			Epochs: []Epoch{{Epoch: 1, State: catalog.TopologyOpen, Shards: 1}},
+		}
+		if got := st.problems(); len(got) != want {
+			t.Errorf("members %+v: want %d problems, got %q", members, want, got)
+		}
+	}
+}

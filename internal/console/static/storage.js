@@ -3,7 +3,7 @@ import { bytes, count, number, relative, sentence } from "./format.js";
 
 const PAGE = 50;
 const SHARD_PAGE = 16;
-const STAGES = { deleted: "Deleted by retention", settled: "Settled (compacted)", published: "Published (uploaded)", local: "Local only" };
+const STAGES = { deleted: "Deleted by retention", settled: "Settled (compacted)", published: "Published (uploaded)", local: "Not uploaded yet" };
 const MARKS = { watermark: "Reclaim watermark", cursor: "Consumer cursor" };
 
 function strip(chain, settledSeq) {
@@ -30,7 +30,7 @@ function shards(page, status, usage) {
   return card("Shards",
     h("div", { class: "legend" }, Object.entries({ ...STAGES, ...MARKS }).map(([style, text]) => h("span", {}, h("i", { class: style }), text))),
     chains.slice(first, first + SHARD_PAGE).map((chain) => strip(chain, settled(chain))),
-    status.current.some((chain) => !chain.local) && note("Local rows are shown only by the console of the shard's writer."),
+    status.current.some((chain) => !chain.local) && note("Rows that are not uploaded yet are shown only by the console of the shard's writer."),
     pager("storage", page.params, "shards", chains.length > first + SHARD_PAGE && first + SHARD_PAGE));
 }
 
