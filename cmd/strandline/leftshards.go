@@ -66,6 +66,6 @@ func sayLeft(log *slog.Logger, left []node.LeftShard, err error) {
 		if l.Error != "" {
 			args = append(args, "error", l.Error)
 		}
-		log.Error("this disk has acknowledged, unpublished rows of a shard that this process does not own", append(args, "next", nextForLeft)...)
+		log.Error("this disk has unpublished rows of a shard that this process does not own", append(args, "next", nextForLeft)...)
 	}
 }

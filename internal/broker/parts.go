@@ -18,7 +18,7 @@ type Parts struct {
 	Catalog   Catalog
 	Reader    Reader
 	Classes   objstore.Classes // for the keys of mirrored rows
-	Trimmer   Trimmer // nil if the process changes nothing
+	Trimmer   Trimmer          // nil if the process changes nothing
 	Streams   *streamops.Manager
 	Inspector Inspector
 }
