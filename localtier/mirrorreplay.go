@@ -30,17 +30,19 @@ func (s *shardLog) mirroredExtents(ctx context.Context) ([]mirrortable.Extent, e
 // publishMirrored publishes the previous owner's mirrored rows as that owner would have: in
 // their own segments and term. It precedes the fence.
 func (s *shardLog) publishMirrored(ctx context.Context, row catalog.ChainRow) (catalog.ChainRow, error) {
+	if s.mirrorTable.Known() != mirrortable.Enabled {
+		return row, nil
+	}
+	// If the catalog lost this term, the old owner could mirror more rows after a replayed slot or
+	// the fence has taken their place.
+	if err := s.confirmOwnTerm(ctx, row); err != nil {
+		return row, err
+	}
 	keys := mirror.NewKeyring(s.classes)
-	for confirmed := false; !row.Closed; confirmed = true {
+	for !row.Closed {
 		extents, err := s.mirroredExtents(ctx)
 		if err != nil || mirrortable.End(row.NextSeq, extents) == row.NextSeq {
 			return row, err
-		}
-		// If the catalog lost this term, the old owner could mirror more rows behind the slot.
-		if !confirmed {
-			if err := s.confirmOwnTerm(ctx, row); err != nil {
-				return row, err
-			}
 		}
 		// A crash in here leaves a slot or its pieces. The next owner continues from either.
 		next, err := s.publishMirroredSegment(ctx, keys, row, extents)

@@ -42,6 +42,7 @@ func mirrorPlants() []Plant {
 	noCommit := sending(func([]mirrortable.Piece) []mirrortable.Piece { return nil })
 	noReplay := inMirror(func(m mirrortable.Store) mirrortable.Store { return noExtents{m} })
 	gateAtAcquire := inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return termBegunAtAcquire{c} })
+	unconfirmed := inCatalogOf("w2", func(c *verbs.Forwarder) catalog.Catalog { return skipsWitness{c, catalog.ErrNoState} })
 	busy := plant("a busy gate acknowledged", diskLost, inMirror(func(m mirrortable.Store) mirrortable.Store { return ignoresBusy{m} }))
 	busy.tune = func(cfg *Config) {
 		mirrorScript(diskLost)(cfg)
@@ -77,7 +78,8 @@ func mirrorPlants() []Plant {
 		plant("follower not given mirrored rows", followerCrossesAbsorb, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".poll"} })),
 		plant("delete without waiting", deleteWithDeadOwner, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".CheckAbsorbed"} })),
 		plant("confirmed offset kept after a failover", rollbackLosesPieces, inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return noSessions{c} })),
-		plant("replay uploaded before confirming", rollbackLosesAcquire, inCatalogOf("w2", func(c *verbs.Forwarder) catalog.Catalog { return skipsWitness{c, catalog.ErrNoState} })),
+		plant("replay uploaded before confirming", rollbackLosesReplay, unconfirmed),
+		plant("fence uploaded before confirming", rollbackLosesFence, unconfirmed),
 		plant("rebuild leaves gates open", rebuildWithLiveWriter, inMirror(func(m mirrortable.Store) mirrortable.Store { return noDrain{m} })),
 		plant("retired key accepted", ownerWakesAfterItsKeyIsRetired, skip(guardRetiredKey)),
 		plant("key in use retired", auditWithDeadOwner, skip(guardKeyInUse)),

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -92,8 +93,12 @@ type cut struct {
 	ended     map[segment.Chain]segment.Term // terms up to this one had lost their lease
 }
 
+// noteCut follows each step. A delete reaches stranded rows in a second commit, before it returns.
 func (k *checker) noteCut(v memory.View, c *call) {
-	if c.what != "cat TrimStream" && c.what != "cat DeleteStream" {
+	switch {
+	case c.what == "cat TrimStream" || c.what == "cat DeleteStream":
+		c.p.lastCut, _, _ = strings.Cut(c.key, " ")
+	case c.what != "cat UpdateState" || !strings.HasPrefix(c.key, statetable.Deleted):
 		return
 	}
 	applied := cut{len(k.model.records), map[segment.Chain]segment.Term{}}
@@ -102,8 +107,7 @@ func (k *checker) noteCut(v memory.View, c *call) {
 			applied.ended[row.Chain]--
 		}
 	}
-	stream, _, _ := strings.Cut(c.key, " ")
-	k.cuts[stream] = append(k.cuts[stream], applied)
+	k.cuts[c.p.lastCut] = append(k.cuts[c.p.lastCut], applied)
 }
 
 // maySkip reports whether salvage listed the i-th row's stream, and a trim or delete came after

@@ -335,13 +335,17 @@ func rollbackLosesPieces(s *script) {
 	s.takeOver("w2")
 }
 
-// rollbackLosesAcquire reopens the old owner's gate after the taker has uploaded the replay.
-func rollbackLosesAcquire(s *script) {
-	owner, taker := s.mirroringOwner(), s.spawn("w2")
+func rollbackLosesReplay(s *script) { s.rollBackTakeover(s.mirroringOwner()) }
+
+func rollbackLosesFence(s *script) { s.rollBackTakeover(s.publish(s.spawn("w1"))) }
+
+// rollBackTakeover reopens the old owner's gate after a taker has uploaded its first slot.
+func (s *script) rollBackTakeover(owner *process) {
+	taker := s.spawn("w2")
 	s.backUp()
 	s.dieBefore(taker, "cat AbsorbSlot", func() error { return s.open(taker) })
 	s.rollBack()
-	s.expect(s.tryMirrored(owner) != nil, ruleMirror, "the old owner mirrored rows after its segment was published")
+	s.expect(s.tryMirrored(owner) != nil, ruleMirror, "the old owner mirrored rows after the taker's slot was uploaded")
 	s.loseDisk(owner)
 }
 
