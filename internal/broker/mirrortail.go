@@ -58,7 +58,7 @@ func (t *mirrorTail) from(seq segment.Seq) []segment.Batch {
 func (t *mirrorTail) rows(stream string, from segment.Seq) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
 		for _, b := range t.from(from) {
-			if b.Stream != stream && (stream != "" || strings.HasPrefix(b.Stream, "~")) {
+			if !isReadBy(&b, stream) {
 				continue
 			}
 			for _, row := range b.Rows[max(from, b.First)-b.First:] {
@@ -70,12 +70,14 @@ func (t *mirrorTail) rows(stream string, from segment.Seq) iter.Seq2[coldload.Sh
 	}
 }
 
+// isReadBy reports whether a read of a stream, or of the shard if stream is empty, returns a batch.
+func isReadBy(b *segment.Batch, stream string) bool {
+	return b.Stream == stream || stream == "" && !strings.HasPrefix(b.Stream, "~")
+}
+
 // mayHave reports whether rows would yield anything, or lacks some rows from that seq on.
 func (t *mirrorTail) mayHave(stream string, from segment.Seq) bool {
-	for range t.rows(stream, from) {
-		return true
-	}
-	return max(from, t.absorbed) < t.first
+	return max(from, t.absorbed) < t.first || slices.ContainsFunc(t.from(from), func(b segment.Batch) bool { return isReadBy(&b, stream) })
 }
 
 // tailUpdate is one chain's part of a poll.

@@ -198,12 +198,9 @@ func (b *Broker) WatchOwners(ctx context.Context) error {
 	if b.Automatic() {
 		maxAge = ownerTTL
 	}
-	for b.peers != nil {
+	for running := b.peers != nil; running; running = sleep(ctx, ownerTTL) == nil {
 		if table := b.peers.owners.Load(); !b.ownsAll() && (table == nil || time.Since(table.read) >= maxAge) {
 			_ = b.peers.awaitLookup(ctx, lookupTime) // after a failure, the table keeps the last owners
-		}
-		if sleep(ctx, ownerTTL) != nil {
-			break
 		}
 	}
 	return nil
