@@ -83,6 +83,8 @@ type Auditor struct {
 	reviewed time.Time // of the dead-bytes records
 	met      map[catalog.MarkerRef]int
 	told     map[string]bool // keys, and what else was told of; true: an object that is lost
+
+	failover failoverWatch
 }
 
 // pause is a chain whose settle failed: it is left alone until then.

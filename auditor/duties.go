@@ -131,7 +131,16 @@ func (a *Auditor) runOrphan(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	judged := a.each(ctx, markers, a.judgeOne)
+	delay, delayErr := a.orphanDelay(ctx, len(markers))
+	judged := a.each(ctx, markers, func(ctx context.Context, m catalog.Marker) error {
+		switch _, isKey := mirror.KeyOfObject(m.ID); {
+		case delayErr != nil:
+			return delayErr
+		case delay > 0 && !isKey:
+			return a.leave(ctx, m, delay)
+		}
+		return a.judgeOne(ctx, m)
+	})
 	deleted, err := a.runMirrorKeys(ctx)
 	return judged + deleted, err
 }

@@ -3,7 +3,9 @@ package sim
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -79,5 +81,29 @@ func TestReaderNoticesLostSlotsThatBeginInReplica(t *testing.T) {
 		s.crash(owner)
 		s.loseSlot(2, s.mem)
 		s.restore(false)
+	})
+}
+
+// The output of a lost compaction looks abandoned, but a reader may have planned to read it.
+func TestOutputOfALostCompactionIsKeptForAGrace(t *testing.T) {
+	playScript(t, func(s *script) {
+		s.crash(s.publish(s.spawn("w1")))
+		judge := s.spawn("a2")
+		a, err := judge.newAuditor(false, catalog.DutyOrphan)
+		if s.must(err); err != nil {
+			return
+		}
+		judgeOrphans := func() {
+			_, err := a.Once(judge.ctx, auditor.OnceOptions{})
+			s.must(err)
+		}
+		judgeOrphans()
+		compactor := s.spawn("a1")
+		commit := s.dieBefore(compactor, "cat CommitRewrite", func() error { return s.audit(compactor, catalog.DutySettle) })
+		s.backUp()
+		commit()
+		time.Sleep(2 * s.cfg.OrphanGrace)
+		s.restore(false)
+		judgeOrphans()
 	})
 }
