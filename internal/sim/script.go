@@ -152,6 +152,9 @@ func (s *script) audit(p *process, duties ...catalog.Duty) error {
 		time.Sleep(s.cfg.OrphanGrace + time.Second)
 		_, err = a.Once(p.ctx, auditor.OnceOptions{})
 	}
+	if a != nil {
+		s.summed(a.Summary())
+	}
 	return err
 }
 

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"strings"
 	"syscall"
 	"time"
 
@@ -68,6 +69,24 @@ func trimDuringTeardown(s *script) {
 	s.before(a, "cat Resolve teardown", func(*call) { s.must(s.trim(s.spawn("op2"), 7)) })
 	s.must(s.audit(a, catalog.DutyTeardown))
 	s.expect(len(s.check.named) == 0, "I5", "all rows are deleted and no teardown is due, but refs to %v remain", sortedKeys(s.check.named))
+}
+
+// WithRearmedReapCheck returns a scripted run in which a dead object's check is scheduled again
+// just before it is confirmed. Only about one random run in a thousand has that race.
+func (c Config) WithRearmedReapCheck() Config {
+	scripted(func(s *script) {
+		s.crash(s.publish(s.spawn("w1")))
+		s.must(s.audit(s.spawn("a1"), catalog.DutySettle))
+		s.remove()
+		s.must(s.audit(s.spawn("a2"), catalog.DutyTeardown))
+		p, operator := s.spawn("a3"), s.spawn("op2")
+		s.before(p, "cat Confirm reap-check", func(c *call) {
+			_, key, _ := strings.Cut(c.key, " ")
+			s.must(operator.catalog.Arm(operator.ctx, catalog.DutyReapCheck, key, segment.ClassStandard, 0))
+		})
+		s.must(s.audit(p, catalog.DutyReapCheck))
+	})(&c)
+	return c
 }
 
 // trimAheadOfFollower deletes the row after a follower's token, and compacts the rest of its slot.

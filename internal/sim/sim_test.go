@@ -138,9 +138,15 @@ const coverSeeds = 500
 // tested by many seeds any more than by none.
 func (s *totals) enough(t *testing.T) {
 	t.Helper()
+	const rare = "duty reap-check: armed since"
+	r := run(t, sim.Default(1).WithRearmedReapCheck())
+	if err := r.Err(); err != nil || r.Coverage[rare] == 0 {
+		t.Errorf("the script for %q reached it %d times: %v", rare, r.Coverage[rare], err)
+	}
 	if s.seeds < coverSeeds {
 		return
 	}
+	s.coverage[rare] += r.Coverage[rare]
 	for _, what := range s.coverage.Missing(sim.Wanted()) {
 		t.Errorf("%d seeds never came by: %s", s.seeds, what)
 	}
