@@ -133,3 +133,28 @@ func TestMirroredWaitsForTheBucketWithoutAMirror(t *testing.T) {
 	}
 	w.mustClose(a)
 }
+
+// Appends and small uploads do not wait for the slots that take turns to be compressed.
+func TestSlotsTakeTurnsToCompress(t *testing.T) {
+	t.Parallel()
+	withSlowBucket(t, 4, Config{}, func(t *testing.T, b *slowBucket) {
+		b.enableMirror()
+		encoders, busy := b.writer.shards[0].limits.uploads.encoders, int64(0)
+		for encoders.TryAcquire(1) {
+			busy++
+		}
+		before := b.puts.Load()
+		for _, stream := range b.streams[1:] {
+			b.append(stream, minQueuedEncode, AckMirrored)
+		}
+		time.Sleep(time.Minute)
+		b.append(b.streams[1], 1, AckMirrored)
+		b.append(b.streams[0], 1, AckShared)
+		puts := b.puts.Load() - before
+		encoders.Release(busy)
+		noError(t, b.writer.Flush(t.Context()))
+		if _, fallbacks, _ := b.mirrorCounts(); puts != 1 || fallbacks != 0 {
+			t.Errorf("%d uploads and %d fallbacks while no encoder was free, want 1 and 0", puts, fallbacks)
+		}
+	})
+}

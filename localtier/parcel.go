@@ -83,7 +83,7 @@ func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.
 			return s.at(StepSent)
 		},
 	})
-	footer, err := p.bundle.WriteTo(w, segment.BundleOptions{
+	footer, err := s.limits.uploads.encode(ctx, p.bundle, w, segment.BundleOptions{
 		Object: uuid.New(), Created: s.now().UnixNano(), Writer: s.cfg.WriterVersion,
 		Sealed: p.sealed.UnixNano(), ID: p.id, Fence: p.fence, Closed: p.closed,
 	})

@@ -2,6 +2,7 @@ package localtier
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"sync"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -22,6 +24,9 @@ const (
 	smallSlot     = 1 << 20
 	smallBudget   = 32 << 20
 	minUploadCost = 256 << 10
+	// Segments of these sizes take turns to be compressed. Smaller ones take about a millisecond,
+	// and larger ones are sent while they are compressed.
+	minQueuedEncode, maxQueuedEncode = 128 << 10, 4 << 20
 	// maxAhead is how many slots a shard uploads in addition to the next one.
 	maxAhead = 3
 	// maxSending is how many of those send parts at once. If all did, they would finish together
@@ -30,10 +35,27 @@ const (
 )
 
 // uploadBudget bounds the segment bytes that a writer's shards upload at once.
-type uploadBudget struct{ small, large *semaphore.Weighted }
+type uploadBudget struct{ small, large, encoders *semaphore.Weighted }
 
 func newUploadBudget(publishing int) uploadBudget {
-	return uploadBudget{semaphore.NewWeighted(smallBudget), semaphore.NewWeighted(int64(min(publishing, 1<<20)) * publishingUnit)}
+	return uploadBudget{
+		small:    semaphore.NewWeighted(smallBudget),
+		large:    semaphore.NewWeighted(int64(min(publishing, 1<<20)) * publishingUnit),
+		encoders: semaphore.NewWeighted(int64(max(1, runtime.GOMAXPROCS(0)/2))),
+	}
+}
+
+// encode writes a slot to w. Evenly loaded shards reach their segment age together, and appends
+// would wait for seconds if all of them were compressed at once, so half of the cores stay free.
+// A slot that fits one part waits for no request here.
+func (b uploadBudget) encode(ctx context.Context, bundle *segment.Bundle, w *objstore.Writer, o segment.BundleOptions) (*segment.Footer, error) {
+	if n := bundle.Identity().Length; n >= minQueuedEncode && n <= min(maxQueuedEncode, w.PartSize()/2) {
+		if err := b.encoders.Acquire(ctx, 1); err != nil {
+			return nil, err
+		}
+		defer b.encoders.Release(1)
+	}
+	return bundle.WriteTo(w, o)
 }
 
 func (b uploadBudget) of(seg wal.SealedSegment) (pool *semaphore.Weighted, cost int64) {
