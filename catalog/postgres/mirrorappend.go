@@ -50,6 +50,17 @@ var appendPieces = fmt.Sprintf(`WITH version AS MATERIALIZED (
 )
 SELECT v, EXISTS (SELECT FROM key), gates.term FROM version, gates`, gateBusy, mirrorVersion)
 
+// appendPiece stores one piece if appendPieces would, and otherwise does nothing, which leaves
+// the outcome to appendPieces. Most commits of a lightly loaded writer have one piece, and starting
+// the larger plan takes about as long as the commit.
+var appendPiece = fmt.Sprintf(`INSERT INTO mirror (key, epoch, shard, base, id, to_offset, from_offset, term, first, next, uuid, prev, data, streams, created, size)
+SELECT k.id, g.epoch, g.shard, $4::int8, $5::int8, $6::int8, $7::int8, g.term, $9::int8, $10::int8, $11::bytea, $12::bytea, $13::bytea, $14::int8[],
+	coalesce($15::int8, (extract(epoch FROM statement_timestamp()) * 1000000)::int8 * 1000), octet_length($13)
+FROM mirror_key k, mirror_gate g
+WHERE k.id = $1::bytea AND k.retired = 0 AND NOT k.revoked AND g.epoch = $2::int8 AND g.shard = $3::int8 AND g.term = $8::int8 AND g.next_seq <= $4
+	AND (SELECT max(version_id) FROM goose_db_version WHERE is_applied) = %d
+FOR SHARE SKIP LOCKED ON CONFLICT DO NOTHING`, mirrorVersion)
+
 // newAppendPool returns the one connection that Append uses, so that it never queues behind other
 // operations. It connects on first use.
 func newAppendPool(ctx context.Context, config *pgxpool.Config) (*pgxpool.Pool, error) {
@@ -89,8 +100,7 @@ func (m mirrorStore) Append(ctx context.Context, pieces []mirrortable.Piece) (ma
 		return nil, err
 	}
 	before := m.Known()
-	args, chains := d.appendArguments(pieces)
-	result, err := d.appendWithRetry(ctx, args)
+	result, err := d.appendWithRetry(ctx, pieces)
 	if codeOf(err) != "" && catalog.KindOf(err) == nil || result.version > mirrorVersion {
 		// An ordinary transaction finds out whether the schema is newer, or has no mirror.
 		if _, checkErr := d.Now(ctx); checkErr != nil {
@@ -104,7 +114,7 @@ func (m mirrorStore) Append(ctx context.Context, pieces []mirrortable.Piece) (ma
 		return nil, mapError(appendVerb, err)
 	}
 	d.mode.saw(result.version, before)
-	return result.outcomes(chains)
+	return result.outcomes(firstPieces(pieces))
 }
 
 func (r *appendResult) outcomes(chains []*mirrortable.Piece) (map[segment.Chain]mirrortable.Outcome, error) {
@@ -128,8 +138,34 @@ func (r *appendResult) outcomes(chains []*mirrortable.Piece) (map[segment.Chain]
 	return outcomes, nil
 }
 
-// appendArguments also returns the first piece of each chain.
-func (d *DB) appendArguments(pieces []mirrortable.Piece) (args []any, chains []*mirrortable.Piece) {
+// firstPieces returns the first piece of each chain.
+func firstPieces(pieces []mirrortable.Piece) (firsts []*mirrortable.Piece) {
+	for i := range pieces {
+		if i == 0 || pieces[i].Chain != pieces[i-1].Chain {
+			firsts = append(firsts, &pieces[i])
+		}
+	}
+	return firsts
+}
+
+func (d *DB) insertPieces(ctx context.Context, c *pgx.Conn, pieces []mirrortable.Piece) (r appendResult, err error) {
+	var now *int64
+	if d.clock != nil {
+		now = new(int64)
+		*now = column.Nanos(d.clock())
+	}
+	if p := &pieces[0]; len(pieces) == 1 {
+		tag, err := c.Exec(ctx, appendPiece, p.Key[:], int64(p.Chain.Epoch), int64(p.Chain.Shard), int64(p.Base), int64(p.ID), p.To, p.From,
+			int64(p.Term), int64(p.First), int64(p.Next), p.UUID[:], p.Prev[:], p.Data, append([]int64{}, p.Streams...), now)
+		if err != nil || tag.RowsAffected() == 1 {
+			return appendResult{version: mirrorVersion, keyValid: true, terms: []int64{int64(p.Term)}}, err
+		}
+	}
+	err = c.QueryRow(ctx, appendPieces, appendArguments(pieces, now)...).Scan(&r.version, &r.keyValid, &r.terms)
+	return r, err
+}
+
+func appendArguments(pieces []mirrortable.Piece, now *int64) []any {
 	var epochs, shards []int64
 	var numbers [10][]int64
 	var blobs [3][][]byte
@@ -137,10 +173,10 @@ func (d *DB) appendArguments(pieces []mirrortable.Piece) (args []any, chains []*
 	for i := range pieces {
 		p := &pieces[i]
 		if i == 0 || p.Chain != pieces[i-1].Chain {
-			chains, epochs, shards = append(chains, p), append(epochs, int64(p.Chain.Epoch)), append(shards, int64(p.Chain.Shard))
+			epochs, shards = append(epochs, int64(p.Chain.Epoch)), append(shards, int64(p.Chain.Shard))
 		}
 		for k, n := range [len(numbers)]int64{
-			int64(len(chains)), int64(p.Base), int64(p.ID), p.To, p.From, int64(p.Term), int64(p.First), int64(p.Next),
+			int64(len(epochs)), int64(p.Base), int64(p.ID), p.To, p.From, int64(p.Term), int64(p.First), int64(p.Next),
 			int64(len(streams) + 1), int64(len(streams) + len(p.Streams)),
 		} {
 			numbers[k] = append(numbers[k], n)
@@ -150,31 +186,26 @@ func (d *DB) appendArguments(pieces []mirrortable.Piece) (args []any, chains []*
 		}
 		streams = append(streams, p.Streams...)
 	}
-	args = []any{pieces[0].Key[:], epochs, shards}
+	args := []any{pieces[0].Key[:], epochs, shards}
 	for _, values := range numbers {
 		args = append(args, values)
 	}
-	var now *int64
-	if d.clock != nil {
-		now = new(int64)
-		*now = column.Nanos(d.clock())
-	}
-	return append(args, blobs[0], blobs[1], blobs[2], streams, now), chains
+	return append(args, blobs[0], blobs[1], blobs[2], streams, now)
 }
 
 // appendWithRetry tries a second connection at once, because the first is not pinged and may have
 // been closed, or its server replaced, while it was idle. Longer outages are left to the caller.
-func (d *DB) appendWithRetry(ctx context.Context, args []any) (appendResult, error) {
+func (d *DB) appendWithRetry(ctx context.Context, pieces []mirrortable.Piece) (appendResult, error) {
 	if err := d.enter(); err != nil {
 		return appendResult{}, err
 	}
 	defer d.closing.RUnlock()
 	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
 	defer cancel()
-	result, sent, err := d.appendOnce(ctx, args)
+	result, sent, err := d.appendOnce(ctx, pieces)
 	unknown := sent && err != nil && !certain(err)
 	if gone(err) || conflicted(err) || errors.Is(err, catalog.ErrSessionEnded) {
-		result, sent, err = d.appendOnce(ctx, args)
+		result, sent, err = d.appendOnce(ctx, pieces)
 		unknown = unknown || sent && err != nil && !certain(err)
 	}
 	if err != nil && unknown && catalog.KindOf(err) == nil {
@@ -183,7 +214,7 @@ func (d *DB) appendWithRetry(ctx context.Context, args []any) (appendResult, err
 	return result, err
 }
 
-func (d *DB) appendOnce(ctx context.Context, args []any) (r appendResult, sent bool, err error) {
+func (d *DB) appendOnce(ctx context.Context, pieces []mirrortable.Piece) (r appendResult, sent bool, err error) {
 	c, err := d.appendPool.Acquire(ctx)
 	if errors.Is(err, catalog.ErrInvalid) || loginRefused(err) { // as in acquire, neither is final
 		return r, false, fmt.Errorf("%w: %s%s", catalog.ErrUnavailable, err.Error(), refusedFor(err))
@@ -198,7 +229,7 @@ func (d *DB) appendOnce(ctx context.Context, args []any) (r appendResult, sent b
 	})
 	if sent = err == nil; sent {
 		noticesOf(c.Conn()).forget()
-		err = c.QueryRow(ctx, appendPieces, args...).Scan(&r.version, &r.keyValid, &r.terms)
+		r, err = d.insertPieces(ctx, c.Conn(), pieces)
 	}
 	if err != nil {
 		_ = c.Conn().Close(ctx) // it may lead to a former primary

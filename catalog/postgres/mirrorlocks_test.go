@@ -53,14 +53,25 @@ func holdCommit(d *DB, op func() error) (commit func() error) {
 
 func TestMirrorLocks(t *testing.T) {
 	t.Parallel()
+	t.Run("general statement", func(t *testing.T) {
+		testMirrorLocks(t, func(_ *DB, c *pgx.Conn, p []mirrortable.Piece) {
+			must(c.Exec(t.Context(), appendPieces, appendArguments(p, nil)...))
+		})
+	})
+	t.Run("one piece", func(t *testing.T) {
+		testMirrorLocks(t, func(d *DB, c *pgx.Conn, p []mirrortable.Piece) { must(d.insertPieces(t.Context(), c, p)) })
+	})
+}
+
+func testMirrorLocks(t *testing.T, insert func(*DB, *pgx.Conn, []mirrortable.Piece)) {
+	t.Parallel()
 	ctx, dsn := t.Context(), pgserver.NewDatabase(t)
 	d, other := openWith(t, Options{DSN: dsn}), openWith(t, Options{DSN: dsn})
 	w := newMirrorWorld(t, d)
 	slow := &mirrorWorld{Store: must(other.Mirror(ctx)), t: t, cat: other}
 	appending := func(p mirrortable.Piece) (commit func() error) {
 		tx := must(d.pool.Begin(ctx))
-		args, _ := d.appendArguments([]mirrortable.Piece{p})
-		must(tx.Exec(ctx, appendPieces, args...))
+		insert(d, tx.Conn(), []mirrortable.Piece{p})
 		return func() error { return tx.Commit(ctx) }
 	}
 
