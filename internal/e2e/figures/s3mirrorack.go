@@ -7,9 +7,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -52,10 +54,13 @@ func runPaced(ctx context.Context, loops ...*paced) error {
 	return g.Wait()
 }
 
-// shifted delays a schedule by a share of the interval between probes.
-func shifted(due []time.Duration, share float64) []time.Duration {
+
+// scattered moves each call to a random moment within its interval. A call is much faster just
+// after another has woken the cores and the disk, so no loop may always follow another.
+func scattered(calls, perSecond int) []time.Duration {
+	due, interval := make([]time.Duration, calls), time.Second/time.Duration(perSecond)
 	for i := range due {
-		due[i] += time.Duration(share * float64(time.Second) / probeRate)
+		due[i] = time.Duration(i)*interval + rand.N(interval)
 	}
 	return due
 }
@@ -106,13 +111,13 @@ type ackRun struct {
 	*cost
 	acks, floor, empty []float64
 	idleFloor          []float64 // just before the load, which can saturate the machine and so raise the floor
-	fallbacks          float64
+	fallbacks, refused float64
 }
 
 func (d *durable) mirroredLoad(ctx context.Context, w *server, b batch, rate, seconds int) (r ackRun, err error) {
 	const fallbacks = "strandline_mirror_fallbacks_total"
 	probes := d.scaled(seconds * probeRate)
-	floor, release, err := d.ackFloor(ctx, b.body(), shifted(schedule(probes, probeRate), 1.0/3))
+	floor, release, err := d.ackFloor(ctx, b.body(), scattered(probes, probeRate))
 	if err != nil {
 		return r, err
 	}
@@ -121,16 +126,23 @@ func (d *durable) mirroredLoad(ctx context.Context, w *server, b batch, rate, se
 	if err := runPaced(ctx, idle); err != nil {
 		return r, err
 	}
-	empty := &paced{due: shifted(schedule(probes, probeRate), 2.0/3), call: func(int) error {
+	empty := &paced{due: scattered(probes, probeRate), call: func(int) error {
 		_, err := d.request(ctx, http.MethodGet, w.url+"/healthz", nil)
 		return err
 	}}
-	acks := d.appends(ctx, w, client.AckMirrored, b, schedule(d.scaled(seconds*rate), float64(rate)))
+	acks := d.appends(ctx, w, client.AckMirrored, b, scattered(d.scaled(seconds*rate), rate))
+	send, refused := acks.call, new(atomic.Int64)
+	acks.call = func(i int) error {
+		if err := send(i); err != nil {
+			refused.Add(1)
+		}
+		return nil
+	}
 	before, beforeErr := d.metric(ctx, w, fallbacks)
 	c, err := d.measure(w, func() error { return runPaced(ctx, acks, floor, empty) })
 	after, afterErr := d.metric(ctx, w, fallbacks)
 	c.steady = true
-	return ackRun{c, acks.millis, floor.millis, empty.millis, idle.millis, after - before}, cmp.Or(beforeErr, err, afterErr)
+	return ackRun{c, acks.millis, floor.millis, empty.millis, idle.millis, after - before, float64(refused.Load())}, cmp.Or(beforeErr, err, afterErr)
 }
 
 func (d *durable) medianRows(work string, r ackRun, floors float64) {
@@ -139,7 +151,9 @@ func (d *durable) medianRows(work string, r ackRun, floors float64) {
 	d.row("  the floor without the load, p50", median(r.idleFloor), "ms", target{}, nil)
 	d.row("  empty HTTP request, p50", median(r.empty), "ms", target{}, nil)
 	d.row("  p50 compared with the floor", median(r.acks)/median(r.floor), "x", atMost(floors), nil)
+	d.row("  the same without the empty request", (median(r.acks)-median(r.empty))/median(r.floor), "x", target{}, nil)
 	d.row("  fallbacks", r.fallbacks, "appends", atMost(0), nil)
+	d.row("  refused", r.refused, "appends", atMost(0), nil)
 }
 
 func mirroredAcks(ctx context.Context, d *durable) error {
