@@ -130,7 +130,10 @@ func (c *carried) queuedProducers() []segment.Producer {
 			out = append(out, ch.producer)
 		}
 	}
-	return out[max(0, len(out)-segment.MaxProducers):]
+	if len(out) > segment.MaxProducers {
+		return segment.NewProducers(out).List()
+	}
+	return out
 }
 
 // apply is the frame's effect.

@@ -18,7 +18,7 @@ func TestCursorAckCostsFourStatements(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, id := streamops.New(d, nil, nil), streamops.CursorID{Stream: slot.Refs[0].Stream, Name: "c"}
-	if _, _, err := m.OpenCursor(ctx, id, nil); err != nil {
+	if _, err := m.OpenCursor(ctx, id, nil); err != nil {
 		t.Fatal(err)
 	}
 	statements := 0

@@ -126,7 +126,7 @@ func (f *accessFlags) around(s *surroundings, log *slog.Logger) error {
 	}
 	s.access, s.tls = o, o.httpTLS()
 	if o.tokens != nil {
-		s.guard = o.tokens.Guard
+		s.guard = o.tokens.GuardScope
 	}
 	s.parts = append(s.parts, func(ctx context.Context) error {
 		<-ctx.Done()

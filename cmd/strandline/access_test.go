@@ -34,14 +34,14 @@ type keyring struct {
 	tokens    map[string]string
 }
 
-// newKeyring makes a token for each line "NAME SCOPES", by the command.
+// newKeyring makes a token for each line "NAME SCOPES [FLAGS]", by the command.
 func newKeyring(t *testing.T, names ...string) *keyring {
 	t.Helper()
 	k := &keyring{dir: t.TempDir(), tokens: map[string]string{}}
 	k.file = filepath.Join(k.dir, "tokens")
 	for _, line := range names {
 		name, scopes, _ := strings.Cut(line, " ")
-		r := cli(t, "", "token", "new", name, "--scopes", scopes)
+		r := cli(t, "", with([]string{"token", "new", name, "--scopes"}, strings.Fields(scopes)...)...)
 		r.want(t, exitOK)
 		token, entry, _ := strings.Cut(strings.TrimSpace(r.out), "\n")
 		k.tokens[name] = token

@@ -266,6 +266,7 @@ func probeWriter(ctx context.Context, remote http.RoundTripper, deployment segme
 	case theirs != "" && theirs != deployment.String():
 		return errors.New("that address now serves another deployment; see strandline status")
 	case resp.StatusCode == http.StatusForbidden && theirs != "" && scope != access.Read: // the request itself is checked later
+	case resp.StatusCode == http.StatusForbidden && theirs != "" && !strings.Contains(resp.Header.Get("WWW-Authenticate"), "insufficient_scope"): // a limited token
 	case resp.StatusCode == http.StatusForbidden && scope != access.Read:
 		return fmt.Errorf("it requires a token with the read and %s scopes; set --token-from or %s", scope, tokenVariable)
 	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:

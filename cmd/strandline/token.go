@@ -8,19 +8,23 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/timetext"
 )
 
 func (a *app) tokenCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token",
 		Short: "Create bearer tokens and token file entries",
-		Long: "A server's --token-file has one line per token, with its name, scopes and hash. No scope implies another:\n\n" +
+		Long: "A server's --token-file has one line per token, with its name, scopes, limits and hash. The scopes are:\n\n" +
 			"  append  append rows\n" +
-			"  read    read rows, status and metrics, and use consumers\n" +
+			"  view    read rows, status and metrics; change nothing\n" +
+			"  read    view, and also pull and acknowledge cursors and consumers\n" +
 			"  admin   trim, delete and flush; delete through a cache\n\n" +
 			"The file is reloaded when it changes, so replace it atomically with mv. If the new file is invalid, the previous tokens " +
 			"stay in effect.",
@@ -31,24 +35,79 @@ func (a *app) tokenCommand() *cobra.Command {
 	return cmd
 }
 
+// tokenFlags are the rights of a new token.
+type tokenFlags struct {
+	set              *pflag.FlagSet
+	scopes, expires  string
+	streams, cursors []string
+}
+
+func (f *tokenFlags) register(fs *pflag.FlagSet) {
+	f.set = fs
+	fs.StringVar(&f.scopes, "scopes", "", "comma-separated scopes: append, view, read, admin")
+	fs.StringSliceVar(&f.streams, "streams", nil, "allow only the streams that start with one of these comma-separated `prefixes`")
+	fs.StringSliceVar(&f.cursors, "cursors", nil, "allow only the stream cursors that start with one of these comma-separated `prefixes`")
+	fs.StringVar(&f.expires, "expires", "", "how long the token is valid, such as 90d, or the time at which it expires (default never)")
+}
+
+func (f *tokenFlags) entry(name, token string) (access.Entry, error) {
+	e, err := access.NewEntry(name, f.scopes, token)
+	if err != nil {
+		return e, err
+	}
+	if e.Streams, err = f.prefixes("streams", f.streams); err != nil {
+		return e, err
+	}
+	if e.Cursors, err = f.prefixes("cursors", f.cursors); err != nil || f.expires == "" && !f.set.Changed("expires") {
+		return e, err
+	}
+	now := time.Now()
+	if valid, err := timetext.ParseDuration(f.expires); err == nil && valid > 0 {
+		e.Expires = now.Add(valid).Add(time.Second - 1).Truncate(time.Second)
+	} else if e.Expires, err = time.Parse(time.RFC3339, f.expires); err != nil || !e.Expires.After(now) {
+		return e, fmt.Errorf("--expires %q: use a positive duration such as 90d, or a future time such as %s", f.expires, now.AddDate(1, 0, 0).UTC().Format(time.RFC3339))
+	}
+	return e, nil
+}
+
+// prefixes refuses an empty value, which an unset shell variable would turn into an unlimited token.
+func (f *tokenFlags) prefixes(flag string, list []string) (access.Prefixes, error) {
+	if len(list) == 0 && !f.set.Changed(flag) {
+		return nil, nil
+	}
+	for _, prefix := range list {
+		if strings.HasSuffix(prefix, "*") || strings.HasPrefix(prefix, " ") || flag == "streams" && strings.HasPrefix(prefix, "~") {
+			return nil, fmt.Errorf("--%s %q: give the start of the names, such as team-a/, without * and without a leading space or ~", flag, prefix)
+		}
+	}
+	p, err := access.NewPrefixes(list)
+	if err != nil {
+		return nil, fmt.Errorf("--%s: %w, or omit the flag to allow all", flag, err)
+	}
+	return p, nil
+}
+
 func (a *app) tokenNewCommand() *cobra.Command {
-	var scopes string
+	var f tokenFlags
 	cmd := &cobra.Command{
 		Use:   "new NAME --scopes append,read",
 		Short: "Generate a token and its token file entry",
 		Long: "The first line is the token: save it in the client's --token-from file. Add the second line to each server's " +
-			"--token-file. The token is not stored and cannot be shown again.",
+			"--token-file. The token is not stored and cannot be shown again.\n\n" +
+			"With limits, an expiry or the view scope, the second line starts with #!v2. Keep that mark: it makes older servers ignore the token.",
+		Example: "  strandline token new dashboard --scopes view\n" +
+			"  strandline token new billing --scopes append,read --streams billing/ --cursors billing- --expires 90d",
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			return a.sayToken(args[0], scopes, access.NewToken(), true)
+			return a.sayToken(args[0], &f, access.NewToken(), true)
 		},
 	}
-	cmd.Flags().StringVar(&scopes, "scopes", "", "comma-separated scopes: append, read, admin")
+	f.register(cmd.Flags())
 	return cmd
 }
 
 func (a *app) tokenHashCommand() *cobra.Command {
-	var scopes string
+	var f tokenFlags
 	cmd := &cobra.Command{
 		Use:   "hash NAME --scopes append,read",
 		Short: "Print the token file entry for a token on standard input",
@@ -60,10 +119,10 @@ func (a *app) tokenHashCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.sayToken(args[0], scopes, token, false)
+			return a.sayToken(args[0], &f, token, false)
 		},
 	}
-	cmd.Flags().StringVar(&scopes, "scopes", "", "comma-separated scopes: append, read, admin")
+	f.register(cmd.Flags())
 	return cmd
 }
 
@@ -78,8 +137,8 @@ func (a *app) typedToken(context.Context) (string, error) {
 }
 
 // sayToken prints an entry, and the token itself if it is new.
-func (a *app) sayToken(name, scopes, token string, isNew bool) error {
-	entry, err := access.NewEntry(name, scopes, token)
+func (a *app) sayToken(name string, f *tokenFlags, token string, isNew bool) error {
+	entry, err := f.entry(name, token)
 	if err != nil {
 		return usage("%w", err)
 	}

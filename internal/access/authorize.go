@@ -11,20 +11,33 @@ var (
 	ErrForbidden       = errors.New("permission denied")
 )
 
-// Authorize returns nil if a token has a scope.
-func (t *Tokens) Authorize(token, scope string) error {
+// ErrLimited means that a token has the scope, but not for these streams or cursors. It also
+// matches ErrForbidden.
+var ErrLimited = fmt.Errorf("%w for this token", ErrForbidden)
+
+// NeedsUnlimited explains why a limited token cannot use an operation that spans streams.
+const NeedsUnlimited = "this operation covers all streams; use a token without --streams and --cursors"
+
+// NoteRefusal counts and logs a request that was outside a token's limits.
+func (t *Tokens) NoteRefusal(tokenName, scope, requestID string) {
+	t.count(limited, &Entry{Name: tokenName}, attempt{id: requestID, scope: scope})
+}
+
+// Authorize returns the rights of a token that has a scope.
+func (t *Tokens) Authorize(token, scope string) (Rights, error) {
+	var e *Entry
 	v, kind := missing, ErrUnauthenticated
 	if token != "" {
-		v, _ = t.decideToken(scope, token)
+		v, e = t.decideToken(scope, token)
 	}
 	switch v {
 	case granted:
-		return nil
+		return Rights{e.Name, e.Limits}, nil
 	case lacking:
 		kind = ErrForbidden
 	}
 	p, _ := problemOf(v, scope)
-	return fmt.Errorf("%w: %s", kind, p.Detail)
+	return Rights{}, fmt.Errorf("%w: %s", kind, p.Detail)
 }
 
 // Bearer returns the token in the values of an Authorization header, or "" if they are not

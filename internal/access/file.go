@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/strandline/strandline/internal/filewatch"
 )
@@ -17,6 +18,9 @@ const (
 	MaxTokens    = 1000
 	maxFileBytes = 1 << 20
 	maxName      = 64
+	// newFormat starts the line of a token with limits, an expiry or the view scope. To an older
+	// server the line is a comment: it refuses that token, and still accepts the rest of the file.
+	newFormat = "#!v2"
 )
 
 // Entry is one line of the file.
@@ -24,11 +28,18 @@ type Entry struct {
 	Name   string
 	Scopes []string
 	Hash   Hash
+	Limits
+	Expires time.Time // zero if it never does
 }
 
 // Line is the entry as it stands in a file.
 func (e Entry) Line() string {
-	return e.Name + " " + strings.Join(e.Scopes, ",") + " " + e.Hash.String()
+	// The hash comes last, so that a truncated line is invalid instead of unlimited.
+	line := strings.Join(slices.Concat([]string{e.Name, strings.Join(e.Scopes, ",")}, e.restrictions(), []string{e.Hash.String()}), " ")
+	if e.Limited() || !e.Expires.IsZero() || slices.Contains(e.Scopes, View) {
+		return newFormat + " " + line
+	}
+	return line
 }
 
 // LineError is what is wrong with one line; it never quotes the line, which may hold a
@@ -80,6 +91,7 @@ func readFile(path string) (text []byte, err error) {
 // parse reads all lines and reports every fault at once. Lines are
 //
 //	NAME SCOPE[,SCOPE…] sha256:HEX   # and comments
+//	#!v2 NAME SCOPE[,SCOPE…] [streams=PREFIX,…] [cursors=PREFIX,…] [expires=TIME] sha256:HEX
 //
 // A file without a token is a fault: it is what a file looks like that is just being written.
 func parse(text []byte) ([]Entry, error) {
@@ -120,6 +132,9 @@ func parse(text []byte) ([]Entry, error) {
 
 func parseLine(line string) (e Entry, empty bool, err error) {
 	line = strings.TrimPrefix(line, byteOrderMark)
+	if words := strings.Fields(line); len(words) > 1 && words[0] == newFormat {
+		_, line, _ = strings.Cut(line, newFormat)
+	}
 	if at := strings.IndexByte(line, '#'); at >= 0 {
 		line = line[:at]
 	}
@@ -127,8 +142,14 @@ func parseLine(line string) (e Entry, empty bool, err error) {
 	if len(fields) == 0 {
 		return e, true, nil
 	}
+	for len(fields) > 3 && strings.Contains(fields[2], "=") {
+		if err := e.parseRestriction(fields[2]); err != nil {
+			return e, false, err
+		}
+		fields = slices.Delete(fields, 2, 3)
+	}
 	if len(fields) != 3 {
-		return e, false, fmt.Errorf("found %d fields: expected NAME SCOPES sha256:HASH, as printed by strandline token new", len(fields))
+		return e, false, fmt.Errorf("found %d fields: expected NAME SCOPES [LIMITS] sha256:HASH, as printed by strandline token new", len(fields))
 	}
 	e.Name = fields[0]
 	if err := checkName(e.Name); err != nil {
@@ -139,7 +160,7 @@ func parseLine(line string) (e Entry, empty bool, err error) {
 	}
 	digits, ok := strings.CutPrefix(fields[2], hashPrefix)
 	if !ok || len(digits) != 2*len(e.Hash) {
-		return e, false, errors.New("the third field must be sha256: and 64 hex digits, not the token itself (see strandline token hash)")
+		return e, false, errors.New("the last field must be sha256: and 64 hex digits, not the token itself (see strandline token hash)")
 	}
 	if _, err := hex.Decode(e.Hash[:], []byte(digits)); err != nil {
 		return e, false, errors.New("the hash must contain only hex digits")

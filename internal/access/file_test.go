@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -147,6 +148,7 @@ func FuzzParse(f *testing.F) {
 	_, e := entryOf(f, "one", "append,read,admin")
 	f.Add([]byte(e.Line()))
 	f.Add([]byte("# x\n\n" + e.Line() + " # y\r\n" + e.Line()))
+	f.Add([]byte("#!v2 a view streams=a/,%20b cursors=c expires=2030-01-01T00:00:00+01:00 " + e.Hash.String()))
 	f.Add([]byte("a read sha256:" + strings.Repeat("0", 64)))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		entries, err := parse(text)
@@ -158,7 +160,7 @@ func FuzzParse(f *testing.F) {
 			again.WriteString(e.Line() + "\n")
 		}
 		second, err := parse([]byte(again.String()))
-		if err != nil || len(second) != len(entries) {
+		if err != nil || !slices.EqualFunc(second, entries, func(a, b Entry) bool { return a.Line() == b.Line() }) {
 			t.Fatalf("what was read is not read again: %v", err)
 		}
 	})

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrRevoked ends the context of an answer whose token is no longer good for it.
-var ErrRevoked = errors.New("the token was revoked or lost its scope: resume after the last row with a valid token")
+var ErrRevoked = errors.New("the token was revoked, has expired or has lost rights: resume after the last row with a valid token")
 
 // lastWords is how long an answer that is ended may take to say so: a client that reads
 // nothing must not keep it open.
@@ -18,10 +18,31 @@ const lastWords = 2 * time.Second
 // Guard serves next to requests whose token has the scope, and answers the others 401 or
 // 403. A read whose token is revoked meanwhile finds its context ended with ErrRevoked, and
 // its connection cut soon after. Other requests are let finish: they are short, and an
-// append that is cut may have happened or not.
+// append that is cut may have happened or not. A token with limits is refused.
 func (t *Tokens) Guard(scope string, next http.Handler) http.Handler {
+	return t.guard(scope, false, next)
+}
+
+// GuardScope is Guard for a handler that enforces a token's limits itself.
+func (t *Tokens) GuardScope(scope string, next http.Handler) http.Handler {
+	return t.guard(scope, true, next)
+}
+
+// LeastScope returns the narrowest scope that allows a method of a route: a GET changes nothing.
+func LeastScope(method, routeScope string) string {
+	if routeScope == Read && (method == http.MethodGet || method == http.MethodHead) {
+		return View
+	}
+	return routeScope
+}
+
+func (t *Tokens) guard(routeScope string, allowLimited bool, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		scope := LeastScope(r.Method, routeScope)
 		v, e := t.decide(scope, r.Header.Values("Authorization"))
+		if v == granted && e.Limited() && !allowLimited {
+			v = limited
+		}
 		t.count(v, e, attempt{what: r.Pattern, from: r.RemoteAddr, id: w.Header().Get("X-Request-Id"), scope: scope})
 		if v != granted {
 			writeRefusal(w, v, scope)
@@ -33,7 +54,7 @@ func (t *Tokens) Guard(scope string, next http.Handler) http.Handler {
 			return
 		}
 		ctx, cancel := context.WithCancelCause(r.Context())
-		s := &session{hash: e.Hash, scope: scope, end: func() {
+		s := &session{hash: e.Hash, scope: scope, limits: e.Limits, end: func() {
 			cancel(ErrRevoked)
 			// Writers without deadlines are a test's.
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(lastWords))
@@ -58,9 +79,11 @@ func Caller(ctx context.Context) string {
 
 // session is one answer under way.
 type session struct {
-	hash  Hash
-	scope string
-	end   func() // called once at most, and not after finish
+	hash    Hash
+	scope   string
+	limits  Limits    // when it began
+	expires time.Time // as of the last check
+	end     func()    // called once at most, and not after finish
 }
 
 // begin notes a session. A file that was swapped between its decision and now has looked
@@ -71,6 +94,8 @@ func (t *Tokens) begin(s *session) {
 	t.sessions[s] = struct{}{}
 	if !s.good(*t.set.Load()) {
 		t.endLocked(s)
+	} else if !s.expires.IsZero() && (t.nextExpiry.IsZero() || s.expires.Before(t.nextExpiry)) {
+		t.watchExpiryLocked()
 	}
 }
 
@@ -92,6 +117,7 @@ func (t *Tokens) revoke() (ended int) {
 			ended++
 		}
 	}
+	t.watchExpiryLocked()
 	return ended
 }
 
@@ -101,7 +127,14 @@ func (t *Tokens) endLocked(s *session) {
 	s.end()
 }
 
-// good says whether its token still has its scope, under whatever name.
+// good reports whether its token still has its scope and its streams, under whatever name. It
+// updates expires.
 func (s *session) good(entries []Entry) bool {
-	return slices.ContainsFunc(entries, func(e Entry) bool { return e.Hash == s.hash && slices.Contains(e.Scopes, s.scope) })
+	i := slices.IndexFunc(entries, func(e Entry) bool { return e.Hash == s.hash })
+	if i < 0 {
+		return false
+	}
+	e := &entries[i]
+	s.expires = e.Expires
+	return e.has(s.scope) && !e.expired() && e.Streams.covers(s.limits.Streams) && e.Cursors.covers(s.limits.Cursors)
 }

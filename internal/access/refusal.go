@@ -20,11 +20,20 @@ const realm = `Bearer realm="strandline"`
 // problemOf is the answer to a refusal; challenge is its WWW-Authenticate (RFC 6750 §3).
 func problemOf(v verdict, scope string) (p problem, challenge string) {
 	p = problem{Status: http.StatusUnauthorized, Code: "unauthenticated", Title: "authentication required"}
+	needs := scope
+	if scope == View {
+		needs, scope = Read+" or "+View, Read
+	}
 	switch v {
+	case limited:
+		return problem{Status: http.StatusForbidden, Code: "forbidden", Title: "permission denied", Detail: NeedsUnlimited}, realm
+	case expired:
+		p.Detail = "the token has expired: create another with strandline token new"
+		return p, realm + `, error="invalid_token"`
 	case lacking:
 		p = problem{
 			Status: http.StatusForbidden, Code: "forbidden", Title: "permission denied",
-			Detail: "this needs scope " + scope + ": use a token that lists it, or have it added in the token file",
+			Detail: "this needs scope " + needs + ": use a token that lists it, or have it added in the token file",
 		}
 		return p, realm + `, error="insufficient_scope", scope="` + scope + `"`
 	case unknown:
@@ -34,7 +43,7 @@ func problemOf(v verdict, scope string) (p problem, challenge string) {
 		p.Detail = "send one header Authorization: Bearer TOKEN"
 		return p, realm + `, error="invalid_request"`
 	default:
-		p.Detail = "send Authorization: Bearer TOKEN with scope " + scope
+		p.Detail = "send Authorization: Bearer TOKEN with scope " + needs
 		return p, realm
 	}
 }
@@ -61,7 +70,7 @@ func (t *Tokens) count(v verdict, e *Entry, a attempt) {
 	case granted:
 		t.stats.granted.Add(1)
 		return
-	case lacking:
+	case lacking, limited:
 		t.stats.forbidden.Add(1)
 	default:
 		t.stats.unauthorized.Add(1)

@@ -15,10 +15,12 @@ const (
 	Append = "append"
 	Read   = "read"
 	Admin  = "admin"
+	// View is the part of Read that changes nothing.
+	View = "view"
 )
 
 // scopes are all there are, in the order of documents.
-var scopes = []string{Append, Read, Admin}
+var scopes = []string{Append, Read, Admin, View}
 
 const (
 	// tokenBytes are 256 random bits: no guess and no table reaches them, today's or a

@@ -6,7 +6,6 @@ import (
 	"crypto/subtle"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,6 +30,9 @@ type Tokens struct {
 
 	mu       sync.Mutex
 	sessions map[*session]struct{} // answers under way, each ended when its token is revoked
+	// expiry ends the sessions whose token expires at nextExpiry.
+	expiry     *time.Timer
+	nextExpiry time.Time
 
 	refusals *rate.Limiter // log lines about refusals
 	unsaid   atomic.Int64  // refusals since the last such line
@@ -140,10 +142,12 @@ const (
 	malformed // not one Authorization: Bearer TOKEN
 	unknown
 	lacking // the token is known, and has not the scope
+	expired
+	limited // the token has the scope, but not for all that the request covers
 )
 
 // reasons are the verdicts' words in logs and counters.
-var reasons = map[verdict]string{missing: "no token", malformed: "no bearer token", unknown: "unknown token", lacking: "scope"}
+var reasons = map[verdict]string{missing: "no token", malformed: "no bearer token", unknown: "unknown token", lacking: "scope", expired: "expired token", limited: "limits"}
 
 // decide looks at the values of the Authorization header.
 func (t *Tokens) decide(scope string, headers []string) (verdict, *Entry) {
@@ -162,7 +166,9 @@ func (t *Tokens) decideToken(scope, token string) (verdict, *Entry) {
 	switch {
 	case e == nil:
 		return unknown, nil
-	case !slices.Contains(e.Scopes, scope):
+	case e.expired():
+		return expired, e
+	case !e.has(scope):
 		return lacking, e
 	default:
 		return granted, e

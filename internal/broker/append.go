@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/namespace"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -22,7 +23,12 @@ type Append struct {
 	Key      string
 	// IfLast is a condition, as in localtier.AppendOptions.
 	IfLast string
+
+	namespace string // of the caller's producers and keys
 }
+
+// Limited reports whether the caller is limited to some streams, so that the owner needs its token.
+func (a *Append) Limited() bool { return a.namespace != "" }
 
 func (a *Append) repeatable() bool { return a.Key != "" || a.Producer.ID != "" }
 
@@ -40,12 +46,17 @@ func (e *epoch) CheckWriter(ctx context.Context, stream string) error {
 
 // Append stores rows at their stream's owner, and returns once they are as durable as a.Ack asks.
 func (s *Session) Append(ctx context.Context, a Append) (localtier.Result, error) {
-	if err := s.Authorize(access.Append); err != nil {
+	r, err := s.Rights(access.Append)
+	if err == nil {
+		err = s.checkStream(r, access.Append, a.Stream)
+	}
+	if err == nil {
+		err = s.CheckWriter(ctx, a.Stream)
+	}
+	if err != nil {
 		return localtier.Result{}, err
 	}
-	if err := s.CheckWriter(ctx, a.Stream); err != nil {
-		return localtier.Result{}, err
-	}
+	a.namespace = namespace.ForPrefixes(r.Streams)
 	return s.appendAtOwner(ctx, &a)
 }
 
@@ -87,11 +98,14 @@ func (e *epoch) appendHere(ctx context.Context, a *Append) (localtier.Result, er
 	if o.Keyed {
 		o.Producer = ProducerOfKey(a.Stream, a.Key, a.Rows)
 	}
+	o.Producer.ID = storedProducer(a.namespace, o.Producer.ID)
 	res, err := e.writer.AppendWith(ctx, a.Stream, a.Rows, o)
 	switch {
 	case err == nil:
 	case o.Keyed && errors.Is(err, localtier.ErrSequence):
 		err = fmt.Errorf("%w: nothing was appended: retry with the original rows, or use a new key for these rows", ErrKeyReused)
+	case a.Limited() && errors.Is(err, localtier.ErrSequence):
+		err = withCallersName(err, a.Producer.ID)
 	case !a.repeatable() && errors.Is(err, localtier.ErrCondition):
 		// Equal rows do not identify a retry: two callers may send the same bytes to take a lock.
 		err = fmt.Errorf("%w; if this was a retry, an earlier attempt may have succeeded: to retry safely, send the same Idempotency-Key with every attempt", err)

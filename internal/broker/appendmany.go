@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/namespace"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -27,10 +28,39 @@ type AppendResult struct {
 }
 
 // AppendMany runs independent appends to different streams concurrently, so that they share fsyncs
-// and slots. They must have the same Ack and Key. After an error, nothing was appended.
+// and slots. They must have the same Ack and Key. After an error, nothing was appended. An
+// append outside the caller's limits fails by itself.
 func (s *Session) AppendMany(ctx context.Context, appends []Append) ([]AppendResult, error) {
-	if err := s.Authorize(access.Append); err != nil || len(appends) == 0 {
+	r, err := s.Rights(access.Append)
+	if err != nil {
 		return nil, err
+	}
+	if r.Streams == nil {
+		return s.appendAllowed(ctx, appends)
+	}
+	results, own := make([]AppendResult, len(appends)), namespace.ForPrefixes(r.Streams)
+	var allowed []Append
+	for i, a := range appends {
+		if results[i].Err = s.checkStream(r, access.Append, a.Stream); results[i].Err == nil {
+			a.namespace = own
+			allowed = append(allowed, a)
+		}
+	}
+	done, err := s.appendAllowed(ctx, allowed)
+	if err != nil {
+		return nil, err
+	}
+	for i := range results {
+		if results[i].Err == nil {
+			results[i], done = done[0], done[1:]
+		}
+	}
+	return results, nil
+}
+
+func (s *Session) appendAllowed(ctx context.Context, appends []Append) ([]AppendResult, error) {
+	if len(appends) == 0 {
+		return nil, nil
 	}
 	if err := s.CheckWriter(ctx, appends[0].Stream); err != nil {
 		return nil, err

@@ -67,6 +67,7 @@ type Broker struct {
 	peers   *peers // nil without Options.Remote
 
 	inspector Inspector
+	events    EventLog
 
 	current atomic.Pointer[epoch]
 
@@ -87,7 +88,7 @@ const maxReads = 128
 
 // New returns the broker of a node. Call Serve or Refresh before it serves rows.
 func New(n *node.Node, role Role, o Options) (*Broker, error) {
-	parts := Parts{Inspector: nodeInspector{n}, Catalog: n.Catalog, Classes: n.Reads}
+	parts := Parts{Inspector: nodeInspector{n, &health.AlarmLog{}}, Catalog: n.Catalog, Events: n.Catalog, Classes: n.Reads}
 	if role != RoleAuditor {
 		reader, err := coldload.New(n.Catalog, n.Reads, o.Reads)
 		if err != nil {
@@ -111,7 +112,7 @@ func (p Parts) New(role Role, o Options) *Broker {
 	o.Hold = cmp.Or(o.Hold, HoldTime)
 	b := &Broker{role: role, opts: o, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
 	b.watchers.byLog, b.feeds.catalog = map[localLog]*watcher{}, p.Catalog
-	b.inspector, b.mirror = p.Inspector, mirror.NewSource(p.Catalog, p.Classes)
+	b.inspector, b.events, b.mirror = p.Inspector, p.Events, mirror.NewSource(p.Catalog, p.Classes)
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
 	b.mirrorTails = mirrorTails{source: b.mirror, catalog: p.Catalog, polls: &b.tips.polls, byChain: map[segment.Chain]*polledChain{}}
 	b.feeds.catchUps.slots, b.feeds.tipLoads.slots = make(chan struct{}, MaxCatchUps), make(chan struct{}, maxTipLoads)

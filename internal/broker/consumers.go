@@ -15,7 +15,7 @@ import (
 
 // Consumers lists a shard's consumers.
 func (s *Session) Consumers(ctx context.Context, ref ShardRef) ([]localtier.ConsumerStatus, error) {
-	if err := s.Authorize(access.Read); err != nil {
+	if err := s.Authorize(access.View); err != nil {
 		return nil, err
 	}
 	list, err := s.consumersOf(ctx, s.Chain(ref))
@@ -63,7 +63,7 @@ func (b *Broker) closedChain(ctx context.Context, c segment.Chain) (catalog.Chai
 
 // Consumer returns one consumer of a shard.
 func (s *Session) Consumer(ctx context.Context, ref ShardRef, name string) (got localtier.ConsumerStatus, err error) {
-	if err := s.Authorize(access.Read); err != nil {
+	if err := s.Authorize(access.View); err != nil {
 		return got, err
 	}
 	if got, err = s.consumer(ctx, s.Chain(ref), name); err == nil {
@@ -130,6 +130,9 @@ func (s *Session) CreateConsumer(ctx context.Context, ref ShardRef, name string,
 	default:
 		out.ConsumerStatus, err = s.writer.CreateConsumer(ctx, c.Shard, name, after.Seq)
 	}
+	if !out.Existed {
+		err = s.record(ctx, consumerEvent(eventConsumerCreate, c, name, "created"), err)
+	}
 	if err != nil {
 		return out, err
 	}
@@ -177,6 +180,14 @@ func (s *Session) RemoveConsumer(ctx context.Context, ref ShardRef, name string)
 	if err := s.Authorize(access.Admin); err != nil {
 		return err
 	}
+	return s.record(ctx, consumerEvent(eventConsumerDelete, s.Chain(ref), name, "deleted"), s.removeConsumer(ctx, ref, name))
+}
+
+func consumerEvent(kind string, c segment.Chain, name, verb string) event {
+	return event{kind, c.String(), fmt.Sprintf("consumer %q %s", name, verb)}
+}
+
+func (s *Session) removeConsumer(ctx context.Context, ref ShardRef, name string) error {
 	c := s.Chain(ref)
 	if !s.writes(c) {
 		if _, err := s.consumer(ctx, c, name); err != nil {

@@ -19,9 +19,14 @@ import (
 // Cursors returns a page of cursors, and q.After for the next page. Their lag includes the
 // unpublished rows on this process's disk, or else the mirrored ones.
 func (s *Session) Cursors(ctx context.Context, q streamops.CursorQuery) (_ []streamops.CursorStatus, next string, _ error) {
-	if err := s.Authorize(access.Read); err != nil {
+	r, err := s.Rights(access.View)
+	if err == nil && q.Stream != "" {
+		err = s.checkStream(r, access.View, q.Stream)
+	}
+	if err != nil {
 		return nil, "", err
 	}
+	q.Prefixes, q.NameFilter = r.Streams, r.Cursors.Has
 	if err := segment.CheckStream(q.Stream); err != nil && q.Stream != "" {
 		return nil, "", err
 	}
@@ -63,7 +68,7 @@ func (e *epoch) preferOwner(ctx context.Context, stream string) error {
 
 // checkCursor returns nil if the caller may use a cursor, and this process should serve it.
 func (s *Session) checkCursor(ctx context.Context, scope string, id streamops.CursorID) error {
-	if err := cmp.Or(s.Authorize(scope), id.Check()); err != nil {
+	if err := cmp.Or(s.AuthorizeCursor(scope, id), id.Check()); err != nil {
 		return err
 	}
 	return s.preferOwner(ctx, id.Stream)
@@ -109,9 +114,13 @@ func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID) bool {
 }
 
 func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range) iter.Seq2[Row, error] {
-	err := s.Authorize(access.Read) // the token may have been revoked during the wait
+	err := s.AuthorizeCursor(access.Read, id) // the token may have been revoked during the wait
 	if err == nil && r.From == (segment.Pos{}) {
-		r.From, r.Token, err = s.streams.OpenCursor(ctx, id, func() error { return s.checkExists(ctx, id.Stream) })
+		var opened streamops.Opened
+		opened, err = s.streams.OpenCursor(ctx, id, func() error { return s.checkExists(ctx, id.Stream) })
+		if r.From, r.Token = opened.From, opened.Token; opened.Created {
+			err = s.record(ctx, event{eventCursorCreate, id.Stream, fmt.Sprintf("cursor %q created", id.Name)}, err)
+		}
 	}
 	if err != nil {
 		return failed(err)
@@ -246,6 +255,7 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 		return next, err
 	}
 	next, err = s.streams.ResetCursor(ctx, id, to.Pos)
+	err = s.record(ctx, event{eventCursorReset, id.Stream, fmt.Sprintf("cursor %q reset to %s", id.Name, next)}, err)
 	if paused == nil && isAny(err, catalog.ErrBeyondTip, catalog.ErrNotFound) {
 		err = cmp.Or(s.CheckAbsorbed(ctx, id.Stream), err)
 	}
@@ -261,16 +271,16 @@ func (b *Broker) checkToken(ctx context.Context, stream string, p Position) erro
 
 // RemoveCursor deletes a cursor.
 func (s *Session) RemoveCursor(ctx context.Context, id streamops.CursorID) error {
-	if err := s.checkChange(); err != nil {
+	if err := cmp.Or(s.AuthorizeCursor(access.Admin, id), s.checkChange()); err != nil {
 		return err
 	}
-	return s.streams.RemoveCursor(ctx, id)
+	return s.record(ctx, event{eventCursorDelete, id.Stream, fmt.Sprintf("cursor %q deleted", id.Name)}, s.streams.RemoveCursor(ctx, id))
 }
 
-// checkChange returns nil if the caller may change the catalog through this process.
+// checkChange returns nil if this process may change the catalog.
 func (s *Session) checkChange() error {
-	if err := s.Authorize(access.Admin); err != nil || s.trimmer != nil {
-		return err
+	if s.trimmer != nil {
+		return nil
 	}
 	return ErrReadOnly
 }

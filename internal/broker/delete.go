@@ -44,7 +44,7 @@ func (e *epoch) checkTrimmer(ctx context.Context, stream string) error {
 }
 
 func (s *Session) checkDelete(ctx context.Context, stream string) error {
-	if err := s.Authorize(access.Admin); err != nil {
+	if err := s.AuthorizeStream(access.Admin, stream); err != nil {
 		return err
 	}
 	return s.checkTrimmer(ctx, stream)
@@ -63,7 +63,7 @@ func (s *Session) Trim(ctx context.Context, stream string, below Position, o Del
 	}
 	trim := func() (err error) {
 		out.Stream, err = s.trimmer.TrimStream(ctx, stream, below.Pos)
-		return err
+		return s.record(ctx, event{eventTrim, stream, "rows before " + below.Pos.String() + " deleted"}, err)
 	}
 	out.Skipped, err = s.trim(ctx, stream, o, trim, trim)
 	return out, err
@@ -91,13 +91,15 @@ func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o 
 	if s.streams == nil {
 		return out, ErrCannotDelete
 	}
-	out.Skipped, err = s.trim(ctx, stream, o, func() (err error) {
-		out.Stream, out.Unchanged, err = s.streams.TrimWithin(ctx, stream, t)
-		return err
-	}, func() (err error) {
-		out.Stream, out.Unchanged, err = s.streams.TrimBefore(ctx, stream, t)
-		return err
-	})
+	by := func(trim func(context.Context, string, time.Time) (catalog.Stream, bool, error)) func() error {
+		return func() (err error) {
+			if out.Stream, out.Unchanged, err = trim(ctx, stream, t); out.Unchanged {
+				return err
+			}
+			return s.record(ctx, event{eventTrim, stream, "rows before " + t.UTC().Format(time.RFC3339) + " deleted"}, err)
+		}
+	}
+	out.Skipped, err = s.trim(ctx, stream, o, by(s.streams.TrimWithin), by(s.streams.TrimBefore))
 	return out, err
 }
 
@@ -110,7 +112,7 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 		return out, err
 	}
 	out.Skipped, err = s.withAllRows(ctx, stream, o, func() error {
-		return journal.Batch(ctx, func(ctx context.Context) (err error) {
+		err := journal.Batch(ctx, func(ctx context.Context) (err error) {
 			if out.Stream, err = s.trimmer.DeleteStream(ctx, stream); err != nil || !o.Purge {
 				return err
 			}
@@ -119,6 +121,10 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 			}
 			return nil
 		})
+		if out.Deleted { // even if its purge or journal entry failed
+			return cmp.Or(s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, nil), err)
+		}
+		return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, err)
 	})
 	if out.Skipped != nil && errors.Is(err, catalog.ErrNotFound) { // all its rows may be unpublished
 		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, nil
@@ -127,6 +133,13 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 		err = OfferForce(err)
 	}
 	return out, err
+}
+
+func deletedVerb(purge bool) string {
+	if purge {
+		return "deleted and purged"
+	}
+	return "deleted"
 }
 
 // checkCurrent refuses a catalog that lacks some of the stream's slots. A change would commit there

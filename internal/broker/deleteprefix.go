@@ -35,12 +35,30 @@ type PrefixDeleted struct {
 }
 
 // DeletePrefix is Delete for many streams. Each owner deletes those of its own shards. It is not
-// atomic: after an error, repeat it.
+// atomic: after an error, repeat it. For a limited token, it covers only that token's streams.
 func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDeleted, error) {
-	d := &prefixDeletion{Session: s, q: q, out: PrefixDeleted{Deletion: streamops.Deletion{Sample: []string{}}}}
-	if err := cmp.Or(s.Authorize(access.Admin), streamops.CheckDeletePrefix(q.Prefix)); err != nil {
-		return d.out, err
+	out := PrefixDeleted{Deletion: streamops.Deletion{Sample: []string{}}}
+	r, err := s.Rights(access.Admin)
+	if err = cmp.Or(err, streamops.CheckDeletePrefix(q.Prefix)); err != nil {
+		return out, err
 	}
+	prefixes := r.Streams.Within(q.Prefix)
+	if len(prefixes) == 0 {
+		return out, s.checkStream(r, access.Admin, q.Prefix)
+	}
+	for i := 0; i < len(prefixes) && err == nil; i++ {
+		var part PrefixDeleted
+		q.Prefix = prefixes[i]
+		part, err = s.deleteWholePrefix(ctx, q)
+		out.Add(part.Deletion)
+		out.Skipped = slices.Compact(slices.Sorted(slices.Values(append(out.Skipped, part.Skipped...))))
+		out.Owned = slices.DeleteFunc(part.Owned, func(c segment.Chain) bool { return i > 0 && !slices.Contains(out.Owned, c) })
+	}
+	return out, err
+}
+
+func (s *Session) deleteWholePrefix(ctx context.Context, q PrefixDelete) (PrefixDeleted, error) {
+	d := &prefixDeletion{Session: s, q: q, out: PrefixDeleted{Deletion: streamops.Deletion{Sample: []string{}}}}
 	if s.trimmer == nil {
 		return d.out, ErrCannotDelete
 	}
@@ -57,7 +75,9 @@ func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDelet
 		if !errors.Is(err, errShardMoved) {
 			return d.out, err
 		}
-		if d.Session = s.As(s.caller); time.Since(began) > s.opts.Hold || sleep(ctx, holdPoll) != nil {
+		d.Session = s.As(s.caller)
+		d.tokenName.Store(s.tokenName.Load())
+		if time.Since(began) > s.opts.Hold || sleep(ctx, holdPoll) != nil {
 			return d.out, &UnreachableError{Cause: err}
 		}
 	}
@@ -106,7 +126,7 @@ func (d *prefixDeletion) countIn(ctx context.Context, chains []segment.Chain, in
 		return err
 	}
 	alone := &Session{epoch: d.epoch, caller: Caller{Forwarding: ForwardDeclined}}
-	skipped, err := alone.listStreams(ctx, StreamQuery{Prefix: d.q.Prefix}, func(st *Stream) error {
+	skipped, err := alone.listStreams(ctx, StreamQuery{Prefix: d.q.Prefix}, access.Limits{}, func(st *Stream) error {
 		if (!st.Deleted || d.q.Purge) && selected(st.Name) {
 			d.out.Add(streamops.Deletion{Streams: 1, Sample: []string{st.Name}})
 		}
@@ -211,7 +231,14 @@ func (d *prefixDeletion) deleteIn(ctx context.Context, chains []segment.Chain, i
 	}
 	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: selected})
 	d.out.Add(done)
-	return err
+	e := event{eventDeletePrefix, d.q.Prefix, fmt.Sprintf("%d streams %s", done.Streams, deletedVerb(d.q.Purge))}
+	switch {
+	case done.Streams > 0: // each writer records the streams that it deleted itself
+		return cmp.Or(d.record(ctx, e, nil), err)
+	case err != nil:
+		return d.record(ctx, e, err)
+	}
+	return nil
 }
 
 // deleteAtPeers returns the chains whose owners deleted their streams, and those together with

@@ -5,7 +5,8 @@
 // acknowledged but not yet published.
 //
 // A process has one [Broker]. Each request takes a [Session] from it, which pins the caller and the
-// current epoch. Operations are methods of the session, and check the caller's scope themselves.
+// current epoch. Operations are methods of the session, and check the caller's scope and limits
+// themselves; see [Kind].
 //
 // The package knows no wire protocol. It reaches other writers through a [Remote], and passes a
 // follower's rows to a [Sink].

@@ -20,7 +20,7 @@ type Question struct {
 
 // Explain reports why an object exists or where a row is stored.
 func (s *Session) Explain(ctx context.Context, q Question) (*check.Explanation, error) {
-	if err := s.Authorize(access.Read); err != nil {
+	if err := s.Authorize(access.View); err != nil {
 		return nil, err
 	}
 	return s.inspector.Explain(ctx, q)

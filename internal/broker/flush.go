@@ -43,8 +43,9 @@ type Flushed struct {
 }
 
 // Flush publishes the rows of every writer in scope: behind a balancer, any may have the caller's.
+// A limited token may flush, because that changes no row and reveals no name.
 func (s *Session) Flush(ctx context.Context, scope FlushScope) (out Flushed, err error) {
-	if err := s.Authorize(access.Admin); err != nil {
+	if _, err := s.Rights(access.Admin); err != nil {
 		return out, err
 	}
 	if s.caller.Forwarding == ForwardDone {

@@ -34,7 +34,7 @@ var errLimit = errors.New("the follower wants no more rows")
 // Follow sends a stream's rows to out, in order and each once, and waits for new ones. It returns
 // nil once r.Limit rows are sent, and leaves the last Flush to the caller.
 func (s *Session) Follow(ctx context.Context, stream string, r Range, out Sink) error {
-	if err := cmp.Or(s.Authorize(access.Read), CheckReadable(stream)); err != nil {
+	if err := cmp.Or(s.AuthorizeStream(access.View, stream), CheckReadable(stream)); err != nil {
 		return err
 	}
 	src := &streamSource{s.epoch, stream}
@@ -52,7 +52,7 @@ func (s *Session) Follow(ctx context.Context, stream string, r Range, out Sink) 
 // of a closed chain.
 func (s *Session) FollowShard(ctx context.Context, ref ShardRef, r Range, out Sink) error {
 	c := s.Chain(ref)
-	if err := cmp.Or(s.Authorize(access.Read), r.checkWithin(c)); err != nil {
+	if err := cmp.Or(s.Authorize(access.View), r.checkWithin(c)); err != nil {
 		return err
 	}
 	return s.follow(ctx, &chainSource{s.epoch, c}, &r, out, nil)

@@ -21,6 +21,7 @@ type Parts struct {
 	Trimmer   Trimmer          // nil if the process changes nothing
 	Streams   *streamops.Manager
 	Inspector Inspector
+	Events    EventLog // nil records no change
 }
 
 // Writer is the part of a *localtier.Writer that the broker uses.

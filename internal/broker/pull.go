@@ -36,9 +36,29 @@ func (s *Session) pullConsumer(ctx context.Context, ref ShardRef, name string, l
 	}
 	return func(yield func(Row, error) bool) {
 		p := &consumerPull{epoch: s.epoch, ref: ref, chain: s.Chain(ref), name: name, limit: limit, yield: yield}
+		if s.lacksConsumer(ctx, p.chain, name) {
+			defer s.recordIfCreated(ctx, p.chain, name)
+		}
 		if err := p.run(ctx); err != nil {
 			yield(Row{}, err)
 		}
+	}
+}
+
+// lacksConsumer reports whether a pull would create a consumer that must be recorded.
+func (s *Session) lacksConsumer(ctx context.Context, c segment.Chain, name string) bool {
+	log := s.logOf(c)
+	if s.events == nil || !log.exists() || s.deliveries.get(c, name).pulled == log.term {
+		return false
+	}
+	_, err := s.consumer(ctx, c, name)
+	return errors.Is(err, localtier.ErrNoConsumer)
+}
+
+// recordIfCreated follows a pull, which can create its consumer even if it fails.
+func (s *Session) recordIfCreated(ctx context.Context, c segment.Chain, name string) {
+	if _, err := s.consumer(context.WithoutCancel(ctx), c, name); err == nil {
+		_ = s.record(ctx, consumerEvent(eventConsumerCreate, c, name, "created"), nil) // it returns its last argument
 	}
 }
 

@@ -31,7 +31,7 @@ func CheckReadable(stream string) error {
 // Read yields a stream's rows in order, each once, or ends with an error. It includes mirrored
 // rows, and all other unpublished ones if this process owns the stream's shard, which the Origin reports.
 func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, iter.Seq2[Row, error]) {
-	if err := cmp.Or(s.Authorize(access.Read), CheckReadable(stream)); err != nil {
+	if err := cmp.Or(s.AuthorizeStream(access.View, stream), CheckReadable(stream)); err != nil {
 		return Origin{}, failed(err)
 	}
 	origin := s.streamOrigin(ctx, stream, r.To)

@@ -29,7 +29,7 @@ func (e *epoch) Chain(ref ShardRef) segment.Chain {
 // ReadShard is Read for all streams of a shard, in the shard's order. Trimmed rows are omitted.
 func (s *Session) ReadShard(ctx context.Context, ref ShardRef, r Range) (Origin, iter.Seq2[Row, error]) {
 	c := s.Chain(ref)
-	if err := cmp.Or(s.Authorize(access.Read), r.checkWithin(c)); err != nil {
+	if err := cmp.Or(s.Authorize(access.View), r.checkWithin(c)); err != nil {
 		return Origin{}, failed(err)
 	}
 	origin, _ := s.chainOrigin(ctx, c, r.To)

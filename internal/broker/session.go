@@ -1,9 +1,6 @@
 package broker
 
-// Authorizer decides what a token may do. *access.Tokens is one.
-type Authorizer interface {
-	Authorize(token, scope string) error
-}
+import "sync/atomic"
 
 // Forwarding is whether a caller's requests may be sent on to a shard's owner.
 type Forwarding int
@@ -16,8 +13,8 @@ const (
 	ForwardDeclined
 	// ForwardDone marks a request from another writer. It is not forwarded a second time.
 	ForwardDone
-	// ForwardAsWriter forwards with this writer's own credentials if it has any. It is for senders
-	// that retry by themselves, so each attempt is short.
+	// ForwardAsWriter forwards with this writer's own credentials if it has any, unless the
+	// caller's token is limited to some streams. It is for senders that retry by themselves, so each attempt is short.
 	ForwardAsWriter
 )
 
@@ -36,19 +33,12 @@ type Session struct {
 	caller Caller
 	// fallback means that the request runs here because its owner could not be reached.
 	fallback bool
+	// tokenName is set by the first check, so that an event has it even if the token is revoked meanwhile.
+	tokenName atomic.Pointer[string]
 }
 
 // As begins a session.
 func (b *Broker) As(c Caller) *Session { return &Session{epoch: b.current.Load(), caller: c} }
-
-// Authorize returns an error unless the caller has a scope. Every operation calls it, so a revoked
-// token stops working in the middle of a connection.
-func (s *Session) Authorize(scope string) error {
-	if s.opts.Tokens == nil {
-		return nil
-	}
-	return s.opts.Tokens.Authorize(s.caller.Token, scope)
-}
 
 // Forwards reports whether the session's requests may be sent on to another writer.
 func (s *Session) Forwards() bool {

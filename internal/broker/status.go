@@ -21,10 +21,13 @@ type Inspector interface {
 	Explain(ctx context.Context, q Question) (*check.Explanation, error)
 }
 
-type nodeInspector struct{ *node.Node }
+type nodeInspector struct {
+	*node.Node
+	alarms *health.AlarmLog
+}
 
 func (n nodeInspector) Status(ctx context.Context, q StatusQuery) (*health.Status, error) {
-	st, err := health.Read(ctx, n.Node, q.Objects)
+	st, err := health.Read(ctx, n.Node, n.alarms, q.Objects)
 	if err == nil && q.Writers {
 		err = st.ReadQuarantine(ctx, n.Dir)
 	}
@@ -68,7 +71,7 @@ func (s *Session) Status(ctx context.Context, q StatusQuery) (*health.Report, er
 
 // OwnShards returns the state of this process's shards. It makes no request.
 func (s *Session) OwnShards() ([]health.Shard, error) {
-	if err := s.Authorize(access.Read); err != nil || s.opts.Process.Shards == nil {
+	if err := s.Authorize(access.View); err != nil || s.opts.Process.Shards == nil {
 		return []health.Shard{}, err
 	}
 	return health.ShardsOf(s.opts.Process.Shards()), nil

@@ -37,20 +37,25 @@ const listedCursors = 100
 // Streams calls each for the selected streams, by name, including those with only unpublished rows.
 // The skipped shards may have more of those. Another writer's request gets only such streams.
 func (s *Session) Streams(ctx context.Context, q StreamQuery, each func(*Stream) error) (skipped []segment.Shard, _ error) {
-	if err := s.Authorize(access.Read); err != nil {
+	r, err := s.Rights(access.View)
+	if err != nil {
 		return nil, err
 	}
-	return s.listStreams(ctx, q, each)
+	return s.listStreams(ctx, q, r.Limits, each)
 }
 
-func (s *Session) listStreams(ctx context.Context, q StreamQuery, each func(*Stream) error) (skipped []segment.Shard, _ error) {
+func (s *Session) listStreams(ctx context.Context, q StreamQuery, limits access.Limits, each func(*Stream) error) (skipped []segment.Shard, _ error) {
 	pending, err := s.unpublished(ctx, &q) // before the catalog, so that an upload in between hides no stream
 	if err != nil {
 		return nil, err
 	}
-	l := &listing{pending: pending.Last, names: slices.Sorted(maps.Keys(pending.Last)), left: cmp.Or(q.Limit, math.MaxInt), each: each, describe: s.describer(q)}
-	if s.caller.Forwarding != ForwardDone {
-		err = streamops.EachStream(ctx, s.catalog, q.Prefix, q.After, func(st *catalog.Stream) (bool, error) {
+	maps.DeleteFunc(pending.Last, func(name string, _ segment.Pos) bool { return !limits.Streams.Has(name) })
+	l := &listing{pending: pending.Last, names: slices.Sorted(maps.Keys(pending.Last)), left: cmp.Or(q.Limit, math.MaxInt), each: each, describe: s.describer(q, limits.Cursors)}
+	for _, prefix := range limits.Streams.Within(q.Prefix) {
+		if s.caller.Forwarding == ForwardDone || l.left == 0 || err != nil {
+			break
+		}
+		err = streamops.EachStream(ctx, s.catalog, prefix, q.After, func(st *catalog.Stream) (bool, error) {
 			err := l.addPendingBefore(ctx, st.Name)
 			if err == nil {
 				err = l.add(ctx, *st)
@@ -102,7 +107,7 @@ func (l *listing) add(ctx context.Context, st catalog.Stream) error {
 }
 
 // describer returns a function that adds what a query asks for.
-func (b *Broker) describer(q StreamQuery) func(context.Context, *Stream) error {
+func (b *Broker) describer(q StreamQuery, cursors access.Prefixes) func(context.Context, *Stream) error {
 	if !q.Details && !q.Cursors || b.streams == nil {
 		return func(context.Context, *Stream) error { return nil }
 	}
@@ -110,32 +115,39 @@ func (b *Broker) describer(q StreamQuery) func(context.Context, *Stream) error {
 	return func(ctx context.Context, st *Stream) error {
 		details, err := describer.Describe(ctx, &st.Stream)
 		if st.Details = &details; err == nil && q.Cursors {
-			st.Cursors, _, err = b.streams.Cursors(ctx, streamops.CursorQuery{Stream: st.Name, Limit: listedCursors, CatalogOnly: true})
+			st.Cursors, _, err = b.streams.Cursors(ctx, streamops.CursorQuery{Stream: st.Name, NameFilter: cursors.Has, Limit: listedCursors, CatalogOnly: true})
 		}
 		return err
 	}
 }
 
-// Rules returns the retention rules by prefix.
+// Rules returns the retention rules by prefix that can apply to the caller's streams.
 func (s *Session) Rules(ctx context.Context) (catalog.PrefixRules, error) {
-	if err := s.Authorize(access.Read); err != nil {
+	r, err := s.Rights(access.View)
+	if err != nil {
 		return nil, err
 	}
-	return s.streams.Rules(ctx)
+	rules, err := s.streams.Rules(ctx)
+	maps.DeleteFunc(rules, func(prefix string, _ time.Duration) bool { return len(r.Streams.Within(prefix)) == 0 })
+	return rules, err
 }
 
 // PreviewRule reports what a change of a retention rule would expire.
 func (s *Session) PreviewRule(ctx context.Context, change streamops.RuleChange) (streamops.Expiring, error) {
-	if err := s.Authorize(access.Admin); err != nil {
+	if err := s.AuthorizeStream(access.Admin, change.Prefix); err != nil {
 		return streamops.Expiring{}, err
 	}
 	return s.streams.PreviewRule(ctx, change)
 }
 
-// ChangeRule sets or removes a retention rule.
+// ChangeRule sets or removes a retention rule. The caller needs all streams with its prefix.
 func (s *Session) ChangeRule(ctx context.Context, change streamops.RuleChange) error {
-	if err := s.checkChange(); err != nil {
+	if err := cmp.Or(s.AuthorizeStream(access.Admin, change.Prefix), s.checkChange()); err != nil {
 		return err
 	}
-	return s.streams.ChangeRule(ctx, change)
+	e := event{eventRule, change.Prefix, "set to " + streamops.FormatAge(change.Age)}
+	if change.Remove {
+		e.detail = "deleted"
+	}
+	return s.record(ctx, e, s.streams.ChangeRule(ctx, change))
 }

@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -24,12 +25,44 @@ func alarming() []string {
 const (
 	alarmsShown = 10
 	// alarmsWithin is how far back in the audit table status looks: alarms that are older
-	// than so many rows have been seen, or are told of again.
+	// than so many rows and than alarmWindow have been seen, or are told of again.
 	alarmsWithin = 1000
 )
 
-// recentAlarms are the latest alarms, oldest first.
-func recentAlarms(ctx context.Context, cat catalog.Inspector) ([]Alarm, error) {
+// AlarmLog remembers the alarms before the newest alarmsWithin events, so that a process reads
+// those events only once. The zero value is ready for concurrent use.
+type AlarmLog struct {
+	mu      sync.Mutex
+	through int64
+	alarms  []Alarm
+}
+
+// upTo returns the latest alarms up to an event.
+func (l *AlarmLog) upTo(ctx context.Context, cat catalog.Inspector, last int64) ([]Alarm, error) {
+	l.mu.Lock()
+	through, alarms := l.through, slices.Clone(l.alarms)
+	l.mu.Unlock()
+	if last < through { // the catalog was rebuilt
+		through, alarms = 0, nil
+	}
+	for through < last {
+		rows, err := cat.AuditRows(ctx, through, alarmsWithin)
+		if err != nil {
+			return nil, err
+		}
+		if rows = slices.DeleteFunc(rows, func(r catalog.AuditRow) bool { return r.Seq > last }); len(rows) == 0 {
+			break
+		}
+		through, alarms = rows[len(rows)-1].Seq, addAlarms(alarms, rows)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.through, l.alarms = through, slices.Clone(alarms)
+	return alarms, nil
+}
+
+// recent returns the latest alarms, oldest first.
+func (l *AlarmLog) recent(ctx context.Context, cat catalog.Inspector, now time.Time) ([]Alarm, error) {
 	last, err := LastEvent(ctx, cat)
 	if err != nil {
 		return nil, err
@@ -38,13 +71,21 @@ func recentAlarms(ctx context.Context, cat catalog.Inspector) ([]Alarm, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := []Alarm{}
+	var earlier []Alarm
+	// Routine events, such as deletes, must not displace an alarm that still affects the verdict.
+	if last > alarmsWithin && len(rows) > 0 && now.Sub(rows[0].Time) < alarmWindow {
+		earlier, err = l.upTo(ctx, cat, last-alarmsWithin)
+	}
+	return addAlarms(append([]Alarm{}, earlier...), rows), err
+}
+
+func addAlarms(out []Alarm, rows []catalog.AuditRow) []Alarm {
 	for _, r := range rows {
 		if slices.Contains(alarming(), r.Kind) {
 			out = append(out, Alarm{r.Time.UTC(), r.Kind, r.Subject, r.Detail})
 		}
 	}
-	return out[max(0, len(out)-alarmsShown):], nil
+	return out[max(0, len(out)-alarmsShown):]
 }
 
 // LastEvent finds the newest ID by binary search, because the table is only read forwards.

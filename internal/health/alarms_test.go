@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 )
@@ -32,9 +33,38 @@ func TestRecentAlarms(t *testing.T) {
 		first   string // of those shown; "" for none
 		shown   int
 	}{{1, 0, "", 0}, {1, 1, "", 0}, {1, 3, "3", 1}, {1, 64, "36", 10}, {1, 100_000, "99972", 10}, {5000, 1, "", 0}, {5001, 1, "5001", 1}, {123_456, 100_000, "223428", 10}} {
-		got, err := recentAlarms(t.Context(), audited{from: c.from, n: c.n})
+		got, err := new(AlarmLog).recent(t.Context(), audited{from: c.from, n: c.n}, time.Now())
 		if err != nil || len(got) != c.shown || c.shown > 0 && got[0].Subject != c.first {
 			t.Errorf("rows %d to %d: %d alarms, %v, %v", c.from, c.from+c.n-1, len(got), got, err)
+		}
+	}
+}
+
+// busyEvents is one alarm and then only deletes, all at the zero time.
+type busyEvents struct {
+	audited
+	rowsRead *int
+}
+
+func (b busyEvents) AuditRows(ctx context.Context, after int64, limit int) ([]catalog.AuditRow, error) {
+	rows, err := b.audited.AuditRows(ctx, after, limit)
+	for i := range rows {
+		if rows[i].Seq != 3 {
+			rows[i].Kind = "delete"
+		}
+	}
+	*b.rowsRead += len(rows)
+	return rows, err
+}
+
+func TestRoutineEventsDisplaceNoAlarm(t *testing.T) {
+	t.Parallel()
+	var log AlarmLog
+	for _, c := range []struct{ events, mostRead int }{{5500, 7000}, {5600, 2100}} {
+		read := 0
+		got, err := log.recent(t.Context(), busyEvents{audited{from: 1, n: int64(c.events)}, &read}, time.Time{}.Add(time.Hour))
+		if err != nil || len(got) != 1 || read > c.mostRead {
+			t.Errorf("%d events: %v, %v, after reading %d rows", c.events, got, err, read)
 		}
 	}
 }

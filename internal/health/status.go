@@ -94,7 +94,7 @@ type Markers struct {
 }
 
 // Read reads the catalog. With objects it also lists every bucket to count them.
-func Read(ctx context.Context, n *node.Node, objects bool) (*Status, error) {
+func Read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*Status, error) {
 	st, err := n.Catalog.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -151,7 +151,7 @@ func Read(ctx context.Context, n *node.Node, objects bool) (*Status, error) {
 	if out.Stalls, err = readStalls(ctx, catalog.StateOf(n.Catalog), st.Now); err != nil {
 		return nil, err
 	}
-	if out.Alarms, err = recentAlarms(ctx, n.Catalog); err != nil {
+	if out.Alarms, err = alarms.recent(ctx, n.Catalog, out.Time); err != nil {
 		return nil, err
 	}
 	if objects {

@@ -206,7 +206,7 @@ func (f *forwarding) relay(whileOwner context.Context, owner string) error {
 	}
 	defer func() { _ = resp.Body.Close() }() // read to its end, or abandoned
 	f.server.Broker.NoteResponse(ctx, owner, f.route.Method != http.MethodGet)
-	if resp.ContentLength >= 0 {
+	if resp.ContentLength >= 0 || resp.StatusCode == http.StatusUnauthorized {
 		body, err := readResponse(owner, resp)
 		if p := f.oldOwnerRefusal(owner, resp.StatusCode, body); p != nil {
 			writeProblem(f.w, *p)

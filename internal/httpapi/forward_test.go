@@ -18,6 +18,7 @@ import (
 
 	"github.com/strandline/strandline/catalog/memory"
 	sdk "github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/localtier"
@@ -34,6 +35,7 @@ type peer struct {
 	served *server
 	hold   time.Duration
 	steal  bool
+	tokens *access.Tokens
 	routes atomic.Pointer[http.Handler]
 
 	forwarded     atomic.Int64
@@ -81,7 +83,7 @@ func (p *peer) serve() {
 	}
 	p.served = serverOf(setup{
 		Writer: p.writer, Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Streams: streamops.New(s.cat, s.classes, s.reader),
-		Epoch: 1, Shards: 2, Remote: p.remote, Hold: p.hold,
+		Epoch: 1, Shards: 2, Remote: p.remote, Hold: p.hold, Tokens: p.tokens, Events: s.cat,
 	})
 	p.routes.Store(new(p.served.handler()))
 }

@@ -18,6 +18,8 @@ paths:
       - $ref: "#/components/parameters/stream"
     post:
       operationId: append
+      x-scope: append
+      x-kind: named
       summary: Append rows to a stream
       parameters:
         - name: ack
@@ -84,6 +86,8 @@ paths:
         default: {$ref: "#/components/responses/problem"}
     get:
       operationId: readStream
+      x-scope: view
+      x-kind: named
       summary: Read a stream, or follow it
       parameters:
         - $ref: "#/components/parameters/from"
@@ -103,6 +107,8 @@ paths:
   /v1/rows:
     post:
       operationId: appendMany
+      x-scope: append
+      x-kind: named
       summary: Append to up to 1,000 streams
       description: Each stream's append succeeds or fails on its own. A malformed body appends nothing. A reader refuses the whole request with 421 or 501.
       parameters:
@@ -133,6 +139,8 @@ paths:
       - $ref: "#/components/parameters/stream"
     post:
       operationId: trimStream
+      x-scope: admin
+      x-kind: named
       summary: Permanently delete a stream's rows before a position or a time
       description: A bare seq is in the current epoch. It gets 400 if it falls within the stream's live rows in an older epoch; use EPOCH.SEQ.
       parameters:
@@ -155,6 +163,8 @@ paths:
       - $ref: "#/components/parameters/stream"
     delete:
       operationId: deleteStream
+      x-scope: admin
+      x-kind: named
       parameters:
         - $ref: "#/components/parameters/deleteIfLast"
         - $ref: "#/components/parameters/deleteIfMatch"
@@ -174,6 +184,8 @@ paths:
   /v1/streams:
     get:
       operationId: listStreams
+      x-scope: view
+      x-kind: filtered
       summary: List streams by name, NDJSON
       parameters:
         - name: prefix
@@ -212,6 +224,8 @@ paths:
         default: {$ref: "#/components/responses/problem"}
     delete:
       operationId: deleteStreams
+      x-scope: admin
+      x-kind: filtered
       summary: Permanently delete all streams with a name prefix
       description: Each writer deletes the streams of its own shards. It is not atomic; after an error, repeat the request.
       parameters:
@@ -240,6 +254,8 @@ paths:
   /v1/retention:
     get:
       operationId: listRetentionRules
+      x-scope: view
+      x-kind: filtered
       summary: List the retention rules
       responses:
         "200":
@@ -250,6 +266,8 @@ paths:
         default: {$ref: "#/components/responses/problem"}
     put:
       operationId: setRetentionRule
+      x-scope: admin
+      x-kind: filtered
       summary: Create or replace a retention rule
       description: The longest matching prefix applies. An auditor permanently deletes older rows without waiting for consumers.
       parameters:
@@ -269,6 +287,8 @@ paths:
         default: {$ref: "#/components/responses/problem"}
     delete:
       operationId: deleteRetentionRule
+      x-scope: admin
+      x-kind: filtered
       summary: Delete a retention rule
       description: Its streams fall back to the next shorter prefix, or to their shard's retention.
       parameters:
@@ -284,6 +304,8 @@ paths:
   /v1/cursors:
     get:
       operationId: listCursors
+      x-scope: view
+      x-kind: filtered
       summary: List stream cursors with their lag
       parameters:
         - name: stream
@@ -311,6 +333,8 @@ paths:
       - $ref: "#/components/parameters/name"
     put:
       operationId: resetCursor
+      x-scope: admin
+      x-kind: named
       summary: Create or move a cursor
       parameters:
         - name: to
@@ -326,6 +350,8 @@ paths:
         default: {$ref: "#/components/responses/problem"}
     delete:
       operationId: deleteCursor
+      x-scope: admin
+      x-kind: named
       summary: Delete a cursor
       responses:
         "200": {$ref: "#/components/responses/done"}
@@ -336,6 +362,8 @@ paths:
       - $ref: "#/components/parameters/name"
     post:
       operationId: pullCursor
+      x-scope: read
+      x-kind: named
       summary: Read the rows after a cursor without moving it
       description: Creates the cursor at the first live row if necessary. Fails with trimmed or deleted if unacknowledged rows were deleted, until the cursor is reset.
       parameters:
@@ -358,6 +386,8 @@ paths:
       - $ref: "#/components/parameters/name"
     post:
       operationId: ackCursor
+      x-scope: read
+      x-kind: named
       summary: Advance a cursor past a row
       requestBody:
         required: true
@@ -373,6 +403,8 @@ paths:
   /v1/shards:
     get:
       operationId: listShards
+      x-scope: view
+      x-kind: global
       summary: List the shards that this server owns
       responses:
         "200":
@@ -387,6 +419,8 @@ paths:
       - $ref: "#/components/parameters/epoch"
     get:
       operationId: readShard
+      x-scope: view
+      x-kind: global
       summary: Read or follow all streams of a shard in order
       parameters:
         - $ref: "#/components/parameters/from"
@@ -408,6 +442,8 @@ paths:
       - $ref: "#/components/parameters/epoch"
     get:
       operationId: listConsumers
+      x-scope: view
+      x-kind: global
       summary: List a shard's consumers
       responses:
         "200":
@@ -423,12 +459,16 @@ paths:
       - $ref: "#/components/parameters/epoch"
     get:
       operationId: getConsumer
+      x-scope: view
+      x-kind: global
       summary: Get a consumer
       responses:
         "200": {$ref: "#/components/responses/consumer"}
         default: {$ref: "#/components/responses/problem"}
     put:
       operationId: makeConsumer
+      x-scope: read
+      x-kind: global
       summary: Create a consumer if it does not exist
       parameters:
         - name: after
@@ -440,6 +480,8 @@ paths:
         default: {$ref: "#/components/responses/problem"}
     delete:
       operationId: removeConsumer
+      x-scope: admin
+      x-kind: global
       summary: Delete a consumer
       responses:
         "200": {$ref: "#/components/responses/done"}
@@ -451,6 +493,8 @@ paths:
       - $ref: "#/components/parameters/epoch"
     post:
       operationId: ackConsumer
+      x-scope: read
+      x-kind: global
       description: A token selects its own epoch. A seq without epoch is refused (400) if it may name a row from before a reshard.
       summary: Acknowledge all rows up to a position
       requestBody:
@@ -467,6 +511,8 @@ paths:
       - $ref: "#/components/parameters/epoch"
     post:
       operationId: pullConsumer
+      x-scope: read
+      x-kind: global
       description: Trimmed and deleted rows are omitted. If only such rows follow the cursor, the pull moves the cursor past them.
       summary: Read the rows after a consumer's cursor, with the tokens to acknowledge them
       parameters:
@@ -481,6 +527,8 @@ paths:
   /v1/flush:
     post:
       operationId: flush
+      x-scope: admin
+      x-kind: filtered
       summary: Wait until acknowledged rows are in the bucket and catalog
       parameters:
         - name: Strandline-Forward
@@ -522,6 +570,8 @@ paths:
   /v1/status:
     get:
       operationId: status
+      x-scope: view
+      x-kind: global
       summary: Get the deployment's status
       parameters:
         - name: objects
@@ -538,6 +588,8 @@ paths:
   /v1/explain:
     get:
       operationId: explain
+      x-scope: view
+      x-kind: global
       summary: Show why an object exists or where a row is stored
       parameters:
         - {name: key, in: query, schema: {type: string}}
@@ -550,6 +602,8 @@ paths:
   /v1/events:
     get:
       operationId: listEvents
+      x-scope: view
+      x-kind: global
       summary: List the catalog's audit table, newest first
       description: "Returns `{events: [{id, time, kind, subject, detail}], next?}`."
       parameters:
@@ -561,6 +615,8 @@ paths:
   /v1/storage:
     get:
       operationId: storage
+      x-scope: view
+      x-kind: global
       summary: Get the estimated live bytes and each shard's last settled position
       description: "Returns `{live_bytes, shards: [{epoch, shard, settled_seq}]}`. Scans the catalog's refs and makes no bucket request."
       responses:
@@ -569,6 +625,8 @@ paths:
   /v1/objects:
     get:
       operationId: listObjects
+      x-scope: view
+      x-kind: global
       summary: List data objects by key, including those that await deletion
       description: "Returns `{objects: [{key, kind, live_bytes, dead_bytes, rewrite_by?}], next?}`. Sizes are estimates from the catalog."
       parameters:
@@ -580,6 +638,8 @@ paths:
   /v1/logs:
     post:
       operationId: otlpLogs
+      x-scope: append
+      x-kind: named
       summary: OTLP/HTTP logs (ExportLogsServiceRequest, protobuf or JSON)
       requestBody:
         required: true
@@ -592,6 +652,8 @@ paths:
   /v1/openapi.json:
     get:
       operationId: openapiJSON
+      x-scope: view
+      x-kind: filtered
       summary: This document as JSON
       responses:
         "200": {$ref: "#/components/responses/document"}
@@ -599,6 +661,8 @@ paths:
   /v1/openapi.yaml:
     get:
       operationId: openapiYAML
+      x-scope: view
+      x-kind: filtered
       summary: This document as YAML
       responses:
         "200":
@@ -610,6 +674,8 @@ paths:
   /metrics:
     get:
       operationId: metrics
+      x-scope: view
+      x-kind: global
       summary: Get Prometheus metrics
       responses:
         default:
@@ -635,7 +701,10 @@ components:
     token:
       type: http
       scheme: bearer
-      description: The scopes are append, read and admin. Each route lists its required scope in x-scope.
+      description: >-
+        The scopes are append, view, read and admin, and read includes view. Each operation gives its scope in x-scope.
+        Its x-kind says how it treats a token that is limited to some streams or cursors: named checks each name,
+        filtered lists and changes only what lies within the token's prefixes, and global returns 403.
   headers:
     assumedZone:
       description: Present if a time in the request had no zone.

@@ -102,6 +102,8 @@ type peerCall struct {
 	header         http.Header
 	body           []byte
 	asWriter       bool
+	// keepsToken sends the caller's token even with asWriter, so that the owner applies its limits.
+	keepsToken bool
 }
 
 // callFor returns a request on behalf of a caller.
@@ -183,6 +185,8 @@ func (p *Remote) send(ctx context.Context, owner string, c peerCall) (*http.Resp
 	transport := p.Transport
 	if c.asWriter {
 		transport = p.Own.Transport
+	}
+	if c.asWriter && !c.keepsToken {
 		if err := p.Own.authorize(req); err != nil {
 			return nil, &broker.UnreachableError{Owner: owner, Cause: err, Redirect: true}
 		}

@@ -66,6 +66,7 @@ func appendCall(c broker.Caller, a *broker.Append, path string, query url.Values
 		query.Set("ack", string(a.Ack))
 	}
 	call := callFor(c, http.MethodPost, path+"?"+query.Encode())
+	call.keepsToken = a.Limited()
 	call.header.Set("Content-Type", ndjsonType)
 	if lines {
 		call.header.Set("Content-Type", "application/octet-stream")

@@ -55,6 +55,8 @@ type route struct {
 	serve http.Handler
 	// off says that this process does not have it: its path is a stranger's.
 	off bool
+	// kind is how it treats a limited token. The table must declare it.
+	kind broker.Kind
 }
 
 // The patterns that are named more than once.
@@ -84,40 +86,40 @@ func (s *server) table() []route {
 	}
 	managed := func(r route) route { return off(r, !s.Broker.ManagesStreams()) }
 	return s.without([]route{
-		appends(rowsPattern, s.append, "ack", "producer", "sequence", "if_last", "format", "time_field", "txn"),
-		appends("/v1/rows", s.appendMany, "ack"),
-		rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow"),
-		unary("POST", streamPattern+"/trim", ScopeAdmin, replying(s, s.trim), "if_last", "force"),
-		unary("DELETE", streamPattern, ScopeAdmin, replying(s, s.remove), "purge", "if_last", "force"),
-		giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit", "details", "cursors")),
-		managed(unary("DELETE", "/v1/streams", ScopeAdmin, replying(s, s.removePrefix), "prefix", "dry_run", "purge", "force", "owned")),
-		managed(unary("GET", retentionPattern, ScopeRead, replying(s, s.listRules))),
-		managed(unary("PUT", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "age", "dry_run")),
-		managed(unary("DELETE", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "dry_run")),
-		managed(unary("GET", "/v1/cursors", ScopeRead, replying(s, s.listCursors), "stream", "after", "limit")),
-		managed(rows("POST", cursorPattern+"/pull", s.pulling(s.pullCursor), "limit", "after", "wait")),
-		managed(unary("POST", cursorPattern+"/ack", ScopeRead, replying(s, s.ackCursor))),
-		managed(unary("PUT", cursorPattern, ScopeAdmin, replying(s, s.resetCursor), "to")),
-		managed(unary("DELETE", cursorPattern, ScopeAdmin, replying(s, s.removeCursor))),
-		unary("GET", "/v1/shards", ScopeRead, replying(s, s.served)),
-		rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "until", "format", "limit", "follow", "epoch"),
-		onShard("GET", shardPattern+"/consumers", ScopeRead, s.listConsumers),
-		onShard("GET", consumerPattern, ScopeRead, s.getConsumer),
-		onShard("PUT", consumerPattern, ScopeRead, s.putConsumer, "after"),
-		onShard("DELETE", consumerPattern, ScopeAdmin, s.deleteConsumer),
-		onShard("POST", consumerPattern+"/ack", ScopeRead, s.ackConsumer),
-		rows("POST", consumerPattern+"/pull", s.pulling(s.onShard(s.pull)), "limit", "epoch", "wait"),
-		unary("POST", "/v1/flush", ScopeAdmin, s.flush),
-		off(unary("GET", "/v1/status", ScopeRead, replying(s, s.status), "objects", "writers"), !s.Broker.Inspects()),
-		off(unary("GET", "/v1/explain", ScopeRead, replying(s, s.explain), "key", "stream", "pos", "read"), !s.Broker.Inspects()),
-		inventoryRoute(s, "/v1/events", s.events, "before", "limit"),
-		inventoryRoute(s, "/v1/storage", s.storage),
-		inventoryRoute(s, "/v1/objects", s.objects, "after", "limit"),
-		{Route: Route{"POST", logsPattern, ScopeAppend}, serve: s.appends(s.logs), off: s.Logs == nil},
-		unary("GET", "/v1/openapi.json", ScopeRead, document(jsonType, openAPIJSON)),
-		giving(yamlType, unary("GET", "/v1/openapi.yaml", ScopeRead, document(yamlType, openAPIYAML))),
+		named(appends(rowsPattern, s.append, "ack", "producer", "sequence", "if_last", "format", "time_field", "txn")),
+		named(appends("/v1/rows", s.appendMany, "ack")),
+		named(rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow")),
+		named(unary("POST", streamPattern+"/trim", ScopeAdmin, replying(s, s.trim), "if_last", "force")),
+		named(unary("DELETE", streamPattern, ScopeAdmin, replying(s, s.remove), "purge", "if_last", "force")),
+		filtered(giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit", "details", "cursors"))),
+		filtered(managed(unary("DELETE", "/v1/streams", ScopeAdmin, replying(s, s.removePrefix), "prefix", "dry_run", "purge", "force", "owned"))),
+		filtered(managed(unary("GET", retentionPattern, ScopeRead, replying(s, s.listRules)))),
+		filtered(managed(unary("PUT", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "age", "dry_run"))),
+		filtered(managed(unary("DELETE", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "dry_run"))),
+		filtered(managed(unary("GET", "/v1/cursors", ScopeRead, replying(s, s.listCursors), "stream", "after", "limit"))),
+		named(managed(rows("POST", cursorPattern+"/pull", s.pulling(s.pullCursor), "limit", "after", "wait"))),
+		named(managed(unary("POST", cursorPattern+"/ack", ScopeRead, replying(s, s.ackCursor)))),
+		named(managed(unary("PUT", cursorPattern, ScopeAdmin, replying(s, s.resetCursor), "to"))),
+		named(managed(unary("DELETE", cursorPattern, ScopeAdmin, replying(s, s.removeCursor)))),
+		global(unary("GET", "/v1/shards", ScopeRead, replying(s, s.served))),
+		global(rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "until", "format", "limit", "follow", "epoch")),
+		global(onShard("GET", shardPattern+"/consumers", ScopeRead, s.listConsumers)),
+		global(onShard("GET", consumerPattern, ScopeRead, s.getConsumer)),
+		global(onShard("PUT", consumerPattern, ScopeRead, s.putConsumer, "after")),
+		global(onShard("DELETE", consumerPattern, ScopeAdmin, s.deleteConsumer)),
+		global(onShard("POST", consumerPattern+"/ack", ScopeRead, s.ackConsumer)),
+		global(rows("POST", consumerPattern+"/pull", s.pulling(s.onShard(s.pull)), "limit", "epoch", "wait")),
+		filtered(unary("POST", "/v1/flush", ScopeAdmin, s.flush)),
+		global(off(unary("GET", "/v1/status", ScopeRead, replying(s, s.status), "objects", "writers"), !s.Broker.Inspects())),
+		global(off(unary("GET", "/v1/explain", ScopeRead, replying(s, s.explain), "key", "stream", "pos", "read"), !s.Broker.Inspects())),
+		global(inventoryRoute(s, "/v1/events", s.events, "before", "limit")),
+		global(inventoryRoute(s, "/v1/storage", s.storage)),
+		global(inventoryRoute(s, "/v1/objects", s.objects, "after", "limit")),
+		named(route{Route: Route{"POST", logsPattern, ScopeAppend}, serve: s.appends(s.logs), off: s.Logs == nil}),
+		filtered(unary("GET", "/v1/openapi.json", ScopeRead, document(jsonType, openAPIJSON))),
+		filtered(giving(yamlType, unary("GET", "/v1/openapi.yaml", ScopeRead, document(yamlType, openAPIYAML)))),
 		// Probes and scrapes are answered under any load: a busy process is not a dead one.
-		{Route: Route{"GET", "/metrics", ScopeRead}, serve: s.Metrics, off: s.Metrics == nil},
+		global(route{Route: Route{"GET", "/metrics", ScopeRead}, serve: s.Metrics, off: s.Metrics == nil}),
 		{Route: Route{"GET", "/healthz", ScopeOpen}, serve: http.HandlerFunc(s.alive)},
 		{Route: Route{"GET", "/readyz", ScopeOpen}, serve: http.HandlerFunc(s.ready)},
 	})
@@ -158,7 +160,7 @@ func (s *server) mux() *http.ServeMux {
 // around puts what the process wired around a route: first what counts, so that it sees
 // refusals, too; then who may.
 func (s *server) around(r route) http.Handler {
-	h := s.atOwner(r, s.asked(r))
+	h := s.withinLimits(r, s.atOwner(r, s.asked(r)))
 	if s.Guard != nil && r.Scope != ScopeOpen {
 		h = s.Guard(r.Scope, h)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/streamops"
@@ -31,6 +32,9 @@ type setup struct {
 	ReadyCheck       func(context.Context) error
 	Stopping         <-chan struct{}
 
+	Tokens *access.Tokens
+	Events broker.EventLog
+
 	Remote        *Remote
 	Bodies        *Bodies
 	Ack, LogsAck  localtier.Ack
@@ -53,7 +57,10 @@ func (s setup) deps() Deps {
 	if s.Remote != nil {
 		o.Remote = s.Remote
 	}
-	parts := broker.Parts{Catalog: s.Catalog, Reader: s.Reader, Classes: s.Classes, Trimmer: s.Trimmer, Streams: s.Streams}
+	if s.Tokens != nil {
+		o.Tokens, s.Guard = s.Tokens, s.Tokens.GuardScope
+	}
+	parts := broker.Parts{Events: s.Events, Catalog: s.Catalog, Reader: s.Reader, Classes: s.Classes, Trimmer: s.Trimmer, Streams: s.Streams}
 	if s.Status != nil || s.Explain != nil {
 		parts.Inspector = inspector{&s}
 	}

@@ -49,7 +49,7 @@ func ownerVerdict(err error) error {
 	case "too-large", "invalid-name":
 		return fmt.Errorf("%w: %w", ErrNever, err)
 	case "unauthenticated", "forbidden":
-		err = fmt.Errorf("%w; set this writer's --token-from to a token with scope append", err)
+		err = fmt.Errorf("%w; set this writer's --token-from to a token with scope append; a sender's limited token must be in every writer's token file", err)
 	}
 	slow := p.Code == "backpressure" || p.Code == "busy" || p.Code == "disk-full" // as this writer's own 429
 	return &LaterError{After: p.RetryAfter, Slow: slow, Err: fmt.Errorf("forwarded: %w", err)}

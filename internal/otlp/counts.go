@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"sync/atomic"
+
+	"github.com/strandline/strandline/internal/namespace"
 )
 
 // Counts are since the start.
@@ -54,7 +56,7 @@ func (c *counters) count(n int, no rejected, err error) {
 // CountRetry takes the retries that this process's shards recognise, and counts those that are
 // OTLP batches. A forwarded batch is therefore counted by its shard's owner.
 func (r *Receiver) CountRetry(producer string, rows int) {
-	if strings.HasPrefix(producer, identityPrefix) {
+	if _, name := namespace.Split(producer); strings.HasPrefix(name, identityPrefix) {
 		r.counters.deduplicated.Add(int64(rows))
 	}
 }

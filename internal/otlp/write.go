@@ -6,10 +6,12 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"net/http"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -34,6 +36,7 @@ func (r *Receiver) write(ctx context.Context, groups []*group) (rejected, error)
 	var mu sync.Mutex
 	var refused rejected
 	var errs []error
+	forbidden := 0 // streams outside the limits of the sender's token
 	request := ""
 	if !r.KeepRepeats {
 		request = requestDigest(groups)
@@ -43,6 +46,10 @@ func (r *Receiver) write(ctx context.Context, groups []*group) (rejected, error)
 			no, err := r.writeGroup(ctx, request, gr)
 			mu.Lock()
 			defer mu.Unlock()
+			if errors.Is(err, access.ErrLimited) {
+				no.add(gr.records(), "stream %q: %v", gr.stream, err)
+				forbidden, err = forbidden+1, nil
+			}
 			if no.records > 0 {
 				refused.add(no.records, "%s", no.why)
 			}
@@ -53,7 +60,17 @@ func (r *Receiver) write(ctx context.Context, groups []*group) (rejected, error)
 		})
 	}
 	_ = g.Wait() // they return none: each is collected
+	if forbidden > 0 && forbidden == len(groups) {
+		return rejected{}, &refusal{http.StatusForbidden, refused.why}
+	}
 	return refused, errors.Join(errs...)
+}
+
+func (g *group) records() (n int) {
+	for _, p := range g.parts {
+		n += len(p.rows)
+	}
+	return n
 }
 
 // maxErrors bounds what one answer is made of.

@@ -38,11 +38,12 @@ func TestRulesArrivalsAndCursorsAreRestored(t *testing.T) {
 		s.want["a"] = s.want["a"][1:]
 		s.recovers()
 
-		from, _, err := ops().OpenCursor(s.ctx, cursor("current"), nil)
+		opened, err := ops().OpenCursor(s.ctx, cursor("current"), nil)
+		from := opened.From
 		if err != nil || len(must(s.read("a", from))) != 3 {
 			s.Errorf("the current cursor continues at %s: %v", from, err)
 		}
-		if _, _, err := ops().OpenCursor(s.ctx, cursor("lagging"), nil); !errors.Is(err, coldload.ErrTrimmed) {
+		if _, err := ops().OpenCursor(s.ctx, cursor("lagging"), nil); !errors.Is(err, coldload.ErrTrimmed) {
 			s.Errorf("the lagging cursor: %v", err)
 		}
 		if err := ops().RemoveCursor(s.ctx, cursor("removed")); !errors.Is(err, streamops.ErrNoCursor) {

@@ -7,11 +7,12 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-const separator = "/resumed-"
+// Separator precedes the refused sequence in a name.
+const Separator = "/resumed-"
 
 // Name returns the producer whose sequence 1 repeats a refused append, or "" if it would be too long.
 func Name(producer string, refused uint64) string {
-	name := producer + separator + strconv.FormatUint(refused, 10)
+	name := producer + Separator + strconv.FormatUint(refused, 10)
 	if len(name) > segment.MaxProducerName {
 		return ""
 	}
@@ -20,11 +21,11 @@ func Name(producer string, refused uint64) string {
 
 // Original returns the producer and sequence under which an append was first sent.
 func Original(producer string, sequence uint64) (string, uint64) {
-	i := strings.LastIndex(producer, separator)
+	i := strings.LastIndex(producer, Separator)
 	if i <= 0 || sequence != 1 {
 		return producer, sequence
 	}
-	refused, err := strconv.ParseUint(producer[i+len(separator):], 10, 64)
+	refused, err := strconv.ParseUint(producer[i+len(Separator):], 10, 64)
 	if err != nil || Name(producer[:i], refused) != producer {
 		return producer, sequence
 	}

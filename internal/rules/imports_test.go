@@ -84,6 +84,9 @@ func TestImportTable(t *testing.T) {
 			if dir == "localtier" && (target == "internal/assign" || target == "internal/stranded") {
 				continue
 			}
+			if target == "internal/namespace" && dir == "segment" {
+				continue
+			}
 			if target == "internal/resumed" && (dir == "client" || dir == "localtier") {
 				continue
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/namespace"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -128,6 +129,7 @@ type slotProducers struct {
 	store *objstore.Store
 	slot  absorb.Standing
 	start []segment.Producer
+	kept  int // the size of last after it was last pruned
 	last  map[string]producerAt
 
 	digests       []segment.RowsDigest
@@ -208,12 +210,17 @@ func (p *slotProducers) add(x producerAt) {
 		return
 	}
 	p.last[x.ID] = x
-	if len(p.last) < 4*segment.MaxProducers {
+	if len(p.last) < p.kept+3*segment.MaxProducers {
 		return
 	}
-	for _, old := range p.byUse()[:len(p.last)-segment.MaxProducers] {
-		delete(p.last, old.ID)
+	newer := map[string]int{} // by namespace, because a table keeps a share of each
+	for _, old := range slices.Backward(p.byUse()) {
+		own, _ := namespace.Split(old.ID)
+		if newer[own]++; newer[own] > segment.MaxProducers {
+			delete(p.last, old.ID)
+		}
 	}
+	p.kept = len(p.last)
 }
 
 func (p *slotProducers) byUse() []producerAt {
@@ -227,17 +234,11 @@ func (p *slotProducers) byUse() []producerAt {
 
 // applyTo advances a table from before the slot to after it.
 func (p *slotProducers) applyTo(table *segment.Producers) {
-	for _, x := range p.merged() {
+	for _, x := range p.start {
 		segment.ApplyProducer(table, x)
 	}
-	table.AddDigests(p.digests...)
-}
-
-// merged applies the batches, in the segment's order, to what its SegmentStart says.
-func (p *slotProducers) merged() []segment.Producer {
-	all := segment.NewProducers(p.start)
 	for _, x := range p.byUse() {
-		segment.ApplyProducer(all, x.Producer)
+		segment.ApplyProducer(table, x.Producer)
 	}
-	return all.List()
+	table.AddDigests(p.digests...)
 }

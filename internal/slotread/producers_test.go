@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/strandline/strandline/internal/namespace"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -21,7 +22,9 @@ func TestSlotProducersAreBounded(t *testing.T) {
 			t.Fatalf("%d are held", len(p.last))
 		}
 	}
-	got := p.merged()
+	table := segment.NewProducers(nil)
+	p.applyTo(table)
+	got := table.List()
 	if len(got) != segment.MaxProducers {
 		t.Fatalf("%d are remembered", len(got))
 	}
@@ -35,5 +38,20 @@ func TestSlotProducersAreBounded(t *testing.T) {
 		if last.Sequence != want {
 			t.Fatalf("%d from the end: %+v, want sequence %d", i, last, want)
 		}
+	}
+}
+
+func TestBusySlotKeepsAnotherTeamsLastAppend(t *testing.T) {
+	t.Parallel()
+	quiet := namespace.ForPrefixes([]string{"quiet/"}) + "p"
+	table := segment.NewProducers([]segment.Producer{{ID: quiet, Sequence: 1}})
+	p := slotProducers{last: make(map[string]producerAt)}
+	p.add(producerAt{segment.Producer{ID: quiet, Sequence: 2}, 0})
+	for i := range uint32(4 * segment.MaxProducers) {
+		p.add(producerAt{segment.Producer{ID: fmt.Sprint(i)}, i + 1})
+	}
+	p.applyTo(table)
+	if got, _ := table.Get(quiet); got.Sequence != 2 {
+		t.Errorf("%+v, want sequence 2", got)
 	}
 }

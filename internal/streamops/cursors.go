@@ -147,16 +147,24 @@ func (m *Manager) checkCursorCount(ctx context.Context, stream string) error {
 	return err
 }
 
+// Opened is the result of OpenCursor.
+type Opened struct {
+	From  segment.Pos
+	Token *segment.Token
+	// Created means that the cursor did not exist. After an error, it may still not.
+	Created bool
+}
+
 // OpenCursor returns where to read the rows after a cursor, and creates the cursor at the first
 // live row if necessary. The reader must check the token, if there is one (coldload.Checked).
 // The error is a *coldload.ReadError if rows were deleted before they were acknowledged.
 //
 // For a stream without uploaded rows, exists reports whether it has others: nil if so.
-func (m *Manager) OpenCursor(ctx context.Context, id CursorID, exists func() error) (from segment.Pos, token *segment.Token, err error) {
+func (m *Manager) OpenCursor(ctx context.Context, id CursorID, exists func() error) (out Opened, err error) {
 	err = retryConflicts(ctx, func() error {
 		c, err := m.loadCursor(ctx, id)
-		if errors.Is(err, ErrNoCursor) {
-			from, err = m.createCursor(ctx, id, exists)
+		if out.Created = errors.Is(err, ErrNoCursor); out.Created {
+			out.From, err = m.createCursor(ctx, id, exists)
 			return err
 		}
 		if err == nil && c.rewound.Term != 0 {
@@ -166,14 +174,14 @@ func (m *Manager) OpenCursor(ctx context.Context, id CursorID, exists func() err
 		if err != nil {
 			return err
 		}
-		token = c.token()
-		from, err = m.resumeAt(ctx, id.Stream, c.Next, true)
+		out.Token = c.token()
+		out.From, err = m.resumeAt(ctx, id.Stream, c.Next, true)
 		if isDeletion(err) {
 			err = fmt.Errorf("rows were deleted before cursor %q acknowledged them: %w; to skip them, run strandline cursors reset", id.Name, err)
 		}
 		return err
 	})
-	return from, token, err
+	return out, err
 }
 
 func (m *Manager) createCursor(ctx context.Context, id CursorID, exists func() error) (segment.Pos, error) {

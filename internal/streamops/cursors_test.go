@@ -15,7 +15,8 @@ import (
 
 func (w *world) wantPull(id CursorID, want ...segment.Seq) {
 	w.T.Helper()
-	from, _, err := w.OpenCursor(w.ctx, id, notFound)
+	opened, err := w.OpenCursor(w.ctx, id, notFound)
+	from := opened.From
 	w.ok(err)
 	if got := w.seqsFrom(id.Stream, from); !slices.Equal(got, want) {
 		w.T.Errorf("pulled %v, want %v", got, want)
@@ -53,7 +54,7 @@ func TestTrimmedOnlyIfARowWasMissed(t *testing.T) {
 				}
 				unread := seqs[consumed:]
 				if kept, _ := slices.BinarySearch(unread, below); kept > 0 {
-					if _, _, err := w.OpenCursor(w.ctx, id, notFound); !errors.Is(err, coldload.ErrTrimmed) {
+					if _, err := w.OpenCursor(w.ctx, id, notFound); !errors.Is(err, coldload.ErrTrimmed) {
 						t.Errorf("compact %s, %d consumed, trim at %d: %v", compact, consumed, below, err)
 					}
 					_, err = w.ResetCursor(w.ctx, id, segment.Pos{})
@@ -79,7 +80,7 @@ func TestCursorAcrossEpochsAndWatermarks(t *testing.T) {
 	w.GiveUp(1)
 	w.wantPull(id, 2)
 	w.GiveUp(2)
-	if _, _, err := w.OpenCursor(w.ctx, id, notFound); !errors.Is(err, coldload.ErrTrimmed) {
+	if _, err := w.OpenCursor(w.ctx, id, notFound); !errors.Is(err, coldload.ErrTrimmed) {
 		t.Errorf("after its row expired: %v", err)
 	}
 }

@@ -30,6 +30,10 @@ type CursorQuery struct {
 	Stream string // empty: all streams
 	After  string // from the previous page
 	Limit  int
+	// Prefixes, if set, select the streams when Stream is empty. They are sorted and disjoint.
+	Prefixes []string
+	// NameFilter, if set, selects cursors by their name.
+	NameFilter func(name string) bool
 	// CatalogOnly estimates what would need a read from the bucket.
 	CatalogOnly bool
 	// Local, if set, counts a stream's rows on the caller's disk from a position on.
@@ -41,11 +45,7 @@ const maxCountBytes = 4 << 20
 
 // Cursors returns a page of cursors by stream and name, and After for the next page, if any.
 func (m *Manager) Cursors(ctx context.Context, q CursorQuery) (_ []CursorStatus, next string, _ error) {
-	prefix := cursorsPrefix
-	if q.Stream != "" {
-		prefix = CursorID{Stream: q.Stream}.key()
-	}
-	page, err := m.state.ListState(ctx, prefix, cursorsPrefix+q.After, q.Limit)
+	page, err := m.cursorPage(ctx, &q)
 	if err != nil {
 		return nil, "", err
 	}
@@ -64,6 +64,46 @@ func (m *Manager) Cursors(ctx context.Context, q CursorQuery) (_ []CursorStatus,
 		}
 	}
 	return out, next, nil
+}
+
+// cursorPage filters before it pages, so that neither a page's size nor its end reveals another cursor.
+func (m *Manager) cursorPage(ctx context.Context, q *CursorQuery) (out catalog.StatePage, err error) {
+	limit := catalog.PageSize(q.Limit)
+	for _, prefix := range q.keyPrefixes() {
+		page := catalog.StatePage{More: true}
+		for after := cursorsPrefix + q.After; page.More; {
+			if page, err = m.state.ListState(ctx, prefix, after, max(limit+1, minCursorScan)); err != nil {
+				return out, err
+			}
+			for _, rec := range page.Records {
+				after = rec.Key
+				if _, name, _ := strings.Cut(rec.Key[len(cursorsPrefix):], "/"); q.NameFilter != nil && !q.NameFilter(name) {
+					continue
+				}
+				if out.More = len(out.Records) == limit; out.More {
+					return out, nil
+				}
+				out.Records = append(out.Records, rec)
+			}
+		}
+	}
+	return out, nil
+}
+
+// minCursorScan keeps a small page from costing one query for each cursor that it omits.
+const minCursorScan = 200
+
+func (q *CursorQuery) keyPrefixes() (keys []string) {
+	switch {
+	case q.Stream != "":
+		return []string{CursorID{Stream: q.Stream}.key()}
+	case q.Prefixes == nil:
+		return []string{cursorsPrefix}
+	}
+	for _, prefix := range q.Prefixes {
+		keys = append(keys, strings.TrimSuffix(CursorID{Stream: prefix}.key(), "/"))
+	}
+	return keys
 }
 
 func (m *Manager) measureLag(ctx context.Context, c *CursorStatus, q *CursorQuery) error {
