@@ -1,6 +1,3 @@
-// Package namespace separates the producers of tokens that are limited to different streams. A
-// stored producer name starts with its namespace, which is "~t", 12 characters and a slash. Names
-// without one are in the namespace "".
 package namespace
 
 import (
