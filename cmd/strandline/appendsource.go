@@ -16,6 +16,12 @@ import (
 // decoder validates the flags that describe the input.
 func (o *appendFlags) decoder(args []string) (d rowformat.Decoder, err error) {
 	d = rowformat.Decoder{KeyField: o.keyField, TimeField: o.timeField, Txn: []byte(o.txn)}
+	if err := rowformat.CheckPath(o.keyField); err != nil {
+		return d, usage("--key-field: %w", err)
+	}
+	if err := rowformat.CheckPath(o.timeField); err != nil {
+		return d, usage("--time-field: %w", err)
+	}
 	switch d.Format, err = rowformat.ParseInput(o.format); {
 	case err != nil:
 		return d, usage("--format %q: %w", o.format, err)

@@ -111,6 +111,9 @@ func hasEnvelopes(h http.Header) (bool, error) {
 // decoderOf reads ?format=, ?time_field= and ?txn=. A format overrides the content type.
 func decoderOf(r *http.Request, q url.Values) (d rowformat.Decoder, err error) {
 	d.TimeField, d.Txn = q.Get("time_field"), []byte(q.Get("txn"))
+	if err := rowformat.CheckPath(d.TimeField); err != nil {
+		return d, fmt.Errorf("%w: time_field: %w", broker.ErrInvalid, err)
+	}
 	if !q.Has("format") {
 		if d.Format, d.Detect = formatOf(r.Header); !d.Detect {
 			err = fmt.Errorf("%w: %.100q; send %s, %s or text/plain, or set format to lines, json, envelope or raw",

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -82,6 +83,17 @@ func unquote(quoted []byte) []byte {
 	var text string
 	_ = json.Unmarshal(quoted, &text) // it was validated
 	return []byte(text)
+}
+
+// maxPathDepth bounds the names in a field path, because lookup scans a value again at each level.
+const maxPathDepth = 16
+
+// CheckPath refuses a field path that is too deep.
+func CheckPath(path string) error {
+	if depth := strings.Count(path, ".") + 1; depth > maxPathDepth {
+		return fmt.Errorf("the path has %d dot-separated names and the limit is %d; use a field that is nested less deeply", depth, maxPathDepth)
+	}
+	return nil
 }
 
 // lookup returns the value at a dotted path, or nil. The longest matching name wins at each level,
