@@ -1,6 +1,7 @@
 package streamops
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -180,10 +181,36 @@ func (e *expiry) scanChains(ctx context.Context, stored map[string]*progress) (c
 	return chains, errors.Join(errs...)
 }
 
+// window is the rows from one seq up to another, which have reached some ages since the last run.
+type window struct {
+	from, below segment.Seq
+	frontiers   map[time.Duration]frontier // where each of those ages moves to; at most below
+}
+
+func windowOf(from segment.Seq, age time.Duration, to frontier) window {
+	return window{from, to.Below, map[time.Duration]frontier{age: to}}
+}
+
+// mergeWindows joins the windows that overlap, so that no ref is read once per age.
+func mergeWindows(windows []window) (merged []window) {
+	slices.SortStableFunc(windows, func(a, b window) int { return cmp.Compare(a.from, b.from) })
+	for _, w := range windows {
+		if len(merged) == 0 || merged[len(merged)-1].below < w.from {
+			merged = append(merged, w)
+			continue
+		}
+		last := &merged[len(merged)-1]
+		last.below = max(last.below, w.below)
+		maps.Copy(last.frontiers, w.frontiers)
+	}
+	return merged
+}
+
 // applyAges advances the chain's frontiers that are due.
 func (e *expiry) applyAges(ctx context.Context, row *catalog.ChainRow, ages []time.Duration) (err error) {
 	p := e.progress[row.Chain]
 	var times *arrivals
+	var windows []window
 	for _, age := range ages {
 		f := p.Ages[age]
 		from := max(f.Below, row.WatermarkSeq+1)
@@ -196,13 +223,21 @@ func (e *expiry) applyAges(ctx context.Context, row *catalog.ChainRow, ages []ti
 			}
 		}
 		below, next := times.arrivedBy(e.now.Add(-age))
-		if err := e.scanRefs(ctx, row, from, below, age); err != nil {
-			return err
-		}
 		if f = (frontier{Below: max(from, below)}); !next.IsZero() {
 			f.Due = next.Add(age)
 		}
-		p.Ages[age], p.changed = f, true
+		if from < below {
+			windows = append(windows, windowOf(from, age, f))
+		} else {
+			p.Ages[age], p.changed = f, true
+		}
+	}
+	for _, w := range mergeWindows(windows) {
+		if err := e.scanRefs(ctx, row, w); err != nil {
+			return err
+		}
+		maps.Copy(p.Ages, w.frontiers)
+		p.changed = true
 	}
 	if times != nil && times.guessed && e.saveArrivals {
 		return e.RecordArrivals(ctx, row.Chain)
@@ -210,9 +245,10 @@ func (e *expiry) applyAges(ctx context.Context, row *catalog.ChainRow, ages []ti
 	return nil
 }
 
-// scanRefs visits the refs with rows in [from, below) whose stream's rule has the given age.
-// Compaction only moves a ref's end forwards, so the refs across the boundary are read last.
-func (e *expiry) scanRefs(ctx context.Context, row *catalog.ChainRow, from, below segment.Seq, age time.Duration) error {
+// scanRefs visits the refs with rows in a window whose stream's rule has one of the window's ages.
+// Compaction only moves a ref's end forwards, so the refs across the window's end are read last.
+func (e *expiry) scanRefs(ctx context.Context, row *catalog.ChainRow, w window) error {
+	from, below := w.from, w.below
 	if from >= below {
 		return nil
 	}
@@ -226,7 +262,7 @@ func (e *expiry) scanRefs(ctx context.Context, row *catalog.ChainRow, from, belo
 			from = refs[limit-1].Last + 1
 		}
 		refs = slices.DeleteFunc(refs, func(r catalog.Ref) bool { return r.Last >= below })
-		if err := e.visitRefs(ctx, row, refs, below, age); err != nil {
+		if err := e.visitRefs(ctx, row, refs, w); err != nil {
 			return err
 		}
 	}
@@ -235,37 +271,36 @@ func (e *expiry) scanRefs(ctx context.Context, row *catalog.ChainRow, from, belo
 		if err != nil {
 			return err
 		}
-		if err := e.visitRefs(ctx, row, refs, below, age); err != nil || !more {
+		if err := e.visitRefs(ctx, row, refs, w); err != nil || !more {
 			return err
 		}
 		after = &refs[len(refs)-1]
 	}
 }
 
-func (e *expiry) visitRefs(ctx context.Context, row *catalog.ChainRow, refs []catalog.Ref, below segment.Seq, age time.Duration) error {
+func (e *expiry) visitRefs(ctx context.Context, row *catalog.ChainRow, refs []catalog.Ref, w window) error {
 	var names []string
+	var spans []expiredSpan
 	for i := range refs {
-		if _, a := e.rules.Match(refs[i].Stream); a == age {
-			names = append(names, refs[i].Stream)
+		r := &refs[i]
+		_, age := e.rules.Match(r.Stream)
+		if below := w.frontiers[age].Below; r.First < below {
+			s := expiredSpan{ref: r, first: max(r.First, row.WatermarkSeq+1), last: min(r.Last, below-1)}
+			if age == noRule {
+				s.ackedIn = row.Chain
+			}
+			names, spans = append(names, r.Stream), append(spans, s)
 		}
 	}
 	liveFrom := catalog.Trims{}
 	if err := liveFrom.Load(ctx, e.cat, row.Epoch, names); err != nil {
 		return err
 	}
-	var ackedIn segment.Chain
-	if age == noRule {
-		ackedIn = row.Chain
+	for i := range spans {
+		spans[i].first = max(spans[i].first, liveFrom[names[i]])
 	}
-	var spans []expiredSpan
-	for i := range refs {
-		r := &refs[i]
-		live, matches := liveFrom[r.Stream]
-		if s := (expiredSpan{r, max(r.First, live, row.WatermarkSeq+1), min(r.Last, below-1), ackedIn}); matches && s.first <= s.last {
-			spans = append(spans, s)
-		}
-	}
-	if len(spans) == 0 {
+	spans = slices.DeleteFunc(spans, func(s expiredSpan) bool { return s.first > s.last })
+	if spans = e.withRows(ctx, spans); len(spans) == 0 {
 		return nil
 	}
 	return e.visit(spans)

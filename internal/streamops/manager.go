@@ -26,9 +26,10 @@ type Manager struct {
 	reader  *coldload.Reader
 
 	epochs atomic.Pointer[[]catalog.Topology] // cached for their shard counts, which never change
+	seqs   seqCache
 }
 
-// New returns a Manager. Rules and expiry read no rows, and work with a nil reader.
+// New returns a Manager. Rules and expiry work with a nil reader.
 func New(cat catalog.Catalog, classes objstore.Classes, reader *coldload.Reader) *Manager {
 	return &Manager{cat: cat, state: catalog.StateOf(cat), classes: classes, reader: reader}
 }

@@ -38,7 +38,7 @@ func (e *expiry) applyShardPolicy(ctx context.Context, row *catalog.ChainRow, or
 	if _, blocked, err := order.Blocker(ctx, row.Chain); err != nil || blocked {
 		return err
 	}
-	err = e.scanRefs(ctx, row, in.Row.WatermarkSeq+1, w.Seq+1, noRule)
+	err = e.scanRefs(ctx, row, windowOf(in.Row.WatermarkSeq+1, noRule, frontier{Below: w.Seq + 1}))
 	if errors.Is(err, catalog.ErrConflict) {
 		return nil // a consumer was created since the plan; the next run counts it
 	}
