@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -36,14 +37,29 @@ func (a *Auditor) newDeletions() *deletions {
 
 func (d *deletions) WalkStream(ctx context.Context, streamID int64, limit int) (catalog.WalkPage, error) {
 	page, err := d.Catalog.WalkStream(ctx, streamID, limit)
-	if err != nil {
-		return page, err
+	if err == nil {
+		d.noteWalk(&page)
 	}
+	return page, err
+}
+
+func (d *deletions) WalkStreams(ctx context.Context, ids []int64, limit int) (map[int64]catalog.WalkPage, error) {
+	pages, err := streambatch.WalkStreams(ctx, d.Catalog, ids, limit)
+	for _, page := range pages {
+		d.noteWalk(&page)
+	}
+	return pages, err
+}
+
+func (d *deletions) ResolveTeardowns(ctx context.Context, markers []catalog.MarkerRef) error {
+	return streambatch.ResolveTeardowns(ctx, d.Catalog, markers)
+}
+
+func (d *deletions) noteWalk(page *catalog.WalkPage) {
 	d.streams[page.Stream.Name] = page.Stream
 	if r, from := page.Straddle, page.Stream.LiveFrom; r != nil && r.Straddles(from) {
 		d.cut(r, int64(float64(r.Stored)*float64(from.Seq-r.First)/float64(r.Last-r.First+1)))
 	}
-	return page, nil
 }
 
 func (d *deletions) StraddlingRefs(ctx context.Context, c segment.Chain, after *catalog.Ref, limit int) ([]catalog.Ref, bool, error) {

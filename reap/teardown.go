@@ -69,12 +69,15 @@ func (w *Walker) RunOnce(ctx context.Context, markers []catalog.Marker) []WalkRe
 	results := make([]WalkResult, len(markers))
 	pages := make([]catalog.WalkPage, len(markers))
 	var found []catalog.Stream
+	together := w.pagesTogether(ctx, markers)
 	for i, m := range markers {
 		results[i].Marker = m
-		page, err := w.page(ctx, m, bulkRefs)
-		pages[i], results[i].Err = page, err
-		if err == nil {
-			found = append(found, page.Stream)
+		var ok bool
+		if pages[i], ok = together[m.ID]; !ok {
+			pages[i], results[i].Err = w.page(ctx, m, bulkRefs)
+		}
+		if results[i].Err == nil {
+			found = append(found, pages[i].Stream)
 		}
 	}
 	if w.del.Dry() {

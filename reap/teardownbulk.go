@@ -4,9 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/streambatch"
 )
 
 const (
@@ -16,14 +15,32 @@ const (
 	bulkRefs = 16
 	// bulkGroup streams share a transaction, and so at most a few thousand refs.
 	bulkGroup = 250
-	// bulkResolves concurrent calls let the catalog commit them together.
-	bulkResolves = 8
 )
 
 // smallWalk is a journaled teardown whose dead refs all fit one page.
 type smallWalk struct {
 	page   *catalog.WalkPage
 	result *WalkResult
+}
+
+// pagesTogether reads the first pages of many teardowns at once, by marker ID. The caller reads
+// the missing ones singly, so that each stream reports its own error.
+func (w *Walker) pagesTogether(ctx context.Context, markers []catalog.Marker) map[string]catalog.WalkPage {
+	if len(markers) < bulkStreams {
+		return nil
+	}
+	var ids []int64
+	for i := range markers {
+		if id, err := catalog.ParseStreamID(markers[i].ID); err == nil {
+			ids = append(ids, id)
+		}
+	}
+	pages, _ := streambatch.WalkStreams(ctx, w.cat, ids, bulkRefs)
+	byMarker := make(map[string]catalog.WalkPage, len(pages))
+	for id, page := range pages {
+		byMarker[catalog.StreamID(id)] = page
+	}
+	return byMarker
 }
 
 // walkTogether takes the steps of walk for many streams at once. A group that fails or whose refs
@@ -43,16 +60,14 @@ func (w *Walker) walkTogether(ctx context.Context, walks []smallWalk) {
 			group[0].result.Retired = n // keeps the run's total correct
 			continue
 		}
-		var g errgroup.Group
-		g.SetLimit(bulkResolves)
-		for _, s := range group {
-			g.Go(func() error {
-				// A later trim has changed the marker's version, and leaves it due.
-				r := s.result
-				r.Outcome, r.Retired, r.Err = WalkDone, len(s.page.Dead), w.cat.Resolve(ctx, r.Marker.MarkerRef)
-				return nil
-			})
+		markers := make([]catalog.MarkerRef, len(group))
+		for i, s := range group {
+			markers[i] = s.result.Marker.MarkerRef
 		}
-		_ = g.Wait() // the errors are in the results
+		// A later trim has changed the marker's version, and leaves it due.
+		err := streambatch.ResolveTeardowns(ctx, w.cat, markers)
+		for _, s := range group {
+			s.result.Outcome, s.result.Retired, s.result.Err = WalkDone, len(s.page.Dead), err
+		}
 	}
 }

@@ -79,6 +79,8 @@ func Run(t *testing.T, open Open) {
 		{"StraddlingPages", testStraddlingPages},
 		{"RefsAcross", testRefsAcross},
 		{"FindStreams", testFindStreams},
+		{"LiveStreams", testLiveStreams},
+		{"TeardownBatches", testTeardownBatches},
 		{"TrimStreams", testTrimStreams},
 		{"TrimStreamsWaitsForConsumers", testTrimStreamsWaitsForConsumers},
 		{"StraddlingLong", testStraddlingLong},

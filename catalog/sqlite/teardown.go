@@ -46,24 +46,30 @@ func (d *DB) WalkStream(ctx context.Context, streamID int64, limit int) (w catal
 		if err := t.checkKinds("WalkStream"); err != nil {
 			return err
 		}
-		if w.Stream, w.LiveFrom, err = t.streamBy("s.id = ?", streamID); err != nil {
-			return err
-		}
-		return t.query(selectRefs+"WHERE r.stream = ? ORDER BY r.epoch, r.first", func(scan column.Scan) error {
-			l, err := scanRef(scan)
-			if err != nil {
-				return err
-			}
-			if w.Take(&l, catalog.PageSize(limit)) {
-				return errStop
-			}
-			return nil
-		}, streamID)
+		w, err = t.walkStream(streamID, limit)
+		return err
 	})
 	if err != nil {
 		return catalog.WalkPage{}, err
 	}
 	return w, nil
+}
+
+func (t *tx) walkStream(streamID int64, limit int) (w catalog.WalkPage, err error) {
+	if w.Stream, w.LiveFrom, err = t.streamBy("s.id = ?", streamID); err != nil {
+		return w, err
+	}
+	err = t.query(selectRefs+"WHERE r.stream = ? ORDER BY r.epoch, r.first", func(scan column.Scan) error {
+		l, err := scanRef(scan)
+		if err != nil {
+			return err
+		}
+		if w.Take(&l, catalog.PageSize(limit)) {
+			return errStop
+		}
+		return nil
+	}, streamID)
+	return w, err
 }
 
 // ArmWatchers arms what will look at the objects of refs that are about to go.

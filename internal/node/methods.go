@@ -6,6 +6,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/catalog/sqlite"
+	"github.com/strandline/strandline/internal/streambatch"
 	"github.com/strandline/strandline/internal/verbs"
 )
 
@@ -16,6 +17,7 @@ type fullCatalog interface {
 	catalog.ClosedConsumers
 	catalog.Loader
 	catalog.Sizer
+	streambatch.Catalog
 	FindStreams(ctx context.Context, names []string) ([]catalog.Stream, error)
 	TrimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error)
 }

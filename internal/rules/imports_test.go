@@ -72,7 +72,7 @@ func TestImportTable(t *testing.T) {
 			if !ours || slices.Contains(allowed, "*") || testHelper(dir, target) || target == "internal/witness" && slices.Contains(allowed, "catalog") {
 				continue
 			}
-			if (target == "internal/unwrap" || target == "internal/statetable" || target == "internal/mirrortable") && (room == "catalog" || slices.Contains(allowed, "catalog")) {
+			if (target == "internal/unwrap" || target == "internal/statetable" || target == "internal/mirrortable" || target == "internal/streambatch") && (room == "catalog" || slices.Contains(allowed, "catalog")) {
 				continue
 			}
 			if (target == "internal/advice" || target == "internal/mirror") && slices.Contains(allowed, "catalog") {

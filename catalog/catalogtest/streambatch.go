@@ -1,0 +1,93 @@
+package catalogtest
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/streambatch"
+	"github.com/strandline/strandline/segment"
+)
+
+func testLiveStreams(t *testing.T, open Open) {
+	w := NewWorld(t, open)
+	w.Absorb("expired:2 p:1")
+	w.Absorb("a:1 p:1 p-again:1 p-deleted:1 p-emptied:1 pé:1 q:1")
+	_, err := catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{
+		{Name: "p-again", Delete: true},
+		{Name: "p-deleted", Delete: true},
+		{Name: "p-emptied", Below: w.Refs("p-emptied")[0].LastPos().Next()},
+	})
+	w.OK(err)
+	w.Absorb("p-again:1")
+	_, err = w.raise(3, 1, w.Term)
+	w.OK(err)
+	for _, c := range []struct {
+		prefix, after string
+		limit         int
+		want          string
+	}{
+		{"", "", 0, "a p p-again pé q"},
+		{"", "a", 1, "p"},
+		{"p", "a", 0, "p p-again pé"},
+		{"p", "p", 2, "p-again pé"},
+		{"p", "p-again", 1, "pé"},
+		{"p", "pé", 0, ""},
+		{"p-d", "", 0, ""},
+	} {
+		streams, err := streambatch.LiveStreams(w.Ctx, w.C, c.prefix, c.after, c.limit)
+		w.OK(err)
+		var names []string
+		for _, s := range streams {
+			names = append(names, s.Name)
+		}
+		if got := strings.Join(names, " "); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+// testTeardownBatches compares the batch operations with those for one stream.
+func testTeardownBatches(t *testing.T, open Open) {
+	w := acrossWorld(t, open)
+	_, err := catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{
+		{Name: "a", Below: segment.Pos{Epoch: 1, Seq: 5000}},
+		{Name: "b", Below: segment.Pos{Epoch: 1, Seq: 4000}},
+		{Name: "e", Delete: true},
+		{Name: "g", Delete: true},
+	})
+	w.OK(err)
+	streams, err := w.C.Streams(w.Ctx, "", 0)
+	w.OK(err)
+	ids, want := []int64{1 << 40}, map[int64]catalog.WalkPage{}
+	for _, s := range streams {
+		ids = append(ids, s.ID)
+		want[s.ID], err = w.C.WalkStream(w.Ctx, s.ID, 3)
+		w.OK(err)
+	}
+	got, err := streambatch.WalkStreams(w.Ctx, w.C, ids, 3)
+	if w.OK(err); !reflect.DeepEqual(got, want) {
+		t.Errorf("pages %+v, want %+v", got, want)
+	}
+
+	take := func() (refs []catalog.MarkerRef) {
+		markers, err := w.C.TakeDue(w.Ctx, catalog.Take{Duties: []catalog.Duty{catalog.DutyTeardown}, Owner: "o", Lease: time.Hour, Limit: 10})
+		w.OK(err)
+		for i := range markers {
+			refs = append(refs, markers[i].MarkerRef)
+		}
+		return refs
+	}
+	taken := take()
+	Equal(t, "teardowns", len(taken), 4)
+	again, err := w.C.DeleteStream(w.Ctx, "a")
+	w.OK(err)
+	w.OK(streambatch.ResolveTeardowns(w.Ctx, w.C, taken))
+	left, err := w.C.MarkersOf(w.Ctx, catalog.DutyTeardown, "", 10)
+	w.OK(err)
+	if due := take(); len(left) != 1 || len(due) != 1 || due[0].ID != catalog.StreamID(again.ID) {
+		t.Errorf("markers %+v remain and %+v are due, want only that of the stream that was deleted meanwhile", left, due)
+	}
+}
