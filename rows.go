@@ -30,6 +30,8 @@ type (
 	RetentionRule = client.RetentionRule
 	// DeleteOptions make Client().DeletePrefix a dry run or a purge.
 	DeleteOptions = client.DeleteOptions
+	// ListOptions make Client().ListStreams omit deleted and emptied streams, or add details.
+	ListOptions = client.ListOptions
 )
 
 // Match errors with errors.Is. Package client lists the less common ones.

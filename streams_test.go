@@ -54,6 +54,14 @@ func TestConsumeAndCleanUp(t *testing.T) {
 	noError(t, err)
 	_, err = db.Client().Delete(ctx, "s")
 	noError(t, err)
+	var live []string
+	for s, err := range db.Client().ListStreams(ctx, strandline.ListOptions{Live: true}) {
+		noError(t, err)
+		live = append(live, s.Name)
+	}
+	if len(live) != 1 || live[0] != "s2" {
+		t.Errorf("live streams: %v", live)
+	}
 	if n, err := db.Client().DeletePrefix(ctx, "s", strandline.DeleteOptions{}); rows != 1 || n.Streams != 1 || err != nil {
 		t.Errorf("listed %d rows, deleted %d streams: %v", rows, n.Streams, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -30,6 +31,10 @@ type Stream struct {
 	Unpublished Position  `json:"unpublished,omitzero"`
 	Deleted     bool      `json:"deleted"`
 	Created     time.Time `json:"created"`
+}
+
+func (s *Stream) emptied() bool {
+	return s.Unpublished == Position{} && segment.Pos(s.Last).Less(segment.Pos(s.LiveFrom))
 }
 
 // StreamInfo is a Stream with its details.
@@ -70,7 +75,7 @@ const pageOfStreams = 1000
 // error if the list is not whole.
 func (c *Client) Streams(ctx context.Context, prefix string) iter.Seq2[Stream, error] {
 	return func(yield func(Stream, error) bool) {
-		for s, err := range c.listStreams(ctx, prefix, false) {
+		for s, err := range c.ListStreams(ctx, ListOptions{Prefix: prefix}) {
 			if !yield(s.Stream, err) {
 				return
 			}
@@ -80,20 +85,35 @@ func (c *Client) Streams(ctx context.Context, prefix string) iter.Seq2[Stream, e
 
 // DescribeStreams is Streams with details, which cost one catalog query per stream.
 func (c *Client) DescribeStreams(ctx context.Context, prefix string) iter.Seq2[StreamInfo, error] {
-	return c.listStreams(ctx, prefix, true)
+	return c.ListStreams(ctx, ListOptions{Prefix: prefix, Details: true})
 }
 
-func (c *Client) listStreams(ctx context.Context, prefix string, details bool) iter.Seq2[StreamInfo, error] {
+// ListOptions select the streams of ListStreams.
+type ListOptions struct {
+	Prefix string
+	// Live omits deleted and emptied streams. A server too old to filter sends them all, and the
+	// client omits those that a delete, a trim or a retention rule emptied.
+	Live bool
+	// Details fills in StreamInfo.Details, at one catalog query per stream.
+	Details bool
+}
+
+// ListStreams is Streams with options.
+func (c *Client) ListStreams(ctx context.Context, o ListOptions) iter.Seq2[StreamInfo, error] {
 	return func(yield func(StreamInfo, error) bool) {
-		after := ""
+		after, request := "", o
 		for {
-			page, err := c.streamsPage(ctx, prefix, after, details)
+			page, err := c.streamsPage(ctx, request, after)
+			if request.Live && errors.Is(err, ErrInvalid) {
+				request.Live = false // older servers refuse the parameter
+				continue
+			}
 			if err != nil {
 				yield(StreamInfo{}, err)
 				return
 			}
 			for i := range page {
-				if !yield(page[i], nil) {
+				if (!o.Live || !page[i].emptied()) && !yield(page[i], nil) {
 					return
 				}
 			}
@@ -106,15 +126,18 @@ func (c *Client) listStreams(ctx context.Context, prefix string, details bool) i
 }
 
 // streamsPage is a document: small, and asked for again as a whole.
-func (c *Client) streamsPage(ctx context.Context, prefix, after string, details bool) ([]StreamInfo, error) {
+func (c *Client) streamsPage(ctx context.Context, o ListOptions, after string) ([]StreamInfo, error) {
 	q := &call{
 		op: "list streams", method: http.MethodGet, path: "/v1/streams", place: anywhere, repeat: true,
 		query: url.Values{"limit": {strconv.Itoa(pageOfStreams)}},
 	}
-	if prefix != "" {
-		q.query.Set("prefix", prefix)
+	if o.Prefix != "" {
+		q.query.Set("prefix", o.Prefix)
 	}
-	if details {
+	if o.Live {
+		q.query.Set("live", "true")
+	}
+	if o.Details {
 		q.query.Set("details", "true")
 	}
 	if after != "" {

@@ -51,7 +51,8 @@ func examples() map[string][]string {
 		"streams": {
 			"strandline streams",
 			"strandline streams --long",
-			"strandline streams --prefix tenant- --json",
+			"strandline streams --all",
+			"strandline streams --prefix tenant- --live --json",
 		},
 		"trim": {"strandline trim orders 100", "strandline trim orders --before 30d"},
 		"rm": {

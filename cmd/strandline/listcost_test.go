@@ -6,13 +6,18 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/inproc"
 	"github.com/strandline/strandline/internal/realstore"
 	"github.com/strandline/strandline/objstore/faultproxy"
 )
@@ -41,17 +46,24 @@ func (c *namesCatalog) Streams(_ context.Context, after string, limit int) (page
 	return page, nil
 }
 
+func (c *namesCatalog) Now(context.Context) (time.Time, error) { return time.Now(), nil }
+
 func TestStreamsCostWhatTheyShow(t *testing.T) {
 	cat := &namesCatalog{}
 	for i := range 4500 {
 		cat.names = append(cat.names, fmt.Sprintf("s%04d", i))
 	}
+	parts := broker.Parts{Catalog: cat}
+	b := parts.New(broker.RoleCommand, broker.Options{})
+	b.Serve(nil, catalog.Topology{Epoch: 1, Shards: 1})
+	c, err := client.New(client.Config{URL: "http://catalog", HTTP: &http.Client{Transport: inproc.Transport{Handler: httpapi.Handler(httpapi.Deps{Broker: b})}}})
+	stopOnError(t, err)
 	for prefix, matches := range map[string]int{"": 4500, "s2": 1000, "s234": 10, "s2345": 1, "a": 0, "t": 0} {
 		for _, asJSON := range []bool{false, true} {
 			var out bytes.Buffer
 			a := &app{streams: streams{out: &out, err: io.Discard}, json: asJSON}
 			cat.queries = 0
-			if err := a.listStreams(t.Context(), &tier{Node: &node.Node{Catalog: cat}}, prefix); err != nil {
+			if err := a.listStreams(t.Context(), c, client.ListOptions{Prefix: prefix}); err != nil {
 				t.Fatal(err)
 			}
 			got := strings.Count(out.String(), "\n") - 1

@@ -131,8 +131,8 @@ func TestCommandsSeeADeadWritersMirroredRows(t *testing.T) {
 	d.run("explain", "--json", "s", "5").want(t, exitOK, `"situation": "beyond-tip"`)
 	d.run("explain", "new", "4").want(t, exitFailed)
 
-	d.run("streams").want(t, exitOK, "warning", "--server")
-	d.run("streams", "--long").want(t, exitOK, "warning", "--server")
+	d.run("streams").wantOut(t, "STREAM LIVE FROM LAST STATE new start 1.5 live s start 1.4 live")
+	d.run("streams", "--long").want(t, exitOK, "new", "1.5")
 
 	// Forcing cannot skip mirrored rows, so only a prefix without them is offered --force.
 	d.run("rm", "--prefix", "ne", "--yes").want(t, exitUnavailable, "mirrored rows")

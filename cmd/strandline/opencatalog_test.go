@@ -103,7 +103,7 @@ func TestPostgresProcesses(t *testing.T) {
 			t.Errorf("it did not stop cleanly: %v\n%s", err, p.log)
 		}
 	}
-	said := run("auditor", "--once", "--linger", "5s") + run("fsck") + run("streams")
+	said := run("auditor", "--once", "--linger", "5s") + run("fsck") + run("streams", "--all")
 	if !strings.Contains(said, "clean:") || !strings.Contains(said, "deleted") {
 		t.Errorf("fsck and streams: %s", said)
 	}

@@ -3,77 +3,27 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"time"
 	"unicode/utf8"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/printable"
-	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/segment"
 )
 
-// listUploadedStreams lists from the catalog alone. Reads there return mirrored rows, but a list
-// lacks them, so it warns.
-func (a *app) listUploadedStreams(ctx context.Context, t *tier, prefix string, long bool) error {
-	table, err := mirrortable.Of(ctx, t.Catalog)
-	if err != nil {
-		return err
-	}
-	status, err := table.Status(ctx) // before the list, so that an upload in between hides no stream
-	if err != nil {
-		return fmt.Errorf("look up mirrored rows: %w", err)
-	}
-	if slices.ContainsFunc(status.Extents, func(e mirrortable.Extent) bool { return e.Next > e.Base }) {
-		a.warnIncomplete(errors.New("this list omits mirrored rows that are not uploaded yet; to include them, name a writer with --server"))
-	}
-	if !long {
-		return a.listStreams(ctx, t, prefix)
-	}
-	c, err := newestCatalogClient(ctx, t)
-	if err != nil {
-		return err
-	}
-	return a.listStreamDetails(ctx, c, prefix)
-}
-
-func (a *app) listStreams(ctx context.Context, t *tier, prefix string) error {
-	list := streamList{out: a.out, stderr: a.err, json: a.json}
-	err := streamops.EachStream(ctx, t.Catalog, prefix, "", func(s *catalog.Stream) (bool, error) {
-		return true, list.add(lineOfStream(s))
-	})
-	if err != nil {
-		return err
-	}
-	return list.finish()
-}
-
-func (a *app) listStreamsFrom(ctx context.Context, c *client.Client, prefix string) error {
-	list := streamList{out: a.out, stderr: a.err, json: a.json}
-	for s, err := range c.Streams(ctx, prefix) {
-		if err != nil {
-			return err
-		}
-		if err := list.add(lineOfListed(&s)); err != nil {
-			return err
-		}
-	}
-	return list.finish()
-}
-
-func (a *app) listStreamDetails(ctx context.Context, c *client.Client, prefix string) error {
-	list := streamList{out: a.out, stderr: a.err, json: a.json, long: true}
-	for s, err := range c.DescribeStreams(ctx, prefix) {
+func (a *app) listStreams(ctx context.Context, c *client.Client, o client.ListOptions) error {
+	list := streamList{out: a.out, stderr: a.err, json: a.json, long: o.Details, live: o.Live}
+	for s, err := range c.ListStreams(ctx, o) {
 		if err != nil {
 			return err
 		}
 		line := lineOfListed(&s.Stream)
-		line.StreamDetails = &s.Details
+		if o.Details {
+			line.StreamDetails = &s.Details
+		}
 		if err := list.add(line); err != nil {
 			return err
 		}
@@ -115,6 +65,7 @@ type streamList struct {
 	stderr  io.Writer
 	json    bool
 	long    bool
+	live    bool
 	page    []streamLine
 	started bool
 	widths  [8]int // of all columns but the last; they only grow, so that pages line up
@@ -140,6 +91,9 @@ func (l *streamList) flush() (err error) {
 func (l *streamList) finish() error {
 	if !l.started && len(l.page) == 0 {
 		fmt.Fprintln(l.stderr, "strandline: no streams found; a list without the writers has a new stream only after an upload, or append --ack shared")
+		if l.live && !l.json {
+			fmt.Fprintln(l.stderr, "strandline: use --all to include deleted and emptied streams")
+		}
 	}
 	if err := l.flush(); err != nil || !l.json {
 		return err
@@ -177,11 +131,13 @@ func (l *streamList) printRows() error {
 		}
 	}
 	for _, s := range l.page {
-		state := "live"
+		state, last := "live", later(segment.Pos(s.Last), segment.Pos(s.Unpublished))
 		if s.Deleted {
 			state = "deleted"
+		} else if last.Less(segment.Pos(s.LiveFrom)) {
+			state = "empty"
 		}
-		row := []string{printable.Name(s.Name), nextText(client.Position(s.LiveFrom)), later(segment.Pos(s.Last), segment.Pos(s.Unpublished)).String(), state}
+		row := []string{printable.Name(s.Name), nextText(client.Position(s.LiveFrom)), last.String(), state}
 		if l.long {
 			row = slices.Insert(row, 1, detailCells(s.StreamDetails)...)
 		}

@@ -43,35 +43,30 @@ func (a *app) streamsCommand() *cobra.Command {
 	var b backendFlags
 	var from clientFlags
 	var prefix string
-	var long bool
+	var long, all, live bool
 	cmd := &cobra.Command{
 		Use:   "streams",
 		Short: "List streams with their first and last positions",
 		Long: whereRowsComeFrom + "\n\n" +
+			"The table omits deleted and emptied streams unless --all is given. --json includes them unless --live is given.\n\n" +
 			"With --long, sizes are after compression. A ~ marks an estimate after a trim, and a > marks a lower bound. " +
 			"The last write is an arrival time, not a row timestamp.",
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if from.server != "" || !b.cold() {
-				list := a.listStreamsFrom
-				if long {
-					list = a.listStreamDetails
-				}
-				return a.withReader(cmd.Context(), target{backend: &b, at: &from}, node.ModeRead, ofAllStreams, func(c *client.Client) error {
-					return list(cmd.Context(), c, prefix)
-				})
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if all && live {
+				return usage("use either --all or --live")
 			}
-			t, err := b.open(cmd.Context(), node.ModeRead)
-			if err != nil {
-				return err
-			}
-			defer func() { err = closing(err, t) }()
-			return a.listUploadedStreams(cmd.Context(), t, prefix, long)
+			o := client.ListOptions{Prefix: prefix, Details: long, Live: live || !all && !a.json}
+			return a.withReader(cmd.Context(), target{backend: &b, at: &from}, node.ModeRead, ofAllStreams, func(c *client.Client) error {
+				return a.listStreams(cmd.Context(), c, o)
+			})
 		},
 	}
 	b.register(cmd.Flags())
 	from.register(cmd.Flags(), "", askServer)
 	cmd.Flags().StringVar(&prefix, "prefix", "", "list only streams whose name starts with this prefix")
+	cmd.Flags().BoolVar(&all, "all", false, "include deleted and emptied streams (the default with --json)")
+	cmd.Flags().BoolVar(&live, "live", false, "omit deleted and emptied streams (the default without --json)")
 	cmd.Flags().BoolVarP(&long, "long", "l", false, "also show rows, bytes, shard, last write and retention rule")
 	return cmd
 }

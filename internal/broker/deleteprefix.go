@@ -126,13 +126,18 @@ func (d *prefixDeletion) countIn(ctx context.Context, chains []segment.Chain, in
 		return err
 	}
 	alone := &Session{epoch: d.epoch, caller: Caller{Forwarding: ForwardDeclined}}
-	skipped, err := alone.listStreams(ctx, StreamQuery{Prefix: d.q.Prefix}, access.Limits{}, func(st *Stream) error {
+	q := StreamQuery{Prefix: d.q.Prefix}
+	pending, err := alone.unpublished(ctx, &q)
+	if err != nil {
+		return err
+	}
+	err = alone.listStreams(ctx, q, access.Limits{}, pending.Last, func(st *Stream) error {
 		if (!st.Deleted || d.q.Purge) && selected(st.Name) {
 			d.out.Add(streamops.Deletion{Streams: 1, Sample: []string{st.Name}})
 		}
 		return nil
 	})
-	d.out.Skipped = slices.Compact(slices.Sorted(slices.Values(append(d.out.Skipped, skipped...))))
+	d.out.Skipped = slices.Compact(slices.Sorted(slices.Values(append(d.out.Skipped, pending.Skipped...))))
 	return err
 }
 

@@ -18,6 +18,8 @@ import (
 type StreamQuery struct {
 	Prefix, After string
 	Limit         int // 0 is no limit
+	// Live omits the streams that have no rows left, published or not.
+	Live bool
 	// Details adds sizes and the retention rule, and Cursors also the first cursors. Neither reads the bucket.
 	Details, Cursors bool
 }
@@ -41,47 +43,83 @@ func (s *Session) Streams(ctx context.Context, q StreamQuery, each func(*Stream)
 	if err != nil {
 		return nil, err
 	}
-	return s.listStreams(ctx, q, r.Limits, each)
-}
-
-func (s *Session) listStreams(ctx context.Context, q StreamQuery, limits access.Limits, each func(*Stream) error) (skipped []segment.Shard, _ error) {
-	pending, err := s.unpublished(ctx, &q) // before the catalog, so that an upload in between hides no stream
+	pending, err := s.unpublished(ctx, &q)
+	if err == nil && s.caller.Forwarding != ForwardDone {
+		err = s.addMirrored(ctx, &q, &pending)
+	}
 	if err != nil {
 		return nil, err
 	}
-	maps.DeleteFunc(pending.Last, func(name string, _ segment.Pos) bool { return !limits.Streams.Has(name) })
-	l := &listing{pending: pending.Last, names: slices.Sorted(maps.Keys(pending.Last)), left: cmp.Or(q.Limit, math.MaxInt), each: each, describe: s.describer(q, limits.Cursors)}
-	for _, prefix := range limits.Streams.Within(q.Prefix) {
-		if s.caller.Forwarding == ForwardDone || l.left == 0 || err != nil {
-			break
+	return pending.Skipped, s.listStreams(ctx, q, r.Limits, pending.Last, each)
+}
+
+// listStreams needs pending to be read before the call, so that an upload in between hides no stream.
+func (s *Session) listStreams(ctx context.Context, q StreamQuery, limits access.Limits, pending map[string]segment.Pos, each func(*Stream) error) (err error) {
+	maps.DeleteFunc(pending, func(name string, _ segment.Pos) bool { return !limits.Streams.Has(name) })
+	l := &listing{pending: pending, names: slices.Sorted(maps.Keys(pending)), left: cmp.Or(q.Limit, math.MaxInt), each: each, describe: s.describer(q, limits.Cursors)}
+	if s.caller.Forwarding == ForwardDone {
+		return l.addPendingBefore(ctx, "")
+	}
+	visit := func(st *catalog.Stream) (bool, error) {
+		err := l.addPendingBefore(ctx, st.Name)
+		if err == nil {
+			err = l.add(ctx, *st)
 		}
-		err = streamops.EachStream(ctx, s.catalog, prefix, q.After, func(st *catalog.Stream) (bool, error) {
-			err := l.addPendingBefore(ctx, st.Name)
-			if err == nil {
-				err = l.add(ctx, *st)
-			}
-			return l.left > 0, err
-		})
+		return l.left > 0, err
 	}
-	if err == nil {
-		err = l.addPendingBefore(ctx, "")
+	if q.Live {
+		err = l.lookUpPending(ctx, s.catalog)
 	}
-	return pending.Skipped, err
+	for _, prefix := range limits.Streams.Within(q.Prefix) {
+		switch {
+		case l.left == 0 || err != nil:
+		case q.Live:
+			err = streamops.EachLiveStream(ctx, s.catalog, prefix, q.After, visit)
+		default:
+			err = streamops.EachStream(ctx, s.catalog, prefix, q.After, visit)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return l.addPendingBefore(ctx, "")
 }
 
 // listing merges the catalog's streams with those that have unpublished rows.
 type listing struct {
 	pending  map[string]segment.Pos
-	names    []string // of pending, in order; those that were listed are removed
+	names    []string                  // of pending, in order; those that were listed are removed
+	stored   map[string]catalog.Stream // of pending, those that the catalog has but may not list
 	left     int
 	each     func(*Stream) error
 	describe func(context.Context, *Stream) error
 }
 
-// addPendingBefore adds the streams that the catalog lacks before a name, or all if that is empty.
+// lookUpPending prepares a listing of live streams. If a stream's rows were published since pending
+// was read, the catalog alone decides whether it is live.
+func (l *listing) lookUpPending(ctx context.Context, cat catalog.StreamGetter) error {
+	l.stored = map[string]catalog.Stream{}
+	for names := range slices.Chunk(l.names, catalog.MaxPage) {
+		found, err := catalog.FindStreams(ctx, cat, names)
+		if err != nil {
+			return err
+		}
+		for _, st := range found {
+			l.stored[st.Name] = st
+		}
+	}
+	l.names = slices.DeleteFunc(l.names, func(name string) bool { return !l.stored[name].Last.Less(l.pending[name]) })
+	return nil
+}
+
+// addPendingBefore adds the streams that the catalog did not list before a name, or all if that is empty.
 func (l *listing) addPendingBefore(ctx context.Context, name string) error {
 	for l.left > 0 && len(l.names) > 0 && (name == "" || l.names[0] < name) {
-		if err := l.add(ctx, catalog.Stream{Name: l.names[0], Created: time.Now()}); err != nil {
+		st, ok := l.stored[l.names[0]]
+		if !ok {
+			st = catalog.Stream{Name: l.names[0], Created: time.Now()}
+		}
+		if err := l.add(ctx, st); err != nil {
 			return err
 		}
 	}

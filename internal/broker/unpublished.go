@@ -2,12 +2,14 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -19,6 +21,8 @@ type Unpublished struct {
 	Last map[string]segment.Pos // by stream
 	// Skipped are the shards whose owner could not be asked, and which may have such rows too.
 	Skipped []segment.Shard
+
+	answered []segment.Chain // by their owners
 }
 
 func (u *Unpublished) merge(other Unpublished) {
@@ -26,6 +30,7 @@ func (u *Unpublished) merge(other Unpublished) {
 		u.Last[name] = later(u.Last[name], last)
 	}
 	u.Skipped = append(u.Skipped, other.Skipped...)
+	u.answered = append(u.answered, other.answered...)
 }
 
 // unpublished asks this process's writer, and the other owners if the session may.
@@ -80,8 +85,11 @@ func (e *epoch) unpublishedHere(ctx context.Context, q *StreamQuery) Unpublished
 		if err != nil && !Moved(err) {
 			here.Skipped = append(here.Skipped, shard)
 		}
+		if err == nil {
+			here.answered = append(here.answered, segment.Chain{Epoch: e.number, Shard: shard})
+		}
 		for name, last := range ends {
-			if name > q.After && strings.HasPrefix(name, q.Prefix) && segment.CheckStream(name) == nil {
+			if q.selects(name) {
 				here.Last[name] = log.pos(last)
 			}
 		}
@@ -94,13 +102,47 @@ func (s *Session) unpublishedAt(ctx context.Context, owner string, rows []catalo
 		call, cancel := context.WithTimeout(ctx, listTime)
 		defer cancel()
 		if got, err := s.peers.remote.Unpublished(call, owner, s.caller, *q); err == nil {
+			for i := range rows {
+				got.answered = append(got.answered, rows[i].Chain)
+			}
 			return got
 		}
 	}
 	for i := range rows {
-		if !s.leftNoRows(ctx, &rows[i]) || s.mayHaveMirrored(ctx, rows[i].Chain) {
+		if !s.leftNoRows(ctx, &rows[i]) {
 			got.Skipped = append(got.Skipped, rows[i].Shard)
 		}
 	}
 	return got
+}
+
+func (q *StreamQuery) selects(name string) bool {
+	return name > q.After && strings.HasPrefix(name, q.Prefix) && segment.CheckStream(name) == nil
+}
+
+// addMirrored adds the streams with mirrored rows in the chains whose owners did not respond.
+func (s *Session) addMirrored(ctx context.Context, q *StreamQuery, to *Unpublished) error {
+	if _, err := s.catalog.Now(ctx); err != nil { // see mirror.Source.Table
+		return err
+	}
+	chains, err := s.mirroredChains(ctx)
+	for _, c := range chains {
+		if slices.Contains(to.answered, c.Chain) {
+			continue
+		}
+		// Pieces list only the hashes of their streams.
+		for row, err := range s.reader.ScanWithin(ctx, c.Chain, c.Base, coldload.Bounds{}) {
+			if err != nil && s.role == RoleCommand { // only a server's skipped shards are reported
+				return fmt.Errorf("list the streams with mirrored rows in shard %d: %w", c.Chain.Shard, err)
+			}
+			if err != nil {
+				to.Skipped = slices.Compact(slices.Sorted(slices.Values(append(to.Skipped, c.Chain.Shard))))
+				break
+			}
+			if q.selects(row.Stream) {
+				to.Last[row.Stream] = later(to.Last[row.Stream], segment.Pos{Epoch: c.Chain.Epoch, Seq: row.Seq})
+			}
+		}
+	}
+	return err
 }

@@ -187,8 +187,8 @@ func TestReadsWithoutTheOwnerReturnMirroredRows(t *testing.T) {
 		if strings.Count(w.Body.String(), "mirrored") != 2 || s.table.reads.Load() != reads {
 			t.Errorf("the owner read the mirror %d times, and returned %s", s.table.reads.Load()-reads, w.Body)
 		}
-		if w := s.expect("GET /v1/streams", "", http.StatusOK, "first"); w.Header().Get(skippedHeader) != "0" {
-			t.Errorf("a listing does not name the shard whose mirrored streams it lacks: %v", w.Header())
+		if w := s.expect("GET /v1/streams", "", http.StatusOK, `"stream":"s"`); w.Header().Get(skippedHeader) != "0" {
+			t.Errorf("a listing does not name the shard whose owner it could not ask: %v", w.Header())
 		}
 		s.append("s", "local")
 		if w := s.expect("GET /v1/streams/s/rows", "", http.StatusOK, "mirrored"); w.Header().Get(completeHeader) != "" {

@@ -195,6 +195,10 @@ paths:
           in: query
           description: The last name on the previous page.
           schema: {type: string}
+        - name: live
+          in: query
+          description: Omit deleted and emptied streams. The limit counts only the others. A stream with unpublished rows is live.
+          schema: {type: boolean, default: false}
         - name: cursors
           in: query
           description: Like details, and also add up to 100 cursors per stream with their estimated lag.

@@ -91,7 +91,7 @@ func (s *server) table() []route {
 		named(rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow")),
 		named(unary("POST", streamPattern+"/trim", ScopeAdmin, replying(s, s.trim), "if_last", "force")),
 		named(unary("DELETE", streamPattern, ScopeAdmin, replying(s, s.remove), "purge", "if_last", "force")),
-		filtered(giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit", "details", "cursors"))),
+		filtered(giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit", "live", "details", "cursors"))),
 		filtered(managed(unary("DELETE", "/v1/streams", ScopeAdmin, replying(s, s.removePrefix), "prefix", "dry_run", "purge", "force", "owned"))),
 		filtered(managed(unary("GET", retentionPattern, ScopeRead, replying(s, s.listRules)))),
 		filtered(managed(unary("PUT", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "age", "dry_run"))),

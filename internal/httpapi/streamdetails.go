@@ -20,6 +20,9 @@ func streamQueryOf(q url.Values) (query broker.StreamQuery, err error) {
 	if query.Limit, err = limitOf(q.Get("limit"), defaultList, MaxList); err != nil {
 		return query, err
 	}
+	if query.Live, err = boolParam(q, "live"); err != nil {
+		return query, err
+	}
 	if query.Details, err = boolParam(q, "details"); err != nil {
 		return query, err
 	}

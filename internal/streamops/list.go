@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/streambatch"
 )
 
 // StreamLister is the part of the catalog that EachStream needs.
@@ -41,6 +42,25 @@ func EachStream(ctx context.Context, cat StreamLister, prefix, after string, f f
 			if !strings.HasPrefix(page[i].Name, prefix) {
 				return nil
 			}
+			if more, err := f(&page[i]); err != nil || !more {
+				return err
+			}
+			after = page[i].Name
+		}
+		if len(page) < batchSize {
+			return nil
+		}
+	}
+}
+
+// EachLiveStream is EachStream without the streams that have no live row.
+func EachLiveStream(ctx context.Context, cat streambatch.Lister, prefix, after string, f func(*catalog.Stream) (more bool, err error)) error {
+	for {
+		page, err := streambatch.LiveStreams(ctx, cat, prefix, after, batchSize)
+		if err != nil {
+			return err
+		}
+		for i := range page {
 			if more, err := f(&page[i]); err != nil || !more {
 				return err
 			}

@@ -40,11 +40,11 @@ function retentionSource(status, s) {
 }
 
 export function streams(page) {
-  const { prefix, after } = page.params;
-  const search = form((values) => (location.hash = withQuery("streams", values)),
+  const { prefix, after, all } = page.params;
+  const search = form((values) => (location.hash = withQuery("streams", { ...values, all })),
     field("Name prefix", { name: "prefix", type: "search", value: prefix, placeholder: "Press / to search" }), h("button", {}, "Search"));
   return [h("h1", {}, "Streams"), search, page.poll(async () => {
-    const [status, found] = await Promise.all([page.api.status(), page.api.streams({ prefix, after, limit: PAGE + 1 })]);
+    const [status, found] = await Promise.all([page.api.status(), page.api.streams({ prefix, after, limit: PAGE + 1, live: !all })]);
     const rows = found.slice(0, PAGE).map((s) => [
       [link(s.stream, "stream", { name: s.stream }, "name"), s.deleted && [" ", badge("deleted")]],
       atLeast(s) + number(s.details.rows), atLeast(s) + bytes(s.details.bytes), position(s.last),
@@ -53,7 +53,8 @@ export function streams(page) {
     return firstRow(status) ?? card(null,
       table(["Stream", ">Rows", ">Stored size", ">Last position", ">Shard", ">Retention", ">Cursor lag"], rows,
         ["No streams found. ", prefix && link(`Open “${prefix}” anyway`, "stream", { name: prefix })]),
-      note("Counts, sizes and lag cover uploaded rows, and can be estimates. A stream without a retention rule shows its shard's policy."),
+      note("Counts, sizes and lag cover uploaded rows, and can be estimates. A stream without a retention rule shows its shard's policy. ",
+        link(`${all ? "Hide" : "Show"} deleted and emptied streams`, "streams", { prefix, all: all ? null : "1" })),
       pager("streams", page.params, "after", found.length > PAGE && found[PAGE - 1].stream));
   })];
 }
