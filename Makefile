@@ -90,7 +90,7 @@ bench-local: ## compare the local log with nine others on this disk, or in DIR (
 	@mkdir -p .cache
 	cd bench && $(GO) run . $(if $(DIR),-dir $(abspath $(DIR))) -json $(CURDIR)/.cache/bench-local.json
 
-bench-s3: build ## speed and cost behind S3 latency, compared with SlateDB (ROWS=name,... SCALE=0.05 JITTER=0.2 DIR=...; ROWS=streams-1m for a million streams)
+bench-s3: build ## speed and cost behind S3 latency, compared with SlateDB (ROWS=name,... SCALE=0.05 JITTER=0.2 DIR=...; ROWS=streams-1m or churn for a million streams)
 	-cd bench/slatedb && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }   # without Node, only the SlateDB rows fail
 	$(GO) run ./internal/e2e/figures s3 -rows '$(ROWS)' -scale $(or $(SCALE),1) -jitter $(or $(JITTER),0) $(if $(DIR),-dir '$(DIR)')
 

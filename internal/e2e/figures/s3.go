@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -28,8 +29,11 @@ type scenario struct {
 	run    func(context.Context, *deployment) error
 }
 
-// millionStreams takes as long as all other scenarios together, so it runs only on request.
-const millionStreams = "streams-1m"
+// These take as long as all other scenarios together, so they run only on request.
+const (
+	millionStreams = "streams-1m"
+	churnedStreams = "churn"
+)
 
 func scenarios() []scenario {
 	return []scenario{
@@ -57,6 +61,7 @@ func scenarios() []scenario {
 		{"streams", 4, manyStreams(100_000)},
 		{"rebuild", 4, rebuildCatalog},
 		{millionStreams, 4, manyStreams(1_000_000)},
+		{churnedStreams, 4, streamChurn},
 		{"slatedb-latency", 1, peerLatency},
 		{"slatedb-small", 1, peerBulk(smallRow, 50_000)},
 		{"slatedb-large", 1, peerBulk(64<<10, 4000)},
@@ -67,7 +72,7 @@ func scenarios() []scenario {
 func selectScenarios(list string) ([]scenario, error) {
 	all := scenarios()
 	if list == "" {
-		return slices.DeleteFunc(all, func(s scenario) bool { return s.name == millionStreams }), nil
+		return slices.DeleteFunc(all, func(s scenario) bool { return s.name == millionStreams || s.name == churnedStreams }), nil
 	}
 	var selected []scenario
 	for pattern := range strings.SplitSeq(list, ",") {
@@ -107,13 +112,13 @@ type s3Bench struct {
 func runS3(ctx context.Context, args []string) (err error) {
 	b := &s3Bench{profile: faultproxy.S3Profile(), out: os.Stdout}
 	fs := flag.NewFlagSet("figures s3", flag.ExitOnError)
-	list := fs.String("rows", "", "comma-separated names or patterns (default: all but "+millionStreams+"): "+scenarioNames())
+	list := fs.String("rows", "", "comma-separated names or patterns (default: all but "+millionStreams+" and "+churnedStreams+"): "+scenarioNames())
 	dir := fs.String("dir", os.TempDir(), "directory for buckets, catalogs and writers; the mirror scenarios keep only the bucket there, and the rest in TMPDIR")
 	fs.StringVar(&b.binary, "binary", "bin/strandline", "the binary to measure")
 	fs.Float64Var(&b.scale, "scale", 1, "factor on sizes and durations; the targets apply at 1")
 	fs.Float64Var(&b.profile.Jitter, "jitter", 0, "mean extra latency as a fraction of the fixed latency")
 	fs.Int64Var(&b.profile.BytesPerSecond, "rate", b.profile.BytesPerSecond, "bytes per second and connection; the targets apply at the default")
-	fs.DurationVar(&b.timeout, "timeout", 15*time.Minute, "time limit per scenario")
+	fs.DurationVar(&b.timeout, "timeout", 0, "time limit per scenario (default 15m, or 2h with "+churnedStreams+")")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -124,6 +129,10 @@ func runS3(ctx context.Context, args []string) (err error) {
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(selected, func(s scenario) bool { return s.name == churnedStreams }) {
+		b.timeout = cmp.Or(b.timeout, 2*time.Hour)
+	}
+	b.timeout = cmp.Or(b.timeout, 15*time.Minute)
 	if _, err := exec.LookPath(b.binary); err != nil {
 		return fmt.Errorf("-binary: %w; run make build", err)
 	}
