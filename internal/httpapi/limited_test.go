@@ -202,6 +202,10 @@ func TestListsAreFilteredBeforePaging(t *testing.T) {
 		}
 	}
 
+	if got := x.want(200, "a", "GET /v1/streams?live=true", ""); strings.Count(got, `"stream":"a/`)+strings.Count(got, `"stream":"c/`) != len(own) || strings.Count(got, "\n") != len(own) {
+		t.Errorf("live streams: %s", got)
+	}
+
 	var cursors []string
 	for _, stream := range published {
 		for _, name := range []string{"another", "app-1", "zeta"} {
