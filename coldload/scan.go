@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/selection"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -52,6 +53,9 @@ func (r *Reader) ScanWithin(ctx context.Context, chain segment.Chain, from segme
 			reader: r, chain: chain, next: from, yield: yield, trims: catalog.Trims{},
 			bounds: b, left: b.rows(), times: b.times(),
 		}
+		if sc.only = selection.From(ctx); sc.only != nil {
+			sc.selectedRefs = int(r.share() / selectedRefBytes)
+		}
 		if err := sc.told(ctx, sc.run(ctx)); err != nil && !sc.over {
 			yield(ShardRow{}, err)
 		}
@@ -79,6 +83,9 @@ type scan struct {
 	bounds Bounds
 	left   int       // rows to the limit
 	times  timeRange // other rows are omitted
+
+	only         selection.Streams // nil: all streams
+	selectedRefs int               // see maxRefs
 
 	trims   catalog.Trims
 	ttl     time.Duration
@@ -198,7 +205,7 @@ func (sc *scan) plan(ctx context.Context, row *catalog.ChainRow, border segment.
 		return st, fmt.Errorf("scan chain %s: %w", sc.chain, err)
 	}
 	var slots []catalog.SlotRow
-	if sc.times.covers(math.MinInt64, math.MaxInt64) { // refs have their rows' times; slots would have to be read
+	if sc.only == nil && sc.times.covers(math.MinInt64, math.MaxInt64) { // refs have their stream and times; slots would have to be read
 		if slots, err = sc.slotsAt(ctx, row); err != nil {
 			return st, err
 		}
@@ -272,7 +279,8 @@ func streamsOf(refs []catalog.Ref) []string {
 
 // again counts plans without progress; too many of them end the scan.
 func (sc *scan) again(cause error) error {
-	if sc.stuck.again(sc.pos(sc.next), cause) < sc.reader.cfg.Replans {
+	if n := sc.stuck.again(sc.pos(sc.next), cause); n < sc.reader.cfg.Replans {
+		sc.selectedRefs /= n // a shorter stretch is less likely to change again
 		return nil
 	}
 	var gone *goneError

@@ -130,7 +130,7 @@ func (m *merge) start(ctx context.Context, w *wave) {
 		return cmp.Or(cmp.Compare(a.ref.Key, b.ref.Key), cmp.Compare(a.chunk.Offset, b.chunk.Offset))
 	})
 	cfg := &m.reader.cfg
-	w.first, w.groups = w.cursors[0].at, coalesce(pieces, min(cfg.GapBytes, scanGapBytes), min(cfg.FetchBytes, scanFetchBytes))
+	w.first, w.groups = w.cursors[0].at, coalesce(pieces, m.gapBytes(), min(cfg.FetchBytes, scanFetchBytes))
 	m.fillGaps(w)
 	w.errs = make([]error, len(w.groups))
 	m.waves = append(m.waves, w)

@@ -54,22 +54,11 @@ func (sc *scan) links(ctx context.Context) error {
 // liveStreams lists the streams of the chain's shard that have live rows from next on.
 func (sc *scan) liveStreams(ctx context.Context, shards uint32) (map[string]*link, error) {
 	open := map[string]*link{}
-	for after := ""; ; {
-		page, err := sc.reader.catalog.Streams(ctx, after, sc.reader.bulkPage())
-		if err != nil {
-			return nil, err
+	return open, sc.eachStream(ctx, func(s *catalog.Stream) {
+		if start := later(sc.pos(sc.next), s.LiveFrom); !s.Last.Less(start) && segment.ShardOf(s.Name, shards) == sc.chain.Shard {
+			open[s.Name] = &link{start: start, tip: s.Last}
 		}
-		for i := range page {
-			s := &page[i]
-			if start := later(sc.pos(sc.next), s.LiveFrom); !s.Last.Less(start) && segment.ShardOf(s.Name, shards) == sc.chain.Shard {
-				open[s.Name] = &link{start: start, tip: s.Last}
-			}
-			after = s.Name
-		}
-		if len(page) < sc.reader.bulkPage() {
-			return open, nil
-		}
-	}
+	})
 }
 
 // linkEpoch lists the chains of an epoch that many open streams pass through. Later epochs

@@ -224,6 +224,11 @@ func (w *window) yield(ctx context.Context) error {
 			if w.loss != nil {
 				return w.loss
 			}
+			if w.only != nil {
+				if err := w.only.Advance(r.Stream, w.pos(r.Seq), w.trims[r.Stream]); err != nil {
+					return err
+				}
+			}
 			w.left--
 			w.over = !w.scan.yield(*r, nil) || w.left == 0
 		}

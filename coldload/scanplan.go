@@ -43,7 +43,7 @@ func (sc *scan) ending(ctx context.Context, st *stretch, kept *byFirst) (more bo
 			return false, 0, nil
 		}
 		at = page[len(page)-1].Last
-		if at >= st.end || len(*kept) >= sc.reader.cfg.ScanRefs {
+		if at >= st.end || len(*kept) >= sc.maxRefs() {
 			st.end = min(st.end, at)
 			return true, at, nil
 		}
@@ -70,11 +70,11 @@ func (sc *scan) across(ctx context.Context, at segment.Seq, st *stretch, kept *b
 // keep takes what begins within the stretch, and shortens it where that is too much.
 func (sc *scan) keep(st *stretch, kept *byFirst, page []catalog.Ref) {
 	for i := range page {
-		if page[i].First > st.end {
+		if page[i].First > st.end || sc.only != nil && !sc.only.Has(page[i].Stream) {
 			continue
 		}
 		heap.Push(kept, page[i])
-		if len(*kept) > sc.reader.cfg.ScanRefs && (*kept)[0].First > sc.next {
+		if len(*kept) > sc.maxRefs() && (*kept)[0].First > sc.next {
 			st.end = (*kept)[0].First - 1
 			heap.Pop(kept)
 		}

@@ -26,17 +26,19 @@ const whereRowsComeFrom = "With a data directory, reads the bucket and asks the 
 func (a *app) catCommand() *cobra.Command {
 	var r readFlags
 	cmd := &cobra.Command{
-		Use:   "cat STREAM",
+		Use:   "cat [STREAM]",
 		Short: "Print a stream's rows, one per line",
 		Long: whereRowsComeFrom + "\n\n" +
 			"A position is SEQ, EPOCH.SEQ or a token such as e1.t3.4711, as printed by append. --from with a token exits 1 if the log" +
 			" diverged from that position after a takeover.\n\n" +
 			"--since and --until filter by row timestamp; timestamps need not be in order. --tail takes the last rows that match, " +
 			"and --from now starts after the last row. --follow continues across restarts and takeovers. " +
-			"Without the owner it polls the catalog every second, or every 100 ms for mirrored rows.",
+			"Without the owner it polls the catalog every second, or every 100 ms for mirrored rows.\n\n" +
+			"--prefix reads many streams, each in order, and starts each line with the stream and a tab. " +
+			"It takes --since, --until and --limit.",
 	}
 	cmd.Flags().IntVar(&r.tail, "tail", 0, "start this many rows before the end")
-	return a.streamReadCommand(cmd, &r, "tail")
+	return a.addCatPrefix(a.streamReadCommand(cmd, &r, "tail"), &r)
 }
 
 func (a *app) tailCommand() *cobra.Command {

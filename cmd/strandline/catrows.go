@@ -231,7 +231,7 @@ type rowPrinter struct {
 	enc     *json.Encoder // nil: for people
 	streams bool
 	format  rowformat.Format
-	escape  bool // stream names are for a terminal, not for a program
+	escape  bool // stream names and JSON are for a terminal, not for a program
 
 	hints   io.Writer // receives one hint about OTLP rows; nil: none is due
 	sawOTLP bool
@@ -246,7 +246,9 @@ func newRowPrinter(a *app, ndjson bool) *rowPrinter {
 
 func newPayloadPrinter(a *app, ndjson bool) *rowPrinter {
 	p := &rowPrinter{out: bufio.NewWriterSize(a.out, 256<<10), escape: isTerminal(a.out)}
-	if ndjson {
+	if ndjson && p.escape {
+		p.enc = json.NewEncoder(printable.JSONWriter{Writer: p.out})
+	} else if ndjson {
 		p.enc = json.NewEncoder(p.out)
 	}
 	return p
@@ -271,6 +273,9 @@ func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
 	}
 	if p.escape {
 		stream = printable.Name(stream)
+		if p.format == rowformat.JSON || p.format == rowformat.OTLPJSON {
+			payload = printable.JSON(payload)
+		}
 	}
 	if token != "" {
 		_, _ = p.out.WriteString(token + "\t") // a bufio.Writer keeps its first error for the last write

@@ -149,7 +149,7 @@ func TestUsageErrors(t *testing.T) {
 		"empty name":         {[]string{"append", ""}, "empty"},
 		"long name":          {[]string{"append", strings.Repeat("n", 201)}, "200"},
 		"bad position":       {[]string{"cat", "s", "--dir", dir, "--from", "x"}, ""},
-		"two args":           {[]string{"cat", "s", "t"}, "accepts 1 arg"},
+		"two args":           {[]string{"cat", "s", "t"}, "accepts at most 1 arg"},
 		"store without url":  {[]string{"cat", "s", "--store", "file:///x", "--catalog", "sqlite:///x"}, "CLASS=URL"},
 		"strange store":      {[]string{"up", "--dir", dir, "--store", "standard=ftp://x"}, "file, minio or s3"},
 		"a bucket twice":     {[]string{"up", "--dir", dir + "/twice", "--store", "standard=file://" + dir + "/b,file://" + dir + "/c/../b"}, "given twice"},

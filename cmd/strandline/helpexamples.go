@@ -38,6 +38,7 @@ func examples() map[string][]string {
 			"strandline cat orders",
 			"strandline cat orders --from 100 --to 200 --ndjson",
 			"strandline cat orders --since 7d --until 1d --limit 100",
+			"strandline cat --prefix logs/ --since 1h --ndjson",
 			"strandline cat orders --since 10m --follow --server http://127.0.0.1:8420",
 		},
 		"tail": {

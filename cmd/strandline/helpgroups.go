@@ -65,7 +65,7 @@ func groupOfFlag(cmd *cobra.Command, name string) flagGroup {
 			return groupLocation
 		}
 		return groupCommon
-	case "token-file", "token-from", "tls-cert", "tls-key", "tls-client-ca", "ca", "client-cert", "client-key", "allow-plain-token", "allow-remote":
+	case "cors-origin", "token-file", "token-from", "tls-cert", "tls-key", "tls-client-ca", "ca", "client-cert", "client-key", "allow-plain-token", "allow-remote":
 		return groupSecurity
 	case "catalog-max-conns", "catalog-schema", "object-cache-instances":
 		return groupTuning

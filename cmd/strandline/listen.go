@@ -30,6 +30,7 @@ type listenFlags struct {
 	http       string
 	advertise  string
 	remote     bool
+	origins    []string
 	drainDelay time.Duration
 	shutdown   time.Duration
 	memory     sizeFlag
@@ -52,6 +53,7 @@ func (l *listenFlags) register(f *pflag.FlagSet, address string) {
 	}
 	f.StringVar(&l.http, "http", address, help)
 	f.BoolVar(&l.remote, "allow-remote", false, "allow a non-loopback address without authentication or TLS, for use behind a proxy that provides them")
+	f.StringSliceVar(&l.origins, "cors-origin", nil, "let pages from these comma-separated origins call the API, such as https://app.example.com")
 	f.DurationVar(&l.drainDelay, "drain-delay", 0, "how long /readyz fails before the listener closes on shutdown, so load balancers can react, 0 to 5m")
 	f.DurationVar(&l.shutdown, "shutdown-timeout", defaultShutdown, "time limit for graceful shutdown, 1ms to 1h")
 	f.Var(&l.memory, memoryLimitFlag, "memory available to this process, from which its buffers are sized (default: from GOMEMLIMIT or the container's limit)")
@@ -88,6 +90,11 @@ func (l *listenFlags) validate() error {
 		errs = append(errs, errors.New("--advertise: use a URL like http://writer-0:8420, without a user name or password"))
 	case u.Scheme == "http" && l.access.tls.Cert != "":
 		errs = append(errs, fmt.Errorf("--advertise %s: must start with https:// when --tls-cert is set", l.advertise))
+	}
+	for _, origin := range l.origins {
+		if err := httpapi.CheckOrigin(origin); err != nil {
+			errs = append(errs, fmt.Errorf("--cors-origin %q: %w", origin, err))
+		}
 	}
 	if l.memory != 0 && l.memory < minMemoryLimit {
 		errs = append(errs, fmt.Errorf("--memory-limit %s: must be at least 128MiB", &l.memory))
@@ -152,19 +159,21 @@ type surroundings struct {
 	logs    http.Handler
 	tls     *tls.Config
 	access  *openAccess
+	origins []string
 	// parts run beside the server until it stops: a listener of another protocol, a push.
 	parts []func(ctx context.Context) error
 }
 
 // surround makes what the flags ask for, before anything is served.
 func (l *listenFlags) surround(log *slog.Logger) (*surroundings, error) {
-	s := &surroundings{}
+	s := &surroundings{origins: l.origins}
 	return s, l.access.around(s, log)
 }
 
 // handler returns the routes with their middleware.
 func (s *surroundings) handler(d httpapi.Deps) http.Handler {
 	d.Guard, d.Wrap, d.Metrics, d.Logs, d.LogsForm = s.guard, s.wrap, s.metrics, s.logs, otlp.InForm
+	d.Origins = s.origins
 	return httpapi.Handler(d)
 }
 

@@ -23,9 +23,17 @@ func isTerminal(w any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
+// jsonOut is standard output for JSON. Each write must be whole values.
+func (a *app) jsonOut() io.Writer {
+	if isTerminal(a.out) {
+		return printable.JSONWriter{Writer: a.out}
+	}
+	return a.out
+}
+
 // printJSON writes one indented document.
 func (a *app) printJSON(v any) error {
-	enc := json.NewEncoder(a.out)
+	enc := json.NewEncoder(a.jsonOut())
 	enc.SetIndent("", "  ")
 	return enc.Encode(v)
 }

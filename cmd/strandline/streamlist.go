@@ -117,7 +117,9 @@ func (l *streamList) printElements() error {
 	if l.started {
 		array[0] = ','
 	}
-	l.started = true
+	if l.started = true; isTerminal(l.out) {
+		array = printable.JSON(array)
+	}
 	_, err = l.out.Write(array[:len(array)-len("\n]")])
 	return err
 }

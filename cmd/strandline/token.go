@@ -156,5 +156,5 @@ func (a *app) sayToken(name string, f *tokenFlags, token string, isNew bool) err
 	if isNew {
 		out.Token = token
 	}
-	return json.NewEncoder(a.out).Encode(out)
+	return json.NewEncoder(a.jsonOut()).Encode(out)
 }

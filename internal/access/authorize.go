@@ -39,13 +39,3 @@ func (t *Tokens) Authorize(token, scope string) (Rights, error) {
 	p, _ := problemOf(v, scope)
 	return Rights{}, fmt.Errorf("%w: %s", kind, p.Detail)
 }
-
-// Bearer returns the token in the values of an Authorization header, or "" if they are not
-// exactly one bearer token.
-func Bearer(headers []string) string {
-	const scheme = "bearer "
-	if len(headers) != 1 || len(headers[0]) <= len(scheme) || !asciiEqualFold(headers[0][:len(scheme)], scheme) {
-		return ""
-	}
-	return headers[0][len(scheme):]
-}

@@ -43,6 +43,9 @@ func (t *Tokens) guard(routeScope string, allowLimited bool, next http.Handler) 
 		if v == granted && e.Limited() && !allowLimited {
 			v = limited
 		}
+		if basicFromOtherSite(r) {
+			v = crossSite
+		}
 		t.count(v, e, attempt{what: r.Pattern, from: r.RemoteAddr, id: w.Header().Get("X-Request-Id"), scope: scope})
 		if v != granted {
 			writeRefusal(w, v, scope)

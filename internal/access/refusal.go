@@ -14,7 +14,7 @@ type problem struct {
 	RequestID string `json:"request_id,omitempty"`
 }
 
-// realm of every challenge.
+// realm of every challenge. None offers Basic, because a browser would store the password.
 const realm = `Bearer realm="strandline"`
 
 // problemOf is the answer to a refusal; challenge is its WWW-Authenticate (RFC 6750 §3).
@@ -36,11 +36,16 @@ func problemOf(v verdict, scope string) (p problem, challenge string) {
 			Detail: "this needs scope " + needs + ": use a token that lists it, or have it added in the token file",
 		}
 		return p, realm + `, error="insufficient_scope", scope="` + scope + `"`
+	case crossSite:
+		return problem{
+			Status: http.StatusForbidden, Code: "cross-origin", Title: "cross-site request",
+			Detail: "Basic authentication is refused if another site may have caused the request; send Authorization: Bearer TOKEN",
+		}, realm
 	case unknown:
 		p.Detail = "unknown token: it may have been revoked, or belong to another deployment"
 		return p, realm + `, error="invalid_token"`
 	case malformed:
-		p.Detail = "send one header Authorization: Bearer TOKEN"
+		p.Detail = "send one header Authorization: Bearer TOKEN, or the token as the password of Basic authentication"
 		return p, realm + `, error="invalid_request"`
 	default:
 		p.Detail = "send Authorization: Bearer TOKEN with scope " + needs
@@ -70,7 +75,7 @@ func (t *Tokens) count(v verdict, e *Entry, a attempt) {
 	case granted:
 		t.stats.granted.Add(1)
 		return
-	case lacking, limited:
+	case lacking, limited, crossSite:
 		t.stats.forbidden.Add(1)
 	default:
 		t.stats.unauthorized.Add(1)

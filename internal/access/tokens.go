@@ -143,11 +143,12 @@ const (
 	unknown
 	lacking // the token is known, and has not the scope
 	expired
-	limited // the token has the scope, but not for all that the request covers
+	limited   // the token has the scope, but not for all that the request covers
+	crossSite // see basicFromOtherSite
 )
 
 // reasons are the verdicts' words in logs and counters.
-var reasons = map[verdict]string{missing: "no token", malformed: "no bearer token", unknown: "unknown token", lacking: "scope", expired: "expired token", limited: "limits"}
+var reasons = map[verdict]string{missing: "no token", malformed: "no bearer token", unknown: "unknown token", lacking: "scope", expired: "expired token", limited: "limits", crossSite: "cross-site"}
 
 // decide looks at the values of the Authorization header.
 func (t *Tokens) decide(scope string, headers []string) (verdict, *Entry) {
@@ -177,7 +178,7 @@ func (t *Tokens) decideToken(scope, token string) (verdict, *Entry) {
 
 // bearer is the token of exactly one header: of two, a proxy may have looked at the other.
 func bearer(headers []string) (string, bool) {
-	token := Bearer(headers)
+	token := Presented(headers)
 	if len(token) > mostToken || checkToken(token) != nil {
 		return "", false
 	}

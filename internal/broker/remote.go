@@ -31,7 +31,8 @@ type Remote interface {
 type RemoteRead struct {
 	Stream string // empty for all streams of Chain
 	Chain  segment.Chain
-	Range  Range // without Limit, Until and Start
+	Prefix *string // limits a read of Chain to some streams; see Session.ReadPrefixOwned
+	Range  Range   // without Limit, Until and Start
 	Follow bool
 }
 

@@ -74,6 +74,10 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"Rules":        {TakesPrefix, access.View, func(s *Session) error { return errOf(s.Rules(ctx)) }},
 		"DeletePrefix": {TakesPrefix, access.Admin, func(s *Session) error { return errOf(s.DeletePrefix(ctx, PrefixDelete{Prefix: other})) }},
 		"Flush":        {TakesPrefix, access.Admin, func(s *Session) error { return errOf(s.Flush(ctx, FlushScope{})) }},
+		"ReadPrefix":   {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ReadPrefix(ctx, PrefixRead{})) }},
+		"ReadPrefixOwned": {TakesPrefix, access.View, func(s *Session) error {
+			return readErr(s.ReadPrefixOwned(ctx, PrefixRead{}, segment.Chain{}, 1))
+		}},
 		"Cursors": {TakesPrefix, access.View, func(s *Session) error {
 			_, _, err := s.Cursors(ctx, streamops.CursorQuery{})
 			return err

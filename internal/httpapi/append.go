@@ -87,7 +87,7 @@ func (s *server) appended(w http.ResponseWriter, r *http.Request) (res localtier
 	}
 	// The writer keeps none of the rows' bytes after its return.
 	defer done()
-	rows, err := rowsOf(&decoder, body, held)
+	rows, err := rowsOf(&decoder, body, held, nil)
 	noteAssumedUTC(w, decoder.AssumedUTC)
 	if err != nil {
 		return res, 0, err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/localtier"
@@ -13,6 +14,8 @@ import (
 // maxAppends keeps a request well within the segment.MaxProducers that a shard remembers, so
 // that all of it can be retried.
 const maxAppends = 1000
+
+var errTooManyStreams = fmt.Errorf("%w: a request holds at most %d streams; send several requests", errTooManyRows, maxAppends)
 
 // streamAppend is one stream's part of the request.
 type streamAppend struct {
@@ -56,11 +59,12 @@ func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *server) runAppends(w http.ResponseWriter, r *http.Request, session *broker.Session) ([]appendResult, error) {
-	envelopes, err := hasEnvelopes(r.Header)
+	q := r.URL.Query()
+	common, err := appendOptionsOf(r, q)
 	if err != nil {
 		return nil, err
 	}
-	common, err := appendOptionsOf(r, r.URL.Query())
+	parse, err := parserOf(r, q, common.Key != "")
 	if err != nil {
 		return nil, err
 	}
@@ -69,19 +73,17 @@ func (s *server) runAppends(w http.ResponseWriter, r *http.Request, session *bro
 		return nil, err
 	}
 	defer done()
-	lines, err := countRows(body)
-	if err != nil {
-		return nil, err
-	}
-	if err := held.grow(held.held + int64(lines)*rowBytes + int64(2*len(body)+min(lines/2, maxAppends)*broker.AppendOverhead)); err != nil {
-		return nil, err
-	}
-	parsed, err := parseAppends(body, envelopes, common.Key != "")
+	parsed, err := parse(body, held)
 	if err != nil {
 		return nil, err
 	}
 	appends := make([]broker.Append, len(parsed))
 	for i := range parsed {
+		if q.Has("key_field") { // a forbidden name stores nothing, like an invalid one
+			if err := session.AuthorizeStream(ScopeAppend, parsed[i].Stream); err != nil {
+				return nil, fmt.Errorf("stream %q: %w", parsed[i].Stream, err)
+			}
+		}
 		noteAssumedUTC(w, parsed[i].assumedUTC)
 		appends[i] = parsed[i].Append
 		appends[i].Ack, appends[i].Key = common.Ack, common.Key
@@ -91,11 +93,35 @@ func (s *server) runAppends(w http.ResponseWriter, r *http.Request, session *bro
 	for i, res := range outcomes {
 		if res.Err != nil {
 			results[i].Error = new(problemOf(res.Err))
+			if q.Has("key_field") { // the sender has no list of streams
+				results[i].Error.Stream = appends[i].Stream
+			}
 		} else {
 			results[i].Appended = appendedOf(appends[i].Stream, res.Result, len(appends[i].Rows))
 		}
 	}
 	return results, err
+}
+
+// parserOf selects the form of the body. keyed means that the request has an idempotency key.
+func parserOf(r *http.Request, q url.Values, keyed bool) (bodyParser, error) {
+	if q.Has("key_field") {
+		return eventParser(r, q)
+	}
+	if q.Has("format") || q.Has("time_field") || q.Has("txn") {
+		return nil, fmt.Errorf("%w: on this route, format, time_field and txn need key_field", broker.ErrInvalid)
+	}
+	envelopes, err := hasEnvelopes(r.Header)
+	return func(body []byte, held *room) ([]streamAppend, error) {
+		lines, err := countRows(body)
+		if err != nil {
+			return nil, err
+		}
+		if err := held.grow(held.held + int64(lines)*rowBytes + int64(2*len(body)+min(lines/2, maxAppends)*broker.AppendOverhead)); err != nil {
+			return nil, err
+		}
+		return parseAppends(body, envelopes, keyed)
+	}, err
 }
 
 // parseAppends splits a body into appends. Their rows refer to the body, and may change it.
@@ -104,7 +130,7 @@ func parseAppends(body []byte, ndjson, keyed bool) ([]streamAppend, error) {
 	streams, producers := map[string]bool{}, map[string]bool{}
 	for line := 1; len(body) > 0; {
 		if len(appends) == maxAppends {
-			return nil, fmt.Errorf("%w: a request holds at most %d streams; send several requests", errTooManyRows, maxAppends)
+			return nil, errTooManyStreams
 		}
 		a, rest, err := cutAppend(body, line, ndjson)
 		switch {

@@ -200,6 +200,11 @@ func (f *forwarding) relay(whileOwner context.Context, owner string) error {
 	}
 	header := f.r.Header.Clone()
 	header.Set(requestHeader, requestID(f.w))
+	if f.server.Guard != nil { // an older owner does not accept Basic
+		if token := callerOf(f.w, f.r).Token; token != "" {
+			header.Set("Authorization", "Bearer "+token)
+		}
+	}
 	resp, err := f.server.Remote.send(ctx, owner, peerCall{method: f.r.Method, target: target, header: header, body: f.body})
 	if err != nil {
 		return err

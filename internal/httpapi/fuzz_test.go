@@ -60,7 +60,7 @@ func FuzzBody(f *testing.F) {
 			d.Format, d.Detect = rowformat.Envelope, true
 		}
 		given := bytes.Clone(body) // rows may change it
-		rows, err := rowsOf(d, given, &room{of: &memlimit.Pool{Weighted: semaphore.NewWeighted(1 << 40), Size: MaxBodiesBytes}})
+		rows, err := rowsOf(d, given, &room{of: &memlimit.Pool{Weighted: semaphore.NewWeighted(1 << 40), Size: MaxBodiesBytes}}, nil)
 		if err != nil {
 			if len(rows) > 0 {
 				t.Fatal("rows beside an error")

@@ -102,7 +102,7 @@ func formatOf(h http.Header) (rowformat.Format, bool) {
 func hasEnvelopes(h http.Header) (bool, error) {
 	format, ok := formatOf(h)
 	if !ok || format == rowformat.JSON {
-		return false, fmt.Errorf("%w: %.100q; send %s for JSON rows with a payload field, or text/plain or %s to store each line as it is",
+		return false, fmt.Errorf("%w: %.100q; send %s for JSON rows with a payload field, or text/plain or %s to store each line as it is; plain JSON events need key_field",
 			errMedia, h.Get("Content-Type"), ndjsonType, bytesType)
 	}
 	return format == rowformat.Envelope, nil

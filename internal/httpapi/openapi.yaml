@@ -12,6 +12,7 @@ servers:
 security:
   - {}
   - token: []
+  - basic: []
 paths:
   /v1/streams/{stream}/rows:
     parameters:
@@ -105,6 +106,39 @@ paths:
         "200": {$ref: "#/components/responses/rows"}
         default: {$ref: "#/components/responses/problem"}
   /v1/rows:
+    get:
+      operationId: readPrefix
+      x-scope: view
+      x-kind: filtered
+      summary: Read all streams with a name prefix, each in order
+      description: If a shard's owner cannot be asked, the response has all other rows and ends with the error unpublished-rows.
+      parameters:
+        - name: prefix
+          in: query
+          required: true
+          allowEmptyValue: true
+          description: Literal text, not a pattern. Empty selects all streams.
+          schema: {type: string}
+        - $ref: "#/components/parameters/since"
+        - $ref: "#/components/parameters/until"
+        - $ref: "#/components/parameters/readFormat"
+        - $ref: "#/components/parameters/rowLimit"
+        - name: published
+          in: query
+          description: Return only published and mirrored rows, without asking the owners for the rest.
+          schema: {type: boolean, default: false}
+        - name: shard
+          in: query
+          description: With from, read only this shard, which the server must own. Writers use it to call each other.
+          schema: {type: integer, minimum: 0}
+        - name: from
+          in: query
+          description: The first position in shard, as EPOCH.SEQ.
+          schema: {type: string}
+        - $ref: "#/components/parameters/endMarker"
+      responses:
+        "200": {$ref: "#/components/responses/rows"}
+        default: {$ref: "#/components/responses/problem"}
     post:
       operationId: appendMany
       x-scope: append
@@ -115,6 +149,22 @@ paths:
         - name: ack
           in: query
           schema: {type: string, enum: [local, mirrored, shared]}
+        - name: key_field
+          in: query
+          description: Field of each JSON event that names its stream, such as meta.tenant. The body then has only events, which are stored whole.
+          schema: {type: string, minLength: 1}
+        - name: format
+          in: query
+          description: With key_field, as in a single-stream append.
+          schema: {type: string, enum: [lines, json, envelope]}
+        - name: time_field
+          in: query
+          description: With key_field, as in a single-stream append.
+          schema: {type: string}
+        - name: txn
+          in: query
+          description: With key_field, as in a single-stream append.
+          schema: {type: string}
         - name: Idempotency-Key
           in: header
           description: Applies to each stream's append, so that the request can be retried. Cannot be combined with producers.
@@ -124,8 +174,9 @@ paths:
           schema: {type: string}
       requestBody:
         required: true
-        description: For each stream, a header line (schema AppendHeader) and then its rows, written as in a single-stream append of this content type.
+        description: For each stream, a header line (schema AppendHeader) and then its rows, written as in a single-stream append of this content type. With key_field, JSON objects or an array of them.
         content:
+          application/json: {schema: {}}
           application/x-ndjson: {schema: {type: string}}
           application/octet-stream: {schema: {type: string}}
           application/x-www-form-urlencoded: {schema: {type: string}}
@@ -709,6 +760,10 @@ components:
         The scopes are append, view, read and admin, and read includes view. Each operation gives its scope in x-scope.
         Its x-kind says how it treats a token that is limited to some streams or cursors: named checks each name,
         filtered lists and changes only what lies within the token's prefixes, and global returns 403.
+    basic:
+      type: http
+      scheme: basic
+      description: The token as the password, with any user name. Refused in a browser's cross-site requests.
   headers:
     assumedZone:
       description: Present if a time in the request had no zone.
@@ -1169,6 +1224,7 @@ components:
           description: The stream's last position, or none (condition-failed).
           type: string
         expect: {$ref: "#/components/schemas/Seq"}
+        stream: {type: string, description: "In the results of a request with key_field, the stream whose append failed."}
         not_applied:
           description: The request never reached the shard's owner, so it had no effect (lease-lost).
           type: boolean

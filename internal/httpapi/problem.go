@@ -43,6 +43,8 @@ type problem struct {
 	Durable *durable `json:"durable,omitempty"`
 	// NotApplied means that the request never reached the shard's owner (code lease-lost).
 	NotApplied bool `json:"not_applied,omitempty"`
+	// Stream is the stream whose append failed, in the results of a request with key_field.
+	Stream string `json:"stream,omitempty"`
 	// RequestID is the answer's X-Request-Id.
 	RequestID string `json:"request_id,omitempty"`
 }

@@ -22,8 +22,8 @@ const rowBytes = int64(unsafe.Sizeof(segment.Row{}))
 
 // rowsOf is a body's rows. What splitting and appending it takes counts in held: the rows, once
 // more the body, for the frames that the log makes of it, and of NDJSON once again, for
-// payloads that are written otherwise there.
-func rowsOf(d *rowformat.Decoder, body []byte, held *room) ([]segment.Row, error) {
+// payloads that are written otherwise there. each, if set, gets every row and may keep a copy.
+func rowsOf(d *rowformat.Decoder, body []byte, held *room, each func(*segment.Row) error) ([]segment.Row, error) {
 	most, err := countRecords(d.Format, body)
 	if err != nil {
 		return nil, err
@@ -36,10 +36,13 @@ func rowsOf(d *rowformat.Decoder, body []byte, held *room) ([]segment.Row, error
 	if d.Format == rowformat.Envelope || d.Format == rowformat.JSON {
 		extra += int64(len(body))
 	}
+	if each != nil {
+		extra += 2 * int64(most) * rowBytes // in slices that grow
+	}
 	if err := held.grow(held.held + extra); err != nil {
 		return nil, err
 	}
-	return decodeRows(d, body, most)
+	return decodeRows(d, body, most, each)
 }
 
 func countRows(body []byte) (int, error) {
@@ -77,7 +80,7 @@ func splitterOf(format rowformat.Format, body []byte) rowformat.Splitter {
 	return split
 }
 
-func decodeRows(d *rowformat.Decoder, body []byte, most int) ([]segment.Row, error) {
+func decodeRows(d *rowformat.Decoder, body []byte, most int, each func(*segment.Row) error) ([]segment.Row, error) {
 	rows, n := make([]segment.Row, most), 0
 	for split := splitterOf(d.Format, body); ; {
 		record, ok, err := split.Next()
@@ -91,9 +94,15 @@ func decodeRows(d *rowformat.Decoder, body []byte, most int) ([]segment.Row, err
 		}
 		if ok, err = d.Decode(record.Data, &rows[n]); err != nil {
 			return nil, badRecord(d, body, record.Line, err)
-		} else if ok {
-			n++
+		} else if !ok {
+			continue
 		}
+		if each != nil {
+			if err := each(&rows[n]); err != nil {
+				return nil, fmt.Errorf("line %d: %w; no rows were stored", record.Line, err)
+			}
+		}
+		n++
 	}
 }
 

@@ -22,6 +22,8 @@ type Deps struct {
 	Logger *slog.Logger
 	// Run identifies an automatic writer's process to the others; see Remote.Identify.
 	Run string
+	// Origins are the origins whose pages may call the API; see CheckOrigin.
+	Origins []string
 
 	// Guard wraps a route of that scope with authentication; nil: none (loopback only). A
 	// request's id stands in the answer's X-Request-Id before it is called.
@@ -69,7 +71,7 @@ func newServer(d Deps) *server {
 func (s *server) handler() http.Handler {
 	// Browsers are kept from sending here what another site made them send: a process
 	// without authentication listens on loopback, where its user's browser is, too.
-	return identified(s.paced(asSent(straight(s.sameOrigin(s.mux())))))
+	return identified(s.paced(asSent(straight(s.crossOrigin(s.mux())))))
 }
 
 func (s *server) sameOrigin(next http.Handler) http.Handler {
@@ -77,7 +79,7 @@ func (s *server) sameOrigin(next http.Handler) http.Handler {
 	p.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		writeProblem(w, problem{
 			Status: http.StatusForbidden, Code: "cross-origin", Title: "cross-site request",
-			Detail: "cross-site browser requests may only read",
+			Detail: "cross-site browser requests may only read, unless --cors-origin names the site and the request has no credentials but a bearer token",
 		})
 	}))
 	return p.Handler(next)

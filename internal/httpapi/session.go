@@ -17,7 +17,7 @@ func (s *server) session(w http.ResponseWriter, r *http.Request) *broker.Session
 
 func callerOf(w http.ResponseWriter, r *http.Request) broker.Caller {
 	c := broker.Caller{
-		Token: access.Bearer(r.Header.Values("Authorization")), RequestID: requestID(w),
+		Token: access.Presented(r.Header.Values("Authorization")), RequestID: requestID(w),
 		TraceParent: r.Header.Get("Traceparent"), TraceState: r.Header.Get("Tracestate"),
 	}
 	switch r.Header.Get(forwardHeader) {

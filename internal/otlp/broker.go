@@ -35,7 +35,7 @@ type tokenKey struct{}
 
 // withToken keeps the sender's token, from the values of its Authorization header.
 func withToken(ctx context.Context, authorization []string) context.Context {
-	return context.WithValue(ctx, tokenKey{}, access.Bearer(authorization))
+	return context.WithValue(ctx, tokenKey{}, access.Presented(authorization))
 }
 
 // ownerVerdict classifies another writer's refusal. Only an error that is certainly the rows' own

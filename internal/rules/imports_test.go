@@ -75,7 +75,7 @@ func TestImportTable(t *testing.T) {
 			if (target == "internal/unwrap" || target == "internal/statetable" || target == "internal/mirrortable" || target == "internal/streambatch") && (room == "catalog" || slices.Contains(allowed, "catalog")) {
 				continue
 			}
-			if (target == "internal/advice" || target == "internal/mirror") && slices.Contains(allowed, "catalog") {
+			if (target == "internal/advice" || target == "internal/mirror" || target == "internal/selection") && slices.Contains(allowed, "catalog") {
 				continue
 			}
 			if target == "internal/stall" && (dir == "objstore" || slices.Contains(allowed, "objstore")) {

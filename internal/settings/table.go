@@ -53,6 +53,7 @@ func listening() []Knob {
 		{Name: "http", Unit: unitAddress, Class: Tunable, Range: "loopback, unless there is authentication and TLS, or --allow-remote", Above: "0.0.0.0:1"},
 		{Name: "advertise", Unit: unitURL, Class: Tunable, Range: "http or https, without a password", Above: "here"},
 		{Name: "allow-remote", Unit: unitBool, Class: Tunable},
+		{Name: "cors-origin", Unit: unitURL, Class: Tunable, Range: "exact origins, not * or null", Above: "*"},
 		{Name: "drain-delay", Unit: unitDuration, Class: Tunable, Range: "below --shutdown-timeout", Least: "0s", Most: "5m", Below: "-1s", Above: "301s"},
 		{Name: "shutdown-timeout", Unit: unitDuration, Class: Tunable, Least: "1ms", Most: "1h", Below: "0s", Above: "61m"},
 		{Name: "memory-limit", Unit: unitSize, Class: Tunable, Least: "128MiB", Below: "127MiB"},

@@ -1,0 +1,67 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+)
+
+// PrefixRows yields the rows of all streams whose name starts with prefix, each stream in order. Of
+// the options it takes Since, Until, Limit and Owner. Unlike Rows, it cannot resume: a response
+// that is interrupted ends with ErrCut.
+func (c *Client) PrefixRows(ctx context.Context, prefix string, o ReadOptions) iter.Seq2[Row, error] {
+	op := "read prefix " + strconv.Quote(prefix)
+	if o.From != "" || o.After != "" || o.To != "" || o.Follow || o.Tail != 0 {
+		return failing(fmt.Errorf("%s: %w: From, After, To, Follow and Tail apply to one stream", op, ErrConfig))
+	}
+	if err := o.Validate(); err != nil {
+		return failing(fmt.Errorf("%s: %w", op, err))
+	}
+	query := url.Values{"prefix": {prefix}}
+	for name, t := range map[string]time.Time{"since": o.Since, "until": o.Until} {
+		if !t.IsZero() {
+			query.Set(name, t.UTC().Format(time.RFC3339Nano))
+		}
+	}
+	if o.Limit > 0 {
+		query.Set("limit", strconv.Itoa(o.Limit))
+	}
+	return func(yield func(Row, error) bool) {
+		q := call{op: op, method: http.MethodGet, path: "/v1/rows", query: query, header: http.Header{"Accept": {ndjsonType}}, repeat: true, streams: true}
+		switch err := c.readOnce(ctx, &q, yield); {
+		case errors.Is(err, ErrUnpublished) && o.Owner:
+			yield(Row{}, fmt.Errorf("%s: %w", op, ErrIncomplete))
+		case errors.Is(err, ErrUnpublished): // all other rows were delivered
+			c.reportIncomplete(op)
+		case err != nil:
+			yield(Row{}, err)
+		}
+	}
+}
+
+// readOnce yields the rows of one response.
+func (c *Client) readOnce(ctx context.Context, q *call, yield func(Row, error) bool) error {
+	a, err := c.do(ctx, q)
+	if err != nil {
+		return err
+	}
+	defer a.close()
+	for in := newLines(a, 0); ; {
+		switch row, err := in.next(); {
+		case errors.Is(err, errEnd):
+			return nil
+		case errors.Is(err, errAlive):
+		case err != nil && ctx.Err() != nil:
+			return fmt.Errorf("%s: %w", q.op, context.Cause(ctx))
+		case err != nil:
+			return fmt.Errorf("%s: %w", q.op, err)
+		case !yield(row, nil):
+			return nil
+		}
+	}
+}

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/segment"
+)
+
+// addCatPrefix lets cat take --prefix instead of a stream.
+func (a *app) addCatPrefix(cmd *cobra.Command, r *readFlags) *cobra.Command {
+	prefix := cmd.Flags().String("prefix", "", "read all streams whose name starts with this text, instead of STREAM")
+	catStream := cmd.RunE
+	cmd.Args = cobra.MaximumNArgs(1)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		switch byPrefix := a.typed(cmd, "prefix"); { // other commands have a setting of this name
+		case byPrefix == (len(args) == 1):
+			return usage("use either STREAM or --prefix; usage: %s", cmd.UseLine())
+		case !byPrefix:
+			return catStream(cmd, args)
+		}
+		return a.catPrefix(cmd, *prefix, r)
+	}
+	return cmd
+}
+
+func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err error) {
+	if r.from != "" || r.to != "" || r.follow || cmd.Flags().Changed("tail") {
+		return usage("--from, --to, --tail and --follow apply to one stream; with --prefix, use --since and --until")
+	}
+	if err := r.check(a, cmd.Flags()); err != nil {
+		return err
+	}
+	ctx := cmd.Context()
+	r.streams = true
+	rows := func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+		return c.PrefixRows(ctx, prefix, o)
+	}
+	if r.server != "" {
+		return a.readFrom(r, rows)
+	}
+	t, err := a.openCold(ctx, &r.backend)
+	if err != nil {
+		return err
+	}
+	defer func() { err = closing(err, t) }()
+	session, tops, err := commandSession(ctx, t, 0)
+	if err != nil {
+		return err
+	}
+	if !r.backend.cold() { // a running writer serves all of it, because it has the recent rows
+		c, err := a.ownerFirstClient(t, node.Newest(tops), target{backend: &r.backend, at: &r.clientFlags}, ofAllShards)
+		if err != nil {
+			return err
+		}
+		return a.copyRows(c, r, rows)
+	}
+	q := broker.PrefixRead{Prefix: prefix, Since: r.since, Until: r.until, Limit: r.limit}
+	if _, _, err = a.printRows("cat --prefix "+strconv.Quote(prefix), r, session.ReadPrefix(ctx, q)); errors.Is(err, broker.ErrUnpublished) {
+		a.warnIncomplete(errors.New("a writer may have rows that are not uploaded yet; to include them, name it with --server"))
+		return nil
+	}
+	return err
+}
+
+func ofAllShards(ctx context.Context, s *broker.Session) (origins []broker.Origin, _ error) {
+	for shard := range segment.Shard(s.Shards()) {
+		origins = append(origins, s.ShardOrigin(ctx, broker.ShardRef{Shard: shard}))
+	}
+	return origins, nil
+}

@@ -1,0 +1,44 @@
+package coldload
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/catalog"
+)
+
+// selectedRefBytes is about what a ref costs while it is merged.
+const selectedRefBytes = 768
+
+// maxRefs is how many refs a stretch may have. Objects are sorted by stream and stretches by seq, so
+// a pack is downloaded once for each stretch that it spans. A scan of selected streams avoids that
+// as far as its memory allows.
+func (sc *scan) maxRefs() int { return max(sc.reader.cfg.ScanRefs, sc.selectedRefs) }
+
+// gapBytes is the largest gap within one GET. Selected streams are adjacent in an object, so a gap
+// has chunks that fillGaps takes along.
+func (sc *scan) gapBytes() int64 {
+	if sc.only != nil {
+		return sc.reader.cfg.GapBytes
+	}
+	return min(sc.reader.cfg.GapBytes, scanGapBytes)
+}
+
+// eachStream calls f for the catalog's streams, or for the selected ones.
+func (sc *scan) eachStream(ctx context.Context, f func(*catalog.Stream)) error {
+	if sc.only != nil {
+		return sc.only.Each(ctx, f)
+	}
+	for after := ""; ; {
+		page, err := sc.reader.catalog.Streams(ctx, after, sc.reader.bulkPage())
+		if err != nil {
+			return err
+		}
+		for i := range page {
+			f(&page[i])
+			after = page[i].Name
+		}
+		if len(page) < sc.reader.bulkPage() {
+			return nil
+		}
+	}
+}
