@@ -84,7 +84,7 @@ type Auditor struct {
 	met      map[catalog.MarkerRef]int
 	told     map[string]bool // keys, and what else was told of; true: an object that is lost
 
-	failover failoverWatch
+	sessionRecorded atomic.Bool
 }
 
 // pause is a chain whose settle failed: it is left alone until then.
@@ -120,11 +120,11 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		absorber: absorb.Checker{Catalog: d.Catalog, Classes: d.Classes},
 		trimmer:  reap.NewTrimmer(trims, d.Classes, del, cfg.ConsumerHoldMax),
 		reaper:   reap.New(d.Catalog, d.Classes, del, cfg.GCLeast),
-		judge:    orphan.NewJudge(d.Catalog, d.Classes, del),
 		sweeper:  orphan.NewSweeper(d.Catalog, d.Classes, del, cfg.Sweep),
 		failures: map[string]error{}, chains: map[segment.Chain]pause{}, met: map[catalog.MarkerRef]int{}, told: map[string]bool{},
 	}
 	a.versioning.enabled = map[string]time.Time{}
+	a.judge = orphan.NewJudge(delayingCatalog{d.Catalog, a}, d.Classes, del)
 	a.witness = a.deleteWitness()
 	if !cfg.DryRun {
 		del.Asking(a.witnessed, a.still).Confirming(a.confirmDelete)
@@ -193,6 +193,9 @@ func (a *Auditor) wire() []duty {
 		{catalog.DutyReapCheck, true, a.runReap},
 		{catalog.DutyOrphan, true, a.runOrphan},
 		{catalog.DutySweep, true, a.runSweep},
+	}
+	for i := range all {
+		all[i].run = a.afterSessionRecord(all[i].run)
 	}
 	if len(a.cfg.Duties) == 0 {
 		return all

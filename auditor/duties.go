@@ -131,16 +131,7 @@ func (a *Auditor) runOrphan(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	delay, delayErr := a.orphanDelay(ctx, len(markers))
-	judged := a.each(ctx, markers, func(ctx context.Context, m catalog.Marker) error {
-		switch _, isKey := mirror.KeyOfObject(m.ID); {
-		case delayErr != nil:
-			return delayErr
-		case delay > 0 && !isKey:
-			return a.leave(ctx, m, delay)
-		}
-		return a.judgeOne(ctx, m)
-	})
+	judged := a.each(ctx, markers, a.judgeOne)
 	deleted, err := a.runMirrorKeys(ctx)
 	return judged + deleted, err
 }
@@ -152,6 +143,10 @@ func (a *Auditor) judgeOne(ctx context.Context, m catalog.Marker) error {
 	}
 	r, err := a.judge.RunOnce(ctx, m)
 	a.countAborts(name, r.Aborts)
+	if delayed, ok := errors.AsType[*delayedError](err); ok {
+		a.ledger.keep(name, "database failover", 1)
+		return a.leave(ctx, m, delayed.left)
+	}
 	if err != nil {
 		return err
 	}

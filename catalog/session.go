@@ -7,7 +7,7 @@ import (
 )
 
 // Session names the database that a verb talks to, for as long as it certainly has lost no
-// commit. Behind a fail-over or a restore is another one. It is compared, and stored nowhere.
+// commit. Behind a fail-over or a restore is another one. It is only compared for equality.
 // An empty one is of a database that cannot tell.
 type Session string
 

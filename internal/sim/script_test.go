@@ -88,22 +88,17 @@ func TestReaderNoticesLostSlotsThatBeginInReplica(t *testing.T) {
 func TestOutputOfALostCompactionIsKeptForAGrace(t *testing.T) {
 	playScript(t, func(s *script) {
 		s.crash(s.publish(s.spawn("w1")))
-		judge := s.spawn("a2")
-		a, err := judge.newAuditor(false, catalog.DutyOrphan)
-		if s.must(err); err != nil {
-			return
-		}
-		judgeOrphans := func() {
-			_, err := a.Once(judge.ctx, auditor.OnceOptions{})
-			s.must(err)
-		}
-		judgeOrphans()
 		compactor := s.spawn("a1")
 		commit := s.dieBefore(compactor, "cat CommitRewrite", func() error { return s.audit(compactor, catalog.DutySettle) })
 		s.backUp()
 		commit()
 		time.Sleep(2 * s.cfg.OrphanGrace)
 		s.restore(false)
-		judgeOrphans()
+		judge := s.spawn("a2") // it was not running during the failover
+		a, err := judge.newAuditor(false, catalog.DutyOrphan)
+		if err == nil {
+			_, err = a.Once(judge.ctx, auditor.OnceOptions{})
+		}
+		s.must(err)
 	})
 }

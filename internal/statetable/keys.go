@@ -21,6 +21,7 @@ const (
 	Purge      = "purge/"
 	Rebuild    = "rebuild/"
 	Retention  = "retention/" // includes catalog.PrefixRulesKey
+	Session    = "session"
 	Stalls     = "stalls/"
 	Stranded   = "stranded/"
 	Witness    = "witness"
@@ -59,6 +60,7 @@ var Families = []Family{
 	{Purge, Transient},
 	{Rebuild, Journaled},
 	{Retention, Journaled},
+	{Session, Transient},
 	{Stalls, Transient},
 	{Stranded, Journaled},
 	{Witness, Recreated},
