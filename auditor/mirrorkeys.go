@@ -25,8 +25,8 @@ const keyRetry = 10 * time.Second
 // keySchedule spaces the checks of the registered keys, which have no markers.
 type keySchedule struct {
 	mu    sync.Mutex
-	table mirrortable.Store // nil until it has been looked up
-	blind bool              // the catalog does not say whether it has a mirror
+	table mirrortable.Store // nil until first use
+	blind bool              // the catalog does not report whether it has a mirror
 	next  time.Time         // by the process's clock
 }
 
@@ -42,7 +42,7 @@ func (k *keySchedule) set(next time.Time) {
 	k.next = next
 }
 
-// mirrorTable returns the catalog's mirror. blind means that None stands in for it.
+// mirrorTable returns the catalog's mirror. If blind is set, the table is None.
 func (a *Auditor) mirrorTable(ctx context.Context) (table mirrortable.Store, blind bool, err error) {
 	k := &a.keys
 	k.mu.Lock()

@@ -34,7 +34,7 @@ func (n nodeInspector) Status(ctx context.Context, q StatusQuery) (*health.Statu
 	return st, err
 }
 
-// WriterProbe queries another writer. Each method gives up within a few seconds.
+// WriterProbe queries another writer. Each method times out within a few seconds.
 type WriterProbe interface {
 	// Shards fails with a health.TokenError if the writer refuses the caller.
 	Shards(ctx context.Context, address string, c Caller) ([]health.Shard, error)

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// withSequence stands in for PostgreSQL.
+// withSequence emulates the version sequence of PostgreSQL.
 type withSequence struct{ *verbs.Forwarder }
 
 func (s withSequence) RaiseStateVersion(ctx context.Context, floor int64) error {

@@ -21,57 +21,57 @@ import (
 	"github.com/strandline/strandline/objstore/s3store"
 )
 
-// awayPatience is how long a start waits for a bucket that others stand beside. One
-// that answers at all does so in milliseconds.
+// awayPatience is how long a start waits for one of several buckets of a set. One
+// that responds at all does so in milliseconds.
 const awayPatience = 10 * time.Second
 
-// awayEvery is how often a bucket that was away at the start is looked for: each look of
-// a call that needs it costs that call a while.
+// awayEvery is how often a bucket that was unreachable at startup is probed. Each probe
+// delays the call that starts it.
 const awayEvery = 5 * time.Second
 
 var errAway = fmt.Errorf("no response within %v", awayPatience)
 
-// awayPause is how long the call that begins a look waits for it: a bucket that takes
-// connections and stays silent is not waited for by those whom the others serve.
+// awayPause is how long the call that starts a probe waits for it, so that a bucket that accepts
+// connections and never responds does not block calls that the other buckets can serve.
 const awayPause = time.Second
 
-// away is a bucket of a set that did not answer when the process began. The others may
-// have all the rows (03 §10), and a slot's copy in it is owed as it is to one that goes away
-// later. Its calls are unavailable until it answers and its stamp is right: a row that only
-// it has is unavailable, not lost. Close ends a look that is under way.
+// away is a bucket of a set that was unreachable at startup. The others may have all the rows,
+// and copies of slots to it stay pending, as in a later outage. Its calls fail as unavailable
+// until it responds with the right deployment ID, so a row that only it has is unavailable,
+// not lost. Close cancels a probe in flight.
 type away struct {
 	objstore.Driver // made without a request
-	// hold says whether it is this deployment's bucket, and fit, and what it can do.
+	// hold checks that the bucket is usable and belongs to this deployment, and returns its capabilities.
 	hold func(ctx context.Context, d objstore.Driver) (objstore.Capabilities, error)
-	log  *slog.Logger // nil: nothing is said
+	log  *slog.Logger // nil disables logging
 
 	primary bool // the first bucket of its class; see deferChecks
 
-	life context.Context // of looks
+	life context.Context // of probes
 	end  context.CancelFunc
-	work sync.WaitGroup // a look
+	work sync.WaitGroup // the probe in flight
 
 	here    atomic.Bool
 	mu      sync.Mutex // all below; here is set under it, too
 	met     []metFunc
-	can     objstore.Capabilities // once it is here
+	can     objstore.Capabilities // valid once here is set
 	next    time.Time
-	err     error         // of the latest look
-	looking chan struct{} // closed once the look under way has ended; nil: none is
+	err     error         // of the latest probe
+	looking chan struct{} // closed when the probe in flight ends; nil if there is none
 }
 
-// metFunc does what has to be done with a bucket before it is used.
+// metFunc prepares a bucket before its first use.
 type metFunc = func(ctx context.Context, d objstore.Driver, can objstore.Capabilities) error
 
-// newAway is a bucket that err was the answer of.
+// newAway wraps a bucket that failed with err at startup.
 func newAway(ctx context.Context, d objstore.Driver, err error, log *slog.Logger) *away {
 	a := &away{Driver: d, log: log, err: err, next: time.Now().Add(awayEvery)}
-	a.life, a.end = context.WithCancel(context.WithoutCancel(ctx)) // what is drained on the way out is copied, too
+	a.life, a.end = context.WithCancel(context.WithoutCancel(ctx)) // slots published during a graceful shutdown are copied too
 	return a
 }
 
-// onceMet does something with the bucket before it is used: in a look, and again with the next
-// one if it fails; at once if the bucket is here already.
+// onceMet runs do before the bucket's first use: during a probe, and again in the next one if
+// it fails. If the bucket is already in use, do runs at once.
 func (a *away) onceMet(ctx context.Context, do metFunc) error {
 	a.mu.Lock()
 	here, can := a.here.Load(), a.can
@@ -85,16 +85,16 @@ func (a *away) onceMet(ctx context.Context, do metFunc) error {
 	return do(ctx, a.Driver, can)
 }
 
-// Close waits for the look under way.
+// Close waits for the probe in flight.
 func (a *away) Close() error {
-	a.mu.Lock() // none begins behind it
+	a.mu.Lock() // no probe starts after this
 	a.end()
 	a.mu.Unlock()
 	a.work.Wait()
 	return a.Driver.Close()
 }
 
-// reach is nil once the bucket was met.
+// reach returns nil once the bucket has passed its checks.
 func (a *away) reach(ctx context.Context) error {
 	if a.here.Load() {
 		return nil
@@ -114,7 +114,7 @@ func (a *away) reach(ctx context.Context) error {
 	return a.unmet()
 }
 
-// begin begins a look if one is due and none is under way.
+// begin starts a probe if one is due and none is in flight.
 func (a *away) begin() chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -136,7 +136,7 @@ func (a *away) unmet() error {
 	return a.err
 }
 
-// look asks the bucket once.
+// look probes the bucket once.
 func (a *away) look(looking chan struct{}) {
 	limit, every := awayPatience, awayEvery
 	if a.primary {
@@ -180,8 +180,8 @@ func (a *away) meet(ctx context.Context) error {
 	}
 }
 
-// owed is what a look has to do next, of which so many are done; nil: nothing, and the bucket
-// is here from now on.
+// owed returns the preparation that follows the first done ones. If none is pending, it returns
+// nil and puts the bucket in use.
 func (a *away) owed(done int, can objstore.Capabilities) metFunc {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -262,10 +262,10 @@ func (a *away) Abort(ctx context.Context, key, id string) error {
 	return a.Driver.Abort(ctx, key, id)
 }
 
-// Parts belong to an upload that CreateUpload made, so the bucket was met by then. An id of
-// an earlier process is completed or continued by nobody.
+// Parts belong to an upload that CreateUpload made, so the bucket is in use by then. No process
+// completes or continues the upload of an earlier one.
 
-// awayOf is the bucket of a Store if it was away at the start, through the object cache or not.
+// awayOf returns a Store's bucket if it was unreachable at startup, also through the object cache.
 func awayOf(s *objstore.Store) (*away, bool) {
 	d := s.Driver()
 	if cached, is := d.(*objcache.Driver); is {
@@ -282,8 +282,8 @@ func isAway(s *objstore.Store) bool {
 	return is && !a.here.Load()
 }
 
-// opener opens the i-th bucket of a class. A standing deployment's may be away, but for the
-// only one of a class, and for whoever writes the one that decides, the first (03 §2). A writer
+// opener opens the i-th bucket of a class. In an existing deployment it may be unreachable,
+// unless it is the only one of its class, or the first one and the process writes. A writer
 // also starts without a first bucket that its disk last used.
 func (c *Config) opener(n *Node, spec ClassSpec, m Mode) func(ctx context.Context, i int) (objstore.Driver, error) {
 	return func(ctx context.Context, i int) (driver objstore.Driver, err error) {
@@ -305,8 +305,8 @@ func (c *Config) opener(n *Node, spec ClassSpec, m Mode) func(ctx context.Contex
 	}
 }
 
-// openOrAway is OpenDriver for one of several buckets of a class, the others of which will
-// do for a while. If primary is set, it is for the first one, which must have that name.
+// openOrAway is OpenDriver for one of several buckets of a class, of which the others are
+// enough for a while. If primary is set, it is for the first one, which must have that name.
 func (c *Config) openOrAway(ctx context.Context, n *Node, class, raw, primary string) (objstore.Driver, error) {
 	opening, cancel := context.WithCancelCause(ctx)
 	// Not before: a driver may renew its credentials under the context it was opened with.
@@ -340,7 +340,7 @@ func (c *Config) openOrAway(ctx context.Context, n *Node, class, raw, primary st
 	return a, nil
 }
 
-// held is what a start asks of a bucket: is it this deployment's, and fit?
+// held runs the startup checks: the bucket must belong to this deployment and be usable.
 func (c *Config) held(ctx context.Context, n *Node, class string, d objstore.Driver) (objstore.Capabilities, error) {
 	store, err := objstore.New(d, objstore.Config{Attempts: 1})
 	if err != nil {
@@ -356,7 +356,7 @@ func (c *Config) held(ctx context.Context, n *Node, class string, d objstore.Dri
 	return store.Capabilities(), err
 }
 
-// dial makes the driver of a bucket that does not answer.
+// dial makes the driver of a bucket that does not respond.
 func dial(ctx context.Context, raw string) (objstore.Driver, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
@@ -375,13 +375,13 @@ func dial(ctx context.Context, raw string) (objstore.Driver, error) {
 			return nil, Usagef("%s: %w", advice.Store, err)
 		}
 		return s3store.Dial(ctx, cfg)
-	default: // a directory is there, or it is not
+	default: // a directory cannot be temporarily unreachable
 		return nil, errAway
 	}
 }
 
-// answering are the buckets that answered. A class without one is an error, and so is one
-// whose first bucket is away where that decides. Classes with a deferred primary are left out.
+// answering returns the buckets that responded. A class without one is an error. Classes with
+// a deferred primary are left out.
 func answering(classes objstore.Classes) (objstore.Classes, error) {
 	out := objstore.Classes{}
 	for class, set := range classes {

@@ -62,7 +62,7 @@ func (s *Server) Restart(ctx context.Context) error {
 	return s.run(ctx)
 }
 
-// Close ends the server for good and removes its directory. It may be called again.
+// Close stops the server permanently and removes its directory. It may be called again.
 func (s *Server) Close() (err error) {
 	s.closed.Do(func() { err = errors.Join(s.Kill(), s.keeper.release()) })
 	return err
