@@ -125,12 +125,8 @@ func (w *Writer) witnessLoop(ctx context.Context) {
 		case err == nil:
 			w.replayLost(ctx)
 		case witness.IsStale(err):
-			_ = w.each(func(s *shardLog) error { // cannot fail
-				if s.stoppedBy() == nil {
-					s.stopAndTell(ctx, err)
-				}
-				return nil
-			})
+			// Concurrently, so that no shard keeps serving while another records its stop.
+			_ = w.each(func(s *shardLog) error { stopAllIfStale(ctx, []*shardLog{s}, err); return nil })
 		}
 	}
 }

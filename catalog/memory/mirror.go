@@ -41,7 +41,7 @@ func (m mirrorStore) Append(ctx context.Context, pieces []mirrortable.Piece) (ma
 		}
 		for _, p := range pieces {
 			gate, _ := t.gate.get(p.Chain)
-			if key, ok := t.mirrorKey.get(p.Key); gate.Term == p.Term && (!ok || key.Revoked || !key.Retired.IsZero()) && !t.skip[retiredKey] {
+			if key, ok := t.mirrorKey.get(p.Key); gate.Term == p.Term && (!ok || key.Revoked || !key.Retired.IsZero()) && !t.skip[mirrortable.GuardRetiredKey] {
 				return mirrortable.ErrKeyRetired
 			}
 			outcomes[p.Chain] = t.addPiece(p)
@@ -59,7 +59,7 @@ func (t *tx) addPiece(p mirrortable.Piece) mirrortable.Outcome {
 	if gate.Term != p.Term {
 		return mirrortable.Closed
 	}
-	if _, exists := t.piece.get(p.Cursor()); !exists && (p.Base >= gate.NextSeq || t.skip[latePiece]) {
+	if _, exists := t.piece.get(p.Cursor()); !exists && (p.Base >= gate.NextSeq || t.skip[mirrortable.GuardLatePiece]) {
 		t.piece.set(p.Cursor(), &pieceRow{copyPiece(p), t.now})
 	}
 	return mirrortable.Stored
@@ -193,7 +193,7 @@ func (m mirrorStore) RetireKeys(ctx context.Context, age time.Duration) error {
 	return m.c.write(ctx, "RetireMirrorKeys", func(t *tx) error {
 		used := make(map[mirrortable.KeyID]bool)
 		for _, p := range t.piece.all() {
-			used[p.Key] = !t.skip[keyInUse]
+			used[p.Key] = !t.skip[mirrortable.GuardKeyInUse]
 		}
 		for _, key := range slices.Collect(values(t.mirrorKey.all())) {
 			if key.Retired.IsZero() && !used[key.ID] && (key.Revoked || t.now.Sub(key.Created) >= age) {

@@ -10,18 +10,6 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Guards of the mirror that the simulator turns off through Options.Skip.
-const (
-	gateClosed   Guard = "mirror: acquire closes the gate"
-	gateAtAbsorb Guard = "mirror: only an absorb opens the gate"
-	mirroredRows Guard = "mirror: no slot passes mirrored rows"
-	laterPieces  Guard = "mirror: an absorb keeps later pieces"
-	voidPieces   Guard = "mirror: a void keeps pieces"
-	latePiece    Guard = "mirror: a piece of an absorbed segment"
-	retiredKey   Guard = "mirror: retired key"
-	keyInUse     Guard = "mirror: key in use"
-)
-
 type pieceRow struct {
 	mirrortable.Piece
 	created time.Time
@@ -71,9 +59,9 @@ func (t *tx) closeGate(c segment.Chain) {
 // mirrorAcquired is part of AcquireChain.
 func (t *tx) mirrorAcquired(row *catalog.ChainRow) {
 	switch {
-	case t.mirroring && t.skip[gateAtAbsorb]:
+	case t.mirroring && t.skip[mirrortable.GuardGateAtAbsorb]:
 		t.gate.set(row.Chain, mirrortable.Gate{Chain: row.Chain, Term: row.Term, NextSeq: row.NextSeq})
-	case !t.skip[gateClosed]:
+	case !t.skip[mirrortable.GuardGateClosed]:
 		t.closeGate(row.Chain)
 	}
 }
@@ -81,17 +69,17 @@ func (t *tx) mirrorAcquired(row *catalog.ChainRow) {
 // mirrorAbsorbed is part of AbsorbSlot. term is the chain's current term.
 func (t *tx) mirrorAbsorbed(a *catalog.Absorb, term segment.Term) error {
 	slot := &a.Slot
-	if !t.mirroring || a.Void && !t.skip[voidPieces] {
+	if !t.mirroring || a.Void && !t.skip[mirrortable.GuardVoidPieces] {
 		return nil
 	}
 	if !a.Void {
-		if err := mirrortable.CheckAbsorb(slot, t.extents(slot.Chain)); err != nil && !t.skip[mirroredRows] {
+		if err := mirrortable.CheckAbsorb(slot, t.extents(slot.Chain)); err != nil && !t.skip[mirrortable.GuardMirroredRows] {
 			return err
 		}
 		t.gate.set(slot.Chain, mirrortable.GateAfter(slot, term, t.draining))
 	}
 	t.dropPieces(slot.Chain, func(p *pieceRow) bool {
-		return mirrortable.Replaces(slot, &p.Segment) || a.Void || t.skip[laterPieces]
+		return mirrortable.Replaces(slot, &p.Segment) || a.Void || t.skip[mirrortable.GuardLaterPieces]
 	})
 	return nil
 }

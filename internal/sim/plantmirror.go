@@ -17,18 +17,6 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Guards of the in-memory mirror.
-const (
-	guardGateClosed   memory.Guard = "mirror: acquire closes the gate"
-	guardGateAtAbsorb memory.Guard = "mirror: only an absorb opens the gate"
-	guardMirroredRows memory.Guard = "mirror: no slot passes mirrored rows"
-	guardLaterPieces  memory.Guard = "mirror: an absorb keeps later pieces"
-	guardVoidPieces   memory.Guard = "mirror: a void keeps pieces"
-	guardLatePiece    memory.Guard = "mirror: a piece of an absorbed segment"
-	guardRetiredKey   memory.Guard = "mirror: retired key"
-	guardKeyInUse     memory.Guard = "mirror: key in use"
-)
-
 // mirrorPlants are scenarios for ack=mirrored, each with a bug that it must expose.
 func mirrorPlants() []Plant {
 	plant := func(name string, actions func(*script), bugs ...func(*Config)) Plant {
@@ -52,10 +40,10 @@ func mirrorPlants() []Plant {
 	}
 	return []Plant{
 		plant("acknowledged before the commit", diskLost, noCommit),
-		plant("fence without replay", diskLost, noReplay, skip(guardMirroredRows)),
-		plant("acquire leaves the gate open", frozenOwnerWakes, skip(guardGateClosed)),
-		plant("gate opened at acquire, with a clone", cloneDuringUpload, gateAtAcquire, skip(guardGateAtAbsorb)),
-		plant("gate opened at acquire, with a late fence", lateFenceAfterTakeBack, gateAtAcquire, skip(guardGateAtAbsorb)),
+		plant("fence without replay", diskLost, noReplay, skip(mirrortable.GuardMirroredRows)),
+		plant("acquire leaves the gate open", frozenOwnerWakes, skip(mirrortable.GuardGateClosed)),
+		plant("gate opened at acquire, with a clone", cloneDuringUpload, gateAtAcquire, skip(mirrortable.GuardGateAtAbsorb)),
+		plant("gate opened at acquire, with a late fence", lateFenceAfterTakeBack, gateAtAcquire, skip(mirrortable.GuardGateAtAbsorb)),
 		plant("only the UUID of an absorbed segment compared", lateReplayAfterTakeBack, inCatalogOf("w1", func(c *verbs.Forwarder) catalog.Catalog { return assumesWholeSegment{c} })),
 		plant("no restart check", oldSnapshotRestarts, noReplay),
 		plant("unsynced bytes sent", diskFills, editingFrames(addUnsyncedFrame)),
@@ -63,17 +51,17 @@ func mirrorPlants() []Plant {
 		plant("acknowledged at the cap", longBucketOutage, answeredLocally(isNearCap)),
 		plant("predecessor skipped", rotationDuringOutage, sending(func(p []mirrortable.Piece) []mirrortable.Piece { return p[len(p)-1:] })),
 		plant("pieces keyed by their start", longerResend, inMirror(func(m mirrortable.Store) mirrortable.Store { return keyedByStart{m} })),
-		plant("next seq ignored", commitAfterAbsorb, skip(guardLatePiece)),
+		plant("next seq ignored", commitAfterAbsorb, skip(mirrortable.GuardLatePiece)),
 		busy,
 		plant("replay without rereading", longerSlotWins, func(cfg *Config) {
 			cfg.Hooks.Requests = func(_ string, d objstore.Driver) objstore.Driver { return existsIsMine{d} }
 		}),
-		plant("absorb deletes all pieces", crashBetweenReplayedSegments, skip(guardLaterPieces)),
-		plant("void deletes pieces", corruptSlotVoided, skip(guardVoidPieces)),
-		plant("replay under the new term", diskLost, skip(guardMirroredRows), inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return absorbsInOwnTerm{c} })),
+		plant("absorb deletes all pieces", crashBetweenReplayedSegments, skip(mirrortable.GuardLaterPieces)),
+		plant("void deletes pieces", corruptSlotVoided, skip(mirrortable.GuardVoidPieces)),
+		plant("replay under the new term", diskLost, skip(mirrortable.GuardMirroredRows), inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return absorbsInOwnTerm{c} })),
 		plant("retry answered without waiting", localAppendRetriedAsMirrored, answeredLocally(func(_ broker.Writer, o localtier.AppendOptions) bool { return o.Producer.ID != "" })),
 		plant("unmirrored position reported", conditionFailsThenDiskLost, answeredLocally(func(_ broker.Writer, o localtier.AppendOptions) bool { return o.IfLast == "none" })),
-		plant("chain closed without replay", reshardWithDeadOwner, noReplay, skip(guardMirroredRows)),
+		plant("chain closed without replay", reshardWithDeadOwner, noReplay, skip(mirrortable.GuardMirroredRows)),
 		plant("pieces from a later snapshot", absorbDuringRead, inMirror(func(m mirrortable.Store) mirrortable.Store { return noSnapshot{m} })),
 		plant("follower not given mirrored rows", followerCrossesAbsorb, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".poll"} })),
 		plant("delete without waiting", deleteWithDeadOwner, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".CheckAbsorbed"} })),
@@ -81,8 +69,8 @@ func mirrorPlants() []Plant {
 		plant("replay uploaded before confirming", rollbackLosesReplay, unconfirmed),
 		plant("fence uploaded before confirming", rollbackLosesFence, unconfirmed),
 		plant("rebuild leaves gates open", rebuildWithLiveWriter, inMirror(func(m mirrortable.Store) mirrortable.Store { return noDrain{m} })),
-		plant("retired key accepted", ownerWakesAfterItsKeyIsRetired, skip(guardRetiredKey)),
-		plant("key in use retired", auditWithDeadOwner, skip(guardKeyInUse)),
+		plant("retired key accepted", ownerWakesAfterItsKeyIsRetired, skip(mirrortable.GuardRetiredKey)),
+		plant("key in use retired", auditWithDeadOwner, skip(mirrortable.GuardKeyInUse)),
 	}
 }
 
