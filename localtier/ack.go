@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -61,6 +62,7 @@ func (s *shardLog) waitShared(ctx context.Context, id segment.ID) error {
 		s.wantSeal(id)
 		select {
 		case <-changed:
+			wakeup.Yield(ctx)
 		case <-look.C:
 		case <-ctx.Done():
 			return fmt.Errorf("the rows are durable in %s, not yet known to be in the bucket: %w", s.dir, context.Cause(ctx))

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/slotread"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -98,6 +99,7 @@ func (s *shardLog) loadClosed(ctx context.Context, b absorb.Bucket, c *closedPro
 	select {
 	case c.loading <- struct{}{}:
 		defer func() { <-c.loading }()
+		wakeup.Yield(ctx)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

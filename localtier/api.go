@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -77,6 +78,7 @@ type Options struct {
 	ProducerCache string
 
 	unchecked bool              // the witness was unreachable at Open; see unchecked.go
+	task      wakeup.Task       // from the context of Open
 	witness   *witness.Witness  // set by complete; shared by all shards
 	mirror    mirrortable.Store // likewise
 }

@@ -121,7 +121,7 @@ func lockAutoDir(o Options) (io.Closer, error) {
 }
 
 func (a *assigner) start() {
-	jobs, abort := context.WithCancel(context.Background())
+	jobs, abort := context.WithCancel(a.w.opts.task.Start(context.Background(), "assigner"))
 	loop, stop := context.WithCancel(jobs)
 	a.jobCtx, a.abort, a.stop = jobs, abort, stop
 	go func() {

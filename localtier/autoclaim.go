@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -121,6 +122,7 @@ func (s *shardLog) withClaim(ctx context.Context, f func(context.Context) error)
 	select {
 	case s.auto.claiming <- struct{}{}:
 		defer func() { <-s.auto.claiming }()
+		wakeup.Yield(ctx)
 		return f(ctx)
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -3,6 +3,7 @@ package localtier
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -51,7 +52,7 @@ func (a *assigner) launch(key jobKey, job func(context.Context) error) (started 
 		return false
 	}
 	a.busy[key.shard] = key.kind
-	a.jobs.Go(func() { a.results <- jobResult{key, job(a.jobCtx)} })
+	a.jobs.Go(func() { a.results <- jobResult{key, job(a.w.opts.task.Start(a.jobCtx, fmt.Sprint("job ", key.shard)))} })
 	return true
 }
 

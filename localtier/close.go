@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/strandline/strandline/internal/wakeup"
 )
 
 // flush seals what is open and waits until all of it is absorbed.
@@ -44,6 +46,7 @@ func (s *shardLog) drain(ctx context.Context) error {
 		}
 		select {
 		case <-changed:
+			wakeup.Yield(ctx)
 		case <-ctx.Done():
 			return errors.Join(context.Cause(ctx), last)
 		}

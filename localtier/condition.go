@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -113,6 +114,7 @@ func (s *shardLog) enqueueConditional(ctx context.Context, q *request, frames []
 		case q.tip.queued != nil:
 			select {
 			case <-q.tip.queued:
+				wakeup.Yield(ctx)
 			case <-ctx.Done():
 				return 0, queued, context.Cause(ctx)
 			}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -164,6 +165,7 @@ func (s *shardLog) changeConsumer(ctx context.Context, r consumerRequest) (Consu
 		}
 		if got.waits {
 			end, err := got.ticket.Wait(ctx)
+			wakeup.Yield(ctx)
 			switch {
 			case err != nil && !got.mine && isDone(got.ticket) && !errors.Is(err, wal.ErrPoisoned):
 				continue // what the answer rests on was taken back

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/slotread"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -175,6 +176,7 @@ func (s *shardLog) restoreOne(ctx context.Context, slot catalog.SlotRow, end *hy
 	select {
 	case s.fetch <- struct{}{}:
 		defer func() { <-s.fetch }()
+		wakeup.Yield(ctx)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/wakeup"
 )
 
 // lease is this process's view of its lease. It is on the careful side: counted
@@ -92,6 +93,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 	defer t.Stop()
 	select {
 	case <-t.C:
+		wakeup.Yield(ctx)
 		return true
 	case <-ctx.Done():
 		return false

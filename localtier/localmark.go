@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/stranded"
+	"github.com/strandline/strandline/internal/wakeup"
 )
 
 // markTimeout bounds how long the first local append of a shard waits for the catalog.
@@ -31,6 +32,7 @@ func (s *shardLog) withMark(ctx context.Context, f func()) error {
 	select {
 	case s.mark.lock <- struct{}{}:
 		defer func() { <-s.mark.lock }()
+		wakeup.Yield(ctx)
 		f()
 		return nil
 	case <-ctx.Done():

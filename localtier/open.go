@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -30,6 +31,7 @@ type shardLog struct {
 	bucket  absorb.Bucket
 	classes objstore.Classes
 	witness *witness.Witness
+	task    wakeup.Task
 	address string
 	steal   bool
 	log     *slog.Logger
@@ -176,7 +178,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 	s := &shardLog{
 		chain: chain, dir: filepath.Join(o.Dir, chain.String()), cfg: o.Config,
 		catalog: o.Catalog, bucket: b, classes: o.Classes, address: o.Address, steal: o.Steal, witness: o.witness,
-		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry, mirrorTable: o.mirror,
+		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry, mirrorTable: o.mirror, task: o.task,
 	}
 	s.lease = lease{life: o.Config.LeaseTime, now: o.Now}
 	s.startedUnchecked, s.producerCache = o.unchecked, o.ProducerCache
@@ -239,7 +241,7 @@ func (s *shardLog) opening(doing string, err error) error {
 
 // serve starts the goroutines. From here the shard takes rows.
 func (s *shardLog) serve() {
-	ctx, end := context.WithCancel(context.Background())
+	ctx, end := context.WithCancel(s.task.Start(context.Background(), s.chain.String()))
 	s.end = end
 	s.boundSpares()
 	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealLoop} {

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -83,6 +84,7 @@ func (s *shardLog) sealLoop(ctx context.Context) {
 		case <-queueChanged:
 		case <-due:
 		}
+		wakeup.Yield(ctx)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -37,6 +38,7 @@ func (w *Writer) awaitShard(ctx context.Context, n segment.Shard) (*shardLog, er
 		}
 		select {
 		case <-ended:
+			wakeup.Yield(ctx)
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -42,6 +43,7 @@ func (w *Writer) Await(ctx context.Context, shard segment.Shard, seq segment.Seq
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+		wakeup.Yield(ctx)
 	}
 }
 

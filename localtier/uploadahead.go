@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -92,6 +93,7 @@ func awaitClosed(ctx context.Context, c <-chan struct{}) error {
 	}
 	select {
 	case <-c:
+		wakeup.Yield(ctx)
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/statetable"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/segment"
 )
@@ -58,6 +59,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	if o.mirror, err = mirrortable.Of(ctx, o.Catalog); err != nil {
 		return nil, err
 	}
+	o.task = wakeup.Of(ctx)
 	o.warnWithoutState()
 	if o.Auto {
 		return openAuto(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})
@@ -92,7 +94,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 
 // serve starts what all shards share.
 func (w *Writer) serve(opening context.Context, shared *limits) {
-	ctx, end := context.WithCancel(context.Background())
+	ctx, end := context.WithCancel(w.opts.task.Start(context.Background(), "writer"))
 	w.end = end
 	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, shared.mirror.run} {
 		w.running.Go(func() { loop(ctx) })

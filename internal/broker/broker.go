@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -170,6 +171,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	defer t.Stop()
 	select {
 	case <-t.C:
+		wakeup.Yield(ctx)
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

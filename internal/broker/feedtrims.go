@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -31,6 +32,7 @@ func (f *feed) isLive(ctx context.Context, p *page, at time.Time) (bool, error) 
 	select {
 	case t.lock <- struct{}{}:
 		defer func() { <-t.lock }()
+		wakeup.Yield(ctx)
 	case <-ctx.Done():
 		return false, context.Cause(ctx)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -254,6 +255,7 @@ func (f *follower) awaitClosed(ctx context.Context, ch <-chan struct{}) error {
 	for {
 		select {
 		case <-ch:
+			wakeup.Yield(ctx)
 			return nil
 		case <-time.After(time.Until(f.heartbeatAt())):
 			if err := f.heartbeat(); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -57,7 +58,7 @@ func (f *feed) liveFrom(ctx context.Context, origin liveOrigin, fill func(contex
 		if l != nil {
 			l.stop()
 		}
-		l = f.startLive(origin, fill)
+		l = f.startLive(wakeup.Of(ctx), origin, fill)
 	}
 	f.cache.mu.Unlock()
 	select {
@@ -65,6 +66,7 @@ func (f *feed) liveFrom(ctx context.Context, origin liveOrigin, fill func(contex
 	case <-ctx.Done():
 	case <-time.After(time.Until(l.began.Add(liveRetry))):
 	}
+	wakeup.Yield(ctx)
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
 	if l.term == 0 || l.ended {
@@ -73,8 +75,8 @@ func (f *feed) liveFrom(ctx context.Context, origin liveOrigin, fill func(contex
 	return l
 }
 
-func (f *feed) startLive(origin liveOrigin, fill func(context.Context, *live)) *live {
-	ctx, stop := context.WithCancel(f.open)
+func (f *feed) startLive(task wakeup.Task, origin liveOrigin, fill func(context.Context, *live)) *live {
+	ctx, stop := context.WithCancel(task.Start(f.open, "live"))
 	l := &live{liveOrigin: origin, feed: f, began: time.Now(), stop: stop, started: make(chan struct{}), changed: make(chan struct{})}
 	f.live = l
 	f.running.Go(func() {

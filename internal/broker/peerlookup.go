@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -53,6 +54,7 @@ func (p *peers) owner(ctx context.Context, c segment.Chain, maxAge time.Duration
 		l, _ := p.startLookup(ctx, lookupTime)
 		select {
 		case <-l.done:
+			wakeup.Yield(ctx)
 		case <-time.After(lookupGrace - time.Since(l.began)):
 		}
 	default:
@@ -67,6 +69,7 @@ func (p *peers) recentOwner(ctx context.Context, c segment.Chain) string {
 		l, _ := p.startLookup(ctx, lookupTime)
 		select {
 		case <-l.done:
+			wakeup.Yield(ctx)
 		case <-ctx.Done():
 		}
 	}
@@ -84,6 +87,7 @@ func (p *peers) awaitLookup(ctx context.Context, limit time.Duration) error {
 		l, started := p.startLookup(ctx, limit)
 		select {
 		case <-l.done:
+			wakeup.Yield(ctx)
 			if started || again {
 				return l.err
 			}
@@ -174,6 +178,7 @@ func (p *peers) silent(ctx context.Context, owner string) (silent bool) {
 	})
 	if first != nil {
 		<-first // within probeTime
+		wakeup.Yield(ctx)
 		peer.locked(func() { silent = peer.silent })
 	}
 	return silent

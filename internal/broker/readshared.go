@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -46,6 +47,7 @@ func (r *streamRead) readShared(ctx context.Context, ref *catalog.Ref, start seg
 	}
 	select {
 	case <-entry.ready:
+		wakeup.Yield(ctx)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

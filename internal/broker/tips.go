@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -104,6 +105,7 @@ func (t *tips) get(ctx context.Context, key string, after int64, query func(cont
 		t.mu.Unlock()
 		select {
 		case <-p.done:
+			wakeup.Yield(ctx)
 			return p.tips[key], p.err
 		case <-ctx.Done():
 			return tip{}, context.Cause(ctx)

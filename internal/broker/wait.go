@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -112,6 +113,7 @@ func (w waitingPull) watchCatalog(ctx context.Context) (await func() bool, relea
 			case <-ctx.Done():
 				return false
 			}
+			wakeup.Yield(ctx)
 		}
 	}, func() { mirrored.close(); releaseTip() }
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -106,6 +107,7 @@ func (s *subscription) wait(ctx context.Context) (from, next segment.Seq, ok boo
 	case <-s.watcher.done:
 	case <-ctx.Done():
 	}
+	wakeup.Yield(ctx)
 	s.all.mu.Lock()
 	defer s.all.mu.Unlock()
 	from, next = cmp.Or(s.from, s.watcher.next), s.watcher.next

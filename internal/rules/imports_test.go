@@ -81,7 +81,7 @@ func TestImportTable(t *testing.T) {
 			if target == "internal/stall" && (dir == "objstore" || slices.Contains(allowed, "objstore")) {
 				continue
 			}
-			if dir == "localtier" && (target == "internal/assign" || target == "internal/stranded") {
+			if dir == "localtier" && (target == "internal/assign" || target == "internal/stranded" || target == "internal/wakeup") {
 				continue
 			}
 			if target == "internal/namespace" && dir == "segment" {

@@ -47,12 +47,16 @@ func TestBrokers(t *testing.T) {
 	}
 }
 
-// TestOneSeedOneRunWithBrokers is TestOneSeedOneRun with the network.
+// TestOneSeedOneRunWithBrokers is TestOneSeedOneRun with the network. Every third seed also runs with mirroring.
 func TestOneSeedOneRunWithBrokers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs seeds twice")
 	}
 	for n := range uint64(max(*replays, 3)) {
-		t.Run(fmt.Sprint(*from+n), func(t *testing.T) { replay(t, sim.Default(*from+n).WithBrokers()) })
+		cfg := sim.Default(*from + n).WithBrokers()
+		t.Run(fmt.Sprint(cfg.Seed), func(t *testing.T) { replay(t, cfg) })
+		if cfg.Seed%3 == 0 {
+			t.Run(fmt.Sprint(cfg.Seed, " mirrored"), func(t *testing.T) { replay(t, cfg.WithMirror()) })
+		}
 	}
 }

@@ -24,10 +24,10 @@ func (p *process) serve(ctx context.Context, w *localtier.Writer, t catalog.Topo
 	for i := range clients {
 		n := p.served*clients + i
 		c := &client{p: p, w: w, rng: p.rand("client", n), name: fmt.Sprintf("%s-%d-%d", p.name, p.life, n)}
-		p.done.Go(func() { c.run(ctx) })
+		p.done.Go(func() { c.run(named(ctx, c.name)) })
 	}
 	rng := p.rand("consumer", p.served)
-	p.done.Go(func() { p.consume(ctx, w, t, rng) })
+	p.done.Go(func() { p.consume(named(ctx, "consumer"), w, t, rng) })
 	p.watch(ctx, w)
 	end()
 	p.done.Wait()

@@ -28,10 +28,14 @@
 // two runs of a seed are the bytes of some UUIDs, and nothing depends on them.
 // TestOneSeedOneRun holds it to that, trace and coverage.
 //
+// Where the order does matter, as between the waiters of one broadcast, the product calls
+// wakeup.Yield after its wait. The scheduler resumes those goroutines one at a time, ordered by
+// their task's name and their stack, before it takes the next step.
+//
 //	config.go        Config, Default, Hooks
 //	sim.go           Run: build, start, schedule, stop, settle
 //	sched.go         park, schedule, perform; rest.go what is parked once all is at rest
-//	stack.go         who calls
+//	stack.go         who calls; wakeups.go the order of goroutines that wake together
 //	fate.go          what becomes of a call
 //	buckets.go       the set of one bucket or two; storestep.go their requests as steps
 //	catalogstep.go   the catalog's verbs as steps

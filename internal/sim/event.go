@@ -34,8 +34,7 @@ func (s *Sim) between(low, high time.Duration) time.Duration {
 
 // event lets what is due happen; it says whether something was.
 func (s *Sim) event() bool {
-	s.powerCuts()
-	if s.recover() {
+	if s.powerCuts() || s.recover() {
 		return true
 	}
 	if len(s.events) == 0 || time.Now().Before(s.events[0].at) {
@@ -47,12 +46,13 @@ func (s *Sim) event() bool {
 	return true
 }
 
-// powerCuts ends the processes whose disks went off.
-func (s *Sim) powerCuts() {
+// powerCuts ends the processes whose disks went off, and reports whether there were any.
+func (s *Sim) powerCuts() (killed bool) {
 	for _, name := range sortedKeys(s.processes) {
 		p := s.processes[name]
 		if p.machine != nil && p.alive() && p.machine.powerGone() {
 			s.kill(p, "the power went")
+			killed = true
 		}
 		switch {
 		case p.over():
@@ -61,6 +61,7 @@ func (s *Sim) powerCuts() {
 			s.restart(p)
 		}
 	}
+	return killed
 }
 
 // restart draws when a dead process comes back, and what its machine has by then.

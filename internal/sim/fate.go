@@ -48,6 +48,8 @@ type fate struct {
 	kind Fault
 	arg  uint64 // how short, which keys
 	ask  time.Duration
+	// shared means that other calls have this fate in the same step.
+	shared bool
 }
 
 // Rates are chances in a thousand steps.

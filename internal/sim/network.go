@@ -104,7 +104,10 @@ type received struct {
 func (c *conn) send(r *http.Request) {
 	to := c.to.p
 	arrival := &call{p: to, what: stepRequest, key: c.from.name + " " + c.key, mutates: true}
-	arrival.apply = func(fate) {
+	arrival.apply = func(f fate) {
+		if f.kind != FaultNone { // before the handler can respond
+			c.transmit(received{err: errConnReset})
+		}
 		// Requests that wait for one owner lookup wake together and race to start the next.
 		// A writer therefore routes one request at a time.
 		routes := c.from.machine == nil && !r.URL.Query().Has("follow")
@@ -112,16 +115,17 @@ func (c *conn) send(r *http.Request) {
 			c.transmit(received{err: errConnReset})
 			return
 		}
-		to.sim.running.Go(func() { c.serve(r, routes) })
+		ctx := named(to.ctx, "request "+strconv.Itoa(to.sim.stepCount()))
+		to.sim.running.Go(func() { c.serve(ctx, r, routes) })
 	}
 	if to.sim.park(context.Background(), arrival).kind != FaultNone {
 		c.transmit(received{err: errConnReset})
 	}
 }
 
-func (c *conn) serve(r *http.Request, routes bool) {
+func (c *conn) serve(ctx context.Context, r *http.Request, routes bool) {
 	to := c.to.p
-	ctx, cancel := context.WithCancel(to.ctx)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	to.sim.running.Go(func() {
 		select {
@@ -185,7 +189,7 @@ func (c *conn) receive() error {
 	case <-c.ctx.Done():
 	case <-c.from.ctx.Done():
 	}
-	f := c.from.sim.park(context.Background(), &call{p: c.from, what: stepResponse, key: c.to.p.name + " " + c.key, apply: func(fate) {}})
+	f := c.from.sim.park(context.WithoutCancel(c.ctx), &call{p: c.from, what: stepResponse, key: c.to.p.name + " " + c.key, apply: func(fate) {}})
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {

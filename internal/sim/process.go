@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/journal"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -62,7 +63,7 @@ type process struct {
 func (s *Sim) newProcess(name string) (*process, error) {
 	s.lives[name]++
 	p := &process{sim: s, name: name, life: s.lives[name], readEra: len(s.back.former), counts: map[string]int{}, uuids: map[string]int{}}
-	p.ctx, p.end = context.WithCancel(context.Background())
+	p.ctx, p.end = context.WithCancel(wakeup.Task{Await: p.yield}.Start(context.Background(), name))
 	var set objstore.Set
 	for _, b := range s.buckets {
 		store, err := newStore(p, b)

@@ -54,8 +54,11 @@ func (s *Sim) expired(calls []*call) *call {
 }
 
 // look sees what is parked, now that all is at rest, and lets those calls go that were
-// never made.
+// never made. Goroutines that have yielded run first.
 func (s *Sim) look() (unmade bool) {
+	if s.resumeNext() {
+		return true
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.parked = slices.DeleteFunc(s.parked, func(c *call) bool {

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 )
@@ -97,6 +98,9 @@ func (s *Sim) park(ctx context.Context, c *call) fate {
 	for done := ctx.Done(); ; {
 		select {
 		case f := <-c.fate:
+			if f.shared {
+				wakeup.Yield(ctx)
+			}
 			if f.kind != askSite {
 				return f
 			}
@@ -153,10 +157,7 @@ func (s *Sim) schedule() {
 			s.applyLate(s.rng.IntN(len(s.late)))
 		default:
 			c := calls[s.rng.IntN(len(calls))]
-			f := s.fateOf(c)
-			for _, twin := range twins(c, calls) {
-				s.decide(twin, f)
-			}
+			s.decideAll(twins(c, calls), s.fateOf(c))
 		}
 	}
 }
@@ -188,9 +189,7 @@ func (s *Sim) calmly(do func() error) error {
 			if s.cfg.script != nil && s.away(calls[0]) {
 				f.kind = FaultAway
 			}
-			for _, twin := range twins(calls[0], calls) {
-				s.decide(twin, f)
-			}
+			s.decideAll(twins(calls[0], calls), f)
 			continue
 		}
 		select {
@@ -198,6 +197,14 @@ func (s *Sim) calmly(do func() error) error {
 		case <-over:
 			return err
 		}
+	}
+}
+
+// decideAll gives twins one fate. Their callers then continue one after the other.
+func (s *Sim) decideAll(twins []*call, f fate) {
+	f.shared = len(twins) > 1
+	for _, c := range twins {
+		s.decide(c, f)
 	}
 }
 
@@ -277,7 +284,12 @@ func (s *Sim) idle() {
 	if wake := s.nextWaking(); wake > 0 {
 		d = min(d, wake)
 	}
-	t := time.NewTimer(max(d, time.Nanosecond))
+	s.sleep(max(d, time.Nanosecond))
+}
+
+// sleep returns early if a goroutine needs the scheduler.
+func (s *Sim) sleep(d time.Duration) {
+	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-s.wake:
@@ -302,5 +314,9 @@ func (s *Sim) wait(d time.Duration) {
 	s.mu.Lock()
 	s.steps++
 	s.mu.Unlock()
-	time.Sleep(d + time.Nanosecond)
+	for end := time.Now().Add(d + time.Nanosecond); time.Now().Before(end); synctest.Wait() {
+		if !s.resumeNext() {
+			s.sleep(time.Until(end))
+		}
+	}
 }

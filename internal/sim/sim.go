@@ -35,6 +35,7 @@ type Sim struct {
 	arrivals    int // calls that have parked
 	parked      []*call
 	late        []*call
+	yielders    []yielder
 	doomed      []*process
 	bill        bill
 	direct      bool // calls happen at once: the faults are over
@@ -211,6 +212,12 @@ func (s *Sim) setDirect(on bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.direct = on
+}
+
+func (s *Sim) stepCount() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.steps
 }
 
 func (s *Sim) isDirect() bool {

@@ -1,0 +1,35 @@
+package wakeup
+
+import "context"
+
+// Task identifies a goroutine, or a group of them, to the simulator. The zero value does nothing.
+type Task struct {
+	// Name is the same in every run of a seed.
+	Name string
+	// Await returns when it is the calling goroutine's turn.
+	Await func(name string)
+}
+
+type taskKey struct{}
+
+// Of returns the task of a context.
+func Of(ctx context.Context) Task {
+	t, _ := ctx.Value(taskKey{}).(Task)
+	return t
+}
+
+// Start returns a context for a part of the task. The name distinguishes it from the other parts.
+func (t Task) Start(ctx context.Context, name string) context.Context {
+	if t.Await == nil {
+		return ctx
+	}
+	t.Name += "/" + name
+	return context.WithValue(ctx, taskKey{}, t)
+}
+
+// Yield waits for the calling goroutine's turn. The caller must not hold a mutex.
+func Yield(ctx context.Context) {
+	if t := Of(ctx); t.Await != nil {
+		t.Await(t.Name)
+	}
+}
