@@ -55,3 +55,25 @@ func groupEvents(d *rowformat.Decoder, body []byte, held *room) (appends []strea
 	}
 	return appends, held.grow(held.held + int64(len(appends))*broker.AppendOverhead)
 }
+
+// failEvents responds with one stream's error, because shippers take every 2xx status for an
+// acknowledgement. It prefers an error that makes them retry.
+func failEvents(w http.ResponseWriter, results []appendResult) {
+	var p problem
+	failed := 0
+	for _, res := range results {
+		if res.Error == nil {
+			continue
+		}
+		if failed++; res.Error.Status > p.Status {
+			p = *res.Error
+		}
+	}
+	p.NotApplied = p.NotApplied && len(results) == 1
+	p.Detail = fmt.Sprintf("%d of %d streams failed, and the events of the others are stored; a retry with the same %s does not repeat them. Stream %q: %s",
+		failed, len(results), idempotencyHeader, p.Stream, p.Detail)
+	if p.Status == http.StatusServiceUnavailable || p.Status == http.StatusInsufficientStorage {
+		w.Header().Set("Retry-After", "1")
+	}
+	writeProblem(w, p)
+}

@@ -67,7 +67,7 @@ func TestKeyFieldIsForwardedAndSafeToRetry(t *testing.T) {
 	b.dropResponse.Store(true)
 	a.expect("POST /v1/rows?key_field=k", body, 200, there, idempotencyHeader, "once")
 	b.expect("POST /v1/rows?key_field=k", body, 200, `"repeated":true`, idempotencyHeader, "once")
-	a.expect("POST /v1/rows?key_field=k", body+fmt.Sprintf(`{"k":%q}`, there), 207, fmt.Sprintf(`"stream":%q,"request_id"`, there), idempotencyHeader, "once")
+	a.expect("POST /v1/rows?key_field=k", body+fmt.Sprintf(`{"k":%q}`, there), 409, fmt.Sprintf(`"stream":%q`, there), idempotencyHeader, "once")
 	if got, err := readPrefix(t, a.served, url.Values{"prefix": {"e"}}); err != nil || len(got[here]) != 1 || len(got[there]) != 1 {
 		t.Errorf("stored %v: %v", got, err)
 	}

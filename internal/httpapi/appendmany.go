@@ -55,6 +55,10 @@ func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 	}
+	if status != http.StatusOK && r.URL.Query().Has("key_field") {
+		failEvents(w, results)
+		return
+	}
 	reply(w, status, appendResults{Shards: session.Shards(), Results: results})
 }
 

@@ -885,7 +885,7 @@ components:
       schema: {type: string}
   responses:
     appendResults:
-      description: One result per append, in request order. The status is 207 if any is an error.
+      description: One result per append, in request order. The status is 207 if any is an error, except with key_field, where the request then fails.
       headers:
         X-Request-Id: {$ref: "#/components/headers/requestId"}
         Strandline-Assumed-Zone: {$ref: "#/components/headers/assumedZone"}

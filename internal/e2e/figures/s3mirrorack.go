@@ -54,7 +54,6 @@ func runPaced(ctx context.Context, loops ...*paced) error {
 	return g.Wait()
 }
 
-
 // scattered moves each call to a random moment within its interval. A call is much faster just
 // after another has woken the cores and the disk, so no loop may always follow another.
 func scattered(calls, perSecond int) []time.Duration {
