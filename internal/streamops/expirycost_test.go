@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/tiertest"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -34,6 +35,47 @@ func TestExpiryTrimsOnlyStreamsThatLoseARow(t *testing.T) {
 			w.classes = nil
 		}
 		w.Clock.Advance(day)
+	}
+}
+
+func TestExpirySparesALargeIdleStream(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	days := []int{1, 0, 1, 0, 1, 0, 200, 0, 200, 0, 1} // rows of the large stream
+	for _, rows := range days {
+		writes := []tiertest.Write{{Stream: "other", Rows: 1, Size: 16}}
+		if rows > 0 {
+			writes = append(writes, tiertest.Write{Stream: "large", Rows: rows, Size: 4096})
+		}
+		w.Slot(writes...)
+		w.Clock.Advance(day)
+	}
+	w.Settle(1 << 10)
+	plan, err := w.Catalog.Plan(w.ctx, catalog.PlanRequest{Stream: "large"})
+	if w.ok(err); len(plan.Refs) != 1 || plan.Refs[0].Chunks < 2 {
+		t.Fatalf("want one ref with several chunks: %+v", plan.Refs)
+	}
+	w.rule("large", time.Duration(len(days))*day)
+	left := w.seqsFrom("large", segment.Pos{})
+	for i, rows := range days {
+		if trims, err := w.Expire(w.ctx, context.Cause); err != nil || trims != min(rows, 1) {
+			t.Errorf("day %d: %d trims (%v) for %d rows", i, trims, err, rows)
+		}
+		left = left[rows:]
+		w.wantRows("large", left...)
+		w.Clock.Advance(day)
+	}
+}
+
+func TestJoinRunsKeepsEveryRowAndTheLongestGaps(t *testing.T) {
+	t.Parallel()
+	var runs []seqRun
+	for i := range segment.Seq(4 * maxRuns) {
+		runs = append(runs, seqRun{i * i * 2, i * i * 2}) // the gaps grow
+	}
+	open := len(runs) - maxRuns + 1
+	if got, want := joinRuns(runs), append([]seqRun{{0, runs[open-1].last}}, runs[open:]...); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

@@ -26,7 +26,8 @@ type Manager struct {
 	reader  *coldload.Reader
 
 	epochs atomic.Pointer[[]catalog.Topology] // cached for their shard counts, which never change
-	seqs   seqCache
+	chunks listCache[refID, segment.Chunk]
+	runs   listCache[chunkID, seqRun]
 }
 
 // New returns a Manager. Rules and expiry work with a nil reader.
