@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -18,6 +21,8 @@ const (
 	journalBatch = 1000
 	// journalTries bounds the race of auditors over one number.
 	journalTries = 16
+	// journalChains write their records at once, so that a pass does not wait for one PUT per shard.
+	journalChains = 16
 )
 
 // journal writes the trims of streams into the buckets of their chains, before
@@ -39,15 +44,24 @@ func (w *Walker) journal(ctx context.Context, streams []catalog.Stream) map[int6
 	chains := slices.SortedFunc(maps.Keys(byChain), func(a, b segment.Chain) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
 	})
+	var mu sync.Mutex // failed
+	var g errgroup.Group
+	g.SetLimit(journalChains)
 	for _, chain := range chains {
-		for batch := range slices.Chunk(byChain[chain], journalBatch) {
-			if err := w.journalBatch(ctx, chain, topologies, batch); err != nil {
-				for _, s := range batch {
-					failed[s.ID] = fmt.Errorf("journal trim of %q: %w", s.Name, err)
+		g.Go(func() error {
+			for batch := range slices.Chunk(byChain[chain], journalBatch) {
+				if err := w.journalBatch(ctx, chain, topologies, batch); err != nil {
+					mu.Lock()
+					for _, s := range batch {
+						failed[s.ID] = fmt.Errorf("journal trim of %q: %w", s.Name, err)
+					}
+					mu.Unlock()
 				}
 			}
-		}
+			return nil
+		})
 	}
+	_ = g.Wait() // the errors are in failed
 	return failed
 }
 
