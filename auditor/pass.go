@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/orphan"
 )
 
 const (
@@ -21,6 +22,8 @@ const (
 	// maxMet is how often a marker at one version may come up in one Once without
 	// anything being done about it.
 	maxMet = 3
+	// maxCounted bounds the markers that are counted. A spin repeats one batch, so a reset only delays its detection.
+	maxCounted = 16 * orphan.BatchMax
 )
 
 // pass runs one duty once: guard, run, account. Its error is in the ledger too.
@@ -120,6 +123,9 @@ func (a *Auditor) takeUpTo(ctx context.Context, d catalog.Duty, limit int) ([]ca
 func (a *Auditor) meet(m catalog.MarkerRef) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if len(a.met) >= maxCounted {
+		clear(a.met)
+	}
 	a.met[m]++
 	return a.met[m] <= maxMet
 }
