@@ -31,7 +31,8 @@ type drainer interface {
 func (a *Auditor) runGC(ctx context.Context) (int, error) {
 	var errs []error
 	if !a.restsFrom(&a.reviewed, reviewEvery) {
-		errs = append(errs, a.applyShorterGrace(ctx), a.reviewRecords(ctx), a.scanIfDue(ctx))
+		wanted := a.scanWanted.Swap(false)
+		errs = append(errs, a.applyShorterGrace(ctx), a.reviewRecords(ctx), a.forgetIfDue(ctx, wanted), a.scanIfDue(ctx, wanted))
 		a.stalls.result(task{catalog.DutyGC, reviewTask}, errors.Join(errs...))
 	}
 	worked := 0

@@ -2,6 +2,7 @@ package auditor_test
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -237,11 +238,18 @@ func TestExplainAndFsckReportTheDeadline(t *testing.T) {
 	if report.Dead != dead || dead.Objects != 2 {
 		t.Errorf("fsck reports %+v, the auditor %+v", report.Dead, dead)
 	}
+	x.Slot(audittest.Write{Stream: "gone", Rows: 1, Size: 256}) // the purge keeps a name that is in use again
 	e.purge("gone")
 	e.audit(auditor.Config{})
 	row, err = explainer.Row(x.Ctx(), question)
 	x.Must(err)
 	if len(row.Row.Remains) > 0 {
 		t.Errorf("after the purge:\n%s", row.Text())
+	}
+	e.remove()
+	e.purge("gone")
+	e.audit(auditor.Config{})
+	if _, err = explainer.Row(x.Ctx(), question); !errors.Is(err, check.ErrNothing) || len(e.holders()) > 0 {
+		t.Errorf("after the name was purged: %v, rows in %v", err, e.holders())
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/segment"
@@ -28,11 +30,19 @@ const (
 	slotSamples = 32
 )
 
-// scanIfDue runs the scan once per day, or per GCMaxAge if that is shorter, across all
-// auditors. The one that scanned keeps the lease until the next scan is due.
-func (a *Auditor) scanIfDue(ctx context.Context) error {
+// scanIfDue runs the scan once per day, or per GCMaxAge if that is shorter.
+func (a *Auditor) scanIfDue(ctx context.Context, wanted bool) error {
 	every := min(max(a.cfg.GCMaxAge, reviewEvery), DefaultSweepEvery)
-	holder := catalog.Holder{Duty: catalog.DutyDeadBytes, ID: "scan " + every.String(), Owner: fmt.Sprintf("%s/%d", a.ID, a.Clock().UnixNano())}
+	if err := a.periodically(ctx, "scan", every, wanted, a.scanDead); err != nil {
+		return fmt.Errorf("scan for dead bytes: %w", err)
+	}
+	return nil
+}
+
+// periodically runs a job at an interval across all auditors, or now if it is wanted. The one that
+// ran it keeps the lease until it is due again.
+func (a *Auditor) periodically(ctx context.Context, name string, every time.Duration, wanted bool, job func(ctx context.Context, renew func() error) error) error {
+	holder := catalog.Holder{Duty: catalog.DutyDeadBytes, ID: name + " " + every.String(), Owner: a.uniqueOwner()}
 	hold := func(d time.Duration) (bool, error) {
 		err := a.Catalog.LeaseDuty(ctx, holder, d)
 		if errors.Is(err, catalog.ErrConflict) {
@@ -40,19 +50,22 @@ func (a *Auditor) scanIfDue(ctx context.Context) error {
 		}
 		return err == nil, err
 	}
-	if mine, err := hold(a.cfg.Lease); err != nil || !a.scanWanted.Swap(false) && !mine {
+	if mine, err := hold(a.cfg.Lease); err != nil || !wanted && !mine {
 		return err
 	}
-	err := a.scanDead(ctx, func() error {
-		_, err := hold(a.cfg.Lease) // two scans at once are harmless
+	err := job(ctx, func() error {
+		_, err := hold(a.cfg.Lease) // two runs at once are harmless
 		return err
 	})
 	if err != nil {
-		every, err = min(every, scanRetry), fmt.Errorf("scan for dead bytes: %w", err)
+		every = min(every, scanRetry)
 	}
 	_, holdErr := hold(every)
 	return cmp.Or(err, holdErr)
 }
+
+// uniqueOwner is the owner of a lease that this auditor must also wait for.
+func (a *Auditor) uniqueOwner() string { return fmt.Sprintf("%s/%d", a.ID, a.Clock().UnixNano()) }
 
 func (a *Auditor) scanDead(ctx context.Context, renew func() error) error {
 	liveFrom := map[string]segment.Pos{}
@@ -87,6 +100,14 @@ func (a *Auditor) allDeletions(ctx context.Context, liveFrom map[string]segment.
 		if rows[i].WatermarkSeq > 0 {
 			spans[rows[i].Chain] = []deadSpan{{last: rows[i].WatermarkSeq}}
 		}
+	}
+	// An upload that arrived late may hold rows of a forgotten stream.
+	horizon, err := forgotten.Load(ctx, statetable.Of(a.Catalog))
+	if err != nil {
+		return nil, err
+	}
+	for c, last := range horizon.Lasts() {
+		spans[c] = append(spans[c], deadSpan{last: last})
 	}
 	for l, after := a.newLocator(), ""; ; {
 		page, err := a.Catalog.Streams(ctx, after, scanPage)

@@ -142,6 +142,17 @@ func (p *purge) resolve(ctx context.Context, m catalog.Marker, name string) erro
 	if err := p.Catalog.Resolve(ctx, m.MarkerRef); err != nil || !p.keyLists {
 		return err
 	}
-	_, err := statetable.Writable(p.Catalog).UpdateState(ctx, catalog.StateChange{Key: statetable.Purge + name, Delete: true, Expect: catalog.AnyVersion})
+	return p.dropKeyLists(ctx, []string{name})
+}
+
+func (a *Auditor) dropKeyLists(ctx context.Context, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	changes := make([]catalog.StateChange, len(names))
+	for i, name := range names {
+		changes[i] = catalog.StateChange{Key: statetable.Purge + name, Delete: true, Expect: catalog.AnyVersion}
+	}
+	_, err := statetable.Writable(a.Catalog).UpdateState(ctx, changes...)
 	return err
 }

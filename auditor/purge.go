@@ -3,12 +3,16 @@ package auditor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/segment"
 )
@@ -19,9 +23,12 @@ import (
 // is found.
 type purge struct {
 	*Auditor
-	liveFrom map[string]segment.Pos
-	prefixes map[string][]string // key prefix -> streams that may have rows under it
-	keyLists bool                // the streams have purgeKeys records
+	liveFrom   map[string]segment.Pos
+	streams    map[string]catalog.Stream
+	prefixes   map[string][]string // key prefix -> streams that may have rows under it
+	spans      map[segment.Chain][]deadSpan
+	firstSlots map[segment.Chain]segment.Seq // where each chain's stored slots begin
+	keyLists   bool                          // the streams have purgeKeys records
 
 	mu      sync.Mutex
 	pending map[string]bool // streams whose rows may still be stored
@@ -38,11 +45,17 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	p := &purge{Auditor: a, liveFrom: map[string]segment.Pos{}, prefixes: map[string][]string{}, pending: map[string]bool{}, failed: map[string]error{}}
+	p := &purge{Auditor: a, liveFrom: map[string]segment.Pos{}, streams: map[string]catalog.Stream{}, prefixes: map[string][]string{}, pending: map[string]bool{}, failed: map[string]error{}}
+	p.spans, p.firstSlots = map[segment.Chain][]deadSpan{}, map[segment.Chain]segment.Seq{}
 	names, errs, l := make([]string, len(markers)), make([]error, len(markers)), a.newLocator()
 	for i, m := range markers {
 		a.unmeet(m.MarkerRef) // it is polled until the rows are deleted
 		names[i], errs[i] = p.add(ctx, l, m)
+	}
+	if _, err := p.recordSlots(ctx, p.spans, true); err != nil {
+		for name := range p.liveFrom {
+			p.failed[name] = err
+		}
 	}
 	p.checkMirrorKeys(ctx, grace)
 	for _, prefix := range slices.Sorted(maps.Keys(p.prefixes)) {
@@ -53,30 +66,78 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 	}
 	// After the search, so that the result covers every delete that the search relies on.
 	caveats, kept := a.checkVersioning(ctx)
-	var done []string
+	var polled, searched []int
+	var streams []catalog.Stream
 	for i, m := range markers {
 		switch err := cmp.Or(errs[i], p.failed[names[i]]); {
 		case err != nil:
 			a.putBack(ctx, m, err)
 		case p.pending[names[i]]:
-			a.settleFate(ctx, m, a.leave(ctx, m, grace))
+			polled = append(polled, i)
 		case kept != nil:
 			a.putBack(ctx, m, kept)
-		case a.settleFate(ctx, m, p.resolve(ctx, m, names[i])):
-			done = append(done, names[i])
+		default:
+			if searched = append(searched, i); names[i] != "" {
+				streams = append(streams, p.streams[names[i]])
+			}
+		}
+	}
+	a.settleAll(ctx, markers, polled, func(i int) error { return a.leave(ctx, markers[i], grace) })
+	if len(searched) == 0 {
+		return 0, nil
+	}
+	var done []string
+	switch erased, err := p.forgetPurged(ctx, streams); {
+	case errors.Is(err, forgotten.ErrOlderProcess):
+		a.Logger.Warn("purged rows are deleted, but the purge stays pending", "reason", err)
+		for _, i := range searched {
+			a.postpone(ctx, markers[i], waiting(err))
+		}
+	case err != nil:
+		a.settleAll(ctx, markers, searched, func(int) error { return err })
+	case !erased:
+		a.settleAll(ctx, markers, searched, func(i int) error { return a.leave(ctx, markers[i], eraseEvery(grace)) })
+	default:
+		for _, i := range a.settleAll(ctx, markers, searched, func(i int) error { return p.resolve(ctx, markers[i], names[i]) }) {
+			done = append(done, cmp.Or(names[i], purgedName))
 		}
 	}
 	a.ledger.count(string(catalog.DutyGC), "streams purged", len(done))
 	return len(done), a.reportPurged(ctx, done, caveats)
 }
 
-// add includes a marker's stream in the search, and makes its slots due.
+// settleAll runs a step for some markers, a few at once so that the catalog can group their
+// commits. It returns those for which it succeeded.
+func (a *Auditor) settleAll(ctx context.Context, markers []catalog.Marker, which []int, step func(i int) error) (done []int) {
+	errs := make([]error, len(markers))
+	var g errgroup.Group
+	g.SetLimit(a.cfg.Concurrency)
+	for _, i := range which {
+		g.Go(func() error {
+			errs[i] = step(i)
+			return nil
+		})
+	}
+	_ = g.Wait() // the errors are in errs
+	for _, i := range which {
+		if a.settleFate(ctx, markers[i], errs[i]) {
+			done = append(done, i)
+		}
+	}
+	return done
+}
+
+// add includes a marker's stream in the search. The name is empty if the stream
+// is forgotten, and the purge only waits for the name to be erased.
 func (p *purge) add(ctx context.Context, l *locator, m catalog.Marker) (name string, err error) {
 	id, err := catalog.ParseStreamID(m.ID)
 	if err != nil {
 		return "", err
 	}
 	page, err := p.Catalog.WalkStream(ctx, id, 1)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return "", nil
+	}
 	if err != nil {
 		return "", err
 	}
@@ -84,14 +145,43 @@ func (p *purge) add(ctx context.Context, l *locator, m catalog.Marker) (name str
 	if err := l.addSpans(ctx, spans, []catalog.Stream{s}); err != nil {
 		return "", err
 	}
-	p.liveFrom[s.Name] = s.LiveFrom
-	p.prefixes[segment.StreamPrefix(s.Name)] = []string{s.Name}
-	for c := range spans {
-		prefix := segment.PackChainPrefix(c)
-		p.prefixes[prefix] = append(p.prefixes[prefix], s.Name)
+	tearingDown, err := p.hasMarker(ctx, catalog.DutyTeardown, m.ID)
+	if err != nil {
+		return "", err
 	}
-	p.pending[s.Name], err = p.recordSlots(ctx, spans, true)
-	return s.Name, err
+	p.liveFrom[s.Name], p.streams[s.Name] = s.LiveFrom, s
+	p.prefixes[segment.StreamPrefix(s.Name)] = []string{s.Name}
+	p.pending[s.Name] = tearingDown && s.Last.Less(s.LiveFrom) // its teardown would record the name again
+	for _, c := range slices.SortedFunc(maps.Keys(spans), byEpoch) {
+		prefix := segment.PackChainPrefix(c)
+		p.prefixes[prefix], p.spans[c] = append(p.prefixes[prefix], s.Name), append(p.spans[c], spans[c]...)
+		first, err := p.firstSlot(ctx, c)
+		if err != nil {
+			return s.Name, err
+		}
+		p.pending[s.Name] = p.pending[s.Name] || spans[c][0].last >= first
+	}
+	return s.Name, nil
+}
+
+// firstSlot returns the first seq of a chain's stored slots, or its next seq if it has none.
+func (p *purge) firstSlot(ctx context.Context, c segment.Chain) (segment.Seq, error) {
+	if first, ok := p.firstSlots[c]; ok {
+		return first, nil
+	}
+	row, err := p.Catalog.Chain(ctx, c)
+	if err != nil {
+		return 0, err
+	}
+	slot, ok, err := p.slotFrom(ctx, c, row.Trimmed)
+	if err != nil {
+		return 0, err
+	}
+	if !ok {
+		slot.First = row.NextSeq
+	}
+	p.firstSlots[c] = slot.First
+	return slot.First, nil
 }
 
 // search checks the objects under a prefix. An object has an intent, then refs, then a

@@ -175,6 +175,10 @@ func (s *stress) read(ctx context.Context, t *testing.T, name string) {
 	s.mu.Lock()
 	rows, from := slices.Clone(s.rows[name]), s.trims[name]
 	s.mu.Unlock()
+	start, last := segment.Pos{}, rows[len(rows)-1]
+	if _, err := s.x.DB.Stream(ctx, name); errors.Is(err, catalog.ErrNotFound) {
+		start = segment.Pos{Epoch: 1, Seq: last} // a forgotten stream reports its rows as deleted
+	}
 	want := rows[:0]
 	for _, seq := range rows {
 		if seq >= from {
@@ -182,7 +186,7 @@ func (s *stress) read(ctx context.Context, t *testing.T, name string) {
 		}
 	}
 	var got []segment.Seq
-	for row, err := range r.Rows(ctx, name, segment.Pos{}, segment.Pos{}) {
+	for row, err := range r.Rows(ctx, name, start, segment.Pos{}) {
 		if err != nil {
 			if !errors.Is(err, coldload.ErrDeleted) || len(want) > 0 {
 				t.Errorf("read %s: %v", name, err)

@@ -142,5 +142,5 @@ func (a *Auditor) reportPurged(ctx context.Context, streams, caveats []string) e
 	if len(streams) > 1 {
 		caveat = fmt.Sprintf("also for %d other streams: %s", len(streams)-1, caveat)
 	}
-	return a.Catalog.Audit(ctx, "purge-versions", streams[0], caveat)
+	return a.Catalog.Audit(ctx, "purge-versions", purgedName, caveat)
 }

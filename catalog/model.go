@@ -106,7 +106,7 @@ type SlotRow struct {
 	Void   bool
 }
 
-// Stream is one name for ever.
+// Stream is one name, until an auditor forgets it.
 type Stream struct {
 	ID       int64
 	Name     string

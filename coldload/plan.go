@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -19,9 +21,14 @@ type planned struct {
 // plan asks the catalog for the refs from a position on and checks them. first is
 // whether nothing was delivered yet: then an explicit from below live_from is the caller's mistake, later it
 // is a trim that overtook the reader; both are ErrTrimmed.
-func (r *Reader) plan(ctx context.Context, stream string, from, to segment.Pos) (planned, error) {
+func (r *Reader) plan(ctx context.Context, stream string, from, to segment.Pos, resumed bool) (planned, error) {
 	asked := r.cfg.Clock() // before the query: the plan is as old as its request
 	p, err := r.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, From: from, Limit: r.cfg.PlanRefs})
+	if resumed && (err == nil || errors.Is(err, catalog.ErrNotFound)) {
+		if err := r.checkGap(ctx, stream, from, &p, err == nil); err != nil {
+			return planned{}, err
+		}
+	}
 	if err != nil {
 		return planned{}, fmt.Errorf("plan stream %q from %s: %w", stream, from, err)
 	}
@@ -39,6 +46,19 @@ func (r *Reader) plan(ctx context.Context, stream string, from, to segment.Pos) 
 		p.Refs, p.More = refs, false // the next ref begins behind to
 	}
 	return planned{Plan: p, expires: asked.Add(p.TTL)}, nil
+}
+
+// checkGap refuses a position after which a forgotten stream of this name may have had rows.
+func (r *Reader) checkGap(ctx context.Context, stream string, from segment.Pos, p *catalog.Plan, exists bool) error {
+	kind := ErrTrimmed
+	if !exists {
+		p, kind = nil, ErrDeleted
+	}
+	next, err := forgotten.SkipGap(ctx, statetable.Of(r.catalog), stream, from, p)
+	if err != nil || next == from {
+		return err
+	}
+	return &ReadError{Stream: stream, At: from, First: next, Kind: kind, Err: forgotten.ErrGap}
 }
 
 // checkStart refuses a position that was given up. Of a stream that was deleted, and not

@@ -131,7 +131,7 @@ type reading struct {
 // what is not there, Replans times, are rows lost.
 func (rd *reading) run(ctx context.Context) error {
 	for {
-		p, err := rd.reader.plan(ctx, rd.stream, rd.next, rd.to)
+		p, err := rd.reader.plan(ctx, rd.stream, rd.next, rd.to, !rd.fromStart)
 		if rd.startMoved(err) {
 			continue
 		}
@@ -203,7 +203,7 @@ func (rd *reading) revalidate(ctx context.Context, next segment.Pos) error {
 	if !rd.reader.cfg.Clock().After(rd.plan.expires) {
 		return nil
 	}
-	p, err := rd.reader.plan(ctx, rd.stream, next, rd.to)
+	p, err := rd.reader.plan(ctx, rd.stream, next, rd.to, true)
 	if rd.trimmed = isTrimmed(err); rd.trimmed {
 		return errRefsChanged // the next plan reports it
 	}

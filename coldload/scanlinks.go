@@ -109,7 +109,10 @@ func (sc *scan) linkRefs(refs []catalog.Ref, open map[string]*link) (cleared int
 // linksOf plans one stream to the end of the chain, which fails at a hole.
 func (sc *scan) linksOf(ctx context.Context, stream string, from segment.Pos) error {
 	for {
-		p, err := sc.reader.plan(ctx, stream, from, sc.pos(noSeq))
+		p, err := sc.reader.plan(ctx, stream, from, sc.pos(noSeq), false)
+		if errors.Is(err, catalog.ErrNotFound) {
+			return nil // it was forgotten
+		}
 		var trimmed *ReadError
 		if isTrimmed(err) && errors.As(err, &trimmed) {
 			from = trimmed.First // a trim or a watermark has moved its start

@@ -9,7 +9,7 @@ import (
 )
 
 // catalogWith returns the catalog as a T, for a check that must not be skipped.
-func catalogWith[T any](ctx context.Context, c Catalog, method string) (T, error) {
+func catalogWith[T, C any](ctx context.Context, c C, method string) (T, error) {
 	t, ok, err := unwrap.As[T](ctx, c)
 	if err == nil && !ok {
 		err = fmt.Errorf("%w: Options.Catalog has no %s method; pass a complete catalog.Catalog", ErrInvalid, method)

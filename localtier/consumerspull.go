@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -103,7 +104,7 @@ func (s *shardLog) dropTrimmed(ctx context.Context, trims catalog.Trims, rows []
 	for i := range rows {
 		names[i] = rows[i].Stream
 	}
-	if err := trims.Load(ctx, streams, s.chain.Epoch, names); err != nil {
+	if err := forgotten.LoadTrims(ctx, trims, streams, segment.Pos{Epoch: s.chain.Epoch, Seq: rows[0].Seq}, names); err != nil {
 		return nil, fmt.Errorf("pull from chain %s: %w", s.chain, err)
 	}
 	return slices.DeleteFunc(rows, func(r ShardRow) bool { return r.Seq < trims[r.Stream] }), nil

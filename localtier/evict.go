@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/unwrap"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -116,10 +118,20 @@ func (w *Writer) deletedEnds(ctx context.Context) (map[segment.Shard]segment.Seq
 				ends[shard] = max(ends[shard], page[i].LiveFrom.Seq)
 			}
 		}
-		if err != nil || len(page) < pageSize {
+		if err != nil {
 			return ends, err
 		}
+		if len(page) < pageSize {
+			break
+		}
 	}
+	horizon, err := forgotten.Load(ctx, statetable.Of(w.opts.Catalog))
+	for c, last := range horizon.Lasts() {
+		if c.Epoch == w.opts.Topology.Epoch {
+			ends[c.Shard] = max(ends[c.Shard], last+1)
+		}
+	}
+	return ends, err
 }
 
 // evict unlinks the segments of condemned slots and all spare files. With HydrateAll it

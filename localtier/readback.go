@@ -7,7 +7,9 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/internal/slotread"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -70,11 +72,17 @@ func (s *shardLog) compareShared(ctx context.Context, epoch segment.Epoch, c *co
 	}
 	from, to := segment.Pos{Epoch: epoch, Seq: c.from}, segment.Pos{Epoch: epoch, Seq: c.last.Last}
 	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: c.q.stream, From: from, To: to, Limit: maxRefs})
-	if errors.Is(err, catalog.ErrNotFound) {
-		return nil // the append was to another stream
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return err
+	}
+	if len(plan.Refs) == 0 { // the append was to another stream, or to one that is forgotten
+		h, err := forgotten.Of(ctx, statetable.Of(s.catalog), c.q.stream)
+		if err != nil {
+			return err
+		}
+		if end := h.End(c.q.stream); plan.LiveFrom.Less(end) {
+			plan.LiveFrom = end
+		}
 	}
 	if to.Less(plan.LiveFrom) {
 		c.from = c.last.Last + 1

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/segment"
@@ -78,7 +79,35 @@ func deletedSince(ctx context.Context, cat streamLookup, stream string, fork seg
 	if err != nil {
 		return s, false, fmt.Errorf("check whether the stream was deleted: %w", err)
 	}
-	return s, fork.Less(s.LiveFrom) || deletion.Covers(fork, term), nil
+	if fork.Less(s.LiveFrom) || deletion.Covers(fork, term) {
+		return s, true, nil
+	}
+	horizon, err := horizonAt(ctx, cat, stream, fork)
+	if end := horizon.End(stream); s.LiveFrom.Less(end) {
+		s.LiveFrom = end
+	}
+	return s, fork.Less(s.LiveFrom) || horizon.Covers(stream, fork, term), err
+}
+
+// horizonAt returns the horizon of forgotten streams, unless a live row before the fork shows that
+// this stream was not forgotten since.
+func horizonAt(ctx context.Context, cat streamLookup, stream string, fork segment.Pos) (forgotten.Horizon, error) {
+	horizon, err := forgotten.Of(ctx, statetable.Of(cat), stream)
+	if err != nil || len(horizon) == 0 {
+		return nil, err
+	}
+	plans, err := catalogWith[planner](ctx, cat, "Plan")
+	if err != nil {
+		return nil, err
+	}
+	plan, err := plans.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return nil, fmt.Errorf("read the start of the stream: %w", err)
+	}
+	if len(plan.Refs) > 0 && plan.Refs[0].FirstPos().Less(fork) {
+		return nil, nil
+	}
+	return horizon, nil
 }
 
 // warn adds any warning to result, before the first rows that a stream gets.

@@ -37,6 +37,8 @@ type trimJournal struct {
 	at      place
 	limits  foldLimits
 	records []trimRecordAt // by number
+	// filter, if set, selects the merged trims that a rewrite keeps.
+	filter func([]segment.StreamTrim) ([]segment.StreamTrim, error)
 }
 
 func (t *Trimmer) openJournal(ctx context.Context, chain segment.Chain) (j *trimJournal, err error) {
@@ -124,6 +126,11 @@ func (t *Trimmer) rewriteJournal(ctx context.Context, j *trimJournal, streams []
 				streams = streams[:n]
 			}
 			after = streams[len(streams)-1].Name
+		}
+		if j.filter != nil {
+			if streams, err = j.filter(streams); err != nil {
+				return 0, err
+			}
 		}
 		for part := range slices.Chunk(streams, j.limits.part) {
 			if err := putNext(ctx, t.cat, j.at.set.First(), j.chain, part); err != nil {

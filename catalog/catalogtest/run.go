@@ -81,6 +81,7 @@ func Run(t *testing.T, open Open) {
 		{"FindStreams", testFindStreams},
 		{"LiveStreams", testLiveStreams},
 		{"TeardownBatches", testTeardownBatches},
+		{"ForgetStreams", testForgetStreams},
 		{"TrimStreams", testTrimStreams},
 		{"TrimStreamsWaitsForConsumers", testTrimStreamsWaitsForConsumers},
 		{"StraddlingLong", testStraddlingLong},

@@ -125,7 +125,7 @@ func (o *Options) prepareConn(ctx context.Context, c *pgx.Conn) error {
 		}
 		settings = append(settings, "synchronous_commit = "+commits)
 	}
-	if _, err := c.Exec(ctx, "SET "+strings.Join(settings, "; SET ")); err != nil || !o.ReadOnly {
+	if _, err := c.Exec(ctx, "SET "+strings.Join(settings, "; SET ")+"; "+markCurrent); err != nil || !o.ReadOnly {
 		return err
 	}
 	return admitPolicies(ctx, c)

@@ -30,7 +30,7 @@ const (
 // row's latest version, so the term, next_seq and key that it checks hold until that commit.
 // Each gate is locked once, which keeps a chain's pieces from being stored in part.
 var appendPieces = fmt.Sprintf(`WITH version AS MATERIALIZED (
-	SELECT max(version_id) AS v FROM goose_db_version WHERE is_applied
+	SELECT max(version_id) AS v FROM goose_db_version WHERE `+applied+`
 ), key AS MATERIALIZED (
 	SELECT FROM mirror_key WHERE id = $1::bytea AND retired = 0 AND NOT revoked FOR SHARE
 ), gates AS MATERIALIZED (
@@ -58,7 +58,7 @@ SELECT k.id, g.epoch, g.shard, $4::int8, $5::int8, $6::int8, $7::int8, g.term, $
 	coalesce($15::int8, (extract(epoch FROM statement_timestamp()) * 1000000)::int8 * 1000), octet_length($13)
 FROM mirror_key k, mirror_gate g
 WHERE k.id = $1::bytea AND k.retired = 0 AND NOT k.revoked AND g.epoch = $2::int8 AND g.shard = $3::int8 AND g.term = $8::int8 AND g.next_seq <= $4
-	AND (SELECT max(version_id) FROM goose_db_version WHERE is_applied) = %d
+	AND (SELECT max(version_id) FROM goose_db_version WHERE `+applied+`) = %d
 FOR SHARE SKIP LOCKED ON CONFLICT DO NOTHING`, mirrorVersion)
 
 // newAppendPool returns the one connection that Append uses, so that it never queues behind other

@@ -12,13 +12,13 @@ import (
 // while this process runs, and from then on nothing here knows what the rows mean. It is
 // the server that ends the transaction (by a division by 0, for it has no other way to
 // refuse): a COMMIT behind it in the same round trip is not carried out.
-const moment = "SELECT clock_timestamp(), coalesce(max(version_id), 0) FROM goose_db_version WHERE is_applied HAVING 1 / (CASE WHEN max(version_id) > $1::bigint THEN 0 ELSE 1 END) = 1"
+const moment = "SELECT clock_timestamp(), coalesce(max(version_id), 0) FROM goose_db_version WHERE " + applied + " HAVING 1 / (CASE WHEN max(version_id) > $1::bigint THEN 0 ELSE 1 END) = 1"
 
 // withSchemaCheck makes a query fail like moment unless the schema has this version. The server
 // evaluates the condition once, also if the query has no rows.
 func withSchemaCheck(query string, version int64) string {
 	return fmt.Sprintf(`WITH q AS (%s) SELECT * FROM q
- WHERE (SELECT 1 / (CASE WHEN max(version_id) <> %d THEN 0 ELSE 1 END) FROM goose_db_version WHERE is_applied) = 1`, query, version)
+ WHERE (SELECT 1 / (CASE WHEN max(version_id) <> %d THEN 0 ELSE 1 END) FROM goose_db_version WHERE %s) = 1`, query, version, applied)
 }
 
 // newerWait bounds the question for the version behind a verb that was refused.
@@ -37,7 +37,7 @@ func (d *DB) refused(ctx context.Context, err error) error {
 		return fmt.Errorf("%w: %s%s", catalog.ErrUnavailable, err.Error(), poolModeNext)
 	}
 	var have int64
-	asked := d.pool.QueryRow(ctx, "SELECT coalesce(max(version_id), 0) FROM goose_db_version WHERE is_applied").Scan(&have)
+	asked := d.pool.QueryRow(ctx, "SELECT coalesce(max(version_id), 0) FROM goose_db_version WHERE "+applied).Scan(&have)
 	if asked != nil && code == codeByZero {
 		have = mirrorVersion + 1 // at least: no other statement divides
 	}

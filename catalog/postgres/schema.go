@@ -36,6 +36,11 @@ const (
 	// mirrorVersion is the version while mirroring is enabled, which keeps older builds out. It has
 	// no migration, and no later migration may take its number.
 	mirrorVersion = 2
+	// forgetVersion is recorded in addition once a stream has been forgotten, which keeps older builds
+	// out too. This build's checks leave it out.
+	forgetVersion = 1001
+	// applied selects the rows of goose_db_version that make up the version.
+	applied = "is_applied AND version_id <> 1001"
 )
 
 // migrate brings the schema up to the last of these migrations. It connects by itself:
@@ -80,7 +85,7 @@ func migrateOn(ctx context.Context, db *sql.DB, schema string, from fs.FS) error
 	switch {
 	case err != nil:
 		return err
-	case have > max(want, mirrorVersion):
+	case have > max(want, mirrorVersion) && have != forgetVersion:
 		return newer(schema, have)
 	case have >= want:
 		return nil // no lock is taken at an ordinary start

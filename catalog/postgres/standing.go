@@ -91,7 +91,7 @@ func (s *serverInfo) read(ctx context.Context, config *connConfig, defaultSchema
 	if err := c.QueryRow(ctx, "SELECT to_regclass($1) IS NOT NULL, current_setting('fsync')::bool", table).Scan(&exists, &s.fsync); err != nil || !exists {
 		return err
 	}
-	if err := c.QueryRow(ctx, "SELECT coalesce(max(version_id), 0) FROM "+table+" WHERE is_applied").Scan(&s.version); err != nil || s.version > 0 {
+	if err := c.QueryRow(ctx, "SELECT coalesce(max(version_id), 0) FROM "+table+" WHERE "+applied).Scan(&s.version); err != nil || s.version > 0 {
 		return err
 	}
 	var hidden bool

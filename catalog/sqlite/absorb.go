@@ -170,7 +170,7 @@ func (t *tx) absorbRefs(a *catalog.Absorb, row *catalog.ChainRow) (inserted, dea
 	return len(live), dead, t.insertRefs(live, func(*catalog.Ref) int64 { return obj })
 }
 
-// slotStreams returns the slot's streams by name; a name keeps its id permanently. Those in
+// slotStreams returns the slot's streams by name; no id is used twice. Those in
 // added have the next free ids and are not stored yet.
 func (t *tx) slotStreams(a *catalog.Absorb) (all map[string]*catalog.Stream, added []*catalog.Stream, err error) {
 	names := a.StreamNames()
@@ -179,7 +179,7 @@ func (t *tx) slotStreams(a *catalog.Absorb) (all map[string]*catalog.Stream, add
 		return all, nil, err
 	}
 	var id int64 // stable, since the transaction holds the write lock
-	if _, err := t.one("SELECT COALESCE(MAX(id), 0) FROM stream", nil, &id); err != nil {
+	if _, err := t.one(lastStreamID, nil, &id); err != nil {
 		return nil, nil, err
 	}
 	for _, n := range names {

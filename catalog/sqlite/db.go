@@ -68,6 +68,7 @@ type DB struct {
 	writer  *committer // nil if read-only
 	newer   newer
 	file    os.FileInfo // as it was opened
+	current *os.File    // see markCurrent; may be nil
 
 	closing sync.RWMutex // held for reading by every verb
 	closed  bool
@@ -153,6 +154,7 @@ func (d *DB) open(ctx context.Context) error {
 	if d.file, err = os.Stat(d.opt.Path); err != nil {
 		return mapError("open "+d.opt.Path, err)
 	}
+	d.current = markCurrent(d.opt.Path)
 	return nil
 }
 
@@ -256,6 +258,9 @@ func (d *DB) release() error {
 	}
 	if d.pool != nil {
 		errs = append(errs, d.pool.Close())
+	}
+	if d.current != nil {
+		errs = append(errs, d.current.Close())
 	}
 	return errors.Join(errs...)
 }

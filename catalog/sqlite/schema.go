@@ -6,6 +6,10 @@ var migrations = [...]string{schema1, schema2, schema3, schema4}
 
 const schemaVersion = len(migrations)
 
+// forgetVersion is the user_version once a stream has been forgotten, which keeps older builds out.
+// The tables are those of schemaVersion.
+const forgetVersion = 1000 + schemaVersion
+
 // Times are Unix nanoseconds, 0 for none; UUIDs are 16 bytes; digests and sums are
 // the 64 bits as a signed integer.
 const schema1 = `

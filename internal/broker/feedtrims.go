@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/segment"
 )
@@ -21,6 +22,7 @@ type feedTrims struct {
 type chainTrims struct {
 	watermark segment.Seq
 	streams   catalog.Trims
+	from      segment.Seq // streams is valid from this row on
 }
 
 // isLive reports whether no trim, delete or retention up to the given time affects a page.
@@ -59,19 +61,19 @@ func (f *feed) checkedSince(p *page, at time.Time) bool {
 
 func (t *feedTrims) check(ctx context.Context, cat Catalog, p *page) (bool, error) {
 	c, ok := t.chains[p.chain]
-	if !ok {
+	if !ok || p.rows[0].seq < c.from {
 		row, err := cat.Chain(ctx, p.chain)
 		if err != nil {
 			return false, err
 		}
-		c = chainTrims{watermark: row.WatermarkSeq, streams: catalog.Trims{}}
+		c = chainTrims{watermark: row.WatermarkSeq, streams: catalog.Trims{}, from: p.rows[0].seq}
 		t.chains[p.chain] = c
 	}
 	names := make([]string, len(p.rows))
 	for i := range p.rows {
 		names[i] = p.rows[i].stream
 	}
-	if err := c.streams.Load(ctx, cat, p.chain.Epoch, names); err != nil {
+	if err := forgotten.LoadTrims(ctx, c.streams, cat, segment.Pos{Epoch: p.chain.Epoch, Seq: c.from}, names); err != nil {
 		return false, err
 	}
 	return !slices.ContainsFunc(p.rows, func(r pageRow) bool { return r.seq <= c.watermark || r.seq < c.streams[r.stream] }), nil

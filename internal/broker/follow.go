@@ -87,8 +87,10 @@ type follower struct {
 	left    int       // rows until the limit
 
 	// pos is the position before which no row is missing. Zero is the first live row.
-	pos  segment.Pos
-	sent segment.Pos // the last row that the client has
+	pos     segment.Pos
+	sent    segment.Pos // the last row that the client has
+	resumed bool        // the client gave a position
+	watch   streamWatch
 	// claim is the token that pos depends on, until that is known to be published.
 	claim      *segment.Token
 	log        localLog  // the log that pos is in; none means the bucket
@@ -112,6 +114,7 @@ func (s *Session) follow(ctx context.Context, src source, r *Range, out Sink, re
 	f := &follower{
 		Session: s, src: src, out: out, feed: feed, began: now, flushed: now,
 		since: r.Since, minTime: r.bounds().MinTime(), left: cmp.Or(r.Limit, math.MaxInt), pos: r.From, claim: r.Start,
+		resumed: r.From != segment.Pos{},
 	}
 	f.mirrored = s.mirrorTails.watch(src.stream())
 	defer f.mirrored.close()

@@ -8,14 +8,21 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
 // sendPublished sends the rows in the bucket, up to the tip as of the last poll, or as of now if fresh.
 func (f *follower) sendPublished(ctx context.Context, fresh bool) error {
+	polled := time.Now().Add(-f.tips.every) // a shared poll can be this old
 	t, err := f.tip(ctx, fresh)
 	if err != nil && (!errors.Is(err, catalog.ErrNotFound) || !f.src.mayBeCreated()) {
 		return err
+	}
+	if t.next == (segment.Pos{}) {
+		if err := f.checkAbsent(ctx); err != nil {
+			return err
+		}
 	}
 	if t.closed && !f.pos.Less(t.next) {
 		return ErrChainEnded
@@ -32,6 +39,7 @@ func (f *follower) sendPublished(ctx context.Context, fresh bool) error {
 			return err
 		}
 	}
+	f.watch.caughtUp(polled, t.next != segment.Pos{})
 	// New rows are read without a time bound, so that all followers can share them.
 	f.current, f.since = time.Since(f.round) < loadTime, time.Time{}
 	return nil
@@ -117,9 +125,15 @@ func (f *follower) skipTrim(ctx context.Context, err error) error {
 	if !errors.Is(err, coldload.ErrTrimmed) && !errors.Is(err, coldload.ErrDeleted) {
 		return err
 	}
-	if gone := (*coldload.ReadError)(nil); f.pos == (segment.Pos{}) && errors.As(err, &gone) {
+	gap := errors.Is(err, forgotten.ErrGap)
+	if gone := (*coldload.ReadError)(nil); (f.pos == segment.Pos{} || gap && !f.hasPosition()) && errors.As(err, &gone) {
 		f.pos = gone.First // it follows from the first live row, so it waits for new ones
 		return nil
+	}
+	if gap {
+		if continuous, watchErr := f.watchedThroughout(ctx); !continuous {
+			return cmp.Or(watchErr, err)
+		}
 	}
 	next, ok, planErr := f.src.skipTrim(ctx, f.pos)
 	if planErr != nil {

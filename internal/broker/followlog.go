@@ -51,7 +51,7 @@ func (f *follower) sendBefore(ctx context.Context, log localLog, next segment.Se
 			f.claim = new(log.token(max(f.sent.Seq, f.pos.Seq-1)))
 		}
 	}()
-	trims := trimFilter{catalog: f.catalog, strict: f.src.failsOnTrim()}
+	trims := trimFilter{catalog: f.catalog, strict: f.src.failsOnTrim(), fromStart: !f.hasPosition()}
 	return f.sendIn(log.term, trims.apply(ctx, f.src.local(ctx, log, f.pos.Seq, next-1)))
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -60,6 +62,15 @@ func (r *streamRead) diskStart(ctx context.Context) (segment.Pos, bool) {
 	return log.pos(max(first, 1)), err == nil && first < next
 }
 
+// missesNothing reports whether no forgotten stream can have had a row that a resumed read wants.
+func (r *streamRead) missesNothing(ctx context.Context, p *catalog.Plan) bool {
+	if !r.resumed {
+		return true
+	}
+	next, err := forgotten.SkipGap(ctx, statetable.Of(r.catalog), r.stream, r.next, p)
+	return err == nil && next == r.next
+}
+
 // nextRef returns the ref with the read's next published row, and the position to continue at. The
 // ref is nil if no such row is left. If a trim, a loss or an error is in the way, ok is false, and
 // a read of the bucket reports it.
@@ -68,7 +79,9 @@ func (r *streamRead) nextRef(ctx context.Context) (ref *catalog.Ref, start segme
 	fromStart := r.next == segment.Pos{}
 	switch {
 	case err != nil:
-		return nil, start, errors.Is(err, catalog.ErrNotFound)
+		return nil, start, errors.Is(err, catalog.ErrNotFound) && r.missesNothing(ctx, nil)
+	case !r.missesNothing(ctx, &p):
+		return nil, start, false
 	case !fromStart && r.next.Less(p.LiveFrom):
 		return nil, start, false
 	case len(p.Refs) == 0:

@@ -10,7 +10,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -26,8 +28,11 @@ func (e *epoch) checkedRows(ctx context.Context, stream string, r *Range, shared
 // it goes back to the bucket for them. With shared, it may use sharedRefs.
 func (e *epoch) streamRows(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds, shared bool) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
-		r := &streamRead{epoch: e, stream: stream, next: from, bounds: b, yield: bounded(b, yield), shared: shared}
+		r := &streamRead{epoch: e, stream: stream, next: from, bounds: b, yield: bounded(b, yield), shared: shared, resumed: from != segment.Pos{}}
 		if err := r.run(ctx); err != nil && !r.done {
+			if errors.Is(err, ErrNoStream) && from != (segment.Pos{}) {
+				err = r.explainAbsence(ctx, from, err)
+			}
 			yield(coldload.ShardRow{}, err)
 		}
 	}
@@ -36,12 +41,13 @@ func (e *epoch) streamRows(ctx context.Context, stream string, from segment.Pos,
 // streamRead is one call of streamRows.
 type streamRead struct {
 	*epoch
-	stream string
-	next   segment.Pos // the first position that has not been delivered
-	bounds coldload.Bounds
-	yield  func(coldload.ShardRow, error) bool
-	done   bool // the caller wants no more rows
-	exists bool // the catalog has the stream, or a row was delivered
+	stream  string
+	next    segment.Pos // the first position that has not been delivered
+	bounds  coldload.Bounds
+	yield   func(coldload.ShardRow, error) bool
+	done    bool // the caller wants no more rows
+	exists  bool // the catalog has the stream, or a row was delivered
+	resumed bool // the caller gave a position, or a row was delivered
 	// deleted is the bucket's error for a read from the start of a deleted stream. It is held back,
 	// because rows appended since may be on the disk.
 	deleted error
@@ -62,6 +68,9 @@ func (r *streamRead) run(ctx context.Context) error {
 		}
 		if r.writer == nil {
 			return r.ifAbsent(nil)
+		}
+		if err := r.checkDisk(ctx, &trims); err != nil {
+			return err
 		}
 		if err := r.enterEpoch(ctx); err != nil || r.done {
 			return err
@@ -127,6 +136,29 @@ func (r *streamRead) publishedUpTo(ctx context.Context, end segment.Seq) bool {
 	return err == nil && row.NextSeq >= end
 }
 
+// checkDisk makes the filter examine the disk's first rows if they may belong to a forgotten
+// stream of this name. A read that has reached a row of the present stream is past those.
+func (r *streamRead) checkDisk(ctx context.Context, trims *trimFilter) error {
+	if r.skipped || r.resumed && forgotten.IsResumed(r.next) {
+		return nil
+	}
+	h, err := forgotten.Of(ctx, statetable.Of(r.catalog), r.stream)
+	if r.next.Less(h.End(r.stream)) {
+		trims.liveAt, trims.fromStart = time.Time{}, true
+	}
+	return err
+}
+
+// explainAbsence reports a stream that may have been forgotten as deleted. Only a read from the
+// first position gets this far, because it must not fail for a new stream.
+func (r *streamRead) explainAbsence(ctx context.Context, from segment.Pos, absent error) error {
+	h, err := forgotten.Of(ctx, statetable.Of(r.catalog), r.stream)
+	if end := h.End(r.stream); from.Less(end) {
+		return &coldload.ReadError{Stream: r.stream, At: from, First: end, Kind: coldload.ErrDeleted, Err: forgotten.ErrGap}
+	}
+	return cmp.Or(err, absent)
+}
+
 // ifAbsent returns an error if neither the bucket nor the writer has the stream.
 func (r *streamRead) ifAbsent(cause error) error {
 	if r.exists {
@@ -168,6 +200,10 @@ func (r *streamRead) readBucket(ctx context.Context, b coldload.Bounds) error {
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil
 	}
+	if gap, ok := errors.AsType[*coldload.ReadError](err); ok && !r.resumed && errors.Is(err, forgotten.ErrGap) {
+		r.next = gap.First
+		return r.readBucket(ctx, b)
+	}
 	if gone := (*coldload.ReadError)(nil); r.writer != nil && r.next == (segment.Pos{}) && errors.Is(err, coldload.ErrDeleted) && errors.As(err, &gone) {
 		r.deleted, r.next = err, gone.First
 		return nil
@@ -185,7 +221,7 @@ func (r *streamRead) deliver(rows iter.Seq2[coldload.ShardRow, error]) error {
 			r.done = true
 			return nil
 		}
-		r.next, r.exists = segment.Pos{Epoch: row.Epoch, Seq: row.Seq + 1}, true
+		r.next, r.exists, r.resumed = segment.Pos{Epoch: row.Epoch, Seq: row.Seq + 1}, true, true
 	}
 	return nil
 }

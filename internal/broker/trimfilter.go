@@ -2,11 +2,14 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"iter"
+	"math"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -25,6 +28,8 @@ type trimFilter struct {
 	liveAt time.Time
 	// strict makes a trimmed row an error, as in a stream read. A shard read omits it.
 	strict bool
+	// fromStart omits the trimmed rows before the first live one, even if strict is set.
+	fromStart bool
 
 	trims    catalog.Trims
 	loadedAt time.Time
@@ -58,14 +63,17 @@ func (f *trimFilter) apply(ctx context.Context, rows iter.Seq2[coldload.ShardRow
 func (f *trimFilter) flush(ctx context.Context, batch []coldload.ShardRow, yield func(coldload.ShardRow, error) bool) bool {
 	for i, row := range batch {
 		live, err := f.liveFrom(ctx, batch[i:])
-		if err == nil && row.Seq < live && f.strict {
+		if err == nil && row.Seq < live && f.strict && !f.fromStart {
 			err = f.overtaken(ctx, row.Stream, segment.Pos{Epoch: row.Epoch, Seq: row.Seq})
 		}
 		if err != nil {
 			yield(coldload.ShardRow{}, err)
 			return false
 		}
-		if row.Seq >= live && !yield(row, nil) {
+		if row.Seq < live {
+			continue
+		}
+		if f.fromStart = false; !yield(row, nil) {
 			return false
 		}
 	}
@@ -85,19 +93,26 @@ func (f *trimFilter) liveFrom(ctx context.Context, rows []coldload.ShardRow) (se
 	for i := range rows {
 		names[i] = rows[i].Stream
 	}
-	err := f.trims.Load(ctx, f.catalog, rows[0].Epoch, names)
+	err := forgotten.LoadTrims(ctx, f.trims, f.catalog, segment.Pos{Epoch: rows[0].Epoch, Seq: rows[0].Seq}, names)
 	return f.trims[rows[0].Stream], err
 }
 
 // overtaken is the error of a stream read whose next row was trimmed.
 func (f *trimFilter) overtaken(ctx context.Context, stream string, at segment.Pos) error {
 	s, err := f.catalog.Stream(ctx, stream)
-	if err != nil {
+	absent := errors.Is(err, catalog.ErrNotFound)
+	if err != nil && !absent {
 		return err
 	}
 	kind := coldload.ErrTrimmed
-	if s.Deleted {
+	if s.Deleted || absent {
 		kind = coldload.ErrDeleted
+	}
+	if !at.Less(s.LiveFrom) { // the row's stream was forgotten
+		s.LiveFrom = segment.Pos{Epoch: at.Epoch + 1, Seq: 1}
+		if seq := f.trims[stream]; seq != math.MaxUint64 {
+			s.LiveFrom = segment.Pos{Epoch: at.Epoch, Seq: seq}
+		}
 	}
 	return &coldload.ReadError{Stream: stream, At: at, First: s.LiveFrom, Kind: kind}
 }

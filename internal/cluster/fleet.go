@@ -21,6 +21,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/child"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -83,6 +84,7 @@ func (r *run) startFleet() {
 	if r.mirrored {
 		r.ok(r.cli("mirror enable --yes"))
 	}
+	r.keepStreams()
 	r.connect()
 	r.writers, r.auditors, r.readers = r.newMembers("writer", r.writerCount), r.newMembers("auditor", r.auditorCount), r.newMembers("reader", r.readerCount)
 	for _, m := range r.members() {
@@ -91,6 +93,19 @@ func (r *run) startFleet() {
 	if r.auto {
 		r.balancer = httptest.NewServer(r.roundRobin())
 	}
+}
+
+// keepStreams gives each stream a cursor, so that no auditor forgets it during a pause of its
+// producer. The ledger is compared with each stream's live_from.
+func (r *run) keepStreams() {
+	cfg := node.Config{Catalog: r.site.directCatalog(), MaxConns: node.LeastMaxConns}
+	cat := retry(r, "open the catalog", func(context.Context) (catalog.Catalog, error) { return cfg.OpenCatalog(r.ctx, node.ModeWrite) })
+	var cursors []catalog.StateChange
+	for _, name := range r.ledger.names() {
+		cursors = append(cursors, catalog.StateChange{Key: fmt.Sprintf("%s%x/harness", statetable.Cursors, name), Value: []byte("{}")})
+	}
+	_, err := catalog.StateOf(cat).UpdateState(r.ctx, cursors...)
+	r.must(errors.Join(err, cat.Close()))
 }
 
 // connect opens the harness's connection to the catalog, replacing any previous one.

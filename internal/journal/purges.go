@@ -2,6 +2,7 @@ package journal
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -33,6 +34,9 @@ func (e *entry) addPurge(ctx context.Context, markerID string) error {
 		return err
 	}
 	page, err := e.cat.WalkStream(ctx, id, 1)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil // the stream is forgotten
+	}
 	if err != nil {
 		return err
 	}

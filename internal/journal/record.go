@@ -8,15 +8,20 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
 const (
 	formatVersion = 1
+	// horizonVersion marks a record with the horizon of forgotten streams, which a rebuild by an
+	// older release would ignore. The format is the same.
+	horizonVersion = 2
 	// MaxRecordBytes bounds a record, compressed or not.
 	MaxRecordBytes = 64 << 20
 	// CheckpointPart is the part number of a checkpoint's last record.
@@ -103,6 +108,9 @@ type State struct {
 // Encode returns the stored form of a record.
 func Encode(r *Record) ([]byte, error) {
 	r.Version = formatVersion
+	if slices.ContainsFunc(r.State, func(s State) bool { return bytes.HasPrefix(s.Key, []byte(statetable.Forgotten)) }) {
+		r.Version = horizonVersion
+	}
 	var b bytes.Buffer
 	z := compressors.Get().(*gzip.Writer)
 	defer compressors.Put(z)
@@ -123,7 +131,7 @@ func Decode(b []byte) (*Record, error) {
 	if err == nil {
 		err = json.Unmarshal(b, &r)
 	}
-	if r.Version > formatVersion {
+	if r.Version > horizonVersion {
 		return nil, ErrNewer
 	}
 	if err == nil {
@@ -136,7 +144,7 @@ func Decode(b []byte) (*Record, error) {
 }
 
 func (r *Record) validate() error {
-	if r.Version != formatVersion {
+	if r.Version < formatVersion {
 		return fmt.Errorf("version %d", r.Version)
 	}
 	for i := range r.Spans {

@@ -6,6 +6,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/catalog/sqlite"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/internal/streambatch"
 	"github.com/strandline/strandline/internal/verbs"
 )
@@ -18,6 +19,7 @@ type fullCatalog interface {
 	catalog.Loader
 	catalog.Sizer
 	streambatch.Catalog
+	forgotten.Store
 	FindStreams(ctx context.Context, names []string) ([]catalog.Stream, error)
 	TrimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error)
 }

@@ -45,7 +45,7 @@ func (r *run) checkCounts(c *chain) (decided bool) {
 
 // undeletedFrom is the seq from which no row of the chain was deleted.
 func (r *run) undeletedFrom(c *chain) segment.Seq {
-	from := c.row.WatermarkSeq + 1
+	from := max(c.row.WatermarkSeq+1, r.forgottenBefore(c))
 	for _, s := range r.sorted {
 		if s.liveFrom.Epoch >= c.Epoch && segment.ShardOf(s.name, c.top.Shards) == c.Shard {
 			from = max(from, (&track{stream: s, chain: c}).live())

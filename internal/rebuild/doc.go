@@ -9,6 +9,7 @@
 //	fence.go     find the end of each chain and close it
 //	history.go   follow the links back from there; derive slot and term rows
 //	restored.go  accept slots that were put back after an earlier rebuild
+//	forgotten.go delete the rows of forgotten streams again
 //	cover.go     choose an object for every live row
 //	verify.go    find the rows that no object holds
 //	count.go     the same where the journal does not describe the rows

@@ -24,6 +24,7 @@ type contents struct {
 	journaled bool              // the deployment has written a journal
 	unsaved   []string          // the keys of the exported records that were used
 	state     map[string][]byte
+	forgotten map[segment.Chain]segment.Seq // the last row of any forgotten stream
 	recorded  map[segment.Epoch]catalog.Topology
 	epochs    []catalog.Topology // oldest first
 	chains    map[segment.Chain]*chain
@@ -111,11 +112,12 @@ func (s *stream) trim(t segment.StreamTrim) {
 
 // track is the part of a stream in one chain.
 type track struct {
-	stream *stream
-	chain  *chain
-	pieces []*piece // candidates, dead ones included
-	spans  []span
-	chosen []*piece // disjoint and in order
+	stream   *stream
+	chain    *chain
+	pieces   []*piece // candidates, dead ones included
+	spans    []span
+	outdated int      // the first spans precede the newest complete listing
+	chosen   []*piece // disjoint and in order
 }
 
 // span is a range that is known to have had rows: a journal.Span, or a corrupt chunk.
@@ -157,6 +159,7 @@ type chain struct {
 	terms       map[segment.Term]catalog.TermRow
 	oldSlots    map[segment.ID]catalog.SlotRow
 	lostSlots   lostSlots
+	listed      intervals // described by the newest complete listing and the entries after it
 	described   intervals // in which slots or spans list every live row
 
 	row        catalog.ChainRow   // the result

@@ -103,7 +103,7 @@ func (r *run) reconstruct(ctx context.Context) error {
 	for attempt := 1; ; attempt++ {
 		r.contents = newContents()
 		var err error
-		for _, step := range []func(context.Context) error{r.list, r.readRecords, r.checkGaps, r.readFooters, r.findEpochs, r.closeChains, r.coverStreams} {
+		for _, step := range []func(context.Context) error{r.list, r.readRecords, r.checkGaps, r.readFooters, r.findEpochs, r.closeChains, r.deleteForgotten, r.coverStreams} {
 			if err = step(ctx); err != nil {
 				break
 			}

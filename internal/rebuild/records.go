@@ -254,6 +254,9 @@ func (r *run) applyEntry(e journalEntry) error {
 	complete := e.complete()
 	r.checkpointed = r.checkpointed || complete && e.checkpoint() && e[0].bucket != nil && e[0].N > 0
 	r.links.add(e)
+	if complete && (e.checkpoint() || journal.IsExport(e[0].Key)) {
+		r.startListing()
+	}
 	for _, rec := range e {
 		if rec.body == nil {
 			continue
@@ -320,5 +323,6 @@ func (r *run) applyChains(rec *journal.Record) {
 	for _, covered := range rec.Covers {
 		c := r.chain(covered.Chain)
 		c.described = append(c.described, interval{covered.First, covered.Next})
+		c.listed = append(c.listed, interval{covered.First, covered.Next})
 	}
 }

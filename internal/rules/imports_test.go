@@ -72,7 +72,7 @@ func TestImportTable(t *testing.T) {
 			if !ours || slices.Contains(allowed, "*") || testHelper(dir, target) || target == "internal/witness" && slices.Contains(allowed, "catalog") {
 				continue
 			}
-			if (target == "internal/unwrap" || target == "internal/statetable" || target == "internal/mirrortable" || target == "internal/streambatch") && (room == "catalog" || slices.Contains(allowed, "catalog")) {
+			if (target == "internal/unwrap" || target == "internal/statetable" || target == "internal/mirrortable" || target == "internal/streambatch" || target == "internal/forgotten") && (room == "catalog" || slices.Contains(allowed, "catalog")) {
 				continue
 			}
 			if (target == "internal/advice" || target == "internal/mirror" || target == "internal/selection") && slices.Contains(allowed, "catalog") {
@@ -88,6 +88,9 @@ func TestImportTable(t *testing.T) {
 				continue
 			}
 			if target == "internal/resumed" && (dir == "client" || dir == "localtier") {
+				continue
+			}
+			if dir == "auditor" && (target == "internal/journal" || target == "internal/stranded" || target == "internal/streamops") {
 				continue
 			}
 			if target == "internal/slotread" && slices.Contains(allowed, "absorb") {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/internal/verbs"
 	"github.com/strandline/strandline/segment"
 )
@@ -15,7 +16,7 @@ import (
 // everybody's.
 func newCatalog(p *process, c catalog.Catalog) catalog.Catalog {
 	steps := verbs.Around(c, p.verb)
-	return withState(stepCatalog{steps}, steps)
+	return forgettingCatalog{statefulCatalog{stepCatalog{steps}, catalog.StateOf(steps), steps}, steps.(forgotten.Store)}
 }
 
 // withState gives a wrapper the state store of the catalog it wraps, unless it has its own.

@@ -32,6 +32,9 @@ type checker struct {
 	mirror   mirrorModel
 	changes  uint64
 
+	lives map[string][]segment.Pos // by stream: the position after its last row, each time it was forgotten
+	ends  map[string]segment.Pos   // likewise, for the streams in the catalog
+
 	closing map[segment.Epoch]time.Time // when a reshard first marked the epoch closing
 
 	consumers  map[segment.Chain]consumerPromise
@@ -51,6 +54,7 @@ type checker struct {
 
 func newChecker(s *Sim) *checker {
 	return &checker{
+		lives: map[string][]segment.Pos{}, ends: map[string]segment.Pos{},
 		closing: map[segment.Epoch]time.Time{}, consumers: map[segment.Chain]consumerPromise{}, cuts: map[string][]cut{}, unsalvaged: map[string]bool{},
 		sim: s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
 		rows: map[segment.Chain]catalog.ChainRow{}, live: map[string]segment.Pos{}, trims: map[string]segment.Pos{},
@@ -87,12 +91,13 @@ func (k *checker) after(c *call) {
 	k.sim.cat.View(func(v memory.View) {
 		k.chains(v)
 		k.resharded(v, c)
+		k.forgot(v, c)
 		k.trimmed(v, c)
 		k.burned(v, c)
 		k.noteCut(v, c)
 		k.consumersKept(v)
 		switch c.what {
-		case "cat AbsorbSlot", "cat CommitRewrite", "cat RetireRefs", "cat TrimStream", "cat DeleteStream", "cat RaiseWatermark", "cat AcceptLoss":
+		case "cat AbsorbSlot", "cat CommitRewrite", "cat RetireRefs", "cat TrimStream", "cat DeleteStream", "cat RaiseWatermark", "cat AcceptLoss", "cat ForgetStreams":
 			k.refs(v)
 		}
 	})

@@ -97,10 +97,7 @@ func (k *checker) linked(v memory.View, t *timeline, r *catalog.Ref) {
 // liveRows counts a stream's absorbed rows at or above its effective live_from.
 func (k *checker) liveRows(v memory.View, name string) int {
 	t := k.model.streams[name]
-	var from segment.Pos
-	if s := v.Stream(name); s != nil {
-		from = s.LiveFrom
-	}
+	from := k.liveFrom(v, name)
 	n := 0
 	for i := t.find(from); i < len(t.at); {
 		c := t.chain[i]
@@ -149,7 +146,7 @@ func (k *checker) unserved(v memory.View, name string, have, want int) {
 // that the position lies in, or the stream's next row behind it. Rows of an older epoch
 // that its own chain keeps are never given up by a newer one's.
 func (k *checker) overtaken(v memory.View, stream string, at segment.Pos) bool {
-	if s := v.Stream(stream); s != nil && at.Less(s.LiveFrom) {
+	if at.Less(k.liveFrom(v, stream)) {
 		return true
 	}
 	t := k.model.stream(stream)
@@ -162,7 +159,7 @@ func (k *checker) overtaken(v memory.View, stream string, at segment.Pos) bool {
 
 // isLive says whether a row is neither trimmed nor given up by its own chain.
 func (k *checker) isLive(v memory.View, stream string, c segment.Chain, at segment.Pos) bool {
-	if s := v.Stream(stream); s != nil && at.Less(s.LiveFrom) {
+	if at.Less(k.liveFrom(v, stream)) {
 		return false
 	}
 	row := v.Chain(c)

@@ -91,6 +91,9 @@ func (c *client) append(ctx context.Context) {
 	p, s, rng := c.p, c.p.sim, c.rng
 	number := rng.IntN(len(streamNames))
 	stream := streamNames[number]
+	if s.isIdle(stream) {
+		return
+	}
 	ack := s.drawAck(rng)
 	n := 1 + rng.IntN(3)
 	size := 10 + rng.IntN(60)

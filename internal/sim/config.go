@@ -62,6 +62,9 @@ type Config struct {
 	probes  bool // see WithProbes
 	// deletes: their clients are deleteCallers.
 	deletes bool
+	forgets bool // GCMaxAge is short in every seed
+	// finishes is how often a stream is deleted and then left alone, so that it can be forgotten.
+	finishes int
 	// takerDelay widens the windows before and after a taker's claim.
 	takerDelay time.Duration
 	extraDrain time.Duration // added to a reshard's drain

@@ -86,6 +86,7 @@ func Wanted() (out []string) {
 	add("duty reclaim: ", "done", "refs retired", "refs straddling", "watermarks raised")
 	add("duty teardown: ", "done", "refs retired")
 	add("duty sweep: ", "done", "uploads aborted")
+	add("", "stream forgotten", "forgotten stream used again")
 	add("kept ", "trim-check: clock", "reap-check: clock", "orphan: clock")
 	add("", "read fine", "read trimmed", "read deleted", "scan fine", "scan trimmed", "follow fine", "follow trimmed", "follow deleted", "salvaged", "quarantine judged true",
 		"shard fenced", "shard halted", "open held", "append local fine", "append shared fine", "append mirrored fine", "append local lease lost",

@@ -11,7 +11,7 @@ import (
 // gcMaxAge makes deadlines pass during the faults in two seeds of five. The others, and
 // runs that count requests, use the default.
 func (c *Config) gcMaxAge() time.Duration {
-	if c.calm || c.Seed%5 < 3 {
+	if !c.forgets && (c.calm || c.Seed%5 < 3) {
 		return 0
 	}
 	return 25 * time.Second
@@ -37,7 +37,7 @@ func (k *checker) erased() {
 		for i := range footer.Chunks {
 			c := &footer.Chunks[i]
 			s, err := k.sim.cat.Stream(context.Background(), c.Stream)
-			if err != nil {
+			if s.LiveFrom = later(s.LiveFrom, k.forgottenEnd(c.Stream)); err != nil && s.LiveFrom == (segment.Pos{}) {
 				continue // control frames, or a stream that only a void slot has
 			}
 			chain := segment.Chain{Epoch: c.Epoch, Shard: c.Shard}

@@ -144,6 +144,9 @@ func (s *Sim) drawEvents() {
 	for range s.cfg.Trims {
 		s.in(s.between(2*time.Second, s.cfg.Span), s.operatorTrim)
 	}
+	for range s.cfg.finishes {
+		s.in(s.between(2*time.Second, s.cfg.Span/2), s.finishStream)
+	}
 	if s.cfg.Rollback {
 		s.drawRollback()
 	} else if s.dropDue = s.cfg.Drop; s.dropDue {

@@ -85,7 +85,10 @@ func (k *checker) trimTo(stream string, draw float64) (segment.Pos, bool) {
 }
 
 func (s *Sim) operatorRemove() {
-	stream := streamNames[s.rng.IntN(len(streamNames))]
+	s.removeStream(streamNames[s.rng.IntN(len(streamNames))], s.cfg.purges())
+}
+
+func (s *Sim) removeStream(stream string, purge bool) {
 	s.operate("rm", 3, func(ctx context.Context, p *process) error {
 		succeeded := s.check.beginCut(stream, segment.Pos{})
 		deleted, err := p.catalog.DeleteStream(ctx, stream)
@@ -93,7 +96,7 @@ func (s *Sim) operatorRemove() {
 			succeeded()
 			s.check.trimAcknowledged(deleted)
 		}
-		if err == nil && s.cfg.purges() {
+		if err == nil && purge {
 			return p.catalog.Arm(ctx, catalog.DutyPurge, catalog.StreamID(deleted.ID), "", 0)
 		}
 		if errors.Is(err, catalog.ErrNotFound) {

@@ -51,7 +51,7 @@ func (k *checker) promisesKept(v memory.View) {
 		return
 	}
 	for _, name := range sortedKeys(k.promised.trims) {
-		if s, want := v.Stream(name), k.promised.trims[name]; s != nil && s.LiveFrom.Less(want) {
+		if s, want := v.Stream(name), k.promised.trims[name]; s != nil && k.liveFrom(v, name).Less(want) {
 			k.violated(ruleRollback, "stream %q was trimmed to %s, and is live from %s again", name, want, s.LiveFrom)
 		}
 	}

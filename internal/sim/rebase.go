@@ -25,6 +25,7 @@ func (k *checker) rebase(missing []rebuild.Missing) {
 			live[st.Name] = st.LiveFrom
 		}
 		k.rows, k.live = rows, live
+		k.noteStreams(v)
 		chains := slices.SortedFunc(maps.Keys(k.model.chains), func(a, b segment.Chain) int { return strings.Compare(a.String(), b.String()) })
 		for _, c := range slices.Backward(chains) { // a stream's newest rows are its newest chain's
 			k.forget(c, max(1, rows[c].NextSeq))

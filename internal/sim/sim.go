@@ -57,6 +57,7 @@ type Sim struct {
 	rebuilt   bool
 	dropDue   bool                  // the catalog is yet to be dropped
 	followers map[string]*following // by role; Sim.mu
+	idleUntil map[string]time.Time  // by stream; Sim.mu
 	machines  map[string]*machine
 	running   sync.WaitGroup
 	auditing  sync.WaitGroup // those of them that audit

@@ -20,6 +20,7 @@ var (
 	one      = flag.Uint64("seed", 0, "run this seed alone")
 	show     = flag.Bool("show", false, "print every step")
 	mirrored = flag.Bool("mirror", false, "enable mirroring in every seed of TestSim, not in every fifth")
+	forgets  = flag.Bool("forget", false, "forget streams in every seed of TestSim, not in every fourth")
 	logs     = flag.Bool("logs", false, "print what the processes log")
 )
 
@@ -91,6 +92,9 @@ func seed(t *testing.T, n uint64) sim.Result {
 	cfg := sim.Default(n)
 	if n%11 == 5 && !cfg.Rollback { // a rollback is drawn in graces, and the default one is longer than a run
 		cfg = cfg.WithGracesUnset()
+	}
+	if (n%4 == 0 || *forgets) && cfg.ReadGrace < time.Minute {
+		cfg = cfg.WithForgetting()
 	}
 	if n%5 == 1 || *mirrored {
 		cfg = cfg.WithMirror()

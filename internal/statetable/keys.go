@@ -15,6 +15,7 @@ const (
 	Deleted    = "deleted/"
 	Drain      = "drain/"
 	Expiry     = "expiry/"
+	Forgotten  = "forgotten/"
 	Generation = catalog.GenerationKey
 	Journal    = "journal/"
 	Local      = "local/"
@@ -54,6 +55,7 @@ var Families = []Family{
 	{Deleted, Journaled},
 	{Drain, Transient},
 	{Expiry, Transient},
+	{Forgotten, Journaled},
 	{Generation, Recreated},
 	{Journal, Recreated},
 	{Local, Transient},

@@ -1,6 +1,7 @@
 package stranded
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -34,6 +35,11 @@ func (d Deletion) Covers(fork segment.Pos, term segment.Term) bool {
 	return term < d.Term || term == d.Term && fork.Seq <= d.Unpublished
 }
 
+// After orders two deletions in one chain. The later one covers all that the other does.
+func (d Deletion) After(o Deletion) bool {
+	return cmp.Or(cmp.Compare(d.Epoch, o.Epoch), cmp.Compare(d.Term, o.Term), cmp.Compare(d.Unpublished, o.Unpublished)) > 0
+}
+
 // deletionKey does not retain the stream's name.
 func deletionKey(stream string) string {
 	sum := sha256.Sum256([]byte(stream))
@@ -53,6 +59,34 @@ func DeletionOf(ctx context.Context, state catalog.StateStore, stream string) (d
 		return d, unreadable(record.Key, err)
 	}
 	return d, nil
+}
+
+// EachDeletion visits the recorded deletions of some streams, each with the change that removes it.
+func EachDeletion(ctx context.Context, state catalog.StateStore, streams []string, visit func(stream string, d Deletion, remove catalog.StateChange)) error {
+	names := make(map[string]string, len(streams))
+	for _, name := range streams {
+		names[deletionKey(name)] = name
+	}
+	for after, more := "", true; more; {
+		page, err := state.ListState(ctx, statetable.Deleted, after, 0)
+		if err != nil {
+			return err
+		}
+		for _, r := range page.Records {
+			after = r.Key
+			name, wanted := names[r.Key]
+			if !wanted {
+				continue
+			}
+			var d Deletion
+			if err := json.Unmarshal(r.Value, &d); err != nil {
+				return unreadable(r.Key, err)
+			}
+			visit(name, d, catalog.StateChange{Key: r.Key, Expect: r.Version, Delete: true})
+		}
+		more = page.More
+	}
+	return nil
 }
 
 // RecordDeletes follows the deletion of up to catalog.MaxPage streams. It stores a Deletion only

@@ -108,6 +108,24 @@ func decodeCursor(rec *catalog.StateRecord) (cursor, error) {
 	return c, nil
 }
 
+// EachCursor visits every cursor with its stored position, and the change that deletes it unless it
+// has moved since. An unreadable cursor has the position zero.
+func EachCursor(ctx context.Context, state catalog.StateStore, visit func(stream string, next segment.Pos, remove catalog.StateChange) error) error {
+	for after, more := "", true; more; {
+		page, err := state.ListState(ctx, cursorsPrefix, after, batchSize)
+		for i := 0; err == nil && i < len(page.Records); i++ {
+			r := &page.Records[i]
+			c, _ := decodeCursor(r)
+			after, err = r.Key, visit(c.id.Stream, c.Next, catalog.StateChange{Key: r.Key, Expect: r.Version, Delete: true})
+		}
+		if err != nil {
+			return err
+		}
+		more = page.More
+	}
+	return nil
+}
+
 // rewind moves the cursor back if its last rows were lost.
 func (c *cursor) rewind(ctx context.Context, h *history) error {
 	if c.Term == 0 {

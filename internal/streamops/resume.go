@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -16,10 +17,11 @@ func isDeletion(err error) bool {
 // resumeAt returns where a consumer that has seen everything before next continues. A stream's
 // seqs have gaps, so a trim above next need not have deleted an unseen row. If it has, the error
 // is a *coldload.ReadError. Without readBucket, only what the catalog shows is reported.
+// A stream with a cursor is not forgotten, so the consumer skips what the horizon covers.
 func (m *Manager) resumeAt(ctx context.Context, stream string, next segment.Pos, readBucket bool) (segment.Pos, error) {
 	p, err := m.cat.Plan(ctx, catalog.PlanRequest{Stream: stream, From: next, Limit: 1})
 	if errors.Is(err, catalog.ErrNotFound) {
-		return next, nil
+		return forgotten.SkipGap(ctx, m.state, stream, next, nil)
 	}
 	if err != nil {
 		return next, err
@@ -33,7 +35,7 @@ func (m *Manager) resumeAt(ctx context.Context, stream string, next segment.Pos,
 		}
 	}
 	if !next.Less(live) {
-		return next, nil
+		return forgotten.SkipGap(ctx, m.state, stream, next, &p)
 	}
 	missed := lastDeleted != segment.Pos{} && !lastDeleted.Less(next)
 	if r := straddling; r != nil && !missed {
@@ -45,7 +47,7 @@ func (m *Manager) resumeAt(ctx context.Context, stream string, next segment.Pos,
 		}
 	}
 	if !missed {
-		return live, nil
+		return forgotten.SkipGap(ctx, m.state, stream, live, &p)
 	}
 	kind := coldload.ErrTrimmed
 	if p.Stream.Deleted {

@@ -1,0 +1,168 @@
+package auditor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
+	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/reap"
+	"github.com/strandline/strandline/segment"
+)
+
+// eraseEvery is short enough for a purge's deadline, which is three read graces and a rewrite.
+func eraseEvery(readGrace time.Duration) time.Duration { return readGrace / 8 }
+
+// eraseNames removes forgotten streams from the journal and the trim records, and reports whether
+// none is left there. It rewrites both, so it runs at most once per eraseEvery across all auditors.
+func (a *Auditor) eraseNames(ctx context.Context) (done bool, _ error) {
+	state := catalog.StateOf(a.Catalog)
+	pending, err := state.GetState(ctx, forgotten.UnerasedKey)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return true, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	grace, err := a.readGrace(ctx)
+	if err != nil {
+		return false, err
+	}
+	err = a.Catalog.LeaseDuty(ctx, catalog.Holder{Duty: catalog.DutyPurge, ID: "erase", Owner: a.uniqueOwner()}, eraseEvery(grace))
+	if err == nil {
+		err = a.rewriteRecords(ctx)
+	}
+	if err == nil {
+		_, err = state.UpdateState(ctx, catalog.StateChange{Key: pending.Key, Expect: pending.Version, Delete: true})
+	}
+	if errors.Is(err, catalog.ErrConflict) || errors.Is(err, errHeld) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("erase the names of forgotten streams: %w", err)
+	}
+	return true, nil
+}
+
+// rewriteRecords starts with the journal, whose old entries list rows that only a trim explains.
+func (a *Auditor) rewriteRecords(ctx context.Context) error {
+	horizon, err := forgotten.Load(ctx, catalog.StateOf(a.Catalog))
+	if err != nil {
+		return err
+	}
+	j := journal.New(a.Catalog, a.Classes)
+	for range 2 { // the journal keeps two checkpoints
+		if err := j.Checkpoint(ctx); err != nil {
+			return err
+		}
+	}
+	rows, err := a.Catalog.Chains(ctx)
+	for i := 0; err == nil && i < len(rows); i++ {
+		err = reap.EraseTrims(ctx, a.trimmer, rows[i].Chain, horizon, a.Catalog)
+	}
+	return err
+}
+
+// forgetPurged forgets those of the streams that are finished, with their cursors. The search has
+// found none of their rows in an object. It reports whether their names are erased.
+func (p *purge) forgetPurged(ctx context.Context, streams []catalog.Stream) (erased bool, _ error) {
+	f, err := p.newFinished(ctx)
+	for i := 0; err == nil && i < len(streams); i++ {
+		if s := &streams[i]; s.Last.Less(s.LiveFrom) { // the search covered all its rows
+			err = f.consider(ctx, s)
+		}
+	}
+	if err == nil && len(f.streams) > 0 {
+		err = f.erase(ctx)
+	}
+	if err != nil {
+		return false, err
+	}
+	return p.eraseNames(ctx)
+}
+
+// erase removes the streams last, because after a crash only the catalog has their names.
+func (f *finished) erase(ctx context.Context) error {
+	if ok, err := forgotten.Prepare(ctx, f.Catalog); !ok {
+		return err
+	}
+	// A consumer that polls can create its cursor again for as long as the stream exists.
+	for _, step := range []func(context.Context) error{f.eraseFromCatalog, f.eraseKeyLists, f.eraseCursors, f.forgetAll, f.eraseCursors} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eraseCursors keeps a stream whose cursor shows that the name is in use again.
+func (f *finished) eraseCursors(ctx context.Context) error {
+	state := catalog.StateOf(f.Catalog)
+	return streamops.EachCursor(ctx, state, func(name string, next segment.Pos, remove catalog.StateChange) error {
+		s, purged := f.streams[name]
+		if !purged {
+			return nil
+		}
+		if c, _ := f.chainOf(&s); catalog.EffectiveLiveFrom(s.LiveFrom, c, f.watermarks[c]).Less(next) {
+			delete(f.streams, name)
+			return nil
+		}
+		_, err := state.UpdateState(ctx, remove, forgotten.MarkUnerased())
+		return err
+	})
+}
+
+func (f *finished) eraseKeyLists(ctx context.Context) error {
+	return f.dropKeyLists(ctx, slices.Sorted(maps.Keys(f.streams)))
+}
+
+// nameInEvent matches the ways in which an event names a stream: by an object's key, or in quotes.
+var nameInEvent = regexp.MustCompile(`obj/[0-9a-f]{3}/[^/\s]+/|"(?:[^"\\]|\\.)*"`)
+
+const purgedName = "(purged)"
+
+// eraseFromCatalog removes the names from events and burned keys, which would otherwise age out.
+// No job can derive such a key again, and the sweep finds an upload that arrives late.
+func (f *finished) eraseFromCatalog(ctx context.Context) error {
+	replacements := map[string]string{}
+	for name := range f.streams {
+		replacements[segment.StreamPrefix(name)], replacements[strconv.Quote(name)] = segment.ObjPrefix+purgedName+"/", purgedName
+	}
+	redact := func(text string) string {
+		return nameInEvent.ReplaceAllStringFunc(text, func(match string) string { return cmp.Or(replacements[match], match) })
+	}
+	var b forgotten.Batch
+	err := f.eachIntent(ctx, segment.ObjPrefix, func(in *catalog.Intent) {
+		if in.State == catalog.IntentBurned && redact(in.Key) != in.Key {
+			b.Burned = append(b.Burned, in.Key)
+		}
+	})
+	for after, more := int64(0), true; err == nil && more; {
+		var page []catalog.AuditRow
+		page, err = f.Catalog.AuditRows(ctx, after, scanPage)
+		for _, was := range page {
+			e := was
+			e.Subject, e.Detail = redact(e.Subject), redact(e.Detail)
+			if _, named := f.streams[e.Subject]; named && e.Kind == "purge-versions" {
+				e.Subject = purgedName
+			}
+			if after = e.Seq; e != was {
+				b.Events = append(b.Events, e)
+			}
+		}
+		more = len(page) == scanPage
+	}
+	if err == nil && len(b.Burned)+len(b.Events) > 0 {
+		_, err = forgotten.Apply(ctx, f.Catalog, b)
+	}
+	return err
+}

@@ -1,0 +1,288 @@
+package auditor_test
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/audittest"
+	"github.com/strandline/strandline/internal/forgotten"
+	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/rebuild"
+	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/verbs"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/objstore/memstore"
+	"github.com/strandline/strandline/segment"
+)
+
+var forgetSoon = auditor.Config{GCMaxAge: time.Minute}
+
+// metadata returns the keys and decompressed contents of the bucket's journal and trim records.
+func (e *erasure) metadata() (all []byte) {
+	for _, key := range e.Keys(segment.KeyJournal, segment.KeyTrim) {
+		body, _, err := e.Store.ReadAll(e.Ctx(), key, 1<<24)
+		e.Must(err)
+		if z, err := gzip.NewReader(bytes.NewReader(body)); err == nil {
+			body, err = io.ReadAll(z)
+			e.Must(err)
+		}
+		all = append(append(all, key...), body...)
+	}
+	return all
+}
+
+func (e *erasure) journalVersion(key string) int {
+	body, _, err := e.Store.ReadAll(e.Ctx(), key, 1<<24)
+	e.Must(err)
+	record, err := journal.Decode(body)
+	e.Must(err)
+	return record.Version
+}
+
+func (e *erasure) streams() (names []string) {
+	all, err := e.DB.Streams(e.Ctx(), "", 0)
+	e.Must(err)
+	for i := range all {
+		names = append(names, all[i].Name)
+	}
+	return names
+}
+
+func (e *erasure) read(cat catalog.Catalog, stream string, from segment.Pos) (rows int, _ error) {
+	r, err := coldload.New(cat, e.Classes, coldload.Config{Clock: e.Clock.Now})
+	e.Must(err)
+	for _, err := range r.Rows(e.Ctx(), stream, from, segment.Pos{}) {
+		if err != nil {
+			return rows, err
+		}
+		rows++
+	}
+	return rows, nil
+}
+
+func TestPurgeErasesTheName(t *testing.T) {
+	t.Parallel()
+	for _, rowBytes := range []int{256, 64 << 10} { // in a pack, and in its own object
+		e := newErasure(audittest.NewOnSQLite(t, memstore.Options{}), rowBytes)
+		e.audit(auditor.Config{})
+		e.Must(journal.New(e.DB, e.Classes).Checkpoint(e.Ctx()))
+		e.Must(e.DB.Audit(e.Ctx(), "lost", segment.StreamKey("gone", 1, 1, 0), `rows of "gone" and "kept"`))
+		_, err := streamops.New(journal.New(e.DB, e.Classes).Catalog(), e.Classes, nil).ResetCursor(e.Ctx(), streamops.CursorID{Stream: "gone", Name: "c"}, segment.Pos{})
+		e.Must(err)
+		e.remove()
+		e.purge("gone")
+		e.audit(auditor.Config{})
+		state, err := catalog.AllState(e.Ctx(), catalog.StateOf(e.DB), "")
+		e.Must(err)
+		for _, r := range state {
+			if text := r.Key + string(r.Value); strings.Contains(text, "gone") || strings.Contains(text, hex.EncodeToString([]byte("gone"))) {
+				t.Errorf("the name remains in the state record %s", text)
+			}
+		}
+		if left := e.Markers(catalog.DutyPurge); len(left) > 0 || !slices.Equal(e.streams(), []string{"kept"}) {
+			t.Fatalf("streams %v, purges %v", e.streams(), left)
+		}
+		if text := fmt.Sprint(string(e.metadata()), e.Keys(), e.Intents(), e.Audited("lost")); strings.Contains(text, "gone") {
+			t.Errorf("the name remains in %s", text)
+		}
+	}
+}
+
+// withOlder is a catalog to which a process of an older release is connected.
+type withOlder struct{ *verbs.Forwarder }
+
+func (withOlder) ForgetStreams(context.Context, forgotten.Batch) (int, error) {
+	return 0, forgotten.ErrOlderProcess
+}
+
+func TestOlderProcessKeepsStreamsAndPurges(t *testing.T) {
+	t.Parallel()
+	e := newErasure(audittest.New(t, memstore.Options{}), 256)
+	e.remove()
+	e.purge("gone")
+	for range 6 {
+		_, err := e.AuditorOn("a", forgetSoon, e.Store, withOlder{verbs.Forward(e.DB)}).Once(e.Ctx(), auditor.OnceOptions{})
+		e.Must(err)
+		e.Clock.Advance(audittest.ReadGrace)
+	}
+	left := e.Markers(catalog.DutyPurge)
+	if len(left) != 1 || !strings.Contains(left[0].LastError, forgotten.ErrOlderProcess.Error()) || len(e.streams()) != 2 || len(e.holders()) > 0 {
+		t.Fatalf("purges %+v, streams %v, rows in %v", left, e.streams(), e.holders())
+	}
+	e.audit(auditor.Config{})
+	if left := e.Markers(catalog.DutyPurge); len(left) > 0 || len(e.streams()) != 1 {
+		t.Errorf("after the upgrade: purges %+v, streams %v", left, e.streams())
+	}
+}
+
+// Streams that share the horizon with a forgotten one are read from any position that it cannot have had.
+func TestHorizonSparesOtherStreams(t *testing.T) {
+	t.Parallel()
+	e := newErasure(audittest.New(t, memstore.Options{}), 256)
+	e.remove()
+	e.audit(forgetSoon)
+	e.audit(forgetSoon)
+	h, err := forgotten.Load(e.Ctx(), catalog.StateOf(e.DB))
+	e.Must(err)
+	var sharing []string
+	for i := 0; len(sharing) < 2; i++ {
+		if name := fmt.Sprint("s", i); h.End(name) == h.End("gone") {
+			sharing = append(sharing, name)
+		}
+	}
+	tip := segment.Pos{Epoch: 1, Seq: e.Next()}
+	e.Slot(audittest.Write{Stream: "kept", Rows: 3, Size: 10}, audittest.Write{Stream: sharing[0], Rows: 2, Size: 10})
+	for _, from := range []segment.Pos{{}, {Epoch: 1, Seq: 1}, tip} {
+		if rows, err := e.read(e.DB, sharing[0], from); rows != 2 || err != nil {
+			t.Errorf("from %s: %d rows, %v", from, rows, err)
+		}
+	}
+	if _, err := e.read(e.DB, sharing[1], segment.Pos{}); !errors.Is(err, catalog.ErrNotFound) {
+		t.Errorf("a name that was never used: %v", err)
+	}
+}
+
+func TestResumedReadOfAForgottenStreamFails(t *testing.T) {
+	t.Parallel()
+	e := newErasure(audittest.New(t, memstore.Options{}), 256)
+	e.remove()
+	e.audit(forgetSoon)
+	e.audit(forgetSoon)
+	resume := segment.Pos{Epoch: 1, Seq: 3}
+	if _, err := e.read(e.DB, "gone", resume); !errors.Is(err, coldload.ErrDeleted) || len(e.streams()) != 1 {
+		t.Fatalf("%v, with streams %v", err, e.streams())
+	}
+	e.Slot(audittest.Write{Stream: "gone", Rows: 2, Size: 10})
+	_, err := e.read(e.DB, "gone", resume)
+	gap, ok := errors.AsType[*coldload.ReadError](err)
+	if !ok || !errors.Is(err, coldload.ErrTrimmed) {
+		t.Fatalf("after the name was used again: %v", err)
+	}
+	for _, from := range []segment.Pos{{}, {Epoch: 1, Seq: 1}, gap.First} {
+		if rows, err := e.read(e.DB, "gone", from); rows != 2 || err != nil {
+			t.Errorf("from %s: %d rows, %v", from, rows, err)
+		}
+	}
+}
+
+func TestCursorKeepsItsStream(t *testing.T) {
+	t.Parallel()
+	e := newErasure(audittest.New(t, memstore.Options{}), 256)
+	m, id := streamops.New(e.DB, e.Classes, nil), streamops.CursorID{Stream: "gone", Name: "c"}
+	_, err := m.ResetCursor(e.Ctx(), id, segment.Pos{})
+	e.Must(err)
+	e.remove()
+	for _, want := range []int{2, 1} {
+		e.audit(forgetSoon)
+		e.audit(forgetSoon)
+		if len(e.streams()) != want {
+			t.Fatalf("streams %v, want %d", e.streams(), want)
+		}
+		if want == 2 {
+			e.Must(m.RemoveCursor(e.Ctx(), id))
+		}
+	}
+}
+
+func TestMetadataFollowsLiveStreams(t *testing.T) {
+	t.Parallel()
+	e := newErasure(audittest.New(t, memstore.Options{}), 256)
+	var sizes []int
+	for round := range 4 {
+		var writes []audittest.Write
+		for i := range 1000 {
+			writes = append(writes, audittest.Write{Stream: fmt.Sprintf("job/%d/%03d", round, i), Rows: 1, Size: 10})
+		}
+		e.Slot(writes...)
+		_, err := streamops.New(journal.New(e.DB, e.Classes).Catalog(), e.Classes, nil).DeletePrefix(e.Ctx(), "job/", streamops.DeleteOptions{})
+		e.Must(err)
+		e.audit(forgetSoon)
+		e.audit(forgetSoon)
+		records := e.metadata()
+		if n := len(e.streams()); n != 2 || bytes.Contains(records, []byte("job/")) {
+			t.Fatalf("round %d: %d streams, or their names in the bucket", round, n)
+		}
+		state, err := catalog.AllState(e.Ctx(), catalog.StateOf(e.DB), "")
+		e.Must(err)
+		if markers := len(e.Markers(catalog.DutyTeardown)); len(state) > 256+16 || markers > 0 {
+			t.Fatalf("round %d: %d state records, %d teardowns", round, len(state), markers)
+		}
+		sizes = append(sizes, len(records))
+	}
+	if sizes[3] > sizes[0]*3/2 {
+		t.Errorf("bytes of records after each round: %v", sizes)
+	}
+}
+
+// The rows of a forgotten stream return to the bucket, with or without the records of their time.
+func TestRebuildDoesNotReviveAForgottenStream(t *testing.T) {
+	t.Parallel()
+	for name, restored := range map[string][]segment.KeyKind{
+		"late upload": {segment.KeySlot, segment.KeyPack},
+		"backup":      {segment.KeySlot, segment.KeyPack, segment.KeyJournal},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			e := newErasure(audittest.New(t, memstore.Options{}), 256)
+			e.Damaged = true
+			e.SettleAll()
+			e.Must(journal.New(e.DB, e.Classes).Checkpoint(e.Ctx()))
+			saved := map[string][]byte{}
+			for _, key := range e.Keys(restored...) {
+				body, _, err := e.Store.ReadAll(e.Ctx(), key, 1<<24)
+				e.Must(err)
+				saved[key] = body
+			}
+			e.remove()
+			e.audit(forgetSoon)
+			e.audit(forgetSoon)
+			copied := memstore.New(memstore.Options{})
+			store := e.Open(copied)
+			for _, key := range e.Keys() {
+				if name != "backup" || !strings.HasPrefix(key, segment.JournalPrefix) {
+					body, _, err := e.Store.ReadAll(e.Ctx(), key, 1<<24)
+					e.Must(err)
+					saved[key] = body
+				}
+			}
+			for key, body := range saved {
+				_, err := store.PutOnce(e.Ctx(), key, body, nil)
+				e.Must(err)
+			}
+			e.Classes = objstore.Classes{string(segment.ClassStandard): {store}}
+			fresh := memory.New(memory.Options{})
+			o := rebuild.Options{Classes: e.Classes, Now: time.Now, NewID: uuid.New, Create: func(context.Context) (catalog.Catalog, error) { return fresh, nil }}
+			if name == "backup" {
+				o.Previous = e.DB
+			}
+			report, err := rebuild.Run(e.Ctx(), o)
+			if err != nil || report.Incomplete() || len(e.streams()) != 1 {
+				t.Fatalf("%+v, %v, streams %v", report, err, e.streams())
+			}
+			if rows, err := e.read(fresh, "gone", segment.Pos{}); rows != 0 || !errors.Is(err, coldload.ErrDeleted) {
+				t.Errorf("the forgotten stream has %d rows: %v", rows, err)
+			}
+			if !slices.ContainsFunc(e.Keys(segment.KeyJournal), func(key string) bool { return e.journalVersion(key) > 1 }) {
+				t.Error("an older release could rebuild from this journal")
+			}
+			if rows, err := e.read(fresh, "kept", segment.Pos{}); rows != 6 || err != nil {
+				t.Errorf("the live stream has %d rows: %v", rows, err)
+			}
+		})
+	}
+}
