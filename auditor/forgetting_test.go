@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -285,4 +286,41 @@ func TestRebuildDoesNotReviveAForgottenStream(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPurgeDeletesTheSlotThatNamesTheStream(t *testing.T) {
+	t.Parallel()
+	x := audittest.New(t, memstore.Options{})
+	x.Consumers = []segment.Consumer{{Name: "stalled"}} // it keeps the slots
+	e := newErasure(x, 256)
+	previous := segment.Footer{Chunks: []segment.Chunk{{Stream: "gone", First: 9, Last: 10, Rows: 2}}}
+	bucket := withSummary{x.Mem, segment.SlotKey(x.Chain, 4), previous.Summary()}
+	e.remove()
+	e.purge("gone")
+	for round := range 8 {
+		if round == 1 { // the purge has already released the earlier slots
+			e.Slot(audittest.Write{Stream: "kept", Rows: 1, Size: 10})
+		}
+		_, err := e.AuditorOn("a", auditor.Config{}, e.Open(bucket), e.DB).Once(e.Ctx(), auditor.OnceOptions{})
+		e.Must(err)
+		e.Clock.Advance(audittest.ReadGrace)
+	}
+	if left := e.Markers(catalog.DutyPurge); len(left) > 0 || len(e.Slots()) > 0 {
+		t.Errorf("slots %v, purges %v", e.Slots(), left)
+	}
+}
+
+// withSummary adds to one slot the metadata that a writer gives it.
+type withSummary struct {
+	objstore.Driver
+	key, summary string
+}
+
+func (d withSummary) Head(ctx context.Context, key string) (objstore.Info, error) {
+	info, err := d.Driver.Head(ctx, key)
+	if err == nil && key == d.key {
+		info.Meta = maps.Clone(info.Meta)
+		info.Meta[segment.MetaPreviousRows] = d.summary
+	}
+	return info, err
 }

@@ -52,7 +52,10 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 		a.unmeet(m.MarkerRef) // it is polled until the rows are deleted
 		names[i], errs[i] = p.add(ctx, l, m)
 	}
-	if _, err := p.recordSlots(ctx, p.spans, true); err != nil {
+	if _, err = p.recordSlots(ctx, p.spans, true); err == nil {
+		err = p.checkSuccessors(ctx, l.epochs)
+	}
+	if err != nil {
 		for name := range p.liveFrom {
 			p.failed[name] = err
 		}

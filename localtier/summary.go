@@ -21,6 +21,9 @@ type refLister interface {
 // metadata is a slot's object metadata.
 func (s *shardLog) metadata(ctx context.Context, p parcel) map[string]string {
 	meta, prev := p.meta.Map(), p.bundle.Identity().Prev
+	if p.id <= s.chainRow().Condemned {
+		return meta // no rebuild needs the predecessor, whose streams may have been purged
+	}
 	last := s.lastSent.Load()
 	if p.turn.complete == nil && (last == nil || last.segment != prev) { // an early upload's predecessor is not registered yet
 		last = &slotSummary{prev, s.registeredSummary(ctx, p.id-1, prev)}
