@@ -119,6 +119,7 @@ func (a *app) cache(ctx context.Context, f *cacheFlags) (err error) {
 	src := t.watched()
 	src.Cache, src.Ready = c.Stats, func() error { return nil }
 	t.watch.Watch(src)
+	t.watch.SetAddress(withHostName(listener.Addr().String()))
 	surviveHangups()
 	err = serveCache(ctx, withMetrics(c.Handler(), t.watch.Metrics(), f.config.Guard), listener, log)
 	log.Info("stopped", "stats", c.Stats())

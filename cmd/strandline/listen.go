@@ -160,6 +160,9 @@ type surroundings struct {
 	tls     *tls.Config
 	access  *openAccess
 	origins []string
+	// address names the process in its status and, through named, its metrics. It is set before serving.
+	address string
+	named   func(address string)
 	// parts run beside the server until it stops: a listener of another protocol, a push.
 	parts []func(ctx context.Context) error
 }
@@ -182,6 +185,7 @@ func (s *surroundings) newBroker(t *tier, role broker.Role, o broker.Options) (*
 	if s.access != nil && s.access.tokens != nil {
 		o.Tokens = s.access.tokens
 	}
+	o.Process.Address = func() string { return s.address }
 	o.Reads = memlimit.Current().Reader()
 	return broker.New(t.Node, role, o)
 }
@@ -244,6 +248,10 @@ func serveHTTP(ctx context.Context, h *httpService) error {
 	}
 	h.flags.out.step("serving")
 	h.flags.access.say(h.log, h.listener.Addr().String())
+	h.around.address = h.flags.advertised(withHostName(h.listener.Addr().String()), h.around)
+	if h.around.named != nil {
+		h.around.named(h.around.address)
+	}
 	server := httpapi.NewServer(h.stopping.readiness(console.Handler(h.handler)), h.log)
 	if h.around.tls != nil {
 		h.listener = tls.NewListener(h.listener, h.around.tls)

@@ -83,7 +83,7 @@ func (t *tier) audited(src telemetry.Sources, aud *auditor.Auditor) telemetry.So
 // shown puts the scrape beside the routes, and the counters around them.
 func (s *surroundings) shown(t *tier) {
 	if t.watch != nil {
-		s.metrics, s.wrap = t.watch.Metrics(), t.watch.Wrap
+		s.metrics, s.wrap, s.named = t.watch.Metrics(), t.watch.Wrap, t.watch.SetAddress
 	}
 }
 

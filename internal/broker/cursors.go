@@ -17,7 +17,8 @@ import (
 )
 
 // Cursors returns a page of cursors, and q.After for the next page. Their lag includes the
-// unpublished rows on this process's disk, or else the mirrored ones.
+// unpublished rows on this process's disk, or else the mirrored ones. With q.CatalogOnly it
+// includes neither, so every process reports the same.
 func (s *Session) Cursors(ctx context.Context, q streamops.CursorQuery) (_ []streamops.CursorStatus, next string, _ error) {
 	r, err := s.Rights(access.View)
 	if err == nil && q.Stream != "" {
@@ -30,7 +31,9 @@ func (s *Session) Cursors(ctx context.Context, q streamops.CursorQuery) (_ []str
 	if err := segment.CheckStream(q.Stream); err != nil && q.Stream != "" {
 		return nil, "", err
 	}
-	q.Local = func(stream string, from segment.Pos) int64 { return s.countLocal(ctx, stream, from) }
+	if !q.CatalogOnly {
+		q.Local = func(stream string, from segment.Pos) int64 { return s.countLocal(ctx, stream, from) }
+	}
 	return s.streams.Cursors(ctx, q)
 }
 

@@ -18,9 +18,18 @@ type Report struct {
 	*Status
 	// Problems is empty if the deployment is healthy.
 	Problems []Problem `json:"problems"`
+	// Server is the process that made the report, if it has an address.
+	Server *Server `json:"server,omitempty"`
 	// Audit and Activity are set if this process runs an auditor.
 	Audit    *auditor.Summary `json:"auditor,omitempty"`
 	Activity []Activity       `json:"activity,omitempty"`
+}
+
+// Server lets a client behind a load balancer tell the processes apart.
+type Server struct {
+	Address string `json:"address"`
+	// Problems are those of the report that only this process can see.
+	Problems []Problem `json:"problems,omitempty"`
 }
 
 // Activity is a piece of an auditor's recent work.
@@ -31,7 +40,8 @@ type Activity struct {
 
 // Process supplies what only a running process knows. Every field may be nil.
 type Process struct {
-	Shards func() []localtier.ShardStatus
+	Address func() string
+	Shards  func() []localtier.ShardStatus
 	// Left finds unpublished rows on its disk of shards that it does not serve.
 	Left func(context.Context) ([]node.LeftShard, error)
 	// RewritingHeld returns why compaction is paused, or "".
@@ -47,6 +57,8 @@ func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Rep
 	}
 	st.mergeStalls(out.Audit)
 	out.Problems = append([]Problem{}, st.problems()...)
+	shared := len(out.Problems)
+	out.Problems = append(out.Problems, st.quarantineProblems()...)
 	add := func(what, next string) { out.Problems = append(out.Problems, Problem{what, next}) }
 	if notReady != nil {
 		add("This server is not ready: "+notReady.Error(), "Fix the cause, then run: strandline ready")
@@ -63,6 +75,9 @@ func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Rep
 	}
 	if out.Audit != nil && len(out.Audit.Holds) > 0 {
 		add("Deletion is paused: "+cmp.Or(out.Audit.Held, strings.Join(out.Audit.Holds, ", ")), "Check the auditor's log, then run: strandline doctor")
+	}
+	if p.Address != nil {
+		out.Server = &Server{p.Address(), out.Problems[shared:]}
 	}
 	return out, err
 }

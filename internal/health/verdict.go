@@ -31,7 +31,7 @@ type Problem struct {
 }
 
 func (st *Status) problems() []Problem {
-	return slices.Concat(st.strandedProblems(), st.alarmProblems(), st.recoveryProblems(), st.mirrorProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.stallProblems(), st.auditorProblems(), st.quarantineProblems())
+	return slices.Concat(st.strandedProblems(), st.alarmProblems(), st.recoveryProblems(), st.mirrorProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.stallProblems(), st.auditorProblems())
 }
 
 // Verdict is the first paragraph of status.

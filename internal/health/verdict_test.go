@@ -78,3 +78,18 @@ func TestADeadWriterIsOneProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestReportNamesItsServerAndItsOwnProblems(t *testing.T) {
+	t.Parallel()
+	st := &Status{Epochs: []Epoch{{Epoch: 1, State: catalog.TopologyOpen, Shards: 1}}, Quarantine: []Quarantine{{Dir: "/disk", State: "waits"}}}
+	report, err := Process{Address: func() string { return "http://w" }}.Report(t.Context(), st, errors.New("disk full"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The missing auditor is a problem of the deployment.
+	own := report.Server.Problems
+	if report.Server.Address != "http://w" || len(report.Problems) != 3 || len(own) != 2 ||
+		!strings.Contains(own[0].What, "/disk") || !strings.Contains(own[1].What, "disk full") {
+		t.Errorf("server %+v, problems %q", report.Server, report.Problems)
+	}
+}

@@ -28,6 +28,9 @@ func (s *server) listCursors(w http.ResponseWriter, r *http.Request) (page curso
 	if query.Limit, err = limitOf(q.Get("limit"), DefaultPage, MaxPage); err != nil {
 		return page, err
 	}
+	if query.CatalogOnly, err = boolParam(q, "estimate"); err != nil {
+		return page, err
+	}
 	page.Cursors, page.Next, err = s.session(w, r).Cursors(r.Context(), query)
 	return page, err
 }

@@ -375,6 +375,10 @@ paths:
           in: query
           description: Maximum number of cursors.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+        - name: estimate
+          in: query
+          description: Take the lag from the catalog alone. It then covers only uploaded rows, needs no bucket request, and is the same on every server.
+          schema: {type: boolean, default: false}
       responses:
         "200":
           description: Cursors by stream and name.
@@ -628,6 +632,7 @@ paths:
       x-scope: view
       x-kind: global
       summary: Get the deployment's status
+      description: The field server has the address of the responding process, and the problems that only it can see.
       parameters:
         - name: objects
           in: query

@@ -97,7 +97,7 @@ func (s *server) table() []route {
 		filtered(managed(unary("GET", retentionPattern, ScopeRead, replying(s, s.listRules)))),
 		filtered(managed(unary("PUT", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "age", "dry_run"))),
 		filtered(managed(unary("DELETE", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "dry_run"))),
-		filtered(managed(unary("GET", "/v1/cursors", ScopeRead, replying(s, s.listCursors), "stream", "after", "limit"))),
+		filtered(managed(unary("GET", "/v1/cursors", ScopeRead, replying(s, s.listCursors), "stream", "after", "limit", "estimate"))),
 		named(managed(rows("POST", cursorPattern+"/pull", s.pulling(s.pullCursor), "limit", "after", "wait"))),
 		named(managed(unary("POST", cursorPattern+"/ack", ScopeRead, replying(s, s.ackCursor)))),
 		named(managed(unary("PUT", cursorPattern, ScopeAdmin, replying(s, s.resetCursor), "to"))),

@@ -124,6 +124,7 @@ func (p *Provider) observe(ctx context.Context, o metric.Observer) error {
 	s := sink{o, p.ins.observed}
 	src := p.sources.Load()
 	s.put("strandline_build_info", 1, p.cfg.Command, p.cfg.Version, goVersion())
+	s.put("strandline_start_time_seconds", float64(p.began.UnixMicro())/1e6, *p.address.Load())
 	if src.Stale != nil {
 		s.put("strandline_catalog_stale", truth(src.Stale() != nil))
 	}

@@ -38,6 +38,7 @@ type Provider struct {
 	traces *sdktrace.TracerProvider // nil: nothing is traced
 	tracer trace.Tracer             // nil likewise
 
+	address  atomic.Pointer[string] // empty until the process listens
 	sources  atomic.Pointer[Sources]
 	chains   chainsLook
 	stranded catalogLook[stranded.Failover]
@@ -67,6 +68,7 @@ func Start(ctx context.Context, cfg Config) (*Provider, error) {
 	}
 	p := &Provider{cfg: cfg, reg: prometheus.NewRegistry(), began: time.Now()}
 	p.sources.Store(&Sources{})
+	p.SetAddress("")
 	p.chains.now, p.stranded.now, p.mirrorAges.now = cfg.Now, cfg.Now, cfg.Now
 	where := cfg.endpoints()
 	res := p.resource(ctx)
@@ -127,6 +129,9 @@ func (p *Provider) readers(ctx context.Context, where endpoints) ([]sdkmetric.Re
 		sdkmetric.WithInterval(p.cfg.Interval), sdkmetric.WithTimeout(pushTimeout),
 		sdkmetric.WithProducer(countedProducer{p}), sdkmetric.WithProducer(newRuntimeProducer(p.began)))), nil
 }
+
+// SetAddress names the process in strandline_start_time_seconds.
+func (p *Provider) SetAddress(address string) { p.address.Store(&address) }
 
 // Metrics is the scrape.
 func (p *Provider) Metrics() http.Handler {

@@ -89,6 +89,7 @@ func ownTable() []Group {
 	return []Group{
 		{Title: "Process", From: []string{Up, Writer, Auditor, Reader, Cache}, Metrics: []Metric{
 			{Name: "strandline_build_info", Kind: Gauge, Unit: None, Labels: []string{"command", "version", "go_version"}, Help: "Always 1. The labels identify the command and build."},
+			{Name: "strandline_start_time_seconds", Kind: Gauge, Unit: Seconds, Labels: []string{"address"}, Help: "When the process started, as Unix time. With the label, it identifies the source of a scrape through a load balancer."},
 			{Name: "strandline_ready", Kind: Gauge, Unit: None, Help: "1 while /readyz succeeds, otherwise 0."},
 			{Name: "strandline_telemetry_exports_total", Kind: Counter, Unit: None, Labels: []string{"signal", "outcome"}, Help: "OTLP pushes by signal (metrics, traces) and outcome (ok, failed).", optional: true},
 		}},
