@@ -60,7 +60,7 @@ func TestConsoleInBrowser(t *testing.T) {
 
 	tab.Open(home)
 	tab.Submit("token", keys.tokens["writer"])
-	tab.See("does not have the read scope")
+	tab.See("does not have the view or read scope")
 	tab.Submit("token", keys.tokens["viewer"])
 	tab.See("Healthy", "strandline append greetings", "Estimated request bill")
 	tab.Until(`(() => { try { document.createElement("p").innerHTML = "x" } catch { return true } })()`)
@@ -84,7 +84,9 @@ func TestConsoleInBrowser(t *testing.T) {
 	tab.Click("Live tail")
 	tab.See("Waiting for new rows", markup)
 	write(`{"id":12345678901234567890}`+"\n", "append", name)
-	tab.See(`{"id": 12345678901234567890}`)
+	tab.See(`{"id":12345678901234567890}`)
+	tab.Click("1.2")
+	tab.See(`"id": 12345678901234567890`)
 
 	down.Store(true)
 	proxy.CloseClientConnections()
@@ -94,7 +96,7 @@ func TestConsoleInBrowser(t *testing.T) {
 		"scopeLogs": [{"logRecords": [{"severityNumber": 17, "body": {"stringValue": "<u>failed</u>"},
 		"attributes": [{"key": "code", "value": {"intValue": "-7"}}]}]}]}]}`, name))
 	down.Store(false)
-	tab.See("ERROR <u>failed</u>", "code=-7")
+	tab.See("ERROR", "<u>failed</u>", "code=-7")
 	tab.Until(`document.getElementById("offline").hidden && document.querySelectorAll(".row").length === 3 && ` + noMarkup)
 
 	tab.Click("Storage")
@@ -119,8 +121,14 @@ func TestConsoleAfterReshard(t *testing.T) {
 	h.run("consume", name, "--name", "<u>mailer</u>", "--limit", "1")
 	up = startUp(t, h.dir)
 	tab.Open(up.url + "/#stream?since=2020-01-02+03:04:05.678Z&name=" + url.QueryEscape(name))
+	tab.Click("Cursors and consumers")
 	tab.See("billing: 3", `a\u202ebc`, "7d", "Rule for prefix", "<u>mailer</u>", "2 rows")
 	tab.Until(`document.querySelectorAll(".row").length === 3`)
+	tab.Click("Cursors")
+	tab.Until(`/<u>mailer<.u>\s+a.u202ebc\s+1.2\s+2 rows.*billing.*3 rows/s.test(document.body.innerText) && document.querySelector("td .chart")`)
+	tab.Press("/")
+	tab.Press("z")
+	tab.See("No cursors found")
 	tab.Click("Auditor")
 	tab.See("A topology change closed shard 0 of epoch 1")
 	tab.Until(`!document.body.innerText.includes("quarantined")`)

@@ -95,16 +95,36 @@ func (b *Tab) See(texts ...string) {
 	}
 }
 
-// Click waits for a link whose text starts with prefix, and follows it.
+// Click waits for a link, button or summary whose text starts with prefix, and activates it.
 func (b *Tab) Click(prefix string) {
 	b.t.Helper()
-	b.Until(fmt.Sprintf("[...document.links].find(a => a.textContent.startsWith(%q)).click() ?? true", prefix))
+	b.Until(fmt.Sprintf("[...document.querySelectorAll(`a, button, summary`)].find(a => a.textContent.startsWith(%q)).click() ?? true", prefix))
 }
 
 // Submit waits for the named input, fills it in and submits its form.
 func (b *Tab) Submit(name, value string) {
 	b.t.Helper()
 	b.Until(fmt.Sprintf("Object.assign(document.getElementsByName(%q)[0], {value: %q}).form.requestSubmit() ?? true", name, value))
+}
+
+// Press sends a key, named as in KeyboardEvent.key, to the focused element.
+func (b *Tab) Press(key string) {
+	b.t.Helper()
+	text := key
+	if len(key) > 1 {
+		text = map[string]string{"Enter": "\r"}[key]
+	}
+	_, err := b.call("Input.dispatchKeyEvent", params{Type: "keyDown", Key: key, Text: text})
+	b.check(err)
+}
+
+// SaveDownloads returns a new directory, to which the browser saves downloads from now on.
+func (b *Tab) SaveDownloads() string {
+	b.t.Helper()
+	dir := b.t.TempDir()
+	_, err := b.call("Browser.setDownloadBehavior", params{Behavior: "allow", DownloadPath: dir})
+	b.check(err)
+	return dir
 }
 
 func (b *Tab) evaluate(expression string) (string, error) {
@@ -118,6 +138,11 @@ type params struct {
 	Flatten      bool   `json:"flatten,omitempty"`
 	Expression   string `json:"expression,omitempty"`
 	AwaitPromise bool   `json:"awaitPromise,omitempty"`
+	Type         string `json:"type,omitempty"`
+	Key          string `json:"key,omitempty"`
+	Text         string `json:"text,omitempty"`
+	Behavior     string `json:"behavior,omitempty"`
+	DownloadPath string `json:"downloadPath,omitempty"`
 }
 
 type result struct {

@@ -3,7 +3,8 @@ import { withQuery } from "./dom.js";
 import { sum } from "./format.js";
 
 const SILENCE_MS = 40_000; // a follow sends a heartbeat every 15 s
-const STATUS_SILENCE_MS = 15_000; // every view polls the status, so this detects a hung server
+const POLL_SILENCE_MS = 15_000; // for the status and metrics, which detects a hung server
+const WRITER_TIMEOUT_MS = 3000; // how long a status waits for another writer
 
 export class Disconnected extends Error {}
 
@@ -20,11 +21,11 @@ export const token = {
   clear: () => sessionStorage.removeItem("token"),
 };
 
-async function* chunks(path, params, signal) {
+async function* chunks(path, params, signal, onHeaders) {
   const headers = { "Strandline-End-Marker": "true" };
   if (token.get()) headers.Authorization = `Bearer ${token.get()}`;
   const request = new AbortController();
-  const watch = () => setTimeout(() => request.abort(), path === "v1/status" ? STATUS_SILENCE_MS : SILENCE_MS);
+  const watch = () => setTimeout(() => request.abort(), ["v1/status", "metrics"].includes(path) ? POLL_SILENCE_MS : SILENCE_MS);
   let timer = watch();
   try {
     const response = await fetch(withQuery(path, params), { headers, cache: "no-store", signal: AbortSignal.any([signal, request.signal]) });
@@ -34,6 +35,7 @@ async function* chunks(path, params, signal) {
       if (!body && status >= 502) throw new Error(`the proxy returned ${status}`);
       throw new Problem({ title: `The server returned ${status}`, ...body, status });
     }
+    onHeaders?.(response.headers);
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     for (let part; !(part = await reader.read()).done; ) {
       clearTimeout(timer);
@@ -49,6 +51,9 @@ async function* chunks(path, params, signal) {
 }
 
 export class Client {
+  // How long the server waited for silent writers in the last status. That is no load on the catalog.
+  waitedMs = 0;
+
   constructor(signal) {
     this.signal = signal;
   }
@@ -62,9 +67,9 @@ export class Client {
   }
 
   // Yields the values of an NDJSON response, and throws if it is incomplete.
-  async *lines(path, params) {
+  async *lines(path, params, onHeaders) {
     let rest = "";
-    for await (const chunk of chunks(path, params, this.signal)) {
+    for await (const chunk of chunks(path, params, this.signal, onHeaders)) {
       const lines = chunk.split("\n");
       lines[0] = rest + lines[0];
       rest = lines.pop();
@@ -78,13 +83,14 @@ export class Client {
     throw new Disconnected("the response was truncated");
   }
 
-  streams(params) {
-    return Array.fromAsync(this.lines("v1/streams", { ...params, details: true, cursors: true }));
+  streams(params, onHeaders) {
+    return Array.fromAsync(this.lines("v1/streams", { ...params, details: true, cursors: true }, onHeaders));
   }
 
-  // Returns the status, with this writer's newer view of its shards merged into the chains.
+  // Returns the status, with the writers' newer view of their shards merged into the chains.
   async status() {
-    const status = await this.json("v1/status", { objects: "false" }); // counting objects would list the bucket
+    const status = await this.json("v1/status", { objects: "false", writers: true }); // counting objects would list the bucket
+    this.waitedMs = status.silent ? WRITER_TIMEOUT_MS : 0;
     const owned = new Map(status.shards.map((s) => [`${s.epoch}.${s.shard}.${s.term}`, s]));
     for (const chain of status.chains) {
       chain.local = owned.get(`${chain.epoch}.${chain.shard}.${chain.term}`);
@@ -101,7 +107,9 @@ export class Client {
   async metrics() {
     const text = await this.text("metrics");
     const series = (name) => [...text.matchAll(new RegExp(`^${name}(\\{.*\\})? (\\S+)$`, "gm"))];
+    const [, labels, started] = series("strandline_start_time_seconds")[0] ?? [];
     return {
+      address: labels?.match(/address="(.*)"/)[1], started,
       role: series("strandline_build_info")[0]?.[1].match(/command="(\w+)"/)[1],
       total: (name, label = "") => sum(series(name), ([, labels = "", value]) => (labels.includes(label) ? Number(value) : 0)),
     };

@@ -1,17 +1,22 @@
 // Routing, sign-in and themes. A view's whole state is in the URL fragment.
 import { token } from "./api.js";
 import { auditor } from "./auditor.js";
+import { cursors } from "./cursors.js";
 import { card, code, field, form, h, link, note } from "./dom.js";
 import { overview } from "./overview.js";
 import { Page } from "./page.js";
 import { explain, storage } from "./storage.js";
 import { stream, streams } from "./streams.js";
 
-const views = new Map(Object.entries({ overview, streams, stream, storage, explain, auditor }));
+const views = new Map(Object.entries({ overview, streams, stream, cursors, storage, explain, auditor }));
 const parents = { stream: "streams", explain: "storage" };
-const unavailable = { auditor: ["streams"], cache: ["streams", "storage", "auditor"] };
+const unavailable = {
+  auditor: ["streams", "cursors"],
+  cache: ["streams", "cursors", "storage", "auditor"],
+  limited: ["overview", "storage", "auditor"],
+};
 const $ = (selector) => document.querySelector(selector);
-let page, role;
+let page, role; // the process's command, or "limited" if the token may not ask for it
 
 function show(...content) {
   $("main").replaceChildren(h("div", { class: "region" }, content));
@@ -23,28 +28,40 @@ function show(...content) {
 
 function signIn(status) {
   page.close();
-  const rejected = token.get() && (status === 403 ? "This token does not have the read scope." : "The server rejected this token.");
+  const rejected = token.get() && (status === 403 ? "This token does not have the view or read scope." : "The server rejected this token.");
   token.clear();
+  role = null;
   const submit = (values) => {
     token.set(values.token.trim());
     route();
   };
   show(h("h1", {}, "Sign in"), card(null,
-    note("Enter a token with the ", code("read"), " scope. It is kept in this tab only."),
+    note("Enter a token with the ", code("view"), " or ", code("read"), " scope. It is kept in this tab only."),
     form(submit, field("Token", { name: "token", type: "password", required: "", pattern: "[ -~]+" }), h("button", {}, "Sign in")),
     rejected && h("p", { class: "error", role: "alert" }, rejected)));
   $("input").focus();
 }
 
+async function identify(api) {
+  try {
+    return (await api.metrics()).role ?? "server";
+  } catch (error) {
+    if (error.body?.status !== 403) throw error;
+    await api.text("v1/streams", { limit: 1 }); // fails too if the token lacks the scope
+    return "limited";
+  }
+}
+
 function route() {
   const [, path, query] = location.hash.match(/^#?([^?]*)(.*)$/);
-  const name = path || "overview";
+  const limited = role === "limited", home = limited ? "streams" : "overview";
+  const name = path && path !== "overview" ? path : home;
   page?.close();
-  page = new Page(Object.fromEntries(new URLSearchParams(query)), signIn);
+  page = new Page({ params: Object.fromEntries(new URLSearchParams(query)), signIn, limited });
   if (!role) {
     return show(page.once(async () => {
-      role = (await page.api.metrics()).role ?? "server";
-      $("#role").textContent = `${role} · ${location.host}`;
+      role = await identify(page.api);
+      $("#role").textContent = `${role === "limited" ? "limited token" : role} · ${location.host}`;
       route();
     }));
   }
@@ -54,7 +71,8 @@ function route() {
     a.ariaCurrent = a.hash === `#${tab}` ? "page" : null;
   }
   if (!views.has(name) || unavailable[role]?.includes(tab)) {
-    return show(h("h1", {}, "Not available"), note(`This ${role} process has no such view. `, link("Open the overview", "overview"), "."));
+    const why = limited ? "This token covers only some streams, so it has no such view. " : `This ${role} process has no such view. `;
+    return show(h("h1", {}, "Not available"), note(why, link(`Open the ${home}`, home), "."));
   }
   show(views.get(name)(page, role));
 }
@@ -68,12 +86,14 @@ $("#theme").addEventListener("click", () => {
 });
 $("#sign-out").addEventListener("click", () => {
   token.clear();
+  role = null;
   route();
 });
 addEventListener("keydown", (event) => {
-  if (event.key === "/" && event.target.tagName !== "INPUT" && $("input")) {
+  const input = $("input[type=search]");
+  if (event.key === "/" && event.target.tagName !== "INPUT" && input) {
     event.preventDefault();
-    $("input").focus();
+    input.focus();
   }
 });
 addEventListener("hashchange", route);

@@ -85,7 +85,7 @@ function blockers(status) {
   const checks = status.markers["reap-check"]?.standing;
   const reasons = [
     !status.auditors && ["No auditor is running. Run ", code("strandline auditor"), "."],
-    own?.holds && `This auditor has paused deletion: ${own.held || own.holds.join(", ")}.`,
+    own?.holds && `The auditor at ${status.server?.address} has paused deletion: ${own.held || own.holds.join(", ")}.`,
     status.rewriting_held && `Compaction is paused: ${status.rewriting_held}.`,
     ...Object.entries(status.markers).map(([duty, m]) => m.last_error && `The ${duty} job is failing; see the backlog.`),
     ...slowConsumers(status),
@@ -101,7 +101,7 @@ function blockers(status) {
 function activity(status) {
   const rows = (status.activity ?? []).map((a) => [when(a.time, status), h("div", { class: "prose" }, a.text)]);
   return card("Recent compactions and deletes", h("div", { class: "short" },
-    table(["When", "Work of this process"], rows, status.auditor ? "None since this process started." : "Shown by each auditor's own console.")));
+    table(["When", `Work of ${status.server?.address ?? "this process"}`], rows, status.auditor ? "None since this process started." : "Shown by each auditor's own console.")));
 }
 
 function eventRow(event, status) {

@@ -2,14 +2,23 @@
 
 const present = (value) => value !== undefined && value !== null && value !== false;
 
-// A direction override would make one name look like another.
-const visible = (child) => (typeof child === "string" ? child.replace(/[\u202d\u202e]/g, (c) => `\\u${c.charCodeAt(0).toString(16)}`) : child);
+// Control, bidirectional and invisible characters would make one text look like another.
+const HIDDEN = /([\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\u2060\ufeff]+)/u;
+const escape = (c) => ({ "\n": "\\n", "\r": "\\r", "\t": "\\t" })[c] ?? `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`;
+
+function visible(child) {
+  if (typeof child !== "string") return child;
+  return child.split(HIDDEN).map((part, i) => (i % 2 ? h("span", { class: "escape" }, Array.from(part, escape).join("")) : part)).filter(Boolean);
+}
+
+// Keeps the line breaks and tabs of a text, which are otherwise shown as escapes.
+export const multiline = (text) => text.split(/([\n\t]+)/).map((part, i) => (i % 2 ? new Text(part) : part));
 
 function fill(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
     if (present(value)) element.setAttribute(name, value);
   }
-  element.append(...children.flat(Infinity).filter(present).map(visible));
+  element.append(...children.flat(Infinity).filter(present).flatMap(visible));
   return element;
 }
 
@@ -24,8 +33,12 @@ export function patch(target, ...children) {
     const old = target.childNodes[i];
     if (!old) target.append(next);
     else if (old.isEqualNode(next)) return;
-    else if (old.cloneNode().isEqualNode(next.cloneNode())) patch(old, ...next.childNodes);
-    else old.replaceWith(next);
+    else if (!old.tagName || old.tagName !== next.tagName) old.replaceWith(next);
+    else {
+      for (const name of old.getAttributeNames()) if (!next.hasAttribute(name)) old.removeAttribute(name);
+      for (const { name, value } of next.attributes) old.setAttribute(name, value);
+      patch(old, ...next.childNodes);
+    }
   });
   while (target.childNodes.length > wanted.length) target.lastChild.remove();
 }
@@ -38,12 +51,13 @@ export function withQuery(path, params = {}) {
 export const link = (text, view, params, style) => h("a", { href: withQuery(`#${view}`, params), class: style }, text);
 export const code = (text) => h("code", {}, text);
 export const note = (...text) => h("p", { class: "muted" }, text);
+export const warning = (...text) => h("p", { class: "warning" }, text);
 export const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, text);
 export const card = (title, ...body) => h("section", { class: "card" }, title && h("h2", {}, title), body);
 export const list = (items) => h("ul", {}, items.map((item) => h("li", {}, item)));
 export const tiles = (...items) => h("div", { class: "tiles" }, items);
-export const tile = (label, value, detail) =>
-  h("div", { class: "card tile" }, h("span", {}, label), h("strong", {}, value), h("span", { class: "muted" }, detail));
+export const tile = (label, value, detail, chart) =>
+  h("div", { class: "card tile" }, h("span", {}, label), h("strong", {}, value), h("span", { class: "muted" }, detail), chart);
 export const field = (label, attributes) => h("label", {}, label, h("input", { autocomplete: "off", spellcheck: "false", ...attributes }));
 
 // A heading that starts with ">" marks a right-aligned column.
@@ -60,6 +74,23 @@ export function pager(view, params, cursor, next) {
   return h("div", { class: "pager" },
     params[cursor] ? link("First page", view, { ...params, [cursor]: null }, "button") : null,
     next ? link("Next page", view, { ...params, [cursor]: next }, "button") : null);
+}
+
+export function button(text, click) {
+  const element = h("button", { type: "button" }, text);
+  element.addEventListener("click", click);
+  return element;
+}
+
+// Returns an input whose text is kept in the URL as the view's "filter" parameter.
+export function filterField(label, page, view, change) {
+  const element = field(label, { name: "filter", type: "search", value: page.params.filter, placeholder: "Press / to filter" });
+  element.addEventListener("input", (event) => {
+    page.params.filter = event.target.value;
+    history.replaceState(null, "", withQuery(`#${view}`, page.params));
+    change();
+  });
+  return element;
 }
 
 export function form(submit, ...children) {

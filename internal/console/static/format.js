@@ -2,6 +2,8 @@ export const number = (n, digits = 0) => n.toLocaleString("en-US", { maximumFrac
 export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
 export const dollars = (n) => n.toLocaleString("en-US", { style: "currency", currency: "USD" });
 export const position = (p) => `${p.epoch}.${p.seq}`;
+export const timestamp = (time) => new Date(time).toISOString().replace("T", " ");
+export const contains = (text, part = "") => text.toLowerCase().includes(part.toLowerCase());
 export const sum = (items, value) => items.reduce((total, item) => total + value(item), 0);
 export const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : ".");
 

@@ -1,4 +1,5 @@
 import { token } from "./api.js";
+import { Series } from "./chart.js";
 import { badge, card, code, h, list, note, patch, table, tile, tiles } from "./dom.js";
 import { bytes, count, dollars, duration, number, relative, sum } from "./format.js";
 
@@ -11,18 +12,20 @@ const PRICES = [
 ];
 const GIB_MONTH_PRICE = 0.023;
 const MONTH_SECONDS = 30 * 86400;
+const BILL_SECONDS = 300;
+const RATE_SECONDS = 60;
+const FORGET_MS = 60_000; // after which a process that no longer responds is left out
+const FORGET_AMONG = 5; // with more processes, each responds less often and is kept longer
 
-// Returns a function that takes counter values and gives their rates over a sliding window.
-function rateWindow(windowSeconds) {
-  let samples = [];
-  return (values) => {
-    const time = Date.now() / 1000;
-    if (samples.at(-1)?.values.some((old, i) => old > values[i])) samples = []; // the server restarted
-    samples.push({ time, values });
-    while (samples.length > 2 && time - samples[0].time > windowSeconds) samples.shift();
-    const seconds = time - samples[0].time;
-    return seconds > 0 ? { seconds, rates: values.map((v, i) => (v - samples[0].values[i]) / seconds) } : null;
-  };
+// Behind a load balancer, each response comes from any process. This keeps the latest value of each.
+class Processes extends Map {
+  update(address, value) {
+    this.set(address, { ...value, address, seen: performance.now() });
+    for (const [key, { seen }] of this) {
+      if (performance.now() - seen > FORGET_MS * Math.max(1, this.size / FORGET_AMONG)) this.delete(key);
+    }
+    return [...this.keys()].sort().map((key) => this.get(key));
+  }
 }
 
 export function firstRow(status) {
@@ -32,26 +35,44 @@ export function firstRow(status) {
     h("pre", { class: "command" }, `echo hello | strandline append greetings --server ${server}${token.get() ? " --token-from FILE" : ""}`));
 }
 
-function health(status) {
-  const { problems } = status;
+function health(status, servers) {
+  const { address, problems: own = [] } = status.server ?? {};
+  const problems = [
+    ...status.problems.filter((p) => !own.some(({ what }) => what === p.what)),
+    ...servers.update(address, { own }).flatMap((s) => s.own.map((p) => ({ ...p, address: s.address }))),
+  ];
   if (problems.length) {
     const advice = (next) => next.split(/(?<=un: )(strandline [^(]*[^( ])/).map((part, i) => (i % 2 ? code(part) : part));
     return h("section", { class: "card verdict bad" }, h("h2", {}, `Needs attention: ${count(problems.length, "problem")}`),
-      list(problems.map((p) => [p.what, note(advice(p.next))])));
+      list(problems.map((p) => [p.address && [code(p.address), ": "], p.what.replaceAll("\n", "; "), note(advice(p.next))])));
   }
   return h("section", { class: "card verdict good" }, h("h2", {}, "Healthy"),
     note(`${count(status.current.length, "shard")}, ${count(status.streams - status.deleted_streams, "stream")}, ${count(status.auditors, "auditor")}.`,
-      status.current.some((chain) => !chain.local) && [" Other writers are judged by their leases; ", code("strandline status"), " also queries them."]));
+      status.current.some((chain) => !chain.local) && [" Writers that were not queried are judged by their leases; ", code("strandline status"), " queries them."]));
 }
 
-function figures(status, ingest) {
-  const { dead, shards } = status;
-  const pending = sum(status.chains, (chain) => chain.last - chain.uploaded);
+// Returns the rows per second between two statuses. It is null if a shard has changed hands, or
+// if only one status includes its unpublished rows, because the difference would then be no rate.
+function ingestBetween(before, now) {
+  const sources = (status) => status.chains.map((c) => `${c.epoch}.${c.shard}.${c.term}.${Boolean(c.local)}`).join();
+  if (!before || sources(before) !== sources(now)) return null;
+  const rows = sum(now.chains, (c) => c.last) - sum(before.chains, (c) => c.last);
+  const seconds = (Date.parse(now.time) - Date.parse(before.time)) / 1000;
+  return rows >= 0 && seconds > 0 ? rows / seconds : null;
+}
+
+function figures(status, ingest, pending) {
+  const { dead, current } = status;
+  const known = current.filter((chain) => chain.local).length, all = known === current.length;
+  const waiting = known ? sum(status.chains, (chain) => chain.last - chain.uploaded) : null;
+  pending.add(all ? waiting : null);
+  const rate = ingest.mean(RATE_SECONDS);
+  const scope = all ? "All shards" : `Without the local rows of ${count(current.length - known, "shard")}`;
   return [
-    tile("Ingest rate", ingest ? `${number(ingest.rates[0], ingest.rates[0] < 10 ? 1 : 0)} rows/s` : "–",
-      ingest ? `All shards, last ${duration(ingest.seconds)}` : "Measuring…"),
-    tile("Not yet in the bucket", shards.length ? count(pending, "row") : "–",
-      shards.length ? `On this writer's ${count(shards.length, "shard")}` : "Shown by each writer's console"),
+    tile("Ingest rate", rate ? `${number(rate.value, rate.value < 10 ? 1 : 0)} rows/s` : "–",
+      rate ? `${scope}, last ${duration(rate.seconds)}` : "Measuring…", ingest.chart("rows/s")),
+    tile("Not yet in the bucket", known ? (all ? "" : "≥ ") + count(waiting, "row") : "–",
+      all ? "All shards" : known ? `Unknown for ${count(current.length - known, "shard")}` : "Shown by a writer's console", known > 0 && pending.chart("rows")),
     tile("Dead bytes", bytes(dead.bytes),
       dead.objects ? `Next rewrite due ${relative(dead.next_deadline, status.time)}` : "No deleted rows await a rewrite"),
   ];
@@ -66,28 +87,48 @@ function ranges(chains) {
   return runs.map(([first, last]) => (first === last ? first : `${first}–${last}`)).join(", ");
 }
 
-function writers(status) {
-  const state = (c) => c.local?.state ?? (Date.parse(c.lease_end) > Date.parse(status.time) ? "lease valid" : "no writer");
-  const rows = [...Map.groupBy(status.current, (c) => `${c.address} ${state(c)}`).values()].map((chains) => [
-    code(chains[0].address ?? "–"),
-    badge(state(chains[0]), ["serving", "lease valid"].includes(state(chains[0])) ? "good" : "bad"),
-    ranges(chains),
-    number(sum(chains, (c) => c.last)),
-    bytes(sum(chains, (c) => c.transit_bytes)),
-  ]);
-  return card("Writers", table(["Address", "State", "Shards", ">Rows appended", ">Awaiting compaction"], rows, "No writer has started."));
+// Returns the text and tone of a badge. Only a writer that has just responded is green.
+function writerState(status, chain) {
+  const member = status.members?.find((m) => m.address === chain.address && m.shards.includes(chain.shard));
+  const { local } = chain;
+  if (member?.state === "silent") return ["no heartbeat", "bad"];
+  if (!local && !(Date.parse(chain.lease_end) > Date.parse(status.time))) return ["no writer", "bad"];
+  if (!local) return status.silent?.[chain.address] ? ["not responding", "bad"] : ["lease valid, not queried", ""];
+  if (local.state !== "serving") return [local.state, "bad"];
+  if (local.last_error || local.stalled) return [local.stalled ? "stalled" : "failing", "bad"];
+  return member && member.state !== "serving" ? [member.state, "warn"] : ["serving", "good"];
 }
 
-function requests(metrics, measure, role) {
-  const totals = PRICES.map(({ ops }) => sum(ops, (op) => metrics.total("strandline_store_requests_total", `op="${op}"`)));
-  const recent = measure(totals);
-  const costs = PRICES.map(({ price }, i) => ((recent?.rates[i] ?? 0) * MONTH_SECONDS * price) / 1e6);
-  const rows = PRICES.map(({ name, price }, i) =>
-    [name, number(totals[i]), recent ? number(recent.rates[i], 2) : "–", dollars(price), recent ? dollars(costs[i]) : "–"]);
-  rows.push([h("b", {}, "Estimated request bill"), "", "", "", h("b", {}, recent ? dollars(sum(costs, Number)) : "Measuring…")]);
-  return card("Bucket requests", table(["Type", ">Since start", ">Per second", ">Price per million", ">Per month"], rows),
-    note("Counts only this ", code(role), " process, at S3 Standard prices, without data transfer.",
-      recent && ` Projects the last ${duration(recent.seconds)} over 30 days.`));
+function writers(status) {
+  const rows = [...Map.groupBy(status.current, (c) => `${c.address} ${writerState(status, c)}`).values()].map((chains) => [
+    code(chains[0].address ?? "–"),
+    badge(...writerState(status, chains[0])),
+    ranges(chains),
+    (chains[0].local ? "" : "≥ ") + number(sum(chains, (c) => c.last)),
+    bytes(sum(chains, (c) => c.transit_bytes)),
+  ]);
+  const idle = (status.members ?? []).filter((m) => !m.shards.length).map((m) => [code(m.address), badge(m.state, m.state === "standby" ? "" : "warn"), "–", "–", "–"]);
+  return card("Writers", table(["Address", "State", "Shards", ">Rows in these shards", ">Awaiting compaction"], [...rows, ...idle], "No writer has started."));
+}
+
+// Adds a scrape to its process's samples. Counters are only ever compared within one run of one process.
+function sampleRequests(processes, metrics) {
+  const { address = "unnamed process", started } = metrics, previous = processes.get(address);
+  const now = { time: performance.now() / 1000, totals: PRICES.map(({ ops }) => sum(ops, (op) => metrics.total("strandline_store_requests_total", `op="${op}"`))) };
+  const samples = started && previous?.started === started ? previous.samples.filter((s) => now.time - s.time <= BILL_SECONDS) : [];
+  const [first] = samples, seconds = first && now.time - first.time;
+  const rates = first && now.totals.map((total, i) => (total - first.totals[i]) / seconds);
+  return processes.update(address, { started, samples: [...samples, now], seconds, rates });
+}
+
+function requests(processes) {
+  const cost = (rates) => sum(PRICES.map(({ price }, i) => (rates[i] * MONTH_SECONDS * price) / 1e6), Number);
+  const rows = processes.map(({ address, seconds, rates }) =>
+    [code(address), ...PRICES.map((_, i) => (rates ? number(rates[i], 2) : "–")), rates ? duration(seconds) : "–", rates ? dollars(cost(rates)) : "Measuring…"]);
+  const measured = processes.filter((p) => p.rates);
+  rows.push([h("b", {}, "Estimated request bill"), ...PRICES.map(() => ""), "", h("b", {}, measured.length ? dollars(sum(measured, (p) => cost(p.rates))) : "Measuring…")]);
+  return card("Bucket requests per second", table(["Process", ...PRICES.map(({ name }) => `>${name}`), ">Measured over", ">Per month"], rows),
+    note(`Covers only the ${measured.length === 1 ? "process" : `${measured.length} processes`} measured through this address, at S3 Standard prices and without data transfer.`));
 }
 
 function cacheFigures(metrics) {
@@ -99,27 +140,23 @@ function cacheFigures(metrics) {
     tile("Evictions", number(value("evictions_total")), "Blocks, since start"));
 }
 
-function quarantine(metrics) {
-  const size = metrics.total("strandline_quarantine_bytes");
-  return size > 0 && h("section", { class: "card verdict bad" }, h("h2", {}, `${bytes(size)} in quarantine`),
-    note("Run ", code("strandline quarantine ls"), " on this writer to see whether the rows were salvaged."));
-}
-
 export function overview(page, role) {
-  const requestRates = rateWindow(300);
-  const ingestRate = rateWindow(60);
+  const [scraped, servers, ingest, pending] = [new Processes(), new Processes(), new Series(), new Series()];
   const own = page.poll(async () => {
     const metrics = await page.api.metrics();
-    return [role === "cache" && cacheFigures(metrics), quarantine(metrics), requests(metrics, requestRates, role)];
+    return [role === "cache" && [note("Figures of ", code(metrics.address)), cacheFigures(metrics)], requests(sampleRequests(scraped, metrics))];
   });
   if (role === "cache") return [h("h1", {}, "Object cache"), own];
 
   const [figuresBox, writersBox] = [h("div", { class: "region" }), h("div")];
+  let previous;
   const verdict = page.poll(async () => {
     const status = await page.api.status();
-    patch(figuresBox, figures(status, ingestRate([sum(status.chains, (chain) => chain.last)])));
+    ingest.add(ingestBetween(previous, status));
+    previous = status;
+    patch(figuresBox, figures(status, ingest, pending));
     patch(writersBox, writers(status));
-    return [health(status), firstRow(status)];
+    return [health(status, servers), firstRow(status)];
   });
   const live = page.poll(async () => {
     const size = (await page.api.json("v1/storage")).live_bytes;

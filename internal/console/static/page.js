@@ -10,15 +10,20 @@ const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 // Page runs the requests of one view, retries them, and stops them when the user leaves.
 export class Page {
   #controller = new AbortController();
-  api = new Client(this.#controller.signal);
 
-  constructor(params, signIn) {
-    this.params = params;
-    this.signIn = signIn;
+  // limited means that the token covers only some streams, and nothing that spans them.
+  constructor({ params, signIn, limited, api }) {
+    Object.assign(this, { params, signIn, limited });
+    this.api = new Client(AbortSignal.any([this.#controller.signal, api?.signal].filter(Boolean)));
+  }
+
+  // Returns a page for requests that can be stopped before the user leaves.
+  child() {
+    return new Page(this);
   }
 
   get closed() {
-    return this.#controller.signal.aborted;
+    return this.api.signal.aborted;
   }
 
   close() {
@@ -54,14 +59,14 @@ export class Page {
         body.removeAttribute("aria-busy");
         offline.hidden = error.hidden = true;
         if (!repeat) return;
-        const took = performance.now() - started;
+        const took = performance.now() - started - this.api.waitedMs;
         delay = Math.max(delay, IDLE_FACTOR * Math.min(took, previous)); // one slow response does not count
         previous = took;
       } catch (failure) {
         if (this.closed) return;
         const status = failure.body?.status;
         offline.hidden = !(failure instanceof Disconnected);
-        if (status === 401 || status === 403) return this.signIn(status);
+        if (status === 401 || (status === 403 && !this.limited)) return this.signIn(status);
         if (offline.hidden) {
           patch(error, sentence(failure.message));
           error.hidden = false;
@@ -69,7 +74,8 @@ export class Page {
           if (!repeat && status !== 503) return;
         }
       }
-      await sleep(delay);
+      // Without jitter, a round-robin balancer could send each kind of request to the same process forever.
+      await sleep(delay * (0.75 + Math.random() / 2));
       while (document.hidden && !this.closed) await sleep(500);
     }
   }

@@ -1,13 +1,12 @@
-import { badge, h } from "./dom.js";
+import { badge, h, multiline } from "./dom.js";
 import { bytes } from "./format.js";
 import { hex, logRecord } from "./otlp.js";
 
 const MAX_TEXT = 16_384;
 const MAX_DECODED = 1 << 20;
-const MAX_HEX = 128;
-const ONE_LINE = 160;
+const MAX_HEX = 1024;
 
-const clip = (text) => [text.slice(0, MAX_TEXT), text.length > MAX_TEXT && badge("truncated; use strandline cat")];
+const clip = (text) => [multiline(text.slice(0, MAX_TEXT)), text.length > MAX_TEXT && badge("truncated; download the row")];
 
 function isJSON(text) {
   try {
@@ -20,34 +19,40 @@ function isJSON(text) {
 // Formats the original tokens, because parsing would round large numbers and drop repeated keys.
 function json(text) {
   let depth = 0;
-  const gap = (inline) => (text.length > ONE_LINE ? `\n${"  ".repeat(Math.min(depth, 20))}` : inline);
+  const gap = () => new Text(`\n${"  ".repeat(Math.min(depth, 20))}`);
   return text.match(/"(?:[^"\\]|\\.)*"|\{\}|\[\]|[{}[\],:]|[^\s{}[\],:]+/g).map((token, i, tokens) => {
     switch (token) {
       case "{": case "[":
         depth++;
-        return token + gap("");
+        return [token, gap()];
       case "}": case "]":
         depth--;
-        return gap("") + token;
-      case ",": return `,${gap(" ")}`;
+        return [gap(), token];
+      case ",": return [token, gap()];
       case ":": return ": ";
       default: return tokens[i + 1] === ":" ? h("span", { class: "key" }, token) : token;
     }
   });
 }
 
-function content(row) {
+// Returns a row's searchable text, a badge to put before it, and a function that gives its expanded form.
+export function describe(row) {
   const binary = row.payload_base64 !== undefined;
-  const text = binary ? atob(row.payload_base64) : row.payload ?? "";
+  const whole = binary ? atob(row.payload_base64) : row.payload ?? "";
+  const text = structuredClone(whole.slice(0, MAX_DECODED)); // a slice would keep the whole row in memory
   const encode = (part) => (binary ? Uint8Array.from(part, (c) => c.charCodeAt(0)) : new TextEncoder().encode(part));
   // An OTLP row starts with the tag 0x0a, and can be valid UTF-8.
-  const log = text[0] === "\n" && text.length <= MAX_DECODED && logRecord(encode(text));
+  const log = text[0] === "\n" && whole.length <= MAX_DECODED && logRecord(encode(text));
   if (log) {
     const tone = /^(error|fatal)/i.test(log.severity) ? "bad" : /^warn/i.test(log.severity) ? "warn" : "";
-    return [badge(log.severity, tone), " ", clip(log.body), h("div", { class: "muted" }, clip(log.attributes.join("  ")))];
+    return {
+      label: badge(log.severity.slice(0, 20), tone), text: [log.body, ...log.attributes].join("  "),
+      expand: () => [clip(log.body), h("div", { class: "muted" }, clip(log.attributes.join("\n")))],
+    };
   }
-  if (binary) return [badge(`binary, ${bytes(text.length)}`), " ", hex(encode(text.slice(0, MAX_HEX)), " "), text.length > MAX_HEX && " …"];
-  return isJSON(text) ? json(text) : clip(text);
+  if (binary) {
+    const digits = hex(encode(text.slice(0, MAX_HEX)), " ");
+    return { label: badge(`binary, ${bytes(whole.length)}`), text: digits, expand: () => [digits, text.length > MAX_HEX && " …"] };
+  }
+  return { label: !text && badge("empty"), text, expand: () => (isJSON(text) ? json(text) : clip(text)) };
 }
-
-export const payload = (row) => h("div", { class: "payload" }, content(row));

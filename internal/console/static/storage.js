@@ -5,6 +5,10 @@ const PAGE = 50;
 const SHARD_PAGE = 16;
 const STAGES = { deleted: "Deleted by retention", settled: "Settled (compacted)", published: "Published (uploaded)", local: "Not uploaded yet" };
 const MARKS = { watermark: "Reclaim watermark", cursor: "Consumer cursor" };
+const SITUATIONS = {
+  "owes-settle": "Awaiting compaction", "waits-for-trim": "Compacted, awaiting deletion", "not-absorbed": "Not registered yet",
+  "being-made": "Being written", "dead-named": "Holds only deleted rows", "condemned": "Marked for deletion",
+};
 
 function strip(chain, settledSeq) {
   const percent = (seq) => `${(100 * Math.min(seq, chain.last)) / Math.max(chain.last, 1)}%`;
@@ -17,10 +21,10 @@ function strip(chain, settledSeq) {
     svg("svg", { class: "strip", role: "img", "aria-label": text },
       svg("rect", { class: "track", y: 4, height: 16, width: "100%" }),
       parts.map((p) => svg("rect", { class: p.stage, y: 4, height: 16, x: percent(p.from), width: percent(p.rows) })),
-      svg("rect", { class: "watermark", x: percent(watermark), width: 3, height: 24 }),
+      watermark > 0 && svg("rect", { class: "watermark", x: percent(watermark), width: 3, height: 24 }),
       chain.consumers.map((c) => svg("circle", { class: "cursor", cx: percent(c.cursor), cy: 12, r: 6 }, svg("title", {}, c.name)))),
-    h("div", { class: "muted" }, `Watermark ${number(watermark)}`,
-      chain.consumers.map((c) => [" · ", h("bdi", {}, c.name), ` at ${number(c.cursor)} (lag ${number(c.lag)})`])));
+    h("div", { class: "muted" }, watermark > 0 && `Watermark ${number(watermark)}`,
+      chain.consumers.map((c, i) => [watermark + i > 0 && " · ", h("bdi", {}, c.name), ` at ${number(c.cursor)} (lag ${number(c.lag)})`])));
 }
 
 function shards(page, status, usage) {
@@ -30,7 +34,7 @@ function shards(page, status, usage) {
   return card("Shards",
     h("div", { class: "legend" }, Object.entries({ ...STAGES, ...MARKS }).map(([style, text]) => h("span", {}, h("i", { class: style }), text))),
     chains.slice(first, first + SHARD_PAGE).map((chain) => strip(chain, settled(chain))),
-    status.current.some((chain) => !chain.local) && note("Rows that are not uploaded yet are shown only by the console of the shard's writer."),
+    status.current.some((chain) => !chain.local) && note("Rows that are not uploaded yet are missing for shards whose writer was not reached."),
     pager("storage", page.params, "shards", chains.length > first + SHARD_PAGE && first + SHARD_PAGE));
 }
 
@@ -67,7 +71,7 @@ export function explain(page) {
     // The lines can start with a name or key, so they are not capitalised.
     const section = (title, lines) => lines?.length > 0 && card(title, list(lines));
     return [
-      card(sentence(answer.situation.replaceAll("-", " ")).slice(0, -1), h("p", {}, answer.summary)),
+      card(SITUATIONS[answer.situation] ?? sentence(answer.situation.replaceAll("-", " ")).slice(0, -1), h("p", {}, answer.summary)),
       facts && tiles(
         tile("Referenced rows", number(facts.live_rows), `Referenced by ${count(facts.streams, "stream")}`),
         tile("Chunks still needed", bytes(facts.live_bytes), "Can include deleted rows"),

@@ -1,0 +1,67 @@
+import { Series } from "./chart.js";
+import { badge, card, filterField, h, link, pager, patch, table, tile, tiles } from "./dom.js";
+import { contains, count, number, position, sum, timestamp } from "./format.js";
+
+const PAGE = 500;
+
+const keyOf = (c) => JSON.stringify([c.stream, c.name]);
+export const lag = (c) => [(c.estimated ? "≈ " : "") + count(c.lag, "row"), c.trimmed && [" ", badge("trimmed", "warn")]];
+
+// LagHistory holds a Series for each cursor of the latest poll.
+export class LagHistory {
+  #series = new Map();
+
+  add(cursors) {
+    this.#series = new Map(cursors.map((c) => [keyOf(c), this.#series.get(keyOf(c)) ?? new Series()]));
+    for (const c of cursors) this.#series.get(keyOf(c)).add(c.lag);
+  }
+
+  line(cursor) {
+    return this.#series.get(keyOf(cursor)).line("rows");
+  }
+}
+
+// Lists the cursors that need a reset first, and then by lag.
+export function cursorTable(cursors, lags, withStream) {
+  const sorted = cursors.toSorted((a, b) => Boolean(b.trimmed) - Boolean(a.trimmed) || b.lag - a.lag);
+  const rows = sorted.map((c) => [
+    h("span", { class: "name" }, c.name),
+    withStream && link(c.stream, "stream", { name: c.stream }, "name"),
+    link(c.next.epoch ? position(c.next) : "start", "stream", { name: c.stream, from: c.next.epoch ? position(c.next) : "start" }),
+    lag(c), lags.line(c), timestamp(c.updated).slice(0, 19),
+  ].filter(Boolean));
+  return table(["Cursor", withStream && "Stream", ">Next position", ">Lag", "Trend", ">Last moved (UTC)"].filter(Boolean), rows, "No cursors found.");
+}
+
+function shardConsumers(status) {
+  const all = status.chains.flatMap((chain) => chain.consumers.map((c) => ({ ...c, chain })));
+  const rows = [...Map.groupBy(all, (c) => c.name)].map(([name, parts]) => {
+    const worst = parts.reduce((a, b) => (b.lag > a.lag ? b : a));
+    const exact = parts.every(({ chain }) => chain.local || chain.closed);
+    return [h("span", { class: "name" }, name), number(parts.length), worst.lag ? worst.chain.label : "–", (exact ? "" : "≥ ") + count(sum(parts, (c) => c.lag), "row")];
+  });
+  return rows.length > 0 && card("Shard consumers", table(["Consumer", ">Shards", ">Slowest shard", ">Lag"], rows));
+}
+
+export function cursors(page) {
+  const { params } = page;
+  const [lags, total, box] = [new LagHistory(), new Series(), h("div")];
+  let found = { cursors: [] };
+  const draw = () => patch(box, cursorTable(found.cursors.filter((c) => contains(`${c.name} ${c.stream}`, params.filter)), lags, true),
+    pager("cursors", params, "after", found.next));
+  const state = page.poll(async () => {
+    // An exact lag would read the bucket, and differ between the writers behind a load balancer.
+    found = await page.api.json("v1/cursors", { estimate: true, limit: PAGE, after: params.after });
+    const all = found.cursors, rows = sum(all, (c) => c.lag), scope = found.next || params.after ? "On this page" : "All cursors";
+    lags.add(all);
+    total.add(rows);
+    draw();
+    return tiles(
+      tile("Cursors", number(all.length), `${found.next || params.after ? "On this page, " : ""}${number(all.filter((c) => c.lag).length)} with lag`),
+      tile("Need a reset", number(all.filter((c) => c.trimmed).length), "Their unread rows were deleted"),
+      h("div", { class: "wide" }, tile("Total lag", lag({ lag: rows, estimated: all.some((c) => c.estimated) }), `${scope}, in uploaded rows`, total.chart("rows"))));
+  });
+  return [h("h1", {}, "Cursors"), state,
+    card(null, h("div", { class: "toolbar" }, filterField("Filter by cursor or stream", page, "cursors", draw)), box),
+    !page.limited && page.poll(async () => shardConsumers(await page.api.status()), [])];
+}
