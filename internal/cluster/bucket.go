@@ -23,7 +23,7 @@ func (r *run) objects(prefix string) map[string]string {
 }
 
 // scheduleLateSlots brings the daily check of a chain forward if a frozen writer has uploaded a
-// slot whose position a later term had already filled and trimmed. Only that check deletes it. A
+// slot whose position a later owner had already filled and trimmed. Only that check deletes it. A
 // chain with any other slot below its trimmed position is left as it is, to be reported as a leak.
 func (r *run) scheduleLateSlots() (scheduled bool) {
 	bucket := absorb.Bucket{Set: objstore.Set{r.site.store}, Class: segment.ClassStandard}
@@ -40,6 +40,8 @@ func (r *run) scheduleLateSlots() (scheduled bool) {
 			superseded := err == nil && slices.ContainsFunc(terms, func(t catalog.TermRow) bool {
 				return t.Term > slot.Footer.Slot.Term && t.First != 0 && t.First <= k.ID
 			})
+			// A new owner publishes mirrored rows under the old term, at positions before its own.
+			superseded = superseded || err == nil && r.watch.storedAfterFence(row.Chain, slot.Footer.Slot.Term, slot.Info.Modified)
 			late, leaked = late || superseded, leaked || !superseded
 		}
 		if late && !leaked {

@@ -3,6 +3,8 @@
 package cluster
 
 import (
+	"time"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
@@ -14,10 +16,11 @@ type watch struct {
 	was     map[string]uint64
 	settled map[string]bool
 	owners  map[segment.Chain]segment.UUID
+	fenced  map[segment.Chain][]time.Time // by term: when a later term was first seen to have a slot
 }
 
 func newWatch(r *run) *watch {
-	return &watch{run: r, was: map[string]uint64{}, settled: map[string]bool{}, owners: map[segment.Chain]segment.UUID{}}
+	return &watch{run: r, was: map[string]uint64{}, settled: map[string]bool{}, owners: map[segment.Chain]segment.UUID{}, fenced: map[segment.Chain][]time.Time{}}
 }
 
 func (w *watch) poll() {
@@ -58,6 +61,9 @@ func (w *watch) chainRow(row *catalog.ChainRow) {
 		w.add("takeovers", 1)
 	}
 	w.owners[row.Chain] = row.Owner
+	for segment.Term(len(w.fenced[row.Chain])) < row.LastTerm {
+		w.fenced[row.Chain] = append(w.fenced[row.Chain], time.Now())
+	}
 	w.ledger.mu.Lock()
 	defer w.ledger.mu.Unlock()
 	if may := w.ledger.slowest[row.Shard]; pos(row.WatermarkSeq) > may {
@@ -71,4 +77,9 @@ func (w *watch) rises(what string, v uint64) {
 		w.complain("I6: %s went back from %d to %d", what, was, v)
 	}
 	w.was[what] = v
+}
+
+// storedAfterFence reports whether a slot reached the bucket after a later term had published one.
+func (w *watch) storedAfterFence(c segment.Chain, term segment.Term, stored time.Time) bool {
+	return term < segment.Term(len(w.fenced[c])) && stored.After(w.fenced[c][term])
 }
