@@ -128,6 +128,9 @@ func (f *finished) eraseKeyLists(ctx context.Context) error {
 // nameInEvent matches the ways in which an event names a stream: by an object's key, or in quotes.
 var nameInEvent = regexp.MustCompile(`obj/[0-9a-f]{3}/[^/\s]+/|"(?:[^"\\]|\\.)*"`)
 
+// eventsOnStreams are the kinds of events whose subject can be a stream's name.
+var eventsOnStreams = []string{"cursor-create", "cursor-delete", "cursor-reset", "delete", "delete-prefix", "purge-versions", "trim"}
+
 const purgedName = "(purged)"
 
 // eraseFromCatalog removes the names from events and burned keys, which would otherwise age out.
@@ -152,7 +155,7 @@ func (f *finished) eraseFromCatalog(ctx context.Context) error {
 		for _, was := range page {
 			e := was
 			e.Subject, e.Detail = redact(e.Subject), redact(e.Detail)
-			if _, named := f.streams[e.Subject]; named && e.Kind == "purge-versions" {
+			if _, named := f.streams[e.Subject]; named && slices.Contains(eventsOnStreams, e.Kind) {
 				e.Subject = purgedName
 			}
 			if after = e.Seq; e != was {

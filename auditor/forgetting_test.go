@@ -83,6 +83,7 @@ func TestPurgeErasesTheName(t *testing.T) {
 		e.audit(auditor.Config{})
 		e.Must(journal.New(e.DB, e.Classes).Checkpoint(e.Ctx()))
 		e.Must(e.DB.Audit(e.Ctx(), "lost", segment.StreamKey("gone", 1, 1, 0), `rows of "gone" and "kept"`))
+		e.Must(e.DB.Audit(e.Ctx(), "delete", "gone", "deleted and purged"))
 		_, err := streamops.New(journal.New(e.DB, e.Classes).Catalog(), e.Classes, nil).ResetCursor(e.Ctx(), streamops.CursorID{Stream: "gone", Name: "c"}, segment.Pos{})
 		e.Must(err)
 		e.remove()
@@ -98,7 +99,7 @@ func TestPurgeErasesTheName(t *testing.T) {
 		if left := e.Markers(catalog.DutyPurge); len(left) > 0 || !slices.Equal(e.streams(), []string{"kept"}) {
 			t.Fatalf("streams %v, purges %v", e.streams(), left)
 		}
-		if text := fmt.Sprint(string(e.metadata()), e.Keys(), e.Intents(), e.Audited("lost")); strings.Contains(text, "gone") {
+		if text := fmt.Sprint(string(e.metadata()), e.Keys(), e.Intents(), e.Audited("lost"), e.Audited("delete")); strings.Contains(text, "gone") {
 			t.Errorf("the name remains in %s", text)
 		}
 	}
