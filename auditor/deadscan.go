@@ -68,13 +68,14 @@ func (a *Auditor) periodically(ctx context.Context, name string, every time.Dura
 func (a *Auditor) uniqueOwner() string { return fmt.Sprintf("%s/%d", a.ID, a.Clock().UnixNano()) }
 
 func (a *Auditor) scanDead(ctx context.Context, renew func() error) error {
-	liveFrom := map[string]segment.Pos{}
-	spans, err := a.allDeletions(ctx, liveFrom)
+	spans, trimmed, err := a.allDeletions(ctx)
 	if err != nil || len(spans) == 0 {
 		return err
 	}
 	_, failed := a.recordSlots(ctx, spans, false)
-	failed = cmp.Or(failed, a.measureSlots(ctx, liveFrom))
+	if trimmed {
+		failed = cmp.Or(failed, a.measureSlots(ctx))
+	}
 	for _, prefix := range []string{segment.ObjPrefix, segment.PackPrefix} {
 		err := a.eachObject(ctx, prefix, func(page []catalog.LiveRef) error {
 			page = slices.DeleteFunc(page, func(r catalog.LiveRef) bool { return len(spans[r.Chain]) == 0 || !mayHoldDead(&r) })
@@ -88,12 +89,12 @@ func (a *Auditor) scanDead(ctx context.Context, renew func() error) error {
 	return failed
 }
 
-// allDeletions returns how far trims, deletes and retention reach in each chain, and adds
-// the trimmed streams to liveFrom.
-func (a *Auditor) allDeletions(ctx context.Context, liveFrom map[string]segment.Pos) (map[segment.Chain][]deadSpan, error) {
+// allDeletions returns how far trims, deletes and retention reach in each chain, and whether
+// any stream is trimmed.
+func (a *Auditor) allDeletions(ctx context.Context) (_ map[segment.Chain][]deadSpan, trimmed bool, _ error) {
 	rows, err := a.Catalog.Chains(ctx)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	spans := map[segment.Chain][]deadSpan{}
 	for i := range rows {
@@ -104,7 +105,7 @@ func (a *Auditor) allDeletions(ctx context.Context, liveFrom map[string]segment.
 	// An upload that arrived late may hold rows of a forgotten stream.
 	horizon, err := forgotten.Load(ctx, statetable.Of(a.Catalog))
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	for c, last := range horizon.Lasts() {
 		spans[c] = append(spans[c], deadSpan{last: last})
@@ -115,12 +116,10 @@ func (a *Auditor) allDeletions(ctx context.Context, liveFrom map[string]segment.
 			err = l.addSpans(ctx, spans, page)
 		}
 		for i := range page {
-			if page[i].LiveFrom != (segment.Pos{}) {
-				liveFrom[page[i].Name] = page[i].LiveFrom
-			}
+			trimmed = trimmed || page[i].LiveFrom != segment.Pos{}
 		}
 		if err != nil || len(page) < scanPage {
-			return spans, err
+			return spans, trimmed, err
 		}
 		after = page[len(page)-1].Name
 	}
@@ -128,9 +127,9 @@ func (a *Auditor) allDeletions(ctx context.Context, liveFrom map[string]segment.
 
 // measureSlots sizes the first slot record of each chain, if it was written after the refs
 // of its rows were gone.
-func (a *Auditor) measureSlots(ctx context.Context, liveFrom map[string]segment.Pos) error {
+func (a *Auditor) measureSlots(ctx context.Context) error {
 	records, err := catalog.DeadObjects(ctx, a.Catalog, segment.SegPrefix)
-	if err != nil || len(records) == 0 || len(liveFrom) == 0 {
+	if err != nil || len(records) == 0 {
 		return err
 	}
 	epochs, err := a.Catalog.Topologies(ctx)
@@ -145,7 +144,7 @@ func (a *Auditor) measureSlots(ctx context.Context, liveFrom map[string]segment.
 	for i := range records {
 		last, err := segment.ParseKey(records[i].Key)
 		if err == nil && last.Chain != previous && records[i].Bytes == unmeasured {
-			err = a.sampleSlots(ctx, last, classes[last.Chain.Epoch], liveFrom)
+			err = a.sampleSlots(ctx, last, classes[last.Chain.Epoch])
 		}
 		if err != nil {
 			return err
@@ -156,7 +155,7 @@ func (a *Auditor) measureSlots(ctx context.Context, liveFrom map[string]segment.
 }
 
 // sampleSlots extrapolates from evenly spaced slots, counting back from last.
-func (a *Auditor) sampleSlots(ctx context.Context, last segment.Key, class segment.Class, liveFrom map[string]segment.Pos) error {
+func (a *Auditor) sampleSlots(ctx context.Context, last segment.Key, class segment.Class) error {
 	row, err := a.Catalog.Chain(ctx, last.Chain)
 	if err != nil || row.Condemned > last.ID {
 		return err
@@ -165,19 +164,52 @@ func (a *Auditor) sampleSlots(ctx context.Context, last segment.Key, class segme
 	stride := (slots + slotSamples - 1) / slotSamples
 	var f deadFinding
 	for back := segment.ID(0); back < slots; back += stride {
-		store, err := a.footerStore(ctx, class)
+		n, err := a.deadInSlot(ctx, segment.SlotKey(last.Chain, last.ID-back), class)
 		if err != nil {
 			return err
 		}
-		stored, err := probe.StoredBefore(ctx, store, segment.SlotKey(last.Chain, last.ID-back), liveFrom)
-		if err != nil && !segment.IsStructural(err) { // a void slot may have no footer
-			return err
-		}
-		for _, n := range stored {
-			f.atLeast += n * int64(min(stride, slots-back))
-		}
+		f.atLeast += n * int64(min(stride, slots-back))
 	}
 	return a.recordDead(ctx, last.String(), f)
+}
+
+// deadInSlot returns the stored size of a slot's chunks that have trimmed rows. It looks up only
+// the slot's streams, so that the scan does not hold every deleted name in memory.
+func (a *Auditor) deadInSlot(ctx context.Context, key string, class segment.Class) (bytes int64, _ error) {
+	store, err := a.footerStore(ctx, class)
+	if err != nil {
+		return 0, err
+	}
+	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
+		tail, info, err := store.ReadSuffix(ctx, key, n)
+		return tail, info.Size, err
+	})
+	if errors.Is(err, objstore.ErrNotFound) || segment.IsStructural(err) { // a void slot may have no footer
+		return 0, nil
+	}
+	if err != nil {
+		return 0, fmt.Errorf("read the footer of %s: %w", key, err)
+	}
+	for chunks := range slices.Chunk(slices.DeleteFunc(footer.Chunks, func(c segment.Chunk) bool { return c.Rows == 0 }), scanPage) {
+		names := make([]string, len(chunks))
+		for i := range chunks {
+			names[i] = chunks[i].Stream
+		}
+		streams, err := catalog.FindStreams(ctx, a.Catalog, slices.Compact(names))
+		if err != nil {
+			return 0, err
+		}
+		liveFrom := make(map[string]segment.Pos, len(streams))
+		for i := range streams {
+			liveFrom[streams[i].Name] = streams[i].LiveFrom
+		}
+		for i := range chunks {
+			if c := &chunks[i]; (segment.Pos{Epoch: c.Epoch, Seq: c.First}).Less(liveFrom[c.Stream]) {
+				bytes += c.Stored
+			}
+		}
+	}
+	return bytes, nil
 }
 
 // mayHoldDead rules out stream objects that begin at a live row or that are waiting for
