@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/child"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/internal/pgserver"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/miniostore"
@@ -25,14 +26,18 @@ import (
 const (
 	// churnLive streams are created, and as many are removed, in each round.
 	churnLive = 1000
-	// churnCleanup is how long the auditor gets to forget the last streams.
-	churnCleanup = 2 * time.Minute
+	// churnPeriod rounds stand for one --gc-max-age. The load then waits until their streams are
+	// forgotten, so the backlog is the same for both sizes and on every machine. It is even.
+	churnPeriod = 30
+	// churnPatience is how long the auditors get for that.
+	churnPatience = 5 * time.Minute
+	expiredPrefix = "expired/"
 )
 
 // fastAuditor is an auditor command whose delays are seconds instead of minutes and days.
 func fastAuditor(more ...string) []string {
 	return append([]string{
-		"auditor", "--auditor-read-grace", "1s", "--auditor-orphan-grace", "5s", "--gc-max-age", "5s", "--settle-age", "1s", "--retention-every", "100ms",
+		"auditor", "--auditor-read-grace", "1s", "--auditor-orphan-grace", "5s", "--gc-max-age", "2s", "--settle-age", "1s", "--retention-every", "1s",
 	}, more...)
 }
 
@@ -48,7 +53,7 @@ func streamChurn(ctx context.Context, d *deployment) error {
 	var sizes [2][]churnFigure
 	for i, streams := range []int{100_000, 1_000_000} {
 		err := d.onPostgres(ctx, func(ctx context.Context, d *deployment) (err error) {
-			sizes[i], err = d.churnCosts(ctx, max(1, d.scaled(streams)/churnLive))
+			sizes[i], err = d.churnCosts(ctx, 2*max(1, d.scaled(streams)/churnLive/2))
 			return err
 		})
 		if err != nil {
@@ -63,7 +68,7 @@ func streamChurn(ctx context.Context, d *deployment) error {
 
 // onPostgres runs work on a new deployment with its own PostgreSQL server.
 func (b *s3Bench) onPostgres(ctx context.Context, work func(context.Context, *deployment) error) (err error) {
-	pg, err := pgserver.Open(ctx, pgserver.Options{Settings: map[string]string{"autovacuum": "on", "autovacuum_naptime": "1s"}})
+	pg, err := pgserver.Open(ctx, pgserver.Options{Settings: map[string]string{"autovacuum": "on", "autovacuum_naptime": "3s"}})
 	if err != nil {
 		return err
 	}
@@ -76,7 +81,7 @@ func (b *s3Bench) onPostgres(ctx context.Context, work func(context.Context, *de
 
 // teardownRate measures an auditor that finds many deleted streams.
 func teardownRate(ctx context.Context, d *deployment) (err error) {
-	n := d.scaled(100_000)
+	n := d.scaled(50_000)
 	if _, err := d.createStreams(ctx, n); err != nil {
 		return err
 	}
@@ -96,15 +101,18 @@ func teardownRate(ctx context.Context, d *deployment) (err error) {
 		return errors.Join(err, errors.New("the auditor did not finish every teardown"))
 	}
 	d.row(fmt.Sprintf("teardown of %d streams, PostgreSQL", n), float64(n)/c.wall, "streams/s", atLeast(2000), c)
+	d.row("  auditor CPU", c.cpu, "CPU s", target{}, nil)
 	return nil
 }
 
 // churnCosts prints and returns the costs after some rounds.
 func (d *deployment) churnCosts(ctx context.Context, rounds int) (figures []churnFigure, _ error) {
+	start := time.Now()
 	peak, err := d.churn(ctx, rounds)
 	if err != nil {
 		return nil, err
 	}
+	d.row(fmt.Sprintf("%d streams come and go", rounds*churnLive), time.Since(start).Seconds(), "s", target{}, nil)
 	add := func(name string, value float64, unit string, t target, c *cost) {
 		figures = append(figures, churnFigure{name, value})
 		d.row("  "+name, value, unit, t, c)
@@ -117,12 +125,12 @@ func (d *deployment) churnCosts(ctx context.Context, rounds int) (figures []chur
 	}
 	add("catalog size", float64(catalogBytes)/1e6, "MB", target{}, nil)
 	add("metadata in the bucket", float64(metadataBytes)/1e6, "MB", target{}, nil)
-	c, err := d.read(ctx, 1+churnLive, "streams")
+	c, err := fastestOfThree(func() (*cost, error) { return d.read(ctx, 1+churnLive, "streams") })
 	if err != nil {
 		return nil, err
 	}
 	add("streams", c.wall, "s", target{}, c)
-	if c, err = d.run(d.command(ctx, "fsck")); err != nil {
+	if c, err = fastestOfThree(func() (*cost, error) { return d.run(d.command(ctx, "fsck")) }); err != nil {
 		return nil, err
 	}
 	add("fsck", c.wall, "s", target{}, c)
@@ -135,58 +143,78 @@ func (d *deployment) churnCosts(ctx context.Context, rounds int) (figures []chur
 	return figures, err
 }
 
+// fastestOfThree steadies a time that is a fraction of a second.
+func fastestOfThree(measure func() (*cost, error)) (best *cost, _ error) {
+	for range 3 {
+		c, err := measure()
+		if err != nil {
+			return nil, err
+		}
+		if best == nil || c.wall < best.wall {
+			best = c
+		}
+	}
+	return best, nil
+}
+
 // churn lets rounds of streams come and go, and returns the peak memory of the auditors.
 func (d *deployment) churn(ctx context.Context, rounds int) (peak int64, _ error) {
 	w, err := d.writer(ctx)
 	if err != nil {
 		return 0, err
 	}
-	if err := w.client.SetRetention(ctx, client.RetentionRule{Prefix: "expired/", Age: "1ms"}); err != nil {
+	if err := w.client.SetRetention(ctx, client.RetentionRule{Prefix: expiredPrefix, Age: "1ms"}); err != nil {
 		return 0, err
 	}
 	auditor, err := d.serve(ctx, fastAuditor()...)
 	if err != nil {
 		return 0, err
 	}
-	live := "deleted/first/"
-	err = d.createRound(ctx, w, live)
-	for round := 0; round < rounds && err == nil; round++ {
-		if round%4 == 1 { // fewer than are deleted, because each such round waits for the auditor
-			prefix := fmt.Sprintf("expired/%d/", round)
-			if err = d.createRound(ctx, w, prefix); err == nil {
-				err = d.awaitListed(ctx, w, d.timeout, "live=true&limit=1&prefix="+prefix, 0)
-			}
-			continue
-		}
-		previous := live
-		live = fmt.Sprintf("deleted/%d/", round)
-		if err = d.createRound(ctx, w, live); err == nil {
-			_, err = w.client.DeletePrefix(ctx, previous, client.DeleteOptions{})
-		}
-	}
+	cat, err := postgres.Open(ctx, postgres.Options{DSN: d.catalog})
 	if err != nil {
 		return 0, err
 	}
-	// Streams that are never forgotten miss a target below, and do not fail the measurement.
-	_ = d.awaitListed(ctx, w, time.Duration(float64(churnCleanup)*max(d.scale, 0.1)), fmt.Sprint("limit=", churnLive+1), churnLive)
-	peak = highWater(auditor.PID())
-	if err := errors.Join(w.shutdown(), auditor.shutdown()); err != nil {
-		return 0, err
-	}
-	for range 2 { // the daily sweep has no flag for its interval; the second deletes what the first merged
-		u, err := runWatched(d.command(ctx, fastAuditor("--once", "--sweep")...))
-		if err != nil {
-			return 0, err
+	for round := 0; round <= rounds && err == nil; round++ { // the last round stays live
+		if err = d.createRound(ctx, w, roundPrefix(round)); err != nil || round == 0 || round%2 == 1 {
+			continue
 		}
-		peak = max(peak, u.peak)
+		_, err = w.client.DeletePrefix(ctx, roundPrefix(round-2), client.DeleteOptions{})
+		if err == nil && (round%churnPeriod == 0 || round == rounds) {
+			err = d.endPeriod(ctx, cat, &peak)
+		}
 	}
-	cmd, out := d.command(ctx, "streams", "--all"), &outputCount{}
-	cmd.Stdout = out
-	if _, err := runWatched(cmd); err != nil {
-		return 0, err
+	peak = max(peak, highWater(auditor.PID()))
+	return peak, errors.Join(err, cat.Close(), w.shutdown(), auditor.shutdown())
+}
+
+// endPeriod waits until only the live streams are left in the catalog and the bucket's records. A
+// running auditor forgets streams at most once per minute, so this starts others, and raises peak.
+func (d *deployment) endPeriod(ctx context.Context, cat *postgres.DB, peak *int64) error {
+	return child.Poll(ctx, churnPatience, "the finished streams are forgotten", func() (bool, error) {
+		child.Pause(ctx, time.Second)
+		for _, duty := range []catalog.Duty{catalog.DutyTeardown, catalog.DutySettle, catalog.DutyDeadBytes} {
+			if left, err := cat.MarkersOf(ctx, duty, "", 1); err != nil || len(left) > 0 {
+				return false, errors.Join(err, fmt.Errorf("%s tasks remain", duty))
+			}
+		}
+		u, err := runWatched(d.command(ctx, fastAuditor("--once", "--linger", "1ms", "--duty", "gc")...))
+		if *peak = max(*peak, u.peak); err != nil {
+			return false, err
+		}
+		if left, err := cat.Streams(ctx, "", churnLive+1); err != nil || len(left) != churnLive {
+			return false, errors.Join(err, fmt.Errorf("the catalog does not have %d streams", churnLive))
+		}
+		_, err = cat.GetState(ctx, forgotten.UnerasedKey)
+		return errors.Is(err, catalog.ErrNotFound), err
+	})
+}
+
+// roundPrefix starts the names of a round's streams. Those of odd rounds expire at once.
+func roundPrefix(round int) string {
+	if round%2 == 1 {
+		return fmt.Sprintf("%s%06d/", expiredPrefix, round)
 	}
-	d.row(fmt.Sprintf("still in the catalog, of %d finished", rounds*churnLive), float64(out.lines-1-churnLive), "streams", below(churnLive), nil)
-	return peak, nil
+	return fmt.Sprintf("deleted/%06d/", round)
 }
 
 // createRound appends a row to each of churnLive new streams, and publishes them.
@@ -199,14 +227,6 @@ func (d *deployment) createRound(ctx context.Context, w *server, prefix string) 
 		return err
 	}
 	return w.client.Flush(ctx)
-}
-
-// awaitListed waits until a listing has a number of streams.
-func (d *deployment) awaitListed(ctx context.Context, w *server, limit time.Duration, query string, want int) error {
-	return child.Poll(ctx, limit, fmt.Sprintf("the listing %s has %d streams", query, want), func() (bool, error) {
-		n, err := d.request(ctx, http.MethodGet, w.url+"/v1/streams?"+query, nil)
-		return err == nil && n == want, err
-	})
 }
 
 func (d *deployment) catalogBytes(ctx context.Context) (int64, error) {
