@@ -29,6 +29,7 @@ func (t *tx) mergeSlots(row *catalog.ChainRow, from segment.ID) error {
 	if err != nil || !top.Retention.Keeps() {
 		return err
 	}
+	from = max(from, 1) - 1 // an earlier trim left it unmerged if it was the chain's last
 	end := catalog.TrimmedRows(row)
 	var had []*slotRow
 	for k, s := range t.slot.below(slotKey{row.Chain, min(from, end)}) {

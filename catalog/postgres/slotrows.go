@@ -14,6 +14,7 @@ func (t *tx) forgetSlots(row *catalog.ChainRow) {
 // mergeSlots keeps few of the rows of slots that were trimmed from `from` on, where no
 // policy plans with them; it begins with the last that stands before.
 func (t *tx) mergeSlots(row *catalog.ChainRow, from segment.ID) error {
+	from = max(from, 1) - 1 // an earlier trim left it unmerged if it was the chain's last
 	end := catalog.TrimmedRows(row)
 	var rows, trimmed []catalog.SlotRow
 	t.askSlots(&rows, "s.id < $3 ORDER BY s.id DESC LIMIT 1", row.Chain, int64(min(from, end)))

@@ -23,6 +23,7 @@ func (t *tx) mergeSlots(row *catalog.ChainRow, from segment.ID) error {
 	case !top[0].Retention.Keeps():
 		return nil
 	}
+	from = max(from, 1) - 1 // an earlier trim left it unmerged if it was the chain's last
 	end := catalog.TrimmedRows(row)
 	rows, err := t.slots("SELECT "+column.Slots+" FROM slot s WHERE epoch = ? AND shard = ? AND id < ? ORDER BY id DESC LIMIT 1", row.Epoch, row.Shard, int64(min(from, end)))
 	if err != nil {
