@@ -45,7 +45,9 @@ func (r *run) scheduleLateSlots() (scheduled bool) {
 			late, leaked = late || superseded, leaked || !superseded
 		}
 		if late && !leaked {
-			r.must(r.catalog.Arm(r.ctx, catalog.DutySweep, catalog.ChainID(row.Chain), "", 0))
+			r.changeCatalog(func(cat catalog.Catalog) error {
+				return cat.Arm(r.ctx, catalog.DutySweep, catalog.ChainID(row.Chain), "", 0)
+			})
 			scheduled = true
 		}
 	}

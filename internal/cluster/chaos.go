@@ -99,6 +99,10 @@ func (c *chaos) commonFaults() []fault {
 			})
 			if c.auto {
 				c.overlapping.Wait() // keep the outage out of the next fault's pause
+				// A starting MinIO sends Retry-After, which writers obey for up to 30 seconds.
+				for _, w := range running(c.writers) {
+					c.flush(w)
+				}
 			}
 		}},
 	}

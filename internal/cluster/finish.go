@@ -32,6 +32,12 @@ func (r *run) finish() {
 	r.judgeLogs()
 }
 
+func (r *run) flush(w *member) {
+	retry(r, w.name+" flushes", func(context.Context) ([]byte, error) {
+		return r.fetch(patience, http.MethodPost, w.url()+"/v1/flush", nil)
+	})
+}
+
 // drain publishes all rows, lets clients read them, and stops writers and auditors.
 func (r *run) drain() {
 	r.event("drain")
@@ -41,9 +47,7 @@ func (r *run) drain() {
 		retry(r, w.name+" is ready", func(context.Context) ([]byte, error) {
 			return r.fetch(patience, http.MethodGet, w.url()+"/readyz", nil)
 		})
-		retry(r, w.name+" flushes", func(context.Context) ([]byte, error) {
-			return r.fetch(patience, http.MethodPost, w.url()+"/v1/flush", nil)
-		})
+		r.flush(w)
 	}
 	if len(r.consumers) > 0 {
 		r.removeConsumers()

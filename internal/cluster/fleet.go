@@ -98,14 +98,21 @@ func (r *run) startFleet() {
 // keepStreams gives each stream a cursor, so that no auditor forgets it during a pause of its
 // producer. The ledger is compared with each stream's live_from.
 func (r *run) keepStreams() {
-	cfg := node.Config{Catalog: r.site.directCatalog(), MaxConns: node.LeastMaxConns}
-	cat := retry(r, "open the catalog", func(context.Context) (catalog.Catalog, error) { return cfg.OpenCatalog(r.ctx, node.ModeWrite) })
 	var cursors []catalog.StateChange
 	for _, name := range r.ledger.names() {
 		cursors = append(cursors, catalog.StateChange{Key: fmt.Sprintf("%s%x/harness", statetable.Cursors, name), Value: []byte("{}")})
 	}
-	_, err := catalog.StateOf(cat).UpdateState(r.ctx, cursors...)
-	r.must(errors.Join(err, cat.Close()))
+	r.changeCatalog(func(cat catalog.Catalog) error {
+		_, err := catalog.StateOf(cat).UpdateState(r.ctx, cursors...)
+		return err
+	})
+}
+
+// changeCatalog opens the catalog for one change, because the harness's own connection is read-only.
+func (r *run) changeCatalog(change func(catalog.Catalog) error) {
+	cfg := node.Config{Catalog: r.site.directCatalog(), MaxConns: node.LeastMaxConns}
+	cat := retry(r, "open the catalog", func(context.Context) (catalog.Catalog, error) { return cfg.OpenCatalog(r.ctx, node.ModeWrite) })
+	r.must(errors.Join(change(cat), cat.Close()))
 }
 
 // connect opens the harness's connection to the catalog, replacing any previous one.
