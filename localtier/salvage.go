@@ -109,7 +109,10 @@ type SalvageResult struct {
 	Rows uint64
 	// Skipped counts, by stream, the deleted rows that this and earlier runs left out.
 	Skipped map[string]uint64
-	// Resent likewise counts the rows left out because a client's retry has stored them.
+	// Uncertain lists, in order, the streams in Skipped that may never have been deleted: a
+	// forgotten stream was, and it may have had another name.
+	Uncertain []string
+	// Resent counts, like Skipped, the rows left out because a client's retry has stored them.
 	Resent map[string]uint64
 	// Unchecked lists the streams whose search for resent rows met a missing or corrupt object.
 	// Their rows are appended, and may be stored twice.
@@ -174,6 +177,9 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	}
 	err = job.run(ctx)
 	job.result.Skipped, job.result.Resent = job.skipped.counts(), job.resent.counts()
+	if err == nil && job.filter != nil {
+		job.result.Uncertain, err = job.filter.uncertain(ctx, job.skipped, v.Left[len(v.Left)-1].Term)
+	}
 	return job.result, err
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/forgotten"
@@ -65,12 +67,26 @@ func (f *salvageFilter) check(ctx context.Context, frame *leftFrame) (_ catalog.
 	return s, deleted, nil
 }
 
+// uncertain returns the skipped streams for which no delete or trim is recorded by name.
+func (f *salvageFilter) uncertain(ctx context.Context, skipped skippedRows, term segment.Term) (streams []string, _ error) {
+	for _, stream := range slices.Sorted(maps.Keys(skipped)) {
+		s, all, err := deletedByName(ctx, f.cat, stream, f.fork, term)
+		if err != nil {
+			return nil, err
+		}
+		if last := (segment.Pos{Epoch: f.fork.Epoch, Seq: skipped[stream].Last}); !all && !last.Less(s.LiveFrom) {
+			streams = append(streams, stream)
+		}
+	}
+	return streams, nil
+}
+
 type streamLookup interface {
 	Stream(ctx context.Context, name string) (catalog.Stream, error)
 }
 
-// deletedSince reports whether a delete or trim covers all of a stream's rows that a term left at a fork.
-func deletedSince(ctx context.Context, cat streamLookup, stream string, fork segment.Pos, term segment.Term) (catalog.Stream, bool, error) {
+// deletedByName is deletedSince without the horizon of forgotten streams.
+func deletedByName(ctx context.Context, cat streamLookup, stream string, fork segment.Pos, term segment.Term) (catalog.Stream, bool, error) {
 	s, err := cat.Stream(ctx, stream)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return s, false, fmt.Errorf("check whether the stream was deleted: %w", err)
@@ -79,8 +95,14 @@ func deletedSince(ctx context.Context, cat streamLookup, stream string, fork seg
 	if err != nil {
 		return s, false, fmt.Errorf("check whether the stream was deleted: %w", err)
 	}
-	if fork.Less(s.LiveFrom) || deletion.Covers(fork, term) {
-		return s, true, nil
+	return s, fork.Less(s.LiveFrom) || deletion.Covers(fork, term), nil
+}
+
+// deletedSince reports whether a delete or trim covers all of a stream's rows that a term left at a fork.
+func deletedSince(ctx context.Context, cat streamLookup, stream string, fork segment.Pos, term segment.Term) (catalog.Stream, bool, error) {
+	s, all, err := deletedByName(ctx, cat, stream, fork, term)
+	if err != nil || all {
+		return s, all, err
 	}
 	horizon, err := horizonAt(ctx, cat, stream, fork)
 	if end := horizon.End(stream); s.LiveFrom.Less(end) {

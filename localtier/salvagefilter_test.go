@@ -2,6 +2,7 @@ package localtier
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/segment"
 )
@@ -118,6 +120,9 @@ func TestSalvageSkipsRowsDeletedSince(t *testing.T) {
 				if text(dry) != c.want || text(done) != c.want {
 					f.Errorf("the dry run gave %v and salvage %v, want %s", dry, done, c.want)
 				}
+				if len(done.Uncertain) > 0 {
+					f.Errorf("uncertain: %v", done.Uncertain)
+				}
 				if grown := b.Status()[0].NextSeq - before; uint64(grown) != done.Rows {
 					f.Errorf("the log grew by %d rows", grown)
 				}
@@ -129,6 +134,35 @@ func TestSalvageSkipsRowsDeletedSince(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSalvageListsStreamsThatOnlyTheHorizonCovers(t *testing.T) {
+	t.Parallel()
+	sharing := "" // a name in the same group as "new"
+	for i := 0; sharing == "" || sha256.Sum256([]byte(sharing))[0] != sha256.Sum256([]byte("new"))[0]; i++ {
+		sharing = fmt.Sprint("t", i)
+	}
+	withFleet(t, 1, func(f *fleet) {
+		a := f.start("a")
+		f.write(a, AckShared, "s")
+		f.write(a, AckLocal, "s", "new")
+		a.kill()
+		time.Sleep(fleetLease)
+		b := f.start("b", stealing)
+		f.remove("s")
+		f.write(b, AckShared, sharing)
+		f.remove(sharing)
+		gone, err := f.cat.Stream(f.Context(), sharing)
+		noError(f.T, err)
+		_, err = forgotten.Forget(f.Context(), f.cat, []catalog.Stream{gone})
+		noError(f.T, err)
+		a = f.start("a")
+		for _, o := range []SalvageOptions{{DryRun: true}, {}, {}} {
+			if got := f.salvage(a, b, o); len(got.Skipped) != 2 || fmt.Sprint(got.Uncertain) != "[new]" {
+				f.Errorf("%+v, want two skipped streams, of which new is uncertain", got)
+			}
+		}
+	})
 }
 
 func TestSalvageStoresNoRowTwiceIfAStreamIsDeletedBetweenRuns(t *testing.T) {

@@ -82,6 +82,7 @@ type salvaged struct {
 	WouldSend *uint64 `json:"would_send,omitempty"`
 	// The rest is as in localtier.SalvageResult.
 	Skipped   map[string]uint64 `json:"skipped,omitempty"`
+	Uncertain []string          `json:"uncertain,omitempty"`
 	Resent    map[string]uint64 `json:"resent,omitempty"`
 	Unchecked []string          `json:"unchecked,omitempty"`
 	Recreated []string          `json:"recreated,omitempty"`
@@ -134,7 +135,7 @@ func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []loca
 		if !f.dryRun || list[i].Judged && list[i].Damage == "" {
 			result, err := s.once(ctx, list[i], f)
 			one.Skipped, one.Recreated, one.Undeleted = result.Skipped, result.Recreated, result.Undeleted
-			one.Resent, one.Unchecked = result.Resent, result.Unchecked
+			one.Resent, one.Unchecked, one.Uncertain = result.Resent, result.Unchecked, result.Uncertain
 			if f.dryRun {
 				one.WouldSend = &result.Rows
 			} else {
@@ -193,9 +194,16 @@ func (s *salvaged) notes() string {
 		fmt.Fprintf(&b, "  skipped: %s of stream %q, which a client's retry has already stored\n", countOf(s.Resent[stream], "row"), stream)
 	}
 	for _, stream := range slices.Sorted(maps.Keys(s.Skipped)) {
-		fmt.Fprintf(&b, "  skipped: %s of stream %q, which was deleted or trimmed since\n", countOf(s.Skipped[stream], "row"), stream)
+		why := "was deleted or trimmed since"
+		if _, uncertain := slices.BinarySearch(s.Uncertain, stream); uncertain {
+			why = "may have been deleted and forgotten since"
+		}
+		fmt.Fprintf(&b, "  skipped: %s of stream %q, which %s\n", countOf(s.Skipped[stream], "row"), stream, why)
 	}
-	if len(s.Skipped) > 0 {
+	if len(s.Uncertain) > 0 {
+		b.WriteString("  The names of forgotten streams are not kept, so some of these rows may never have been deleted. Check before you remove them.\n" +
+			"  To keep any, run salvage with --include-deleted, which appends all skipped rows, then delete the other streams again.\n")
+	} else if len(s.Skipped) > 0 {
 		b.WriteString("  The deleted rows stay on this disk. Remove them with strandline quarantine rm, or append them with --include-deleted.\n")
 	}
 	for _, stream := range s.Unchecked {

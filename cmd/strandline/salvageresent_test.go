@@ -6,6 +6,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -79,4 +80,12 @@ func TestSalvageSkipsAnAppendersRetry(t *testing.T) {
 	cli(t, "", salvage...).want(t, exitOK, "1 row appended", `skipped: 1 row of stream "s"`)
 	cli(t, "", with(salvage, "--json")...).want(t, exitOK, `"resent"`)
 	cli(t, "", "cat", "s", "--server", next.url).wantOut(t, "published retried acknowledged")
+}
+
+func TestSalvageDoesNotCallUncertainRowsDeleted(t *testing.T) {
+	t.Parallel()
+	notes := (&salvaged{Skipped: map[string]uint64{"a": 1, "b": 1}, Uncertain: []string{"b"}}).notes()
+	if !strings.Contains(notes, `"a", which was`) || !strings.Contains(notes, `"b", which may`) || strings.Contains(notes, "quarantine rm") {
+		t.Error(notes)
+	}
 }
