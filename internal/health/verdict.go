@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -214,8 +215,15 @@ func (st *Status) auditorProblems() (out []Problem) {
 	if st.Auditors == 0 {
 		out = append(out, Problem{"No auditor is running, so nothing is compacted or removed from the bucket.", "Run: strandline auditor (strandline up includes one)"})
 	}
+	olderProcess := forgotten.ErrOlderProcess.Error() // a marker keeps only the text of its error
 	for _, duty := range sorted(st.Markers) {
 		switch m := st.Markers[duty]; {
+		case strings.Contains(m.LastError, olderProcess):
+			_, which, _ := strings.Cut(m.LastError, olderProcess)
+			out = append(out, Problem{
+				"Purged rows are deleted, but their streams' names are kept while a process of an older release uses the catalog" + which + ".",
+				"Upgrade or stop that process. The auditor checks again within 10 minutes.",
+			})
 		case m.LastError != "":
 			out = append(out, Problem{fmt.Sprintf("The %s job is failing: %s", duty, m.LastError), "Check the auditor's log, then run: strandline fsck"})
 		case st.Auditors > 0 && m.Oldest != nil && st.Time.Sub(*m.Oldest) > overdueAfter(duty):

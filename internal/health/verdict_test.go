@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -42,6 +43,9 @@ func TestStatusVerdict(t *testing.T) {
 		"no auditor":      {func(s *Status) { s.Auditors = 0 }, false, "strandline auditor"},
 		"job fails":       {func(s *Status) { s.Markers["gc"] = Markers{LastError: "denied"} }, false, "denied"},
 		"job overdue":     {func(s *Status) { s.Markers["gc"] = Markers{Due: 1, Oldest: &old} }, false, "48h"},
+		"older process": {func(s *Status) {
+			s.Markers["purge"] = Markers{LastError: "deferred: catalog: " + forgotten.ErrOlderProcess.Error() + " (process IDs [7])"}
+		}, false, "catalog (process IDs [7])"},
 		"failover waits": {func(s *Status) {
 			s.Members = []Member{{State: memberSilent, Local: []segment.Shard{0}, LeaseEnd: now.Add(90 * time.Second)}}
 		}, false, "2026-03-01T12:01:30Z, in 1m30s"},
