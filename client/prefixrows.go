@@ -35,7 +35,7 @@ func (c *Client) PrefixRows(ctx context.Context, prefix string, o ReadOptions) i
 		q := call{op: op, method: http.MethodGet, path: "/v1/rows", query: query, header: http.Header{"Accept": {ndjsonType}}, repeat: true, streams: true}
 		switch err := c.readOnce(ctx, &q, yield); {
 		case errors.Is(err, ErrUnpublished) && o.Owner:
-			yield(Row{}, fmt.Errorf("%s: %w", op, ErrIncomplete))
+			yield(Row{}, fmt.Errorf("%s: %w (if the server is a reader, use a writer: a reader does not ask the owners for a prefix)", op, ErrIncomplete))
 		case errors.Is(err, ErrUnpublished): // all other rows were delivered
 			c.reportIncomplete(op)
 		case err != nil:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -81,7 +82,7 @@ func (ap *appender) run(ctx context.Context, in *appendSource) error {
 type rowBatch struct {
 	index        map[string]int // stream to its place in rows; a lookup does not allocate the name
 	rows         [][]segment.Row
-	line         int // of the first row
+	line, last   int // of the first and last rows
 	count, bytes int
 }
 
@@ -102,6 +103,7 @@ func (b *rowBatch) add(stream []byte, row segment.Row, line int) error {
 		i = len(b.rows)
 		b.index[name], b.rows = i, append(b.rows, nil)
 	}
+	b.last = line
 	b.rows[i], b.count, b.bytes = append(b.rows[i], row), b.count+1, b.bytes+size
 	return nil
 }
@@ -163,18 +165,34 @@ func (ap *appender) send(ctx context.Context, b *rowBatch) error {
 		streams[name] = b.rows[i]
 	}
 	err := ap.post(ctx, streams)
-	if err != nil && len(ap.results) > 0 {
-		err = fmt.Errorf("the batch from line %d: %w", b.line, err)
+	switch {
+	case err != nil && len(streams) < len(b.index):
+		return fmt.Errorf("%w; lines %d to %d were acknowledged only in part, without the rows of %s",
+			err, b.line, b.last, describeStreams(slices.Sorted(maps.Keys(streams))))
+	case err != nil && len(ap.results) > 0:
+		return fmt.Errorf("the batch from line %d: %w", b.line, err)
 	}
 	return err
 }
 
-// post appends each stream's rows and records what was acknowledged.
+// describeStreams names the first few of some streams.
+func describeStreams(names []string) string {
+	const most = 10
+	text := fmt.Sprintf("%s %q", countOf(len(names), "stream"), names[:min(len(names), most)])
+	if len(names) > most {
+		text += fmt.Sprintf(" and %d more", len(names)-most)
+	}
+	return text
+}
+
+// post appends each stream's rows and records what was acknowledged. After an error, streams
+// holds only those that were not.
 func (ap *appender) post(ctx context.Context, streams map[string][]segment.Row) error {
 	if ap.producer.ID == "" {
 		acked, err := ap.streams.Append(ctx, streams)
 		for _, res := range acked {
 			ap.record(res.Stream, res)
+			delete(streams, res.Stream)
 		}
 		return err
 	}

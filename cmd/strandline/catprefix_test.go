@@ -1,6 +1,9 @@
 package main
 
 import (
+	"errors"
+	"io"
+	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -43,4 +46,24 @@ func TestCatIgnoresThePrefixSetting(t *testing.T) {
 	cli(t, "x\n", "append", "q", "--server", up.url).want(t, exitOK)
 	t.Setenv("STRANDLINE_PREFIX", "p/")
 	cli(t, "", "cat", "q", "--server", up.url).wantRows(t, "x", false)
+}
+
+func TestReaderRefersPrefixReadsAndOTLPToAWriter(t *testing.T) {
+	t.Parallel()
+	tier := shared(t)
+	writer := startWriter(t, tier, t.TempDir(), "--segment-age", "1h")
+	cli(t, "row\n", "append", "logs/a", "--server", writer.url).want(t, exitOK)
+	reader := start(t, with([]string{"reader"}, tier...)...)
+	cli(t, "", "cat", "--prefix", "logs/", "--owner", "--server", reader.url).want(t, exitUnavailable, "use a writer")
+
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, reader.url+"/v1/logs", strings.NewReader("{}"))
+	stopOnError(t, err)
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := http.DefaultClient.Do(req)
+	stopOnError(t, err)
+	body, err := io.ReadAll(resp.Body)
+	stopOnError(t, errors.Join(err, resp.Body.Close()))
+	if resp.StatusCode != http.StatusNotFound || !strings.Contains(string(body), "to a writer") {
+		t.Errorf("OTLP at a reader: %s: %s", resp.Status, body)
+	}
 }

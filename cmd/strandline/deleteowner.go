@@ -50,7 +50,7 @@ func (a *app) deleteDirectly(ctx context.Context, t *tier, caller *callerFlags, 
 	if elsewhere, ok := errors.AsType[*localtier.NotOwnerError](err); ok {
 		owner, cause := a.reachWriter(ctx, session, elsewhere.Owner, caller)
 		if cause == nil {
-			if cause = asked(d.atServer(owner)); !errors.Is(cause, client.ErrForbidden) && !errors.Is(cause, client.ErrUnreachable) {
+			if cause = asked(d.atOwner(ctx, owner)); !errors.Is(cause, client.ErrForbidden) && !errors.Is(cause, client.ErrUnreachable) {
 				return cause
 			}
 		}
@@ -66,6 +66,24 @@ func (a *app) deleteDirectly(ctx context.Context, t *tier, caller *callerFlags, 
 		return d.here(session, tops, true)
 	}
 	return err
+}
+
+// atOwner runs a direct delete at a writer. A writer would narrow a prefix to the token's streams
+// and report success, so the token must cover all of it. The preview of a retention rule needs
+// exactly that right, and changes nothing.
+func (d deletion) atOwner(ctx context.Context, owner *client.Client) error {
+	if d.prefix != "" {
+		_, err := owner.PreviewRetention(ctx, client.RetentionRule{Prefix: d.prefix})
+		if p, ok := errors.AsType[*client.Problem](err); ok && (p.Status == http.StatusNotFound || p.Status == http.StatusBadRequest) {
+			err = nil // there is no such rule, or the writer is too old for limited tokens
+		} else if ok {
+			err = p // without the name of the preview
+		}
+		if err != nil {
+			return fmt.Errorf("delete all streams with prefix %q: %w", d.prefix, err)
+		}
+	}
+	return d.atServer(owner)
 }
 
 // checkForcible fails if mirrored rows would also stop a forced delete, so that no error advises one.
@@ -97,7 +115,7 @@ func (a *app) reachWriter(ctx context.Context, s *broker.Session, address string
 			header.Set("Authorization", "Bearer "+token)
 		}
 	}
-	if err := probeWriter(ctx, cfg.HTTP.Transport, s.Deployment(), address, access.Admin, header); err != nil {
+	if _, err := probeWriter(ctx, cfg.HTTP.Transport, s.Deployment(), address, access.Admin, header); err != nil {
 		return nil, err
 	}
 	cfg.URL = address

@@ -138,3 +138,33 @@ func TestLimitedTokenReadsUnpublishedRowsOfADataDirectory(t *testing.T) {
 	cli(t, "", "rm", "team/s", "--dir", dir, "--token-from", k.from("team")).want(t, exitOK)
 	cli(t, "", "events", "--dir", dir).want(t, exitOK, "deleted by token team")
 }
+
+func TestDirectCommandsDoNotNarrowToALimitedTokenSilently(t *testing.T) {
+	t.Parallel()
+	k, dir := newKeyring(t, "root append,read,admin", "team append,read,admin --streams org/team/", "janitor admin --streams org/team/"), t.TempDir()
+	up := startUp(t, dir, "--token-file", k.file, "--segment-age", "1h")
+	for _, stream := range []string{"org/team/s", "org/other"} {
+		cli(t, "row\n", "append", stream, "--server", up.url, "--token-from", k.from("root")).want(t, exitOK)
+	}
+	as := func(token, args string) result {
+		return cli(t, "", with(strings.Fields(args), "--dir", dir, "--token-from", k.from(token))...)
+	}
+	for _, args := range []string{"cat --prefix org/", "streams", "cursors ls"} {
+		as("team", args).want(t, exitOK, "token is limited")
+		as("root", args).wantNot(t, "warning")
+	}
+	for _, token := range []string{"team", "janitor"} {
+		as(token, "rm --prefix org/ --yes").want(t, exitFailed, "forbidden")
+	}
+	as("root", "rm --prefix org/ --dry-run").want(t, exitOK, "2 streams")
+	as("team", "rm --prefix org/team/ --yes").want(t, exitOK, "1 stream")
+	as("root", "rm --prefix org/ --yes").want(t, exitOK, "1 stream")
+}
+
+func TestKeyFieldNamesTheStreamsThatWereRefused(t *testing.T) {
+	t.Parallel()
+	k := newKeyring(t, "team append --streams team/")
+	up := startUp(t, t.TempDir(), "--token-file", k.file)
+	cli(t, `{"k":"team/1"}`+"\n"+`{"k":"theirs"}`+"\n"+`{"k":"team/2"}`+"\n", "append", "--key-field", "k", "--server", up.url, "--token-from", k.from("team")).
+		want(t, exitFailed, "forbidden", "lines 1 to 3", `1 stream ["theirs"]`)
+}

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -34,6 +35,9 @@ type ownerFirst struct {
 	remote  http.RoundTripper
 	cold    http.RoundTripper
 	warn    func(cause error)
+	// warnLimited reports that the writer has omitted what the token does not cover.
+	warnLimited func()
+	limited     atomic.Bool // the writer treats the token as limited
 
 	mu      sync.Mutex
 	checked time.Time
@@ -76,6 +80,9 @@ func (a *app) ownerFirstClient(t *tier, top catalog.Topology, tg target, origins
 	routes := httpapi.Handler(httpapi.Deps{Broker: b})
 	cfg.HTTP = &http.Client{Transport: &ownerFirst{
 		broker: b, origins: origins, remote: cfg.HTTP.Transport, cold: inproc.Transport{Handler: routes}, warn: a.warnIncomplete,
+		warnLimited: sync.OnceFunc(func() {
+			fmt.Fprintln(a.err, "strandline: warning: the token is limited, so the running writer omits other streams and cursors; to see all, use a token without limits")
+		}),
 	}}
 	cfg.URL, cfg.Patience, cfg.WaitForServer, cfg.OnRetry = "http://catalog", followPatience, true, nil
 	return client.New(cfg)
@@ -118,6 +125,9 @@ func (o *ownerFirst) RoundTrip(r *http.Request) (*http.Response, error) {
 	owner, cause := o.find(r.Context(), r.Header)
 	if owner != nil {
 		resp, err := o.send(r, owner)
+		if err == nil && o.limited.Load() && selectsManyStreams(r.URL) {
+			o.warnLimited()
+		}
 		if err == nil || r.Context().Err() != nil {
 			return resp, err
 		}
@@ -133,6 +143,11 @@ func (o *ownerFirst) RoundTrip(r *http.Request) (*http.Response, error) {
 		return o.untilOwner(r)
 	}
 	return o.cold.RoundTrip(r)
+}
+
+// selectsManyStreams reports whether a writer filters a request by the token's limits instead of refusing it.
+func selectsManyStreams(u *url.URL) bool {
+	return u.Path == "/v1/rows" || u.Path == "/v1/streams" || u.Path == "/v1/cursors" && u.Query().Get("stream") == ""
 }
 
 // send returns an error for a response that the bucket is a better substitute for.
@@ -233,8 +248,9 @@ func (o *ownerFirst) search(ctx context.Context, header http.Header) (_ *url.URL
 			why = failed[origin.Owner]
 		default:
 			address := strings.TrimSuffix(origin.Owner, "/")
-			err := probeWriter(ctx, o.remote, o.broker.Deployment(), address, access.Read, header)
+			limited, err := probeWriter(ctx, o.remote, o.broker.Deployment(), address, access.Read, header)
 			if err == nil {
+				o.limited.Store(limited)
 				return url.Parse(address)
 			}
 			why = fmt.Errorf("cannot query the writer at %s: %w", address, err)
@@ -248,31 +264,32 @@ func (o *ownerFirst) search(ctx context.Context, header http.Header) (_ *url.URL
 }
 
 // probeWriter checks that a writer responds in time and accepts the token. After a crash, a server of
-// another deployment may be listening at its address.
-func probeWriter(ctx context.Context, remote http.RoundTripper, deployment segment.UUID, address, scope string, header http.Header) error {
+// another deployment may be listening at its address. With the read scope, it also reports a limited token.
+func probeWriter(ctx context.Context, remote http.RoundTripper, deployment segment.UUID, address, scope string, header http.Header) (limited bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address+"/v1/shards", http.NoBody)
 	if err != nil {
-		return err
+		return false, err
 	}
 	req.Header["Authorization"] = header["Authorization"]
 	resp, err := remote.RoundTrip(req)
 	if err != nil {
-		return asked(err)
+		return false, asked(err)
 	}
 	defer func() { _ = resp.Body.Close() }() // only the header matters
 	switch theirs := resp.Header.Get(httpapi.DeploymentHeader); {
 	case theirs != "" && theirs != deployment.String():
-		return errors.New("that address now serves another deployment; see strandline status")
+		return false, errors.New("that address now serves another deployment; see strandline status")
 	case resp.StatusCode == http.StatusForbidden && theirs != "" && scope != access.Read: // the request itself is checked later
-	case resp.StatusCode == http.StatusForbidden && theirs != "" && !strings.Contains(resp.Header.Get("WWW-Authenticate"), "insufficient_scope"): // a limited token
+	case resp.StatusCode == http.StatusForbidden && theirs != "" && !strings.Contains(resp.Header.Get("WWW-Authenticate"), "insufficient_scope"):
+		return true, nil
 	case resp.StatusCode == http.StatusForbidden && scope != access.Read:
-		return fmt.Errorf("it requires a token with the read and %s scopes; set --token-from or %s", scope, tokenVariable)
+		return false, fmt.Errorf("it requires a token with the read and %s scopes; set --token-from or %s", scope, tokenVariable)
 	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
-		return fmt.Errorf("it requires a token with the %s scope; set --token-from or %s", scope, tokenVariable)
+		return false, fmt.Errorf("it requires a token with the %s scope; set --token-from or %s", scope, tokenVariable)
 	case resp.StatusCode != http.StatusOK:
-		return fmt.Errorf("it responded with %s; see strandline status", resp.Status)
+		return false, fmt.Errorf("it responded with %s; see strandline status", resp.Status)
 	}
-	return nil
+	return false, nil
 }

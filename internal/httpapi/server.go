@@ -103,6 +103,9 @@ func noRoute(w http.ResponseWriter, r *http.Request) {
 	if rest, ok := strings.CutPrefix(r.URL.EscapedPath(), "/v1/streams/"); ok && strings.Contains(path.Dir(rest), "/") && !strings.Contains(rest, "/cursors/") {
 		advice = "write a slash in a stream's name as %2F, and check that no proxy decodes it; " + advice
 	}
+	if r.URL.Path == "/v1/logs" {
+		advice = "send OTLP logs to a writer"
+	}
 	writeProblem(w, problem{Status: http.StatusNotFound, Code: "no-such-route", Title: "no such route", Detail: r.Method + " " + r.URL.Path + " is not served here: " + advice})
 }
 
