@@ -262,6 +262,9 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 	if paused == nil && isAny(err, catalog.ErrBeyondTip, catalog.ErrNotFound) {
 		err = cmp.Or(s.CheckAbsorbed(ctx, id.Stream), err)
 	}
+	if errors.Is(err, catalog.ErrNotFound) {
+		err = fmt.Errorf("%w; check the name with strandline streams, or append a row first", noStream(id.Stream))
+	}
 	return next, err
 }
 

@@ -66,7 +66,7 @@ func (s *Session) Trim(ctx context.Context, stream string, below Position, o Del
 		return s.record(ctx, event{eventTrim, stream, "rows before " + below.Pos.String() + " deleted"}, err)
 	}
 	out.Skipped, err = s.trim(ctx, stream, o, trim, trim)
-	return out, err
+	return out, asNoStream(stream, err)
 }
 
 // trim first tries within the published rows. That needs no owner, because it changes the result
@@ -100,7 +100,7 @@ func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o 
 		}
 	}
 	out.Skipped, err = s.trim(ctx, stream, o, by(s.streams.TrimWithin), by(s.streams.TrimBefore))
-	return out, err
+	return out, asNoStream(stream, err)
 }
 
 // Delete permanently deletes every row of a stream that was acknowledged before the call.
@@ -124,7 +124,7 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 		if out.Deleted { // even if its purge or journal entry failed
 			return cmp.Or(s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, nil), err)
 		}
-		return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, err)
+		return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, asNoStream(stream, err))
 	})
 	if out.Skipped != nil && errors.Is(err, catalog.ErrNotFound) { // all its rows may be unpublished
 		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, nil

@@ -35,6 +35,14 @@ func (noStreamError) Unwrap() error { return catalog.ErrNotFound }
 
 func noStream(name string) error { return fmt.Errorf("stream %q: %w", name, ErrNoStream) }
 
+// asNoStream rewords the catalog's error for a missing stream, and returns other errors unchanged.
+func asNoStream(name string, err error) error {
+	if errors.Is(err, catalog.ErrNotFound) {
+		return noStream(name)
+	}
+	return err
+}
+
 // UnreachableError means that a request could not be delivered to the shard's owner.
 type UnreachableError struct {
 	Owner string // empty if the shard has none

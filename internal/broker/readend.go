@@ -34,9 +34,9 @@ func (e *epoch) seekEnd(ctx context.Context, stream string, r *Range, follow boo
 	switch {
 	case err == nil, follow && isAbsent(err):
 	case errors.Is(err, catalog.ErrNotFound) && e.writer != nil && end.claim == nil:
-		return 0, cmp.Or(e.servedElsewhere(ctx, stream), err) // its owner may have unpublished rows
+		return 0, cmp.Or(e.servedElsewhere(ctx, stream), noStream(stream)) // its owner may have unpublished rows
 	default:
-		return 0, err
+		return 0, asNoStream(stream, err)
 	}
 	if r.From.Less(end.start) {
 		r.From, r.Token, r.Start = end.start, nil, end.claim

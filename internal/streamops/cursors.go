@@ -230,9 +230,6 @@ func (m *Manager) ResetCursor(ctx context.Context, id CursorID, to segment.Pos) 
 		return to, err
 	}
 	plan, err := m.cat.Plan(ctx, catalog.PlanRequest{Stream: id.Stream, Limit: 1})
-	if errors.Is(err, catalog.ErrNotFound) {
-		err = fmt.Errorf("%w; check the name with strandline streams, or append a row first", err)
-	}
 	if err != nil {
 		return to, err
 	}
