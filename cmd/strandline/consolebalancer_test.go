@@ -167,6 +167,7 @@ func TestConsoleBrowsesBehindBalancer(t *testing.T) {
 	seeRows(tab, 331, 333)
 	tab.Submit("place", "1.100")
 	seeRows(tab, 93, 192)
+	tab.Until(`[...document.querySelectorAll(".target .line")].some(e => e.textContent === "row 93" && e.getBoundingClientRect().bottom <= innerHeight)`)
 
 	for _, key := range strings.Split("/ROW 19", "") {
 		tab.Press(key)
@@ -206,12 +207,22 @@ func TestConsoleBrowsesBehindBalancer(t *testing.T) {
 
 	step("Oldest", 1, 100)
 	cli(t, "", "trim", name, "2.21", "--server", a.url).want(t, exitOK)
+	tab.See("100 rows of this page have been deleted")
+	tab.Until(`!document.querySelector(".row")`)
 	step("Newer", 151, 250)
 	tab.Until(`document.querySelector(".state .warning")`)
 	step("Older", 151, 250)
 	tab.See("No older rows")
 	step("Newest", 234, 333)
 	step("Older", 151, 233)
+	cli(t, "", "trim", name, "2.31", "--server", a.url).want(t, exitOK)
+	seeRows(tab, 161, 233)
+	cli(t, "", "rm", name, "--server", a.url).want(t, exitOK)
+	tab.See("83 rows of this page have been deleted")
+
+	cli(t, "caf\xe9 is closed\n\x00\x01\xff\n", "append", "latin1", "--server", a.url).want(t, exitOK)
+	tab.Open(front.url + "/#stream?name=latin1")
+	tab.See("caf\ufffd is closed", "00 01 ff")
 	if files, err := os.ReadDir(downloads); err != nil || len(files) != 1 {
 		t.Errorf("want only the complete download, got %v (%v)", files, err)
 	}

@@ -118,7 +118,7 @@ export function auditor(page) {
     const [status, { events, next }] = await Promise.all([page.api.status(), page.api.json("v1/events", { before, limit: 25 })]);
     return [
       !before && [h("div", { class: "columns" }, blockers(status), activity(status)), backlog(status)],
-      card("Takeovers and alarms", table(["When", "Kind", "Event"], events.map((e) => eventRow(e, status)), "No events recorded."),
+      card("Events", table(["When", "Kind", "Event"], events.map((e) => eventRow(e, status)), "No events recorded."),
         pager("auditor", page.params, "before", next)),
     ];
   })];

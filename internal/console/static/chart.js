@@ -24,7 +24,7 @@ export class Series {
   #scale(unit) {
     const peak = Math.max(0, ...this.#points.map((p) => p.value));
     const now = this.#points.at(-1).time, seconds = now - this.#points[0].time;
-    return { peak, now, seconds, text: `Peak ${number(peak, peak < 10 ? 1 : 0)} ${unit} in ${duration(seconds)}` };
+    return { peak, now, seconds, text: `Peak ${number(peak, peak < 10 ? 1 : 0)} ${unit}${seconds < 1 ? "" : ` (last ${duration(seconds)})`}` };
   }
 
   // Draws the values from zero to their peak, with the newest at the right edge.

@@ -1,11 +1,11 @@
 import { Series } from "./chart.js";
-import { badge, card, filterField, h, link, pager, patch, table, tile, tiles } from "./dom.js";
+import { badge, card, code, filterField, h, link, pager, patch, table, tile, tiles } from "./dom.js";
 import { contains, count, number, position, sum, timestamp } from "./format.js";
 
 const PAGE = 500;
 
 const keyOf = (c) => JSON.stringify([c.stream, c.name]);
-export const lag = (c) => [(c.estimated ? "≈ " : "") + count(c.lag, "row"), c.trimmed && [" ", badge("trimmed", "warn")]];
+export const lag = (c) => [(c.estimated ? "≈ " : "") + count(c.lag, "row"), c.trimmed && [" ", badge("needs reset", "warn")]];
 
 // LagHistory holds a Series for each cursor of the latest poll.
 export class LagHistory {
@@ -53,12 +53,14 @@ export function cursors(page) {
     // An exact lag would read the bucket, and differ between the writers behind a load balancer.
     found = await page.api.json("v1/cursors", { estimate: true, limit: PAGE, after: params.after });
     const all = found.cursors, rows = sum(all, (c) => c.lag), scope = found.next || params.after ? "On this page" : "All cursors";
+    const stuck = all.filter((c) => c.trimmed).length;
     lags.add(all);
     total.add(rows);
     draw();
     return tiles(
       tile("Cursors", number(all.length), `${found.next || params.after ? "On this page, " : ""}${number(all.filter((c) => c.lag).length)} with lag`),
-      tile("Need a reset", number(all.filter((c) => c.trimmed).length), "Their unread rows were deleted"),
+      tile("Need a reset", number(stuck),
+        stuck ? ["Unread rows were deleted. See ", code("strandline cursors reset")] : "No cursor is at a deleted row"),
       h("div", { class: "wide" }, tile("Total lag", lag({ lag: rows, estimated: all.some((c) => c.estimated) }), `${scope}, in uploaded rows`, total.chart("rows"))));
   });
   return [h("h1", {}, "Cursors"), state,

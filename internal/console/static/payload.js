@@ -8,6 +8,9 @@ const MAX_HEX = 1024;
 
 const clip = (text) => [multiline(text.slice(0, MAX_TEXT)), text.length > MAX_TEXT && badge("truncated; download the row")];
 
+// A log line in another encoding, or cut within a character, has only a few invalid bytes.
+const isMostlyText = (text) => text.replace(/[^\p{Cc}\ufffd]|\s/gu, "").length <= text.length / 5;
+
 function isJSON(text) {
   try {
     return text.length <= MAX_TEXT && typeof JSON.parse(text) === "object";
@@ -52,7 +55,13 @@ export function describe(row) {
   }
   if (binary) {
     const digits = hex(encode(text.slice(0, MAX_HEX)), " ");
-    return { label: badge(`binary, ${bytes(whole.length)}`), text: digits, expand: () => [digits, text.length > MAX_HEX && " …"] };
+    const dump = () => [digits, text.length > MAX_HEX && " …"];
+    const decode = (part) => new TextDecoder().decode(encode(part));
+    if (isMostlyText(decode(text.slice(0, MAX_HEX)))) {
+      const readable = decode(text);
+      return { label: badge("invalid UTF-8"), text: readable, expand: () => [clip(readable), h("div", { class: "muted" }, dump())] };
+    }
+    return { label: badge(`binary, ${bytes(whole.length)}`), text: digits, expand: dump };
   }
   return { label: !text && badge("empty"), text, expand: () => (isJSON(text) ? json(text) : clip(text)) };
 }

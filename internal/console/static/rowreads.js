@@ -16,7 +16,7 @@ export function positionOrTime(input, asPosition, asTime) {
 const isPartial = (headers) => headers.get("Strandline-Served-By") === "non_owner_cold_load" && !headers.has("Strandline-Complete");
 
 // Compares two positions of the form EPOCH.SEQ.
-function precedes(a, b) {
+export function precedes(a, b) {
   const [[epochA, seqA], [epochB, seqB]] = [a, b].map((text) => text.split(".").map(Number));
   return epochA < epochB || (epochA === epochB && seqA < seqB);
 }

@@ -2,7 +2,7 @@
 import { button, card, field, filterField, form, h, link, note, patch, warning, withQuery } from "./dom.js";
 import { bytes, contains, count, number, position, sentence, timestamp } from "./format.js";
 import { describe } from "./payload.js";
-import { PAGE, positionOrTime, readPage, readRange, rowsPath } from "./rowreads.js";
+import { PAGE, positionOrTime, precedes, readPage, readRange, rowsPath } from "./rowreads.js";
 
 const LINE = 300; // characters, more than fit the widest layout
 const TAIL_ROWS = 200;
@@ -26,10 +26,10 @@ function entry(page, row) {
 }
 
 // RowList shows the loaded rows, newest first, that match the filter.
-class RowList {
+export class RowList {
   entries = [];
   element = h("div");
-  caption = h("span", { class: "muted", role: "status" });
+  caption = h("div", { class: "loaded muted", role: "status" });
 
   constructor(params) {
     this.params = params;
@@ -50,11 +50,26 @@ class RowList {
     this.filter();
   }
 
+  // Removes rows that were deleted after they were loaded. Their entries remain, so that paging continues from the same place.
+  deleteBefore(pos) {
+    const deleted = this.live.filter((e) => precedes(e.pos, pos));
+    for (const e of deleted) {
+      e.deleted = true;
+      e.element.remove();
+    }
+    if (deleted.length) this.filter();
+  }
+
+  get live() {
+    return this.entries.filter((e) => !e.deleted);
+  }
+
   filter() {
-    const { entries, params: { filter } } = this;
+    const { live: entries, params: { filter } } = this, deleted = this.entries.length - entries.length;
     for (const e of entries) e.element.hidden = Boolean(filter) && !contains(e.searched, filter);
     const matches = filter ? `${number(entries.filter((e) => !e.element.hidden).length)} of ` : "";
-    patch(this.caption, entries.length > 0 && `${matches}${count(entries.length, "row")}, ${entries[0].pos} to ${entries.at(-1).pos}, newest first`);
+    patch(this.caption, entries.length > 0 && `${matches}${count(entries.length, "row")}, ${entries[0].pos} to ${entries.at(-1).pos}, newest first`,
+      deleted > 0 && warning(`${count(deleted, "row")} of this page ${deleted === 1 ? "has" : "have"} been deleted.`));
   }
 }
 
@@ -112,14 +127,14 @@ function downloader(page, list) {
     field("To position, or until time", { name: "last", placeholder: "The last row" }), h("button", {}, "Download NDJSON"), cancel);
   const element = h("details", { class: "fold" }, h("summary", {}, "Download a range"), fields, outcome);
   element.firstChild.addEventListener("click", () => {
-    if (!element.open) [fields.first.value, fields.last.value] = [list.entries[0]?.pos ?? "", list.entries.at(-1)?.pos ?? ""];
+    if (!element.open) [fields.first.value, fields.last.value] = [list.live[0]?.pos ?? "", list.live.at(-1)?.pos ?? ""];
   });
   return element;
 }
 
-export function rowBrowser(page) {
+export function rowBrowser(page, list) {
   const { params } = page;
-  const list = new RowList(params), state = h("div", { class: "region", role: "status" });
+  const state = h("div", { class: "region", role: "status" });
   let request, next;
 
   const remember = (place) => {
@@ -127,9 +142,11 @@ export function rowBrowser(page) {
     const hash = withQuery("#stream", params);
     if (hash !== location.hash) history.pushState(null, "", hash);
   };
+  const showTop = () => element.getBoundingClientRect().top < 0 && element.scrollIntoView();
   const load = async (api, place, arrive) => {
     const found = await readPage(api, params.name, place, (row) => entry(page, row)).catch((error) => {
       error.message = READ_ERRORS[error.body?.code] ?? error.message;
+      if (!api.signal.aborted) showTop();
       throw error;
     });
     const { rows, gaps, partial } = found;
@@ -140,10 +157,15 @@ export function rowBrowser(page) {
       next = found.next;
       arrive(place);
     }
-    if (element.getBoundingClientRect().top < 0) element.scrollIntoView();
+    // The requested row is the page's oldest, so it is at the bottom. Warnings are at the top, and take priority.
+    const wanted = place.since || (place.from !== "start" && place.from);
+    const target = wanted && !gaps.length && rows[0]?.element;
+    if (target) target.classList.add("target");
+    if (target && !partial) target.scrollIntoView({ block: "nearest" });
+    else showTop();
     return [gaps.map((gap) => warning(sentence(gap))),
       partial && warning("The stream's writer was not reached, so rows that are not uploaded yet may be missing."),
-      !rows.length && note(place.before ? "No older rows." : place.after || place.from || place.since ? "No newer rows." : "No rows.")];
+      !rows.length && note(place.before ? "No older rows." : place.after ? "No newer rows." : wanted ? `No rows at or after ${wanted}.` : "No rows.")];
   };
   const open = (place, arrive = remember) => {
     request?.close();

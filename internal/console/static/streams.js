@@ -2,7 +2,7 @@ import { cursorTable, lag, LagHistory } from "./cursors.js";
 import { badge, card, code, field, form, h, link, note, pager, patch, table, tile, tiles, warning, withQuery } from "./dom.js";
 import { bytes, count, number, position, retention } from "./format.js";
 import { firstRow } from "./overview.js";
-import { rowBrowser } from "./rows.js";
+import { rowBrowser, RowList } from "./rows.js";
 
 const PAGE = 50;
 
@@ -61,10 +61,11 @@ export function streams(page) {
   })];
 }
 
-async function summary(page, lags, readers) {
+async function summary(page, lags, readers, list) {
   const { name } = page.params;
   const [status, [s]] = await Promise.all([statusFor(page), page.api.streams({ prefix: name, limit: 1 })]);
   if (s?.stream !== name) return [];
+  list.deleteBefore(position(s.live_from));
   const consumers = status ? consumersOf(status, s) : [];
   const cursors = s.details.cursors ?? [];
   lags.add(cursors);
@@ -82,9 +83,9 @@ async function summary(page, lags, readers) {
 export function stream(page) {
   const { name } = page.params;
   if (!name) return streams(page);
-  const lags = new LagHistory(), readers = h("div");
-  const top = [h("h1", { class: "name" }, name), page.poll(() => summary(page, lags, readers)),
+  const lags = new LagHistory(), readers = h("div"), list = new RowList(page.params);
+  const top = [h("h1", { class: "name" }, name), page.poll(() => summary(page, lags, readers, list)),
     h("details", { class: "card fold", hidden: "" }, h("summary", {}, "Cursors and consumers"), readers)];
   if (name === "." || name === "..") return [top, note("Browsers cannot put this name in a URL path. Use ", code(`strandline cat ${name}`), " instead.")];
-  return [top, rowBrowser(page)];
+  return [top, rowBrowser(page, list)];
 }
