@@ -105,7 +105,8 @@ func (f *finished) chainOf(s *catalog.Stream) (segment.Chain, bool) {
 
 func (f *finished) consider(ctx context.Context, s *catalog.Stream) error {
 	c, ok := f.chainOf(s)
-	if !ok || segment.CheckStream(s.Name) != nil || !s.Last.Less(catalog.EffectiveLiveFrom(s.LiveFrom, c, f.watermarks[c])) {
+	reserved := segment.CheckStream(s.Name) != nil
+	if !ok || reserved || !s.Last.Less(catalog.EffectiveLiveFrom(s.LiveFrom, c, f.watermarks[c])) {
 		return nil
 	}
 	whole := catalog.DeleteStream(*s)
