@@ -66,3 +66,25 @@ func TestAbandonedUploadIsKeptForOneGraceAfterAFailover(t *testing.T) {
 		})
 	}
 }
+
+func TestSlotBelowTrimmedIsKeptForOneGraceAfterARebuild(t *testing.T) {
+	t.Parallel()
+	x := newTier(t)
+	slot := segment.SlotKey(x.Chain, x.Slot(audittest.Write{Stream: "s", Rows: 5, Size: 40}))
+	body := x.Mem.Dump()[slot]
+	x.Fence(true)
+	x.RunDry()
+	_, err := x.Store.PutOnce(x.Ctx(), slot, body, nil)
+	x.Must(err)
+	x.Clock.Advance(2 * audittest.OrphanGrace)
+	_, err = catalog.StateOf(x.DB).UpdateState(x.Ctx(), catalog.StateChange{Key: catalog.GenerationKey, Value: []byte("1")})
+	x.Must(err)
+	for _, wantKept := range []bool{true, true, false} {
+		x.Must(x.DB.Arm(x.Ctx(), catalog.DutySweep, catalog.ChainID(x.Chain), "", 0))
+		once(x, x.Auditor("a", auditor.Config{Duties: []string{string(catalog.DutySweep)}}))
+		if kept := slices.Contains(x.Slots(), slot); kept != wantKept {
+			t.Fatalf("the slot exists: %t, want %t", kept, wantKept)
+		}
+		x.Clock.Advance(audittest.ReadGrace / 2)
+	}
+}

@@ -29,6 +29,14 @@ func (a *Auditor) sweepOne(ctx context.Context, m catalog.Marker) error {
 	look := a.sweepChain
 	if m.ID == sweepBuckets {
 		look = a.sweepAll
+	} else if !a.cfg.DryRun {
+		left, err := a.graceAfterRebuild(ctx)
+		if err != nil {
+			return err
+		}
+		if left > 0 {
+			return a.Catalog.Postpone(ctx, m.MarkerRef, left, "")
+		}
 	}
 	if err := look(ctx, m); err != nil {
 		return err
