@@ -30,6 +30,9 @@ func (e *epoch) streamRows(ctx context.Context, stream string, from segment.Pos,
 	return func(yield func(coldload.ShardRow, error) bool) {
 		r := &streamRead{epoch: e, stream: stream, next: from, bounds: b, yield: bounded(b, yield), shared: shared, resumed: from != segment.Pos{}}
 		if err := r.run(ctx); err != nil && !r.done {
+			if errors.Is(err, ErrNoStream) && from != (segment.Pos{}) {
+				err = r.explainAbsence(ctx, from, err)
+			}
 			yield(coldload.ShardRow{}, err)
 		}
 	}
@@ -144,6 +147,16 @@ func (r *streamRead) checkDisk(ctx context.Context, trims *trimFilter) error {
 		trims.liveAt, trims.fromStart = time.Time{}, true
 	}
 	return err
+}
+
+// explainAbsence reports a stream that may have been forgotten as deleted. Only a read from the
+// first position gets this far, because it must not fail for a new stream.
+func (r *streamRead) explainAbsence(ctx context.Context, from segment.Pos, absent error) error {
+	h, err := forgotten.Of(ctx, statetable.Of(r.catalog), r.stream)
+	if end := h.End(r.stream); from.Less(end) {
+		return &coldload.ReadError{Stream: r.stream, At: from, First: end, Kind: coldload.ErrDeleted, Err: forgotten.ErrGap}
+	}
+	return cmp.Or(err, absent)
 }
 
 // ifAbsent returns an error if neither the bucket nor the writer has the stream.

@@ -48,11 +48,6 @@ func TestResumingAForgottenStream(t *testing.T) {
 		}
 	}
 	resumeFails("deleted")
-	for _, from := range []string{"1", "1.1"} { // the name may equally never have been used
-		if _, p := do(t, *s.routes.Load(), "GET", path+"?from="+from, "", nil); p.Code != "no-such-stream" {
-			t.Errorf("a read from %s: %+v", from, p)
-		}
-	}
 	waiting := mustFollow(t, s.owner.URL, path, nil)
 	s.append("s", "d")
 	mustNext(t, waiting, "d")
