@@ -122,5 +122,8 @@ func exitCode(err error) int {
 			return k.code
 		}
 	}
+	if _, ok := errors.AsType[*broker.UnreachableError](err); ok {
+		return exitUnavailable
+	}
 	return exitFailed
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
@@ -314,6 +315,7 @@ func TestExitOfClient(t *testing.T) {
 		{&client.Problem{Status: 410, Code: "trimmed"}, exitFailed},
 		{&client.Problem{Status: 401, Code: "unauthenticated"}, exitFailed},
 		{client.ErrUnreachable, exitUnavailable},
+		{&broker.UnreachableError{Cause: errors.New("the shard changed its owner")}, exitUnavailable},
 		{client.ErrCut, exitUnavailable},
 		{client.ErrUnknown, exitUnavailable},
 		{client.ErrOrder, exitDamage},

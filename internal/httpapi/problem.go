@@ -124,6 +124,7 @@ var kinds = []struct {
 	{catalog.ErrNoSpace, http.StatusInsufficientStorage, "disk-full"},
 	{objstore.ErrDenied, http.StatusServiceUnavailable, "store-denied"},
 	{objstore.ErrUnavailable, http.StatusServiceUnavailable, "store-unavailable"},
+	{objstore.ErrAmbiguous, http.StatusServiceUnavailable, "store-unavailable"},
 	{objstore.ErrShort, http.StatusServiceUnavailable, "store-unavailable"},
 	{context.DeadlineExceeded, http.StatusServiceUnavailable, "timeout"},
 	{context.Canceled, http.StatusServiceUnavailable, "cancelled"},
