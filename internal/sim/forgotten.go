@@ -76,7 +76,13 @@ func (k *checker) forgot(v memory.View, c *call) {
 		}
 		t := k.model.stream(name)
 		for i, at := range t.at {
-			if row := v.Chain(t.chain[i]); !at.Less(later(k.live[name], k.forgottenEnd(name))) && at.Seq > row.WatermarkSeq {
+			row := v.Chain(t.chain[i])
+			if at.Seq >= row.NextSeq {
+				// A mirrored row that is not published yet starts a new stream, unless the horizon hides it.
+				if at.Less(k.ends[name]) {
+					k.violated(ruleForget, "stream %q was forgotten up to %s, past its unpublished row at %s", name, k.ends[name], at)
+				}
+			} else if !at.Less(later(k.live[name], k.forgottenEnd(name))) && at.Seq > row.WatermarkSeq {
 				k.violated(ruleForget, "stream %q was forgotten with a live row at %s", name, at)
 			}
 		}
