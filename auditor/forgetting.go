@@ -105,8 +105,7 @@ func (f *finished) chainOf(s *catalog.Stream) (segment.Chain, bool) {
 
 func (f *finished) consider(ctx context.Context, s *catalog.Stream) error {
 	c, ok := f.chainOf(s)
-	reserved := segment.CheckStream(s.Name) != nil
-	if !ok || reserved || !s.Last.Less(catalog.EffectiveLiveFrom(s.LiveFrom, c, f.watermarks[c])) {
+	if !ok || !isUserStream(s.Name) || !s.Last.Less(catalog.EffectiveLiveFrom(s.LiveFrom, c, f.watermarks[c])) {
 		return nil
 	}
 	whole := catalog.DeleteStream(*s)
@@ -122,6 +121,8 @@ func (f *finished) consider(ctx context.Context, s *catalog.Stream) error {
 	f.streams[s.Name] = *s
 	return nil
 }
+
+func isUserStream(name string) bool { return segment.CheckStream(name) == nil }
 
 func byEpoch(a, b segment.Chain) int { return cmp.Compare(a.Epoch, b.Epoch) }
 
