@@ -102,7 +102,12 @@ func (a *Auditor) orphanDelay(ctx context.Context, condemned time.Time) (time.Du
 	case err != nil || since.IsZero():
 		return 0, err
 	}
-	return a.graceLeft(ctx, since)
+	grace, err := a.readGrace(ctx)
+	if err != nil {
+		return 0, err
+	}
+	now, err := a.Catalog.Now(ctx)
+	return since.Add(grace).Sub(now), err
 }
 
 // delayingCatalog is the catalog of the orphan judge. It stops the judge between condemning an
@@ -129,35 +134,4 @@ func (c delayingCatalog) CondemnIntent(ctx context.Context, m catalog.MarkerRef)
 		err = &delayedError{left}
 	}
 	return verdict, intent, err
-}
-
-// graceAfterRebuild returns how long slots below a chain's trimmed position must still be kept. A
-// rebuild can move that position past slots that the previous catalog's refs still named.
-func (a *Auditor) graceAfterRebuild(ctx context.Context) (time.Duration, error) {
-	state := statetable.Of(a.Catalog)
-	rebuilt, err := state.GetState(ctx, statetable.Generation)
-	if errors.Is(err, catalog.ErrNotFound) {
-		return 0, nil
-	}
-	// A rebuild stores its generation before it ends, and the first auditor its session afterwards.
-	first, sessionErr := state.GetState(ctx, statetable.Session)
-	if !errors.Is(sessionErr, catalog.ErrNotFound) {
-		err = errors.Join(err, sessionErr)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("check for a recent rebuild: %w", err)
-	}
-	if first.Updated.After(rebuilt.Updated) {
-		return a.graceLeft(ctx, first.Updated)
-	}
-	return a.graceLeft(ctx, rebuilt.Updated)
-}
-
-func (a *Auditor) graceLeft(ctx context.Context, since time.Time) (time.Duration, error) {
-	grace, err := a.readGrace(ctx)
-	if err != nil {
-		return 0, err
-	}
-	now, err := a.Catalog.Now(ctx)
-	return since.Add(grace).Sub(now), err
 }

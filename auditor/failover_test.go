@@ -11,6 +11,8 @@ import (
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/audittest"
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/orphan"
+	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -79,11 +81,17 @@ func TestSlotBelowTrimmedIsKeptForOneGraceAfterARebuild(t *testing.T) {
 	x.Clock.Advance(2 * audittest.OrphanGrace)
 	_, err = catalog.StateOf(x.DB).UpdateState(x.Ctx(), catalog.StateChange{Key: catalog.GenerationKey, Value: []byte("1")})
 	x.Must(err)
+	x.Must(x.DB.Arm(x.Ctx(), catalog.DutySweep, catalog.ChainID(x.Chain), "", 0))
 	for _, wantKept := range []bool{true, true, false} {
-		x.Must(x.DB.Arm(x.Ctx(), catalog.DutySweep, catalog.ChainID(x.Chain), "", 0))
 		once(x, x.Auditor("a", auditor.Config{Duties: []string{string(catalog.DutySweep)}}))
 		if kept := slices.Contains(x.Slots(), slot); kept != wantKept {
 			t.Fatalf("the slot exists: %t, want %t", kept, wantKept)
+		}
+		if wantKept { // also for a program that runs the trimmer itself
+			r, err := reap.NewTrimmer(x.DB, x.Classes, orphan.NewDeleter(x.Classes), 1).Strays(x.Ctx(), x.Chain)
+			if err != nil || r.Young != 1 || r.Deleted != 0 {
+				t.Fatalf("%+v, %v", r, err)
+			}
 		}
 		x.Clock.Advance(audittest.ReadGrace / 2)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 )
@@ -25,27 +26,21 @@ func (a *Auditor) runSweep(ctx context.Context) (int, error) {
 	return a.each(ctx, markers, a.sweepOne), nil
 }
 
-func (a *Auditor) sweepOne(ctx context.Context, m catalog.Marker) error {
-	look := a.sweepChain
+func (a *Auditor) sweepOne(ctx context.Context, m catalog.Marker) (err error) {
+	again := a.cfg.SweepEvery
 	if m.ID == sweepBuckets {
-		look = a.sweepAll
-	} else if !a.cfg.DryRun {
-		left, err := a.graceAfterRebuild(ctx)
-		if err != nil {
-			return err
-		}
-		if left > 0 {
-			return a.Catalog.Postpone(ctx, m.MarkerRef, left, "")
-		}
+		err = a.sweepAll(ctx, m)
+	} else {
+		again, err = a.sweepChain(ctx, m)
 	}
-	if err := look(ctx, m); err != nil {
+	if err != nil {
 		return err
 	}
 	a.ledger.outcome(string(catalog.DutySweep), "done", false)
 	if a.cfg.DryRun {
 		return nil
 	}
-	return a.Catalog.Postpone(ctx, m.MarkerRef, a.cfg.SweepEvery, "")
+	return a.Catalog.Postpone(ctx, m.MarkerRef, again, "")
 }
 
 // sweepAll looks for what nothing watches, in every bucket.
@@ -65,24 +60,29 @@ func (a *Auditor) sweepAll(ctx context.Context, _ catalog.Marker) error {
 	return a.Catalog.Audit(ctx, "sweep", r.Found[0].Key, fmt.Sprintf("%d untracked keys, %d with an unknown format; the first: %s", r.Unwatched, r.Unknown, r.Found[0].Reason))
 }
 
-// sweepChain looks below one chain's trimmed cursor, and keeps its trim journal short.
-func (a *Auditor) sweepChain(ctx context.Context, m catalog.Marker) error {
+// sweepChain looks below one chain's trimmed cursor, and keeps its trim journal short. It
+// returns when to look again.
+func (a *Auditor) sweepChain(ctx context.Context, m catalog.Marker) (time.Duration, error) {
 	const name = string(catalog.DutySweep)
 	chain, err := catalog.ParseChainID(m.ID)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	r, err := a.trimmer.Strays(ctx, chain)
 	a.ledger.count(name, "strays deleted", r.Deleted)
 	a.ledger.keep(name, "young strays", r.Young)
 	a.ledger.keep(name, "restored slots", r.Kept)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	f, err := a.trimmer.Fold(ctx, chain)
 	a.ledger.count(name, "trim records folded", f.Folded)
 	a.ledger.count(name, "trim records deleted", f.Deleted)
-	return err
+	if err != nil || r.Young == 0 {
+		return a.cfg.SweepEvery, err
+	}
+	grace, err := a.readGrace(ctx)
+	return min(grace, a.cfg.SweepEvery), err
 }
 
 // sweepIDs are the ids of all sweep markers.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/unwrap"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -24,6 +25,30 @@ func storedKeys(right slotRight, slots []catalog.SlotRow) (keys []string) {
 		}
 	}
 	return keys
+}
+
+// keepAfterRebuild counts every slot as young for one grace after a rebuild, which can move the
+// trimmed position past slots that the previous catalog's refs still named.
+func (t *Trimmer) keepAfterRebuild(ctx context.Context, look *strayLook) error {
+	if len(look.seen) == 0 || !look.row.Closed { // a rebuild closes every chain
+		return nil
+	}
+	// A rebuild stores its generation before it ends, and the first auditor its session afterwards.
+	for _, key := range []string{statetable.Generation, statetable.Session} {
+		record, err := statetable.Of(t.cat).GetState(ctx, key)
+		if errors.Is(err, catalog.ErrNotFound) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if record.Updated.After(look.old) {
+			look.report.Young += len(look.seen)
+			clear(look.seen)
+			return nil
+		}
+	}
+	return nil
 }
 
 // refLister is the optional part of a TrimCatalog that lists a chain's refs.

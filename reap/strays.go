@@ -49,6 +49,9 @@ func (t *Trimmer) Strays(ctx context.Context, chain segment.Chain) (StrayReport,
 			return r, fmt.Errorf("strays of %s in %s: %w", chain, store.Name(), err)
 		}
 	}
+	if err := t.keepAfterRebuild(ctx, &look); err != nil {
+		return r, fmt.Errorf("strays of %s: check for a recent rebuild: %w", chain, err)
+	}
 	if err := t.keepRestored(ctx, at, &look); err != nil {
 		return r, fmt.Errorf("strays of %s: %w", chain, err)
 	}

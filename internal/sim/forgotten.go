@@ -251,7 +251,7 @@ func (s *script) expectOwnRows(owner *process) {
 	}
 }
 
-// forgetAfterFailover purges a stream while a disk with some of its rows is away.
+// forgetAfterFailover purges a stream while some of its rows are on a disk that has not returned.
 func forgetAfterFailover(s *script) {
 	s.crash(s.strandRows())
 	s.removeAndForget(true)
