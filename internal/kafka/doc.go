@@ -1,0 +1,9 @@
+// Package kafka serves the Kafka wire protocol. A handler parses a request, calls a broker.Session
+// and encodes the result. No storage rule is in this package.
+//
+// Each connection has two goroutines. One reads requests and enqueues Produce batches at once. The
+// other waits for their results, runs all other requests, and writes the responses in request order.
+//
+// table.go lists the requests and versions. Each request's handler is in a file of its name, and
+// errors.go maps the broker's errors to Kafka's codes.
+package kafka
