@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/internal/slotread"
 	"github.com/strandline/strandline/internal/statetable"
-	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -100,53 +99,8 @@ func (s *shardLog) compareShared(ctx context.Context, epoch segment.Epoch, c *co
 }
 
 func (s *shardLog) compareRef(ctx context.Context, c *comparison, ref *catalog.Ref) error {
-	from, to := max(c.from, ref.First), min(c.last.Last, ref.Last)
-	return eachStoredFrame(ctx, s.classes, ref, from, to, func(f *segment.Frame) (more bool, _ error) {
-		rows := f.Rows()
-		for row := (segment.Row{}); rows.Next(&row); {
-			if from <= row.Seq && row.Seq <= to {
-				c.add(row)
-			}
-		}
-		return true, rows.Err()
+	return slotread.EachRow(ctx, s.classes, ref, max(c.from, ref.First), min(c.last.Last, ref.Last), func(row segment.Row) bool {
+		c.add(row)
+		return true
 	})
-}
-
-// eachStoredFrame visits the frames of those chunks of a ref that have rows in [from, to].
-func eachStoredFrame(ctx context.Context, classes objstore.Classes, ref *catalog.Ref, from, to segment.Seq, visit func(*segment.Frame) (more bool, _ error)) error {
-	set, err := classes.Set(string(ref.Class))
-	if err != nil {
-		return err
-	}
-	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := set.First().ReadSuffix(ctx, ref.Key, n)
-		return tail, info.Size, err
-	})
-	if err != nil {
-		return err
-	}
-	var wanted segment.Footer
-	for _, chunk := range footer.Chunks {
-		if chunk.Stream == ref.Stream && chunk.Epoch == ref.Epoch && chunk.Last >= from && chunk.First <= to {
-			wanted.Chunks = append(wanted.Chunks, chunk)
-		}
-	}
-	chunks := slotread.NewChunks(ctx, set.First(), ref.Key, &wanted)
-	for i := range wanted.Chunks {
-		raw, err := chunks.Raw(i)
-		if err != nil {
-			return err
-		}
-		for len(raw) > 0 {
-			f, n, err := segment.ParseChunkFrame(raw)
-			if err != nil {
-				return err
-			}
-			if more, err := visit(&f); err != nil || !more {
-				return err
-			}
-			raw = raw[n:]
-		}
-	}
-	return nil
 }

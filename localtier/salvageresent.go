@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/resumed"
+	"github.com/strandline/strandline/internal/slotread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -153,7 +154,7 @@ func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from seg
 	if from.Epoch == ref.Epoch {
 		first = max(first, from.Seq)
 	}
-	return eachStoredFrame(ctx, r.job.Classes, ref, first, ref.Last, func(f *segment.Frame) (more bool, _ error) {
+	return slotread.EachFrame(ctx, r.job.Classes, ref, first, ref.Last, func(f *segment.Frame) (more bool, _ error) {
 		p, ok, err := segment.BatchProducer(f.Payload)
 		if err != nil || !ok || p.First < first || p.First > ref.Last {
 			return true, err

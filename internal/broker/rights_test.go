@@ -57,6 +57,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 			}
 			return results[0].Err
 		}},
+		"Produce":      {NamesStreams, access.Append, func(s *Session) error { return errOf(s.Produce(ctx, Produce{Topic: other})) }},
 		"Read":         {NamesStreams, access.View, func(s *Session) error { return readErr(s.Read(ctx, other, Range{})) }},
 		"Follow":       {NamesStreams, access.View, func(s *Session) error { return s.Follow(ctx, other, Range{}, nil) }},
 		"FollowRows":   {NamesStreams, access.View, func(s *Session) error { return firstErr(s.FollowRows(ctx, other, Range{}, nil)) }},

@@ -84,6 +84,9 @@ func TestImportTable(t *testing.T) {
 			if dir == "localtier" && (target == "internal/assign" || target == "internal/stranded" || target == "internal/wakeup") {
 				continue
 			}
+			if target == "internal/topic" && (dir == "localtier" || dir == "auditor") {
+				continue
+			}
 			if target == "internal/namespace" && dir == "segment" {
 				continue
 			}

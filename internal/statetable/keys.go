@@ -18,6 +18,7 @@ const (
 	Forgotten  = "forgotten/"
 	Generation = catalog.GenerationKey
 	Journal    = "journal/"
+	Kafka      = "kafka/"
 	Local      = "local/"
 	Purge      = "purge/"
 	Rebuild    = "rebuild/"
@@ -58,6 +59,7 @@ var Families = []Family{
 	{Forgotten, Journaled},
 	{Generation, Recreated},
 	{Journal, Recreated},
+	{Kafka, Journaled},
 	{Local, Transient},
 	{Purge, Transient},
 	{Rebuild, Journaled},

@@ -1,0 +1,61 @@
+package slotread
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// EachRow visits a ref's rows in [from, to]. A row's bytes are valid only during its visit.
+func EachRow(ctx context.Context, classes objstore.Classes, ref *catalog.Ref, from, to segment.Seq, visit func(segment.Row) (more bool)) error {
+	return EachFrame(ctx, classes, ref, from, to, func(f *segment.Frame) (more bool, _ error) {
+		rows := f.Rows()
+		for row := (segment.Row{}); rows.Next(&row); {
+			if from <= row.Seq && row.Seq <= to && !visit(row) {
+				return false, nil
+			}
+		}
+		return true, rows.Err()
+	})
+}
+
+// EachFrame visits the frames of those chunks of a ref that have rows in [from, to].
+func EachFrame(ctx context.Context, classes objstore.Classes, ref *catalog.Ref, from, to segment.Seq, visit func(*segment.Frame) (more bool, _ error)) error {
+	set, err := classes.Set(string(ref.Class))
+	if err != nil {
+		return err
+	}
+	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
+		tail, info, err := set.First().ReadSuffix(ctx, ref.Key, n)
+		return tail, info.Size, err
+	})
+	if err != nil {
+		return err
+	}
+	var wanted segment.Footer
+	for _, chunk := range footer.Chunks {
+		if chunk.Stream == ref.Stream && chunk.Epoch == ref.Epoch && chunk.Last >= from && chunk.First <= to {
+			wanted.Chunks = append(wanted.Chunks, chunk)
+		}
+	}
+	chunks := NewChunks(ctx, set.First(), ref.Key, &wanted)
+	for i := range wanted.Chunks {
+		raw, err := chunks.Raw(i)
+		if err != nil {
+			return err
+		}
+		for len(raw) > 0 {
+			f, n, err := segment.ParseChunkFrame(raw)
+			if err != nil {
+				return err
+			}
+			if more, err := visit(&f); err != nil || !more {
+				return err
+			}
+			raw = raw[n:]
+		}
+	}
+	return nil
+}

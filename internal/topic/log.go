@@ -1,0 +1,70 @@
+package topic
+
+import (
+	"context"
+	"errors"
+)
+
+// The errors of produced batches.
+var (
+	// ErrSequence means that a batch is neither the producer's next one nor a retry of one of its
+	// last five. Nothing was stored.
+	ErrSequence = errors.New("the batch is out of sequence")
+	// ErrProducerEpoch means that the producer has used a later epoch. Nothing was stored.
+	ErrProducerEpoch = errors.New("the producer's epoch is out of date")
+	// ErrUncertain means that a batch may have been stored. Test for it before any other kind.
+	ErrUncertain = errors.New("the records may have been stored")
+)
+
+// Batch is records for one partition. They get consecutive offsets, and all or none are stored.
+type Batch struct {
+	// Records must fit one frame. Their offsets are ignored.
+	Records []Record
+	// AckAll waits for the bucket instead of the leader's disk. It makes no difference with
+	// mirroring, or on a writer whose default acknowledgement is shared.
+	AckAll bool
+	// Producer is nil unless the producer is idempotent.
+	Producer *Producer
+}
+
+// Producer identifies an idempotent producer's batch. No field is negative.
+type Producer struct {
+	ID       int64
+	Epoch    int16
+	Sequence int32 // of the first record
+}
+
+// Pending is a batch that has its place in a partition.
+type Pending interface {
+	// Wait returns the first record's offset once the batch is as durable as requested. Call it
+	// once, even if nobody needs the result. The offset is -1 for a retry of records that have been
+	// deleted. Unless the error is ErrUncertain, nothing was stored.
+	Wait(ctx context.Context) (offset int64, _ error)
+}
+
+// Log is a writer's access to the partitions that it owns. Methods that take a stream fail with
+// localtier.ErrNotOwner for others.
+//
+// The writer saves a partition's End once it has had no new row for ten seconds, and when it
+// releases the shard.
+type Log interface {
+	// Prefix returns the prefix that the writer knows, or "". The writer reads it when it acquires
+	// a shard, and every few seconds until there is one.
+	Prefix() Prefix
+	// UsePrefix makes a prefix that was just recorded or read effective at once.
+	UsePrefix(p Prefix)
+	// Enqueue numbers a batch and queues it for the disk. Under backpressure it blocks until ctx
+	// ends. It keeps none of the records' bytes. After an error, nothing was stored. Producers in
+	// different namespaces are unrelated.
+	Enqueue(ctx context.Context, stream, namespace string, b Batch) (Pending, error)
+	// End returns the end of the rows that consumers may see, which are the absorbed and the
+	// mirrored ones. Only a partition's first use makes requests.
+	End(ctx context.Context, stream string) (End, error)
+	// SaveEnd saves the end of the absorbed rows. Call it before deleting a partition's last row.
+	SaveEnd(ctx context.Context, stream string) error
+	// Restart makes offsets start again at 0. Call it inside journal.Batch, after deleting all rows
+	// and while the stream's appends are paused.
+	Restart(ctx context.Context, stream string) error
+	// Evictions counts the producers that the writer's shards have forgotten for lack of space.
+	Evictions() int64
+}
