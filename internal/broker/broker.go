@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streamops"
 	"github.com/strandline/strandline/internal/wakeup"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -62,6 +63,7 @@ type Broker struct {
 	opts    Options
 	catalog Catalog
 	reader  Reader
+	classes objstore.Classes
 	mirror  *mirror.Source
 	trimmer Trimmer // nil if the process changes nothing
 	streams *streamops.Manager
@@ -82,6 +84,7 @@ type Broker struct {
 	reads       chan struct{} // see admitRead
 	deliveries  deliveries
 	readiness   cachedCheck
+	topics      topics
 }
 
 // maxReads is far below the limit on followers, because each read may fetch ahead from the bucket.
@@ -112,7 +115,7 @@ func (p Parts) New(role Role, o Options) *Broker {
 	o.FollowPoll = cmp.Or(o.FollowPoll, DefaultFollowPoll)
 	o.Hold = cmp.Or(o.Hold, HoldTime)
 	b := &Broker{role: role, opts: o, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
-	b.watchers.byLog, b.feeds.catalog = map[localLog]*watcher{}, p.Catalog
+	b.watchers.byLog, b.feeds.catalog, b.classes = map[watched]*watcher{}, p.Catalog, p.Classes
 	b.inspector, b.events, b.mirror = p.Inspector, p.Events, mirror.NewSource(p.Catalog, p.Classes)
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
 	b.mirrorTails = mirrorTails{source: b.mirror, catalog: p.Catalog, polls: &b.tips.polls, byChain: map[segment.Chain]*polledChain{}}

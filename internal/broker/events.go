@@ -24,6 +24,9 @@ const (
 	eventCursorDelete   = "cursor-delete"
 	eventConsumerCreate = "consumer-create"
 	eventConsumerDelete = "consumer-delete"
+	eventTopicCreate    = "topic-create"
+	eventTopicChange    = "topic-change"
+	eventTopicDelete    = "topic-delete"
 )
 
 // recordTime limits how long an event can delay a response.

@@ -101,19 +101,29 @@ func (m *Manager) ChangeRule(ctx context.Context, c RuleChange) error {
 
 func (m *Manager) updateRules(ctx context.Context, update func(catalog.PrefixRules) (catalog.PrefixRules, error)) error {
 	return retryConflicts(ctx, func() error {
-		rules, version, err := catalog.ReadPrefixRules(ctx, m.state)
+		change, err := m.prepareRules(ctx, update)
 		if err != nil {
 			return err
 		}
-		if rules, err = update(rules); err != nil {
-			return err
-		}
-		value, err := json.Marshal(rules)
-		if err != nil {
-			return err
-		}
-		return m.putDurably(ctx, catalog.StateChange{Key: catalog.PrefixRulesKey, Value: value, Expect: version})
+		return m.putDurably(ctx, change)
 	})
+}
+
+// PrepareRule returns ChangeRule's conditional update, for a caller that commits it with others.
+func (m *Manager) PrepareRule(ctx context.Context, c RuleChange) (catalog.StateChange, error) {
+	return m.prepareRules(ctx, c.applyTo)
+}
+
+func (m *Manager) prepareRules(ctx context.Context, update func(catalog.PrefixRules) (catalog.PrefixRules, error)) (catalog.StateChange, error) {
+	rules, version, err := catalog.ReadPrefixRules(ctx, m.state)
+	if err == nil {
+		rules, err = update(rules)
+	}
+	if err != nil {
+		return catalog.StateChange{}, err
+	}
+	value, err := json.Marshal(rules)
+	return catalog.StateChange{Key: catalog.PrefixRulesKey, Value: value, Expect: version}, err
 }
 
 // Expiring is an amount of data that is due to expire. Partly expired refs are prorated.

@@ -3,6 +3,8 @@ package topic
 import (
 	"context"
 	"errors"
+
+	"github.com/strandline/strandline/segment"
 )
 
 // The errors of produced batches.
@@ -60,6 +62,9 @@ type Log interface {
 	// End returns the end of the rows that consumers may see, which are the absorbed and the
 	// mirrored ones. Only a partition's first use makes requests.
 	End(ctx context.Context, stream string) (End, error)
+	// AwaitVisible returns the seq after a shard's absorbed and mirrored rows, once they include seq.
+	// With seq 0 it does not wait. End then covers those rows.
+	AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error)
 	// SaveEnd saves the end of the absorbed rows. Call it before deleting a partition's last row.
 	SaveEnd(ctx context.Context, stream string) error
 	// Restart makes offsets start again at 0. Call it inside journal.Batch, after deleting all rows

@@ -1,0 +1,171 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// batchAllowance and recordAllowance cover what the wire format adds to the stored bytes.
+	batchAllowance  = 61
+	recordAllowance = 8
+	// guessedRowBytes sizes a read until some rows have been seen.
+	guessedRowBytes = 512
+	// maxCopyBlock bounds the memory that a response takes beyond its records.
+	maxCopyBlock = 256 << 10
+)
+
+// errGap means that the next row's offset is higher than expected. Only a seek can tell whether
+// rows were deleted there.
+var errGap = errors.New("the offsets have a gap")
+
+func fetchedBytes(row *segment.Row) int { return len(row.Txn) + len(row.Payload) + recordAllowance }
+
+// partitionRead is one partition's part of a fetch.
+type partitionRead struct {
+	open   *partition
+	out    *Fetched
+	offset int64 // the next one that the consumer needs
+	limit  int   // on bytes
+	exempt bool  // its first record may exceed the limit
+
+	partitionView
+	at    bookmark
+	bytes int
+	full  bool   // more rows are visible than it returns
+	block []byte // holds copies of rows
+}
+
+// run adds the visible rows that fit.
+func (r *partitionRead) run(ctx context.Context) (err error) {
+	if r.partitionView, err = r.open.view(ctx); err != nil {
+		return err
+	}
+	r.out.Start, r.out.End = r.open.knownFirst().offset, r.end.Next
+	if r.end.Next == 0 {
+		r.out.Start = 0
+	}
+	if r.offset > r.end.Next || r.offset < max(r.out.Start, 0) {
+		return r.outOfRange(r.offset)
+	}
+	at, known := r.open.bookmarkAt(r.offset)
+	if r.offset == r.end.Next || known && r.end.Last.Less(at.pos) {
+		return nil
+	}
+	if r.full = !r.exempt && r.limit <= r.bytes+batchAllowance; r.full {
+		return nil
+	}
+	release, err := r.admitRead(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if r.at = at; known {
+		err = r.read(ctx)
+		// A bookmark can be in deleted rows of other streams, or before a gap.
+		if len(r.out.Records) > 0 || !overtaken(err) && !errors.Is(err, errGap) {
+			return err
+		}
+	}
+	return r.seekAndRead(ctx)
+}
+
+func (r *partitionRead) seekAndRead(ctx context.Context) (err error) {
+	if r.at, err = r.seek(ctx, r.offset); err != nil {
+		return err
+	}
+	if r.at.offset == r.end.Next { // no row follows the gap yet
+		r.open.remember(bookmark{offset: r.offset, pos: r.at.pos})
+		return nil
+	}
+	switch err = r.read(ctx); {
+	case overtaken(err):
+		return r.outOfRange(r.offset)
+	case errors.Is(err, errGap):
+		return &coldload.ReadError{Stream: r.stream, At: r.at.pos, Kind: coldload.ErrLost, Err: err}
+	}
+	return err
+}
+
+// read continues at r.at, and leaves a bookmark where it ends.
+func (r *partitionRead) read(ctx context.Context) error {
+	from := r.at.offset
+	err := r.readAhead(ctx)
+	for err == nil && !r.full && !r.end.Last.Less(r.at.pos) {
+		err = r.readPage(ctx)
+	}
+	if r.at.offset > from || r.full {
+		r.at.left = time.Now()
+		r.open.remember(r.at)
+	}
+	return err
+}
+
+// readPage reads as many rows as are expected to fit. A read that reaches its row limit leaves its
+// last chunk in the reader's cache for the next one, so it aims low and reads a few surplus rows.
+func (r *partitionRead) readPage(ctx context.Context) error {
+	room := r.limit - r.bytes
+	rows := int(min(max(int64(room-room/8)/int64(cmp.Or(r.at.rowBytes, guessedRowBytes)), 1), r.end.Next-r.at.offset))
+	seen, surplus := 0, 0
+	for row, err := range r.rows(ctx, r.at.pos, coldload.Bounds{Limit: rows}) {
+		if err == nil && !r.full {
+			err = r.add(&row)
+		}
+		if err != nil {
+			return err
+		}
+		if seen++; r.full {
+			if surplus += fetchedBytes(&row.Row); surplus > r.limit {
+				break
+			}
+		}
+	}
+	if seen == 0 {
+		return errGap
+	}
+	r.full = r.full || r.bytes > r.limit/2 && !r.end.Last.Less(r.at.pos)
+	return nil
+}
+
+// add copies a row into the result, or sets full.
+func (r *partitionRead) add(row *coldload.ShardRow) error {
+	size, n := fetchedBytes(&row.Row), len(r.out.Records)
+	if n == 0 {
+		r.at.rowBytes = size
+		size += batchAllowance
+	}
+	if r.full = r.bytes+size > r.limit && (n > 0 || !r.exempt); r.full {
+		return nil
+	}
+	rec, numbered := topic.FromRow(segment.Row{Time: row.Time, Txn: r.copyOf(row.Txn), Payload: r.copyOf(row.Payload)})
+	switch {
+	case !numbered:
+		rec.Offset = r.at.offset
+	case rec.Offset > r.at.offset:
+		return errGap
+	case rec.Offset < r.at.offset:
+		return r.misnumbered(posOf(row), rec.Offset, r.at.offset)
+	}
+	if rec.Offset == 0 {
+		r.open.noteFirst(bookmark{pos: posOf(row)})
+		r.out.Start = 0
+	}
+	r.out.Records, r.bytes, r.offset = append(r.out.Records, rec), r.bytes+size, rec.Offset+1
+	r.at.offset, r.at.pos, r.at.rowBytes = r.offset, posOf(row).Next(), (r.bytes-batchAllowance)/(n+1)
+	return nil
+}
+
+func (r *partitionRead) copyOf(b []byte) []byte {
+	if cap(r.block)-len(r.block) < len(b) {
+		r.block = make([]byte, 0, max(len(b), min(r.bytes, maxCopyBlock)))
+	}
+	start := len(r.block)
+	r.block = append(r.block, b...)
+	return r.block[start:len(r.block):len(r.block)]
+}

@@ -1,0 +1,198 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// The special timestamps of ListOffset.
+const (
+	Latest   int64 = -1
+	Earliest int64 = -2
+)
+
+// describeAtOnce bounds the partitions of a topic whose offsets are looked up in parallel.
+const describeAtOnce = 8
+
+// ListOffset returns the first record whose time is at least timestamp, in Unix milliseconds. Both
+// results are -1 if there is none. For Earliest and Latest, the returned timestamp is -1.
+func (s *Session) ListOffset(ctx context.Context, p Partition, timestamp int64) (offset, recordTime int64, _ error) {
+	open, _, err := s.openPartition(ctx, access.View, p)
+	if err != nil {
+		return -1, -1, err
+	}
+	v, err := open.view(ctx)
+	switch {
+	case err != nil:
+		return -1, -1, err
+	case timestamp == Latest:
+		return v.end.Next, -1, nil
+	case timestamp < Earliest:
+		return -1, -1, fmt.Errorf("%w: timestamp %d: use a time, -1 for the end or -2 for the start", ErrInvalid, timestamp)
+	}
+	release, err := s.admitRead(ctx)
+	if err != nil {
+		return -1, -1, err
+	}
+	defer release()
+	if timestamp == Earliest {
+		offset, err = open.start(ctx, &v)
+		return offset, -1, err
+	}
+	at, rowTime, found, err := v.firstRow(ctx, segment.Pos{}, coldload.Bounds{Since: time.UnixMilli(timestamp)})
+	if err != nil || !found {
+		return -1, -1, err
+	}
+	return at.offset, time.Unix(0, rowTime).UnixMilli(), nil
+}
+
+// start returns the first offset. It reads a row only if the last one that it found was deleted.
+func (p *partition) start(ctx context.Context, v *partitionView) (int64, error) {
+	if known := p.knownFirst(); known.pos != (segment.Pos{}) {
+		if live, err := v.isLive(ctx, known.pos); err != nil {
+			return -1, err
+		} else if live {
+			return known.offset, nil
+		}
+	}
+	first, err := v.first(ctx)
+	if err != nil {
+		return -1, err
+	}
+	p.noteFirst(first)
+	p.remember(first)
+	return first.offset, nil
+}
+
+// DeleteRecords permanently deletes the records before an offset, or all for Latest. It returns
+// the partition's first offset.
+func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) (start int64, _ error) {
+	open, _, err := s.openPartition(ctx, access.Admin, p)
+	if err != nil {
+		return -1, err
+	}
+	v, err := open.view(ctx)
+	if err != nil {
+		return -1, err
+	}
+	if before == Latest {
+		before = v.end.Next
+	}
+	if before < 0 || before > v.end.Next {
+		return -1, v.outOfRange(before)
+	}
+	keep := bookmarkAtEnd(v.end)
+	if before < v.end.Next {
+		keep, err = v.seek(ctx, before)
+	}
+	if errors.Is(err, ErrOffsetRange) { // they are deleted already
+		return open.start(ctx, &v)
+	}
+	if err == nil && keep.pos != (segment.Pos{}) {
+		err = s.trimPartition(ctx, open, keep.pos, keep.offset == v.end.Next)
+	}
+	if err != nil {
+		return -1, err
+	}
+	return open.start(ctx, &v)
+}
+
+// trimPartition saves the end before it deletes the last row. That needs the row to be absorbed.
+func (s *Session) trimPartition(ctx context.Context, p *partition, below segment.Pos, all bool) error {
+	if all {
+		if _, err := s.withAllRows(ctx, p.stream, DeleteOptions{}, func() error { return p.log.epoch.topicLog().SaveEnd(ctx, p.stream) }); err != nil {
+			return err
+		}
+	}
+	_, err := s.Trim(ctx, p.stream, Position{Pos: below}, DeleteOptions{})
+	return err
+}
+
+// PartitionStatus describes a partition. Start is -1 if its first row cannot be read.
+type PartitionStatus struct {
+	Stream     string
+	Shard      segment.Shard
+	Leader     Endpoint // its ID is NoLeader if there is none
+	Start, End int64
+}
+
+// Partitions describes each partition of a topic, on any process.
+func (s *Session) Partitions(ctx context.Context, name string) ([]PartitionStatus, error) {
+	return eachPartition(ctx, s, name, func(v *partitionView) (PartitionStatus, error) {
+		st := PartitionStatus{Stream: v.stream, Shard: s.ChainOf(v.stream).Shard, End: v.end.Next}
+		st.Leader, _ = s.LeaderOf(ctx, s.ChainOf(v.stream))
+		first, err := v.first(ctx)
+		if st.Start = first.offset; isAny(err, coldload.ErrLost, coldload.ErrCorrupt) {
+			st.Start, err = -1, nil
+		}
+		return st, err
+	})
+}
+
+// PartitionEnds returns the high watermark of each partition of a topic, on any process.
+func (s *Session) PartitionEnds(ctx context.Context, name string) ([]int64, error) {
+	return eachPartition(ctx, s, name, func(v *partitionView) (int64, error) { return v.end.Next, nil })
+}
+
+func eachPartition[T any](ctx context.Context, s *Session, name string, describe func(*partitionView) (T, error)) ([]T, error) {
+	prefix, err := s.authorizeTopic(ctx, name, access.View)
+	if err != nil {
+		return nil, err
+	}
+	rec, err := s.loadTopic(ctx, name)
+	if err = cmp.Or(err, rec.checkLive(name)); err != nil {
+		return nil, err
+	}
+	out := make([]T, rec.Partitions)
+	var g errgroup.Group
+	g.SetLimit(describeAtOnce)
+	for i := range rec.Partitions {
+		g.Go(func() (err error) {
+			v := partitionView{epoch: s.epoch, stream: prefix.Stream(name, i)}
+			if v.end, err = s.partitionEnd(ctx, prefix, v.stream); err == nil {
+				out[i], err = describe(&v)
+			}
+			return err
+		})
+	}
+	return out, g.Wait()
+}
+
+// partitionEnd returns the end of a partition's absorbed and mirrored rows.
+func (b *Broker) partitionEnd(ctx context.Context, prefix topic.Prefix, stream string) (topic.End, error) {
+	if log := b.streamLog(stream); log.exists() {
+		if end, err := log.epoch.topicLog().End(ctx, stream); !LogStopped(err) {
+			return end, err
+		}
+	}
+	finder := topic.Finder{Catalog: b.catalog, Classes: b.classes, Prefix: prefix}
+	end, err := finder.End(ctx, stream)
+	if err != nil || !b.mirrors(ctx) {
+		return end, err
+	}
+	from, rows, err := b.reader.TailStart(ctx, stream, segment.Pos{}, coldload.Bounds{}, 1)
+	if isAbsent(err) || err == nil && (rows == 0 || !end.Last.Less(from)) {
+		return end, nil
+	}
+	if err != nil {
+		return end, err
+	}
+	tail := topic.Tail{Before: end.Last}
+	for row, err := range b.reader.RowsWithin(ctx, stream, from, coldload.Bounds{Limit: 1}) {
+		if err != nil {
+			return end, err
+		}
+		tail.Add(row.Epoch, row.Row)
+	}
+	return finder.EndAfter(ctx, stream, tail)
+}

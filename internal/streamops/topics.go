@@ -1,0 +1,32 @@
+package streamops
+
+import (
+	"context"
+	"errors"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/forgotten"
+	"github.com/strandline/strandline/internal/stranded"
+	"github.com/strandline/strandline/segment"
+)
+
+// DeleteThrough deletes a stream's rows up to last, which is zero if the catalog has none, and
+// keeps salvage from restoring its quarantined rows. Unlike a delete of the whole stream, it cannot
+// hit rows that were appended after the caller read last.
+func (m *Manager) DeleteThrough(ctx context.Context, stream string, last segment.Pos) error {
+	if last != (segment.Pos{}) {
+		if _, err := m.cat.TrimStream(ctx, stream, last.Next()); err != nil {
+			return err
+		}
+	}
+	return stranded.RecordDeletes(ctx, m.cat, []catalog.Stream{{Name: stream, Last: last}})
+}
+
+// RefuseOlderReleases makes releases up to 0.2.0 refuse the catalog. It fails while one is connected.
+func (m *Manager) RefuseOlderReleases(ctx context.Context) error {
+	_, err := forgotten.Prepare(ctx, m.cat)
+	if errors.Is(err, forgotten.ErrOlderProcess) {
+		return errors.New("a process of an older release uses the catalog; upgrade or stop all writers and auditors first")
+	}
+	return err
+}

@@ -1,0 +1,38 @@
+package localtier
+
+import (
+	"context"
+	"time"
+
+	"github.com/strandline/strandline/internal/wakeup"
+	"github.com/strandline/strandline/segment"
+)
+
+// awaitVisible implements topic.Log.AwaitVisible.
+func (w *Writer) awaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error) {
+	s, err := w.served(ctx, shard)
+	if err != nil {
+		return 0, err
+	}
+	poll := time.NewTicker(tailLook)
+	defer poll.Stop()
+	for p, m := &s.progress, &s.mirror; ; {
+		p.mu.Lock()
+		if m.changed == nil {
+			m.changed = make(chan struct{})
+		}
+		next, absorbed, mirrored := max(p.row.NextSeq, m.sent.next, 1), p.changed, m.changed
+		p.mu.Unlock()
+		if err := s.unreadableNow(); err != nil || next > seq {
+			return next, err
+		}
+		select {
+		case <-absorbed:
+		case <-mirrored:
+		case <-poll.C:
+		case <-ctx.Done():
+			return 0, context.Cause(ctx)
+		}
+		wakeup.Yield(ctx)
+	}
+}
