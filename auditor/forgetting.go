@@ -67,7 +67,7 @@ func (a *Auditor) forgetFinished(ctx context.Context, renew func() error) error 
 			return err
 		}
 	}
-	return nil
+	return a.forgetEnds(ctx)
 }
 
 // finished collects streams that have no live row and no row in a slot. It is then narrowed down
@@ -155,7 +155,7 @@ func (f *finished) firstStored(ctx context.Context, c segment.Chain) (segment.Se
 // passes its objects on to reap-checks.
 func (f *finished) forgetUnused(ctx context.Context, renew func() error) error {
 	defer clear(f.streams)
-	for _, keep := range []func(context.Context) error{f.keepStranded, f.keepMarked, f.keepWithCursors} {
+	for _, keep := range []func(context.Context) error{f.keepStranded, f.keepMarked, f.keepWithCursors, f.keepPartitions} {
 		if err := keep(ctx); err != nil || len(f.streams) == 0 {
 			return err
 		}

@@ -26,6 +26,9 @@ func (s *shardLog) acknowledge(ctx context.Context, end wal.Offset, last segment
 		done(err)
 		return err
 	}
+	if ack == ackLeader {
+		s.wantSeal(end.Segment)
+	}
 	// The lease is asked again after the fsync: a process that was stalled in between
 	// may have lost the chain.
 	if s.stoppedBy() != nil {

@@ -97,7 +97,11 @@ func (s *shardLog) admitRows(to [][]segment.Row, q *request) ([][]segment.Row, i
 		return nil, 0, fmt.Errorf("%w: an append without rows", ErrInvalid)
 	}
 	q.stamp(now.UnixNano())
-	frames, size, err := cutFrames(to, q.stream, q.rows)
+	rows := q.rows
+	if q.partition != nil {
+		rows = q.partition.stored(rows)
+	}
+	frames, size, err := cutFrames(to, q.stream, rows)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -34,10 +34,7 @@ func (s *shardLog) answer(ctx context.Context, last wal.Ticket, ack Ack, first s
 	waiting, committed := s.traced(ctx, Traced{Step: TraceCommit, Rows: rows})
 	end, err := last.Wait(waiting)
 	committed(err)
-	// One of those whose frames one write made durable has them all settled.
-	if !s.index.has(first+segment.Seq(rows)-1) && s.index.settle() >= s.cfg.MaxStreams {
-		s.wantSealNow()
-	}
+	s.settleThrough(first + segment.Seq(rows) - 1)
 	if err != nil {
 		return Result{}, s.notDurable("append: the rows", last, err)
 	}
@@ -45,6 +42,13 @@ func (s *shardLog) answer(ctx context.Context, last wal.Ticket, ack Ack, first s
 		return Result{}, err
 	}
 	return s.result(first, first+segment.Seq(rows)-1), nil
+}
+
+func (s *shardLog) settleThrough(last segment.Seq) {
+	// One of those whose frames one write made durable has them all settled.
+	if !s.index.has(last) && s.index.settle() >= s.cfg.MaxStreams {
+		s.wantSealNow()
+	}
 }
 
 func (s *shardLog) result(first, last segment.Seq) Result {
@@ -64,6 +68,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	p, stream := q.Producer, q.stream
 	var digest *segment.RowsDigest
 	if p.ID != "" && !q.Keyed {
+		q.clearNumbers()
 		digest = &segment.RowsDigest{Sum: segment.SumRows(stream, q.rows), Assigned: q.assigned}
 	}
 	s.number.Lock()
@@ -74,7 +79,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	if err := s.unstall(); err != nil {
 		return 0, queued, err
 	}
-	if p.ID != "" && !s.nextOf(p) {
+	if p.ID != "" && !s.takeSequence(q) {
 		return 0, queued, errTaken
 	}
 	if err := s.checkPaused(q); err != nil {
@@ -92,6 +97,13 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 			return 0, queued, s.refusedByLog(wal.ErrBackpressure)
 		}
 	}
+	if q.partition != nil {
+		if err := s.setOffsets(stream, q.partition, frames); err != nil {
+			return 0, queued, err
+		}
+	} else if s.limits.prefix.has(stream) {
+		return 0, queued, errNewPrefix
+	}
 	for i, rows := range frames {
 		b := segment.Batch{Stream: stream, Rows: rows, Producer: p.ID, Sequence: p.Sequence}
 		// The end of ctx is not looked at again: between two frames it would be too late.
@@ -104,6 +116,9 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 			first = b.First
 		}
 		s.index.queue(pendingFrame{ticket: ticket, stream: stream, first: b.First, rows: uint32(len(rows)), bytes: int64(segment.BatchBytes(&b))})
+		if a := q.partition; a != nil {
+			s.counters.add(a.counter, offsetMark{last: b.Last(), next: a.offset + int64(b.Last()-first) + 1})
+		}
 		if p.ID != "" {
 			s.carried.queue(carriedChange{ticket: ticket, kind: segment.KindBatch, digest: digest, producer: segment.Producer{
 				ID: p.ID, Sequence: p.Sequence, First: b.First, Last: b.Last(),
@@ -177,6 +192,7 @@ func (s *shardLog) unstall() error {
 	if err := s.wal.Resume(); err != nil {
 		return s.refusedByLog(err)
 	}
+	s.counters.rollBack(s.wal.State().Next)
 	s.stalled, s.resumed = time.Time{}, s.stalledBy
 	return nil
 }

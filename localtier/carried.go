@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -22,6 +23,8 @@ type carried struct {
 	mu        sync.Mutex
 	cursors   map[string]segment.Seq // durable
 	producers *segment.Producers     // durable
+
+	evictions *atomic.Int64 // nil until the shard serves
 
 	pending []*carriedChange // queued behind them
 	// The last pending change of each name.
@@ -62,6 +65,12 @@ func (c *carried) restart(consumers []segment.Consumer, producers []segment.Prod
 	c.cursorOf, c.producerOf = make(map[string]*carriedChange), make(map[string]*carriedChange)
 	c.consumersN = len(c.cursors)
 	c.removed, c.unconfirmed = make(map[string]segment.ID), make(map[string]segment.ID)
+}
+
+func (c *carried) countEvictions(total *atomic.Int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.evictions = total
 }
 
 // fill sets the consumers, producers and digests of a SegmentStart that is queued now.
@@ -178,6 +187,11 @@ func (c *carried) settle() {
 		ch := c.pending[n]
 		// The ticket is done, so this does not wait.
 		if end, err := ch.ticket.Wait(context.Background()); err == nil {
+			if ch.kind == segment.KindBatch && c.evictions != nil && c.producers.Len() == segment.MaxProducers {
+				if _, known := c.producers.Get(ch.producer.ID); !known {
+					c.evictions.Add(1)
+				}
+			}
 			ch.apply(c.cursors, c.producers)
 			c.trackCreation(ch, end.Segment)
 		}

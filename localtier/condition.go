@@ -84,10 +84,17 @@ func (s *shardLog) enqueueIf(ctx context.Context, q *request, frames [][]segment
 		default:
 			first, queued, err = s.enqueueConditional(ctx, q, frames, size)
 		}
-		if !errors.Is(err, errPaused) {
+		switch {
+		case err == nil:
+			return first, queued, nil
+		case errors.Is(err, errNoCounter):
+			_, err = s.loadCounter(ctx, q.stream)
+		case errors.Is(err, errPaused):
+			err = awaitClosed(ctx, q.paused)
+		default:
 			return first, queued, err
 		}
-		if err := awaitClosed(ctx, q.paused); err != nil {
+		if err != nil {
 			return 0, queued, err
 		}
 	}

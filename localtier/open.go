@@ -67,6 +67,7 @@ type shardLog struct {
 
 	mark      localMark
 	carried   carried
+	counters  counters
 	ancestors []ancestorEpoch // newest first; read-only after opening
 	snapshots snapshotFloor
 	lease     lease
@@ -118,6 +119,9 @@ type limits struct {
 	spares  spareKeepers
 	closed  closedTables
 	mirror  *mirrorSender
+
+	prefix    topicPrefix
+	evictions atomic.Int64 // from the producer tables
 }
 
 func newLimits(o Options) *limits {
@@ -243,6 +247,7 @@ func (s *shardLog) opening(doing string, err error) error {
 func (s *shardLog) serve() {
 	ctx, end := context.WithCancel(s.task.Start(context.Background(), s.chain.String()))
 	s.end = end
+	s.carried.countEvictions(&s.limits.evictions)
 	s.boundSpares()
 	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealLoop} {
 		s.running.Go(func() { loop(ctx) })

@@ -97,20 +97,24 @@ func (s *shardLog) nextOf(p Producer) bool {
 
 // appendNext is the append; errTaken if another attempt was faster.
 func (s *shardLog) appendNext(ctx context.Context, q *request, ack Ack) (Result, error) {
-	frames, size, err := s.admit(nil, q)
-	if err != nil {
-		return Result{}, err
-	}
-	size += producerBytes
-	if len(frames) > 1 || size > segment.FrameHeaderBytes+segment.MaxFrameBytes {
-		return Result{}, fmt.Errorf("%w: one append of an idempotent producer has to fit a frame of %d bytes: append fewer rows at once",
-			ErrTooLarge, segment.MaxFrameBytes)
-	}
-	first, queued, err := s.enqueueIf(ctx, q, frames, size)
+	first, queued, err := s.enqueueOneFrame(ctx, q)
 	if err != nil {
 		return Result{}, err
 	}
 	return s.answer(ctx, queued.last, ack, first, len(q.rows))
+}
+
+func (s *shardLog) enqueueOneFrame(ctx context.Context, q *request) (first segment.Seq, queued tickets, err error) {
+	frames, size, err := s.admit(nil, q)
+	if err != nil {
+		return 0, queued, err
+	}
+	size += producerBytes
+	if len(frames) > 1 || size > segment.FrameHeaderBytes+segment.MaxFrameBytes {
+		return 0, queued, fmt.Errorf("%w: one append of an idempotent producer, or one Kafka batch, has to fit a frame of %d bytes: append fewer rows at once",
+			ErrTooLarge, segment.MaxFrameBytes)
+	}
+	return s.enqueueIf(ctx, q, frames, size)
 }
 
 // appendAgain answers a sequence that is not the next one, once what the answer rests

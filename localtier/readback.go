@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/internal/slotread"
 	"github.com/strandline/strandline/internal/statetable"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -33,6 +34,12 @@ func (c *comparison) add(row segment.Row) {
 		return
 	}
 	want := &c.q.rows[row.Seq-c.last.First]
+	if r, numbered := topic.FromRow(row); numbered && c.q.partition != nil {
+		sent, _ := topic.FromExplicit(*want)
+		if sent.SameContent(&r) {
+			row.Txn = want.Txn
+		}
+	}
 	// Those releases also replaced an explicit time of 0.
 	sameTime := want.Time == row.Time || want.Time == c.q.noTime() || want.Time == 0
 	if sameTime && bytes.Equal(want.Txn, row.Txn) && bytes.Equal(want.Payload, row.Payload) {

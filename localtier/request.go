@@ -2,6 +2,7 @@ package localtier
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 
@@ -49,11 +50,15 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 	}
 	ctx, done := s.traced(ctx, Traced{Step: TraceAppend, Stream: stream, Rows: len(rows)})
 	q := request{AppendOptions: o, stream: stream, rows: rows}
-	if o.Producer.ID == "" {
-		res, err = s.append(ctx, &q)
-	} else {
-		q := q // only this copy escapes to the heap
-		res, err = s.appendAs(ctx, &q)
+	for again := true; again; again = err != nil && errors.Is(err, errNewPrefix) {
+		switch err = s.classify(ctx, &q); {
+		case err != nil:
+		case o.Producer.ID == "":
+			res, err = s.append(ctx, &q)
+		default:
+			q := q // only this copy escapes to the heap
+			res, err = s.appendAs(ctx, &q)
+		}
 	}
 	err = s.endAppend(ctx, o.Ack, err)
 	done(err)
@@ -67,6 +72,8 @@ type request struct {
 	rows   []segment.Row
 	tip    *streamTip      // nil without IfLast
 	paused <-chan struct{} // see errPaused
+
+	partition *partitionAppend // nil unless the stream is a partition of a topic
 
 	// For producers only: which rows stamp changed, and the time it gave them.
 	stamped  []bool

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/resumed"
 	"github.com/strandline/strandline/internal/slotread"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -27,10 +28,12 @@ type candidate struct {
 	// stamped marks the rows whose time may be the writer's, and so differs in a retry.
 	stamped []bool
 	sum     uint64
+	// partition means that the rows have attributes.
+	partition bool
 }
 
-func newCandidate(f *leftFrame, sequence uint64) candidate {
-	c := candidate{first: f.First, sequence: sequence, stamped: make([]bool, len(f.Rows))}
+func newCandidate(f *leftFrame, sequence uint64, partition bool) candidate {
+	c := candidate{partition: partition, first: f.First, sequence: sequence, stamped: make([]bool, len(f.Rows))}
 	for i := range f.Rows {
 		// Without a digest, either the sequence is derived from the rows or the release is too old to tell.
 		c.stamped[i] = f.digest.First != f.First || f.digest.Assigned != 0 && f.Rows[i].Time == f.digest.Assigned
@@ -44,6 +47,10 @@ func (c *candidate) sumOf(b *segment.Batch) uint64 {
 	for i := range rows {
 		if c.stamped[i] {
 			rows[i].Time = 0
+		}
+		if r, numbered := topic.FromRow(rows[i]); numbered && c.partition { // a retry gets other offsets
+			r.Offset, r.Time = 0, rows[i].Time
+			rows[i] = r.Row()
 		}
 	}
 	return segment.SumRows(b.Stream, rows)
@@ -60,6 +67,7 @@ type candidates map[string][]candidate
 // resentFinder finds the quarantined frames that the log has after the fork.
 type resentFinder struct {
 	job     *salvageJob
+	prefix  topic.Prefix
 	pending map[string]candidates // of the streams not searched yet; nil before the first search
 	flushed map[segment.Shard]bool
 	found   map[segment.Seq]bool // by the frame's first seq
@@ -94,7 +102,7 @@ func (r *resentFinder) collect(_ context.Context, f *leftFrame) error {
 		r.pending[f.Stream] = candidates{}
 	}
 	producer, sequence := resumed.Original(f.Producer, f.Sequence)
-	r.pending[f.Stream][producer] = append(r.pending[f.Stream][producer], newCandidate(f, sequence))
+	r.pending[f.Stream][producer] = append(r.pending[f.Stream][producer], newCandidate(f, sequence, r.prefix.Has(f.Stream)))
 	return nil
 }
 
@@ -168,7 +176,7 @@ func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from seg
 		}
 		// Once the log has a sequence, the owner refuses it and those before it.
 		left := wanted[p.ID]
-		for ; len(left) > 0 && left[0].sequence <= p.Sequence; left = left[1:] {
+		for ; len(left) > 0 && notAfter(p.ID, left[0].sequence, p.Sequence); left = left[1:] {
 			if left[0].sequence == p.Sequence && left[0].sameRows(&b) {
 				r.found[left[0].first] = true
 			}

@@ -34,6 +34,7 @@ type Writer struct {
 	running sync.WaitGroup     // retention, and the look at the topology
 	over    chan struct{}      // closed at the end of the epoch
 	aside   asideWeight
+	limits  *limits
 }
 
 // Open takes every shard of o.Shards: recovers its directory, resumes the chain or
@@ -95,8 +96,8 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 // serve starts what all shards share.
 func (w *Writer) serve(opening context.Context, shared *limits) {
 	ctx, end := context.WithCancel(w.opts.task.Start(context.Background(), "writer"))
-	w.end = end
-	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, shared.mirror.run} {
+	w.end, w.limits = end, shared
+	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, w.partitionLoop, shared.mirror.run} {
 		w.running.Go(func() { loop(ctx) })
 	}
 	// After a rebuild, the operator salvages as soon as the writer is ready. After a reshard,

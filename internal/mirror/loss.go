@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/statetable"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -135,6 +136,9 @@ func (l *Loss) Accept(ctx context.Context, cat catalog.Catalog) error {
 		if err := cat.Audit(ctx, catalog.AuditLoss, subject, s.Why); err != nil {
 			return err
 		}
+		if err := skipLostOffsets(ctx, cat, s); err != nil {
+			return fmt.Errorf("record the loss of the %s for topics: %w", subject, err)
+		}
 		if err := table.Discard(ctx, c, s.First); err != nil {
 			return fmt.Errorf("delete the %s: %w", subject, err)
 		}
@@ -150,6 +154,19 @@ func (l *Loss) Accept(ctx context.Context, cat catalog.Catalog) error {
 	}
 	// After a crash here the keys wait for their daily check.
 	return checkOrphans(ctx, cat, l.HeldKeys)
+}
+
+// skipLostOffsets keeps partitions from reusing the offsets of rows that consumers may have seen.
+func skipLostOffsets(ctx context.Context, cat catalog.Catalog, s LostSpan) error {
+	epochs, err := cat.Topologies(ctx)
+	if err != nil {
+		return err
+	}
+	loss := topic.Loss{At: segment.Pos{Epoch: s.Epoch, Seq: s.First}, Shard: s.Shard}
+	if top := catalog.EpochIn(epochs, s.Epoch); top != nil {
+		loss.Shards = top.Shards
+	}
+	return topic.RecordLoss(ctx, statetable.Writable(cat), loss)
 }
 
 // checkOrphans schedules the auditor's check of keys that the catalog does not list. Purges wait for it.

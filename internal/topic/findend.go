@@ -19,7 +19,7 @@ type Catalog interface {
 	Topologies(ctx context.Context) ([]catalog.Topology, error)
 }
 
-// Finder determines where partitions end, in any process. It changes nothing.
+// Finder determines where partitions end, in any process.
 type Finder struct {
 	Catalog Catalog
 	Classes objstore.Classes
@@ -34,6 +34,38 @@ func (f Finder) End(ctx context.Context, stream string) (End, error) {
 		return End{}, fmt.Errorf("read the end of stream %q: %w", stream, err)
 	}
 	return f.EndAfter(ctx, stream, Tail{Before: plan.Stream.Last})
+}
+
+// Restart makes a partition's offsets start again at 0. All of its rows must be absorbed and
+// deleted. Its owner must use Log.Restart instead.
+func (f Finder) Restart(ctx context.Context, stream string) error {
+	state := statetable.Writable(f.Catalog)
+	plan, err := f.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return fmt.Errorf("read the end of stream %q: %w", stream, err)
+	}
+	losses, err := f.losses(ctx, stream)
+	if err != nil {
+		return err
+	}
+	end, _, err := LoadEnd(ctx, state, stream)
+	if err != nil {
+		return err
+	}
+	if end.Last.Less(plan.Stream.Last) {
+		end.Last = plan.Stream.Last
+	}
+	if end = end.skipLosses(stream, losses); end != (End{}) {
+		end.Next = 0
+		_, err = state.UpdateState(ctx, end.Put(stream, catalog.AnyVersion))
+	}
+	return err
+}
+
+func (f Finder) losses(ctx context.Context, stream string) (losses []Loss, _ error) {
+	name, _, _ := f.Prefix.Parse(stream)
+	_, err := load(ctx, statetable.Of(f.Catalog), LossKey(name), &losses)
+	return losses, err
 }
 
 // Tail sums up a run of a partition's rows.
@@ -69,9 +101,8 @@ func (f Finder) EndAfter(ctx context.Context, stream string, t Tail) (End, error
 	if t.last == (segment.Pos{}) {
 		t.last = t.Before
 	}
-	var losses []Loss
-	name, _, _ := f.Prefix.Parse(stream)
-	if _, err := load(ctx, state, LossKey(name), &losses); err != nil {
+	losses, err := f.losses(ctx, stream)
+	if err != nil {
 		return End{}, err
 	}
 	if end.Last.Less(t.last) {

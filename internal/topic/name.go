@@ -107,6 +107,23 @@ func LoadPrefix(ctx context.Context, state catalog.StateStore) (Prefix, error) {
 	return Prefix(r.Value), nil
 }
 
+// Existing returns a function that reports whether a stream belongs to a topic that exists now.
+func Existing(ctx context.Context, state catalog.StateStore) (func(stream string) bool, error) {
+	prefix, err := LoadPrefix(ctx, state)
+	var records []catalog.StateRecord
+	if prefix != "" {
+		records, err = catalog.AllState(ctx, state, TopicKeys)
+	}
+	names := make(map[string]bool, len(records))
+	for i := range records {
+		names[strings.TrimPrefix(records[i].Key, TopicKeys)] = true
+	}
+	return func(stream string) bool {
+		name, _, ok := prefix.Parse(stream)
+		return ok && names[name]
+	}, err
+}
+
 // StreamLister is the part of a catalog that RecordPrefix needs, besides its state store.
 type StreamLister interface {
 	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
