@@ -43,6 +43,7 @@ const (
 	groupCommon     flagGroup = "Flags"
 	groupLocation   flagGroup = "Deployment flags"
 	groupSecurity   flagGroup = "Authentication and TLS flags"
+	groupKafka      flagGroup = "Kafka flags"
 	groupOTel       flagGroup = "OpenTelemetry flags"
 	groupCompaction flagGroup = "Compaction and deletion flags"
 	groupTuning     flagGroup = "Tuning flags"
@@ -51,7 +52,7 @@ const (
 
 // advancedGroups follow a command's common flags and description, in this order.
 func advancedGroups() []flagGroup {
-	return []flagGroup{groupSecurity, groupOTel, groupCompaction, groupTuning, groupGlobal}
+	return []flagGroup{groupSecurity, groupKafka, groupOTel, groupCompaction, groupTuning, groupGlobal}
 }
 
 // groupOfFlag classifies a flag. One that is not listed here is a tuning flag of a server,
@@ -77,6 +78,8 @@ func groupOfFlag(cmd *cobra.Command, name string) flagGroup {
 		return groupCommon
 	}
 	switch prefix, _, _ := strings.Cut(name, "-"); prefix {
+	case "kafka":
+		return groupKafka
 	case "otlp", "telemetry":
 		return groupOTel
 	case "auditor", "budget", "express", "gc", "pack", "settle", "stream", "tail":

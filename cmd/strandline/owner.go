@@ -16,6 +16,7 @@ type ownerFlags struct {
 	backend  backendFlags
 	listen   listenFlags
 	otlp     otlpFlags
+	kafka    kafkaFlags
 	steal    bool
 	ack      string
 	segBytes sizeFlag
@@ -35,6 +36,7 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	o.listen.register(f, defaultHTTP)
 	o.listen.registerAdvertise(f)
 	o.otlp.register(f)
+	o.kafka.register(f)
 	f.BoolVar(&o.steal, "steal", false, "take over shards even if another writer's lease has not expired")
 	f.StringVar(&o.ack, "ack", "", "by default, acknowledge once rows are on this disk (local), also in the catalog (mirrored), or in the bucket (shared) (default: mirrored after mirror enable, otherwise local)")
 	f.Var(&o.segBytes, "segment-size", "seal and upload a segment at this size, 17MiB to 2GiB")
@@ -66,7 +68,7 @@ func (o *ownerFlags) validate() error {
 	o.writer.WAL.SegmentBytes = int64(o.segBytes)
 	o.writer.WAL.SegmentAge = o.segAge
 	o.writer.ConsumerHoldMax, o.writer.QuarantineMax = int64(o.consumerHold), int64(o.quarantineMax)
-	errs := []error{o.backend.validate(), o.writer.Validate(), o.listen.validate(), o.otlp.validate(&o.listen)}
+	errs := []error{o.backend.validate(), o.writer.Validate(), o.listen.validate(), o.otlp.validate(&o.listen), o.kafka.validate(&o.listen)}
 	if o.listen.http == "" {
 		errs = append(errs, errors.New("--http: a listen address is required"))
 	}

@@ -12,7 +12,7 @@ type port struct{ flag, address string }
 
 // ports of a process that owns shards.
 func (o *ownerFlags) ports() []port {
-	return []port{{"--http", o.listen.http}, {"--otlp-grpc", o.otlp.grpc}}
+	return []port{{"--http", o.listen.http}, {"--otlp-grpc", o.otlp.grpc}, {"--kafka", o.kafka.listen}}
 }
 
 // free says whether nobody listens on any of the ports: asked before a process founds,

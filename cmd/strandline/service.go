@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/kafka"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
@@ -42,7 +43,9 @@ type service struct {
 
 	broker   *broker.Broker
 	remote   *httpapi.Remote
-	runID    string // identifies an automatic writer's process
+	bodies   *httpapi.Bodies
+	kafka    *kafka.Server // nil without --kafka
+	runID    string        // identifies an automatic writer's process
 	around   *surroundings
 	stopping stopping
 	onRetry  func(producer string, rows int)
@@ -81,13 +84,11 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 		}
 		return err
 	}
-	listener, part, err := s.connect(ctx, address, in)
+	listener, others, err := s.connect(ctx, address, in)
 	if err != nil {
 		return errors.Join(err, s.now.Load().writer.Close(ctx))
 	}
-	if part != nil {
-		parts = append(parts, part)
-	}
+	parts = append(parts, others...)
 	stalls := health.StallReporter{State: catalog.StateOf(s.tier.Catalog), Logger: s.log, Shards: s.process().Shards, Auditor: s.audited}
 	err = serveHTTP(ctx, &httpService{
 		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
@@ -121,6 +122,8 @@ func (s *service) equip(address string) (in *logs, err error) {
 	if in, err = s.openLogs(); err != nil {
 		return nil, err
 	}
+	s.bodies = httpapi.NewBodies()
+	s.kafka = s.newKafkaServer()
 	s.show(in)
 	s.onRetry = in.CountRetry
 	return in, nil
@@ -141,13 +144,27 @@ func (s *service) show(in *logs) {
 	if s.tier.watch != nil {
 		src := s.watched()
 		src.OTLP = in.Counts
+		if s.kafka != nil {
+			src.Kafka = s.kafka.Stats
+		}
 		s.tier.watch.Watch(src)
 	}
 }
 
-// connect opens the listeners, of HTTP and of what part serves (nil: nothing more). It comes
+// connect opens the listeners, of HTTP and of the protocols that parts serve. It comes
 // after recovery: only then may anyone connect.
-func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.Listener, part func(context.Context) error, err error) {
+func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.Listener, parts []func(context.Context) error, err error) {
+	var kafkaListener net.Listener
+	if s.kafka != nil { // first, because it can refuse the prefix, and HTTP's address announces readiness
+		if kafkaListener, err = s.listenKafka(ctx); err != nil {
+			return nil, nil, err
+		}
+		defer func() {
+			if err != nil {
+				err = errors.Join(err, kafkaListener.Close())
+			}
+		}()
+	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, nil, fmt.Errorf("serve HTTP: %w; use another --http", err)
@@ -156,10 +173,15 @@ func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.
 	if s.audited != nil {
 		s.log.Info("web console", "url", fmt.Sprintf("%s://%s/", s.around.scheme(), listener.Addr()))
 	}
-	if part, err = in.listen(ctx); err != nil {
+	if part, err := in.listen(ctx); err != nil {
 		return nil, nil, errors.Join(err, listener.Close())
+	} else if part != nil {
+		parts = append(parts, part)
 	}
-	return listener, part, nil
+	if s.kafka != nil {
+		parts = append(parts, s.kafkaPart(kafkaListener))
+	}
+	return listener, parts, nil
 }
 
 // begin directs requests to an epoch's writer.
@@ -176,7 +198,7 @@ func (s *service) serving(w *localtier.Writer) broker.CheckedWriter {
 
 func (s *service) handler() http.Handler {
 	return s.around.handler(httpapi.Deps{
-		Broker: s.broker, Remote: s.remote, Run: s.runID, Logger: s.log, DefaultAck: s.defaultAck, LogsAck: localtier.Ack(s.flags.otlp.ack),
+		Broker: s.broker, Remote: s.remote, Bodies: s.bodies, Run: s.runID, Logger: s.log, DefaultAck: s.defaultAck, LogsAck: localtier.Ack(s.flags.otlp.ack),
 	})
 }
 

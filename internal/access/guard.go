@@ -57,7 +57,7 @@ func (t *Tokens) guard(routeScope string, allowLimited bool, next http.Handler) 
 			return
 		}
 		ctx, cancel := context.WithCancelCause(r.Context())
-		s := &session{hash: e.Hash, scope: scope, limits: e.Limits, end: func() {
+		s := &session{hash: e.Hash, scopes: []string{scope}, limits: e.Limits, end: func() {
 			cancel(ErrRevoked)
 			// Writers without deadlines are a test's.
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(lastWords))
@@ -83,7 +83,7 @@ func Caller(ctx context.Context) string {
 // session is one answer under way.
 type session struct {
 	hash    Hash
-	scope   string
+	scopes  []string
 	limits  Limits    // when it began
 	expires time.Time // as of the last check
 	end     func()    // called once at most, and not after finish
@@ -139,5 +139,6 @@ func (s *session) good(entries []Entry) bool {
 	}
 	e := &entries[i]
 	s.expires = e.Expires
-	return e.has(s.scope) && !e.expired() && e.Streams.covers(s.limits.Streams) && e.Cursors.covers(s.limits.Cursors)
+	lostScope := slices.ContainsFunc(s.scopes, func(scope string) bool { return !e.has(scope) })
+	return !lostScope && !e.expired() && e.Streams.covers(s.limits.Streams) && e.Cursors.covers(s.limits.Cursors)
 }

@@ -233,7 +233,7 @@ func TestRevokedInBetween(t *testing.T) {
 	r := open(t, one.Line())
 	ended := false
 	r.set.Store(&[]Entry{two})
-	r.begin(&session{hash: one.Hash, scope: Read, end: func() { ended = true }})
+	r.begin(&session{hash: one.Hash, scopes: []string{Read}, end: func() { ended = true }})
 	if !ended || len(r.sessions) != 0 {
 		t.Error("a session of a token that is gone goes on")
 	}

@@ -22,6 +22,9 @@ func newBodies(size int64) *Bodies {
 	return &Bodies{memlimit.NewPool(size), shared, mirrored}
 }
 
+// Pool returns the memory, for a listener that shares it.
+func (b *Bodies) Pool() *memlimit.Pool { return b.free }
+
 // room is what one request holds of it.
 type room struct {
 	of     *memlimit.Pool

@@ -1,10 +1,136 @@
 package kafka
 
-// errorCode returns the code for an error of a request about topics. Group requests map their own
-// errors, because clients expect the coordinator's codes there.
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// refusal is an error that the listener finds itself.
+type refusal struct {
+	code    int16
+	message string
+}
+
+func (r *refusal) Error() string { return r.message }
+
+func refuse(code int16, format string, args ...any) error {
+	return &refusal{code, fmt.Sprintf(format, args...)}
+}
+
+// errorCode returns the code for an error of a request about topics. Clients expect only some codes
+// from each request, so produceCode, readCode and metadataCode narrow it, and groups have their own.
 func errorCode(err error) int16 {
 	if err == nil {
 		return codeNone
 	}
+	if r, ok := errors.AsType[*refusal](err); ok {
+		return r.code
+	}
+	is := func(kinds ...error) bool {
+		return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
+	}
+	switch {
+	case is(topic.ErrUncertain): // first, because its cause may be a kind that says nothing was stored
+		return codeRequestTimedOut
+	case is(access.ErrForbidden, access.ErrUnauthenticated):
+		return codeTopicAuthorizationFailed
+	case is(broker.ErrNoTopic, broker.ErrTopicDeleting):
+		return codeUnknownTopicOrPartition
+	case is(broker.ErrTopicName, topic.ErrName):
+		return codeInvalidTopic
+	case is(broker.ErrTopicExists):
+		return codeTopicAlreadyExists
+	case is(broker.ErrPartitions):
+		return codeInvalidPartitions
+	case is(broker.ErrTopicConfig):
+		return codeInvalidConfig
+	case is(broker.ErrOffsetRange):
+		return codeOffsetOutOfRange
+	case is(topic.ErrSequence):
+		return codeOutOfOrderSequenceNumber
+	case is(topic.ErrProducerEpoch):
+		return codeInvalidProducerEpoch
+	case is(localtier.ErrTooLarge, segment.ErrTooLarge):
+		return codeMessageTooLarge
+	case is(broker.ErrInvalid, localtier.ErrInvalid):
+		return codeInvalidRequest
+	case broker.Moved(err), broker.LogStopped(err), is(broker.ErrNoLeader, broker.ErrStopping, net.ErrClosed):
+		return codeNotLeaderOrFollower
+	case broker.Rejected(err), is(broker.ErrUnpublished, context.DeadlineExceeded, context.Canceled,
+		catalog.ErrUnavailable, catalog.ErrAmbiguous, objstore.ErrUnavailable, objstore.ErrShort):
+		return codeRequestTimedOut
+	case is(wal.ErrPoisoned, catalog.ErrNoSpace, objstore.ErrDenied):
+		return codeKafkaStorageError
+	}
 	return codeUnknownServerError
+}
+
+// produceCode returns REQUEST_TIMED_OUT only if the batch may have been stored.
+func produceCode(err error) int16 {
+	switch code := errorCode(err); {
+	case code == codeRequestTimedOut && !errors.Is(err, topic.ErrUncertain):
+		return codeNotEnoughReplicas // retriable, and means that nothing was stored
+	case code == codeInvalidRequest:
+		return codeInvalidRecord
+	case code == codeUnknownServerError:
+		return codeKafkaStorageError
+	default:
+		return code
+	}
+}
+
+// readCode makes a consumer retry at the same offset after any failure to read, including lost rows.
+// Only an offset outside the log may make it reset its position.
+func readCode(err error) int16 {
+	switch code := errorCode(err); code {
+	case codeNone, codeOffsetOutOfRange, codeNotLeaderOrFollower, codeUnknownTopicOrPartition, codeTopicAuthorizationFailed:
+		return code
+	case codeInvalidTopic:
+		return codeUnknownTopicOrPartition
+	}
+	return codeKafkaStorageError
+}
+
+func metadataCode(err error) int16 {
+	switch code := errorCode(err); code {
+	case codeNone, codeUnknownTopicOrPartition, codeInvalidTopic, codeTopicAuthorizationFailed:
+		return code
+	}
+	return codeLeaderNotAvailable
+}
+
+// errorMessage returns nil for no error. It shortens the text, which may quote a client's long name.
+func errorMessage(err error) *string {
+	if err == nil {
+		return nil
+	}
+	text := err.Error()
+	return new(strings.ToValidUTF8(text[:min(len(text), 500)], "?"))
+}
+
+// report counts a partition's error and returns its code. It logs a fault of the storage, because
+// most responses have no field for a message.
+func (s *Server) report(key kmsg.Key, topicName string, code int16, err error) int16 {
+	if code != codeNone {
+		s.stats.countError(key, code)
+	}
+	if code == codeKafkaStorageError || code == codeUnknownServerError || code == codeNotEnoughReplicas {
+		s.warn("a Kafka request failed", "request", key.Name(), "topic", topicName, "error", err)
+	}
+	return code
 }

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -14,6 +15,8 @@ type call struct {
 	session    *broker.Session
 	clientID   string
 	clientHost string // the IP address
+	conn       *conn
+	held       reservation // released after the response is written
 }
 
 // api is a request that the listener serves and advertises.
@@ -24,9 +27,43 @@ type api struct {
 	handle     func(*call, context.Context, kmsg.Request) kmsg.Response
 }
 
+// table lists what ApiVersions advertises. These versions have no topic IDs.
+func table() []api {
+	return append(groupAPIs(),
+		// enqueueProduce refuses versions below 3. Older librdkafka compresses only if 0 is advertised.
+		api{key: kmsg.Produce, minVersion: 0, maxVersion: 9},
+		serve(4, 12, (*call).fetch),
+		serve(1, 6, (*call).listOffsets),
+		serve(0, 9, (*call).metadata),
+		serve(0, 1, (*call).saslHandshake),
+		serve(0, 3, (*call).apiVersions),
+		serve(0, 6, (*call).createTopics),
+		serve(0, 5, (*call).deleteTopics),
+		serve(0, 2, (*call).deleteRecords),
+		serve(0, 4, (*call).initProducerID),
+		serve(0, 4, (*call).describeConfigs),
+		serve(0, 2, (*call).saslAuthenticate),
+		serve(0, 3, (*call).createPartitions),
+		serve(0, 1, (*call).incrementalAlterConfigs),
+	)
+}
+
+const (
+	// defaultTimeout limits the work for a request that has no timeout. It is the clients' default.
+	defaultTimeout = 30 * time.Second
+	maxTimeout     = 5 * time.Minute
+)
+
+func requestTimeout(millis int32) time.Duration {
+	if millis <= 0 {
+		return defaultTimeout
+	}
+	return min(time.Duration(millis)*time.Millisecond, maxTimeout)
+}
+
 // serve declares a request. Its handler always returns a response, with any error as a code in it
-// (see errorCode), and need not set the version. It may block: ctx ends when the connection closes,
-// or with the cause broker.ErrStopping when shutdown begins, and the response is then still sent.
+// (see errorCode), and need not set the version. It may block until ctx ends (see contextOf), and the
+// response is then still sent. The cause is broker.ErrStopping when shutdown begins.
 // Byte slices in the request belong to the handler, and keep the whole request in memory.
 func serve[Req kmsg.Request, Resp kmsg.Response](minVersion, maxVersion int16, handle func(*call, context.Context, Req) Resp) api {
 	var req Req

@@ -114,8 +114,9 @@ func TestImportTable(t *testing.T) {
 // protocols reach the writer and the bucket only through it.
 func TestServingLayers(t *testing.T) {
 	forbidden := map[string][]string{
-		"internal/broker":  {"net/http", "google.golang.org/grpc", module + "/client", module + "/internal/httpapi", module + "/internal/otlp"},
+		"internal/broker":  {"net/http", "google.golang.org/grpc", module + "/client", module + "/internal/httpapi", module + "/internal/otlp", module + "/internal/kafka", "github.com/twmb/franz-go"},
 		"internal/httpapi": {module + "/internal/node", module + "/internal/backlog", module + "/internal/assign"},
+		"internal/kafka":   {"net/http", module + "/internal/node", module + "/internal/httpapi"},
 		"internal/otlp":    {module + "/internal/node", module + "/internal/httpapi", module + "/coldload", module + "/catalog"},
 	}
 	storage := regexp.MustCompile(`\b(localtier\.(Writer|Open)|coldload\.(Reader|New)|streamops\.(Manager|New)|broker\.(Writer|Reader|Trimmer))\b`)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/kafka"
 	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/internal/objcache/instance"
@@ -157,6 +158,9 @@ func everything(t *testing.T, now time.Time) Sources {
 		Auditor: func() auditor.Summary { return sum }, Chains: func(context.Context) ([]catalog.ChainRow, error) { return rows, nil },
 		Stranded: func(context.Context) ([]stranded.Failover, error) {
 			return []stranded.Failover{{Holder: stranded.Holder{Epoch: 1, Shard: 2, Address: "w1:8420"}, LastSafe: 41}}, nil
+		},
+		Kafka: func() kafka.Stats {
+			return kafka.Stats{Requests: map[string]int64{"Produce": 2}, Closed: map[string]int64{"idle": 1}, Errors: map[kafka.PartitionError]int64{{Request: "Fetch", Code: 1}: 1}}
 		},
 		OTLP:   func() otlp.Counts { return otlp.Counts{Taken: 1, Later: 2, Records: 3} },
 		Pool:   func() catalog.Pool { return catalog.Pool{Open: 3, InUse: 1, Max: 4, Waits: 2, Waited: time.Second} },

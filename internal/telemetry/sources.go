@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/kafka"
 	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/objcache/instance"
 	"github.com/strandline/strandline/internal/otlp"
@@ -27,6 +28,8 @@ type Sources struct {
 	Disk   *Disk
 	// OTLP is what came in.
 	OTLP func() otlp.Counts
+	// Kafka is the listener's counters.
+	Kafka func() kafka.Stats
 	// RewritingHeld is why the auditor rewrites nothing for want of room; "": it does.
 	RewritingHeld func() string
 	// Auditor is its summary so far.

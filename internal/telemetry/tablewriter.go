@@ -23,6 +23,14 @@ func writerTable() []Group {
 			{Name: "strandline_otlp_deduplicated_records_total", Kind: Counter, Unit: None, Help: "Log records of repeated requests that --otlp-deduplicate acknowledged without storing them again."},
 			{Name: "strandline_otlp_records_total", Kind: Counter, Unit: None, Labels: []string{"outcome"}, Help: "Log records: taken (durable, including retries) or rejected."},
 		}},
+		{Title: "Kafka listener", From: from, Metrics: []Metric{
+			{Name: "strandline_kafka_connections", Kind: Gauge, Unit: None, Help: "Open Kafka connections.", optional: true},
+			{Name: "strandline_kafka_pending_bytes", Kind: Gauge, Unit: Bytes, Help: "Memory held by Produce requests that are not acknowledged yet.", optional: true},
+			{Name: "strandline_kafka_requests_total", Kind: Counter, Unit: None, Labels: []string{"request"}, Help: "Kafka requests by name, such as Produce.", optional: true},
+			{Name: "strandline_kafka_records_total", Kind: Counter, Unit: None, Labels: []string{"request"}, Help: "Records acknowledged by Produce, including retries, and returned by Fetch.", optional: true},
+			{Name: "strandline_kafka_partition_errors_total", Kind: Counter, Unit: None, Labels: []string{"request", "code"}, Help: "Errors returned for a partition, by Kafka's numeric error code.", optional: true},
+			{Name: "strandline_kafka_closed_connections_total", Kind: Counter, Unit: None, Labels: []string{"reason"}, Help: "Connections that the listener closed: limit, idle, slow, malformed, authentication, produce-failed or internal.", optional: true},
+		}},
 		{Title: "Shard assignment", From: from, Metrics: []Metric{
 			{Name: "strandline_writers_live", Kind: Gauge, Unit: None, Help: "Responsive automatic writers, as this one sees them. 0 without --shards auto."},
 			{Name: "strandline_shards_waiting", Kind: Gauge, Unit: None, Help: "Shards without a responsive owner, as this automatic writer sees them."},

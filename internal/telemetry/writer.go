@@ -37,6 +37,9 @@ func (src *Sources) observeWriter(s sink, now time.Time) {
 		observeShard(s, &st, now)
 	}
 	src.observeDisk(s)
+	if src.Kafka != nil {
+		observeKafka(s, src.Kafka())
+	}
 	if src.OTLP == nil {
 		return
 	}

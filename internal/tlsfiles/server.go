@@ -46,7 +46,7 @@ type Server struct {
 
 // set is what one generation of the files says.
 type set struct {
-	http, grpc *tls.Config
+	http, grpc, kafka *tls.Config
 }
 
 const (
@@ -85,6 +85,9 @@ func (s *Server) HTTP() *tls.Config { return s.follow(func(now *set) *tls.Config
 // GRPC is the same set for a listener of gRPC, over HTTP/2.
 func (s *Server) GRPC() *tls.Config { return s.follow(func(now *set) *tls.Config { return now.grpc }) }
 
+// Kafka is the same set for the Kafka listener, which negotiates no application protocol.
+func (s *Server) Kafka() *tls.Config { return s.follow(func(now *set) *tls.Config { return now.kafka }) }
+
 func (s *Server) follow(of func(*set) *tls.Config) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12, NextProtos: of(s.now.Load()).NextProtos,
@@ -119,7 +122,9 @@ func (s *Server) use(texts [3][]byte) error {
 	// lets nobody in by an old ticket.
 	grpc := cfg.Clone()
 	grpc.NextProtos = []string{"h2"}
-	s.now.Store(&set{http: cfg, grpc: grpc})
+	kafka := cfg.Clone()
+	kafka.NextProtos = nil
+	s.now.Store(&set{http: cfg, grpc: grpc, kafka: kafka})
 	if left := time.Until(end); left < soon {
 		s.log.Warn("the certificate has expired or expires soon: renew it", "file", s.cfg.Cert, "expires", end)
 	}

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+
+	"github.com/spf13/pflag"
+
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/kafka"
+	"github.com/strandline/strandline/internal/topic"
+)
+
+// kafkaFlags configure the Kafka listener of up and writer.
+type kafkaFlags struct {
+	listen, advertise, prefix string
+	partitions                int32
+}
+
+func (k *kafkaFlags) register(f *pflag.FlagSet) {
+	f.StringVar(&k.listen, "kafka", "", "listen address for Kafka clients, such as 127.0.0.1:9092 (default: off)")
+	f.StringVar(&k.advertise, "kafka-advertise", "", "HOST:PORT at which Kafka clients reach this writer (default: derived from --kafka)")
+	f.StringVar(&k.prefix, "kafka-prefix", "", "prefix of the streams that store Kafka topics; cannot change after the first start with --kafka (default: "+string(topic.DefaultPrefix)+")")
+	f.Int32Var(&k.partitions, "kafka-partitions", 1, "partitions of a Kafka topic that is created on first use")
+}
+
+// validate reports every fault at once.
+func (k *kafkaFlags) validate(listen *listenFlags) error {
+	var errs []error
+	if k.listen != "" {
+		if _, _, err := net.SplitHostPort(k.listen); err != nil {
+			errs = append(errs, fmt.Errorf("--kafka %q: use HOST:PORT", k.listen))
+		} else if !listen.remote {
+			errs = append(errs, listen.access.exposed("--kafka", k.listen))
+		}
+	}
+	if k.advertise != "" && !reachable(k.advertise) {
+		errs = append(errs, fmt.Errorf("--kafka-advertise %q: use a HOST:PORT that clients can connect to, such as writer-0:9092", k.advertise))
+	}
+	if k.prefix != "" {
+		errs = append(errs, topic.Prefix(k.prefix).Check())
+	}
+	if k.partitions < 1 || k.partitions > broker.MaxPartitions {
+		errs = append(errs, fmt.Errorf("--kafka-partitions %d: must be 1 to %d", k.partitions, broker.MaxPartitions))
+	}
+	return errors.Join(errs...)
+}
+
+// reachable reports whether an address has a specific host and port.
+func reachable(address string) bool {
+	host, port, err := net.SplitHostPort(address)
+	number, portErr := strconv.ParseUint(port, 10, 16)
+	return err == nil && portErr == nil && number != 0 && host != "" && !net.ParseIP(host).IsUnspecified()
+}
+
+// advertised keeps the host as it was written, because certificates name it. The port is the listener's.
+func (k *kafkaFlags) advertised(bound net.Addr) string {
+	if k.advertise != "" {
+		return k.advertise
+	}
+	host, _, _ := net.SplitHostPort(k.listen)
+	_, port, _ := net.SplitHostPort(bound.String())
+	return withHostName(net.JoinHostPort(host, port))
+}
+
+// newKafkaServer returns nil without --kafka.
+func (s *service) newKafkaServer() *kafka.Server {
+	if s.flags.kafka.listen == "" {
+		return nil
+	}
+	o := kafka.Options{Logger: s.log, Memory: s.bodies.Pool()}
+	if tokens := s.around.access.tokens; tokens != nil {
+		o.Tokens = tokens
+	}
+	if files := s.around.access.tls; files != nil {
+		o.TLS = files.Kafka()
+	}
+	return kafka.NewServer(s.broker, o)
+}
+
+// listenKafka opens the port and registers this writer as a Kafka broker. The caller serves or closes it.
+func (s *service) listenKafka(ctx context.Context) (net.Listener, error) {
+	k := &s.flags.kafka
+	var lc net.ListenConfig
+	listener, err := lc.Listen(ctx, "tcp", k.listen)
+	if err != nil {
+		return nil, fmt.Errorf("serve Kafka: %w; use another --kafka", err)
+	}
+	if err := s.broker.EnableTopics(ctx, broker.TopicOptions{Prefix: k.prefix, Advertise: k.advertised(listener.Addr()), Partitions: k.partitions}); err != nil {
+		return nil, errors.Join(fmt.Errorf("serve Kafka: %w", err), listener.Close())
+	}
+	return listener, nil
+}
+
+// kafkaPart announces the listener, and returns the part of the service that serves it.
+func (s *service) kafkaPart(listener net.Listener) func(context.Context) error {
+	s.flags.listen.access.say(s.log, listener.Addr().String())
+	if s.around.tls != nil {
+		s.sayListening("kafka+tls", listener.Addr())
+	} else {
+		s.sayListening("kafka", listener.Addr())
+	}
+	return func(ctx context.Context) error {
+		if err := s.kafka.Serve(ctx, listener, min(drainTime, s.flags.listen.shutdown/2)); err != nil {
+			return fmt.Errorf("serve Kafka: %w", err)
+		}
+		return nil
+	}
+}

@@ -1,0 +1,21 @@
+package access
+
+import "fmt"
+
+// Connect authenticates a connection that presents its token once, as Kafka's do. Each request must
+// still be authorised. Until stop is called, revoked is called once if the token expires, is removed,
+// or loses a scope, a stream or a cursor. It must not block or call the Tokens.
+func (t *Tokens) Connect(token, from string, revoked func()) (stop func(), err error) {
+	v, e := t.decideToken("", token)
+	if v == lacking {
+		v = granted
+	}
+	t.count(v, e, attempt{what: "SASL", from: from})
+	if v != granted {
+		p, _ := problemOf(v, "")
+		return nil, fmt.Errorf("%w: %s", ErrUnauthenticated, p.Detail)
+	}
+	s := &session{hash: e.Hash, scopes: e.Scopes, limits: e.Limits, end: revoked}
+	t.begin(s)
+	return func() { t.finish(s) }, nil
+}

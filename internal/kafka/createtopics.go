@@ -1,0 +1,42 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/broker"
+)
+
+// createTopics ignores the replication factor. It takes only the partition count from an assignment.
+func (c *call) createTopics(ctx context.Context, req *kmsg.CreateTopicsRequest) *kmsg.CreateTopicsResponse {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout(req.TimeoutMillis))
+	defer cancel()
+	resp := kmsg.NewPtrCreateTopicsResponse()
+	for _, t := range req.Topics {
+		spec := broker.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, Configs: map[string]string{}, DryRun: req.ValidateOnly}
+		if len(t.ReplicaAssignment) > 0 {
+			spec.Partitions = int32(len(t.ReplicaAssignment))
+		}
+		for _, config := range t.Configs {
+			if config.Value != nil {
+				spec.Configs[config.Name] = *config.Value
+			}
+		}
+		created, err := c.session.CreateTopic(ctx, spec)
+		out := kmsg.NewCreateTopicsResponseTopic()
+		out.Topic, out.ErrorCode, out.ErrorMessage = t.Topic, errorCode(err), errorMessage(err)
+		out.Configs = []kmsg.CreateTopicsResponseTopicConfig{} // Java's admin client throws on null
+		if errors.Is(err, broker.ErrTopicDeleting) {
+			out.ErrorCode = codeTopicAlreadyExists
+		} else if err == nil {
+			out.NumPartitions, out.ReplicationFactor = created.Partitions, 1
+			for _, config := range created.Configs {
+				out.Configs = append(out.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: config.Name, Value: &config.Value, Source: int8(configSource(config))})
+			}
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	return resp
+}

@@ -1,0 +1,105 @@
+package kafka
+
+import (
+	"context"
+	"sync/atomic"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/strandline/strandline/internal/memlimit"
+	"github.com/strandline/strandline/segment"
+)
+
+// memory holds the listener's budgets. A request waits for memory instead of failing. To rule out
+// deadlock, it waits only for a budget that is listed below all those that it holds.
+type memory struct {
+	produce       *budget // bodies of Produce requests, until they are acknowledged
+	decompressing *budget // batches whose decompressed size is not known yet
+	records       *budget // decoded batches, until they are enqueued
+	anonymous     *budget // bodies before authentication
+	bodies        *budget // bodies of other requests, until they are decoded
+	decoded       *budget // other requests, until their response is written
+	fetched       *budget // records in Fetch responses
+
+	maxProduceBytes, maxRequestBytes int
+}
+
+const (
+	// maxAnonymousBytes limits a request before authentication.
+	maxAnonymousBytes = 64 << 10
+	// kafkaRequestBytes is Kafka's default limit, which franz-go and Sarama fill.
+	kafkaRequestBytes = 100 << 20
+	// smallRequestBytes are outside the budgets, so that a heartbeat never waits for memory. A
+	// connection has one such request at a time.
+	smallRequestBytes = 512
+)
+
+// newMemory gives Produce at most half of the pool. Its batches wait during a bucket outage, and must
+// leave memory for local appends.
+func newMemory(pool *memlimit.Pool) memory {
+	size := pool.Size
+	return memory{
+		produce: newBudget(size/4, pool), decompressing: newBudget(size/4*3, nil), records: newBudget(size/4, pool),
+		anonymous: newBudget(size/64, nil), bodies: newBudget(size/16, nil), decoded: newBudget(size/2, nil), fetched: newBudget(size/2, nil),
+		maxProduceBytes: int(min(max(size, segment.MaxFrameBytes+1<<20), kafkaRequestBytes)),
+		maxRequestBytes: int(max(size/256, 256<<10)),
+	}
+}
+
+// budget is a number of bytes that are granted in the order of request.
+type budget struct {
+	size int64
+	free *semaphore.Weighted
+	pool *memlimit.Pool // nil unless the bytes also count there
+	used atomic.Int64
+}
+
+func newBudget(size int64, pool *memlimit.Pool) *budget {
+	return &budget{size: size, free: semaphore.NewWeighted(size), pool: pool}
+}
+
+// reservation is part of a budget. The zero value holds nothing.
+type reservation struct {
+	of    *budget
+	bytes int64
+}
+
+// reserve waits for n bytes, or for the whole budget if that is less.
+func (b *budget) reserve(ctx context.Context, n int64) (reservation, error) {
+	n = min(n, b.size)
+	if b.free.Acquire(ctx, n) != nil {
+		return reservation{}, context.Cause(ctx)
+	}
+	if b.pool != nil && b.pool.Acquire(ctx, n) != nil {
+		b.free.Release(n)
+		return reservation{}, context.Cause(ctx)
+	}
+	b.used.Add(n)
+	return reservation{b, n}, nil
+}
+
+// tryReserve is reserve without waiting, for a budget outside the pool. r must be empty.
+func (r *reservation) tryReserve(b *budget, n int64) bool {
+	if n = min(n, b.size); !b.free.TryAcquire(n) {
+		return false
+	}
+	b.used.Add(n)
+	*r = reservation{b, n}
+	return true
+}
+
+// shrink releases all but n bytes.
+func (r *reservation) shrink(n int64) {
+	extra := r.bytes - n
+	if extra <= 0 {
+		return
+	}
+	r.bytes = n
+	r.of.used.Add(-extra)
+	if r.of.pool != nil {
+		r.of.pool.Release(extra)
+	}
+	r.of.free.Release(extra)
+}
+
+func (r *reservation) release() { r.shrink(0) }

@@ -1,0 +1,92 @@
+package kafka
+
+import (
+	"bytes"
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const plainMechanism = "PLAIN"
+
+// saslState is a connection's progress through SASL. A listener without tokens needs no SASL, and
+// accepts any password, as HTTP does.
+type saslState struct {
+	started       bool // a handshake succeeded
+	bare          bool // it had version 0, so the credentials follow without a request header
+	authenticated bool
+	token         string
+	stopWatching  func()
+}
+
+func (s *saslState) expectsBareToken() bool { return s.bare && !s.authenticated }
+
+func (s *saslState) close() {
+	if s.stopWatching != nil {
+		s.stopWatching()
+	}
+}
+
+func (c *call) saslHandshake(_ context.Context, req *kmsg.SASLHandshakeRequest) *kmsg.SASLHandshakeResponse {
+	resp := kmsg.NewPtrSASLHandshakeResponse()
+	resp.SupportedMechanisms = []string{plainMechanism}
+	switch state := &c.conn.sasl; {
+	case state.started:
+		resp.ErrorCode = codeIllegalSASLState
+		c.conn.failAuthentication(errors.New("the client repeated the SASL handshake"))
+	case req.Mechanism != plainMechanism:
+		resp.ErrorCode = codeUnsupportedSASLMechanism
+		c.conn.failAuthentication(errors.New("unsupported SASL mechanism; set the client's sasl.mechanism to PLAIN"))
+	default:
+		state.started, state.bare, state.authenticated = true, req.Version == 0, false
+		if c.conn.server.opts.Tokens == nil {
+			c.conn.authEnd = transferDeadline(0)
+		}
+	}
+	return resp
+}
+
+func (c *call) saslAuthenticate(_ context.Context, req *kmsg.SASLAuthenticateRequest) *kmsg.SASLAuthenticateResponse {
+	resp := kmsg.NewPtrSASLAuthenticateResponse()
+	code, err := codeIllegalSASLState, errors.New("send one SaslAuthenticate request, after SaslHandshake")
+	if state := &c.conn.sasl; state.started && !state.authenticated {
+		code, err = codeSASLAuthenticationFailed, c.conn.authenticate(req.SASLAuthBytes)
+	}
+	if err != nil {
+		resp.ErrorCode, resp.ErrorMessage = code, errorMessage(err)
+		c.conn.failAuthentication(err)
+	}
+	return resp
+}
+
+// authenticateBare responds with an empty message. Version 0 reports a failure only by closing.
+func (c *conn) authenticateBare(message []byte) {
+	if err := c.authenticate(message); err != nil {
+		c.failAuthentication(err)
+		return
+	}
+	c.write(make([]byte, 4))
+}
+
+// authenticate checks a message of RFC 4616. Only the password counts.
+func (c *conn) authenticate(message []byte) (err error) {
+	fields := bytes.SplitN(message, []byte{0}, 4)
+	if len(fields) != 3 {
+		return errors.New("malformed SASL/PLAIN message; send any user name, and a token as the password")
+	}
+	if tokens := c.server.opts.Tokens; tokens != nil {
+		token := string(fields[2])
+		c.sasl.stopWatching, err = tokens.Connect(token, c.socket.RemoteAddr().String(), func() {
+			c.closeNow(&closeError{closedAuth, errors.New("the token was revoked, has expired or has lost rights")})
+		})
+		if err != nil {
+			return err
+		}
+		c.sasl.token = token
+	}
+	c.sasl.authenticated = true
+	return nil
+}
+
+func (c *conn) failAuthentication(err error) { c.closeAfterResponses(&closeError{closedAuth, err}) }
