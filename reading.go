@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -44,6 +45,10 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 			return err
 		}
 		last = row.Token()
+		s.Expose(ctx, r.stream, &row.Row)
+		if record, ok := topic.FromExplicit(row.Row); ok { // as the client, it returns what was appended
+			row.Txn = record.Txn
+		}
 		r.done = !r.yield(Row{Stream: r.stream, Epoch: row.Epoch, Term: row.Term, Row: row.Clone()}, nil)
 		if r.done || r.rest.Limit == 1 {
 			r.incomplete = false

@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+
+	"github.com/strandline/strandline/internal/linehook"
 )
 
 // maxAnswer bounds an answer that is a document: 10,000 consumers, many times over.
@@ -44,6 +46,7 @@ type answer struct {
 	body   []byte        // of a document, whole
 	lines  io.ReadCloser // of a call that streams
 	cut    context.CancelFunc
+	txnOf  linehook.Txn // may be nil
 
 	uncertain bool // an earlier attempt may have been carried out
 }
@@ -97,7 +100,7 @@ func (c *Client) exchange(ctx context.Context, q *call, base string) (*answer, e
 	}
 	a := &answer{server: base, status: resp.StatusCode, header: resp.Header}
 	if q.streams && resp.StatusCode == http.StatusOK {
-		a.lines, a.cut = resp.Body, cut
+		a.lines, a.cut, a.txnOf = resp.Body, cut, linehook.Of(ctx)
 		return a, nil
 	}
 	defer cut()

@@ -85,6 +85,7 @@ type wireLine struct {
 	Epoch   segment.Epoch   `json:"epoch"`
 	Seq     segment.Seq     `json:"seq"`
 	Time    time.Time       `json:"ts"`
+	Offset  *int64          `json:"offset"`
 	Txn     string          `json:"txn"`
 	TxnB64  []byte          `json:"txn_base64"`
 	Payload *string         `json:"payload"`
@@ -120,7 +121,11 @@ func (l *lines) next() (Row, error) {
 		p.Status = statusIn(w.Error)
 		return Row{}, p
 	}
-	return l.row(&w)
+	row, err := l.row(&w)
+	if err == nil && w.Offset != nil && l.a.txnOf != nil {
+		row.Txn, err = l.a.txnOf(text)
+	}
+	return row, err
 }
 
 // statusIn is the status that a problem says of itself: the answer's own was 200 by then.

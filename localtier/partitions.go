@@ -69,7 +69,7 @@ func (s *shardLog) classify(ctx context.Context, q *request) error {
 	case prefix.has(q.stream):
 		q.partition = &partitionAppend{salvaged: isSalvage(q.Producer)}
 	case explicit:
-		return fmt.Errorf("%w: stream %q is not a partition of a topic, so it cannot store key, headers or payload_null; remove them, or append to a partition", ErrInvalid, q.stream)
+		return fmt.Errorf("%w: %w", ErrInvalid, topic.NoAttributes(q.stream))
 	}
 	return nil
 }
@@ -168,6 +168,10 @@ func (l partitionLog) End(ctx context.Context, stream string) (topic.End, error)
 		return topic.End{}, err
 	}
 	return s.partitionEnd(ctx, stream, true)
+}
+
+func (l partitionLog) AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (segment.Seq, error) {
+	return l.w.awaitVisible(ctx, shard, seq)
 }
 
 func (l partitionLog) SaveEnd(ctx context.Context, stream string) error {

@@ -118,7 +118,7 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 			return err
 		}
 	}
-	err = a.readDirect(t, r, directRead{
+	err = a.readDirect(ctx, t, r, directRead{
 		doing: "cat " + stream, top: node.Newest(tops), origins: ofStream(stream),
 		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) { return session.Read(ctx, stream, want) },
 		rest: func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {

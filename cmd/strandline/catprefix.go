@@ -63,7 +63,7 @@ func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err er
 		return a.copyRows(c, r, rows)
 	}
 	q := broker.PrefixRead{Prefix: prefix, Since: r.since, Until: r.until, Limit: r.limit}
-	if _, _, err = a.printRows("cat --prefix "+strconv.Quote(prefix), r, session.ReadPrefix(ctx, q)); errors.Is(err, broker.ErrUnpublished) {
+	if _, _, err = a.printRows("cat --prefix "+strconv.Quote(prefix), r, r.exposed(ctx, t, session.ReadPrefix(ctx, q))); errors.Is(err, broker.ErrUnpublished) {
 		a.warnIncomplete(errors.New("a writer may have rows that are not uploaded yet; to include them, name it with --server"))
 		return nil
 	}

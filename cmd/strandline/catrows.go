@@ -20,6 +20,8 @@ import (
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/internal/rowformat"
+	"github.com/strandline/strandline/internal/statetable"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -175,7 +177,7 @@ type directRead struct {
 
 // readDirect prints the published rows straight from the bucket, which is fastest, and then asks
 // the owner for the rest. The owner serves all of a follow, and of a read relative to the end.
-func (a *app) readDirect(t *tier, r *readFlags, d directRead) error {
+func (a *app) readDirect(ctx context.Context, t *tier, r *readFlags, d directRead) error {
 	c, err := a.ownerFirstClient(t, d.top, target{backend: &r.backend, at: &r.clientFlags}, d.origins)
 	if err != nil {
 		return err
@@ -184,7 +186,7 @@ func (a *app) readDirect(t *tier, r *readFlags, d directRead) error {
 		return a.copyRows(c, r, d.rest)
 	}
 	origin, rows := d.bucket()
-	last, n, err := a.printRows(d.doing, r, rows)
+	last, n, err := a.printRows(d.doing, r, r.exposed(ctx, t, rows))
 	// The owner may have a stream that the bucket lacks, or that was deleted and appended to again.
 	absent := n == 0 && (errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted))
 	if r.backend.cold() || origin.Complete() || err != nil && !absent || n > 0 && n == r.limit {
@@ -196,6 +198,21 @@ func (a *app) readDirect(t *tier, r *readFlags, d directRead) error {
 		}
 		return d.rest(c, o)
 	})
+}
+
+// exposed adds the offsets, keys and headers of partitions to rows from the bucket, if they are printed.
+func (r *readFlags) exposed(ctx context.Context, t *tier, rows iter.Seq2[broker.Row, error]) iter.Seq2[broker.Row, error] {
+	if r.format != rowformat.Envelope {
+		return rows
+	}
+	exposer := topic.Exposer{State: statetable.Of(t.Catalog)}
+	return func(yield func(broker.Row, error) bool) {
+		for row, err := range rows {
+			if exposer.Expose(ctx, row.Stream, &row.Row); !yield(row, err) {
+				return
+			}
+		}
+	}
 }
 
 func (a *app) copyRows(c *client.Client, r *readFlags, rows rowSource) error {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/linehook"
 	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/internal/settings"
 )
@@ -44,7 +46,7 @@ func run(ctx context.Context, args []string, s streams) int {
 	root.SetIn(s.in)
 	root.SetOut(s.out)
 	root.SetErr(s.err)
-	err := a.explainDefaultServer(interrupted(ctx, root.ExecuteContext(ctx)))
+	err := a.explainDefaultServer(interrupted(ctx, root.ExecuteContext(linehook.With(ctx, httpapi.ExplicitTxn))))
 	if err == nil {
 		return exitOK
 	}

@@ -68,7 +68,7 @@ func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFla
 			return usage("position %s is from another epoch than the shard's (%d): set --epoch", p, chain.Epoch)
 		}
 	}
-	return a.readDirect(t, r, directRead{
+	return a.readDirect(ctx, t, r, directRead{
 		doing: fmt.Sprintf("scan shard %d", chain.Shard), top: *catalog.EpochIn(tops, chain.Epoch), origins: ofChain(chain),
 		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) {
 			return session.ReadShard(ctx, broker.ShardRef{Shard: chain.Shard}, want)

@@ -53,6 +53,9 @@ func (s *Session) Append(ctx context.Context, a Append) (localtier.Result, error
 	if err == nil {
 		err = s.CheckWriter(ctx, a.Stream)
 	}
+	if err == nil {
+		err = s.checkAttributes(ctx, &a)
+	}
 	if err != nil {
 		return localtier.Result{}, err
 	}

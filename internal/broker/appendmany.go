@@ -42,6 +42,9 @@ func (s *Session) AppendMany(ctx context.Context, appends []Append) ([]AppendRes
 	var allowed []Append
 	for i, a := range appends {
 		if results[i].Err = s.checkStream(r, access.Append, a.Stream); results[i].Err == nil {
+			results[i].Err = s.checkAttributes(ctx, &a)
+		}
+		if results[i].Err == nil {
 			a.namespace = own
 			allowed = append(allowed, a)
 		}

@@ -130,6 +130,7 @@ type partitionTarget struct {
 	stream          string
 	maxMessageBytes int
 	log             topic.Log
+	topicID         string
 }
 
 // admitProduce is openPartition for a batch. Call release once the batch is enqueued: a topic's
@@ -144,7 +145,7 @@ func (s *Session) admitProduce(ctx context.Context, p Partition) (_ partitionTar
 			return partitionTarget{}, nil, err
 		}
 		if gate := open.gate; !gate.closed {
-			return partitionTarget{open.stream, rec.maxMessageBytes(), open.log.epoch.topicLog()}, func() { gate.entered.Release(1) }, nil
+			return partitionTarget{open.stream, rec.maxMessageBytes(), open.log.epoch.topicLog(), rec.ID}, func() { gate.entered.Release(1) }, nil
 		}
 		open.gate.entered.Release(1)
 	}
@@ -209,4 +210,4 @@ func (p *partition) noteFirst(b bookmark) {
 }
 
 // topicLog returns the writer's side of partitions.
-func (e *epoch) topicLog() topic.Log { return e.writer.(interface{ Topics() topic.Log }).Topics() }
+func (e *epoch) topicLog() topic.Log { return e.writer.Topics() }

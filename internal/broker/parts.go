@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -31,6 +32,7 @@ type Writer interface {
 	PauseStreams(ctx context.Context, name string, prefix bool) (shards []segment.Shard, resume func(), err error)
 	Ready() error
 	Term(shard segment.Shard) segment.Term
+	Topics() topic.Log
 
 	Read(ctx context.Context, stream string, from, to segment.Seq) iter.Seq2[segment.Row, error]
 	ShardLog

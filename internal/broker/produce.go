@@ -2,9 +2,14 @@ package broker
 
 import (
 	"context"
-	"errors"
+	"fmt"
 
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/namespace"
 	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/localtier"
 )
 
 // Produce is a batch for one partition.
@@ -24,5 +29,25 @@ type Produce struct {
 // topic.ErrSequence, topic.ErrProducerEpoch, localtier.ErrTooLarge, localtier.ErrInvalid,
 // localtier.ErrBackpressure, those of Moved and LogStopped, and those of the catalog and the bucket.
 func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error) {
-	return nil, errors.ErrUnsupported
+	r, err := s.Rights(access.Append)
+	if err != nil {
+		return nil, err
+	}
+	target, release, err := s.admitProduce(ctx, Partition{p.Topic, p.Partition})
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	if p.WireBytes > target.maxMessageBytes {
+		return nil, fmt.Errorf("%w: the batch has %d bytes, but max.message.bytes of topic %q is %d; send smaller batches, or raise that config",
+			localtier.ErrTooLarge, p.WireBytes, p.Topic, target.maxMessageBytes)
+	}
+	if p.Producer != nil {
+		p.Producer = new(*p.Producer)
+		p.Producer.ID ^= topicSalt(target.topicID)
+	}
+	return target.log.Enqueue(ctx, target.stream, namespace.ForPrefixes(r.Streams), p.Batch)
 }
+
+// topicSalt makes every producer new to a topic that was deleted and created again.
+func topicSalt(topicID string) int64 { return int64(xxhash.Sum64String(topicID) >> 1) }

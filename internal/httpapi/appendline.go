@@ -2,11 +2,14 @@ package httpapi
 
 import (
 	"encoding/base64"
+	"encoding/json"
 	"strconv"
 	"time"
 	"unicode/utf8"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/rowformat"
+	"github.com/strandline/strandline/internal/topic"
 )
 
 // appendLine appends what json.Encoder makes of LineOf: measured, a row of 200
@@ -21,8 +24,12 @@ func appendLine(b []byte, row *coldload.ShardRow, token string) []byte {
 	b = append(b, `,"ts":"`...)
 	b = time.Unix(0, row.Row.Time).UTC().AppendFormat(b, time.RFC3339Nano)
 	b = append(b, '"')
-	if len(row.Txn) > 0 {
-		b = appendBytes(b, "txn", row.Txn)
+	txn := row.Txn
+	if topic.IsExplicit(txn) {
+		b, txn = appendAttributes(b, row)
+	}
+	if len(txn) > 0 {
+		b = appendBytes(b, "txn", txn)
 	}
 	b = appendBytes(b, "payload", row.Payload)
 	if token != "" {
@@ -31,6 +38,16 @@ func appendLine(b []byte, row *coldload.ShardRow, token string) []byte {
 		b = append(b, '"')
 	}
 	return append(b, '}', '\n')
+}
+
+// appendAttributes appends the members that a row of a partition has, and returns its native transaction ID.
+func appendAttributes(b []byte, row *coldload.ShardRow) (_, txn []byte) {
+	a, txn := rowformat.AttributesOf(row.Row)
+	if a.Offset == nil {
+		return b, txn
+	}
+	object, _ := json.Marshal(a) // no field can fail to encode
+	return append(append(b, ','), object[1:len(object)-1]...), txn
 }
 
 // appendBytes appends a member: text as it is, what is no text under the name with _base64.

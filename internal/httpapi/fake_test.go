@@ -20,6 +20,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -44,6 +45,8 @@ func (w *writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 	}
 	return w.append(ctx, stream, rows, o.Ack)
 }
+
+func (*writer) Topics() topic.Log { return nil }
 
 // ReadShard takes the next step of the script, as Read does; all rows are of stream s.
 func (w *writer) ReadShard(ctx context.Context, _ segment.Shard, from, to segment.Seq) iter.Seq2[localtier.ShardRow, error] {

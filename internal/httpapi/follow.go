@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"net/http"
 
@@ -21,6 +22,7 @@ func (s *server) follow(w http.ResponseWriter, r *http.Request, run func(broker.
 		return
 	}
 	out := &outlet{rowWriter: newRowWriter(w, r), events: events}
+	out.expose = func(stream string, row *segment.Row) { s.Broker.Expose(context.Background(), stream, row) }
 	if !take(s.places.follows, func() { err = run(out) }) {
 		busy(w)
 		return

@@ -1027,6 +1027,21 @@ components:
           type: [string, number]
         txn: {type: string}
         txn_base64: {type: string}
+        key: {type: string, description: Only in a partition of a topic. An absent key is null.}
+        key_base64: {type: string}
+        headers: {$ref: "#/components/schemas/RecordHeaders"}
+        payload_null: {type: boolean, description: The Kafka value is null and the payload is empty.}
+    RecordHeaders:
+      description: A Kafka record's headers, in order. An absent value is null.
+      type: array
+      items:
+        type: object
+        additionalProperties: false
+        properties:
+          key: {type: string}
+          key_base64: {type: string}
+          value: {type: string}
+          value_base64: {type: string}
     Line:
       description: a row
       type: object
@@ -1037,6 +1052,11 @@ components:
         epoch: {type: integer}
         seq: {$ref: "#/components/schemas/Seq"}
         ts: {type: string, format: date-time}
+        offset: {type: integer, description: Only in a partition of a topic.}
+        key: {type: string, description: Only in a partition of a topic. An absent key is null.}
+        key_base64: {type: string}
+        headers: {$ref: "#/components/schemas/RecordHeaders"}
+        payload_null: {type: boolean, description: The Kafka value is null and the payload is empty.}
         txn: {type: string}
         txn_base64: {type: string}
         payload: {type: string}

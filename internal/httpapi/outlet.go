@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/segment"
 )
 
 // outletBytes are gathered before they are written.
@@ -63,15 +65,27 @@ func errorLine(p problem) []byte {
 // outlet is where a follower's rows go: NDJSON, or server-sent events.
 type outlet struct {
 	rowWriter
+	expose func(stream string, row *segment.Row)
 	events bool
 	begun  bool
 }
 
 // Format implements broker.Sink. Server-sent events carry the same lines as NDJSON.
-func (*outlet) Format() broker.Format {
+func (o *outlet) Format() broker.Format {
+	expose := o.expose // other followers may use the format after this one has ended
 	return broker.Format{Name: "ndjson", Append: func(buf []byte, row *broker.Row) []byte {
-		return appendLine(buf, &row.ShardRow, row.Token().String())
+		return appendFollowed(buf, row, row.Token().String(), expose)
 	}}
+}
+
+// appendFollowed leaves the row unchanged, because it may be shared.
+func appendFollowed(buf []byte, row *broker.Row, token string, expose func(string, *segment.Row)) []byte {
+	if !topic.Marked(row.Txn) {
+		return appendLine(buf, &row.ShardRow, token)
+	}
+	exposed := row.ShardRow
+	expose(exposed.Stream, &exposed.Row)
+	return appendLine(buf, &exposed, token)
 }
 
 // Start implements broker.Sink.
@@ -110,7 +124,7 @@ func (o *outlet) Row(row *broker.Row) error {
 	if o.events {
 		o.beginEvent(token)
 	}
-	o.buf = appendLine(o.buf, &row.ShardRow, token)
+	o.buf = appendFollowed(o.buf, row, token, o.expose)
 	if o.events {
 		o.buf = append(o.buf, '\n')
 	}

@@ -11,20 +11,22 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
 
 // Line is a row as NDJSON.
 type Line struct {
-	Stream  string        `json:"stream"`
-	Epoch   segment.Epoch `json:"epoch"`
-	Seq     segment.Seq   `json:"seq"`
-	Time    time.Time     `json:"ts"`
-	Txn     string        `json:"txn,omitempty"`
-	TxnB64  []byte        `json:"txn_base64,omitempty"` // when it is not UTF-8
-	Payload *string       `json:"payload,omitempty"`
-	Base64  []byte        `json:"payload_base64,omitempty"` // when the payload is not UTF-8
-	Token   string        `json:"token,omitempty"`          // of pulled, followed and mirrored rows
+	Stream string        `json:"stream"`
+	Epoch  segment.Epoch `json:"epoch"`
+	Seq    segment.Seq   `json:"seq"`
+	Time   time.Time     `json:"ts"`
+	rowformat.Attributes
+	Txn     string  `json:"txn,omitempty"`
+	TxnB64  []byte  `json:"txn_base64,omitempty"` // when it is not UTF-8
+	Payload *string `json:"payload,omitempty"`
+	Base64  []byte  `json:"payload_base64,omitempty"` // when the payload is not UTF-8
+	Token   string  `json:"token,omitempty"`          // of pulled, followed and mirrored rows
 }
 
 // LineOf turns a row into its line.
@@ -33,10 +35,11 @@ func LineOf(stream string, row *coldload.Row) Line {
 		Stream: stream, Epoch: row.Epoch, Seq: row.Seq,
 		Time: time.Unix(0, row.Row.Time).UTC(),
 	}
-	if utf8.Valid(row.Txn) {
-		l.Txn = string(row.Txn)
+	var txn []byte
+	if l.Attributes, txn = rowformat.AttributesOf(row.Row); utf8.Valid(txn) {
+		l.Txn = string(txn)
 	} else {
-		l.TxnB64 = row.Txn
+		l.TxnB64 = txn
 	}
 	if utf8.Valid(row.Payload) {
 		p := string(row.Payload)
@@ -99,6 +102,7 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request, rows iter.Seq2[b
 		if mirrored := row.ShardRow.Term != 0; mirrored || tokens && row.Term != 0 {
 			token = row.Token().String()
 		}
+		s.Broker.Expose(r.Context(), row.Stream, &row.Row)
 		out.buf = appendLine(out.buf, &row.ShardRow, token)
 		if out.full() != nil {
 			return // the client is gone

@@ -175,7 +175,16 @@ func decodeLine(text []byte) (row broker.Row, _ error) {
 	if tok, err := segment.ParseToken(l.Token); err == nil {
 		row.Term = tok.Term
 	}
+	if l.Offset != nil {
+		return row, l.Apply(&row.Row)
+	}
 	return row, nil
+}
+
+// ExplicitTxn is a linehook.Txn with which LineOf restores a row's attributes.
+func ExplicitTxn(line []byte) ([]byte, error) {
+	row, err := decodeLine(line)
+	return row.Txn, err
 }
 
 // Unpublished implements broker.Remote.

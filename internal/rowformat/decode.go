@@ -193,7 +193,7 @@ func (s shape) exported() bool { return s.payload && s.stream && s.epoch && s.se
 func shapeOf(object []byte) (s shape) {
 	for name, value, rest := nextMember(object); value != nil; name, value, rest = nextMember(rest) {
 		is := func(field string) bool { return bytes.EqualFold(name, []byte(field)) }
-		s.payload = s.payload || is("payload") || is("payload_base64")
+		s.payload = s.payload || is("payload") || is("payload_base64") || is("payload_null")
 		s.stream = s.stream || is("stream")
 		s.epoch = s.epoch || is("epoch")
 		s.seq = s.seq || is("seq")

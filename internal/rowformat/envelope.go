@@ -19,6 +19,7 @@ type jsonRow struct {
 	Time    json.RawMessage `json:"ts"`
 	Txn     string          `json:"txn"`
 	TxnB64  []byte          `json:"txn_base64"`
+	Attributes
 
 	// An exported row also has its old position, which is not stored.
 	Stream string          `json:"stream"`
@@ -35,7 +36,7 @@ func describeJSONError(line []byte, err error) error {
 	case startsDocument(line):
 		return needsJSON{errors.New("each envelope must be a JSON object on one line (jq -c '.[]' converts an array of envelopes)")}
 	case unknown:
-		return needsJSON{fmt.Errorf("unknown field %.80s: an envelope stores only payload or payload_base64, ts, and txn or txn_base64", field)}
+		return needsJSON{fmt.Errorf("unknown field %.80s: an envelope stores only payload or payload_base64, ts, txn or txn_base64, and for a topic key and headers", field)}
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("the JSON is incomplete; write each envelope on one line")
 	case !errors.As(err, &wrong):
@@ -43,7 +44,14 @@ func describeJSONError(line []byte, err error) error {
 	case wrong.Field == "":
 		return errors.New("a row must be a JSON object")
 	}
-	return fmt.Errorf("%q must be a string", wrong.Field)
+	switch field := strings.TrimPrefix(wrong.Field, "Attributes."); field {
+	case "offset":
+		return errors.New(`"offset" must be an integer`)
+	case "payload_null":
+		return errors.New(`"payload_null" must be true or false`)
+	default:
+		return fmt.Errorf("%q must be a string", field)
+	}
 }
 
 // decodeLine reads one NDJSON row, however it is written. What JSON would change silently is refused: a
@@ -66,8 +74,19 @@ func (d *Decoder) decodeLine(line []byte, row *segment.Row) error {
 	if err := in.bytes(row); err != nil {
 		return err
 	}
-	if in.Payload != nil && replaced(line, *in.Payload+in.Txn+in.Stream) || in.Payload == nil && replaced(line, in.Txn+in.Stream) {
+	if texts := in.Txn + in.Stream + in.text(); in.Payload != nil && replaced(line, *in.Payload+texts) || in.Payload == nil && replaced(line, texts) {
 		return errors.New("incomplete surrogate pair; use payload_base64")
+	}
+	if in.Offset != nil && in.Stream == "" {
+		return needsJSON{errors.New(`"offset" cannot be set: the writer assigns offsets`)}
+	}
+	if in.Offset = nil; in.Given() {
+		if len(row.Txn) == 0 {
+			row.Txn = d.Txn
+		}
+		if err := in.Apply(row); err != nil {
+			return err
+		}
 	}
 	if in.Time == nil || string(in.Time) == "null" {
 		return nil
@@ -88,6 +107,8 @@ func (in *jsonRow) bytes(row *segment.Row) error {
 		row.Payload = []byte(*in.Payload)
 	case in.Base64 != nil:
 		row.Payload = in.Base64
+	case in.PayloadNull:
+		row.Payload = []byte{}
 	default:
 		return errors.New("no payload")
 	}

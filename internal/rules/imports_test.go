@@ -87,6 +87,9 @@ func TestImportTable(t *testing.T) {
 			if target == "internal/topic" && (dir == "localtier" || dir == "auditor") {
 				continue
 			}
+			if target == "internal/linehook" && dir == "client" {
+				continue
+			}
 			if target == "internal/namespace" && dir == "segment" {
 				continue
 			}

@@ -2,7 +2,8 @@ package topic
 
 import (
 	"context"
-	"sync"
+	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -37,13 +38,18 @@ func FromExplicit(row segment.Row) (Record, bool) {
 	return Native(row), false
 }
 
+// NoAttributes is the reason for refusing explicit rows in a stream that is not a partition.
+func NoAttributes(stream string) error {
+	return fmt.Errorf("stream %q is not a partition of a topic, so it cannot store the fields key, headers and payload_null: "+
+		"remove them, or use the json format to store whole lines", stream)
+}
+
 // Exposer prepares stored rows for output. It is safe for concurrent use.
 type Exposer struct {
 	State catalog.StateStore
 
-	mu      sync.Mutex
-	prefix  Prefix
-	checked time.Time
+	prefix  atomic.Pointer[Prefix]
+	checked atomic.Pointer[time.Time] // when Expose last found no prefix
 }
 
 const (
@@ -55,25 +61,26 @@ const (
 // Expose makes the attributes of a partition's row explicit. It queries the catalog only for a row
 // that seems to have some. If that fails, the row keeps its stored bytes.
 func (e *Exposer) Expose(ctx context.Context, stream string, row *segment.Row) {
-	if Marked(row.Txn) && e.load(ctx).Has(stream) {
+	if Marked(row.Txn) && e.recent(ctx).Has(stream) {
 		if r, numbered := FromRow(*row); numbered {
 			row.Txn = r.Explicit()
 		}
 	}
 }
 
-func (e *Exposer) load(ctx context.Context) Prefix {
-	e.mu.Lock()
-	prefix, checked := e.prefix, e.checked
-	e.mu.Unlock()
-	if prefix != "" || time.Since(checked) < recheckAfter {
-		return prefix
+func (e *Exposer) recent(ctx context.Context) Prefix {
+	if p := e.prefix.Load(); p != nil {
+		return *p
+	}
+	if at := e.checked.Load(); at != nil && time.Since(*at) < recheckAfter {
+		return ""
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
 	defer cancel()
-	prefix, _ = LoadPrefix(ctx, e.State)
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.prefix, e.checked = max(e.prefix, prefix), time.Now()
-	return e.prefix
+	p, _ := LoadPrefix(ctx, e.State)
+	if p != "" {
+		e.prefix.Store(new(p))
+	}
+	e.checked.Store(new(time.Now()))
+	return p
 }

@@ -1,0 +1,95 @@
+package topic
+
+import (
+	"bytes"
+	"encoding/hex"
+	"errors"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/strandline/strandline/segment"
+)
+
+// These bytes are stored, so they must never change.
+var golden = []struct {
+	record Record
+	link   *Link
+	txn    string
+}{
+	{Record{Value: []byte("v")}, nil, "ff4b5201 00 0000000000000000"},
+	{Record{Offset: 258, Key: []byte{}}, nil, "ff4b5201 03 0201000000000000 00"},
+	{Record{Offset: 1, Value: []byte{}, Txn: []byte("\xffKR\x01")}, nil, "ff4b5201 00 0100000000000000 ff4b5201"},
+	{
+		Record{Offset: 7, Key: []byte("k"), Value: []byte("v"), Headers: []Header{{"a", []byte("b")}, {"a", nil}, {"", []byte{}}}, Txn: []byte("t")},
+		&Link{Sequence: 5, Records: 2, Previous: segment.Pos{Epoch: 3, Seq: 9}},
+		"ff4b5201 0d 0700000000000000 05000000 02000000 03000000 0900000000000000 016b 03 01610262 016100 0001 74",
+	},
+}
+
+func unhex(t testing.TB, text string) []byte {
+	b, err := hex.DecodeString(strings.ReplaceAll(text, " ", ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func TestGoldenAttributes(t *testing.T) {
+	t.Parallel()
+	for _, g := range golden {
+		txn := unhex(t, g.txn)
+		if got := Rows([]Record{g.record}, g.link)[0].Txn; !bytes.Equal(got, txn) {
+			t.Errorf("got %x, want %s", got, g.txn)
+		}
+		if got, ok := FromRow(segment.Row{Txn: txn, Payload: g.record.Value}); !ok || !reflect.DeepEqual(got, g.record) {
+			t.Errorf("%s: got %+v, %v", g.txn, got, ok)
+		}
+		if got, ok := LinkOf(txn); ok != (g.link != nil) || ok && got != *g.link {
+			t.Errorf("%s: got the link %+v, %v", g.txn, got, ok)
+		}
+	}
+}
+
+func FuzzAttributes(f *testing.F) {
+	for _, g := range golden {
+		txn := unhex(f, g.txn)
+		for n := range len(txn) + 1 {
+			f.Add(txn[:n], g.record.Value)
+		}
+	}
+	f.Add(unhex(f, "ff4b5201 04 0000000000000000 ffffffffffffffffff01"), []byte{})
+	f.Fuzz(func(t *testing.T, txn, payload []byte) {
+		row := segment.Row{Txn: txn, Payload: payload}
+		LinkOf(txn)
+		r, numbered := FromRow(row)
+		if !numbered && (!bytes.Equal(r.Txn, txn) || r.Value == nil || r.Key != nil || r.Offset != -1) {
+			t.Fatalf("a row without attributes became %+v", r)
+		}
+		// Whatever a Txn looks like, it survives as a native one.
+		for _, want := range []Record{r, Native(row)} {
+			want.Offset = max(want.Offset, 0)
+			stored, ok := FromRow(want.Row())
+			explicit, isExplicit := FromExplicit(segment.Row{Txn: want.Explicit(), Payload: want.Value})
+			if !ok || !isExplicit || stored.Offset != want.Offset || !stored.SameContent(&want) || !explicit.SameContent(&want) {
+				t.Fatalf("%+v became %+v and %+v", want, stored, explicit)
+			}
+		}
+	})
+}
+
+func TestPartitionNames(t *testing.T) {
+	t.Parallel()
+	longest := DefaultPrefix.Stream(strings.Repeat("x", MaxName), MaxPartitions-1)
+	if name, n, ok := DefaultPrefix.Parse(longest); !ok || len(name) != MaxName || n != MaxPartitions-1 || segment.CheckStream(longest) != nil {
+		t.Errorf("%q is topic %q, partition %d, %v", longest, name, n, ok)
+	}
+	for _, stream := range []string{"a/0", "topics/a", "topics/a/", "topics//0", "topics/a/01", "topics/a/-1", "topics/a/b/0", "topics/a b/0", "topics/../0", "topics/a/100000"} {
+		if DefaultPrefix.Has(stream) || Prefix("").Has(stream) {
+			t.Errorf("%q is taken for a partition", stream)
+		}
+	}
+	if err := Prefix(strings.Repeat("p", 60) + "/").CheckName(strings.Repeat("x", MaxName)); !errors.Is(err, ErrName) {
+		t.Errorf("a name that does not fit after its prefix: %v", err)
+	}
+}
