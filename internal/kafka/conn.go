@@ -123,16 +123,22 @@ func (c *conn) guard(run func()) {
 
 // closeAfterResponses stops reading. Requests that were already read still get their responses.
 func (c *conn) closeAfterResponses(cause error) {
+	c.note(cause)
+	c.stopReading(net.ErrClosed)
+}
+
+// note counts the first reason for closing.
+func (c *conn) note(cause error) {
 	if e, ok := errors.AsType[*closeError](cause); ok && c.reading.Err() == nil {
 		c.noted.Do(func() { c.server.noteClose(c.socket, e.reason, e) })
 	}
-	c.stopReading(net.ErrClosed)
 }
 
 // closeNow drops the pending responses. It does not block.
 func (c *conn) closeNow(cause error) {
-	c.closeAfterResponses(cause)
-	c.abort()
+	c.note(cause)
+	c.abort() // first, so that a handler that is woken next cannot respond
+	c.stopReading(net.ErrClosed)
 }
 
 func (c *conn) linger() {
@@ -153,6 +159,9 @@ func (c *conn) setReadDeadline(t time.Time) {
 
 // write sends one response, which starts with its size.
 func (c *conn) write(frame []byte) {
+	if c.open.Err() != nil {
+		return
+	}
 	_ = c.socket.SetWriteDeadline(transferDeadline(len(frame)))
 	_, err := c.stream.Write(frame)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
