@@ -113,6 +113,12 @@ func (c *Client) Cursors(ctx context.Context, stream string) ([]Cursor, error) {
 	}
 }
 
+// Groups decodes a page of GET /v1/groups into out: the offsets and lag of Kafka consumer groups, in
+// one partition's stream or, if stream is empty, in all. after is the previous page's next field.
+func (c *Client) Groups(ctx context.Context, stream, after string, out any) error {
+	return c.get(ctx, "list groups", "/v1/groups", url.Values{"stream": {stream}, "after": {after}}, out)
+}
+
 // ConsumeOptions of Consume.
 type ConsumeOptions struct {
 	// Name of the cursor, which is created if necessary.

@@ -85,8 +85,9 @@ func (a *app) cursorsCommand() *cobra.Command {
 
 func (a *app) cursorsLs() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "ls [STREAM]", Short: "List cursors with their lag in rows",
-		Long: "A ~ marks an estimate. Rows that are not uploaded yet count for the streams of one writer: the data directory's, or the one in --server.",
+		Use: "ls [STREAM]", Short: "List cursors and Kafka consumer groups with their lag in rows",
+		Long: "A ~ marks an estimate. Rows that are not uploaded yet count for the streams of one writer: the data directory's, or the one in --server. " +
+			"With --json, a group's offset in a partition is an entry with \"group\": true.",
 		Args: cobra.MaximumNArgs(1),
 	}
 	tg := newTarget(cmd.Flags())
@@ -100,7 +101,11 @@ func (a *app) cursorsLs() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.printCursors(cursors)
+			offsets, err := listGroupOffsets(cmd.Context(), c, stream)
+			if err != nil {
+				return err
+			}
+			return a.printCursorsAndGroups(cursors, offsets)
 		})
 	}
 	return cmd

@@ -147,7 +147,7 @@ func (o *ownerFirst) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // selectsManyStreams reports whether a writer filters a request by the token's limits instead of refusing it.
 func selectsManyStreams(u *url.URL) bool {
-	return u.Path == "/v1/rows" || u.Path == "/v1/streams" || u.Path == "/v1/cursors" && u.Query().Get("stream") == ""
+	return u.Path == "/v1/rows" || u.Path == "/v1/streams" || (u.Path == "/v1/cursors" || u.Path == "/v1/groups") && u.Query().Get("stream") == ""
 }
 
 // send returns an error for a response that the bucket is a better substitute for.

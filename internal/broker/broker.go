@@ -85,6 +85,7 @@ type Broker struct {
 	sharedRefs  sharedRefs
 	reads       chan struct{} // see admitRead
 	deliveries  deliveries
+	coordinator coordinator
 	readiness   cachedCheck
 	exposer     topic.Exposer
 	topics      topics

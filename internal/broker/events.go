@@ -27,6 +27,8 @@ const (
 	eventTopicCreate    = "topic-create"
 	eventTopicChange    = "topic-change"
 	eventTopicDelete    = "topic-delete"
+	eventGroupDelete    = "group-delete"
+	eventGroupOffsets   = "group-offsets-delete"
 )
 
 // recordTime limits how long an event can delay a response.

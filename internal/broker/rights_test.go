@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"iter"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -79,6 +80,11 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"ReadPrefixOwned": {TakesPrefix, access.View, func(s *Session) error {
 			return readErr(s.ReadPrefixOwned(ctx, PrefixRead{}, segment.Chain{}, 1))
 		}},
+		"ListGroups": {TakesPrefix, access.View, func(s *Session) error { return errOf(s.ListGroups(ctx)) }},
+		"GroupLags": {TakesPrefix, access.View, func(s *Session) error {
+			_, _, err := s.GroupLags(ctx, GroupQuery{})
+			return err
+		}},
 		"Cursors": {TakesPrefix, access.View, func(s *Session) error {
 			_, _, err := s.Cursors(ctx, streamops.CursorQuery{})
 			return err
@@ -101,6 +107,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights",
 		"CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "ShardOrigin",
 	}
+	helpers = slices.AppendSeq(helpers, maps.Keys(groupOperations(ctx, ""))) // these have their own test
 	for method := range reflect.TypeFor[*Session]().Methods() {
 		_, withoutCaller := reflect.TypeFor[*epoch]().MethodByName(method.Name)
 		if _, declared := operations[method.Name]; !declared && !withoutCaller && !slices.Contains(helpers, method.Name) {

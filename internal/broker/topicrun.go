@@ -77,12 +77,13 @@ func (b *Broker) EnableTopics(ctx context.Context, o TopicOptions) error {
 	return nil
 }
 
-// RunTopics announces the shards that this writer leads, keeps its topics current and takes its part
-// in deletions, until ctx ends. It makes no query unless the deployment has topics. It returns nil.
+// RunTopics announces the shards that this writer leads, keeps its topics current, takes its part
+// in deletions and times its groups, until ctx ends. It makes no query unless the deployment has topics. It returns nil.
 func (b *Broker) RunTopics(ctx context.Context) error {
 	defer b.topics.readers.closeParked(func(*openRead) bool { return true })
 	var running sync.WaitGroup
 	defer running.Wait()
+	running.Go(func() { b.runGroups(ctx) })
 	announced := map[segment.Shard]localLog{}
 	running.Go(func() {
 		b.repeat(ctx, leaderPoll, "announce this Kafka broker", func(ctx context.Context) error { return b.announceLeaders(ctx, announced) })

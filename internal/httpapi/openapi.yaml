@@ -386,6 +386,32 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/CursorPage"}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/groups:
+    get:
+      operationId: listGroups
+      x-scope: view
+      x-kind: filtered
+      summary: List the offsets of Kafka consumer groups with their lag
+      parameters:
+        - name: stream
+          in: query
+          description: The stream of one partition. Defaults to all.
+          schema: {type: string}
+        - name: after
+          in: query
+          description: The next field of the previous page.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum number of entries.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      responses:
+        "200":
+          description: One entry for each group and topic.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/GroupPage"}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/streams/{stream}/cursors/{name}:
     parameters:
       - $ref: "#/components/parameters/stream"
@@ -1119,6 +1145,34 @@ components:
       additionalProperties: false
       properties:
         cursors: {type: array, items: {$ref: "#/components/schemas/Cursor"}}
+        next: {type: string}
+    GroupPage:
+      type: object
+      required: [groups]
+      additionalProperties: false
+      properties:
+        groups:
+          type: array
+          items:
+            type: object
+            required: [group, topic, members, partitions, updated]
+            additionalProperties: false
+            properties:
+              group: {type: string}
+              topic: {type: string}
+              members: {type: integer, description: The count after the group's last rebalance.}
+              partitions:
+                type: array
+                items:
+                  type: object
+                  required: [partition, stream, offset]
+                  additionalProperties: false
+                  properties:
+                    partition: {type: integer}
+                    stream: {type: string}
+                    offset: {type: integer, description: The committed offset.}
+                    lag: {type: integer, description: Records from the offset on. Missing if the partition's end cannot be read.}
+              updated: {type: string, format: date-time}
         next: {type: string}
     CursorAck:
       type: object

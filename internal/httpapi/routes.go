@@ -98,6 +98,7 @@ func (s *server) table() []route {
 		filtered(managed(unary("PUT", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "age", "dry_run"))),
 		filtered(managed(unary("DELETE", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "dry_run"))),
 		filtered(managed(unary("GET", "/v1/cursors", ScopeRead, replying(s, s.listCursors), "stream", "after", "limit", "estimate"))),
+		filtered(managed(unary("GET", "/v1/groups", ScopeRead, replying(s, s.listGroups), "stream", "after", "limit"))),
 		named(managed(rows("POST", cursorPattern+"/pull", s.pulling(s.pullCursor), "limit", "after", "wait"))),
 		named(managed(unary("POST", cursorPattern+"/ack", ScopeRead, replying(s, s.ackCursor)))),
 		named(managed(unary("PUT", cursorPattern, ScopeAdmin, replying(s, s.resetCursor), "to"))),

@@ -20,6 +20,7 @@ const (
 	Journal    = "journal/"
 	Kafka      = "kafka/"
 	Local      = "local/"
+	Members    = "members/"
 	Purge      = "purge/"
 	Rebuild    = "rebuild/"
 	Retention  = "retention/" // includes catalog.PrefixRulesKey
@@ -61,6 +62,7 @@ var Families = []Family{
 	{Journal, Recreated},
 	{Kafka, Journaled},
 	{Local, Transient},
+	{Members, Transient},
 	{Purge, Transient},
 	{Rebuild, Journaled},
 	{Retention, Journaled},

@@ -28,6 +28,8 @@ const EVENTS = {
   "cursor-create": ["", "A cursor was created on stream %."],
   "cursor-reset": ["", "A cursor of stream % was reset."],
   "cursor-delete": ["", "A cursor of stream % was deleted."],
+  "group-delete": ["", "Consumer group % was deleted."],
+  "group-offsets-delete": ["", "Offsets of consumer group % were deleted."],
   "consumer-create": ["", "A consumer was created on %."],
   "consumer-delete": ["", "A consumer of % was deleted."],
   "stranded": ["bad", "A failover may have left acknowledged rows of % on its old writer's disk."],

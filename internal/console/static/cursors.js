@@ -1,5 +1,5 @@
 import { Series } from "./chart.js";
-import { badge, card, code, filterField, h, link, pager, patch, table, tile, tiles } from "./dom.js";
+import { badge, card, code, filterField, h, link, note, pager, patch, table, tile, tiles } from "./dom.js";
 import { contains, count, number, position, sum, timestamp } from "./format.js";
 
 const PAGE = 500;
@@ -43,6 +43,19 @@ function shardConsumers(status) {
   return rows.length > 0 && card("Shard consumers", table(["Consumer", ">Shards", ">Slowest shard", ">Lag"], rows));
 }
 
+// Lists each group's topics by lag. A deployment without groups gets no card.
+function groupTable(found, params) {
+  const all = found.groups.map((g) => ({ ...g, lag: sum(g.partitions, (p) => p.lag ?? 0), slowest: g.partitions.reduce((a, b) => (b.lag > (a.lag ?? -1) ? b : a)) }));
+  const rows = all.toSorted((a, b) => b.lag - a.lag).map((g) => [
+    h("span", { class: "name" }, g.group), h("span", { class: "name" }, g.topic), number(g.members),
+    g.lag ? link(String(g.slowest.partition), "stream", { name: g.slowest.stream }) : "–",
+    (g.partitions.some((p) => p.lag === undefined) ? "≥ " : "") + count(g.lag, "record"), timestamp(g.updated).slice(0, 19),
+  ]);
+  return (rows.length > 0 || Boolean(params.groupsAfter)) && card("Kafka consumer groups",
+    table(["Group", "Topic", ">Members", ">Slowest partition", ">Lag", ">Last moved (UTC)"], rows, "No more groups."),
+    note("Reload the page to update these figures, which can take reads from the bucket."), pager("cursors", params, "groupsAfter", found.next));
+}
+
 export function cursors(page) {
   const { params } = page;
   const [lags, total, box] = [new LagHistory(), new Series(), h("div")];
@@ -65,5 +78,6 @@ export function cursors(page) {
   });
   return [h("h1", {}, "Cursors"), state,
     card(null, h("div", { class: "toolbar" }, filterField("Filter by cursor or stream", page, "cursors", draw)), box),
+    page.once(async () => groupTable(await page.api.json("v1/groups", { limit: PAGE, after: params.groupsAfter }), params), []),
     !page.limited && page.poll(async () => shardConsumers(await page.api.status()), [])];
 }

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
+)
+
+// groupOffset is a Kafka group's offset in a partition. It has the field names of a client.Cursor where they mean the same.
+type groupOffset struct {
+	broker.PartitionLag
+	Name    string    `json:"name"`
+	Group   bool      `json:"group"` // always set, to tell it from a cursor
+	Topic   string    `json:"topic"`
+	Members int       `json:"members"`
+	Updated time.Time `json:"updated"`
+}
+
+func listGroupOffsets(ctx context.Context, c *client.Client, stream string) (out []groupOffset, _ error) {
+	for after := ""; ; {
+		var page struct {
+			Groups []broker.GroupLag
+			Next   string
+		}
+		err := c.Groups(ctx, stream, after, &page)
+		if problem, ok := errors.AsType[*client.Problem](err); ok && problem.Status == http.StatusNotFound {
+			return nil, nil // an older server has no groups
+		}
+		for _, g := range page.Groups {
+			for _, p := range g.Partitions {
+				out = append(out, groupOffset{p, g.Group, true, g.Topic, g.Members, g.Updated})
+			}
+		}
+		if after = page.Next; err != nil || after == "" {
+			return out, err
+		}
+	}
+}
+
+func (a *app) printGroupOffsets(offsets []groupOffset) error {
+	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "OFFSET", "LAG", "UPDATED", "MEMBERS"}}
+	for _, o := range offsets {
+		lag := "unknown"
+		if o.Lag != nil {
+			lag = countText(*o.Lag)
+		}
+		rows = append(rows, []string{o.Name, o.Topic, fmt.Sprint(o.Partition), fmt.Sprint(o.Offset), lag, o.Updated.Format(time.RFC3339), strconv.Itoa(o.Members)})
+	}
+	return table(a.out, rows)
+}
+
+// printCursorsAndGroups prints a table for each kind that exists, or one JSON array of both.
+func (a *app) printCursorsAndGroups(cursors []client.Cursor, offsets []groupOffset) error {
+	switch {
+	case len(offsets) == 0:
+		return a.printCursors(cursors)
+	case a.json:
+		var entries []any
+		for _, c := range cursors {
+			entries = append(entries, c)
+		}
+		for _, o := range offsets {
+			entries = append(entries, o)
+		}
+		return a.printJSON(entries)
+	case len(cursors) > 0:
+		if err := a.printCursors(cursors); err != nil {
+			return err
+		}
+		fmt.Fprintln(a.out)
+	}
+	return a.printGroupOffsets(offsets)
+}

@@ -1,0 +1,99 @@
+package kafka
+
+import (
+	"bytes"
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/group"
+)
+
+func (c *call) findCoordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest) *kmsg.FindCoordinatorResponse {
+	resp := &kmsg.FindCoordinatorResponse{NodeID: broker.NoLeader, Port: -1}
+	if req.CoordinatorType != 0 {
+		// Every client treats this code as final. After most others, they retry until they time out.
+		resp.ErrorCode, resp.ErrorMessage = codeTransactionalIDAuthorizationFailed, new("Strandline does not support transactions; remove transactional.id")
+		return resp
+	}
+	at, err := c.session.FindCoordinator(ctx, req.CoordinatorKey)
+	if err != nil {
+		resp.ErrorCode, resp.ErrorMessage = groupCode(err), new(err.Error())
+		return resp
+	}
+	resp.NodeID, resp.Host, resp.Port = at.ID, at.Host, at.Port
+	return resp
+}
+
+func (c *call) joinGroup(ctx context.Context, req *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
+	j := group.Join{ProtocolType: req.ProtocolType, RequireID: req.Version >= 4, Member: group.Member{
+		Identity: identity(req.MemberID, req.InstanceID), ClientID: c.clientID, Host: c.clientHost,
+		SessionTimeout:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
+		RebalanceTimeout: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
+	}}
+	if req.Version == 0 || j.RebalanceTimeout <= 0 {
+		j.RebalanceTimeout = j.SessionTimeout
+	}
+	for _, p := range req.Protocols {
+		j.Protocols = append(j.Protocols, group.Protocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
+	}
+	joined, err := c.session.JoinGroup(ctx, req.Group, j)
+	resp := &kmsg.JoinGroupResponse{ErrorCode: groupCode(err), Generation: -1, MemberID: req.MemberID}
+	if joined.MemberID != "" {
+		resp.MemberID = joined.MemberID
+	}
+	if err != nil {
+		if req.Version < 7 { // the field is not nullable yet
+			resp.Protocol = new("")
+		}
+		return resp
+	}
+	resp.Generation, resp.ProtocolType, resp.Protocol, resp.LeaderID = joined.Generation, &joined.ProtocolType, &joined.Protocol, joined.Leader
+	for _, m := range joined.Members {
+		metadata, _ := m.Metadata(joined.Protocol)
+		resp.Members = append(resp.Members, kmsg.JoinGroupResponseMember{MemberID: m.MemberID, InstanceID: instanceOf(&m), ProtocolMetadata: metadata})
+	}
+	return resp
+}
+
+func (c *call) syncGroup(ctx context.Context, req *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
+	s := group.Sync{
+		Identity: identity(req.MemberID, req.InstanceID), Generation: req.Generation,
+		ProtocolType: nullAsEmpty(req.ProtocolType), Protocol: nullAsEmpty(req.Protocol), Assignments: map[string][]byte{},
+	}
+	for _, a := range req.GroupAssignment {
+		s.Assignments[a.MemberID] = bytes.Clone(a.MemberAssignment)
+	}
+	synced, err := c.session.SyncGroup(ctx, req.Group, s)
+	if err != nil {
+		return &kmsg.SyncGroupResponse{ErrorCode: groupCode(err)}
+	}
+	return &kmsg.SyncGroupResponse{ProtocolType: &synced.ProtocolType, Protocol: &synced.Protocol, MemberAssignment: synced.Assignment}
+}
+
+func (c *call) heartbeat(ctx context.Context, req *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse {
+	err := c.session.Heartbeat(ctx, req.Group, identity(req.MemberID, req.InstanceID), req.Generation)
+	return &kmsg.HeartbeatResponse{ErrorCode: groupCode(err)}
+}
+
+func (c *call) leaveGroup(ctx context.Context, req *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
+	if req.Version < 3 {
+		req.Members = []kmsg.LeaveGroupRequestMember{{MemberID: req.MemberID}}
+	}
+	var members []group.Identity
+	for _, m := range req.Members {
+		members = append(members, identity(m.MemberID, m.InstanceID))
+	}
+	results, err := c.session.LeaveGroup(ctx, req.Group, members)
+	if err == nil && req.Version < 3 {
+		err = results[0]
+	}
+	resp := &kmsg.LeaveGroupResponse{ErrorCode: groupCode(err)}
+	for i := 0; err == nil && i < len(results); i++ {
+		m := &req.Members[i]
+		resp.Members = append(resp.Members, kmsg.LeaveGroupResponseMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ErrorCode: groupCode(results[i])})
+	}
+	return resp
+}
