@@ -172,6 +172,7 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 		return err
 	}
 	db.run("writer", epochs.Run)
+	db.run("topics", db.broker.RunTopics)
 	db.run("auditor", aud.Run)
 	db.run("stall reporter", health.StallReporter{State: catalog.StateOf(n.Catalog), Logger: n.Logger, Shards: db.shards, Auditor: aud}.Run)
 	return nil

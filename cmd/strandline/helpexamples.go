@@ -61,6 +61,12 @@ func examples() map[string][]string {
 			"strandline rm orders --purge",
 			"strandline rm --prefix test/",
 		},
+		"topics":          {"strandline topics create orders --partitions 8", "strandline topics list"},
+		"topics create":   {"strandline topics create orders", "strandline topics create clicks --partitions 16 --age 7d"},
+		"topics list":     {"strandline topics list"},
+		"topics describe": {"strandline topics describe orders"},
+		"topics delete":   {"strandline topics delete orders"},
+
 		"retention": {"strandline retention set logs/ --age 7d", "strandline retention ls"},
 		"retention set": {
 			"strandline retention set logs/ --age 7d --dry-run",

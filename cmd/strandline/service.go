@@ -93,7 +93,7 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 	err = serveHTTP(ctx, &httpService{
 		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
 		handler: s.handler(),
-		parts:   append(parts, s.watchLeft, s.broker.WatchOwners, stalls.Run, epochs.Run),
+		parts:   append(parts, s.watchLeft, s.broker.WatchOwners, s.broker.RunTopics, stalls.Run, epochs.Run),
 		leave:   func(ctx context.Context) { s.now.Load().writer.Leave(ctx) },
 		flush:   func(ctx context.Context) error { return s.now.Load().writer.Flush(ctx) },
 		finish:  func(ctx context.Context) error { return s.now.Load().writer.Close(ctx) },

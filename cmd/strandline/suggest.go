@@ -19,7 +19,7 @@ func unknownCommand(cmd *cobra.Command, word string) error {
 // It never returns a command that deletes data.
 func suggestions(cmd *cobra.Command, word string) []string {
 	synonyms := map[string]string{
-		"ls": "streams", "list": "streams", "topics": "streams",
+		"ls": "streams", "list": "streams", "topic": "topics",
 		"follow": "cat --follow",
 		"read":   "cat", "get": "cat", "head": "cat --limit",
 		"write": "append", "put": "append", "produce": "append",
@@ -33,6 +33,6 @@ func suggestions(cmd *cobra.Command, word string) []string {
 	}
 	cmd.SuggestionsMinimumDistance = 2 // cobra applies its default only to its own error message
 	return slices.DeleteFunc(cmd.SuggestionsFor(word), func(name string) bool {
-		return name == "rm" || name == "trim" || name == "accept-loss" || cmd.Name() == "retention" && name == "set"
+		return name == "rm" || name == "delete" || name == "trim" || name == "accept-loss" || cmd.Name() == "retention" && name == "set"
 	})
 }

@@ -86,6 +86,11 @@ func (b *Broker) RunTopics(ctx context.Context) error {
 	running.Go(func() { b.runGroups(ctx) })
 	announced := map[segment.Shard]localLog{}
 	running.Go(func() {
+		for b.topics.listener.Load() == nil {
+			if sleep(ctx, topicsPoll) != nil {
+				return
+			}
+		}
 		b.repeat(ctx, leaderPoll, "announce this Kafka broker", func(ctx context.Context) error { return b.announceLeaders(ctx, announced) })
 	})
 	w := &topicWatch{Broker: b, logs: map[segment.Shard]localLog{}}
@@ -120,9 +125,6 @@ func (b *Broker) newLogs(seen map[segment.Shard]localLog) (logs []localLog) {
 
 func (b *Broker) announceLeaders(ctx context.Context, announced map[segment.Shard]localLog) error {
 	address := b.topics.options().Advertise
-	if address == "" {
-		return nil
-	}
 	for _, log := range b.newLogs(announced) {
 		if err := b.announceLeader(ctx, log, address); err != nil {
 			return err

@@ -306,6 +306,76 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/PrefixDeleted"}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/topics:
+    get:
+      operationId: listTopics
+      x-scope: view
+      x-kind: filtered
+      summary: List the Kafka topics
+      responses:
+        "200":
+          description: The topics, by name.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Topic"}}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/topics/{topic}:
+    parameters:
+      - name: topic
+        in: path
+        required: true
+        description: 1 to 180 letters, digits, dots, underscores and hyphens.
+        schema: {type: string, minLength: 1}
+    get:
+      operationId: describeTopic
+      x-scope: view
+      x-kind: named
+      summary: Describe a topic and its partitions
+      responses:
+        "200":
+          description: The topic, with details.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Topic"}}
+        default: {$ref: "#/components/responses/problem"}
+    put:
+      operationId: createTopic
+      x-scope: append
+      x-kind: named
+      summary: Create a topic
+      parameters:
+        - name: partitions
+          in: query
+          description: The default is the server's --kafka-partitions.
+          schema: {type: integer, minimum: 1, maximum: 10000}
+        - name: retention
+          in: query
+          description: How long to keep records after they arrive, such as 7d, or forever. It also needs the admin scope.
+          schema: {type: string}
+        - name: max_message_bytes
+          in: query
+          description: The largest record batch that Kafka producers may send.
+          schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048588}
+      responses:
+        "200":
+          description: The new topic.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Topic"}}
+        default: {$ref: "#/components/responses/problem"}
+    delete:
+      operationId: deleteTopic
+      x-scope: admin
+      x-kind: named
+      summary: Permanently delete a topic, its records and its committed offsets
+      description: If an owner does not confirm within 8 s, the code is topic-deleting, and the writers finish the deletion later.
+      responses:
+        "200":
+          description: The topic's name.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Topic"}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/retention:
     get:
       operationId: listRetentionRules
@@ -1111,6 +1181,28 @@ components:
             last_write: {type: string, format: date-time, description: When the last uploaded row arrived.}
             retention: {$ref: "#/components/schemas/RetentionRule"}
             cursors: {type: array, items: {$ref: "#/components/schemas/Cursor"}}
+    Topic:
+      type: object
+      required: [topic]
+      additionalProperties: false
+      properties:
+        topic: {type: string}
+        partitions: {type: integer}
+        configs: {type: object, additionalProperties: {type: string}}
+        deleting: {type: boolean}
+        details:
+          description: The partitions, in order.
+          type: array
+          items:
+            type: object
+            required: [stream, shard, start, end]
+            additionalProperties: false
+            properties:
+              stream: {type: string}
+              shard: {type: integer}
+              leader: {type: string, description: "The Kafka address of the shard's owner."}
+              start: {type: integer, format: int64, description: "The first offset, or -1 if that record is lost."}
+              end: {type: integer, format: int64, description: The offset after the last record that consumers can see.}
     RetentionRule:
       type: object
       required: [prefix]
@@ -1270,6 +1362,7 @@ components:
             - no-such-route
             - no-such-rule
             - no-such-stream
+            - no-such-topic
             - not-acceptable
             - not-owner
             - not-ready
@@ -1285,6 +1378,8 @@ components:
             - timeout
             - too-large
             - too-many-consumers
+            - topic-deleting
+            - topic-exists
             - trimmed
             - unauthenticated
             - unpublished-rows

@@ -1,0 +1,75 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+)
+
+// Topic is a Kafka topic. Each partition is a stream.
+type Topic struct {
+	Name       string `json:"topic"`
+	Partitions int    `json:"partitions"`
+	// Configs are the effective Kafka configs, such as retention.ms.
+	Configs map[string]string `json:"configs,omitempty"`
+	// Deleting means that a writer has yet to confirm the topic's deletion.
+	Deleting bool `json:"deleting,omitempty"`
+	// Details describes the partitions in order. Only DescribeTopic sets it.
+	Details []TopicPartition `json:"details,omitempty"`
+}
+
+// TopicPartition is where a partition is stored, and its offsets.
+type TopicPartition struct {
+	Stream string `json:"stream"`
+	Shard  uint32 `json:"shard"`
+	// Leader is the Kafka address of the shard's owner, if it has one.
+	Leader string `json:"leader,omitempty"`
+	// Start is the first offset, or -1 if that record is lost. End follows the last one that consumers can see.
+	Start int64 `json:"start"`
+	End   int64 `json:"end"`
+}
+
+// TopicOptions configure a new topic. Zero values select the server's defaults.
+type TopicOptions struct {
+	Partitions int
+	// Retention is an age, as in a RetentionRule. It needs the admin scope.
+	Retention       string
+	MaxMessageBytes int
+}
+
+func topicPath(name string) string { return "/v1/topics/" + segmentOf(name) }
+
+// Topics lists the topics by name.
+func (c *Client) Topics(ctx context.Context) (topics []Topic, err error) {
+	err = c.get(ctx, "list topics", "/v1/topics", nil, &topics)
+	return topics, err
+}
+
+// DescribeTopic returns a topic with its partitions.
+func (c *Client) DescribeTopic(ctx context.Context, name string) (t Topic, err error) {
+	err = c.get(ctx, "describe topic "+strconv.Quote(name), topicPath(name), nil, &t)
+	return t, err
+}
+
+// CreateTopic fails with the problem code topic-exists if the name is taken.
+func (c *Client) CreateTopic(ctx context.Context, name string, o TopicOptions) (Topic, error) {
+	q := url.Values{}
+	if o.Partitions != 0 {
+		q.Set("partitions", strconv.Itoa(o.Partitions))
+	}
+	if o.Retention != "" {
+		q.Set("retention", o.Retention)
+	}
+	if o.MaxMessageBytes != 0 {
+		q.Set("max_message_bytes", strconv.Itoa(o.MaxMessageBytes))
+	}
+	return document[Topic](ctx, c, &call{op: "create topic " + strconv.Quote(name), method: http.MethodPut, path: topicPath(name), query: q, place: anywhere})
+}
+
+// DeleteTopic permanently deletes a topic, its records and its committed offsets. The problem code
+// topic-deleting means that the writers will finish that later.
+func (c *Client) DeleteTopic(ctx context.Context, name string) error {
+	_, err := c.do(ctx, &call{op: "delete topic " + strconv.Quote(name), method: http.MethodDelete, path: topicPath(name), place: anywhere})
+	return err
+}

@@ -1,0 +1,143 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/segment"
+)
+
+func (a *app) topicsCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "topics",
+		Short: "Create, list, describe and delete Kafka topics",
+		Long: "Partition N of topic T is the stream topics/T/N, unless --kafka-prefix chose another prefix. " +
+			"A writer must have been started with --kafka once before topics can be created.",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(a.topicsCreate(), a.topicsList(), a.topicsDescribe(), a.topicsDelete())
+	return cmd
+}
+
+func (a *app) topicsCreate() *cobra.Command {
+	cmd := &cobra.Command{Use: "create TOPIC", Short: "Create a topic", Args: cobra.ExactArgs(1)}
+	tg, f := newTarget(cmd.Flags()), cmd.Flags()
+	var o client.TopicOptions
+	f.IntVar(&o.Partitions, "partitions", 1, "number of partitions; it can be raised later, but not lowered")
+	f.StringVar(&o.Retention, "age", "", "permanently delete records this long after they arrive, such as 12h or 7d, or forever (default: as for other streams)")
+	f.IntVar(&o.MaxMessageBytes, "max-message-bytes", 0, "largest record batch that producers may send (default: 1048588)")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if o.Partitions < 1 || o.Partitions > broker.MaxPartitions {
+			return usage("--partitions %d: use 1 to %d", o.Partitions, broker.MaxPartitions)
+		}
+		if o.MaxMessageBytes < 0 || o.MaxMessageBytes > segment.MaxFrameBytes {
+			return usage("--max-message-bytes %d: use 1 to %d", o.MaxMessageBytes, segment.MaxFrameBytes)
+		}
+		if _, err := streamops.ParseAge(o.Retention); err != nil && o.Retention != "" {
+			return usage("--age %q: %w", o.Retention, err)
+		}
+		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
+			t, err := c.CreateTopic(cmd.Context(), args[0], o)
+			if err != nil {
+				return err
+			}
+			return printResult(a, t, fmt.Sprintf("Created topic %s with %s.", t.Name, countOf(t.Partitions, "partition")))
+		})
+	}
+	return cmd
+}
+
+// topicRetention words the config retention.ms.
+func topicRetention(t *client.Topic) string {
+	ms, err := strconv.ParseInt(t.Configs["retention.ms"], 10, 64)
+	if err != nil || ms < 0 {
+		return "-"
+	}
+	return streamops.FormatAge(time.Duration(ms) * time.Millisecond)
+}
+
+func (a *app) topicsList() *cobra.Command {
+	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the topics", Args: cobra.NoArgs}
+	tg := newTarget(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return a.withTarget(cmd.Context(), tg, node.ModeRead, func(c *client.Client) error {
+			topics, err := c.Topics(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if a.json {
+				return a.printJSON(topics)
+			}
+			rows := [][]string{{"TOPIC", "PARTITIONS", "RETENTION", "STATE"}}
+			for _, t := range topics {
+				state := "active"
+				if t.Deleting {
+					state = "deleting"
+				}
+				rows = append(rows, []string{t.Name, strconv.Itoa(t.Partitions), topicRetention(&t), state})
+			}
+			return table(a.out, rows)
+		})
+	}
+	return cmd
+}
+
+func (a *app) topicsDescribe() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "describe TOPIC", Short: "Show a topic's partitions, leaders and offsets",
+		Long: "START is a partition's first offset. END is the offset after the last record that consumers can see.",
+		Args: cobra.ExactArgs(1),
+	}
+	tg := newTarget(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.withTarget(cmd.Context(), tg, node.ModeRead, func(c *client.Client) error {
+			t, err := c.DescribeTopic(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if a.json {
+				return a.printJSON(t)
+			}
+			fmt.Fprintf(a.out, "Topic %s: %s, retention.ms=%s, max.message.bytes=%s\n\n",
+				t.Name, countOf(t.Partitions, "partition"), t.Configs["retention.ms"], t.Configs["max.message.bytes"])
+			rows := [][]string{{"PARTITION", "STREAM", "SHARD", "LEADER", "START", "END"}}
+			for i, p := range t.Details {
+				start := strconv.FormatInt(p.Start, 10)
+				if p.Start < 0 {
+					start = "lost"
+				}
+				rows = append(rows, []string{strconv.Itoa(i), p.Stream, fmt.Sprint(p.Shard), cmp.Or(p.Leader, "none"), start, strconv.FormatInt(p.End, 10)})
+			}
+			return table(a.out, rows)
+		})
+	}
+	return cmd
+}
+
+func (a *app) topicsDelete() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "delete TOPIC", Short: "Permanently delete a topic, its records and its committed offsets",
+		Long: "The owner of each partition must confirm the deletion. If one does not within a few seconds, the command fails, " +
+			"and the writers finish the deletion later. The name stays taken until then.",
+		Args: cobra.ExactArgs(1),
+	}
+	tg := newTarget(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
+			if err := c.DeleteTopic(cmd.Context(), args[0]); err != nil {
+				return err
+			}
+			return printResult(a, client.Topic{Name: args[0]}, fmt.Sprintf("Deleted topic %s.", args[0]))
+		})
+	}
+	return cmd
+}
