@@ -75,6 +75,7 @@ func (s *Session) trim(ctx context.Context, stream string, o DeleteOptions, with
 	if err := s.checkCurrent(ctx, stream); err != nil {
 		return nil, err
 	}
+	withinPublished, ofAllRows = s.savingEnd(ctx, stream, withinPublished), s.savingEnd(ctx, stream, ofAllRows)
 	if o.IfLast == "" {
 		if err := withinPublished(); !errors.Is(err, catalog.ErrBeyondTip) && !errors.Is(err, catalog.ErrNotFound) {
 			return nil, err
@@ -111,7 +112,7 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 	if err := s.checkCurrent(ctx, stream); err != nil {
 		return out, err
 	}
-	out.Skipped, err = s.withAllRows(ctx, stream, o, func() error {
+	out.Skipped, err = s.withAllRows(ctx, stream, o, s.savingEnd(ctx, stream, func() error {
 		err := journal.Batch(ctx, func(ctx context.Context) (err error) {
 			if out.Stream, err = s.trimmer.DeleteStream(ctx, stream); err != nil || !o.Purge {
 				return err
@@ -125,7 +126,7 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 			return cmp.Or(s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, nil), err)
 		}
 		return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, asNoStream(stream, err))
-	})
+	}))
 	if out.Skipped != nil && errors.Is(err, catalog.ErrNotFound) { // all its rows may be unpublished
 		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, nil
 	}

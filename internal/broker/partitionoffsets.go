@@ -99,7 +99,7 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 		return open.start(ctx, &v)
 	}
 	if err == nil && keep.pos != (segment.Pos{}) {
-		err = s.trimPartition(ctx, open, keep.pos, keep.offset == v.end.Next)
+		_, err = s.Trim(ctx, v.stream, Position{Pos: keep.pos}, DeleteOptions{})
 	}
 	if err != nil {
 		return -1, err
@@ -107,15 +107,15 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 	return open.start(ctx, &v)
 }
 
-// trimPartition saves the end before it deletes the last row. That needs the row to be absorbed.
-func (s *Session) trimPartition(ctx context.Context, p *partition, below segment.Pos, all bool) error {
-	if all {
-		if _, err := s.withAllRows(ctx, p.stream, DeleteOptions{}, func() error { return p.log.epoch.topicLog().SaveEnd(ctx, p.stream) }); err != nil {
-			return err
+// savingEnd returns a deletion that first saves the stream's end, if it is a partition that this
+// writer owns. Otherwise a crash soon after the last row's deletion would leave a gap in its offsets.
+func (b *Broker) savingEnd(ctx context.Context, stream string, deletion func() error) func() error {
+	return func() error {
+		if prefix, log := b.topics.prefix.Load(), b.streamLog(stream); prefix != nil && prefix.Has(stream) && log.exists() {
+			_ = log.epoch.topicLog().SaveEnd(ctx, stream) // a gap is safe, and unreadable rows must be deletable
 		}
+		return deletion()
 	}
-	_, err := s.Trim(ctx, p.stream, Position{Pos: below}, DeleteOptions{})
-	return err
 }
 
 // PartitionStatus describes a partition. Start is -1 if its first row cannot be read.

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/namespace"
 	"github.com/strandline/strandline/internal/resumed"
 	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -104,6 +105,8 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	}
 	// These are checks, or route a request that an operation then checks.
 	helpers := []string{
+		// See TestTopicOperationsCheckTheName and TestLimitedTokenSeesOnlyItsTopics.
+		"AddPartitions", "AlterTopic", "CreateTopic", "DeleteRecords", "DeleteTopic", "Fetch", "ListOffset", "Metadata", "PartitionEnds", "Partitions", "Topic", "Topics",
 		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights",
 		"CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "ShardOrigin",
 	}
@@ -116,7 +119,9 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	}
 	const all = "append view read admin"
 	as := func(scopes string) *Session {
-		return Parts{}.New(RoleWriter, Options{Tokens: teamToken(scopes)}).As(Caller{})
+		b := Parts{}.New(RoleWriter, Options{Tokens: teamToken(scopes)})
+		b.topics.prefix.Store(new(topic.DefaultPrefix))
+		return b.As(Caller{})
 	}
 	for name, op := range operations {
 		if err := op.call(as(strings.Replace(all, op.scope, "", 1))); !errors.Is(err, access.ErrForbidden) || errors.Is(err, access.ErrLimited) {

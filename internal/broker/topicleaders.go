@@ -134,8 +134,10 @@ func (b *Broker) otherLeaders(ctx context.Context) map[segment.Chain]Endpoint {
 // LeaderOf returns the listener of a chain's owner, or ErrNoLeader.
 func (b *Broker) LeaderOf(ctx context.Context, c segment.Chain) (Endpoint, error) {
 	self := b.topics.options().self
-	if self.Host != "" && b.serves(ctx, c) {
-		return self, nil
+	if log := b.logOf(c); self.Host != "" && log.exists() {
+		if _, _, err := log.span(ctx); err == nil {
+			return self, nil
+		}
 	}
 	if at, ok := b.otherLeaders(ctx)[c]; ok && at.ID != self.ID {
 		return at, nil

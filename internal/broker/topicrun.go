@@ -152,6 +152,7 @@ func (w *topicWatch) step(ctx context.Context) error {
 	if prefix == "" {
 		return nil
 	}
+	w.topics.prefix.Store(&prefix)
 	if err := w.refresh(ctx); err != nil {
 		return err
 	}

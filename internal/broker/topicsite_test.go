@@ -46,8 +46,9 @@ func (x *topicSite) counted() context.Context {
 	return context.WithValue(x.t.Context(), countedKey{}, true)
 }
 
+// inTopicSite must not be parallel; see segment.KeepCoders.
 func inTopicSite(t *testing.T, shards uint32, test func(*testing.T, *topicSite)) {
-	t.Parallel()
+	segment.KeepCoders(16)
 	synctest.Test(t, func(t *testing.T) {
 		x := &topicSite{t: t, cat: memory.New(memory.Options{}), bucket: memstore.New(memstore.Options{})}
 		x.reads = mustGet(objstore.New(x.bucket, objstore.Config{}))(t)

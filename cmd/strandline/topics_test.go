@@ -1,0 +1,32 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestTopicsCommand(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	cli(t, "", "topology", "set", "--shards", "1", "--dir", dir).want(t, exitOK)
+	cli(t, "", "topics", "create", "orders", "--dir", dir).want(t, exitFailed, "--kafka")
+	up := startUp(t, dir, "--kafka", "127.0.0.1:0")
+	for _, target := range []string{"--dir " + dir, "--server " + up.url} {
+		topics := func(args string) result { return cli(t, "", strings.Fields("topics "+args+" "+target)...) }
+		topics("create orders --partitions 0").want(t, exitUsage, "--partitions")
+		topics("create orders --age soon").want(t, exitUsage, "--age")
+		topics("create a/b").want(t, exitUsage, "a/b")
+		topics("create orders --partitions 2 --age 7d").want(t, exitOK, "2 partitions")
+		topics("create orders").want(t, exitFailed, "exists")
+		topics("list").wantOut(t, "TOPIC PARTITIONS RETENTION STATE orders 2 7d active")
+		cli(t, "a\nb\nc\n", "append", "topics/orders/1", "--server", up.url, "--ack", "shared").want(t, exitOK)
+		described := topics("describe orders")
+		if described.want(t, exitOK, "topics/orders/1"); !strings.HasSuffix(strings.Join(strings.Fields(described.out), " "), " 0 3") {
+			t.Errorf("partition 1 should have the offsets 0 to 2:\n%s", described.out)
+		}
+		topics("delete orders").want(t, exitOK)
+		topics("describe orders").want(t, exitFailed, "no such topic")
+		topics("list --json").wantOut(t, "[]")
+	}
+	up.end(t)
+}
