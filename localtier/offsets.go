@@ -32,6 +32,7 @@ type counter struct {
 	// absorbed, the field absorbed is unknown.
 	inherited segment.ID
 
+	seen           segment.Seq // consumers may have seen the rows before it
 	saved          segment.Pos // the Last of the saved End, if known
 	appended, used time.Time
 }
@@ -251,7 +252,8 @@ func (s *shardLog) partitionEnd(ctx context.Context, stream string, mirrored boo
 		s.counters.mu.Lock()
 		c.advance(unabsorbed)
 		end, inherited := c.absorbed, c.inherited
-		if n := c.before(unseen); mirrored && n > 0 {
+		c.seen = max(c.seen, unseen) // the mirror starts again after a database failover
+		if n := c.before(c.seen); mirrored && n > 0 {
 			end, inherited = c.marks[n-1].end(s.chain.Epoch), 0
 		}
 		s.counters.mu.Unlock()

@@ -51,3 +51,12 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 
 // topicSalt makes every producer new to a topic that was deleted and created again.
 func topicSalt(topicID string) int64 { return int64(xxhash.Sum64String(topicID) >> 1) }
+
+// ProducerEvictions counts the producers and keys that this process's shards have forgotten for
+// lack of space, since the last reshard.
+func (b *Broker) ProducerEvictions() int64 {
+	if e := b.current.Load(); e.writer != nil {
+		return e.topicLog().Evictions()
+	}
+	return 0
+}

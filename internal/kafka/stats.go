@@ -27,6 +27,7 @@ type Stats struct {
 	PendingBytes int64 // held by Produce requests
 	Produced     int64 // records
 	Fetched      int64
+	Evictions    int64            // from the shards' producer tables
 	Requests     map[string]int64 // by name
 	Closed       map[string]int64 // by reason
 	Errors       map[PartitionError]int64
@@ -69,6 +70,7 @@ func (s *Server) Stats() Stats {
 	defer st.mu.Unlock()
 	return Stats{
 		Connections: st.connections.Load(), Produced: st.produced.Load(), Fetched: st.fetched.Load(),
+		Evictions:    s.broker.ProducerEvictions(),
 		PendingBytes: s.memory.produce.used.Load() + s.memory.records.used.Load(),
 		Requests:     maps.Clone(st.requests), Closed: maps.Clone(st.closed), Errors: maps.Clone(st.errors),
 	}
