@@ -180,17 +180,23 @@ func (c *chaos) rebuildFaults() []fault {
 	backUp := func() { c.must(pg.Backup(c.ctx, database)) }
 	backUp()
 	replace := func(with func(context.Context, string) error) {
-		c.overlapping.Wait()
-		c.loseCatalog(c.add("rebuilds", 1)%2 == 0, func() {
-			c.site.catalogGate.Refuse()
-			c.must(with(c.ctx, database))
-			c.site.catalogGate.Open()
-			c.sleep(between(c.rng, 0, 4*time.Second))
-		})
+		c.replaceCatalog(c.add("rebuilds", 1)%2 == 0, with)
 	}
 	return []fault{
 		{"back up the catalog", 3, backUp},
 		{"drop the catalog", 2, func() { replace(pg.Recreate) }},
 		{"restore the catalog", 3, func() { replace(pg.Restore) }},
 	}
+}
+
+func (c *chaos) replaceCatalog(stopFirst bool, with func(context.Context, string) error) {
+	c.overlapping.Wait()
+	rebuilt := c.topic.losingCatalog()
+	c.loseCatalog(stopFirst, func() {
+		c.site.catalogGate.Refuse()
+		c.must(with(c.ctx, database))
+		c.site.catalogGate.Open()
+		c.sleep(between(c.rng, 0, 4*time.Second))
+	})
+	rebuilt()
 }

@@ -84,9 +84,12 @@ type row struct {
 	stream  string
 	seq     pos
 	payload string
+	offset  int64 // in a Kafka partition
 }
 
-func rowOf(r client.Row) row { return row{r.Stream, posOf(r.Pos()), string(r.Payload)} }
+func rowOf(r client.Row) row {
+	return row{stream: r.Stream, seq: posOf(r.Pos()), payload: string(r.Payload)}
+}
 
 // decode reads NDJSON rows. A final error line is returned as the error.
 func decode(text string) (out []row, err error) {
@@ -95,6 +98,7 @@ func decode(text string) (out []row, err error) {
 			segment.Pos
 			Stream, Payload string
 			Base64          []byte `json:"payload_base64"`
+			Offset          int64
 			Error           *client.Problem
 		}
 		if err := d.Decode(&line); err != nil {
@@ -103,7 +107,7 @@ func decode(text string) (out []row, err error) {
 		if line.Error != nil {
 			return out, line.Error
 		}
-		out = append(out, row{line.Stream, posOf(line.Pos), line.Payload + string(line.Base64)})
+		out = append(out, row{line.Stream, posOf(line.Pos), line.Payload + string(line.Base64), line.Offset})
 	}
 	return out, nil
 }

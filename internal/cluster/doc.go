@@ -8,4 +8,6 @@
 // The ledger, not the product, decides which rows may be missing: only those acknowledged as
 // local whose term was ended by a takeover before they were published. Unless their disk was
 // deleted, salvage must return them. A seed repeats the faults but not their timing.
+//
+// With Kafka clients (kafka.go), each partition has a ledger of offsets instead (kafkaledger.go).
 package cluster

@@ -43,6 +43,9 @@ func (r *run) drain() {
 	r.event("drain")
 	r.stopLoad()
 	r.clients.Wait()
+	if r.topic != nil {
+		r.topic.drain()
+	}
 	for _, w := range running(r.writers) {
 		retry(r, w.name+" is ready", func(context.Context) ([]byte, error) {
 			return r.fetch(patience, http.MethodGet, w.url()+"/readyz", nil)
@@ -105,7 +108,10 @@ func (r *run) judgeAll() {
 	r.event("check rows and bucket")
 	r.judgeRows()
 	r.judgeBucket()
-	if r.mirrored {
+	if r.topic != nil {
+		r.topic.judge()
+	}
+	if r.mirrored || r.kafka {
 		r.judgeMirror()
 	}
 	p := r.cli("fsck --settled --json")

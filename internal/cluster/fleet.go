@@ -43,6 +43,7 @@ type fleet struct {
 // member is a server's address, disk and shards, which outlive its processes.
 type member struct {
 	role, name, address string
+	kafkaAddress        string                  // empty without a listener
 	proc                atomic.Pointer[Process] // nil while it is down
 	busy                sync.Mutex              // locked while a concurrent fault uses it
 
@@ -61,11 +62,19 @@ func running(members []*member) []*member {
 
 func (r *run) newMembers(role string, n int) (out []*member) {
 	for i := range n {
-		address, err := child.ReserveAddress()
-		r.must(err)
-		out = append(out, &member{role: role, name: fmt.Sprint(role, "-", i), address: address.String()})
+		m := &member{role: role, name: fmt.Sprint(role, "-", i), address: r.reserveAddress()}
+		if r.kafka && role == "writer" {
+			m.kafkaAddress = r.reserveAddress()
+		}
+		out = append(out, m)
 	}
 	return out
+}
+
+func (r *run) reserveAddress() string {
+	address, err := child.ReserveAddress()
+	r.must(err)
+	return address.String()
 }
 
 func (r *run) startFleet() {
@@ -84,7 +93,9 @@ func (r *run) startFleet() {
 	if r.mirrored {
 		r.ok(r.cli("mirror enable --yes"))
 	}
-	r.keepStreams()
+	if !r.kafka {
+		r.keepStreams()
+	}
 	r.connect()
 	r.writers, r.auditors, r.readers = r.newMembers("writer", r.writerCount), r.newMembers("auditor", r.auditorCount), r.newMembers("reader", r.readerCount)
 	for _, m := range r.members() {
@@ -167,6 +178,9 @@ func (r *run) flagsOf(m *member) string {
 // start retries, as a supervisor would, while a lease is held or a server is unreachable.
 func (r *run) start(m *member, flags string) {
 	args := strings.Fields(fmt.Sprint(m.role, " --http ", m.address, " ", r.flagsOf(m), " ", flags))
+	if m.kafkaAddress != "" {
+		args = append(args, "--kafka", m.kafkaAddress)
+	}
 	r.until(m.name+" starts", func() (bool, error) {
 		p, err := r.site.Start(r.ctx, m.name, args...)
 		m.proc.Store(p)

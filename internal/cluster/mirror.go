@@ -10,18 +10,19 @@ import (
 
 // mirrorFaults destroy the only copy of unpublished rows besides the mirror.
 func (c *chaos) mirrorFaults() []fault {
-	lose := func(meanwhile func()) {
-		w := c.writerWithMirroredRows()
-		c.must(w.kill())
-		c.add("mirrored rows on lost disks", c.mirroredRowsOf(w))
-		meanwhile()
-		c.loseDisk(w, "")
-	}
 	return []fault{
-		{"lose mirrored rows", 3, func() { lose(func() {}) }},
+		{"lose mirrored rows", 3, func() { c.loseMirroredRows(func() {}) }},
 		{"promote the standby", 2, c.promote},
-		{"lose a disk, promote", 2, func() { lose(c.promote) }},
+		{"lose a disk, promote", 2, func() { c.loseMirroredRows(c.promote) }},
 	}
+}
+
+func (c *chaos) loseMirroredRows(meanwhile func()) {
+	w := c.writerWithMirroredRows()
+	c.must(w.kill())
+	c.add("mirrored rows on lost disks", c.mirroredRowsOf(w))
+	meanwhile()
+	c.loseDisk(w, "")
 }
 
 func (c *chaos) writerWithMirroredRows() (w *member) {

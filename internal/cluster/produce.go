@@ -47,6 +47,9 @@ func (r *run) produce() {
 
 // awaitAppends returns once every stream has acknowledged a batch begun after this call.
 func (r *run) awaitAppends() {
+	if r.topic != nil {
+		r.topic.awaitAcks()
+	}
 	before := make([]int64, len(r.producers))
 	for i, p := range r.producers {
 		before[i] = p.acked.Load()

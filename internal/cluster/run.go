@@ -33,6 +33,8 @@ type scenario struct {
 	// mirrored enables the mirror and sends ack=mirrored in place of ack=shared. The ledger
 	// demands the same of both.
 	mirrored bool
+	// kafka gives the writers a listener. Its topic replaces the usual streams.
+	kafka bool
 	// strict expects that faults stay invisible: calls of package client never fail, and no
 	// process logs an unexpected error.
 	strict       bool
@@ -63,6 +65,7 @@ type run struct {
 	consumers []*consumer
 	followers []*follower
 	windows   []window
+	topic     *kafkaLoad // nil without Kafka clients
 
 	// catalogMu is locked, and catalogFaults is odd, from the loss of the catalog until its rebuild.
 	catalogMu     sync.RWMutex
@@ -190,6 +193,9 @@ func (r *run) stream(name string) catalog.Stream {
 }
 
 func (s scenario) streamNames() (out []string) {
+	if s.kafka {
+		return nil
+	}
 	for shard := range segment.Shard(s.shards) {
 		out = append(out, s.nameOn(shard, "small"), s.nameOn(shard, "a/b"))
 		for i := range s.extraStreams {

@@ -73,7 +73,7 @@ func wantFinding(t *testing.T, r *report, want string) {
 }
 
 func TestClientChecks(t *testing.T) {
-	r, all := newReport(), []row{{"s", 1, "a"}, {"s", 2, "b"}, {"s", 5, "c"}}
+	r, all := newReport(), []row{{"s", 1, "a", 0}, {"s", 2, "b", 0}, {"s", 5, "c", 0}}
 	r.add("records of s", len(all))
 	check := func(seen []row, want, wantAfterLoss string) {
 		t.Helper()
@@ -85,7 +85,7 @@ func TestClientChecks(t *testing.T) {
 		wantFinding(t, r, strings.ReplaceAll(want, "consumer", "OTLP"))
 	}
 	check(all, "", "")
-	check(append(all[:3:3], row{"s", 9, "lost"}), "consumer", "")
+	check(append(all[:3:3], row{"s", 9, "lost", 0}), "consumer", "")
 	check([]row{all[0], all[1], all[1]}, "consumer", "consumer")
 	for i := range all {
 		check(slices.Delete(slices.Clone(all), i, i+1), "consumer", "consumer")

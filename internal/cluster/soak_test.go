@@ -16,7 +16,7 @@ import (
 var (
 	duration = flag.Duration("duration", 30*time.Second, "minimum time of random faults; each kind occurs at least once")
 	pace     = flag.Duration("pace", 400*time.Millisecond, "a producer's longest pause; a longer one lightens all load")
-	modes    = flag.String("modes", "auto+rebuild,auto,sqlite,postgres", "soaks to run, each sqlite, postgres, auto, rebuild, auto+rebuild, managed or mirror")
+	modes    = flag.String("modes", "auto+rebuild,auto,sqlite,postgres", "soaks to run, each sqlite, postgres, auto, rebuild, auto+rebuild, managed, mirror or kafka")
 )
 
 func staticSoak() scenario {
@@ -52,7 +52,7 @@ func TestSoak(t *testing.T) {
 	least := map[string]int{"rows compared under load": 1, "rows compared at the end": 1, "objects reaped": 1, "takeovers": 1}
 	for mode := range strings.SplitSeq(*modes, ",") {
 		t.Run(mode, func(t *testing.T) {
-			if !slices.Contains([]string{"sqlite", "postgres", "auto", "rebuild", "auto+rebuild", "managed", "mirror"}, mode) {
+			if !slices.Contains([]string{"sqlite", "postgres", "auto", "rebuild", "auto+rebuild", "managed", "mirror", "kafka"}, mode) {
 				t.Fatal("unknown mode; see -modes")
 			}
 			if mode == "managed" {
@@ -61,6 +61,10 @@ func TestSoak(t *testing.T) {
 			}
 			if mode == "mirror" {
 				soakMirror(t)
+				return
+			}
+			if mode == "kafka" {
+				soakKafka(t)
 				return
 			}
 			s, rebuilds := staticSoak(), strings.HasSuffix(mode, "rebuild")

@@ -28,6 +28,9 @@ func TestProductImportsNoHarness(t *testing.T) {
 			if target, ours := strings.CutPrefix(imported, module+"/"); ours && isHarness(target) {
 				t.Errorf("%s imports the test harness %s", file, target)
 			}
+			if imported == "github.com/twmb/franz-go/pkg/kgo" {
+				t.Errorf("%s imports a Kafka client, which is only for tests", file)
+			}
 		}
 	}
 }
