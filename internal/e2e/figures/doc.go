@@ -25,6 +25,7 @@
 //	s3read.go     reads of settled history and of small slots
 //	s3follow.go   followers
 //	s3mirror*.go  ack=mirrored: cost, latency, failover and reads
+//	s3kafka*.go   Kafka clients; librdkafka is run by kafkaproducer.py
 //	s3streams.go  many streams
 //	s3peer.go     SlateDB, run by bench/slatedb/peer.js
 package main

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -87,8 +88,8 @@ func (d *durable) touchShards(ctx context.Context, w *server, ack client.Ack) er
 	return g.Wait()
 }
 
-// metric sums the series of a server's metric.
-func (d *deployment) metric(ctx context.Context, s *server, name string) (sum float64, err error) {
+// metric sums the series of a server's metric that have all the given labels.
+func (d *deployment) metric(ctx context.Context, s *server, name string, labels ...string) (sum float64, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url+"/metrics", nil)
 	if err != nil {
 		return 0, err
@@ -103,7 +104,7 @@ func (d *deployment) metric(ctx context.Context, s *server, name string) (sum fl
 	}
 	err = fmt.Errorf("/metrics has no %s", name)
 	for line := range strings.Lines(string(text)) {
-		if strings.HasPrefix(line, name+"{") {
+		if strings.HasPrefix(line, name+"{") && !slices.ContainsFunc(labels, func(l string) bool { return !strings.Contains(line, l) }) {
 			var value float64
 			if value, err = strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, ' '):]), 64); err != nil {
 				return 0, err
