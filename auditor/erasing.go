@@ -96,7 +96,7 @@ func (f *finished) erase(ctx context.Context) error {
 		return err
 	}
 	// A consumer that polls can create its cursor again for as long as the stream exists.
-	for _, step := range []func(context.Context) error{f.eraseFromCatalog, f.eraseKeyLists, f.eraseCursors, f.forgetAll, f.eraseCursors} {
+	for _, step := range []func(context.Context) error{f.keepPartitions, f.eraseFromCatalog, f.eraseKeyLists, f.eraseCursors, f.forgetAll, f.eraseCursors} {
 		if err := step(ctx); err != nil {
 			return err
 		}

@@ -67,7 +67,7 @@ func (a *Auditor) forgetFinished(ctx context.Context, renew func() error) error 
 			return err
 		}
 	}
-	return a.forgetEnds(ctx)
+	return nil
 }
 
 // finished collects streams that have no live row and no row in a slot. It is then narrowed down
@@ -175,7 +175,10 @@ func (f *finished) forgetAll(ctx context.Context) error {
 	}
 	n, err := forgotten.Forget(ctx, f.Catalog, sortedValues(f.streams))
 	f.ledger.count(string(catalog.DutyGC), "streams forgotten", n)
-	return err
+	if err != nil {
+		return err
+	}
+	return f.forgetEnds(ctx)
 }
 
 func (f *finished) keepIf(keep func(s *catalog.Stream) bool) {

@@ -101,7 +101,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 		if err := s.setOffsets(stream, q.partition, frames); err != nil {
 			return 0, queued, err
 		}
-	} else if s.limits.prefix.has(stream) {
+	} else if s.limits.prefix.Get().Has(stream) {
 		return 0, queued, errNewPrefix
 	}
 	for i, rows := range frames {

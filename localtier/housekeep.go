@@ -23,6 +23,7 @@ func (s *shardLog) housekeepLoop(ctx context.Context) {
 			s.housekeep(ctx)
 			last = s.now()
 		}
+		s.saveEnds(ctx, quietTime)
 	}
 }
 

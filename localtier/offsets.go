@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sort"
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/segment"
@@ -28,9 +26,6 @@ type counter struct {
 
 	absorbed topic.End
 	marks    []offsetMark // one for each append after absorbed
-	// inherited is the segment of the first mark if an earlier run wrote it. Until that mark is
-	// absorbed, the field absorbed is unknown.
-	inherited segment.ID
 
 	seen           segment.Seq // consumers may have seen the rows before it
 	saved          segment.Pos // the Last of the saved End, if known
@@ -62,7 +57,7 @@ func (m offsetMark) end(epoch segment.Epoch) topic.End {
 // advance drops the marks before the first unabsorbed row.
 func (c *counter) advance(unabsorbed segment.Pos) {
 	if n := c.before(unabsorbed.Seq); n > 0 {
-		c.absorbed, c.inherited = c.marks[n-1].end(unabsorbed.Epoch), 0
+		c.absorbed = c.marks[n-1].end(unabsorbed.Epoch)
 		if c.marks = c.marks[n:]; len(c.marks) == 0 {
 			c.marks = nil
 		}
@@ -132,7 +127,7 @@ func (s *shardLog) loadCounter(ctx context.Context, stream string) (*counter, er
 	cs.byStream[stream] = c
 	cs.mu.Unlock()
 
-	loaded, err := s.readCounter(ctx, stream)
+	end, err := s.readEnd(ctx, stream)
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	close(c.loading)
@@ -142,91 +137,27 @@ func (s *shardLog) loadCounter(ctx context.Context, stream string) (*counter, er
 		}
 		return nil, err
 	}
-	*c = loaded
-	c.used = s.now()
+	*c = counter{absorbed: end, used: s.now()}
 	return c, nil
 }
 
-func (s *shardLog) readCounter(ctx context.Context, stream string) (counter, error) {
-	finder, err := s.finder(ctx)
-	if err != nil {
-		return counter{}, err
-	}
-	tail, unabsorbed, err := s.unabsorbedTail(ctx, stream)
-	if err == nil && unabsorbed == 0 {
-		tail, err = s.absorbedTail(ctx, finder.Catalog, stream)
-	}
-	if err != nil {
-		return counter{}, fmt.Errorf("read the last row of stream %q: %w", stream, err)
-	}
-	end, err := finder.EndAfter(ctx, stream, tail)
-	switch {
-	case err != nil:
-		return counter{}, err
-	case unabsorbed != 0:
-		return counter{marks: []offsetMark{{end.Last.Seq, end.Next}}, inherited: unabsorbed}, nil
-	case tail.Numbered():
-		return counter{absorbed: end}, nil
-	}
-	// The result may be an estimate, which a later owner must not undercut.
-	return counter{absorbed: end, saved: end.Last}, topic.SaveEnd(ctx, statetable.Writable(s.catalog), stream, end)
-}
-
-func (s *shardLog) finder(ctx context.Context) (topic.Finder, error) {
-	cat, err := catalogWith[topic.Catalog](ctx, s.catalog, "Plan")
-	return topic.Finder{Catalog: cat, Classes: s.classes, Prefix: s.limits.prefix.get()}, err
-}
-
-// unabsorbedTail returns a partition's last row and its segment. The segment is 0 if all of the
-// partition's rows are absorbed.
-func (s *shardLog) unabsorbedTail(ctx context.Context, stream string) (topic.Tail, segment.ID, error) {
-	// An append from before the prefix was known may still be on its way to the disk.
-	s.number.Lock()
+// readEnd first publishes the rows that no counter has seen: those of an earlier run, and those
+// from before the prefix was known.
+func (s *shardLog) readEnd(ctx context.Context, stream string) (topic.End, error) {
+	s.number.Lock() // an append that holds it may not know the prefix yet
 	queued := s.index.pending.find(stream)
 	s.number.Unlock()
 	if err := awaitClosed(ctx, queued); err != nil {
-		return topic.Tail{}, 0, err
+		return topic.End{}, err
 	}
-	s.index.settle()
-	seq, id, err := s.lastLocal(ctx, stream, s.chainRow().NextSeq)
-	for errors.Is(err, errTipMoved) {
-		seq, id, err = s.lastLocal(ctx, stream, s.chainRow().NextSeq)
+	if err := s.publishPaused(ctx, &streamPause{name: stream}); err != nil {
+		return topic.End{}, err
 	}
-	if err != nil || seq == 0 {
-		return topic.Tail{}, 0, err
+	cat, err := catalogWith[topic.Catalog](ctx, s.catalog, "Plan")
+	if err != nil {
+		return topic.End{}, err
 	}
-	tail, err := s.localTail(ctx, stream, seq)
-	if err != nil || tail.Numbered() {
-		return tail, id, err
-	}
-	return topic.Tail{}, 0, s.waitShared(ctx, id) // rows without offsets are counted in the bucket
-}
-
-// absorbedTail spares the Finder a read from the bucket if the last row is still on the disk.
-func (s *shardLog) absorbedTail(ctx context.Context, cat planner, stream string) (tail topic.Tail, _ error) {
-	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return tail, err
-	}
-	last := plan.Stream.Last
-	if last.Epoch == s.chain.Epoch {
-		if tail, err = s.localTail(ctx, stream, last.Seq); err == nil && tail.Numbered() {
-			return tail, nil
-		}
-	}
-	return topic.Tail{Before: last}, nil
-}
-
-// localTail is empty if the row is no longer on the disk.
-func (s *shardLog) localTail(ctx context.Context, stream string, seq segment.Seq) (tail topic.Tail, _ error) {
-	err := s.read(ctx, stream, seq, seq, func(_ string, row segment.Row) bool {
-		tail.Add(s.chain.Epoch, row)
-		return true
-	})
-	if _, gone := errors.AsType[*NotLocalError](err); gone {
-		err = nil
-	}
-	return tail, err
+	return topic.Finder{Catalog: cat, Classes: s.classes, Prefix: s.limits.prefix.Get()}.End(ctx, stream)
 }
 
 // frontier returns the first row that is not absorbed, and the first that is not mirrored either.
@@ -240,30 +171,22 @@ func (s *shardLog) frontier() (unabsorbed segment.Pos, unseen segment.Seq) {
 // partitionEnd returns the end of a partition's absorbed rows, and with mirrored that of its
 // mirrored ones.
 func (s *shardLog) partitionEnd(ctx context.Context, stream string, mirrored bool) (topic.End, error) {
-	for {
-		if err := s.unreadableNow(); err != nil {
-			return topic.End{}, err
-		}
-		c, err := s.loadCounter(ctx, stream)
-		if err != nil {
-			return topic.End{}, err
-		}
-		unabsorbed, unseen := s.frontier()
-		s.counters.mu.Lock()
-		c.advance(unabsorbed)
-		end, inherited := c.absorbed, c.inherited
-		c.seen = max(c.seen, unseen) // the mirror starts again after a database failover
-		if n := c.before(c.seen); mirrored && n > 0 {
-			end, inherited = c.marks[n-1].end(s.chain.Epoch), 0
-		}
-		s.counters.mu.Unlock()
-		if inherited == 0 {
-			return end, nil
-		}
-		if err := s.waitShared(ctx, inherited); err != nil {
-			return topic.End{}, err
-		}
+	if err := s.unreadableNow(); err != nil {
+		return topic.End{}, err
 	}
+	c, err := s.loadCounter(ctx, stream)
+	if err != nil {
+		return topic.End{}, err
+	}
+	unabsorbed, unseen := s.frontier()
+	s.counters.mu.Lock()
+	defer s.counters.mu.Unlock()
+	c.advance(unabsorbed)
+	c.seen = max(c.seen, unseen) // the mirror starts again after a database failover
+	if n := c.before(c.seen); mirrored && n > 0 {
+		return c.marks[n-1].end(s.chain.Epoch), nil
+	}
+	return c.absorbed, nil
 }
 
 const (
@@ -274,7 +197,8 @@ const (
 )
 
 // saveEnds saves the ends of the partitions that have been quiet for a time, and drops unused counters.
-func (s *shardLog) saveEnds(ctx context.Context, quiet time.Duration) error {
+// The next owner can also read the last rows, so a failure matters only if those expire first.
+func (s *shardLog) saveEnds(ctx context.Context, quiet time.Duration) {
 	type unsaved struct {
 		stream string
 		c      *counter
@@ -286,7 +210,7 @@ func (s *shardLog) saveEnds(ctx context.Context, quiet time.Duration) error {
 	cs.mu.Lock()
 	for stream, c := range cs.byStream {
 		switch c.advance(unabsorbed); {
-		case c.loading != nil || c.inherited != 0 || now.Sub(c.appended) < quiet:
+		case c.loading != nil || now.Sub(c.appended) < quiet:
 		case c.saved != c.absorbed.Last:
 			due = append(due, unsaved{stream, c, c.absorbed})
 		case len(c.marks) == 0 && now.Sub(c.used) > counterLife:
@@ -295,21 +219,15 @@ func (s *shardLog) saveEnds(ctx context.Context, quiet time.Duration) error {
 	}
 	cs.mu.Unlock()
 	slices.SortFunc(due, func(a, b unsaved) int { return cmp.Compare(a.stream, b.stream) })
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
 	for _, u := range due {
 		if err := topic.SaveEnd(ctx, statetable.Writable(s.catalog), u.stream, u.end); err != nil {
-			return err
+			s.log.Debug("cannot save the ends of all partitions", "chain", s.chain.String(), "error", err)
+			return
 		}
 		cs.mu.Lock()
 		u.c.saved = u.end.Last
 		cs.mu.Unlock()
-	}
-	return nil
-}
-
-// saveLastEnds runs before the shard is released. The next owner can also read the last rows, so a
-// failure matters only if those expire first.
-func (s *shardLog) saveLastEnds(ctx context.Context) {
-	if err := within(ctx, markTimeout, func(ctx context.Context) error { return s.saveEnds(ctx, 0) }); err != nil {
-		s.log.Info("cannot save the ends of all partitions before releasing the shard", "chain", s.chain.String(), "error", err)
 	}
 }

@@ -126,7 +126,10 @@ type limits struct {
 
 func newLimits(o Options) *limits {
 	c := o.Config
-	return &limits{uploads: newUploadBudget(c.Publishing), seals: newSealBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating), mirror: newMirrorSender(o)}
+	l := &limits{uploads: newUploadBudget(c.Publishing), seals: newSealBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating), mirror: newMirrorSender(o)}
+	l.prefix.turn = make(chan struct{}, 1)
+	l.prefix.notice(o.witness)
+	return l
 }
 
 // openShard recovers a shard's directory and looks whether it may have its chain. It

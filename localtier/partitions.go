@@ -4,74 +4,81 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
-	"time"
 
-	"github.com/strandline/strandline/catalog"
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/internal/wakeup"
+	"github.com/strandline/strandline/internal/witness"
 	"github.com/strandline/strandline/segment"
 )
 
-// partitionsEvery is how often a writer looks for the topic prefix or, once there is one, for
-// ends to save.
-const partitionsEvery = 5 * time.Second
-
-// topicPrefix is the recorded prefix, once a writer has seen it.
-type topicPrefix struct{ known atomic.Pointer[topic.Prefix] }
-
-func (t *topicPrefix) get() topic.Prefix {
-	if p := t.known.Load(); p != nil {
-		return *p
-	}
-	return ""
+// topicPrefix is the recorded prefix. A writer receives it with each poll of the witness, and looks
+// it up in between only for the first append that it could affect.
+type topicPrefix struct {
+	topic.PrefixCache
+	turn chan struct{} // held during a lookup
+	// lookedUp has a bit for the hash of each possible prefix that had its lookup. So streams that
+	// only look like partitions cost at most 64 queries in the writer's life.
+	lookedUp atomic.Uint64
 }
 
-func (t *topicPrefix) set(p topic.Prefix) {
-	if p != "" {
-		t.known.Store(new(p))
-	}
-}
+func (t *topicPrefix) notice(w *witness.Witness) { t.Set(topic.Prefix(w.TopicPrefix())) }
 
-func (t *topicPrefix) has(stream string) bool {
-	p := t.known.Load()
-	return p != nil && p.Has(stream)
-}
-
-func (t *topicPrefix) refresh(ctx context.Context, cat Catalog) error {
-	if t.known.Load() != nil {
+// lookUp leaves a failure to the polls, because local appends must continue during a catalog outage.
+func (t *topicPrefix) lookUp(ctx context.Context, cat Catalog, possible topic.Prefix) error {
+	bit := uint64(1) << (xxhash.Sum64String(string(possible)) % 64)
+	if t.lookedUp.Load()&bit != 0 {
 		return nil
 	}
-	p, err := topic.LoadPrefix(ctx, statetable.Of(cat))
-	t.set(p)
-	return err
+	select {
+	case t.turn <- struct{}{}:
+		defer func() { <-t.turn }()
+		wakeup.Yield(ctx)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if t.lookedUp.Load()&bit == 0 {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), markTimeout)
+		defer cancel()
+		if _, err := t.Load(ctx, statetable.Of(cat)); err != nil {
+			bit = math.MaxUint64
+		}
+		t.lookedUp.Or(bit)
+	}
+	return nil
 }
 
 // errNewPrefix means that the writer learned the prefix during an append, which must start again.
 var errNewPrefix = errors.New("the stream has become a partition")
 
 // classify decides whether a native append goes to a partition.
-func (s *shardLog) classify(ctx context.Context, q *request) error {
-	prefix := &s.limits.prefix
+func (s *shardLog) classify(ctx context.Context, q *request) (err error) {
+	prefix, possible := &s.limits.prefix, topic.PrefixOf(q.stream)
 	explicit, marked := false, false
 	for i := range q.rows {
 		if txn := q.rows[i].Txn; len(txn) > 0 {
 			explicit, marked = explicit || topic.IsExplicit(txn), marked || topic.Marked(txn)
 		}
 	}
-	// Such rows must not be stored as they are if the prefix was just recorded.
-	if explicit || marked {
-		if err := prefix.refresh(ctx, s.catalog); err != nil {
-			return err
-		}
+	switch {
+	case possible == "" || prefix.Get() != "":
+	case explicit || marked: // such rows must never be stored as they are in a partition
+		_, err = prefix.Load(ctx, statetable.Of(s.catalog))
+	default:
+		err = prefix.lookUp(ctx, s.catalog, possible)
 	}
 	switch {
-	case prefix.has(q.stream):
+	case err != nil:
+	case possible != "" && possible == prefix.Get():
 		q.partition = &partitionAppend{salvaged: isSalvage(q.Producer)}
 	case explicit:
-		return fmt.Errorf("%w: %w", ErrInvalid, topic.NoAttributes(q.stream))
+		err = fmt.Errorf("%w: %w", ErrInvalid, topic.NoAttributes(q.stream))
 	}
-	return nil
+	return err
 }
 
 // partitionAppend is the part of a request that only an append to a partition has.
@@ -79,6 +86,7 @@ type partitionAppend struct {
 	salvaged bool            // the request's rows may have stored attributes
 	produced bool            // they are new rows of this package, and all have attributes
 	producer *topic.Producer // of a produced batch, if it is idempotent
+	closed   *atomic.Bool    // see topic.Batch
 
 	// Set under the number lock.
 	counter *counter
@@ -104,6 +112,9 @@ func (a *partitionAppend) stored(rows []segment.Row) []segment.Row {
 
 // setOffsets numbers the frames of an append to a partition. The number lock is held.
 func (s *shardLog) setOffsets(stream string, a *partitionAppend, frames [][]segment.Row) (err error) {
+	if a.closed != nil && a.closed.Load() {
+		return topic.ErrClosed
+	}
 	if a.counter, a.offset, err = s.counters.peek(stream, s.now()); err != nil {
 		return err
 	}
@@ -117,22 +128,6 @@ func (s *shardLog) setOffsets(stream string, a *partitionAppend, frames [][]segm
 	return nil
 }
 
-func (w *Writer) partitionLoop(ctx context.Context) {
-	for failing := false; pause(ctx, partitionsEvery); {
-		err := w.limits.prefix.refresh(ctx, w.opts.Catalog)
-		for _, s := range w.held() {
-			if err == nil && s.stoppedBy() == nil {
-				err = s.saveEnds(ctx, quietTime)
-			}
-		}
-		// The lease reports an outage.
-		if err != nil && ctx.Err() == nil && !failing && !errors.Is(err, catalog.ErrUnavailable) {
-			w.opts.Logger.Warn("cannot read or save the state of topics; retrying", "error", err)
-		}
-		failing = err != nil
-	}
-}
-
 // Topics gives the Kafka listener access to the writer. Other programs append to and read a
 // partition as a stream.
 func (w *Writer) Topics() topic.Log { return partitionLog{w} }
@@ -140,16 +135,14 @@ func (w *Writer) Topics() topic.Log { return partitionLog{w} }
 // partitionLog implements topic.Log.
 type partitionLog struct{ w *Writer }
 
-func (l partitionLog) Prefix() topic.Prefix { return l.w.limits.prefix.get() }
-
-func (l partitionLog) UsePrefix(p topic.Prefix) { l.w.limits.prefix.set(p) }
+func (l partitionLog) Prefix() *topic.PrefixCache { return &l.w.limits.prefix.PrefixCache }
 
 func (l partitionLog) Evictions() int64 { return l.w.limits.evictions.Load() }
 
 // check returns ErrInvalid unless a stream is a partition.
 func (l partitionLog) check(ctx context.Context, stream string) error {
-	err := l.w.limits.prefix.refresh(ctx, l.w.opts.Catalog)
-	if err == nil && !l.w.limits.prefix.has(stream) {
+	prefix, err := l.Prefix().Load(ctx, statetable.Of(l.w.opts.Catalog))
+	if err == nil && !prefix.Has(stream) {
 		err = fmt.Errorf("%w: stream %q is not a partition of a topic", ErrInvalid, stream)
 	}
 	return err
@@ -170,10 +163,6 @@ func (l partitionLog) End(ctx context.Context, stream string) (topic.End, error)
 	return s.partitionEnd(ctx, stream, true)
 }
 
-func (l partitionLog) AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (segment.Seq, error) {
-	return l.w.awaitVisible(ctx, shard, seq)
-}
-
 func (l partitionLog) SaveEnd(ctx context.Context, stream string) error {
 	s, err := l.route(ctx, stream)
 	if err != nil {
@@ -186,15 +175,8 @@ func (l partitionLog) SaveEnd(ctx context.Context, stream string) error {
 	return topic.SaveEnd(ctx, statetable.Writable(s.catalog), stream, end)
 }
 
-func (l partitionLog) Restart(ctx context.Context, stream string) error {
-	s, err := l.route(ctx, stream)
-	if err != nil {
-		return err
+func (l partitionLog) Reload(stream string) {
+	for _, s := range l.w.held() {
+		s.counters.drop(stream)
 	}
-	finder, err := s.finder(ctx)
-	if err != nil {
-		return err
-	}
-	defer s.counters.drop(stream) // also after an error, which may have left the record changed
-	return finder.Restart(ctx, stream)
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,7 +15,9 @@ import (
 	"github.com/strandline/strandline/internal/namespace"
 	"github.com/strandline/strandline/internal/powercut"
 	"github.com/strandline/strandline/internal/slotread"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/internal/verbs"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -100,13 +103,13 @@ func TestPartitionNumbersNativeAppends(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
 		w := f.start("a")
-		createTopic(f.T, f.cat)
 		add := func(stream string, txn []byte, o AppendOptions) error {
 			_, err := w.AppendWith(f.Context(), stream, []segment.Row{{Payload: []byte("n"), Txn: txn}}, o)
 			return err
 		}
-		noError(f.T, add(partition0, nil, AppendOptions{})) // before the writer knows the prefix
-		time.Sleep(2 * partitionsEvery)
+		noError(f.T, add(partition0, nil, AppendOptions{})) // unpublished when the prefix is recorded
+		createTopic(f.T, f.cat)
+		time.Sleep(2 * witnessEvery)
 		for range 2 {
 			noError(f.T, add(partition0, []byte("txn"), AppendOptions{Producer: Producer{"p", 1}}))
 		}
@@ -254,14 +257,10 @@ func TestPartitionContinuesWithoutRows(t *testing.T) {
 		end  func(*fleet, *fleetWriter)
 		next int64
 	}{
-		"quiet":    {func(*fleet, *fleetWriter) { time.Sleep(quietTime + 2*partitionsEvery) }, 2},
+		"quiet":    {func(*fleet, *fleetWriter) { time.Sleep(quietTime + 2*pressureLook) }, 2},
 		"saved":    {func(f *fleet, w *fleetWriter) { noError(f.T, w.Topics().SaveEnd(f.Context(), partition0)) }, 2},
 		"released": {func(f *fleet, w *fleetWriter) { noError(f.T, w.Close(f.Context())) }, 2},
 		"unsaved":  {func(*fleet, *fleetWriter) {}, 5}, // the last row's seq
-		"restarted": {func(f *fleet, w *fleetWriter) {
-			noError(f.T, w.Topics().Restart(f.Context(), partition0))
-			endsAt(f.T, w.Writer, 0)
-		}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -372,4 +371,67 @@ func TestPartitionSequencesAreOrderedAcrossTheWrap(t *testing.T) {
 	if !notAfter(name, math.MaxInt32, 3) || notAfter(name, 3, math.MaxInt32) || !notAfter(name, 9, 1<<epochShift) || notAfter("p", math.MaxInt32, 3) {
 		t.Error("salvage would miss a resent batch")
 	}
+}
+
+// prefixReads counts the reads of the topic prefix.
+type prefixReads struct {
+	*verbs.Forwarder
+	n *atomic.Int64
+}
+
+func (c prefixReads) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	if strings.HasPrefix(key, statetable.Kafka) {
+		c.n.Add(1)
+	}
+	return c.Forwarder.GetState(ctx, key)
+}
+
+func TestWriterWithoutTopicsDoesNotPollForThem(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 2, func(f *fleet) {
+		var reads atomic.Int64
+		w := f.start("a", func(o *Options) { o.Catalog = prefixReads{verbs.Forward(f.cat), &reads} })
+		f.write(w, AckShared, "plain", "shop/7")
+		if time.Sleep(time.Minute); reads.Load() != 0 {
+			f.Errorf("%d queries", reads.Load())
+		}
+		for range 3 {
+			f.write(w, AckShared, "logs/web/1", "logs/db/2")
+			time.Sleep(time.Minute)
+		}
+		if reads.Load() != 1 {
+			f.Errorf("%d queries for streams that look like partitions", reads.Load())
+		}
+		createTopic(f.T, f.cat)
+		if time.Sleep(2 * witnessEvery); w.Topics().Prefix().Get() != topic.DefaultPrefix || reads.Load() != 1 {
+			f.Errorf("the prefix is %q after %d queries", w.Topics().Prefix().Get(), reads.Load())
+		}
+	})
+}
+
+func TestPartitionIsNumberedAsSoonAsThePrefixIsRecorded(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 1, func(f *fleet) {
+		w := f.start("a")
+		createTopic(f.T, f.cat)
+		_, err := w.Append(f.Context(), partition0, []segment.Row{{Payload: []byte("n")}}, AckLocal)
+		noError(f.T, err)
+		storesRecords(f.T, w.Writer, "0::n:")
+	})
+}
+
+func TestPartitionKeepsTheGapOfALossWhenItsRowsAreDeleted(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 1, func(f *fleet) {
+		createTopic(f.T, f.cat)
+		a := f.start("a")
+		producesAt(f.T, a.Writer, batchOf("a"), 0)
+		noError(f.T, a.Close(f.Context()))
+		noError(f.T, topic.RecordLoss(f.Context(), catalog.StateOf(f.cat), topic.Loss{At: segment.Pos{Epoch: 1, Seq: 2}}))
+		b := f.start("b", stealing)
+		producesAt(f.T, b.Writer, batchOf("b"), 1+topic.LossGap)
+		b.kill()
+		f.remove(partition0)
+		endsAt(f.T, f.start("c", stealing).Writer, 2+topic.LossGap)
+	})
 }

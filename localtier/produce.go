@@ -32,7 +32,7 @@ func (l partitionLog) Enqueue(ctx context.Context, stream, namespace string, b t
 	if err := l.check(ctx, stream); err != nil {
 		return nil, err
 	}
-	q := &request{stream: stream, partition: &partitionAppend{produced: true, producer: b.Producer}}
+	q := &request{stream: stream, partition: &partitionAppend{produced: true, producer: b.Producer, closed: b.Closed}}
 	q.Ack, q.ExactTimes = l.w.batchAck(b.AckAll), true
 	var link *topic.Link
 	if p := b.Producer; p != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/stranded"
-	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -175,9 +174,6 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 			return SalvageResult{}, err
 		}
 		job.finder = &resentFinder{job: &job}
-		if job.finder.prefix, err = topic.LoadPrefix(ctx, statetable.Of(o.Catalog)); err != nil {
-			return SalvageResult{}, err
-		}
 	}
 	err = job.run(ctx)
 	job.result.Skipped, job.result.Resent = job.skipped.counts(), job.resent.counts()

@@ -28,12 +28,10 @@ type candidate struct {
 	// stamped marks the rows whose time may be the writer's, and so differs in a retry.
 	stamped []bool
 	sum     uint64
-	// partition means that the rows have attributes.
-	partition bool
 }
 
-func newCandidate(f *leftFrame, sequence uint64, partition bool) candidate {
-	c := candidate{partition: partition, first: f.First, sequence: sequence, stamped: make([]bool, len(f.Rows))}
+func newCandidate(f *leftFrame, sequence uint64) candidate {
+	c := candidate{first: f.First, sequence: sequence, stamped: make([]bool, len(f.Rows))}
 	for i := range f.Rows {
 		// Without a digest, either the sequence is derived from the rows or the release is too old to tell.
 		c.stamped[i] = f.digest.First != f.First || f.digest.Assigned != 0 && f.Rows[i].Time == f.digest.Assigned
@@ -48,7 +46,7 @@ func (c *candidate) sumOf(b *segment.Batch) uint64 {
 		if c.stamped[i] {
 			rows[i].Time = 0
 		}
-		if r, numbered := topic.FromRow(rows[i]); numbered && c.partition { // a retry gets other offsets
+		if r, numbered := topic.FromRow(rows[i]); numbered && topic.PrefixOf(b.Stream) != "" { // a retry gets other offsets
 			r.Offset, r.Time = 0, rows[i].Time
 			rows[i] = r.Row()
 		}
@@ -67,7 +65,6 @@ type candidates map[string][]candidate
 // resentFinder finds the quarantined frames that the log has after the fork.
 type resentFinder struct {
 	job     *salvageJob
-	prefix  topic.Prefix
 	pending map[string]candidates // of the streams not searched yet; nil before the first search
 	flushed map[segment.Shard]bool
 	found   map[segment.Seq]bool // by the frame's first seq
@@ -102,7 +99,7 @@ func (r *resentFinder) collect(_ context.Context, f *leftFrame) error {
 		r.pending[f.Stream] = candidates{}
 	}
 	producer, sequence := resumed.Original(f.Producer, f.Sequence)
-	r.pending[f.Stream][producer] = append(r.pending[f.Stream][producer], newCandidate(f, sequence, r.prefix.Has(f.Stream)))
+	r.pending[f.Stream][producer] = append(r.pending[f.Stream][producer], newCandidate(f, sequence))
 	return nil
 }
 

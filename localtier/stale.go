@@ -121,7 +121,9 @@ const witnessEvery = 5 * time.Second
 // witnessLoop stops all shards once the catalog is found to be stale.
 func (w *Writer) witnessLoop(ctx context.Context) {
 	for pause(ctx, witnessEvery) {
-		switch err := w.opts.witness.Poll(ctx, w.opts.Now()); {
+		err := w.opts.witness.Poll(ctx, w.opts.Now())
+		w.limits.prefix.notice(w.opts.witness)
+		switch {
 		case err == nil:
 			w.replayLost(ctx)
 		case witness.IsStale(err):

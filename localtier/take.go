@@ -37,10 +37,6 @@ func (s *shardLog) take(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// After the acquisition, so that no row without an offset follows one of the previous owner.
-	if err := s.limits.prefix.refresh(ctx, s.catalog); err != nil {
-		return err
-	}
 	if err := s.reportStranded(ctx); err != nil || s.unchecked {
 		return err
 	}

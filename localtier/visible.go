@@ -8,9 +8,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// awaitVisible implements topic.Log.AwaitVisible.
-func (w *Writer) awaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error) {
-	s, err := w.served(ctx, shard)
+func (l partitionLog) AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error) {
+	s, err := l.w.served(ctx, shard)
 	if err != nil {
 		return 0, err
 	}

@@ -205,10 +205,11 @@ func (r *readFlags) exposed(ctx context.Context, t *tier, rows iter.Seq2[broker.
 	if r.format != rowformat.Envelope {
 		return rows
 	}
-	exposer := topic.Exposer{State: statetable.Of(t.Catalog)}
+	var prefix topic.PrefixCache
+	state := statetable.Of(t.Catalog)
 	return func(yield func(broker.Row, error) bool) {
 		for row, err := range rows {
-			if exposer.Expose(ctx, row.Stream, &row.Row); !yield(row, err) {
+			if prefix.Expose(ctx, state, row.Stream, &row.Row); !yield(row, err) {
 				return
 			}
 		}

@@ -9,9 +9,11 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Expose prepares a row that was read for output; see topic.Exposer.
+// Expose prepares a row that was read for output; see topic.PrefixCache.Expose.
 func (b *Broker) Expose(ctx context.Context, stream string, row *segment.Row) {
-	b.exposer.Expose(ctx, stream, row)
+	if topic.Marked(row.Txn) {
+		b.topics.prefix.Expose(ctx, b.state(), stream, row)
+	}
 }
 
 // checkAttributes refuses keys and headers outside partitions. It precedes forwarding, because an

@@ -11,9 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/streamops"
-	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/internal/wakeup"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -87,7 +85,6 @@ type Broker struct {
 	deliveries  deliveries
 	coordinator coordinator
 	readiness   cachedCheck
-	exposer     topic.Exposer
 	topics      topics
 }
 
@@ -121,7 +118,6 @@ func (p Parts) New(role Role, o Options) *Broker {
 	b := &Broker{role: role, opts: o, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
 	b.watchers.byLog, b.feeds.catalog, b.classes = map[watched]*watcher{}, p.Catalog, p.Classes
 	b.inspector, b.events, b.mirror = p.Inspector, p.Events, mirror.NewSource(p.Catalog, p.Classes)
-	b.exposer.State = statetable.Of(p.Catalog)
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
 	b.mirrorTails = mirrorTails{source: b.mirror, catalog: p.Catalog, polls: &b.tips.polls, byChain: map[segment.Chain]*polledChain{}}
 	b.feeds.catchUps.slots, b.feeds.tipLoads.slots = make(chan struct{}, MaxCatchUps), make(chan struct{}, maxTipLoads)

@@ -50,7 +50,7 @@ func (s *Session) Fetch(ctx context.Context, req FetchRequest) []Fetched {
 	for i, p := range req.Partitions {
 		out[i].Start, out[i].End = -1, -1
 		f.reads[i] = partitionRead{out: &out[i], offset: p.Offset}
-		f.reads[i].open, _, out[i].Err = s.openPartition(ctx, access.View, p.Partition)
+		f.reads[i].open, out[i].Err = s.openPartition(ctx, access.View, p.Partition)
 	}
 	if !f.round(ctx) && req.MaxWait > 0 {
 		f.await(ctx)

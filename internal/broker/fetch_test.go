@@ -281,3 +281,80 @@ func TestFetchCrossesTheGapOfALoss(t *testing.T) {
 		}
 	})
 }
+
+func TestFetchReportsMissingOffsets(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		w.create("orders", 1)
+		w.write(orders0Stream, localtier.AckShared, 5, 10)
+		w.stop()
+		// Three records are gone, and the catalog has no trace of them.
+		end, _, err := topic.LoadEnd(t.Context(), catalog.StateOf(x.cat), orders0Stream)
+		x.must(err)
+		end.Next += 3
+		mustGet(catalog.StateOf(x.cat).UpdateState(t.Context(), end.Put(orders0Stream, catalog.AnyVersion)))(t)
+		w = x.start()
+		w.write(orders0Stream, localtier.AckShared, 2, 10)
+		for offset := range int64(10) {
+			if got := w.fetch(offset); 5 <= offset && offset < 8 {
+				x.want(got.Err, coldload.ErrLost)
+			} else if got.Err != nil || got.Records[0].Offset != offset {
+				t.Errorf("at %d: %+v", offset, got)
+			}
+		}
+	})
+}
+
+func TestFetchAfterARebuildWithALostSlot(t *testing.T) {
+	for _, own := range []bool{true, false} { // whether the slot had records of the partition
+		inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+			w := x.start()
+			w.create("orders", 1)
+			w.write(orders0Stream, localtier.AckShared, 4, 10)
+			w.stop()
+			x.reshard(1)
+			w = x.start()
+			w.write(orders0Stream, localtier.AckShared, 2, 10)
+			next, lost := int64(6), "unrelated"
+			if own {
+				next, lost = 9, orders0Stream
+			}
+			w.write(lost, localtier.AckShared, 3, 10)
+			refs := mustGet(x.cat.Plan(t.Context(), catalog.PlanRequest{Stream: lost, Limit: 9}))(t).Refs
+			w.write(orders0Stream, localtier.AckShared, 2, 10)
+			w.stop()
+			// Without the next slot's metadata, a rebuild cannot tell which streams the slot had.
+			later := mustGet(x.cat.Plan(t.Context(), catalog.PlanRequest{Stream: orders0Stream, Limit: 9}))(t).Refs
+			key := later[len(later)-1].Key
+			body, _, err := x.reads.ReadAll(t.Context(), key, 1<<20)
+			x.must(err)
+			mustGet(x.bucket.Delete(t.Context(), []string{refs[len(refs)-1].Key, key}))(t)
+			mustGet(x.reads.PutOnce(t.Context(), key, body, nil))(t)
+			x.rebuild(false)
+			for _, offset := range []int64{5, 0, 2, 6, 7, next, next + 1} {
+				w = x.start() // without bookmarks
+				got := w.fetch(offset)
+				if 6 <= offset && offset < next {
+					x.want(got.Err, coldload.ErrLost)
+				} else if got.Err != nil || got.Records[0].Offset != offset || got.End != next+2 {
+					t.Errorf("at %d: %+v", offset, got)
+				}
+				w.stop()
+			}
+			w = x.start()
+			if got := w.fetch(int64(len(w.fetch(0).Records))); (got.Err != nil) != own {
+				t.Errorf("after the records before the slot: %+v", got)
+			}
+		})
+	}
+}
+
+func TestReplacedLeaderDoesNotResetConsumers(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		old := x.start()
+		old.create("orders", 1)
+		old.wantRange(0, 0)
+		x.start().write(orders0Stream, localtier.AckShared, 3, 10)
+		x.want(old.fetch(3).Err, localtier.ErrNotOwner)
+	})
+}

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -21,9 +23,8 @@ const (
 	maxCopyBlock = 256 << 10
 )
 
-// errGap means that the next row's offset is higher than expected. Only a seek can tell whether
-// rows were deleted there.
-var errGap = errors.New("the offsets have a gap")
+// errNoRows means that a read found no row before the end. Only a seek can tell whether they were deleted.
+var errNoRows = errors.New("the rows before the partition's end are missing")
 
 func fetchedBytes(row *segment.Row) int { return len(row.Txn) + len(row.Payload) + recordAllowance }
 
@@ -51,10 +52,13 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 	if r.end.Next == 0 {
 		r.out.Start = 0
 	}
-	if r.offset > r.end.Next || r.offset < max(r.out.Start, 0) {
+	if r.offset > r.end.Next {
+		return cmp.Or(r.confirmLeader(ctx), r.outOfRange(r.offset))
+	}
+	if r.offset < max(r.out.Start, 0) {
 		return r.outOfRange(r.offset)
 	}
-	at, known := r.open.bookmarkAt(r.offset)
+	at, known := r.open.bookmarkFor(r.offset)
 	if r.offset == r.end.Next || known && r.end.Last.Less(at.pos) {
 		return nil
 	}
@@ -66,28 +70,40 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer release()
-	if r.at = at; known {
-		err = r.read(ctx)
-		// A bookmark can be in deleted rows of other streams, or before a gap.
-		if len(r.out.Records) > 0 || !overtaken(err) && !errors.Is(err, errGap) {
-			return err
+	if r.at = at; !known {
+		return r.seekAndRead(ctx)
+	}
+	switch err = r.read(ctx); {
+	case len(r.out.Records) > 0:
+	case overtaken(err), errors.Is(err, errNoRows): // the bookmark can be in deleted rows of other streams
+		return r.seekAndRead(ctx)
+	case unreadable(err): // so can a range that a rebuild marked as possibly lost
+		if at, found, _ := r.countTo(ctx, r.offset); found && at.pos != r.at.pos {
+			r.at = at
+			return r.read(ctx)
 		}
 	}
-	return r.seekAndRead(ctx)
+	return err
+}
+
+// confirmLeader keeps a writer that has been replaced from making a consumer reset its position.
+func (r *partitionRead) confirmLeader(ctx context.Context) error {
+	row, err := r.catalog.Chain(ctx, r.open.log.chain)
+	if err == nil && row.Term != r.open.log.term {
+		return &localtier.NotOwnerError{Stream: r.stream, Shard: row.Shard, Owner: row.Address}
+	}
+	return err
 }
 
 func (r *partitionRead) seekAndRead(ctx context.Context) (err error) {
 	if r.at, err = r.seek(ctx, r.offset); err != nil {
 		return err
 	}
-	if r.at.offset == r.end.Next { // no row follows the gap yet
-		r.open.remember(bookmark{offset: r.offset, pos: r.at.pos})
-		return nil
-	}
+	r.open.remember(r.offset, r.at)
 	switch err = r.read(ctx); {
 	case overtaken(err):
 		return r.outOfRange(r.offset)
-	case errors.Is(err, errGap):
+	case errors.Is(err, errNoRows):
 		return &coldload.ReadError{Stream: r.stream, At: r.at.pos, Kind: coldload.ErrLost, Err: err}
 	}
 	return err
@@ -102,7 +118,7 @@ func (r *partitionRead) read(ctx context.Context) error {
 	}
 	if r.at.offset > from || r.full {
 		r.at.left = time.Now()
-		r.open.remember(r.at)
+		r.open.remember(r.offset, r.at)
 	}
 	return err
 }
@@ -127,7 +143,7 @@ func (r *partitionRead) readPage(ctx context.Context) error {
 		}
 	}
 	if seen == 0 {
-		return errGap
+		return errNoRows
 	}
 	r.full = r.full || r.bytes > r.limit/2 && !r.end.Last.Less(r.at.pos)
 	return nil
@@ -144,13 +160,16 @@ func (r *partitionRead) add(row *coldload.ShardRow) error {
 		return nil
 	}
 	rec, numbered := topic.FromRow(segment.Row{Time: row.Time, Txn: r.copyOf(row.Txn), Payload: r.copyOf(row.Payload)})
-	switch {
+	switch skipped := rec.Offset - r.at.offset; {
 	case !numbered:
 		rec.Offset = r.at.offset
-	case rec.Offset > r.at.offset:
-		return errGap
-	case rec.Offset < r.at.offset:
-		return r.misnumbered(posOf(row), rec.Offset, r.at.offset)
+	case rec.Offset < r.offset:
+		return &coldload.ReadError{Stream: r.stream, At: posOf(row), Kind: coldload.ErrCorrupt, Detail: fmt.Sprintf("the row has offset %d, expected %d", rec.Offset, r.offset)}
+	case skipped%topic.LossGap != 0:
+		return &coldload.ReadError{Stream: r.stream, At: posOf(row), Kind: coldload.ErrLost, Detail: fmt.Sprintf("offsets %d to %d are missing", r.at.offset, rec.Offset-1)}
+	case skipped > 0 && n > 0: // a response has consecutive offsets
+		r.full = true
+		return nil
 	}
 	if rec.Offset == 0 {
 		r.open.noteFirst(bookmark{pos: posOf(row)})

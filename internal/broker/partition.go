@@ -3,14 +3,11 @@ package broker
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
-	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -19,18 +16,18 @@ import (
 // maxBookmarks bounds the consumers at different offsets of one partition that fetch without a seek.
 const maxBookmarks = 128
 
-// partition is a partition that this writer leads, in one term. It is created from a fresh read of
-// the topic, so a new owner never accepts records for a topic whose deletion its predecessor confirmed.
+// partition is a partition that this writer leads, in one term. It is registered before its topic
+// is read, so a deletion either closes it or is seen by that read.
 type partition struct {
-	stream  string
-	topicID string
-	log     localLog
-	gate    *produceGate
+	stream string
+	log    localLog
+	record atomic.Pointer[topicRecord] // set once
+	closed atomic.Bool
 
 	mu        sync.Mutex
-	bookmarks []bookmark // the most recently used is last
-	first     bookmark   // the first live row when it was last looked up; the offset is -1 before
-	endSeen   int64      // the offset of the newest bookmark at the end, or -1
+	bookmarks []keptBookmark // the newest is last
+	first     bookmark       // the first live row when it was last looked up; the offset is -1 before
+	endSeen   int64          // the offset of the newest bookmark at the end, or -1
 }
 
 // bookmark means that the first row from pos on has the offset, unless it was deleted or follows a gap.
@@ -41,131 +38,105 @@ type bookmark struct {
 	left     time.Time // when a fetch ended here, or zero
 }
 
-// produceGate lets a deletion wait for the batches that were admitted but not yet enqueued.
-type produceGate struct {
-	entered *semaphore.Weighted
-	closed  bool // changed only while all of entered is held
+// keptBookmark is where a fetch of an offset starts. That is at an earlier offset if this one is
+// lost or in a gap.
+type keptBookmark struct {
+	fetched int64
+	bookmark
 }
 
 // openPartition checks the caller's rights, that a partition exists and that this writer leads it.
-// It queries the catalog only on the partition's first use in a term.
-func (s *Session) openPartition(ctx context.Context, scope string, p Partition) (*partition, topicRecord, error) {
+// It queries the catalog only on the partition's first use after a change of owner or topic.
+func (s *Session) openPartition(ctx context.Context, scope string, p Partition) (*partition, error) {
 	r, err := s.Rights(scope)
 	if err != nil {
-		return nil, topicRecord{}, err
+		return nil, err
 	}
 	prefix, err := s.topicPrefix(ctx)
 	if err != nil {
-		return nil, topicRecord{}, err
+		return nil, err
 	}
-	stream, t := prefix.Stream(p.Topic, p.Index), &s.topics
+	stream := prefix.Stream(p.Topic, p.Index)
 	if err := s.checkStream(r, scope, stream); err != nil {
-		return nil, topicRecord{}, err
+		return nil, err
 	}
 	if !prefix.Has(stream) {
-		return nil, topicRecord{}, noTopic(p.Topic)
+		return nil, noTopic(p.Topic)
 	}
-	for {
-		log := s.streamLog(stream)
-		if !log.exists() {
-			return nil, topicRecord{}, cmp.Or[error](s.hasPartition(ctx, p), &localtier.NotOwnerError{Stream: stream, Shard: s.ChainOf(stream).Shard})
+	log := s.streamLog(stream)
+	if !log.exists() {
+		if s.topics.cached(p.Topic).checkPartition(p) != nil {
+			rec, err := s.loadTopic(ctx, p.Topic)
+			if err = cmp.Or(err, rec.checkPartition(p)); err != nil {
+				return nil, err
+			}
 		}
-		t.mu.RLock()
-		open, rec, generation := t.partitions[p], t.records[p.Topic], t.generation
-		t.mu.RUnlock()
-		if open != nil && open.log == log && open.topicID == rec.ID && rec.checkPartition(p) == nil {
-			return open, rec, nil
-		}
+		return nil, &localtier.NotOwnerError{Stream: stream, Shard: s.ChainOf(stream).Shard}
+	}
+	open := s.topics.register(p, stream, log)
+	if open.record.Load() == nil {
 		rec, err := s.loadTopic(ctx, p.Topic)
 		if err = cmp.Or(err, rec.checkPartition(p)); err != nil {
-			return nil, rec, err
+			s.topics.discard(p, open)
+			return nil, err
 		}
-		t.add(p, &partition{stream: stream, topicID: rec.ID, log: log, first: bookmark{offset: -1}, endSeen: -1}, generation)
+		open.record.CompareAndSwap(nil, &rec)
 	}
+	return open, nil
 }
 
-// add does nothing if a deletion may have come since the generation.
-func (t *topics) add(p Partition, fresh *partition, generation uint64) {
+func (t *topics) register(p Partition, stream string, log localLog) *partition {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch old := t.partitions[p]; {
-	case generation != t.generation, old != nil && old.log == fresh.log && old.topicID == fresh.topicID:
-		return
+	case old != nil && old.log == log:
+		return old
 	case old != nil:
-		fresh.gate = old.gate
-	default:
-		fresh.gate = &produceGate{entered: semaphore.NewWeighted(math.MaxInt64)}
-	}
-	if t.partitions == nil {
+		old.closed.Store(true)
+	case t.partitions == nil:
 		t.partitions = map[Partition]*partition{}
 	}
-	t.partitions[p] = fresh
+	t.partitions[p] = &partition{stream: stream, log: log, first: bookmark{offset: -1}, endSeen: -1}
+	return t.partitions[p]
 }
 
-// close returns once no batch can be enqueued without a new read of the topic.
-func (t *topics) close(ctx context.Context, p Partition) error {
-	t.mu.Lock()
-	open := t.partitions[p]
-	delete(t.records, p.Topic)
-	t.generation++
-	t.mu.Unlock()
-	if open == nil {
-		return nil
-	}
-	if err := open.gate.entered.Acquire(ctx, math.MaxInt64); err != nil {
-		return err
-	}
-	defer open.gate.entered.Release(math.MaxInt64)
-	open.gate.closed = true
+// discard closes one partition. With a nil open, it closes whichever is registered.
+func (t *topics) discard(p Partition, open *partition) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now := t.partitions[p]; now != nil && now.gate == open.gate {
+	if now := t.partitions[p]; now != nil && (open == nil || open == now) {
+		now.closed.Store(true)
 		delete(t.partitions, p)
 	}
-	return nil
 }
 
-// partitionTarget is where a produced batch goes.
-type partitionTarget struct {
-	stream          string
-	maxMessageBytes int
-	log             topic.Log
-	topicID         string
-}
-
-// admitProduce is openPartition for a batch. Call release once the batch is enqueued: a topic's
-// deletion waits for that.
-func (s *Session) admitProduce(ctx context.Context, p Partition) (_ partitionTarget, release func(), _ error) {
-	for {
-		open, rec, err := s.openPartition(ctx, access.Append, p)
-		if err == nil {
-			err = open.gate.entered.Acquire(ctx, 1)
+// close makes the next use of some partitions read their topic again.
+func (t *topics) close(match func(Partition, *partition) bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for p, open := range t.partitions {
+		if match(p, open) {
+			open.closed.Store(true)
+			delete(t.partitions, p)
 		}
-		if err != nil {
-			return partitionTarget{}, nil, err
-		}
-		if gate := open.gate; !gate.closed {
-			return partitionTarget{open.stream, rec.maxMessageBytes(), open.log.epoch.topicLog(), rec.ID}, func() { gate.entered.Release(1) }, nil
-		}
-		open.gate.entered.Release(1)
 	}
 }
 
-// end returns the end of the rows that consumers may see. It leaves a bookmark there, so that a
-// consumer that waits at the end needs no seek.
-func (p *partition) end(ctx context.Context) (topic.End, error) {
+// view returns the rows that consumers may see. It leaves a bookmark at their end, so that a
+// consumer that waits there needs no seek.
+func (p *partition) view(ctx context.Context) (partitionView, error) {
 	end, err := p.log.epoch.topicLog().End(ctx, p.stream)
 	if err != nil {
-		return end, err
+		return partitionView{}, err
 	}
 	p.mu.Lock()
 	moved := p.endSeen != end.Next
 	p.endSeen = end.Next
 	p.mu.Unlock()
 	if moved {
-		p.remember(bookmarkAtEnd(end))
+		p.remember(end.Next, bookmarkAtEnd(end))
 	}
-	return end, nil
+	return partitionView{p.log.epoch, p.stream, end}, nil
 }
 
 func bookmarkAtEnd(end topic.End) bookmark {
@@ -175,21 +146,25 @@ func bookmarkAtEnd(end topic.End) bookmark {
 	return bookmark{offset: end.Next, pos: end.Last.Next()}
 }
 
-func (p *partition) remember(b bookmark) {
+// remember ignores the zero position, from which a read would skip deleted rows.
+func (p *partition) remember(fetched int64, b bookmark) {
+	if b.pos == (segment.Pos{}) {
+		return
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.bookmarks = append(slices.DeleteFunc(p.bookmarks, func(old bookmark) bool { return old.offset == b.offset }), b)
+	p.bookmarks = append(slices.DeleteFunc(p.bookmarks, func(old keptBookmark) bool { return old.fetched == fetched }), keptBookmark{fetched, b})
 	if len(p.bookmarks) > maxBookmarks {
 		p.bookmarks = slices.Delete(p.bookmarks, 0, 1)
 	}
 }
 
-func (p *partition) bookmarkAt(offset int64) (bookmark, bool) {
+func (p *partition) bookmarkFor(fetched int64) (bookmark, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, b := range slices.Backward(p.bookmarks) {
-		if b.offset == offset {
-			return b, true
+		if b.fetched == fetched {
+			return b.bookmark, true
 		}
 	}
 	return bookmark{}, false

@@ -27,7 +27,7 @@ const describeAtOnce = 8
 // ListOffset returns the first record whose time is at least timestamp, in Unix milliseconds. Both
 // results are -1 if there is none. For Earliest and Latest, the returned timestamp is -1.
 func (s *Session) ListOffset(ctx context.Context, p Partition, timestamp int64) (offset, recordTime int64, _ error) {
-	open, _, err := s.openPartition(ctx, access.View, p)
+	open, err := s.openPartition(ctx, access.View, p)
 	if err != nil {
 		return -1, -1, err
 	}
@@ -70,14 +70,14 @@ func (p *partition) start(ctx context.Context, v *partitionView) (int64, error) 
 		return -1, err
 	}
 	p.noteFirst(first)
-	p.remember(first)
+	p.remember(first.offset, first)
 	return first.offset, nil
 }
 
 // DeleteRecords permanently deletes the records before an offset, or all for Latest. It returns
 // the partition's first offset.
 func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) (start int64, _ error) {
-	open, _, err := s.openPartition(ctx, access.Admin, p)
+	open, err := s.openPartition(ctx, access.Admin, p)
 	if err != nil {
 		return -1, err
 	}
@@ -111,7 +111,7 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 // writer owns. Otherwise a crash soon after the last row's deletion would leave a gap in its offsets.
 func (b *Broker) savingEnd(ctx context.Context, stream string, deletion func() error) func() error {
 	return func() error {
-		if prefix, log := b.topics.prefix.Load(), b.streamLog(stream); prefix != nil && prefix.Has(stream) && log.exists() {
+		if log := b.streamLog(stream); b.topics.prefix.Get().Has(stream) && log.exists() {
 			_ = log.epoch.topicLog().SaveEnd(ctx, stream) // a gap is safe, and unreadable rows must be deletable
 		}
 		return deletion()
@@ -132,7 +132,7 @@ func (s *Session) Partitions(ctx context.Context, name string) ([]PartitionStatu
 		st := PartitionStatus{Stream: v.stream, Shard: s.ChainOf(v.stream).Shard, End: v.end.Next}
 		st.Leader, _ = s.LeaderOf(ctx, s.ChainOf(v.stream))
 		first, err := v.first(ctx)
-		if st.Start = first.offset; isAny(err, coldload.ErrLost, coldload.ErrCorrupt) {
+		if st.Start = first.offset; unreadable(err) {
 			st.Start, err = -1, nil
 		}
 		return st, err
@@ -175,24 +175,20 @@ func (b *Broker) partitionEnd(ctx context.Context, prefix topic.Prefix, stream s
 			return end, err
 		}
 	}
-	finder := topic.Finder{Catalog: b.catalog, Classes: b.classes, Prefix: prefix}
-	end, err := finder.End(ctx, stream)
+	end, err := topic.Finder{Catalog: b.catalog, Classes: b.classes, Prefix: prefix}.End(ctx, stream)
 	if err != nil || !b.mirrors(ctx) {
 		return end, err
 	}
 	from, rows, err := b.reader.TailStart(ctx, stream, segment.Pos{}, coldload.Bounds{}, 1)
 	if isAbsent(err) || err == nil && (rows == 0 || !end.Last.Less(from)) {
 		return end, nil
-	}
-	if err != nil {
+	} else if err != nil {
 		return end, err
 	}
-	tail := topic.Tail{Before: end.Last}
 	for row, err := range b.reader.RowsWithin(ctx, stream, from, coldload.Bounds{Limit: 1}) {
-		if err != nil {
-			return end, err
+		if rec, numbered := topic.FromRow(row.Row); numbered || err != nil {
+			return topic.End{Last: row.Pos(), Next: rec.Offset + 1}, err
 		}
-		tail.Add(row.Epoch, row.Row)
 	}
-	return finder.EndAfter(ctx, stream, tail)
+	return end, nil
 }

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,11 +18,6 @@ type partitionView struct {
 	*epoch
 	stream string
 	end    topic.End
-}
-
-func (p *partition) view(ctx context.Context) (partitionView, error) {
-	end, err := p.end(ctx)
-	return partitionView{p.log.epoch, p.stream, end}, err
 }
 
 func (v *partitionView) rows(ctx context.Context, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.ShardRow, error] {
@@ -45,9 +39,8 @@ func (v *partitionView) outOfRange(offset int64) error {
 	return fmt.Errorf("%w: stream %q has no offset %d; its next offset is %d", ErrOffsetRange, v.stream, offset, v.end.Next)
 }
 
-func (v *partitionView) misnumbered(at segment.Pos, got, want int64) error {
-	return &coldload.ReadError{Stream: v.stream, At: at, Kind: coldload.ErrCorrupt, Detail: fmt.Sprintf("the row has offset %d, expected %d", got, want)}
-}
+// unreadable reports whether a read failed because its rows are lost or corrupt.
+func unreadable(err error) bool { return isAny(err, coldload.ErrLost, coldload.ErrCorrupt) }
 
 // isLive reports whether a row has not been deleted. An unpublished one cannot have been.
 func (v *partitionView) isLive(ctx context.Context, at segment.Pos) (bool, error) {
@@ -88,7 +81,7 @@ func (v *partitionView) firstRow(ctx context.Context, from segment.Pos, b coldlo
 		return at, rowTime, found, nil
 	}
 	_, rows, err := v.countBack(ctx, at.pos, math.MaxInt64) // the row has no attributes
-	at.offset = v.end.Next - rows
+	at.offset = (v.end.Next - rows) % topic.LossGap
 	return at, rowTime, true, err
 }
 
@@ -101,8 +94,8 @@ func (v *partitionView) first(ctx context.Context) (bookmark, error) {
 	return at, err
 }
 
-// seek returns the row with an offset below the end. For an offset in a gap between live rows, it
-// returns the next row, or the end.
+// seek returns the row with an offset below the end. If that is lost or in a gap, it returns the
+// place after the last readable row before it, from which a read finds out which.
 func (v *partitionView) seek(ctx context.Context, offset int64) (at bookmark, err error) {
 	for range MaxTurns {
 		if at, err = v.search(ctx, offset); !overtaken(err) {
@@ -112,48 +105,56 @@ func (v *partitionView) seek(ctx context.Context, offset int64) (at bookmark, er
 	return at, err
 }
 
-// search counts rows back from the end. Without a gap after the offset, its first probe finds the
-// row. Otherwise that one goes too far back, and it bisects.
 func (v *partitionView) search(ctx context.Context, offset int64) (bookmark, error) {
-	after := bookmarkAtEnd(v.end) // the lo-th row from the end, whose offset is too high
-	var lost error                // set if the row before the hi-th could not be read
-	lo, hi := int64(0), v.end.Next-offset
-	for n, first := hi, true; lo < hi; first = false {
-		at, rows, err := v.probe(ctx, n)
-		guess := rows - (offset - at.offset)
-		switch {
-		case errors.Is(err, coldload.ErrLost), errors.Is(err, coldload.ErrCorrupt):
-			if first && n < topic.LossGap {
-				return at, err
-			}
-			hi, lost, guess = min(n, cmp.Or(rows, n))-1, err, 0
-		case err != nil || rows > 0 && at.offset == offset:
-			return at, err
-		case rows == 0 || rows < n && at.offset > offset:
-			return at, v.outOfRange(offset)
-		case at.offset < offset:
-			hi, lost = rows-1, nil
-		case first:
-			return at, v.misnumbered(at.pos, at.offset, offset)
-		default:
-			lo, after = n, at
-		}
-		if n = lo + (hi-lo+1)/2; first && lo < guess && guess <= hi {
-			n = guess
-		}
+	if at, found, err := v.countTo(ctx, offset); found || err != nil {
+		return at, err
 	}
-	return after, lost
+	if before, found, err := v.countTo(ctx, offset-1); found || err != nil { // where consumers wait for a gap
+		return bookmark{offset: offset, pos: before.pos.Next()}, err
+	}
+	return v.bisect(ctx, offset)
 }
 
-// probe returns the n-th row from the end, or the first one if only fewer rows are live.
-func (v *partitionView) probe(ctx context.Context, n int64) (at bookmark, rows int64, err error) {
-	pos, rows, err := v.countBack(ctx, segment.Pos{}, n)
-	if err != nil || rows == 0 {
-		return at, 0, err
+// countTo finds a row by counting back from the end. It tries each number of gaps in between.
+func (v *partitionView) countTo(ctx context.Context, offset int64) (at bookmark, found bool, _ error) {
+	for n := v.end.Next - offset; n > 0 && offset >= 0; n -= topic.LossGap {
+		pos, rows, err := v.countBack(ctx, segment.Pos{}, n)
+		if err == nil && rows == n {
+			if at, _, found, err = v.firstRow(ctx, pos, coldload.Bounds{}); found && at.offset == offset {
+				return at, true, err
+			}
+		}
+		if err != nil && !unreadable(err) {
+			return at, false, err
+		}
 	}
-	at, _, found, err := v.firstRow(ctx, pos, coldload.Bounds{})
-	if err == nil && !found {
-		err = &coldload.ReadError{Stream: v.stream, At: pos, Kind: coldload.ErrLost, Detail: "the catalog counts a row that cannot be read"}
+	return at, false, nil
+}
+
+// seqBits is enough for every seq, so that positions of several epochs can be bisected as numbers.
+const seqBits = 44
+
+// bisect searches by the stored offsets, for when rows cannot be counted. It stays before lost rows.
+func (v *partitionView) bisect(ctx context.Context, offset int64) (bookmark, error) {
+	at, err := v.first(ctx)
+	if err == nil && at.offset > offset {
+		err = v.outOfRange(offset)
 	}
-	return at, rows, err
+	if err != nil {
+		return at, err
+	}
+	number := func(p segment.Pos) uint64 { return uint64(p.Epoch)<<seqBits | uint64(p.Seq) }
+	for hi := number(v.end.Last.Next()); at.offset < offset && number(at.pos) < hi; {
+		mid := (number(at.pos) + hi - 1) / 2
+		from := segment.Pos{Epoch: segment.Epoch(mid >> seqBits), Seq: segment.Seq(mid & (1<<seqBits - 1))}
+		switch row, _, found, err := v.firstRow(ctx, from, coldload.Bounds{}); {
+		case err != nil && !unreadable(err):
+			return at, err
+		case !found || row.offset >= offset:
+			hi = mid
+		default:
+			at = bookmark{offset: row.offset + 1, pos: row.pos.Next()}
+		}
+	}
+	return at, nil
 }

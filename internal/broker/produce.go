@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/cespare/xxhash/v2"
@@ -33,20 +34,24 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 	if err != nil {
 		return nil, err
 	}
-	target, release, err := s.admitProduce(ctx, Partition{p.Topic, p.Partition})
-	if err != nil {
-		return nil, err
+	for {
+		open, err := s.openPartition(ctx, access.Append, Partition{p.Topic, p.Partition})
+		if err != nil {
+			return nil, err
+		}
+		rec, b := open.record.Load(), p.Batch
+		if p.WireBytes > rec.maxMessageBytes() {
+			return nil, fmt.Errorf("%w: the batch has %d bytes, but max.message.bytes of topic %q is %d; send smaller batches, or raise that config",
+				localtier.ErrTooLarge, p.WireBytes, p.Topic, rec.maxMessageBytes())
+		}
+		if b.Closed = &open.closed; b.Producer != nil {
+			b.Producer = new(*b.Producer)
+			b.Producer.ID ^= topicSalt(rec.ID)
+		}
+		if pending, err := open.log.epoch.topicLog().Enqueue(ctx, open.stream, namespace.ForPrefixes(r.Streams), b); !errors.Is(err, topic.ErrClosed) {
+			return pending, err
+		}
 	}
-	defer release()
-	if p.WireBytes > target.maxMessageBytes {
-		return nil, fmt.Errorf("%w: the batch has %d bytes, but max.message.bytes of topic %q is %d; send smaller batches, or raise that config",
-			localtier.ErrTooLarge, p.WireBytes, p.Topic, target.maxMessageBytes)
-	}
-	if p.Producer != nil {
-		p.Producer = new(*p.Producer)
-		p.Producer.ID ^= topicSalt(target.topicID)
-	}
-	return target.log.Enqueue(ctx, target.stream, namespace.ForPrefixes(r.Streams), p.Batch)
 }
 
 // topicSalt makes every producer new to a topic that was deleted and created again.

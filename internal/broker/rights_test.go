@@ -120,7 +120,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	const all = "append view read admin"
 	as := func(scopes string) *Session {
 		b := Parts{}.New(RoleWriter, Options{Tokens: teamToken(scopes)})
-		b.topics.prefix.Store(new(topic.DefaultPrefix))
+		b.topics.prefix.Set(topic.DefaultPrefix)
 		return b.As(Caller{})
 	}
 	for name, op := range operations {

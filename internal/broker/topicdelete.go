@@ -125,9 +125,7 @@ func (d *topicDeletion) confirm(ctx context.Context, pending []int32) error {
 
 func (d *topicDeletion) deletePartition(ctx context.Context, i int32) error {
 	stream := d.prefix.Stream(d.name, i)
-	if err := d.topics.close(ctx, Partition{d.name, i}); err != nil {
-		return err
-	}
+	d.topics.discard(Partition{d.name, i}, nil)
 	_, err := d.withAllRows(ctx, stream, DeleteOptions{}, func() error {
 		// Both are read before the topic, so a process that stalls here cannot harm a new topic of this name.
 		st, err := d.catalog.Stream(ctx, stream)
@@ -141,13 +139,11 @@ func (d *topicDeletion) deletePartition(ctx context.Context, i int32) error {
 		if err == nil {
 			err = d.streams.DeleteThrough(ctx, stream, st.Last)
 		}
-		switch log := d.streamLog(stream); {
-		case err != nil:
+		if log := d.streamLog(stream); log.exists() {
+			defer log.epoch.topicLog().Reload(stream)
+		}
+		if err != nil || st.Last == (segment.Pos{}) && version == 0 {
 			return err
-		case log.exists():
-			return log.epoch.topicLog().Restart(ctx, stream)
-		case st.Last == segment.Pos{} && version == 0:
-			return nil
 		}
 		_, err = d.state().UpdateState(ctx, topic.End{Last: st.Last}.Put(stream, version))
 		return err

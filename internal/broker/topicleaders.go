@@ -57,7 +57,11 @@ type leaderRecord struct {
 func leaderKey(shard segment.Shard) string { return fmt.Sprintf("%s%d", leaderPrefix, shard) }
 
 // announceLeader stores this writer's address for a log, unless a successor has stored its own.
-func (b *Broker) announceLeader(ctx context.Context, log localLog, address string) error {
+func (b *Broker) announceLeader(ctx context.Context, log localLog) error {
+	address := b.topics.options().Advertise
+	if address == "" {
+		return errNotYet
+	}
 	key := leaderKey(log.chain.Shard)
 	stored, err := b.state().GetState(ctx, key)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {

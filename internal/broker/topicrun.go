@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"sync"
 	"time"
 
@@ -22,8 +21,6 @@ const (
 	topicsPoll = time.Second
 	// topicsStepTime limits one round of either.
 	topicsStepTime = time.Minute
-	// endsAtOnce is how many ends a new owner saves per topicsPoll.
-	endsAtOnce = 50
 )
 
 // TopicOptions configure a writer that has a Kafka listener.
@@ -55,46 +52,40 @@ func (b *Broker) EnableTopics(ctx context.Context, o TopicOptions) error {
 	if err = cmp.Or(err, checkPartitions(cmp.Or(o.Partitions, 1))); err != nil {
 		return err
 	}
-	prefix, err := b.topicPrefix(ctx)
-	if err == nil && prefix == "" {
-		// An older auditor would leave topics out of its checkpoints, and an older writer would not number rows.
-		err = b.streams.RefuseOlderReleases(ctx)
-	}
-	if err == nil {
-		err = journal.Batch(ctx, func(ctx context.Context) (err error) {
-			prefix, err = topic.RecordPrefix(ctx, b.catalog, topic.Prefix(o.Prefix))
-			return err
-		})
-	}
+	err = journal.Batch(ctx, func(ctx context.Context) error {
+		prefix, err := topic.RecordPrefix(ctx, b.catalog, topic.Prefix(o.Prefix))
+		b.topics.prefix.Set(prefix)
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("enable Kafka topics: %w", err)
 	}
-	b.topics.prefix.Store(&prefix)
 	b.topics.listener.Store(&topicListener{o, self})
 	if e := b.current.Load(); e.writer != nil {
-		e.topicLog().UsePrefix(prefix)
+		e.topicLog().Prefix().Set(b.topics.prefix.Get())
 	}
 	return nil
 }
 
 // RunTopics announces the shards that this writer leads, keeps its topics current, takes its part
-// in deletions and times its groups, until ctx ends. It makes no query unless the deployment has topics. It returns nil.
+// in deletions and times its groups, until ctx ends. It makes no query unless the deployment has
+// topics. It returns nil.
 func (b *Broker) RunTopics(ctx context.Context) error {
 	defer b.topics.readers.closeParked(func(*openRead) bool { return true })
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { b.runGroups(ctx) })
-	announced := map[segment.Shard]localLog{}
-	running.Go(func() {
-		for b.topics.listener.Load() == nil {
-			if sleep(ctx, topicsPoll) != nil {
-				return
-			}
+	for b.topics.prefix.Get() == "" {
+		if sleep(ctx, topicsPoll) != nil {
+			return nil
 		}
-		b.repeat(ctx, leaderPoll, "announce this Kafka broker", func(ctx context.Context) error { return b.announceLeaders(ctx, announced) })
-	})
-	w := &topicWatch{Broker: b, logs: map[segment.Shard]localLog{}}
-	b.repeat(ctx, topicsPoll, "update Kafka topics", w.step)
+		if e := b.current.Load(); e.writer != nil {
+			b.topics.prefix.Set(e.topicLog().Prefix().Get())
+		}
+	}
+	running.Go(func() { b.repeat(ctx, leaderPoll, "announce this Kafka broker", b.oncePerLog(b.announceLeader)) })
+	running.Go(func() { b.repeat(ctx, topicsPoll, "find the ends of partitions", b.oncePerLog(b.loadEnds)) })
+	b.repeat(ctx, topicsPoll, "update Kafka topics", (&topicWatch{Broker: b}).step)
 	return nil
 }
 
@@ -112,24 +103,45 @@ func (b *Broker) repeat(ctx context.Context, every time.Duration, task string, s
 	}
 }
 
-// newLogs returns the logs that this writer owns, except those in seen.
-func (b *Broker) newLogs(seen map[segment.Shard]localLog) (logs []localLog) {
-	e := b.current.Load()
-	for shard := range segment.Shard(e.shards) {
-		if log := b.logOf(segment.Chain{Epoch: e.number, Shard: shard}); log.exists() && log != seen[shard] {
-			logs = append(logs, log)
+// errNotYet makes oncePerLog try again, and is no failure.
+var errNotYet = errors.New("not yet")
+
+// oncePerLog returns a step that runs task for each log that this writer owns, until it has succeeded.
+func (b *Broker) oncePerLog(task func(context.Context, localLog) error) func(context.Context) error {
+	done := map[segment.Shard]localLog{}
+	return func(ctx context.Context) (failed error) {
+		e := b.current.Load()
+		for shard := range segment.Shard(e.shards) {
+			log := b.logOf(segment.Chain{Epoch: e.number, Shard: shard})
+			if !log.exists() || log == done[shard] {
+				continue
+			}
+			if err := task(ctx, log); err == nil {
+				done[shard] = log
+			} else if !errors.Is(err, errNotYet) && !LogStopped(err) {
+				failed = err
+			}
 		}
+		return failed
 	}
-	return logs
 }
 
-func (b *Broker) announceLeaders(ctx context.Context, announced map[segment.Shard]localLog) error {
-	address := b.topics.options().Advertise
-	for _, log := range b.newLogs(announced) {
-		if err := b.announceLeader(ctx, log, address); err != nil {
-			return err
+// loadEnds makes a new owner find and save the ends that its predecessor may not have saved. That
+// keeps offsets dense if retention deletes all rows before the next append.
+func (b *Broker) loadEnds(ctx context.Context, log localLog) error {
+	all := b.topics.listed.Load()
+	if all == nil {
+		return errNotYet
+	}
+	for name, rec := range *all {
+		for i := range rec.Partitions {
+			if stream := b.topics.prefix.Get().Stream(name, i); !rec.Deleting && log.epoch.ChainOf(stream) == log.chain {
+				// Any other error is reported to the partition's next user.
+				if _, err := log.epoch.topicLog().End(ctx, stream); isOutage(err) || ctx.Err() != nil {
+					return err
+				}
+			}
 		}
-		announced[log.chain.Shard] = log
 	}
 	return nil
 }
@@ -137,85 +149,34 @@ func (b *Broker) announceLeaders(ctx context.Context, announced map[segment.Shar
 // topicWatch is the state of RunTopics between two polls.
 type topicWatch struct {
 	*Broker
-	changed string                 // the value of topicsChangedKey before all was listed
-	all     map[string]topicRecord // nil before the first listing
-	logs    map[segment.Shard]localLog
-	unsaved []string // streams whose end a previous owner may not have saved
+	changed string // the value of topicsChangedKey before the last listing
 }
 
-func (w *topicWatch) step(ctx context.Context) error {
-	e := w.current.Load()
-	if e.writer == nil {
-		return nil
-	}
-	prefix := e.topicLog().Prefix()
-	if prefix == "" {
-		return nil
-	}
-	w.topics.prefix.Store(&prefix)
-	if err := w.refresh(ctx); err != nil {
+func (w *topicWatch) step(ctx context.Context) (failed error) {
+	changed, err := w.state().GetState(ctx, topicsChangedKey)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return err
 	}
-	var failed error
-	for name, rec := range w.all {
+	if w.topics.listed.Load() == nil || string(changed.Value) != w.changed {
+		all, err := w.listTopics(ctx)
+		if err != nil {
+			return err
+		}
+		w.changed = string(changed.Value)
+		w.topics.listed.Store(&all)
+		w.topics.close(func(p Partition, open *partition) bool {
+			rec := open.record.Load()
+			return rec == nil || rec.version != all[p.Topic].version
+		})
+	}
+	w.topics.close(func(_ Partition, open *partition) bool { return !w.Owns(open.log.chain) })
+	for name, rec := range *w.topics.listed.Load() {
 		if rec.Deleting {
-			d := topicDeletion{Session: w.As(Caller{Forwarding: ForwardDeclined}), prefix: prefix, name: name, id: rec.ID}
+			d := topicDeletion{Session: w.As(Caller{Forwarding: ForwardDeclined}), prefix: w.topics.prefix.Get(), name: name, id: rec.ID}
 			if err := d.advance(ctx); err != nil && !Moved(err) {
 				failed = fmt.Errorf("delete topic %q: %w", name, err)
 			}
 		}
 	}
-	return cmp.Or(w.saveEnds(ctx, prefix), failed)
-}
-
-func (w *topicWatch) refresh(ctx context.Context) error {
-	changed, err := w.state().GetState(ctx, topicsChangedKey)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return err
-	}
-	if w.all != nil && string(changed.Value) == w.changed {
-		return nil
-	}
-	all, err := w.listTopics(ctx)
-	if err != nil {
-		return err
-	}
-	w.all, w.changed = all, string(changed.Value)
-	w.topics.replace(maps.Clone(all))
-	return nil
-}
-
-// saveEnds keeps offsets dense after a takeover, if retention deletes all rows before the next append.
-func (w *topicWatch) saveEnds(ctx context.Context, prefix topic.Prefix) error {
-	w.noteNewLogs(prefix)
-	for n := 0; n < endsAtOnce && len(w.unsaved) > 0; n++ {
-		stream := w.unsaved[0]
-		w.unsaved = w.unsaved[1:]
-		if log := w.streamLog(stream); !log.exists() {
-			continue
-		} else if err := log.epoch.topicLog().SaveEnd(ctx, stream); isOutage(err) {
-			w.unsaved = append(w.unsaved, stream)
-			return err
-		} else if err != nil && !LogStopped(err) {
-			return err
-		}
-	}
-	return nil
-}
-
-func (w *topicWatch) noteNewLogs(prefix topic.Prefix) {
-	taken := map[localLog]bool{}
-	for _, log := range w.newLogs(w.logs) {
-		w.logs[log.chain.Shard], taken[log] = log, true
-	}
-	for name, rec := range w.all {
-		for i := int32(0); len(taken) > 0 && !rec.Deleting && i < rec.Partitions; i++ {
-			if stream := prefix.Stream(name, i); taken[w.streamLog(stream)] {
-				w.unsaved = append(w.unsaved, stream)
-			}
-		}
-	}
-	w.topics.mu.Lock()
-	defer w.topics.mu.Unlock()
-	maps.DeleteFunc(w.topics.partitions, func(_ Partition, p *partition) bool { return !w.Owns(p.log.chain) })
+	return failed
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/topic"
 )
 
@@ -228,14 +229,4 @@ func (s *Session) changeTopic(ctx context.Context, name, detail string, u topicU
 	return nil
 }
 
-// hasPartition returns ErrNoTopic unless a partition exists. It checks no rights, and queries the
-// catalog only for one that it does not know.
-func (b *Broker) hasPartition(ctx context.Context, p Partition) (err error) {
-	rec := b.topics.cached(p.Topic)
-	if rec.checkPartition(p) != nil && topic.DefaultPrefix.CheckName(p.Topic) == nil {
-		rec, err = b.loadTopic(ctx, p.Topic)
-	}
-	return cmp.Or(err, rec.checkPartition(p))
-}
-
-func (b *Broker) state() catalog.StateStore { return catalog.StateOf(b.catalog) }
+func (b *Broker) state() catalog.StateStore { return statetable.Writable(b.catalog) }

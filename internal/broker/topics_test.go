@@ -26,11 +26,7 @@ func partitionOn(shard segment.Shard) (p Partition, stream string) {
 }
 
 func (w *topicWriter) admits(p Partition) error {
-	_, release, err := w.admitProduce(w.x.t.Context(), p)
-	if err == nil {
-		release()
-	}
-	return err
+	return errOf(w.openPartition(w.x.t.Context(), access.Append, p))
 }
 
 func TestTopicIsUsableAtOnceOnEveryWriter(t *testing.T) {
@@ -83,10 +79,7 @@ func TestTopicConfigs(t *testing.T) {
 			t.Fatalf("%+v, created as %+v", got, created)
 		}
 		limit := func() int {
-			target, release, err := w.admitProduce(ctx, orders0)
-			x.must(err)
-			release()
-			return target.maxMessageBytes
+			return mustGet(w.openPartition(ctx, access.Append, orders0))(t).record.Load().maxMessageBytes()
 		}
 		if rules := mustGet(w.Rules(ctx))(t); rules["topics/orders/"] != 5*time.Second || limit() != 99 {
 			t.Fatalf("rules %v, limit %d", rules, limit())
@@ -122,11 +115,9 @@ func TestRecreatedTopicStartsAtZero(t *testing.T) {
 		recreate()
 
 		t.Log("another owner has unpublished rows, and is enqueuing a batch")
-		_, release, err := b.admitProduce(ctx, p)
-		x.must(err)
-		x.want(a.DeleteTopic(ctx, "orders"), ErrTopicDeleting)
-		release()
+		open := mustGet(b.openPartition(ctx, access.Append, p))(t)
 		x.must(a.DeleteTopic(ctx, "orders"))
+		x.want(errOf(b.w.Topics().Enqueue(ctx, stream, "", topic.Batch{Records: []topic.Record{{}}, Closed: &open.closed})), topic.ErrClosed)
 		x.want(b.admits(p), ErrNoTopic)
 		recreate()
 
@@ -160,7 +151,7 @@ func TestStalledDeletionSparesTheNextTopic(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w := x.start()
 		w.create("orders", 1)
-		stalled := topicDeletion{Session: w.Session, prefix: topic.DefaultPrefix, name: "orders", id: w.topics.cached("orders").ID}
+		stalled := topicDeletion{Session: w.Session, prefix: topic.DefaultPrefix, name: "orders", id: mustGet(w.loadTopic(t.Context(), "orders"))(t).ID}
 		x.must(w.DeleteTopic(t.Context(), "orders"))
 		w.create("orders", 1)
 		w.write(orders0Stream, localtier.AckShared, 2, 10)
@@ -255,7 +246,7 @@ func TestTopicOperationsCheckTheName(t *testing.T) {
 	for name, op := range topicOperations(t.Context()) {
 		for _, scope := range anyScope {
 			b := Parts{}.New(RoleWriter, Options{Tokens: teamToken(scope)})
-			b.topics.prefix.Store(new(topic.DefaultPrefix))
+			b.topics.prefix.Set(topic.DefaultPrefix)
 			if err := op.call(b.As(Caller{})); !isAny(err, access.ErrForbidden) || isAny(err, access.ErrLimited) != slices.Contains(op.scopes, scope) {
 				t.Errorf("%s with the scope %s: %v", name, scope, err)
 			}

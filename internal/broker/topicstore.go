@@ -60,68 +60,30 @@ func decodeTopic(r *catalog.StateRecord) (topicRecord, error) {
 // topics is what a process remembers of topics. RunTopics keeps it current.
 type topics struct {
 	listener atomic.Pointer[topicListener] // nil until EnableTopics
-	prefix   atomic.Pointer[topic.Prefix]  // nil until it is known to be recorded
+	prefix   topic.PrefixCache
+	listed   atomic.Pointer[map[string]topicRecord] // by the last poll; for catalog outages
 
-	mu         sync.RWMutex
-	records    map[string]topicRecord
-	partitions map[Partition]*partition // those that this writer has served
-	// generation rises when entries are dropped. A record that was read before is not cached.
-	generation uint64
+	mu         sync.Mutex
+	partitions map[Partition]*partition // those that this writer serves
 
 	leaders leaderTable
 	readers readerPool
 }
 
 func (t *topics) cached(name string) topicRecord {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return t.records[name]
-}
-
-func (t *topics) currentGeneration() uint64 {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return t.generation
-}
-
-// note caches a record that was read in a generation.
-func (t *topics) note(name string, rec topicRecord, generation uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	switch {
-	case !rec.exists():
-		delete(t.records, name)
-	case generation == t.generation && rec.version > t.records[name].version:
-		if t.records == nil {
-			t.records = map[string]topicRecord{}
-		}
-		t.records[name] = rec
+	if all := t.listed.Load(); all != nil {
+		return (*all)[name]
 	}
-}
-
-// replace caches a full listing. Newer records that it overwrites come back with the next one.
-func (t *topics) replace(all map[string]topicRecord) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.records = all
-	t.generation++
+	return topicRecord{}
 }
 
 // topicPrefix is empty if no writer has ever started with a Kafka listener.
 func (b *Broker) topicPrefix(ctx context.Context) (topic.Prefix, error) {
-	if p := b.topics.prefix.Load(); p != nil {
-		return *p, nil
-	}
-	prefix, err := topic.LoadPrefix(ctx, b.state())
-	if err == nil && prefix != "" {
-		b.topics.prefix.Store(&prefix)
-	}
-	return prefix, err
+	return b.topics.prefix.Load(ctx, b.state())
 }
 
-// loadTopic reads a topic from the catalog, and caches it.
+// loadTopic returns the zero record if there is no such topic.
 func (b *Broker) loadTopic(ctx context.Context, name string) (rec topicRecord, _ error) {
-	generation := b.topics.currentGeneration()
 	stored, err := b.state().GetState(ctx, topic.TopicKeys+name)
 	if err == nil {
 		rec, err = decodeTopic(&stored)
@@ -129,7 +91,6 @@ func (b *Broker) loadTopic(ctx context.Context, name string) (rec topicRecord, _
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return rec, fmt.Errorf("look up topic %q: %w", name, err)
 	}
-	b.topics.note(name, rec, generation)
 	return rec, nil
 }
 
@@ -164,7 +125,6 @@ func (b *Broker) updateTopic(ctx context.Context, name string, u topicUpdate) er
 }
 
 func (b *Broker) tryUpdateTopic(ctx context.Context, name string, u topicUpdate) error {
-	generation := b.topics.currentGeneration()
 	rec, err := b.loadTopic(ctx, name)
 	if err != nil {
 		return err
@@ -194,12 +154,9 @@ func (b *Broker) tryUpdateTopic(ctx context.Context, name string, u topicUpdate)
 	if u.dryRun {
 		return nil
 	}
+	defer b.topics.close(func(p Partition, _ *partition) bool { return p.Topic == name })
 	return journal.Batch(ctx, func(ctx context.Context) error {
-		stored, err := b.state().UpdateState(ctx, changes...)
-		if err == nil {
-			rec.version = stored[0].Version
-			b.topics.note(name, rec, generation)
-		}
+		_, err := b.state().UpdateState(ctx, changes...)
 		return err
 	})
 }

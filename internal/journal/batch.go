@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -150,12 +151,28 @@ func (b *batch) addTrims(ctx context.Context, e *entry) error {
 			if streams[i].LiveFrom.Less(b.trims[streams[i].Name]) {
 				return errUndone
 			}
-			if err := e.addStream(&streams[i]); err != nil {
+			if err := cmp.Or(e.addStream(&streams[i]), e.addEnd(ctx, &streams[i])); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// addEnd adds the saved end of a partition that has no rows left, so that its offsets continue
+// without a gap after a rebuild.
+func (e *entry) addEnd(ctx context.Context, s *catalog.Stream) error {
+	if !s.Last.Less(s.LiveFrom) || topic.PrefixOf(s.Name) == "" {
+		return nil
+	}
+	r, err := catalog.StateOf(e.cat).GetState(ctx, topic.EndKey(s.Name))
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return e.addState(State{Key: []byte(r.Key), Value: r.Value})
 }
 
 func (b *batch) addLosses(ctx context.Context, e *entry) error {

@@ -19,8 +19,8 @@ import (
 
 const (
 	formatVersion = 1
-	// horizonVersion marks a record with the horizon of forgotten streams, which a rebuild by an
-	// older release would ignore. The format is the same.
+	// horizonVersion marks a record with the horizon of forgotten streams or with Kafka state, which a
+	// rebuild by an older release would not honour. The format is the same.
 	horizonVersion = 2
 	// MaxRecordBytes bounds a record, compressed or not.
 	MaxRecordBytes = 64 << 20
@@ -108,7 +108,9 @@ type State struct {
 // Encode returns the stored form of a record.
 func Encode(r *Record) ([]byte, error) {
 	r.Version = formatVersion
-	if slices.ContainsFunc(r.State, func(s State) bool { return bytes.HasPrefix(s.Key, []byte(statetable.Forgotten)) }) {
+	if slices.ContainsFunc(r.State, func(s State) bool {
+		return bytes.HasPrefix(s.Key, []byte(statetable.Forgotten)) || bytes.HasPrefix(s.Key, []byte(statetable.Kafka))
+	}) {
 		r.Version = horizonVersion
 	}
 	var b bytes.Buffer

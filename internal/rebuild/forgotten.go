@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/forgotten"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -106,9 +107,9 @@ func (r *run) forgottenBefore(c *chain) segment.Seq {
 	return r.forgotten[c.Chain] + 1
 }
 
-// excludeOlder makes older releases refuse the new catalog, if it gets a horizon.
+// excludeOlder makes older releases refuse the new catalog, if it gets a horizon or topics.
 func (r *run) excludeOlder(ctx context.Context, cat catalog.Catalog) error {
-	if len(r.forgotten) == 0 {
+	if len(r.forgotten) == 0 && r.state[topic.PrefixKey] == nil {
 		return nil
 	}
 	_, err := forgotten.Apply(ctx, cat, forgotten.Batch{Force: true})

@@ -40,7 +40,7 @@ func (r *run) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadRows, r.loadSettings, r.copySlots, r.skipLostOffsets, r.openEpoch} {
+	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadRows, r.loadSettings, r.copySlots, r.loadTopics, r.openEpoch} {
 		if err := step(ctx, cat); err != nil {
 			if errors.Is(r.checkCurrent(ctx), ErrSuperseded) {
 				return ErrSuperseded

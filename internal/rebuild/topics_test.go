@@ -1,11 +1,17 @@
 package rebuild_test
 
 import (
+	"context"
+	"slices"
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/rebuild"
 	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/segment"
 )
 
 const partition = "topics/t/0"
@@ -61,4 +67,104 @@ func TestRebuildSkipsTheOffsetsOfLostMirroredRows(t *testing.T) {
 			s.producesAt("topics/newer/0", 0)
 		})
 	}
+}
+
+func (s *site) nextOffset() int64 { return must(s.open().Topics().End(s.ctx, partition)).Next }
+
+func TestRebuildDoesNotReuseExpiredOffsets(t *testing.T) {
+	t.Parallel()
+	for _, recorded := range []bool{true, false} {
+		onSite(t, func(s *site) {
+			s.createTopic()
+			s.producesAt(partition, 0)
+			s.stop()
+			must(s.Catalog.SetRetention(s.ctx, 1, catalog.Retention{Mode: catalog.RetentionInterest, Rows: 1, SegmentBytes: 1}))
+			s.ok(journal.New(s.Direct, s.Classes).Checkpoint(s.ctx)) // with the saved end 1
+			old := s.keys(segment.JournalPrefix)
+			s.producesAt(partition, 1)
+			s.producesAt(partition, 2)
+			s.slot("busy")
+			s.slot("busy")
+			if s.drain(); !recorded {
+				s.delete(slices.DeleteFunc(s.keys(segment.JournalPrefix), func(key string) bool { return slices.Contains(old, key) })...)
+			}
+			s.rebuild()
+			if next := s.nextOffset(); next < 3 || recorded && next >= topic.LossGap {
+				s.Errorf("the expiry is in the journal: %v; the next offset is %d", recorded, next)
+			}
+		})
+	}
+}
+
+func TestRebuildKeepsOffsetsDenseAfterADelete(t *testing.T) {
+	t.Parallel()
+	onSite(t, func(s *site) {
+		s.createTopic()
+		s.slot("a", "b")
+		s.producesAt(partition, 0)
+		s.stop()
+		s.remove(partition)
+		s.rebuild()
+		s.producesAt(partition, 1)
+	})
+}
+
+func TestLossInAnotherStreamLeavesOffsetsDense(t *testing.T) {
+	t.Parallel()
+	onSite(t, func(s *site) {
+		s.createTopic()
+		s.slot("big")
+		s.producesAt(partition, 0)
+		s.drain()
+		s.delete(s.keys(segment.StreamPrefix("big"))...)
+		if !s.rebuild().Incomplete() {
+			s.Fatal("nothing was lost")
+		}
+		s.producesAt(partition, 1)
+	})
+}
+
+func TestRebuildDoesNotReuseTheOffsetsOfLostSlots(t *testing.T) {
+	t.Parallel()
+	onSite(t, func(s *site) {
+		s.createTopic()
+		s.slot("a")
+		s.producesAt(partition, 0)
+		lost := must(s.Catalog.Chain(s.ctx, firstChain)).AbsorbedEnd - 1
+		s.slot("a")
+		s.stop()
+		s.loseSlot(firstChain, lost)
+		s.rebuild(func(o *rebuild.Options) { o.IgnorePossibleLoss = true })
+		s.producesAt(partition, topic.LossGap)
+	})
+}
+
+// forgetCounter counts the calls that make older releases refuse a catalog.
+type forgetCounter struct {
+	*memory.Catalog
+	calls int
+}
+
+func (c *forgetCounter) ForgetStreams(ctx context.Context, b forgotten.Batch) (int, error) {
+	c.calls++
+	return c.Catalog.ForgetStreams(ctx, b)
+}
+
+func TestTopicsExcludeOlderReleasesAfterARebuild(t *testing.T) {
+	t.Parallel()
+	onSite(t, func(s *site) {
+		s.createTopic()
+		keys := s.keys(segment.JournalPrefix)
+		if r := must(journal.Decode(s.get(keys[len(keys)-1]))); r.Version == 1 {
+			s.Error("an older release would rebuild from this checkpoint")
+		}
+		cat := &forgetCounter{Catalog: memory.New(memory.Options{})}
+		must(rebuild.Run(s.ctx, options(s.Classes, cat)))
+		if cat.calls == 0 {
+			s.Error("an older release would open the new catalog")
+		}
+		if s.use(cat); s.open().Topics().Prefix().Get() != topic.DefaultPrefix {
+			s.Error("a writer does not know the prefix")
+		}
+	})
 }

@@ -90,7 +90,7 @@ func TestImportTable(t *testing.T) {
 			if target == "internal/linehook" && dir == "client" {
 				continue
 			}
-			if target == "internal/namespace" && dir == "segment" {
+			if target == "internal/namespace" && (dir == "segment" || dir == "localtier") {
 				continue
 			}
 			if target == "internal/resumed" && (dir == "client" || dir == "localtier") {

@@ -31,6 +31,10 @@ const (
 	Writers    = "writers/"
 )
 
+// WitnessTopics is a copy of the topic prefix. It sorts right after the record Witness, so that
+// writers receive it with their polls of that record.
+const WitnessTopics = Witness + "/topics"
+
 // Durability says what a rebuild does with the records of a family.
 type Durability string
 

@@ -2,10 +2,8 @@ package streamops
 
 import (
 	"context"
-	"errors"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/forgotten"
 	"github.com/strandline/strandline/internal/stranded"
 	"github.com/strandline/strandline/segment"
 )
@@ -20,13 +18,4 @@ func (m *Manager) DeleteThrough(ctx context.Context, stream string, last segment
 		}
 	}
 	return stranded.RecordDeletes(ctx, m.cat, []catalog.Stream{{Name: stream, Last: last}})
-}
-
-// RefuseOlderReleases makes releases up to 0.2.0 refuse the catalog. It fails while one is connected.
-func (m *Manager) RefuseOlderReleases(ctx context.Context) error {
-	_, err := forgotten.Prepare(ctx, m.cat)
-	if errors.Is(err, forgotten.ErrOlderProcess) {
-		return errors.New("a process of an older release uses the catalog; upgrade or stop all writers and auditors first")
-	}
-	return err
 }

@@ -6,7 +6,7 @@
 // gap in two cases only:
 //
 //   - No row remains, and the saved End is older than the last row. The gap precedes all live rows.
-//   - Mirrored rows may have been lost (see RecordLoss). This gap of LossGap can be between live rows.
+//   - Rows at the end may have been lost (see RecordLoss). This gap of LossGap can be between live rows.
 //
 // A row without attributes comes from a writer that did not know the prefix yet. It has the offset
 // after that of the row before it.

@@ -22,8 +22,7 @@ type End struct {
 	Last segment.Pos `json:"last"`
 	// Next is the offset of the next row. It is 0 after the topic's deletion.
 	Next int64 `json:"next"`
-	// Loss is the latest loss after Last whose gap is part of Next, if any. Without one, and if the
-	// last row is live, that row has the offset Next-1.
+	// Loss is the latest loss whose gap was added to Next, so that it is not added twice.
 	Loss segment.Pos `json:"loss,omitzero"`
 }
 

@@ -1,12 +1,8 @@
 package topic
 
 import (
-	"context"
 	"fmt"
-	"sync/atomic"
-	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -42,45 +38,4 @@ func FromExplicit(row segment.Row) (Record, bool) {
 func NoAttributes(stream string) error {
 	return fmt.Errorf("stream %q is not a partition of a topic, so it cannot store the fields key, headers and payload_null: "+
 		"remove them, or use the json format to store whole lines", stream)
-}
-
-// Exposer prepares stored rows for output. It is safe for concurrent use.
-type Exposer struct {
-	State catalog.StateStore
-
-	prefix  atomic.Pointer[Prefix]
-	checked atomic.Pointer[time.Time] // when Expose last found no prefix
-}
-
-const (
-	// recheckAfter bounds the queries for rows that only look like those of a partition.
-	recheckAfter = time.Second
-	checkTimeout = 5 * time.Second
-)
-
-// Expose makes the attributes of a partition's row explicit. It queries the catalog only for a row
-// that seems to have some. If that fails, the row keeps its stored bytes.
-func (e *Exposer) Expose(ctx context.Context, stream string, row *segment.Row) {
-	if Marked(row.Txn) && e.recent(ctx).Has(stream) {
-		if r, numbered := FromRow(*row); numbered {
-			row.Txn = r.Explicit()
-		}
-	}
-}
-
-func (e *Exposer) recent(ctx context.Context) Prefix {
-	if p := e.prefix.Load(); p != nil {
-		return *p
-	}
-	if at := e.checked.Load(); at != nil && time.Since(*at) < recheckAfter {
-		return ""
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
-	defer cancel()
-	p, _ := LoadPrefix(ctx, e.State)
-	if p != "" {
-		e.prefix.Store(new(p))
-	}
-	e.checked.Store(new(time.Now()))
-	return p
 }

@@ -1,9 +1,11 @@
 package topic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/slotread"
@@ -29,152 +31,82 @@ type Finder struct {
 // End returns the end of a partition's absorbed rows. It reads the last of them from the bucket,
 // unless the saved End is current.
 func (f Finder) End(ctx context.Context, stream string) (End, error) {
+	state := statetable.Of(f.Catalog)
 	plan, err := f.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return End{}, fmt.Errorf("read the end of stream %q: %w", stream, err)
 	}
-	return f.EndAfter(ctx, stream, Tail{Before: plan.Stream.Last})
-}
-
-// Restart makes a partition's offsets start again at 0. All of its rows must be absorbed and
-// deleted. Its owner must use Log.Restart instead.
-func (f Finder) Restart(ctx context.Context, stream string) error {
-	state := statetable.Writable(f.Catalog)
-	plan, err := f.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return fmt.Errorf("read the end of stream %q: %w", stream, err)
-	}
-	losses, err := f.losses(ctx, stream)
-	if err != nil {
-		return err
-	}
 	end, _, err := LoadEnd(ctx, state, stream)
 	if err != nil {
-		return err
+		return End{}, err
 	}
-	if end.Last.Less(plan.Stream.Last) {
-		end.Last = plan.Stream.Last
-	}
-	if end = end.skipLosses(stream, losses); end != (End{}) {
-		end.Next = 0
-		_, err = state.UpdateState(ctx, end.Put(stream, catalog.AnyVersion))
-	}
-	return err
-}
-
-func (f Finder) losses(ctx context.Context, stream string) (losses []Loss, _ error) {
+	var losses []Loss
 	name, _, _ := f.Prefix.Parse(stream)
-	_, err := load(ctx, statetable.Of(f.Catalog), LossKey(name), &losses)
-	return losses, err
-}
-
-// Tail sums up a run of a partition's rows.
-type Tail struct {
-	// Before is the absorbed row before the run, or zero if there is none. It is needed unless
-	// a row of the run has an offset.
-	Before segment.Pos
-
-	last     segment.Pos
-	numbered bool
-	next     int64 // relative to the run's start, unless numbered
-}
-
-// Add extends the run by a row of an epoch.
-func (t *Tail) Add(epoch segment.Epoch, row segment.Row) {
-	t.last = segment.Pos{Epoch: epoch, Seq: row.Seq}
-	if r, numbered := FromRow(row); numbered {
-		t.numbered, t.next = true, r.Offset
-	}
-	t.next++
-}
-
-// Numbered reports whether a row of the run has an offset.
-func (t *Tail) Numbered() bool { return t.numbered }
-
-// EndAfter is End for a caller that has read the partition's last rows itself.
-func (f Finder) EndAfter(ctx context.Context, stream string, t Tail) (End, error) {
-	state := statetable.Of(f.Catalog)
-	end, _, err := LoadEnd(ctx, state, stream)
-	if err != nil {
+	if _, err := load(ctx, state, LossKey(name), &losses); err != nil {
 		return End{}, err
 	}
-	if t.last == (segment.Pos{}) {
-		t.last = t.Before
+	last := plan.Stream.Last
+	if !end.Last.Less(last) {
+		return end.skipLosses(stream, losses), nil
 	}
-	losses, err := f.losses(ctx, stream)
+	end, rows, err := f.lastKnown(ctx, stream, end, last)
 	if err != nil {
-		return End{}, err
+		return End{}, fmt.Errorf("find the next offset of stream %q: %w", stream, err)
 	}
-	if end.Last.Less(t.last) {
-		if end, err = f.count(ctx, stream, end, t, losses); err != nil {
-			return End{}, fmt.Errorf("find the next offset of stream %q: %w", stream, err)
-		}
-	}
-	return end.skipLosses(stream, losses), nil
+	end = end.skipLosses(stream, losses)
+	end.Last, end.Next = last, end.Next+rows
+	return end, nil
 }
 
-// count extends t backwards until it reaches a row with an offset, or the saved End.
-func (f Finder) count(ctx context.Context, stream string, saved End, t Tail, losses []Loss) (End, error) {
-	for failed := ""; !t.numbered && saved.Last.Less(t.Before); {
-		plan, err := f.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, From: t.Before, To: t.Before, Limit: 1})
+// lastKnown searches backwards for a row with an offset, and falls back on the saved End. It also
+// returns how many rows follow, or an upper bound if some are deleted or lost.
+func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segment.Pos) (_ End, rows int64, _ error) {
+	for failed := ""; saved.Last.Less(at); {
+		plan, err := f.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, From: at, To: at, Limit: 1})
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-			return End{}, err
+			return End{}, 0, err
 		}
-		if len(plan.Refs) == 0 || plan.Dead(t.Before) {
-			n, err := f.seqsBetween(ctx, stream, saved.Last, t.Before)
-			if err != nil {
-				return End{}, err
-			}
-			t.next += n
-			break
+		if len(plan.Refs) == 0 || plan.Dead(at) {
+			n, err := f.seqsBetween(ctx, stream, saved.Last, at)
+			return saved, rows + n, err
 		}
 		ref := &plan.Refs[0]
-		earlier, err := f.read(ctx, ref, saved.Last, t.Before)
-		if errors.Is(err, objstore.ErrNotFound) && ref.Key != failed {
+		end, n, err := f.read(ctx, ref, saved.Last, at)
+		switch {
+		case errors.Is(err, objstore.ErrNotFound) && ref.Key != failed:
 			failed = ref.Key // plan again: compaction may have replaced it
-			continue
+		case err != nil || end != End{}:
+			return end, rows + n, err
+		default:
+			at, rows = ref.PrevLast, rows+n
 		}
-		if err != nil {
-			return End{}, err
-		}
-		t.Before, t.numbered, t.next = earlier.Before, earlier.numbered, earlier.next+t.next
 	}
-	if !t.numbered {
-		for _, l := range losses { // the rows that were counted came after these gaps
-			if !t.last.Less(l.At) {
-				saved = saved.skipLosses(stream, []Loss{l})
-			}
-		}
-		t.next += saved.Next
-	}
-	return End{Last: t.last, Next: t.next}, nil
+	return saved, rows, nil
 }
 
-// read sums up a ref's rows in (after, last].
-func (f Finder) read(ctx context.Context, ref *catalog.Ref, after, last segment.Pos) (Tail, error) {
+// read is lastKnown for a ref's rows in (after, last]. The End is zero if none has an offset.
+func (f Finder) read(ctx context.Context, ref *catalog.Ref, after, last segment.Pos) (end End, rows int64, err error) {
 	first, to := ref.First, min(ref.Last, last.Seq)
 	if after.Epoch == ref.Epoch {
 		first = max(first, after.Seq+1)
 	}
 	if ref.Kind == catalog.RefLost {
-		n := uint64(to - first + 1)
-		if ref.Rows > 0 {
-			n = min(n, ref.Rows)
-		}
-		return Tail{Before: ref.PrevLast, next: int64(n)}, nil
+		return end, int64(min(uint64(to-first+1), cmp.Or(ref.Rows, math.MaxUint64))), nil
 	}
-	var t Tail
 	for _, from := range []segment.Seq{to, first} { // the last row nearly always has an offset
-		t = Tail{Before: ref.PrevLast}
-		err := slotread.EachRow(ctx, f.Classes, ref, from, to, func(row segment.Row) bool {
-			t.Add(ref.Epoch, row)
+		rows = 0
+		err = slotread.EachRow(ctx, f.Classes, ref, from, to, func(row segment.Row) bool {
+			rows++
+			if r, numbered := FromRow(row); numbered {
+				end, rows = End{Last: segment.Pos{Epoch: ref.Epoch, Seq: row.Seq}, Next: r.Offset + 1}, 0
+			}
 			return true
 		})
-		if err != nil || t.numbered {
-			return t, err
+		if err != nil || end != (End{}) {
+			break
 		}
 	}
-	return t, nil
+	return end, rows, err
 }
 
 // seqsBetween bounds the number of a stream's rows in (after, last].

@@ -3,6 +3,7 @@ package topic
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/strandline/strandline/segment"
 )
@@ -14,6 +15,8 @@ var (
 	ErrSequence = errors.New("the batch is out of sequence")
 	// ErrProducerEpoch means that the producer has used a later epoch. Nothing was stored.
 	ErrProducerEpoch = errors.New("the producer's epoch is out of date")
+	// ErrClosed means that Batch.Closed was set. Nothing was stored.
+	ErrClosed = errors.New("the topic has changed")
 	// ErrUncertain means that a batch may have been stored. Test for it before any other kind.
 	ErrUncertain = errors.New("the records may have been stored")
 )
@@ -27,6 +30,9 @@ type Batch struct {
 	AckAll bool
 	// Producer is nil unless the producer is idempotent.
 	Producer *Producer
+	// Closed may be nil. If it is set before the stream's appends are paused, the batch precedes
+	// that pause or fails with ErrClosed.
+	Closed *atomic.Bool
 }
 
 // Producer identifies an idempotent producer's batch. No field is negative.
@@ -50,11 +56,8 @@ type Pending interface {
 // The writer saves a partition's End once it has had no new row for ten seconds, and when it
 // releases the shard.
 type Log interface {
-	// Prefix returns the prefix that the writer knows, or "". The writer reads it when it acquires
-	// a shard, and every few seconds until there is one.
-	Prefix() Prefix
-	// UsePrefix makes a prefix that was just recorded or read effective at once.
-	UsePrefix(p Prefix)
+	// Prefix is the writer's knowledge of the prefix.
+	Prefix() *PrefixCache
 	// Enqueue numbers a batch and queues it for the disk. Under backpressure it blocks until ctx
 	// ends. It keeps none of the records' bytes. After an error, nothing was stored. Producers in
 	// different namespaces are unrelated.
@@ -67,9 +70,8 @@ type Log interface {
 	AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error)
 	// SaveEnd saves the end of the absorbed rows. Call it before deleting a partition's last row.
 	SaveEnd(ctx context.Context, stream string) error
-	// Restart makes offsets start again at 0. Call it inside journal.Batch, after deleting all rows
-	// and while the stream's appends are paused.
-	Restart(ctx context.Context, stream string) error
+	// Reload makes the partition's next use read its End again. Call it while the stream is paused.
+	Reload(stream string)
 	// Evictions counts the producers that the writer's shards have forgotten for lack of space.
 	Evictions() int64
 }

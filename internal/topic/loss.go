@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
@@ -11,10 +12,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// LossGap is how many offsets a partition skips after a loss. No writer holds that many unpublished rows.
+// LossGap is how many offsets a partition skips after a loss. No partition loses that many rows.
 const LossGap = 1 << 32
 
-// lossKeys is followed by a topic's name. The record lists its losses, oldest first.
+// lossKeys is followed by a topic's name. The record lists its losses by position.
 const lossKeys = statetable.Kafka + "losses/"
 
 // LossKey returns the key of a topic's losses. Delete that record with the topic.
@@ -22,7 +23,7 @@ func LossKey(name string) string { return lossKeys + name }
 
 // Loss means that rows which consumers may have seen are no longer in the log.
 type Loss struct {
-	// At is after every row that was stored before the loss, and not after any later row.
+	// At is after the lost rows. It affects the partitions that have no row from there on.
 	At segment.Pos `json:"at"`
 	// Shard is the affected one of Shards. If Shards is 0, all are affected.
 	Shard  segment.Shard `json:"shard,omitzero"`
@@ -41,7 +42,8 @@ func RecordLoss(ctx context.Context, state catalog.StateStore, l Loss) error {
 		key := LossKey(strings.TrimPrefix(t.Key, TopicKeys))
 		version, err := load(ctx, state, key, &losses)
 		if err == nil && !slices.Contains(losses, l) {
-			value, _ := json.Marshal(append(losses, l)) // no field can fail to encode
+			before := sort.Search(len(losses), func(i int) bool { return l.At.Less(losses[i].At) })
+			value, _ := json.Marshal(slices.Insert(losses, before, l)) // no field can fail to encode
 			_, err = state.UpdateState(ctx, catalog.StateChange{Key: key, Value: value, Expect: version})
 		}
 		if err != nil {

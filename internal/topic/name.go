@@ -1,13 +1,11 @@
 package topic
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/segment"
 )
@@ -98,88 +96,15 @@ func (p Prefix) Check() error {
 	return nil
 }
 
-// LoadPrefix returns the recorded prefix, or "" if there is none yet.
-func LoadPrefix(ctx context.Context, state catalog.StateStore) (Prefix, error) {
-	r, err := state.GetState(ctx, PrefixKey)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return "", fmt.Errorf("read the topic prefix: %w", err)
+// PrefixOf returns the only prefix under which a stream can be a partition, or "" if there is none.
+func PrefixOf(stream string) Prefix {
+	if stream == "" || stream[len(stream)-1]-'0' > 9 {
+		return ""
 	}
-	return Prefix(r.Value), nil
-}
-
-// Existing returns a function that reports whether a stream belongs to a topic that exists now.
-func Existing(ctx context.Context, state catalog.StateStore) (func(stream string) bool, error) {
-	prefix, err := LoadPrefix(ctx, state)
-	var records []catalog.StateRecord
-	if prefix != "" {
-		records, err = catalog.AllState(ctx, state, TopicKeys)
+	number := max(strings.LastIndexByte(stream, '/'), 0)
+	p := Prefix(stream[:strings.LastIndexByte(stream[:number], '/')+1])
+	if len(p) > maxPrefix || !p.Has(stream) {
+		return ""
 	}
-	names := make(map[string]bool, len(records))
-	for i := range records {
-		names[strings.TrimPrefix(records[i].Key, TopicKeys)] = true
-	}
-	return func(stream string) bool {
-		name, _, ok := prefix.Parse(stream)
-		return ok && names[name]
-	}, err
-}
-
-// StreamLister is the part of a catalog that RecordPrefix needs, besides its state store.
-type StreamLister interface {
-	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
-}
-
-// RecordPrefix records want unless there is a prefix already, and returns the effective one. An
-// empty want accepts any, and records the default. The error is ErrPrefix if another prefix is
-// recorded or streams use this one. Call it inside journal.Batch.
-func RecordPrefix(ctx context.Context, cat StreamLister, want Prefix) (Prefix, error) {
-	state := statetable.Writable(cat)
-	have, err := LoadPrefix(ctx, state)
-	if have == "" && err == nil {
-		if have = want; have == "" {
-			have = DefaultPrefix
-		}
-		if err = have.create(ctx, cat, state); err != nil {
-			// Another writer may have recorded one, and created streams under it.
-			if other, _ := LoadPrefix(ctx, state); other != "" {
-				have, err = other, nil
-			}
-		}
-	}
-	switch {
-	case err != nil:
-		return "", err
-	case want != "" && want != have:
-		return "", fmt.Errorf("%w %q: this deployment stores its topics under %q, which cannot change; remove --kafka-prefix", ErrPrefix, want, have)
-	}
-	return have, nil
-}
-
-func (p Prefix) create(ctx context.Context, cat StreamLister, state catalog.StateStore) error {
-	if err := p.Check(); err != nil {
-		return err
-	}
-	var deleted []catalog.Stream
-	for after := string(p); strings.HasPrefix(after, string(p)); {
-		page, err := cat.Streams(ctx, after, catalog.MaxPage)
-		if err != nil {
-			return fmt.Errorf("list the streams under %q: %w", p, err)
-		}
-		after = ""
-		for _, s := range page {
-			if after = s.Name; strings.HasPrefix(s.Name, string(p)) && !s.Deleted {
-				return fmt.Errorf("%w %q: the stream %q already starts with it; choose another with --kafka-prefix", ErrPrefix, p, s.Name)
-			}
-			if p.Has(s.Name) {
-				deleted = append(deleted, s)
-			}
-		}
-	}
-	for _, s := range deleted { // their offsets start at 0 too
-		if _, err := state.UpdateState(ctx, End{Last: s.Last}.Put(s.Name, catalog.AnyVersion)); err != nil {
-			return err
-		}
-	}
-	_, err := state.UpdateState(ctx, catalog.StateChange{Key: PrefixKey, Value: []byte(p)})
-	return err
+	return p
 }

@@ -93,3 +93,14 @@ func TestPartitionNames(t *testing.T) {
 		t.Errorf("a name that does not fit after its prefix: %v", err)
 	}
 }
+
+func TestPrefixOf(t *testing.T) {
+	t.Parallel()
+	for stream, want := range map[string]Prefix{
+		"topics/t/0": "topics/", "a/b/t/12": "a/b/", "": "", "7": "", "t/7": "", "topics/t/07": "", "topics/t/x7": "", "topics//7": "", "topics/t/7/": "",
+	} {
+		if got := PrefixOf(stream); got != want {
+			t.Errorf("%q: got %q, want %q", stream, got, want)
+		}
+	}
+}

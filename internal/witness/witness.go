@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -24,6 +25,7 @@ type Witness struct {
 	turn  turn // held while advancing
 
 	hasState atomic.Bool // a state store has responded
+	topics   atomic.Pointer[string]
 
 	mu          sync.Mutex
 	published   object    // the newest version seen in the bucket
@@ -64,9 +66,14 @@ type record struct {
 
 // readRecord reads the catalog's mark and compares it with one that was published earlier.
 func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err error) {
-	page, err := w.state.ListState(ctx, StateKey, "", 1)
+	page, err := w.state.ListState(ctx, StateKey, "", 2)
 	if !page.Now.IsZero() {
 		w.hasState.Store(true)
+	}
+	for i := range page.Records {
+		if page.Records[i].Key == statetable.WitnessTopics {
+			w.topics.Store(new(string(page.Records[i].Value)))
+		}
 	}
 	switch {
 	case err != nil:
@@ -81,6 +88,14 @@ func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err
 		}
 	}
 	return r, compare(published, r.Mark)
+}
+
+// TopicPrefix returns the prefix of Kafka topics, or "" if no read of the catalog's mark has found one.
+func (w *Witness) TopicPrefix() string {
+	if p := w.topics.Load(); p != nil {
+		return *p
+	}
+	return ""
 }
 
 func unlessUnsupported(err error) error {
