@@ -128,9 +128,15 @@ func (e *entry) addRange(ctx context.Context, r Range) error {
 }
 
 func eachDurable(ctx context.Context, cat catalog.Catalog, visit func(*catalog.StateRecord) error) error {
+	var prefixes []string
 	for _, family := range statetable.Families {
-		for after, more := "", family.Durability == statetable.Journaled; more; {
-			page, err := catalog.StateOf(cat).ListState(ctx, family.Prefix, after, pageSize)
+		if family.Durability == statetable.Journaled && family.Prefix != statetable.Kafka {
+			prefixes = append(prefixes, family.Prefix)
+		}
+	}
+	for ; len(prefixes) > 0; prefixes = prefixes[1:] {
+		for after, more := "", true; more; {
+			page, err := catalog.StateOf(cat).ListState(ctx, prefixes[0], after, pageSize)
 			if err != nil {
 				return err
 			}
@@ -138,7 +144,9 @@ func eachDurable(ctx context.Context, cat catalog.Catalog, visit func(*catalog.S
 				if err := visit(&page.Records[i]); err != nil {
 					return err
 				}
-				after = page.Records[i].Key
+				if after = page.Records[i].Key; after == statetable.RebuildTopics {
+					prefixes = append(prefixes, statetable.Kafka)
+				}
 			}
 			more = page.More
 		}

@@ -31,9 +31,14 @@ const (
 	Writers    = "writers/"
 )
 
-// WitnessTopics is a copy of the topic prefix. It sorts right after the record Witness, so that
-// writers receive it with their polls of that record.
-const WitnessTopics = Witness + "/topics"
+// These records are created with the first of the family Kafka. They are in families that are read
+// anyway, so that a deployment without topics makes no query for them.
+const (
+	// WitnessTopics is a copy of the topic prefix, which writers receive with the record Witness.
+	WitnessTopics = Witness + "/topics"
+	// RebuildTopics makes the journal list the family Kafka.
+	RebuildTopics = Rebuild + "topics"
+)
 
 // Durability says what a rebuild does with the records of a family.
 type Durability string

@@ -136,7 +136,8 @@ func (p Prefix) create(ctx context.Context, cat StreamLister, state catalog.Stat
 		}
 	}
 	_, err := state.UpdateState(ctx, catalog.StateChange{Key: PrefixKey, Value: []byte(p)},
-		catalog.StateChange{Key: statetable.WitnessTopics, Value: []byte(p), Expect: catalog.AnyVersion})
+		catalog.StateChange{Key: statetable.WitnessTopics, Value: []byte(p), Expect: catalog.AnyVersion},
+		catalog.StateChange{Key: statetable.RebuildTopics, Expect: catalog.AnyVersion})
 	return err
 }
 
