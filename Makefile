@@ -5,7 +5,7 @@ STORE ?= file
 SEEDS ?= 2000
 # Packages, and tests per package, that run at once. Most wait for processes, disks and leases more
 # than they compute, except under the race detector. With more than two cores: make test JOBS=16
-JOBS ?= $(if $(filter test-long test-packages,$@),6,4)
+JOBS ?= $(if $(filter test-long test-packages kafka-check,$@),6,4)
 
 # go test starts packages in the order given, so the longest come first.
 PKGS ?= ./catalog/postgres ./cmd/strandline ./internal/cluster ./objstore/faultproxy ./localtier ./localtier/wal ./internal/sim ./settle ./auditor ./reap ./objstore/... ./...
@@ -25,7 +25,7 @@ RACE = GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
 DRIVER_PKGS = catalog/postgres objstore/s3store objstore/miniostore
 
 .PHONY: help build release tools test test-long test-packages test-sim checks release-check race race-short race-drivers
-.PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-check deploy-check demo sim soak soak-real e2e clean
+.PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-check deploy-check kafka-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -44,7 +44,7 @@ test: ## the quick tests, which need only Go
 	@echo 'The quick tests passed. For the long ones, real servers, the race detector and lint, run: make checks'
 
 checks: ## everything that CI runs after make test
-	@tools/stages tools test-long race-drivers race-short deploy-check bench-check -- test-sim lint api-check macos-check
+	@tools/stages tools test-long race-drivers race-short deploy-check kafka-check bench-check -- test-sim lint api-check macos-check
 
 release-check: ## the long runs, resuming where this commit stopped (hours; PARTS="race soak sim fuzz")
 	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
@@ -99,6 +99,10 @@ bench-check: ## build and test the bench module
 
 deploy-check: ## validate alert rules, dashboard, runbook, Kubernetes manifests and the Compose file
 	cd tools/deploycheck && $(GOTEST) ./...
+
+kafka-check: ## real Kafka clients and franz-go's own tests against the binary (KAFKA_PYTHON adds two clients)
+	-cd tools/kafkaclients/drivers && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }   # without Node, the KafkaJS tests skip
+	cd tools/kafkaclients && $(GOTEST) ./...
 
 demo: ## append, settle, read and delete Go's source tree, 2.8 million rows (STORE=file or minio)
 	$(GO) run ./internal/demo --store $(STORE)

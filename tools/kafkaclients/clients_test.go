@@ -1,0 +1,165 @@
+package kafkaclients
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// client is one Kafka client library or program. Each call uses new connections.
+type client interface {
+	// produce sends the job's records and waits for them, in a transaction if the job has an ID for one.
+	produce(ctx context.Context, j job) error
+	// consume reports records until ctx ends, and then closes the consumer. Without a group it reads partition 0.
+	consume(ctx context.Context, j job, report func(record)) error
+	// createTopic creates the job's topic with one partition.
+	createTopic(ctx context.Context, j job) error
+}
+
+// job describes one call of a client. The programs in drivers/ read it as JSON.
+type job struct {
+	endpoint
+	Topic string
+
+	Records         []record
+	Codec           feature `json:",omitempty"`
+	Idempotent      bool
+	TransactionalID string `json:",omitempty"`
+	AutoCreate      bool
+
+	Group  string `json:",omitempty"` // starts at the earliest offset if the group has committed none
+	Offset int64
+	Since  int64 // Unix milliseconds; overrides Offset
+
+	Configs map[string]string
+}
+
+// endpoint is a bootstrap broker. With a CA, clients use TLS and SASL/PLAIN.
+type endpoint struct{ Address, CA, Password string }
+
+const user = "app"
+
+func (e endpoint) tls() (*tls.Config, error) {
+	pem, err := os.ReadFile(e.CA)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(pem)
+	return &tls.Config{RootCAs: roots}, err
+}
+
+// record uses nil for null. A producer ignores Partition and Offset, and chooses the time if Millis is 0.
+type record struct {
+	Partition  int32
+	Offset     int64
+	Millis     int64
+	Key, Value []byte
+	Headers    []header
+}
+
+type header struct {
+	Key   string
+	Value []byte
+}
+
+// time returns the zero time, which lets a Go client choose, if the record has none.
+func (r record) time() (t time.Time) {
+	if r.Millis != 0 {
+		t = time.UnixMilli(r.Millis)
+	}
+	return t
+}
+
+// String shows everything but the time, and distinguishes null from empty.
+func (r record) String() string {
+	show := func(b []byte) string {
+		if b == nil {
+			return "null"
+		}
+		return strconv.Quote(string(b))
+	}
+	text := fmt.Sprintf("%d@%d %s=%s", r.Partition, r.Offset, show(r.Key), show(r.Value))
+	for _, h := range r.Headers {
+		text += fmt.Sprintf(" %s:%s", h.Key, show(h.Value))
+	}
+	return text
+}
+
+// feature is something that not every client has.
+type feature string
+
+const (
+	gzip         feature = "gzip"
+	snappy       feature = "snappy"
+	lz4          feature = "lz4"
+	zstd         feature = "zstd"
+	idempotence  feature = "idempotence"
+	transactions feature = "transactions"
+	admin        feature = "creating topics with configs"
+	timestamps   feature = "setting a record's time"
+	nullHeaders  feature = "producing null header values"
+	errorTexts   feature = "showing the broker's error message"
+	emptyFields  feature = "telling empty from null when consuming"
+)
+
+type entry struct {
+	name string
+	client
+	probe []string // a command that fails if the client is not installed
+	lacks []feature
+}
+
+func (e entry) has(f feature) bool { return !slices.Contains(e.lacks, f) }
+
+// clients includes the Python clients only if KAFKA_PYTHON names an interpreter that has them.
+func clients() []entry {
+	all := []entry{
+		{name: "franz-go", client: franz{}},
+		{name: "sarama", client: saramaClient{}},
+		{name: "kafka-go", client: kafkaGo{}, lacks: []feature{idempotence, transactions, emptyFields}},
+		{name: "kcat", client: kcat{}, probe: []string{"kcat", "-V"}, lacks: []feature{admin, timestamps}},
+		{
+			name: "kafkajs", client: driver{"node", "drivers/kafkajs.js"}, lacks: []feature{snappy, lz4, zstd, nullHeaders, errorTexts},
+			probe: []string{"node", "-e", "require.resolve('./drivers/node_modules/kafkajs')"},
+		},
+	}
+	if python := os.Getenv("KAFKA_PYTHON"); python != "" {
+		all = append(all,
+			entry{name: "confluent-kafka", client: driver{python, "-B", "drivers/confluent.py"}},
+			entry{name: "kafka-python", client: driver{python, "-B", "drivers/kafkapython.py"}, lacks: []feature{nullHeaders}})
+	}
+	return all
+}
+
+// eachClient runs a parallel subtest for every client that has the needed features.
+// Its job names a topic of its own, which does not exist yet.
+func eachClient(t *testing.T, s server, test func(*testing.T, entry, job), needs ...feature) {
+	for _, c := range clients() {
+		if slices.ContainsFunc(needs, func(f feature) bool { return !c.has(f) }) {
+			continue
+		}
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			if c.probe != nil {
+				if err := exec.Command(c.probe[0], c.probe[1:]...).Run(); err != nil {
+					t.Skipf("%s is not installed (%v); see docs/testing.md", c.name, err)
+				}
+			}
+			test(t, c, job{endpoint: s.endpoint, Topic: strings.ReplaceAll(t.Name(), "/", ".")})
+		})
+	}
+}
+
+// closeInto closes c, and reports its failure unless there already is one.
+func closeInto(err *error, c io.Closer) {
+	if closeErr := c.Close(); *err == nil {
+		*err = closeErr
+	}
+}

@@ -1,0 +1,17 @@
+// Package kafkaclients tests the strandline binary with unmodified Kafka clients, and with
+// franz-go's own integration tests. It is a separate module, so that no client is a dependency
+// of the product. Run it with `make kafka-check`.
+//
+//	scenarios_test.go, group_test.go
+//	                   what every client must be able to do
+//	clients_test.go    the table of clients and their common interface
+//	franz_test.go, sarama_test.go, kafkago_test.go, kcat_test.go
+//	                   one adapter each
+//	driver_test.go     the adapter for the Node and Python programs in drivers/
+//	consumer_test.go   a consumer in the background
+//	server_test.go     the servers, all on loopback
+//	proxy_test.go      a proxy that loses Produce responses
+//	suite_test.go      franz-go's tests, as listed in testdata/franz-go.txt
+//
+// An adapter changes a client's default only where a scenario asks for the feature.
+package kafkaclients

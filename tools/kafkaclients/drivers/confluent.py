@@ -1,0 +1,62 @@
+"""Runs one job with confluent-kafka."""
+import sys
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from driver import job, records, report, stopping
+
+
+def check(error, _message=None):
+    if error:
+        raise KafkaException(error)
+
+
+def check_authentication(error):
+    """librdkafka retries after any error, and would retry this one until the records time out."""
+    if error.code() == KafkaError._AUTHENTICATION:
+        check(error)
+
+
+topic = job["Topic"]
+config = {"bootstrap.servers": job["Address"], "error_cb": check_authentication}
+if job["CA"]:
+    config |= {"security.protocol": "SASL_SSL", "ssl.ca.location": job["CA"], "sasl.mechanism": "PLAIN", "sasl.username": "app", "sasl.password": job["Password"]}
+
+
+def produce():
+    optional = {"compression.codec": job.get("Codec"), "enable.idempotence": job["Idempotent"], "transactional.id": job.get("TransactionalID")}
+    producer = Producer(config | {name: value for name, value in optional.items() if value})
+    if "TransactionalID" in job:
+        producer.init_transactions()
+        producer.begin_transaction()
+    for key, value, headers, millis in records():
+        producer.produce(topic, key=key, value=value, headers=headers, timestamp=millis, on_delivery=check)
+    while producer.flush(0.1) and not stopping.is_set():
+        pass
+
+
+def consume():
+    # The client requires a group's name even if it joins none.
+    consumer = Consumer(config | {"group.id": job.get("Group", "unused"), "auto.offset.reset": "earliest"})
+    if "Group" in job:
+        consumer.subscribe([topic])
+    elif job["Since"]:
+        consumer.assign(consumer.offsets_for_times([TopicPartition(topic, 0, job["Since"])]))
+    else:
+        consumer.assign([TopicPartition(topic, 0, job["Offset"])])
+    while not stopping.is_set():
+        m = consumer.poll(0.1)
+        if m is not None:
+            check(m.error())
+            report(m.partition(), m.offset(), m.timestamp()[1], m.key(), m.value(), m.headers())
+    consumer.close()
+
+
+def create():
+    admin = AdminClient(config)
+    admin.create_topics([NewTopic(topic, 1, config=job["Configs"])])[topic].result()
+    assert admin.describe_cluster().result().cluster_id == admin.list_topics().cluster_id
+
+
+{"produce": produce, "consume": consume, "create": create}[sys.argv[1]]()

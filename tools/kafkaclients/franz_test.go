@@ -1,0 +1,113 @@
+package kafkaclients
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+)
+
+type franz struct{}
+
+func (franz) open(j job, options ...kgo.Opt) (*kgo.Client, error) {
+	if j.CA != "" {
+		config, err := j.tls()
+		if err != nil {
+			return nil, err
+		}
+		options = append(options, kgo.DialTLSConfig(config), kgo.SASL(plain.Auth{User: user, Pass: j.Password}.AsMechanism()))
+	}
+	return kgo.NewClient(append(options, kgo.SeedBrokers(j.Address))...)
+}
+
+// produce is always idempotent, which is the default.
+func (f franz) produce(ctx context.Context, j job) error {
+	var options []kgo.Opt
+	codecs := map[feature]kgo.CompressionCodec{gzip: kgo.GzipCompression(), snappy: kgo.SnappyCompression(), lz4: kgo.Lz4Compression(), zstd: kgo.ZstdCompression()}
+	if j.Codec != "" {
+		options = append(options, kgo.ProducerBatchCompression(codecs[j.Codec]))
+	}
+	if j.AutoCreate {
+		options = append(options, kgo.AllowAutoTopicCreation())
+	}
+	if j.TransactionalID != "" {
+		options = append(options, kgo.TransactionalID(j.TransactionalID))
+	}
+	c, err := f.open(j, options...)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if err := c.Ping(ctx); err != nil { // Produce would retry a failed authentication forever
+		return err
+	}
+	if j.TransactionalID != "" {
+		if err := c.BeginTransaction(); err != nil {
+			return err
+		}
+	}
+	var records []*kgo.Record
+	for _, r := range j.Records {
+		out := &kgo.Record{Topic: j.Topic, Key: r.Key, Value: r.Value, Timestamp: r.time()}
+		for _, h := range r.Headers {
+			out.Headers = append(out.Headers, kgo.RecordHeader(h))
+		}
+		records = append(records, out)
+	}
+	return c.ProduceSync(ctx, records...).FirstErr()
+}
+
+func (f franz) consume(ctx context.Context, j job, report func(record)) error {
+	start := kgo.NewOffset().At(j.Offset)
+	if j.Since != 0 {
+		start = kgo.NewOffset().AfterMilli(j.Since)
+	}
+	options := []kgo.Opt{kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{j.Topic: {0: start}})}
+	if j.Group != "" {
+		options = []kgo.Opt{kgo.ConsumerGroup(j.Group), kgo.ConsumeTopics(j.Topic)}
+	}
+	c, err := f.open(j, options...)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for {
+		fetches := c.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			return err
+		}
+		for r := range fetches.RecordsAll() {
+			out := record{Partition: r.Partition, Offset: r.Offset, Millis: r.Timestamp.UnixMilli(), Key: r.Key, Value: r.Value}
+			for _, h := range r.Headers {
+				out.Headers = append(out.Headers, header(h))
+			}
+			report(out)
+		}
+	}
+}
+
+func (f franz) createTopic(ctx context.Context, j job) error {
+	c, err := f.open(j)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	topic := kmsg.CreateTopicsRequestTopic{Topic: j.Topic, NumPartitions: 1, ReplicationFactor: 1}
+	for name, value := range j.Configs {
+		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
+	}
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.Topics = append(req.Topics, topic)
+	resp, err := req.RequestWith(ctx, c)
+	if err != nil {
+		return err
+	}
+	err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	if message := resp.Topics[0].ErrorMessage; message != nil {
+		return fmt.Errorf("%w: %s", err, *message)
+	}
+	return err
+}

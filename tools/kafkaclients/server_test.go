@@ -1,0 +1,166 @@
+package kafkaclients
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/internal/child"
+	"github.com/strandline/strandline/internal/tlsfiles/tlstest"
+)
+
+// patience limits every wait. It is long enough for a starved machine.
+const patience = 3 * time.Minute
+
+var binary string
+
+func TestMain(m *testing.M) {
+	if err := run(m); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(m *testing.M) (err error) {
+	module, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "kafkaclients")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	binary = filepath.Join(dir, "strandline")
+	// The main module builds the command, so that it has the product's dependencies and not ours.
+	if err := os.Chdir("../.."); err != nil {
+		return err
+	}
+	if err := errors.Join(child.Build(context.Background(), binary), os.Chdir(module)); err != nil {
+		return err
+	}
+	m.Run()
+	return nil
+}
+
+// server is a running writer.
+type server struct {
+	endpoint
+	url string
+}
+
+func freeAddress(t *testing.T) string {
+	t.Helper()
+	address, err := child.ReserveAddress()
+	must(t, err)
+	return address.String()
+}
+
+// up starts a whole deployment in one process.
+func up(t *testing.T, flags ...string) server {
+	t.Helper()
+	return serve(t, "", append([]string{"up", "--dir", t.TempDir()}, flags...)...)
+}
+
+// twoWriters starts two brokers that share four shards, and returns the first.
+func twoWriters(t *testing.T) server {
+	t.Helper()
+	dir := t.TempDir()
+	deployment := []string{"--catalog", "sqlite://" + dir + "/catalog.db", "--store", "standard=file://" + dir + "/bucket"}
+	writer := func(shards string) server {
+		return serve(t, "", append([]string{"writer", "--dir", t.TempDir(), "--shards", shards}, deployment...)...)
+	}
+	writer("2-3")
+	return writer("0-1")
+}
+
+// secured starts a deployment that requires TLS and a token.
+func secured(t *testing.T) server {
+	t.Helper()
+	dir, authority := t.TempDir(), tlstest.NewAuthority(t, "authority")
+	cert, key := authority.Issue(t, dir, "writer", time.Hour)
+	token, entry, _ := strings.Cut(strandline(t, "token", "new", "app", "--scopes", "append,read"), "\n")
+	tokens := filepath.Join(dir, "tokens")
+	must(t, os.WriteFile(tokens, []byte(entry), 0o600))
+	s := serve(t, authority.File, "up", "--dir", t.TempDir(), "--token-file", tokens, "--tls-cert", cert, "--tls-key", key)
+	s.Password = token
+	return s
+}
+
+// serve starts a server and waits until it is ready. ca is empty without TLS.
+func serve(t *testing.T, ca string, args ...string) server {
+	t.Helper()
+	address := freeAddress(t)
+	s := server{endpoint: endpoint{Address: freeAddress(t), CA: ca}, url: "http://" + address}
+	ready := []string{"ready", "--server", s.url}
+	if ca != "" {
+		ready = []string{"ready", "--server", "https://" + address, "--ca", ca}
+	}
+	p, err := child.Launch(args[0], filepath.Join(t.TempDir(), "log"), command(append(args, "--http", address, "--kafka", s.Address)...))
+	must(t, err)
+	t.Cleanup(func() {
+		if code, err := p.Stop(); code != 0 || err != nil {
+			t.Errorf("%s exited with code %d: %v", p.Name, code, err)
+		}
+		if t.Failed() {
+			t.Logf("the log of %s ends with:\n%s", p.Name, p.Said())
+		}
+	})
+	must(t, child.Poll(t.Context(), patience, "start "+p.Name, func() (bool, error) {
+		if p.Ended() {
+			return false, child.FatalError{Cause: &child.EndedError{Process: p}}
+		}
+		err := command(ready...).Run()
+		return err == nil, err
+	}))
+	return s
+}
+
+// command ignores the caller's environment, which could name another deployment.
+func command(args ...string) *exec.Cmd {
+	cmd := exec.Command(binary, args...)
+	cmd.Env, cmd.Dir = []string{"HOME=" + filepath.Dir(binary)}, filepath.Dir(binary)
+	return cmd
+}
+
+// strandline runs a command and returns its output.
+func strandline(t *testing.T, args ...string) string {
+	t.Helper()
+	var stdout, stderr bytes.Buffer
+	cmd := command(args...)
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	if err := cmd.Run(); err != nil {
+		t.Fatalf("strandline %v: %v\n%s", args, err, &stderr)
+	}
+	return stdout.String()
+}
+
+func (s server) cli(t *testing.T, args ...string) string {
+	t.Helper()
+	return strandline(t, append(args, "--server", s.url)...)
+}
+
+func (s server) newTopic(t *testing.T, name string, partitions int) {
+	t.Helper()
+	s.cli(t, "topics", "create", name, "--partitions", fmt.Sprint(partitions))
+}
+
+func deadline(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
