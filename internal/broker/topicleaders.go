@@ -38,14 +38,14 @@ type Endpoint struct {
 }
 
 // endpointAt derives the broker ID from the address, so it survives restarts and rebuilds. IDs stay
-// below 2^30, because the Java client numbers its coordinator connections down from 2^31.
+// below 2^24: librdkafka reads the cluster ID up to a zero byte, which the controller's ID must supply.
 func endpointAt(address string) (Endpoint, error) {
 	host, portText, err := net.SplitHostPort(address)
 	port, portErr := strconv.ParseUint(portText, 10, 16)
 	if err != nil || portErr != nil || host == "" || port == 0 {
 		return Endpoint{}, fmt.Errorf("%w: Kafka address %q: use HOST:PORT", ErrInvalid, address)
 	}
-	return Endpoint{ID: int32(xxhash.Sum64String(address) >> 34), Host: host, Port: int32(port)}, nil
+	return Endpoint{ID: int32(xxhash.Sum64String(address) >> 40), Host: host, Port: int32(port)}, nil
 }
 
 type leaderRecord struct {
