@@ -35,6 +35,9 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// errShortBatch is shared, because a small request can cause it for many partitions.
+var errShortBatch = refuse(codeInvalidRecord, "the partition's data is too short for a record batch")
+
 // batch is a produced batch with a valid header and checksum.
 type batch struct {
 	codec     codec
@@ -50,7 +53,7 @@ func parseBatch(data []byte) (b batch, _ error) {
 		return b, refuse(codeUnsupportedForMessageFormat, "message format %d is not supported; configure the client for Kafka 0.11 or later", data[batchMagicAt])
 	}
 	if len(data) < batchHeaderBytes {
-		return b, refuse(codeInvalidRecord, "the partition has %d bytes, too few for a record batch", len(data))
+		return b, errShortBatch
 	}
 	switch size := batchLengthAt + 4 + int64(binary.BigEndian.Uint32(data[batchLengthAt:])); {
 	case size < batchHeaderBytes || size > int64(len(data)):

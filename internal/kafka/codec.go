@@ -44,13 +44,13 @@ type decompressor struct{ gzip, lz4, zstd sync.Pool }
 func (d *decompressor) decompress(c codec, data []byte) (out []byte, err error) {
 	switch c {
 	case codecGzip:
-		out, err = d.readGzip(data)
+		out, err = readPooled(&d.gzip, data, func() *gzip.Reader { return new(gzip.Reader) }, (*gzip.Reader).Reset)
 	case codecSnappy:
 		out, err = readSnappy(data)
 	case codecLZ4:
-		out, err = d.readLZ4(data)
+		out, err = readPooled(&d.lz4, data, func() *lz4.Reader { return lz4.NewReader(nil) }, func(z *lz4.Reader, r io.Reader) error { z.Reset(r); return nil })
 	case codecZstd:
-		out, err = d.readZstd(data)
+		out, err = readPooled(&d.zstd, data, newZstd, (*zstd.Decoder).Reset)
 	default:
 		return nil, refuse(codeUnsupportedCompressionType, "unknown compression type %d; use gzip, snappy, lz4 or zstd", c)
 	}
@@ -61,47 +61,23 @@ func (d *decompressor) decompress(c codec, data []byte) (out []byte, err error) 
 	return out, err
 }
 
-func (d *decompressor) readGzip(data []byte) ([]byte, error) {
-	z, ok := d.gzip.Get().(*gzip.Reader)
+// newZstd returns a decoder that starts no goroutine, and needs no Close.
+func newZstd() *zstd.Decoder {
+	z, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxDecompressedBytes)) // the options are valid
+	return z
+}
+
+// readPooled grows its buffer with the output, and trusts no size that the input declares.
+func readPooled[R io.Reader](pool *sync.Pool, data []byte, create func() R, reset func(R, io.Reader) error) ([]byte, error) {
+	r, ok := pool.Get().(R)
 	if !ok {
-		z = new(gzip.Reader)
+		r = create()
 	}
-	defer d.gzip.Put(z)
-	if err := z.Reset(bytes.NewReader(data)); err != nil {
+	defer pool.Put(r)
+	if err := reset(r, bytes.NewReader(data)); err != nil {
 		return nil, err
 	}
-	return readLimited(z, len(data))
-}
-
-func (d *decompressor) readLZ4(data []byte) ([]byte, error) {
-	z, ok := d.lz4.Get().(*lz4.Reader)
-	if !ok {
-		z = lz4.NewReader(nil)
-	}
-	defer d.lz4.Put(z)
-	z.Reset(bytes.NewReader(data))
-	return readLimited(z, len(data))
-}
-
-func (d *decompressor) readZstd(data []byte) (_ []byte, err error) {
-	z, ok := d.zstd.Get().(*zstd.Decoder)
-	if !ok {
-		// With a concurrency of 1 it starts no goroutine, and needs no Close.
-		z, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxDecompressedBytes))
-		if err != nil {
-			return nil, err
-		}
-	}
-	defer d.zstd.Put(z)
-	if err := z.Reset(bytes.NewReader(data)); err != nil {
-		return nil, err
-	}
-	return readLimited(z, len(data))
-}
-
-// readLimited grows its buffer with the output, and trusts no size that the input declares.
-func readLimited(r io.Reader, compressedBytes int) ([]byte, error) {
-	out := make([]byte, 0, min(4*compressedBytes+512, maxDecompressedBytes+1))
+	out := make([]byte, 0, min(4*len(data)+512, maxDecompressedBytes+1))
 	for {
 		n, err := r.Read(out[len(out):cap(out)])
 		switch out = out[:len(out)+n]; {

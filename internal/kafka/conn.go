@@ -16,17 +16,12 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 )
 
-const (
-	// A request or response may take transferTime, plus a second per MiB, because it holds memory.
-	transferTime = 30 * time.Second
-	// lingerTime is how long a closing connection discards input. Closing a socket with unread input
-	// resets it, and the client may then lose the last responses.
-	lingerTime = 500 * time.Millisecond
-)
+// lingerTime is how long a closing connection discards input. Closing a socket with unread input
+// resets it, and the client may then lose the last responses.
+const lingerTime = 500 * time.Millisecond
 
-func transferDeadline(size int) time.Time {
-	return time.Now().Add(transferTime + time.Duration(size>>20)*time.Second)
-}
+// transferTime limits reading a request or writing a response, because both hold memory.
+func transferTime(bytes int) time.Duration { return time.Duration(30+bytes>>20) * time.Second }
 
 // conn is one client connection.
 type conn struct {
@@ -34,7 +29,7 @@ type conn struct {
 	socket net.Conn
 	stream net.Conn // the socket, or TLS over it
 	in     *bufio.Reader
-	host   string
+	host   string // the client's IP address
 
 	// reading ends when no more requests will be read. Handlers that are only waiting end with it.
 	reading     context.Context
@@ -43,13 +38,19 @@ type conn struct {
 	open  context.Context
 	abort context.CancelFunc
 
-	steps   stepQueue
-	noted   sync.Once
-	readMu  sync.Mutex // orders read deadlines against the one that interrupts the reader
-	authEnd time.Time
+	tail      chan step // takes the next step; only the reader uses it
+	noted     sync.Once
+	anonymous *time.Timer // closes the connection, unless the client authenticates first
 
 	// sasl is changed by handlers. The reader uses it only while none is running.
 	sasl saslState
+}
+
+// step is the responder's work for one request. Steps form a list in request order, whose length
+// the memory budgets bound.
+type step struct {
+	run  func()
+	next chan step // closed after the last step
 }
 
 // closeError is a reason to close the connection.
@@ -58,14 +59,20 @@ type closeError struct {
 	error
 }
 
+var (
+	errIdle      = &closeError{closedIdle, errors.New("the client sent no request")}
+	errAnonymous = &closeError{closedAuth, errors.New("the client did not authenticate in time")}
+	errSending   = &closeError{closedSlow, errors.New("the client did not finish its request in time")}
+	errNotRead   = &closeError{closedSlow, errors.New("the client does not read its responses")}
+)
+
 func malformed(format string, args ...any) error {
 	return &closeError{closedMalformed, fmt.Errorf(format, args...)}
 }
 
 func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn) {
-	c := &conn{server: s, socket: socket, stream: socket, authEnd: time.Now().Add(s.opts.AuthTimeout)}
+	c := &conn{server: s, socket: socket, stream: socket, tail: make(chan step, 1)}
 	c.host, _, _ = net.SplitHostPort(socket.RemoteAddr().String())
-	c.steps.ready = make(chan struct{}, 1)
 	c.sasl.authenticated = s.opts.Tokens == nil
 	c.reading, c.stopReading = context.WithCancelCause(stopping)
 	c.open, c.abort = context.WithCancel(aborting)
@@ -77,19 +84,23 @@ func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn) 
 	})
 	interrupted := make(chan struct{})
 	context.AfterFunc(c.reading, func() {
-		c.setReadDeadline(time.Now())
+		_ = socket.SetReadDeadline(time.Now()) // the read reports a closed socket
 		close(interrupted)
 	})
+	c.anonymous = time.AfterFunc(s.opts.AuthTimeout, func() { c.closeNow(errAnonymous) })
+	defer c.anonymous.Stop()
 	if err := c.handshake(); err != nil {
 		c.closeAfterResponses(err)
 		return
 	}
-	c.in = bufio.NewReader(c.stream)
+	if c.in = bufio.NewReader(c.stream); c.sasl.authenticated {
+		c.anonymous.Stop()
+	}
 	var responder sync.WaitGroup
-	responder.Go(func() { c.steps.run(c.guard) })
+	first := c.tail
+	responder.Go(func() { c.runSteps(first) })
 	c.guard(func() { c.closeAfterResponses(c.readRequests()) })
-	c.stopReading(net.ErrClosed)
-	c.steps.push(nil)
+	close(c.tail)
 	responder.Wait()
 	<-interrupted
 	c.linger()
@@ -101,13 +112,30 @@ func (c *conn) handshake() error {
 	}
 	secured := tls.Server(c.socket, c.server.opts.TLS)
 	c.stream = secured
-	ctx, cancel := context.WithDeadline(c.reading, c.authEnd)
-	defer cancel()
-	err := secured.HandshakeContext(ctx)
+	err := secured.HandshakeContext(c.reading)
 	if err == nil || errors.Is(err, io.EOF) { // a health check of the port
 		return err
 	}
 	return &closeError{closedAuth, fmt.Errorf("TLS handshake: %w; set the client's security.protocol to SSL or SASL_SSL, and check its certificates", err)}
+}
+
+// queue adds a step, and returns a channel that is closed after it.
+func (c *conn) queue(run func()) (done <-chan struct{}) {
+	finished, next := make(chan struct{}), make(chan step, 1)
+	c.tail <- step{func() { defer close(finished); run() }, next}
+	c.tail = next
+	return finished
+}
+
+// runSteps runs every step, also after the connection has failed, because steps release memory.
+func (c *conn) runSteps(next chan step) {
+	idle := time.AfterFunc(c.server.opts.IdleTimeout, func() { c.closeAfterResponses(errIdle) })
+	defer idle.Stop()
+	for s, ok := <-next; ok; s, ok = <-s.next {
+		idle.Stop()
+		c.guard(s.run)
+		idle.Reset(c.server.opts.IdleTimeout)
+	}
 }
 
 // guard confines a panic to its connection, as net/http does.
@@ -148,87 +176,20 @@ func (c *conn) linger() {
 	}
 }
 
-func (c *conn) setReadDeadline(t time.Time) {
-	c.readMu.Lock()
-	defer c.readMu.Unlock()
-	if c.reading.Err() != nil {
-		t = time.Now()
-	}
-	_ = c.socket.SetReadDeadline(t) // the read reports a closed socket
-}
-
 // write sends one response, which starts with its size.
-func (c *conn) write(frame []byte) {
+func (c *conn) write(frame []byte, limit time.Duration) {
 	if c.open.Err() != nil {
 		return
 	}
-	_ = c.socket.SetWriteDeadline(transferDeadline(len(frame)))
-	_, err := c.stream.Write(frame)
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = &closeError{closedSlow, errors.New("the client does not read its responses")}
-	}
-	if err != nil {
+	_ = c.socket.SetWriteDeadline(time.Now().Add(limit))
+	if _, err := c.stream.Write(frame); errors.Is(err, os.ErrDeadlineExceeded) {
+		c.closeNow(errNotRead)
+	} else if err != nil {
 		c.closeNow(err)
 	}
 }
 
-func (c *conn) newCall(clientID string) *call {
-	session := c.server.broker.As(broker.Caller{Token: c.sasl.token, Forwarding: broker.ForwardDeclined})
-	return &call{session: session, clientID: clientID, clientHost: c.host, conn: c}
-}
-
-// stepQueue is the responder's work, in request order. The memory budgets bound its length.
-type stepQueue struct {
-	ready chan struct{}
-
-	mu       sync.Mutex
-	steps    []func()
-	busy     bool
-	finished time.Time // when it last became idle
-}
-
-// push adds a step. Nil ends run.
-func (q *stepQueue) push(step func()) {
-	q.mu.Lock()
-	q.steps, q.busy = append(q.steps, step), true
-	q.mu.Unlock()
-	select {
-	case q.ready <- struct{}{}:
-	default:
-	}
-}
-
-// run runs every step, also after the connection has failed, because steps release memory.
-func (q *stepQueue) run(guard func(func())) {
-	for range q.ready {
-		for steps := q.take(); len(steps) > 0; steps = q.take() {
-			for i, step := range steps {
-				if step == nil {
-					return
-				}
-				steps[i] = nil // so that its request can be collected
-				guard(step)
-			}
-		}
-	}
-}
-
-func (q *stepQueue) take() (steps []func()) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	steps, q.steps = q.steps, nil
-	if q.busy = len(steps) > 0; !q.busy {
-		q.finished = time.Now()
-	}
-	return steps
-}
-
-// lastActive returns when the last step finished, or the current time during a step.
-func (q *stepQueue) lastActive() time.Time {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.busy {
-		return time.Now()
-	}
-	return q.finished
+// session is new for each request, and never forwards.
+func (c *conn) session() *broker.Session {
+	return c.server.broker.As(broker.Caller{Token: c.sasl.token, Forwarding: broker.ForwardDeclined})
 }

@@ -32,7 +32,9 @@ func TestMalformedRequests(t *testing.T) {
 	}
 	frames := map[string][]byte{
 		"HTTP":            []byte("GET / HTTP/1.1\r\n\r\n"),
-		"negative size":   []byte("\xff\xff\xff\xff\x00\x03"),
+		"negative size":   []byte("\xff\xff\xff\xff"),
+		"only a size":     []byte("\x7f\xff\xff\xff"),
+		"empty":           sized(""),
 		"large Produce":   []byte("\x7f\x00\x00\x00\x00\x00"),
 		"large Metadata":  []byte("\x00\x20\x00\x00\x00\x03"),
 		"short header":    sized("\x00\x03\x00"),

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/group"
 	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
@@ -94,6 +95,11 @@ func produceCode(err error) int16 {
 	}
 }
 
+// retriable reports whether producers send a batch again after a code from produceCode.
+func retriable(code int16) bool {
+	return code == codeNotLeaderOrFollower || code == codeUnknownTopicOrPartition || code == codeNotEnoughReplicas || code == codeKafkaStorageError
+}
+
 // readCode makes a consumer retry at the same offset after any failure to read, including lost rows.
 // Only an offset outside the log may make it reset its position.
 func readCode(err error) int16 {
@@ -112,6 +118,60 @@ func metadataCode(err error) int16 {
 		return code
 	}
 	return codeLeaderNotAvailable
+}
+
+var groupCodes = []struct {
+	kind error
+	code int16
+}{
+	{group.ErrRebalancing, codeRebalanceInProgress},
+	{group.ErrMemberIDRequired, codeMemberIDRequired},
+	{group.ErrUnknownMember, codeUnknownMemberID},
+	{group.ErrFenced, codeFencedInstanceID},
+	{group.ErrGeneration, codeIllegalGeneration},
+	{group.ErrProtocol, codeInconsistentGroupProtocol},
+	{group.ErrSessionTimeout, codeInvalidSessionTimeout},
+	{group.ErrFull, codeGroupMaxSizeReached},
+	{broker.ErrNotCoordinator, codeNotCoordinator},
+	{broker.ErrStopping, codeNotCoordinator},
+	{broker.ErrGroupName, codeInvalidGroupID},
+	{broker.ErrNoGroup, codeGroupIDNotFound},
+	{broker.ErrGroupNotEmpty, codeNonEmptyGroup},
+	{broker.ErrTooManyGroups, codePolicyViolation},
+	{broker.ErrGroupSubscribed, codeGroupSubscribedToTopic},
+	{broker.ErrOffsetMetadata, codeOffsetMetadataTooLarge},
+	{broker.ErrCommitSize, codeInvalidCommitOffsetSize},
+	{broker.ErrGroupUnreadable, codeUnknownServerError},
+	{broker.ErrNoTopic, codeUnknownTopicOrPartition},
+	{broker.ErrInvalid, codeInvalidRequest},
+	{access.ErrForbidden, codeGroupAuthorizationFailed},
+	{access.ErrUnauthenticated, codeGroupAuthorizationFailed},
+}
+
+// groupCode returns the code for an error of a group request. Other errors are outages, after
+// which clients find the coordinator again and retry.
+func groupCode(err error) int16 {
+	if err == nil {
+		return codeNone
+	}
+	for _, c := range groupCodes {
+		if errors.Is(err, c.kind) {
+			return c.code
+		}
+	}
+	return codeCoordinatorNotAvailable
+}
+
+// offsetCode returns the code for the partition at an index of a request, given the error of the
+// whole request and those of its partitions.
+func offsetCode(err error, results []error, i int) int16 {
+	switch {
+	case err != nil:
+		return groupCode(err)
+	case errors.Is(results[i], access.ErrForbidden):
+		return codeTopicAuthorizationFailed
+	}
+	return groupCode(results[i])
 }
 
 // errorMessage returns nil for no error. It shortens the text, which may quote a client's long name.

@@ -76,19 +76,19 @@ func (c *call) fetchOrWait(ctx context.Context, q broker.FetchRequest) []broker.
 func (c *call) fetchReserved(ctx context.Context, q broker.FetchRequest) []broker.Fetched {
 	budget := c.conn.server.memory.fetched
 	c.held.release()
-	if q.MaxBytes > smallFetchBytes && !c.held.tryReserve(budget, int64(q.MaxBytes)*fetchCopies) {
+	if q.MaxBytes > smallFetchBytes && !c.held.tryGrow(budget, int64(q.MaxBytes)*fetchCopies) {
 		q.MaxBytes = smallFetchBytes
 	}
 	q.MinBytes = min(q.MinBytes, q.MaxBytes)
 	results := c.session.Fetch(ctx, q)
 	size := fetchedBytes(results)
-	need := int64(size) * fetchCopies
+	need := min(int64(size)*fetchCopies, budget.size)
 	if size <= max(q.MaxBytes, smallFetchBytes) {
 		c.held.shrink(need)
 		return results
 	}
 	// The first record exceeds the limit. Without memory for it, drop it, wait, and read it again.
-	if c.held.release(); c.held.tryReserve(budget, need) {
+	if c.held.release(); c.held.tryGrow(budget, need) {
 		return results
 	}
 	for i := range results {
@@ -107,4 +107,24 @@ func fetchedBytes(results []broker.Fetched) (n int) {
 		n += batchBytes(f.Records)
 	}
 	return n
+}
+
+func (c *call) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsResponse {
+	resp := kmsg.NewPtrListOffsetsResponse()
+	for _, t := range req.Topics {
+		out := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			part := kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition, Offset: -1, Timestamp: -1, LeaderEpoch: -1}
+			if p.Timestamp < broker.Earliest { // the special timestamps of later versions
+				part.ErrorCode = codeUnsupportedVersion
+			} else if offset, at, err := c.session.ListOffset(ctx, broker.Partition{Topic: t.Topic, Index: p.Partition}, p.Timestamp); err != nil {
+				part.ErrorCode = c.conn.server.report(kmsg.ListOffsets, t.Topic, readCode(err), err)
+			} else {
+				part.Offset, part.Timestamp = offset, at
+			}
+			out.Partitions = append(out.Partitions, part)
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	return resp
 }

@@ -24,7 +24,7 @@ func TestGroupRequests(t *testing.T) {
 			t.Parallel()
 			newest, c := name == "newest", s.dial(t)
 			v := func(key kmsg.Key) int16 {
-				for _, a := range groupAPIs() {
+				for _, a := range table() {
 					if a.key == key && newest {
 						return a.maxVersion
 					} else if a.key == key {
@@ -123,7 +123,7 @@ func TestGroupRequests(t *testing.T) {
 
 func TestTransactionsHaveNoCoordinator(t *testing.T) {
 	t.Parallel()
-	resp := (&call{}).findCoordinator(t.Context(), &kmsg.FindCoordinatorRequest{CoordinatorType: 1})
+	resp := roundTrip[*kmsg.FindCoordinatorResponse](startServer(t, testOptions{}).dial(t), &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorType: 1})
 	if resp.ErrorCode != codeTransactionalIDAuthorizationFailed || !strings.Contains(*resp.ErrorMessage, "transactional.id") {
 		t.Errorf("%+v", resp)
 	}

@@ -13,11 +13,11 @@ import (
 // memory holds the listener's budgets. A request waits for memory instead of failing. To rule out
 // deadlock, it waits only for a budget that is listed below all those that it holds.
 type memory struct {
+	arriving      *budget // bodies that are being read; nothing waits for it
 	produce       *budget // bodies of Produce requests, until they are acknowledged
 	decompressing *budget // batches whose decompressed size is not known yet
 	records       *budget // decoded batches, until they are enqueued
-	anonymous     *budget // bodies before authentication
-	bodies        *budget // bodies of other requests, until they are decoded
+	anonymous     *budget // requests before authentication
 	decoded       *budget // other requests, until their response is written
 	fetched       *budget // records in Fetch responses
 
@@ -40,7 +40,7 @@ func newMemory(pool *memlimit.Pool) memory {
 	size := pool.Size
 	return memory{
 		produce: newBudget(size/4, pool), decompressing: newBudget(size/4*3, nil), records: newBudget(size/4, pool),
-		anonymous: newBudget(size/64, nil), bodies: newBudget(size/16, nil), decoded: newBudget(size/2, nil), fetched: newBudget(size/2, nil),
+		anonymous: newBudget(size/64, nil), arriving: newBudget(size/8, nil), decoded: newBudget(size/2, nil), fetched: newBudget(size/2, nil),
 		maxProduceBytes: int(min(max(size, segment.MaxFrameBytes+1<<20), kafkaRequestBytes)),
 		maxRequestBytes: int(max(size/256, 256<<10)),
 	}
@@ -78,12 +78,12 @@ func (b *budget) reserve(ctx context.Context, n int64) (reservation, error) {
 	return reservation{b, n}, nil
 }
 
-// tryReserve is reserve without waiting, for a budget outside the pool. r must be empty.
-func (r *reservation) tryReserve(b *budget, n int64) bool {
-	if n = min(n, b.size); !b.free.TryAcquire(n) {
+// tryGrow raises r to n bytes of a budget outside the pool, if they are free.
+func (r *reservation) tryGrow(b *budget, n int64) bool {
+	if !b.free.TryAcquire(n - r.bytes) {
 		return false
 	}
-	b.used.Add(n)
+	b.used.Add(n - r.bytes)
 	*r = reservation{b, n}
 	return true
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/topic"
 )
@@ -30,8 +32,13 @@ type producedPartition struct {
 	index   int32
 	data    []byte
 	records int
+	first   bool // the first batch of an idempotent producer's epoch
 	pending topic.Pending
 	err     error
+}
+
+func (p *producedPartition) closeError(topicName string) error {
+	return &closeError{closedProduce, fmt.Errorf("produce to partition %d of %.200q: %w", p.index, topicName, p.err)}
 }
 
 func decodeProduce(r *reader, version int16) (*produceRequest, error) {
@@ -92,7 +99,7 @@ func decodeProduce(r *reader, version int16) (*produceRequest, error) {
 func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	var respond func()
 	defer func() { // also after a panic
-		c.steps.push(func() {
+		c.queue(func() {
 			defer held.release()
 			if respond != nil {
 				respond()
@@ -111,7 +118,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	deadline := time.Now().Add(req.timeout)
 	ctx, cancel := context.WithDeadline(c.reading, deadline)
 	defer cancel()
-	session := c.newCall(h.clientID).session
+	session := c.session()
 	var stalled error
 	for _, t := range req.topics {
 		for i := range t.partitions {
@@ -120,14 +127,15 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 				p.err = c.server.enqueueBatch(ctx, session, broker.Produce{Topic: t.name, Batch: topic.Batch{AckAll: req.acks == -1}}, p)
 			}
 			p.data = nil
-			if p.err != nil && (ctx.Err() != nil || req.acks == 0) {
-				stalled = &closeError{closedProduce, fmt.Errorf("produce to partition %d of %.200q: %w", p.index, t.name, p.err)}
+			if p.err != nil && (ctx.Err() != nil || req.acks == 0 || p.first && retriable(produceCode(p.err))) {
+				stalled = p.closeError(t.name)
 			}
 		}
 	}
 	respond = func() { c.finishProduce(h, req, deadline) }
-	// After a timeout, the batches that the client has sent since must not overtake its retry. With
-	// acks=0, closing is the only way to make it refresh its metadata.
+	// Closing keeps the batches that the client has sent since from overtaking its retry. That matters
+	// after a timeout, and after a producer's first batch, because an unknown producer may start at any
+	// sequence. With acks=0, closing is the only way to make the client refresh its metadata.
 	return stalled
 }
 
@@ -137,6 +145,7 @@ func (s *Server) enqueueBatch(ctx context.Context, session *broker.Session, batc
 	if err != nil {
 		return err
 	}
+	p.first = b.producer != nil && b.producer.Sequence == 0
 	var scratch reservation
 	defer scratch.release()
 	decompressed := 0
@@ -186,7 +195,7 @@ func (c *conn) finishProduce(h header, req *produceRequest, deadline time.Time) 
 				part.ErrorCode = c.server.report(kmsg.Produce, t.name, produceCode(p.err), p.err)
 			}
 			if p.err != nil && req.acks == 0 {
-				c.closeAfterResponses(&closeError{closedProduce, fmt.Errorf("produce to partition %d of %.200q: %w", p.index, t.name, p.err)})
+				c.closeAfterResponses(p.closeError(t.name))
 			}
 			out.Partitions = append(out.Partitions, part)
 		}
@@ -195,4 +204,27 @@ func (c *conn) finishProduce(h header, req *produceRequest, deadline time.Time) 
 	if req.acks != 0 {
 		c.respond(h, resp)
 	}
+}
+
+// errTransactions has the one code that every client treats as a fatal error of its transactional ID.
+var errTransactions = refuse(codeTransactionalIDAuthorizationFailed, "transactions are not supported; remove transactional.id from the producer's settings")
+
+// refuseTransactions logs the reason, because most clients show only the code.
+func (c *call) refuseTransactions() int16 {
+	c.conn.server.warn("refused a Kafka producer", "from", c.conn.host, "error", errTransactions)
+	return errorCode(errTransactions)
+}
+
+// initProducerID stores nothing. A producer that asks for a higher epoch gets a new ID, as in Kafka.
+func (c *call) initProducerID(_ context.Context, req *kmsg.InitProducerIDRequest) *kmsg.InitProducerIDResponse {
+	resp := kmsg.NewPtrInitProducerIDResponse()
+	resp.ProducerID, resp.ProducerEpoch = -1, -1
+	if req.TransactionalID != nil && *req.TransactionalID != "" {
+		resp.ErrorCode = c.refuseTransactions()
+	} else if _, err := c.session.Rights(access.Append); err != nil {
+		resp.ErrorCode = codeClusterAuthorizationFailed
+	} else {
+		resp.ProducerID, resp.ProducerEpoch = rand.Int64(), 0
+	}
+	return resp
 }

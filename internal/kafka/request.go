@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"reflect"
 	"time"
 
@@ -33,11 +32,10 @@ type header struct {
 
 // readRequests returns why it stopped. Only Produce requests overlap. Any other request runs after
 // those before it, and the next one is read after its response, as in Kafka.
-func (c *conn) readRequests() error {
-	var running <-chan struct{}
-	for anonymous := !c.sasl.authenticated; ; {
+func (c *conn) readRequests() (err error) {
+	for running := (<-chan struct{})(nil); err == nil; {
 		// Waiting for input first notices a client that disconnects during a long request.
-		if err := c.awaitInput(anonymous, running); err != nil {
+		if _, err := c.in.Peek(1); err != nil {
 			return err
 		}
 		if running != nil {
@@ -46,102 +44,102 @@ func (c *conn) readRequests() error {
 			case <-c.reading.Done():
 			}
 		}
-		err := c.reading.Err()
-		if err != nil {
-			return err
-		}
-		anonymous = !c.sasl.authenticated
-		if running, err = c.readRequest(); errors.Is(err, os.ErrDeadlineExceeded) {
-			return &closeError{closedSlow, errors.New("the client did not finish its request in time")}
-		} else if err != nil {
-			return err
+		if err = c.reading.Err(); err == nil {
+			running, err = c.readRequest()
 		}
 	}
-}
-
-// awaitInput waits for the first byte of a request.
-func (c *conn) awaitInput(anonymous bool, running <-chan struct{}) error {
-	idle := c.server.opts.IdleTimeout
-	deadline := time.Now().Add(idle)
-	if anonymous {
-		deadline = c.authEnd
-	}
-	for {
-		c.setReadDeadline(deadline)
-		_, err := c.in.Peek(1)
-		if !errors.Is(err, os.ErrDeadlineExceeded) || c.reading.Err() != nil {
-			return err
-		}
-		if anonymous && running != nil {
-			<-running // it may have authenticated the client
-		}
-		if anonymous && !c.sasl.authenticated {
-			return &closeError{closedAuth, errors.New("the client did not authenticate in time")}
-		}
-		if deadline = c.steps.lastActive().Add(idle); !deadline.After(time.Now()) {
-			return &closeError{closedIdle, err}
-		}
-	}
+	return err
 }
 
 // readRequest reads and queues one request. Unless that is a Produce, done is closed after its response.
-func (c *conn) readRequest() (done <-chan struct{}, err error) {
-	c.setReadDeadline(c.requestDeadline(0))
-	start, err := c.in.Peek(6)
+func (c *conn) readRequest() (done <-chan struct{}, _ error) {
+	size, key, err := c.readPrefix()
 	if err != nil {
 		return nil, err
 	}
-	size, key := int(int32(binary.BigEndian.Uint32(start))), kmsg.Key(binary.BigEndian.Uint16(start[4:]))
 	body, held, err := c.readBody(size, key)
-	if err != nil {
+	switch {
+	case err != nil:
+		held.release()
 		return nil, err
-	}
-	if c.sasl.expectsBareToken() {
-		defer held.release()
-		return c.queue(func() { c.authenticateBare(body) }), nil
-	}
-	if key == kmsg.Produce {
+	case c.sasl.expectsBareToken():
+		return c.queue(func() { defer held.release(); c.authenticateBare(body) }), nil
+	case key == kmsg.Produce:
 		return nil, c.enqueueProduce(body, held)
 	}
-	defer held.release()
-	return c.dispatch(body)
+	return c.dispatch(body, held)
 }
 
-func (c *conn) requestDeadline(size int) time.Time {
-	if !c.sasl.authenticated {
-		return c.authEnd
+// readPrefix refuses a request as soon as its size or its key rules it out. It leaves the key unread.
+func (c *conn) readPrefix() (size int, key kmsg.Key, err error) {
+	var prefix [4]byte
+	if _, err := io.ReadFull(c.in, prefix[:]); err != nil {
+		return 0, 0, err
 	}
-	return transferDeadline(size)
+	size = int(int32(binary.BigEndian.Uint32(prefix[:])))
+	limit := c.server.memory.maxProduceBytes
+	if !c.sasl.authenticated {
+		limit = maxAnonymousBytes
+	}
+	if 2 <= size && size <= limit {
+		start, err := c.in.Peek(2)
+		if err != nil {
+			return 0, 0, err
+		}
+		if key = kmsg.Key(binary.BigEndian.Uint16(start)); key != kmsg.Produce {
+			limit = min(limit, c.server.memory.maxRequestBytes)
+		}
+	}
+	if size < 2 || size > limit {
+		return 0, 0, malformed("a request of %d bytes is outside the limit of %d; send smaller requests, and check that the client and the listener agree about TLS", size, limit)
+	}
+	return size, key, c.checkKey(key)
 }
 
-// readBody checks a request's size and reserves memory before it allocates any.
+// readBody lets its buffer grow with the bytes that arrive, so that a client cannot take memory from
+// others by announcing a request. It waits for the whole request's memory once it has the body, or
+// when there is no more for such buffers. The caller releases held, also after an error.
 func (c *conn) readBody(size int, key kmsg.Key) (body []byte, held reservation, err error) {
 	m := &c.server.memory
-	from, limit, charge := m.bodies, m.maxRequestBytes, int64(size)
-	switch {
-	case !c.sasl.authenticated:
-		from, limit = m.anonymous, maxAnonymousBytes
-	case key == kmsg.Produce:
-		from, limit, charge = m.produce, m.maxProduceBytes, charge+elementBytes
-	}
-	if size <= 0 || size > limit {
-		return nil, held, malformed("a request of %d bytes is outside the limit of %d; send smaller requests, and check that the client and the listener agree about TLS", size, limit)
-	}
-	if err := c.checkKey(key); err != nil {
-		return nil, held, err
-	}
-	if size > smallRequestBytes || from == m.produce {
-		if held, err = from.reserve(c.reading, charge); err != nil {
+	var arriving reservation
+	defer arriving.release()
+	for len(body) < size {
+		n := min(size, 4*(len(body)+c.in.Buffered()))
+		if !arriving.tryGrow(m.arriving, int64(n)) {
+			break
+		}
+		if body, err = c.fill(body, n); err != nil {
 			return nil, held, err
 		}
 	}
-	c.setReadDeadline(c.requestDeadline(size))
-	body = make([]byte, 4+size)
-	if _, err := io.ReadFull(c.in, body); err != nil {
-		held.release()
-		return nil, held, err
+	switch decoded := int64(size) * decodeFactor; {
+	case c.sasl.authenticated && key == kmsg.Produce:
+		held, err = m.produce.reserve(c.reading, int64(size)+elementBytes)
+	case size <= smallRequestBytes:
+	case c.sasl.authenticated:
+		// With half of the budget, a large request need not wait for every long Fetch to end.
+		held, err = m.decoded.reserve(c.reading, min(decoded, m.decoded.size/2))
+	default:
+		held, err = m.anonymous.reserve(c.reading, decoded)
 	}
-	return body[4:], held, nil
+	if err == nil && len(body) < size {
+		body, err = c.fill(body, size)
+	}
+	return body, held, err
+}
+
+// fill returns a copy of body that is extended to n bytes from the connection.
+func (c *conn) fill(body []byte, n int) ([]byte, error) {
+	stall, deadline := c.server.opts.StallTimeout, time.Now().Add(transferTime(n))
+	slow := time.AfterFunc(stall, func() { c.closeAfterResponses(errSending) })
+	defer slow.Stop()
+	for body = append(make([]byte, 0, n), body...); len(body) < n; slow.Reset(min(stall, time.Until(deadline))) {
+		read, err := c.in.Read(body[len(body):n])
+		if body = body[:len(body)+read]; err != nil && len(body) < n {
+			return nil, err
+		}
+	}
+	return body, nil
 }
 
 func (c *conn) checkKey(key kmsg.Key) error {
@@ -185,33 +183,29 @@ func (h header) malformed(err error) error {
 	return malformed("request %s version %d: %w", h.key.Name(), h.version, err)
 }
 
-// dispatch decodes a request other than Produce, and queues its handler.
-func (c *conn) dispatch(body []byte) (done <-chan struct{}, err error) {
-	r := reader{rest: body}
+// dispatch decodes a request other than Produce, and queues its handler. It releases held after the response.
+func (c *conn) dispatch(body []byte, held reservation) (done <-chan struct{}, err error) {
+	defer func() {
+		if done == nil { // also after a panic
+			held.release()
+		}
+	}()
+	r, elements := reader{rest: body}, 0
 	h, req, err := c.readHeader(&r)
 	if h.key == kmsg.ApiVersions && errors.Is(err, errUnsupportedVersion) {
-		return c.queue(func() { c.respond(h, c.server.unsupportedAPIVersions()) }), nil
-	} else if err != nil {
-		return nil, h.malformed(err)
+		return c.queue(func() { defer held.release(); c.respond(h, c.server.unsupportedAPIVersions()) }), nil
+	} else if err == nil {
+		elements, err = decode(req, r.rest)
 	}
-	var held reservation
-	if decoded := c.server.memory.decoded; len(body) > smallRequestBytes {
-		// With half of the budget, a large request need not wait for every long Fetch to end.
-		if held, err = decoded.reserve(c.reading, min(int64(len(body))*decodeFactor, decoded.size/2)); err != nil {
-			return nil, err
-		}
-	}
-	elements, err := decode(req, r.rest)
 	if err != nil {
-		held.release()
 		return nil, h.malformed(err)
 	}
 	held.shrink(int64(2*len(body) + elements*elementBytes))
 	return c.queue(func() {
 		defer held.release()
-		call := c.newCall(h.clientID)
+		call := &call{session: c.session(), clientID: h.clientID, conn: c}
 		defer call.held.release()
-		ctx, cancel := c.contextOf(h.key)
+		ctx, cancel := c.contextOf(req)
 		defer cancel()
 		resp := c.server.apis[h.key].handle(call, ctx, req)
 		resp.SetVersion(h.version)
@@ -221,20 +215,14 @@ func (c *conn) dispatch(body []byte) (done <-chan struct{}, err error) {
 
 // contextOf ends a request that only waits as soon as the client disconnects or shutdown begins.
 // Others finish, because a client may commit its offsets and close without reading the response.
-func (c *conn) contextOf(key kmsg.Key) (context.Context, context.CancelFunc) {
-	if key == kmsg.Fetch || key == kmsg.JoinGroup || key == kmsg.SyncGroup {
+func (c *conn) contextOf(req kmsg.Request) (context.Context, context.CancelFunc) {
+	switch req := req.(type) {
+	case *kmsg.FetchRequest, *kmsg.JoinGroupRequest, *kmsg.SyncGroupRequest:
 		return context.WithCancel(c.reading)
+	case kmsg.TimeoutRequest:
+		return context.WithTimeout(c.open, requestTimeout(req.Timeout()))
 	}
-	return context.WithTimeout(c.open, maxTimeout)
-}
-
-func (c *conn) queue(step func()) (done <-chan struct{}) {
-	finished := make(chan struct{})
-	c.steps.push(func() {
-		defer close(finished)
-		step()
-	})
-	return finished
+	return context.WithTimeout(c.open, defaultTimeout)
 }
 
 func decode(req kmsg.Request, body []byte) (elements int, err error) {
@@ -278,5 +266,9 @@ func (c *conn) respond(h header, resp kmsg.Response) {
 		return
 	}
 	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
-	c.write(frame)
+	limit := transferTime(len(frame))
+	if h.key == kmsg.Produce { // the requests after it hold memory that other producers need
+		limit = c.server.opts.StallTimeout
+	}
+	c.write(frame, limit)
 }

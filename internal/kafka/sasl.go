@@ -40,9 +40,6 @@ func (c *call) saslHandshake(_ context.Context, req *kmsg.SASLHandshakeRequest) 
 		c.conn.failAuthentication(errors.New("unsupported SASL mechanism; set the client's sasl.mechanism to PLAIN"))
 	default:
 		state.started, state.bare, state.authenticated = true, req.Version == 0, false
-		if c.conn.server.opts.Tokens == nil {
-			c.conn.authEnd = transferDeadline(0)
-		}
 	}
 	return resp
 }
@@ -66,7 +63,7 @@ func (c *conn) authenticateBare(message []byte) {
 		c.failAuthentication(err)
 		return
 	}
-	c.write(make([]byte, 4))
+	c.write(make([]byte, 4), transferTime(0))
 }
 
 // authenticate checks a message of RFC 4616. Only the password counts.
@@ -86,6 +83,7 @@ func (c *conn) authenticate(message []byte) (err error) {
 		c.sasl.token = token
 	}
 	c.sasl.authenticated = true
+	c.anonymous.Stop()
 	return nil
 }
 

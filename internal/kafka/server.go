@@ -36,6 +36,8 @@ type Options struct {
 	IdleTimeout time.Duration
 	// AuthTimeout limits the TLS handshake and SASL together. The default is 10 seconds.
 	AuthTimeout time.Duration
+	// StallTimeout limits a pause within a request, and writing a Produce response. The default is 10 seconds.
+	StallTimeout time.Duration
 	// MaxConnections defaults to one per 16 KiB of Memory, which is 64 KiB of the heap.
 	MaxConnections int
 }
@@ -56,6 +58,7 @@ func NewServer(b *broker.Broker, o Options) *Server {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.IdleTimeout = cmp.Or(o.IdleTimeout, 10*time.Minute)
 	o.AuthTimeout = cmp.Or(o.AuthTimeout, 10*time.Second)
+	o.StallTimeout = cmp.Or(o.StallTimeout, 10*time.Second)
 	o.MaxConnections = cmp.Or(o.MaxConnections, int(o.Memory.Size>>14))
 	s := &Server{broker: b, opts: o, apis: map[kmsg.Key]api{}, memory: newMemory(o.Memory), warnings: rate.NewLimiter(1, 10)}
 	for _, a := range table() {

@@ -2,6 +2,8 @@ package kafka
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,12 +13,10 @@ import (
 
 // call is one request in flight. Handlers are its methods.
 type call struct {
-	// session is new for each request. It never forwards.
-	session    *broker.Session
-	clientID   string
-	clientHost string // the IP address
-	conn       *conn
-	held       reservation // released after the response is written
+	session  *broker.Session
+	clientID string
+	conn     *conn
+	held     reservation // released after the response is written
 }
 
 // api is a request that the listener serves and advertises.
@@ -29,9 +29,9 @@ type api struct {
 
 // table lists what ApiVersions advertises. These versions have no topic IDs.
 func table() []api {
-	return append(groupAPIs(),
+	return []api{
 		// enqueueProduce refuses versions below 3. Older librdkafka compresses only if 0 is advertised.
-		api{key: kmsg.Produce, minVersion: 0, maxVersion: 9},
+		{key: kmsg.Produce, minVersion: 0, maxVersion: 9},
 		serve(4, 12, (*call).fetch),
 		serve(1, 6, (*call).listOffsets),
 		serve(0, 9, (*call).metadata),
@@ -45,7 +45,18 @@ func table() []api {
 		serve(0, 2, (*call).saslAuthenticate),
 		serve(0, 3, (*call).createPartitions),
 		serve(0, 1, (*call).incrementalAlterConfigs),
-	)
+		serve(2, 8, (*call).offsetCommit),
+		serve(1, 7, (*call).offsetFetch),
+		serve(0, 3, (*call).findCoordinator),
+		serve(0, 7, (*call).joinGroup),
+		serve(0, 4, (*call).heartbeat),
+		serve(0, 4, (*call).leaveGroup),
+		serve(0, 5, (*call).syncGroup),
+		serve(0, 5, (*call).describeGroups),
+		serve(0, 4, (*call).listGroups),
+		serve(0, 2, (*call).deleteGroups),
+		serve(0, 0, (*call).offsetDelete),
+	}
 }
 
 const (
@@ -70,4 +81,24 @@ func serve[Req kmsg.Request, Resp kmsg.Response](minVersion, maxVersion int16, h
 	return api{kmsg.Key(req.Key()), minVersion, maxVersion, func(c *call, ctx context.Context, r kmsg.Request) kmsg.Response {
 		return handle(c, ctx, r.(Req)) //nolint:errcheck // decoded by this key
 	}}
+}
+
+func (c *call) apiVersions(context.Context, *kmsg.ApiVersionsRequest) *kmsg.ApiVersionsResponse {
+	return c.conn.server.advertisedAPIs()
+}
+
+func (s *Server) advertisedAPIs() *kmsg.ApiVersionsResponse {
+	resp := kmsg.NewPtrApiVersionsResponse()
+	for _, key := range slices.Sorted(maps.Keys(s.apis)) {
+		a := s.apis[key]
+		resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: int16(key), MinVersion: a.minVersion, MaxVersion: a.maxVersion})
+	}
+	return resp
+}
+
+// unsupportedAPIVersions is the response to a newer client. It has version 0, which all can parse.
+func (s *Server) unsupportedAPIVersions() *kmsg.ApiVersionsResponse {
+	resp := s.advertisedAPIs()
+	resp.ErrorCode = codeUnsupportedVersion
+	return resp
 }

@@ -85,7 +85,7 @@ func TestRenewal(t *testing.T) {
 	client := caller(t, Client{CA: a.File})
 	serves := func(want string) {
 		t.Helper()
-		for _, cfg := range []*tls.Config{s.HTTP(), s.GRPC()} {
+		for _, cfg := range []*tls.Config{s.HTTP(), s.GRPC(), s.Kafka()} {
 			if name, err := shake(t, cfg, client); err != nil || name != want {
 				t.Errorf("%q, %v, want %q", name, err, want)
 			}
@@ -147,7 +147,7 @@ func TestClients(t *testing.T) {
 	mine.ClientSessionCache = tls.NewLRUClientSessionCache(8) // a ticket must not outlive the trust
 	lets := func(client *tls.Config, want bool) {
 		t.Helper()
-		for _, cfg := range []*tls.Config{s.HTTP(), s.GRPC()} {
+		for _, cfg := range []*tls.Config{s.HTTP(), s.GRPC(), s.Kafka()} {
 			if _, err := shake(t, cfg, client); (err == nil) != want {
 				t.Errorf("let in: %v, want %v: %v", err == nil, want, err)
 			}

@@ -3,6 +3,8 @@ package kafka
 import (
 	"bytes"
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,13 +16,12 @@ import (
 func (c *call) findCoordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest) *kmsg.FindCoordinatorResponse {
 	resp := &kmsg.FindCoordinatorResponse{NodeID: broker.NoLeader, Port: -1}
 	if req.CoordinatorType != 0 {
-		// Every client treats this code as final. After most others, they retry until they time out.
-		resp.ErrorCode, resp.ErrorMessage = codeTransactionalIDAuthorizationFailed, new("Strandline does not support transactions; remove transactional.id")
+		resp.ErrorCode, resp.ErrorMessage = c.refuseTransactions(), errorMessage(errTransactions)
 		return resp
 	}
 	at, err := c.session.FindCoordinator(ctx, req.CoordinatorKey)
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = groupCode(err), new(err.Error())
+		resp.ErrorCode, resp.ErrorMessage = groupCode(err), errorMessage(err)
 		return resp
 	}
 	resp.NodeID, resp.Host, resp.Port = at.ID, at.Host, at.Port
@@ -29,7 +30,7 @@ func (c *call) findCoordinator(ctx context.Context, req *kmsg.FindCoordinatorReq
 
 func (c *call) joinGroup(ctx context.Context, req *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
 	j := group.Join{ProtocolType: req.ProtocolType, RequireID: req.Version >= 4, Member: group.Member{
-		Identity: identity(req.MemberID, req.InstanceID), ClientID: c.clientID, Host: c.clientHost,
+		Identity: identity(req.MemberID, req.InstanceID), ClientID: c.clientID, Host: c.conn.host,
 		SessionTimeout:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
 		RebalanceTimeout: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
 	}}
@@ -96,4 +97,77 @@ func (c *call) leaveGroup(ctx context.Context, req *kmsg.LeaveGroupRequest) *kms
 		resp.Members = append(resp.Members, kmsg.LeaveGroupResponseMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ErrorCode: groupCode(results[i])})
 	}
 	return resp
+}
+
+func (c *call) describeGroups(ctx context.Context, req *kmsg.DescribeGroupsRequest) *kmsg.DescribeGroupsResponse {
+	resp, seen := &kmsg.DescribeGroupsResponse{}, map[string]bool{}
+	for _, name := range req.Groups {
+		if seen[name] { // repeating a name must not multiply the response
+			continue
+		}
+		seen[name] = true
+		s, err := c.session.DescribeGroup(ctx, name)
+		out := kmsg.NewDescribeGroupsResponseGroup()
+		if out.Group, out.ErrorCode = name, groupCode(err); err == nil {
+			describeGroup(&out, &s)
+		}
+		resp.Groups = append(resp.Groups, out)
+	}
+	return resp
+}
+
+// describeGroup omits the protocol, subscriptions and assignments during a rebalance, as Kafka does.
+func describeGroup(out *kmsg.DescribeGroupsResponseGroup, s *group.Snapshot) {
+	out.State, out.ProtocolType = string(s.State), s.ProtocolType
+	for _, m := range s.Members {
+		member := kmsg.DescribeGroupsResponseGroupMember{MemberID: m.MemberID, InstanceID: instanceOf(&m), ClientID: m.ClientID, ClientHost: "/" + m.Host}
+		if s.State == group.Stable {
+			out.Protocol, member.MemberAssignment = s.Protocol, m.Assignment
+			member.ProtocolMetadata, _ = m.Metadata(s.Protocol)
+		}
+		out.Members = append(out.Members, member)
+	}
+}
+
+func (c *call) listGroups(ctx context.Context, req *kmsg.ListGroupsRequest) *kmsg.ListGroupsResponse {
+	groups, err := c.session.ListGroups(ctx)
+	resp, wanted := &kmsg.ListGroupsResponse{ErrorCode: groupCode(err)}, map[group.State]bool{}
+	for _, state := range []group.State{group.Empty, group.Preparing, group.Completing, group.Stable} {
+		wanted[state] = len(req.StatesFilter) == 0 || slices.ContainsFunc(req.StatesFilter, func(s string) bool { return strings.EqualFold(s, string(state)) })
+	}
+	for _, g := range groups {
+		if wanted[g.State] {
+			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: g.Name, ProtocolType: g.ProtocolType, GroupState: string(g.State)})
+		}
+	}
+	return resp
+}
+
+func (c *call) deleteGroups(ctx context.Context, req *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsResponse {
+	resp, seen := &kmsg.DeleteGroupsResponse{}, map[string]bool{}
+	for _, name := range req.Groups {
+		if !seen[name] {
+			seen[name] = true
+			resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{Group: name, ErrorCode: groupCode(c.session.DeleteGroup(ctx, name))})
+		}
+	}
+	return resp
+}
+
+func nullAsEmpty(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}
+
+func identity(memberID string, instanceID *string) group.Identity {
+	return group.Identity{MemberID: memberID, InstanceID: nullAsEmpty(instanceID)}
+}
+
+func instanceOf(m *group.Member) *string {
+	if m.InstanceID == "" {
+		return nil
+	}
+	return &m.InstanceID
 }
