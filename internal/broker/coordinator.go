@@ -232,12 +232,14 @@ func (b *Broker) saveGroup(ctx context.Context, g *loadedGroup) {
 
 // runGroups applies the groups' timeouts and deletes expired groups, until ctx ends.
 func (b *Broker) runGroups(ctx context.Context) {
+	for b.topics.listener.Load() == nil {
+		if sleep(ctx, topicsPoll) != nil {
+			return
+		}
+	}
 	var running sync.WaitGroup
 	running.Go(func() {
 		for sleep(ctx, groupSweepEvery) == nil {
-			if b.topics.listener.Load() == nil {
-				continue
-			}
 			if err := b.sweepGroups(ctx); err != nil && ctx.Err() == nil {
 				b.opts.Logger.WarnContext(ctx, "could not delete expired consumer groups; retrying later", "err", err)
 			}

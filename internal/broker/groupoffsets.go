@@ -122,10 +122,7 @@ func (b *Broker) liveOffsets(ctx context.Context, name string, t *offsetTargets)
 // which repeats records. Two kinds are there on return, because losing them could skip records: a
 // partition's first commit, and one that moves a group without members back.
 func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]error, error) {
-	r, err := s.checkGroup(access.Read, name)
-	if err == nil {
-		_, err = s.coordinates(ctx, name)
-	}
+	r, err := s.checkCoordinator(ctx, access.Read, name)
 	if err != nil {
 		return nil, err
 	}
@@ -217,10 +214,7 @@ func (b *Broker) writeOffsets(ctx context.Context, g *loadedGroup, records map[s
 // FetchOffsets returns a group's offset, and an error or nil, for each partition. The offset is -1
 // if there is none, or no such partition.
 func (s *Session) FetchOffsets(ctx context.Context, name string, partitions []Partition) (out []PartitionOffset, results []error, _ error) {
-	r, err := s.checkGroup(access.View, name)
-	if err == nil {
-		_, err = s.coordinates(ctx, name)
-	}
+	r, err := s.checkCoordinator(ctx, access.View, name)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -243,10 +237,7 @@ func (s *Session) FetchOffsets(ctx context.Context, name string, partitions []Pa
 
 // AllOffsets returns a group's offsets in the partitions that the caller may read, in order.
 func (s *Session) AllOffsets(ctx context.Context, name string) ([]PartitionOffset, error) {
-	r, err := s.checkGroup(access.View, name)
-	if err == nil {
-		_, err = s.coordinates(ctx, name)
-	}
+	r, err := s.checkCoordinator(ctx, access.View, name)
 	if err != nil {
 		return nil, err
 	}

@@ -1,14 +1,19 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/group"
 	"github.com/strandline/strandline/internal/journal"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/internal/wakeup"
 )
 
@@ -41,6 +46,37 @@ func (s *Session) checkGroup(scope, name string) (access.Rights, error) {
 	return r, err
 }
 
+// checkCoordinator is checkGroup for a request that only the coordinator serves.
+func (s *Session) checkCoordinator(ctx context.Context, scope, name string) (access.Rights, error) {
+	r, err := s.checkGroup(scope, name)
+	if err == nil {
+		_, err = s.coordinates(ctx, name)
+	}
+	return r, err
+}
+
+// seesTopic reports whether a token's limits include any partition of a topic.
+func seesTopic(r access.Rights, prefix topic.Prefix, name string) bool {
+	return len(r.Streams.Within(prefix.Streams(name))) > 0
+}
+
+// hidesMembers reports whether a group has a member, other than self, that consumes a topic outside
+// a token's streams. As with cursors, the token must neither disturb nor see such consumers. The
+// prefix is known once the listener runs; without it, every topic counts as outside.
+func (b *Broker) hidesMembers(r access.Rights, members group.Snapshot, self string) bool {
+	if r.Streams == nil {
+		return false
+	}
+	members.Members = slices.DeleteFunc(slices.Clone(members.Members), func(m group.Member) bool { return m.MemberID == self })
+	consumed, _ := members.Subscriptions()
+	prefix := b.topics.prefix.Load()
+	return slices.ContainsFunc(slices.Collect(maps.Keys(consumed)), func(name string) bool { return prefix == nil || !seesTopic(r, *prefix, name) })
+}
+
+func (s *Session) refuseMembers(r access.Rights, scope string) error {
+	return s.refuseLimited(r, scope, "the group's members consume topics outside its streams; use another group or token")
+}
+
 // FindCoordinator returns the listener of the owner of the shard that a group's name hashes to.
 func (s *Session) FindCoordinator(ctx context.Context, name string) (Endpoint, error) {
 	scope := access.View
@@ -53,19 +89,30 @@ func (s *Session) FindCoordinator(ctx context.Context, name string) (Endpoint, e
 	return s.LeaderOf(ctx, s.ChainOf(name))
 }
 
-// groupOfMember opens the group of a caller that claims to be a member.
-func (s *Session) groupOfMember(ctx context.Context, name string) (*loadedGroup, error) {
-	if _, err := s.checkGroup(access.Read, name); err != nil {
-		return nil, err
+// openAsMember opens a group for a member, or for a new one if create is set.
+func (s *Session) openAsMember(ctx context.Context, name string, create bool) (*loadedGroup, access.Rights, error) {
+	r, err := s.checkGroup(access.Read, name)
+	if err != nil {
+		return nil, r, err
 	}
-	g, err := s.openGroup(ctx, name, false)
+	g, err := s.openGroup(ctx, name, create)
 	if errors.Is(err, ErrNoGroup) {
 		err = group.ErrUnknownMember
 	}
-	return g, err
+	return g, r, err
 }
 
-func awaitReply[T any](ctx context.Context, reply <-chan T) (out T, _ error) {
+// awaitStep runs a request that adds up to size bytes to a group, and waits for its reply.
+func awaitStep[T any](ctx context.Context, b *Broker, g *loadedGroup, size int, f func(*group.Group, time.Time) (<-chan T, error)) (out T, _ error) {
+	var reply <-chan T
+	if err := b.step(ctx, g, func(m *group.Group, now time.Time) (err error) {
+		if err = b.coordinator.reserve(g, int64(size)); err == nil {
+			reply, err = f(m, now)
+		}
+		return err
+	}); err != nil {
+		return out, err
+	}
 	select {
 	case out = <-reply:
 		wakeup.Yield(ctx)
@@ -77,57 +124,41 @@ func awaitReply[T any](ctx context.Context, reply <-chan T) (out T, _ error) {
 
 // JoinGroup waits until the group's next generation begins. A new member creates the group if
 // necessary. The group keeps the request's slices.
-func (s *Session) JoinGroup(ctx context.Context, name string, j group.Join) (out group.Joined, err error) {
-	var g *loadedGroup
-	if j.MemberID != "" {
-		g, err = s.groupOfMember(ctx, name)
-	} else if _, err = s.checkGroup(access.Read, name); err == nil {
-		if err = j.Check(); err == nil {
-			g, err = s.openGroup(ctx, name, true)
-		}
+func (s *Session) JoinGroup(ctx context.Context, name string, j group.Join) (out group.Joined, _ error) {
+	invalid := j.Check()
+	g, r, err := s.openAsMember(ctx, name, j.MemberID == "" && invalid == nil)
+	if errors.Is(err, group.ErrUnknownMember) {
+		err = cmp.Or(invalid, err)
 	}
 	if err != nil {
 		return out, err
 	}
-	var reply <-chan group.Joined
-	err = s.step(ctx, g, func(m *group.Group, now time.Time) (err error) {
-		if err = s.coordinator.reserve(g, int64(j.Size())); err == nil {
-			reply = m.Join(now, j)
+	out, err = awaitStep(ctx, s.Broker, g, j.Size(), func(m *group.Group, now time.Time) (<-chan group.Joined, error) {
+		if s.hidesMembers(r, m.Snapshot(), j.MemberID) {
+			return nil, s.refuseMembers(r, access.Read)
 		}
-		return err
+		return m.Join(now, j), nil
 	})
-	if err == nil {
-		out, err = awaitReply(ctx, reply)
-	}
-	return out, errors.Join(err, out.Err)
+	return out, cmp.Or(err, out.Err)
 }
 
 // SyncGroup waits for a member's assignment. The group keeps the request's slices.
-func (s *Session) SyncGroup(ctx context.Context, name string, req group.Sync) (out group.Synced, err error) {
-	g, err := s.groupOfMember(ctx, name)
+func (s *Session) SyncGroup(ctx context.Context, name string, req group.Sync) (out group.Synced, _ error) {
+	g, _, err := s.openAsMember(ctx, name, false)
 	if err != nil {
 		return out, err
 	}
-	var size int64
+	size := 0
 	for _, assignment := range req.Assignments {
-		size += int64(len(assignment))
+		size += len(assignment)
 	}
-	var reply <-chan group.Synced
-	err = s.step(ctx, g, func(m *group.Group, now time.Time) (err error) {
-		if err = s.coordinator.reserve(g, size); err == nil {
-			reply = m.Sync(now, req)
-		}
-		return err
-	})
-	if err == nil {
-		out, err = awaitReply(ctx, reply)
-	}
-	return out, errors.Join(err, out.Err)
+	out, err = awaitStep(ctx, s.Broker, g, size, func(m *group.Group, now time.Time) (<-chan group.Synced, error) { return m.Sync(now, req), nil })
+	return out, cmp.Or(err, out.Err)
 }
 
 // Heartbeat extends a member's session. It makes no catalog request once the group is loaded.
 func (s *Session) Heartbeat(ctx context.Context, name string, id group.Identity, generation int32) error {
-	g, err := s.groupOfMember(ctx, name)
+	g, _, err := s.openAsMember(ctx, name, false)
 	if err != nil {
 		return err
 	}
@@ -139,17 +170,18 @@ func (s *Session) LeaveGroup(ctx context.Context, name string, members []group.I
 	if len(members) > group.MaxMembers {
 		return nil, fmt.Errorf("%w: name at most %d members", ErrInvalid, group.MaxMembers)
 	}
-	results := make([]error, len(members))
-	g, err := s.groupOfMember(ctx, name)
+	g, r, err := s.openAsMember(ctx, name, false)
+	results := slices.Repeat([]error{err}, len(members))
 	if errors.Is(err, group.ErrUnknownMember) {
-		for i := range results {
-			results[i] = err
-		}
 		return results, nil
 	} else if err != nil {
 		return nil, err
 	}
+	byInstance := slices.ContainsFunc(members, func(id group.Identity) bool { return id.MemberID == "" })
 	return results, s.step(ctx, g, func(m *group.Group, now time.Time) error {
+		if byInstance && s.hidesMembers(r, m.Snapshot(), "") {
+			return s.refuseMembers(r, access.Read)
+		}
 		for i, id := range members {
 			results[i] = m.Leave(now, id)
 		}
@@ -159,31 +191,32 @@ func (s *Session) LeaveGroup(ctx context.Context, name string, members []group.I
 
 // DescribeGroup returns a group's members. A group that does not exist is group.Dead.
 func (s *Session) DescribeGroup(ctx context.Context, name string) (out group.Snapshot, _ error) {
-	if _, err := s.checkGroup(access.View, name); err != nil {
+	r, err := s.checkCoordinator(ctx, access.View, name)
+	if err != nil {
 		return out, err
 	}
-	if _, err := s.coordinates(ctx, name); err != nil {
-		return out, err
+	out, loaded := s.loadedSnapshot(name)
+	if !loaded {
+		var h groupHead
+		if h, err = s.readHead(ctx, name); err == nil {
+			out, err = s.readMembers(ctx, &h)
+		}
 	}
-	if loaded, ok := s.loadedSnapshot(name); ok {
-		return loaded, nil
-	}
-	h, err := s.readHead(ctx, name)
-	if errors.Is(err, ErrNoGroup) {
+	switch {
+	case errors.Is(err, ErrNoGroup):
 		return group.Snapshot{State: group.Dead}, nil
-	} else if err != nil {
-		return out, err
+	case err == nil && s.hidesMembers(r, out, ""):
+		return group.Snapshot{}, s.refuseMembers(r, access.View)
 	}
-	return s.readMembers(ctx, &h)
+	return out, err
 }
 
-func (b *Broker) loadedSnapshot(name string) (group.Snapshot, bool) {
-	g := b.coordinator.find(name)
-	if g == nil {
-		return group.Snapshot{}, false
+func (b *Broker) loadedSnapshot(name string) (s group.Snapshot, ok bool) {
+	if g := b.coordinator.find(name); g != nil {
+		s, err := g.snapshot()
+		return s, err == nil
 	}
-	s, err := g.snapshot()
-	return s, err == nil
+	return s, false
 }
 
 // ListedGroup is one result of ListGroups.
@@ -192,13 +225,18 @@ type ListedGroup struct {
 	State              group.State
 }
 
-// ListGroups returns the groups that this process coordinates. Clients query every broker.
+// ListGroups returns the groups that this process coordinates. Clients query every broker. A token
+// that is limited to some streams sees the groups that have an offset in them, or consume only them.
 func (s *Session) ListGroups(ctx context.Context) (out []ListedGroup, _ error) {
 	r, err := s.Rights(access.View)
 	if err != nil {
 		return nil, err
 	}
 	heads, _, err := s.groupHeads(ctx)
+	var committed map[string]bool
+	if err == nil && r.Streams != nil {
+		committed, err = s.groupsWithOffsets(ctx, r)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -207,14 +245,32 @@ func (s *Session) ListGroups(ctx context.Context) (out []ListedGroup, _ error) {
 			continue
 		}
 		listed := ListedGroup{h.name, h.ProtocolType, group.Empty}
-		if loaded, ok := s.loadedSnapshot(h.name); ok {
-			listed.ProtocolType, listed.State = loaded.ProtocolType, loaded.State
+		members, loaded := s.loadedSnapshot(h.name)
+		if loaded {
+			listed.ProtocolType, listed.State = members.ProtocolType, members.State
 		} else if h.EmptySince.IsZero() {
 			listed.State = group.Stable
 		}
-		out = append(out, listed)
+		if r.Streams == nil || committed[h.name] || len(members.Members) > 0 && !s.hidesMembers(r, members, "") {
+			out = append(out, listed)
+		}
 	}
 	return out, nil
+}
+
+// groupsWithOffsets returns the groups that have an offset in a topic of a token's streams.
+func (b *Broker) groupsWithOffsets(ctx context.Context, r access.Rights) (map[string]bool, error) {
+	prefix, err := b.topicPrefix(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names := map[string]bool{}
+	return names, b.eachOffsetsRecord(ctx, groupOffsetsPrefix, "", func(rec *catalog.StateRecord) (bool, error) {
+		if name, own := splitOffsetsKey(rec.Key); seesTopic(r, prefix, own) {
+			names[name] = true
+		}
+		return true, nil
+	})
 }
 
 // DeleteGroup permanently deletes an empty group and its offsets. A limited token must cover every

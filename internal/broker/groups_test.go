@@ -18,6 +18,7 @@ import (
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/tiertest"
 	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -80,18 +81,23 @@ type testCoordinator struct {
 
 type termWriter struct {
 	Writer
-	term atomic.Uint32
+	term      atomic.Uint32
+	leaseLost atomic.Bool
 }
 
 func (w *termWriter) Term(segment.Shard) segment.Term { return segment.Term(w.term.Load()) }
 
-func (*termWriter) LocalShard(context.Context, segment.Shard) (first, next segment.Seq, _ error) {
+func (w *termWriter) LocalShard(context.Context, segment.Shard) (first, next segment.Seq, _ error) {
+	if w.leaseLost.Load() {
+		return 0, 0, localtier.ErrLeaseLost
+	}
 	return 1, 1, nil
 }
 
 type countedCatalog struct {
 	catalog.Catalog
 	reads, writes atomic.Int64
+	down          atomic.Bool                                    // fails reads of the state table
 	update        atomic.Pointer[func(apply func() error) error] // replaces the next write
 }
 
@@ -101,12 +107,16 @@ func (c *countedCatalog) Chain(ctx context.Context, chain segment.Chain) (catalo
 }
 
 func (c *countedCatalog) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	c.reads.Add(1)
+	if c.reads.Add(1); c.down.Load() {
+		return catalog.StateRecord{}, catalog.ErrUnavailable
+	}
 	return catalog.StateOf(c.Catalog).GetState(ctx, key)
 }
 
 func (c *countedCatalog) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	c.reads.Add(1)
+	if c.reads.Add(1); c.down.Load() {
+		return catalog.StatePage{}, catalog.ErrUnavailable
+	}
 	return catalog.StateOf(c.Catalog).ListState(ctx, prefix, after, limit)
 }
 
@@ -124,12 +134,15 @@ func (c *countedCatalog) UpdateState(ctx context.Context, changes ...catalog.Sta
 	return out, err
 }
 
-// groupTokens has the token "team", which is limited to the topic "t" and to groups that start with "g".
+// groupTokens has the token "team", which is limited to the topic "t" and to groups that start with "g",
+// and the token "only u", which is limited to that topic.
 type groupTokens struct{ teamToken }
 
 func (groupTokens) Authorize(token, _ string) (r access.Rights, _ error) {
 	if token == "team" {
 		r.Limits = access.Limits{Streams: access.Prefixes{"topics/t/"}, Cursors: access.Prefixes{"g"}}
+	} else if token == "only u" {
+		r.Streams = access.Prefixes{"topics/u/"}
 	}
 	return r, nil
 }
@@ -140,6 +153,7 @@ func (w *groupWorld) start() *testCoordinator {
 	b := Parts{Catalog: c.calls}.New(RoleWriter, Options{Tokens: groupTokens{}})
 	b.Serve(c.writer, catalog.Topology{Epoch: w.Chain.Epoch, Shards: 1})
 	b.topics.listener.Store(&topicListener{})
+	b.topics.prefix.Store(new(topic.DefaultPrefix))
 	go b.runGroups(w.ctx)
 	c.Session = b.As(Caller{})
 	return c
@@ -295,6 +309,71 @@ func TestGroupWithoutStoredMembersKeepsItsOffsets(t *testing.T) {
 	}
 }
 
+func coordinatorOn(w *topicWriter) *testCoordinator {
+	return &testCoordinator{Session: w.As(Caller{}), w: &groupWorld{t: w.x.t, ctx: w.x.t.Context()}}
+}
+
+func TestGroupOutlastsACatalogOutage(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
+		member := c.join(nil)
+		w.want(c.commit(member, "t", 1), nil)
+		c.calls.down.Store(true)
+		w.want(c.commit(member, "t", 2), catalog.ErrUnavailable)
+		w.want(errOf(c.AllOffsets(w.ctx, "g")), catalog.ErrUnavailable)
+		w.want(c.beat(member), nil)
+		c.writer.leaseLost.Store(true)
+		for range 20 { // longer than the session timeout
+			w.want(c.beat(member), ErrNotCoordinator)
+			time.Sleep(3 * time.Second)
+		}
+		c.calls.down.Store(false)
+		c.writer.leaseLost.Store(false)
+		w.want(c.beat(member), nil)
+		c.wantOffset("t", 1)
+		w.want(c.commit(member, "t", 2), nil)
+	})
+}
+
+// TestGroupOnRealWriters follows one group through a handover, a reshard and rebuilds.
+func TestGroupOnRealWriters(t *testing.T) {
+	inTopicSite(t, 1, func(_ *testing.T, x *topicSite) {
+		w := x.start()
+		w.create("t", 1)
+		old := coordinatorOn(w)
+		member := old.join(nil)
+		x.must(old.commit(member, "t", 5))
+		w.stop()
+		x.want(old.beat(member), ErrNotCoordinator)
+		w = x.start()
+		x.must(coordinatorOn(w).commit(member, "t", 6))
+		w.stop()
+		x.reshard(3)
+		w = x.start()
+		x.must(coordinatorOn(w).commit(member, "t", 7))
+		rebuild := func() *testCoordinator {
+			w.kill()
+			x.rebuild(false)
+			w = x.start()
+			return coordinatorOn(w)
+		}
+
+		c := rebuild() // no auditor has run, so only the first commit is in the journal
+		c.wantOffset("t", 5)
+		x.want(c.commit(member, "t", 8), group.ErrUnknownMember)
+		x.must(c.commit(outsider, "t", 2))
+		c = rebuild()
+		c.wantOffset("t", 2)
+		x.must(c.commit(c.join(nil), "t", 9))
+		x.must(x.node(nil).MaintainJournal(c.w.ctx))
+		c = rebuild()
+		c.wantOffset("t", 9)
+
+		x.must(w.DeleteTopic(c.w.ctx, "t"))
+		w.create("t", 1)
+		rebuild().wantOffset("t", -1)
+	})
+}
+
 func TestOffsetsEndWithTheirTopic(t *testing.T) {
 	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
 		w.createTopic("tt", "first")
@@ -436,6 +515,41 @@ func TestLimitedTokenInGroups(t *testing.T) {
 			t.Errorf("%+v, %+v", all, listed)
 		}
 		root.wantOffset("u", 2)
+	})
+}
+
+func TestTokenCannotReachConsumersOfOtherStreams(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, root *testCoordinator) {
+		static := joinRequest()
+		static.InstanceID = "i"
+		joined, err := root.JoinGroup(w.ctx, "g", static)
+		w.want(err, nil)
+		member := Commit{Identity: group.Identity{MemberID: joined.MemberID}, Generation: joined.Generation}
+		w.want(errOf(root.SyncGroup(w.ctx, "g", group.Sync{Identity: member.Identity, Generation: member.Generation})), nil)
+		w.want(root.commit(member, "t", 1), nil)
+
+		own := joinRequest()
+		own.Protocols[0].Metadata = []byte("\x00\x00\x00\x00\x00\x01\x00\x01u")
+		refused := func(c *testCoordinator) {
+			other := c.As(Caller{Token: "only u"})
+			w.want(errOf(other.DescribeGroup(w.ctx, "g")), access.ErrLimited)
+			w.want(errOf(other.JoinGroup(w.ctx, "g", own)), access.ErrLimited)
+			w.want(errOf(other.JoinGroup(w.ctx, "g", static)), access.ErrLimited)
+			w.want(errOf(other.LeaveGroup(w.ctx, "g", []group.Identity{{InstanceID: "i"}})), access.ErrLimited)
+			w.want(c.beat(member), nil)
+		}
+		refused(root)
+		next := w.takeOver()
+		refused(next)
+		w.want(errOf(next.As(Caller{Token: "team"}).DescribeGroup(w.ctx, "g")), nil)
+
+		other := next.As(Caller{Token: "only u"})
+		go func() { _, _ = other.JoinGroup(w.ctx, "own", own) }()
+		synctest.Wait()
+		w.want(errOf(other.JoinGroup(w.ctx, "own", own)), nil)
+		if listed, err := other.ListGroups(w.ctx); err != nil || len(listed) != 1 || listed[0].Name != "own" {
+			t.Errorf("%+v, %v", listed, err)
+		}
 	})
 }
 

@@ -35,6 +35,12 @@ func groupKey(prefix, name string) string { return prefix + hex.EncodeToString([
 
 func offsetsKey(name, topic string) string { return groupKey(groupOffsetsPrefix, name) + "/" + topic }
 
+func splitOffsetsKey(key string) (name, topic string) {
+	encoded, topic, _ := strings.Cut(strings.TrimPrefix(key, groupOffsetsPrefix), "/")
+	decoded, _ := hex.DecodeString(encoded) // only offsetsKey forms these keys
+	return string(decoded), topic
+}
+
 // groupHead is the record that every write of a group replaces conditionally. A new coordinator
 // rewrites it first, which fences the previous one.
 type groupHead struct {
@@ -79,10 +85,8 @@ func decodeHead(r *catalog.StateRecord) groupHead {
 }
 
 func decodeOffsets(r *catalog.StateRecord) (o groupOffsets, _ error) {
-	encoded, topic, _ := strings.Cut(strings.TrimPrefix(r.Key, groupOffsetsPrefix), "/")
-	name, err := hex.DecodeString(encoded)
-	o.group, o.topic, o.updated = string(name), topic, r.Updated
-	if err != nil || json.Unmarshal(r.Value, &o) != nil || o.Partitions == nil {
+	o.group, o.topic = splitOffsetsKey(r.Key)
+	if o.updated = r.Updated; json.Unmarshal(r.Value, &o) != nil || o.Partitions == nil {
 		return groupOffsets{group: o.group}, fmt.Errorf("%w: state record %q; upgrade this process, or delete the group", ErrGroupUnreadable, r.Key)
 	}
 	return o, nil
@@ -279,7 +283,7 @@ func (b *Broker) readOffsets(ctx context.Context, name string, topics []string) 
 // journal.Batch that deletes the topic. It can be repeated.
 func (b *Broker) dropOffsets(ctx context.Context, topic string) error {
 	return b.eachOffsetsRecord(ctx, groupOffsetsPrefix, "", func(r *catalog.StateRecord) (_ bool, err error) {
-		if _, own, _ := strings.Cut(strings.TrimPrefix(r.Key, groupOffsetsPrefix), "/"); own == topic {
+		if _, own := splitOffsetsKey(r.Key); own == topic {
 			_, err = b.state().UpdateState(ctx, deleteRecord(r.Key))
 		}
 		return true, err

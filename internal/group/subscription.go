@@ -38,17 +38,17 @@ func (g *Group) sameTopics(before, after *Member) bool {
 	return g.protocolType != ConsumerType || maps.Equal(a, b)
 }
 
-// Subscriptions returns the topics that the members consume, and whether all of them are known.
+// Subscriptions returns the topics that the members are known to consume, and whether that is all.
 func (s *Snapshot) Subscriptions() (topics map[string]bool, known bool) {
-	topics = map[string]bool{}
+	topics, known = map[string]bool{}, true
 	for _, m := range s.Members {
 		for _, p := range m.Protocols {
-			own, ok := subscription(p.Metadata)
-			if !ok || s.ProtocolType != ConsumerType {
-				return nil, false
+			if own, ok := subscription(p.Metadata); ok && s.ProtocolType == ConsumerType {
+				maps.Copy(topics, own)
+			} else {
+				known = false
 			}
-			maps.Copy(topics, own)
 		}
 	}
-	return topics, true
+	return topics, known
 }
