@@ -3,12 +3,18 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/browsertest"
 )
 
 func TestGroupsInCursorList(t *testing.T) {
@@ -57,4 +63,63 @@ func TestGroupsInCursorList(t *testing.T) {
 	if err := json.Unmarshal(show(true), &entries); err != nil || len(entries) != 3 || entries[0].Group || !entries[1].Group || *entries[1].Lag != 2 {
 		t.Errorf("%+v, %v", entries, err)
 	}
+}
+
+// commitOffset commits an offset in partition 0 for a group without members.
+func commitOffset(t *testing.T, address, group, topic string, offset int64) {
+	t.Helper()
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	req := &kmsg.OffsetCommitRequest{Version: 2, Group: group, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{
+		{Topic: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}}},
+	}}
+	_, err = conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1))
+	err = errors.Join(err, conn.(*net.TCPConn).CloseWrite()) //nolint:errcheck // dialled over TCP
+	frame, readErr := io.ReadAll(conn)
+	resp := kmsg.OffsetCommitResponse{Version: req.Version}
+	if err := errors.Join(err, readErr, resp.ReadFrom(frame[min(len(frame), 8):])); err != nil || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+		t.Fatalf("%+v, %v", resp, err)
+	}
+}
+
+// startWithGroups has five records in the topic orders, and groups with a lag of 3 and 0.
+func startWithGroups(t *testing.T, dir string) *running {
+	t.Helper()
+	up := startUp(t, dir, "--kafka", "127.0.0.1:0")
+	cli(t, "", "topics", "create", "orders", "--server", up.url).want(t, exitOK)
+	cli(t, numberedRows(1, 5), "append", "topics/orders/0", "--ack", "shared", "--server", up.url).want(t, exitOK)
+	address := fetchJSON[client.Topic](t, up.url+"/v1/topics/orders").Details[0].Leader
+	commitOffset(t, address, "<u>billing</u>", "orders", 2)
+	commitOffset(t, address, "done", "orders", 5)
+	return up
+}
+
+func TestGroupLagInCursorList(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	up := startWithGroups(t, dir)
+	check := func(target ...string) {
+		t.Helper()
+		listed := cli(t, "", with(target, "cursors", "ls")...)
+		listed.want(t, exitOK)
+		if text := strings.Join(strings.Fields(listed.out), " "); !strings.Contains(text, "<u>billing</u> orders 0 2 3 ") || !strings.Contains(text, "done orders 0 5 0 ") {
+			t.Errorf("%v lists:\n%s", target, listed.out)
+		}
+	}
+	check("--server", up.url)
+	up.end(t)
+	check("--dir", dir)
+}
+
+func TestConsoleShowsGroups(t *testing.T) {
+	t.Parallel()
+	tab := browsertest.Start(t)
+	tab.Open(startWithGroups(t, t.TempDir()).url + "/#cursors")
+	tab.Until(`/Kafka consumer groups.*<u>billing<.u>\s+orders\s+0\s+0\s+3 records.*done\s+orders\s+0\s+–\s+0 records/s.test(document.body.innerText)`)
+	tab.Until(`!document.querySelector("[role=alert]:not([hidden])")`)
+	tab.Click("0")
+	tab.See("topics/orders/0", "row 5")
 }
