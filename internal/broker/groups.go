@@ -134,7 +134,7 @@ func (s *Session) JoinGroup(ctx context.Context, name string, j group.Join) (out
 		return out, err
 	}
 	out, err = awaitStep(ctx, s.Broker, g, j.Size(), func(m *group.Group, now time.Time) (<-chan group.Joined, error) {
-		if s.hidesMembers(r, m.Snapshot(), j.MemberID) {
+		if r.Streams != nil && s.hidesMembers(r, m.Snapshot(), j.MemberID) {
 			return nil, s.refuseMembers(r, access.Read)
 		}
 		return m.Join(now, j), nil

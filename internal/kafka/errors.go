@@ -187,7 +187,7 @@ func errorMessage(err error) *string {
 // most responses have no field for a message.
 func (s *Server) report(key kmsg.Key, topicName string, code int16, err error) int16 {
 	if code != codeNone {
-		s.stats.countError(key, code)
+		s.stats.errors.add(PartitionError{key.Name(), code})
 	}
 	if code == codeKafkaStorageError || code == codeUnknownServerError || code == codeNotEnoughReplicas {
 		s.warn("a Kafka request failed", "request", key.Name(), "topic", topicName, "error", err)

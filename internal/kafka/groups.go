@@ -100,12 +100,8 @@ func (c *call) leaveGroup(ctx context.Context, req *kmsg.LeaveGroupRequest) *kms
 }
 
 func (c *call) describeGroups(ctx context.Context, req *kmsg.DescribeGroupsRequest) *kmsg.DescribeGroupsResponse {
-	resp, seen := &kmsg.DescribeGroupsResponse{}, map[string]bool{}
-	for _, name := range req.Groups {
-		if seen[name] { // repeating a name must not multiply the response
-			continue
-		}
-		seen[name] = true
+	resp := &kmsg.DescribeGroupsResponse{}
+	for _, name := range distinct(req.Groups, itself) {
 		s, err := c.session.DescribeGroup(ctx, name)
 		out := kmsg.NewDescribeGroupsResponseGroup()
 		if out.Group, out.ErrorCode = name, groupCode(err); err == nil {
@@ -144,12 +140,9 @@ func (c *call) listGroups(ctx context.Context, req *kmsg.ListGroupsRequest) *kms
 }
 
 func (c *call) deleteGroups(ctx context.Context, req *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsResponse {
-	resp, seen := &kmsg.DeleteGroupsResponse{}, map[string]bool{}
-	for _, name := range req.Groups {
-		if !seen[name] {
-			seen[name] = true
-			resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{Group: name, ErrorCode: groupCode(c.session.DeleteGroup(ctx, name))})
-		}
+	resp := &kmsg.DeleteGroupsResponse{}
+	for _, name := range distinct(req.Groups, itself) {
+		resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{Group: name, ErrorCode: groupCode(c.session.DeleteGroup(ctx, name))})
 	}
 	return resp
 }

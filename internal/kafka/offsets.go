@@ -36,14 +36,12 @@ func (c *call) offsetCommit(ctx context.Context, req *kmsg.OffsetCommitRequest) 
 
 func (c *call) offsetFetch(ctx context.Context, req *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse {
 	var wanted []broker.Partition
-	seen := map[broker.Partition]bool{} // repeating a partition must not multiply its metadata
 	for _, t := range req.Topics {
 		for _, index := range t.Partitions {
-			if p := (broker.Partition{Topic: t.Topic, Index: index}); !seen[p] {
-				wanted, seen[p] = append(wanted, p), true
-			}
+			wanted = append(wanted, broker.Partition{Topic: t.Topic, Index: index})
 		}
 	}
+	wanted = distinct(wanted, itself)
 	var offsets []broker.PartitionOffset
 	var results []error
 	var err error

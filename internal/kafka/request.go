@@ -163,7 +163,7 @@ func (c *conn) readHeader(r *reader) (header, kmsg.Request, error) {
 	if r.failed {
 		return h, nil, errors.New("truncated header")
 	}
-	c.server.stats.countRequest(h.key)
+	c.server.stats.requests.add(h.key.Name())
 	if a := c.server.apis[h.key]; h.version < a.minVersion || h.version > a.maxVersion {
 		return h, nil, fmt.Errorf("%w; use %d to %d", errUnsupportedVersion, a.minVersion, a.maxVersion)
 	}

@@ -107,7 +107,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, drain time.Duration)
 }
 
 func (s *Server) noteClose(socket net.Conn, reason closeReason, err error) {
-	s.stats.countClose(reason)
+	s.stats.closed.add(string(reason))
 	if reason != closedIdle {
 		s.warn("closed a Kafka connection", "reason", reason, "from", socket.RemoteAddr().String(), "error", err)
 	}

@@ -4,8 +4,6 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // closeReason is why the listener closed a connection. It is a metric label.
@@ -42,36 +40,36 @@ type PartitionError struct {
 type stats struct {
 	connections, produced, fetched atomic.Int64
 
-	mu               sync.Mutex
-	requests, closed map[string]int64
-	errors           map[PartitionError]int64
+	requests, closed counts[string]
+	errors           counts[PartitionError]
 }
 
-func increment[K comparable](mu *sync.Mutex, counts *map[K]int64, key K) {
-	mu.Lock()
-	defer mu.Unlock()
-	if *counts == nil {
-		*counts = map[K]int64{}
+type counts[K comparable] struct {
+	mu sync.Mutex
+	by map[K]int64
+}
+
+func (c *counts[K]) add(key K) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.by == nil {
+		c.by = map[K]int64{}
 	}
-	(*counts)[key]++
+	c.by[key]++
 }
 
-func (s *stats) countRequest(key kmsg.Key) { increment(&s.mu, &s.requests, key.Name()) }
-func (s *stats) countClose(r closeReason)  { increment(&s.mu, &s.closed, string(r)) }
-
-func (s *stats) countError(key kmsg.Key, code int16) {
-	increment(&s.mu, &s.errors, PartitionError{key.Name(), code})
+func (c *counts[K]) snapshot() map[K]int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.by)
 }
 
 // Stats returns a snapshot.
 func (s *Server) Stats() Stats {
 	st := &s.stats
-	st.mu.Lock()
-	defer st.mu.Unlock()
 	return Stats{
 		Connections: st.connections.Load(), Produced: st.produced.Load(), Fetched: st.fetched.Load(),
-		Evictions:    s.broker.ProducerEvictions(),
-		PendingBytes: s.memory.produce.used.Load() + s.memory.records.used.Load(),
-		Requests:     maps.Clone(st.requests), Closed: maps.Clone(st.closed), Errors: maps.Clone(st.errors),
+		Evictions: s.broker.ProducerEvictions(), PendingBytes: s.memory.produce.used.Load() + s.memory.records.used.Load(),
+		Requests: st.requests.snapshot(), Closed: st.closed.snapshot(), Errors: st.errors.snapshot(),
 	}
 }

@@ -83,6 +83,17 @@ func serve[Req kmsg.Request, Resp kmsg.Response](minVersion, maxVersion int16, h
 	}}
 }
 
+// distinct drops repeated keys, so that repeating a name in a request cannot multiply the response.
+func distinct[T any, K comparable](items []T, key func(T) K) []T {
+	seen := map[K]bool{}
+	return slices.DeleteFunc(items, func(item T) (repeated bool) {
+		repeated, seen[key(item)] = seen[key(item)], true
+		return repeated
+	})
+}
+
+func itself[T any](v T) T { return v }
+
 func (c *call) apiVersions(context.Context, *kmsg.ApiVersionsRequest) *kmsg.ApiVersionsResponse {
 	return c.conn.server.advertisedAPIs()
 }

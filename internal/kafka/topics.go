@@ -17,12 +17,10 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 		All:    req.Topics == nil || req.Version == 0 && len(req.Topics) == 0,
 		Create: req.Version < 4 || req.AllowAutoTopicCreation,
 	}
-	seen := map[string]bool{} // repeating a name must not multiply the response
 	for _, t := range req.Topics {
-		if t.Topic != nil && !seen[*t.Topic] {
-			seen[*t.Topic], q.Topics = true, append(q.Topics, *t.Topic)
-		}
+		q.Topics = append(q.Topics, nullAsEmpty(t.Topic))
 	}
+	q.Topics = distinct(q.Topics, itself)
 	resp := kmsg.NewPtrMetadataResponse()
 	m, err := c.session.Metadata(ctx, q)
 	if err != nil {
@@ -125,15 +123,10 @@ var errOnlyTopicConfigs = refuse(codeInvalidRequest, "only topics have configs; 
 // describeConfigs lists no configs for a broker, because admin tools fail on an error there.
 func (c *call) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
 	resp := kmsg.NewPtrDescribeConfigsResponse()
-	seen := map[string]bool{} // repeating a name must not multiply the response
-	for _, r := range req.Resources {
+	for _, r := range distinct(req.Resources, func(r kmsg.DescribeConfigsRequestResource) string { return r.ResourceType.String() + r.ResourceName }) {
 		var t broker.Topic
 		var err error
 		if r.ResourceType == kmsg.ConfigResourceTypeTopic {
-			if seen[r.ResourceName] {
-				continue
-			}
-			seen[r.ResourceName] = true
 			t, err = c.session.Topic(ctx, r.ResourceName)
 		} else if r.ResourceType != kmsg.ConfigResourceTypeBroker {
 			err = errOnlyTopicConfigs
