@@ -409,6 +409,9 @@ func TestGroupLimits(t *testing.T) {
 		for _, name := range []string{"", strings.Repeat("g", maxGroupName+1)} {
 			w.want(errOf(c.JoinGroup(w.ctx, name, joinRequest())), ErrGroupName)
 		}
+		long := joinRequest()
+		long.InstanceID = strings.Repeat("i", 1<<15) // no response could hold it
+		w.want(errOf(c.JoinGroup(w.ctx, "g", long)), group.ErrName)
 		c.coordinator.bytes.Add(maxCoordinatorBytes)
 		w.want(errOf(c.JoinGroup(w.ctx, "g", joinRequest())), ErrBusy)
 

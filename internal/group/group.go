@@ -15,6 +15,7 @@ var (
 	ErrRebalancing      = errors.New("the group is rebalancing; join it again")
 	ErrProtocol         = errors.New("the member has no protocol in common with the group")
 	ErrSessionTimeout   = errors.New("the session timeout must be between 6 seconds and 30 minutes")
+	ErrName             = errors.New("an instance ID or protocol name may have at most 255 bytes")
 	ErrFull             = errors.New("the group has too many members, or too much metadata")
 )
 
@@ -140,7 +141,7 @@ func (g *Group) Idle() bool { return g.state == Empty && len(g.invited) == 0 && 
 
 // Size estimates the group's memory in bytes.
 func (g *Group) Size() int {
-	n := len(g.invited) * (itemBytes + maxIDPrefix)
+	n := len(g.invited) * (itemBytes + maxName)
 	for _, m := range g.members {
 		n += m.Size() + len(m.Assignment)
 	}

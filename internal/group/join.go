@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// maxIDPrefix is how much of a client ID or instance ID a member ID repeats.
-const maxIDPrefix = 255
+// maxName limits the names that other members receive, which every version of a response must be
+// able to hold. It is also how much of a client ID a member ID repeats.
+const maxName = 255
 
 // Join is a request to take part in the group's next generation. A new member has no MemberID.
 type Join struct {
@@ -33,8 +34,10 @@ func (j *Join) Check() error {
 	switch {
 	case j.SessionTimeout < MinSessionTimeout || j.SessionTimeout > MaxSessionTimeout:
 		return ErrSessionTimeout
-	case j.ProtocolType == "" || len(j.ProtocolType) > maxIDPrefix || len(j.Protocols) == 0 || len(j.Protocols) > maxProtocols:
+	case j.ProtocolType == "" || len(j.ProtocolType) > maxName || len(j.Protocols) == 0 || len(j.Protocols) > maxProtocols:
 		return ErrProtocol
+	case len(j.InstanceID) > maxName || slices.ContainsFunc(j.Protocols, func(p Protocol) bool { return len(p.Name) > maxName }):
+		return ErrName
 	}
 	return nil
 }
@@ -70,7 +73,7 @@ func (g *Group) Join(now time.Time, j Join) <-chan Joined {
 // memberID begins with the instance ID, by which a restarted static member sees that it was the leader.
 func (g *Group) memberID(j *Join) string {
 	prefix := cmp.Or(j.InstanceID, j.ClientID)
-	return strings.ToValidUTF8(prefix[:min(len(prefix), maxIDPrefix)], "") + "-" + g.newID()
+	return strings.ToValidUTF8(prefix[:min(len(prefix), maxName)], "") + "-" + g.newID()
 }
 
 // admit checks a request, and returns the member that it updates, if any.

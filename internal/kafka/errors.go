@@ -131,6 +131,7 @@ var groupCodes = []struct {
 	{group.ErrGeneration, codeIllegalGeneration},
 	{group.ErrProtocol, codeInconsistentGroupProtocol},
 	{group.ErrSessionTimeout, codeInvalidSessionTimeout},
+	{group.ErrName, codeInvalidRequest},
 	{group.ErrFull, codeGroupMaxSizeReached},
 	{broker.ErrNotCoordinator, codeNotCoordinator},
 	{broker.ErrStopping, codeNotCoordinator},
