@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/group"
 	"github.com/strandline/strandline/internal/journal"
-	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/internal/wakeup"
 )
 
@@ -55,22 +54,21 @@ func (s *Session) checkCoordinator(ctx context.Context, scope, name string) (acc
 	return r, err
 }
 
-// seesTopic reports whether a token's limits include any partition of a topic.
-func seesTopic(r access.Rights, prefix topic.Prefix, name string) bool {
-	return len(r.Streams.Within(prefix.Streams(name))) > 0
+// seesTopic reports whether a token's limits include any partition of a topic. The prefix must be
+// loaded, as it is in a process with a listener.
+func (b *Broker) seesTopic(r access.Rights, name string) bool {
+	return len(r.Streams.Within(b.topics.prefix.Get().Streams(name))) > 0
 }
 
 // hidesMembers reports whether a group has a member, other than self, that consumes a topic outside
-// a token's streams. As with cursors, the token must neither disturb nor see such consumers. The
-// prefix is known once the listener runs; without it, every topic counts as outside.
+// a token's streams. As with cursors, the token must neither disturb nor see such consumers.
 func (b *Broker) hidesMembers(r access.Rights, members group.Snapshot, self string) bool {
 	if r.Streams == nil {
 		return false
 	}
 	members.Members = slices.DeleteFunc(slices.Clone(members.Members), func(m group.Member) bool { return m.MemberID == self })
 	consumed, _ := members.Subscriptions()
-	prefix := b.topics.prefix.Load()
-	return slices.ContainsFunc(slices.Collect(maps.Keys(consumed)), func(name string) bool { return prefix == nil || !seesTopic(r, *prefix, name) })
+	return slices.ContainsFunc(slices.Collect(maps.Keys(consumed)), func(name string) bool { return !b.seesTopic(r, name) })
 }
 
 func (s *Session) refuseMembers(r access.Rights, scope string) error {
@@ -260,13 +258,9 @@ func (s *Session) ListGroups(ctx context.Context) (out []ListedGroup, _ error) {
 
 // groupsWithOffsets returns the groups that have an offset in a topic of a token's streams.
 func (b *Broker) groupsWithOffsets(ctx context.Context, r access.Rights) (map[string]bool, error) {
-	prefix, err := b.topicPrefix(ctx)
-	if err != nil {
-		return nil, err
-	}
 	names := map[string]bool{}
 	return names, b.eachOffsetsRecord(ctx, groupOffsetsPrefix, "", func(rec *catalog.StateRecord) (bool, error) {
-		if name, own := splitOffsetsKey(rec.Key); seesTopic(r, prefix, own) {
+		if name, own := splitOffsetsKey(rec.Key); b.seesTopic(r, own) {
 			names[name] = true
 		}
 		return true, nil

@@ -153,7 +153,7 @@ func (w *groupWorld) start() *testCoordinator {
 	b := Parts{Catalog: c.calls}.New(RoleWriter, Options{Tokens: groupTokens{}})
 	b.Serve(c.writer, catalog.Topology{Epoch: w.Chain.Epoch, Shards: 1})
 	b.topics.listener.Store(&topicListener{})
-	b.topics.prefix.Store(new(topic.DefaultPrefix))
+	b.topics.prefix.Set(topic.DefaultPrefix)
 	go b.runGroups(w.ctx)
 	c.Session = b.As(Caller{})
 	return c

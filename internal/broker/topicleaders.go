@@ -190,17 +190,16 @@ func (s *Session) Metadata(ctx context.Context, q MetadataQuery) (out Metadata, 
 	}
 	out.Controller = self.ID
 	out.Brokers = slices.SortedFunc(maps.Values(brokers), func(a, b Endpoint) int { return cmp.Compare(a.ID, b.ID) })
-	visible := func(name string) bool { return len(r.Streams.Within(prefix.Streams(name))) > 0 }
 	var all map[string]topicRecord
 	if q.All {
 		if all, err = s.listTopics(ctx); err != nil {
 			return out, err
 		}
-		q.Topics = slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return !visible(name) || all[name].Deleting })
+		q.Topics = slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return !s.seesTopic(r, name) || all[name].Deleting })
 	}
 	for _, name := range q.Topics {
 		t, rec := TopicLeaders{Name: name}, all[name]
-		if !visible(name) {
+		if !s.seesTopic(r, name) {
 			t.Err = s.checkStream(r, scope, prefix.Streams(name))
 		} else if !q.All {
 			rec, t.Err = s.findTopic(ctx, prefix, name, q.Create)
