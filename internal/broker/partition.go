@@ -77,7 +77,7 @@ func (s *Session) openPartition(ctx context.Context, scope string, p Partition) 
 	if open.record.Load() == nil {
 		rec, err := s.loadTopic(ctx, p.Topic)
 		if err = cmp.Or(err, rec.checkPartition(p)); err != nil {
-			s.topics.discard(p, open)
+			s.topics.close(func(_ Partition, other *partition) bool { return other == open })
 			return nil, err
 		}
 		open.record.CompareAndSwap(nil, &rec)
@@ -98,16 +98,6 @@ func (t *topics) register(p Partition, stream string, log localLog) *partition {
 	}
 	t.partitions[p] = &partition{stream: stream, log: log, first: bookmark{offset: -1}, endSeen: -1}
 	return t.partitions[p]
-}
-
-// discard closes one partition. With a nil open, it closes whichever is registered.
-func (t *topics) discard(p Partition, open *partition) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if now := t.partitions[p]; now != nil && (open == nil || open == now) {
-		now.closed.Store(true)
-		delete(t.partitions, p)
-	}
 }
 
 // close makes the next use of some partitions read their topic again.

@@ -128,23 +128,6 @@ type PartitionStatus struct {
 
 // Partitions describes each partition of a topic, on any process.
 func (s *Session) Partitions(ctx context.Context, name string) ([]PartitionStatus, error) {
-	return eachPartition(ctx, s, name, func(v *partitionView) (PartitionStatus, error) {
-		st := PartitionStatus{Stream: v.stream, Shard: s.ChainOf(v.stream).Shard, End: v.end.Next}
-		st.Leader, _ = s.LeaderOf(ctx, s.ChainOf(v.stream))
-		first, err := v.first(ctx)
-		if st.Start = first.offset; unreadable(err) {
-			st.Start, err = -1, nil
-		}
-		return st, err
-	})
-}
-
-// PartitionEnds returns the high watermark of each partition of a topic, on any process.
-func (s *Session) PartitionEnds(ctx context.Context, name string) ([]int64, error) {
-	return eachPartition(ctx, s, name, func(v *partitionView) (int64, error) { return v.end.Next, nil })
-}
-
-func eachPartition[T any](ctx context.Context, s *Session, name string, describe func(*partitionView) (T, error)) ([]T, error) {
 	prefix, err := s.authorizeTopic(ctx, name, access.View)
 	if err != nil {
 		return nil, err
@@ -153,15 +136,21 @@ func eachPartition[T any](ctx context.Context, s *Session, name string, describe
 	if err = cmp.Or(err, rec.checkLive(name)); err != nil {
 		return nil, err
 	}
-	out := make([]T, rec.Partitions)
+	out := make([]PartitionStatus, rec.Partitions)
 	var g errgroup.Group
 	g.SetLimit(describeAtOnce)
 	for i := range rec.Partitions {
 		g.Go(func() (err error) {
 			v := partitionView{epoch: s.epoch, stream: prefix.Stream(name, i)}
-			if v.end, err = s.partitionEnd(ctx, prefix, v.stream); err == nil {
-				out[i], err = describe(&v)
+			if v.end, err = s.partitionEnd(ctx, prefix, v.stream); err != nil {
+				return err
 			}
+			first, err := v.first(ctx)
+			if unreadable(err) {
+				first.offset, err = -1, nil
+			}
+			leader, _ := s.LeaderOf(ctx, s.ChainOf(v.stream))
+			out[i] = PartitionStatus{v.stream, s.ChainOf(v.stream).Shard, leader, first.offset, v.end.Next}
 			return err
 		})
 	}

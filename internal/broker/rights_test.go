@@ -106,7 +106,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	// These are checks, or route a request that an operation then checks.
 	helpers := []string{
 		// See TestTopicOperationsCheckTheName and TestLimitedTokenSeesOnlyItsTopics.
-		"AddPartitions", "AlterTopic", "CreateTopic", "DeleteRecords", "DeleteTopic", "Fetch", "ListOffset", "Metadata", "PartitionEnds", "Partitions", "Topic", "Topics",
+		"AddPartitions", "AlterTopic", "CreateTopic", "DeleteRecords", "DeleteTopic", "Fetch", "ListOffset", "Metadata", "Partitions", "Topic", "Topics",
 		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights",
 		"CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "ShardOrigin",
 	}

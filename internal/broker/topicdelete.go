@@ -100,6 +100,7 @@ func (d *topicDeletion) advance(ctx context.Context) error {
 
 // confirm returns nil if no partition is pending afterwards.
 func (d *topicDeletion) confirm(ctx context.Context, pending []int32) error {
+	d.topics.close(func(p Partition, _ *partition) bool { return p.Topic == d.name })
 	done, failed := map[int32]bool{}, map[segment.Shard]bool{}
 	var obstacle error
 	// The deletes are journaled first, so that no rebuild restores their rows into a new topic.
@@ -125,7 +126,6 @@ func (d *topicDeletion) confirm(ctx context.Context, pending []int32) error {
 
 func (d *topicDeletion) deletePartition(ctx context.Context, i int32) error {
 	stream := d.prefix.Stream(d.name, i)
-	d.topics.discard(Partition{d.name, i}, nil)
 	_, err := d.withAllRows(ctx, stream, DeleteOptions{}, func() error {
 		// Both are read before the topic, so a process that stalls here cannot harm a new topic of this name.
 		st, err := d.catalog.Stream(ctx, stream)

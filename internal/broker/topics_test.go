@@ -226,7 +226,6 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"AlterTopic":    {admin, func(s *Session) error { return s.AlterTopic(ctx, p.Topic, nil, false) }},
 		"DeleteRecords": {admin, func(s *Session) error { return errOf(s.DeleteRecords(ctx, p, 0)) }},
 		"Partitions":    {view, func(s *Session) error { return errOf(s.Partitions(ctx, p.Topic)) }},
-		"PartitionEnds": {view, func(s *Session) error { return errOf(s.PartitionEnds(ctx, p.Topic)) }},
 		"Fetch":         {view, func(s *Session) error { return fetchOne(ctx, s, p, 0, 1, 0).Err }},
 		"ListOffset": {view, func(s *Session) error {
 			_, _, err := s.ListOffset(ctx, p, Latest)

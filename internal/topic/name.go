@@ -17,9 +17,7 @@ const (
 	// DefaultPrefix is recorded unless the operator chooses another.
 	DefaultPrefix Prefix = "topics/"
 	// MaxName bounds a topic's name. A long prefix lowers the limit.
-	MaxName = 180
-	// MaxPartitions is the number of partitions that stream names have space for.
-	MaxPartitions   = 100_000
+	MaxName         = 180
 	partitionDigits = 5
 	maxPrefix       = 64
 
