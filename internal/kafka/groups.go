@@ -107,6 +107,7 @@ func (c *call) describeGroups(ctx context.Context, req *kmsg.DescribeGroupsReque
 		if out.Group, out.ErrorCode = name, groupCode(err); err == nil {
 			describeGroup(&out, &s)
 		}
+		out.AuthorizedOperations = c.authorized(req.IncludeAuthorizedOperations, groupOperations, err)
 		resp.Groups = append(resp.Groups, out)
 	}
 	return resp

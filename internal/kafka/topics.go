@@ -33,8 +33,10 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 	for _, b := range m.Brokers {
 		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: b.ID, Host: b.Host, Port: b.Port})
 	}
+	resp.AuthorizedOperations = c.authorized(req.IncludeClusterAuthorizedOperations, clusterOperations, nil)
 	for _, t := range m.Topics {
 		out := kmsg.NewMetadataResponseTopic()
+		out.AuthorizedOperations = c.authorized(req.IncludeTopicAuthorizedOperations, topicOperations, t.Err)
 		out.Topic, out.ErrorCode = &t.Name, metadataCode(t.Err)
 		for i, leader := range t.Leaders {
 			p := kmsg.MetadataResponseTopicPartition{Partition: int32(i), Leader: leader, LeaderEpoch: -1, ErrorCode: codeLeaderNotAvailable}
