@@ -155,7 +155,7 @@ func (f *finished) firstStored(ctx context.Context, c segment.Chain) (segment.Se
 // passes its objects on to reap-checks.
 func (f *finished) forgetUnused(ctx context.Context, renew func() error) error {
 	defer clear(f.streams)
-	for _, keep := range []func(context.Context) error{f.keepStranded, f.keepMarked, f.keepWithCursors} {
+	for _, keep := range []func(context.Context) error{f.keepStranded, f.keepMarked, f.keepWithCursors, f.keepPartitions} {
 		if err := keep(ctx); err != nil || len(f.streams) == 0 {
 			return err
 		}
@@ -175,7 +175,10 @@ func (f *finished) forgetAll(ctx context.Context) error {
 	}
 	n, err := forgotten.Forget(ctx, f.Catalog, sortedValues(f.streams))
 	f.ledger.count(string(catalog.DutyGC), "streams forgotten", n)
-	return err
+	if err != nil {
+		return err
+	}
+	return f.forgetEnds(ctx)
 }
 
 func (f *finished) keepIf(keep func(s *catalog.Stream) bool) {

@@ -67,6 +67,7 @@ type shardLog struct {
 
 	mark      localMark
 	carried   carried
+	counters  counters
 	ancestors []ancestorEpoch // newest first; read-only after opening
 	snapshots snapshotFloor
 	lease     lease
@@ -118,11 +119,17 @@ type limits struct {
 	spares  spareKeepers
 	closed  closedTables
 	mirror  *mirrorSender
+
+	prefix    topicPrefix
+	evictions atomic.Int64 // from the producer tables
 }
 
 func newLimits(o Options) *limits {
 	c := o.Config
-	return &limits{uploads: newUploadBudget(c.Publishing), seals: newSealBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating), mirror: newMirrorSender(o)}
+	l := &limits{uploads: newUploadBudget(c.Publishing), seals: newSealBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating), mirror: newMirrorSender(o)}
+	l.prefix.turn = make(chan struct{}, 1)
+	l.prefix.notice(o.witness)
+	return l
 }
 
 // openShard recovers a shard's directory and looks whether it may have its chain. It
@@ -243,6 +250,7 @@ func (s *shardLog) opening(doing string, err error) error {
 func (s *shardLog) serve() {
 	ctx, end := context.WithCancel(s.task.Start(context.Background(), s.chain.String()))
 	s.end = end
+	s.carried.countEvictions(&s.limits.evictions)
 	s.boundSpares()
 	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealLoop} {
 		s.running.Go(func() { loop(ctx) })

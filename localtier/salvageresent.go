@@ -9,6 +9,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/resumed"
+	"github.com/strandline/strandline/internal/slotread"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -43,6 +45,10 @@ func (c *candidate) sumOf(b *segment.Batch) uint64 {
 	for i := range rows {
 		if c.stamped[i] {
 			rows[i].Time = 0
+		}
+		if r, numbered := topic.FromRow(rows[i]); numbered && topic.PrefixOf(b.Stream) != "" { // a retry gets other offsets
+			r.Offset, r.Time = 0, rows[i].Time
+			rows[i] = r.Row()
 		}
 	}
 	return segment.SumRows(b.Stream, rows)
@@ -153,7 +159,7 @@ func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from seg
 	if from.Epoch == ref.Epoch {
 		first = max(first, from.Seq)
 	}
-	return eachStoredFrame(ctx, r.job.Classes, ref, first, ref.Last, func(f *segment.Frame) (more bool, _ error) {
+	return slotread.EachFrame(ctx, r.job.Classes, ref, first, ref.Last, func(f *segment.Frame) (more bool, _ error) {
 		p, ok, err := segment.BatchProducer(f.Payload)
 		if err != nil || !ok || p.First < first || p.First > ref.Last {
 			return true, err
@@ -167,7 +173,7 @@ func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from seg
 		}
 		// Once the log has a sequence, the owner refuses it and those before it.
 		left := wanted[p.ID]
-		for ; len(left) > 0 && left[0].sequence <= p.Sequence; left = left[1:] {
+		for ; len(left) > 0 && notAfter(p.ID, left[0].sequence, p.Sequence); left = left[1:] {
 			if left[0].sequence == p.Sequence && left[0].sameRows(&b) {
 				r.found[left[0].first] = true
 			}

@@ -24,6 +24,11 @@ const (
 	eventCursorDelete   = "cursor-delete"
 	eventConsumerCreate = "consumer-create"
 	eventConsumerDelete = "consumer-delete"
+	eventTopicCreate    = "topic-create"
+	eventTopicChange    = "topic-change"
+	eventTopicDelete    = "topic-delete"
+	eventGroupDelete    = "group-delete"
+	eventGroupOffsets   = "group-offsets-delete"
 )
 
 // recordTime limits how long an event can delay a response.

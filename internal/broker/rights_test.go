@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"iter"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/namespace"
 	"github.com/strandline/strandline/internal/resumed"
 	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -57,6 +59,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 			}
 			return results[0].Err
 		}},
+		"Produce":      {NamesStreams, access.Append, func(s *Session) error { return errOf(s.Produce(ctx, Produce{Topic: other})) }},
 		"Read":         {NamesStreams, access.View, func(s *Session) error { return readErr(s.Read(ctx, other, Range{})) }},
 		"Follow":       {NamesStreams, access.View, func(s *Session) error { return s.Follow(ctx, other, Range{}, nil) }},
 		"FollowRows":   {NamesStreams, access.View, func(s *Session) error { return firstErr(s.FollowRows(ctx, other, Range{}, nil)) }},
@@ -78,6 +81,11 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"ReadPrefixOwned": {TakesPrefix, access.View, func(s *Session) error {
 			return readErr(s.ReadPrefixOwned(ctx, PrefixRead{}, segment.Chain{}, 1))
 		}},
+		"ListGroups": {TakesPrefix, access.View, func(s *Session) error { return errOf(s.ListGroups(ctx)) }},
+		"GroupLags": {TakesPrefix, access.View, func(s *Session) error {
+			_, _, err := s.GroupLags(ctx, GroupQuery{})
+			return err
+		}},
 		"Cursors": {TakesPrefix, access.View, func(s *Session) error {
 			_, _, err := s.Cursors(ctx, streamops.CursorQuery{})
 			return err
@@ -97,9 +105,12 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	}
 	// These are checks, or route a request that an operation then checks.
 	helpers := []string{
+		// See TestTopicOperationsCheckTheName and TestLimitedTokenSeesOnlyItsTopics.
+		"AddPartitions", "AlterTopic", "CreateTopic", "DeleteRecords", "DeleteTopic", "Fetch", "ListOffset", "Metadata", "Partitions", "Topic", "Topics",
 		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights",
 		"CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "ShardOrigin",
 	}
+	helpers = slices.AppendSeq(helpers, maps.Keys(groupOperations(ctx, ""))) // these have their own test
 	for method := range reflect.TypeFor[*Session]().Methods() {
 		_, withoutCaller := reflect.TypeFor[*epoch]().MethodByName(method.Name)
 		if _, declared := operations[method.Name]; !declared && !withoutCaller && !slices.Contains(helpers, method.Name) {
@@ -108,7 +119,9 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	}
 	const all = "append view read admin"
 	as := func(scopes string) *Session {
-		return Parts{}.New(RoleWriter, Options{Tokens: teamToken(scopes)}).As(Caller{})
+		b := Parts{}.New(RoleWriter, Options{Tokens: teamToken(scopes)})
+		b.topics.prefix.Set(topic.DefaultPrefix)
+		return b.As(Caller{})
 	}
 	for name, op := range operations {
 		if err := op.call(as(strings.Replace(all, op.scope, "", 1))); !errors.Is(err, access.ErrForbidden) || errors.Is(err, access.ErrLimited) {

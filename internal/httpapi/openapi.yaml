@@ -306,6 +306,76 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/PrefixDeleted"}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/topics:
+    get:
+      operationId: listTopics
+      x-scope: view
+      x-kind: filtered
+      summary: List the Kafka topics
+      responses:
+        "200":
+          description: The topics, by name.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Topic"}}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/topics/{topic}:
+    parameters:
+      - name: topic
+        in: path
+        required: true
+        description: 1 to 180 letters, digits, dots, underscores and hyphens.
+        schema: {type: string, minLength: 1}
+    get:
+      operationId: describeTopic
+      x-scope: view
+      x-kind: named
+      summary: Describe a topic and its partitions
+      responses:
+        "200":
+          description: The topic, with details.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Topic"}}
+        default: {$ref: "#/components/responses/problem"}
+    put:
+      operationId: createTopic
+      x-scope: append
+      x-kind: named
+      summary: Create a topic
+      parameters:
+        - name: partitions
+          in: query
+          description: The default is the server's --kafka-partitions.
+          schema: {type: integer, minimum: 1, maximum: 10000}
+        - name: retention
+          in: query
+          description: How long to keep records after they arrive, such as 7d, or forever. It also needs the admin scope.
+          schema: {type: string}
+        - name: max_message_bytes
+          in: query
+          description: The largest record batch that Kafka producers may send.
+          schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048588}
+      responses:
+        "200":
+          description: The new topic.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Topic"}}
+        default: {$ref: "#/components/responses/problem"}
+    delete:
+      operationId: deleteTopic
+      x-scope: admin
+      x-kind: named
+      summary: Permanently delete a topic, its records and its committed offsets
+      description: If an owner does not confirm within 8 s, the code is topic-deleting, and the writers finish the deletion later.
+      responses:
+        "200":
+          description: The topic's name.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Topic"}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/retention:
     get:
       operationId: listRetentionRules
@@ -385,6 +455,32 @@ paths:
           headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/CursorPage"}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/groups:
+    get:
+      operationId: listGroups
+      x-scope: view
+      x-kind: filtered
+      summary: List the offsets of Kafka consumer groups with their lag
+      parameters:
+        - name: stream
+          in: query
+          description: The stream of one partition. Defaults to all.
+          schema: {type: string}
+        - name: after
+          in: query
+          description: The next field of the previous page.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum number of entries.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      responses:
+        "200":
+          description: One entry for each group and topic.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/GroupPage"}}
         default: {$ref: "#/components/responses/problem"}
   /v1/streams/{stream}/cursors/{name}:
     parameters:
@@ -1027,6 +1123,21 @@ components:
           type: [string, number]
         txn: {type: string}
         txn_base64: {type: string}
+        key: {type: string, description: Only in a partition of a topic. An absent key is null.}
+        key_base64: {type: string}
+        headers: {$ref: "#/components/schemas/RecordHeaders"}
+        payload_null: {type: boolean, description: The Kafka value is null and the payload is empty.}
+    RecordHeaders:
+      description: A Kafka record's headers, in order. An absent value is null.
+      type: array
+      items:
+        type: object
+        additionalProperties: false
+        properties:
+          key: {type: string}
+          key_base64: {type: string}
+          value: {type: string}
+          value_base64: {type: string}
     Line:
       description: a row
       type: object
@@ -1037,6 +1148,11 @@ components:
         epoch: {type: integer}
         seq: {$ref: "#/components/schemas/Seq"}
         ts: {type: string, format: date-time}
+        offset: {type: integer, description: Only in a partition of a topic.}
+        key: {type: string, description: Only in a partition of a topic. An absent key is null.}
+        key_base64: {type: string}
+        headers: {$ref: "#/components/schemas/RecordHeaders"}
+        payload_null: {type: boolean, description: The Kafka value is null and the payload is empty.}
         txn: {type: string}
         txn_base64: {type: string}
         payload: {type: string}
@@ -1065,6 +1181,28 @@ components:
             last_write: {type: string, format: date-time, description: When the last uploaded row arrived.}
             retention: {$ref: "#/components/schemas/RetentionRule"}
             cursors: {type: array, items: {$ref: "#/components/schemas/Cursor"}}
+    Topic:
+      type: object
+      required: [topic]
+      additionalProperties: false
+      properties:
+        topic: {type: string}
+        partitions: {type: integer}
+        configs: {type: object, additionalProperties: {type: string}}
+        deleting: {type: boolean}
+        details:
+          description: The partitions, in order.
+          type: array
+          items:
+            type: object
+            required: [stream, shard, start, end]
+            additionalProperties: false
+            properties:
+              stream: {type: string}
+              shard: {type: integer}
+              leader: {type: string, description: "The Kafka address of the shard's owner."}
+              start: {type: integer, format: int64, description: "The first offset, or -1 if that record is lost."}
+              end: {type: integer, format: int64, description: The offset after the last record that consumers can see.}
     RetentionRule:
       type: object
       required: [prefix]
@@ -1099,6 +1237,34 @@ components:
       additionalProperties: false
       properties:
         cursors: {type: array, items: {$ref: "#/components/schemas/Cursor"}}
+        next: {type: string}
+    GroupPage:
+      type: object
+      required: [groups]
+      additionalProperties: false
+      properties:
+        groups:
+          type: array
+          items:
+            type: object
+            required: [group, topic, members, partitions, updated]
+            additionalProperties: false
+            properties:
+              group: {type: string}
+              topic: {type: string}
+              members: {type: integer, description: The count after the group's last rebalance.}
+              partitions:
+                type: array
+                items:
+                  type: object
+                  required: [partition, stream, offset]
+                  additionalProperties: false
+                  properties:
+                    partition: {type: integer}
+                    stream: {type: string}
+                    offset: {type: integer, description: The committed offset.}
+                    lag: {type: integer, description: Records from the offset on. Missing if the partition's end cannot be read.}
+              updated: {type: string, format: date-time}
         next: {type: string}
     CursorAck:
       type: object
@@ -1196,6 +1362,7 @@ components:
             - no-such-route
             - no-such-rule
             - no-such-stream
+            - no-such-topic
             - not-acceptable
             - not-owner
             - not-ready
@@ -1211,6 +1378,8 @@ components:
             - timeout
             - too-large
             - too-many-consumers
+            - topic-deleting
+            - topic-exists
             - trimmed
             - unauthenticated
             - unpublished-rows

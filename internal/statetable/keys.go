@@ -18,7 +18,9 @@ const (
 	Forgotten  = "forgotten/"
 	Generation = catalog.GenerationKey
 	Journal    = "journal/"
+	Kafka      = "kafka/"
 	Local      = "local/"
+	Members    = "members/"
 	Purge      = "purge/"
 	Rebuild    = "rebuild/"
 	Retention  = "retention/" // includes catalog.PrefixRulesKey
@@ -27,6 +29,15 @@ const (
 	Stranded   = "stranded/"
 	Witness    = "witness"
 	Writers    = "writers/"
+)
+
+// These records are created with the first of the family Kafka. They are in families that are read
+// anyway, so that a deployment without topics makes no query for them.
+const (
+	// WitnessTopics is a copy of the topic prefix, which writers receive with the record Witness.
+	WitnessTopics = Witness + "/topics"
+	// RebuildTopics makes the journal list the family Kafka.
+	RebuildTopics = Rebuild + "topics"
 )
 
 // Durability says what a rebuild does with the records of a family.
@@ -58,7 +69,9 @@ var Families = []Family{
 	{Forgotten, Journaled},
 	{Generation, Recreated},
 	{Journal, Recreated},
+	{Kafka, Journaled},
 	{Local, Transient},
+	{Members, Transient},
 	{Purge, Transient},
 	{Rebuild, Journaled},
 	{Retention, Journaled},

@@ -1,0 +1,75 @@
+package kafka
+
+import (
+	"maps"
+	"sync"
+	"sync/atomic"
+)
+
+// closeReason is why the listener closed a connection. It is a metric label.
+type closeReason string
+
+const (
+	closedLimit     closeReason = "limit"
+	closedIdle      closeReason = "idle"
+	closedSlow      closeReason = "slow"
+	closedMalformed closeReason = "malformed"
+	closedAuth      closeReason = "authentication"
+	closedProduce   closeReason = "produce-failed"
+	closedInternal  closeReason = "internal"
+)
+
+// Stats are the listener's counters.
+type Stats struct {
+	Connections  int64
+	PendingBytes int64 // held by Produce requests
+	Produced     int64 // records
+	Fetched      int64
+	Evictions    int64            // from the shards' producer tables
+	Requests     map[string]int64 // by name
+	Closed       map[string]int64 // by reason
+	Errors       map[PartitionError]int64
+}
+
+// PartitionError is an error code that a request returned for a partition.
+type PartitionError struct {
+	Request string
+	Code    int16
+}
+
+type stats struct {
+	connections, produced, fetched atomic.Int64
+
+	requests, closed counts[string]
+	errors           counts[PartitionError]
+}
+
+type counts[K comparable] struct {
+	mu sync.Mutex
+	by map[K]int64
+}
+
+func (c *counts[K]) add(key K) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.by == nil {
+		c.by = map[K]int64{}
+	}
+	c.by[key]++
+}
+
+func (c *counts[K]) snapshot() map[K]int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.by)
+}
+
+// Stats returns a snapshot.
+func (s *Server) Stats() Stats {
+	st := &s.stats
+	return Stats{
+		Connections: st.connections.Load(), Produced: st.produced.Load(), Fetched: st.fetched.Load(),
+		Evictions: s.broker.ProducerEvictions(), PendingBytes: s.memory.produce.used.Load() + s.memory.records.used.Load(),
+		Requests: st.requests.snapshot(), Closed: st.closed.snapshot(), Errors: st.errors.snapshot(),
+	}
+}

@@ -1,0 +1,77 @@
+package topic
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/strandline/strandline/segment"
+)
+
+// The errors of produced batches.
+var (
+	// ErrSequence means that a batch is neither the producer's next one nor a retry of one of its
+	// last five. Nothing was stored.
+	ErrSequence = errors.New("the batch is out of sequence")
+	// ErrProducerEpoch means that the producer has used a later epoch. Nothing was stored.
+	ErrProducerEpoch = errors.New("the producer's epoch is out of date")
+	// ErrClosed means that Batch.Closed was set. Nothing was stored.
+	ErrClosed = errors.New("the topic has changed")
+	// ErrUncertain means that a batch may have been stored. Test for it before any other kind.
+	ErrUncertain = errors.New("the records may have been stored")
+)
+
+// Batch is records for one partition. They get consecutive offsets, and all or none are stored.
+type Batch struct {
+	// Records must fit one frame. Their offsets are ignored.
+	Records []Record
+	// AckAll waits for the bucket instead of the leader's disk. It makes no difference with
+	// mirroring, or on a writer whose default acknowledgement is shared.
+	AckAll bool
+	// Producer is nil unless the producer is idempotent.
+	Producer *Producer
+	// Closed may be nil. If it is set before the stream's appends are paused, the batch precedes
+	// that pause or fails with ErrClosed.
+	Closed *atomic.Bool
+}
+
+// Producer identifies an idempotent producer's batch. No field is negative.
+type Producer struct {
+	ID       int64
+	Epoch    int16
+	Sequence int32 // of the first record
+}
+
+// Pending is a batch that has its place in a partition.
+type Pending interface {
+	// Wait returns the first record's offset once the batch is as durable as requested. Call it
+	// once, even if nobody needs the result. The offset is -1 for a retry of records that have been
+	// deleted. Unless the error is ErrUncertain, nothing was stored.
+	Wait(ctx context.Context) (offset int64, _ error)
+}
+
+// Log is a writer's access to the partitions that it owns. Methods that take a stream fail with
+// localtier.ErrNotOwner for others.
+//
+// The writer saves a partition's End once it has had no new row for ten seconds, and when it
+// releases the shard.
+type Log interface {
+	// Prefix is the writer's knowledge of the prefix.
+	Prefix() *PrefixCache
+	// Enqueue numbers a batch and queues it for the disk. Under backpressure it blocks until ctx
+	// ends. It keeps none of the records' bytes. After an error, nothing was stored. Producers in
+	// different namespaces are unrelated.
+	Enqueue(ctx context.Context, stream, namespace string, b Batch) (Pending, error)
+	// End returns the end of the rows that consumers may see, which are the absorbed and the
+	// mirrored ones. Only a partition's first use makes requests.
+	End(ctx context.Context, stream string) (End, error)
+	// AwaitVisible returns the seq after a shard's absorbed and mirrored rows, once they include seq.
+	// With seq 0 it does not wait. End then covers those rows.
+	AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error)
+	// SaveEnd saves the end of the absorbed rows. Call it before deleting a partition's last row.
+	SaveEnd(ctx context.Context, stream string) error
+	// Reload makes the partition's next use read its End again. Call it while the stream is paused.
+	Reload(stream string)
+	// Evictions counts the producers that the writer's shards have forgotten for lack of space.
+	Evictions() int64
+}
