@@ -80,8 +80,8 @@ func FuzzAttributes(f *testing.F) {
 
 func TestPartitionNames(t *testing.T) {
 	t.Parallel()
-	longest := DefaultPrefix.Stream(strings.Repeat("x", MaxName), MaxPartitions-1)
-	if name, n, ok := DefaultPrefix.Parse(longest); !ok || len(name) != MaxName || n != MaxPartitions-1 || segment.CheckStream(longest) != nil {
+	longest := DefaultPrefix.Stream(strings.Repeat("x", MaxName), 100_000-1)
+	if name, n, ok := DefaultPrefix.Parse(longest); !ok || len(name) != MaxName || n != 100_000-1 || segment.CheckStream(longest) != nil {
 		t.Errorf("%q is topic %q, partition %d, %v", longest, name, n, ok)
 	}
 	for _, stream := range []string{"a/0", "topics/a", "topics/a/", "topics//0", "topics/a/01", "topics/a/-1", "topics/a/b/0", "topics/a b/0", "topics/../0", "topics/a/100000"} {
