@@ -226,8 +226,8 @@ func (c *conn) contextOf(req kmsg.Request) (context.Context, context.CancelFunc)
 }
 
 func decode(req kmsg.Request, body []byte) (elements int, err error) {
-	if err := req.ReadFrom(body); err != nil {
-		return 0, err
+	if req.ReadFrom(body) != nil { // its error calls every message a response
+		return 0, errors.New("it is truncated, or has an invalid length")
 	}
 	if elements = countElements(reflect.ValueOf(req).Elem()); elements > maxElements {
 		return 0, fmt.Errorf("it has %d array elements, and the limit is %d; split the request", elements, maxElements)
