@@ -85,11 +85,12 @@ func TestRebuildDoesNotReuseExpiredOffsets(t *testing.T) {
 			s.producesAt(partition, 2)
 			s.slot("busy")
 			s.slot("busy")
+			must(s.open().Retain(s.ctx)) // before compaction, so that no object names the partition
 			if s.drain(); !recorded {
 				s.delete(slices.DeleteFunc(s.keys(segment.JournalPrefix), func(key string) bool { return slices.Contains(old, key) })...)
 			}
 			s.rebuild()
-			if next := s.nextOffset(); next < 3 || recorded && next >= topic.LossGap {
+			if next := s.nextOffset(); next < 3 || recorded != (next < topic.LossGap) {
 				s.Errorf("the expiry is in the journal: %v; the next offset is %d", recorded, next)
 			}
 		})
