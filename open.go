@@ -22,6 +22,7 @@ import (
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/volumes"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/segment"
@@ -160,6 +161,9 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 		Room: node.RewriteRoomOf(n, &localtier.Config{MinFreeDisk: localtier.DefaultMinFreeDisk}, n.Logger),
 	})
 	if err != nil {
+		return err
+	}
+	if err := volumes.Withdraw(ctx, n); err != nil {
 		return err
 	}
 	epochs := &node.Epochs{

@@ -12,13 +12,15 @@ import (
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/internal/stranded"
+	"github.com/strandline/strandline/internal/volumes"
 )
 
 func (a *app) quarantineDismiss() *cobra.Command {
 	var b backendFlags
 	cmd := &cobra.Command{
 		Use: "dismiss WRITER", Short: "Stop reporting rows that a failover may have left on a lost disk",
-		Long: "WRITER is the address or ID that status shows. This deletes no rows: if the disk returns, they can still be salvaged.",
+		Long: "WRITER is the address or ID that status shows. This deletes no rows: if the disk returns, they can still be salvaged. " +
+			"With the ID of a departed writer's volume, it only removes that volume from status.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			t, err := b.open(cmd.Context(), node.ModeWrite)
@@ -26,6 +28,15 @@ func (a *app) quarantineDismiss() *cobra.Command {
 				return err
 			}
 			defer func() { err = closing(err, t) }()
+			if forgotten, err := volumes.Forget(cmd.Context(), catalog.StateOf(t.Catalog), args[0]); err != nil {
+				return err
+			} else if forgotten {
+				if a.json {
+					return a.printJSON([]stranded.Failover{})
+				}
+				fmt.Fprintf(a.out, "Removed volume %s from status.\n", args[0])
+				return nil
+			}
 			dismissed, err := dismiss(cmd.Context(), t.Catalog, args[0])
 			if err != nil {
 				return err

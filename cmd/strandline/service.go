@@ -72,6 +72,11 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 	if err != nil {
 		return err
 	}
+	endVolume, err := s.useVolume(ctx, address)
+	if err != nil {
+		return err
+	}
+	defer endVolume()
 	epochs := &node.Epochs{
 		Node: s.tier.Node, Serve: s.begin, CloseTimeout: s.flags.listen.shutdown,
 		Open: func(ctx context.Context, top catalog.Topology) (*localtier.Writer, error) {

@@ -21,7 +21,7 @@ func (a *app) statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show whether the deployment is healthy and what to do if not",
-		Long: "Prints a verdict, then retention, shards, consumers and recent alarms. Reads the catalog and queries each running " +
+		Long: "Prints a verdict, then retention, writers, whether the volumes of departed writers are safe to delete, shards, consumers and recent alarms. Reads the catalog and queries each running " +
 			"writer; it also works with no server running. With --server, or with no deployment in the current directory, a writer does " +
 			"that for you. It does not verify stored data: use fsck for that.\n\n" +
 			"Exits 0 whenever the status could be read, whatever the verdict. For a health check, use ready.",
@@ -59,7 +59,7 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 		fmt.Fprintln(a.out, "Mirroring is on.")
 	}
 	fmt.Fprintf(a.out, "\ndeployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, countOf(st.Auditors, "auditor"))
-	tables := [][][]string{memberLines(st), shardLines(st), consumerLines(st), quarantineLines(st)}
+	tables := [][][]string{shardLines(st), consumerLines(st), quarantineLines(st)}
 	if verbose {
 		fmt.Fprintf(a.out, "%s, %s deleted\n", countOf(st.Streams, "stream"), countText(st.DeletedStreams))
 		tables = append(tables, chainLines(st), writerLines(st), objectLines(st), dutyLines(st))
@@ -70,6 +70,12 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 	}
 	if st.RetentionRules > 0 {
 		fmt.Fprintf(a.out, "Retention is overridden for matching streams by %s; see strandline retention ls.\n", countOf(st.RetentionRules, "rule"))
+	}
+	if err := a.section(memberLines(st)); err != nil {
+		return err
+	}
+	if err := a.printVolumes(st); err != nil {
+		return err
 	}
 	for _, lines := range tables {
 		if err := a.section(lines); err != nil {
@@ -174,9 +180,12 @@ func dueText(d time.Duration) string {
 func sorted[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 func memberLines(st *health.Status) [][]string {
-	lines := [][]string{{"AUTOMATIC WRITER", "STATE", "SHARDS", "MAY HOLD LOCAL ROWS"}}
+	lines := [][]string{{"AUTOMATIC WRITER", "STATE", "SHARDS", "MAY HOLD LOCAL ROWS", "VOLUME", "ID"}}
 	for _, m := range st.Members {
-		lines = append(lines, []string{m.Address, string(m.State), cmp.Or(health.ShardsText(m.Shards), "-"), cmp.Or(health.ShardsText(m.Local), "-")})
+		lines = append(lines, []string{
+			m.Address, string(m.State), cmp.Or(health.ShardsText(m.Shards), "-"), cmp.Or(health.ShardsText(m.Local), "-"),
+			cmp.Or(m.Volume, "-"), cmp.Or(m.ID[:min(len(m.ID), 8)], "-"),
+		})
 	}
 	return lines
 }

@@ -25,6 +25,10 @@ const (
 
 // Member is a writer started with --shards auto.
 type Member struct {
+	// ID differs between two processes at one address. Volume is the ID of its data directory, if known.
+	ID     string `json:"id"`
+	Volume string `json:"volume,omitempty"`
+
 	Address   string          `json:"address"`
 	State     memberState     `json:"state"`
 	Heartbeat time.Time       `json:"heartbeat"`
@@ -38,6 +42,8 @@ type Member struct {
 	// Unreachable is why the writer at UnreachableFrom cannot reach it at Address.
 	Unreachable     string `json:"unreachable,omitempty"`
 	UnreachableFrom string `json:"unreachable_from,omitempty"`
+
+	run string
 }
 
 func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology) (out []Member, _ error) {
@@ -50,7 +56,7 @@ func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology
 	}
 	for _, m := range view.Members {
 		o := Member{Address: m.Address, State: memberServing, Heartbeat: view.Now.Add(-m.Age), Shards: []segment.Shard{}, Local: []segment.Shard{}}
-		o.Quarantined = m.Quarantined
+		o.ID, o.run, o.Quarantined = m.ID, m.Run, m.Quarantined
 		if m.Age <= 2*assign.Heartbeat { // otherwise it has probably stopped
 			o.UnreachableFrom, o.Unreachable = view.Unreachable(m.ID)
 		}
@@ -101,6 +107,13 @@ func (st *Status) memberProblems() (out []Problem) {
 			next := "Restart it. Otherwise another automatic writer, if there is one, takes over within 15 s."
 			if len(m.Local) > 0 {
 				next = fmt.Sprintf("Restart it on the same disk. It may hold unpublished rows of %s, so %s.", ShardList(m.Local), takeoverText(m.LeaseEnd, st.Time))
+			}
+			if successor := st.successorOf(m); successor != "" {
+				next = fmt.Sprintf("Its address now belongs to a writer on another volume, %s. Another automatic writer takes over within 15 s.", successor)
+				if len(m.Local) > 0 {
+					next = fmt.Sprintf("Its address now belongs to a writer on another volume, %s. If volume %s still exists, start a writer on it. It may hold unpublished rows of %s, so %s.",
+						successor, m.Volume, ShardList(m.Local), takeoverText(m.LeaseEnd, st.Time))
+				}
 			}
 			silence := st.Time.Sub(m.Heartbeat).Round(time.Second)
 			out = append(out, Problem{fmt.Sprintf("The writer of %s at %s has sent no heartbeat for %v.", ShardList(m.Shards), m.Address, silence), next})

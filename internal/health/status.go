@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/stranded"
+	"github.com/strandline/strandline/internal/volumes"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -44,6 +45,8 @@ type Status struct {
 	Untaken *Untaken `json:"untaken,omitempty"`
 	// Members are the writers started with --shards auto.
 	Members []Member `json:"members,omitempty"`
+	// Volumes are the writers' data directories. Nothing is known about one that is not listed.
+	Volumes []Volume `json:"volumes,omitempty"`
 	// Stranded are the failovers that may have left acknowledged rows on the old disk.
 	Stranded []stranded.Failover `json:"stranded,omitempty"`
 	// Stalls are the shards and background jobs that are making no progress.
@@ -148,6 +151,11 @@ func Read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*S
 	if out.Stranded, err = stranded.List(ctx, catalog.StateOf(n.Catalog)); err != nil {
 		return nil, err
 	}
+	records, err := volumes.List(ctx, catalog.StateOf(n.Catalog))
+	if err != nil {
+		return nil, err
+	}
+	out.addVolumes(records)
 	if out.Stalls, err = readStalls(ctx, catalog.StateOf(n.Catalog), st.Now); err != nil {
 		return nil, err
 	}

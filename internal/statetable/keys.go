@@ -27,6 +27,7 @@ const (
 	Session    = "session"
 	Stalls     = "stalls/"
 	Stranded   = "stranded/"
+	Volumes    = "volumes/"
 	Witness    = "witness"
 	Writers    = "writers/"
 )
@@ -78,6 +79,7 @@ var Families = []Family{
 	{Session, Transient},
 	{Stalls, Transient},
 	{Stranded, Journaled},
+	{Volumes, Transient},
 	{Witness, Recreated},
 	{Writers, Transient},
 }

@@ -87,9 +87,25 @@ function ranges(chains) {
   return runs.map(([first, last]) => (first === last ? first : `${first}–${last}`)).join(", ");
 }
 
+const memberOf = (status, chain) => status.members?.find((m) => m.address === chain.address && m.shards.includes(chain.shard));
+
+// Adds the volume, or else the process, if two writers have the address.
+function writerName(status, address, member) {
+  const shared = member && status.members.some((m) => m !== member && m.address === address);
+  return shared ? [code(address), member.volume ? ` on volume ${member.volume}` : ` (${member.id.slice(0, 8)})`] : code(address ?? "–");
+}
+
+function departed(status) {
+  const answers = { safe: ["yes", "good"], keep: ["no", "bad"] };
+  const rows = (status.volumes ?? []).filter((v) => v.verdict !== "in-use").map((v) => [
+    code(v.address), code(v.id), badge(...(answers[v.verdict] ?? ["unknown", "warn"])), (v.replaced ? "An earlier volume at this address. " : "") + v.reason,
+  ]);
+  return rows.length > 0 && table(["Departed writer", "Volume", "Safe to delete", "Why"], rows);
+}
+
 // Returns the text and tone of a badge. Only a writer that has just responded is green.
 function writerState(status, chain) {
-  const member = status.members?.find((m) => m.address === chain.address && m.shards.includes(chain.shard));
+  const member = memberOf(status, chain);
   const { local } = chain;
   if (member?.state === "silent") return ["no heartbeat", "bad"];
   if (!local && !(Date.parse(chain.lease_end) > Date.parse(status.time))) return ["no writer", "bad"];
@@ -100,15 +116,15 @@ function writerState(status, chain) {
 }
 
 function writers(status) {
-  const rows = [...Map.groupBy(status.current, (c) => `${c.address} ${writerState(status, c)}`).values()].map((chains) => [
-    code(chains[0].address ?? "–"),
+  const rows = [...Map.groupBy(status.current, (c) => `${c.address} ${memberOf(status, c)?.id} ${writerState(status, c)}`).values()].map((chains) => [
+    writerName(status, chains[0].address, memberOf(status, chains[0])),
     badge(...writerState(status, chains[0])),
     ranges(chains),
     (chains[0].local ? "" : "≥ ") + number(sum(chains, (c) => c.last)),
     bytes(sum(chains, (c) => c.transit_bytes)),
   ]);
-  const idle = (status.members ?? []).filter((m) => !m.shards.length).map((m) => [code(m.address), badge(m.state, m.state === "standby" ? "" : "warn"), "–", "–", "–"]);
-  return card("Writers", table(["Address", "State", "Shards", ">Rows in these shards", ">Awaiting compaction"], [...rows, ...idle], "No writer has started."));
+  const idle = (status.members ?? []).filter((m) => !m.shards.length).map((m) => [writerName(status, m.address, m), badge(m.state, m.state === "standby" ? "" : "warn"), "–", "–", "–"]);
+  return card("Writers", table(["Address", "State", "Shards", ">Rows in these shards", ">Awaiting compaction"], [...rows, ...idle], "No writer has started."), departed(status));
 }
 
 // Adds a scrape to its process's samples. Counters are only ever compared within one run of one process.
