@@ -15,6 +15,8 @@ type FetchRequest struct {
 	Partitions         []FetchPartition
 	MinBytes, MaxBytes int
 	MaxWait            time.Duration
+	// Buffer is optional. Its spare capacity takes the records' bytes, as far as they fit.
+	Buffer []byte
 }
 
 // FetchPartition is where to read one partition, and how much.
@@ -65,13 +67,14 @@ func (f *fetch) round(ctx context.Context) (due bool) {
 		if r.out.Err == nil {
 			before := r.bytes
 			r.limit, r.exempt = min(f.req.Partitions[i].MaxBytes, before+f.req.MaxBytes-f.bytes), f.bytes == 0
+			r.block = f.req.Buffer
 			// After some records, an error is left to the next fetch.
 			if err := r.run(ctx); len(r.out.Records) == 0 {
 				r.out.Err = err
 			} else if err != nil {
 				r.full = true
 			}
-			f.bytes += r.bytes - before
+			f.bytes, f.req.Buffer = f.bytes+r.bytes-before, r.block
 		}
 		due = due || r.full || r.out.Err != nil
 	}

@@ -3,6 +3,7 @@ package kafka
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/klauspost/crc32"
@@ -148,9 +149,9 @@ func readRecordHeader(r *reader) (key, value []byte) {
 	return key, r.nullable(r.varint())
 }
 
-// encodeBatches returns uncompressed batches, never nil. A gap in the offsets starts a new batch.
-func encodeBatches(records []topic.Record) []byte {
-	out := make([]byte, 0, batchBytes(records))
+// appendBatches appends uncompressed batches. A gap in the offsets starts a new batch.
+func appendBatches(out []byte, records []topic.Record) []byte {
+	out = slices.Grow(out, batchBytes(records))
 	for len(records) > 0 {
 		n := 1
 		for n < len(records) && records[n].Offset == records[n-1].Offset+1 {

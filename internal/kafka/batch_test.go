@@ -95,7 +95,7 @@ func TestBatchCodecs(t *testing.T) {
 		for i := range records {
 			records[i].Offset = int64(7 + i)
 		}
-		wantRecords(t, recordsOf(t, encodeBatches(records)), sampleRecords(), 7)
+		wantRecords(t, recordsOf(t, appendBatches(nil, records)), sampleRecords(), 7)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestBatchRefusals(t *testing.T) {
 
 func TestBatchGapsAndMissingTimes(t *testing.T) {
 	t.Parallel()
-	got := recordsOf(t, encodeBatches([]topic.Record{{Offset: 3}, {Offset: 4}, {Offset: 9}}))
+	got := recordsOf(t, appendBatches(nil, []topic.Record{{Offset: 3}, {Offset: 4}, {Offset: 9}}))
 	if len(got) != 3 || got[1].OffsetDelta != 4 || got[2].OffsetDelta != 9 {
 		t.Errorf("got %+v, want the offsets 3, 4 and 9", got)
 	}
@@ -163,7 +163,7 @@ func FuzzBatch(f *testing.F) {
 		for i := range records {
 			records[i].Offset, records[i].Time = int64(i), max(records[i].Time, 0)
 		}
-		again, err := decodeBatch(&d, encodeBatches(records))
+		again, err := decodeBatch(&d, appendBatches(nil, records))
 		if err != nil || !slices.EqualFunc(records, again, func(a, b topic.Record) bool { return a.SameContent(&b) && a.Time == b.Time }) {
 			t.Fatalf("the records changed in a round trip: %v", err)
 		}

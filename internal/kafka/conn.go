@@ -44,6 +44,8 @@ type conn struct {
 
 	// sasl is changed by handlers. The reader uses it only while none is running.
 	sasl saslState
+	// catchingUp means that the last Fetch was nearly full. Only handlers use it.
+	catchingUp bool
 }
 
 // step is the responder's work for one request. Steps form a list in request order, whose length

@@ -37,6 +37,9 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 	ctx, cancel := context.WithTimeout(ctx, max(q.MaxWait, 0)+defaultTimeout)
 	defer cancel()
 	results := c.fetchOrWait(ctx, q)
+	size := fetchedBytes(results)
+	c.conn.catchingUp = size > max(q.MaxBytes/2, smallFetchBytes)
+	batches := slices.Grow(c.buffers.batches, size)
 	for _, t := range req.Topics {
 		out := kmsg.FetchResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
@@ -46,8 +49,9 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 			part.Partition, part.ErrorCode = p.Partition, c.conn.server.report(kmsg.Fetch, t.Topic, readCode(f.Err), f.Err)
 			part.HighWatermark, part.LastStableOffset, part.LogStartOffset = f.End, f.End, f.Start
 			part.RecordBatches = []byte{} // some clients reject null
-			if f.Err == nil {
-				part.RecordBatches = encodeBatches(f.Records)
+			if start := len(batches); f.Err == nil && len(f.Records) > 0 {
+				batches = appendBatches(batches, f.Records)
+				part.RecordBatches = batches[start:]
 				c.conn.server.stats.fetched.Add(int64(len(f.Records)))
 			}
 			out.Partitions = append(out.Partitions, part)
@@ -75,19 +79,27 @@ func (c *call) fetchOrWait(ctx context.Context, q broker.FetchRequest) []broker.
 // slow reads from the bucket cannot stop consumers of recent records.
 func (c *call) fetchReserved(ctx context.Context, q broker.FetchRequest) []broker.Fetched {
 	budget := c.conn.server.memory.fetched
-	c.held.release()
-	if q.MaxBytes > smallFetchBytes && !c.held.tryGrow(budget, int64(q.MaxBytes)*fetchCopies) {
+	c.release()
+	switch {
+	case q.MaxBytes <= smallFetchBytes:
+	case !c.held.tryGrow(budget, int64(q.MaxBytes)*fetchCopies):
 		q.MaxBytes = smallFetchBytes
+	case c.conn.catchingUp:
+		c.buffers = c.conn.server.buffers.get(q.MaxBytes)
+		q.Buffer = c.buffers.records
 	}
 	q.MinBytes = min(q.MinBytes, q.MaxBytes)
 	results := c.session.Fetch(ctx, q)
 	size := fetchedBytes(results)
 	need := min(int64(size)*fetchCopies, budget.size)
 	if size <= max(q.MaxBytes, smallFetchBytes) {
-		c.held.shrink(need)
+		if q.Buffer == nil {
+			c.held.shrink(need)
+		}
 		return results
 	}
 	// The first record exceeds the limit. Without memory for it, drop it, wait, and read it again.
+	c.buffers, q.Buffer = fetchBuffers{}, nil // too small, and not free while results uses them
 	if c.held.release(); c.held.tryGrow(budget, need) {
 		return results
 	}

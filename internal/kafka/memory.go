@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
@@ -103,3 +104,23 @@ func (r *reservation) shrink(n int64) {
 }
 
 func (r *reservation) release() { r.shrink(0) }
+
+// fetchBuffers hold the three copies of a large fetch. Reusing them saves the time of clearing
+// memory and of cache misses. The zero value makes a fetch allocate.
+type fetchBuffers struct{ records, batches, frame []byte }
+
+type bufferPool struct{ free sync.Pool }
+
+func (p *bufferPool) get(maxBytes int) fetchBuffers {
+	size := maxBytes + maxBytes/64 // for the response's framing
+	if b, ok := p.free.Get().(*fetchBuffers); ok && cap(b.frame) == size {
+		return *b
+	}
+	return fetchBuffers{make([]byte, 0, size), make([]byte, 0, size), make([]byte, 0, size)}
+}
+
+func (p *bufferPool) put(b fetchBuffers) {
+	if b.frame != nil {
+		p.free.Put(new(b))
+	}
+}

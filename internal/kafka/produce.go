@@ -202,7 +202,7 @@ func (c *conn) finishProduce(h header, req *produceRequest, deadline time.Time) 
 		resp.Topics = append(resp.Topics, out)
 	}
 	if req.acks != 0 {
-		c.respond(h, resp)
+		c.respond(h, resp, nil)
 	}
 }
 

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"bytes"
 	"net"
 	"strconv"
 	"strings"
@@ -235,4 +236,33 @@ func TestShutdown(t *testing.T) {
 		t.Errorf("the pending batch: %+v", p)
 	}
 	producer.wantClosed()
+}
+
+// TestCatchingUp has consumers share the buffers of large fetches, and meet a record that exceeds them.
+func TestCatchingUp(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, testOptions{})
+	producer := s.dial(t)
+	producer.createTopic("t")
+	records := make([]kmsg.Record, 40)
+	for i := range records {
+		records[i] = kmsg.Record{Key: []byte{byte(i)}, Value: bytes.Repeat([]byte{byte(i)}, 20<<10)}
+	}
+	records[25].Value = bytes.Repeat([]byte("large"), 40<<10)
+	if p := producer.produce(produceOf("t", -1, batchOf(nil, records...))); p.ErrorCode != codeNone {
+		t.Fatalf("%+v", p)
+	}
+	for range 3 {
+		t.Run("consumer", func(t *testing.T) {
+			t.Parallel()
+			c := s.dial(t)
+			for offset := 0; offset < len(records); {
+				req := fetchOf("t", int64(offset), patience)
+				req.MaxBytes = 128 << 10
+				got := recordsOf(t, c.fetch(req).RecordBatches)
+				wantRecords(t, got, records[offset:offset+max(len(got), 1)], offset)
+				offset += len(got)
+			}
+		})
+	}
 }

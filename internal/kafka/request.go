@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -193,7 +194,7 @@ func (c *conn) dispatch(body []byte, held reservation) (done <-chan struct{}, er
 	r, elements := reader{rest: body}, 0
 	h, req, err := c.readHeader(&r)
 	if h.key == kmsg.ApiVersions && errors.Is(err, errUnsupportedVersion) {
-		return c.queue(func() { defer held.release(); c.respond(h, c.server.unsupportedAPIVersions()) }), nil
+		return c.queue(func() { defer held.release(); c.respond(h, c.server.unsupportedAPIVersions(), nil) }), nil
 	} else if err == nil {
 		elements, err = decode(req, r.rest)
 	}
@@ -204,12 +205,12 @@ func (c *conn) dispatch(body []byte, held reservation) (done <-chan struct{}, er
 	return c.queue(func() {
 		defer held.release()
 		call := &call{session: c.session(), clientID: h.clientID, conn: c}
-		defer call.held.release()
+		defer call.release()
 		ctx, cancel := c.contextOf(req)
 		defer cancel()
 		resp := c.server.apis[h.key].handle(call, ctx, req)
 		resp.SetVersion(h.version)
-		c.respond(h, resp)
+		c.respond(h, resp, call.buffers.frame)
 	}), nil
 }
 
@@ -256,8 +257,9 @@ func countElements(v reflect.Value) (n int) {
 	return n
 }
 
-func (c *conn) respond(h header, resp kmsg.Response) {
-	frame := binary.BigEndian.AppendUint32(make([]byte, 4, 128), uint32(h.correlationID))
+// respond encodes the response in frame, which is empty or nil.
+func (c *conn) respond(h header, resp kmsg.Response, frame []byte) {
+	frame = binary.BigEndian.AppendUint32(slices.Grow(frame, 128)[:4], uint32(h.correlationID))
 	if resp.IsFlexible() && h.key != kmsg.ApiVersions { // whose header never has tagged fields
 		frame = append(frame, 0)
 	}

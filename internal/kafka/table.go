@@ -16,7 +16,14 @@ type call struct {
 	session  *broker.Session
 	clientID string
 	conn     *conn
-	held     reservation // released after the response is written
+	held     reservation  // released after the response is written
+	buffers  fetchBuffers // likewise
+}
+
+func (c *call) release() {
+	c.conn.server.buffers.put(c.buffers)
+	c.buffers = fetchBuffers{}
+	c.held.release()
 }
 
 // api is a request that the listener serves and advertises.
