@@ -103,6 +103,9 @@ func retriable(code int16) bool {
 // readCode makes a consumer retry at the same offset after any failure to read, including lost rows.
 // Only an offset outside the log may make it reset its position.
 func readCode(err error) int16 {
+	if errors.Is(err, context.Canceled) { // a client left or the writer is stopping; storage has not failed
+		return codeNotLeaderOrFollower
+	}
 	switch code := errorCode(err); code {
 	case codeNone, codeOffsetOutOfRange, codeNotLeaderOrFollower, codeUnknownTopicOrPartition, codeTopicAuthorizationFailed:
 		return code

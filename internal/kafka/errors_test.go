@@ -31,6 +31,7 @@ func TestErrorCodes(t *testing.T) {
 		{&localtier.BackpressureError{Full: true}, codeNotEnoughReplicas, storage},
 		{context.DeadlineExceeded, codeNotEnoughReplicas, storage},
 		{catalog.ErrUnavailable, codeNotEnoughReplicas, storage},
+		{errors.Join(catalog.ErrUnavailable, context.Canceled), codeNotEnoughReplicas, codeNotLeaderOrFollower},
 		{objstore.ErrUnavailable, codeNotEnoughReplicas, storage},
 		{coldload.ErrLost, storage, storage},
 		{coldload.ErrCorrupt, storage, storage},
