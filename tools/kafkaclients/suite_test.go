@@ -25,7 +25,6 @@ const (
 
 // TestFranzGoSuite runs the integration tests of the pinned franz-go module.
 func TestFranzGoSuite(t *testing.T) {
-	t.Parallel()
 	want, tests := readSuiteList(t), filepath.Join(t.TempDir(), "kgo.test")
 	if output, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-w", "-o", tests, "github.com/twmb/franz-go/pkg/kgo").CombinedOutput(); err != nil {
 		t.Fatalf("build franz-go's tests: %v\n%s", err, output)
@@ -44,7 +43,12 @@ func TestFranzGoSuite(t *testing.T) {
 
 	// Some tests wait for thousands of acknowledgements in turn, which would each take 250 ms.
 	s := up(t, "--shared-window", "5ms", "--publish-rate", "1000")
-	output := runSuite(t, s, tests, selected)
+	// Many tests allow only seconds for a response, so they run while nothing else does. These two
+	// have no deadlines and cause most of the load.
+	heavy := []string{"TestClient_Produce", "TestGroupETL"}
+	output := runSuite(t, s, tests, slices.DeleteFunc(selected, func(name string) bool { return slices.Contains(heavy, name) }))
+	t.Parallel()
+	output += runSuite(t, s, tests, heavy)
 	got := map[string]string{}
 	for _, m := range regexp.MustCompile(`(?m)^ *--- (\w+): (\S+)`).FindAllStringSubmatch(output, -1) {
 		if got[m[2]] = m[1]; want[m[2]] == "" && m[1] != passes {
@@ -64,7 +68,7 @@ func TestFranzGoSuite(t *testing.T) {
 func runSuite(t *testing.T, s server, binary string, names []string) string {
 	t.Helper()
 	var output bytes.Buffer
-	cmd := exec.Command(binary, "-test.v", "-test.parallel=8", "-test.timeout=15m", "-test.run=^("+strings.Join(names, "|")+")$")
+	cmd := exec.Command(binary, "-test.v", "-test.parallel=4", "-test.timeout=15m", "-test.run=^("+strings.Join(names, "|")+")$")
 	cmd.Env = []string{"KGO_SEEDS=" + s.Address, "KGO_TEST_RF=1", "KGO_TEST_RECORDS=5000", "KGO_LOG_LEVEL=none"}
 	cmd.Stdout, cmd.Stderr = &output, &output
 	gone, err := child.Start(cmd)
