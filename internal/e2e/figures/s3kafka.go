@@ -33,6 +33,8 @@ const (
 	kafkaRate       = 2000
 	// kafkaInFlight is the most batches that an idempotent producer may have in flight.
 	kafkaInFlight = 5
+	// kafkaBatch is how many records fit in franz-go's default batch of 1 MB.
+	kafkaBatch = 967
 )
 
 // kafkaWriter uses start to run a writer with a listener, and returns that listener's address.
@@ -141,13 +143,17 @@ func kafkaMirroredAcks(ctx context.Context, d *durable) error {
 	return nil
 }
 
-// produceBulk sends data as records of one partition, in batches of 1 MB.
-func produceBulk(ctx context.Context, address string, data []byte, options ...kgo.Opt) error {
+// produceOnce uses a new producer.
+func produceOnce(ctx context.Context, address string, data []byte, options ...kgo.Opt) error {
 	c, err := kafkaClient(address, options...)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+	return produce(ctx, c, data)
+}
+
+func produce(ctx context.Context, c *kgo.Client, data []byte) error {
 	first := kgo.AbortingFirstErrPromise(c)
 	for value := range slices.Chunk(data, kafkaRecord) {
 		c.Produce(ctx, &kgo.Record{Value: value}, first.Promise())
@@ -170,6 +176,7 @@ func inTurns(rounds int, a, b func() (*cost, error)) (_, _ *cost, err error) {
 }
 
 // kafkaBulk compares each level with its native equivalent, until all rows are in the bucket.
+// Both sides keep their connections, and have batches of the same size in flight.
 func kafkaBulk(ctx context.Context, d *deployment) error {
 	w, address, err := kafkaWriter(ctx, d.writer)
 	if err != nil {
@@ -187,6 +194,10 @@ func kafkaBulk(ctx context.Context, d *deployment) error {
 		{"all", client.AckShared, 30, nil},
 		{"1", client.AckLocal, 100, []kgo.Opt{kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(kafkaInFlight)}},
 	} {
+		producer, err := kafkaClient(address, level.options...)
+		if err != nil {
+			return err
+		}
 		// The native client would send rows with a newline in base64.
 		data := bytes.ReplaceAll(randomBytes(d.scaled(level.megabytes)<<20), []byte{'\n'}, []byte{' '})
 		flushed := func(send func() error) func() (*cost, error) {
@@ -195,9 +206,11 @@ func kafkaBulk(ctx context.Context, d *deployment) error {
 			}
 		}
 		native, kafka, err := inTurns(5,
-			flushed(func() error { return w.appendBatches(ctx, data, kafkaRecord, level.native, kafkaInFlight) }),
-			flushed(func() error { return produceBulk(ctx, address, data, level.options...) }))
-		if err != nil {
+			flushed(func() error {
+				return w.appendBatches(ctx, data, batch{kafkaBatch, kafkaRecord}, level.native, kafkaInFlight)
+			}),
+			flushed(func() error { return produce(ctx, producer, data) }))
+		if producer.Close(); err != nil {
 			return err
 		}
 		d.row("native batches of 1 KiB rows, ack="+string(level.native), float64(len(data))/1e6/native.wall, "MB/s", target{}, native)

@@ -27,7 +27,7 @@ func kafkaHistory(ctx context.Context, d *deployment) error {
 	if err := d.createTopic(ctx, 1); err != nil {
 		return err
 	}
-	err = produceBulk(ctx, address, textLines(records, kafkaRecord), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+	err = produceOnce(ctx, address, textLines(records, kafkaRecord), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 	if err := errors.Join(err, w.shutdown(), d.age(ctx)); err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func kafkaIdle(ctx context.Context, d *deployment) (err error) {
 	if err := d.createTopic(ctx, kafkaPartitions); err != nil {
 		return err
 	}
-	if err := produceBulk(ctx, address, textLines(kafkaPartitions, kafkaRecord), kgo.RecordPartitioner(kgo.RoundRobinPartitioner())); err != nil {
+	if err := produceOnce(ctx, address, textLines(kafkaPartitions, kafkaRecord), kgo.RecordPartitioner(kgo.RoundRobinPartitioner())); err != nil {
 		return err
 	}
 	idle := func() (c *cost, statements, fetches float64, _ error) {
@@ -150,7 +150,12 @@ func idleGroups(ctx context.Context, address string, groups, size int) (stop fun
 		}
 	}
 	if err == nil {
-		err = child.Poll(ctx, 2*time.Minute, "the groups read the topic", func() (bool, error) { return consumed.Load() >= int64(groups*kafkaPartitions), nil })
+		err = child.Poll(ctx, 2*time.Minute, "the groups read the topic", func() (bool, error) {
+			if got, want := consumed.Load(), int64(groups*kafkaPartitions); got < want {
+				return false, fmt.Errorf("they have %d of %d records", got, want)
+			}
+			return true, nil
+		})
 	}
 	if err != nil {
 		stop()

@@ -218,16 +218,16 @@ func slotSize(ctx context.Context, d *deployment) error {
 
 // appendBulk appends data as rows of one stream, a few batches at a time.
 func (s *server) appendBulk(ctx context.Context, data []byte, rowBytes int) error {
-	return s.appendBatches(ctx, data, rowBytes, client.AckLocal, 4)
+	return s.appendBatches(ctx, data, batch{bulkBatchBytes / rowBytes, rowBytes}, client.AckLocal, 4)
 }
 
-func (s *server) appendBatches(ctx context.Context, data []byte, rowBytes int, ack client.Ack, inFlight int) error {
+func (s *server) appendBatches(ctx context.Context, data []byte, b batch, ack client.Ack, inFlight int) error {
 	var g errgroup.Group
 	g.SetLimit(inFlight)
-	for batch := range slices.Chunk(data, bulkBatchBytes/rowBytes*rowBytes) {
+	for rows := range slices.Chunk(data, b.rows*b.rowBytes) {
 		g.Go(func() error {
 			var list []segment.Row
-			for payload := range slices.Chunk(batch, rowBytes) {
+			for payload := range slices.Chunk(rows, b.rowBytes) {
 				list = append(list, segment.Row{Payload: payload})
 			}
 			_, err := s.client.Append(ctx, "bulk", list, client.AppendOptions{Ack: ack})
