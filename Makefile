@@ -25,7 +25,7 @@ RACE = GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
 DRIVER_PKGS = catalog/postgres objstore/s3store objstore/miniostore
 
 .PHONY: help build release tools test test-long test-packages test-sim checks release-check race race-short race-drivers
-.PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-check deploy-check kafka-check demo sim soak soak-real e2e clean
+.PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-check manifests deploy-check kafka-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -97,7 +97,10 @@ bench-s3: build ## speed and cost behind S3 latency, compared with SlateDB (ROWS
 bench-check: ## build and test the bench module
 	cd bench && $(GOTEST) ./...
 
-deploy-check: ## validate alert rules, dashboard, runbook, Kubernetes manifests and the Compose file
+manifests: ## render deploy/kubernetes from the Helm chart
+	tools/render-manifests deploy/kubernetes
+
+deploy-check: ## validate alert rules, dashboard, runbook, Helm chart, Kubernetes manifests and the Compose file
 	cd tools/deploycheck && $(GOTEST) ./...
 
 kafka-check: ## real Kafka clients and franz-go's own tests against the binary (KAFKA_PYTHON adds two clients)

@@ -1,4 +1,13 @@
-# Any number of auditors share the work. Two, so that one may be lost.
+# Rendered from deploy/helm by make manifests.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: strandline-auditor
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: strandline, app.kubernetes.io/component: auditor}
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -10,26 +19,45 @@ spec:
     matchLabels: {app.kubernetes.io/name: strandline, app.kubernetes.io/component: auditor}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: strandline, app.kubernetes.io/component: auditor}
+      labels:
+        app.kubernetes.io/name: strandline
+        app.kubernetes.io/component: auditor
+      annotations:
+        strandline/settings: "8727bcb3b3eb54118f4a005c4fc8718223683d6024b92b26e2cebb3fdc610fe9"
     spec:
       serviceAccountName: strandline
       automountServiceAccountToken: false
-      enableServiceLinks: false # their STRANDLINE_PORT and the like would be taken for settings, and refused
+      enableServiceLinks: false # Strandline rejects STRANDLINE_PORT and the like as unknown settings
       terminationGracePeriodSeconds: 180
       securityContext: {runAsNonRoot: true, runAsUser: 65534, runAsGroup: 65534, fsGroup: 65534, seccompProfile: {type: RuntimeDefault}}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {app.kubernetes.io/name: strandline, app.kubernetes.io/component: auditor}
       containers:
         - name: auditor
           image: strandline
-          args: [auditor, --config=/etc/strandline/strandline.yaml]
+          args:
+            - auditor
+          env: # kubectl exec inherits these, so commands in the pod need no flags
+            - {name: STRANDLINE_CONFIG, value: /etc/strandline/strandline.yaml}
           envFrom: [{secretRef: {name: strandline-env}}]
-          ports: [{name: http, containerPort: 8420}]
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           resources:
-            requests: {cpu: 500m, memory: 1Gi}
-            limits: {memory: 2Gi}
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
+          ports:
+            - {name: http, containerPort: 8420}
+          startupProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 5, failureThreshold: 60}
           readinessProbe: {httpGet: {path: /readyz, port: http, scheme: HTTPS}, periodSeconds: 5, timeoutSeconds: 5}
           livenessProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-          startupProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 5, failureThreshold: 60}
           volumeMounts:
             - {name: config, mountPath: /etc/strandline/strandline.yaml, subPath: strandline.yaml, readOnly: true}
             - {name: access, mountPath: /etc/strandline/access, readOnly: true}
@@ -37,7 +65,7 @@ spec:
             - {name: database-ca, mountPath: /etc/strandline/database, readOnly: true}
             - {name: database-password, mountPath: /etc/strandline/password, readOnly: true}
             - {name: tls, mountPath: /etc/strandline/tls, readOnly: true}
-            - {name: spool, mountPath: /tmp} # settle's spool
+            - {name: spool, mountPath: /tmp}
       volumes:
         - {name: config, configMap: {name: strandline}}
         - {name: access, secret: {secretName: strandline-access}}
@@ -45,19 +73,4 @@ spec:
         - {name: database-ca, secret: {secretName: strandline-database-ca}}
         - {name: database-password, secret: {secretName: strandline-database-password, optional: true}}
         - {name: tls, secret: {secretName: strandline-tls}}
-        - {name: spool, emptyDir: {sizeLimit: 4Gi}}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: strandline-auditor
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app.kubernetes.io/name: strandline, app.kubernetes.io/component: auditor}
----
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: strandline
-automountServiceAccountToken: false
+        - {name: spool, emptyDir: {sizeLimit: 8Gi}}

@@ -5,6 +5,7 @@ namespace: strandline
 resources:
   - namespace.yaml
   - config.yaml
+  - serviceaccount.yaml
   - auditor.yaml
   - writer.yaml
   - reader.yaml
@@ -12,3 +13,9 @@ images:
   - name: strandline
     newName: registry.example.com/strandline
     newTag: 0.1.0
+# Copies the settings into the pod templates, so that a change to config.yaml restarts the pods.
+replacements:
+  - source: {kind: ConfigMap, name: strandline, fieldPath: "data.[strandline.yaml]"}
+    targets:
+      - select: {group: apps}
+        fieldPaths: [spec.template.metadata.annotations.strandline/settings]

@@ -25,14 +25,16 @@ func (p *pod) checkDatabase(f *faults, k knobs, files map[string]file) {
 			f.add(p.name, "the password file %q is not mounted", password)
 		}
 	}
-	pods := 0
+	pods, mirrors := 0, 0
 	for _, w := range p.workloads {
 		pods += int(w.replicas)
 		if w.kind == "Deployment" {
 			pods += int(w.replicas+3) / 4 // the default maxSurge
+		} else {
+			mirrors += int(w.replicas)
 		}
 	}
-	if each, err := strconv.Atoi(k["catalog-max-conns"].value); err != nil || pods*each > usableConnections {
+	if each, err := strconv.Atoi(k["catalog-max-conns"].value); err != nil || pods*each+mirrors > usableConnections {
 		f.add(p.name, "%d pods with %s connections each exceed PostgreSQL's default", pods, k["catalog-max-conns"].value)
 	}
 }

@@ -10,6 +10,8 @@
 //	commands_test.go   the runbook's commands are run
 //	engine_test.go     series, queries
 //	deploy_test.go     the product, built and running
+//	chart_test.go      the Helm chart renders deploy/kubernetes, and its options pass the same checks
+//	upgrade_test.go    a cluster on the released manifests upgrades in place
 //	manifests_test.go  the manifests are decoded strictly, as written and as rendered
 //	relations_test.go  selectors, services, budgets, secrets name what is there
 //	pods_test.go       each pod's command line, variables and mounts, given to the binary

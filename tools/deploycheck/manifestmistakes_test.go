@@ -5,6 +5,8 @@ func manifestMistakes() []mutation {
 	const (
 		writer, reader, auditor, config = "writer.yaml", "reader.yaml", "auditor.yaml", "config.yaml"
 		component                       = "app.kubernetes.io/component: "
+		podName                         = "- {name: POD_NAME,"
+		podLabel                        = "\n        " + component
 	)
 	return []mutation{
 		// Types: fields, values, kinds.
@@ -28,11 +30,11 @@ func manifestMistakes() []mutation {
 		// What starts the product.
 		{writer, "- writer\n", "- writr\n", "no command strandline writr"},
 		{writer, "--otlp-grpc=", "--otlp=", "unknown flag"},
-		{reader, "--shutdown-timeout=45s", "--shutdown-timeout=45", "45"},
-		{writer, "          env:\n", "          env:\n            - {name: STRANDLINE_SHARDS_COUNT, value: x}\n", "STRANDLINE_SHARDS_COUNT"},
+		{config, "shutdown-timeout: 45s", "shutdown-timeout: 45", "45"},
+		{writer, podName, "- {name: STRANDLINE_SHARDS_COUNT, value: x}\n            " + podName, "STRANDLINE_SHARDS_COUNT"},
 		{writer, "name: POD_NAMESPACE,", "name: NAMESPACE,", "nothing gives $(POD_NAMESPACE)"},
 		{writer, "name: POD_NAME,", "name: POD_NAMES,", "nothing gives $(POD_NAME)"},
-		{writer, "          env:\n", "          env:\n            - {name: GOMEMLIMT, value: 1GiB}\n", "nothing reads the variable GOMEMLIMT"},
+		{writer, podName, "- {name: GOMEMLIMT, value: 1GiB}\n            " + podName, "nothing reads the variable GOMEMLIMT"},
 		{writer, "fieldPath: metadata.name}", "fieldPath: metadata.names}", "no field metadata.names"},
 		{writer, "      enableServiceLinks: false", "     ", "STRANDLINE_SERVICE_HOST"},
 		{reader, "enableServiceLinks: false", "enableServiceLinks: true", "STRANDLINE_SERVICE_HOST"},
@@ -45,10 +47,13 @@ func manifestMistakes() []mutation {
 		{config, "sslmode=verify-full", "sslmode=disable", "without TLS"},
 		{config, "?region=eu-central-1", "?tls=false", "without TLS"},
 		{config, "    token-file: /etc/strandline/access/tokens\n", "    allow-remote: true\n", "has no --token-file"},
-		{auditor, "--config=/etc/strandline/strandline.yaml", "--config=/etc/strandline/config.yaml", "is mounted nowhere"},
+		{auditor, "value: /etc/strandline/strandline.yaml", "value: /etc/strandline/config.yaml", "is mounted nowhere"},
+		{writer, "- --shards=auto\n", "- --shards=auto\n            - --dir=/var/lib/strandline/w\n", "salvage needs --dir"},
+		{reader, "- reader\n", "- reader\n            - --ca=/etc/strandline/database/ca.crt\n", "status needs --ca"},
+		{kustomization, "{group: apps}", "{kind: Deployment}", "a change of settings does not restart it"},
 		{auditor, "          args:", "          command: [/bin/strandline]\n          args:", "is not in the image"},
 		{kustomization, "newTag: 0.1.0", "newTag: 0.1 0", "invalid reference"},
-		{auditor, "          envFrom:", "          env: [{name: PGPASSWORD, valueFrom: {secretKeyRef: {name: strandline-env, key: PGPASSWORD}}}]\n          envFrom:", "no check knows where it is from"},
+		{auditor, "          envFrom:", "            - {name: PGPASSWORD, valueFrom: {secretKeyRef: {name: strandline-env, key: PGPASSWORD}}}\n          envFrom:", "no check knows where it is from"},
 		{auditor, "      containers:\n", "      initContainers: [{name: wait, image: strandline}]\n      containers:\n", "1 before them"},
 		// Ports and probes.
 		{config, "http: 0.0.0.0:8420", "http: 127.0.0.1:8420", "not reached from outside"},
@@ -68,11 +73,11 @@ func manifestMistakes() []mutation {
 		// Selectors, names, budgets.
 		{writer, "  selector: {app.kubernetes.io/name: strandline, " + component + "writer}", "  selector: {app.kubernetes.io/name: strandline, " + component + "writers}", "takes the pods of []"},
 		{writer, "  selector: {app.kubernetes.io/name: strandline, " + component + "writer}", "  selector: {app.kubernetes.io/name: strandline}", "takes the pods of"},
-		{reader, "      labels: {app.kubernetes.io/name: strandline, " + component + "reader}", "      labels: {app.kubernetes.io/name: strandline, " + component + "writer}", "its selector takes"},
+		{reader, podLabel + "reader", podLabel + "writer", "its selector takes"},
 		{reader, component + "reader}", component + "reader!}", "reader!"},
 		{writer, "                  matchLabels: {app.kubernetes.io/name: strandline, " + component + "writer}", "                  matchLabels: {app.kubernetes.io/name: strandline, " + component + "reader}", "not from its own"},
 		{reader, "  selector:\n    matchLabels: {app.kubernetes.io/name: strandline, " + component + "reader}\n  template:", "  selector: {}\n  template:", "strandline-reader: selector"},
-		{reader, "      labels: {app.kubernetes.io/name: strandline, " + component + "reader}", "      labels: {app.kubernetes.io/name: strandline, " + component + "reader, zone: a b}", "labels"},
+		{reader, podLabel + "reader", podLabel + "reader\n        zone: a b", "labels"},
 		{kustomization, "namespace: strandline\n", "", "objects live in map[]"},
 		{"namespace.yaml", "kind: Namespace", "kind: Node", "no check knows this kind"},
 		{auditor, "serviceAccountName: strandline", "serviceAccountName: strandlin", "no service account"},
@@ -90,21 +95,23 @@ func manifestMistakes() []mutation {
 		{config, "tls.key", "tls.pem", "/etc/strandline/tls/tls.pem is mounted nowhere"},
 		{config, "token-file: /etc/strandline/access/tokens", "token-file: /etc/strandline/access/token", "access/token is mounted nowhere"},
 		{readme, "--from-file=tls.crt", "--from-file=cert.pem", "tls.crt is mounted nowhere"},
-		{readme, "strandline-caller --from-file=token", "strandline-callers --from-file=token", "makes no secret strandline-caller"},
+		{readme, "strandline-caller --from-file", "strandline-callers --from-file", "makes no secret strandline-caller"},
 		{readme, "-n strandline create secret generic strandline-env", "-n default create secret generic strandline-env", "is made in default"},
 		{readme, "--from-file=tls.key", "--from-env-file=tls.key", "what is --from-env-file"},
+		{readme, "`strandline.strandline.svc`", "`strandline.svc`", "does not hold for strandline.strandline.svc"},
 		{readme, "`strandline-reader`", "`reader`", "does not hold for strandline-reader"},
+		{reader, "sizeLimit: 5Gi", "sizeLimit: 1Gi", "scans spill"},
 		{auditor, "mountPath: /etc/strandline/access, readOnly", "mountPath: /etc/strandline/access/tokens, subPath: tokens, readOnly", "does not follow its secret"},
-		{auditor, "            - {name: spool, mountPath: /tmp} # settle's spool\n", "            - {name: spool, mountPath: /tmp, readOnly: true}\n", "/tmp is read-only"},
+		{auditor, "            - {name: spool, mountPath: /tmp}\n", "            - {name: spool, mountPath: /tmp, readOnly: true}\n", "/tmp is read-only"},
 		{auditor, "name: strandline-env", "name: strandline-environment", "makes no such secret"},
 		{reader, "{name: tmp, mountPath: /tmp}", "{name: tmp, mountPath: tmp}", "mount tmp at tmp"},
 		{auditor, "seccompProfile: {type: RuntimeDefault}", "seccompProfile: {type: Unconfined}", "no seccomp profile"},
 		{auditor, "runAsUser: 65534", "runAsUser: 1000", "does not run as 65534"},
-		{auditor, "requests: {cpu: 500m, memory: 1Gi}", "requests: {cpu: 500m, memory: 3Gi}", "asks for more memory"},
+		{auditor, "memory: 1Gi", "memory: 3Gi", "asks for more memory"},
 		// Writers.
-		{auditor, "args: [auditor,", "args: [writer, --dir=/tmp/w,", "make it a StatefulSet"},
-		{writer, "--dir=/var/lib/strandline", "--dir=/tmp/strandline", "is on no volume claim"},
-		{writer, "--dir=/var/lib/strandline", "--dir=/var/lib", "is read-only"},
+		{auditor, "- auditor\n", "- writer\n            - --dir=/tmp/w\n", "make it a StatefulSet"},
+		{writer, "value: /var/lib/strandline", "value: /tmp/strandline", "is on no volume claim"},
+		{writer, "value: /var/lib/strandline", "value: /var/lib", "is read-only"},
 		{writer, "--shards=auto", "--shards=0-3", "need --shards auto"},
 		{writer, "serviceName: strandline-writer", "serviceName: strandline", "headless"},
 		{writer, "  publishNotReadyAddresses: true\n", "", "headless"},

@@ -29,7 +29,7 @@ import (
 const (
 	manifests     = "../../deploy/kubernetes"
 	kustomization = "kustomization.yaml"
-	readme        = "README.md"
+	readme        = "kubernetes.md" // of docs; it creates the secrets
 )
 
 // workload is a Deployment or a StatefulSet.
@@ -61,7 +61,7 @@ func manifestFiles(t *testing.T) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out := map[string]string{}
+	out := map[string]string{readme: read(t, "../../docs/"+readme)}
 	for _, e := range entries {
 		out[e.Name()] = read(t, filepath.Join(manifests, e.Name()))
 	}
@@ -195,10 +195,16 @@ func count(n *int32) int32 {
 // TestManifests: they are what the API takes, what they name is there, and what they start
 // is what the product knows. Each mistake is one that was tried, to see it found.
 func TestManifests(t *testing.T) {
+	seen(t, manifestFiles(t), manifestCheck(t), manifestMistakes())
+}
+
+// manifestCheck returns a function that runs every check on a set of manifests.
+func manifestCheck(t *testing.T) func(files map[string]string) faults {
+	t.Helper()
 	bin := product(t)
 	routes := served(t)
 	dir := t.TempDir()
-	seen(t, manifestFiles(t), func(files map[string]string) faults {
+	return func(files map[string]string) faults {
 		c, f := decode(files)
 		if len(f) > 0 {
 			return f
@@ -209,5 +215,5 @@ func TestManifests(t *testing.T) {
 			p.check(&f)
 		}
 		return f
-	}, manifestMistakes())
+	}
 }

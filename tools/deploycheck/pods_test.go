@@ -56,6 +56,7 @@ func (p *pod) check(f *faults) {
 		p.checkEncrypted(f, k)
 		p.checkDatabase(f, k, files)
 		p.checkFiles(f, c, k, files)
+		p.checkExec(f, line, k)
 		grace := time.Duration(*orDefault(spec.TerminationGracePeriodSeconds, 30)) * time.Second
 		if least := k.duration("shutdown-timeout"); grace <= least {
 			f.add(p.name, "is killed after %v, and its way out may take %v", grace, least)
@@ -177,6 +178,9 @@ func (p *pod) keys(f *faults, volume string) (map[string]string, bool) {
 	return nil, false
 }
 
+// settingsAnnotation has a pod's settings, or with Helm their hash.
+const settingsAnnotation = "strandline/settings"
+
 var expansion = regexp.MustCompile(`\$\(([A-Za-z0-9_]+)\)`)
 
 // commandLine is how the kubelet starts the container of the pod with this ordinal, but
@@ -191,19 +195,21 @@ func (p *pod) commandLine(f *faults, c *corev1.Container, files map[string]file,
 			}
 			return value
 		})
-		if at, is := strings.CutPrefix(arg, "--config="); is {
-			text, there := files[at]
-			if !there {
-				f.add(p.name, "%s is mounted nowhere", at)
-			}
-			here := filepath.Join(p.dir, "strandline.yaml")
-			if err := os.WriteFile(here, []byte(text.text), 0o600); err != nil {
-				f.add(p.name, "%v", err)
-			}
-			arg = "--config=" + here
-		}
 		line.args = append(line.args, arg)
 	}
+	at := line.env["STRANDLINE_CONFIG"]
+	settings, there := files[at]
+	if !there {
+		f.add(p.name, "STRANDLINE_CONFIG: %q is mounted nowhere", at)
+	}
+	if p.pod.Annotations[settingsAnnotation] != settings.text {
+		f.add(p.name, "a change of settings does not restart it")
+	}
+	here := filepath.Join(p.dir, "strandline.yaml")
+	if err := os.WriteFile(here, []byte(settings.text), 0o600); err != nil {
+		f.add(p.name, "%v", err)
+	}
+	line.env["STRANDLINE_CONFIG"] = here
 	return line
 }
 
@@ -273,5 +279,26 @@ func (p *pod) checkWriter(f *faults, k knobs, ordinal int32) {
 	_, http, _ := strings.Cut(k["http"].value, ":")
 	if err != nil || u.Hostname() != want || u.Port() != http {
 		f.add(p.name, "--advertise is %s, and the pod %s:%s", k["advertise"].value, want, http)
+	}
+	if _, port, serves := strings.Cut(k["kafka"].value, ":"); serves && k["kafka-advertise"].value != want+":"+port {
+		f.add(p.name, "--kafka-advertise is %s, and the pod %s:%s", k["kafka-advertise"].value, want, port)
+	}
+}
+
+// checkExec checks that a command in the pod, given no flags, has the server's settings.
+func (p *pod) checkExec(f *faults, server commandLine, k knobs) {
+	command := "status"
+	if server.args[0] == "writer" {
+		command = "salvage"
+	}
+	got, err := inForce(p.bin, commandLine{args: []string{command}, env: server.env})
+	if err != nil {
+		f.add(p.name, "%s: %v", command, err)
+		return
+	}
+	for _, name := range []string{"catalog", "store", "dir", "token-from", "ca"} {
+		if got[name].value != k[name].value {
+			f.add(p.name, "%s needs --%s in this pod", command, name)
+		}
 	}
 }

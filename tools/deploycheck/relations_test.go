@@ -162,12 +162,15 @@ func (c *cluster) service(name string) *corev1.Service {
 // checkCertificate: the README says for which names it has to hold.
 func (c *cluster) checkCertificate(f *faults) {
 	for _, s := range c.services {
-		name := s.Name
+		qualified := s.Name + "." + c.namespace() + ".svc"
+		names := []string{s.Name, qualified}
 		if s.Spec.ClusterIP == corev1.ClusterIPNone {
-			name = "*." + s.Name + "." + c.namespace() + ".svc"
+			names = []string{"*." + qualified}
 		}
-		if !strings.Contains(c.readme, "`"+name+"`") {
-			f.add(readme, "the certificate does not hold for %s", name)
+		for _, name := range names {
+			if !strings.Contains(c.readme, "`"+name+"`") {
+				f.add(readme, "the certificate does not hold for %s", name)
+			}
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 )
 
 // checkFiles: what a knob names is mounted, and what is written to may be.
@@ -25,10 +26,23 @@ func (p *pod) checkFiles(f *faults, c *corev1.Container, k knobs, files map[stri
 		}
 	}
 	p.checkWritable(f, c, "spools and temporary files", "/tmp")
+	p.checkSpill(f, c)
 	p.checkUser(f, c)
 	for _, claim := range p.claims {
 		if _, has := claim.Spec.Resources.Requests[corev1.ResourceStorage]; !has || !slices.Equal(claim.Spec.AccessModes, []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}) {
 			f.add(p.name, "claim %s: %v of %v", claim.Name, claim.Spec.AccessModes, claim.Spec.Resources.Requests)
+		}
+	}
+}
+
+// checkSpill checks that /tmp has room for what a process's scans spill.
+func (p *pod) checkSpill(f *faults, c *corev1.Container) {
+	spill := resource.MustParse("4Gi")
+	for _, m := range c.VolumeMounts {
+		for _, v := range p.pod.Spec.Volumes {
+			if m.MountPath == "/tmp" && v.Name == m.Name && v.EmptyDir != nil && v.EmptyDir.SizeLimit != nil && v.EmptyDir.SizeLimit.Cmp(spill) <= 0 {
+				f.add(p.name, "/tmp is limited to %s, and scans spill %s", v.EmptyDir.SizeLimit, &spill)
+			}
 		}
 	}
 }

@@ -1,0 +1,156 @@
+{{/* A component's labels. They are also its selector, which cannot change in an existing cluster. */}}
+{{- define "strandline.labels" -}}
+{app.kubernetes.io/name: strandline, app.kubernetes.io/component: {{ . }}}
+{{- end }}
+
+{{/*
+A pod template. The argument has:
+  root  the chart's context
+  name  the component
+  role  its values
+  args  its command line
+*/}}
+{{- define "strandline.pod" -}}
+{{- $values := .root.Values }}
+{{- $secrets := mergeOverwrite (deepCopy $values.secrets) (.role.secrets | default dict) }}
+{{- $writer := eq .name "writer" }}
+{{- $job := eq .name "mirror" }}
+{{- /* The auditor's volume keeps its released name, because adoption by Helm merges the lists by name. */}}
+{{- $tmp := eq .name "auditor" | ternary "spool" "tmp" -}}
+metadata:
+  labels:
+    app.kubernetes.io/name: strandline
+    app.kubernetes.io/component: {{ .name }}
+    {{- with .role.podLabels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+  annotations:
+    strandline/settings: {{ include "strandline.settings" .root | sha256sum | quote }}
+    {{- with .role.podAnnotations }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  serviceAccountName: {{ .role.serviceAccountName | default "strandline" }}
+  automountServiceAccountToken: false
+  enableServiceLinks: false # Strandline rejects STRANDLINE_PORT and the like as unknown settings
+  {{- if $job }}
+  restartPolicy: OnFailure
+  {{- else }}
+  terminationGracePeriodSeconds: {{ int .role.terminationGracePeriodSeconds }}
+  {{- end }}
+  securityContext: {runAsNonRoot: true, runAsUser: 65534, runAsGroup: 65534, fsGroup: 65534, seccompProfile: {type: RuntimeDefault}}
+  {{- with $values.image.pullSecrets }}
+  imagePullSecrets:
+    {{- range . }}
+    - name: {{ quote . }}
+    {{- end }}
+  {{- end }}
+  {{- range $key := list "nodeSelector" "tolerations" "affinity" }}
+  {{- with get $.role $key }}
+  {{ $key }}:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- end }}
+  {{- if not (or .role.affinity $job) }}
+  affinity:
+    podAntiAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+        - weight: 100
+          podAffinityTerm:
+            topologyKey: kubernetes.io/hostname
+            labelSelector:
+              matchLabels: {{ include "strandline.labels" .name }}
+  {{- end }}
+  containers:
+    - name: {{ .name }}
+      image: {{ required "set image.repository to an image built from the Dockerfile" $values.image.repository }}{{ with $values.image.tag }}:{{ . }}{{ end }}
+      {{- with $values.image.pullPolicy }}
+      imagePullPolicy: {{ . }}
+      {{- end }}
+      args:
+        {{- toYaml .args | nindent 8 }}
+      env: # kubectl exec inherits these, so commands in the pod need no flags
+        - {name: STRANDLINE_CONFIG, value: /etc/strandline/strandline.yaml}
+        {{- if $writer }}
+        - {name: STRANDLINE_DIR, value: /var/lib/strandline}
+        - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+        - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+        {{- end }}
+        {{- with .role.env }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with $secrets.env }}
+      envFrom: [{secretRef: {name: {{ . }}}}]
+      {{- end }}
+      securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+      {{- with .role.resources }}
+      resources:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- if not $job }}
+      ports:
+        - {name: http, containerPort: 8420}
+        {{- if $writer }}
+        - {name: otlp, containerPort: 4317}
+        {{- if $values.kafka.enabled }}
+        - {name: kafka, containerPort: 9092}
+        {{- end }}
+        {{- end }}
+      {{- /* A writer listens only once it has recovered its log. */}}
+      startupProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 5, failureThreshold: {{ $writer | ternary 120 60 }}}
+      readinessProbe: {httpGet: {path: /readyz, port: http, scheme: HTTPS}, periodSeconds: 5, timeoutSeconds: 5}
+      livenessProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+      {{- end }}
+      volumeMounts:
+        - {name: config, mountPath: /etc/strandline/strandline.yaml, subPath: strandline.yaml, readOnly: true}
+        - {name: access, mountPath: /etc/strandline/access, readOnly: true}
+        - {name: caller, mountPath: /etc/strandline/caller, readOnly: true}
+        {{- if $secrets.databaseCA }}
+        - {name: database-ca, mountPath: /etc/strandline/database, readOnly: true}
+        {{- end }}
+        - {name: database-password, mountPath: /etc/strandline/password, readOnly: true}
+        - {name: tls, mountPath: /etc/strandline/tls, readOnly: true}
+        {{- if $writer }}
+        - {name: log, mountPath: /var/lib/strandline}
+        {{- end }}
+        - {name: {{ $tmp }}, mountPath: /tmp}
+  volumes:
+    - {name: config, configMap: {name: strandline}}
+    - {name: access, secret: {secretName: {{ $secrets.access }}}}
+    - {name: caller, secret: {secretName: {{ $secrets.caller }}}}
+    {{- with $secrets.databaseCA }}
+    - {name: database-ca, secret: {secretName: {{ . }}}}
+    {{- end }}
+    - {name: database-password, secret: {secretName: {{ $secrets.databasePassword }}, optional: true}}
+    - {name: tls, secret: {secretName: {{ $secrets.tls }}}}
+    - {name: {{ $tmp }}, emptyDir: {sizeLimit: {{ .role.tmpSize }}}}
+{{- end }}
+
+{{/* The Deployment and disruption budget of a role without a disk. The argument has root and name. */}}
+{{- define "strandline.deployment" -}}
+{{- $role := get .root.Values .name -}}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: strandline-{{ .name }}
+  labels: {{ include "strandline.labels" .name }}
+spec:
+  replicas: {{ int $role.replicas }}
+  selector:
+    matchLabels: {{ include "strandline.labels" .name }}
+  template:
+    {{- include "strandline.pod" (dict "root" .root "name" .name "role" $role "args" (list .name)) | nindent 4 }}
+---
+{{ include "strandline.budget" .name }}
+{{- end }}
+
+{{- define "strandline.budget" -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: strandline-{{ . }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{ include "strandline.labels" . }}
+{{- end }}

@@ -1,0 +1,67 @@
+{{/* The settings file of all pods. */}}
+{{- define "strandline.settings" -}}
+{{- include "strandline.checkSettings" . -}}
+store:
+{{- range .Values.store }}
+  - {{ quote . }}
+{{- else }}
+{{- fail "set store to a list of buckets, such as [standard=s3://logs/prod?region=eu-central-1]" }}
+{{- end }}
+catalog: {{ include "strandline.catalog" . | quote }}
+http: 0.0.0.0:8420
+token-file: /etc/strandline/access/tokens
+tls-cert: /etc/strandline/tls/tls.crt
+tls-key: /etc/strandline/tls/tls.key
+# For requests to other pods.
+token-from: /etc/strandline/caller/token
+ca: /etc/strandline/tls/ca.crt
+{{- with .Values.settings }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses the settings that ports, mounts and probes depend on. */}}
+{{- define "strandline.checkSettings" -}}
+{{- $settings := .Values.settings | default dict }}
+{{- range $section := list $settings $settings.writer $settings.reader $settings.auditor }}
+{{- range list "store" "catalog" "http" "token-file" "tls-cert" "tls-key" "token-from" "ca" "dir" "shards" "advertise" "otlp-grpc" "kafka" "kafka-advertise" }}
+{{- if hasKey ($section | default dict) . }}
+{{- fail (printf "remove %s from settings: the chart sets it, from the other values" .) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The catalog's URL, with the paths of the mounted CA and password file. */}}
+{{- define "strandline.catalog" -}}
+{{- $url := required "set catalog to a PostgreSQL URL, such as postgres://strandline@db:5432/strandline?sslmode=verify-full" .Values.catalog }}
+{{- $files := list "passfile=/etc/strandline/password/pgpass" }}
+{{- if .Values.secrets.databaseCA }}
+{{- $files = prepend $files "sslrootcert=/etc/strandline/database/ca.crt" }}
+{{- end }}
+{{- range $files }}
+{{- if not (regexMatch (printf "[?&]%s=" (splitList "=" . | first)) $url) }}
+{{- $url = print $url (contains "?" $url | ternary "&" "?") . }}
+{{- end }}
+{{- end }}
+{{- $url }}
+{{- end }}
+
+{{/*
+Not empty if this release enables mirroring. An install can adopt the pods of an older release, so it
+looks for pods. Without a cluster, lookup returns an empty map, whereas an empty list has the key items.
+*/}}
+{{- define "strandline.enablesMirror" -}}
+{{- if eq .Values.mirror.enable "always" -}}
+true
+{{- else if and (eq .Values.mirror.enable "onInstall") .Release.IsInstall }}
+{{- $pods := lookup "v1" "Pod" .Release.Namespace "" }}
+{{- $new := hasKey $pods "items" }}
+{{- range $pods.items }}
+{{- if eq (dig "metadata" "labels" "app.kubernetes.io/name" "" .) "strandline" }}
+{{- $new = false }}
+{{- end }}
+{{- end }}
+{{- if $new }}true{{ end }}
+{{- end }}
+{{- end }}

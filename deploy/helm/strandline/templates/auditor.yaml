@@ -1,0 +1,1 @@
+{{ include "strandline.deployment" (dict "root" . "name" "auditor") }}

@@ -1,0 +1,68 @@
+{{- $host := "$(POD_NAME).strandline-writer.$(POD_NAMESPACE).svc" }}
+{{- $args := list "writer" "--shards=auto" (printf "--advertise=https://%s:8420" $host) "--otlp-grpc=0.0.0.0:4317" }}
+{{- if .Values.kafka.enabled }}
+{{- $args = concat $args (list "--kafka=0.0.0.0:9092" (printf "--kafka-advertise=%s:9092" $host)) }}
+{{- end -}}
+# The writers share the shards. Each keeps its unpublished rows on its own volume.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: strandline-writer
+  labels: {{ include "strandline.labels" "writer" }}
+spec:
+  replicas: {{ int .Values.writer.replicas }}
+  serviceName: strandline-writer
+  podManagementPolicy: Parallel
+  minReadySeconds: {{ int .Values.writer.minReadySeconds }} # longer than DNS is cached: a new pod gets shards only once its name resolves
+  selector:
+    matchLabels: {{ include "strandline.labels" "writer" }}
+  template:
+    {{- include "strandline.pod" (dict "root" . "name" "writer" "role" .Values.writer "args" $args) | nindent 4 }}
+  volumeClaimTemplates:
+    - metadata: {name: log}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.writer.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources: {requests: {storage: {{ .Values.writer.storage }}}}
+---
+# Gives each writer a name, also while it is not ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: strandline-writer
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{ include "strandline.labels" "writer" }}
+  ports:
+    - {name: http, port: 8420, targetPort: http}
+    - {name: otlp, port: 4317, targetPort: otlp}
+    {{- if .Values.kafka.enabled }}
+    - {name: kafka, port: 9092, targetPort: kafka}
+    {{- end }}
+---
+# The address for clients. Any writer forwards a request to the owner of the stream's shard.
+apiVersion: v1
+kind: Service
+metadata:
+  name: strandline
+  {{- with .Values.service.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ .Values.service.type }}
+  selector: {{ include "strandline.labels" "writer" }}
+  ports:
+    {{- if and .Values.service.nodePort (eq .Values.service.type "ClusterIP") }}
+    {{- fail "service.nodePort needs service.type NodePort or LoadBalancer" }}
+    {{- end }}
+    - {name: http, port: 8420, targetPort: http{{ with .Values.service.nodePort }}, nodePort: {{ int . }}{{ end }}}
+    - {name: otlp, port: 4317, targetPort: otlp}
+    {{- if .Values.kafka.enabled }}
+    - {name: kafka, port: 9092, targetPort: kafka}
+    {{- end }}
+---
+{{ include "strandline.budget" "writer" }}

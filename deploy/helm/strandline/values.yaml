@@ -1,0 +1,98 @@
+# See docs/kubernetes.md. Object names are fixed, so install one release per namespace.
+
+image:
+  repository: "" # required
+  tag: "" # leave empty only if the repository ends with a digest
+  pullPolicy: "" # empty is Kubernetes' default
+  pullSecrets: [] # names
+
+# Required: the buckets of each storage class, such as standard=s3://logs/prod?region=eu-central-1.
+store: []
+# Required: a PostgreSQL URL, such as postgres://strandline@db:5432/strandline?sslmode=verify-full.
+# The chart adds sslrootcert and passfile from the secrets below, unless the URL has them.
+catalog: ""
+
+# Further keys of the settings file (docs/settings.md). A change restarts the pods.
+# Keys under writer, reader or auditor apply to that role only.
+settings:
+  # 7 pods, 2 more during a rollout and 3 mirrors use at most 75 of PostgreSQL's default 100 connections.
+  catalog-max-conns: 8
+  drain-delay: 10s
+  reader:
+    shutdown-timeout: 45s
+
+# The names of existing secrets. The chart creates none.
+secrets:
+  access: strandline-access # key tokens: the token file
+  caller: strandline-caller # key token: the token that the pods send to each other
+  tls: strandline-tls # keys tls.crt, tls.key and ca.crt
+  env: strandline-env # variables, such as AWS_ACCESS_KEY_ID; "" for none
+  databaseCA: strandline-database-ca # key ca.crt; "" for none
+  databasePassword: strandline-database-password # key pgpass; the secret need not exist
+
+mirror:
+  # When a hook runs strandline mirror enable. Release 0.2.0 and older stop working once it has.
+  #   onInstall: in helm install, if the namespace has no Strandline pod. Never in helm template, which cannot check.
+  #   always: after every install and upgrade. Choose it only when no such release runs.
+  #   never: this does not turn mirroring off.
+  enable: onInstall
+
+kafka:
+  enabled: false # serve the Kafka protocol on port 9092 of each writer
+
+# The Service strandline, in front of the writers.
+service:
+  type: ClusterIP
+  nodePort: null # a fixed node port for 8420
+  annotations: {}
+
+serviceAccount:
+  annotations: {}
+
+# Both need the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  tokenSecret: strandline-metrics # key token: a token with the view scope
+  interval: 30s
+  labels: {}
+prometheusRule:
+  enabled: false
+  labels: {}
+
+writer:
+  replicas: 3
+  # Kubernetes allows no change to these two after the install.
+  storage: 50Gi
+  storageClass: ""
+  # A new pod gets shards only once the others resolve its name. Keep this above the time for which DNS is cached.
+  minReadySeconds: 40
+  terminationGracePeriodSeconds: 180 # longer than shutdown-timeout
+  tmpSize: 5Gi # scans spill up to 4 GiB
+  resources:
+    requests: {cpu: "1", memory: 1Gi}
+    limits: {memory: 3Gi}
+  # The reader and the auditor accept the following too.
+  secrets: {} # env and databasePassword, for this role only
+  serviceAccountName: "" # an existing account, instead of the chart's
+  env: []
+  podAnnotations: {}
+  podLabels: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {} # by default, a role's pods prefer different nodes
+
+reader:
+  replicas: 2
+  terminationGracePeriodSeconds: 60 # longer than shutdown-timeout
+  tmpSize: 5Gi # scans spill up to 4 GiB
+  resources:
+    requests: {cpu: 500m, memory: 512Mi}
+    limits: {memory: 2Gi}
+
+auditor:
+  replicas: 2
+  terminationGracePeriodSeconds: 180 # longer than shutdown-timeout
+  tmpSize: 8Gi # 4 GiB each for compaction and for scans
+  resources:
+    requests: {cpu: 500m, memory: 1Gi}
+    limits: {memory: 2Gi}

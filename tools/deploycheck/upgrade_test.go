@@ -1,0 +1,147 @@
+package deploycheck
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+)
+
+// releasedManifests is the commit of 0.2.0.
+const releasedManifests = "59c419ed"
+
+// TestReleasedClusterUpgradesInPlace compares what Kubernetes cannot change, and the secrets that a pod needs to start.
+func TestReleasedClusterUpgradesInPlace(t *testing.T) {
+	t.Parallel()
+	files := map[string]string{}
+	for _, name := range []string{kustomization, "namespace.yaml", "config.yaml", "auditor.yaml", "reader.yaml", "writer.yaml", "README.md"} {
+		text, err := exec.Command("git", "show", releasedManifests+":deploy/kubernetes/"+name).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v: %s", err, text)
+		}
+		files[name] = string(text)
+	}
+	files[readme] = files["README.md"]
+	old, oldFaults := decode(files)
+	now, nowFaults := decode(manifestFiles(t))
+	if len(oldFaults)+len(nowFaults) > 0 {
+		t.Fatal(oldFaults, nowFaults)
+	}
+
+	for _, was := range old.workloads {
+		i := slices.IndexFunc(now.workloads, func(w workload) bool { return w.name == was.name })
+		if i < 0 {
+			t.Fatalf("%s is gone", was.name)
+		}
+		is := now.workloads[i]
+		for _, v := range is.pod.Spec.Volumes {
+			if s := v.Secret; s != nil && !*orDefault(s.Optional, false) && !slices.Equal(old.secrets[s.SecretName], now.secrets[s.SecretName]) {
+				t.Errorf("%s needs the secret %s with the keys %v", is.name, s.SecretName, now.secrets[s.SecretName])
+			}
+		}
+		if !reflect.DeepEqual(was.pod.Spec.Containers[0].EnvFrom, is.pod.Spec.Containers[0].EnvFrom) {
+			t.Errorf("%s takes its variables from another secret", is.name)
+		}
+		is.pod, is.replicas = was.pod, was.replicas // all that may change
+		if !reflect.DeepEqual(was, is) {
+			t.Errorf("%s changes its kind, selector, policy, service or volume claims", is.name)
+		}
+	}
+	for _, was := range old.services {
+		if is := now.service(was.Name); is == nil || is.Spec.ClusterIP != was.Spec.ClusterIP || !reflect.DeepEqual(is.Spec.Ports, was.Spec.Ports) {
+			t.Errorf("the Service %s is gone or has other addresses", was.Name)
+		}
+	}
+}
+
+// resourceList is the discovery document of an API group.
+func resourceList(groupVersion string, kinds ...string) string {
+	var resources []string
+	for _, kind := range kinds {
+		resources = append(resources, fmt.Sprintf(`{"name": "%ss", "kind": %q, "namespaced": true, "verbs": ["get", "list"]}`, strings.ToLower(kind), kind))
+	}
+	return fmt.Sprintf(`{"groupVersion": %q, "resources": [%s]}`, groupVersion, strings.Join(resources, ","))
+}
+
+// clusterWithPod returns the flags that point Helm at a mock API server, whose only pod has this name label.
+func clusterWithPod(t *testing.T, label string) []string {
+	t.Helper()
+	pods := ""
+	if label != "" {
+		pods = fmt.Sprintf(`{"metadata": {"name": "a", "labels": {"app.kubernetes.io/name": %q}}}, {"metadata": {"name": "b"}}`, label)
+	}
+	responses := map[string]string{
+		"/version": `{"major": "1", "minor": "34", "gitVersion": "v1.34.0"}`,
+		"/api":     `{"versions": ["v1"]}`,
+		"/apis": `{"groups": [{"name": "apps", "versions": [{"groupVersion": "apps/v1", "version": "v1"}]},
+			{"name": "policy", "versions": [{"groupVersion": "policy/v1", "version": "v1"}]}]}`,
+		"/api/v1":                            resourceList("v1", "Pod", "Service", "ServiceAccount", "ConfigMap"),
+		"/apis/apps/v1":                      resourceList("apps/v1", "Deployment", "StatefulSet"),
+		"/apis/policy/v1":                    resourceList("policy/v1", "PodDisruptionBudget"),
+		"/api/v1/namespaces/strandline/pods": `{"apiVersion": "v1", "kind": "PodList", "items": [` + pods + `]}`,
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, known := responses[r.URL.Path]
+		if !known {
+			http.NotFound(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = fmt.Fprint(w, body)
+	}))
+	t.Cleanup(server.Close)
+	config := filepath.Join(t.TempDir(), "kubeconfig")
+	text := fmt.Sprintf("current-context: mock\ncontexts: [{name: mock, context: {cluster: mock}}]\nclusters: [{name: mock, cluster: {server: %q}}]\n", server.URL)
+	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return []string{"--kubeconfig", config, "--dry-run=server", "--disable-openapi-validation"}
+}
+
+// TestMirrorIsNotEnabledBesideOlderPods checks when the chart has the hook that locks older releases out.
+func TestMirrorIsNotEnabledBesideOlderPods(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		values string
+		flags  []string
+		hook   bool
+	}{
+		"empty namespace": {"{}", clusterWithPod(t, ""), true},
+		"unrelated pods":  {"{}", clusterWithPod(t, "postgres"), true},
+		"adoption":        {"{}", clusterWithPod(t, "strandline"), false},
+		"upgrade":         {"{}", append(clusterWithPod(t, ""), "--is-upgrade"), false},
+		"no cluster":      {"{}", nil, false},
+		"never":           {"mirror: {enable: never}", clusterWithPod(t, ""), false},
+		"always":          {"mirror: {enable: always}", nil, true},
+	} {
+		if _, hook := render(t, c.values, c.flags...)["mirror.yaml"]; hook != c.hook {
+			t.Errorf("%s: enables mirroring: %t, want %t", name, hook, c.hook)
+		}
+	}
+}
+
+func TestMirrorHook(t *testing.T) {
+	t.Parallel()
+	files := render(t, "mirror: {enable: always}")
+	job := object[batchv1.Job](t, files["mirror.yaml"], "Job").Spec.Template
+	writer := podTemplates(t, files)["writer"]
+	c := job.Spec.Containers[0]
+	if !reflect.DeepEqual(job.Spec.Volumes, writer.Spec.Volumes) || !reflect.DeepEqual(c.EnvFrom, writer.Spec.Containers[0].EnvFrom) {
+		t.Error("the hook lacks the writers' settings or credentials")
+	}
+	if reflect.DeepEqual(job.Labels, writer.Labels) {
+		t.Error("the hook's pod counts as a writer")
+	}
+	help, err := exec.Command(product(t), append(c.Args, "--help")...).CombinedOutput()
+	if err != nil || !strings.Contains(string(help), "strandline mirror enable [flags]") {
+		t.Errorf("%v: %v\n%s", c.Args, err, help)
+	}
+}
