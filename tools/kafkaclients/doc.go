@@ -13,5 +13,5 @@
 //	proxy_test.go      a proxy that loses Produce responses
 //	suite_test.go      franz-go's tests, as listed in testdata/franz-go.txt
 //
-// An adapter changes a client's default only where a scenario asks for the feature.
+// An adapter changes a client's default only where a scenario asks for the feature, or a comment says why.
 package kafkaclients

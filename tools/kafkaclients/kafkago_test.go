@@ -84,7 +84,7 @@ func (k kafkaGo) createTopic(ctx context.Context, j job) error {
 	for name, value := range j.Configs {
 		topic.ConfigEntries = append(topic.ConfigEntries, kafka.ConfigEntry{ConfigName: name, ConfigValue: value})
 	}
-	c := kafka.Client{Addr: kafka.TCP(j.Address), Transport: transport}
+	c := kafka.Client{Addr: kafka.TCP(j.Address), Transport: transport, Timeout: patience} // the default of 2 seconds is too short for a starved machine
 	resp, err := c.CreateTopics(ctx, &kafka.CreateTopicsRequest{Topics: []kafka.TopicConfig{topic}})
 	if err != nil {
 		return err
