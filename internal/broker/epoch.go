@@ -19,12 +19,19 @@ type epoch struct {
 	number segment.Epoch
 	shards uint32
 	writer Writer // nil if the process owns no shard
+	// served ends when Serve replaces the epoch. It is nil before the first Serve, and after Refresh.
+	served  context.Context
+	replace context.CancelFunc
 }
 
 // Serve directs new sessions to an epoch and its writer, which is nil unless the role is
 // RoleWriter. Followers move to the new writer by themselves.
 func (b *Broker) Serve(w Writer, top catalog.Topology) {
-	b.current.Store(&epoch{Broker: b, number: top.Epoch, shards: top.Shards, writer: w})
+	e := &epoch{Broker: b, number: top.Epoch, shards: top.Shards, writer: w}
+	e.served, e.replace = context.WithCancel(context.Background())
+	if old := b.current.Swap(e); old.replace != nil {
+		old.replace()
+	}
 }
 
 // ErrNoEpoch means that the deployment's creation has not finished.

@@ -23,8 +23,8 @@ type Produce struct {
 }
 
 // Produce enqueues a batch at its partition's leader, after those of earlier calls, and returns
-// without waiting for the disk. Under backpressure it blocks until ctx ends. It keeps none of the
-// records' bytes.
+// without waiting for the disk. Under backpressure it blocks until ctx ends, and during a reshard
+// until the next epoch is served. It keeps none of the records' bytes.
 //
 // After an error, nothing was stored. Its kinds are ErrNoTopic, access.ErrForbidden,
 // topic.ErrSequence, topic.ErrProducerEpoch, localtier.ErrTooLarge, localtier.ErrInvalid,
@@ -48,10 +48,20 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 			b.Producer = new(*b.Producer)
 			b.Producer.ID ^= topicSalt(rec.ID)
 		}
-		if pending, err := open.log.epoch.topicLog().Enqueue(ctx, open.stream, namespace.ForPrefixes(r.Streams), b); !errors.Is(err, topic.ErrClosed) {
+		pending, err := open.enqueue(ctx, namespace.ForPrefixes(r.Streams), b)
+		replaced := err != nil && ctx.Err() == nil && open.log.epoch.served.Err() != nil
+		if !replaced && !errors.Is(err, topic.ErrClosed) {
 			return pending, err
 		}
 	}
+}
+
+// enqueue stops waiting once the epoch is replaced, because the backpressure of a closed epoch never ends.
+func (p *partition) enqueue(ctx context.Context, namespace string, b topic.Batch) (topic.Pending, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(p.log.epoch.served, cancel)()
+	return p.log.epoch.topicLog().Enqueue(ctx, p.stream, namespace, b)
 }
 
 // topicSalt makes every producer new to a topic that was deleted and created again.

@@ -179,7 +179,12 @@ func (x *topicSite) audit() {
 
 func (x *topicSite) reshard(shards uint32) {
 	x.t.Helper()
-	x.must((&node.Reshard{Node: x.node(nil), Drain: time.Second}).Run(x.t.Context(), node.Change{Epoch: func(top catalog.Topology) (catalog.Topology, error) {
+	x.reshardWithin(shards, time.Second)
+}
+
+func (x *topicSite) reshardWithin(shards uint32, drain time.Duration) {
+	x.t.Helper()
+	x.must((&node.Reshard{Node: x.node(nil), Drain: drain}).Run(x.t.Context(), node.Change{Epoch: func(top catalog.Topology) (catalog.Topology, error) {
 		top.Shards = shards
 		return top, nil
 	}}))
