@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/access"
 	"github.com/strandline/strandline/internal/health"
@@ -28,7 +29,11 @@ type nodeInspector struct {
 
 func (n nodeInspector) Status(ctx context.Context, q StatusQuery) (*health.Status, error) {
 	st, err := health.Read(ctx, n.Node, n.alarms, q.Objects)
-	if err == nil && q.Writers {
+	if err != nil {
+		return nil, err
+	}
+	announced, err := readAnnouncements(ctx, catalog.StateOf(n.Catalog))
+	if st.WithoutKafka = announced.withoutListener(st); err == nil && q.Writers {
 		err = st.ReadQuarantine(ctx, n.Dir)
 	}
 	return st, err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/health"
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/segment"
@@ -96,25 +97,58 @@ func (b *Broker) readLeaders(ctx context.Context) (map[segment.Chain]Endpoint, e
 	if err != nil {
 		return nil, err
 	}
-	records, err := catalog.AllState(ctx, b.state(), leaderPrefix)
+	announced, err := readAnnouncements(ctx, b.state())
 	if err != nil {
 		return nil, err
 	}
-	announced := map[string]leaderRecord{}
+	byChain := map[segment.Chain]Endpoint{}
+	for i := range rows {
+		row := &rows[i]
+		if at, ok := announced.listener(row.Chain, row.Term); ok && !row.Closed && now.Before(row.LeaseEnd) {
+			byChain[row.Chain] = at
+		}
+	}
+	return byChain, nil
+}
+
+// announcements are the leader records by key.
+type announcements map[string]leaderRecord
+
+func readAnnouncements(ctx context.Context, state catalog.StateStore) (announcements, error) {
+	records, err := catalog.AllState(ctx, state, leaderPrefix)
+	announced := announcements{}
 	for _, stored := range records {
 		var rec leaderRecord
 		if json.Unmarshal(stored.Value, &rec) == nil {
 			announced[stored.Key] = rec
 		}
 	}
-	byChain := map[segment.Chain]Endpoint{}
-	for i := range rows {
-		row, rec := &rows[i], announced[leaderKey(rows[i].Shard)]
-		if at, err := endpointAt(rec.Address); err == nil && rec.Epoch == row.Epoch && rec.Term == row.Term && !row.Closed && now.Before(row.LeaseEnd) {
-			byChain[row.Chain] = at
+	return announced, err
+}
+
+// listener returns what the owner of a chain has announced in a term.
+func (a announcements) listener(c segment.Chain, term segment.Term) (Endpoint, bool) {
+	rec := a[leaderKey(c.Shard)]
+	at, err := endpointAt(rec.Address)
+	return at, err == nil && rec.Epoch == c.Epoch && rec.Term == term
+}
+
+// withoutListener returns the shards of the writers that have no listener although another has one,
+// by the writers' addresses. A writer that has announced any shard is about to announce the others.
+func (a announcements) withoutListener(st *health.Status) map[string][]segment.Shard {
+	shards, listening := map[string][]segment.Shard{}, map[string]bool{}
+	for i := range st.Chains {
+		c := &st.Chains[i]
+		if c.Closed || !st.Time.Before(c.LeaseEnd) {
+			continue
+		}
+		shards[c.Address] = append(shards[c.Address], c.Shard)
+		if _, ok := a.listener(segment.Chain{Epoch: c.Epoch, Shard: c.Shard}, c.Term); ok {
+			listening[c.Address] = true
 		}
 	}
-	return byChain, nil
+	maps.DeleteFunc(shards, func(address string, _ []segment.Shard) bool { return len(listening) == 0 || listening[address] })
+	return shards
 }
 
 // otherLeaders keeps the last known leaders while the catalog is unreachable.

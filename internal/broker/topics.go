@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/access"
+	"github.com/strandline/strandline/internal/printable"
 	"github.com/strandline/strandline/internal/statetable"
 	"github.com/strandline/strandline/internal/topic"
 )
@@ -135,7 +136,7 @@ func (s *Session) CreateTopic(ctx context.Context, t NewTopic) (Topic, error) {
 		return nil
 	}})
 	if !t.DryRun {
-		err = s.record(ctx, event{eventTopicCreate, t.Name, fmt.Sprintf("created with %d partitions", t.Partitions)}, err)
+		err = s.record(ctx, event{eventTopicCreate, t.Name, "created with " + printable.Count(int(t.Partitions), "partition")}, err)
 	}
 	if change.rule != nil {
 		rules[streams] = change.rule.Age

@@ -64,6 +64,8 @@ type Status struct {
 	Quarantine []Quarantine `json:"quarantine,omitempty"`
 	// NotReady holds the readiness errors of writers, by address.
 	NotReady map[string]string `json:"-"`
+	// WithoutKafka holds the shards of writers that have no Kafka listener although another has one, by address.
+	WithoutKafka map[string][]segment.Shard `json:"-"`
 
 	needToken []string // addresses in Silent
 }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -179,6 +180,12 @@ func (st *Status) ownerProblems() (out []Problem) {
 	}
 	for _, address := range sorted(st.NotReady) {
 		out = append(out, Problem{fmt.Sprintf("The writer at %s reports: %s", address, st.NotReady[address]), "Fix the cause, then run: strandline ready --server " + address})
+	}
+	for _, address := range sorted(st.WithoutKafka) {
+		out = append(out, Problem{
+			fmt.Sprintf("The writer of %s at %s has no Kafka listener, so Kafka clients cannot use the partitions and groups there.", ShardList(st.WithoutKafka[address]), cmp.Or(address, "an unknown address")),
+			"Unless it is just starting, restart it with --kafka.",
+		})
 	}
 	return out
 }
