@@ -168,7 +168,11 @@ func (a *app) cursorsReset() *cobra.Command {
 			} else if result.Created = !slices.ContainsFunc(before, func(k client.Cursor) bool { return k.Name == args[1] }); result.Created {
 				text = "Created cursor %q on %q at %s; it did not exist. To see the others, run strandline cursors ls."
 			}
-			return printResult(a, result, fmt.Sprintf(text, args[1], args[0], nextText(next)))
+			text = fmt.Sprintf(text, args[1], args[0], nextText(next))
+			if result.Created && isGroup(cmd.Context(), c, args[0], args[1]) {
+				text += "\nThe Kafka group of that name is unchanged; " + groupAdvice + "."
+			}
+			return printResult(a, result, text)
 		})
 	}
 	return cmd
@@ -179,7 +183,11 @@ func (a *app) cursorsRm() *cobra.Command {
 	tg := newTarget(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
-			if err := c.RemoveCursor(cmd.Context(), args[0], args[1]); err != nil {
+			err := c.RemoveCursor(cmd.Context(), args[0], args[1])
+			if errors.Is(err, client.ErrNoConsumer) && isGroup(cmd.Context(), c, args[0], args[1]) {
+				return fmt.Errorf("%w: %q on %q is a Kafka group, not a cursor; %s", client.ErrNoConsumer, args[1], args[0], groupAdvice)
+			}
+			if err != nil {
 				return err
 			}
 			return printResult(a, cursorResult{Stream: args[0], Name: args[1]}, fmt.Sprintf("Deleted cursor %q on %q.", args[1], args[0]))

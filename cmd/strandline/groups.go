@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -41,6 +42,14 @@ func listGroupOffsets(ctx context.Context, c *client.Client, stream string) (out
 			return out, err
 		}
 	}
+}
+
+const groupAdvice = "to reset or delete its offsets, stop its members and use a Kafka admin client"
+
+// isGroup reports whether a Kafka group is known to have an offset in a stream. It only serves advice.
+func isGroup(ctx context.Context, c *client.Client, stream, name string) bool {
+	offsets, _ := listGroupOffsets(ctx, c, stream)
+	return slices.ContainsFunc(offsets, func(o groupOffset) bool { return o.Name == name })
 }
 
 func (a *app) printGroupOffsets(offsets []groupOffset) error {

@@ -114,6 +114,17 @@ func TestGroupLagInCursorList(t *testing.T) {
 	check("--dir", dir)
 }
 
+func TestCursorCommandsNameAGroup(t *testing.T) {
+	t.Parallel()
+	up := startWithGroups(t, t.TempDir())
+	cli(t, "", "cursors", "rm", "topics/orders/0", "done", "--server", up.url).want(t, exitFailed, "Kafka group")
+	cli(t, "", "cursors", "reset", "topics/orders/0", "done", "--server", up.url).want(t, exitOK, "Kafka group")
+	if other := cli(t, "", "cursors", "reset", "topics/orders/0", "other", "--server", up.url); other.out == "" || strings.Contains(other.out, "Kafka") {
+		t.Errorf("for a name that no group has: %q", other.out)
+	}
+	up.end(t)
+}
+
 func TestConsoleShowsGroups(t *testing.T) {
 	t.Parallel()
 	tab := browsertest.Start(t)

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -117,7 +118,13 @@ func (a *app) topicsDescribe() *cobra.Command {
 				}
 				rows = append(rows, []string{strconv.Itoa(i), p.Stream, fmt.Sprint(p.Shard), cmp.Or(p.Leader, "none"), start, strconv.FormatInt(p.End, 10)})
 			}
-			return table(a.out, rows)
+			if err := table(a.out, rows); err != nil {
+				return err
+			}
+			if slices.ContainsFunc(t.Details, func(p client.TopicPartition) bool { return p.Leader == "" }) {
+				fmt.Fprintln(a.out, "\nKafka clients cannot use a partition without a leader. Its shard needs a running writer with --kafka; see strandline status.")
+			}
+			return nil
 		})
 	}
 	return cmd

@@ -28,5 +28,7 @@ func TestTopicsCommand(t *testing.T) {
 		topics("describe orders").want(t, exitFailed, "no such topic")
 		topics("list --json").wantOut(t, "[]")
 	}
+	cli(t, "", "topics", "create", "idle", "--server", up.url).want(t, exitOK)
 	up.end(t)
+	cli(t, "", "topics", "describe", "idle", "--dir", dir).want(t, exitOK, "none", "--kafka")
 }
