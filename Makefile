@@ -24,7 +24,7 @@ RACE = GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
 # The drivers of outside servers, most of whose tests -short skips.
 DRIVER_PKGS = catalog/postgres objstore/s3store objstore/miniostore
 
-.PHONY: help build release tools test test-long test-packages test-sim checks release-check race race-short race-drivers
+.PHONY: help build image release tools test test-long test-packages test-sim checks release-check race race-short race-drivers
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-check manifests deploy-check kafka-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -32,6 +32,10 @@ help: ## list the targets
 
 build: ## build bin/strandline
 	$(GO) build -trimpath -o bin/strandline ./cmd/strandline
+
+image: ## build the container image IMAGE (default strandline), labelled with the version
+	docker build -t $(or $(IMAGE),strandline) --build-arg REVISION=$$(git rev-parse HEAD) \
+		$$(git describe --tags --dirty 2>/dev/null | sed 's/^/--build-arg VERSION=/') .
 
 release: ## build the release archives in dist/ without publishing them (needs goreleaser)
 	goreleaser release --snapshot --clean

@@ -1,15 +1,16 @@
-# A trial deployment on one machine: MinIO, PostgreSQL, an auditor, two writers and a reader.
+# The recommended set-up on one machine: three automatic writers with mirroring behind nginx,
+# an auditor, a reader, MinIO and PostgreSQL. It needs Compose 2.32 or newer.
 #
-#   docker compose up --build
+#   docker compose up --build --wait --remove-orphans
 #
-# Each writer gets a port from 8431 up (see `docker compose ps`) and accepts requests for any stream.
-# The reader listens on 127.0.0.1:8423. There is no encryption or authentication, and the passwords
-# are in this file. For production, see docs/deployment.md.
+# nginx listens on 127.0.0.1:8420, and the reader on 127.0.0.1:8423. This is a trial: there is no TLS,
+# and the passwords and the token are in this file. See docs/deployment.md.
+# If you ran an earlier version of this file, read docs/upgrading.md first.
 name: strandline
 
 x-strandline: &strandline
   build: .
-  environment: &environment
+  environment:
     MINIO_ACCESS_KEY: strandline
     MINIO_SECRET_KEY: strandline-secret
     PGPASSWORD: strandline-catalog
@@ -17,6 +18,11 @@ x-strandline: &strandline
     STRANDLINE_CATALOG: postgres://strandline@postgres:5432/strandline?sslmode=disable
     STRANDLINE_HTTP: 0.0.0.0:8420
     STRANDLINE_ALLOW_REMOTE: "true"
+    STRANDLINE_ALLOW_PLAIN_TOKEN: "true"
+    STRANDLINE_TOKEN_FILE: /etc/strandline/tokens
+    STRANDLINE_TOKEN: ${STRANDLINE_TOKEN:-trial-token-0123456789-change-me}
+  configs: [{source: tokens, target: /etc/strandline/tokens}]
+  tmpfs: ["/var/lib/strandline"] # otherwise the image's VOLUME becomes an anonymous volume
   stop_grace_period: 3m # longer than --shutdown-timeout: what is on a writer's disk goes to the bucket
   restart: unless-stopped
   depends_on:
@@ -28,6 +34,12 @@ x-strandline: &strandline
     timeout: 6s
     retries: 20
 
+# Each writer is a service with a named volume, so that it gets its disk back. To add one, copy both.
+x-writer: &writer
+  <<: *strandline
+  tmpfs: []
+  networks: {default: {aliases: [writers]}}
+
 services:
   minio:
     build: tools/minio
@@ -36,6 +48,7 @@ services:
       MINIO_ROOT_USER: strandline
       MINIO_ROOT_PASSWORD: strandline-secret
     volumes: ["minio:/data"]
+    restart: unless-stopped
     healthcheck:
       test: ["CMD", "curl", "-sf", "http://127.0.0.1:9000/minio/health/cluster"]
       interval: 5s
@@ -49,6 +62,7 @@ services:
       - >-
         curl -sS --retry 10 -o /dev/null -w '%{http_code}' --aws-sigv4 aws:amz:us-east-1:s3 -u strandline:strandline-secret
         -X PUT http://minio:9000/strandline | grep -E '^(200|409)'
+    restart: on-failure
     depends_on:
       minio: {condition: service_healthy}
 
@@ -59,6 +73,7 @@ services:
       POSTGRES_PASSWORD: strandline-catalog
       POSTGRES_DB: strandline
     volumes: ["postgres:/var/lib/postgresql/data"]
+    restart: unless-stopped
     healthcheck:
       # Over TCP, because the temporary server of the first start listens only on the socket.
       test: ["CMD", "pg_isready", "--host=127.0.0.1", "--username=strandline", "--dbname=strandline"]
@@ -66,22 +81,58 @@ services:
       timeout: 5s
       retries: 20
 
+  writer-0:
+    <<: *writer
+    command: ["writer", "--dir=/var/lib/strandline", "--shards=auto", "--advertise=http://writer-0:8420"]
+    volumes: ["writer-0:/var/lib/strandline"]
+
+  writer-1:
+    <<: *writer
+    command: ["writer", "--dir=/var/lib/strandline", "--shards=auto", "--advertise=http://writer-1:8420"]
+    volumes: ["writer-1:/var/lib/strandline"]
+
+  writer-2:
+    <<: *writer
+    command: ["writer", "--dir=/var/lib/strandline", "--shards=auto", "--advertise=http://writer-2:8420"]
+    volumes: ["writer-2:/var/lib/strandline"]
+
   auditor:
     <<: *strandline
     command: ["auditor"]
-
-  writer:
-    <<: *strandline
-    command: ["writer", "--dir=/var/lib/strandline", "--shards=auto"]
-    deploy: {replicas: 2}
-    ports: ["127.0.0.1:8431-8446:8420"]
-    volumes: ["/var/lib/strandline"] # anonymous, so that each replica has its own
 
   reader:
     <<: *strandline
     command: ["reader"]
     ports: ["127.0.0.1:8423:8420"]
 
+  mirror: # runs once the first writer has created the deployment
+    <<: *strandline
+    command: ["mirror", "enable", "--yes"]
+    restart: on-failure
+    healthcheck: {disable: true}
+    depends_on:
+      writer-0: {condition: service_healthy}
+
+  nginx:
+    image: nginx:1.28.0-alpine
+    configs: [{source: nginx, target: /etc/nginx/nginx.conf}]
+    ports: ["127.0.0.1:8420:8420"]
+    restart: unless-stopped
+    depends_on:
+      mirror: {condition: service_completed_successfully}
+    healthcheck:
+      test: ["CMD", "wget", "-q", "-O", "/dev/null", "http://127.0.0.1:8420/readyz"]
+      interval: 5s
+      timeout: 5s
+      retries: 20
+
+configs:
+  nginx: {file: deploy/compose/nginx.conf}
+  tokens: {file: deploy/compose/tokens}
+
 volumes:
   minio: {}
   postgres: {}
+  writer-0: {}
+  writer-1: {}
+  writer-2: {}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -14,13 +15,16 @@ import (
 	"golang.org/x/term"
 )
 
+// version is set with -ldflags -X where the go command cannot see git, as in the Dockerfile.
+var version string
+
 // buildVersion is the module's version as the go command stamped it, with the commit.
 func buildVersion() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return "unknown"
 	}
-	return fmt.Sprintf("%s (%s)", info.Main.Version, info.GoVersion)
+	return fmt.Sprintf("%s (%s)", cmp.Or(version, info.Main.Version), info.GoVersion)
 }
 
 const (

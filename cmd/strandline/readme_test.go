@@ -122,6 +122,12 @@ func runScenario(t *testing.T, script string) {
 			t.Fatal(err)
 		}
 	}
+	if strings.Contains(script, "\nnginx ") {
+		path += ":" + filepath.Dir(installed(t, "nginx"))
+	}
+	if strings.Contains(script, "kcat ") {
+		installed(t, "kcat")
+	}
 	addresses := map[string]string{}
 	relocate := func(address string) string {
 		if addresses[address] == "" {
@@ -140,7 +146,7 @@ func runScenario(t *testing.T, script string) {
 		t.Fatal(err)
 	}
 
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-c", snippetPrologue+script+snippetEpilogue)
 	cmd.Dir = dir
@@ -158,6 +164,18 @@ func runScenario(t *testing.T, script string) {
 			t.Error(err)
 		}
 	}
+}
+
+// installed returns the path of a program, or skips the test.
+func installed(t *testing.T, program string) string {
+	t.Helper()
+	for _, name := range []string{program, "/usr/sbin/" + program} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
+		}
+	}
+	t.Skip("needs " + program)
+	return ""
 }
 
 // freeAddress is a loopback address that nobody has.

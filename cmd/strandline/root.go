@@ -52,7 +52,7 @@ func run(ctx context.Context, args []string, s streams) int {
 	}
 	var silent *exitError
 	if !errors.As(err, &silent) || silent.err != nil {
-		fmt.Fprintf(s.err, "strandline: %s\n", printable.Text(err.Error()))
+		fmt.Fprintf(s.err, "strandline: %s\n", printable.Text(err.Error()+permissionAdvice(err)))
 	}
 	return exitCode(err)
 }

@@ -70,12 +70,12 @@ func TestComposeParses(t *testing.T) {
 			continue
 		}
 		for _, arg := range s.Command[1:] {
-			if flag, _, _ := strings.Cut(strings.TrimPrefix(arg, "--"), "="); !hasFlag(t, flag) {
+			if flag, _, _ := strings.Cut(strings.TrimPrefix(arg, "--"), "="); strings.HasPrefix(arg, "-") && !hasFlag(t, flag) {
 				t.Errorf("%s gives --%s, which no command has", name, flag)
 			}
 		}
 		for variable := range s.Environment {
-			if rest, ok := strings.CutPrefix(variable, "STRANDLINE_"); ok && !hasFlag(t, strings.ToLower(strings.ReplaceAll(rest, "_", "-"))) {
+			if rest, ok := strings.CutPrefix(variable, "STRANDLINE_"); ok && rest != "TOKEN" && !hasFlag(t, strings.ToLower(strings.ReplaceAll(rest, "_", "-"))) {
 				t.Errorf("%s sets %s, which is no flag", name, variable)
 			}
 		}
@@ -83,8 +83,8 @@ func TestComposeParses(t *testing.T) {
 			t.Errorf("%s has no health check", name)
 		}
 	}
-	if ours != 3 {
-		t.Errorf("%d services of ours, want an auditor, a writer and a reader", ours)
+	if ours != 6 {
+		t.Errorf("%d services of ours, want three writers, an auditor, a reader and mirror enable", ours)
 	}
 }
 

@@ -2,13 +2,16 @@ package deploycheck
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -72,7 +75,10 @@ func checkCompose(f *faults, p *types.Project) {
 		} else if _, err := os.Stat(filepath.Join(s.Build.Context, s.Build.Dockerfile)); err != nil {
 			f.add(name, "has no Dockerfile: %v", err)
 		}
-		if s.HealthCheck != nil && (s.HealthCheck.Disable || len(s.HealthCheck.Test) < 2) {
+		checkRestart(f, p, &s)
+		checkVolumesReturn(f, &s)
+		checkConfigs(f, p, &s)
+		if s.HealthCheck != nil && !isJob(p, name) && (s.HealthCheck.Disable || len(s.HealthCheck.Test) < 2) {
 			f.add(name, "its health check asks nothing")
 		}
 		for other, on := range s.DependsOn {
@@ -82,8 +88,14 @@ func checkCompose(f *faults, p *types.Project) {
 			if port.HostIP != "127.0.0.1" {
 				f.add(name, "port %s is published beyond this machine", port.Published)
 			}
+			if n, err := strconv.Atoi(port.Published); err != nil || n == 0 {
+				f.add(name, "host port %q is not fixed", port.Published)
+			}
 		}
 		for _, v := range s.Volumes {
+			if mounted[v.Source] {
+				f.add(name, "would share the volume %s", v.Source)
+			}
 			mounted[v.Source] = true
 		}
 	}
@@ -112,25 +124,43 @@ func checkWait(f *faults, name, other string, on types.ServiceDependency, s type
 
 // member is a service that runs the product.
 type member struct {
-	bin     string
+	inForce func(commandLine) (knobs, error)
 	project *types.Project
 	name    string
 	service types.ServiceConfig
 	in      knobs
 }
 
+// inForceOnce runs the product once per command line, because most mistakes change none.
+func inForceOnce(bin string) func(commandLine) (knobs, error) {
+	asked := map[string]func() (knobs, error){}
+	return func(line commandLine) (knobs, error) {
+		key := fmt.Sprintf("%q %q", line.args, line.env)
+		if asked[key] == nil {
+			asked[key] = sync.OnceValues(func() (knobs, error) { return inForce(bin, line) })
+		}
+		return asked[key]()
+	}
+}
+
 // check what it starts, and that what is said of it elsewhere is so.
 func (m *member) check(f *faults) {
 	s := &m.service
 	line := commandLine{s.Command, variables(s)}
+	if isJob(m.project, m.name) {
+		return // TestComposeServices in cmd/strandline runs it
+	}
 	var err error
-	if m.in, err = inForce(m.bin, line); err != nil {
+	if m.in, err = m.inForce(line); err != nil {
 		f.add(m.name, "%v", err)
 		return
 	}
 	checkVariables(f, m.name, line, "")
 	if len(s.Entrypoint) > 0 {
 		f.add(m.name, "entrypoint %v instead of the image's", s.Entrypoint)
+	}
+	if tokens := line.env["STRANDLINE_TOKEN_FILE"]; !slices.ContainsFunc(s.Configs, func(c types.ServiceConfigObjConfig) bool { return c.Target == tokens }) {
+		f.add(m.name, "the token file %q is not mounted", tokens)
 	}
 	served := slices.Collect(maps.Values(m.in.ports(f, m.name)))
 	for _, p := range s.Ports {
@@ -160,7 +190,7 @@ func (m *member) checkHealth(f *faults, env map[string]string) {
 		f.add(m.name, "its health is not asked with `strandline ready`")
 		return
 	}
-	k, err := inForce(m.bin, commandLine{h.Test[2:], env})
+	k, err := m.inForce(commandLine{h.Test[2:], env})
 	if err != nil {
 		f.add(m.name, "health check: %v", err)
 		return
@@ -199,23 +229,94 @@ func (m *member) waitsFor(name, other string) bool {
 	return false
 }
 
-// checkWriter checks that each replica gets its own shards, volume and address.
+// checkWriter checks that a writer gets its own volume back, and that the others reach it.
 func (m *member) checkWriter(f *faults) {
 	stands := false
 	for _, v := range m.service.Volumes {
 		stands = stands || v.Type == types.VolumeTypeVolume && under(m.in["dir"].value, v.Target)
-		if v.Source != "" {
-			f.add(m.name, "replicas would share the volume %s", v.Source)
-		}
 	}
 	if !stands {
 		f.add(m.name, "--dir %s is on no volume: it would be lost with the container", m.in["dir"].value)
 	}
-	if address := m.in["advertise"].value; address != "" {
-		f.add(m.name, "--advertise is %s for every replica", address)
+	if m.service.GetScale() != 1 {
+		f.add(m.name, "replicas would share its volume")
+	}
+	if address := m.in["advertise"].value; address != "http://"+m.name+":8420" {
+		f.add(m.name, "--advertise is %q, not its own name", address)
 	}
 	if m.in["shards"].value != "auto" {
-		f.add(m.name, "replicas need --shards auto")
+		f.add(m.name, "writers need --shards auto")
+	}
+	if network := m.service.Networks["default"]; network == nil || !slices.Contains(network.Aliases, "writers") {
+		f.add(m.name, "nginx does not find it under the name writers")
+	}
+}
+
+// isJob reports whether another service waits for this one to finish.
+func isJob(p *types.Project, name string) bool {
+	for _, s := range p.Services {
+		if s.DependsOn[name].Condition == types.ServiceConditionCompletedSuccessfully {
+			return true
+		}
+	}
+	return false
+}
+
+// checkRestart requires that a server restarts after any exit, and a job after a failure.
+func checkRestart(f *faults, p *types.Project, s *types.ServiceConfig) {
+	allowed := []string{types.RestartPolicyUnlessStopped, types.RestartPolicyAlways}
+	if isJob(p, s.Name) {
+		allowed = []string{types.RestartPolicyOnFailure}
+	}
+	if !slices.Contains(allowed, s.Restart) || s.Deploy != nil && s.Deploy.RestartPolicy != nil {
+		f.add(s.Name, "does not restart by itself: use restart: %s, and no restart_policy", allowed[0])
+	}
+}
+
+var volumeInstruction = regexp.MustCompile(`(?m)^VOLUME (.*)$`)
+
+// imageVolumes returns the paths that a service's image declares with VOLUME.
+func imageVolumes(f *faults, s *types.ServiceConfig) (paths []string) {
+	if s.Build == nil {
+		name, _, _ := strings.Cut(s.Image, ":")
+		paths, known := map[string][]string{"postgres": {"/var/lib/postgresql/data"}, "nginx": nil}[name]
+		if !known {
+			f.add(s.Name, "list the volumes of the image %s in imageVolumes", name)
+		}
+		return paths
+	}
+	dockerfile, _ := os.ReadFile(filepath.Join(s.Build.Context, s.Build.Dockerfile)) // checkCompose reports a missing one
+	for _, m := range volumeInstruction.FindAllStringSubmatch(string(dockerfile), -1) {
+		paths = append(paths, strings.FieldsFunc(m[1], func(r rune) bool { return strings.ContainsRune(`[]", `, r) })...)
+	}
+	return paths
+}
+
+// checkVolumesReturn refuses anonymous volumes, which down and up replace with empty ones.
+func checkVolumesReturn(f *faults, s *types.ServiceConfig) {
+	mounts := map[string]bool{}
+	for _, mount := range s.Tmpfs {
+		target, _, _ := strings.Cut(mount, ":")
+		mounts[target] = true
+	}
+	for _, v := range s.Volumes {
+		if mounts[v.Target] = true; v.Type == types.VolumeTypeVolume && v.Source == "" {
+			f.add(s.Name, "the volume at %s is anonymous", v.Target)
+		}
+	}
+	for _, target := range imageVolumes(f, s) {
+		if !mounts[target] {
+			f.add(s.Name, "its image's VOLUME %s becomes an anonymous volume", target)
+		}
+	}
+}
+
+// checkConfigs requires that the files given to a service exist.
+func checkConfigs(f *faults, p *types.Project, s *types.ServiceConfig) {
+	for _, c := range s.Configs {
+		if _, err := os.Stat(p.Configs[c.Source].File); err != nil {
+			f.add(s.Name, "config %s has no file: %v", c.Source, err)
+		}
 	}
 }
 
@@ -237,7 +338,7 @@ func checkSecrets(f *faults, p *types.Project, all []*member) {
 // TestCompose: the compose file is what Compose takes, what it names is there, and what it
 // starts is what the product knows.
 func TestCompose(t *testing.T) {
-	bin := product(t)
+	ask := inForceOnce(product(t))
 	files := map[string]string{composeFile: read(t, filepath.Join("../..", composeFile))}
 	seen(t, files, func(files map[string]string) faults {
 		p, f := compose(files[composeFile])
@@ -248,7 +349,7 @@ func TestCompose(t *testing.T) {
 		var all []*member
 		for _, name := range slices.Sorted(maps.Keys(p.Services)) {
 			if s := p.Services[name]; s.Build != nil && s.Build.Context == p.WorkingDir {
-				m := &member{bin: bin, project: p, name: name, service: s}
+				m := &member{inForce: ask, project: p, name: name, service: s}
 				m.check(&f)
 				all = append(all, m)
 			}
