@@ -40,6 +40,9 @@ func (k *kafkaFlags) validate(listen *listenFlags) error {
 	if k.advertise != "" && !reachable(k.advertise) {
 		errs = append(errs, fmt.Errorf("--kafka-advertise %q: use a HOST:PORT that clients can connect to, such as writer-0:9092", k.advertise))
 	}
+	if k.advertise != "" && k.listen == "" {
+		errs = append(errs, errors.New("--kafka-advertise has no effect without a listener: add --kafka HOST:PORT, or remove it"))
+	}
 	if k.prefix != "" {
 		errs = append(errs, topic.Prefix(k.prefix).Check())
 	}

@@ -11,6 +11,7 @@ func TestKafkaFlags(t *testing.T) {
 		"--kafka":            {"--kafka", "localhost"},
 		"not loopback":       {"--kafka", "0.0.0.0:9092"},
 		"--kafka-advertise":  {"--kafka-advertise", "kafka://writer:9092"},
+		"without a listener": {"--kafka-advertise", "writer:9092"},
 		"--kafka-prefix":     {"--kafka-prefix", "no-slash"},
 		"--kafka-partitions": {"--kafka-partitions", "0"},
 	} {
