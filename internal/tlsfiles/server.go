@@ -86,7 +86,9 @@ func (s *Server) HTTP() *tls.Config { return s.follow(func(now *set) *tls.Config
 func (s *Server) GRPC() *tls.Config { return s.follow(func(now *set) *tls.Config { return now.grpc }) }
 
 // Kafka is the same set for the Kafka listener, which negotiates no application protocol.
-func (s *Server) Kafka() *tls.Config { return s.follow(func(now *set) *tls.Config { return now.kafka }) }
+func (s *Server) Kafka() *tls.Config {
+	return s.follow(func(now *set) *tls.Config { return now.kafka })
+}
 
 func (s *Server) follow(of func(*set) *tls.Config) *tls.Config {
 	return &tls.Config{
