@@ -273,7 +273,18 @@ func TestFetchCrossesTheGapOfALoss(t *testing.T) {
 		if got := fetchOne(x.counted(), w.Session, orders0, 7, 1<<20, time.Second); got.Err != nil || len(got.Records) > 0 || got.End != resumed || x.queries.Load() > 0 {
 			t.Fatalf("waiting in the gap: %+v after %d queries", got, x.queries.Load())
 		}
+		wantLag := func(from, want int64) {
+			t.Helper()
+			x.must(coordinatorOn(w).commit(outsider, "orders", from))
+			if page, _, err := w.GroupLags(t.Context(), GroupQuery{}); err != nil || *page[0].Partitions[0].Lag != want {
+				t.Errorf("the lag from offset %d is not %d: %+v, %v", from, want, page, err)
+			}
+		}
+		wantLag(5, 0)
+		wantLag(7, 0)
 		w.write(orders0Stream, localtier.AckShared, 3, 10)
+		wantLag(2, 6)
+		wantLag(resumed+1, 2)
 		for _, c := range []struct{ from, first, n int64 }{{2, 2, 3}, {0, 0, 5}, {5, resumed, 3}, {7, resumed, 3}, {9, resumed, 3}, {resumed + 1, resumed + 1, 2}} {
 			if got := w.fetch(c.from); got.Err != nil || int64(len(got.Records)) != c.n || got.Records[0].Offset != c.first {
 				t.Errorf("%+v: %+v", c, got)

@@ -108,8 +108,11 @@ func (b *Broker) measureGroups(ctx context.Context, prefix topic.Prefix, lags []
 	for stream, partitions := range byStream {
 		reads.Go(func() error {
 			if end, err := b.partitionEnd(ctx, prefix, stream); err == nil {
+				name, _, _ := prefix.Parse(stream)
 				for _, p := range partitions {
-					p.Lag = new(max(end.Next-max(p.Offset, 0), 0))
+					if lag, err := topic.Lag(ctx, b.state(), name, p.Offset, end); err == nil {
+						p.Lag = &lag
+					}
 				}
 			}
 			return context.Cause(ctx)

@@ -62,3 +62,16 @@ func (e End) skipLosses(stream string, losses []Loss) End {
 	}
 	return e
 }
+
+// Lag returns how many of a partition's offsets from one on are before its end and in no gap.
+func Lag(ctx context.Context, state catalog.StateStore, name string, from int64, end End) (int64, error) {
+	lag := max(end.Next-max(from, 0), 0)
+	// This rounds, because a consumer that has seen lost rows is a little way into their gap.
+	gaps := (lag + LossGap/2) / LossGap
+	if gaps == 0 {
+		return lag, nil
+	}
+	var losses []Loss
+	_, err := load(ctx, state, LossKey(name), &losses)
+	return max(lag-min(gaps, int64(len(losses)))*LossGap, 0), err
+}
