@@ -25,8 +25,7 @@ COPY --from=build /strandline /strandline
 COPY --from=build --chown=65534:65534 /rootfs /
 ENV PATH=/usr/local/bin
 USER 65534:65534
-# Without --dir, up keeps its data in ./strandline-data, which is then on the volume.
-WORKDIR /var/lib/strandline
+# Without --dir, up keeps its data on this volume.
 VOLUME ["/var/lib/strandline"]
 EXPOSE 8420 4317
 ENTRYPOINT ["/strandline"]

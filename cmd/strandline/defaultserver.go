@@ -36,7 +36,7 @@ func (a *app) chooseServer(cmd *cobra.Command) error {
 		}
 		return nil
 	}
-	if _, err := os.Stat(node.DefaultDir); server.String() != "" || !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(node.DefaultDir()); server.String() != "" || !errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	appendCmd, _, err := cmd.Root().Find([]string{"append"})
@@ -52,6 +52,6 @@ func (a *app) explainDefaultServer(err error) error {
 	if !a.defaultServer || !errors.Is(err, client.ErrUnreachable) {
 		return err
 	}
-	return &exitError{code: exitFailed, err: fmt.Errorf("%w: ./%s does not exist, and the default server failed: %w\nTo use another deployment, set --server or --dir; or start one with strandline up",
-		check.ErrNoDeployment, node.DefaultDir, err)}
+	return &exitError{code: exitFailed, err: fmt.Errorf("%w: the directory %s does not exist, and the default server failed: %w\nTo use another deployment, set --server or --dir; or start one with strandline up",
+		check.ErrNoDeployment, node.DefaultDir(), err)}
 }

@@ -51,7 +51,7 @@ func (f *doctorFlags) buckets() ([]node.ClassSpec, error) {
 	}
 	dir := f.dir
 	if dir == "" {
-		dir = node.DefaultDir
+		dir = node.DefaultDir()
 	}
 	abs, err := filepath.Abs(dir)
 	if err != nil {

@@ -41,7 +41,7 @@ func (a *app) migrateBucketCommand() *cobra.Command {
 			}
 			location := fmt.Sprintf("--store 'standard=%s'", to)
 			if backend.dir == "" && backend.catalog == "" {
-				location = "--dir " + node.DefaultDir + " " + location
+				location = "--dir " + node.DefaultDir() + " " + location
 			}
 			_, err = fmt.Fprintf(a.out, "Migration complete: copied %s (%s).\nFrom now on, pass %s\nOnce strandline fsck passes, delete %s.\n",
 				countOf(done.Objects, "object"), bytesText(done.Bytes), location, done.Previous)

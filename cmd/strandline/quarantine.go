@@ -40,7 +40,7 @@ func (a *app) quarantineLs() *cobra.Command {
 			return a.printQuarantine(list)
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", node.DefaultDir, "the writer's data directory")
+	cmd.Flags().StringVar(&dir, "dir", node.DefaultDir(), "the writer's data directory")
 	return cmd
 }
 
@@ -112,7 +112,7 @@ func (a *app) quarantineRm() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", node.DefaultDir, "the writer's data directory")
+	cmd.Flags().StringVar(&dir, "dir", node.DefaultDir(), "the writer's data directory")
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print what would be deleted without deleting it")
 	return cmd

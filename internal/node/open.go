@@ -171,13 +171,10 @@ func storeMode(ctx context.Context, n *Node, m Mode) (Mode, error) {
 	return m, err
 }
 
-// DefaultDir is the deployment of the quick start.
-const DefaultDir = "strandline-data"
-
 // Complete derives what --dir stands for.
 func (c *Config) Complete() error {
 	if c.Dir == "" && len(c.Stores) == 0 && c.Catalog == "" {
-		c.Dir = DefaultDir
+		c.Dir = DefaultDir()
 	}
 	if c.Dir != "" {
 		abs, err := filepath.Abs(c.Dir)
