@@ -89,7 +89,7 @@ func (p *readerPool) close(o *openRead) {
 
 // readAhead adds rows from an open read, if the consumer has or should have one.
 func (r *partitionRead) readAhead(ctx context.Context) (err error) {
-	pool, more := &r.topics.readers, true
+	pool := &r.topics.readers
 	o := pool.take(func(o *openRead) bool { return o.partition == r.open && o.offset == r.at.offset })
 	resumed := o != nil
 	if !resumed {
@@ -98,6 +98,7 @@ func (r *partitionRead) readAhead(ctx context.Context) (err error) {
 		}
 	}
 	unwatch := context.AfterFunc(ctx, o.cancel)
+	var more bool
 	if resumed {
 		more, err = r.isLive(ctx, posOf(&o.row)) // the read itself checks only now and then
 	} else {

@@ -139,9 +139,10 @@ func (c *countedCatalog) UpdateState(ctx context.Context, changes ...catalog.Sta
 type groupTokens struct{ teamToken }
 
 func (groupTokens) Authorize(token, _ string) (r access.Rights, _ error) {
-	if token == "team" {
+	switch token {
+	case "team":
 		r.Limits = access.Limits{Streams: access.Prefixes{"topics/t/"}, Cursors: access.Prefixes{"g"}}
-	} else if token == "only u" {
+	case "only u":
 		r.Streams = access.Prefixes{"topics/u/"}
 	}
 	return r, nil

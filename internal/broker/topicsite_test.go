@@ -137,7 +137,9 @@ func (x *topicSite) start(shards ...segment.Shard) *topicWriter {
 	go func() { done <- b.RunTopics(ctx); close(done) }()
 	w.stop = func() {
 		cancel()
-		<-done
+		if err := <-done; err != nil {
+			x.t.Errorf("RunTopics: %v", err)
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		_ = w.w.Close(ctx) // it may be dead or closed
