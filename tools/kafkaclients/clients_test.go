@@ -149,7 +149,7 @@ func eachClient(t *testing.T, s server, test func(*testing.T, entry, job), needs
 			t.Parallel()
 			if c.probe != nil {
 				if err := exec.Command(c.probe[0], c.probe[1:]...).Run(); err != nil {
-					t.Skipf("%s is not installed (%v); see docs/testing.md", c.name, err)
+					t.Skipf("%s is not installed (%v); see docs/kafka-testing.md", c.name, err)
 				}
 			}
 			test(t, c, job{endpoint: s.endpoint, Topic: strings.ReplaceAll(t.Name(), "/", ".")})
