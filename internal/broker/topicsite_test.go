@@ -133,6 +133,7 @@ func (x *topicSite) start(shards ...segment.Shard) *topicWriter {
 	b := mustGet(New(n, RoleWriter, Options{Tokens: x.tokens}))(x.t)
 	b.Serve(w.w, top)
 	ctx, cancel := context.WithCancel(x.t.Context())
+	x.must(b.EnableTopics(ctx, TopicOptions{Advertise: fmt.Sprintf("broker-%v.invalid:9092", len(shards)+int(append(shards, 0)[0]))}))
 	done := make(chan error)
 	go func() { done <- b.RunTopics(ctx); close(done) }()
 	w.stop = func() {
@@ -145,7 +146,7 @@ func (x *topicSite) start(shards ...segment.Shard) *topicWriter {
 		_ = w.w.Close(ctx) // it may be dead or closed
 	}
 	x.t.Cleanup(w.stop)
-	x.must(b.EnableTopics(ctx, TopicOptions{Advertise: fmt.Sprintf("broker-%v.invalid:9092", len(shards)+int(append(shards, 0)[0]))}))
+	synctest.Wait() // the first listing of topics closes partitions that are being opened
 	w.Session = b.As(Caller{Token: "root", Forwarding: ForwardDeclined})
 	return w
 }
