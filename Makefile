@@ -48,7 +48,7 @@ test: ## the quick tests, which need only Go
 	@echo 'The quick tests passed. For the long ones, real servers, the race detector and lint, run: make checks'
 
 checks: ## everything that CI runs after make test
-	@tools/stages tools test-long race-drivers race-short deploy-check kafka-check bench-check -- test-sim lint api-check macos-check
+	@tools/stages tools test-long race-drivers race-short deploy-check kafka-check bench-check test-sim -- lint api-check macos-check
 
 release-check: ## the long runs, resuming where this commit stopped (hours; PARTS="race soak sim fuzz")
 	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
