@@ -100,7 +100,7 @@ func (p *composeProject) startNginx(t *testing.T, nginx string) {
 	p.start(t, "nginx", exec.Command(nginx, "-p", p.dir, "-c", "nginx.conf", "-e", "stderr", "-g", "daemon off; master_process off; pid nginx.pid;"))
 }
 
-// serveWritersName stands in for Docker's DNS: it answers every query with the writers' addresses.
+// serveWritersName replaces Docker's DNS: it answers every query with the writers' addresses.
 func serveWritersName(t *testing.T) (address string) {
 	t.Helper()
 	conn, err := net.ListenPacket("udp", "127.0.0.1:0")

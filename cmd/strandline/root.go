@@ -34,7 +34,8 @@ type app struct {
 	// settingsFault is what is wrong with environment and file; only config goes on with it.
 	settingsFault error
 
-	defaultServer    bool // see chooseServer
+	defaultServer    bool   // see chooseServer
+	unusableServer   string // see chooseServer
 	warnedIncomplete atomic.Bool
 }
 

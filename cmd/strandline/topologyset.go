@@ -19,6 +19,11 @@ func (a *app) setTopology(ctx context.Context, f *topologyFlags) (err error) {
 		return err
 	}
 	f.backend.cache.log = log
+	if f.changesEpoch() && !f.dryRun {
+		if err := a.checkNewDeployment(ctx); err != nil {
+			return err
+		}
+	}
 	t, err := f.open(ctx)
 	if err != nil {
 		return err

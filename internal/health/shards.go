@@ -128,7 +128,7 @@ func (u *Untaken) String() string {
 	if len(u.Shards) > 1 {
 		subject += "s"
 	}
-	return fmt.Sprintf("%s %s of epoch %d, so appends there are rejected; run: strandline writer --shards %s",
+	return fmt.Sprintf("%s %s of epoch %d, so appends there are rejected; run: strandline writer --shards %s (or --shards auto)",
 		subject, shards, u.Epoch, shards)
 }
 
