@@ -6,28 +6,33 @@ import (
 )
 
 // DocRow is a metric as docs/telemetry.md has it.
-func DocRow(g *Group, m *Metric) string {
+func DocRow(m *Metric) string {
 	labels := "–"
 	if len(m.Labels) > 0 {
 		labels = strings.Join(m.Labels, ", ")
 	}
-	from := strings.Join(g.From, ", ")
+	meaning := m.Help
 	if m.optional {
-		from += " (if configured)"
+		meaning += " If configured."
 	}
 	if m.eventual {
-		from += " (after the first event)"
+		meaning += " After the first event."
 	}
-	return fmt.Sprintf("| `%s` | %s | %s | %s | %s | %s |", m.Name, m.Kind, unitWord(m.Unit), labels, m.Help, from)
+	return fmt.Sprintf("| `%s` | %s | %s | %s | %s |", m.Name, m.Kind, unitWord(m.Unit), labels, meaning)
+}
+
+// docHeading returns the text before a group's rows, which names the commands that serve them.
+func docHeading(g *Group) string {
+	return fmt.Sprintf("### %s\n\nServed by: %s.\n\n| name | type | unit | labels | meaning |\n|---|---|---|---|---|\n", g.Title, strings.Join(g.From, ", "))
 }
 
 // DocTable is the whole of it.
 func DocTable() string {
 	var b strings.Builder
 	for _, g := range Table() {
-		fmt.Fprintf(&b, "### %s\n\n| name | type | unit | labels | meaning | served by |\n|---|---|---|---|---|---|\n", g.Title)
+		b.WriteString(docHeading(&g))
 		for i := range g.Metrics {
-			b.WriteString(DocRow(&g, &g.Metrics[i]))
+			b.WriteString(DocRow(&g.Metrics[i]))
 			b.WriteByte('\n')
 		}
 		b.WriteByte('\n')

@@ -125,12 +125,12 @@ func TestDocument(t *testing.T) {
 		rows[m[1]] = m[0]
 	}
 	for _, g := range Table() {
-		if !strings.Contains(string(page), "### "+g.Title) {
-			t.Errorf("no heading %q", g.Title)
+		if !strings.Contains(string(page), docHeading(&g)) {
+			t.Errorf("no heading %q", docHeading(&g))
 		}
 		for i := range g.Metrics {
 			m := &g.Metrics[i]
-			if want := DocRow(&g, m); rows[m.Name] != want {
+			if want := DocRow(m); rows[m.Name] != want {
 				t.Errorf("the page has\n%s\nfor %s; it is\n%s", rows[m.Name], m.Name, want)
 			}
 			delete(rows, m.Name)
