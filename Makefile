@@ -90,9 +90,9 @@ fuzz: ## every fuzz target for FUZZTIME (default 30s)
 bench: ## benchmarks with allocations
 	$(GO) test -run '^$$' -bench . -benchmem ./segment ./objstore/... ./catalog/... ./localtier/... ./settle ./coldload
 
-bench-local: ## compare the local log with nine others on this disk, or in DIR (about ten minutes)
+bench-local: build ## compare the log, library and server with their peers on this disk, or in DIR (about 15 minutes; needs redis-server; FLAGS=-help)
 	@mkdir -p .cache
-	cd bench && $(GO) run . $(if $(DIR),-dir $(abspath $(DIR))) -json $(CURDIR)/.cache/bench-local.json
+	cd bench && $(GO) run . $(if $(DIR),-dir $(abspath $(DIR))) -json $(CURDIR)/.cache/bench-local.json $(FLAGS)
 
 bench-s3: build ## speed and cost behind S3 latency, compared with SlateDB (ROWS=name,... SCALE=0.05 JITTER=0.2 DIR=...; ROWS=streams-1m or churn for a million streams)
 	-cd bench/slatedb && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }   # without Node, only the SlateDB rows fail

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -10,12 +11,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/strandline/strandline/bench/peer"
 )
 
 // TestMain lets the test binary be the child that a run starts.
 func TestMain(m *testing.M) {
-	if len(os.Args) == 3 && os.Args[1] == childFlag {
-		if err := child(os.Args[2], os.Stdout); err != nil {
+	if len(os.Args) > 1 && (os.Args[1] == childFlag || os.Args[1] == peer.ServeFlag) {
+		if err := run(context.Background(), os.Args[1:], os.Stdout, os.Stderr); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -134,7 +137,7 @@ func TestRatiosAreWithinRepetitions(t *testing.T) {
 	}
 	r.Standing = []standingRow{{Peer: "strandline wal", PromRatio: 1.3}}
 	for _, g := range judge(r) {
-		if g.Holds != (g.WAL == 1.3) {
+		if g.Holds != (g.Value == 1.3) {
 			t.Errorf("%s: %+v", g.Text, g)
 		}
 	}
@@ -153,7 +156,16 @@ func TestMedian(t *testing.T) {
 
 func TestFlagsThatCannotBe(t *testing.T) {
 	for _, args := range [][]string{
-		{"-record-bytes", "4"}, {"-producers", "0"}, {"-producers", "1,x"}, {"-only", "kafka"}, {"-seconds", "0"}, {"-segment-mib", "16"}, {"append"},
+		{"-record-bytes", "4"},
+		{"-producers", "0"},
+		{"-producers", "1,x"},
+		{"-only", "kafka"},
+		{"-seconds", "0"},
+		{"-segment-mib", "16"},
+		{"append"},
+		{"-jobs", "fill"},
+		{"-recent-mib", "0"},
+		{"-only", "baseline http"},
 	} {
 		if _, err := parse(args, &bytes.Buffer{}); err == nil {
 			t.Errorf("%v was taken", args)

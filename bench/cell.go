@@ -1,8 +1,6 @@
 package main
 
 import (
-	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -42,11 +40,14 @@ func measureAppend(p peer.Peer, t task) (s sample, err error) {
 	failed := make(chan error, t.Producers)
 	producers := make([]*producer, t.Producers)
 	var running sync.WaitGroup
+	source := newRecords(t, p.Network)
 	for i := range producers {
-		producers[i] = newProducer(l, i, t.RecordBytes)
-		running.Go(func() { failed <- producers[i].loop(&phase) })
+		producers[i] = newProducer(l, i, t.Job, source)
 	}
-	s, err = window(&phase, t, producers, failed)
+	for _, p := range producers {
+		running.Go(func() { failed <- p.loop(&phase) })
+	}
+	s, err = window(l, &phase, t, producers, failed)
 	running.Wait()
 	close(failed)
 	for e := range failed {
@@ -66,12 +67,12 @@ func settle(dir string) error {
 
 // window goes through the phases, and takes what they cost. An error of a producer
 // ends it early.
-func window(phase *atomic.Int32, t task, producers []*producer, failed <-chan error) (s sample, err error) {
+func window(l peer.Log, phase *atomic.Int32, t task, producers []*producer, failed <-chan error) (s sample, err error) {
 	defer phase.Store(over)
 	if err := pass(t.WarmSeconds, producers, 1, failed); err != nil {
 		return s, err
 	}
-	before, err := usageNow()
+	before, err := usageNow(l)
 	if err != nil {
 		return s, err
 	}
@@ -82,11 +83,16 @@ func window(phase *atomic.Int32, t task, producers []*producer, failed <-chan er
 	}
 	phase.Store(over)
 	s.Seconds = time.Since(begin).Seconds()
-	after, err := usageNow()
+	after, err := usageNow(l)
 	if err != nil {
 		return s, err
 	}
 	// Not divided yet: the rows are counted by the producers.
+	if _, ok := l.(peer.Server); ok {
+		s.CPUMicrosPerRow = float64((after.server - before.server).Microseconds())
+		s.ClientMicrosPerRow = float64((after.cpu - before.cpu).Microseconds())
+		return s, nil
+	}
 	s.AllocsPerRow = float64(after.mallocs - before.mallocs)
 	s.CPUMicrosPerRow = float64((after.cpu - before.cpu).Microseconds())
 	s.WrittenPerByte = float64(after.written - before.written)
@@ -127,7 +133,7 @@ func summed(s sample, producers []*producer, t task) sample {
 	for _, p := range producers {
 		all.merge(&p.times)
 	}
-	s.Rows = all.count()
+	s.Rows = all.count() * int64(len(producers[0].recs))
 	if s.Rows == 0 {
 		return sample{Seconds: s.Seconds}
 	}
@@ -137,31 +143,46 @@ func summed(s sample, producers []*producer, t task) sample {
 	s.P99Micros = float64(all.quantile(0.99).Nanoseconds()) / 1e3
 	s.AllocsPerRow /= rows
 	s.CPUMicrosPerRow /= rows
+	s.ClientMicrosPerRow /= rows
 	s.WrittenPerByte /= rows * float64(t.RecordBytes)
 	return s
 }
 
-// producer sends its next record once the last is durable.
+// batchRows is the size of a request in jobBatch.
+const batchRows = 100
+
+// producer sends its next record, or batch, once the last is durable.
 type producer struct {
-	send  func(rec []byte) error
-	rec   []byte // random, with a number in front
-	sent  uint64
-	acked atomic.Int64
-	times histogram
+	send   func(recs [][]byte) error
+	source records
+	recs   [][]byte
+	sent   uint64
+	acked  atomic.Int64
+	times  histogram
 }
 
-func newProducer(l peer.Log, n, size int) *producer {
-	p := &producer{send: l.Producer(n), rec: make([]byte, size)}
-	_, _ = rand.Read(p.rec) // documented never to fail
+func newProducer(l peer.Log, n int, j job, source records) *producer {
+	p := &producer{source: source}
+	if j == jobBatch {
+		p.send, p.recs = l.(peer.Server).BatchProducer(), make([][]byte, batchRows)
+	} else {
+		send := l.Producer(n)
+		p.send, p.recs = func(recs [][]byte) error { return send(recs[0]) }, make([][]byte, 1)
+	}
+	for i := range p.recs {
+		p.recs[i] = source.random(source.size)
+	}
 	return p
 }
 
 func (p *producer) loop(phase *atomic.Int32) error {
 	for {
-		p.sent++
-		binary.LittleEndian.PutUint64(p.rec, p.sent)
+		for _, rec := range p.recs {
+			p.sent++
+			p.source.renew(rec, p.sent)
+		}
 		begin := time.Now()
-		if err := p.send(p.rec); err != nil {
+		if err := p.send(p.recs); err != nil {
 			return err
 		}
 		took := time.Since(begin)

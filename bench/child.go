@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -24,6 +25,8 @@ type job string
 
 const (
 	jobAppend job = "append"
+	jobBatch  job = "batch"
+	jobRecent job = "recent"
 	jobFill   job = "fill"
 	jobOpen   job = "open"
 	jobReplay job = "replay"
@@ -39,6 +42,7 @@ type task struct {
 	Seconds     float64
 	WarmSeconds float64
 	Records     int64 // that fill appends and replay must find
+	Distinct    bool
 	Options     peer.Options
 }
 
@@ -51,10 +55,12 @@ type sample struct {
 	P99Micros       float64 `json:",omitempty"`
 	AllocsPerRow    float64
 	CPUMicrosPerRow float64 `json:",omitempty"`
-	WrittenPerByte  float64 `json:",omitempty"`
-	OpenMillis      float64 `json:",omitempty"`
-	ReplayMBps      float64 `json:",omitempty"`
-	PeakMiB         float64 // resident set of the whole process
+	// ClientMicrosPerRow is the CPU time of a server's client; CPUMicrosPerRow is then the server's.
+	ClientMicrosPerRow float64 `json:",omitempty"`
+	WrittenPerByte     float64 `json:",omitempty"`
+	OpenMillis         float64 `json:",omitempty"`
+	ReplayMBps         float64 `json:",omitempty"`
+	PeakMiB            float64 // resident set of the whole process
 }
 
 // brief is the sample in a line.
@@ -62,8 +68,8 @@ func (s sample) brief(j job) string {
 	switch j {
 	case jobOpen:
 		return fmt.Sprintf("%9.2f ms", s.OpenMillis)
-	case jobAppend:
-		return fmt.Sprintf("%9.0f rows/s  p50 %7.0f µs", s.RowsPerSecond, s.P50Micros)
+	case jobAppend, jobBatch:
+		return fmt.Sprintf("%9.0f rows/s  p50 %7.0f µs  CPU %6.1f µs/row", s.RowsPerSecond, s.P50Micros, s.CPUMicrosPerRow)
 	}
 	return fmt.Sprintf("%9.0f rows/s", s.RowsPerSecond)
 }
@@ -101,6 +107,9 @@ func child(spec string, stdout io.Writer) error {
 	if err := json.Unmarshal([]byte(spec), &t); err != nil {
 		return fmt.Errorf("task %q: %w", spec, err)
 	}
+	if p, err := peer.Find(t.Peer); err == nil && p.Network {
+		runtime.GOMAXPROCS(1) // one client thread, as in wrk -t1 and redis-benchmark
+	}
 	s, err := perform(t)
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", t.Job, t.Peer, err)
@@ -119,8 +128,10 @@ func perform(t task) (sample, error) {
 		return sample{}, err
 	}
 	switch t.Job {
-	case jobAppend:
+	case jobAppend, jobBatch:
 		return measureAppend(p, t)
+	case jobRecent:
+		return measureRecent(p, t)
 	case jobFill:
 		return fill(p, t)
 	case jobOpen:

@@ -1,7 +1,9 @@
-// Command bench measures our log beside nine others in one run, on one machine.
+// Command bench measures our log beside nine others, and our server beside Redis and JetStream,
+// in one run on one machine.
 //
 //	go run . -list
 //	go run . -seconds 1 -repetitions 7 -record-bytes 1024 -producers 16,256 -only "strandline wal,etcd wal"
+//	go run . -jobs batch,recent -record-bytes 1024 -only "strandline http,redis" -baseline /path/to/older/strandline
 //
 // # What is measured
 //
@@ -9,6 +11,14 @@
 // durable, one record a call. Of each cell (record size × producers): rows a second,
 // p50 and p99 of the time to the acknowledgement, heap allocations, processor time
 // and bytes written a row, after a warm-up that is not counted (cell.go).
+//
+// Servers run in their own processes. Each producer has one connection, and all share one
+// client thread (peer/network.go). The CPU time is the server's, with the client's in brackets.
+//
+// Batch: the same loop against the servers, with 100 records per round trip.
+//
+// Recent: the library or a server is filled with one-row appends and then read while it
+// is open. The read is checked as a replay is.
 //
 // Replay: a log of 1 KiB records (1 GiB; a quarter for the slow peers) is filled once,
 // closed, and then opened for append and read from its beginning, each some times,
@@ -37,8 +47,10 @@
 //     about that disk.
 //   - Open loops. With arrivals at a fixed rate, waiting for company brings little or
 //     harms; a closed loop flatters whoever batches.
-//   - Compressible payloads. Records are random bytes.
-//   - Reading while writing, deleting, publishing. Slots are not sent anywhere here.
+//   - Realistic payloads. Records are random bytes, or hexadecimal text for servers. Without
+//     -distinct a producer changes only the number, which makes uploads cheap to compress.
+//   - Reading while writing, and deleting. Only the library and our server publish, and only
+//     the segments that fill up during the measurement.
 //   - Bytes written are /proc/self/io's write_bytes: pages that were made dirty, not
 //     what the disk got. A small overwrite of cached blocks counts a whole large folio,
 //     so rows that recycle files show absurd figures; and the file system's journal is

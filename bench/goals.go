@@ -1,82 +1,94 @@
 package main
 
-// goal is an expectation of ours, held against the whole shard log, or against the log
-// alone where it is of a thing that the log alone does.
+// goal is a target that the project set itself.
 type goal struct {
 	Text  string
-	OfLog bool
 	Least float64 // 0: there is none
 	Most  float64 // 0: there is none
-	Value func(r *report, peer string) float64
-}
-
-// judged is a goal and what was reached; a value of 0 was not measured.
-type judged struct {
-	Text  string
-	Bound string
-	WAL   float64
-	Shard float64
+	Value float64 // 0: it was not measured
 	Holds bool
 }
 
-func inCell(bytes, producers int, of func(row) float64) func(*report, string) float64 {
-	return func(r *report, peer string) float64 {
-		for _, x := range r.Append {
-			if x.Peer == peer && x.Cell == (cell{bytes, producers}) {
-				return of(x)
-			}
-		}
-		return 0
+// judge compares the run with the goals. A goal that was not measured does not hold.
+func judge(r *report) []goal {
+	goals := append(append(shardGoals(r), libraryGoals(r)...), httpGoals(r)...)
+	for i, g := range goals {
+		goals[i].Holds = g.Value > 0 && g.Value >= g.Least && (g.Most == 0 || g.Value <= g.Most)
 	}
+	return goals
 }
 
-func standingLog(of func(standingRow) float64) func(*report, string) float64 {
-	return func(r *report, peer string) float64 {
-		for _, x := range r.Standing {
-			if x.Peer == peer {
-				return of(x)
-			}
+func kib(producers int) cell { return cell{1 << 10, producers} }
+
+func rowOf(rows []row, name string, c cell) row {
+	for _, x := range rows {
+		if x.Peer == name && x.Cell == c {
+			return x
 		}
-		return 0
 	}
+	return row{}
 }
 
-// goals are those that the project set itself.
-func goals() []goal {
-	byRate := func(x row) float64 { return x.Ratio }
-	byP50 := func(x row) float64 { return x.P50Ratio }
-	allocs := func(x row) float64 { return x.Sample.AllocsPerRow }
-	const kib, large = 1 << 10, 64 << 10
+func (r *report) standingOf(name string) standingRow {
+	for _, x := range r.Standing {
+		if x.Peer == name {
+			return x
+		}
+	}
+	return standingRow{}
+}
+
+func shardGoals(r *report) []goal {
+	small := func(producers int) row { return rowOf(r.Append, peerShard, kib(producers)) }
+	large := func(producers int) row { return rowOf(r.Append, peerShard, cell{64 << 10, producers}) }
 	return []goal{
-		{Text: "1 KiB × 1, rows/s by the best peer's", Least: 1.2, Value: inCell(kib, 1, byRate)},
-		{Text: "1 KiB × 16, rows/s by the best peer's", Least: 2, Value: inCell(kib, 16, byRate)},
-		{Text: "1 KiB × 16, p50 by that peer's", Most: 0.5, Value: inCell(kib, 16, byP50)},
-		{Text: "1 KiB × 256, rows/s by the best peer's", Least: 1.5, Value: inCell(kib, 256, byRate)},
-		{Text: "64 KiB × 1, rows/s by the best peer's", Least: 1.4, Value: inCell(large, 1, byRate)},
-		{Text: "64 KiB × 16, rows/s by the best peer's", Least: 1.4, Value: inCell(large, 16, byRate)},
-		{Text: "64 KiB × 256, rows/s by the best peer's", Least: 1.4, Value: inCell(large, 256, byRate)},
-		{Text: "1 KiB × 1, p50 by that of a bare write + fdatasync over written blocks", Most: 1.2, Value: inCell(kib, 1, func(x row) float64 { return x.BareRatio })},
-		{Text: "replay of the log alone, warm, by prometheus wlog's", OfLog: true, Least: 1.2, Value: standingLog(func(x standingRow) float64 { return x.PromRatio })},
-		{Text: "open for append, ms", Most: 20, Value: standingLog(func(x standingRow) float64 { return x.OpenMillis })},
-		{Text: "allocations a row, 1 KiB × 16", Most: 0.5, Value: inCell(kib, 16, allocs)},
-		{Text: "allocations a row, 1 KiB × 256", Most: 0.1, Value: inCell(kib, 256, allocs)},
+		{Text: "shard, 1 KiB × 1: rows/s over the best log's", Least: 1.2, Value: small(1).Ratio},
+		{Text: "shard, 1 KiB × 16: rows/s over the best log's", Least: 2.5, Value: small(16).Ratio},
+		{Text: "shard, 1 KiB × 256: rows/s over the best log's", Least: 1.6, Value: small(256).Ratio},
+		{Text: "shard, 1 KiB × 256: CPU per row over that log's", Most: 1, Value: small(256).CPURatio},
+		{Text: "shard, 1 KiB × 16: p50 over that log's", Most: 0.5, Value: small(16).P50Ratio},
+		{Text: "shard, 1 KiB × 1: p50 over a bare overwrite and fdatasync", Most: 1.2, Value: small(1).BareRatio},
+		{Text: "shard, 64 KiB × 1: rows/s over the best log's", Least: 1.4, Value: large(1).Ratio},
+		{Text: "shard, 64 KiB × 16: rows/s over the best log's", Least: 1.4, Value: large(16).Ratio},
+		{Text: "shard, 64 KiB × 256: rows/s over the best log's", Least: 1.4, Value: large(256).Ratio},
+		{Text: "shard, 1 KiB × 16: allocations per row", Most: 0.5, Value: small(16).Sample.AllocsPerRow},
+		{Text: "shard, 1 KiB × 256: allocations per row", Most: 0.1, Value: small(256).Sample.AllocsPerRow},
+		{Text: "shard: open for append, ms", Most: 20, Value: r.standingOf(peerShard).OpenMillis},
+		{Text: "shard: replay over prometheus wlog's", Least: 0.8, Value: r.standingOf(peerShard).PromRatio},
+		{Text: "log alone: replay over prometheus wlog's", Least: 1.2, Value: r.standingOf(peerWAL).PromRatio},
 	}
 }
 
-// judge holds the run against the goals. What was not measured holds nothing.
-func judge(r *report) (out []judged) {
-	for _, g := range goals() {
-		j := judged{Text: g.Text, WAL: g.Value(r, "strandline wal"), Shard: g.Value(r, "strandline shard")}
-		reached := j.Shard
-		if g.OfLog {
-			reached = j.WAL
-		}
-		if g.Least > 0 {
-			j.Bound, j.Holds = "≥ "+short(g.Least), reached >= g.Least
-		} else {
-			j.Bound, j.Holds = "≤ "+short(g.Most), reached > 0 && reached <= g.Most
-		}
-		out = append(out, j)
+func libraryGoals(r *report) []goal {
+	overShard := func(producers int) float64 {
+		return ratio(r.of(jobAppend, peerLibrary, kib(producers)), r.of(jobAppend, peerShard, kib(producers)), rowsPerSecond)
 	}
-	return out
+	allocs := func(producers int) float64 { return rowOf(r.Append, peerLibrary, kib(producers)).Sample.AllocsPerRow }
+	return []goal{
+		{Text: "DB.Append, 1 KiB × 16: rows/s over the shard's", Least: 0.8, Value: overShard(16)},
+		{Text: "DB.Append, 1 KiB × 256: rows/s over the shard's", Least: 0.6, Value: overShard(256)},
+		{Text: "DB.Append, 1 KiB × 16: allocations", Most: 20, Value: allocs(16)},
+		{Text: "DB.Append, 1 KiB × 256: allocations", Most: 20, Value: allocs(256)},
+		{
+			Text: "DB.Rows of recent rows over the shard's replay", Least: 0.7,
+			Value: ratio(r.of(jobRecent, peerLibrary, filledCell), r.of(jobReplay, peerShard, filledCell), rowsPerSecond),
+		},
+	}
+}
+
+func httpGoals(r *report) []goal {
+	over := func(other string, j job, c cell, of func(sample) float64) float64 {
+		return ratio(r.of(j, peerHTTP, c), r.of(j, other, c), of)
+	}
+	return []goal{
+		{Text: "HTTP, 1 KiB × 1: rows/s over Redis's", Least: 1, Value: over(peerRedis, jobAppend, kib(1), rowsPerSecond)},
+		{Text: "HTTP, 1 KiB × 16: rows/s over Redis's", Least: 1, Value: over(peerRedis, jobAppend, kib(16), rowsPerSecond)},
+		{Text: "HTTP, 1 KiB × 256: rows/s over Redis's", Least: 0.7, Value: over(peerRedis, jobAppend, kib(256), rowsPerSecond)},
+		{Text: "HTTP, 1 KiB × 1: server CPU over the bare handler's", Most: 1.6, Value: over(peerBareHTTP, jobAppend, kib(1), cpuPerRow)},
+		{Text: "HTTP, 1 KiB × 16: server CPU over the bare handler's", Most: 1.6, Value: over(peerBareHTTP, jobAppend, kib(16), cpuPerRow)},
+		{Text: "HTTP, 1 KiB × 256: server CPU over the bare handler's", Most: 1.6, Value: over(peerBareHTTP, jobAppend, kib(256), cpuPerRow)},
+		{Text: "HTTP batches, 1 KiB × 1: rows/s over the best server's", Least: 2, Value: rowOf(r.Batch, peerHTTP, kib(1)).Ratio},
+		{Text: "HTTP batches, 1 KiB × 16: rows/s over the best server's", Least: 2, Value: rowOf(r.Batch, peerHTTP, kib(16)).Ratio},
+		{Text: "HTTP read of recent rows over XRANGE", Least: 1, Value: over(peerRedis, jobRecent, filledCell, rowsPerSecond)},
+	}
 }

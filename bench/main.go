@@ -27,12 +27,18 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if len(args) == 2 && args[0] == childFlag {
 		return child(args[1], stdout)
 	}
+	if len(args) == 4 && args[0] == peer.ServeFlag {
+		return peer.Serve(args[1], args[2], args[3])
+	}
 	s, err := parse(args, stderr)
 	if err != nil {
 		return err
 	}
 	if s.list {
 		return list(stdout)
+	}
+	if err := s.findPrograms(); err != nil {
+		return err
 	}
 	base, err := os.MkdirTemp(s.Dir, "strandline-bench-")
 	if err != nil {

@@ -28,8 +28,11 @@ func (r *report) markdown(w io.Writer) error {
 	p := &page{}
 	r.head(p)
 	for _, m := range metrics() {
-		r.cells(p, m)
+		r.cells(p, r.Append, m)
 	}
+	r.cells(p, r.Batch, metric{fmt.Sprintf("%d rows per request: rows per second (ratio to the best server)", batchRows), rateText})
+	r.cells(p, r.Batch, metric{fmt.Sprintf("%d rows per request: CPU per row, µs (the client's)", batchRows), cpuText})
+	r.cells(p, r.Recent, metric{fmt.Sprintf("Reading %d MiB just appended, MB/s", r.Settings.RecentMiB), func(x row) string { return short(x.Sample.ReplayMBps) }})
 	r.standings(p)
 	r.goals(p)
 	r.notes(p)
@@ -43,8 +46,8 @@ func (r *report) head(p *page) {
 	p.line("%s, %d cores, %.0f GiB; %s; %s; %s on %s%s; load %s before, %s after.\n",
 		m.CPU, m.Cores, m.MemoryGiB, m.Kernel, m.Go, m.FileSystem, m.Mount, cacheText(m.WriteCache), m.LoadBefore, m.LoadAfter)
 	p.line("Medians of %d interleaved repetitions of %s s after %s s of warm-up, each in a process of its own; closed loop, one record a call, "+
-		"durable acknowledgement, incompressible records, segments of %d MiB. A ratio is the median of the ratios to the fastest durable peer of "+
-		"the same repetition. The whole run took %.0f s.\n", s.Repetitions, short(s.Seconds), short(s.WarmSeconds), s.SegmentMiB, r.Seconds)
+		"durable acknowledgement, random records, segments of %d MiB. A ratio is the median of the ratios to the fastest durable peer of "+
+		"the same repetition; servers are compared with servers, and logs with logs. The whole run took %.0f s.\n", s.Repetitions, short(s.Seconds), short(s.WarmSeconds), s.SegmentMiB, r.Seconds)
 	if len(s.Only) == 0 {
 		p.line("Peers far behind in every cell (tidwall/wal, bbolt, SQLite, JetStream) are measured with 1 KiB records only, and with a quarter of the log for replay.\n")
 	}
@@ -63,11 +66,28 @@ type metric struct {
 	text  func(row) string
 }
 
+func rateText(x row) string {
+	return fmt.Sprintf("%s (%s)", rate(x.Sample.RowsPerSecond), short(x.Ratio))
+}
+
+func cpuText(x row) string {
+	if x.Sample.ClientMicrosPerRow == 0 {
+		return short(x.Sample.CPUMicrosPerRow)
+	}
+	return fmt.Sprintf("%s (%s)", short(x.Sample.CPUMicrosPerRow), short(x.Sample.ClientMicrosPerRow))
+}
+
+// inProcess formats a figure that is not taken for servers.
+func inProcess(x row, v float64) string {
+	if x.Sample.ClientMicrosPerRow > 0 {
+		return ""
+	}
+	return short(v)
+}
+
 func metrics() []metric {
 	return []metric{
-		{"Rows a second (ratio to the best peer)", func(x row) string {
-			return fmt.Sprintf("%s (%s)", rate(x.Sample.RowsPerSecond), short(x.Ratio))
-		}},
+		{"Rows a second (ratio to the best peer)", rateText},
 		{"p50, µs (ratio to that peer's)", func(x row) string {
 			return fmt.Sprintf("%s (%s)", short(x.Sample.P50Micros), short(x.P50Ratio))
 		}},
@@ -78,19 +98,19 @@ func metrics() []metric {
 			}
 			return short(x.BareRatio) + " / " + short(x.GrowRatio)
 		}},
-		{"Heap allocations a row", func(x row) string { return short(x.Sample.AllocsPerRow) }},
-		{"Processor time a row, µs", func(x row) string { return short(x.Sample.CPUMicrosPerRow) }},
+		{"Heap allocations a row", func(x row) string { return inProcess(x, x.Sample.AllocsPerRow) }},
+		{"CPU per row, µs (the client's, for a server)", cpuText},
 		{"Bytes of pages dirtied by byte appended (`write_bytes`: not what the disk got, least of all where files are overwritten)", func(x row) string {
-			return short(x.Sample.WrittenPerByte)
+			return inProcess(x, x.Sample.WrittenPerByte)
 		}},
 	}
 }
 
 // cells is a table of one metric; columns that it says nothing in are left out.
-func (r *report) cells(p *page, m metric) {
+func (r *report) cells(p *page, measured []row, m metric) {
 	text := map[string]map[cell]string{}
 	var columns []cell
-	for _, x := range r.Append {
+	for _, x := range measured {
 		s := m.text(x)
 		if s == "" {
 			continue
@@ -150,16 +170,20 @@ func (r *report) standings(p *page) {
 }
 
 func (r *report) goals(p *page) {
-	rows := [][]string{{"expected of the whole shard log", "bound", "strandline shard", "strandline wal", "holds"}}
+	rows := [][]string{{"", "target", "measured", "holds"}}
 	for _, g := range r.Goals {
-		if g.Shard == 0 && g.WAL == 0 {
+		if g.Value == 0 {
 			continue
+		}
+		bound := "≥ " + short(g.Least)
+		if g.Most > 0 {
+			bound = "≤ " + short(g.Most)
 		}
 		holds := "no"
 		if g.Holds {
 			holds = "yes"
 		}
-		rows = append(rows, []string{g.Text, g.Bound, short(g.Shard), short(g.WAL), holds})
+		rows = append(rows, []string{g.Text, bound, short(g.Value), holds})
 	}
 	if len(rows) == 1 {
 		return

@@ -16,8 +16,10 @@ type report struct {
 	Settings settings
 	Seconds  float64 // the whole run
 	Append   []row
+	Batch    []row
+	Recent   []row
 	Standing []standingRow
-	Goals    []judged
+	Goals    []goal
 	Failures []failure
 	Samples  []taken
 }
@@ -29,9 +31,10 @@ type row struct {
 	N      int // repetitions
 	Sample sample
 	// Ratio is to the rows a second of the fastest peer of the same repetition,
-	// P50Ratio to that peer's p50; medians of the ratios.
+	// P50Ratio and CPURatio to that peer's p50 and CPU; medians of the ratios.
 	Ratio    float64
 	P50Ratio float64
+	CPURatio float64
 	// BareRatio is to the p50 of bare-overwrite, GrowRatio to that of bare-grow; 0
 	// where those were not measured.
 	BareRatio float64
@@ -56,13 +59,13 @@ func newReport(m machine, s settings, samples []taken, failures []failure, took 
 	for _, size := range s.RecordBytes {
 		for _, producers := range s.Producers {
 			for _, p := range s.peers() {
-				if row, ok := r.row(p, cell{size, producers}); ok {
-					r.Append = append(r.Append, row)
-				}
+				r.Append = r.withRow(r.Append, jobAppend, p, cell{size, producers})
+				r.Batch = r.withRow(r.Batch, jobBatch, p, cell{size, producers})
 			}
 		}
 	}
 	for _, p := range s.peers() {
+		r.Recent = r.withRow(r.Recent, jobRecent, p, filledCell)
 		if row, ok := r.standing(p); ok {
 			r.Standing = append(r.Standing, row)
 		}
@@ -82,11 +85,11 @@ func (r *report) of(j job, p string, c cell) map[int]sample {
 	return out
 }
 
-// best is the fastest peer's sample of each repetition.
-func (r *report) best(j job, c cell) map[int]sample {
+// best is the fastest peer's sample of each repetition, among the servers or among the logs.
+func (r *report) best(j job, c cell, network bool) map[int]sample {
 	out := map[int]sample{}
 	for _, p := range r.Settings.peers() {
-		if p.Role != peer.Rival {
+		if p.Role != peer.Rival || p.Network != network {
 			continue
 		}
 		for rep, s := range r.of(j, p.Name, c) {
@@ -98,24 +101,26 @@ func (r *report) best(j job, c cell) map[int]sample {
 	return out
 }
 
-func (r *report) row(p peer.Peer, c cell) (row, bool) {
-	mine := r.of(jobAppend, p.Name, c)
+// withRow appends the peer's row to rows, if it was measured.
+func (r *report) withRow(rows []row, j job, p peer.Peer, c cell) []row {
+	mine := r.of(j, p.Name, c)
 	if len(mine) == 0 {
-		return row{}, false
+		return rows
 	}
-	best := r.best(jobAppend, c)
-	over, grow := r.of(jobAppend, peerBareOverwrite, c), r.of(jobAppend, peerBareGrow, c)
-	return row{
+	best := r.best(j, c, p.Network)
+	over, grow := r.of(j, peerBareOverwrite, c), r.of(j, peerBareGrow, c)
+	return append(rows, row{
 		Peer: p.Name, Cell: c, N: len(mine), Sample: medianSample(mine),
 		Ratio:     ratio(mine, best, rowsPerSecond),
 		P50Ratio:  ratio(mine, best, p50),
+		CPURatio:  ratio(mine, best, cpuPerRow),
 		BareRatio: ratio(mine, over, p50),
 		GrowRatio: ratio(mine, grow, p50),
-	}, true
+	})
 }
 
 func (r *report) standing(p peer.Peer) (standingRow, bool) {
-	c := cell{slowRecordBytes, fillProducers}
+	c := filledCell
 	replays, opens := r.of(jobReplay, p.Name, c), r.of(jobOpen, p.Name, c)
 	if len(replays) == 0 {
 		return standingRow{}, false
@@ -125,7 +130,7 @@ func (r *report) standing(p peer.Peer) (standingRow, bool) {
 	out := standingRow{
 		Peer: p.Name, Bytes: filled.Rows * int64(c.RecordBytes),
 		FillMBps: filled.RowsPerSecond * float64(c.RecordBytes) / 1e6, ReplayMBps: s.ReplayMBps,
-		Ratio:     ratio(replays, r.best(jobReplay, c), rowsPerSecond),
+		Ratio:     ratio(replays, r.best(jobReplay, c, false), rowsPerSecond),
 		PromRatio: ratio(replays, r.of(jobReplay, peerProm, c), rowsPerSecond),
 		PeakMiB:   s.PeakMiB, OpenPeakMiB: o.PeakMiB, OpenMillis: o.OpenMillis,
 	}
@@ -137,9 +142,16 @@ const (
 	peerBareOverwrite = "bare-overwrite"
 	peerBareGrow      = "bare-grow"
 	peerProm          = "prometheus wlog"
+	peerWAL           = "strandline wal"
+	peerShard         = "strandline shard"
+	peerLibrary       = "strandline library"
+	peerHTTP          = "strandline http"
+	peerRedis         = "redis"
+	peerBareHTTP      = "bare-http"
 )
 
 func rowsPerSecond(s sample) float64 { return s.RowsPerSecond }
+func cpuPerRow(s sample) float64     { return s.CPUMicrosPerRow }
 func p50(s sample) float64           { return s.P50Micros }
 
 // ratio is the median over repetitions of mine by other's, 0 if they share none.
@@ -162,17 +174,18 @@ func medianSample(all map[int]sample) sample {
 		return median(v)
 	}
 	return sample{
-		Rows:            int64(of(func(s sample) float64 { return float64(s.Rows) })),
-		Seconds:         of(func(s sample) float64 { return s.Seconds }),
-		RowsPerSecond:   of(rowsPerSecond),
-		P50Micros:       of(p50),
-		P99Micros:       of(func(s sample) float64 { return s.P99Micros }),
-		AllocsPerRow:    of(func(s sample) float64 { return s.AllocsPerRow }),
-		CPUMicrosPerRow: of(func(s sample) float64 { return s.CPUMicrosPerRow }),
-		WrittenPerByte:  of(func(s sample) float64 { return s.WrittenPerByte }),
-		OpenMillis:      of(func(s sample) float64 { return s.OpenMillis }),
-		ReplayMBps:      of(func(s sample) float64 { return s.ReplayMBps }),
-		PeakMiB:         of(func(s sample) float64 { return s.PeakMiB }),
+		Rows:               int64(of(func(s sample) float64 { return float64(s.Rows) })),
+		Seconds:            of(func(s sample) float64 { return s.Seconds }),
+		RowsPerSecond:      of(rowsPerSecond),
+		P50Micros:          of(p50),
+		P99Micros:          of(func(s sample) float64 { return s.P99Micros }),
+		AllocsPerRow:       of(func(s sample) float64 { return s.AllocsPerRow }),
+		CPUMicrosPerRow:    of(cpuPerRow),
+		ClientMicrosPerRow: of(func(s sample) float64 { return s.ClientMicrosPerRow }),
+		WrittenPerByte:     of(func(s sample) float64 { return s.WrittenPerByte }),
+		OpenMillis:         of(func(s sample) float64 { return s.OpenMillis }),
+		ReplayMBps:         of(func(s sample) float64 { return s.ReplayMBps }),
+		PeakMiB:            of(func(s sample) float64 { return s.PeakMiB }),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/bench/peer"
@@ -39,32 +40,24 @@ type runner struct {
 }
 
 func (r *runner) all(ctx context.Context) error {
-	if err := r.appends(ctx); err != nil {
-		return err
-	}
-	return r.replays(ctx)
-}
-
-// appends: repetition, then cell, then implementation. Each repetition begins with
-// another implementation, so that none always follows the same one.
-func (r *runner) appends(ctx context.Context) error {
-	peers := r.settings.peers()
 	spares, err := peer.NewSpares(filepath.Join(r.base, "spares"), r.settings.SegmentMiB<<20)
 	if err != nil {
 		return err
 	}
+	if err := r.appends(ctx, spares); err != nil {
+		return err
+	}
+	return r.replays(ctx, spares)
+}
+
+// appends: repetition, then cell, then implementation. Each repetition begins with
+// another implementation, so that none always follows the same one.
+func (r *runner) appends(ctx context.Context, spares *peer.Spares) error {
 	for rep := range r.settings.Repetitions {
 		for _, size := range r.settings.RecordBytes {
 			for _, producers := range r.settings.Producers {
-				c := cell{size, producers}
-				for i := range peers {
-					p := peers[(i+rep)%len(peers)]
-					if !r.settings.measured(p, c) {
-						continue
-					}
-					if err := r.append(ctx, rep, p, c, spares); err != nil {
-						return err
-					}
+				if err := r.cell(ctx, rep, cell{size, producers}, spares); err != nil {
+					return err
 				}
 			}
 		}
@@ -72,12 +65,28 @@ func (r *runner) appends(ctx context.Context) error {
 	return nil
 }
 
-// append measures one cell in a new directory. An error is not the measurement's.
-func (r *runner) append(ctx context.Context, rep int, p peer.Peer, c cell, spares *peer.Spares) error {
+func (r *runner) cell(ctx context.Context, rep int, c cell, spares *peer.Spares) error {
+	peers := r.settings.peers()
+	for _, j := range []job{jobAppend, jobBatch} {
+		for i := range peers {
+			p := peers[(i+rep)%len(peers)]
+			if !r.settings.measured(j, p, c) {
+				continue
+			}
+			if err := r.fresh(ctx, rep, p, task{Job: j, RecordBytes: c.RecordBytes, Producers: c.Producers}, spares); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// fresh performs a task in a new directory. An error is not the measurement's.
+func (r *runner) fresh(ctx context.Context, rep int, p peer.Peer, t task, spares *peer.Spares) error {
 	dir := filepath.Join(r.base, "cell")
-	t := task{Job: jobAppend, Peer: p.Name, Dir: dir, RecordBytes: c.RecordBytes, Producers: c.Producers}
+	t.Peer, t.Dir = p.Name, dir
 	if p.SpareDir != nil {
-		t.Options.Spares = r.settings.spares(c)
+		t.Options.Spares = r.settings.spares(cell{t.RecordBytes, t.Producers})
 		if err := spares.Lend(p.SpareDir(dir), t.Options.Spares); err != nil {
 			return err
 		}
@@ -100,8 +109,11 @@ func (r *runner) append(ctx context.Context, rep int, p peer.Peer, c cell, spare
 // fillProducers fill fast, whatever the log.
 const fillProducers = 256
 
-// replays fills all logs, and then opens and replays them in turn.
-func (r *runner) replays(ctx context.Context) error {
+// filledCell is the load that writes what is replayed or read.
+var filledCell = cell{slowRecordBytes, fillProducers}
+
+// replays fills all logs, and then opens and replays them in turn. Each turn ends with the reads of recent rows.
+func (r *runner) replays(ctx context.Context, spares *peer.Spares) error {
 	const size = slowRecordBytes
 	var filled []task
 	for _, p := range r.settings.peers() {
@@ -130,6 +142,22 @@ func (r *runner) replays(ctx context.Context) error {
 				return context.Cause(ctx)
 			}
 		}
+		if err := r.recent(ctx, rep, spares); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *runner) recent(ctx context.Context, rep int, spares *peer.Spares) error {
+	t := task{Job: jobRecent, RecordBytes: slowRecordBytes, Producers: fillProducers, Records: int64(r.settings.RecentMiB) << 20 / slowRecordBytes}
+	for _, p := range r.settings.peers() {
+		if !p.Reads || !slices.Contains(r.settings.Jobs, jobRecent) {
+			continue
+		}
+		if err := r.fresh(ctx, rep, p, t, spares); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -138,10 +166,11 @@ func (r *runner) replays(ctx context.Context) error {
 func (r *runner) one(ctx context.Context, rep int, t task) bool {
 	t.Seconds, t.WarmSeconds = r.settings.Seconds, r.settings.WarmSeconds
 	t.Options.SegmentBytes = r.settings.SegmentMiB << 20
+	t.Distinct, t.Options.Binary, t.Options.BaselineBinary = r.settings.Distinct, r.settings.Binary, r.settings.Baseline
 	c := cell{t.RecordBytes, t.Producers}
 	begin := time.Now()
 	s, err := inChild(ctx, t, r.settings.ChildTimeout, r.log)
-	what := fmt.Sprintf("%d/%d %-6s %-16s %6d B × %-3d", rep+1, r.settings.Repetitions, t.Job, t.Peer, t.RecordBytes, t.Producers)
+	what := fmt.Sprintf("%d/%d %-6s %-18s %6d B × %-3d", rep+1, r.settings.Repetitions, t.Job, t.Peer, t.RecordBytes, t.Producers)
 	took := time.Since(begin).Round(10 * time.Millisecond)
 	if err != nil {
 		r.failures = append(r.failures, failure{t.Job, rep, t.Peer, c, err.Error()})

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -22,12 +21,17 @@ func fill(p peer.Peer, t task) (s sample, err error) {
 	if err != nil {
 		return s, fmt.Errorf("open: %w", err)
 	}
+	s, err = fillOpen(l, t, newRecords(t, p.Network))
+	return s, errors.Join(err, l.Close())
+}
+
+func fillOpen(l peer.Log, t task, source records) (s sample, err error) {
 	begin := time.Now()
 	var next atomic.Int64
 	var running sync.WaitGroup
 	failed := make(chan error, t.Producers)
 	for n := range t.Producers {
-		running.Go(func() { failed <- fillAs(newProducer(l, n, t.RecordBytes), &next, t.Records) })
+		running.Go(func() { failed <- fillAs(newProducer(l, n, jobFill, source), &next, t.Records) })
 	}
 	running.Wait()
 	close(failed)
@@ -36,17 +40,17 @@ func fill(p peer.Peer, t task) (s sample, err error) {
 	}
 	s.Rows, s.Seconds = t.Records, time.Since(begin).Seconds()
 	s.RowsPerSecond = float64(s.Rows) / s.Seconds
-	return s, errors.Join(err, l.Close())
+	return s, err
 }
 
-func fillAs(p *producer, next *atomic.Int64, records int64) error {
+func fillAs(p *producer, next *atomic.Int64, count int64) error {
 	for {
 		n := next.Add(1)
-		if n > records {
+		if n > count {
 			return nil
 		}
-		binary.LittleEndian.PutUint64(p.rec, uint64(n))
-		if err := p.send(p.rec); err != nil {
+		p.source.renew(p.recs[0], uint64(n))
+		if err := p.send(p.recs); err != nil {
 			return err
 		}
 	}
@@ -72,15 +76,32 @@ func measureReplay(p peer.Peer, t task) (s sample, err error) {
 	if err := warm(t.Dir); err != nil {
 		return s, err
 	}
+	return timeRead(t, records{size: t.RecordBytes}, func(sink peer.Sink) error { return p.Replay(t.Dir, t.Options, sink) })
+}
+
+// measureRecent fills a log with one-row appends, and times a read of them without closing it.
+func measureRecent(p peer.Peer, t task) (s sample, err error) {
+	l, err := p.Open(t.Dir, t.Options)
+	if err != nil {
+		return s, fmt.Errorf("open: %w", err)
+	}
+	defer func() { err = errors.Join(err, l.Close()) }()
+	source := newRecords(t, p.Network)
+	if _, err := fillOpen(l, t, source); err != nil {
+		return s, err
+	}
+	return timeRead(t, source, l.(peer.Reader).Read)
+}
+
+// timeRead fails unless the count and the sum of the records' numbers are those that were appended.
+func timeRead(t task, source records, read func(peer.Sink) error) (s sample, err error) {
 	var sum uint64
 	begin := time.Now()
-	err = p.Replay(t.Dir, t.Options, func(rec []byte) error {
-		if len(rec) != t.RecordBytes {
-			return fmt.Errorf("record %d has %d bytes", s.Rows, len(rec))
-		}
+	err = read(func(rec []byte) error {
+		n, err := source.number(rec)
 		s.Rows++
-		sum += binary.LittleEndian.Uint64(rec)
-		return nil
+		sum += n
+		return err
 	})
 	if err != nil {
 		return s, err

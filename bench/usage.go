@@ -9,16 +9,22 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/strandline/strandline/bench/peer"
 )
 
 // usage is what the process has used so far.
 type usage struct {
 	mallocs uint64
 	cpu     time.Duration // user and system
+	server  time.Duration // see serverCPU
 	written int64         // bytes of pages made dirty, by /proc/self/io
 }
 
-func usageNow() (u usage, err error) {
+func usageNow(l peer.Log) (u usage, err error) {
+	if u.server, err = serverCPU(l); err != nil {
+		return u, err
+	}
 	var ru unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &ru); err != nil {
 		return u, err
@@ -31,6 +37,18 @@ func usageNow() (u usage, err error) {
 	runtime.ReadMemStats(&m)
 	u.mallocs = m.Mallocs
 	return u, nil
+}
+
+// serverCPU is the user and system time of a log's server, or 0 if it has none.
+func serverCPU(l peer.Log) (time.Duration, error) {
+	server, ok := l.(peer.Server)
+	if !ok {
+		return 0, nil
+	}
+	// The clock ID is that of clock_getcpuclockid(3). /proc counts only in steps of 10 ms.
+	var used unix.Timespec
+	err := unix.ClockGettime(int32(^server.PID()<<3|2), &used)
+	return time.Duration(used.Nano()), err
 }
 
 func written() (int64, error) {

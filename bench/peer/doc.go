@@ -16,4 +16,6 @@
 // The two bare rows (bare.go) are no logs: a write and an fdatasync, in a file that
 // grows and in a file whose blocks were written before. They say what the disk gives
 // to anybody.
+//
+// Network peers (network.go) are servers in their own processes, behind the same interface.
 package peer

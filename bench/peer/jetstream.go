@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -11,14 +12,15 @@ import (
 )
 
 var jetStream = Peer{
-	Name: "JetStream", Role: Rival, Module: "github.com/nats-io/nats-server/v2", Slow: true,
+	Name: "JetStream", Role: Rival, Module: jetModule, Slow: true,
 	Note: "an embedded server with sync_always, reached within the process; file storage, one stream; filled for replay without sync_always. Its default mode acknowledges before any fsync and is not a peer",
 	Open: openJetStream, Replay: replayJetStream,
 }
 
 const (
-	jetName  = "LOG"
-	jetStart = 5 * time.Minute // a restart reads the stream's blocks
+	jetModule = "github.com/nats-io/nats-server/v2"
+	jetName   = "LOG"
+	jetStart  = 5 * time.Minute // a restart reads the stream's blocks
 )
 
 type jetLog struct {
@@ -28,9 +30,11 @@ type jetLog struct {
 	stream jetstream.Stream
 }
 
-func openJet(dir string, o Options) (*jetLog, error) {
+// openJet starts a server, which listens only if the address is valid.
+func openJet(dir string, o Options, listen netip.AddrPort) (*jetLog, error) {
 	s, err := server.NewServer(&server.Options{
-		ServerName: "bench", DontListen: true, NoLog: true, NoSigs: true,
+		ServerName: "bench", NoLog: true, NoSigs: true,
+		DontListen: !listen.IsValid(), Host: listen.Addr().String(), Port: int(listen.Port()),
 		JetStream: true, StoreDir: dir, SyncAlways: !o.Unsynced, SyncInterval: 2 * time.Minute,
 	})
 	if err != nil {
@@ -61,7 +65,7 @@ func (l *jetLog) connect() (err error) {
 }
 
 func openJetStream(dir string, o Options) (Log, error) {
-	l, err := openJet(dir, o)
+	l, err := openJet(dir, o, netip.AddrPort{})
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +89,7 @@ func (l *jetLog) Close() error {
 }
 
 func replayJetStream(dir string, o Options, sink Sink) (err error) {
-	l, err := openJet(dir, o)
+	l, err := openJet(dir, o, netip.AddrPort{})
 	if err != nil {
 		return err
 	}

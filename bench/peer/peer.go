@@ -15,6 +15,20 @@ type Log interface {
 	Close() error
 }
 
+// Reader is the Log of a peer with Reads.
+type Reader interface {
+	// Read passes on all acknowledged records while the log is open.
+	Read(sink Sink) error
+}
+
+// Server is the Log of a peer with Network. Its records must be hexadecimal text.
+type Server interface {
+	// BatchProducer is like Log.Producer, for several records of one size per round trip.
+	BatchProducer() func(recs [][]byte) error
+	// PID identifies the server's process.
+	PID() int
+}
+
 // Sink takes a record on replay; rec is valid during the call only.
 type Sink func(rec []byte) error
 
@@ -29,6 +43,8 @@ type Options struct {
 	// Unsynced lets an append be acknowledged before it is durable. JetStream alone
 	// heeds it, which takes minutes to fill otherwise; nothing is measured with it.
 	Unsynced bool
+	// Binary and BaselineBinary are paths of the strandline command.
+	Binary, BaselineBinary string
 }
 
 // Role says what a row of the table is.
@@ -50,6 +66,10 @@ type Peer struct {
 	// Slow peers (far from the best in every cell that was ever measured) are
 	// measured with 1 KiB records only, unless asked for, and replay a quarter.
 	Slow bool
+	// Network peers run in their own process, are called over loopback, and are compared with each other.
+	Network bool
+	// Reads means that the open log is a Reader.
+	Reads bool
 	// Open opens the log in dir, which is made if it is missing.
 	Open func(dir string, o Options) (Log, error)
 	// Replay reads a closed log from its beginning, every record. nil: it cannot.
@@ -63,9 +83,10 @@ type Peer struct {
 // All are the implementations in the order of the table.
 func All() []Peer {
 	return []Peer{
-		strandlineWAL, strandlineShard,
+		strandlineWAL, strandlineShard, strandlineLibrary,
 		pebbleRecord, etcdWAL, promWlog, raftWAL, tidwallWAL, pebbleDB, boltDB, sqliteFull, jetStream,
 		bareGrow, bareOverwrite,
+		strandlineHTTP, Baseline, redisStreams, jetServer, bareHTTP,
 	}
 }
 
