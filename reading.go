@@ -41,15 +41,20 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 		if r.needsOwner() && (r.options.Tail > 0 || errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted)) {
 			return nil
 		}
-		if err = cmp.Or(err, r.db.life.Err()); err != nil {
+		if err == nil {
+			err = r.db.life.Err()
+		}
+		if err != nil {
 			return err
 		}
 		last = row.Token()
-		s.Expose(ctx, r.stream, &row.Row)
-		if record, ok := topic.FromExplicit(row.Row); ok { // as the client, it returns what was appended
-			row.Txn = record.Txn
+		if len(row.Txn) > 0 {
+			row.Txn = appendedTxn(ctx, s, r.stream, row.Row)
 		}
-		r.done = !r.yield(Row{Stream: r.stream, Epoch: row.Epoch, Term: row.Term, Row: row.Clone()}, nil)
+		if !row.Owned {
+			row.Row = row.Clone()
+		}
+		r.done = !r.yield(Row{Stream: r.stream, Epoch: row.Epoch, Term: row.Term, Row: row.Row}, nil)
 		if r.done || r.rest.Limit == 1 {
 			r.incomplete = false
 			break
@@ -57,6 +62,15 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 		r.rest.Limit = max(r.rest.Limit-1, 0)
 	}
 	return nil
+}
+
+// appendedTxn returns a row's transaction ID without the attributes of a topic, as the client does.
+func appendedTxn(ctx context.Context, s *broker.Session, stream string, row segment.Row) []byte {
+	s.Expose(ctx, stream, &row)
+	if record, ok := topic.FromExplicit(row); ok {
+		return record.Txn
+	}
+	return row.Txn
 }
 
 // needsOwner reports whether the read must end with client.ErrIncomplete.

@@ -105,6 +105,8 @@ func (db *DB) append(ctx context.Context, stream string, rows []Record, o *Appen
 // Rows yields a stream's rows in order, each once, or ends with an error. The caller may keep
 // them. A writable DB includes rows that are not in the bucket yet. A read-only DB does not; with
 // ReadOptions.Owner, it ends with client.ErrIncomplete if a writer may have such rows.
+//
+// Adjacent recent rows share an allocation. To keep only a few of many, keep their Clone.
 func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		op, err := operation{name: "read", stream: stream}, o.Validate()

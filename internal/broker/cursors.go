@@ -129,9 +129,9 @@ func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range
 		return failed(err)
 	}
 	unread := func(yield func(coldload.ShardRow, error) bool) {
-		for row, err := range s.checkedRows(ctx, id.Stream, &r, true) {
+		for row, err := range s.checkedRows(ctx, id.Stream, &r, streamOptions{shared: true}) {
 			// The cursor can be at the end of a stream that has no uploaded row yet.
-			if errors.Is(err, catalog.ErrNotFound) || !yield(row, err) {
+			if errors.Is(err, catalog.ErrNotFound) || !yield(row.ShardRow, err) {
 				return
 			}
 		}
@@ -157,7 +157,7 @@ func (b *Broker) recordPull(ctx context.Context, id streamops.CursorID, rows ite
 
 // checkExists returns ErrNoStream if a stream has no row in the bucket or on this disk.
 func (e *epoch) checkExists(ctx context.Context, stream string) error {
-	for _, err := range e.streamRows(ctx, stream, segment.Pos{}, coldload.Bounds{Limit: 1}, false) {
+	for _, err := range e.streamRows(ctx, stream, segment.Pos{}, coldload.Bounds{Limit: 1}, streamOptions{}) {
 		if !errors.Is(err, localtier.ErrNotOwner) {
 			return err
 		}

@@ -126,7 +126,7 @@ func (l *load) add(ctx context.Context, row *coldload.ShardRow) error {
 		p.data = make([]byte, 0, PageBytes+PageBytes/4)
 	}
 	p.chain, p.term = l.chain, l.term
-	l.row = Row{*row, l.term}
+	l.row = Row{ShardRow: *row, Term: l.term}
 	p.add(l.feed.format, &l.row)
 	return nil
 }

@@ -108,7 +108,7 @@ func (l *live) add(row *coldload.ShardRow, liveAt time.Time) {
 	if l.filling == nil {
 		l.filling = &page{live: l, chain: l.chain, term: l.term, liveAt: liveAt}
 	}
-	l.row = Row{*row, l.term}
+	l.row = Row{ShardRow: *row, Term: l.term}
 	if l.filling.add(l.feed.format, &l.row); len(l.filling.data) >= PageBytes {
 		l.publish(0)
 	}

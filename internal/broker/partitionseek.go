@@ -25,7 +25,7 @@ func (v *partitionView) rows(ctx context.Context, from segment.Pos, b coldload.B
 	case b.To == segment.Pos{}:
 		return func(func(coldload.ShardRow, error) bool) {}
 	case v.Owns(v.ChainOf(v.stream)):
-		return v.streamRows(ctx, v.stream, from, b, false)
+		return withoutTerms(v.streamRows(ctx, v.stream, from, b, streamOptions{}))
 	}
 	return ofStream(v.stream, v.reader.RowsWithin(ctx, v.stream, from, b))
 }

@@ -118,7 +118,7 @@ func (p *consumerPull) send(rows iter.Seq2[coldload.ShardRow, error], term segme
 		if p.sent == 0 && row.Epoch == p.chain.Epoch {
 			p.deliveries.update(p.chain, p.name, func(d *delivered) { d.pulled = term })
 		}
-		if p.sent++; !p.yield(Row{row, term}, nil) {
+		if p.sent++; !p.yield(Row{ShardRow: row, Term: term}, nil) {
 			break
 		}
 	}

@@ -10,11 +10,14 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Row is a stored row. Its bytes are valid until the next row is requested.
+// Row is a stored row. Unless Owned is set, its bytes are valid until the next row is requested.
 type Row struct {
 	coldload.ShardRow
 	// Term completes the row's token. If it is 0, the row is published and EPOCH.SEQ identifies it.
 	Term segment.Term
+	// Owned means that the caller may keep and change the bytes. They share an allocation with
+	// the adjacent rows of this read.
+	Owned bool
 }
 
 // Token returns the row's token, which is only meaningful if Term is set.
@@ -45,7 +48,7 @@ func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, ite
 		}
 		r.Limit = min(cmp.Or(r.Limit, rows), rows)
 	}
-	return origin, withTerms(s.checkedRows(ctx, stream, &r, false), origin.termIn)
+	return origin, s.checkedRows(ctx, stream, &r, streamOptions{origin: origin})
 }
 
 func failed(err error) iter.Seq2[Row, error] {
@@ -59,10 +62,16 @@ func withTerms(rows iter.Seq2[coldload.ShardRow, error], termIn func(segment.Epo
 				yield(Row{}, err)
 				return
 			}
-			if !yield(Row{row, cmp.Or(row.Term, termIn(row.Epoch))}, nil) {
+			if !yield(Row{ShardRow: row, Term: cmp.Or(row.Term, termIn(row.Epoch))}, nil) {
 				return
 			}
 		}
+	}
+}
+
+func withoutTerms(rows iter.Seq2[Row, error]) iter.Seq2[coldload.ShardRow, error] {
+	return func(yield func(coldload.ShardRow, error) bool) {
+		rows(func(row Row, err error) bool { return yield(row.ShardRow, err) })
 	}
 }
 

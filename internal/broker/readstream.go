@@ -17,23 +17,32 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
+// streamOptions adapt streamRows to its caller.
+type streamOptions struct {
+	origin Origin // gives the rows their term
+	shared bool   // the read may use sharedRefs
+}
+
 // checkedRows is streamRows, and checks the range's token against the history.
-func (e *epoch) checkedRows(ctx context.Context, stream string, r *Range, shared bool) iter.Seq2[coldload.ShardRow, error] {
-	return coldload.Checked(e.streamRows(ctx, stream, r.From, r.bounds(), shared), r.Token, func(tok segment.Token) error {
+func (e *epoch) checkedRows(ctx context.Context, stream string, r *Range, o streamOptions) iter.Seq2[Row, error] {
+	return coldload.Checked(e.streamRows(ctx, stream, r.From, r.bounds(), o), r.Token, func(tok segment.Token) error {
 		return e.reader.Check(ctx, stream, tok)
 	})
 }
 
 // streamRows reads from the bucket, then from the writer's disk. If segments are deleted in between,
-// it goes back to the bucket for them. With shared, it may use sharedRefs.
-func (e *epoch) streamRows(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds, shared bool) iter.Seq2[coldload.ShardRow, error] {
-	return func(yield func(coldload.ShardRow, error) bool) {
-		r := &streamRead{epoch: e, stream: stream, next: from, bounds: b, yield: bounded(b, yield), shared: shared, resumed: from != segment.Pos{}}
+// it goes back to the bucket for them.
+func (e *epoch) streamRows(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds, o streamOptions) iter.Seq2[Row, error] {
+	return func(yield func(Row, error) bool) {
+		r := &streamRead{
+			epoch: e, streamOptions: o, stream: stream, next: from, resumed: from != segment.Pos{},
+			bounds: b, minTime: b.MinTime(), maxTime: b.MaxTime(), yield: yield,
+		}
 		if err := r.run(ctx); err != nil && !r.done {
 			if errors.Is(err, ErrNoStream) && from != (segment.Pos{}) {
 				err = r.explainAbsence(ctx, from, err)
 			}
-			yield(coldload.ShardRow{}, err)
+			yield(Row{}, err)
 		}
 	}
 }
@@ -41,10 +50,14 @@ func (e *epoch) streamRows(ctx context.Context, stream string, from segment.Pos,
 // streamRead is one call of streamRows.
 type streamRead struct {
 	*epoch
+	streamOptions
+	minTime, maxTime int64 // of bounds
+	delivered        int
+
 	stream  string
 	next    segment.Pos // the first position that has not been delivered
 	bounds  coldload.Bounds
-	yield   func(coldload.ShardRow, error) bool
+	yield   func(Row, error) bool
 	done    bool // the caller wants no more rows
 	exists  bool // the catalog has the stream, or a row was delivered
 	resumed bool // the caller gave a position, or a row was delivered
@@ -53,7 +66,6 @@ type streamRead struct {
 	deleted error
 
 	owned      bool // the writer's disk has the mirrored rows too
-	shared     bool
 	skipped    bool // published rows were left to the disk
 	bucketOnly bool // that failed, so they are read from the bucket
 }
@@ -75,7 +87,7 @@ func (r *streamRead) run(ctx context.Context) error {
 		if err := r.enterEpoch(ctx); err != nil || r.done {
 			return err
 		}
-		err := r.deliver(trims.apply(ctx, r.localRows(ctx)))
+		err := r.readDisk(ctx, &trims)
 		var notLocal *localtier.NotLocalError
 		switch {
 		case r.done:
@@ -214,23 +226,31 @@ func (r *streamRead) readBucket(ctx context.Context, b coldload.Bounds) error {
 
 func (r *streamRead) deliver(rows iter.Seq2[coldload.ShardRow, error]) error {
 	for row, err := range rows {
-		if err != nil {
+		if err != nil || !r.emit(&Row{ShardRow: row, Term: cmp.Or(row.Term, r.origin.termIn(row.Epoch))}) {
 			return err
 		}
-		if !r.yield(row, nil) {
-			r.done = true
-			return nil
-		}
-		r.next, r.exists, r.resumed = segment.Pos{Epoch: row.Epoch, Seq: row.Seq + 1}, true, true
 	}
 	return nil
 }
 
-// localRows yields the rest of the read from the writer, which has only its own epoch.
-func (r *streamRead) localRows(ctx context.Context) iter.Seq2[coldload.ShardRow, error] {
+// emit yields a row unless it is outside the time range, and reports whether the read continues.
+func (r *streamRead) emit(row *Row) bool {
+	if r.minTime <= row.Time && row.Time <= r.maxTime {
+		r.delivered++
+		if r.done = !r.yield(*row, nil) || r.delivered == r.bounds.Limit; r.done {
+			return false
+		}
+	}
+	r.next, r.exists, r.resumed = segment.Pos{Epoch: row.Epoch, Seq: row.Seq + 1}, true, true
+	return true
+}
+
+// readDisk delivers the rest of the read from the writer, which has only its own epoch. It builds
+// each row in place, because a chain of iterators would cost as much as reading the row.
+func (r *streamRead) readDisk(ctx context.Context, trims *trimFilter) error {
 	to := r.bounds.To
 	if to != (segment.Pos{}) && (to.Epoch < r.number || to.Less(r.next)) {
-		return func(func(coldload.ShardRow, error) bool) {}
+		return nil
 	}
 	first, last := segment.Seq(0), segment.Seq(math.MaxUint64)
 	if r.next.Epoch == r.number {
@@ -239,7 +259,18 @@ func (r *streamRead) localRows(ctx context.Context) iter.Seq2[coldload.ShardRow,
 	if to.Epoch == r.number {
 		last = to.Seq
 	}
-	return r.diskRows(ctx, r.stream, first, last)
+	row := Row{ShardRow: coldload.ShardRow{Stream: r.stream, Epoch: r.number}, Term: r.origin.termIn(r.number)}
+	for stored, err := range r.writer.Read(ctx, r.stream, first, last) {
+		if err != nil {
+			return err
+		}
+		// A row after a gap is stored among other streams' rows, which its holder should not retain.
+		row.Owned, row.Row = row.Seq != 0 && stored.Seq == row.Seq+1, stored
+		if live, err := trims.isLive(ctx, &row.ShardRow); err != nil || live && !r.emit(&row) {
+			return err
+		}
+	}
+	return nil
 }
 
 // diskRows yields a stream's rows in the writer's files, including trimmed ones.

@@ -99,7 +99,7 @@ func (y *yieldSink) Shared(e Encoded) error {
 		data := e.page.data[r.start:r.end]
 		txnBytes, n := binary.Uvarint(data)
 		stored := segment.Row{Seq: r.seq, Time: r.time, Txn: data[n:][:txnBytes], Payload: data[n:][txnBytes:]}
-		if err := y.Row(&Row{coldload.ShardRow{Stream: r.stream, Epoch: e.page.chain.Epoch, Row: stored}, e.page.term}); err != nil {
+		if err := y.Row(&Row{ShardRow: coldload.ShardRow{Stream: r.stream, Epoch: e.page.chain.Epoch, Row: stored}, Term: e.page.term}); err != nil {
 			return err
 		}
 	}

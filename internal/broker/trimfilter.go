@@ -59,25 +59,47 @@ func (f *trimFilter) apply(ctx context.Context, rows iter.Seq2[coldload.ShardRow
 	}
 }
 
+// isLive is apply for the next row of a read of one stream, which needs no batches.
+func (f *trimFilter) isLive(ctx context.Context, row *coldload.ShardRow) (bool, error) {
+	if time.Since(f.liveAt) < TrimCheckEvery {
+		return true, nil
+	}
+	live, err := f.checkFirst(ctx, []coldload.ShardRow{*row})
+	if live {
+		f.liveAt = f.loadedAt // the rows after a live one were live too
+	}
+	return live, err
+}
+
 // flush yields the live rows of a batch and reports whether the read continues.
 func (f *trimFilter) flush(ctx context.Context, batch []coldload.ShardRow, yield func(coldload.ShardRow, error) bool) bool {
 	for i, row := range batch {
-		live, err := f.liveFrom(ctx, batch[i:])
-		if err == nil && row.Seq < live && f.strict && !f.fromStart {
-			err = f.overtaken(ctx, row.Stream, segment.Pos{Epoch: row.Epoch, Seq: row.Seq})
-		}
+		live, err := f.checkFirst(ctx, batch[i:])
 		if err != nil {
 			yield(coldload.ShardRow{}, err)
 			return false
 		}
-		if row.Seq < live {
-			continue
-		}
-		if f.fromStart = false; !yield(row, nil) {
+		if live && !yield(row, nil) {
 			return false
 		}
 	}
 	return true
+}
+
+// checkFirst reports whether the first row is live, or fails if it must not be omitted.
+func (f *trimFilter) checkFirst(ctx context.Context, rows []coldload.ShardRow) (live bool, _ error) {
+	row := &rows[0]
+	from, err := f.liveFrom(ctx, rows)
+	switch {
+	case err != nil:
+		return false, err
+	case row.Seq >= from:
+		f.fromStart = false
+		return true, nil
+	case f.strict && !f.fromStart:
+		return false, f.overtaken(ctx, row.Stream, segment.Pos{Epoch: row.Epoch, Seq: row.Seq})
+	}
+	return false, nil
 }
 
 // liveFrom is the first live seq of the first row's stream. A lookup covers all the rows.
