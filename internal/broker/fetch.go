@@ -15,8 +15,9 @@ type FetchRequest struct {
 	Partitions         []FetchPartition
 	MinBytes, MaxBytes int
 	MaxWait            time.Duration
-	// Buffer is optional. Its spare capacity takes the records' bytes, as far as they fit.
-	Buffer []byte
+	// Emit gets each record, with its partition's index in the request. The record's bytes are valid
+	// only during the call.
+	Emit func(partition int, r topic.Record)
 }
 
 // FetchPartition is where to read one partition, and how much.
@@ -29,7 +30,7 @@ type FetchPartition struct {
 // Fetched is the result for one partition. Its records have consecutive offsets. The first is the
 // requested one, unless that is in a gap.
 type Fetched struct {
-	Records []topic.Record
+	Count int // of the emitted records
 	// End is the high watermark, and Start the first offset when it was last looked up. Either is
 	// -1 if it is unknown.
 	Start, End int64
@@ -51,7 +52,7 @@ func (s *Session) Fetch(ctx context.Context, req FetchRequest) []Fetched {
 	f, out := &fetch{Session: s, req: &req, reads: make([]partitionRead, len(req.Partitions))}, make([]Fetched, len(req.Partitions))
 	for i, p := range req.Partitions {
 		out[i].Start, out[i].End = -1, -1
-		f.reads[i] = partitionRead{out: &out[i], offset: p.Offset}
+		f.reads[i] = partitionRead{out: &out[i], index: i, emit: req.Emit, offset: p.Offset}
 		f.reads[i].open, out[i].Err = s.openPartition(ctx, access.View, p.Partition)
 	}
 	if !f.round(ctx) && req.MaxWait > 0 {
@@ -67,14 +68,13 @@ func (f *fetch) round(ctx context.Context) (due bool) {
 		if r.out.Err == nil {
 			before := r.bytes
 			r.limit, r.exempt = min(f.req.Partitions[i].MaxBytes, before+f.req.MaxBytes-f.bytes), f.bytes == 0
-			r.block = f.req.Buffer
 			// After some records, an error is left to the next fetch.
-			if err := r.run(ctx); len(r.out.Records) == 0 {
+			if err := r.run(ctx); r.out.Count == 0 {
 				r.out.Err = err
 			} else if err != nil {
 				r.full = true
 			}
-			f.bytes, f.req.Buffer = f.bytes+r.bytes-before, r.block
+			f.bytes += r.bytes - before
 		}
 		due = due || r.full || r.out.Err != nil
 	}

@@ -18,7 +18,7 @@ func TestFetchSeesOnlySafeRows(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w := x.start()
 		w.create("orders", 1)
-		waiting := make(chan Fetched, 1)
+		waiting := make(chan fetchedRecords, 1)
 		await := func(offset int64) { waiting <- fetchOne(t.Context(), w.Session, orders0, offset, 1<<20, time.Minute) }
 		go await(0)
 		w.write(orders0Stream, localtier.AckLocal, 3, 10)
@@ -95,13 +95,13 @@ func TestFetchKeepsItsLimits(t *testing.T) {
 		w.write(orders0Stream, localtier.AckShared, 10, 1000)
 		w.write("topics/orders/1", localtier.AckShared, 10, 1000)
 		for _, c := range []struct{ each, total, first, second int }{{1, 1, 1, 0}, {1, 1 << 20, 1, 0}, {2500, 1 << 20, 2, 2}, {1 << 20, 12000, 10, 1}} {
-			got := w.Fetch(t.Context(), FetchRequest{MaxBytes: c.total, Partitions: []FetchPartition{{orders0, 0, c.each}, {Partition{"orders", 1}, 0, c.each}}})
+			got := fetchAll(t.Context(), w.Session, FetchRequest{MaxBytes: c.total, Partitions: []FetchPartition{{orders0, 0, c.each}, {Partition{"orders", 1}, 0, c.each}}})
 			if len(got[0].Records) != c.first || len(got[1].Records) != c.second || got[1].End != 10 {
 				t.Errorf("%+v: %d and %d records, %v, %v", c, len(got[0].Records), len(got[1].Records), got[0].Err, got[1].Err)
 			}
 		}
 		began := time.Now()
-		got := w.Fetch(t.Context(), FetchRequest{MinBytes: 5000, MaxBytes: 1 << 20, MaxWait: time.Second, Partitions: []FetchPartition{{orders0, 8, 1 << 20}}})
+		got := fetchAll(t.Context(), w.Session, FetchRequest{MinBytes: 5000, MaxBytes: 1 << 20, MaxWait: time.Second, Partitions: []FetchPartition{{orders0, 8, 1 << 20}}})
 		if len(got[0].Records) != 2 || time.Since(began) != time.Second {
 			t.Errorf("below the minimum: %d records after %v", len(got[0].Records), time.Since(began))
 		}

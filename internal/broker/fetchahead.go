@@ -28,9 +28,10 @@ const (
 // openRead is a paused read of the bucket. One fetch uses it at a time.
 type openRead struct {
 	partition *partition
-	offset    int64 // of row
-	row       coldload.ShardRow
-	next      func() (coldload.ShardRow, error, bool)
+	offset    int64                // of the row at which it pauses
+	pos       segment.Pos          // likewise
+	into      *partitionRead       // takes the rows during next
+	next      func() (error, bool) // returns when into is full, or the read ends
 	stop      func()
 	cancel    context.CancelFunc
 	idle      *time.Timer
@@ -98,17 +99,14 @@ func (r *partitionRead) readAhead(ctx context.Context) (err error) {
 		}
 	}
 	unwatch := context.AfterFunc(ctx, o.cancel)
-	var more bool
+	more := true
 	if resumed {
-		more, err = r.isLive(ctx, posOf(&o.row)) // the read itself checks only now and then
-	} else {
-		o.row, err, more = o.next()
+		more, err = r.isLive(ctx, o.pos) // the read itself checks only now and then
 	}
-	for more && err == nil {
-		if err = r.add(&o.row); err != nil || r.full {
-			break
-		}
-		o.row, err, more = o.next()
+	if more && err == nil {
+		o.into = r
+		err, more = o.next()
+		o.into = nil
 	}
 	if o.offset = r.at.offset; unwatch() && more && err == nil {
 		pool.park(o)
@@ -135,6 +133,25 @@ func (r *partitionRead) startRead(ctx context.Context) *openRead {
 	ctx, o.cancel = context.WithCancel(mirror.Omit(context.WithoutCancel(ctx)))
 	// With a limit, the read starts from the chunk that the previous page left.
 	b := coldload.Bounds{To: to, Limit: int(min(r.end.Next-r.at.offset, 1<<31-2))}
-	o.next, o.stop = iter.Pull2(ofStream(r.stream, r.reader.RowsWithin(ctx, r.stream, r.at.pos, b)))
+	o.next, o.stop = iter.Pull(o.fill(ofStream(r.stream, r.reader.RowsWithin(ctx, r.stream, r.at.pos, b))))
 	return o
+}
+
+// fill yields once per fetch and not per row, because each yield switches goroutines.
+func (o *openRead) fill(rows iter.Seq2[coldload.ShardRow, error]) iter.Seq[error] {
+	return func(yield func(error) bool) {
+		for row, err := range rows {
+			for {
+				if err == nil {
+					err = o.into.add(&row)
+				}
+				if err == nil && !o.into.full {
+					break
+				}
+				if o.pos = posOf(&row); !yield(err) {
+					return
+				}
+			}
+		}
+	}
 }

@@ -19,8 +19,6 @@ const (
 	recordAllowance = 8
 	// guessedRowBytes sizes a read until some rows have been seen.
 	guessedRowBytes = 512
-	// maxCopyBlock bounds the memory that a response takes beyond its records.
-	maxCopyBlock = 256 << 10
 )
 
 // errNoRows means that a read found no row before the end. Only a seek can tell whether they were deleted.
@@ -32,6 +30,8 @@ func fetchedBytes(row *segment.Row) int { return len(row.Txn) + len(row.Payload)
 type partitionRead struct {
 	open   *partition
 	out    *Fetched
+	index  int // in the request
+	emit   func(int, topic.Record)
 	offset int64 // the next one that the consumer needs
 	limit  int   // on bytes
 	exempt bool  // its first record may exceed the limit
@@ -39,8 +39,7 @@ type partitionRead struct {
 	partitionView
 	at    bookmark
 	bytes int
-	full  bool   // more rows are visible than it returns
-	block []byte // holds copies of rows
+	full  bool // more rows are visible than it returns
 }
 
 // run adds the visible rows that fit.
@@ -74,7 +73,7 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 		return r.seekAndRead(ctx)
 	}
 	switch err = r.read(ctx); {
-	case len(r.out.Records) > 0:
+	case r.out.Count > 0:
 	case overtaken(err), errors.Is(err, errNoRows): // the bookmark can be in deleted rows of other streams
 		return r.seekAndRead(ctx)
 	case unreadable(err): // so can a range that a rebuild marked as possibly lost
@@ -149,9 +148,9 @@ func (r *partitionRead) readPage(ctx context.Context) error {
 	return nil
 }
 
-// add copies a row into the result, or sets full.
+// add emits a row, or sets full.
 func (r *partitionRead) add(row *coldload.ShardRow) error {
-	size, n := fetchedBytes(&row.Row), len(r.out.Records)
+	size, n := fetchedBytes(&row.Row), r.out.Count
 	if n == 0 {
 		r.at.rowBytes = size
 		size += batchAllowance
@@ -159,7 +158,7 @@ func (r *partitionRead) add(row *coldload.ShardRow) error {
 	if r.full = r.bytes+size > r.limit && (n > 0 || !r.exempt); r.full {
 		return nil
 	}
-	rec, numbered := topic.FromRow(segment.Row{Time: row.Time, Txn: r.copyOf(row.Txn), Payload: r.copyOf(row.Payload)})
+	rec, numbered := topic.FromRow(row.Row)
 	switch skipped := rec.Offset - r.at.offset; {
 	case !numbered:
 		rec.Offset = r.at.offset
@@ -175,16 +174,8 @@ func (r *partitionRead) add(row *coldload.ShardRow) error {
 		r.open.noteFirst(bookmark{pos: posOf(row)})
 		r.out.Start = 0
 	}
-	r.out.Records, r.bytes, r.offset = append(r.out.Records, rec), r.bytes+size, rec.Offset+1
+	r.emit(r.index, rec)
+	r.out.Count, r.bytes, r.offset = n+1, r.bytes+size, rec.Offset+1
 	r.at.offset, r.at.pos, r.at.rowBytes = r.offset, posOf(row).Next(), (r.bytes-batchAllowance)/(n+1)
 	return nil
-}
-
-func (r *partitionRead) copyOf(b []byte) []byte {
-	if cap(r.block)-len(r.block) < len(b) {
-		r.block = make([]byte, 0, max(len(b), min(r.bytes, maxCopyBlock)))
-	}
-	start := len(r.block)
-	r.block = append(r.block, b...)
-	return r.block[start:len(r.block):len(r.block)]
 }

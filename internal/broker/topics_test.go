@@ -49,7 +49,7 @@ func TestTopicIsUsableAtOnceOnEveryWriter(t *testing.T) {
 		}
 		x.want(m.Topics[2].Err, ErrTopicName)
 
-		waiting := make(chan Fetched)
+		waiting := make(chan fetchedRecords)
 		go func() { waiting <- fetchOne(t.Context(), b.Session, p, 0, 100, time.Minute) }()
 		time.Sleep(time.Second)
 		b.stop()

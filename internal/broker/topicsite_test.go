@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -19,6 +20,7 @@ import (
 	"github.com/strandline/strandline/internal/mirrortable"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/rebuild"
+	"github.com/strandline/strandline/internal/topic"
 	"github.com/strandline/strandline/internal/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
@@ -36,6 +38,8 @@ type topicSite struct {
 	reads   *objstore.Store // the same bucket; only brokers read through it
 	tokens  Authorizer
 	started int
+	// advertise replaces the Kafka address of new writers.
+	advertise string
 	// queries counts the catalog calls that are made with a context from counted.
 	queries atomic.Int64
 }
@@ -133,7 +137,7 @@ func (x *topicSite) start(shards ...segment.Shard) *topicWriter {
 	b := mustGet(New(n, RoleWriter, Options{Tokens: x.tokens}))(x.t)
 	b.Serve(w.w, top)
 	ctx, cancel := context.WithCancel(x.t.Context())
-	x.must(b.EnableTopics(ctx, TopicOptions{Advertise: fmt.Sprintf("broker-%v.invalid:9092", len(shards)+int(append(shards, 0)[0]))}))
+	x.must(b.EnableTopics(ctx, TopicOptions{Advertise: cmp.Or(x.advertise, fmt.Sprintf("broker-%v.invalid:9092", len(shards)+int(append(shards, 0)[0])))}))
 	done := make(chan error)
 	go func() { done <- b.RunTopics(ctx); close(done) }()
 	w.stop = func() {
@@ -226,11 +230,29 @@ func (w *topicWriter) write(stream string, ack localtier.Ack, n, size int) {
 	mustGet(w.w.Append(w.x.t.Context(), stream, rows, ack))(w.x.t)
 }
 
-func fetchOne(ctx context.Context, s *Session, p Partition, offset int64, maxBytes int, wait time.Duration) Fetched {
-	return s.Fetch(ctx, FetchRequest{Partitions: []FetchPartition{{p, offset, maxBytes}}, MinBytes: 1, MaxBytes: 1 << 30, MaxWait: wait})[0]
+// fetchedRecords is a result with copies of its records.
+type fetchedRecords struct {
+	Fetched
+	Records []topic.Record
 }
 
-func (w *topicWriter) fetch(offset int64) Fetched {
+func fetchAll(ctx context.Context, s *Session, req FetchRequest) []fetchedRecords {
+	out := make([]fetchedRecords, len(req.Partitions))
+	req.Emit = func(i int, r topic.Record) {
+		r, _ = topic.FromRow(r.Row().Clone())
+		out[i].Records = append(out[i].Records, r)
+	}
+	for i, f := range s.Fetch(ctx, req) {
+		out[i].Fetched = f
+	}
+	return out
+}
+
+func fetchOne(ctx context.Context, s *Session, p Partition, offset int64, maxBytes int, wait time.Duration) fetchedRecords {
+	return fetchAll(ctx, s, FetchRequest{Partitions: []FetchPartition{{p, offset, maxBytes}}, MinBytes: 1, MaxBytes: 1 << 30, MaxWait: wait})[0]
+}
+
+func (w *topicWriter) fetch(offset int64) fetchedRecords {
 	return fetchOne(w.x.t.Context(), w.Session, orders0, offset, 1<<20, 0)
 }
 

@@ -3,7 +3,7 @@ package kafka
 import (
 	"encoding/binary"
 	"math"
-	"slices"
+	"math/bits"
 	"time"
 
 	"github.com/klauspost/crc32"
@@ -45,6 +45,7 @@ type batch struct {
 	firstTime int64
 	producer  *topic.Producer
 	count     int
+	headers   int64 // of all records; set by measure
 	records   []byte
 }
 
@@ -100,6 +101,7 @@ func (b *batch) measure() (int64, error) {
 		if record.Time > maxMillis || record.Time < -maxMillis {
 			return 0, refuse(codeInvalidTimestamp, "record %d has the timestamp %d; use Unix milliseconds before the year 2262", i, record.Time)
 		}
+		b.headers += n
 		if size += recordBytes + n*headerBytes; size > maxDecodedBytes {
 			return 0, refuse(codeMessageTooLarge, "the batch has too many records or headers; lower the producer's batch.size")
 		}
@@ -113,6 +115,8 @@ func (b *batch) measure() (int64, error) {
 // decode returns records that share b's bytes. Call it only after measure.
 func (b *batch) decode() []topic.Record {
 	r, records := reader{rest: b.records}, make([]topic.Record, b.count)
+	var previous []topic.Header
+	unused := make([]topic.Header, b.headers)
 	for i := range records {
 		record, headers, n := b.readRecord(&r)
 		if record.Time == -1 { // no timestamp
@@ -121,13 +125,17 @@ func (b *batch) decode() []topic.Record {
 			record.Time *= int64(time.Millisecond)
 		}
 		if n > 0 {
-			record.Headers = make([]topic.Header, n)
+			record.Headers, unused = unused[:n:n], unused[n:]
 		}
 		for j := range record.Headers {
 			key, value := readRecordHeader(&headers)
-			record.Headers[j] = topic.Header{Key: string(key), Value: value}
+			if j < len(previous) && previous[j].Key == string(key) { // the usual case needs no allocation
+				record.Headers[j] = topic.Header{Key: previous[j].Key, Value: value}
+			} else {
+				record.Headers[j] = topic.Header{Key: string(key), Value: value}
+			}
 		}
-		records[i] = record
+		records[i], previous = record, record.Headers
 	}
 	return records
 }
@@ -149,45 +157,45 @@ func readRecordHeader(r *reader) (key, value []byte) {
 	return key, r.nullable(r.varint())
 }
 
-// appendBatches appends uncompressed batches. A gap in the offsets starts a new batch.
-func appendBatches(out []byte, records []topic.Record) []byte {
-	out = slices.Grow(out, batchBytes(records))
-	for len(records) > 0 {
-		n := 1
-		for n < len(records) && records[n].Offset == records[n-1].Offset+1 {
-			n++
-		}
-		out, records = appendBatch(out, records[:n]), records[n:]
-	}
-	return out
+// fetchedBatch builds an uncompressed batch from records with consecutive offsets.
+type fetchedBatch struct {
+	data                            []byte
+	count                           int
+	firstOffset, firstTime, maxTime int64
 }
 
-func appendBatch(out []byte, records []topic.Record) []byte {
-	be, start := binary.BigEndian, len(out)
-	firstTime := millis(records[0].Time)
-	maxTime := firstTime
-	for i := range records {
-		maxTime = max(maxTime, millis(records[i].Time))
+func (b *fetchedBatch) add(r *topic.Record) {
+	at, out := millis(r.Time), b.data
+	if b.count == 0 {
+		b.firstOffset, b.firstTime, b.maxTime, out = r.Offset, at, at, append(out, make([]byte, batchHeaderBytes)...)
 	}
-	out = be.AppendUint64(out, uint64(records[0].Offset))
-	out = append(out, "\x00\x00\x00\x00\xff\xff\xff\xff\x02\x00\x00\x00\x00\x00\x00"...) // length, leader epoch -1, magic, checksum, attributes
-	out = be.AppendUint32(out, uint32(len(records)-1))
-	out = be.AppendUint64(be.AppendUint64(out, uint64(firstTime)), uint64(maxTime))
-	out = append(out, "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"...) // no producer ID, epoch or sequence
-	out = be.AppendUint32(out, uint32(len(records)))
-	for i := range records {
-		r := &records[i]
-		timeDelta := millis(r.Time) - firstTime
-		out = append(binary.AppendVarint(out, int64(1+varintBytes(timeDelta)+varintBytes(int64(i))+contentBytes(r))), 0)
-		out = binary.AppendVarint(binary.AppendVarint(out, timeDelta), int64(i))
-		out = binary.AppendVarint(appendNullable(appendNullable(out, r.Key), r.Value), int64(len(r.Headers)))
-		for _, h := range r.Headers {
-			out = appendNullable(append(binary.AppendVarint(out, int64(len(h.Key))), h.Key...), h.Value)
-		}
+	size := 1 + varintBytes(at-b.firstTime) + varintBytes(int64(b.count)) + contentBytes(r)
+	if need := size + binary.MaxVarintLen32; cap(out)-len(out) < need {
+		out = append(make([]byte, 0, 2*len(out)+need), out...)
 	}
-	be.PutUint32(out[start+batchLengthAt:], uint32(len(out)-start-batchLengthAt-4))
-	be.PutUint32(out[start+batchChecksumAt:], crc32.Checksum(out[start+batchAttributesAt:], castagnoli))
-	return out
+	out = append(binary.AppendVarint(out, int64(size)), 0)
+	out = binary.AppendVarint(binary.AppendVarint(out, at-b.firstTime), int64(b.count))
+	out = binary.AppendVarint(appendNullable(appendNullable(out, r.Key), r.Value), int64(len(r.Headers)))
+	for _, h := range r.Headers {
+		out = appendNullable(append(binary.AppendVarint(out, int64(len(h.Key))), h.Key...), h.Value)
+	}
+	b.data, b.count, b.maxTime = out, b.count+1, max(b.maxTime, at)
+}
+
+// finish fills in the header.
+func (b *fetchedBatch) finish() []byte {
+	if b.count == 0 {
+		return []byte{} // some clients reject null
+	}
+	be := binary.BigEndian
+	h := be.AppendUint32(be.AppendUint64(b.data[:0], uint64(b.firstOffset)), uint32(len(b.data)-batchLengthAt-4))
+	h = append(h, "\xff\xff\xff\xff\x02\x00\x00\x00\x00\x00\x00"...) // leader epoch -1, magic, checksum, attributes
+	h = be.AppendUint32(h, uint32(b.count-1))
+	h = be.AppendUint64(be.AppendUint64(h, uint64(b.firstTime)), uint64(b.maxTime))
+	h = append(h, "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"...) // no producer ID, epoch or sequence
+	be.PutUint32(b.data[len(h):], uint32(b.count))
+	be.PutUint32(b.data[batchChecksumAt:], crc32.Checksum(b.data[batchAttributesAt:], castagnoli))
+	return b.data
 }
 
 func millis(nanos int64) int64 { return time.Unix(0, nanos).UnixMilli() }
@@ -197,19 +205,6 @@ func appendNullable(out, b []byte) []byte {
 		return binary.AppendVarint(out, -1)
 	}
 	return append(binary.AppendVarint(out, int64(len(b))), b...)
-}
-
-// batchBytes estimates the size of records as one batch.
-func batchBytes(records []topic.Record) int {
-	if len(records) == 0 {
-		return 0
-	}
-	const framing = 12 // a record's length, attributes and deltas
-	n := batchHeaderBytes
-	for i := range records {
-		n += framing + contentBytes(&records[i])
-	}
-	return n
 }
 
 // contentBytes is the encoded size of a record's key, value and headers. The lengths -1 and 0 both take one byte.
@@ -222,7 +217,4 @@ func contentBytes(r *topic.Record) int {
 	return n
 }
 
-func varintBytes(v int64) int {
-	var buf [binary.MaxVarintLen64]byte
-	return binary.PutVarint(buf[:], v)
-}
+func varintBytes(v int64) int { return (bits.Len64(uint64(v<<1^v>>63)|1) + 6) / 7 }

@@ -61,6 +61,14 @@ func decodeBatch(d *decompressor, data []byte) ([]topic.Record, error) {
 	return b.decode(), nil
 }
 
+func encodeBatch(records []topic.Record) []byte {
+	var b fetchedBatch
+	for i := range records {
+		b.add(&records[i])
+	}
+	return b.finish()
+}
+
 func wantRecords(t testing.TB, got, want []kmsg.Record, firstOffset int) {
 	t.Helper()
 	if len(got) != len(want) {
@@ -95,7 +103,7 @@ func TestBatchCodecs(t *testing.T) {
 		for i := range records {
 			records[i].Offset = int64(7 + i)
 		}
-		wantRecords(t, recordsOf(t, appendBatches(nil, records)), sampleRecords(), 7)
+		wantRecords(t, recordsOf(t, encodeBatch(records)), sampleRecords(), 7)
 	}
 }
 
@@ -128,12 +136,8 @@ func TestBatchRefusals(t *testing.T) {
 	}
 }
 
-func TestBatchGapsAndMissingTimes(t *testing.T) {
+func TestBatchWithoutTimes(t *testing.T) {
 	t.Parallel()
-	got := recordsOf(t, appendBatches(nil, []topic.Record{{Offset: 3}, {Offset: 4}, {Offset: 9}}))
-	if len(got) != 3 || got[1].OffsetDelta != 4 || got[2].OffsetDelta != 9 {
-		t.Errorf("got %+v, want the offsets 3, 4 and 9", got)
-	}
 	records, err := decodeBatch(nil, batchOf(func(b *kmsg.RecordBatch) { b.FirstTimestamp = -1 }, kmsg.Record{}))
 	if err != nil || records[0].Time != topic.NoTime {
 		t.Errorf("a record without a timestamp: %+v, %v", records, err)
@@ -163,7 +167,7 @@ func FuzzBatch(f *testing.F) {
 		for i := range records {
 			records[i].Offset, records[i].Time = int64(i), max(records[i].Time, 0)
 		}
-		again, err := decodeBatch(&d, appendBatches(nil, records))
+		again, err := decodeBatch(&d, encodeBatch(records))
 		if err != nil || !slices.EqualFunc(records, again, func(a, b topic.Record) bool { return a.SameContent(&b) && a.Time == b.Time }) {
 			t.Fatalf("the records changed in a round trip: %v", err)
 		}

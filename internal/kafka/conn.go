@@ -38,9 +38,10 @@ type conn struct {
 	open  context.Context
 	abort context.CancelFunc
 
-	tail      chan step // takes the next step; only the reader uses it
-	noted     sync.Once
-	anonymous *time.Timer // closes the connection, unless the client authenticates first
+	tail        chan step // takes the next step; only the reader uses it
+	lastProduce int       // the size of that request; likewise
+	noted       sync.Once
+	anonymous   *time.Timer // closes the connection, unless the client authenticates first
 
 	// sasl is changed by handlers. The reader uses it only while none is running.
 	sasl saslState

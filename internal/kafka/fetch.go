@@ -8,12 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/topic"
 )
 
 const (
-	// smallFetchBytes may be fetched without a reservation.
-	smallFetchBytes = 32 << 10
-	// fetchCopies counts the records, their batches and the response.
+	// fetchCopies counts the batches, the space that they grow into, and the response.
 	fetchCopies = 3
 	// maxFetchWait bounds how long a request holds its memory.
 	maxFetchWait = time.Minute
@@ -33,28 +32,21 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 			q.MaxBytes += limit
 		}
 	}
-	q.MaxBytes = max(min(q.MaxBytes, int(req.MaxBytes), int(c.conn.server.memory.fetched.size/16)), 1)
+	q.MaxBytes = max(min(q.MaxBytes, int(req.MaxBytes), int(c.conn.server.memory.responses.size/16)), 1)
 	ctx, cancel := context.WithTimeout(ctx, max(q.MaxWait, 0)+defaultTimeout)
 	defer cancel()
-	results := c.fetchOrWait(ctx, q)
-	size := fetchedBytes(results)
-	c.conn.catchingUp = size > max(q.MaxBytes/2, smallFetchBytes)
-	batches := slices.Grow(c.buffers.batches, size)
+	got, i := c.fetchOrWait(ctx, q), 0
+	c.conn.catchingUp = got.size() > max(q.MaxBytes/2, smallResponseBytes)
 	for _, t := range req.Topics {
 		out := kmsg.FetchResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
-			f := results[0]
-			results = results[1:]
+			f := got.results[i]
 			part := kmsg.NewFetchResponseTopicPartition()
 			part.Partition, part.ErrorCode = p.Partition, c.conn.server.report(kmsg.Fetch, t.Topic, readCode(f.Err), f.Err)
 			part.HighWatermark, part.LastStableOffset, part.LogStartOffset = f.End, f.End, f.Start
-			part.RecordBatches = []byte{} // some clients reject null
-			if start := len(batches); f.Err == nil && len(f.Records) > 0 {
-				batches = appendBatches(batches, f.Records)
-				part.RecordBatches = batches[start:]
-				c.conn.server.stats.fetched.Add(int64(len(f.Records)))
-			}
-			out.Partitions = append(out.Partitions, part)
+			part.RecordBatches = got.batches[i].finish()
+			c.conn.server.stats.fetched.Add(int64(got.batches[i].count))
+			out.Partitions, i = append(out.Partitions, part), i+1
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
@@ -63,62 +55,80 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 
 // fetchOrWait first reads without waiting. If it must wait, it lowers the byte limit to little more
 // than the minimum, so that idle consumers reserve no memory.
-func (c *call) fetchOrWait(ctx context.Context, q broker.FetchRequest) []broker.Fetched {
+func (c *call) fetchOrWait(ctx context.Context, q broker.FetchRequest) fetched {
 	now := q
 	now.MaxWait = 0
-	results := c.fetchReserved(ctx, now)
-	failed := slices.ContainsFunc(results, func(f broker.Fetched) bool { return f.Err != nil })
-	if failed || q.MaxWait <= 0 || fetchedBytes(results) >= q.MinBytes {
-		return results
+	got := c.fetchReserved(ctx, now)
+	failed := slices.ContainsFunc(got.results, func(f broker.Fetched) bool { return f.Err != nil })
+	if failed || q.MaxWait <= 0 || got.size() >= q.MinBytes {
+		return got
 	}
-	q.MaxBytes = min(q.MaxBytes, max(2*q.MinBytes, smallFetchBytes))
+	q.MaxBytes = min(q.MaxBytes, max(2*q.MinBytes, smallResponseBytes))
 	return c.fetchReserved(ctx, q)
 }
 
 // fetchReserved leaves the results' memory in c.held. When memory is short it returns less, so that
 // slow reads from the bucket cannot stop consumers of recent records.
-func (c *call) fetchReserved(ctx context.Context, q broker.FetchRequest) []broker.Fetched {
-	budget := c.conn.server.memory.fetched
+func (c *call) fetchReserved(ctx context.Context, q broker.FetchRequest) fetched {
+	budget := c.conn.server.memory.responses
 	c.release()
 	switch {
-	case q.MaxBytes <= smallFetchBytes:
+	case q.MaxBytes <= smallResponseBytes:
 	case !c.held.tryGrow(budget, int64(q.MaxBytes)*fetchCopies):
-		q.MaxBytes = smallFetchBytes
+		q.MaxBytes = smallResponseBytes
 	case c.conn.catchingUp:
-		c.buffers = c.conn.server.buffers.get(q.MaxBytes)
-		q.Buffer = c.buffers.records
+		pool, size := &c.conn.server.buffers, q.MaxBytes+q.MaxBytes/64 // for the response's framing
+		c.batches, c.frame = pool.get(size), pool.get(size)
 	}
 	q.MinBytes = min(q.MinBytes, q.MaxBytes)
-	results := c.session.Fetch(ctx, q)
-	size := fetchedBytes(results)
+	got := c.readBatches(ctx, q)
+	size := got.size()
 	need := min(int64(size)*fetchCopies, budget.size)
-	if size <= max(q.MaxBytes, smallFetchBytes) {
-		if q.Buffer == nil {
+	if size <= max(q.MaxBytes, smallResponseBytes) {
+		if c.frame == nil {
 			c.held.shrink(need)
 		}
-		return results
+		return got
 	}
 	// The first record exceeds the limit. Without memory for it, drop it, wait, and read it again.
-	c.buffers, q.Buffer = fetchBuffers{}, nil // too small, and not free while results uses them
+	c.batches, c.frame = nil, nil // too small, and not free while the batches use them
 	if c.held.release(); c.held.tryGrow(budget, need) {
-		return results
+		return got
 	}
-	for i := range results {
-		results[i].Records = nil
-	}
+	clear(got.batches)
 	var err error
 	if c.held, err = budget.reserve(ctx, need); err != nil {
-		return results
+		return got
 	}
 	q.MaxWait = 0
-	return c.session.Fetch(ctx, q)
+	return c.readBatches(ctx, q)
 }
 
-func fetchedBytes(results []broker.Fetched) (n int) {
-	for _, f := range results {
-		n += batchBytes(f.Records)
+// fetched has a result and a batch for each partition of a request.
+type fetched struct {
+	results []broker.Fetched
+	batches []fetchedBatch
+}
+
+func (f fetched) size() (n int) {
+	for i := range f.batches {
+		n += len(f.batches[i].data)
 	}
 	return n
+}
+
+// readBatches encodes records straight from the broker's memory. Each new batch takes the space
+// that the one before has not used.
+func (c *call) readBatches(ctx context.Context, q broker.FetchRequest) fetched {
+	batches, last := make([]fetchedBatch, len(q.Partitions)), &fetchedBatch{data: c.batches}
+	q.Emit = func(i int, r topic.Record) {
+		if b := &batches[i]; b.count == 0 {
+			b.data, last.data = last.data[len(last.data):], slices.Clip(last.data)
+			last = b
+		}
+		batches[i].add(&r)
+	}
+	return fetched{c.session.Fetch(ctx, q), batches}
 }
 
 func (c *call) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsResponse {

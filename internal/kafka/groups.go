@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -103,6 +104,13 @@ func (c *call) describeGroups(ctx context.Context, req *kmsg.DescribeGroupsReque
 	resp := &kmsg.DescribeGroupsResponse{}
 	for _, name := range distinct(req.Groups, itself) {
 		s, err := c.session.DescribeGroup(ctx, name)
+		if err == nil {
+			contents := 0
+			for i := range s.Members {
+				contents += s.Members[i].Size() + len(s.Members[i].Assignment)
+			}
+			err = c.charge(len(s.Members), contents)
+		}
 		out := kmsg.NewDescribeGroupsResponseGroup()
 		if out.Group, out.ErrorCode = name, groupCode(err); err == nil {
 			describeGroup(&out, &s)
@@ -128,6 +136,13 @@ func describeGroup(out *kmsg.DescribeGroupsResponseGroup, s *group.Snapshot) {
 
 func (c *call) listGroups(ctx context.Context, req *kmsg.ListGroupsRequest) *kmsg.ListGroupsResponse {
 	groups, err := c.session.ListGroups(ctx)
+	contents := 0
+	for _, g := range groups {
+		contents += len(g.Name) + len(g.ProtocolType)
+	}
+	if err = cmp.Or(err, c.charge(len(groups), contents)); err != nil {
+		groups = nil
+	}
 	resp, wanted := &kmsg.ListGroupsResponse{ErrorCode: groupCode(err)}, map[group.State]bool{}
 	for _, state := range []group.State{group.Empty, group.Preparing, group.Completing, group.Stable} {
 		wanted[state] = len(req.StatesFilter) == 0 || slices.ContainsFunc(req.StatesFilter, func(s string) bool { return strings.EqualFold(s, string(state)) })

@@ -95,7 +95,7 @@ func startServer(t testing.TB, o testOptions) *testServer {
 		uploads.closed.Store(false)
 		running.Wait()
 		m := s.memory
-		for i, b := range []*budget{m.produce, m.decompressing, m.records, m.anonymous, m.arriving, m.decoded, m.fetched} {
+		for i, b := range []*budget{m.produce, m.decompressing, m.records, m.anonymous, m.arriving, m.decoded, m.responses} {
 			if used := b.used.Load(); used != 0 {
 				t.Errorf("budget %d leaked %d bytes", i, used)
 			}

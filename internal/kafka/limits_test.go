@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"encoding/binary"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -112,5 +113,88 @@ func TestFirstBatchOfAProducerIsNotOvertaken(t *testing.T) {
 		if p := c.produce(batch(sequence)); p.ErrorCode != codeNone || p.BaseOffset != int64(sequence) {
 			t.Errorf("sequence %d: %+v", sequence, p)
 		}
+	}
+}
+
+// Requests of similar sizes share their buffers, as do the fetches of a consumer that is catching up.
+func TestReusedBuffersKeepRecordsIntact(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, testOptions{})
+	c := s.dial(t)
+	c.createTopic("a")
+	c.createTopic("b")
+	const records = 12
+	value := func(name string, i int) string { return strings.Repeat(name+string(rune('A'+i)), 100_000+i) }
+	s.uploads.closed.Store(true)
+	for i := range records {
+		c.send(produceOf("a", -1, valueBatch(value("a", i))))
+		c.send(produceOf("b", -1, valueBatch(value("b", i))))
+	}
+	s.uploads.closed.Store(false)
+	for range 2 * records {
+		receive[*kmsg.ProduceResponse](c, produceOf("", -1, nil))
+	}
+	for next := [2]int{}; next != [2]int{records, records}; {
+		req := fetchOf("a", int64(next[0]), patience)
+		req.Topics = append(req.Topics, fetchOf("b", int64(next[1]), 0).Topics...)
+		for i, topic := range roundTrip[*kmsg.FetchResponse](c, req).Topics {
+			wantGroupCode(t, "a fetch", topic.Partitions[0].ErrorCode, codeNone)
+			for _, r := range recordsOf(t, topic.Partitions[0].RecordBatches) {
+				if int(r.OffsetDelta) != next[i] || string(r.Value) != value(topic.Topic, next[i]) {
+					t.Fatalf("record %d of %s has offset %d and the value %.20q", next[i], topic.Topic, r.OffsetDelta, r.Value)
+				}
+				next[i]++
+			}
+		}
+	}
+}
+
+func TestLargeResponsesNeedMemory(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, testOptions{Options: Options{Memory: memlimit.NewPool(512 << 10)}})
+	c, budget := s.dial(t), s.memory.responses
+	const partitions = 2000 // more than the whole budget
+	roundTrip[*kmsg.CreateTopicsResponse](c, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "wide", NumPartitions: partitions}}})
+	c.createTopic("narrow")
+	commit := kmsg.OffsetCommitRequestTopic{Topic: "wide"}
+	for i := range int32(10) {
+		commit.Partitions = append(commit.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: i, Metadata: new(strings.Repeat("m", 4096))})
+	}
+	roundTrip[*kmsg.OffsetCommitResponse](c, &kmsg.OffsetCommitRequest{Version: 8, Group: "offsets", Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{commit}})
+	for _, name := range []string{"a", "b"} { // each is more than half of the budget
+		roundTrip[*kmsg.JoinGroupResponse](c, &kmsg.JoinGroupRequest{
+			Version: 3, Group: name, SessionTimeoutMillis: 600_000, RebalanceTimeoutMillis: 1, ProtocolType: "consumer",
+			Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: make([]byte, 50_000)}},
+		})
+	}
+	offsets := func(topics ...kmsg.OffsetFetchRequestTopic) *kmsg.OffsetFetchResponse {
+		return roundTrip[*kmsg.OffsetFetchResponse](c, &kmsg.OffsetFetchRequest{Version: 7, Group: "offsets", Topics: topics})
+	}
+	describe := func(names ...string) []kmsg.DescribeGroupsResponseGroup {
+		return roundTrip[*kmsg.DescribeGroupsResponse](c, &kmsg.DescribeGroupsRequest{Version: 5, Groups: names}).Groups
+	}
+
+	held := must(budget.reserve(t.Context(), budget.size))
+	defer held.release()
+	wantGroupCode(t, "fetching all offsets", offsets().ErrorCode, codeCoordinatorNotAvailable)
+	wantGroupCode(t, "describing a group", describe("a")[0].ErrorCode, codeCoordinatorNotAvailable)
+	if got := offsets(kmsg.OffsetFetchRequestTopic{Topic: "wide", Partitions: make([]int32, 500)}); got.ErrorCode != codeNone || len(got.Topics[0].Partitions) != 1 {
+		t.Errorf("one offset, repeated: %+v", got)
+	}
+	if got := c.metadata(9, false, slices.Repeat([]string{"narrow"}, 500)...); len(got.Topics) != 1 {
+		t.Errorf("one topic, repeated: %d topics", len(got.Topics))
+	}
+	all := &kmsg.MetadataRequest{Version: 9}
+	c.send(all)
+	eventually(t, "Metadata to wait for memory", func() bool { return !budget.free.TryAcquire(0) })
+	held.release()
+	if got := receive[*kmsg.MetadataResponse](c, all); len(got.Topics[1].Partitions) != partitions {
+		t.Errorf("%d partitions", len(got.Topics[1].Partitions))
+	}
+	if got := offsets(); got.ErrorCode != codeNone || len(got.Topics[0].Partitions) != len(commit.Partitions) {
+		t.Errorf("all offsets: code %d", got.ErrorCode)
+	}
+	if got := describe("a", "a", "b"); len(got) != 2 || len(got[0].Members) != 1 || got[1].ErrorCode != codeCoordinatorNotAvailable {
+		t.Errorf("two groups that exceed the budget together: %.100v", got)
 	}
 }

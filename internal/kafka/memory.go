@@ -2,11 +2,13 @@ package kafka
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/memlimit"
 	"github.com/strandline/strandline/segment"
 )
@@ -20,7 +22,7 @@ type memory struct {
 	records       *budget // decoded batches, until they are enqueued
 	anonymous     *budget // requests before authentication
 	decoded       *budget // other requests, until their response is written
-	fetched       *budget // records in Fetch responses
+	responses     *budget // what responses have from stored data, until they are written
 
 	maxProduceBytes, maxRequestBytes int
 }
@@ -33,6 +35,11 @@ const (
 	// smallRequestBytes are outside the budgets, so that a heartbeat never waits for memory. A
 	// connection has one such request at a time.
 	smallRequestBytes = 512
+	// smallResponseBytes are outside the budgets likewise.
+	smallResponseBytes = 32 << 10
+	// listedBytes is what a partition, member or group takes in a response and its encoding, apart
+	// from its contents. Those take listedCopies times their length, while the encoding grows.
+	listedBytes, listedCopies = 256, 3
 )
 
 // newMemory gives Produce at most half of the pool. Its batches wait during a bucket outage, and must
@@ -41,7 +48,7 @@ func newMemory(pool *memlimit.Pool) memory {
 	size := pool.Size
 	return memory{
 		produce: newBudget(size/4, pool), decompressing: newBudget(size/4*3, nil), records: newBudget(size/4, pool),
-		anonymous: newBudget(size/64, nil), arriving: newBudget(size/8, nil), decoded: newBudget(size/2, nil), fetched: newBudget(size/2, nil),
+		anonymous: newBudget(size/64, nil), arriving: newBudget(size/8, nil), decoded: newBudget(size/2, nil), responses: newBudget(size/2, nil),
 		maxProduceBytes: int(min(max(size, segment.MaxFrameBytes+1<<20), kafkaRequestBytes)),
 		maxRequestBytes: int(max(size/256, 256<<10)),
 	}
@@ -105,22 +112,37 @@ func (r *reservation) shrink(n int64) {
 
 func (r *reservation) release() { r.shrink(0) }
 
-// fetchBuffers hold the three copies of a large fetch. Reusing them saves the time of clearing
-// memory and of cache misses. The zero value makes a fetch allocate.
-type fetchBuffers struct{ records, batches, frame []byte }
+var errResponseMemory = fmt.Errorf("%w: other responses use the listener's memory; retry, or raise --memory-limit", broker.ErrBusy)
 
-type bufferPool struct{ free sync.Pool }
-
-func (p *bufferPool) get(maxBytes int) fetchBuffers {
-	size := maxBytes + maxBytes/64 // for the response's framing
-	if b, ok := p.free.Get().(*fetchBuffers); ok && cap(b.frame) == size {
-		return *b
+// charge reserves memory for a further part of a response. It does not wait, because the caller
+// already holds the data. Only the first part may exceed the budget, and then takes all of it.
+func (c *call) charge(elements, contents int) error {
+	b, total := c.conn.server.memory.responses, c.charged+int64(elements*listedBytes+contents*listedCopies)
+	if total > smallResponseBytes && (total > b.size && c.charged > 0 || !c.held.tryGrow(b, min(total, b.size))) {
+		return errResponseMemory
 	}
-	return fetchBuffers{make([]byte, 0, size), make([]byte, 0, size), make([]byte, 0, size)}
+	c.charged = total
+	return nil
 }
 
-func (p *bufferPool) put(b fetchBuffers) {
-	if b.frame != nil {
+// bufferPool reuses large buffers, which saves the time of clearing memory and of collecting it.
+type bufferPool struct{ free sync.Pool }
+
+const minPooledBytes = 64 << 10
+
+// get returns an empty buffer for n bytes, which exceeds them by at most a quarter.
+func (p *bufferPool) get(n int) []byte {
+	if n < minPooledBytes {
+		return make([]byte, 0, n)
+	}
+	if b, ok := p.free.Get().(*[]byte); ok && n <= cap(*b) && cap(*b) <= n+n/4 {
+		return (*b)[:0]
+	}
+	return make([]byte, 0, n+n/16)
+}
+
+func (p *bufferPool) put(b []byte) {
+	if cap(b) >= minPooledBytes {
 		p.free.Put(new(b))
 	}
 }

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -51,9 +52,13 @@ func (c *call) offsetFetch(ctx context.Context, req *kmsg.OffsetFetchRequest) *k
 	} else {
 		offsets, results, err = c.session.FetchOffsets(ctx, req.Group, wanted)
 	}
+	contents := 0
+	for i := range offsets {
+		contents += len(offsets[i].Metadata)
+	}
 	// Some clients read only the partitions' codes, and would take a missing partition for one
 	// without an offset. Version 1 has no other code.
-	if err != nil {
+	if err = cmp.Or(err, c.charge(len(offsets), contents)); err != nil {
 		offsets = nil
 		for _, p := range wanted {
 			offsets = append(offsets, broker.PartitionOffset{Partition: p, CommittedOffset: broker.CommittedOffset{Offset: -1, LeaderEpoch: -1}})

@@ -66,6 +66,8 @@ func (c *conn) readRequest() (done <-chan struct{}, _ error) {
 	case c.sasl.expectsBareToken():
 		return c.queue(func() { defer held.release(); c.authenticateBare(body) }), nil
 	case key == kmsg.Produce:
+		defer c.server.bodies.put(body) // an enqueued batch keeps none of its bytes
+		c.lastProduce = size
 		return nil, c.enqueueProduce(body, held)
 	}
 	return c.dispatch(body, held)
@@ -98,14 +100,15 @@ func (c *conn) readPrefix() (size int, key kmsg.Key, err error) {
 }
 
 // readBody lets its buffer grow with the bytes that arrive, so that a client cannot take memory from
-// others by announcing a request. It waits for the whole request's memory once it has the body, or
-// when there is no more for such buffers. The caller releases held, also after an error.
+// others by announcing a request. Its last Produce counts as arrived, which saves a steady producer
+// the copies. It waits for the whole request's memory once it has the body, or when there is no more
+// for such buffers. The caller releases held, also after an error.
 func (c *conn) readBody(size int, key kmsg.Key) (body []byte, held reservation, err error) {
 	m := &c.server.memory
 	var arriving reservation
 	defer arriving.release()
 	for len(body) < size {
-		n := min(size, 4*(len(body)+c.in.Buffered()))
+		n := min(size, 4*(len(body)+c.in.Buffered())+2*c.lastProduce)
 		if !arriving.tryGrow(m.arriving, int64(n)) {
 			break
 		}
@@ -134,7 +137,7 @@ func (c *conn) fill(body []byte, n int) ([]byte, error) {
 	stall, deadline := c.server.opts.StallTimeout, time.Now().Add(transferTime(n))
 	slow := time.AfterFunc(stall, func() { c.closeAfterResponses(errSending) })
 	defer slow.Stop()
-	for body = append(make([]byte, 0, n), body...); len(body) < n; slow.Reset(min(stall, time.Until(deadline))) {
+	for body = append(c.server.bodies.get(n), body...); len(body) < n; slow.Reset(min(stall, time.Until(deadline))) {
 		read, err := c.in.Read(body[len(body):n])
 		if body = body[:len(body)+read]; err != nil && len(body) < n {
 			return nil, err
@@ -210,7 +213,7 @@ func (c *conn) dispatch(body []byte, held reservation) (done <-chan struct{}, er
 		defer cancel()
 		resp := c.server.apis[h.key].handle(call, ctx, req)
 		resp.SetVersion(h.version)
-		c.respond(h, resp, call.buffers.frame)
+		c.respond(h, resp, call.frame)
 	}), nil
 }
 

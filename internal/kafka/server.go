@@ -44,14 +44,14 @@ type Options struct {
 
 // Server is the Kafka listener of one writer.
 type Server struct {
-	broker   *broker.Broker
-	opts     Options
-	apis     map[kmsg.Key]api
-	memory   memory
-	buffers  bufferPool
-	codecs   decompressor
-	stats    stats
-	warnings *rate.Limiter // a client must not be able to fill the log
+	broker          *broker.Broker
+	opts            Options
+	apis            map[kmsg.Key]api
+	memory          memory
+	bodies, buffers bufferPool // of Produce requests and Fetch responses
+	codecs          decompressor
+	stats           stats
+	warnings        *rate.Limiter // a client must not be able to fill the log
 }
 
 // NewServer returns a server for a broker that has Kafka enabled.

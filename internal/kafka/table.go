@@ -16,13 +16,16 @@ type call struct {
 	session  *broker.Session
 	clientID string
 	conn     *conn
-	held     reservation  // released after the response is written
-	buffers  fetchBuffers // likewise
+	held     reservation // released after the response is written
+	charged  int64       // see charge
+	// batches and frame are the pooled buffers of a large fetch, or nil.
+	batches, frame []byte
 }
 
 func (c *call) release() {
-	c.conn.server.buffers.put(c.buffers)
-	c.buffers = fetchBuffers{}
+	c.conn.server.buffers.put(c.batches)
+	c.conn.server.buffers.put(c.frame)
+	c.batches, c.frame = nil, nil
 	c.held.release()
 }
 

@@ -23,6 +23,13 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 	q.Topics = distinct(q.Topics, itself)
 	resp := kmsg.NewPtrMetadataResponse()
 	m, err := c.session.Metadata(ctx, q)
+	size := 0
+	for _, t := range m.Topics {
+		size += (1+len(t.Leaders))*listedBytes + len(t.Name)*listedCopies
+	}
+	if err == nil && size > smallResponseBytes { // m is a small fraction of that, so it can wait
+		c.held, err = c.conn.server.memory.responses.reserve(ctx, int64(size))
+	}
 	if err != nil {
 		// The response has no code for this, and an empty one would make the client forget every broker.
 		c.conn.closeNow(&closeError{closedInternal, fmt.Errorf("list brokers and topics: %w", err)})
