@@ -37,7 +37,10 @@ func (s *Session) DeleteTopic(ctx context.Context, name string) error {
 		return err
 	}
 	d := topicDeletion{prefix: prefix, name: name}
-	err = s.updateTopic(ctx, name, topicUpdate{apply: func(rec *topicRecord) error {
+	mark := topicUpdate{apply: func(rec *topicRecord) error {
+		if rec.ID != d.id && err != nil { // another process has finished the deletion; journal that
+			return nil
+		}
 		if d.id = rec.ID; !rec.exists() {
 			return noTopic(name)
 		}
@@ -46,7 +49,10 @@ func (s *Session) DeleteTopic(ctx context.Context, name string) error {
 		}
 		rec.Deleting = true
 		return nil
-	}})
+	}}
+	if err = s.updateTopic(ctx, name, mark); errors.Is(err, journal.ErrUndone) {
+		err = s.updateTopic(ctx, name, mark)
+	}
 	if err := s.record(ctx, event{eventTopicDelete, name, "deleted"}, err); err != nil {
 		return err
 	}
@@ -91,6 +97,10 @@ func (d *topicDeletion) advance(ctx context.Context) error {
 	}
 	if err == nil {
 		err = d.finish(ctx)
+	}
+	if errors.Is(err, journal.ErrUndone) { // also when another process has finished first
+		_, now := d.load(ctx)
+		err = cmp.Or(now, err)
 	}
 	if errors.Is(err, errDeletionOver) {
 		return nil

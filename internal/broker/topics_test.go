@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -158,6 +159,53 @@ func TestStalledDeletionSparesTheNextTopic(t *testing.T) {
 		x.want(stalled.deletePartition(t.Context(), 0), errDeletionOver)
 		x.want(stalled.finish(t.Context()), errDeletionOver)
 		w.wantRange(0, 2)
+	})
+}
+
+// Another process deletes the topic, and may create it again, before each catalog call of a deletion in turn.
+func TestRacingDeletionsSucceed(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		x.start().stop()
+		ctx, rival := t.Context(), x.command()
+		create := func(name string) topicRecord {
+			mustGet(rival.CreateTopic(ctx, NewTopic{Name: name, Partitions: 1}))(t)
+			return mustGet(rival.loadTopic(ctx, name))(t)
+		}
+		var before func()
+		x.cat = verbs.Around(x.cat, func(ctx context.Context, _ verbs.Verb, do func(context.Context) error) error {
+			if before != nil {
+				before()
+			}
+			return do(ctx)
+		})
+		s := x.command()
+		for _, again := range []bool{false, true} {
+			for at, raced := 1, true; raced; at++ {
+				name, calls := fmt.Sprintf("t-%d-%v", at, again), 0
+				var next topicRecord
+				create(name)
+				before = func() {
+					if calls++; calls != at {
+						return
+					}
+					rec := mustGet(rival.loadTopic(ctx, name))(t)
+					if rec.Deleting {
+						x.must(rival.DeleteTopic(ctx, name))
+					}
+					if again && rec.checkLive(name) != nil {
+						next = create(name)
+					}
+				}
+				began := time.Now()
+				if err := s.DeleteTopic(ctx, name); err != nil || time.Since(began) >= deletePoll {
+					t.Fatalf("call %d: %v after %v", at, err, time.Since(began))
+				}
+				raced = calls >= at
+				if got := mustGet(rival.loadTopic(ctx, name))(t); got.ID != next.ID || got.Deleting {
+					t.Fatalf("call %d: the old topic remains, or the new one is deleted", at)
+				}
+			}
+		}
 	})
 }
 

@@ -132,7 +132,7 @@ func (b *batch) addSettings(ctx context.Context, e *entry) (err error) {
 	}
 	for _, inEffect := range b.settings {
 		if !inEffect(e.record.Settings) {
-			return errUndone
+			return ErrUndone
 		}
 	}
 	return nil
@@ -145,11 +145,11 @@ func (b *batch) addTrims(ctx context.Context, e *entry) error {
 			return err
 		}
 		if len(streams) < len(names) {
-			return errUndone
+			return ErrUndone
 		}
 		for i := range streams {
 			if streams[i].LiveFrom.Less(b.trims[streams[i].Name]) {
-				return errUndone
+				return ErrUndone
 			}
 			if err := cmp.Or(e.addStream(&streams[i]), e.addEnd(ctx, &streams[i])); err != nil {
 				return err
@@ -183,7 +183,7 @@ func (b *batch) addLosses(ctx context.Context, e *entry) error {
 			return err
 		}
 		if len(plan.Refs) > 0 && plan.Refs[0].Kind != catalog.RefLost {
-			return errUndone
+			return ErrUndone
 		}
 	}
 	return e.addSpans(b.lost)
@@ -197,7 +197,7 @@ func (b *batch) addState(ctx context.Context, e *entry) error {
 			return err
 		}
 		if r.Version < b.state[key] || b.state[key] == 0 && !deleted {
-			return errUndone
+			return ErrUndone
 		}
 		if err := e.addState(State{Key: []byte(key), Value: r.Value, Deleted: deleted}); err != nil {
 			return err

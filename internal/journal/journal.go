@@ -59,7 +59,7 @@ func (j *Journal) write(ctx context.Context, checkpoint bool, fill func(*entry) 
 	if last, err := lastNumber(ctx, state); err != nil {
 		return err
 	} else if last < n {
-		return errUndone
+		return ErrUndone
 	}
 	e := &entry{cat: witness.RegisteredOnly(j.cat), id: witness.Entry{Generation: generation, Number: n}, put: func(part uint32, r *Record) error {
 		check := j.witness.Check
@@ -81,7 +81,8 @@ func (j *Journal) write(ctx context.Context, checkpoint bool, fill func(*entry) 
 	return e.finish(part)
 }
 
-var errUndone = fmt.Errorf("%w: a failover or another request undid the change", catalog.ErrAmbiguous)
+// ErrUndone means that a change was no longer in effect when its entry was written. There is no entry.
+var ErrUndone = fmt.Errorf("%w: a failover or another request undid the change", catalog.ErrAmbiguous)
 
 func (j *Journal) put(ctx context.Context, key string, r *Record) error {
 	body, err := Encode(r)
