@@ -33,7 +33,7 @@ func (n nodeInspector) Status(ctx context.Context, q StatusQuery) (*health.Statu
 		return nil, err
 	}
 	announced, err := readAnnouncements(ctx, catalog.StateOf(n.Catalog))
-	if st.WithoutKafka = announced.withoutListener(st); err == nil && q.Writers {
+	if announced.addTo(st); err == nil && q.Writers {
 		err = st.ReadQuarantine(ctx, n.Dir)
 	}
 	return st, err

@@ -133,22 +133,23 @@ func (a announcements) listener(c segment.Chain, term segment.Term) (Endpoint, b
 	return at, err == nil && rec.Epoch == c.Epoch && rec.Term == term
 }
 
-// withoutListener returns the shards of the writers that have no listener although another has one,
-// by the writers' addresses. A writer that has announced any shard is about to announce the others.
-func (a announcements) withoutListener(st *health.Status) map[string][]segment.Shard {
+// addTo finds the writers that have no listener although another has one, and the broker IDs of
+// the others. A writer that has announced any shard is about to announce the others.
+func (a announcements) addTo(st *health.Status) {
 	shards, listening := map[string][]segment.Shard{}, map[string]bool{}
+	st.KafkaBrokers = map[int32][]string{}
 	for i := range st.Chains {
 		c := &st.Chains[i]
 		if c.Closed || !st.Time.Before(c.LeaseEnd) {
 			continue
 		}
 		shards[c.Address] = append(shards[c.Address], c.Shard)
-		if _, ok := a.listener(segment.Chain{Epoch: c.Epoch, Shard: c.Shard}, c.Term); ok {
-			listening[c.Address] = true
+		if at, ok := a.listener(segment.Chain{Epoch: c.Epoch, Shard: c.Shard}, c.Term); ok && !listening[c.Address] {
+			listening[c.Address], st.KafkaBrokers[at.ID] = true, append(st.KafkaBrokers[at.ID], c.Address)
 		}
 	}
 	maps.DeleteFunc(shards, func(address string, _ []segment.Shard) bool { return len(listening) == 0 || listening[address] })
-	return shards
+	st.WithoutKafka = shards
 }
 
 // otherLeaders keeps the last known leaders while the catalog is unreachable.

@@ -66,6 +66,8 @@ type Status struct {
 	NotReady map[string]string `json:"-"`
 	// WithoutKafka holds the shards of writers that have no Kafka listener although another has one, by address.
 	WithoutKafka map[string][]segment.Shard `json:"-"`
+	// KafkaBrokers holds the addresses of the writers that have a listener, by its broker ID.
+	KafkaBrokers map[int32][]string `json:"-"`
 
 	needToken []string // addresses in Silent
 }

@@ -187,6 +187,14 @@ func (st *Status) ownerProblems() (out []Problem) {
 			"Unless it is just starting, restart it with --kafka.",
 		})
 	}
+	for _, id := range slices.Sorted(maps.Keys(st.KafkaBrokers)) {
+		if writers := st.KafkaBrokers[id]; len(writers) > 1 {
+			out = append(out, Problem{
+				fmt.Sprintf("The writers at %s have the same Kafka broker ID %d, so Kafka clients reach only one of them.", strings.Join(writers, " and "), id),
+				"The ID is a hash of --kafka-advertise. Restart all but one with another host name or port there.",
+			})
+		}
+	}
 	return out
 }
 
