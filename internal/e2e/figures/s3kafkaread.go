@@ -97,7 +97,7 @@ func kafkaIdle(ctx context.Context, d *deployment) (err error) {
 		return err
 	}
 	idle := func() (c *cost, statements, fetches float64, _ error) {
-		child.Pause(ctx, 16*time.Second) // until the partitions' ends and the groups' offsets are saved
+		child.Pause(ctx, 16*time.Second) // until the partitions' ends are saved
 		count := func() (float64, float64, error) {
 			statements, err := pg.Statements()
 			fetches, metricErr := d.metric(ctx, w, "strandline_kafka_requests_total", `request="Fetch"`)
@@ -110,10 +110,23 @@ func kafkaIdle(ctx context.Context, d *deployment) (err error) {
 		return c, statements - statementsBefore, fetches - fetchesBefore, cmp.Or(beforeErr, err)
 	}
 	groups := d.scaled(100)
+	before, err := pg.Statements()
+	if err != nil {
+		return err
+	}
+	traffic, began := d.proxy.Traffic(), time.Now()
 	stop, err := idleGroups(ctx, address, groups, groupSize)
 	if err != nil {
 		return err
 	}
+	defer stop()
+	joining := &cost{used: used{wall: time.Since(began).Seconds()}, Traffic: d.proxy.Traffic().Sub(traffic)}
+	after, err := pg.Statements()
+	if err != nil {
+		return err
+	}
+	d.row("consumers join, read and commit, once", joining.wall, "s", target{}, joining)
+	d.row("  catalog statements per consumer", float64(after-before)/float64(groups*groupSize), "SQL", target{}, nil)
 	with, statements, fetches, err := idle()
 	if stop(); err != nil {
 		return err
@@ -131,8 +144,8 @@ func kafkaIdle(ctx context.Context, d *deployment) (err error) {
 	return nil
 }
 
-// idleGroups returns once each group has read one record per partition. Fetches wait for 500 ms,
-// as those of Java and librdkafka do.
+// idleGroups returns once each group has read one record per partition, and has committed that.
+// Fetches wait for 500 ms, as those of Java and librdkafka do.
 func idleGroups(ctx context.Context, address string, groups, size int) (stop func(), err error) {
 	var members sync.WaitGroup
 	var consumed atomic.Int64
@@ -144,13 +157,17 @@ func idleGroups(ctx context.Context, address string, groups, size int) (stop fun
 			members.Go(func() {
 				defer c.Close()
 				for ctx.Err() == nil {
-					consumed.Add(int64(c.PollFetches(ctx).NumRecords()))
+					n := c.PollFetches(ctx).NumRecords()
+					for ctx.Err() == nil && c.CommitUncommittedOffsets(ctx) != nil {
+						child.Pause(ctx, time.Second)
+					}
+					consumed.Add(int64(n))
 				}
 			})
 		}
 	}
 	if err == nil {
-		err = child.Poll(ctx, 2*time.Minute, "the groups read the topic", func() (bool, error) {
+		err = child.Poll(ctx, 5*time.Minute, "the groups read the topic and commit", func() (bool, error) {
 			if got, want := consumed.Load(), int64(groups*kafkaPartitions); got < want {
 				return false, fmt.Errorf("they have %d of %d records", got, want)
 			}
