@@ -205,9 +205,7 @@ func (c *carried) settle() {
 	if n == 0 {
 		return
 	}
-	clear(c.pending[:n]) // the array stays for what is behind
-	if c.pending = c.pending[n:]; len(c.pending) == 0 {
-		c.pending = nil
+	if c.pending = slices.Delete(c.pending, 0, n); len(c.pending) == 0 {
 		c.consumersN = len(c.cursors)
 	}
 }

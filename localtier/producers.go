@@ -105,7 +105,8 @@ func (s *shardLog) appendNext(ctx context.Context, q *request, ack Ack) (Result,
 }
 
 func (s *shardLog) enqueueOneFrame(ctx context.Context, q *request) (first segment.Seq, queued tickets, err error) {
-	frames, size, err := s.admit(nil, q)
+	var one [1][]segment.Row
+	frames, size, err := s.admit(one[:0], q)
 	if err != nil {
 		return 0, queued, err
 	}

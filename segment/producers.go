@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"container/list"
 	"slices"
 
 	"github.com/strandline/strandline/internal/namespace"
@@ -13,10 +12,11 @@ import (
 // is empty. It may be used by one goroutine at a time.
 type Producers struct {
 	byID map[string]*producerEntry
-	used list.List // of *producerEntry, least recently used first
+	used useList // of all producers
 	// namespaces has the same for each namespace with a producer.
-	namespaces map[string]*list.List
+	namespaces map[string]*useList
 	uses       uint64
+	evicted    *producerEntry // reused for the next new producer
 
 	digests map[Seq]RowsDigest // by the append's first row
 	idBytes int
@@ -24,8 +24,49 @@ type Producers struct {
 
 type producerEntry struct {
 	Producer
-	lastUse            uint64
-	inAll, inNamespace *list.Element
+	lastUse   uint64
+	namespace *useList
+	links     [2]struct{ prev, next *producerEntry } // at inAll and inNamespace
+}
+
+// An entry is in two lists.
+const (
+	inAll = iota
+	inNamespace
+)
+
+// useList orders entries, least recently used first. The links are in the entries, because every
+// append with a new idempotency key adds one entry and evicts another.
+type useList struct {
+	front, back *producerEntry
+	len         int
+	link        int // inAll or inNamespace
+}
+
+func (l *useList) pushBack(e *producerEntry) {
+	e.links[l.link].prev, e.links[l.link].next = l.back, nil
+	if l.back == nil {
+		l.front = e
+	} else {
+		l.back.links[l.link].next = e
+	}
+	l.back = e
+	l.len++
+}
+
+func (l *useList) remove(e *producerEntry) {
+	prev, next := e.links[l.link].prev, e.links[l.link].next
+	if prev == nil {
+		l.front = next
+	} else {
+		prev.links[l.link].next = next
+	}
+	if next == nil {
+		l.back = prev
+	} else {
+		next.links[l.link].prev = prev
+	}
+	l.len--
 }
 
 // NewProducers takes over what a SegmentStart or index.json carries, least
@@ -66,8 +107,8 @@ func (s *Producers) Digest(p Producer) (RowsDigest, bool) {
 // Digests returns the recorded digests in the order of List.
 func (s *Producers) Digests() (out []RowsDigest) {
 	out = slices.Grow(out, len(s.digests))
-	for e := s.used.Front(); e != nil && len(out) < len(s.digests); e = e.Next() {
-		if d, ok := s.Digest(e.Value.(*producerEntry).Producer); ok {
+	for e := s.used.front; e != nil && len(out) < len(s.digests); e = e.links[inAll].next {
+		if d, ok := s.Digest(e.Producer); ok {
 			out = append(out, d)
 		}
 	}
@@ -81,16 +122,16 @@ func (s *Producers) Size() int {
 }
 
 // Len is how many are remembered.
-func (s *Producers) Len() int { return s.used.Len() }
+func (s *Producers) Len() int { return s.used.len }
 
 // List is all of them, least recently used first: what a SegmentStart carries.
 func (s *Producers) List() []Producer {
-	if s.used.Len() == 0 {
+	if s.used.len == 0 {
 		return nil
 	}
-	out := make([]Producer, 0, s.used.Len())
-	for e := s.used.Front(); e != nil; e = e.Next() {
-		out = append(out, e.Value.(*producerEntry).Producer)
+	out := make([]Producer, 0, s.used.len)
+	for e := s.used.front; e != nil; e = e.links[inAll].next {
+		out = append(out, e.Producer)
 	}
 	return out
 }
@@ -101,29 +142,41 @@ func (s *Producers) List() []Producer {
 // but the producers of limited tokens keep a share for each set of stream prefixes.
 func ApplyProducer(s *Producers, p Producer) {
 	s.uses++
-	own, _ := namespace.Split(p.ID)
-	if e, ok := s.byID[p.ID]; ok {
+	e, ok := s.byID[p.ID]
+	if ok {
 		if e.First != p.First {
 			delete(s.digests, e.First)
 		}
-		e.Producer, e.lastUse = p, s.uses
-		s.used.MoveToBack(e.inAll)
-		s.namespaces[own].MoveToBack(e.inNamespace)
-		return
+		s.used.remove(e)
+		e.namespace.remove(e)
+	} else {
+		e = s.add(p.ID)
 	}
-	if s.byID == nil {
-		s.byID, s.namespaces = map[string]*producerEntry{}, map[string]*list.List{}
-	}
-	if s.namespaces[own] == nil {
-		s.namespaces[own] = list.New()
-	}
-	e := &producerEntry{Producer: p, lastUse: s.uses}
-	e.inAll, e.inNamespace = s.used.PushBack(e), s.namespaces[own].PushBack(e)
-	s.byID[p.ID] = e
-	s.idBytes += len(p.ID)
-	if s.used.Len() > MaxProducers {
+	e.Producer, e.lastUse = p, s.uses
+	s.used.pushBack(e)
+	e.namespace.pushBack(e)
+	if s.used.len > MaxProducers {
 		s.evict()
 	}
+}
+
+// add returns the entry for a new producer, which is not in any list yet.
+func (s *Producers) add(id string) *producerEntry {
+	if s.byID == nil {
+		s.byID, s.namespaces = map[string]*producerEntry{}, map[string]*useList{}
+	}
+	e := s.evicted
+	if s.evicted = nil; e == nil {
+		e = new(producerEntry)
+	}
+	own, _ := namespace.Split(id)
+	if e.namespace = s.namespaces[own]; e.namespace == nil {
+		e.namespace = &useList{link: inNamespace}
+		s.namespaces[own] = e.namespace
+	}
+	s.byID[id] = e
+	s.idBytes += len(id)
+	return e
 }
 
 // evict forgets the least recently used producer among the namespaces that exceed their share.
@@ -133,18 +186,19 @@ func (s *Producers) evict() {
 	share := MaxProducers / 2 / len(s.namespaces)
 	var oldest *producerEntry
 	for _, l := range s.namespaces {
-		if e := l.Front().Value.(*producerEntry); l.Len() > share && (oldest == nil || e.lastUse < oldest.lastUse) {
+		if e := l.front; l.len > share && (oldest == nil || e.lastUse < oldest.lastUse) {
 			oldest = e
 		}
 	}
-	own, _ := namespace.Split(oldest.ID)
-	if s.namespaces[own].Remove(oldest.inNamespace); s.namespaces[own].Len() == 0 {
+	if oldest.namespace.remove(oldest); oldest.namespace.len == 0 {
+		own, _ := namespace.Split(oldest.ID)
 		delete(s.namespaces, own)
 	}
-	s.used.Remove(oldest.inAll)
+	s.used.remove(oldest)
 	delete(s.byID, oldest.ID)
 	delete(s.digests, oldest.First)
 	s.idBytes -= len(oldest.ID)
+	s.evicted = oldest
 }
 
 // BatchProducer reads of a batch frame's payload who appended it, and as what:

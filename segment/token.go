@@ -19,7 +19,7 @@ type Token struct {
 
 // String is the token's one form: e<epoch>.t<term>.<seq>, in decimal.
 func (t Token) String() string {
-	b := strconv.AppendUint([]byte{'e'}, uint64(t.Epoch), 10)
+	b := strconv.AppendUint(append(make([]byte, 0, 64), 'e'), uint64(t.Epoch), 10)
 	b = strconv.AppendUint(append(b, ".t"...), uint64(t.Term), 10)
 	return string(strconv.AppendUint(append(b, '.'), uint64(t.Seq), 10))
 }

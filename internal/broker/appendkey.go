@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
-	"hash"
 
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -23,33 +22,22 @@ const keyPrefix = "~k"
 // ProducerOfKey returns the producer that represents a key. Each segment repeats all of a chain's
 // producers, so the name is short: 96 bits are enough to tell 10,000 keys apart.
 func ProducerOfKey(stream, key string, rows []segment.Row) localtier.Producer {
-	d := digest{h: sha256.New()}
-	d.text([]byte(stream))
-	d.text([]byte(key))
-	name := d.h.Sum(nil)
-	d.h.Reset()
+	// Numbers and length-prefixed texts are hashed, so that different lists never have the same input.
+	le := binary.LittleEndian
+	buf := make([]byte, 0, 256)
+	buf = append(le.AppendUint64(buf, uint64(len(stream))), stream...)
+	buf = append(le.AppendUint64(buf, uint64(len(key))), key...)
+	name := sha256.Sum256(buf)
+	h := sha256.New()
 	for i := range rows {
-		d.number(uint64(rows[i].Time))
-		d.text(rows[i].Txn)
-		d.text(rows[i].Payload)
+		r := &rows[i]
+		buf = le.AppendUint64(buf[:0], uint64(r.Time))
+		buf = append(le.AppendUint64(buf, uint64(len(r.Txn))), r.Txn...)
+		_, _ = h.Write(le.AppendUint64(buf, uint64(len(r.Payload)))) // writing to a hash cannot fail
+		_, _ = h.Write(r.Payload)
 	}
 	// The shift rules out the highest sequence, which has no successor.
-	sequence := binary.LittleEndian.Uint64(d.h.Sum(nil)) >> 1
-	return localtier.Producer{ID: keyPrefix + base64.RawURLEncoding.EncodeToString(name[:12]), Sequence: sequence}
-}
-
-// digest hashes numbers and length-prefixed texts, so that different lists never have the same input.
-type digest struct {
-	h   hash.Hash
-	buf [8]byte
-}
-
-func (d *digest) number(n uint64) {
-	binary.LittleEndian.PutUint64(d.buf[:], n)
-	_, _ = d.h.Write(d.buf[:]) // writing to a hash cannot fail
-}
-
-func (d *digest) text(b []byte) {
-	d.number(uint64(len(b)))
-	_, _ = d.h.Write(b) // writing to a hash cannot fail
+	sequence := le.Uint64(h.Sum(buf[:0])) >> 1
+	id := base64.RawURLEncoding.AppendEncode(append(buf[:0], keyPrefix...), name[:12])
+	return localtier.Producer{ID: string(id), Sequence: sequence}
 }
