@@ -50,7 +50,9 @@ func (db *DB) call(ctx context.Context, op operation, attempt func(context.Conte
 		}
 		p := httpapi.ClientError(err)
 		temporary := errors.Is(p, client.ErrUnavailable) && p.Durable == nil
-		uncertain = uncertain || op.changes && temporary && !broker.Rejected(err)
+		// The cause can be any error, such as ErrClosed, so its kind does not show an interruption.
+		interrupted := errors.Is(err, context.Cause(ctx))
+		uncertain = uncertain || op.changes && (temporary || interrupted) && !broker.Rejected(err)
 		if !broker.LogStopped(err) && !errors.Is(err, wal.ErrPoisoned) {
 			stoppedSince = time.Time{}
 		} else if stoppedSince.IsZero() {
