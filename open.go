@@ -3,7 +3,6 @@ package strandline
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -58,9 +57,7 @@ type DB struct {
 	client *client.Client
 	writer atomic.Pointer[localtier.Writer] // of the current epoch; nil if the DB is read-only
 
-	// Together these name a producer for each append that has none, so that it can be retried.
-	id      string
-	appends atomic.Uint64
+	producers producerPool
 
 	life       context.Context // its cause is the error of all later calls
 	cancel     context.CancelCauseFunc
@@ -73,7 +70,7 @@ type DB struct {
 // Open opens a deployment, creating it unless o.ReadOnly is set, and recovers the local log.
 // The context limits only the call; the DB runs until Close.
 func Open(ctx context.Context, o Options) (*DB, error) {
-	db := &DB{id: rand.Text()[:16]}
+	db := &DB{}
 	db.life, db.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	db.close = sync.OnceValue(db.shutdown)
 	if err := db.open(ctx, o); err != nil {

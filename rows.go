@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strconv"
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
@@ -83,22 +82,31 @@ func (db *DB) append(ctx context.Context, stream string, rows []Record, o *Appen
 		Stream: stream, Rows: rows, Ack: localtier.Ack(o.Ack), Key: o.Key, IfLast: o.IfLast,
 		Producer: localtier.Producer{ID: o.Producer, Sequence: o.Sequence},
 	}
-	if o.Key == "" && o.Producer == "" && !o.AtMostOnce {
-		a.Producer = localtier.Producer{ID: db.id + strconv.FormatUint(db.appends.Add(1), 36), Sequence: 1}
-	}
+	a.Unique = o.Key == "" && o.Producer == "" && !o.AtMostOnce
 	var res localtier.Result
+	var borrowed pooledProducer
 	reportRepeat := o.ReportRepeat
 	if err := db.call(ctx, op, func(ctx context.Context, s *broker.Session) (err error) {
-		if res, err = s.Append(ctx, a); err != nil && !broker.Rejected(err) {
+		if a.Unique {
+			res, err = db.producers.append(ctx, s, a, &borrowed)
+		} else {
+			res, err = s.Append(ctx, a)
+		}
+		if err != nil && !broker.Rejected(err) {
 			reportRepeat = false // this attempt may have stored the rows
 		}
 		return err
 	}); err != nil {
 		return client.Appended{}, err
 	}
+	first := res.Token(res.First).String()
+	last := first
+	if res.Last != res.First {
+		last = res.Token(res.Last).String()
+	}
 	return client.Appended{
 		Stream: stream, Epoch: res.Epoch, Shard: res.Shard, Term: res.Term, First: res.First, Last: res.Last, Rows: len(rows),
-		FirstToken: res.Token(res.First).String(), LastToken: res.Token(res.Last).String(), Repeated: res.Repeated && reportRepeat,
+		FirstToken: first, LastToken: last, Repeated: res.Repeated && reportRepeat,
 	}, nil
 }
 

@@ -21,6 +21,8 @@ type Append struct {
 	// Producer or Key makes the append safe to repeat.
 	Producer localtier.Producer
 	Key      string
+	// Unique promises that Producer's sequence is never used for other rows, which saves their digest.
+	Unique bool
 	// IfLast is a condition, as in localtier.AppendOptions.
 	IfLast string
 
@@ -97,15 +99,15 @@ func (s *Session) deliverAppend(ctx context.Context, a Append) (res localtier.Re
 
 // appendHere leaves missing times to the writer, which needs to see them to verify a retry.
 func (e *epoch) appendHere(ctx context.Context, a *Append) (localtier.Result, error) {
-	o := localtier.AppendOptions{Ack: a.Ack, Producer: a.Producer, Keyed: a.Key != "", ExactTimes: true, IfLast: a.IfLast, ReportRepeat: true}
-	if o.Keyed {
+	o := localtier.AppendOptions{Ack: a.Ack, Producer: a.Producer, Keyed: a.Key != "" || a.Unique, ExactTimes: true, IfLast: a.IfLast, ReportRepeat: true}
+	if a.Key != "" {
 		o.Producer = ProducerOfKey(a.Stream, a.Key, a.Rows)
 	}
 	o.Producer.ID = storedProducer(a.namespace, o.Producer.ID)
 	res, err := e.writer.AppendWith(ctx, a.Stream, a.Rows, o)
 	switch {
 	case err == nil:
-	case o.Keyed && errors.Is(err, localtier.ErrSequence):
+	case a.Key != "" && errors.Is(err, localtier.ErrSequence):
 		err = fmt.Errorf("%w: nothing was appended: retry with the original rows, or use a new key for these rows", ErrKeyReused)
 	case a.Limited() && errors.Is(err, localtier.ErrSequence):
 		err = withCallersName(err, a.Producer.ID)
