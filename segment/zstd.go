@@ -86,10 +86,11 @@ func newEncoder() *zstd.Encoder { return encoderWith(zstd.WithAllLitEntropyCompr
 
 func newMatcher() *zstd.Encoder { return encoderWith(zstd.WithAllLitEntropyCompression(false)) }
 
+// encoderWith does not use the low-memory mode, which saves one window of memory but copies the
+// whole window for every block after the first 4 MiB.
 func encoderWith(option zstd.EOption) *zstd.Encoder {
 	return must(zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest),
-		zstd.WithWindowSize(zstdWindow), zstd.WithEncoderCRC(false), zstd.WithLowerEncoderMem(true),
-		zstd.WithSingleSegment(true), option))
+		zstd.WithWindowSize(zstdWindow), zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true), option))
 }
 
 // newDecoder makes a decoder for DecodeAll that never writes beyond the room it
