@@ -1,9 +1,12 @@
 package telemetry
 
 import (
+	"context"
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
@@ -16,13 +19,20 @@ import (
 // Wrap counts and times the requests of a route, and traces them where traces go
 // somewhere. The pattern is the label: of a path there is no bound.
 func (p *Provider) Wrap(pattern string, next http.Handler) http.Handler {
-	route := metric.WithAttributes(attribute.String("route", pattern))
+	route := p.ins.routes.of(pattern)
+	succeeded := []metric.RecordOption{p.labels.of("route", pattern, "code", "200")}
 	counted := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		began, seen := time.Now(), &answer{ResponseWriter: w, code: http.StatusOK}
-		p.ins.inFlight.Add(r.Context(), 1, route)
+		if route.inFlight.Add(1); !route.used.Load() {
+			route.used.Store(true)
+		}
 		defer func() { // a handler that panics is an answer, too: the client sees its connection cut
-			p.ins.inFlight.Add(r.Context(), -1, route)
-			p.ins.http.Record(r.Context(), time.Since(began).Seconds(), p.labels.of("route", pattern, "code", strconv.Itoa(seen.code)))
+			route.inFlight.Add(-1)
+			labels := succeeded
+			if seen.code != http.StatusOK {
+				labels = []metric.RecordOption{p.labels.of("route", pattern, "code", strconv.Itoa(seen.code))}
+			}
+			p.ins.http.Record(r.Context(), time.Since(began).Seconds(), labels...)
 		}()
 		next.ServeHTTP(seen, r)
 	})
@@ -32,6 +42,28 @@ func (p *Provider) Wrap(pattern string, next http.Handler) http.Handler {
 	return otelhttp.NewHandler(counted, pattern,
 		otelhttp.WithTracerProvider(p.traces), otelhttp.WithMeterProvider(noop.NewMeterProvider()), otelhttp.WithPropagators(propagation.TraceContext{}),
 		otelhttp.WithSpanNameFormatter(func(string, *http.Request) string { return pattern }))
+}
+
+// routeLoads counts requests in flight with atomics, which cost far less than a meter's counter.
+type routeLoads struct{ byPattern sync.Map } // of string: *routeLoad
+
+type routeLoad struct {
+	inFlight atomic.Int64
+	used     atomic.Bool // a route has no series before its first request
+}
+
+func (l *routeLoads) of(pattern string) *routeLoad {
+	load, _ := l.byPattern.LoadOrStore(pattern, new(routeLoad))
+	return load.(*routeLoad)
+}
+
+func (l *routeLoads) observe(_ context.Context, o metric.Int64Observer) error {
+	for pattern, value := range l.byPattern.Range {
+		if load := value.(*routeLoad); load.used.Load() {
+			o.Observe(load.inFlight.Load(), metric.WithAttributes(attribute.String("route", pattern.(string))))
+		}
+	}
+	return nil
 }
 
 // untracedRoute: probes and scrapes come every few seconds, and tell nothing.

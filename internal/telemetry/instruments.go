@@ -13,7 +13,7 @@ type instruments struct {
 	observed map[string]watchedInstrument
 
 	http, verb, duty metric.Float64Histogram
-	inFlight         metric.Int64UpDownCounter
+	routes           routeLoads
 }
 
 type watchedInstrument struct {
@@ -82,8 +82,7 @@ func (i *instruments) record(m metric.Meter) error {
 		}
 	}
 	d, _ := Lookup("strandline_http_requests_in_flight")
-	var err error
-	i.inFlight, err = m.Int64UpDownCounter(d.Name, metric.WithDescription(d.Help), metric.WithUnit(string(d.Unit)))
+	_, err := m.Int64ObservableUpDownCounter(d.Name, metric.WithDescription(d.Help), metric.WithUnit(string(d.Unit)), metric.WithInt64Callback(i.routes.observe))
 	return err
 }
 
