@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime"
 	"sync/atomic"
 
 	"github.com/strandline/strandline/auditor"
@@ -61,6 +62,7 @@ type serving struct {
 
 // run serves one epoch after another until ctx ends or a part fails.
 func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(context.Context) error) error {
+	defer runtime.KeepAlive(memlimit.Current().Ballast())
 	if s.open == nil {
 		s.open = s.openWriter
 	}

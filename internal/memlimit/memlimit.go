@@ -38,6 +38,11 @@ func (h Heap) Share(n, most int64) int64 {
 	return min(max(int64(h)/n, 1<<20), most)
 }
 
+// Ballast returns memory for a server to keep alive and never touch, so that it is not resident.
+// The collector runs whenever the heap has doubled. Without ballast that is every 4 MiB, or every
+// thousand requests.
+func (h Heap) Ballast() []byte { return make([]byte, h.Share(64, 16<<20)) }
+
 // tasks returns a concurrency of one per so many bytes of heap, from 1 to most.
 func (h Heap) tasks(per Heap, most int) int {
 	if h == 0 {
