@@ -57,7 +57,31 @@ func (s *server) append(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
-	reply(w, http.StatusOK, appendedOf(r.PathValue("stream"), res, rows))
+	stream := r.PathValue("stream")
+	sendJSON(w, http.StatusOK, appendAppended(make([]byte, 0, 160+len(stream)), stream, &res, rows))
+}
+
+// appendAppended appends the JSON line of appendedOf without reflection.
+func appendAppended(b []byte, stream string, res *localtier.Result, rows int) []byte {
+	number := func(prefix string, n uint64) { b = strconv.AppendUint(append(b, prefix...), n, 10) }
+	token := func(prefix string, t segment.Token) {
+		number(prefix, uint64(t.Epoch))
+		number(".t", uint64(t.Term))
+		number(".", uint64(t.Seq))
+	}
+	b = appendText(append(b, `{"stream":`...), []byte(stream))
+	number(`,"epoch":`, uint64(res.Epoch))
+	number(`,"shard":`, uint64(res.Shard))
+	number(`,"term":`, uint64(res.Term))
+	number(`,"first":`, uint64(res.First))
+	number(`,"last":`, uint64(res.Last))
+	number(`,"rows":`, uint64(rows))
+	token(`,"first_token":"e`, res.Token(res.First))
+	token(`","last_token":"e`, res.Token(res.Last))
+	if res.Repeated {
+		return append(b, `","repeated":true}`+"\n"...)
+	}
+	return append(b, `"}`+"\n"...)
 }
 
 func appendedOf(stream string, res localtier.Result, rows int) *Appended {
@@ -69,7 +93,7 @@ func appendedOf(stream string, res localtier.Result, rows int) *Appended {
 }
 
 func (s *server) appended(w http.ResponseWriter, r *http.Request) (res localtier.Result, n int, err error) {
-	stream, session, q := r.PathValue("stream"), s.session(w, r), r.URL.Query()
+	stream, session, q := r.PathValue("stream"), s.session(w, r), queryOf(r)
 	if err := cmp.Or(segment.CheckStream(stream), session.CheckWriter(r.Context(), stream)); err != nil {
 		return res, 0, err
 	}
@@ -95,6 +119,14 @@ func (s *server) appended(w http.ResponseWriter, r *http.Request) (res localtier
 	a.Stream, a.Rows = stream, rows
 	res, err = session.Append(r.Context(), a)
 	return res, len(rows), err
+}
+
+// queryOf returns nil, which reads as empty, for a request without a query.
+func queryOf(r *http.Request) url.Values {
+	if r.URL.RawQuery == "" {
+		return nil
+	}
+	return r.URL.Query()
 }
 
 // producerOf reads ?producer=ID&sequence=N: a retry with the same number is answered

@@ -61,14 +61,6 @@ func appendBytes(b []byte, name string, value []byte) []byte {
 	return append(b, '"')
 }
 
-// plain are the bytes that stand for themselves in a JSON string; 0xe2 may begin a rune that does not.
-var plain = func() (p [256]bool) {
-	for c := ' '; c < 256; c++ {
-		p[c] = c != '"' && c != '\\' && c != '<' && c != '>' && c != '&' && c != 0xe2
-	}
-	return p
-}()
-
 const hexDigits = "0123456789abcdef"
 
 // appendText appends a JSON string of valid UTF-8, escaped as encoding/json does it.
@@ -76,10 +68,10 @@ func appendText(b, text []byte) []byte {
 	b = append(b, '"')
 	from := 0
 	for i := 0; i < len(text); i++ {
-		c := text[i]
-		if plain[c] {
-			continue
+		if i += rowformat.UnescapedPrefix(text[i:]); i == len(text) {
+			break
 		}
+		c := text[i]
 		if c == 0xe2 { // U+2028 and U+2029, which end lines in JavaScript
 			if i+2 < len(text) && text[i+1] == 0x80 && text[i+2]&^1 == 0xa8 {
 				b = append(append(b, text[from:i]...), `\u202`...)

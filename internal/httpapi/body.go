@@ -115,7 +115,7 @@ func readAll(src io.Reader, buf []byte, expect int, grow func(n int) error) ([]b
 // unpacking is the body without its Content-Encoding, the length that it is known to have
 // (0: none), and what unpacking takes.
 func (u *unpackers) unpacking(r *http.Request) (src io.ReadCloser, expect, extra int64, err error) {
-	coding := strings.Join(r.Header.Values("Content-Encoding"), ",")
+	coding := strings.Join(r.Header["Content-Encoding"], ",")
 	switch strings.ToLower(strings.TrimSpace(coding)) {
 	case "", "identity":
 		return r.Body, max(r.ContentLength, 0), 0, nil

@@ -13,13 +13,13 @@ import (
 // broker validates the position.
 func conditionOf(r *http.Request, q url.Values) (string, error) {
 	given := q["if_last"]
-	for _, tag := range r.Header.Values("If-Match") {
+	for _, tag := range r.Header["If-Match"] {
 		if tag == "*" {
 			return "", fmt.Errorf("%w: If-Match: * is not supported; give the position of the stream's last row in If-Match or if_last, or omit the condition", broker.ErrInvalid)
 		}
 		given = append(given, strings.Trim(tag, `"`))
 	}
-	for _, tag := range r.Header.Values("If-None-Match") {
+	for _, tag := range r.Header["If-None-Match"] {
 		if tag != "*" {
 			return "", fmt.Errorf("%w: If-None-Match accepts only *, for an empty stream; put a position in If-Match", broker.ErrInvalid)
 		}

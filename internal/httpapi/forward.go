@@ -52,7 +52,7 @@ func (s *server) atOwner(route route, next http.Handler) http.Handler {
 	}
 	appends := route.Method == http.MethodPost && route.Pattern == rowsPattern
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		session, forwarded := s.session(w, r), r.Header.Get(forwardHeader) == forwardDone
+		session, forwarded := s.session(w, r), headerValue(r.Header, forwardHeader) == forwardDone
 		here := session.Owns(target(session, r))
 		if here && appends && !forwarded {
 			next.ServeHTTP(w, r) // the broker handles a move without a copy of the body

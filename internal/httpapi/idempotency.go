@@ -14,7 +14,7 @@ const (
 
 // idempotencyKey is the header's; empty: there is none.
 func idempotencyKey(h http.Header) (string, error) {
-	given := h.Values(idempotencyHeader)
+	given := h[idempotencyHeader]
 	if len(given) == 0 {
 		return "", nil
 	}

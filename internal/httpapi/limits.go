@@ -117,8 +117,8 @@ func (s *server) paced(next http.Handler) http.Handler {
 		}
 		// Also of a handler that never reads: what the server throws away then is bounded.
 		b := &pacedBody{
-			ReadCloser: r.Body, control: http.NewResponseController(w), began: time.Now(),
-			length: r.ContentLength, unasked: r.Header.Get("Expect") != "",
+			ReadCloser: r.Body, control: *http.NewResponseController(w), began: time.Now(),
+			length: r.ContentLength, unasked: headerValue(r.Header, "Expect") != "",
 		}
 		b.until(b.began.Add(bodyGrace))
 		// The server's own request keeps its body: by its kind it knows what was asked for.
@@ -132,7 +132,7 @@ func (s *server) paced(next http.Handler) http.Handler {
 // pacedBody is a body with a deadline that moves with what came.
 type pacedBody struct {
 	io.ReadCloser
-	control *http.ResponseController
+	control http.ResponseController
 	began   time.Time
 	n       int64
 	length  int64     // as announced; -1: not
@@ -151,14 +151,15 @@ func (b *pacedBody) Read(p []byte) (int, error) {
 	if !b.end.IsZero() && b.end.Before(by) {
 		by = b.end
 	}
-	b.until(by)
+	if b.n > 0 || b.over || !b.end.IsZero() { // otherwise paced has set this deadline
+		b.until(by)
+	}
 	b.unasked = false
 	n, err := b.ReadCloser.Read(p)
 	b.n += int64(n)
 	b.over = b.over || err != nil
-	var late interface{ Timeout() bool }
 	switch {
-	case errors.As(err, &late) && late.Timeout():
+	case err != nil && !errors.Is(err, io.EOF) && timedOut(err):
 		return n, fmt.Errorf("%w: %d bytes in %v; send at least %d bytes per second: %w", errBodyTime, b.n, time.Since(b.began).Round(time.Second), bodyRate, err)
 	case err != nil:
 		// The server reads on to notice a client that goes away, and that has no deadline:
@@ -166,4 +167,9 @@ func (b *pacedBody) Read(p []byte) (int, error) {
 		b.until(time.Time{})
 	}
 	return n, err
+}
+
+func timedOut(err error) bool {
+	var late interface{ Timeout() bool }
+	return errors.As(err, &late) && late.Timeout()
 }

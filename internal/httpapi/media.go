@@ -23,8 +23,8 @@ const (
 
 // accepts says whether a request takes an answer of a type; without Accept, any.
 func accepts(h http.Header, kind string) bool {
-	given := h.Values("Accept")
-	if len(given) == 0 {
+	given := h["Accept"]
+	if len(given) == 0 || given[0] == "*/*" || given[0] == kind {
 		return true
 	}
 	major, _, _ := strings.Cut(kind, "/")
@@ -82,11 +82,16 @@ func mustBeJSON(h http.Header) error {
 // formatOf infers a body's format from its content type. Lines are what has no type, or one that
 // clients send by default.
 func formatOf(h http.Header) (rowformat.Format, bool) {
-	given := h.Get("Content-Type")
-	if given == "" {
+	kind := headerValue(h, "Content-Type")
+	var err error
+	switch kind {
+	case "":
 		return rowformat.Lines, true
+	case ndjsonType, jsonType, bytesType, formType, "text/plain": // these need no parsing
+	default:
+		kind, _, err = mime.ParseMediaType(kind)
 	}
-	switch kind, _, err := mime.ParseMediaType(given); {
+	switch {
 	case err != nil:
 	case kind == ndjsonType, kind == "application/ndjson", kind == "application/jsonl":
 		return rowformat.Envelope, true

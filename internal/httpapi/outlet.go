@@ -3,6 +3,7 @@ package httpapi
 import (
 	"encoding/json"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/strandline/strandline/internal/broker"
@@ -10,16 +11,24 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// outletBytes are gathered before they are written.
-const outletBytes = 32 << 10
+const (
+	// outletBytes are gathered before they are written.
+	outletBytes = 32 << 10
+	// bulkBytes replaces outletBytes after the first write of a read, to save system calls.
+	bulkBytes = 128 << 10
+)
 
-// rowWriter writes an answer of rows: what one client holds is outletBytes and the row
+// readBuffers holds the buffers of finished reads, as *[]byte. Followers keep their own.
+var readBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// rowWriter writes an answer of rows: what one client holds is bulkBytes and the row
 // that does not fit any more, and a client that takes nothing for writeTime is gone.
 type rowWriter struct {
 	w       http.ResponseWriter
 	control *http.ResponseController
 	buf     []byte
 	gone    bool
+	bulk    bool // full has written once
 	marked  bool // the client requested an end marker
 }
 
@@ -27,11 +36,24 @@ func newRowWriter(w http.ResponseWriter, r *http.Request) rowWriter {
 	return rowWriter{w: w, control: http.NewResponseController(w), marked: negotiateEndMarker(w, r)}
 }
 
+// borrowBuffer gives o a pooled buffer until release is called.
+func (o *rowWriter) borrowBuffer() (release func()) {
+	pooled := readBuffers.Get().(*[]byte)
+	o.buf = (*pooled)[:0]
+	return func() {
+		if !o.gone && cap(o.buf) <= 2*bulkBytes { // after a failed write, HTTP/2 may still read the bytes
+			*pooled, o.buf = o.buf, nil
+			readBuffers.Put(pooled)
+		}
+	}
+}
+
 // full writes once enough is gathered.
 func (o *rowWriter) full() error {
-	if len(o.buf) < outletBytes {
+	if len(o.buf) < outletBytes || o.bulk && len(o.buf) < bulkBytes {
 		return nil
 	}
+	o.bulk = true
 	return o.write()
 }
 
@@ -40,7 +62,11 @@ func (o *rowWriter) write() error {
 		return nil
 	}
 	err := o.send(o.buf)
-	if o.buf = o.buf[:0]; cap(o.buf) > 4*outletBytes {
+	keep := 4 * outletBytes
+	if o.bulk {
+		keep = 2 * bulkBytes
+	}
+	if o.buf = o.buf[:0]; cap(o.buf) > keep {
 		o.buf = nil // one large row is no reason to keep as much
 	}
 	return err

@@ -78,6 +78,7 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request, rows iter.Seq2[b
 		return
 	}
 	out := newRowWriter(w, r)
+	defer out.borrowBuffer()()
 	sent := 0
 	for row, err := range rows {
 		if cause := context.Cause(r.Context()); err != nil && errors.Is(cause, access.ErrRevoked) {

@@ -23,6 +23,7 @@ func (s *server) sendRows(w http.ResponseWriter, r *http.Request, format rowform
 	w.Header().Set("Content-Type", kind)
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	out := rowWriter{w: w, control: http.NewResponseController(w)}
+	defer out.borrowBuffer()()
 	started := false
 	for row, err := range rows {
 		if err == nil {

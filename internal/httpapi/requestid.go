@@ -1,7 +1,10 @@
 package httpapi
 
 import (
+	"encoding/binary"
+	"math/rand/v2"
 	"net/http"
+	"time"
 
 	"github.com/google/uuid"
 )
@@ -19,14 +22,23 @@ func identified(next http.Handler) http.Handler {
 		id := ""
 		if given := r.Header[requestHeader]; len(given) == 1 && goodRequestID(given[0]) {
 			id = given[0]
-		} else if u, err := uuid.NewV7(); err == nil {
-			id = u.String()
 		} else {
-			id = uuid.NewString()
+			id = newRequestID()
 		}
 		w.Header()[requestHeader] = []string{id}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// newRequestID returns a version 7 UUID. It is no secret, so it avoids the lock and the system
+// call of uuid.NewV7.
+func newRequestID() string {
+	const version, variant = 7 << 12, 1 << 63
+	var u uuid.UUID
+	nanos := uint64(time.Now().UnixNano())
+	binary.BigEndian.PutUint64(u[:], nanos/1e6<<16|version|nanos%1e6>>8)
+	binary.BigEndian.PutUint64(u[8:], variant|rand.Uint64()>>2)
+	return u.String()
 }
 
 // goodRequestID lets in what can stand in a header, a log and a document as it is.
@@ -45,4 +57,4 @@ func goodRequestID(id string) bool {
 }
 
 // requestID is the id of the request that w answers.
-func requestID(w http.ResponseWriter) string { return w.Header().Get(requestHeader) }
+func requestID(w http.ResponseWriter) string { return headerValue(w.Header(), requestHeader) }

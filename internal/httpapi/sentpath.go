@@ -20,8 +20,12 @@ var errPathChanged = errors.New("a proxy changed the request's path")
 // asSent refuses a request whose path is not the one that its client sent.
 func asSent(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		sent, got := r.Header.Get(pathHeader), r.URL.EscapedPath()
-		if sent != "" && !samePath(sent, got) {
+		sent := headerValue(r.Header, pathHeader)
+		if sent == "" {
+			next.ServeHTTP(w, r)
+			return
+		}
+		if got := r.URL.EscapedPath(); sent != got && !samePath(sent, got) {
 			writeProblem(w, problemOf(fmt.Errorf("%w from %.300q to %.300q, so nothing was done; %s", errPathChanged, sent, got, proxyAdvice)))
 			return
 		}

@@ -90,7 +90,7 @@ func (s *server) sameOrigin(next http.Handler) http.Handler {
 func straight(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p := r.URL.EscapedPath()
-		if strings.HasSuffix(p, "/") && p != "/" || path.Clean("/"+p) != p && r.Method != http.MethodConnect {
+		if strings.HasSuffix(p, "/") && p != "/" || (!path.IsAbs(p) || path.Clean(p) != p) && r.Method != http.MethodConnect {
 			noRoute(w, r)
 			return
 		}
@@ -221,8 +221,20 @@ func reply(w http.ResponseWriter, code int, v any) {
 		writeProblem(w, problemOf(err))
 		return
 	}
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Content-Length", strconv.Itoa(len(body)+1))
+	sendJSON(w, code, append(body, '\n'))
+}
+
+func sendJSON(w http.ResponseWriter, code int, body []byte) {
+	h, values := w.Header(), []string{jsonType, strconv.Itoa(len(body))}
+	h["Content-Type"], h["Content-Length"] = values[:1:1], values[1:]
 	w.WriteHeader(code)
-	_, _ = w.Write(append(body, '\n')) // a client that went away is not our fault
+	_, _ = w.Write(body) // a client that went away is not our fault
+}
+
+// headerValue is Header.Get for a name in canonical form, which Get would check on every call.
+func headerValue(h http.Header, canonical string) string {
+	if values := h[canonical]; len(values) > 0 {
+		return values[0]
+	}
+	return ""
 }

@@ -17,10 +17,10 @@ func (s *server) session(w http.ResponseWriter, r *http.Request) *broker.Session
 
 func callerOf(w http.ResponseWriter, r *http.Request) broker.Caller {
 	c := broker.Caller{
-		Token: access.Presented(r.Header.Values("Authorization")), RequestID: requestID(w),
-		TraceParent: r.Header.Get("Traceparent"), TraceState: r.Header.Get("Tracestate"),
+		Token: access.Presented(r.Header["Authorization"]), RequestID: requestID(w),
+		TraceParent: headerValue(r.Header, "Traceparent"), TraceState: headerValue(r.Header, "Tracestate"),
 	}
-	switch r.Header.Get(forwardHeader) {
+	switch headerValue(r.Header, forwardHeader) {
 	case forwardOff:
 		c.Forwarding = broker.ForwardDeclined
 	case forwardDone:

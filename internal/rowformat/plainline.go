@@ -123,7 +123,7 @@ func scanText(b []byte) (t textSpan, rest []byte, ok bool) {
 	if b, ok = after(b, '"'); !ok {
 		return t, nil, false
 	}
-	for i := 0; i < len(b); i++ {
+	for i := literalPrefix(b); i < len(b); i += 1 + literalPrefix(b[i+1:]) {
 		switch c := b[i]; {
 		case c == '"':
 			t.raw, t.given = b[:i:i], true

@@ -149,6 +149,11 @@ func (s *Splitter) findValue() (bool, error) {
 // next one starts, so that its error is not delayed until the end of the input.
 func (s *Splitter) scanValue() bool {
 	for s.scanned < len(s.rest) {
+		if s.quoted {
+			if s.scanned += literalPrefix(s.rest[s.scanned:]); s.scanned == len(s.rest) {
+				break
+			}
+		}
 		c := s.rest[s.scanned]
 		if s.depth == 0 && !s.quoted && s.scanned > 0 && (isSpace(c) || c == ',' || c == ']') {
 			return true // a number or literal

@@ -1,0 +1,52 @@
+package rowformat
+
+import (
+	"encoding/binary"
+	"math/bits"
+)
+
+// The functions here examine eight bytes at a time, as one little-endian word.
+const (
+	ones     = 0x0101010101010101
+	highBits = 0x8080808080808080
+)
+
+// below sets the high bit of the first byte of word that is less than n, and of no earlier byte.
+// Its other bits are meaningless.
+func below(word, n uint64) uint64 { return (word - n*ones) &^ word }
+
+// equal is like below, for the first byte that equals c.
+func equal(word, c uint64) uint64 { return below(word^c*ones, 1) }
+
+// literalPrefix returns the number of bytes before the first quote, backslash or control character.
+func literalPrefix(b []byte) int {
+	i := 0
+	for ; i+8 <= len(b); i += 8 {
+		w := binary.LittleEndian.Uint64(b[i : i+8])
+		if found := (below(w, ' ') | equal(w, '"') | equal(w, '\\')) & highBits; found != 0 {
+			return i + bits.TrailingZeros64(found)/8
+		}
+	}
+	for i < len(b) && b[i] >= ' ' && b[i] != '"' && b[i] != '\\' {
+		i++
+	}
+	return i
+}
+
+// UnescapedPrefix returns the number of bytes before the first that encoding/json may escape in
+// valid UTF-8. That includes 0xe2, with which U+2028 and U+2029 begin.
+func UnescapedPrefix(b []byte) int {
+	i := 0
+	for ; i+8 <= len(b); i += 8 {
+		w := binary.LittleEndian.Uint64(b[i : i+8])
+		// The quote differs from & in one bit, and so does < from >.
+		found := below(w, ' ') | equal(w|4*ones, '&') | equal(w|2*ones, '>') | equal(w, '\\') | equal(w, 0xe2)
+		if found &= highBits; found != 0 {
+			return i + bits.TrailingZeros64(found)/8
+		}
+	}
+	for i < len(b) && b[i] >= ' ' && b[i]|4 != '&' && b[i]|2 != '>' && b[i] != '\\' && b[i] != 0xe2 {
+		i++
+	}
+	return i
+}
