@@ -25,7 +25,7 @@ func TestLibraryAndServers(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Run("run", func(t *testing.T) { checkRun(t, binary) })
-	for _, name := range []string{peerHTTP, peerRedis} {
+	for _, name := range []string{peerHTTP, peerRedis, peerRedisMulti} {
 		t.Run("batches to "+name, func(t *testing.T) { checkBatches(t, name, binary) })
 	}
 }

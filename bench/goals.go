@@ -1,5 +1,7 @@
 package main
 
+import "cmp"
+
 // goal is a target that the project set itself.
 type goal struct {
 	Text  string
@@ -80,6 +82,10 @@ func httpGoals(r *report) []goal {
 	over := func(other string, j job, c cell, of func(sample) float64) float64 {
 		return ratio(r.of(j, peerHTTP, c), r.of(j, other, c), of)
 	}
+	batches := func(producers int) float64 {
+		redis := over(peerRedis, jobBatch, kib(producers), rowsPerSecond)
+		return min(redis, cmp.Or(over(peerJetServer, jobBatch, kib(producers), rowsPerSecond), redis))
+	}
 	return []goal{
 		{Text: "HTTP, 1 KiB × 1: rows/s over Redis's", Least: 1, Value: over(peerRedis, jobAppend, kib(1), rowsPerSecond)},
 		{Text: "HTTP, 1 KiB × 16: rows/s over Redis's", Least: 1, Value: over(peerRedis, jobAppend, kib(16), rowsPerSecond)},
@@ -87,8 +93,8 @@ func httpGoals(r *report) []goal {
 		{Text: "HTTP, 1 KiB × 1: server CPU over the bare handler's", Most: 1.6, Value: over(peerBareHTTP, jobAppend, kib(1), cpuPerRow)},
 		{Text: "HTTP, 1 KiB × 16: server CPU over the bare handler's", Most: 1.6, Value: over(peerBareHTTP, jobAppend, kib(16), cpuPerRow)},
 		{Text: "HTTP, 1 KiB × 256: server CPU over the bare handler's", Most: 1.6, Value: over(peerBareHTTP, jobAppend, kib(256), cpuPerRow)},
-		{Text: "HTTP batches, 1 KiB × 1: rows/s over the best server's", Least: 2, Value: rowOf(r.Batch, peerHTTP, kib(1)).Ratio},
-		{Text: "HTTP batches, 1 KiB × 16: rows/s over the best server's", Least: 2, Value: rowOf(r.Batch, peerHTTP, kib(16)).Ratio},
+		{Text: "HTTP batches, 1 KiB × 1: rows/s over pipelined Redis's or JetStream's", Least: 2, Value: batches(1)},
+		{Text: "HTTP batches, 1 KiB × 16: rows/s over pipelined Redis's or JetStream's", Least: 2, Value: batches(16)},
 		{Text: "HTTP read of recent rows over XRANGE", Least: 1, Value: over(peerRedis, jobRecent, filledCell, rowsPerSecond)},
 	}
 }

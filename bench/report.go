@@ -147,6 +147,8 @@ const (
 	peerLibrary       = "strandline library"
 	peerHTTP          = "strandline http"
 	peerRedis         = "redis"
+	peerRedisMulti    = "redis multi"
+	peerJetServer     = "JetStream server"
 	peerBareHTTP      = "bare-http"
 )
 

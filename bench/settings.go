@@ -136,6 +136,7 @@ func (s settings) findPrograms() error {
 		peer.Baseline.Name: {s.Baseline, "check -baseline"},
 		peerRedis:          {"redis-server", "install Redis, or select other peers with -only"},
 	}
+	programs[peerRedisMulti] = programs[peerRedis]
 	for _, p := range s.peers() {
 		if program, ok := programs[p.Name]; ok {
 			if _, err := exec.LookPath(program.path); err != nil {
@@ -169,7 +170,7 @@ const batchProducers = 16
 // measured says whether a peer is measured in a cell, for jobAppend or jobBatch.
 func (s settings) measured(j job, p peer.Peer, c cell) bool {
 	switch {
-	case !slices.Contains(s.Jobs, j), j == jobBatch && (!p.Network || c.Producers > batchProducers):
+	case !slices.Contains(s.Jobs, j), j == jobBatch && (!p.Network || c.Producers > batchProducers), j == jobAppend && p.BatchOnly:
 		return false
 	case p.Role == peer.Bare && !p.Network:
 		return c.Producers == 1

@@ -68,6 +68,8 @@ type Peer struct {
 	Slow bool
 	// Network peers run in their own process, are called over loopback, and are compared with each other.
 	Network bool
+	// BatchOnly peers differ from another peer only in how they send a batch.
+	BatchOnly bool
 	// Reads means that the open log is a Reader.
 	Reads bool
 	// Open opens the log in dir, which is made if it is missing.
@@ -86,7 +88,7 @@ func All() []Peer {
 		strandlineWAL, strandlineShard, strandlineLibrary,
 		pebbleRecord, etcdWAL, promWlog, raftWAL, tidwallWAL, pebbleDB, boltDB, sqliteFull, jetStream,
 		bareGrow, bareOverwrite,
-		strandlineHTTP, Baseline, redisStreams, jetServer, bareHTTP,
+		strandlineHTTP, Baseline, redisStreams, redisMulti, jetServer, bareHTTP,
 	}
 }
 

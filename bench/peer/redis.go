@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"os/exec"
@@ -13,6 +14,12 @@ var redisStreams = Peer{
 	Open: protocol{command: redisCommand, greet: ping, send: xadd, read: xrange}.open,
 }
 
+var redisMulti = Peer{
+	Name: "redis multi", Role: Rival, Network: true, BatchOnly: true,
+	Note: "as redis, with the pipeline inside MULTI and EXEC. That takes one fsync, whereas a plain pipeline takes one per socket read",
+	Open: protocol{command: redisCommand, greet: ping, send: xaddInTransaction, read: xrange}.open,
+}
+
 // rangeRows is the page size of XRANGE.
 const rangeRows = "1000"
 
@@ -23,25 +30,38 @@ func redisCommand(dir string, address *net.TCPAddr, _ Options) *exec.Cmd {
 
 func ping(c *conn) error {
 	c.out = append(c.out, "PING\r\n"...)
-	if err := c.flush(); err != nil {
-		return err
+	r := reply{conn: c, err: c.flush()}
+	r.header('+')
+	return r.err
+}
+
+func appendXADDs(out []byte, recs [][]byte) []byte {
+	for _, rec := range recs {
+		out = append(out, "*5\r\n$4\r\nXADD\r\n$3\r\nlog\r\n$1\r\n*\r\n$1\r\np\r\n$"...)
+		out = append(strconv.AppendInt(out, int64(len(rec)), 10), "\r\n"...)
+		out = append(append(out, rec...), "\r\n"...)
 	}
-	line, err := c.line()
-	if err == nil && string(line) != "+PONG" {
-		err = fmt.Errorf("redis returned %q", line)
-	}
-	return err
+	return out
 }
 
 func xadd(c *conn, recs [][]byte) error {
-	for _, rec := range recs {
-		c.out = append(c.out, "*5\r\n$4\r\nXADD\r\n$3\r\nlog\r\n$1\r\n*\r\n$1\r\np\r\n$"...)
-		c.out = append(strconv.AppendInt(c.out, int64(len(rec)), 10), "\r\n"...)
-		c.out = append(append(c.out, rec...), "\r\n"...)
-	}
+	c.out = appendXADDs(c.out, recs)
 	r := reply{conn: c, err: c.flush()}
 	for range recs {
 		r.bulk() // the entry's ID
+	}
+	return r.err
+}
+
+func xaddInTransaction(c *conn, recs [][]byte) error {
+	c.out = append(appendXADDs(append(c.out, "MULTI\r\n"...), recs), "EXEC\r\n"...)
+	r := reply{conn: c, err: c.flush()}
+	for range 1 + len(recs) {
+		r.header('+') // OK, then QUEUED
+	}
+	r.length('*')
+	for range recs {
+		r.bulk()
 	}
 	return r.err
 }
@@ -76,19 +96,23 @@ type reply struct {
 	err  error
 }
 
-// length reads the header of an array ('*') or a bulk string ('$').
-func (r *reply) length(kind byte) (n int) {
+// header reads a line that must start with kind, and returns the rest.
+func (r *reply) header(kind byte) []byte {
 	if r.err != nil {
-		return 0
+		return nil
 	}
 	line, err := r.conn.line()
-	switch {
-	case err != nil:
-		r.err = err
-	case len(line) == 0 || line[0] != kind:
-		r.err = fmt.Errorf("redis returned %q", line)
-	default:
-		n, r.err = strconv.Atoi(string(line[1:]))
+	if err == nil && len(line) > 0 && line[0] == kind {
+		return line[1:]
+	}
+	r.err = cmp.Or(err, fmt.Errorf("redis returned %q", line))
+	return nil
+}
+
+// length reads the header of an array ('*') or a bulk string ('$').
+func (r *reply) length(kind byte) (n int) {
+	if digits := r.header(kind); r.err == nil {
+		n, r.err = strconv.Atoi(string(digits))
 	}
 	return n
 }
