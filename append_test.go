@@ -81,11 +81,10 @@ func TestConcurrentAppendsAreStoredOnceAcrossReshards(t *testing.T) {
 		outcomes[g] = map[string]outcome{}
 		appending.Go(func() {
 			for i := g; ; i++ {
-				payload, patience := fmt.Sprint(g, "/", i), time.Hour
+				payload, limited, cancel := fmt.Sprint(g, "/", i), context.Background(), func() {}
 				if i%7 == 0 {
-					patience = time.Duration(i%50) * 20 * time.Microsecond
+					limited, cancel = context.WithTimeout(ctx, time.Duration(i%50)*20*time.Microsecond)
 				}
-				limited, cancel := context.WithTimeout(ctx, patience)
 				at, err := db.Append(limited, strconv.Itoa(i%streams), []byte(payload))
 				cancel()
 				outcomes[g][payload] = outcome{at, err}

@@ -39,9 +39,14 @@ func (db *DB) call(ctx context.Context, op operation, attempt func(context.Conte
 	} else {
 		db.requests.Done() // the caller of a read may close the DB between two rows
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(db.life, func() { cancel(context.Cause(db.life)) })()
+	if op.changes && ctx.Done() == nil {
+		ctx = untilClose{db.life, ctx}
+	} else {
+		var cancel context.CancelCauseFunc
+		ctx, cancel = context.WithCancelCause(ctx)
+		defer cancel(nil)
+		defer context.AfterFunc(db.life, func() { cancel(context.Cause(db.life)) })()
+	}
 	var stoppedSince time.Time
 	for uncertain := false; ; {
 		err := attempt(ctx, db.session(ctx))
@@ -75,6 +80,20 @@ func (db *DB) call(ctx context.Context, op operation, attempt func(context.Conte
 			return op.failed(fmt.Errorf("%w: %w", context.Cause(ctx), p), uncertain)
 		}
 	}
+}
+
+// untilClose ends with the DB and has the values of a caller's context that never ends. It costs
+// less than merging two contexts, which takes a tenth of an append's CPU time.
+type untilClose struct {
+	context.Context
+	caller context.Context
+}
+
+func (c untilClose) Value(key any) any {
+	if v := c.caller.Value(key); v != nil {
+		return v
+	}
+	return c.Context.Value(key) // context.Cause needs this
 }
 
 func (op operation) failed(err error, uncertain bool) error {
