@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"bytes"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"strconv"
 	"time"
@@ -53,12 +55,39 @@ func appendAttributes(b []byte, row *coldload.ShardRow) (_, txn []byte) {
 // appendBytes appends a member: text as it is, what is no text under the name with _base64.
 func appendBytes(b []byte, name string, value []byte) []byte {
 	b = append(append(b, ',', '"'), name...)
+	if isLongPlainASCII(value) {
+		return append(append(append(b, `":"`...), value...), '"')
+	}
 	if utf8.Valid(value) {
 		return appendText(append(b, '"', ':'), value)
 	}
 	b = append(b, `_base64":"`...)
 	b = base64.StdEncoding.AppendEncode(b, value)
 	return append(b, '"')
+}
+
+// isLongPlainASCII reports whether text needs no escaping and is long enough for vectorised
+// searches, which are then several times faster than appendText.
+func isLongPlainASCII(text []byte) bool {
+	const spaces, highBits = 0x2020202020202020, 0x8080808080808080
+	if len(text) < 128 {
+		return false
+	}
+	for _, c := range []byte(`"\<>&`) {
+		if bytes.IndexByte(text, c) >= 0 {
+			return false
+		}
+	}
+	// This sets a high bit for a control character or a byte outside ASCII.
+	unusual := func(b []byte) uint64 { w := binary.LittleEndian.Uint64(b); return w | (w - spaces) }
+	block := func(b []byte) uint64 {
+		return unusual(b[:8]) | unusual(b[8:16]) | unusual(b[16:24]) | unusual(b[24:32])
+	}
+	found := block(text[len(text)-32:])
+	for ; len(text) > 32; text = text[32:] {
+		found |= block(text[:32])
+	}
+	return found&highBits == 0
 }
 
 const hexDigits = "0123456789abcdef"

@@ -86,6 +86,20 @@ func TestReadWritesAndAllocations(t *testing.T) {
 	}
 }
 
+func TestLongLinesWithEveryByteAtEveryOffset(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{128, 141} {
+		for i := range size << 8 {
+			row := segment.Row{Payload: bytes.Repeat([]byte{'x'}, size)}
+			row.Payload[i>>8] = byte(i)
+			want, err := json.Marshal(LineOf("s", &coldload.Row{Row: row}))
+			if got := appendLine(nil, &coldload.ShardRow{Stream: "s", Row: row}, ""); err != nil || string(got) != string(want)+"\n" {
+				t.Fatalf("%s, want %s (%v)", got, want, err)
+			}
+		}
+	}
+}
+
 func FuzzAppended(f *testing.F) {
 	f.Add("orders", uint32(1), uint32(2), uint64(3), uint64(4), uint64(5), uint16(2), false)
 	f.Add("\u00e4\"<\u2028\\ and more", uint32(math.MaxUint32), uint32(0), uint64(1<<62), uint64(1<<63), uint64(0), uint16(0), true)

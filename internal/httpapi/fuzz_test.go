@@ -114,6 +114,7 @@ func FuzzPositions(f *testing.F) {
 // FuzzAppendLine: a row is sent as encoding/json would have it.
 func FuzzAppendLine(f *testing.F) {
 	f.Add("s", []byte("a\n<&>\u2028\u2029\x00\xff"), []byte("t"), int64(0), uint64(1), "")
+	f.Add("s", bytes.Repeat([]byte("plain text "), 20), []byte{}, int64(1), uint64(1), "")
 	f.Add("\u00e4\"", []byte("\xe2\x80"), []byte("\xff"), int64(-1), uint64(1<<63), "e1.t2.3")
 	f.Fuzz(func(t *testing.T, stream string, payload, txn []byte, ts int64, seq uint64, token string) {
 		if !utf8.ValidString(stream) || strings.ContainsAny(token, "\"\\<>&") || !utf8.ValidString(token) || strings.ContainsFunc(token, func(r rune) bool { return r < ' ' || r > '~' }) {
