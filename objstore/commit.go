@@ -9,8 +9,8 @@ import (
 // Commit publishes the object create-once: one plain PUT if all bytes fit a part
 // and nothing was copied, else the conditional complete of the upload. Errors are
 // as of PutOnce, and two more, after which the caller begins a new Writer:
-// ErrConflict (409 on a complete) and ErrNotFound (the upload is gone, and no
-// object stands there).
+// ErrConflict (409 on a complete, or a refused part that was sent twice) and
+// ErrNotFound (the upload is gone, and no object stands there).
 //
 // After every error but ErrAmbiguous the upload is aborted. After ErrAmbiguous it
 // is left alone: the complete may yet land, and the recorded id is judged later.
@@ -63,6 +63,11 @@ func (w *Writer) complete() (Info, error) {
 	}})
 	if err == nil {
 		info.Size = w.size
+	}
+	// A late attempt replaces a part, and with encryption or in a directory bucket also its ETag.
+	if errors.Is(err, ErrInvalid) && !errors.Is(err, ErrAmbiguous) && w.resent.Load() {
+		err = &Error{Op: string(OpComplete), Key: w.key, Kind: ErrConflict, Err: fmt.Errorf(
+			"a delayed request may have replaced a part; upload the object again: %s", err.Error())}
 	}
 	return info, err
 }

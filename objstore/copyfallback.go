@@ -43,7 +43,7 @@ func (w *Writer) uploadInstead(number int, src CopySource) (_ Part, err error) {
 		return Part{}, err
 	}
 	var part Part
-	err = w.s.retry(w.partCtx, OpUploadPart, w.key, func(ctx context.Context) (err error) {
+	err = w.retryPart(OpUploadPart, func(ctx context.Context) (err error) {
 		part, err = w.s.driver.UploadPart(ctx, w.key, w.id, number, io.NewSectionReader(file, 0, src.Length), src.Length)
 		return err
 	})

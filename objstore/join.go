@@ -164,7 +164,7 @@ func (w *Writer) copyAll(src CopySource, n int64) error {
 
 func (w *Writer) copyPart(number int, src CopySource) (Part, error) {
 	var part Part
-	err := w.s.retry(w.partCtx, OpCopyPart, w.key, func(ctx context.Context) (err error) {
+	err := w.retryPart(OpCopyPart, func(ctx context.Context) (err error) {
 		part, err = w.s.driver.CopyPart(ctx, w.key, w.id, number, src)
 		return err
 	})

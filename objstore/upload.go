@@ -64,6 +64,7 @@ type Writer struct {
 
 	size, through, serverSide int64
 	notCopied                 atomic.Int64 // the part of serverSide that had to be uploaded
+	resent                    atomic.Bool  // an earlier attempt at some part may still arrive
 
 	err    error // the first failure; every later call returns it
 	closed bool  // Commit or Abort was called
@@ -210,9 +211,20 @@ func (w *Writer) create() error {
 	return nil
 }
 
+// retryPart is Store.retry for a request that stores a part.
+func (w *Writer) retryPart(op Op, call func(context.Context) error) error {
+	return w.s.retry(w.partCtx, op, w.key, func(ctx context.Context) error {
+		err := call(ctx)
+		if again(op, err) {
+			w.resent.Store(true)
+		}
+		return err
+	})
+}
+
 // send also tells how many attempts it took.
 func (w *Writer) send(n int, body []byte) (part Part, tries int, err error) {
-	err = w.s.retry(w.partCtx, OpUploadPart, w.key, func(ctx context.Context) (err error) {
+	err = w.retryPart(OpUploadPart, func(ctx context.Context) (err error) {
 		tries++
 		part, err = w.s.driver.UploadPart(ctx, w.key, w.id, n, bytes.NewReader(body), int64(len(body)))
 		return err
