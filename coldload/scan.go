@@ -1,6 +1,7 @@
 package coldload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -162,6 +163,9 @@ func (sc *scan) stretches(ctx context.Context, row catalog.ChainRow) error {
 		st, err := sc.plan(ctx, &row, sc.border(&row, start))
 		if err == nil {
 			err = sc.deliver(ctx, st)
+		}
+		if st.dense && errors.Is(err, ErrCorrupt) {
+			err = cmp.Or(sc.slotsCurrent(ctx, &st), err)
 		}
 		switch {
 		case sc.over, sc.reachedTo():

@@ -47,6 +47,16 @@ func (sc *scan) doubt(ctx context.Context, st *stretch, finding error) error {
 	return cmp.Or(sc.unchanged(ctx, st), finding)
 }
 
+// slotsCurrent returns errRefsChanged if a dense stretch began at a slot that is now condemned.
+// The catalog merges the rows of deleted slots, so such a row may not describe its object.
+func (sc *scan) slotsCurrent(ctx context.Context, st *stretch) error {
+	row, err := sc.look(ctx, false)
+	if err == nil && st.slots[0].ID < row.Condemned {
+		return errRefsChanged
+	}
+	return err
+}
+
 // unchanged lists the refs of the rest of a stretch again, and returns errRefsChanged if they differ.
 func (sc *scan) unchanged(ctx context.Context, st *stretch) error {
 	again, err := sc.refStretch(ctx, st.end)
