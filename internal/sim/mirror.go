@@ -130,15 +130,16 @@ func (e *replayEnd) extend(p *mirrortable.Piece) bool {
 	return true
 }
 
-// rowsOf decodes a piece, whose key must exist.
+// rowsOf decodes a piece, whose key must exist unless the catalog was restored. A restored piece
+// without a key still counts, because readers may have cached the key.
 func (k *checker) rowsOf(p *mirrortable.Piece) []slotRow {
+	id := pieceID{p.UUID, p.From, p.To}
 	if !k.sim.mem.stands(mirror.KeyObject(p.Key)) {
 		if !k.sim.back.stale {
 			k.violated(ruleMirror, "the key of seqs %d to %d of chain %s is deleted", p.First, p.Next-1, p.Chain)
 		}
-		return nil
+		return k.mirror.rows[id]
 	}
-	id := pieceID{p.UUID, p.From, p.To}
 	if rows, ok := k.mirror.rows[id]; ok {
 		return rows
 	}
