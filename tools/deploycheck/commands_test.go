@@ -39,7 +39,8 @@ func commands(t *testing.T) (out []string) {
 func placed(command, data, segment string) string {
 	return strings.NewReplacer(`"$STRANDLINE_DIR"/writer/00000001.00000000/0000000000000001.seg`, segment, `"$STRANDLINE_DIR"`, data,
 		"accept-loss KEY STREAM", "accept-loss pack/none s-0", "explain KEY", "explain pack/00000001.00000000/0000000000000001-0000000000000002",
-		"explain STREAM SEQ", "explain s-0 1", "rm SHARD NAME", "rm 0 nobody", "rm DIRECTORY", "rm /nowhere").Replace(command)
+		"explain STREAM SEQ", "explain s-0 1", "rm SHARD NAME", "rm 0 nobody", "ls SHARD", "ls 0", "inspect FILE", "inspect "+segment,
+		"rm DIRECTORY", "rm /nowhere").Replace(command)
 }
 
 // TestRunbookCommands runs each against a real deployment. What they find is theirs to
