@@ -37,8 +37,9 @@ func (s *Session) DeleteTopic(ctx context.Context, name string) error {
 		return err
 	}
 	d := topicDeletion{prefix: prefix, name: name}
+	retrying := false
 	mark := topicUpdate{apply: func(rec *topicRecord) error {
-		if rec.ID != d.id && err != nil { // another process has finished the deletion; journal that
+		if retrying && rec.ID != d.id { // another process has finished the deletion; journal that
 			return nil
 		}
 		if d.id = rec.ID; !rec.exists() {
@@ -51,6 +52,7 @@ func (s *Session) DeleteTopic(ctx context.Context, name string) error {
 		return nil
 	}}
 	if err = s.updateTopic(ctx, name, mark); errors.Is(err, journal.ErrUndone) {
+		retrying = true
 		err = s.updateTopic(ctx, name, mark)
 	}
 	if err := s.record(ctx, event{eventTopicDelete, name, "deleted"}, err); err != nil {
