@@ -33,6 +33,8 @@ type backendFlags struct {
 	// patient is for a service that writes: of a class with several buckets all but the
 	// first may be away.
 	patient bool
+	// stream is the one that the command is about to read from the bucket, if any.
+	stream string
 }
 
 func (b *backendFlags) register(f *pflag.FlagSet) {
@@ -63,7 +65,7 @@ func (b *backendFlags) config() (node.Config, error) {
 	return node.Config{
 		Dir: b.dir, Stores: b.stores, Catalog: b.catalog, MaxConns: b.maxConns, SQLiteCacheBytes: b.sqliteCacheBytes,
 		CatalogSchema: b.schema, FullFsync: b.fullFsync, MaxConnsSet: b.maxConnsFlag != nil && b.maxConnsFlag.Changed,
-		Check: b.prove, Cache: cache, Patient: b.patient, Logger: b.cache.log,
+		Check: b.prove, Cache: cache, Patient: b.patient, Logger: b.cache.log, Stream: b.stream,
 	}, err
 }
 

@@ -92,6 +92,9 @@ func (a *app) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFlag strin
 		if r.server != "" {
 			return r.watched(cmd.Context(), a.catFrom(cmd.Context(), args[0], r))
 		}
+		if !r.follow && (r.backend.cold() || !r.fromEnd) { // the owner serves a tail, if it is known
+			r.backend.stream = args[0]
+		}
 		t, err := a.openCold(cmd.Context(), &r.backend)
 		if err != nil {
 			return err
@@ -138,11 +141,17 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 // error is printed before the error.
 func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, error]) (last segment.Pos, n int, _ error) {
 	out := r.printer(a)
+	verbatim := out.verbatim()
 	for row, err := range rows {
 		if err != nil {
 			return last, n, fmt.Errorf("%s: %w", doing, firstOf(err, out.flush()))
 		}
-		if err := out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Row: row.Row}); err != nil {
+		if verbatim {
+			err = out.payload(row.Payload)
+		} else {
+			err = out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Row: row.Row})
+		}
+		if err != nil {
 			return last, n, err
 		}
 		last, n = segment.Pos{Epoch: row.Epoch, Seq: row.Seq}, n+1

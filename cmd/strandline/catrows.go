@@ -301,6 +301,15 @@ func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
 	if p.streams {
 		_, _ = p.out.WriteString(stream + "\t") // likewise
 	}
+	return p.payload(payload)
+}
+
+// verbatim reports whether printing a row is the same as calling payload.
+func (p *rowPrinter) verbatim() bool {
+	return p.enc == nil && p.hints == nil && !p.streams && (p.format == rowformat.Lines || p.format == rowformat.Raw)
+}
+
+func (p *rowPrinter) payload(payload []byte) error {
 	if _, err := p.out.Write(payload); err != nil || p.format == rowformat.Raw {
 		return written(err)
 	}

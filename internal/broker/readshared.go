@@ -34,7 +34,7 @@ type sharedKey struct {
 
 type sharedRef struct {
 	ready chan struct{}
-	rows  []coldload.ShardRow // nil if the download failed
+	rows  []coldload.Row // nil if the download failed
 }
 
 // readShared delivers a small ref from the cache, and then the published rows after it.
@@ -51,7 +51,7 @@ func (r *streamRead) readShared(ctx context.Context, ref *catalog.Ref, start seg
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if err := r.deliver(func(yield func(coldload.ShardRow, error) bool) {
+	if err := r.deliver(func(yield func(coldload.Row, error) bool) {
 		for i := 0; i < len(entry.rows) && yield(entry.rows[i], nil); i++ {
 		}
 	}); err != nil || r.done {
@@ -61,12 +61,12 @@ func (r *streamRead) readShared(ctx context.Context, ref *catalog.Ref, start seg
 	return r.readPublished(ctx)
 }
 
-func (r *streamRead) download(ctx context.Context, key sharedKey) (rows []coldload.ShardRow) {
+func (r *streamRead) download(ctx context.Context, key sharedKey) (rows []coldload.Row) {
 	for row, err := range r.reader.RowsWithin(ctx, r.stream, key.from, coldload.Bounds{To: key.to}) {
 		if err != nil {
 			return nil // each pull then reads for itself, and reports the error
 		}
-		rows = append(rows, coldload.ShardRow{Stream: r.stream, Epoch: row.Epoch, Row: row.Clone()})
+		rows = append(rows, coldload.Row{Epoch: row.Epoch, Row: row.Clone()})
 	}
 	return rows
 }

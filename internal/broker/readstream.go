@@ -208,7 +208,7 @@ func (r *streamRead) readBucket(ctx context.Context, b coldload.Bounds) error {
 	if r.owned {
 		ctx = mirror.Omit(ctx)
 	}
-	err := r.deliver(ofStream(r.stream, r.reader.RowsWithin(ctx, r.stream, r.next, b)))
+	err := r.deliver(r.reader.RowsWithin(ctx, r.stream, r.next, b))
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil
 	}
@@ -224,9 +224,14 @@ func (r *streamRead) readBucket(ctx context.Context, b coldload.Bounds) error {
 	return err
 }
 
-func (r *streamRead) deliver(rows iter.Seq2[coldload.ShardRow, error]) error {
-	for row, err := range rows {
-		if err != nil || !r.emit(&Row{ShardRow: row, Term: cmp.Or(row.Term, r.origin.termIn(row.Epoch))}) {
+func (r *streamRead) deliver(rows iter.Seq2[coldload.Row, error]) error {
+	row := Row{ShardRow: coldload.ShardRow{Stream: r.stream}}
+	for stored, err := range rows {
+		row.Epoch, row.Row, row.ShardRow.Term, row.Term = stored.Epoch, stored.Row, stored.Term, stored.Term
+		if row.Term == 0 {
+			row.Term = r.origin.termIn(row.Epoch)
+		}
+		if err != nil || !r.emit(&row) {
 			return err
 		}
 	}

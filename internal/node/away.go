@@ -294,9 +294,12 @@ func (c *Config) opener(n *Node, spec ClassSpec, m Mode) func(ctx context.Contex
 			primary = n.lastUsed.Primaries[spec.Class]
 		}
 		err = c.waiting("the store "+objstore.Shown(raw)+" to respond", func() (err error) {
-			if mayBeAway || primary != "" {
+			switch {
+			case mayBeAway || primary != "":
 				driver, err = c.openOrAway(ctx, n, spec.Class, raw, primary)
-			} else {
+			case m == ModeCold && c.Stream != "":
+				driver, err = c.openPrefetching(ctx, n, spec.Class, raw)
+			default:
 				driver, err = OpenDriver(ctx, raw, m)
 			}
 			return err

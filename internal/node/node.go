@@ -41,9 +41,10 @@ type Node struct {
 	// Poll, if set, replaces EpochEvery and DrainEvery.
 	Poll time.Duration
 
-	heap       memlimit.Heap // set by Open
-	closers    []func() error
-	unverified []*unverified // see BucketsVerified
+	heap        memlimit.Heap // set by Open
+	closers     []func() error
+	unverified  []*unverified // see BucketsVerified
+	prefetching []*prefetcher // see Config.Stream
 
 	// Only a writer has these; see deferChecks.
 	lastUsed      lastUsed

@@ -42,6 +42,9 @@ type Config struct {
 	// and a Check, it also lets a writer restart without the buckets that its Dir last used.
 	Patient bool
 	Logger  *slog.Logger // may be nil
+	// Stream, with ModeCold, is about to be read once. Open then sends the requests of its checks together.
+	// A process that keeps reading must not set it; see prefetch.go.
+	Stream string
 }
 
 // Mode is how a tier is opened.
@@ -125,6 +128,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	if err := n.useCache(ctx, c.Cache); err != nil {
 		return n, err
 	}
+	n.finishPrefetch(ctx, c.Stream)
 	if writer {
 		n.keepLastUsed(ctx)
 	}

@@ -1,0 +1,130 @@
+package main
+
+import (
+	"crypto/rand"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline"
+	"github.com/strandline/strandline/internal/realstore"
+	"github.com/strandline/strandline/internal/witness"
+)
+
+// depthProxy measures the longest sequence of requests that each start after the previous response.
+type depthProxy struct {
+	next http.Handler
+	// together requests must arrive before any is served, so that speed does not affect the result.
+	together int
+	arrived  chan struct{}
+
+	mu               sync.Mutex
+	requests         []string
+	responded, depth int
+}
+
+func (p *depthProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	p.mu.Lock()
+	depth := p.responded + 1
+	p.depth = max(p.depth, depth)
+	if p.requests = append(p.requests, r.URL.RequestURI()); len(p.requests) == p.together {
+		close(p.arrived)
+	}
+	p.mu.Unlock()
+	select {
+	case <-p.arrived:
+	case <-time.After(20 * time.Second):
+	}
+	p.mu.Lock()
+	p.responded = max(p.responded, depth)
+	p.mu.Unlock()
+	p.next.ServeHTTP(w, r)
+}
+
+func TestColdCatSendsItsChecksTogether(t *testing.T) {
+	t.Parallel()
+	server := realstore.Minio(t)
+	bucket := server.NewBucket(t)
+	storeAt := func(bucket, endpoint string) string {
+		return "standard=s3://" + bucket + "?region=us-east-1&path-style=true&endpoint=" + endpoint
+	}
+	const rowBytes = 1 << 10
+	// write appends several chunks of incompressible rows, so that a read needs a footer once they are settled.
+	write := func(dir, bucket string) {
+		db, err := strandline.Open(t.Context(), strandline.Options{Dir: dir, Stores: []string{storeAt(bucket, server.URL)}, Shards: 2})
+		stopOnError(t, err)
+		for range 12 {
+			rows := make([][]byte, 256)
+			for i := range rows {
+				rows[i] = make([]byte, rowBytes)
+				_, _ = rand.Read(rows[i])
+			}
+			_, err = db.Append(t.Context(), "s", rows...)
+			stopOnError(t, err)
+		}
+		stopOnError(t, db.Close())
+	}
+	catFirst := func(dir, store string) result {
+		return cli(t, "", "cat", "s", "--limit", "1", "--catalog", "sqlite://"+filepath.Join(dir, "catalog.db"), "--store", store)
+	}
+	dir, stale, other := t.TempDir(), t.TempDir(), t.TempDir()
+	write(dir, bucket)
+	stopOnError(t, os.CopyFS(stale, os.DirFS(dir)))
+	write(dir, bucket)
+	cli(t, "", "auditor", "--once", "--settle-age", "0s", "--dir", dir, "--store", storeAt(bucket, server.URL)).want(t, exitOK)
+	write(other, server.NewBucket(t))
+
+	upstream, err := url.Parse(server.URL)
+	stopOnError(t, err)
+	direct := httputil.NewSingleHostReverseProxy(upstream)
+	// The guard repeats its checks after a slow catalog call, so a busy machine gets several attempts.
+	for attempt := 1; ; attempt++ {
+		// The listing, the deployment ID, the witness, the chain's head and its next slot.
+		p := &depthProxy{next: direct, together: 5, arrived: make(chan struct{})}
+		proxy := httptest.NewServer(p)
+		r := catFirst(dir, storeAt(bucket, proxy.URL))
+		proxy.Close()
+		if r.want(t, exitOK); len(r.out) != rowBytes+1 {
+			t.Fatalf("cat printed %d bytes, want one row", len(r.out))
+		}
+		if p.depth <= 3 && len(p.requests) <= p.together+2 {
+			t.Logf("%d requests, %d in sequence", len(p.requests), p.depth)
+			break
+		}
+		if attempt == 5 {
+			t.Fatalf("%d sequential requests, want at most 3: the checks, one footer and one chunk:\n%s", p.depth, strings.Join(p.requests, "\n"))
+		}
+	}
+
+	// Without the witness, only the chain's head and next slot show that a catalog is stale.
+	noWitness := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasSuffix(r.URL.Path, witness.Key) {
+			direct.ServeHTTP(w, r)
+			return
+		}
+		w.WriteHeader(http.StatusNotFound)
+		_, _ = io.WriteString(w, "<Error><Code>NoSuchKey</Code></Error>")
+	}))
+	defer noWitness.Close()
+	catFirst(dir, storeAt(bucket, noWitness.URL)).want(t, exitOK)
+
+	for name, r := range map[string]result{
+		"a stale catalog":              catFirst(stale, storeAt(bucket, server.URL)),
+		"a stale chain":                catFirst(stale, storeAt(bucket, noWitness.URL)),
+		"another deployment's catalog": catFirst(other, storeAt(bucket, server.URL)),
+		"a missing bucket":             catFirst(dir, storeAt(bucket+"-missing", server.URL)),
+	} {
+		if r.code == exitOK || r.out != "" {
+			t.Errorf("with %s, cat printed %d bytes and exited with %d: %s", name, len(r.out), r.code, r.err)
+		}
+		t.Logf("%s: %s", name, r.err)
+	}
+}
