@@ -8,8 +8,8 @@ import (
 // reader takes fields off the front of a payload or footer. Its first error
 // sticks, so that a decoder reads straight down and looks once.
 type reader struct {
-	b    []byte
-	off  int // of b[0] in the whole
+	b    []byte // ends at off after an error
+	off  int    // of the next field; advancing b instead would cost a write barrier
 	what string
 	err  error
 }
@@ -22,17 +22,18 @@ func (r *reader) fail(format string, args ...any) {
 		e.Reason = r.what + ": " + e.Reason
 		r.err = e
 	}
-	r.b = nil
+	r.b = r.b[:r.off]
 }
+
+func (r *reader) left() int { return len(r.b) - r.off }
 
 // take returns the next n bytes, aliasing the input, or nil after an error.
 func (r *reader) take(n uint64) []byte {
-	if n > uint64(len(r.b)) {
-		r.fail("ends early: %d more bytes expected, %d left", n, len(r.b))
+	if n > uint64(r.left()) {
+		r.fail("ends early: %d more bytes expected, %d left", n, r.left())
 		return nil
 	}
-	p := r.b[:n:n]
-	r.b = r.b[n:]
+	p := r.b[r.off:][:n:n]
 	r.off += int(n)
 	return p
 }
@@ -66,13 +67,12 @@ func (r *reader) uuid() (u UUID) {
 // uvarint reads a varint in its one shortest form: a value has one encoding, so
 // that equal content means equal bytes.
 func (r *reader) uvarint() uint64 {
-	if len(r.b) > 0 && r.b[0] < 0x80 {
-		v := uint64(r.b[0])
-		r.b = r.b[1:]
+	b := r.b[r.off:]
+	if len(b) > 0 && b[0] < 0x80 {
 		r.off++
-		return v
+		return uint64(b[0])
 	}
-	v, n := binary.Uvarint(r.b)
+	v, n := binary.Uvarint(b)
 	switch {
 	case n == 0:
 		r.fail("ends early within a varint")
@@ -80,11 +80,10 @@ func (r *reader) uvarint() uint64 {
 	case n < 0:
 		r.fail("varint beyond 64 bits")
 		return 0
-	case r.b[n-1] == 0:
+	case b[n-1] == 0:
 		r.fail("varint is not in its shortest form")
 		return 0
 	}
-	r.b = r.b[n:]
 	r.off += n
 	return v
 }
@@ -110,8 +109,8 @@ func (r *reader) varU32(what string) uint32 { return uint32(r.upTo(math.MaxUint3
 // that an allocation for them is justified by the input.
 func (r *reader) count(size int, what string) int {
 	n := r.uvarint()
-	if n > uint64(len(r.b)/size) {
-		r.fail("%d %s cannot fit in %d bytes", n, what, len(r.b))
+	if n > uint64(r.left()/size) {
+		r.fail("%d %s cannot fit in %d bytes", n, what, r.left())
 		return 0
 	}
 	return int(n)
@@ -129,8 +128,8 @@ func (r *reader) text(limit uint64, what string) []byte {
 
 // done refuses bytes that nothing asked for.
 func (r *reader) done() error {
-	if r.err == nil && len(r.b) > 0 {
-		r.fail("%d bytes too many", len(r.b))
+	if r.err == nil && r.left() > 0 {
+		r.fail("%d bytes too many", r.left())
 	}
 	return r.err
 }

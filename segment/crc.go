@@ -33,22 +33,32 @@ func payloadCRC(header, payload []byte) uint32 {
 // and the frame's offset, so that a frame which is somebody's payload, stands
 // elsewhere or belongs to another segment never validates.
 //
-// The UUID and the offset go through the table byte by byte: slices of them
-// would escape through the indirect call in crc32.Update and cost an
-// allocation a frame.
+// It uses tables, because slices of the UUID and the offset would escape through the
+// indirect call in crc32.Update and cost an allocation per frame.
 func headerCRC(header []byte, u UUID, off int64) uint32 {
-	return placeCRC(crcUpdate(0, header[:16]), u, off)
+	crc := crcWord(^uint32(0), le.Uint64(header))
+	crc = crcWord(crc, le.Uint64(header[8:]))
+	crc = crcWord(crc, le.Uint64(u[:]))
+	crc = crcWord(crc, le.Uint64(u[8:]))
+	return ^crcWord(crc, uint64(off))
 }
 
-func placeCRC(crc uint32, u UUID, off int64) uint32 {
-	crc = ^crc
-	for _, b := range u {
-		crc = castagnoli[byte(crc)^b] ^ crc>>8
+// slicing is the constant table of the slicing-by-8 algorithm.
+var slicing = func() (t [8]crc32.Table) {
+	t[0] = *castagnoli
+	for k := 1; k < len(t); k++ {
+		for i, crc := range t[k-1] {
+			t[k][i] = t[0][byte(crc)] ^ crc>>8
+		}
 	}
-	for i, v := 0, uint64(off); i < 8; i, v = i+1, v>>8 {
-		crc = castagnoli[byte(crc)^byte(v)] ^ crc>>8
-	}
-	return ^crc
+	return t
+}()
+
+// crcWord adds eight little-endian bytes to an inverted CRC.
+func crcWord(crc uint32, v uint64) uint32 {
+	t, low := &slicing, uint32(v)^crc
+	return t[0][byte(v>>56)] ^ t[1][byte(v>>48)] ^ t[2][byte(v>>40)] ^ t[3][byte(v>>32)] ^
+		(t[4][byte(low>>24)] ^ t[5][byte(low>>16)]) ^ (t[6][byte(low>>8)] ^ t[7][byte(low)])
 }
 
 var le = binary.LittleEndian

@@ -66,7 +66,7 @@ func (f *Frame) Rows() RowReader {
 		_, rows := openBatch(f.Payload)
 		return rows
 	}
-	r := reader{b: f.Payload[f.rows.body:], off: int(f.rows.body), what: "batch"}
+	r := reader{b: f.Payload, off: int(f.rows.body), what: "batch"}
 	return RowReader{r: r, seq: f.rows.first, left: int(f.rows.n)}
 }
 

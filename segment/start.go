@@ -143,7 +143,7 @@ func DecodeStart(p []byte) (Start, error) {
 func readVersion(r *reader, want byte) {
 	if v := r.u8(); r.err == nil && v != want {
 		e := badVersion(int64(r.off-1), r.what, uint64(v), uint64(want))
-		r.err, r.b = e, nil
+		r.err, r.b = e, r.b[:r.off]
 		return
 	}
 	if p := r.take(3); p != nil && p[0]|p[1]|p[2] != 0 {
