@@ -78,14 +78,16 @@ type frameTable struct {
 
 func newFrameTable() *frameTable { return &frameTable{numbers: make(map[string]uint32)} }
 
-// add appends a frame. The name is kept only if it is new here.
-func (t *frameTable) add(stream string, first, off uint32) {
-	number, known := t.numbers[stream]
-	if !known {
-		number = uint32(len(t.names)) //nolint:gosec // frames, and so streams, fit 32 bits
-		t.numbers[stream] = number
-		t.names, t.chains = append(t.names, stream), append(t.chains, chain{})
-	}
+// addStream numbers a stream that is not in the table yet.
+func (t *frameTable) addStream(stream string) uint32 {
+	number := uint32(len(t.names)) //nolint:gosec // frames, and so streams, fit 32 bits
+	t.numbers[stream] = number
+	t.names, t.chains = append(t.names, stream), append(t.chains, chain{})
+	return number
+}
+
+// addFrame appends a frame of the stream with that number.
+func (t *frameTable) addFrame(number, first, off uint32) {
 	c := &t.chains[number]
 	e := frameAt{off: off, first: first, stream: number}
 	if c.n > 0 {
@@ -113,6 +115,14 @@ func (v *view) end(i int) segment.Seq {
 		return v.first(i + 1)
 	}
 	return v.next
+}
+
+// maxBytes bounds the length of frame i by the next frame's offset. It is 0 for the last one.
+func (v *view) maxBytes(i int) int64 {
+	if i+1 < v.frames.n {
+		return int64(v.frames.at(i+1).off - v.frames.at(i).off)
+	}
+	return 0
 }
 
 func (v *view) stream(i int) string { return v.names[v.frames.at(i).stream] }

@@ -114,3 +114,12 @@ func TestViewsStay(t *testing.T) {
 		}
 	}
 }
+
+// add appends a frame of a stream that may be new.
+func (t *frameTable) add(stream string, first, off uint32) {
+	number, known := t.numbers[stream]
+	if !known {
+		number = t.addStream(stream)
+	}
+	t.addFrame(number, first, off)
+}

@@ -161,12 +161,12 @@ func (x *index) add(f *pendingFrame, end wal.Offset) {
 	if t := seg.table; t == nil || (t.n > 0 && f.first <= seg.base+segment.Seq(t.at(t.n-1).first)) {
 		return // it stood here at the start: whoever reads or read it through finds the frame
 	}
-	stream := f.stream
-	if _, known := seg.table.numbers[stream]; !known {
-		stream = strings.Clone(stream) // not the request that it may be a part of
+	number, known := seg.table.numbers[f.stream]
+	if !known {
+		number = seg.table.addStream(strings.Clone(f.stream)) // not the request that it may be a part of
 	}
 	//nolint:gosec // offsets and rows of a segment fit 32 bits
-	seg.table.add(stream, uint32(f.first-seg.base), uint32(end.Byte-f.bytes-segment.FrameHeaderBytes))
+	seg.table.addFrame(number, uint32(f.first-seg.base), uint32(end.Byte-f.bytes-segment.FrameHeaderBytes))
 	x.held++
 }
 

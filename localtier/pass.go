@@ -1,11 +1,10 @@
 package localtier
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
-	"io"
+	"slices"
 
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -39,18 +38,12 @@ func (r *rowReader) pass(ctx context.Context, seg *segmentIndex, yield func(stri
 func (r *rowReader) passFrames(ctx context.Context, sc *segment.Scanner, f *wal.SegmentReader, seg *segmentIndex, yield func(string, segment.Row) bool) (*frameTable, bool, error) {
 	t := newFrameTable()
 	var b segment.Batch
-	var room arena
-	for {
+	for frame, err := range sc.All() {
 		if ctx.Err() != nil {
 			return nil, false, context.Cause(ctx)
 		}
-		frame, err := sc.Next()
-		if errors.Is(err, io.EOF) {
-			return t, true, nil
-		}
 		if err == nil && frame.Kind == segment.KindBatch {
-			b.Stream = t.guess(frame.Payload) // decoding then makes no other string of it
-			err = segment.DecodeBatchInto(room.keep(frame.Payload), &b)
+			err = decodeRows(frame, &b)
 		}
 		if err != nil {
 			return nil, false, damaged(err, f, seg.id)
@@ -61,54 +54,42 @@ func (r *rowReader) passFrames(ctx context.Context, sc *segment.Scanner, f *wal.
 		if b.First > r.to {
 			return nil, false, nil
 		}
-		//nolint:gosec // offsets and rows of a segment fit 32 bits
-		t.add(b.Stream, uint32(b.First-seg.base), uint32(frame.Offset))
-		if isReserved(b.Stream) {
+		if b.Stream = t.addScanned(frame, b.First-seg.base); isReserved(b.Stream) {
 			continue
 		}
 		if more, err := r.rows(&b, yield); err != nil || !more {
 			return nil, false, err
 		}
 	}
+	return t, true, nil
 }
 
-// guess is the name of a stream of this table, if it stands where a batch has its own.
-// It may be wrong: whoever decodes the batch knows.
-func (t *frameTable) guess(batch []byte) string {
-	if len(batch) == 0 {
-		return ""
+// decodeRows sets b.Rows and b.First from a batch frame that a Scanner has verified.
+func decodeRows(frame *segment.Frame, b *segment.Batch) error {
+	rows := frame.Rows()
+	for b.Rows = b.Rows[:0]; ; {
+		n := len(b.Rows)
+		if b.Rows = slices.Grow(b.Rows, 1); !rows.Next(&b.Rows[:n+1][n]) {
+			break
+		}
+		b.Rows = b.Rows[:n+1]
 	}
-	n, width := binary.Uvarint(batch[1:])
-	if width <= 0 || n > uint64(len(batch)-1-width) {
-		return ""
+	if err := rows.Err(); err != nil {
+		return err
 	}
-	number, ok := t.numbers[string(batch[1+width:][:n])]
-	if !ok {
-		return ""
+	b.First = b.Rows[0].Seq // the Scanner refuses a batch without rows
+	return nil
+}
+
+// addScanned adds a batch frame that a Scanner has verified, and returns its stream. first
+// counts from the segment's base.
+func (t *frameTable) addScanned(frame *segment.Frame, first segment.Seq) string {
+	n, width := binary.Uvarint(frame.Payload[1:]) // the name follows the flags
+	name := frame.Payload[1+width:][:n]
+	number, known := t.numbers[string(name)]
+	if !known {
+		number = t.addStream(string(name))
 	}
+	t.addFrame(number, uint32(first), uint32(frame.Offset)) //nolint:gosec // offsets and rows of a segment fit 32 bits
 	return t.names[number]
-}
-
-// arena is where bytes lie that are given out for good, many in one allocation.
-type arena struct{ free []byte }
-
-const (
-	// arenaBytes are made at once: a row that is kept keeps them all.
-	arenaBytes = 256 << 10
-	// aloneBytes and more have an allocation of their own.
-	aloneBytes = arenaBytes / 8
-)
-
-// keep copies p.
-func (a *arena) keep(p []byte) []byte {
-	if len(p) >= aloneBytes {
-		return bytes.Clone(p)
-	}
-	if len(p) > len(a.free) {
-		a.free = make([]byte, arenaBytes)
-	}
-	n := copy(a.free, p)
-	kept := a.free[:n:n]
-	a.free = a.free[n:]
-	return kept
 }

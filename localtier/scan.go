@@ -57,19 +57,14 @@ func tableOf(ctx context.Context, log segmentOpener, id segment.ID, base segment
 	defer func() { err = errors.Join(err, f.Close()) }()
 	t = newFrameTable()
 	sc, err := segment.NewScanner(f, f.Size())
+	var frame segment.Frame
 	for err == nil {
 		if ctx.Err() != nil {
 			return nil, 0, context.Cause(ctx)
 		}
-		var frame segment.Frame
-		if frame, err = sc.Next(); err != nil || frame.Kind != segment.KindBatch {
-			continue
-		}
-		var stream string
-		var first segment.Seq
-		if stream, first, _, err = segment.BatchSpan(frame.Payload); err == nil {
-			//nolint:gosec // offsets and rows of a segment fit 32 bits
-			t.add(stream, uint32(first-base), uint32(frame.Offset))
+		first := sc.NextSeq()
+		if err = sc.NextInto(&frame); err == nil && frame.Kind == segment.KindBatch {
+			t.addScanned(&frame, first-base)
 		}
 	}
 	if errors.Is(err, io.EOF) {

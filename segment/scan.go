@@ -21,11 +21,9 @@ type Scanner struct {
 	src    window
 	uuid   UUID
 	off    int64         // of the next frame
-	hash   xxhash.Digest // of the bytes before `hashed`, which is at or before off
+	hash   xxhash.Digest // of the bytes before `hashed`, which is past off only within a block
 	hashed int64
-	// place is a frame's header, the UUID and the offset side by side: what a
-	// header's CRC covers, in one call of it.
-	place [16 + 16 + 8]byte
+	ahead  <-chan block // nil unless All reads ahead
 
 	start  Start
 	seal   *Seal
@@ -50,7 +48,6 @@ func NewScanner(r io.ReaderAt, size int64) (*Scanner, error) {
 		return nil, err
 	}
 	s.uuid, s.off = h.UUID, HeaderBytes
-	copy(s.place[16:], h.UUID[:])
 	s.hash.Reset()
 	mustWrite(&s.hash, b)
 	s.hashed = HeaderBytes
@@ -93,7 +90,7 @@ func (s *Scanner) digest() {
 
 // at is the window's, behind the digest.
 func (s *Scanner) at(off, n int64) ([]byte, error) {
-	if s.src.holds(off, n) {
+	if s.src.holds(off, n) || s.takeBlock() && s.src.holds(off, n) {
 		return s.src.buf[off-s.src.start:][:min(n, s.src.size-off)], nil
 	}
 	s.digest()
@@ -160,9 +157,7 @@ func (s *Scanner) parse(f *Frame, b []byte) (invalid *InvalidFrameError, err err
 
 // headerFits checks a header's CRC.
 func (s *Scanner) headerFits(b []byte) bool {
-	copy(s.place[:], b[:16])
-	le.PutUint64(s.place[32:], uint64(s.off))
-	return le.Uint32(b[16:]) == crcUpdate(0, s.place[:])
+	return le.Uint32(b[16:]) == headerCRC(b, s.uuid, s.off)
 }
 
 // afterSeal tells leftovers behind a Seal, which a crash between writing it and
@@ -242,6 +237,7 @@ type window struct {
 	size  int64
 	buf   []byte
 	start int64 // of buf in the file
+	keep  bool  // buf is never overwritten
 }
 
 // holds says that at need not read.
@@ -258,7 +254,7 @@ func (w *window) at(off, n int64) ([]byte, error) {
 		return w.buf[off-w.start:][:n], nil
 	}
 	want := min(max(n, scanWindow), w.size-off)
-	if int64(cap(w.buf)) < want {
+	if w.keep || int64(cap(w.buf)) < want {
 		w.buf = make([]byte, want)
 	}
 	w.buf, w.start = w.buf[:want], off
