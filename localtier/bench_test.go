@@ -81,6 +81,11 @@ func BenchmarkPublish(b *testing.B) {
 
 func benchWriter(b *testing.B, change ...func(*Options)) *Writer {
 	b.Helper()
+	return shardedBenchWriter(b, 1, change...)
+}
+
+func shardedBenchWriter(b *testing.B, shards uint32, change ...func(*Options)) *Writer {
+	b.Helper()
 	dir := b.TempDir()
 	cat, err := sqlite.Open(b.Context(), sqlite.Options{Path: filepath.Join(dir, "c.db"), Create: true})
 	if err != nil {
@@ -95,7 +100,7 @@ func benchWriter(b *testing.B, change ...func(*Options)) *Writer {
 		b.Fatal(err)
 	}
 	topo, err := cat.EnsureTopology(b.Context(), catalog.Topology{
-		Epoch: 1, Shards: 1, Class: segment.ClassStandard, Buckets: []string{"mem"}, Settle: true, State: catalog.TopologyOpen,
+		Epoch: 1, Shards: shards, Class: segment.ClassStandard, Buckets: []string{"mem"}, Settle: true, State: catalog.TopologyOpen,
 	})
 	if err != nil {
 		b.Fatal(err)

@@ -29,11 +29,18 @@ func BenchmarkAppendParallel(b *testing.B) {
 			b.Run(fmt.Sprintf("producers=%d/%s", producers, arm), func(b *testing.B) {
 				appender := walAppender
 				if arm == "shard" {
-					appender = shardAppender
+					appender = func(b *testing.B) appendOne { return shardAppender(b, 1) }
 				}
-				appendLoop(b, producers, appender(b))
+				appendLoop(b, producers, 16, appender(b))
 			})
 		}
+	}
+}
+
+// BenchmarkAppendShards spreads 64 producers over shards, each of which syncs on its own.
+func BenchmarkAppendShards(b *testing.B) {
+	for _, shards := range []uint32{1, 4, 16, 64} {
+		b.Run(fmt.Sprintf("shards=%d", shards), func(b *testing.B) { appendLoop(b, 64, 64, shardAppender(b, shards)) })
 	}
 }
 
@@ -72,8 +79,8 @@ func walAppender(b *testing.B) appendOne {
 	}
 }
 
-func shardAppender(b *testing.B) appendOne {
-	wr := benchWriter(b, func(o *Options) { o.Config.WAL, o.Config.MaxUnpublished = hugeSegments(), math.MaxInt64 })
+func shardAppender(b *testing.B, shards uint32) appendOne {
+	wr := shardedBenchWriter(b, shards, func(o *Options) { o.Config.WAL, o.Config.MaxUnpublished = hugeSegments(), math.MaxInt64 })
 	b.Cleanup(func() { leaveUnpublished(b, wr) })
 	ctx := b.Context()
 	return func(stream string, rows []segment.Row) error {
@@ -91,7 +98,7 @@ func leaveUnpublished(b *testing.B, wr *Writer) {
 	}
 }
 
-func appendLoop(b *testing.B, producers int, appendRow appendOne) {
+func appendLoop(b *testing.B, producers, streams int, appendRow appendOne) {
 	payload := noise(1024)
 	took := make([]time.Duration, b.N)
 	var next atomic.Int64
@@ -105,7 +112,7 @@ func appendLoop(b *testing.B, producers int, appendRow appendOne) {
 	var wg sync.WaitGroup
 	for p := range producers {
 		wg.Go(func() {
-			stream, rows := fmt.Sprintf("stream-%02d", p%16), make([]segment.Row, 1)
+			stream, rows := fmt.Sprintf("stream-%02d", p%streams), make([]segment.Row, 1)
 			for {
 				i := int(next.Add(1)) - 1
 				if i >= b.N {
@@ -215,7 +222,7 @@ func BenchmarkReadThrough(b *testing.B) {
 }
 
 // filledDir is a log directory with one row of 1 KiB a frame.
-func filledDir(b *testing.B, rows, streams int) string {
+func filledDir(b testing.TB, rows, streams int) string {
 	dir := filepath.Join(b.TempDir(), "log")
 	l, err := wal.Open(b.Context(), dir, wal.Config{NextStart: func(*segment.Start) error { return nil }}, nil)
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// nearBytes is the first read of a frame: its header and, usually, all of it.
+	// nearBytes is the gap that costs as much to read as a system call. It is also the first
+	// read of a frame of unknown length: its header and, usually, all of it.
 	nearBytes = 4 << 10
 	// aheadBytes caps what one read takes in of a run of frames: a larger one gains
 	// little, and a row that is kept keeps all of it.
@@ -29,10 +30,14 @@ type frameSource struct {
 }
 
 // batch reads the batch frame at off and holds it against the index: b.Stream and first.
-// It is verified as recovery does it. b's rows are used again.
-func (s *frameSource) batch(off uint32, b *segment.Batch, first segment.Seq) error {
+// It is verified as recovery does it. b's rows are used again. maxBytes bounds the frame's
+// length, or is 0.
+func (s *frameSource) batch(off uint32, maxBytes int64, b *segment.Batch, first segment.Seq) error {
 	at, stream := int64(off), b.Stream
-	head, err := s.read(at, segment.FrameHeaderBytes)
+	if maxBytes == 0 || maxBytes > aheadBytes {
+		maxBytes = nearBytes
+	}
+	head, err := s.read(at, segment.FrameHeaderBytes, maxBytes)
 	if err != nil {
 		return err
 	}
@@ -40,7 +45,7 @@ func (s *frameSource) batch(off uint32, b *segment.Batch, first segment.Seq) err
 	if n > min(segment.FrameHeaderBytes+segment.MaxFrameBytes, s.file.Size()-at) {
 		return misread(s.file, s.id, at, "invalid length %d", n)
 	}
-	buf, err := s.read(at, n)
+	buf, err := s.read(at, n, n)
 	if err != nil {
 		return err
 	}
@@ -61,8 +66,9 @@ func (s *frameSource) batch(off uint32, b *segment.Batch, first segment.Seq) err
 }
 
 // read gives n bytes at off. Fewer than a frame needs are an error of reading, never a
-// finding: the index has only frames that were durable.
-func (s *frameSource) read(off, n int64) ([]byte, error) {
+// finding: the index has only frames that were durable. It reads the file in multiples of
+// unit, the frame's likely length, so that frames of one size are not read twice.
+func (s *frameSource) read(off, n, unit int64) ([]byte, error) {
 	end := s.start + int64(len(s.buf))
 	if off >= s.start && off+n <= end {
 		return s.buf[off-s.start:][:n:n], nil
@@ -70,9 +76,9 @@ func (s *frameSource) read(off, n int64) ([]byte, error) {
 	if s.buf != nil && off <= end+nearBytes {
 		s.ahead = min(2*s.ahead, aheadBytes)
 	} else {
-		s.ahead = nearBytes
+		s.ahead = min(unit, aheadBytes)
 	}
-	want := min(max(n, s.ahead), s.file.Size()-off)
+	want := min(max(n, unit, s.ahead/unit*unit), s.file.Size()-off)
 	if want < n {
 		return nil, fmt.Errorf("read a frame of segment %d at %d: %w", s.id, off, io.ErrUnexpectedEOF)
 	}

@@ -101,8 +101,15 @@ func (s *shardLog) read(ctx context.Context, stream string, from, to segment.Seq
 func (s *shardLog) reader(stream string, from, to segment.Seq) rowReader {
 	return rowReader{
 		index: &s.index, chain: s.chain, stream: stream, from: from, to: to,
-		may: s.unreadableNow, watermark: func() segment.Seq { return s.chainRow().WatermarkSeq },
+		may: s.unreadableNow, watermark: s.watermark,
 	}
+}
+
+// watermark is chainRow().WatermarkSeq without a copy of the row: readers check it per frame.
+func (s *shardLog) watermark() segment.Seq {
+	s.progress.mu.Lock()
+	defer s.progress.mu.Unlock()
+	return s.progress.row.WatermarkSeq
 }
 
 // rowReader yields rows in [from, to] from local segments: a stream's, or all but
@@ -189,7 +196,7 @@ func (r *rowReader) segment(ctx context.Context, v *view, yield func(string, seg
 			return false, context.Cause(ctx)
 		}
 		b.Stream = stream // decoding makes no other string of it
-		if err := src.batch(v.frames.at(i).off, &b, v.first(i)); err != nil {
+		if err := src.batch(v.frames.at(i).off, v.maxBytes(i), &b, v.first(i)); err != nil {
 			return false, err
 		}
 		if more, err := r.rows(&b, yield); err != nil || !more {
