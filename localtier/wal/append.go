@@ -3,6 +3,7 @@ package wal
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/strandline/strandline/segment"
 )
@@ -24,6 +25,31 @@ type run struct {
 
 	done chan struct{} // closed once err is final
 	err  error         // nil: all of it is durable
+
+	waiters atomic.Int32    // goroutines in await
+	resumed chan<- struct{} // Log.resumed
+}
+
+// await blocks until the run is done, or returns false if cancel is closed first.
+func (r *run) await(cancel <-chan struct{}) (done bool) {
+	r.waiters.Add(1)
+	if cancel == nil {
+		<-r.done // cheaper than a select
+		done = true
+	} else {
+		select {
+		case <-r.done:
+			done = true
+		case <-cancel:
+		}
+	}
+	if r.waiters.Add(-1) == 0 {
+		select {
+		case r.resumed <- struct{}{}:
+		default:
+		}
+	}
+	return done
 }
 
 // opening is a segment that does not exist yet.
@@ -55,9 +81,7 @@ func (t Ticket) Wait(ctx context.Context) (Offset, error) {
 	select {
 	case <-t.run.done:
 	default:
-		select {
-		case <-t.run.done:
-		case <-ctx.Done():
+		if !t.run.await(ctx.Done()) {
 			return Offset{}, context.Cause(ctx)
 		}
 	}
@@ -234,7 +258,7 @@ func (l *Log) tail() *run {
 
 // push queues a run, with a buffer that was used before if there is one.
 func (l *Log) push(r *run) *run {
-	r.done = make(chan struct{})
+	r.done, r.resumed = make(chan struct{}), l.resumed
 	if n := len(l.spare); n > 0 {
 		r.buf, l.spare = l.spare[n-1][:0], l.spare[:n-1]
 	}

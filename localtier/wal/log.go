@@ -67,6 +67,7 @@ type Log struct {
 	lock     io.Closer
 	stopped  chan struct{} // closed when the committer has ended
 	hurry    chan struct{} // cuts a batch window short; capacity 1
+	resumed  chan struct{} // the last waiter of a run has left await; capacity 1
 
 	mu         sync.Mutex
 	work       *sync.Cond // queue grew, or closing was set

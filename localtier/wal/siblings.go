@@ -27,6 +27,7 @@ const (
 type siblings struct {
 	released int   // frames of the last group
 	bytes    int64 // of the last group
+	last     *run  // of the last group
 	lastSync time.Duration
 	penalty  int // groups to skip after the next wait in vain
 	skip     int // groups still to skip
@@ -34,7 +35,7 @@ type siblings struct {
 
 // group notes what is about to be made durable.
 func (s *siblings) group(runs []*run) {
-	s.released, s.bytes = 0, 0
+	s.released, s.bytes, s.last = 0, 0, runs[len(runs)-1]
 	for _, r := range runs {
 		s.released += len(r.marks)
 		s.bytes += int64(len(r.buf))
@@ -65,9 +66,7 @@ func (s *siblings) learn(filled bool) {
 	s.skip = s.penalty
 }
 
-// gather waits for the released producers, at most half of what the last sync
-// took. It yields and does not sleep: a timer of this kernel may be a millisecond
-// late. mu is held, and let go meanwhile.
+// gather waits for the released producers. mu is held, and let go meanwhile.
 func (l *Log) gather() {
 	if l.cfg.BatchWindow > 0 || l.urgent || l.closing {
 		return
@@ -78,15 +77,29 @@ func (l *Log) gather() {
 		return
 	}
 	l.mu.Unlock()
-	filled := l.yieldUntil(n, l.siblings.lastSync/2)
+	filled := l.awaitSiblings(n)
 	l.siblings.learn(filled)
 	l.metrics.waited(filled)
 	l.mu.Lock()
 }
 
-// yieldUntil says whether n frames were queued in time.
-func (l *Log) yieldUntil(n int, limit time.Duration) bool {
+// awaitSiblings reports whether n frames were queued in time. It blocks until the released
+// goroutines have run, which leaves the processor to them and needs no timer, because they
+// are runnable. Then it yields, until half of the last sync's duration has passed. It does
+// not sleep: a timer may fire a millisecond late.
+func (l *Log) awaitSiblings(n int) bool {
 	begin := time.Now() // a duration of this moment, not a time of the log
+	for l.siblings.last.waiters.Load() > 0 {
+		select {
+		case <-l.resumed: // possibly from an earlier run
+		case <-l.hurry:
+			return false
+		}
+	}
+	if time.Since(begin) > l.siblings.lastSync {
+		return false // a second sync would have been cheaper
+	}
+	limit := l.siblings.lastSync / 2
 	for range siblingYields {
 		if int(l.queued.Load()) >= n {
 			return true

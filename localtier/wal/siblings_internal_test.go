@@ -2,6 +2,7 @@ package wal
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -46,5 +47,42 @@ func TestSiblingWaitBacksOff(t *testing.T) {
 	s.skip = 0
 	if n := waits(&s, 1000, true); n != 1000 {
 		t.Errorf("1,000 closed-loop groups had %d waits", n)
+	}
+}
+
+// The committer blocks until every waiter of the last run has resumed or was cancelled, or
+// until somebody needs the disk.
+func TestSiblingWaitBlocksForWaiters(t *testing.T) {
+	t.Parallel()
+	for _, end := range []string{"done", "cancelled", "hurry"} {
+		synctest.Test(t, func(t *testing.T) {
+			l := &Log{hurry: make(chan struct{}, 1), resumed: make(chan struct{}, 1)}
+			r, cancel := &run{done: make(chan struct{}), resumed: l.resumed}, make(chan struct{})
+			l.siblings = siblings{last: r, lastSync: time.Millisecond}
+			l.resumed <- struct{}{} // left over from an earlier run
+			l.queued.Store(3)
+			for range 3 {
+				go r.await(cancel)
+			}
+			synctest.Wait()
+			filled := make(chan bool, 1)
+			go func() { filled <- l.awaitSiblings(3) }()
+			synctest.Wait()
+			if len(filled) > 0 {
+				t.Error("the committer did not wait")
+			}
+			switch end {
+			case "done":
+				close(r.done)
+			case "cancelled":
+				close(cancel)
+			case "hurry":
+				l.hurryUp()
+				defer close(cancel)
+			}
+			if got := <-filled; got != (end != "hurry") {
+				t.Errorf("%s: filled is %v", end, got)
+			}
+		})
 	}
 }
