@@ -83,6 +83,7 @@ type Log struct {
 	stall      error        // a write was rolled back: appends wait for Resume
 	superseded segment.ID   // ended by StartSegment: takes no more frames, even if its Seal failed
 	poison     error        // the first failure that nothing can undo
+	poisoned   atomic.Bool  // poison is set; read without mu
 	closing    bool
 	urgent     bool // somebody waits for the disk now: no batch window
 	sealed     []SealedSegment
@@ -184,6 +185,9 @@ func (l *Log) Unflushed() int64 {
 
 // Err is the failure that poisoned the log, or nil.
 func (l *Log) Err() error {
+	if !l.poisoned.Load() {
+		return nil
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.poison

@@ -44,6 +44,7 @@ func (l *Log) fail(runs []*run, err error) {
 	if final {
 		err = fmt.Errorf("%w: %w", ErrPoisoned, err)
 		l.poison = err
+		l.poisoned.Store(true)
 		l.stopAge()
 	} else {
 		l.takeBack(failed, err)
