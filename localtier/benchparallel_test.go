@@ -231,10 +231,12 @@ func filledDir(b testing.TB, rows, streams int) string {
 	if err := l.StartSegment(b.Context(), segment.Start{ID: 1, Base: 1, Term: 1, Created: 1}); err != nil {
 		b.Fatal(err)
 	}
+	const producers = 7
 	payload := noise(1024)
 	for i := range rows {
 		_, err := l.AppendBatch(b.Context(), &segment.Batch{
 			Stream: fmt.Sprintf("stream-%02d", i%streams), Rows: []segment.Row{{Time: 1, Payload: payload}},
+			Producer: fmt.Sprintf("producer-%d", i%producers), Sequence: uint64(i/producers + 1),
 		})
 		if err == nil && i%5000 == 0 {
 			err = l.Sync(b.Context())

@@ -56,11 +56,11 @@ func (s *frameSource) batch(off uint32, maxBytes int64, b *segment.Batch, first 
 	if frame.Kind != segment.KindBatch {
 		return misread(s.file, s.id, at, "found a %s instead of rows of stream %q", frame.Kind, stream)
 	}
-	if err := segment.DecodeBatchInto(frame.Payload, b); err != nil {
+	if err := decodeRows(&frame, b); err != nil {
 		return segment.InFile(err, segment.FileName(s.id), s.id)
 	}
-	if b.Stream != stream || b.First != first {
-		return misread(s.file, s.id, at, "it holds stream %q from seq %d, not %q from %d", b.Stream, b.First, stream, first)
+	if name := streamOfBatch(&frame); string(name) != stream || b.First != first {
+		return misread(s.file, s.id, at, "it holds stream %q from seq %d, not %q from %d", name, b.First, stream, first)
 	}
 	return nil
 }

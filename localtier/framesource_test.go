@@ -77,3 +77,26 @@ func TestReadsFetchLittleExtra(t *testing.T) {
 		}
 	}
 }
+
+// Reads allocate per buffer, not per row, even if adjacent rows have different producers.
+func TestReadsAllocateLittle(t *testing.T) {
+	const rows = 4096
+	ro, err := OpenReadOnly(t.Context(), filledDir(t, rows, 1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	allocs := testing.AllocsPerRun(5, func() {
+		n := 0
+		for _, err := range ro.Read(t.Context(), "stream-00", 1, 0) {
+			if n++; err != nil {
+				t.Fatal(err)
+			}
+		}
+		if n != rows {
+			t.Fatalf("read %d rows, want %d", n, rows)
+		}
+	})
+	if allocs > rows/2 {
+		t.Errorf("%v allocations for %d rows", allocs, rows)
+	}
+}

@@ -64,7 +64,7 @@ func (r *rowReader) passFrames(ctx context.Context, sc *segment.Scanner, f *wal.
 	return t, true, nil
 }
 
-// decodeRows sets b.Rows and b.First from a batch frame that a Scanner has verified.
+// decodeRows sets b.Rows and b.First from a batch frame. It allocates no names.
 func decodeRows(frame *segment.Frame, b *segment.Batch) error {
 	rows := frame.Rows()
 	for b.Rows = b.Rows[:0]; ; {
@@ -77,15 +77,20 @@ func decodeRows(frame *segment.Frame, b *segment.Batch) error {
 	if err := rows.Err(); err != nil {
 		return err
 	}
-	b.First = b.Rows[0].Seq // the Scanner refuses a batch without rows
+	b.First = b.Rows[0].Seq // a batch without rows is an error
 	return nil
+}
+
+// streamOfBatch returns the stream name of a batch frame that was decoded without an error.
+func streamOfBatch(frame *segment.Frame) []byte {
+	n, width := binary.Uvarint(frame.Payload[1:]) // the name follows the flags
+	return frame.Payload[1+width:][:n]
 }
 
 // addScanned adds a batch frame that a Scanner has verified, and returns its stream. first
 // counts from the segment's base.
 func (t *frameTable) addScanned(frame *segment.Frame, first segment.Seq) string {
-	n, width := binary.Uvarint(frame.Payload[1:]) // the name follows the flags
-	name := frame.Payload[1+width:][:n]
+	name := streamOfBatch(frame)
 	number, known := t.numbers[string(name)]
 	if !known {
 		number = t.addStream(string(name))

@@ -195,7 +195,7 @@ func (r *rowReader) segment(ctx context.Context, v *view, yield func(string, seg
 		if ctx.Err() != nil {
 			return false, context.Cause(ctx)
 		}
-		b.Stream = stream // decoding makes no other string of it
+		b.Stream = stream
 		if err := src.batch(v.frames.at(i).off, v.maxBytes(i), &b, v.first(i)); err != nil {
 			return false, err
 		}

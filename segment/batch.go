@@ -126,7 +126,7 @@ func readBatchHead(r *reader) (h batchHead) {
 			r.fail("%v", err)
 		}
 	}
-	if flags&batchHasProducer != 0 {
+	if flags&batchHasProducer != 0 && (len(h.producer) == 0 || !utf8.Valid(h.producer)) {
 		if err := CheckProducer(string(h.producer)); err != nil {
 			r.fail("%v", err)
 		}
