@@ -137,6 +137,12 @@ func isDone(t wal.Ticket) bool {
 	}
 }
 
+// writeFailed reports whether an error of t.Wait is the write's own. That the ticket is done
+// does not show it: the write may have succeeded just as the wait was cancelled.
+func writeFailed(t wal.Ticket, err error) bool {
+	return isDone(t) && t.Err() != nil && errors.Is(err, t.Err())
+}
+
 // refusedInLine is what the log says to a frame; number is held. A log that stalled
 // says so to whoever comes next, and those whose write failed may all have gone away.
 func (s *shardLog) refusedInLine(err error) error {
@@ -154,7 +160,7 @@ func (s *shardLog) notDurable(what string, t wal.Ticket, err error) error {
 	switch {
 	case errors.Is(err, wal.ErrPoisoned):
 		return s.poisoned(err)
-	case !isDone(t): // the wait ended, the write did not
+	case !writeFailed(t, err): // only the wait ended
 		return fmt.Errorf("%s may still become durable: %w", what, err)
 	}
 	s.number.Lock()

@@ -167,7 +167,7 @@ func (s *shardLog) changeConsumer(ctx context.Context, r consumerRequest) (Consu
 			end, err := got.ticket.Wait(ctx)
 			wakeup.Yield(ctx)
 			switch {
-			case err != nil && !got.mine && isDone(got.ticket) && !errors.Is(err, wal.ErrPoisoned):
+			case err != nil && !got.mine && writeFailed(got.ticket, err) && !errors.Is(err, wal.ErrPoisoned):
 				continue // what the answer rests on was taken back
 			case err != nil:
 				return ConsumerStatus{}, s.notDurable(fmt.Sprintf("consumer %q: the change", r.name), got.ticket, err)

@@ -122,7 +122,7 @@ func (s *shardLog) batchAgain(ctx context.Context, q *request) (*pendingBatch, e
 	last, known := s.lastBatchOf(q)
 	if last.pending != nil {
 		// What is decided here must not be taken back.
-		if _, err := last.pending.ticket.Wait(ctx); err != nil && (!isDone(last.pending.ticket) || errors.Is(err, wal.ErrPoisoned)) {
+		if _, err := last.pending.ticket.Wait(ctx); err != nil && (!writeFailed(last.pending.ticket, err) || errors.Is(err, wal.ErrPoisoned)) {
 			return nil, s.notDurable("the producer's earlier records", last.pending.ticket, err)
 		} else if err != nil {
 			return nil, errTaken

@@ -130,7 +130,7 @@ func (s *shardLog) appendAgain(ctx context.Context, q *request, ack Ack) (Result
 	if pending != nil {
 		var err error
 		if end, err = pending.ticket.Wait(ctx); err != nil {
-			if isDone(pending.ticket) && !errors.Is(err, wal.ErrPoisoned) {
+			if writeFailed(pending.ticket, err) && !errors.Is(err, wal.ErrPoisoned) {
 				return Result{}, errTaken // it was taken back, and this may be made
 			}
 			return Result{}, s.notDurable("append: the rows", pending.ticket, err)
