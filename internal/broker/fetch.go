@@ -10,6 +10,10 @@ import (
 	"github.com/strandline/strandline/internal/wakeup"
 )
 
+// slowRound is when a fetch that has records stops reading further partitions. Clients abandon a
+// request after about 10 seconds, and would then ask for the same records forever.
+const slowRound = 2 * time.Second
+
 // FetchRequest reads several partitions at their leader.
 type FetchRequest struct {
 	Partitions         []FetchPartition
@@ -63,11 +67,15 @@ func (s *Session) Fetch(ctx context.Context, req FetchRequest) []Fetched {
 
 // round reads what is new in each partition, and reports whether the response is due.
 func (f *fetch) round(ctx context.Context) (due bool) {
+	began := time.Now()
 	for i := range f.reads {
 		r := &f.reads[i]
 		if r.out.Err == nil {
 			before := r.bytes
 			r.limit, r.exempt = min(f.req.Partitions[i].MaxBytes, before+f.req.MaxBytes-f.bytes), f.bytes == 0
+			if !r.exempt && time.Since(began) >= slowRound {
+				r.limit = before
+			}
 			// After some records, an error is left to the next fetch.
 			if err := r.run(ctx); r.out.Count == 0 {
 				r.out.Err = err

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -104,6 +105,27 @@ func TestFetchKeepsItsLimits(t *testing.T) {
 		got := fetchAll(t.Context(), w.Session, FetchRequest{MinBytes: 5000, MaxBytes: 1 << 20, MaxWait: time.Second, Partitions: []FetchPartition{{orders0, 8, 1 << 20}}})
 		if len(got[0].Records) != 2 || time.Since(began) != time.Second {
 			t.Errorf("below the minimum: %d records after %v", len(got[0].Records), time.Since(began))
+		}
+	})
+}
+
+func TestSlowFetchReturnsWhatItHas(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		const partitions = 5
+		w := x.start()
+		w.create("orders", partitions)
+		req := FetchRequest{MinBytes: 1 << 20, MaxBytes: 1 << 20, MaxWait: time.Minute, Emit: func(int, topic.Record) { time.Sleep(slowRound / 2) }}
+		for i := range int32(partitions) {
+			w.write(fmt.Sprint("topics/orders/", i), localtier.AckShared, 1, 10)
+			req.Partitions = append(req.Partitions, FetchPartition{Partition{"orders", i}, 0, 1 << 20})
+		}
+		for _, want := range [][]int{{1, 1, 0, 0, 0}, {0, 0, 1, 1, 0}} {
+			for i, got := range w.Fetch(t.Context(), req) {
+				if got.Err != nil || got.Count != want[i] || got.End != 1 {
+					t.Errorf("partition %d: %+v, want %d records", i, got, want[i])
+				}
+				req.Partitions[i].Offset += int64(got.Count)
+			}
 		}
 	})
 }
