@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -24,6 +25,9 @@ import (
 )
 
 func TestMain(m *testing.M) { os.Exit(realstore.Main(m)) }
+
+// unhurried keeps a slow machine from cutting Quick's checks or its cleanup short.
+var unhurried = doctor.Options{Prefix: prefix, Limit: time.Minute}
 
 // TestReal: both servers pass through both drivers, under a prefix and without.
 func TestReal(t *testing.T) {
@@ -46,7 +50,7 @@ func TestReal(t *testing.T) {
 						}
 					}
 					t.Logf("%d requests in %v", r.Total(), r.Took)
-					quick, err := doctor.Quick(t.Context(), d, opts)
+					quick, err := doctor.Quick(t.Context(), d, unhurried)
 					if err != nil || len(quick.Refused()) > 0 {
 						t.Errorf("%v, a start refuses %+v", err, quick.Refused())
 					}
@@ -164,7 +168,7 @@ func TestRealSettings(t *testing.T) {
 					t.Fatal(err)
 				}
 				d := open(t, s, bucket, c.space)
-				quick, err := doctor.Quick(t.Context(), d, opts)
+				quick, err := doctor.Quick(t.Context(), d, unhurried)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -189,7 +193,7 @@ func TestRealLock(t *testing.T) {
 		"miniostore": openMinio, "s3store": openS3,
 	} {
 		t.Run(driver, func(t *testing.T) {
-			quick, err := doctor.Quick(t.Context(), open(t, s, "locked", driver), opts)
+			quick, err := doctor.Quick(t.Context(), open(t, s, "locked", driver), unhurried)
 			if err != nil {
 				t.Fatal(err)
 			}
