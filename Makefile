@@ -5,7 +5,7 @@ STORE ?= file
 SEEDS ?= 2000
 # Packages, and tests per package, that run at once. Most wait for processes, disks and leases more
 # than they compute, except under the race detector. With more than two cores: make test JOBS=16
-JOBS ?= $(if $(filter test-long test-packages kafka-check,$@),6,4)
+JOBS ?= $(if $(filter test-long test-cluster test-packages kafka-check,$@),6,4)
 
 # go test starts packages in the order given, so the longest come first.
 PKGS ?= ./catalog/postgres ./cmd/strandline ./internal/cluster ./objstore/faultproxy ./localtier ./localtier/wal ./internal/sim ./settle ./auditor ./reap ./objstore/... ./...
@@ -24,7 +24,7 @@ RACE = GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
 # The drivers of outside servers, most of whose tests -short skips.
 DRIVER_PKGS = catalog/postgres objstore/s3store objstore/miniostore
 
-.PHONY: help build image release tools test test-long test-packages test-sim checks release-check race race-short race-drivers
+.PHONY: help build image release tools test test-long test-cluster test-packages test-sim checks release-check race race-short race-drivers
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-check manifests deploy-check kafka-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -48,13 +48,17 @@ test: ## the quick tests, which need only Go
 	@echo 'The quick tests passed. For the long ones, real servers, the race detector and lint, run: make checks'
 
 checks: ## everything that CI runs after make test
-	@tools/stages tools test-long race-drivers race-short deploy-check kafka-check bench-check test-sim -- lint api-check macos-check
+	@tools/stages tools test-long test-cluster race-drivers race-short deploy-check kafka-check bench-check test-sim -- lint api-check macos-check
 
 release-check: ## the long runs, resuming where this commit stopped (hours; PARTS="race soak sim fuzz")
 	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
 
-test-long: ## in full, the tests that make test skips or reduces
-	$(GOTEST) -long $(PKGS)
+test-long: ## in full, the tests that make test skips or reduces, except those of test-cluster
+	$(GOTEST) -long $$($(GO) list -e $(PKGS) | sed -e '\|/internal/cluster$$|d' -e "s|^$$($(GO) list -m)|.|")
+
+# Each of these tests runs about ten processes with real deadlines, so they get the machine to themselves.
+test-cluster: ## the long tests of whole clusters under faults
+	$(GOTEST) -long ./internal/cluster
 
 test-packages: ## in full, all tests of PKGS
 	$(GOTEST) $(PKGS)
