@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -81,7 +82,11 @@ func (b batch) body() []byte { return textLines(b.rows, b.rowBytes) }
 // ackFloor returns a loop of one fdatasync followed by one bare commit. Like the log, it overwrites
 // allocated blocks, so that the file system has no metadata to sync.
 func (d *durable) ackFloor(ctx context.Context, body []byte, due []time.Duration) (_ *paced, release func() error, _ error) {
-	file, err := wal.OSFS(false).Create(filepath.Join(d.disks, fmt.Sprint("floor", len(body))))
+	dir, err := os.MkdirTemp(d.disks, "floor")
+	if err != nil {
+		return nil, nil, err
+	}
+	file, err := wal.OSFS(false).Create(filepath.Join(dir, "log"))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -145,12 +150,14 @@ func (d *durable) mirroredLoad(ctx context.Context, w *server, b batch, rate, se
 }
 
 func (d *durable) medianRows(work string, r ackRun, floors float64) {
+	// An overloaded machine must not meet the target by slowing the floor.
+	floor := min(median(r.floor), 2*median(r.idleFloor))
 	d.row(work+", p50", median(r.acks), "ms", target{}, r.cost)
 	d.row("  floor: one fsync and one commit, p50", median(r.floor), "ms", target{}, nil)
 	d.row("  the floor without the load, p50", median(r.idleFloor), "ms", target{}, nil)
 	d.row("  empty HTTP request, p50", median(r.empty), "ms", target{}, nil)
-	d.row("  p50 compared with the floor", median(r.acks)/median(r.floor), "x", atMost(floors), nil)
-	d.row("  the same without the empty request", (median(r.acks)-median(r.empty))/median(r.floor), "x", target{}, nil)
+	d.row("  p50 compared with the floor", median(r.acks)/floor, "x", atMost(floors), nil)
+	d.row("  the same without the empty request", (median(r.acks)-median(r.empty))/floor, "x", target{}, nil)
 	d.row("  fallbacks", r.fallbacks, "appends", atMost(0), nil)
 	d.row("  refused", r.refused, "appends", atMost(0), nil)
 }
@@ -184,12 +191,12 @@ func mirroredBulk(ctx context.Context, d *durable) error {
 	if err != nil {
 		return err
 	}
-	for _, n := range []int{10, 1} {
-		r, err := d.mirroredLoad(ctx, w, batch{n, 1 << 10}, 5000/n, 15)
+	for _, l := range []struct{ rate, rows int }{{5000, 10}, {2000, 1}, {5000, 1}} {
+		r, err := d.mirroredLoad(ctx, w, batch{l.rows, 1 << 10}, l.rate/l.rows, 15)
 		if err = errors.Join(err, w.client.Flush(ctx)); err != nil {
 			return err
 		}
-		d.medianRows(fmt.Sprintf("5,000 rows/s of 1 KiB, %d per append", n), r, 3)
+		d.medianRows(fmt.Sprintf("%d rows/s of 1 KiB, %d per append", l.rate, l.rows), r, 3)
 	}
 	return nil
 }
