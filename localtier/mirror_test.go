@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -65,6 +66,35 @@ func TestMirroredCostsThePutsOfLocalPlusKeys(t *testing.T) {
 	if keys := puts[AckMirrored] - puts[AckLocal]; keys != 6 {
 		t.Errorf("an hour took %v PUTs, want 6 more for the keys", puts)
 	}
+}
+
+// A purge waits for the keys of all streams, and a key for the rows that it encrypts.
+func TestALongSegmentAgeDoesNotHoldMirrorKeys(t *testing.T) {
+	t.Parallel()
+	withSlowBucket(t, 2, Config{WAL: wal.Config{SegmentAge: 24 * time.Hour}}, func(t *testing.T, b *slowBucket) {
+		table := b.enableMirror()
+		b.append(b.streams[1], 10, AckLocal)
+		for round := range 3 {
+			for range 4 {
+				b.append(b.streams[0], 10, AckMirrored)
+				time.Sleep(mirrortable.MaxSealDelay / 5)
+			}
+			if _, _, bytes := b.mirrorCounts(); bytes == 0 {
+				t.Errorf("round %d: the rows were published early", round)
+			}
+			time.Sleep(mirrortable.MaxSealDelay/5 + 10*time.Second)
+			status, err := table.Status(t.Context())
+			noError(t, err)
+			if len(status.Extents) > 0 {
+				t.Errorf("round %d: the mirror still has %+v", round, status.Extents)
+			}
+		}
+		before := b.puts.Load()
+		noError(t, b.writer.Flush(t.Context()))
+		if puts := b.puts.Load() - before; puts != 1 {
+			t.Errorf("the flush made %d PUTs, want one for the shard with only a local row", puts)
+		}
+	})
 }
 
 func TestMirrorOverloadFallsBackToTheBucket(t *testing.T) {

@@ -37,6 +37,7 @@ type mirrorEnd struct {
 type heldSegment struct {
 	id    segment.ID
 	bytes int64
+	seal  *time.Timer // nil if the segment age seals it soon enough
 }
 
 func (m *shardMirror) notify() {
@@ -137,6 +138,9 @@ func (s *shardLog) releaseMirrored(id segment.ID) {
 	m := &s.mirror
 	for len(m.held) > 0 && m.held[0].id <= id {
 		s.limits.mirror.held.Add(-m.held[0].bytes)
+		if timer := m.held[0].seal; timer != nil {
+			timer.Stop()
+		}
 		m.held = m.held[1:]
 	}
 }
@@ -148,8 +152,16 @@ func (s *shardLog) holdMirrored(p *mirrortable.Piece) {
 		return
 	}
 	if n := len(m.held); n == 0 || m.held[n-1].id < p.ID {
-		m.held = append(m.held, heldSegment{id: p.ID})
+		m.held = append(m.held, heldSegment{id: p.ID, seal: s.limitAge(p.ID)})
 	}
 	m.held[len(m.held)-1].bytes += int64(len(p.Data))
 	s.limits.mirror.held.Add(int64(len(p.Data)))
+}
+
+// limitAge schedules the seal of a segment that has just got its first piece.
+func (s *shardLog) limitAge(id segment.ID) *time.Timer {
+	if s.cfg.WAL.SegmentAge <= mirrortable.MaxSealDelay {
+		return nil
+	}
+	return time.AfterFunc(mirrortable.MaxSealDelay, func() { s.wantSeal(id) })
 }

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// mirrorOverdue is far longer than a writer normally takes to publish a segment.
-	mirrorOverdue = 5 * time.Minute
+	// mirrorOverdue leaves time for the upload, whatever the segment age.
+	mirrorOverdue = mirrortable.MaxSealDelay + time.Minute
 	// These bound what one status spends on finding out why a takeover has not finished.
 	mirrorVerifyBytes = 128 << 20
 	mirrorVerifyTime  = 3 * time.Second
@@ -107,10 +107,9 @@ func (st *Status) mirrorProblems() (out []Problem) {
 	for _, s := range st.Mirror.Shards {
 		view := views[segment.Chain{Epoch: s.Epoch, Shard: s.Shard}]
 		serving := view != nil && view.State == localtier.StateServing
-		unsealed := serving && view.Unpublished == 0 // a long --segment-age
 		if age := st.Time.Sub(s.Oldest); s.Damage != "" && !serving {
 			halted, cause = append(halted, s.Shard), s.Damage
-		} else if age > mirrorOverdue && !unsealed {
+		} else if age > mirrorOverdue {
 			overdue, oldest = append(overdue, s.Shard), max(oldest, age)
 		}
 	}

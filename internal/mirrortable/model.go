@@ -16,6 +16,10 @@ type KeyID = segment.UUID
 // KeyLife is the age from which an unused key is retired. Writers change keys a little earlier.
 const KeyLife = 10 * time.Minute
 
+// MaxSealDelay limits the segment age for mirrored rows. Their key cannot be deleted before they are
+// published, so a longer wait would make the purge of any other stream miss its deadline.
+const MaxSealDelay = KeyLife / 2
+
 // Segment identifies a segment file and its place in a chain.
 type Segment struct {
 	Chain segment.Chain
