@@ -39,7 +39,7 @@ func (o mirrorLossOutput) Text() string {
 		verb = ""
 	}
 	for _, s := range o.Spans {
-		fmt.Fprintf(&b, "shard %d, rows %s to %s: %s %smarked lost, %s before them kept\n  %s\n", s.Shard,
+		fmt.Fprintf(&b, "shard %d, rows %s to %s: %s %sdeleted, %s before them kept\n  %s\n", s.Shard,
 			segment.Pos{Epoch: s.Epoch, Seq: s.First}, segment.Pos{Epoch: s.Epoch, Seq: s.Last}, countOf(s.Rows, "row"), verb, countOf(s.Kept, "mirrored row"), s.Why)
 	}
 	if len(o.HeldKeys) > 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -180,7 +181,10 @@ func (a *app) printSum(r *check.Report) error {
 }
 
 func nextStep(r *check.Report) string {
+	published := func(d check.DamageItem) bool { return d.Key != "" || d.Stream != "" || d.Last == 0 }
 	switch {
+	case len(r.Damage) > 0 && !slices.ContainsFunc(r.Damage, published):
+		return "\nnext: restore the mirror key if it is missing, or restart the old writer on its disk; otherwise save the rows that cat can read, and run strandline accept-loss --mirror"
 	case r.DamageTotal > 0:
 		return "\nnext: run strandline explain KEY for each object; restore it from a replica or backup, or run strandline accept-loss"
 	case r.RottenTotal > 0:

@@ -172,7 +172,7 @@ func (a *app) requestUploads(ctx context.Context, r *mirrorRun, backlogs []mirro
 		}
 		asked[row.Address] = true
 		if err := a.requestUpload(ctx, r, b); err != nil && ctx.Err() == nil {
-			fmt.Fprintf(a.err, "strandline: warning: cannot ask the owner of shard %d to upload now: %s\n", b.Chain.Shard, printable.Text(err.Error()))
+			fmt.Fprintf(a.err, "strandline: warning: cannot ask the owner of shard %d to upload now: %s; if it is down, start a writer, on any disk\n", b.Chain.Shard, printable.Text(err.Error()))
 		}
 	}
 }

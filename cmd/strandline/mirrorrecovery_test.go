@@ -78,10 +78,10 @@ func TestAcceptMirrorLoss(t *testing.T) {
 	d.run("accept-loss", "--mirror", "--yes").want(t, exitFailed, "lease")
 	cli(t, "", d.writer("new", "--steal")...).want(t, exitDamage, "accept-loss --mirror")
 	d.run("status").want(t, exitOK, "halted", "accept-loss --mirror")
-	d.run("fsck").want(t, exitDamage, "accept-loss --mirror")
+	d.run("fsck").want(t, exitDamage, "next: restore the mirror key", "accept-loss --mirror")
 	d.run("accept-loss", "--mirror").want(t, exitUsage, "1.3 to 1.4", "--yes")
 	d.run("accept-loss", "--mirror", "--dry-run", "--yes", "--json").want(t, exitOK, `"kept_rows": 1`, `"accepted": false`)
-	d.run("accept-loss", "--mirror", "--yes").want(t, exitOK, "2 rows marked lost")
+	d.run("accept-loss", "--mirror", "--yes").want(t, exitOK, "2 rows deleted")
 	d.run("events").want(t, exitOK, "loss", "1.3 to 1.4")
 
 	start(t, d.writer("new")...).end(t)

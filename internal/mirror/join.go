@@ -24,7 +24,7 @@ type DamageError struct {
 }
 
 func (e *DamageError) Error() string {
-	return fmt.Sprintf("seqs %d to %d of chain %s cannot be recovered from the mirror (%v); restart their writer on its disk, or mark them lost with strandline accept-loss --mirror",
+	return fmt.Sprintf("seqs %d to %d of chain %s cannot be recovered from the mirror (%v); restart their writer on its disk, or delete them with strandline accept-loss --mirror",
 		e.From, e.Next-1, e.Chain, e.Cause)
 }
 
