@@ -17,12 +17,16 @@ func (signalError) Is(target error) bool { return target == context.Canceled }
 // signalContext is cancelled by SIGINT or SIGTERM. A second signal ends the process at once.
 func signalContext() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(context.Background())
-	signals := make(chan os.Signal, 1)
+	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	go func() {
 		defer signal.Stop(signals)
 		select {
 		case sig := <-signals:
+			signal.Stop(signals)
+			if self, err := os.FindProcess(os.Getpid()); err == nil && len(signals) > 0 {
+				_ = self.Signal(<-signals) // it arrived before Stop; a process may always signal itself
+			}
 			name := "SIGTERM"
 			if sig == os.Interrupt {
 				name = "Ctrl-C (SIGINT)"
