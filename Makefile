@@ -8,7 +8,7 @@ SEEDS ?= 2000
 JOBS ?= $(if $(filter test-long test-cluster test-packages kafka-check,$@),6,4)
 
 # go test starts packages in the order given, so the longest come first.
-PKGS ?= ./catalog/postgres ./cmd/strandline ./internal/cluster ./objstore/faultproxy ./localtier ./localtier/wal ./internal/sim ./settle ./auditor ./reap ./objstore/... ./...
+PKGS ?= ./catalog/postgres ./cmd/strandline ./internal/harness/cluster ./objstore/faultproxy ./localtier ./localtier/wal ./internal/harness/sim ./settle ./auditor ./reap ./objstore/... ./...
 # Only make test uses Go's test cache, and not in CI: the cache cannot see a change to an outside server.
 GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS) $(if $(CI)$(filter-out test,$@),-count=1)
 
@@ -18,7 +18,7 @@ RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sql
 # These run only without the race detector. This package and the first five tests exercise a separate,
 # uninstrumented binary. The other tests are deterministic sweeps over code that TestSim and
 # TestPowerCutsWithSpareFiles run under the detector.
-NO_RACE_PKGS = /internal/demo$$
+NO_RACE_PKGS = /internal/harness/demo$$
 NO_RACE_TESTS = ^Test(SIGKILL|Soak|SabotagedRun|FailOver|LostCommits|Plants|OneSeedOneRun|PowerCutAtEveryStepWithSpareFiles)$$
 RACE = GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
 # The drivers of outside servers, most of whose tests -short skips.
@@ -41,7 +41,7 @@ release: ## build the release archives in dist/ without publishing them (needs g
 	goreleaser release --snapshot --clean
 
 tools: ## build the pinned servers and programs that tests use (slow the first time)
-	@for tool in minio versitygw collector telemetrygen; do $(GO) run ./internal/realstore/toolbin $$tool >/dev/null || exit; done
+	@for tool in minio versitygw collector telemetrygen; do $(GO) run ./internal/harness/realstore/toolbin $$tool >/dev/null || exit; done
 
 test: ## the quick tests, which need only Go
 	@$(GOTEST) -short $(PKGS)
@@ -54,17 +54,17 @@ release-check: ## the long runs, resuming where this commit stopped (hours; PART
 	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
 
 test-long: ## in full, the tests that make test skips or reduces, except those of test-cluster
-	$(GOTEST) -long $$($(GO) list -e $(PKGS) | sed -e '\|/internal/cluster$$|d' -e "s|^$$($(GO) list -m)|.|")
+	$(GOTEST) -long $$($(GO) list -e $(PKGS) | sed -e '\|/internal/harness/cluster$$|d' -e "s|^$$($(GO) list -m)|.|")
 
 # Each of these tests runs about ten processes with real deadlines, so they get the machine to themselves.
 test-cluster: ## the long tests of whole clusters under faults
-	$(GOTEST) -long ./internal/cluster
+	$(GOTEST) -long ./internal/harness/cluster
 
 test-packages: ## in full, all tests of PKGS
 	$(GOTEST) $(PKGS)
 
 test-sim: ## the simulator over SEEDS seeds (default 2000) starting at FROM (default 1)
-	GOGC=400 $(GOTEST) ./internal/sim -run '^TestSim$$' -seeds=$(SEEDS) -from=$(or $(FROM),1)
+	GOGC=400 $(GOTEST) ./internal/harness/sim -run '^TestSim$$' -seeds=$(SEEDS) -from=$(or $(FROM),1)
 
 race: ## in full and with the race detector, the tests of PKGS that run the product in-process
 	$(RACE) $$($(GO) list -e $(PKGS) | grep -vE '$(NO_RACE_PKGS)')
@@ -80,7 +80,7 @@ lint: ## gofumpt and golangci-lint, including vet and staticcheck
 
 vulncheck: ## check for known vulnerabilities with govulncheck
 	@mkdir -p .cache
-	$(GO) run ./internal/vulncheck
+	$(GO) run ./internal/harness/vulncheck
 
 macos-check: ## compile every package and its tests for macOS, without linking
 	GOOS=darwin GOARCH=arm64 $(GO) list -export -test ./... >/dev/null
@@ -100,7 +100,7 @@ bench-local: build ## compare the log, library and server with their peers on th
 
 bench-s3: build ## speed and cost behind S3 latency, compared with SlateDB (ROWS=name,... SCALE=0.05 JITTER=0.2 DIR=...; ROWS=streams-1m or churn for a million streams)
 	-cd bench/slatedb && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }   # without Node, only the SlateDB rows fail
-	$(GO) run ./internal/e2e/figures s3 -rows '$(ROWS)' -scale $(or $(SCALE),1) -jitter $(or $(JITTER),0) $(if $(DIR),-dir '$(DIR)')
+	$(GO) run ./internal/harness/e2e/figures s3 -rows '$(ROWS)' -scale $(or $(SCALE),1) -jitter $(or $(JITTER),0) $(if $(DIR),-dir '$(DIR)')
 
 bench-check: ## build and test the bench module
 	cd bench && $(GOTEST) ./...
@@ -116,21 +116,21 @@ kafka-check: ## real Kafka clients and franz-go's own tests against the binary (
 	cd tools/kafkaclients && $(GOTEST) ./...
 
 demo: ## append, settle, read and delete Go's source tree, 2.8 million rows (STORE=file or minio)
-	$(GO) run ./internal/demo --store $(STORE)
+	$(GO) run ./internal/harness/demo --store $(STORE)
 
 sim: ## the simulator over SEEDS seeds (default 2000) starting at FROM (default 1), and its injected bugs
-	$(GO) test -c -o .cache/sim.test ./internal/sim
-	cd internal/sim && $(CURDIR)/.cache/sim.test -test.run '^(TestSim|TestPlants)$$' -test.timeout 0 -seeds=$(SEEDS) -from=$(or $(FROM),1)
+	$(GO) test -c -o .cache/sim.test ./internal/harness/sim
+	cd internal/harness/sim && $(CURDIR)/.cache/sim.test -test.run '^(TestSim|TestPlants)$$' -test.timeout 0 -seeds=$(SEEDS) -from=$(or $(FROM),1)
 
 soak: ## the simulator over random seeds, until stopped or an invariant fails
-	$(GO) test -c -o .cache/sim.test ./internal/sim
-	cd internal/sim && $(CURDIR)/.cache/sim.test -test.run '^TestSim$$' -test.timeout 0 -seeds=0 -from=0
+	$(GO) test -c -o .cache/sim.test ./internal/harness/sim
+	cd internal/harness/sim && $(CURDIR)/.cache/sim.test -test.run '^TestSim$$' -test.timeout 0 -seeds=0 -from=0
 
 soak-real: ## inject faults into real processes for DURATION (default 10m; see docs/testing.md for MODES, PACE and SEED)
-	$(GO) test ./internal/cluster -run '^TestSoak$$' -v -count=1 -timeout 0 -modes $(or $(MODES),sqlite) -pace $(or $(PACE),400ms) -duration $(or $(DURATION),10m) -seed $(or $(SEED),0)
+	$(GO) test ./internal/harness/cluster -run '^TestSoak$$' -v -count=1 -timeout 0 -modes $(or $(MODES),sqlite) -pace $(or $(PACE),400ms) -duration $(or $(DURATION),10m) -seed $(or $(SEED),0)
 
 e2e: ## a longer run of the end-to-end fault test on MinIO and PostgreSQL (HOLD=15s between faults)
-	$(GO) test ./internal/cluster -run '^TestEndToEnd$$' -v -count=1 -timeout 15m -hold $(or $(HOLD),15s) -streams 4
+	$(GO) test ./internal/harness/cluster -run '^TestEndToEnd$$' -v -count=1 -timeout 15m -hold $(or $(HOLD),15s) -streams 4
 
 include tools/released.mk
 

@@ -1,6 +1,6 @@
 package strandline
 
-import "github.com/strandline/strandline/internal/advice"
+import "github.com/strandline/strandline/internal/base/advice"
 
 // libraryError is an error of the code that the library shares with the command line. It names
 // Options instead of flags.

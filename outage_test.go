@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline"
-	"github.com/strandline/strandline/internal/realstore"
+	"github.com/strandline/strandline/internal/harness/realstore"
 )
 
 func TestOpenDuringABucketOutage(t *testing.T) {

@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline"
-	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/linehook"
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/internal/base/linehook"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 func TestPartitionKeepsNativeTransactionIDs(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/resumed"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/resumed"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/health"
+	"github.com/strandline/strandline/internal/service/health"
 )
 
 func TestClientStatusAndExplain(t *testing.T) {

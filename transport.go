@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/inproc"
+	"github.com/strandline/strandline/internal/protocol/inproc"
 )
 
 // embeddedHost names the DB in the client's errors. It is never resolved.

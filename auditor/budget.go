@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/strandline/strandline/internal/stall"
+	"github.com/strandline/strandline/internal/base/stall"
 	"github.com/strandline/strandline/settle"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/forgotten"
-	"github.com/strandline/strandline/internal/statetable"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/segment"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"
 )

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/forgotten"
-	"github.com/strandline/strandline/internal/journal"
-	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/statetable"
+	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // A failover can lose the commit of a compaction. Its output then looks like an old, abandoned

@@ -11,10 +11,10 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/forgotten"
-	"github.com/strandline/strandline/internal/statetable"
-	"github.com/strandline/strandline/internal/stranded"
-	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/segment"
 )

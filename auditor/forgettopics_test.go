@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/audittest"
-	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/objstore/memstore"
 )
 

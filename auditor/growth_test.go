@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/audittest"
-	"github.com/strandline/strandline/internal/journal"
-	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/objstore/memstore"
 )
 

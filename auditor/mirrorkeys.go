@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/mirror"
-	"github.com/strandline/strandline/internal/mirrortable"
-	"github.com/strandline/strandline/internal/statetable"
-	"github.com/strandline/strandline/internal/unwrap"
+	"github.com/strandline/strandline/internal/base/unwrap"
+	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

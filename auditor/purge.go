@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/forgotten"
+	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/segment"
 )

@@ -8,8 +8,8 @@ import (
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/internal/audittest"
-	"github.com/strandline/strandline/internal/verbs"
+	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/segment"
 )
 

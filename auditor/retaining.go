@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/statetable"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/audittest"
+	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/stall"
+	"github.com/strandline/strandline/internal/base/stall"
 	"github.com/strandline/strandline/segment"
 )
 

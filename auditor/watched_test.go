@@ -9,7 +9,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/audittest"
+	"github.com/strandline/strandline/internal/harness/audittest"
 )
 
 // watcher is what telemetry hangs around the passes.

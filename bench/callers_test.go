@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/bench/peer"
-	process "github.com/strandline/strandline/internal/child"
+	process "github.com/strandline/strandline/internal/harness/child"
 )
 
 // TestLibraryAndServers runs every job against the real servers. It is not parallel because it changes directory.

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/advice"
-	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/internal/base/advice"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

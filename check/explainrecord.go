@@ -1,7 +1,7 @@
 package check
 
 import (
-	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
 

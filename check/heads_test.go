@@ -6,7 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
-	"github.com/strandline/strandline/internal/tiertest"
+	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/audittest"
+	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/memstore"
 	"github.com/strandline/strandline/segment"

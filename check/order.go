@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/strandline/strandline/internal/advice"
+	"github.com/strandline/strandline/internal/base/advice"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/advice"
-	"github.com/strandline/strandline/internal/statetable"
-	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/internal/base/advice"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

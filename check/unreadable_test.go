@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/check"
-	"github.com/strandline/strandline/internal/tiertest"
+	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/memstore"
 	"github.com/strandline/strandline/segment"

@@ -13,7 +13,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/strandline/strandline/internal/linehook"
+	"github.com/strandline/strandline/internal/base/linehook"
 )
 
 // maxAnswer bounds an answer that is a document: 10,000 consumers, many times over.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/tlsfiles"
-	"github.com/strandline/strandline/internal/tlsfiles/tlstest"
+	"github.com/strandline/strandline/internal/harness/tlstest"
+	"github.com/strandline/strandline/internal/protocol/tlsfiles"
 )
 
 // TestHandshakeRefused: a server that does not take the caller's certificate carried nothing

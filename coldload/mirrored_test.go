@@ -9,9 +9,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/mirror"
-	"github.com/strandline/strandline/internal/tiertest"
-	"github.com/strandline/strandline/internal/verbs"
+	"github.com/strandline/strandline/internal/harness/tiertest"
+	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/segment"
 )
 

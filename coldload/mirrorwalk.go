@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/internal/mirror"
-	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/assign"
-	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/segment"
 )
 

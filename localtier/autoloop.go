@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

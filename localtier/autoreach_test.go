@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/state/assign"
 )
 
 // network connects the writers of a fleet. A writer's address and run are its name.

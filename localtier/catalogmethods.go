@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/unwrap"
+	"github.com/strandline/strandline/internal/base/unwrap"
 )
 
 // catalogWith returns the catalog as a T, for a check that must not be skipped.

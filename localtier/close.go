@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/internal/wakeup"
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 // flush seals what is open and waits until all of it is absorbed.

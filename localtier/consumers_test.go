@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/powercut"
+	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/powercut"
+	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -46,7 +46,7 @@
 //	           salvage.go appends again, except what salvagefilter.go finds deleted;
 //	           localmark.go lets a new owner report rows that may be left on the old disk
 //	assign     auto.go joins and leaves the automatic writers; autoloop.go and autojobs.go act
-//	           on internal/assign; automove.go takes and hands over; autoclaim.go records
+//	           on internal/state/assign; automove.go takes and hands over; autoclaim.go records
 //	           local acknowledgements; shardset.go is the changing set of shards
 //	end        close.go: seal, publish, absorb, release; topology.go: the same for an epoch,
 //	           and the closing of a chain

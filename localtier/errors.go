@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/resumed"
+	"github.com/strandline/strandline/internal/state/resumed"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/forgotten"
-	"github.com/strandline/strandline/internal/statetable"
-	"github.com/strandline/strandline/internal/unwrap"
+	"github.com/strandline/strandline/internal/base/unwrap"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/wakeup"
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 // lease is this process's view of its lease. It is on the careful side: counted

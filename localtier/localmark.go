@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/statetable"
-	"github.com/strandline/strandline/internal/stranded"
-	"github.com/strandline/strandline/internal/wakeup"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/stranded"
 )
 
 // markTimeout bounds how long the first local append of a shard waits for the catalog.

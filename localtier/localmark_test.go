@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/stranded"
-	"github.com/strandline/strandline/internal/verbs"
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/strandline/strandline/internal/mirror"
-	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )

@@ -13,9 +13,9 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/mirror"
-	"github.com/strandline/strandline/internal/mirrortable"
-	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier/wal"
 )
 

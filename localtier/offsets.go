@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/internal/statetable"
-	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 

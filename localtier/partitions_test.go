@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/namespace"
-	"github.com/strandline/strandline/internal/powercut"
-	"github.com/strandline/strandline/internal/slotread"
-	"github.com/strandline/strandline/internal/statetable"
-	"github.com/strandline/strandline/internal/topic"
-	"github.com/strandline/strandline/internal/verbs"
+	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/harness/powercut"
+	"github.com/strandline/strandline/internal/state/slotread"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/strandline/strandline/internal/powercut"
+	"github.com/strandline/strandline/internal/harness/powercut"
 )
 
 // TestPowerCutsUnderLoad: three shards under load, the power goes at a random change

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/strandline/strandline/internal/mirrortable"
-	"github.com/strandline/strandline/internal/topic"
-	"github.com/strandline/strandline/internal/wakeup"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )

@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/namespace"
-	"github.com/strandline/strandline/internal/slotread"
-	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/state/slotread"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )

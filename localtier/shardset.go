@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/strandline/strandline/internal/wakeup"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/strandline/strandline/internal/wakeup"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/advice"
-	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/internal/base/advice"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/strandline/strandline/internal/stall"
+	"github.com/strandline/strandline/internal/base/stall"
 )
 
 // known says that a driver kept to the closed set.

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/unwrap"
+	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/tiertest"
+	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"

@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/audittest"
+	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"

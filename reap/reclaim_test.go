@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/audittest"
+	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/objstore/memstore"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"

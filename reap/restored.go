@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/statetable"
-	"github.com/strandline/strandline/internal/unwrap"
+	"github.com/strandline/strandline/internal/base/unwrap"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

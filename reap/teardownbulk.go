@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/streambatch"
+	"github.com/strandline/strandline/internal/state/streambatch"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/auditor"
-	"github.com/strandline/strandline/internal/audittest"
+	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/objstore/memstore"
 )
 

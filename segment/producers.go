@@ -3,7 +3,7 @@ package segment
 import (
 	"slices"
 
-	"github.com/strandline/strandline/internal/namespace"
+	"github.com/strandline/strandline/internal/base/namespace"
 )
 
 // Producers is what a chain remembers of its idempotent producers: the last

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/strandline/strandline/internal/namespace"
+	"github.com/strandline/strandline/internal/base/namespace"
 )
 
 func TestBusyNamespaceLeavesOthersTheirShare(t *testing.T) {

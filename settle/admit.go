@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/catalog"
-	stalls "github.com/strandline/strandline/internal/stall"
+	stalls "github.com/strandline/strandline/internal/base/stall"
 )
 
 // largeBatchRefs is the number of refs, some 30 MB of memory, above which a batch is large.

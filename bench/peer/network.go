@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/internal/child"
+	"github.com/strandline/strandline/internal/harness/child"
 )
 
 // ServeFlag precedes the arguments of Serve. A program that opens network peers must handle it.

@@ -16,7 +16,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/catalogtest"
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/internal/pgserver"
+	"github.com/strandline/strandline/internal/harness/pgserver"
 )
 
 // op is a verb with its arguments; what it says is compared.

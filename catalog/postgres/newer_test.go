@@ -10,7 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/postgres"
-	"github.com/strandline/strandline/internal/pgserver"
+	"github.com/strandline/strandline/internal/harness/pgserver"
 )
 
 // TestNewerWhileOpen: a schema that a newer build changed under a process that runs is

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/pgserver"
+	"github.com/strandline/strandline/internal/harness/pgserver"
 )
 
 func TestPasswordFileIsReadAgain(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/postgres"
-	"github.com/strandline/strandline/internal/pgserver"
+	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/pgserver"
-	"github.com/strandline/strandline/internal/verbs"
+	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/memstore"
 	"github.com/strandline/strandline/orphan"

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/strandline/strandline/catalog/internal/column"
-	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/internal/state/mirrortable"
 )
 
 // tx is what a verb works with: one transaction, and the one moment at which the verb

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/access"
-	"github.com/strandline/strandline/internal/tlsfiles"
+	"github.com/strandline/strandline/internal/protocol/tlsfiles"
+	"github.com/strandline/strandline/internal/service/access"
 )
 
 // accessFlags say who may call a server, and over what.

@@ -21,10 +21,10 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/access"
-	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/tlsfiles"
-	"github.com/strandline/strandline/internal/tlsfiles/tlstest"
+	"github.com/strandline/strandline/internal/harness/tlstest"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/protocol/tlsfiles"
+	"github.com/strandline/strandline/internal/service/access"
 )
 
 // keyring is a token file and, for each name in it, the token in a file of its own.

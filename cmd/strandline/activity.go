@@ -8,7 +8,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/health"
+	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/reap"
 )
 

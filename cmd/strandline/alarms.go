@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/internal/health"
-	"github.com/strandline/strandline/internal/printable"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/service/health"
 )
 
 func (a *app) printAlarms(alarms []health.Alarm) {

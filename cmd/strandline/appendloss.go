@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/strandline/strandline/internal/printable"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/segment"
 )
 

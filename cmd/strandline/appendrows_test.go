@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/rowformat"
+	"github.com/strandline/strandline/internal/protocol/rowformat"
 )
 
 // TestReadChunks: lines come in order, each once, in chunks within the bound; a line that is

@@ -14,8 +14,8 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/health"
-	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/service/node"
 )
 
 func (a *app) auditorCommand() *cobra.Command {

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/service/node"
 )
 
 // TestAuditorRefusesFlags that cannot be meant.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/journal"
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/settings"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/settle"
 )

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/strandline/strandline/internal/auditbench"
+	"github.com/strandline/strandline/internal/selftest/auditbench"
 )
 
 // TestBenchAuditor: one part, as a table and as JSON; nothing is left.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/strandline/strandline/internal/auditbench"
+	"github.com/strandline/strandline/internal/selftest/auditbench"
 )
 
 func (a *app) printAuditorBench(r auditbench.Report) error {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/catalogbench"
+	"github.com/strandline/strandline/internal/selftest/catalogbench"
 )
 
 // catalogBench is bench catalog's flags.
@@ -53,7 +53,7 @@ func (a *app) benchCatalog(ctx context.Context, s catalogBench) error {
 		return err
 	}
 	if o.Postgres == "" {
-		report.Notes = append(report.Notes, "PostgreSQL was not measured: use --catalog postgres://user@host/database, or run `go run ./internal/catalogbench/both` "+
+		report.Notes = append(report.Notes, "PostgreSQL was not measured: use --catalog postgres://user@host/database, or run `go run ./internal/harness/catalogfigures` "+
 			"in a checkout, which starts a server of its own.")
 	}
 	if a.json {

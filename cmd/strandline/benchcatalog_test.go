@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/catalogbench"
+	"github.com/strandline/strandline/internal/selftest/catalogbench"
 )
 
 // TestBenchCatalog: SQLite as a table and as JSON; nothing is left, and it says how to

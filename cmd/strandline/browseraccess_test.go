@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/browsertest"
+	"github.com/strandline/strandline/internal/harness/browsertest"
 )
 
 func TestBasicAuthenticationIsForwarded(t *testing.T) {

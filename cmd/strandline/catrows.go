@@ -16,12 +16,12 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/printable"
-	"github.com/strandline/strandline/internal/rowformat"
-	"github.com/strandline/strandline/internal/statetable"
-	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/protocol/rowformat"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline"
-	"github.com/strandline/strandline/internal/realstore"
-	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/state/witness"
 )
 
 // depthProxy measures the longest sequence of requests that each start after the previous response.

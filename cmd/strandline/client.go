@@ -12,7 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/printable"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/localtier"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	processes "github.com/strandline/strandline/internal/child"
-	"github.com/strandline/strandline/internal/pgserver"
+	processes "github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/pgserver"
 )
 
 var composeDefault = regexp.MustCompile(`\$\{\w+:-(.*)\}`)

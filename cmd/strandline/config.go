@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/settings"
+	"github.com/strandline/strandline/internal/service/settings"
 )
 
 const configName = "config"

@@ -14,10 +14,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/strandline/strandline/internal/browsertest"
-	"github.com/strandline/strandline/internal/health"
-	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/pgserver"
+	"github.com/strandline/strandline/internal/harness/browsertest"
+	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/service/health"
 )
 
 func TestConsoleInBrowser(t *testing.T) {

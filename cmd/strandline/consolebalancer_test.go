@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/strandline/strandline/internal/browsertest"
-	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/harness/browsertest"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
 )
 
 // roundRobin sends the requests for each path to its servers in turn.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/settings"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/service/settings"
 )
 
 // The commands that can use a server as well as a catalog. Those that delete rows never guess one.

@@ -8,11 +8,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/journal"
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/printable"
-	"github.com/strandline/strandline/internal/stranded"
-	"github.com/strandline/strandline/internal/volumes"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/service/volumes"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/stranded"
 )
 
 func (a *app) quarantineDismiss() *cobra.Command {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/drive"
+	"github.com/strandline/strandline/internal/selftest/drive"
 )
 
 // driveFlag is a flag that some drives have.

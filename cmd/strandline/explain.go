@@ -7,8 +7,8 @@ import (
 
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/node"
 )
 
 func (a *app) explainCommand() *cobra.Command {

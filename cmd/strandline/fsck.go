@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/check"
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/witness"
 )
 
 // fsckAtOnce is how many objects fsck looks into at once: footers are small, and a

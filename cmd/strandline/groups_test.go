@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/browsertest"
+	"github.com/strandline/strandline/internal/harness/browsertest"
 )
 
 func TestGroupsInCursorList(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/journal"
-	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/kafka"
-	"github.com/strandline/strandline/internal/topic"
+	"github.com/strandline/strandline/internal/protocol/kafka"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // kafkaFlags configure the Kafka listener of up and writer.

@@ -21,9 +21,9 @@ import (
 	"testing"
 	"time"
 
-	processes "github.com/strandline/strandline/internal/child"
-	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/realstore"
+	processes "github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
 )
 
 // binaries is where the command is compiled to, once a run of the tests.

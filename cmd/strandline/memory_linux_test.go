@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/client"
-	processes "github.com/strandline/strandline/internal/child"
+	processes "github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/service/node"
 )
 
 func (a *app) migrateBucketCommand() *cobra.Command {

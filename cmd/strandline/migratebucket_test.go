@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/pgserver"
-	"github.com/strandline/strandline/internal/realstore"
+	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/harness/realstore"
 )
 
 // copyFilesOnly copies a directory as object storage sync tools do: no empty directories, modes or times.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/mirror"
-	"github.com/strandline/strandline/internal/mirrortable"
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/printable"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/state/mirrortable"
 )
 
 const (

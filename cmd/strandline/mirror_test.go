@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/strandline/strandline/internal/pgserver"
+	"github.com/strandline/strandline/internal/harness/pgserver"
 )
 
 func TestMirrorOnSQLite(t *testing.T) {

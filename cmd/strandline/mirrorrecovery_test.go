@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/strandline/strandline/internal/pgserver"
+	"github.com/strandline/strandline/internal/harness/pgserver"
 )
 
 // deadMirror is a deployment whose writer died with rows 1.2 to 1.4 of "s" mirrored and unpublished.

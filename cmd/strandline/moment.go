@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/internal/timetext"
+	"github.com/strandline/strandline/internal/base/timetext"
 )
 
 // moment parses a flag that takes a time or a duration before now. Empty text is the zero time.

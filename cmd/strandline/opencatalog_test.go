@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/pgserver"
+	"github.com/strandline/strandline/internal/harness/pgserver"
 )
 
 // TestCatalogURL: what is no catalog is refused with what would be one, and no password is

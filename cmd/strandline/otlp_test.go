@@ -23,7 +23,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/plog/plogotlp"
 
 	callers "github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/realstore"
+	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"golang.org/x/term"
 
-	"github.com/strandline/strandline/internal/printable"
+	"github.com/strandline/strandline/internal/base/printable"
 )
 
 func isTerminal(w any) bool {

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	proc "github.com/strandline/strandline/internal/child"
-	"github.com/strandline/strandline/internal/node"
+	proc "github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/node"
 )
 
 // readerFlags are the knobs of `reader`.

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/health"
-	"github.com/strandline/strandline/internal/pgserver"
-	"github.com/strandline/strandline/internal/realstore"
+	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	processes "github.com/strandline/strandline/internal/child"
-	"github.com/strandline/strandline/internal/pgserver"
-	"github.com/strandline/strandline/internal/realstore"
+	processes "github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/harness/realstore"
 )
 
 // docs/testing.md describes the marker syntax.

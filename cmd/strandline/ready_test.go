@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/realstore"
+	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/localtier/wal"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/pgserver"
+	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/service/node"
 )
 
 func (d *dataSet) rebuild(t *testing.T) (out node.Rebuilt) {

@@ -19,9 +19,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/strandline/strandline/check"
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/pgserver"
-	"github.com/strandline/strandline/internal/witness"
+	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/witness"
 )
 
 // rebuildSite is a deployment with one shard on directory buckets.

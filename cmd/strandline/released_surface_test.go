@@ -21,8 +21,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/telemetry"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/protocol/telemetry"
 )
 
 // `make released-data` copies this file into the released source and runs it there,
@@ -192,7 +192,7 @@ func schemaNames(name string, schema *openapi3.SchemaRef) []string {
 
 // notShipped are the directories of development tools, whose output may change.
 var notShipped = []string{
-	"bench", "tools", "internal/browsertest", "internal/cluster", "internal/demo", "internal/e2e", "internal/sim", "internal/vulncheck",
+	"bench", "tools", "internal/harness/browsertest", "internal/harness/cluster", "internal/harness/demo", "internal/harness/e2e", "internal/harness/sim", "internal/harness/vulncheck",
 }
 
 // productFiles finds the product's files by the end of their name, in whichever package they are.

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/streamops"
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/service/node"
 )
 
 func (a *app) retentionCommand() *cobra.Command {

@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/linehook"
-	"github.com/strandline/strandline/internal/printable"
-	"github.com/strandline/strandline/internal/settings"
+	"github.com/strandline/strandline/internal/base/linehook"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/service/settings"
 )
 
 // streams are the process's ends; tests pass buffers.

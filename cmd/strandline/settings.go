@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/settings"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/service/settings"
 )
 
 // Variables of ours that are no flags.

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/strandline/strandline/internal/realstore"
+	"github.com/strandline/strandline/internal/harness/realstore"
 )
 
 // eventually polls what other processes bring about.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/health"
-	"github.com/strandline/strandline/internal/printable"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/segment"
 )
 

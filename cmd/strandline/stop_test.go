@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/realstore"
+	"github.com/strandline/strandline/internal/harness/realstore"
 )
 
 // probeOf asks a process's probe; 0: nobody answers.

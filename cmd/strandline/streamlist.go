@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/printable"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/segment"
 )
 

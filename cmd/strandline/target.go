@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/settings"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/service/settings"
 )
 
 // target is the deployment that a command works on: a server, or the catalog and bucket directly.

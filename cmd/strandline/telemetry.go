@@ -10,9 +10,9 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/mirrortable"
-	"github.com/strandline/strandline/internal/stranded"
-	"github.com/strandline/strandline/internal/telemetry"
+	"github.com/strandline/strandline/internal/protocol/telemetry"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/check"
-	"github.com/strandline/strandline/internal/health"
+	"github.com/strandline/strandline/internal/service/health"
 )
 
 // TestLogDurations: a duration in a JSON log is read by people, and by whoever reads flags.

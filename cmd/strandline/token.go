@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/access"
-	"github.com/strandline/strandline/internal/timetext"
+	"github.com/strandline/strandline/internal/base/timetext"
+	"github.com/strandline/strandline/internal/service/access"
 )
 
 func (a *app) tokenCommand() *cobra.Command {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/assign"
-	"github.com/strandline/strandline/internal/health"
-	"github.com/strandline/strandline/internal/mirrortable"
+	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/health"
-	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/service/node"
 )
 
 // setTopology is `topology set`.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/health"
-	"github.com/strandline/strandline/internal/printable"
-	"github.com/strandline/strandline/internal/volumes"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/service/volumes"
 )
 
 // volumeCheckTime bounds what the check of a volume adds to a shutdown.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/health"
-	"github.com/strandline/strandline/internal/volumes"
+	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/service/volumes"
 )
 
 func volumeID(t *testing.T, disk string) string {

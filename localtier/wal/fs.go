@@ -10,7 +10,7 @@ import (
 )
 
 // FS is the file layer, so that tests can cut the power under it
-// (internal/powercut). What it promises is what a POSIX file system does: the
+// (internal/harness/powercut). What it promises is what a POSIX file system does: the
 // bytes of a file are durable after File.Sync, the entries of a directory after
 // SyncDir, and nothing before. Errors match io/fs's kinds and syscall's numbers.
 type FS interface {

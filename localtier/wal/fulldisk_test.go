@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/strandline/strandline/internal/powercut"
+	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/segment"
 )
 

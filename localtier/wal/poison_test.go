@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/strandline/strandline/internal/powercut"
+	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )

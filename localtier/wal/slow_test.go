@@ -3,7 +3,7 @@ package wal_test
 import (
 	"sync/atomic"
 
-	"github.com/strandline/strandline/internal/powercut"
+	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/localtier/wal"
 )
 

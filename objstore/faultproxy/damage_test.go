@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/realstore"
-	"github.com/strandline/strandline/internal/tiertest"
+	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

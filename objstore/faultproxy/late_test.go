@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/strandline/strandline/internal/realstore"
+	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/strandline/strandline/internal/realstore"
+	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/objstore/internal/s3test"
 )
 

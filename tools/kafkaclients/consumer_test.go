@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/strandline/strandline/internal/child"
+	"github.com/strandline/strandline/internal/harness/child"
 )
 
 // consumer is a client that consumes in the background.

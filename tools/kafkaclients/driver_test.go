@@ -11,7 +11,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/strandline/strandline/internal/child"
+	"github.com/strandline/strandline/internal/harness/child"
 )
 
 // driver is the command of a program in drivers/. The program takes produce, consume or create as

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/child"
-	"github.com/strandline/strandline/internal/tlsfiles/tlstest"
+	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/tlstest"
 )
 
 // patience limits every wait. It is long enough for a starved machine.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/child"
+	"github.com/strandline/strandline/internal/harness/child"
 )
 
 const suiteList = "testdata/franz-go.txt"

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/strandline/strandline/internal/realstore"
+	"github.com/strandline/strandline/internal/harness/realstore"
 )
 
 func TestMain(m *testing.M) { os.Exit(realstore.Main(m)) }

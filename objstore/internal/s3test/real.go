@@ -11,7 +11,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/strandline/strandline/internal/realstore"
+	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/atonce"
 	"github.com/strandline/strandline/objstore/storetest"

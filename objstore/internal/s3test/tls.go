@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/realstore"
+	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/objstore"
 )
 

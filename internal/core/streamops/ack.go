@@ -1,0 +1,158 @@
+package streamops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/segment"
+)
+
+// epochTerm identifies one owner's period on a stream's shard.
+type epochTerm struct {
+	Epoch segment.Epoch `json:"epoch"`
+	Term  segment.Term  `json:"term"`
+}
+
+// RecordPull notes that a pull is about to deliver rows whose tokens have this epoch and term.
+// Ack needs that to tell which row EPOCH.SEQ means after a takeover. It writes once per term.
+func (m *Manager) RecordPull(ctx context.Context, id CursorID, epoch segment.Epoch, term segment.Term) error {
+	return retryConflicts(ctx, func() error {
+		c, err := m.storedCursor(ctx, id)
+		if errors.Is(err, ErrNoCursor) {
+			return nil // deleted during the pull
+		}
+		pulled := epochTerm{epoch, term}
+		if err != nil || c.Pulled == pulled {
+			return err
+		}
+		c.Pulled = pulled
+		return m.saveCursor(ctx, &c)
+	})
+}
+
+func (m *Manager) storedCursor(ctx context.Context, id CursorID) (cursor, error) {
+	rec, err := m.cursorRecord(ctx, id)
+	if err != nil {
+		return cursor{}, err
+	}
+	return decodeCursor(&rec)
+}
+
+// Ack advances a cursor past the row at last, and returns the cursor's next position. It never
+// moves the cursor back. localEnd is the last durable row of the stream's shard if the caller
+// owns it, or else its last mirrored row. If it is zero, only uploaded rows can be acknowledged.
+//
+// last.Term may be 0. If a takeover then makes the position ambiguous, the error matches
+// *catalog.ForkedError.
+func (m *Manager) Ack(ctx context.Context, id CursorID, last, localEnd segment.Token) (next segment.Pos, err error) {
+	err = retryConflicts(ctx, func() error {
+		c, err := m.storedCursor(ctx, id)
+		if err != nil {
+			return err
+		}
+		// The stream is read first, so that the history has every fork up to its last row.
+		s, err := m.cat.Stream(ctx, id.Stream)
+		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+			return err
+		}
+		h := m.historyOf(id.Stream)
+		if err := c.rewind(ctx, h); err != nil {
+			return err
+		}
+		moved, err := c.movedPast(&s, last, localEnd)
+		if last.Term != 0 {
+			err = cmp.Or(h.check(ctx, last), err)
+		} else if err == nil {
+			err = c.checkUnambiguous(ctx, h, last.Pos(), localEnd)
+		}
+		if next = later(c.Next, moved.Next); err != nil || next == c.Next {
+			return err
+		}
+		return m.saveCursor(ctx, &moved)
+	})
+	return next, err
+}
+
+// movedPast returns the cursor after last. s is zero if the stream has no uploaded rows.
+func (c *cursor) movedPast(s *catalog.Stream, last, localEnd segment.Token) (cursor, error) {
+	moved := cursor{id: c.id, version: c.version, Pulled: c.Pulled, Next: last.Pos().Next()}
+	if !s.Last.Less(last.Pos()) {
+		return moved, nil
+	}
+	if last.Epoch != localEnd.Epoch || last.Seq > localEnd.Seq {
+		return moved, fmt.Errorf("%w: stream %q has no row at %s; acknowledge a position that a pull returned", catalog.ErrBeyondTip, c.id.Stream, last.Pos())
+	}
+	if moved.Term = localEnd.Term; s.Name != "" {
+		moved.Uploaded = s.Last.Next()
+	}
+	return moved, nil
+}
+
+func (c *cursor) checkUnambiguous(ctx context.Context, h *history, last segment.Pos, localEnd segment.Token) error {
+	if last.Epoch < c.Pulled.Epoch {
+		return nil
+	}
+	terms, err := h.termsIn(ctx, last.Epoch)
+	if err != nil {
+		return err
+	}
+	ack := BareAck{Name: c.id.Name, Next: c.Next, Last: last}
+	if c.Pulled.Epoch == last.Epoch {
+		ack.Pulled = c.Pulled.Term
+	}
+	if localEnd.Epoch == last.Epoch {
+		ack.LocalEnd = localEnd.Seq
+	}
+	return ack.Check(ctx, h.m.state, terms)
+}
+
+// BareAck is an acknowledgement that names no term, by a cursor or a shard consumer.
+type BareAck struct {
+	Name string
+	// Next is the first position not acknowledged yet, and Last the acknowledged row.
+	Next, Last segment.Pos
+	// Pulled is the term of the last delivered rows in Last's epoch, or 0.
+	Pulled segment.Term
+	// LocalEnd is the chain's last durable seq if the caller owns it, or 0.
+	LocalEnd segment.Seq
+}
+
+// Check refuses a position that may name a row which the consumer received from a replaced owner.
+// That needs a takeover between Next and Last, no pull since then, and rows of the new owner that
+// the acknowledgement would skip. A clean handover is no takeover. The error matches *catalog.ForkedError.
+func (a BareAck) Check(ctx context.Context, state catalog.StateStore, terms []catalog.TermRow) error {
+	end := a.LocalEnd
+	for i := range terms {
+		end = max(end, terms[i].LastSeq)
+	}
+	for _, t := range takeoversIn(terms) {
+		if first := (segment.Pos{Epoch: a.Last.Epoch, Seq: t.first}); first.Less(a.Next) || t.first > min(a.Last.Seq, end) || a.Pulled >= t.term {
+			continue
+		}
+		clean, err := stranded.CleanTerms(ctx, state, terms[0].Chain)
+		if err != nil {
+			return err
+		}
+		if !slices.Contains(clean, t.term-1) {
+			return &ambiguousError{a.Name, &catalog.ForkedError{Token: segment.Token{Epoch: a.Last.Epoch, Seq: a.Last.Seq}, Forked: t.first, Term: t.term}}
+		}
+	}
+	return nil
+}
+
+type ambiguousError struct {
+	name string
+	fork *catalog.ForkedError
+}
+
+func (e *ambiguousError) Error() string {
+	return fmt.Sprintf("position %s is ambiguous, because a takeover may have reused seqs from %d since %q last pulled; "+
+		"nothing was acknowledged: pull again, or acknowledge with the row's token", e.fork.Token.Pos(), e.fork.Forked, e.name)
+}
+
+func (e *ambiguousError) Unwrap() error { return e.fork }

@@ -1,0 +1,143 @@
+package streamops
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/segment"
+)
+
+// DeleteOptions of DeletePrefix.
+type DeleteOptions struct {
+	// Only, if set, limits the delete to some of the matching streams.
+	Only func(stream string) bool
+	// Purge also schedules a purge, and includes streams that are already deleted.
+	Purge bool
+}
+
+// Deletion is the result of DeletePrefix.
+type Deletion struct {
+	Streams int      `json:"streams"`
+	Sample  []string `json:"sample"` // the first names
+}
+
+// Add counts other streams too.
+func (d *Deletion) Add(other Deletion) {
+	d.Streams, d.Sample = d.Streams+other.Streams, append(d.Sample, other.Sample...)
+	slices.Sort(d.Sample)
+	d.Sample = slices.Compact(d.Sample)
+	d.Sample = d.Sample[:min(len(d.Sample), sampleSize)]
+}
+
+const (
+	sampleSize = 10
+	// purgesAtOnce lets the catalog commit purge markers in groups.
+	purgesAtOnce = 32
+)
+
+// CheckDeletePrefix rejects a prefix that matches every stream, or can match none.
+func CheckDeletePrefix(prefix string) error {
+	if prefix == "" {
+		return fmt.Errorf("%w: the prefix is empty, which would delete every stream; give at least one character", ErrInvalid)
+	}
+	return segment.CheckStream(prefix)
+}
+
+// DeletePrefix deletes the uploaded rows of all streams whose name starts with prefix. It is not
+// atomic: after an error, the result counts the streams that were deleted.
+func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptions) (Deletion, error) {
+	done := Deletion{Sample: []string{}}
+	if err := CheckDeletePrefix(prefix); err != nil {
+		return done, err
+	}
+	var batch []catalog.StreamCut
+	flush := func() error {
+		if err := journal.Batch(ctx, func(ctx context.Context) error { return m.deleteBatch(ctx, batch, o) }); err != nil {
+			return err
+		}
+		for _, cut := range batch[:min(len(batch), sampleSize-len(done.Sample))] {
+			done.Sample = append(done.Sample, cut.Name)
+		}
+		done.Streams, batch = done.Streams+len(batch), nil
+		return nil
+	}
+	err := EachStream(ctx, m.cat, prefix, "", func(s *catalog.Stream) (bool, error) {
+		if (!s.Deleted || o.Purge) && (o.Only == nil || o.Only(s.Name)) {
+			batch = append(batch, catalog.StreamCut{Name: s.Name, Delete: true})
+		}
+		if len(batch) < batchSize {
+			return true, nil
+		}
+		return true, flush()
+	})
+	if err == nil {
+		err = flush()
+	}
+	if err != nil {
+		err = fmt.Errorf("deleting prefix %q stopped after %d streams; repeat it to continue: %w", prefix, done.Streams, err)
+	}
+	return done, err
+}
+
+func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o DeleteOptions) error {
+	deleted, err := catalog.TrimStreams(ctx, m.cat, cuts)
+	if err != nil || !o.Purge {
+		return err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(purgesAtOnce)
+	for _, s := range deleted {
+		g.Go(func() error { return m.cat.Arm(ctx, catalog.DutyPurge, catalog.StreamID(s.ID), "", 0) })
+	}
+	return g.Wait()
+}
+
+// TrimBefore deletes a stream's uploaded rows up to the first whose timestamp is t or later.
+// unchanged reports that there was no such row to delete.
+func (m *Manager) TrimBefore(ctx context.Context, stream string, t time.Time) (s catalog.Stream, unchanged bool, err error) {
+	return m.trimBefore(ctx, stream, t, true)
+}
+
+// TrimWithin is TrimBefore, but fails with catalog.ErrBeyondTip unless an uploaded row is kept.
+// Rows that are not uploaded yet therefore cannot change its result.
+func (m *Manager) TrimWithin(ctx context.Context, stream string, t time.Time) (s catalog.Stream, unchanged bool, err error) {
+	return m.trimBefore(ctx, stream, t, false)
+}
+
+func (m *Manager) trimBefore(ctx context.Context, stream string, t time.Time, toEnd bool) (s catalog.Stream, unchanged bool, err error) {
+	if err := segment.CheckStream(stream); err != nil {
+		return s, false, err
+	}
+	s, err = m.cat.Stream(ctx, stream)
+	if err == nil && !toEnd && s.Last.Less(s.LiveFrom) {
+		err = catalog.ErrBeyondTip
+	}
+	if err != nil || s.Last.Less(s.LiveFrom) {
+		return s, err == nil, err
+	}
+	below := s.Last.Next()
+	for row, err := range m.reader.RowsWithin(ctx, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Since: t, Limit: 1}) {
+		if err != nil {
+			return s, false, fmt.Errorf("find the first row to keep: %w", err)
+		}
+		below = row.Pos()
+	}
+	if !toEnd && s.Last.Less(below) {
+		return s, false, catalog.ErrBeyondTip
+	}
+	// LiveFrom can advance without passing a row of this stream, so only the first row shows whether
+	// any is deleted. If it is unreadable, it counts as deleted: that must not prevent the trim.
+	unchanged = true
+	for row, err := range m.reader.RowsWithin(ctx, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Limit: 1}) {
+		unchanged = err == nil && !row.Pos().Less(below)
+	}
+	s, err = m.cat.TrimStream(ctx, stream, below)
+	return s, unchanged, err
+}

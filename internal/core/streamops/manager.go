@@ -1,0 +1,62 @@
+package streamops
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// ErrInvalid means that an argument is not acceptable. Nothing was changed.
+var ErrInvalid = errors.New("invalid argument")
+
+// batchSize is how many refs or streams are read, or trimmed, in one catalog operation.
+const batchSize = 1000
+
+// Manager runs the operations. It is safe for concurrent use, also by several processes.
+type Manager struct {
+	cat     catalog.Catalog
+	state   catalog.StateStore
+	classes objstore.Classes
+	reader  *coldload.Reader
+
+	epochs atomic.Pointer[[]catalog.Topology] // cached for their shard counts, which never change
+	chunks listCache[refID, segment.Chunk]
+	runs   listCache[chunkID, seqRun]
+}
+
+// New returns a Manager. Rules and expiry work with a nil reader.
+func New(cat catalog.Catalog, classes objstore.Classes, reader *coldload.Reader) *Manager {
+	return &Manager{cat: cat, state: catalog.StateOf(cat), classes: classes, reader: reader}
+}
+
+// putDurably returns once a change is also in the bucket. Other state updates cost no bucket
+// request: the auditor copies them later, so a rebuild can restore an older value.
+func (m *Manager) putDurably(ctx context.Context, change catalog.StateChange) error {
+	return journal.Batch(ctx, func(ctx context.Context) error {
+		_, err := m.state.UpdateState(ctx, change)
+		return err
+	})
+}
+
+// retryConflicts repeats a read-modify-write until no other update comes between its steps.
+func retryConflicts(ctx context.Context, update func() error) error {
+	for ctx.Err() == nil {
+		if err := update(); !errors.Is(err, catalog.ErrConflict) {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func later(a, b segment.Pos) segment.Pos {
+	if a.Less(b) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,80 @@
+package streamops
+
+import (
+	"context"
+	"errors"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/segment"
+)
+
+func isDeletion(err error) bool {
+	return errors.Is(err, coldload.ErrTrimmed) || errors.Is(err, coldload.ErrDeleted)
+}
+
+// resumeAt returns where a consumer that has seen everything before next continues. A stream's
+// seqs have gaps, so a trim above next need not have deleted an unseen row. If it has, the error
+// is a *coldload.ReadError. Without readBucket, only what the catalog shows is reported.
+// A stream with a cursor is not forgotten, so the consumer skips what the horizon covers.
+func (m *Manager) resumeAt(ctx context.Context, stream string, next segment.Pos, readBucket bool) (segment.Pos, error) {
+	p, err := m.cat.Plan(ctx, catalog.PlanRequest{Stream: stream, From: next, Limit: 1})
+	if errors.Is(err, catalog.ErrNotFound) {
+		return forgotten.SkipGap(ctx, m.state, stream, next, nil)
+	}
+	if err != nil {
+		return next, err
+	}
+	lastDeleted, live := p.Stream.Last, p.LiveFrom
+	var straddling *catalog.Ref
+	if len(p.Refs) > 0 {
+		r := &p.Refs[0]
+		if lastDeleted, live = r.PrevLast, later(live, p.LiveIn(r.Epoch)); r.Straddles(live) {
+			lastDeleted, straddling = r.FirstPos(), r
+		}
+	}
+	if !next.Less(live) {
+		return forgotten.SkipGap(ctx, m.state, stream, next, &p)
+	}
+	missed := lastDeleted != segment.Pos{} && !lastDeleted.Less(next)
+	if r := straddling; r != nil && !missed {
+		// Only the object shows which seqs within a sparse ref are this stream's.
+		if missed = r.Rows == uint64(r.Last-r.First+1); !missed && readBucket {
+			if missed, err = m.hasRow(ctx, refPlan{m.cat, p}, next, segment.Pos{Epoch: live.Epoch, Seq: live.Seq - 1}); err != nil {
+				return next, err
+			}
+		}
+	}
+	if !missed {
+		return forgotten.SkipGap(ctx, m.state, stream, live, &p)
+	}
+	kind := coldload.ErrTrimmed
+	if p.Stream.Deleted {
+		kind = coldload.ErrDeleted
+	}
+	return live, &coldload.ReadError{Stream: stream, At: next, First: live, Kind: kind}
+}
+
+// hasRow reports whether a ref has a row, live or not, between two positions inclusive.
+func (m *Manager) hasRow(ctx context.Context, ref refPlan, from, to segment.Pos) (bool, error) {
+	reader, err := coldload.New(ref, m.classes, coldload.Config{})
+	if err != nil {
+		return false, err
+	}
+	for _, err := range reader.Rows(ctx, ref.plan.Stream.Name, from, to) {
+		return err == nil, err
+	}
+	return false, nil
+}
+
+// refPlan presents the first ref of a plan as a whole stream that was never trimmed.
+type refPlan struct {
+	coldload.Shards
+	plan catalog.Plan
+}
+
+func (p refPlan) Plan(context.Context, catalog.PlanRequest) (catalog.Plan, error) {
+	refs := p.plan.Refs[:1]
+	return catalog.Plan{Stream: catalog.Stream{Name: p.plan.Stream.Name, Last: refs[0].LastPos()}, Refs: refs, TTL: p.plan.TTL}, nil
+}

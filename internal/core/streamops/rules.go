@@ -1,0 +1,167 @@
+package streamops
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/timetext"
+	"github.com/strandline/strandline/segment"
+)
+
+// Forever is the age of a rule that exempts its streams from expiry.
+const Forever time.Duration = math.MaxInt64
+
+// maxRules bounds the record that every retention run reads.
+const maxRules = 1000
+
+// ErrNoRule means that no rule has exactly the given prefix.
+var ErrNoRule = errors.New("no such retention rule")
+
+// ParseAge reads a positive duration such as 7d, or "forever".
+func ParseAge(text string) (time.Duration, error) {
+	if text == "forever" {
+		return Forever, nil
+	}
+	age, err := timetext.ParseDuration(text)
+	if errors.Is(err, timetext.ErrRange) {
+		return 0, fmt.Errorf("%w, or forever", err)
+	}
+	if err != nil || age <= 0 {
+		return 0, errors.New("use a positive duration such as 12h, 7d or 1y, or forever")
+	}
+	return age, nil
+}
+
+// FormatAge is the inverse of ParseAge.
+func FormatAge(age time.Duration) string {
+	if age == Forever {
+		return "forever"
+	}
+	if year := 365 * 24 * time.Hour; age%year == 0 {
+		return fmt.Sprintf("%dy", age/year)
+	}
+	return timetext.FormatDuration(age)
+}
+
+// Rules returns all retention rules, whether or not expiry is on hold.
+func (m *Manager) Rules(ctx context.Context) (catalog.PrefixRules, error) {
+	rules, _, err := catalog.ReadPrefixRules(ctx, m.state)
+	delete(rules, catalog.ExpiryHold)
+	return rules, err
+}
+
+// ConfirmRules ends the hold that a rebuild put on expiry, and reports whether there was one.
+func (m *Manager) ConfirmRules(ctx context.Context) (held bool, err error) {
+	err = m.updateRules(ctx, func(rules catalog.PrefixRules) (catalog.PrefixRules, error) {
+		held = rules.Held()
+		delete(rules, catalog.ExpiryHold)
+		return rules, nil
+	})
+	return held, err
+}
+
+// RuleChange sets or removes the rule for a prefix. The empty prefix matches every stream.
+type RuleChange struct {
+	Prefix string
+	Age    time.Duration
+	Remove bool
+}
+
+// applyTo returns a changed copy of rules.
+func (c RuleChange) applyTo(rules catalog.PrefixRules) (catalog.PrefixRules, error) {
+	if err := segment.CheckStream(c.Prefix); err != nil && c.Prefix != "" {
+		return nil, fmt.Errorf("prefix: %w", err)
+	}
+	rules = maps.Clone(rules)
+	switch _, exists := rules[c.Prefix]; {
+	case c.Remove && !exists:
+		return nil, fmt.Errorf("%w: %q; see strandline retention ls", ErrNoRule, c.Prefix)
+	case c.Remove:
+		delete(rules, c.Prefix)
+	case c.Age <= 0:
+		return nil, fmt.Errorf("%w: age %v: must be positive", ErrInvalid, c.Age)
+	case !exists && len(rules) >= maxRules:
+		return nil, fmt.Errorf("%w: there are already %d retention rules; remove one, or use shorter prefixes", ErrInvalid, maxRules)
+	default:
+		rules[c.Prefix] = c.Age
+	}
+	return rules, nil
+}
+
+// ChangeRule stores a change. It takes effect at the next run of Expire.
+func (m *Manager) ChangeRule(ctx context.Context, c RuleChange) error {
+	return m.updateRules(ctx, c.applyTo)
+}
+
+func (m *Manager) updateRules(ctx context.Context, update func(catalog.PrefixRules) (catalog.PrefixRules, error)) error {
+	return retryConflicts(ctx, func() error {
+		change, err := m.prepareRules(ctx, update)
+		if err != nil {
+			return err
+		}
+		return m.putDurably(ctx, change)
+	})
+}
+
+// PrepareRule returns ChangeRule's conditional update, for a caller that commits it with others.
+func (m *Manager) PrepareRule(ctx context.Context, c RuleChange) (catalog.StateChange, error) {
+	return m.prepareRules(ctx, c.applyTo)
+}
+
+func (m *Manager) prepareRules(ctx context.Context, update func(catalog.PrefixRules) (catalog.PrefixRules, error)) (catalog.StateChange, error) {
+	rules, version, err := catalog.ReadPrefixRules(ctx, m.state)
+	if err == nil {
+		rules, err = update(rules)
+	}
+	if err != nil {
+		return catalog.StateChange{}, err
+	}
+	value, err := json.Marshal(rules)
+	return catalog.StateChange{Key: catalog.PrefixRulesKey, Value: value, Expect: version}, err
+}
+
+// Expiring is an amount of data that is due to expire. Partly expired refs are prorated.
+type Expiring struct {
+	Streams int   `json:"streams"`
+	Rows    int64 `json:"rows"`
+	Bytes   int64 `json:"bytes"`
+}
+
+// PreviewRule reports what would expire now from the streams that a change affects. It stores nothing.
+func (m *Manager) PreviewRule(ctx context.Context, c RuleChange) (Expiring, error) {
+	before, err := m.Rules(ctx)
+	if err != nil {
+		return Expiring{}, err
+	}
+	after, err := c.applyTo(before)
+	if err != nil {
+		return Expiring{}, err
+	}
+	before[c.Prefix] = Forever // so that Match finds it
+	return m.preview(ctx, after, func(stream string) bool {
+		prefix, age := before.Match(stream)
+		return age != 0 && prefix == c.Prefix
+	})
+}
+
+func (m *Manager) preview(ctx context.Context, rules catalog.PrefixRules, include func(stream string) bool) (Expiring, error) {
+	var size Size
+	streams := map[string]bool{}
+	run := expiry{Manager: m, rules: rules, visit: func(spans []expiredSpan) error {
+		for _, s := range spans {
+			if include(s.ref.Stream) {
+				streams[s.ref.Stream] = true
+				size.add(s.ref, s.first, s.last)
+			}
+		}
+		return nil
+	}}
+	_, err := run.scanChains(ctx, nil)
+	return Expiring{Streams: len(streams), Rows: size.Rows, Bytes: size.Bytes}, err
+}

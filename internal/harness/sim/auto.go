@@ -1,0 +1,145 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/localtier"
+)
+
+const (
+	// ruleStranded: no shard is taken before its lease ends while a row acknowledged as local
+	// is unpublished, and no such row is acknowledged afterwards.
+	ruleStranded Rule = "stranded"
+	// ruleRobbed: a shard is taken only from a writer that the taker itself saw to be silent.
+	ruleRobbed Rule = "robbed"
+)
+
+// silentReads is the fewest counted reads that can span assign.DeadAfter without an outage between them.
+const silentReads = 3
+
+// WithAutoWriters returns the run with automatic writers. In every fourth seed one stays static.
+func (c Config) WithAutoWriters() Config {
+	c.auto, c.Writers, c.Shards = true, 3, 2+uint32(c.Seed%3)
+	c.Auditors, c.Followers, c.Span, c.Events = 1, 0, 4*time.Minute, 16
+	c.Lease, c.SegmentAge = 40*time.Second, 20*time.Second
+	// Heartbeats multiply the steps, so faults drawn per step must be rarer.
+	c.Rates.Wait, c.Rates.Crash = 10, min(c.Rates.Crash, 1)
+	return c
+}
+
+func (p *process) automatic() bool {
+	cfg := &p.sim.cfg
+	return cfg.auto && p.name[0] == 'w' && (p.name != "w3" || cfg.Seed%4 != 0 || cfg.brokers)
+}
+
+// statefulCatalog is a catalog with its state store and mirror, for wrappers that override any of them.
+type statefulCatalog struct {
+	catalog.Catalog
+	catalog.StateStore
+	mirrored catalog.Catalog
+}
+
+func (c statefulCatalog) Mirror(ctx context.Context) (mirrortable.Store, error) {
+	return mirrortable.Of(ctx, c.mirrored)
+}
+
+func stateful(c catalog.Catalog) statefulCatalog { return statefulCatalog{c, catalog.StateOf(c), c} }
+
+// assignmentChecker sees an automatic writer's catalog calls as they are applied.
+type assignmentChecker struct {
+	statefulCatalog
+	p       *process
+	reads   int // counted at most about once per heartbeat
+	readAt  time.Time
+	members map[string]sighting
+}
+
+// sighting is what one process has read of a member.
+type sighting struct {
+	version int64
+	read    int  // the first read that returned this version
+	gaveWay bool // it was silent for long enough, or reported that it failed to open a shard
+}
+
+func (p *process) checkAssignment(c catalog.Catalog) catalog.Catalog {
+	if !p.automatic() {
+		return c
+	}
+	return &assignmentChecker{statefulCatalog: stateful(c), p: p, members: map[string]sighting{}}
+}
+
+func (c *assignmentChecker) silent(id string) bool {
+	return c.members[id].gaveWay || c.reads-c.members[id].read >= silentReads
+}
+
+func (c *assignmentChecker) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
+	page, err := c.StateStore.ListState(ctx, prefix, after, limit)
+	if !strings.HasPrefix(assign.MemberPrefix, prefix) {
+		return page, err
+	}
+	for _, r := range page.Records {
+		var m assign.Member
+		if id, ok := strings.CutPrefix(r.Key, assign.MemberPrefix); ok && r.Version != c.members[id].version && json.Unmarshal(r.Value, &m) == nil {
+			c.members[id] = sighting{r.Version, c.reads, len(m.Failed) > 0 || c.members[id].version != 0 && c.silent(id)}
+		}
+	}
+	if time.Since(c.readAt) >= assign.Heartbeat*9/10 {
+		c.reads, c.readAt = c.reads+1, time.Now()
+	}
+	return page, err
+}
+
+func (c *assignmentChecker) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
+	if len(changes) != 1 || changes[0].Delete || !strings.HasPrefix(changes[0].Key, assign.ClaimPrefix) {
+		return c.StateStore.UpdateState(ctx, changes...)
+	}
+	before, _ := c.GetState(ctx, changes[0].Key) // zero if there is none
+	stored, err := c.StateStore.UpdateState(ctx, changes...)
+	if err != nil {
+		return nil, err
+	}
+	k, old, claim := c.p.sim.check, assign.ClaimOf(before), assign.ClaimOf(stored[0])
+	for chain, row := range k.rows {
+		shard := assign.Shard{Row: row, Claim: old}
+		switch {
+		case assign.ClaimKey(chain) != changes[0].Key:
+		case time.Now().Before(k.pinnedUntil) && (claim.Released || row.Address != c.p.name):
+			k.violated(ruleEarlyMove, "%s moved chain %s away from %s %s too early", c.p.name, chain, row.Address, time.Until(k.pinnedUntil))
+		case !shard.Current() || claim.Term <= old.Term || row.Address == c.p.name:
+		case old.Released:
+			c.p.hit("handover")
+		case !c.silent(old.Member):
+			k.violated(ruleRobbed, "%s claimed chain %s from %s without having seen it silent", c.p.name, chain, row.Address)
+		case old.Local:
+			c.p.hit("slow failover")
+		default:
+			c.p.hit("fast failover")
+		}
+	}
+	return stored, nil
+}
+
+func (c *assignmentChecker) AcquireChain(ctx context.Context, a catalog.Acquire) (catalog.ChainRow, error) {
+	row, err := c.Catalog.AcquireChain(ctx, a)
+	if k := c.p.sim.check; err == nil && a.Steal {
+		k.preempted = append(k.preempted, termOf{a.Chain, a.Expect})
+		k.stranded(k.model.records)
+	}
+	return row, err
+}
+
+// stranded checks rows against the terms that were ended without regard to their lease.
+func (k *checker) stranded(recs []*record) {
+	for _, r := range recs {
+		if r.acked == localtier.AckLocal && !r.inHistory && slices.Contains(k.preempted, termOf{r.chain, r.term}) {
+			k.violated(ruleStranded, "%q is acknowledged and only on the disk of %s, but term %d of chain %s was preempted", short(r.payload), r.machine.name, r.term, r.chain)
+		}
+	}
+}

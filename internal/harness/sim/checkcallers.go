@@ -1,0 +1,194 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// Clients of brokers receive rows that are not published yet, and that a takeover may drop. Most
+// checks therefore wait until the history is final: every disk is reopened, and nothing is salvaged.
+const (
+	ruleResponse Rule = "response" // it is well-formed, and an error has a cause
+	ruleFollow   Rule = "follow"   // every row arrives once and in order, or a fork or trim is reported
+	ruleCursor   Rule = "cursor"   // no live row is skipped without an error
+	ruleRead     Rule = "read"     // a read at the owner has every row acknowledged before it began
+)
+
+const codeNoResponse = "no response"
+
+// checkCallers runs the checks that waited for the final history.
+func (s *Sim) checkCallers() error {
+	s.applying.Lock()
+	defer s.applying.Unlock()
+	for _, check := range s.check.pending {
+		check()
+	}
+	return nil
+}
+
+// atEnd defers a check. live is the position before which the stream's rows are deleted now.
+func (k *checker) atEnd(stream string, check func(t *timeline, live segment.Pos)) {
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	t, live := k.model.stream(stream), segment.Pos{}
+	k.sim.cat.View(func(v memory.View) {
+		for i := 0; i < len(t.at) && !k.isLive(v, stream, t.chain[i], t.at[i]); i++ {
+			live = t.at[i].Next()
+		}
+	})
+	k.pending = append(k.pending, func() { check(t, live) })
+}
+
+func (t *timeline) row(i int) got { return got{t.at[i], t.total[i+1] - t.total[i]} }
+
+func (t *timeline) has(r got) bool {
+	i := t.find(r.at)
+	return i < len(t.at) && t.row(i) == r
+}
+
+// unexpected reports an error, unless an injected disk fault or a lost object explains it.
+func (k *checker) unexpected(request string, end said) {
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	diskFault := end.Code == "internal" && strings.Contains(end.Detail, syscall.EIO.Error())
+	if !diskFault && (end.Code != "lost" || len(k.lost) == 0) {
+		k.violated(ruleResponse, "%s: %s: %s", request, end.Code, end.Detail)
+	}
+}
+
+// appended passes an acknowledgement to the rules for all appends, with the disk that has its rows.
+func (k *checker) appended(p *process, recs []*record, a *httpapi.Appended, ack localtier.Ack) {
+	res := localtier.Result{Epoch: a.Epoch, Shard: a.Shard, Term: a.Term, First: a.First, Last: a.Last}
+	k.sim.mu.Lock()
+	owner, ok := k.sim.placed[placement{recs[0].payload, res.Token(res.First)}]
+	k.sim.mu.Unlock()
+	if !ok {
+		k.violated("I1", "%s: %q was acknowledged at %s, where no owner stored it", p.name, short(recs[0].payload), a.FirstToken)
+		return
+	}
+	for _, r := range recs {
+		r.machine, r.life = owner.p.machine, owner.life
+	}
+	k.acknowledged(owner.p, recs, res, ack)
+}
+
+// consecutive checks rows that a client received with no error between them.
+func (k *checker) consecutive(rule Rule, c *httpClient, lines []line, fromStart bool) {
+	who, stream := c.p.name, c.stream
+	k.atEnd(stream, func(t *timeline, live segment.Pos) {
+		for i := range lines {
+			row, next := lines[i].row(), live
+			if i > 0 {
+				next = lines[i-1].row().at.Next()
+			}
+			switch rec := k.model.byPayload[lines[i].text()]; {
+			case rec == nil || rec.stream != stream:
+				k.violated(rule, "%s received %q, which nobody appended to %q", who, short(lines[i].text()), stream)
+			case i > 0 && row.at.Less(next):
+				k.violated(rule, "%s received %s of %q twice or out of order", who, row.at, stream)
+			case !t.has(row):
+				if lines[i].Token != "" && !k.superseded(stream, lines[i].Token) {
+					k.violated(rule, "%s received %s of %q, which the history lacks although no takeover followed", who, lines[i].Token, stream)
+				}
+			case i > 0 && !t.has(lines[i-1].row()):
+				k.violated(rule, "%s received %s of %q and was not told that a takeover dropped its previous row, %s", who, row.at, stream, lines[i-1].row().at)
+			case (i > 0 || fromStart) && t.find(next) < t.find(row.at):
+				k.violated(rule, "%s received %s of %q and never %s", who, row.at, stream, t.at[t.find(next)])
+			}
+		}
+	})
+}
+
+// superseded reports whether a token's term is not its chain's last.
+func (k *checker) superseded(stream, token string) bool {
+	tok, err := segment.ParseToken(token)
+	for _, t := range k.sim.epochs() {
+		if t.Epoch == tok.Epoch && err == nil {
+			return tok.Term < k.rows[segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(stream, t.Shards)}].Term
+		}
+	}
+	return false
+}
+
+// forked checks the rows that a follower was told are lost.
+func (k *checker) forked(c *httpClient, lost []line, end said) {
+	k.atEnd(c.stream, func(t *timeline, _ segment.Pos) {
+		if len(lost) == 0 || t.has(lost[0].row()) {
+			k.violated(ruleFollow, "%s was told of a fork at seq %d, which dropped none of its rows or kept some: %s", c.p.name, end.Forked, end.Detail)
+		}
+	})
+}
+
+// overtook checks that a trim which ended a follow had reached the follower's position.
+func (k *checker) overtook(c *httpClient, end said) {
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	var next segment.Pos
+	if n := len(c.followed); n > 0 {
+		next = c.followed[n-1].row().at.Next()
+	}
+	k.sim.cat.View(func(v memory.View) {
+		if !k.overtaken(v, c.stream, next) {
+			k.violated(ruleFollow, "%s is at %s, which no trim has reached: %s", c.p.name, next, end.Detail)
+		}
+	})
+}
+
+// publishedEnd returns how many rows of a stream are published.
+func (k *checker) publishedEnd(stream string) int {
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	return len(k.model.stream(stream).at)
+}
+
+// cursorPulled checks that a consumer has acknowledged every live row before the first of a pull. If the
+// pull was empty, that applies to the rows that were published when it began.
+func (k *checker) cursorPulled(c *httpClient, first *line, published int) {
+	turn := c.turn
+	k.atEnd(c.stream, func(t *timeline, live segment.Pos) {
+		if first != nil {
+			if !t.has(first.row()) {
+				return
+			}
+			published = t.find(first.row().at)
+		}
+		for i := t.find(live); i < published; i++ {
+			if when, ok := c.processed[t.row(i)]; !ok || when >= turn {
+				k.violated(ruleCursor, "the cursor of %s skipped %s of %q in pull %d", c.p.name, t.at[i], c.stream, turn)
+				return
+			}
+		}
+	})
+}
+
+// acknowledgedIn returns a stream's acknowledged rows.
+func (k *checker) acknowledgedIn(stream string) []*record {
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	return slices.DeleteFunc(slices.Clone(k.model.records), func(r *record) bool { return r.stream != stream || r.acked == "" })
+}
+
+// readAtOwner checks a complete read that reported an owner's term. It may lack only deleted rows,
+// and those of other terms that a takeover dropped.
+func (k *checker) readAtOwner(c *httpClient, owner segment.Token, acknowledged []*record, lines []line) {
+	read := map[segment.Pos]string{}
+	for i := range lines {
+		read[lines[i].row().at] = lines[i].text()
+	}
+	k.atEnd(c.stream, func(_ *timeline, live segment.Pos) {
+		for _, r := range acknowledged {
+			at := segment.Pos{Epoch: r.chain.Epoch, Seq: r.seq}
+			kept := r.inHistory && r.in == r.chain && r.at == r.seq || at.Epoch == owner.Epoch && r.term == owner.Term
+			if kept && !at.Less(live) && read[at] != r.payload {
+				k.violated(ruleRead, "%s read %q in epoch %d term %d without %s, acknowledged earlier in term %d", c.p.name, r.stream, owner.Epoch, owner.Term, at, r.term)
+				return
+			}
+		}
+	})
+}

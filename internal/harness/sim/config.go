@@ -1,0 +1,181 @@
+package sim
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/service/backlog"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// Config of a run. Default fills it for a seed; everything that happens follows from it.
+type Config struct {
+	Seed uint64
+	// Steps and Span end the faulty part of a run: so many steps, or so much virtual time.
+	Steps int
+	Span  time.Duration
+	// Events are how many crashes, stalls, outages, operator's acts and clock steps come in it.
+	Events int
+	// Trims are events that give rows of a stream up, on top of those.
+	Trims int
+	// Reshards are additional topology changes.
+	Reshards int
+	// Losses are events that lose objects or copies of them, or claim it, likewise.
+	Losses int
+	// Rollback: the catalog loses its last commits.
+	Rollback bool
+	// Drop: the catalog is destroyed, or rebuilt while it is in use.
+	Drop bool
+	// failoverAt names the operation whose commit the rollback loses, failoverSteps later.
+	// If it is empty, both are drawn from the seed.
+	failoverAt    string
+	failoverSteps int
+
+	Writers, Auditors, Readers, Followers int
+	Shards                                uint32
+	Buckets                               int // of the class's set
+
+	ReadGrace, OrphanGrace, Lease time.Duration
+	SegmentAge                    time.Duration
+	// Pace is the longest pause of a client between two appends.
+	Pace time.Duration
+	// PartSize makes slots of a few KiB multipart uploads.
+	PartSize int64
+	Rates    Rates
+
+	// script replaces the random processes and events, unless it is nil.
+	script func(*script)
+	// auto: writers share the shards among themselves.
+	auto     bool
+	incident incident // nil: none
+	// brokers: writers serve HTTP to clients and to each other.
+	brokers bool
+	probes  bool // see WithProbes
+	// deletes: their clients are deleteCallers.
+	deletes bool
+	forgets bool // GCMaxAge is short in every seed
+	// finishes is how often a stream is deleted and then left alone, so that it can be forgotten.
+	finishes int
+	// takerDelay widens the windows before and after a taker's claim.
+	takerDelay time.Duration
+	extraDrain time.Duration // added to a reshard's drain
+	// extraStreams raises the number of streams that seals a segment.
+	extraStreams int
+	// mirror: mirroring is enabled. mirrorMax replaces the writers' default limit.
+	mirror    bool
+	mirrorMax int64
+	// calm: nothing goes wrong, and what it costs is counted.
+	calm bool
+	// gracesUnset leaves the catalog without graces, as a deployment with no flags has it.
+	gracesUnset bool
+
+	// Hooks plant faults, which the run has to notice.
+	Hooks Hooks
+	// Trace gets every step as it happens; nil: only a failure shows the last ones.
+	Trace io.Writer
+	// Log gets what the processes log; nil: nothing.
+	Log *slog.Logger
+}
+
+// Hooks stand between a process and what it works on; each may be nil. name is the
+// process's role: "w1", "a1", "r1", "op", or "end" for those that run after the faults.
+//
+// What a hook changes is planted: the scheduler's faults and the rules' checks stand on the
+// other side of it, where the real bucket, catalog and disk are. So a Store hook that
+// swallows a delete, a Disk hook whose Sync does not sync, and a Catalog hook that answers
+// for the catalog each are a bug of the process.
+type Hooks struct {
+	// Store wraps the bucket's driver below the process's objstore.Store and below its steps.
+	Store func(name string, d objstore.Driver) objstore.Driver
+	// Requests wraps the process's driver above its steps, below objstore.Store: what it
+	// makes of an answer, an injected fault's too, is what the process believes.
+	Requests func(name string, d objstore.Driver) objstore.Driver
+	// Catalog wraps the catalog below the process's steps.
+	Catalog func(name string, c catalog.Catalog) catalog.Catalog
+	// Above wraps the process's catalog above its steps: what it does not pass on never
+	// becomes one.
+	Above func(name string, c catalog.Catalog) catalog.Catalog
+	// Disk wraps a writer's file system, below its steps.
+	Disk func(name string, fs wal.FS) wal.FS
+	// Reshard runs in place of r.Run.
+	Reshard func(ctx context.Context, r *node.Reshard, c node.Change) error
+	// Backlog changes which closed chains a consumer of c reads.
+	Backlog func(p *backlog.Plan, c segment.Chain)
+	// Broker changes what a writer's broker is built on.
+	Broker func(*broker.Parts, *httpapi.Remote)
+	// Writer wraps the writer below a broker.
+	Writer func(broker.Writer) broker.Writer
+	// NoJournal leaves changes out of the recovery journal.
+	NoJournal bool
+	// Skip names guards that the catalog does not ask.
+	Skip map[memory.Guard]bool
+}
+
+func (h *Hooks) store(name string, d objstore.Driver) objstore.Driver {
+	if h.Store == nil {
+		return d
+	}
+	return h.Store(name, d)
+}
+
+func (h *Hooks) requests(name string, d objstore.Driver) objstore.Driver {
+	if h.Requests == nil {
+		return d
+	}
+	return h.Requests(name, d)
+}
+
+func (h *Hooks) catalog(name string, c catalog.Catalog) catalog.Catalog {
+	if h.Catalog == nil {
+		return c
+	}
+	return withState(h.Catalog(name, c), c)
+}
+
+func (h *Hooks) above(name string, c catalog.Catalog) catalog.Catalog {
+	if h.Above == nil {
+		return c
+	}
+	return withState(h.Above(name, c), c)
+}
+
+func (h *Hooks) writer(w broker.Writer) broker.Writer {
+	if h.Writer == nil {
+		return w
+	}
+	return h.Writer(w)
+}
+
+func (h *Hooks) disk(name string, fs wal.FS) wal.FS {
+	if h.Disk == nil {
+		return fs
+	}
+	return h.Disk(name, fs)
+}
+
+// Default is the run of a seed: small, and nasty.
+func Default(seed uint64) Config {
+	return Config{
+		Seed: seed, Steps: 3000, Span: 6 * time.Minute, Events: 24,
+		Writers: 2, Auditors: 2, Readers: 1, Followers: 1, Shards: 1 + uint32(seed%2), Buckets: 1 + int(seed%3/2), Rollback: seed%7 == 3, Drop: seed%7 == 6,
+		ReadGrace: 20 * time.Second, OrphanGrace: time.Minute, Lease: 15 * time.Second,
+		SegmentAge: 2 * time.Second, Pace: 4 * time.Second, PartSize: 2 << 10,
+		Rates: DefaultRates().scaled(seed),
+	}
+}
+
+// WithGracesUnset returns the run with no grace in the catalog: deletes wait for the default
+// graces, and readers can rely only on the minimum.
+func (c Config) WithGracesUnset() Config {
+	c.gracesUnset, c.ReadGrace, c.OrphanGrace = true, catalog.DefaultReadGrace, catalog.DefaultOrphanGrace
+	return c
+}

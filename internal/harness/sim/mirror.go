@@ -1,0 +1,237 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// A row joins the history as soon as the mirror has it, so the rules for reads and for positions
+// cover mirrored rows too. Only the loss of the catalog's commits takes it out again.
+
+// ruleMirror: a new owner can publish every mirrored row, and no absorbed segment has pieces.
+const ruleMirror Rule = "mirror"
+
+// WithMirror returns the run with mirroring enabled. Segments stay open longer, so that most
+// crashes find mirrored rows. In every third seed the writers are often over their limit.
+func (c Config) WithMirror() Config {
+	c.mirror, c.extraStreams = true, len(streamNames)*int(c.Seed%2)
+	c.SegmentAge = max(c.SegmentAge, 8*time.Second)
+	if c.Seed%3 == 0 {
+		c.mirrorMax = 6 << 10
+	}
+	return c
+}
+
+// drawAck picks what an append waits for. With a mirror, half of the seeds have no local rows.
+func (s *Sim) drawAck(rng *rand.Rand) localtier.Ack {
+	switch shared := s.wantsShared(rng); {
+	case s.cfg.mirror && (shared || s.cfg.Seed%4 < 2) && rng.IntN(6) > 0:
+		return localtier.AckMirrored
+	case shared || s.cfg.mirror && s.cfg.Seed%4 < 2:
+		return localtier.AckShared
+	}
+	return localtier.AckLocal
+}
+
+// mirrorModel is what the checker knows of the mirror.
+type mirrorModel struct {
+	table   mirrortable.Store
+	classes objstore.Classes // without steps or faults
+	keys    *mirror.Keyring
+	rows    map[pieceID][]slotRow
+	dropped []droppedRow // were only in the mirror when the catalog lost commits
+}
+
+type pieceID struct {
+	segment  segment.UUID
+	from, to int64
+}
+
+type droppedRow struct {
+	past
+	at segment.Pos
+}
+
+// enableMirror turns mirroring on, as the operator does at the start and after a rebuild.
+func (s *Sim) enableMirror() error {
+	if !s.cfg.mirror {
+		return nil
+	}
+	store, err := objstore.New(s.mem, objstore.Config{})
+	if err != nil {
+		return err
+	}
+	m := &s.check.mirror
+	m.classes = objstore.Classes{string(segment.ClassStandard): {store}}
+	m.keys, m.rows = mirror.NewKeyring(m.classes), map[pieceID][]slotRow{}
+	if m.table, err = s.cat.Mirror(context.Background()); err != nil {
+		return err
+	}
+	return m.table.Enable(context.Background())
+}
+
+// mirrored adds newly mirrored rows to the history, and checks that a new owner could publish
+// all that are not absorbed.
+func (k *checker) mirrored() {
+	if k.mirror.table == nil {
+		return
+	}
+	page, err := k.mirror.table.Read(context.Background(), mirrortable.Query{})
+	if err != nil || page.More {
+		k.violated(ruleMirror, "read the mirror: more %t, %v", page.More, err)
+	}
+	ends := map[segment.Chain]*replayEnd{}
+	for c := range k.rows {
+		ends[c] = &replayEnd{uuid: k.rows[c].LastUUID, next: k.rows[c].NextSeq}
+	}
+	for i := range page.Pieces {
+		p := &page.Pieces[i]
+		if p.Base < k.rows[p.Chain].NextSeq {
+			k.violated(ruleMirror, "chain %s is absorbed up to seq %d, but has a piece of the segment at %d", p.Chain, k.rows[p.Chain].NextSeq, p.Base)
+		}
+		if rows := k.rowsOf(p); ends[p.Chain].extend(p) {
+			for _, r := range rows {
+				k.extendHistory(p.Chain, r)
+			}
+		}
+	}
+	for c, end := range ends {
+		if have := len(k.model.chain(c).rows); int(end.next) <= have {
+			k.violated(ruleMirror, "chain %s has %d rows, but a new owner could continue only at seq %d", c, have, end.next)
+		}
+	}
+}
+
+// replayEnd is how far a chain's pieces continue it without a gap.
+type replayEnd struct {
+	uuid  segment.UUID
+	bytes int64
+	next  segment.Seq
+}
+
+func (e *replayEnd) extend(p *mirrortable.Piece) bool {
+	switch {
+	case p.Prev == e.uuid && p.Base == e.next && p.From == 0:
+	case p.UUID != e.uuid || p.From > e.bytes || e.bytes == 0:
+		return false
+	}
+	*e = replayEnd{p.UUID, p.To, p.Next}
+	return true
+}
+
+// rowsOf decodes a piece, whose key must exist unless the catalog was restored. A restored piece
+// without a key still counts, because readers may have cached the key.
+func (k *checker) rowsOf(p *mirrortable.Piece) []slotRow {
+	id := pieceID{p.UUID, p.From, p.To}
+	if !k.sim.mem.stands(mirror.KeyObject(p.Key)) {
+		if !k.sim.back.stale {
+			k.violated(ruleMirror, "the key of seqs %d to %d of chain %s is deleted", p.First, p.Next-1, p.Chain)
+		}
+		return k.mirror.rows[id]
+	}
+	if rows, ok := k.mirror.rows[id]; ok {
+		return rows
+	}
+	raw, err := k.mirror.keys.Open(context.Background(), p)
+	var rows []slotRow
+	for payload, frameErr := range mirror.Batches(p, raw) {
+		batch, batchErr := segment.DecodeBatch(payload)
+		err = errors.Join(err, frameErr, batchErr)
+		for i, r := range batch.Rows {
+			r.Seq = batch.First + segment.Seq(i)
+			rows = append(rows, slotRow{r.Seq, batch.Stream, segment.RowSum(r), string(r.Payload)})
+			if rec := k.model.byPayload[string(r.Payload)]; rec != nil {
+				rec.mirrored = true
+			}
+		}
+	}
+	if err != nil {
+		k.violated(ruleMirror, "a piece does not decode: %v", err)
+	}
+	k.mirror.rows[id] = rows
+	return rows
+}
+
+// extendHistory adds the next row of a chain, or checks one that the mirror has already added.
+func (k *checker) extendHistory(c segment.Chain, r slotRow) {
+	switch rows := k.model.chain(c).rows; {
+	case int(r.seq) > len(rows):
+		k.happened(c, r)
+	case rows[r.seq-1] != past{r.stream, r.sum}:
+		k.violated("I8", "chain %s seq %d was mirrored, and now holds another row, %q", c, r.seq, short(r.payload))
+	}
+}
+
+// dropMirrored takes the rows that only the mirror has out of the history, before the catalog is
+// replaced. If its commits were lost, those rows are from then on only as safe as local ones.
+func (k *checker) dropMirrored(commitsLost bool) {
+	for c, h := range k.model.chains {
+		for next := max(1, k.rows[c].NextSeq); len(h.rows) >= int(next); {
+			last := len(h.rows) - 1
+			at := segment.Pos{Epoch: c.Epoch, Seq: segment.Seq(last + 1)}
+			k.mirror.dropped = append(k.mirror.dropped, droppedRow{h.rows[last], at})
+			k.model.stream(h.rows[last].stream).remove(at)
+			h.rows = h.rows[:last]
+		}
+	}
+	for _, r := range k.model.records {
+		if r.inHistory && r.at >= k.rows[r.in].NextSeq {
+			r.inHistory = false
+		}
+		r.dropped = r.dropped || commitsLost && r.mirrored && !r.inHistory && !r.was
+	}
+}
+
+// wasDropped reports whether a stream had a row at a position that dropMirrored took out.
+func (k *checker) wasDropped(stream string, at segment.Pos) bool {
+	return slices.ContainsFunc(k.mirror.dropped, func(r droppedRow) bool { return r.stream == stream && r.at == at })
+}
+
+// mayDeleteKey checks the deletion of a key object against the catalog.
+func (k *checker) mayDeleteKey(object string) {
+	status, err := k.mirror.table.Status(context.Background())
+	for _, key := range status.Keys {
+		if mirror.KeyObject(key.ID) == object && key.Retired.IsZero() && !k.sim.back.stale {
+			err = errors.New("it is not retired")
+		}
+	}
+	if err != nil {
+		k.violated(ruleMirror, "delete of the key %s: %v", object, err)
+	}
+}
+
+// mirrorDrained is I5 for the mirror: at the end it has no pieces, and no keys are left.
+func (k *checker) mirrorDrained() {
+	if k.mirror.table == nil {
+		return
+	}
+	status, err := k.mirror.table.Status(context.Background())
+	keys := slices.DeleteFunc(k.sim.mem.Keys(), func(key string) bool { return !isMirrorKey(key) })
+	if err != nil || len(status.Extents)+len(status.Keys)+len(keys) > 0 {
+		k.violated("I5", "the mirror still has segments %+v, keys %+v and objects %v (%v)", status.Extents, status.Keys, keys, err)
+	}
+}
+
+// tokenValid checks that a mirrored row's token survives failovers.
+func (k *checker) tokenValid(r *record) {
+	terms, err := k.sim.cat.Terms(context.Background(), r.chain)
+	if err == nil && !k.sim.rebuilt { // a rebuild may not recover old terms
+		err = catalog.CheckToken(terms, segment.Token{Epoch: r.chain.Epoch, Term: r.term, Seq: r.seq})
+	}
+	if err != nil {
+		k.violated("I8", "the token of %q, acknowledged as mirrored, is refused: %v", short(r.payload), err)
+	}
+}
+
+func isMirrorKey(key string) bool { return strings.HasPrefix(key, mirror.KeyPrefix) }

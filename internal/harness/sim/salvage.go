@@ -1,0 +1,127 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// ruleSalvage: a row that a takeover left behind never enters the log once its stream was
+	// deleted or trimmed past it.
+	ruleSalvage Rule = "salvage"
+	// ruleUnreported: while such a row is missing, the catalog records the failover.
+	ruleUnreported Rule = "unreported"
+)
+
+type sendFunc = func(context.Context, string, []segment.Row, localtier.AppendOptions) (localtier.Result, error)
+
+// salvageOptions salvage the process's disk through w, which serves every shard.
+func (p *process) salvageOptions(w *localtier.Writer, send sendFunc) localtier.SalvageOptions {
+	sending := func(producer string) {
+		p.sim.applying.Lock()
+		defer p.sim.applying.Unlock()
+		p.sim.check.salvaging = producer
+	}
+	return localtier.SalvageOptions{
+		Catalog: p.catalog, Classes: p.classes, FS: p.machine.disk, Shards: o(w),
+		Flush: func(ctx context.Context, _ segment.Shard) error { return w.Flush(ctx) },
+		Send: func(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error) {
+			sending(o.Producer.ID)
+			defer sending("")
+			return send(ctx, stream, rows, o)
+		},
+	}
+}
+
+// hiddenFromSalvage reports whether salvage is appending a row whose first copy it cannot find.
+func (k *checker) hiddenFromSalvage(r *record) bool {
+	var why string
+	switch {
+	case k.salvaging == "":
+		return false
+	case r.salvagedBy != "" && r.salvagedBy != k.salvaging: // that copy does not carry the client's producer
+		why = "came from another quarantine"
+	case r.at <= k.rows[r.in].WatermarkSeq:
+		why = "has expired"
+	case k.isLost(r.stream, segment.Pos{Epoch: r.in.Epoch, Seq: r.at}):
+		why = "is lost"
+	default:
+		return false
+	}
+	k.sim.cover.hitLocked(k.sim, "salvaged a row whose first copy "+why)
+	return true
+}
+
+// isLeftBehind reports whether only salvage can still add a row to the log.
+func (k *checker) isLeftBehind(r *record) bool {
+	row := k.rows[r.chain]
+	return r.acked == localtier.AckLocal && !r.inHistory && !r.was && (row.Closed || row.LastTerm > r.term)
+}
+
+// beginCut precedes a trim below a position or, with the zero position, a delete. The returned
+// function follows its success.
+func (k *checker) beginCut(stream string, below segment.Pos) (succeeded func()) {
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	era := k.era()
+	var covered []*record
+	for _, r := range k.model.records {
+		if r.stream == stream && k.isLeftBehind(r) && (below == segment.Pos{} || segment.Pos{Epoch: r.chain.Epoch, Seq: r.seq}.Less(below)) {
+			covered = append(covered, r)
+		}
+	}
+	return func() {
+		k.sim.applying.Lock()
+		defer k.sim.applying.Unlock()
+		for _, r := range covered {
+			r.deleted = r.deleted || era >= 0 && era == k.era()
+		}
+	}
+}
+
+// cut is the state of the run when a trim or delete was applied.
+type cut struct {
+	attempted int                            // rows
+	ended     map[segment.Chain]segment.Term // terms up to this one had lost their lease
+}
+
+// noteCut follows each step. A delete reaches stranded rows in a second commit, before it returns.
+func (k *checker) noteCut(v memory.View, c *call) {
+	switch {
+	case c.what == "cat TrimStream" || c.what == "cat DeleteStream":
+		c.p.lastCut, _, _ = strings.Cut(c.key, " ")
+	case c.what != "cat UpdateState" || !strings.HasPrefix(c.key, statetable.Deleted):
+		return
+	}
+	applied := cut{len(k.model.records), map[segment.Chain]segment.Term{}}
+	for row := range v.Chains() {
+		if applied.ended[row.Chain] = row.Term; row.Term > 0 && !row.Closed && k.sim.databaseNow().Before(row.LeaseEnd) {
+			applied.ended[row.Chain]--
+		}
+	}
+	k.cuts[c.p.lastCut] = append(k.cuts[c.p.lastCut], applied)
+}
+
+// maySkip reports whether salvage listed the i-th row's stream, and a trim or delete came after
+// the row or after the end of its term.
+func (k *checker) maySkip(i int) bool {
+	r := k.model.records[i]
+	return k.unsalvaged[r.stream] && slices.ContainsFunc(k.cuts[r.stream], func(c cut) bool { return i < c.attempted || r.term <= c.ended[r.chain] })
+}
+
+// expectReported checks that a failover is reported exactly if rows are missing.
+func (s *script) expectReported() {
+	p := s.spawn("op9")
+	failovers, err := stranded.List(p.ctx, catalog.StateOf(p.catalog))
+	s.must(err)
+	missing := slices.ContainsFunc(s.model.records, s.check.isLeftBehind)
+	s.expect(missing == (len(failovers) > 0), ruleUnreported, "rows are missing: %t; reported failovers: %+v", missing, failovers)
+}

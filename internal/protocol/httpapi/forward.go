@@ -1,0 +1,268 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// readPatience is how long a read waits for a silent owner before it falls back to the bucket.
+const readPatience = 20 * time.Second
+
+// ownerBound reports whether a route concerns one shard, and so belongs at its owner.
+func ownerBound(r Route) bool {
+	return strings.HasPrefix(r.Pattern, streamPattern) || strings.HasPrefix(r.Pattern, shardPattern)
+}
+
+// target is the chain that a request concerns. For an invalid request it is the zero Chain, which
+// is handled here like any chain of an earlier epoch.
+func target(session *broker.Session, r *http.Request) segment.Chain {
+	if stream := r.PathValue("stream"); stream != "" && broker.CheckReadable(stream) == nil {
+		return session.ChainOf(stream)
+	}
+	if ref, err := shardOf(r); err == nil {
+		return session.Chain(ref)
+	}
+	return segment.Chain{}
+}
+
+// offerForwarding tells a redirected client that it has an alternative to the owner's address.
+func (s *server) offerForwarding(w http.ResponseWriter, p *problem) {
+	if s.Remote != nil && p.Status == http.StatusMisdirectedRequest {
+		w.Header().Set(forwardHeader, "true")
+	}
+}
+
+// atOwner serves a route at the owner of the request's shard. It runs inside the access guard.
+func (s *server) atOwner(route route, next http.Handler) http.Handler {
+	if s.Remote == nil || !ownerBound(route.Route) {
+		return next
+	}
+	appends := route.Method == http.MethodPost && route.Pattern == rowsPattern
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		session, forwarded := s.session(w, r), headerValue(r.Header, forwardHeader) == forwardDone
+		here := session.Owns(target(session, r))
+		if here && appends && !forwarded {
+			next.ServeHTTP(w, r) // the broker handles a move without a copy of the body
+			return
+		}
+		f := &forwarding{server: s, route: route, local: next, appends: appends, w: w, r: r}
+		places := s.places.forwards
+		if appends {
+			places = s.places.appendForwards(s.ackOf(r))
+		} else if waits(r) {
+			places = s.places.follows
+		}
+		var err error
+		switch {
+		case forwarded:
+			err = f.deliver(session)
+		case !session.Forwards() && session.Automatic() && !appends && !isFollow(r):
+			err = f.run(session)
+		case !session.Forwards(), isFollow(r):
+			next.ServeHTTP(w, r)
+		case here:
+			err = f.run(session)
+		case !take(places, func() { err = f.run(session) }):
+			err = broker.ErrBusy
+		}
+		if err != nil {
+			writeWithin(w, writeTime)
+			s.fail(w, r, err)
+		}
+	})
+}
+
+// isFollow reports whether a request follows rows. The broker serves it on any writer, so that it
+// outlives the owner and shares one upstream with other followers.
+func isFollow(r *http.Request) bool {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		return false
+	}
+	follows, _ := strconv.ParseBool(r.URL.Query().Get("follow")) // the route rejects a bad value
+	return follows
+}
+
+// forwarding is one HTTP request that may be served here or by another writer.
+type forwarding struct {
+	server  *server
+	route   route
+	local   http.Handler
+	appends bool
+	w       http.ResponseWriter
+	r       *http.Request
+	body    []byte          // as it was sent
+	session *broker.Session // of the last local attempt
+	moved   error           // why that attempt wrote no response
+}
+
+type forwardingKey struct{}
+
+// retriedElsewhere reports whether an error is left to the forwarding instead of being sent.
+func retriedElsewhere(r *http.Request, err error) bool {
+	f, ok := r.Context().Value(forwardingKey{}).(*forwarding)
+	if ok && !f.appends && errors.Is(err, localtier.ErrClosed) {
+		err = localtier.ErrClosed
+	}
+	if !ok || !broker.Moved(err) {
+		return false
+	}
+	f.moved = err
+	return true
+}
+
+// run keeps a copy of the body, so that the request can be sent more than once.
+func (f *forwarding) run(session *broker.Session) (err error) {
+	s, r := f.server, f.r
+	if r.ContentLength > MaxBodyBytes {
+		return errBodySize
+	}
+	if r.ContentLength != 0 {
+		ack := localtier.AckLocal
+		if f.appends {
+			ack = s.ackOf(r)
+		}
+		held := s.Bodies.newRoom(ack)
+		defer held.release()
+		if f.body, err = readAll(r.Body, nil, int(r.ContentLength)+1, func(n int) error { return held.grow(int64(n)) }); err != nil {
+			return err
+		}
+		held.shrink(int64(cap(f.body)))
+	}
+	return f.deliver(session)
+}
+
+func (f *forwarding) deliver(session *broker.Session) error {
+	r := f.r
+	repeatable := r.Method != http.MethodDelete
+	if f.appends {
+		repeatable = r.Header.Get(idempotencyHeader) != "" || r.URL.Query().Has("producer")
+	}
+	return session.Deliver(r.Context(), broker.Delivery{
+		Chain: func(s *broker.Session) segment.Chain { return target(s, r) },
+		Local: f.serve, Remote: f.relay, Repeatable: repeatable, Fallback: !f.appends,
+		Redirectable: !session.Automatic() && mayBeReleasedClient(r.Header),
+	})
+}
+
+// mayBeReleasedClient reports whether a request could be from the first release's client, which
+// relies on a 421 where writers advertise addresses that only clients can reach. It does not
+// identify itself, so this only ever selects the status of a request that could not be forwarded.
+func mayBeReleasedClient(h http.Header) bool {
+	return strings.HasPrefix(h.Get("User-Agent"), "Go-http-client/") && h.Get(endMarkerHeader) == ""
+}
+
+// serve runs the route here. With an error, it has written no response.
+func (f *forwarding) serve(session *broker.Session) error {
+	r := f.r.WithContext(context.WithValue(f.r.Context(), forwardingKey{}, f))
+	if f.body != nil {
+		r.Body = io.NopCloser(bytes.NewReader(f.body))
+	}
+	f.session, f.moved = session, nil
+	f.local.ServeHTTP(f.w, r)
+	if f.moved != nil {
+		for _, name := range []string{servedByHeader, termHeader, epochHeader, ownerHeader, completeHeader, endMarkerHeader} {
+			f.w.Header().Del(name)
+		}
+	}
+	return f.moved
+}
+
+// relay sends the request to the owner. With an error, it has written no response.
+func (f *forwarding) relay(whileOwner context.Context, owner string) error {
+	ctx, cancel := context.WithCancelCause(f.r.Context())
+	defer cancel(nil)
+	unwatch := context.AfterFunc(whileOwner, func() { cancel(context.Cause(whileOwner)) })
+	defer unwatch()
+	patience := peerCallTime
+	if f.route.Method == http.MethodGet {
+		patience = readPatience
+	} else if f.appends {
+		patience = f.server.Remote.appendTime(localtier.Ack(f.r.URL.Query().Get("ack")))
+	}
+	silent := time.AfterFunc(patience, func() { cancel(context.DeadlineExceeded) })
+	defer silent.Stop()
+	target, err := relayedTarget(f.r)
+	if err != nil {
+		return err
+	}
+	header := f.r.Header.Clone()
+	header.Set(requestHeader, requestID(f.w))
+	if f.server.Guard != nil { // an older owner does not accept Basic
+		if token := callerOf(f.w, f.r).Token; token != "" {
+			header.Set("Authorization", "Bearer "+token)
+		}
+	}
+	resp, err := f.server.Remote.send(ctx, owner, peerCall{method: f.r.Method, target: target, header: header, body: f.body})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }() // read to its end, or abandoned
+	f.server.Broker.NoteResponse(ctx, owner, f.route.Method != http.MethodGet)
+	if resp.ContentLength >= 0 || resp.StatusCode == http.StatusUnauthorized {
+		body, err := readResponse(owner, resp)
+		if p := f.oldOwnerRefusal(owner, resp.StatusCode, body); p != nil {
+			writeProblem(f.w, *p)
+		} else if err == nil {
+			f.writeHeader(owner, resp)
+			_, _ = f.w.Write(body) // the client may be gone
+		}
+		return err
+	}
+	// A former owner can still finish a read.
+	silent.Stop()
+	unwatch()
+	f.writeHeader(owner, resp)
+	f.copyRows(ctx, resp.Body, silent)
+	return nil
+}
+
+func (f *forwarding) writeHeader(owner string, resp *http.Response) {
+	resp.Header.Del("Connection")
+	resp.Header.Del("Keep-Alive")
+	maps.Copy(f.w.Header(), resp.Header)
+	f.w.Header().Set(ownerHeader, owner)
+	f.w.Header().Set(forwardHeader, "true")
+	writeWithin(f.w, writeTime)
+	f.w.WriteHeader(resp.StatusCode)
+}
+
+// copyRows passes on a streamed response. If it breaks off, the client gets an error line, or a
+// broken connection in the middle of a row, and never a response that looks complete.
+func (f *forwarding) copyRows(ctx context.Context, rows io.Reader, silent *time.Timer) {
+	control, buf, betweenRows := http.NewResponseController(f.w), make([]byte, 32<<10), true
+	for control.Flush() == nil {
+		silent.Reset(unaryTime)
+		n, err := rows.Read(buf)
+		writeWithin(f.w, writeTime)
+		if _, gone := f.w.Write(buf[:n]); gone != nil || errors.Is(err, io.EOF) {
+			return
+		}
+		if n > 0 {
+			betweenRows = buf[n-1] == '\n'
+		}
+		if err == nil {
+			continue
+		}
+		if !betweenRows {
+			break
+		}
+		p := problemOf(fmt.Errorf("the response from the shard's owner was interrupted: %w; resume after the last row", cmp.Or(context.Cause(ctx), localtier.ErrClosed)))
+		p.RequestID = requestID(f.w)
+		_, _ = fmt.Fprintf(f.w, "%s\n", errorLine(p)) // the client may be gone
+		return
+	}
+	panic(http.ErrAbortHandler)
+}

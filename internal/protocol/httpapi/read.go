@@ -1,0 +1,118 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"net/http"
+	"time"
+	"unicode/utf8"
+
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/protocol/rowformat"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/segment"
+)
+
+// Line is a row as NDJSON.
+type Line struct {
+	Stream string        `json:"stream"`
+	Epoch  segment.Epoch `json:"epoch"`
+	Seq    segment.Seq   `json:"seq"`
+	Time   time.Time     `json:"ts"`
+	rowformat.Attributes
+	Txn     string  `json:"txn,omitempty"`
+	TxnB64  []byte  `json:"txn_base64,omitempty"` // when it is not UTF-8
+	Payload *string `json:"payload,omitempty"`
+	Base64  []byte  `json:"payload_base64,omitempty"` // when the payload is not UTF-8
+	Token   string  `json:"token,omitempty"`          // of pulled, followed and mirrored rows
+}
+
+// LineOf turns a row into its line.
+func LineOf(stream string, row *coldload.Row) Line {
+	l := Line{
+		Stream: stream, Epoch: row.Epoch, Seq: row.Seq,
+		Time: time.Unix(0, row.Row.Time).UTC(),
+	}
+	var txn []byte
+	if l.Attributes, txn = rowformat.AttributesOf(row.Row); utf8.Valid(txn) {
+		l.Txn = string(txn)
+	} else {
+		l.TxnB64 = txn
+	}
+	if utf8.Valid(row.Payload) {
+		p := string(row.Payload)
+		l.Payload = &p
+	} else {
+		l.Base64 = row.Payload
+	}
+	return l
+}
+
+// read streams NDJSON, or follows. An error after the first row ends the body with a line
+// {"error": problem}. See endmarker.go for how a client detects a truncated body.
+func (s *server) read(w http.ResponseWriter, r *http.Request) {
+	stream, session := r.PathValue("stream"), s.session(w, r)
+	b, err := asksOf(r, session.Epoch())
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	noteAssumedUTC(w, b.assumedUTC)
+	if b.follow {
+		s.follow(w, r, func(out broker.Sink) error { return session.Follow(r.Context(), stream, b.Range, out) })
+		return
+	}
+	s.reading(func(w http.ResponseWriter, r *http.Request) {
+		origin, rows := session.Read(r.Context(), stream, b.Range)
+		setOrigin(w, origin)
+		s.sendRows(w, r, b.format, rows)
+	}).ServeHTTP(w, r)
+}
+
+// stream writes lines until there are no more, or one is an error.
+func (s *server) stream(w http.ResponseWriter, r *http.Request, rows iter.Seq2[broker.Row, error], tokens bool) {
+	if err := mustAccept(r.Header, ndjsonType, jsonType); err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	out := newRowWriter(w, r)
+	defer out.borrowBuffer()()
+	sent := 0
+	for row, err := range rows {
+		if cause := context.Cause(r.Context()); err != nil && errors.Is(cause, access.ErrRevoked) {
+			err = cause // whatever a read that is cut calls it
+		}
+		if err != nil && sent == 0 {
+			s.fail(w, r, err)
+			return
+		}
+		if sent == 0 {
+			w.Header().Set("Content-Type", ndjsonType)
+		}
+		if err != nil {
+			p := problemOf(err)
+			p.RequestID = requestID(w)
+			s.log(w, r, p, err)
+			out.buf = append(append(out.buf, errorLine(p)...), '\n')
+			_ = out.write() // the client may be gone
+			return
+		}
+		token := ""
+		if mirrored := row.ShardRow.Term != 0; mirrored || tokens && row.Term != 0 {
+			token = row.Token().String()
+		}
+		s.Broker.Expose(r.Context(), row.Stream, &row.Row)
+		out.buf = appendLine(out.buf, &row.ShardRow, token)
+		if out.full() != nil {
+			return // the client is gone
+		}
+		sent++
+	}
+	if sent == 0 {
+		w.Header().Set("Content-Type", ndjsonType)
+		w.WriteHeader(http.StatusOK)
+	}
+	_ = out.end() // the client may be gone
+}

@@ -1,0 +1,33 @@
+package httpapi
+
+import (
+	"net/http"
+
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/health"
+)
+
+// DeploymentHeader names the deployment in the response to GET /v1/shards.
+const DeploymentHeader = "Strandline-Deployment"
+
+func (s *server) status(w http.ResponseWriter, r *http.Request) (*health.Report, error) {
+	var q broker.StatusQuery
+	params := r.URL.Query()
+	if err := boolParams(params, map[string]*bool{"objects": &q.Objects, "writers": &q.Writers}); err != nil {
+		return nil, err
+	}
+	q.Objects = q.Objects || !params.Has("objects")
+	return s.session(w, r).Status(r.Context(), q)
+}
+
+func (s *server) served(w http.ResponseWriter, r *http.Request) ([]health.Shard, error) {
+	return s.session(w, r).OwnShards()
+}
+
+// namingDeployment sets DeploymentHeader, also for a token that can delete but not read.
+func (s *server) namingDeployment(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(DeploymentHeader, s.Broker.Deployment().String())
+		next.ServeHTTP(w, r)
+	})
+}

@@ -1,0 +1,220 @@
+package kafka
+
+import (
+	"encoding/binary"
+	"math"
+	"math/bits"
+	"time"
+
+	"github.com/klauspost/crc32"
+
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+// The layout of a version 2 record batch. The length and the checksum cover what follows them.
+const (
+	batchLengthAt     = 8
+	batchMagicAt      = 16
+	batchChecksumAt   = 17
+	batchAttributesAt = 21
+	batchHeaderBytes  = 61
+
+	codecMask        = 0x07
+	transactionalBit = 0x10
+	controlBit       = 0x20
+)
+
+const (
+	// A decoded record and its row take recordBytes apart from their contents, and a header headerBytes.
+	recordBytes = 224
+	headerBytes = 48
+	// maxDecodedBytes limits these for a batch. It allows a 1 MiB batch of empty records.
+	maxDecodedBytes = 40 << 20
+	// maxMillis is the last timestamp that fits a row's nanoseconds, in the year 2262.
+	maxMillis = math.MaxInt64 / int64(time.Millisecond)
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// errShortBatch is shared, because a small request can cause it for many partitions.
+var errShortBatch = refuse(codeInvalidRecord, "the partition's data is too short for a record batch")
+
+// batch is a produced batch with a valid header and checksum.
+type batch struct {
+	codec     codec
+	firstTime int64
+	producer  *topic.Producer
+	count     int
+	headers   int64 // of all records; set by measure
+	records   []byte
+}
+
+// parseBatch accepts exactly one batch, as Kafka does since Produce version 3.
+func parseBatch(data []byte) (b batch, _ error) {
+	if len(data) > batchMagicAt && data[batchMagicAt] != 2 {
+		return b, refuse(codeUnsupportedForMessageFormat, "message format %d is not supported; configure the client for Kafka 0.11 or later", data[batchMagicAt])
+	}
+	if len(data) < batchHeaderBytes {
+		return b, errShortBatch
+	}
+	switch size := batchLengthAt + 4 + int64(binary.BigEndian.Uint32(data[batchLengthAt:])); {
+	case size < batchHeaderBytes || size > int64(len(data)):
+		return b, refuse(codeCorruptMessage, "the batch declares %d bytes and has %d", size, len(data))
+	case size < int64(len(data)):
+		return b, refuse(codeInvalidRecord, "a request may have only one record batch per partition")
+	case binary.BigEndian.Uint32(data[batchChecksumAt:]) != crc32.Checksum(data[batchAttributesAt:], castagnoli):
+		return b, refuse(codeCorruptMessage, "the batch's checksum does not match; send it again")
+	}
+	r := reader{rest: data[batchAttributesAt:]}
+	attributes, lastDelta, firstTime, _ := r.int16(), r.int32(), r.fixed(8), r.fixed(8)
+	producer := topic.Producer{ID: r.fixed(8), Epoch: r.int16(), Sequence: r.int32()}
+	b = batch{codec: codec(attributes & codecMask), firstTime: firstTime, count: int(r.int32())}
+	b.records = r.rest
+	switch {
+	case attributes&controlBit != 0:
+		return b, refuse(codeInvalidRecord, "clients cannot produce control batches")
+	case attributes&transactionalBit != 0:
+		return b, errTransactions
+	case b.count < 1 || int(lastDelta) != b.count-1:
+		return b, refuse(codeInvalidRecord, "the batch declares %d records and the last offset delta %d", b.count, lastDelta)
+	case producer.ID < 0:
+	case producer.Epoch < 0 || producer.Sequence < 0:
+		// Without a sequence there is nothing to deduplicate.
+	default:
+		b.producer = &producer
+	}
+	return b, nil
+}
+
+// measure validates the uncompressed records without allocating, and returns what decode will allocate.
+func (b *batch) measure() (int64, error) {
+	r, size, headerKeys := reader{rest: b.records}, int64(0), int64(0)
+	for i := range b.count {
+		record, headers, n := b.readRecord(&r)
+		for j := int64(0); j < n && !headers.failed; j++ {
+			key, _ := readRecordHeader(&headers)
+			headerKeys += int64(len(key))
+		}
+		if r.failed || headers.failed || n < 0 || len(headers.rest) > 0 {
+			return 0, refuse(codeInvalidRecord, "record %d of the batch is malformed", i)
+		}
+		if record.Time > maxMillis || record.Time < -maxMillis {
+			return 0, refuse(codeInvalidTimestamp, "record %d has the timestamp %d; use Unix milliseconds before the year 2262", i, record.Time)
+		}
+		b.headers += n
+		if size += recordBytes + n*headerBytes; size > maxDecodedBytes {
+			return 0, refuse(codeMessageTooLarge, "the batch has too many records or headers; lower the producer's batch.size")
+		}
+	}
+	if len(r.rest) > 0 {
+		return 0, refuse(codeInvalidRecord, "the batch has %d bytes after its last record", len(r.rest))
+	}
+	return size + headerKeys, nil
+}
+
+// decode returns records that share b's bytes. Call it only after measure.
+func (b *batch) decode() []topic.Record {
+	r, records := reader{rest: b.records}, make([]topic.Record, b.count)
+	var previous []topic.Header
+	unused := make([]topic.Header, b.headers)
+	for i := range records {
+		record, headers, n := b.readRecord(&r)
+		if record.Time == -1 { // no timestamp
+			record.Time = topic.NoTime
+		} else {
+			record.Time *= int64(time.Millisecond)
+		}
+		if n > 0 {
+			record.Headers, unused = unused[:n:n], unused[n:]
+		}
+		for j := range record.Headers {
+			key, value := readRecordHeader(&headers)
+			if j < len(previous) && previous[j].Key == string(key) { // the usual case needs no allocation
+				record.Headers[j] = topic.Header{Key: previous[j].Key, Value: value}
+			} else {
+				record.Headers[j] = topic.Header{Key: string(key), Value: value}
+			}
+		}
+		records[i], previous = record, record.Headers
+	}
+	return records
+}
+
+// readRecord returns a record with its time in milliseconds, and its n unread headers.
+func (b *batch) readRecord(batch *reader) (record topic.Record, headers reader, n int64) {
+	r := reader{rest: batch.take(batch.varint())}
+	r.take(1) // attributes
+	record.Time = b.firstTime + r.varint()
+	r.varint() // the offset delta; the writer numbers records
+	record.Key = r.nullable(r.varint())
+	record.Value = r.nullable(r.varint())
+	n = r.varint()
+	return record, r, n
+}
+
+func readRecordHeader(r *reader) (key, value []byte) {
+	key = r.take(r.varint())
+	return key, r.nullable(r.varint())
+}
+
+// fetchedBatch builds an uncompressed batch from records with consecutive offsets.
+type fetchedBatch struct {
+	data                            []byte
+	count                           int
+	firstOffset, firstTime, maxTime int64
+}
+
+func (b *fetchedBatch) add(r *topic.Record) {
+	at, out := millis(r.Time), b.data
+	if b.count == 0 {
+		b.firstOffset, b.firstTime, b.maxTime, out = r.Offset, at, at, append(out, make([]byte, batchHeaderBytes)...)
+	}
+	size := 1 + varintBytes(at-b.firstTime) + varintBytes(int64(b.count)) + contentBytes(r)
+	if need := size + binary.MaxVarintLen32; cap(out)-len(out) < need {
+		out = append(make([]byte, 0, 2*len(out)+need), out...)
+	}
+	out = append(binary.AppendVarint(out, int64(size)), 0)
+	out = binary.AppendVarint(binary.AppendVarint(out, at-b.firstTime), int64(b.count))
+	out = binary.AppendVarint(appendNullable(appendNullable(out, r.Key), r.Value), int64(len(r.Headers)))
+	for _, h := range r.Headers {
+		out = appendNullable(append(binary.AppendVarint(out, int64(len(h.Key))), h.Key...), h.Value)
+	}
+	b.data, b.count, b.maxTime = out, b.count+1, max(b.maxTime, at)
+}
+
+// finish fills in the header.
+func (b *fetchedBatch) finish() []byte {
+	if b.count == 0 {
+		return []byte{} // some clients reject null
+	}
+	be := binary.BigEndian
+	h := be.AppendUint32(be.AppendUint64(b.data[:0], uint64(b.firstOffset)), uint32(len(b.data)-batchLengthAt-4))
+	h = append(h, "\xff\xff\xff\xff\x02\x00\x00\x00\x00\x00\x00"...) // leader epoch -1, magic, checksum, attributes
+	h = be.AppendUint32(h, uint32(b.count-1))
+	h = be.AppendUint64(be.AppendUint64(h, uint64(b.firstTime)), uint64(b.maxTime))
+	h = append(h, "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"...) // no producer ID, epoch or sequence
+	be.PutUint32(b.data[len(h):], uint32(b.count))
+	be.PutUint32(b.data[batchChecksumAt:], crc32.Checksum(b.data[batchAttributesAt:], castagnoli))
+	return b.data
+}
+
+func millis(nanos int64) int64 { return time.Unix(0, nanos).UnixMilli() }
+
+func appendNullable(out, b []byte) []byte {
+	if b == nil {
+		return binary.AppendVarint(out, -1)
+	}
+	return append(binary.AppendVarint(out, int64(len(b))), b...)
+}
+
+// contentBytes is the encoded size of a record's key, value and headers. The lengths -1 and 0 both take one byte.
+func contentBytes(r *topic.Record) int {
+	field := func(n int) int { return varintBytes(int64(n)) + n }
+	n := field(len(r.Key)) + field(len(r.Value)) + varintBytes(int64(len(r.Headers)))
+	for _, h := range r.Headers {
+		n += field(len(h.Key)) + field(len(h.Value))
+	}
+	return n
+}
+
+func varintBytes(v int64) int { return (bits.Len64(uint64(v<<1^v>>63)|1) + 6) / 7 }

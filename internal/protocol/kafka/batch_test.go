@@ -1,0 +1,175 @@
+package kafka
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/binary"
+	"io"
+	"math"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/klauspost/compress/snappy"
+	"github.com/klauspost/compress/snappy/xerial"
+	"github.com/klauspost/compress/zstd"
+	"github.com/pierrec/lz4/v4"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+func sampleRecords() []kmsg.Record {
+	return []kmsg.Record{
+		{Key: []byte("k"), Value: bytes.Repeat([]byte("value"), 20_000), Headers: []kmsg.Header{{Key: "h", Value: []byte("1")}, {Key: "h"}, {Key: "", Value: []byte{}}}},
+		{TimestampDelta64: 5},
+		{TimestampDelta64: -5, Key: []byte{}, Value: []byte{}},
+	}
+}
+
+// compressors edit a batch into each codec and framing.
+func compressors() map[string]func(*kmsg.RecordBatch) {
+	stream := func(c codec, open func(io.Writer) io.WriteCloser) func(*kmsg.RecordBatch) {
+		return func(b *kmsg.RecordBatch) {
+			var out bytes.Buffer
+			w := open(&out)
+			must(w.Write(b.Records))
+			must(0, w.Close())
+			b.Attributes, b.Records = int16(c), out.Bytes()
+		}
+	}
+	return map[string]func(*kmsg.RecordBatch){
+		"gzip":   stream(codecGzip, func(w io.Writer) io.WriteCloser { return must(gzip.NewWriterLevel(w, gzip.BestSpeed)) }),
+		"lz4":    stream(codecLZ4, func(w io.Writer) io.WriteCloser { return lz4.NewWriter(w) }),
+		"zstd":   stream(codecZstd, func(w io.Writer) io.WriteCloser { return must(zstd.NewWriter(w)) }),
+		"snappy": func(b *kmsg.RecordBatch) { b.Attributes, b.Records = int16(codecSnappy), snappy.Encode(nil, b.Records) },
+		"xerial": func(b *kmsg.RecordBatch) { b.Attributes, b.Records = int16(codecSnappy), xerial.Encode(nil, b.Records) },
+	}
+}
+
+func decodeBatch(d *decompressor, data []byte) ([]topic.Record, error) {
+	b, err := parseBatch(data)
+	if err == nil && b.codec != codecNone {
+		b.records, err = d.decompress(b.codec, b.records)
+	}
+	if err == nil {
+		_, err = b.measure()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return b.decode(), nil
+}
+
+func encodeBatch(records []topic.Record) []byte {
+	var b fetchedBatch
+	for i := range records {
+		b.add(&records[i])
+	}
+	return b.finish()
+}
+
+func wantRecords(t testing.TB, got, want []kmsg.Record, firstOffset int) {
+	t.Helper()
+	if len(got) != len(want) {
+		t.Fatalf("got %d records, want %d", len(got), len(want))
+	}
+	for i, w := range want {
+		g := got[i]
+		if int(g.OffsetDelta) != firstOffset+i || g.TimestampDelta64 != testMillis+w.TimestampDelta64 ||
+			!reflect.DeepEqual([][]byte{g.Key, g.Value}, [][]byte{w.Key, w.Value}) || len(g.Headers)+len(w.Headers) > 0 && !reflect.DeepEqual(g.Headers, w.Headers) {
+			t.Errorf("record %d differs: offset %d, time %d, key %#v, %d value bytes, headers %#v", i, g.OffsetDelta, g.TimestampDelta64, g.Key, len(g.Value), g.Headers)
+		}
+	}
+}
+
+func TestBatchCodecs(t *testing.T) {
+	t.Parallel()
+	var d decompressor
+	for name, compress := range compressors() {
+		// The failures come first, because the next batch reuses their decoder.
+		bomb := batchOf(compress, kmsg.Record{Value: make([]byte, maxDecompressedBytes)})
+		if _, err := decodeBatch(&d, bomb); errorCode(err) != codeMessageTooLarge {
+			t.Errorf("%s: a batch that decompresses beyond the limit: %v", name, err)
+		}
+		truncated := batchOf(func(b *kmsg.RecordBatch) { compress(b); b.Records = b.Records[:len(b.Records)/2] }, sampleRecords()...)
+		if _, err := decodeBatch(&d, truncated); errorCode(err) != codeInvalidRecord {
+			t.Errorf("%s: truncated data: %v", name, err)
+		}
+		records, err := decodeBatch(&d, batchOf(compress, sampleRecords()...))
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		for i := range records {
+			records[i].Offset = int64(7 + i)
+		}
+		wantRecords(t, recordsOf(t, encodeBatch(records)), sampleRecords(), 7)
+	}
+}
+
+func TestBatchRefusals(t *testing.T) {
+	t.Parallel()
+	edited := func(edit func(*kmsg.RecordBatch)) []byte { return batchOf(edit, kmsg.Record{Value: []byte("v")}) }
+	valid := edited(nil)
+	for name, c := range map[string]struct {
+		data []byte
+		code int16
+	}{
+		"null":           {nil, codeInvalidRecord},
+		"truncated":      {valid[:len(valid)-1], codeCorruptMessage},
+		"checksum":       {append(slices.Clone(valid[:len(valid)-1]), 9), codeCorruptMessage},
+		"two batches":    {slices.Concat(valid, valid), codeInvalidRecord},
+		"old format":     {edited(func(b *kmsg.RecordBatch) { b.Magic = 1 }), codeUnsupportedForMessageFormat},
+		"control":        {edited(func(b *kmsg.RecordBatch) { b.Attributes = controlBit | transactionalBit }), codeInvalidRecord},
+		"transactional":  {edited(func(b *kmsg.RecordBatch) { b.Attributes = transactionalBit }), codeTransactionalIDAuthorizationFailed},
+		"codec":          {edited(func(b *kmsg.RecordBatch) { b.Attributes = 5 }), codeUnsupportedCompressionType},
+		"empty":          {batchOf(nil), codeInvalidRecord},
+		"record count":   {edited(func(b *kmsg.RecordBatch) { b.NumRecords, b.LastOffsetDelta = math.MaxInt32, math.MaxInt32-1 }), codeInvalidRecord},
+		"header count":   {edited(func(b *kmsg.RecordBatch) { b.Records = binary.AppendVarint([]byte{20, 0, 0, 0, 1, 1}, math.MaxInt32) }), codeInvalidRecord},
+		"trailing bytes": {edited(func(b *kmsg.RecordBatch) { b.Records = append(b.Records, 0) }), codeInvalidRecord},
+		"nanoseconds":    {edited(func(b *kmsg.RecordBatch) { b.FirstTimestamp *= 1e6 }), codeInvalidTimestamp},
+		"many headers":   {batchOf(nil, kmsg.Record{Headers: make([]kmsg.Header, maxDecodedBytes/headerBytes)}), codeMessageTooLarge},
+	} {
+		if _, err := decodeBatch(&decompressor{}, c.data); errorCode(err) != c.code {
+			t.Errorf("%s: got code %d (%v), want %d", name, errorCode(err), err, c.code)
+		}
+	}
+}
+
+func TestBatchWithoutTimes(t *testing.T) {
+	t.Parallel()
+	records, err := decodeBatch(nil, batchOf(func(b *kmsg.RecordBatch) { b.FirstTimestamp = -1 }, kmsg.Record{}))
+	if err != nil || records[0].Time != topic.NoTime {
+		t.Errorf("a record without a timestamp: %+v, %v", records, err)
+	}
+}
+
+// FuzzBatch repairs the length and checksum, so that mutations reach the codecs and records.
+func FuzzBatch(f *testing.F) {
+	small := sampleRecords()
+	small[0].Value = small[0].Value[:50]
+	f.Add(batchOf(nil, small...))
+	for _, compress := range compressors() {
+		f.Add(batchOf(compress, small...))
+	}
+	var d decompressor
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if _, err := decodeBatch(&d, data); err != nil && len(data) >= batchHeaderBytes {
+			data = sealBatch(slices.Clone(data))
+		}
+		records, err := decodeBatch(&d, data)
+		if err != nil {
+			if errorCode(err) == codeUnknownServerError {
+				t.Fatalf("an error without a code: %v", err)
+			}
+			return
+		}
+		for i := range records {
+			records[i].Offset, records[i].Time = int64(i), max(records[i].Time, 0)
+		}
+		again, err := decodeBatch(&d, encodeBatch(records))
+		if err != nil || !slices.EqualFunc(records, again, func(a, b topic.Record) bool { return a.SameContent(&b) && a.Time == b.Time }) {
+			t.Fatalf("the records changed in a round trip: %v", err)
+		}
+	})
+}

@@ -1,0 +1,198 @@
+package kafka
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/internal/service/broker"
+)
+
+// lingerTime is how long a closing connection discards input. Closing a socket with unread input
+// resets it, and the client may then lose the last responses.
+const lingerTime = 500 * time.Millisecond
+
+// transferTime limits reading a request or writing a response, because both hold memory.
+func transferTime(bytes int) time.Duration { return time.Duration(30+bytes>>20) * time.Second }
+
+// conn is one client connection.
+type conn struct {
+	server *Server
+	socket net.Conn
+	stream net.Conn // the socket, or TLS over it
+	in     *bufio.Reader
+	host   string // the client's IP address
+
+	// reading ends when no more requests will be read. Handlers that are only waiting end with it.
+	reading     context.Context
+	stopReading context.CancelCauseFunc
+	// open ends when no more responses will be written.
+	open  context.Context
+	abort context.CancelFunc
+
+	tail        chan step // takes the next step; only the reader uses it
+	lastProduce int       // the size of that request; likewise
+	noted       sync.Once
+	anonymous   *time.Timer // closes the connection, unless the client authenticates first
+
+	// sasl is changed by handlers. The reader uses it only while none is running.
+	sasl saslState
+	// catchingUp means that the last Fetch was nearly full. Only handlers use it.
+	catchingUp bool
+}
+
+// step is the responder's work for one request. Steps form a list in request order, whose length
+// the memory budgets bound.
+type step struct {
+	run  func()
+	next chan step // closed after the last step
+}
+
+// closeError is a reason to close the connection.
+type closeError struct {
+	reason closeReason
+	error
+}
+
+var (
+	errIdle      = &closeError{closedIdle, errors.New("the client sent no request")}
+	errAnonymous = &closeError{closedAuth, errors.New("the client did not authenticate in time")}
+	errSending   = &closeError{closedSlow, errors.New("the client did not finish its request in time")}
+	errNotRead   = &closeError{closedSlow, errors.New("the client does not read its responses")}
+)
+
+func malformed(format string, args ...any) error {
+	return &closeError{closedMalformed, fmt.Errorf(format, args...)}
+}
+
+func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn) {
+	c := &conn{server: s, socket: socket, stream: socket, tail: make(chan step, 1)}
+	c.host, _, _ = net.SplitHostPort(socket.RemoteAddr().String())
+	c.sasl.authenticated = s.opts.Tokens == nil
+	c.reading, c.stopReading = context.WithCancelCause(stopping)
+	c.open, c.abort = context.WithCancel(aborting)
+	defer c.abort()
+	defer c.sasl.close()
+	context.AfterFunc(c.open, func() {
+		c.stopReading(net.ErrClosed)
+		_ = socket.Close()
+	})
+	interrupted := make(chan struct{})
+	context.AfterFunc(c.reading, func() {
+		_ = socket.SetReadDeadline(time.Now()) // the read reports a closed socket
+		close(interrupted)
+	})
+	c.anonymous = time.AfterFunc(s.opts.AuthTimeout, func() { c.closeNow(errAnonymous) })
+	defer c.anonymous.Stop()
+	if err := c.handshake(); err != nil {
+		c.closeAfterResponses(err)
+		return
+	}
+	if c.in = bufio.NewReader(c.stream); c.sasl.authenticated {
+		c.anonymous.Stop()
+	}
+	var responder sync.WaitGroup
+	first := c.tail
+	responder.Go(func() { c.runSteps(first) })
+	c.guard(func() { c.closeAfterResponses(c.readRequests()) })
+	close(c.tail)
+	responder.Wait()
+	<-interrupted
+	c.linger()
+}
+
+func (c *conn) handshake() error {
+	if c.server.opts.TLS == nil {
+		return nil
+	}
+	secured := tls.Server(c.socket, c.server.opts.TLS)
+	c.stream = secured
+	err := secured.HandshakeContext(c.reading)
+	if err == nil || errors.Is(err, io.EOF) { // a health check of the port
+		return err
+	}
+	return &closeError{closedAuth, fmt.Errorf("TLS handshake: %w; set the client's security.protocol to SSL or SASL_SSL, and check its certificates", err)}
+}
+
+// queue adds a step, and returns a channel that is closed after it.
+func (c *conn) queue(run func()) (done <-chan struct{}) {
+	finished, next := make(chan struct{}), make(chan step, 1)
+	c.tail <- step{func() { defer close(finished); run() }, next}
+	c.tail = next
+	return finished
+}
+
+// runSteps runs every step, also after the connection has failed, because steps release memory.
+func (c *conn) runSteps(next chan step) {
+	idle := time.AfterFunc(c.server.opts.IdleTimeout, func() { c.closeAfterResponses(errIdle) })
+	defer idle.Stop()
+	for s, ok := <-next; ok; s, ok = <-s.next {
+		idle.Stop()
+		c.guard(s.run)
+		idle.Reset(c.server.opts.IdleTimeout)
+	}
+}
+
+// guard confines a panic to its connection, as net/http does.
+func (c *conn) guard(run func()) {
+	defer func() {
+		if p := recover(); p != nil {
+			c.server.opts.Logger.Error("panic in a Kafka request; report this as a bug", "panic", p, "stack", string(debug.Stack()))
+			c.closeNow(&closeError{closedInternal, fmt.Errorf("panic: %v", p)})
+		}
+	}()
+	run()
+}
+
+// closeAfterResponses stops reading. Requests that were already read still get their responses.
+func (c *conn) closeAfterResponses(cause error) {
+	c.note(cause)
+	c.stopReading(net.ErrClosed)
+}
+
+// note counts the first reason for closing.
+func (c *conn) note(cause error) {
+	if e, ok := errors.AsType[*closeError](cause); ok && c.reading.Err() == nil {
+		c.noted.Do(func() { c.server.noteClose(c.socket, e.reason, e) })
+	}
+}
+
+// closeNow drops the pending responses. It does not block.
+func (c *conn) closeNow(cause error) {
+	c.note(cause)
+	c.abort() // first, so that a handler that is woken next cannot respond
+	c.stopReading(net.ErrClosed)
+}
+
+func (c *conn) linger() {
+	if half, ok := c.stream.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
+		_ = c.socket.SetReadDeadline(time.Now().Add(lingerTime))
+		_, _ = io.Copy(io.Discard, c.socket)
+	}
+}
+
+// write sends one response, which starts with its size.
+func (c *conn) write(frame []byte, limit time.Duration) {
+	if c.open.Err() != nil {
+		return
+	}
+	_ = c.socket.SetWriteDeadline(time.Now().Add(limit))
+	if _, err := c.stream.Write(frame); errors.Is(err, os.ErrDeadlineExceeded) {
+		c.closeNow(errNotRead)
+	} else if err != nil {
+		c.closeNow(err)
+	}
+}
+
+// session is new for each request, and never forwards.
+func (c *conn) session() *broker.Session {
+	return c.server.broker.As(broker.Caller{Token: c.sasl.token, Forwarding: broker.ForwardDeclined})
+}

@@ -1,0 +1,200 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// refusal is an error that the listener finds itself.
+type refusal struct {
+	code    int16
+	message string
+}
+
+func (r *refusal) Error() string { return r.message }
+
+func refuse(code int16, format string, args ...any) error {
+	return &refusal{code, fmt.Sprintf(format, args...)}
+}
+
+// errorCode returns the code for an error of a request about topics. Clients expect only some codes
+// from each request, so produceCode, readCode and metadataCode narrow it, and groups have their own.
+func errorCode(err error) int16 {
+	if err == nil {
+		return codeNone
+	}
+	if r, ok := errors.AsType[*refusal](err); ok {
+		return r.code
+	}
+	is := func(kinds ...error) bool {
+		return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
+	}
+	switch {
+	case is(topic.ErrUncertain): // first, because its cause may be a kind that says nothing was stored
+		return codeRequestTimedOut
+	case is(access.ErrForbidden, access.ErrUnauthenticated):
+		return codeTopicAuthorizationFailed
+	case is(broker.ErrNoTopic, broker.ErrTopicDeleting):
+		return codeUnknownTopicOrPartition
+	case is(broker.ErrTopicName, topic.ErrName):
+		return codeInvalidTopic
+	case is(broker.ErrTopicExists):
+		return codeTopicAlreadyExists
+	case is(broker.ErrPartitions):
+		return codeInvalidPartitions
+	case is(broker.ErrTopicConfig):
+		return codeInvalidConfig
+	case is(broker.ErrOffsetRange):
+		return codeOffsetOutOfRange
+	case is(topic.ErrSequence):
+		return codeOutOfOrderSequenceNumber
+	case is(topic.ErrProducerEpoch):
+		return codeInvalidProducerEpoch
+	case is(localtier.ErrTooLarge, segment.ErrTooLarge):
+		return codeMessageTooLarge
+	case is(broker.ErrInvalid, localtier.ErrInvalid):
+		return codeInvalidRequest
+	case broker.Moved(err), broker.LogStopped(err), is(broker.ErrNoLeader, broker.ErrStopping, net.ErrClosed):
+		return codeNotLeaderOrFollower
+	case broker.Rejected(err), is(broker.ErrUnpublished, context.DeadlineExceeded, context.Canceled,
+		catalog.ErrUnavailable, catalog.ErrAmbiguous, objstore.ErrUnavailable, objstore.ErrShort):
+		return codeRequestTimedOut
+	case is(wal.ErrPoisoned, catalog.ErrNoSpace, objstore.ErrDenied):
+		return codeKafkaStorageError
+	}
+	return codeUnknownServerError
+}
+
+// produceCode returns REQUEST_TIMED_OUT only if the batch may have been stored.
+func produceCode(err error) int16 {
+	switch code := errorCode(err); {
+	case code == codeRequestTimedOut && !errors.Is(err, topic.ErrUncertain):
+		return codeNotEnoughReplicas // retriable, and means that nothing was stored
+	case code == codeInvalidRequest:
+		return codeInvalidRecord
+	case code == codeUnknownServerError:
+		return codeKafkaStorageError
+	default:
+		return code
+	}
+}
+
+// retriable reports whether producers send a batch again after a code from produceCode.
+func retriable(code int16) bool {
+	return code == codeNotLeaderOrFollower || code == codeUnknownTopicOrPartition || code == codeNotEnoughReplicas || code == codeKafkaStorageError
+}
+
+// readCode makes a consumer retry at the same offset after any failure to read, including lost rows.
+// Only an offset outside the log may make it reset its position.
+func readCode(err error) int16 {
+	if errors.Is(err, context.Canceled) { // a client left or the writer is stopping; storage has not failed
+		return codeNotLeaderOrFollower
+	}
+	switch code := errorCode(err); code {
+	case codeNone, codeOffsetOutOfRange, codeNotLeaderOrFollower, codeUnknownTopicOrPartition, codeTopicAuthorizationFailed:
+		return code
+	case codeInvalidTopic:
+		return codeUnknownTopicOrPartition
+	}
+	return codeKafkaStorageError
+}
+
+func metadataCode(err error) int16 {
+	switch code := errorCode(err); code {
+	case codeNone, codeUnknownTopicOrPartition, codeInvalidTopic, codeTopicAuthorizationFailed:
+		return code
+	}
+	return codeLeaderNotAvailable
+}
+
+var groupCodes = []struct {
+	kind error
+	code int16
+}{
+	{group.ErrRebalancing, codeRebalanceInProgress},
+	{group.ErrMemberIDRequired, codeMemberIDRequired},
+	{group.ErrUnknownMember, codeUnknownMemberID},
+	{group.ErrFenced, codeFencedInstanceID},
+	{group.ErrGeneration, codeIllegalGeneration},
+	{group.ErrProtocol, codeInconsistentGroupProtocol},
+	{group.ErrSessionTimeout, codeInvalidSessionTimeout},
+	{group.ErrName, codeInvalidRequest},
+	{group.ErrFull, codeGroupMaxSizeReached},
+	{broker.ErrNotCoordinator, codeNotCoordinator},
+	{broker.ErrStopping, codeNotCoordinator},
+	{broker.ErrGroupName, codeInvalidGroupID},
+	{broker.ErrNoGroup, codeGroupIDNotFound},
+	{broker.ErrGroupNotEmpty, codeNonEmptyGroup},
+	{broker.ErrTooManyGroups, codePolicyViolation},
+	{broker.ErrGroupSubscribed, codeGroupSubscribedToTopic},
+	{broker.ErrOffsetMetadata, codeOffsetMetadataTooLarge},
+	{broker.ErrCommitSize, codeInvalidCommitOffsetSize},
+	{broker.ErrGroupUnreadable, codeUnknownServerError},
+	{broker.ErrNoTopic, codeUnknownTopicOrPartition},
+	{broker.ErrInvalid, codeInvalidRequest},
+	{access.ErrForbidden, codeGroupAuthorizationFailed},
+	{access.ErrUnauthenticated, codeGroupAuthorizationFailed},
+}
+
+// groupCode returns the code for an error of a group request. Other errors are outages, after
+// which clients find the coordinator again and retry.
+func groupCode(err error) int16 {
+	if err == nil {
+		return codeNone
+	}
+	for _, c := range groupCodes {
+		if errors.Is(err, c.kind) {
+			return c.code
+		}
+	}
+	return codeCoordinatorNotAvailable
+}
+
+// offsetCode returns the code for the partition at an index of a request, given the error of the
+// whole request and those of its partitions.
+func offsetCode(err error, results []error, i int) int16 {
+	switch {
+	case err != nil:
+		return groupCode(err)
+	case errors.Is(results[i], access.ErrForbidden):
+		return codeTopicAuthorizationFailed
+	}
+	return groupCode(results[i])
+}
+
+// errorMessage returns nil for no error. It shortens the text, which may quote a client's long name.
+func errorMessage(err error) *string {
+	if err == nil {
+		return nil
+	}
+	text := err.Error()
+	return new(strings.ToValidUTF8(text[:min(len(text), 500)], "?"))
+}
+
+// report counts a partition's error and returns its code. It logs a fault of the storage, because
+// most responses have no field for a message.
+func (s *Server) report(key kmsg.Key, topicName string, code int16, err error) int16 {
+	if code != codeNone {
+		s.stats.errors.add(PartitionError{key.Name(), code})
+	}
+	if code == codeKafkaStorageError || code == codeUnknownServerError || code == codeNotEnoughReplicas {
+		s.warn("a Kafka request failed", "request", key.Name(), "topic", topicName, "error", err)
+	}
+	return code
+}

@@ -1,0 +1,148 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/segment"
+)
+
+// memory holds the listener's budgets. A request waits for memory instead of failing. To rule out
+// deadlock, it waits only for a budget that is listed below all those that it holds.
+type memory struct {
+	arriving      *budget // bodies that are being read; nothing waits for it
+	produce       *budget // bodies of Produce requests, until they are acknowledged
+	decompressing *budget // batches whose decompressed size is not known yet
+	records       *budget // decoded batches, until they are enqueued
+	anonymous     *budget // requests before authentication
+	decoded       *budget // other requests, until their response is written
+	responses     *budget // what responses have from stored data, until they are written
+
+	maxProduceBytes, maxRequestBytes int
+}
+
+const (
+	// maxAnonymousBytes limits a request before authentication.
+	maxAnonymousBytes = 64 << 10
+	// kafkaRequestBytes is Kafka's default limit, which franz-go and Sarama fill.
+	kafkaRequestBytes = 100 << 20
+	// smallRequestBytes are outside the budgets, so that a heartbeat never waits for memory. A
+	// connection has one such request at a time.
+	smallRequestBytes = 512
+	// smallResponseBytes are outside the budgets likewise.
+	smallResponseBytes = 32 << 10
+	// listedBytes is what a partition, member or group takes in a response and its encoding, apart
+	// from its contents. Those take listedCopies times their length, while the encoding grows.
+	listedBytes, listedCopies = 256, 3
+)
+
+// newMemory gives Produce at most half of the pool. Its batches wait during a bucket outage, and must
+// leave memory for local appends.
+func newMemory(pool *memlimit.Pool) memory {
+	size := pool.Size
+	return memory{
+		produce: newBudget(size/4, pool), decompressing: newBudget(size/4*3, nil), records: newBudget(size/4, pool),
+		anonymous: newBudget(size/64, nil), arriving: newBudget(size/8, nil), decoded: newBudget(size/2, nil), responses: newBudget(size/2, nil),
+		maxProduceBytes: int(min(max(size, segment.MaxFrameBytes+1<<20), kafkaRequestBytes)),
+		maxRequestBytes: int(max(size/256, 256<<10)),
+	}
+}
+
+// budget is a number of bytes that are granted in the order of request.
+type budget struct {
+	size int64
+	free *semaphore.Weighted
+	pool *memlimit.Pool // nil unless the bytes also count there
+	used atomic.Int64
+}
+
+func newBudget(size int64, pool *memlimit.Pool) *budget {
+	return &budget{size: size, free: semaphore.NewWeighted(size), pool: pool}
+}
+
+// reservation is part of a budget. The zero value holds nothing.
+type reservation struct {
+	of    *budget
+	bytes int64
+}
+
+// reserve waits for n bytes, or for the whole budget if that is less.
+func (b *budget) reserve(ctx context.Context, n int64) (reservation, error) {
+	n = min(n, b.size)
+	if b.free.Acquire(ctx, n) != nil {
+		return reservation{}, context.Cause(ctx)
+	}
+	if b.pool != nil && b.pool.Acquire(ctx, n) != nil {
+		b.free.Release(n)
+		return reservation{}, context.Cause(ctx)
+	}
+	b.used.Add(n)
+	return reservation{b, n}, nil
+}
+
+// tryGrow raises r to n bytes of a budget outside the pool, if they are free.
+func (r *reservation) tryGrow(b *budget, n int64) bool {
+	if !b.free.TryAcquire(n - r.bytes) {
+		return false
+	}
+	b.used.Add(n - r.bytes)
+	*r = reservation{b, n}
+	return true
+}
+
+// shrink releases all but n bytes.
+func (r *reservation) shrink(n int64) {
+	extra := r.bytes - n
+	if extra <= 0 {
+		return
+	}
+	r.bytes = n
+	r.of.used.Add(-extra)
+	if r.of.pool != nil {
+		r.of.pool.Release(extra)
+	}
+	r.of.free.Release(extra)
+}
+
+func (r *reservation) release() { r.shrink(0) }
+
+var errResponseMemory = fmt.Errorf("%w: other responses use the listener's memory; retry, or raise --memory-limit", broker.ErrBusy)
+
+// charge reserves memory for a further part of a response. It does not wait, because the caller
+// already holds the data. Only the first part may exceed the budget, and then takes all of it.
+func (c *call) charge(elements, contents int) error {
+	b, total := c.conn.server.memory.responses, c.charged+int64(elements*listedBytes+contents*listedCopies)
+	if total > smallResponseBytes && (total > b.size && c.charged > 0 || !c.held.tryGrow(b, min(total, b.size))) {
+		return errResponseMemory
+	}
+	c.charged = total
+	return nil
+}
+
+// bufferPool reuses large buffers, which saves the time of clearing memory and of collecting it.
+type bufferPool struct{ free sync.Pool }
+
+const minPooledBytes = 64 << 10
+
+// get returns an empty buffer for n bytes, which exceeds them by at most a quarter.
+func (p *bufferPool) get(n int) []byte {
+	if n < minPooledBytes {
+		return make([]byte, 0, n)
+	}
+	if b, ok := p.free.Get().(*[]byte); ok && n <= cap(*b) && cap(*b) <= n+n/4 {
+		return (*b)[:0]
+	}
+	return make([]byte, 0, n+n/16)
+}
+
+func (p *bufferPool) put(b []byte) {
+	if cap(b) >= minPooledBytes {
+		p.free.Put(new(b))
+	}
+}

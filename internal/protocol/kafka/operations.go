@@ -1,0 +1,50 @@
+package kafka
+
+import (
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/service/access"
+)
+
+// operations is a set of Kafka's ACL operations, one bit each.
+type operations int32
+
+const (
+	opRead            operations = 1 << kmsg.ACLOperationRead
+	opWrite           operations = 1 << kmsg.ACLOperationWrite
+	opCreate          operations = 1 << kmsg.ACLOperationCreate
+	opDelete          operations = 1 << kmsg.ACLOperationDelete
+	opAlter           operations = 1 << kmsg.ACLOperationAlter
+	opDescribe        operations = 1 << kmsg.ACLOperationDescribe
+	opDescribeConfigs operations = 1 << kmsg.ACLOperationDescribeConfigs
+	opAlterConfigs    operations = 1 << kmsg.ACLOperationAlterConfigs
+	opIdempotentWrite operations = 1 << kmsg.ACLOperationIdempotentWrite
+
+	clusterOperations = opCreate | opDescribe | opDescribeConfigs | opIdempotentWrite
+	topicOperations   = opRead | opWrite | opCreate | opDelete | opAlter | opDescribe | opDescribeConfigs | opAlterConfigs
+	groupOperations   = opRead | opDelete | opDescribe
+)
+
+// authorized returns which of a resource's operations the caller's scopes allow, or none if
+// describing it failed. A client that asked may fail on the value that means "not requested".
+func (c *call) authorized(requested bool, of operations, describeErr error) int32 {
+	if !requested {
+		return math.MinInt32
+	}
+	if describeErr != nil {
+		return 0
+	}
+	allowed := opDescribe | opDescribeConfigs
+	for scope, granted := range map[string]operations{
+		access.Append: opWrite | opCreate | opIdempotentWrite,
+		access.Read:   opRead,
+		access.Admin:  opCreate | opDelete | opAlter | opAlterConfigs,
+	} {
+		if _, err := c.session.Rights(scope); err == nil {
+			allowed |= granted
+		}
+	}
+	return int32(allowed & of)
+}

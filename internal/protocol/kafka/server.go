@@ -1,0 +1,121 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/time/rate"
+
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/memlimit"
+)
+
+// Authenticator checks SASL passwords. *access.Tokens is one.
+type Authenticator interface {
+	// Connect returns an error unless a token is valid. Until stop is called, it calls revoked if the
+	// token expires, is removed or loses rights.
+	Connect(token, from string, revoked func()) (stop func(), err error)
+}
+
+// Options configure a Server. Only Memory is required.
+type Options struct {
+	Logger *slog.Logger
+	// Tokens requires SASL/PLAIN. The broker must authorise with the same tokens.
+	Tokens Authenticator
+	TLS    *tls.Config
+	// Memory is the pool of appends in flight. The listener's other buffers are sized from it.
+	Memory *memlimit.Pool
+	// IdleTimeout closes a connection without requests. The default is Kafka's, 10 minutes.
+	IdleTimeout time.Duration
+	// AuthTimeout limits the TLS handshake and SASL together. The default is 10 seconds.
+	AuthTimeout time.Duration
+	// StallTimeout limits a pause within a request, and writing a Produce response. The default is 10 seconds.
+	StallTimeout time.Duration
+	// MaxConnections defaults to one per 16 KiB of Memory, which is 64 KiB of the heap.
+	MaxConnections int
+}
+
+// Server is the Kafka listener of one writer.
+type Server struct {
+	broker          *broker.Broker
+	opts            Options
+	apis            map[kmsg.Key]api
+	memory          memory
+	bodies, buffers bufferPool // of Produce requests and Fetch responses
+	codecs          decompressor
+	stats           stats
+	warnings        *rate.Limiter // a client must not be able to fill the log
+}
+
+// NewServer returns a server for a broker that has Kafka enabled.
+func NewServer(b *broker.Broker, o Options) *Server {
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.IdleTimeout = cmp.Or(o.IdleTimeout, 10*time.Minute)
+	o.AuthTimeout = cmp.Or(o.AuthTimeout, 10*time.Second)
+	o.StallTimeout = cmp.Or(o.StallTimeout, 10*time.Second)
+	o.MaxConnections = cmp.Or(o.MaxConnections, int(o.Memory.Size>>14))
+	s := &Server{broker: b, opts: o, apis: map[kmsg.Key]api{}, memory: newMemory(o.Memory), warnings: rate.NewLimiter(1, 10)}
+	for _, a := range table() {
+		s.apis[a.key] = a
+	}
+	return s
+}
+
+// acceptBackoff follows a failed accept, which usually means that file descriptors ran out.
+const acceptBackoff = 100 * time.Millisecond
+
+// Serve accepts connections until ctx ends, and closes the listener. It then reads no more requests,
+// ends those that are only waiting, and allows drain for the remaining responses.
+func (s *Server) Serve(ctx context.Context, l net.Listener, drain time.Duration) error {
+	stopping, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	aborting, abort := context.WithCancel(context.WithoutCancel(ctx))
+	defer abort()
+	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
+	var conns sync.WaitGroup
+	defer func() {
+		stop(broker.ErrStopping)
+		defer time.AfterFunc(drain, abort).Stop()
+		conns.Wait()
+	}()
+	for {
+		socket, err := l.Accept()
+		switch {
+		case err == nil && s.stats.connections.Load() >= int64(s.opts.MaxConnections):
+			s.noteClose(socket, closedLimit, errors.New("too many connections; add writers, or raise --memory-limit"))
+			_ = socket.Close()
+		case err == nil:
+			s.stats.connections.Add(1)
+			conns.Go(func() {
+				defer s.stats.connections.Add(-1)
+				s.serveConn(stopping, aborting, socket)
+			})
+		case ctx.Err() != nil:
+			return nil //nolint:nilerr // the listener was closed for shutdown
+		case errors.Is(err, net.ErrClosed):
+			return err
+		default:
+			s.warn("cannot accept a Kafka connection; retrying", "error", err)
+			time.Sleep(acceptBackoff)
+		}
+	}
+}
+
+func (s *Server) noteClose(socket net.Conn, reason closeReason, err error) {
+	s.stats.closed.add(string(reason))
+	if reason != closedIdle {
+		s.warn("closed a Kafka connection", "reason", reason, "from", socket.RemoteAddr().String(), "error", err)
+	}
+}
+
+func (s *Server) warn(message string, args ...any) {
+	if s.warnings.Allow() {
+		s.opts.Logger.Warn(message, args...)
+	}
+}

@@ -1,0 +1,125 @@
+package kafka
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/service/broker"
+)
+
+// call is one request in flight. Handlers are its methods.
+type call struct {
+	session  *broker.Session
+	clientID string
+	conn     *conn
+	held     reservation // released after the response is written
+	charged  int64       // see charge
+	// batches and frame are the pooled buffers of a large fetch, or nil.
+	batches, frame []byte
+}
+
+func (c *call) release() {
+	c.conn.server.buffers.put(c.batches)
+	c.conn.server.buffers.put(c.frame)
+	c.batches, c.frame = nil, nil
+	c.held.release()
+}
+
+// api is a request that the listener serves and advertises.
+type api struct {
+	key        kmsg.Key
+	minVersion int16
+	maxVersion int16
+	handle     func(*call, context.Context, kmsg.Request) kmsg.Response
+}
+
+// table lists what ApiVersions advertises. These versions have no topic IDs.
+func table() []api {
+	return []api{
+		// enqueueProduce refuses versions below 3. Older librdkafka compresses only if 0 is advertised.
+		{key: kmsg.Produce, minVersion: 0, maxVersion: 9},
+		serve(4, 12, (*call).fetch),
+		serve(1, 6, (*call).listOffsets),
+		serve(0, 9, (*call).metadata),
+		serve(0, 1, (*call).saslHandshake),
+		serve(0, 3, (*call).apiVersions),
+		serve(0, 6, (*call).createTopics),
+		serve(0, 5, (*call).deleteTopics),
+		serve(0, 2, (*call).deleteRecords),
+		serve(0, 4, (*call).initProducerID),
+		serve(0, 4, (*call).describeConfigs),
+		serve(0, 2, (*call).saslAuthenticate),
+		serve(0, 3, (*call).createPartitions),
+		serve(0, 1, (*call).incrementalAlterConfigs),
+		serve(2, 8, (*call).offsetCommit),
+		serve(1, 7, (*call).offsetFetch),
+		serve(0, 3, (*call).findCoordinator),
+		serve(0, 7, (*call).joinGroup),
+		serve(0, 4, (*call).heartbeat),
+		serve(0, 4, (*call).leaveGroup),
+		serve(0, 5, (*call).syncGroup),
+		serve(0, 5, (*call).describeGroups),
+		serve(0, 4, (*call).listGroups),
+		serve(0, 2, (*call).deleteGroups),
+		serve(0, 0, (*call).offsetDelete),
+	}
+}
+
+const (
+	// defaultTimeout limits the work for a request that has no timeout. It is the clients' default.
+	defaultTimeout = 30 * time.Second
+	maxTimeout     = 5 * time.Minute
+)
+
+func requestTimeout(millis int32) time.Duration {
+	if millis <= 0 {
+		return defaultTimeout
+	}
+	return min(time.Duration(millis)*time.Millisecond, maxTimeout)
+}
+
+// serve declares a request. Its handler always returns a response, with any error as a code in it
+// (see errorCode), and need not set the version. It may block until ctx ends (see contextOf), and the
+// response is then still sent. The cause is broker.ErrStopping when shutdown begins.
+// Byte slices in the request belong to the handler, and keep the whole request in memory.
+func serve[Req kmsg.Request, Resp kmsg.Response](minVersion, maxVersion int16, handle func(*call, context.Context, Req) Resp) api {
+	var req Req
+	return api{kmsg.Key(req.Key()), minVersion, maxVersion, func(c *call, ctx context.Context, r kmsg.Request) kmsg.Response {
+		return handle(c, ctx, r.(Req)) //nolint:errcheck // decoded by this key
+	}}
+}
+
+// distinct drops repeated keys, so that repeating a name in a request cannot multiply the response.
+func distinct[T any, K comparable](items []T, key func(T) K) []T {
+	seen := map[K]bool{}
+	return slices.DeleteFunc(items, func(item T) (repeated bool) {
+		repeated, seen[key(item)] = seen[key(item)], true
+		return repeated
+	})
+}
+
+func itself[T any](v T) T { return v }
+
+func (c *call) apiVersions(context.Context, *kmsg.ApiVersionsRequest) *kmsg.ApiVersionsResponse {
+	return c.conn.server.advertisedAPIs()
+}
+
+func (s *Server) advertisedAPIs() *kmsg.ApiVersionsResponse {
+	resp := kmsg.NewPtrApiVersionsResponse()
+	for _, key := range slices.Sorted(maps.Keys(s.apis)) {
+		a := s.apis[key]
+		resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: int16(key), MinVersion: a.minVersion, MaxVersion: a.maxVersion})
+	}
+	return resp
+}
+
+// unsupportedAPIVersions is the response to a newer client. It has version 0, which all can parse.
+func (s *Server) unsupportedAPIVersions() *kmsg.ApiVersionsResponse {
+	resp := s.advertisedAPIs()
+	resp.ErrorCode = codeUnsupportedVersion
+	return resp
+}

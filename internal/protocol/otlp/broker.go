@@ -1,0 +1,56 @@
+package otlp
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/localtier"
+)
+
+// onlyAppend is the sequence of a producer that makes one append.
+const onlyAppend = 1
+
+// AppendTo returns a Deps.Append that stores each batch at its shard's owner. A batch's identity
+// becomes a producer, so a retry is recognised through any writer and after a takeover.
+func AppendTo(b *broker.Broker, ack localtier.Ack) func(context.Context, Batch) error {
+	return func(ctx context.Context, batch Batch) error {
+		a := broker.Append{Stream: batch.Stream, Rows: batch.Rows, Ack: ack}
+		if batch.Identity != "" {
+			a.Producer = localtier.Producer{ID: batch.Identity, Sequence: onlyAppend}
+		}
+		for i := range a.Rows {
+			a.Rows[i].Time = cmp.Or(a.Rows[i].Time, localtier.NoTime)
+		}
+		token, _ := ctx.Value(tokenKey{}).(string)
+		_, err := b.As(broker.Caller{Token: token, Forwarding: broker.ForwardAsWriter}).Append(ctx, a)
+		return ownerVerdict(err)
+	}
+}
+
+type tokenKey struct{}
+
+// withToken keeps the sender's token, from the values of its Authorization header.
+func withToken(ctx context.Context, authorization []string) context.Context {
+	return context.WithValue(ctx, tokenKey{}, access.Presented(authorization))
+}
+
+// ownerVerdict classifies another writer's refusal. Only an error that is certainly the rows' own
+// is permanent, because a writer of another version may refuse more.
+func ownerVerdict(err error) error {
+	p, ok := errors.AsType[*broker.OwnerError](err)
+	if !ok {
+		return err
+	}
+	switch p.Code {
+	case "too-large", "invalid-name":
+		return fmt.Errorf("%w: %w", ErrNever, err)
+	case "unauthenticated", "forbidden":
+		err = fmt.Errorf("%w; set this writer's --token-from to a token with scope append; a sender's limited token must be in every writer's token file", err)
+	}
+	slow := p.Code == "backpressure" || p.Code == "busy" || p.Code == "disk-full" // as this writer's own 429
+	return &LaterError{After: p.RetryAfter, Slow: slow, Err: fmt.Errorf("forwarded: %w", err)}
+}

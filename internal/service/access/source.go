@@ -1,0 +1,88 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"sync"
+
+	"github.com/strandline/strandline/internal/base/filewatch"
+)
+
+// Source gives the token that this process presents to others: from a file, read again
+// when it is replaced, or fixed. It is safe for concurrent use.
+type Source struct {
+	file string
+
+	mu    sync.Mutex
+	seen  fs.FileInfo
+	token string
+}
+
+// FromFile takes the token that a file holds, and nothing else but white space. The file
+// is read at once, so that a wrong name is told at the start.
+func FromFile(path string) (*Source, error) {
+	s := &Source{file: path}
+	_, err := s.Token(context.Background())
+	return s, err
+}
+
+// Fixed is a token that came otherwise: from the environment.
+func Fixed(token string) (*Source, error) {
+	token = strings.TrimSpace(strings.TrimPrefix(token, byteOrderMark))
+	return &Source{token: token}, checkToken(token)
+}
+
+// Token is the one to present now. A file that is broken for the moment is an error: the
+// old token may be revoked for a reason.
+func (s *Source) Token(context.Context) (string, error) {
+	if s.file == "" {
+		return s.token, nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	info, err := os.Stat(s.file)
+	if err != nil {
+		return "", fmt.Errorf("client token: %w", err)
+	}
+	if s.seen != nil && os.SameFile(info, s.seen) && info.ModTime().Equal(s.seen.ModTime()) && info.Size() == s.seen.Size() {
+		return s.token, nil
+	}
+	token, err := readToken(s.file)
+	if err != nil {
+		return "", fmt.Errorf("client token from %s: %w", s.file, err)
+	}
+	s.token, s.seen = token, info
+	return token, nil
+}
+
+// byteOrderMark starts files that some Windows editors save as UTF-8.
+const byteOrderMark = "\ufeff"
+
+var errUTF16 = errors.New("the text is UTF-16; save it as UTF-8, or convert it with iconv -f UTF-16 -t UTF-8")
+
+// isUTF16 recognises a byte order mark, or the zero bytes of two leading ASCII characters.
+func isUTF16(text string) bool {
+	return strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") || strings.Count(text[:min(len(text), 4)], "\x00") == 2
+}
+
+func readToken(path string) (string, error) {
+	f, err := filewatch.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = f.Close() }() // only read from
+	text, err := io.ReadAll(io.LimitReader(f, 2*mostToken))
+	if err != nil {
+		return "", err
+	}
+	token := strings.TrimSpace(strings.TrimPrefix(string(text), byteOrderMark))
+	if !isUTF16(token) && strings.ContainsAny(token, " \t\r\n") {
+		return "", errors.New("the file must contain only the token (the first line from strandline token new), not a server's token file")
+	}
+	return token, checkToken(token)
+}

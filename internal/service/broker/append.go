@@ -1,0 +1,119 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// Append is one stream's rows. They get consecutive seqs, and all or none are acknowledged.
+type Append struct {
+	Stream string
+	// Rows with the time localtier.NoTime get the owner's time. The broker keeps none of their bytes.
+	Rows []segment.Row
+	Ack  localtier.Ack
+	// Producer or Key makes the append safe to repeat.
+	Producer localtier.Producer
+	Key      string
+	// Unique promises that Producer's sequence is never used for other rows, which saves their digest.
+	Unique bool
+	// IfLast is a condition, as in localtier.AppendOptions.
+	IfLast string
+
+	namespace string // of the caller's producers and keys
+}
+
+// Limited reports whether the caller is limited to some streams, so that the owner needs its token.
+func (a *Append) Limited() bool { return a.namespace != "" }
+
+func (a *Append) repeatable() bool { return a.Key != "" || a.Producer.ID != "" }
+
+// CheckWriter returns the error for any append to a stream if this process has no writer. It names
+// the stream's owner where there is one.
+func (e *epoch) CheckWriter(ctx context.Context, stream string) error {
+	if e.writer != nil {
+		return nil
+	}
+	if err := segment.CheckStream(stream); err != nil {
+		return err
+	}
+	return cmp.Or(e.servedElsewhere(ctx, stream), ErrReadOnly)
+}
+
+// Append stores rows at their stream's owner, and returns once they are as durable as a.Ack asks.
+func (s *Session) Append(ctx context.Context, a Append) (localtier.Result, error) {
+	r, err := s.Rights(access.Append)
+	if err == nil {
+		err = s.checkStream(r, access.Append, a.Stream)
+	}
+	if err == nil {
+		err = s.CheckWriter(ctx, a.Stream)
+	}
+	if err == nil {
+		err = s.checkAttributes(ctx, &a)
+	}
+	if err != nil {
+		return localtier.Result{}, err
+	}
+	a.namespace = namespace.ForPrefixes(r.Streams)
+	return s.appendAtOwner(ctx, &a)
+}
+
+func (s *Session) appendAtOwner(ctx context.Context, a *Append) (localtier.Result, error) {
+	if !s.Forwards() || s.Owns(s.ChainOf(a.Stream)) {
+		res, err := s.appendHere(ctx, a)
+		switch {
+		case err == nil || !Moved(err):
+			return res, err
+		case s.caller.Forwarding == ForwardDone:
+			return res, &localtier.NotOwnerError{Shard: s.ChainOf(a.Stream).Shard}
+		case !s.Forwards() && !s.redirectsHere(err):
+			return res, err
+		}
+	}
+	return s.deliverAppend(ctx, *a)
+}
+
+func (s *Session) deliverAppend(ctx context.Context, a Append) (res localtier.Result, err error) {
+	err = s.Deliver(ctx, Delivery{
+		Chain:      func(s *Session) segment.Chain { return s.ChainOf(a.Stream) },
+		Repeatable: a.repeatable(),
+		Local: func(s *Session) (err error) {
+			res, err = s.appendHere(ctx, &a)
+			return err
+		},
+		Remote: func(ctx context.Context, owner string) (err error) {
+			res, err = s.peers.remote.Append(ctx, owner, s.caller, &a)
+			s.peers.noteResult(ctx, owner, true, err)
+			return err
+		},
+	})
+	return res, err
+}
+
+// appendHere leaves missing times to the writer, which needs to see them to verify a retry.
+func (e *epoch) appendHere(ctx context.Context, a *Append) (localtier.Result, error) {
+	o := localtier.AppendOptions{Ack: a.Ack, Producer: a.Producer, Keyed: a.Key != "" || a.Unique, ExactTimes: true, IfLast: a.IfLast, ReportRepeat: true}
+	if a.Key != "" {
+		o.Producer = ProducerOfKey(a.Stream, a.Key, a.Rows)
+	}
+	o.Producer.ID = storedProducer(a.namespace, o.Producer.ID)
+	res, err := e.writer.AppendWith(ctx, a.Stream, a.Rows, o)
+	switch {
+	case err == nil:
+	case a.Key != "" && errors.Is(err, localtier.ErrSequence):
+		err = fmt.Errorf("%w: nothing was appended: retry with the original rows, or use a new key for these rows", ErrKeyReused)
+	case a.Limited() && errors.Is(err, localtier.ErrSequence):
+		err = withCallersName(err, a.Producer.ID)
+	case !a.repeatable() && errors.Is(err, localtier.ErrCondition):
+		// Equal rows do not identify a retry: two callers may send the same bytes to take a lock.
+		err = fmt.Errorf("%w; if this was a retry, an earlier attempt may have succeeded: to retry safely, send the same Idempotency-Key with every attempt", err)
+	}
+	return res, err
+}

@@ -1,0 +1,183 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// Role is what a process does in the deployment.
+type Role int
+
+// The roles.
+const (
+	// RoleReader serves published rows and changes nothing.
+	RoleReader Role = iota
+	// RoleWriter owns shards; see Broker.Serve.
+	RoleWriter
+	// RoleCommand is a short-lived process that changes the catalog itself and owns no shard.
+	RoleCommand
+	// RoleAuditor serves no rows.
+	RoleAuditor
+)
+
+// Options configure a Broker. The zero value serves every caller and forwards nothing.
+type Options struct {
+	Logger *slog.Logger
+	// Tokens authorises callers. Without it, every caller has every scope.
+	Tokens Authorizer
+	// Remote reaches other writers. Without it, requests for their shards fail with
+	// localtier.ErrNotOwner.
+	Remote Remote
+	// AutoAddress is the address that an automatic writer advertises. It is empty for a static one.
+	AutoAddress string
+	// Hold is how long requests wait for a shard without a reachable owner. The default is HoldTime.
+	Hold time.Duration
+	// Reads configures reads from the bucket.
+	Reads coldload.Config
+	// FollowPoll is how often followers of the bucket poll the catalog. The default is a second.
+	FollowPoll time.Duration
+	// ReadyCheck reports whether the catalog and bucket respond, for a process without a writer.
+	ReadyCheck func(ctx context.Context) error
+	// Process and Writers complete the status.
+	Process health.Process
+	Writers WriterProbe
+	// Stopping is closed when the process begins to stop. Followers then end with ErrStopping.
+	Stopping <-chan struct{}
+}
+
+// Broker serves one process. It is safe for concurrent use.
+type Broker struct {
+	role    Role
+	opts    Options
+	catalog Catalog
+	reader  Reader
+	classes objstore.Classes
+	mirror  *mirror.Source
+	trimmer Trimmer // nil if the process changes nothing
+	streams *streamops.Manager
+	peers   *peers // nil without Options.Remote
+
+	inspector Inspector
+	events    EventLog
+
+	current atomic.Pointer[epoch]
+
+	deployment  segment.UUID
+	shardCounts shardCounts
+	tips        tips
+	mirrorTails mirrorTails
+	feeds       feeds
+	watchers    watchers
+	sharedRefs  sharedRefs
+	reads       chan struct{} // see admitRead
+	deliveries  deliveries
+	coordinator coordinator
+	readiness   cachedCheck
+	topics      topics
+}
+
+// maxReads is far below the limit on followers, because each read may fetch ahead from the bucket.
+const maxReads = 128
+
+// New returns the broker of a node. Call Serve or Refresh before it serves rows.
+func New(n *node.Node, role Role, o Options) (*Broker, error) {
+	parts := Parts{Inspector: nodeInspector{n, &health.AlarmLog{}}, Catalog: n.Catalog, Events: n.Catalog, Classes: n.Reads}
+	if role != RoleAuditor {
+		reader, err := coldload.New(n.Catalog, n.Reads, o.Reads)
+		if err != nil {
+			return nil, err
+		}
+		parts.Reader, parts.Streams = reader, streamops.New(n.Catalog, n.Reads, reader)
+	}
+	if role == RoleWriter || role == RoleCommand {
+		parts.Trimmer = n.Catalog
+	}
+	o.Logger = cmp.Or(o.Logger, n.Logger)
+	b := parts.New(role, o)
+	b.deployment = n.Deployment
+	return b, nil
+}
+
+// New is the package's New for tests that replace parts.
+func (p Parts) New(role Role, o Options) *Broker {
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.FollowPoll = cmp.Or(o.FollowPoll, DefaultFollowPoll)
+	o.Hold = cmp.Or(o.Hold, HoldTime)
+	b := &Broker{role: role, opts: o, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
+	b.watchers.byLog, b.feeds.catalog, b.classes = map[watched]*watcher{}, p.Catalog, p.Classes
+	b.inspector, b.events, b.mirror = p.Inspector, p.Events, mirror.NewSource(p.Catalog, p.Classes)
+	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
+	b.mirrorTails = mirrorTails{source: b.mirror, catalog: p.Catalog, polls: &b.tips.polls, byChain: map[segment.Chain]*polledChain{}}
+	b.feeds.catchUps.slots, b.feeds.tipLoads.slots = make(chan struct{}, MaxCatchUps), make(chan struct{}, maxTipLoads)
+	if o.Remote != nil {
+		b.peers = newPeers(b)
+	}
+	b.current.Store(&epoch{Broker: b})
+	return b
+}
+
+// Role returns the role that the broker was created with.
+func (b *Broker) Role() Role { return b.role }
+
+// Deployment returns the ID of the deployment.
+func (b *Broker) Deployment() segment.UUID { return b.deployment }
+
+// Catalog returns the catalog, for listings that involve no row.
+func (b *Broker) Catalog() Catalog { return b.catalog }
+
+// ManagesStreams reports whether the broker serves cursors, retention rules and bulk deletes.
+func (b *Broker) ManagesStreams() bool { return b.streams != nil }
+
+// Automatic reports whether the process is a writer with --shards auto.
+func (b *Broker) Automatic() bool { return b.opts.AutoAddress != "" }
+
+// CanForward reports whether the broker can send requests on to other writers.
+func (b *Broker) CanForward() bool { return b.peers != nil }
+
+// Stats describes the work that followers share, and forwarding.
+type Stats struct {
+	CachedBytes int   // of shared pages
+	Polls       int64 // catalog queries for followers so far
+	CatchUps    int   // reads of a backlog in flight
+	Outages     int   // shards whose requests are waiting for an owner
+}
+
+// Stats returns a snapshot.
+func (b *Broker) Stats() Stats {
+	b.feeds.mu.Lock()
+	st := Stats{CachedBytes: b.feeds.bytes, Polls: b.tips.polls.Load(), CatchUps: len(b.feeds.catchUps.slots)}
+	b.feeds.mu.Unlock()
+	if p := b.peers; p != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		st.Outages = len(p.outages)
+	}
+	return st
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	if d <= 0 {
+		return nil
+	}
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		wakeup.Yield(ctx)
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

@@ -1,0 +1,195 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// DeleteOptions apply to trims and deletes.
+type DeleteOptions struct {
+	// IfLast deletes only if the stream's last row is at this position, or with "none", if it is
+	// empty. Otherwise the error is a *localtier.ConditionError.
+	IfLast string
+	// Purge schedules the early removal of a deleted stream's rows from the bucket.
+	Purge bool
+	// Force proceeds without an owner that cannot be reached. Its unpublished rows may return.
+	// It never skips mirrored rows.
+	Force bool
+}
+
+// Deleted is the result of a trim or a delete.
+type Deleted struct {
+	catalog.Stream
+	// Unchanged means that a trim by time found no row to delete.
+	Unchanged bool
+	// Skipped is the stream's shard if Force was needed.
+	Skipped []segment.Shard
+}
+
+// checkTrimmer returns nil if this process can delete a stream's rows.
+func (e *epoch) checkTrimmer(ctx context.Context, stream string) error {
+	if err := segment.CheckStream(stream); err != nil || e.trimmer != nil {
+		return err
+	}
+	return cmp.Or(e.servedElsewhere(ctx, stream), ErrCannotDelete)
+}
+
+func (s *Session) checkDelete(ctx context.Context, stream string) error {
+	if err := s.AuthorizeStream(access.Admin, stream); err != nil {
+		return err
+	}
+	return s.checkTrimmer(ctx, stream)
+}
+
+// Trim permanently deletes a stream's rows before a position.
+func (s *Session) Trim(ctx context.Context, stream string, below Position, o DeleteOptions) (out Deleted, err error) {
+	if err := s.checkDelete(ctx, stream); err != nil {
+		return out, err
+	}
+	if err := s.checkToken(ctx, stream, below); err != nil {
+		return out, err
+	}
+	if err := checkBareTrim(ctx, s.catalog, stream, below); err != nil {
+		return out, err
+	}
+	trim := func() (err error) {
+		out.Stream, err = s.trimmer.TrimStream(ctx, stream, below.Pos)
+		return s.record(ctx, event{eventTrim, stream, "rows before " + below.Pos.String() + " deleted"}, err)
+	}
+	out.Skipped, err = s.trim(ctx, stream, o, trim, trim)
+	return out, asNoStream(stream, err)
+}
+
+// trim first tries within the published rows. That needs no owner, because it changes the result
+// of no append.
+func (s *Session) trim(ctx context.Context, stream string, o DeleteOptions, withinPublished, ofAllRows func() error) ([]segment.Shard, error) {
+	if err := s.checkCurrent(ctx, stream); err != nil {
+		return nil, err
+	}
+	withinPublished, ofAllRows = s.savingEnd(ctx, stream, withinPublished), s.savingEnd(ctx, stream, ofAllRows)
+	if o.IfLast == "" {
+		if err := withinPublished(); !errors.Is(err, catalog.ErrBeyondTip) && !errors.Is(err, catalog.ErrNotFound) {
+			return nil, err
+		}
+	}
+	return s.withAllRows(ctx, stream, o, ofAllRows)
+}
+
+// TrimBefore permanently deletes a stream's rows up to the first whose timestamp is t or later.
+func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o DeleteOptions) (out Deleted, err error) {
+	if err := s.checkDelete(ctx, stream); err != nil {
+		return out, err
+	}
+	if s.streams == nil {
+		return out, ErrCannotDelete
+	}
+	by := func(trim func(context.Context, string, time.Time) (catalog.Stream, bool, error)) func() error {
+		return func() (err error) {
+			if out.Stream, out.Unchanged, err = trim(ctx, stream, t); out.Unchanged {
+				return err
+			}
+			return s.record(ctx, event{eventTrim, stream, "rows before " + t.UTC().Format(time.RFC3339) + " deleted"}, err)
+		}
+	}
+	out.Skipped, err = s.trim(ctx, stream, o, by(s.streams.TrimWithin), by(s.streams.TrimBefore))
+	return out, asNoStream(stream, err)
+}
+
+// Delete permanently deletes every row of a stream that was acknowledged before the call.
+func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (out Deleted, err error) {
+	if err := s.checkDelete(ctx, stream); err != nil {
+		return out, err
+	}
+	if err := s.checkCurrent(ctx, stream); err != nil {
+		return out, err
+	}
+	out.Skipped, err = s.withAllRows(ctx, stream, o, s.savingEnd(ctx, stream, func() error {
+		err := journal.Batch(ctx, func(ctx context.Context) (err error) {
+			if out.Stream, err = s.trimmer.DeleteStream(ctx, stream); err != nil || !o.Purge {
+				return err
+			}
+			if err := s.trimmer.Arm(ctx, catalog.DutyPurge, catalog.StreamID(out.ID), "", 0); err != nil {
+				return fmt.Errorf("stream %q is deleted, but its purge was not scheduled; repeat the request: %w", out.Name, err)
+			}
+			return nil
+		})
+		if out.Deleted { // even if its purge or journal entry failed
+			return cmp.Or(s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, nil), err)
+		}
+		return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, asNoStream(stream, err))
+	}))
+	if out.Skipped != nil && errors.Is(err, catalog.ErrNotFound) { // all its rows may be unpublished
+		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, nil
+	}
+	if o.IfLast == "" { // a condition cannot be forced
+		err = OfferForce(err)
+	}
+	return out, err
+}
+
+func deletedVerb(purge bool) string {
+	if purge {
+		return "deleted and purged"
+	}
+	return "deleted"
+}
+
+// checkCurrent refuses a catalog that lacks some of the stream's slots. A change would commit there
+// and then fail. Other errors are left to the change.
+func (b *Broker) checkCurrent(ctx context.Context, stream string) error {
+	if _, err := b.catalog.Stream(ctx, stream); errors.Is(err, catalog.ErrRolledBack) {
+		return fmt.Errorf("nothing was changed in stream %q: %w", stream, err)
+	}
+	return nil
+}
+
+// checkLast evaluates a condition, once the catalog has all of the stream's rows.
+func (s *Session) checkLast(ctx context.Context, stream, ifLast string) error {
+	if ifLast == "" {
+		return nil
+	}
+	p, err := s.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return err
+	}
+	mismatch := conditionError{&localtier.ConditionError{Stream: stream, Expected: ifLast, Current: "none"}}
+	if len(p.Refs) > 0 {
+		mismatch.Current = p.Stream.Last.String()
+	}
+	if ifLast == "none" && len(p.Refs) == 0 {
+		return nil
+	}
+	if ifLast == "none" {
+		return mismatch
+	}
+	want, err := ParsePosition("if_last", ifLast, s.number)
+	if err != nil {
+		return err
+	}
+	if p.Stream.Deleted || want.Pos != p.Stream.Last {
+		return mismatch
+	}
+	if err = s.checkToken(ctx, stream, want); errors.Is(err, catalog.ErrForked) {
+		return mismatch
+	}
+	return err
+}
+
+// conditionError words a failed condition for a delete.
+type conditionError struct{ *localtier.ConditionError }
+
+func (e conditionError) Unwrap() error { return e.ConditionError }
+
+func (e conditionError) Error() string {
+	return fmt.Sprintf("the last row of stream %q is %s, expected %s; nothing was deleted: read the newer rows, then retry with the current position",
+		e.Stream, e.Current, e.Expected)
+}

@@ -1,0 +1,122 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+// GroupQuery selects the offsets of groups.
+type GroupQuery struct {
+	Stream string // one partition; empty selects all
+	After  string // from the previous page
+	Limit  int    // of pairs of group and topic
+}
+
+// GroupLag is a group's progress in one topic.
+type GroupLag struct {
+	Group string `json:"group"`
+	Topic string `json:"topic"`
+	// Members is the count after the group's last rebalance.
+	Members    int            `json:"members"`
+	Partitions []PartitionLag `json:"partitions"`
+	Updated    time.Time      `json:"updated"`
+}
+
+// PartitionLag is a committed offset with the number of records from it on.
+type PartitionLag struct {
+	Partition int32  `json:"partition"`
+	Stream    string `json:"stream"`
+	Offset    int64  `json:"offset"`
+	// Lag is nil if the partition's end cannot be read, which must not hide the other groups.
+	Lag *int64 `json:"lag,omitempty"`
+}
+
+// GroupLags returns a page of offsets by group and topic, and q.After for the next page. It works
+// in every process, and filters before it pages, as Cursors does.
+func (s *Session) GroupLags(ctx context.Context, q GroupQuery) (out []GroupLag, next string, _ error) {
+	r, err := s.Rights(access.View)
+	if err == nil && q.Stream != "" {
+		err = s.checkStream(r, access.View, q.Stream)
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	prefix, err := s.topicPrefix(ctx)
+	if out = []GroupLag{}; err != nil || prefix == "" || q.Stream != "" && !prefix.Has(q.Stream) {
+		return out, "", err
+	}
+	topics, err := s.listTopics(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	last := ""
+	err = s.eachOffsetsRecord(ctx, groupOffsetsPrefix, groupOffsetsPrefix+q.After, func(rec *catalog.StateRecord) (bool, error) {
+		o, err := decodeOffsets(rec)
+		if !r.Cursors.Has(o.group) || err == nil && !o.appliesTo(topics[o.topic]) {
+			return true, nil
+		}
+		lag := GroupLag{Group: o.group, Topic: o.topic, Updated: o.updated.UTC()}
+		for _, index := range slices.Sorted(maps.Keys(o.Partitions)) {
+			if stream := prefix.Stream(o.topic, index); r.Streams.Has(stream) && (q.Stream == "" || q.Stream == stream) {
+				lag.Partitions = append(lag.Partitions, PartitionLag{Partition: index, Stream: stream, Offset: o.Partitions[index].Offset})
+			}
+		}
+		switch {
+		case lag.Partitions == nil:
+		case len(out) == catalog.PageSize(q.Limit):
+			next = last
+		default:
+			out, last = append(out, lag), strings.TrimPrefix(rec.Key, groupOffsetsPrefix)
+		}
+		return next == "", err
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	return out, next, s.measureGroups(ctx, prefix, out)
+}
+
+// measureGroups finds each partition's end once. For a partition that another process is appending
+// to, that reads the bucket.
+func (b *Broker) measureGroups(ctx context.Context, prefix topic.Prefix, lags []GroupLag) (err error) {
+	var head groupHead
+	byStream := map[string][]*PartitionLag{}
+	for i := range lags {
+		g := &lags[i]
+		if head.name != g.Group {
+			if head, err = b.readHead(ctx, g.Group); err != nil && !errors.Is(err, ErrNoGroup) {
+				return err
+			}
+		}
+		g.Members = head.Members
+		for j, p := range g.Partitions {
+			byStream[p.Stream] = append(byStream[p.Stream], &g.Partitions[j])
+		}
+	}
+	var reads errgroup.Group
+	reads.SetLimit(describeAtOnce)
+	for stream, partitions := range byStream {
+		reads.Go(func() error {
+			if end, err := b.partitionEnd(ctx, prefix, stream); err == nil {
+				name, _, _ := prefix.Parse(stream)
+				for _, p := range partitions {
+					if lag, err := topic.Lag(ctx, b.state(), name, p.Offset, end); err == nil {
+						p.Lag = &lag
+					}
+				}
+			}
+			return context.Cause(ctx)
+		})
+	}
+	return reads.Wait()
+}

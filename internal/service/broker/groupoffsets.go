@@ -1,0 +1,326 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+const (
+	// maxOffsetMetadata is Kafka's default.
+	maxOffsetMetadata = 4096
+	// maxCommitBytes limits the records that one commit writes.
+	maxCommitBytes = 16 << 20
+	// commitRefresh is how often repeating the same offsets renews a group without members.
+	commitRefresh = time.Hour
+	// maxTopicLookups is how many topics are read one by one, instead of listing all.
+	maxTopicLookups = 8
+)
+
+// CommittedOffset is where a group continues in a partition. Only clients interpret its fields.
+// The JSON names are short, so that a topic of MaxPartitions fits one record.
+type CommittedOffset struct {
+	Offset      int64  `json:"o"`
+	LeaderEpoch int32  `json:"e"`
+	Metadata    []byte `json:"m,omitempty"`
+}
+
+// noOffset describes a partition without a committed offset.
+var noOffset = CommittedOffset{Offset: -1, LeaderEpoch: -1}
+
+// PartitionOffset is a partition with its committed offset.
+type PartitionOffset struct {
+	Partition
+	CommittedOffset
+}
+
+// Commit is a request to store offsets. A caller that is not a member has a negative Generation.
+type Commit struct {
+	group.Identity
+	Generation int32
+	Offsets    []PartitionOffset
+}
+
+// offsetTargets is the partitions of a request, checked against the caller's limits and the catalog.
+type offsetTargets struct {
+	results []error // for each partition
+	topics  map[string]topicRecord
+	names   []string // of the topics with a partition that passed
+}
+
+// liveTopics reads the catalog, because a cached topic may have been deleted and created again.
+func (b *Broker) liveTopics(ctx context.Context, names []string) (out map[string]topicRecord, err error) {
+	if len(names) > maxTopicLookups {
+		return b.listTopics(ctx)
+	}
+	out = map[string]topicRecord{}
+	for i := 0; err == nil && i < len(names); i++ {
+		out[names[i]], err = b.loadTopic(ctx, names[i])
+	}
+	return out, err
+}
+
+func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope string, partitions []Partition) (t offsetTargets, _ error) {
+	prefix, err := s.topicPrefix(ctx)
+	if err != nil {
+		return t, err
+	}
+	t.results = make([]error, len(partitions))
+	names := map[string]bool{}
+	var refusal error
+	for i, p := range partitions {
+		if stream := prefix.Stream(p.Topic, p.Index); !r.Streams.Has(stream) {
+			if refusal == nil {
+				refusal = s.checkStream(r, scope, stream)
+			}
+			t.results[i] = refusal
+		} else if len(p.Topic) <= topic.MaxName {
+			names[p.Topic] = true
+		}
+	}
+	if t.topics, err = s.liveTopics(ctx, slices.Sorted(maps.Keys(names))); err != nil {
+		return t, err
+	}
+	clear(names)
+	for i, p := range partitions {
+		if t.results[i] = cmp.Or(t.results[i], t.topics[p.Topic].checkPartition(p)); t.results[i] == nil {
+			names[p.Topic] = true
+		}
+	}
+	t.names = slices.Sorted(maps.Keys(names))
+	return t, nil
+}
+
+// liveOffsets returns a record for each of the topics. Offsets of an earlier topic of that name are dropped.
+func (b *Broker) liveOffsets(ctx context.Context, name string, t *offsetTargets) (map[string]groupOffsets, error) {
+	if len(t.names) == 0 {
+		return nil, nil
+	}
+	stored, err := b.readOffsets(ctx, name, t.names)
+	for _, own := range t.names {
+		if id := t.topics[own].ID; stored[own].TopicID != id {
+			stored[own] = groupOffsets{TopicID: id, Partitions: map[int32]CommittedOffset{}}
+		}
+	}
+	return stored, err
+}
+
+// CommitOffsets stores offsets in one transaction, and returns an error or nil for each.
+//
+// The auditor copies most commits to the bucket's journal later, so a rebuild can restore older ones,
+// which repeats records. Two kinds are there on return, because losing them could skip records: a
+// partition's first commit, and one that moves a group without members back.
+func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]error, error) {
+	r, err := s.checkCoordinator(ctx, access.Read, name)
+	if err != nil {
+		return nil, err
+	}
+	partitions := make([]Partition, len(c.Offsets))
+	for i := range c.Offsets {
+		partitions[i] = c.Offsets[i].Partition
+	}
+	t, err := s.checkTargets(ctx, r, access.Read, partitions)
+	if err != nil || len(t.names) == 0 {
+		return t.results, err
+	}
+	g, err := s.openGroup(ctx, name, c.Generation < 0)
+	if errors.Is(err, ErrNoGroup) {
+		err = group.ErrGeneration
+	}
+	if err != nil {
+		return nil, err
+	}
+	return t.results, journal.Batch(ctx, func(journaled context.Context) error {
+		// The check is made in turn, so that no later generation gets its assignments before the write.
+		release, err := g.takeTurn(ctx)
+		if err != nil {
+			return err
+		}
+		defer release()
+		if err := g.with(func(m *group.Group, now time.Time) error { return m.CheckCommit(now, c.Identity, c.Generation) }); err != nil {
+			return err
+		}
+		stored, err := s.liveOffsets(ctx, name, &t)
+		if err != nil {
+			return err
+		}
+		changed, journalNow := applyCommit(stored, &c, t.results)
+		if journalNow {
+			return s.writeOffsets(journaled, g, changed)
+		}
+		return s.writeOffsets(ctx, g, changed)
+	})
+}
+
+// applyCommit returns the records that a commit changes, and whether it must be journaled at once.
+func applyCommit(stored map[string]groupOffsets, c *Commit, results []error) (changed map[string]groupOffsets, journalNow bool) {
+	changed = map[string]groupOffsets{}
+	for i, o := range c.Offsets {
+		if results[i] == nil && len(o.Metadata) > maxOffsetMetadata {
+			results[i] = ErrOffsetMetadata
+		}
+		was, known := stored[o.Topic].Partitions[o.Index]
+		if results[i] != nil || known && was.Offset == o.Offset && was.LeaderEpoch == o.LeaderEpoch && slices.Equal(was.Metadata, o.Metadata) {
+			continue
+		}
+		journalNow = journalNow || !known || c.Generation < 0 && o.Offset < was.Offset
+		stored[o.Topic].Partitions[o.Index], changed[o.Topic] = o.CommittedOffset, stored[o.Topic]
+	}
+	return changed, journalNow
+}
+
+// writeOffsets replaces a group's records of some topics. The turn is held.
+func (b *Broker) writeOffsets(ctx context.Context, g *loadedGroup, records map[string]groupOffsets) error {
+	memberless := !g.head.EmptySince.IsZero()
+	if len(records) == 0 && (!memberless || time.Since(g.head.EmptySince) < commitRefresh) {
+		// Idle consumers repeat their offsets. A write would make the auditor update the journal forever.
+		head, err := b.readHead(ctx, g.name)
+		if errors.Is(err, ErrNoGroup) || err == nil && head.version != g.head.version {
+			b.coordinator.unload(g)
+			return ErrNotCoordinator
+		}
+		return err
+	}
+	var changes []catalog.StateChange
+	total := 0
+	for _, name := range slices.Sorted(maps.Keys(records)) {
+		value, _ := json.Marshal(records[name]) // no field can fail to encode
+		if total += len(value); len(value) > catalog.MaxStateValue || total > maxCommitBytes || len(records) >= catalog.MaxPage {
+			return fmt.Errorf("group %q, topic %q: %w", g.name, name, ErrCommitSize)
+		}
+		change := deleteRecord(offsetsKey(g.name, name))
+		if len(records[name].Partitions) > 0 {
+			change.Value, change.Delete = value, false
+		}
+		changes = append(changes, change)
+	}
+	if g.head.Committed = true; memberless {
+		g.head.EmptySince = time.Now()
+	}
+	return b.writeGroup(ctx, g, changes...)
+}
+
+// FetchOffsets returns a group's offset, and an error or nil, for each partition. The offset is -1
+// if there is none, or no such partition.
+func (s *Session) FetchOffsets(ctx context.Context, name string, partitions []Partition) (out []PartitionOffset, results []error, _ error) {
+	r, err := s.checkCoordinator(ctx, access.View, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	t, err := s.checkTargets(ctx, r, access.View, partitions)
+	if err != nil {
+		return nil, nil, err
+	}
+	stored, err := s.liveOffsets(ctx, name, &t)
+	for i, p := range partitions {
+		o, ok := stored[p.Topic].Partitions[p.Index]
+		if !ok || t.results[i] != nil {
+			o = noOffset
+		}
+		if out = append(out, PartitionOffset{p, o}); errors.Is(t.results[i], ErrNoTopic) {
+			t.results[i] = nil
+		}
+	}
+	return out, t.results, err
+}
+
+// AllOffsets returns a group's offsets in the partitions that the caller may read, in order.
+func (s *Session) AllOffsets(ctx context.Context, name string) ([]PartitionOffset, error) {
+	r, err := s.checkCoordinator(ctx, access.View, name)
+	if err != nil {
+		return nil, err
+	}
+	all, prefix, err := s.allOffsets(ctx, name)
+	return slices.DeleteFunc(all, func(o PartitionOffset) bool { return !r.Streams.Has(prefix.Stream(o.Topic, o.Index)) }), err
+}
+
+func (b *Broker) allOffsets(ctx context.Context, name string) (out []PartitionOffset, _ topic.Prefix, _ error) {
+	prefix, err := b.topicPrefix(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	stored, err := b.readOffsets(ctx, name, nil)
+	if err != nil {
+		return nil, "", err
+	}
+	names := slices.Sorted(maps.Keys(stored))
+	topics, err := b.liveTopics(ctx, names)
+	for _, own := range names {
+		if o := stored[own]; o.appliesTo(topics[own]) {
+			for _, index := range slices.Sorted(maps.Keys(o.Partitions)) {
+				out = append(out, PartitionOffset{Partition{own, index}, o.Partitions[index]})
+			}
+		}
+	}
+	return out, prefix, err
+}
+
+func (o *groupOffsets) appliesTo(t topicRecord) bool { return o.TopicID == t.ID && !t.Deleting }
+
+// checkAllOffsets refuses a caller whose limits exclude a partition in which the group has an offset.
+func (s *Session) checkAllOffsets(ctx context.Context, r access.Rights, name string) error {
+	all, prefix, err := s.allOffsets(ctx, name)
+	for i := 0; err == nil && i < len(all); i++ {
+		err = s.checkStream(r, access.Admin, prefix.Stream(all[i].Topic, all[i].Index))
+	}
+	return err
+}
+
+// DeleteOffsets permanently deletes a group's offsets in topics that its members do not consume.
+// It returns an error or nil for each partition.
+func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []Partition) ([]error, error) {
+	r, err := s.checkGroup(access.Admin, name)
+	if err != nil {
+		return nil, err
+	}
+	g, err := s.openGroup(ctx, name, false)
+	if err != nil {
+		return nil, err
+	}
+	t, err := s.checkTargets(ctx, r, access.Admin, partitions)
+	if err != nil {
+		return nil, err
+	}
+	changed := map[string]groupOffsets{}
+	err = journal.Batch(ctx, func(ctx context.Context) error {
+		release, err := g.takeTurn(ctx)
+		if err != nil {
+			return err
+		}
+		defer release()
+		members, err := g.snapshot()
+		consumed, known := members.Subscriptions()
+		if err != nil || !known {
+			return cmp.Or(err, ErrGroupNotEmpty)
+		}
+		stored, err := s.liveOffsets(ctx, name, &t)
+		if err != nil {
+			return err
+		}
+		for i, p := range partitions {
+			if t.results[i] == nil && consumed[p.Topic] {
+				t.results[i] = ErrGroupSubscribed
+			}
+			if _, ok := stored[p.Topic].Partitions[p.Index]; ok && t.results[i] == nil {
+				delete(stored[p.Topic].Partitions, p.Index)
+				changed[p.Topic] = stored[p.Topic]
+			}
+		}
+		return s.writeOffsets(ctx, g, changed)
+	})
+	if len(changed) > 0 {
+		err = s.record(ctx, event{eventGroupOffsets, name, fmt.Sprintf("offsets in %d topics deleted", len(changed))}, err)
+	}
+	return t.results, err
+}

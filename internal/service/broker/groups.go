@@ -1,0 +1,288 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/state/journal"
+)
+
+// The error kinds of consumer groups, in addition to those of package group.
+var (
+	ErrNotCoordinator  = errors.New("this writer does not coordinate the group; find its coordinator again")
+	ErrGroupName       = errors.New("invalid group name")
+	ErrNoGroup         = errors.New("no such group")
+	ErrGroupNotEmpty   = errors.New("the group has members; stop them first")
+	ErrTooManyGroups   = errors.New("too many consumer groups")
+	ErrGroupSubscribed = errors.New("the group's members consume the topic; stop them first")
+	ErrOffsetMetadata  = errors.New("an offset's metadata is longer than 4096 bytes")
+	ErrGroupUnreadable = errors.New("a group's offsets are unreadable")
+	ErrCommitSize      = errors.New("the group's offsets do not fit the catalog; commit less metadata")
+)
+
+// maxGroupName keeps the keys of a group's records within catalog.MaxStateKey.
+const maxGroupName = 512
+
+// checkGroup applies the limits for cursor names to a group's name.
+func (s *Session) checkGroup(scope, name string) (access.Rights, error) {
+	r, err := s.Rights(scope)
+	switch {
+	case err != nil:
+	case !r.Cursors.Has(name):
+		err = s.refuseLimited(r, scope, fmt.Sprintf("it is limited to cursors and groups that start with %q; use such a name, or another token", []string(r.Cursors)))
+	case name == "" || len(name) > maxGroupName:
+		err = fmt.Errorf("%w: use 1 to %d bytes", ErrGroupName, maxGroupName)
+	}
+	return r, err
+}
+
+// checkCoordinator is checkGroup for a request that only the coordinator serves.
+func (s *Session) checkCoordinator(ctx context.Context, scope, name string) (access.Rights, error) {
+	r, err := s.checkGroup(scope, name)
+	if err == nil {
+		_, err = s.coordinates(ctx, name)
+	}
+	return r, err
+}
+
+// seesTopic reports whether a token's limits include any partition of a topic. The prefix must be
+// loaded, as it is in a process with a listener.
+func (b *Broker) seesTopic(r access.Rights, name string) bool {
+	return len(r.Streams.Within(b.topics.prefix.Get().Streams(name))) > 0
+}
+
+// hidesMembers reports whether a group has a member, other than self, that consumes a topic outside
+// a token's streams. As with cursors, the token must neither disturb nor see such consumers.
+func (b *Broker) hidesMembers(r access.Rights, members group.Snapshot, self string) bool {
+	if r.Streams == nil {
+		return false
+	}
+	members.Members = slices.DeleteFunc(slices.Clone(members.Members), func(m group.Member) bool { return m.MemberID == self })
+	consumed, _ := members.Subscriptions()
+	return slices.ContainsFunc(slices.Collect(maps.Keys(consumed)), func(name string) bool { return !b.seesTopic(r, name) })
+}
+
+func (s *Session) refuseMembers(r access.Rights, scope string) error {
+	return s.refuseLimited(r, scope, "the group's members consume topics outside its streams; use another group or token")
+}
+
+// FindCoordinator returns the listener of the owner of the shard that a group's name hashes to.
+func (s *Session) FindCoordinator(ctx context.Context, name string) (Endpoint, error) {
+	scope := access.View
+	if _, err := s.Rights(scope); errors.Is(err, access.ErrForbidden) {
+		scope = access.Admin // enough to delete groups
+	}
+	if _, err := s.checkGroup(scope, name); err != nil {
+		return Endpoint{}, err
+	}
+	return s.LeaderOf(ctx, s.ChainOf(name))
+}
+
+// openAsMember opens a group for a member, or for a new one if create is set.
+func (s *Session) openAsMember(ctx context.Context, name string, create bool) (*loadedGroup, access.Rights, error) {
+	r, err := s.checkGroup(access.Read, name)
+	if err != nil {
+		return nil, r, err
+	}
+	g, err := s.openGroup(ctx, name, create)
+	if errors.Is(err, ErrNoGroup) {
+		err = group.ErrUnknownMember
+	}
+	return g, r, err
+}
+
+// awaitStep runs a request that adds up to size bytes to a group, and waits for its reply.
+func awaitStep[T any](ctx context.Context, b *Broker, g *loadedGroup, size int, f func(*group.Group, time.Time) (<-chan T, error)) (out T, _ error) {
+	var reply <-chan T
+	if err := b.step(ctx, g, func(m *group.Group, now time.Time) (err error) {
+		if err = b.coordinator.reserve(g, int64(size)); err == nil {
+			reply, err = f(m, now)
+		}
+		return err
+	}); err != nil {
+		return out, err
+	}
+	select {
+	case out = <-reply:
+		wakeup.Yield(ctx)
+		return out, nil
+	case <-ctx.Done():
+		return out, context.Cause(ctx)
+	}
+}
+
+// JoinGroup waits until the group's next generation begins. A new member creates the group if
+// necessary. The group keeps the request's slices.
+func (s *Session) JoinGroup(ctx context.Context, name string, j group.Join) (out group.Joined, _ error) {
+	invalid := j.Check()
+	g, r, err := s.openAsMember(ctx, name, j.MemberID == "" && invalid == nil)
+	if errors.Is(err, group.ErrUnknownMember) {
+		err = cmp.Or(invalid, err)
+	}
+	if err != nil {
+		return out, err
+	}
+	out, err = awaitStep(ctx, s.Broker, g, j.Size(), func(m *group.Group, now time.Time) (<-chan group.Joined, error) {
+		if r.Streams != nil && s.hidesMembers(r, m.Snapshot(), j.MemberID) {
+			return nil, s.refuseMembers(r, access.Read)
+		}
+		return m.Join(now, j), nil
+	})
+	return out, cmp.Or(err, out.Err)
+}
+
+// SyncGroup waits for a member's assignment. The group keeps the request's slices.
+func (s *Session) SyncGroup(ctx context.Context, name string, req group.Sync) (out group.Synced, _ error) {
+	g, _, err := s.openAsMember(ctx, name, false)
+	if err != nil {
+		return out, err
+	}
+	size := 0
+	for _, assignment := range req.Assignments {
+		size += len(assignment)
+	}
+	out, err = awaitStep(ctx, s.Broker, g, size, func(m *group.Group, now time.Time) (<-chan group.Synced, error) { return m.Sync(now, req), nil })
+	return out, cmp.Or(err, out.Err)
+}
+
+// Heartbeat extends a member's session. It makes no catalog request once the group is loaded.
+func (s *Session) Heartbeat(ctx context.Context, name string, id group.Identity, generation int32) error {
+	g, _, err := s.openAsMember(ctx, name, false)
+	if err != nil {
+		return err
+	}
+	return g.with(func(m *group.Group, now time.Time) error { return m.Heartbeat(now, id, generation) })
+}
+
+// LeaveGroup removes members, and returns an error or nil for each.
+func (s *Session) LeaveGroup(ctx context.Context, name string, members []group.Identity) ([]error, error) {
+	if len(members) > group.MaxMembers {
+		return nil, fmt.Errorf("%w: name at most %d members", ErrInvalid, group.MaxMembers)
+	}
+	g, r, err := s.openAsMember(ctx, name, false)
+	results := slices.Repeat([]error{err}, len(members))
+	if errors.Is(err, group.ErrUnknownMember) {
+		return results, nil
+	} else if err != nil {
+		return nil, err
+	}
+	byInstance := slices.ContainsFunc(members, func(id group.Identity) bool { return id.MemberID == "" })
+	return results, s.step(ctx, g, func(m *group.Group, now time.Time) error {
+		if byInstance && s.hidesMembers(r, m.Snapshot(), "") {
+			return s.refuseMembers(r, access.Read)
+		}
+		for i, id := range members {
+			results[i] = m.Leave(now, id)
+		}
+		return nil
+	})
+}
+
+// DescribeGroup returns a group's members. A group that does not exist is group.Dead.
+func (s *Session) DescribeGroup(ctx context.Context, name string) (out group.Snapshot, _ error) {
+	r, err := s.checkCoordinator(ctx, access.View, name)
+	if err != nil {
+		return out, err
+	}
+	out, loaded := s.loadedSnapshot(name)
+	if !loaded {
+		var h groupHead
+		if h, err = s.readHead(ctx, name); err == nil {
+			out, err = s.readMembers(ctx, &h)
+		}
+	}
+	switch {
+	case errors.Is(err, ErrNoGroup):
+		return group.Snapshot{State: group.Dead}, nil
+	case err == nil && s.hidesMembers(r, out, ""):
+		return group.Snapshot{}, s.refuseMembers(r, access.View)
+	}
+	return out, err
+}
+
+func (b *Broker) loadedSnapshot(name string) (s group.Snapshot, ok bool) {
+	if g := b.coordinator.find(name); g != nil {
+		s, err := g.snapshot()
+		return s, err == nil
+	}
+	return s, false
+}
+
+// ListedGroup is one result of ListGroups.
+type ListedGroup struct {
+	Name, ProtocolType string
+	State              group.State
+}
+
+// ListGroups returns the groups that this process coordinates. Clients query every broker. A token
+// that is limited to some streams sees the groups that have an offset in them, or consume only them.
+func (s *Session) ListGroups(ctx context.Context) (out []ListedGroup, _ error) {
+	r, err := s.Rights(access.View)
+	if err != nil {
+		return nil, err
+	}
+	heads, _, err := s.groupHeads(ctx)
+	var committed map[string]bool
+	if err == nil && r.Streams != nil {
+		committed, err = s.groupsWithOffsets(ctx, r)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, h := range heads {
+		if !r.Cursors.Has(h.name) || !s.streamLog(h.name).exists() {
+			continue
+		}
+		listed := ListedGroup{h.name, h.ProtocolType, group.Empty}
+		members, loaded := s.loadedSnapshot(h.name)
+		if loaded {
+			listed.ProtocolType, listed.State = members.ProtocolType, members.State
+		} else if h.EmptySince.IsZero() {
+			listed.State = group.Stable
+		}
+		if r.Streams == nil || committed[h.name] || len(members.Members) > 0 && !s.hidesMembers(r, members, "") {
+			out = append(out, listed)
+		}
+	}
+	return out, nil
+}
+
+// groupsWithOffsets returns the groups that have an offset in a topic of a token's streams.
+func (b *Broker) groupsWithOffsets(ctx context.Context, r access.Rights) (map[string]bool, error) {
+	names := map[string]bool{}
+	return names, b.eachOffsetsRecord(ctx, groupOffsetsPrefix, "", func(rec *catalog.StateRecord) (bool, error) {
+		if name, own := splitOffsetsKey(rec.Key); b.seesTopic(r, own) {
+			names[name] = true
+		}
+		return true, nil
+	})
+}
+
+// DeleteGroup permanently deletes an empty group and its offsets. A limited token must cover every
+// partition in which the group has one.
+func (s *Session) DeleteGroup(ctx context.Context, name string) error {
+	r, err := s.checkGroup(access.Admin, name)
+	if err != nil {
+		return err
+	}
+	g, err := s.openGroup(ctx, name, false)
+	if err == nil && r.Streams != nil {
+		err = s.checkAllOffsets(ctx, r, name)
+	}
+	if err != nil {
+		return err
+	}
+	err = journal.Batch(ctx, func(ctx context.Context) error {
+		return s.removeGroup(ctx, g, func(m *group.Group) bool { return m.State() == group.Empty })
+	})
+	return s.record(ctx, event{eventGroupDelete, name, "group and offsets deleted"}, err)
+}

@@ -1,0 +1,597 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/tiertest"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// groupWorld is a deployment with one shard, and the topics "t" and "u" of 300 partitions each.
+type groupWorld struct {
+	*tiertest.Tier
+	t   *testing.T
+	ctx context.Context
+}
+
+func inGroupWorld(t *testing.T, test func(w *groupWorld, c *testCoordinator)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := &groupWorld{tiertest.New(t, nil), t, t.Context()}
+		w.Clock.Advance(100 * 365 * 24 * time.Hour) // the earlier clock decides, which is the bubble's
+		w.put(topic.PrefixKey, "topics/")
+		w.createTopic("t", "first")
+		w.createTopic("u", "first")
+		test(w, w.start())
+	})
+}
+
+func (w *groupWorld) want(err, kind error) {
+	w.t.Helper()
+	if !errors.Is(err, kind) {
+		w.t.Fatalf("got %v, want %v", err, kind)
+	}
+}
+
+func (w *groupWorld) put(key, value string) {
+	w.want(errOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, catalog.StateChange{Key: key, Value: []byte(value), Expect: catalog.AnyVersion})), nil)
+}
+
+func (w *groupWorld) createTopic(name, id string) {
+	w.put(topic.TopicKeys+name, fmt.Sprintf(`{"id":%q,"partitions":300}`, id))
+}
+
+func (w *groupWorld) records(prefix string) []catalog.StateRecord {
+	all, err := catalog.AllState(w.ctx, catalog.StateOf(w.Catalog), prefix)
+	w.want(err, nil)
+	return all
+}
+
+// takeOver starts the shard's next owner. The previous one does not notice.
+func (w *groupWorld) takeOver() *testCoordinator {
+	w.Clock.Advance(2000 * time.Hour)
+	row, err := w.Catalog.AcquireChain(w.ctx, catalog.Acquire{Chain: w.Chain, Expect: w.Term, Owner: [16]byte{byte(w.Term)}, Address: "next", Lease: time.Hour})
+	w.want(err, nil)
+	w.Term = row.Term
+	return w.start()
+}
+
+// testCoordinator is a broker, its writer and its connection to the catalog.
+type testCoordinator struct {
+	*Session
+	w      *groupWorld
+	writer *termWriter
+	calls  *countedCatalog
+}
+
+type termWriter struct {
+	Writer
+	term      atomic.Uint32
+	leaseLost atomic.Bool
+}
+
+func (w *termWriter) Term(segment.Shard) segment.Term { return segment.Term(w.term.Load()) }
+
+func (w *termWriter) LocalShard(context.Context, segment.Shard) (first, next segment.Seq, _ error) {
+	if w.leaseLost.Load() {
+		return 0, 0, localtier.ErrLeaseLost
+	}
+	return 1, 1, nil
+}
+
+type countedCatalog struct {
+	catalog.Catalog
+	reads, writes atomic.Int64
+	down          atomic.Bool                                    // fails reads of the state table
+	update        atomic.Pointer[func(apply func() error) error] // replaces the next write
+}
+
+func (c *countedCatalog) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
+	c.reads.Add(1)
+	return c.Catalog.Chain(ctx, chain)
+}
+
+func (c *countedCatalog) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	if c.reads.Add(1); c.down.Load() {
+		return catalog.StateRecord{}, catalog.ErrUnavailable
+	}
+	return catalog.StateOf(c.Catalog).GetState(ctx, key)
+}
+
+func (c *countedCatalog) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
+	if c.reads.Add(1); c.down.Load() {
+		return catalog.StatePage{}, catalog.ErrUnavailable
+	}
+	return catalog.StateOf(c.Catalog).ListState(ctx, prefix, after, limit)
+}
+
+func (c *countedCatalog) UpdateState(ctx context.Context, changes ...catalog.StateChange) (out []catalog.StateRecord, err error) {
+	c.writes.Add(1)
+	apply := func() (err error) {
+		out, err = catalog.StateOf(c.Catalog).UpdateState(context.WithoutCancel(ctx), changes...)
+		return err
+	}
+	if update := c.update.Swap(nil); update != nil {
+		err = (*update)(apply)
+	} else {
+		err = apply()
+	}
+	return out, err
+}
+
+// groupTokens has the token "team", which is limited to the topic "t" and to groups that start with "g",
+// and the token "only u", which is limited to that topic.
+type groupTokens struct{ teamToken }
+
+func (groupTokens) Authorize(token, _ string) (r access.Rights, _ error) {
+	switch token {
+	case "team":
+		r.Limits = access.Limits{Streams: access.Prefixes{"topics/t/"}, Cursors: access.Prefixes{"g"}}
+	case "only u":
+		r.Streams = access.Prefixes{"topics/u/"}
+	}
+	return r, nil
+}
+
+func (w *groupWorld) start() *testCoordinator {
+	c := &testCoordinator{w: w, writer: &termWriter{}, calls: &countedCatalog{Catalog: journal.New(w.Catalog, w.Classes).Catalog()}}
+	c.writer.term.Store(uint32(w.Term))
+	b := Parts{Catalog: c.calls}.New(RoleWriter, Options{Tokens: groupTokens{}})
+	b.Serve(c.writer, catalog.Topology{Epoch: w.Chain.Epoch, Shards: 1})
+	b.topics.listener.Store(&topicListener{})
+	b.topics.prefix.Set(topic.DefaultPrefix)
+	go b.runGroups(w.ctx)
+	c.Session = b.As(Caller{})
+	return c
+}
+
+func joinRequest() group.Join {
+	return group.Join{ProtocolType: group.ConsumerType, Member: group.Member{
+		SessionTimeout: 10 * time.Second, RebalanceTimeout: time.Minute,
+		Protocols: []group.Protocol{{Name: "range", Metadata: []byte("\x00\x00\x00\x00\x00\x01\x00\x01t")}},
+	}}
+}
+
+// join makes a new member the only one of the group "g", and returns its empty commit.
+func (c *testCoordinator) join(assignment []byte) Commit {
+	c.w.t.Helper()
+	joined, err := c.JoinGroup(c.w.ctx, "g", joinRequest())
+	c.w.want(err, nil)
+	id := group.Identity{MemberID: joined.MemberID}
+	synced, err := c.SyncGroup(c.w.ctx, "g", group.Sync{Identity: id, Generation: joined.Generation, Assignments: map[string][]byte{id.MemberID: assignment}})
+	if c.w.want(err, nil); !slices.Equal(synced.Assignment, assignment) {
+		c.w.t.Fatalf("assigned %q", synced.Assignment)
+	}
+	return Commit{Identity: id, Generation: joined.Generation}
+}
+
+var outsider = Commit{Generation: -1}
+
+func (c *testCoordinator) beat(as Commit) error {
+	return c.Heartbeat(c.w.ctx, "g", as.Identity, as.Generation)
+}
+
+func (c *testCoordinator) commit(as Commit, name string, offset int64) error {
+	as.Offsets = []PartitionOffset{{Partition{Topic: name}, CommittedOffset{Offset: offset}}}
+	results, err := c.CommitOffsets(c.w.ctx, "g", as)
+	return errors.Join(append(results, err)...)
+}
+
+func (c *testCoordinator) wantOffset(name string, want int64) {
+	c.w.t.Helper()
+	got, results, err := c.FetchOffsets(c.w.ctx, "g", []Partition{{Topic: name}})
+	if c.w.want(errors.Join(append(results, err)...), nil); got[0].Offset != want {
+		c.w.t.Fatalf("the offset in %s is %d, want %d", name, got[0].Offset, want)
+	}
+}
+
+func TestGroupCosts(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
+		member := c.join(nil)
+		before := len(w.Keys(segment.KeyJournal))
+		w.want(c.commit(member, "t", 1), nil)
+		journaled := len(w.Keys(segment.KeyJournal))
+		if journaled != before+1 {
+			t.Errorf("a partition's first commit wrote %d journal records", journaled-before)
+		}
+		reads, writes := c.calls.reads.Load(), c.calls.writes.Load()
+		for range 100 {
+			time.Sleep(3 * time.Second)
+			w.want(c.beat(member), nil)
+		}
+		if n := c.calls.reads.Load() - reads; n != 0 {
+			t.Errorf("heartbeats made %d queries", n)
+		}
+		for i := range int64(100) {
+			w.want(c.commit(member, "t", 2+i/10), nil)
+		}
+		if n, records := c.calls.writes.Load()-writes, len(w.Keys(segment.KeyJournal))-journaled; n != 10 || records != 0 {
+			t.Errorf("10 distinct commits made %d writes and %d journal records", n, records)
+		}
+		w.want(errOf(c.LeaveGroup(w.ctx, "g", []group.Identity{member.Identity})), nil)
+		w.want(c.commit(outsider, "t", 0), nil)
+		w.want(c.DeleteGroup(w.ctx, "g"), nil)
+		if n := len(w.Keys(segment.KeyJournal)) - journaled; n != 2 {
+			t.Errorf("a reset and a deletion wrote %d journal records", n)
+		}
+	})
+}
+
+func TestGroupMovesWithoutARebalance(t *testing.T) {
+	for name, move := range map[string]func(*groupWorld) *testCoordinator{
+		"takeover": (*groupWorld).takeOver,
+		"reshard":  func(w *groupWorld) *testCoordinator { w.NextEpoch(); return w.start() },
+	} {
+		for _, late := range []int64{5, 6} { // the old coordinator gets the same offset, or another
+			t.Run(fmt.Sprint(name, late), func(t *testing.T) {
+				inGroupWorld(t, func(w *groupWorld, old *testCoordinator) {
+					member := old.join([]byte("a"))
+					w.want(old.commit(member, "t", 5), nil)
+					next := move(w)
+					w.want(next.beat(member), nil)
+					for range 2 { // it must not claim the group back either
+						w.want(old.commit(member, "t", late), ErrNotCoordinator)
+					}
+					next.wantOffset("t", 5)
+					w.want(next.commit(member, "t", 7), nil)
+					if s, err := next.DescribeGroup(w.ctx, "g"); err != nil || s.State != group.Stable || string(s.Members[0].Assignment) != "a" {
+						t.Errorf("%+v, %v", s, err)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestHandoverEndsWaitingJoins(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
+		member := c.join(nil)
+		time.AfterFunc(time.Second, func() { c.writer.term.Store(0) })
+		w.want(errOf(c.JoinGroup(w.ctx, "g", joinRequest())), ErrNotCoordinator)
+		w.want(c.beat(member), ErrNotCoordinator)
+		if n := c.coordinator.bytes.Load(); n != 0 || len(c.coordinator.all()) != 0 {
+			t.Errorf("%d bytes are still counted", n)
+		}
+	})
+}
+
+func TestCommitWithAnUnknownOutcomeCannotApplyLater(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
+		member := c.join(nil)
+		w.want(c.commit(member, "t", 1), nil)
+		var delayed func() error
+		c.calls.update.Store(new(func(apply func() error) error {
+			w.want(c.beat(member), nil) // it does not wait for the write
+			delayed = apply
+			return catalog.ErrAmbiguous
+		}))
+		w.want(c.commit(member, "t", 2), catalog.ErrAmbiguous)
+		w.want(c.commit(member, "t", 3), nil)
+		w.want(delayed(), catalog.ErrConflict)
+		c.wantOffset("t", 3)
+	})
+}
+
+func TestGroupWithoutStoredMembersKeepsItsOffsets(t *testing.T) {
+	for name, size := range map[string]int{"rebuilt": 1, "too large": catalog.MaxStateValue} {
+		t.Run(name, func(t *testing.T) {
+			inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
+				member := c.join(make([]byte, size))
+				w.want(c.commit(member, "t", 5), nil)
+				for _, r := range w.records(statetable.Members) {
+					if size > 1 || statetable.IsJournaled(r.Key) {
+						t.Fatalf("%s is stored", r.Key)
+					}
+					w.want(errOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, deleteRecord(r.Key))), nil)
+				}
+				next := w.takeOver()
+				w.want(next.commit(member, "t", 6), group.ErrUnknownMember)
+				if again := next.join(nil); again.Generation <= member.Generation {
+					t.Errorf("generation %d was reused", again.Generation)
+				}
+				next.wantOffset("t", 5)
+			})
+		})
+	}
+}
+
+func coordinatorOn(w *topicWriter) *testCoordinator {
+	return &testCoordinator{Session: w.As(Caller{}), w: &groupWorld{t: w.x.t, ctx: w.x.t.Context()}}
+}
+
+func TestGroupOutlastsACatalogOutage(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
+		member := c.join(nil)
+		w.want(c.commit(member, "t", 1), nil)
+		c.calls.down.Store(true)
+		w.want(c.commit(member, "t", 2), catalog.ErrUnavailable)
+		w.want(errOf(c.AllOffsets(w.ctx, "g")), catalog.ErrUnavailable)
+		w.want(c.beat(member), nil)
+		c.writer.leaseLost.Store(true)
+		for range 20 { // longer than the session timeout
+			w.want(c.beat(member), ErrNotCoordinator)
+			time.Sleep(3 * time.Second)
+		}
+		c.calls.down.Store(false)
+		c.writer.leaseLost.Store(false)
+		w.want(c.beat(member), nil)
+		c.wantOffset("t", 1)
+		w.want(c.commit(member, "t", 2), nil)
+	})
+}
+
+// TestGroupOnRealWriters follows one group through a handover, a reshard and rebuilds.
+func TestGroupOnRealWriters(t *testing.T) {
+	inTopicSite(t, 1, func(_ *testing.T, x *topicSite) {
+		w := x.start()
+		w.create("t", 1)
+		old := coordinatorOn(w)
+		member := old.join(nil)
+		x.must(old.commit(member, "t", 5))
+		w.stop()
+		x.want(old.beat(member), ErrNotCoordinator)
+		w = x.start()
+		x.must(coordinatorOn(w).commit(member, "t", 6))
+		w.stop()
+		x.reshard(3)
+		w = x.start()
+		x.must(coordinatorOn(w).commit(member, "t", 7))
+		rebuild := func() *testCoordinator {
+			w.kill()
+			x.rebuild(false)
+			w = x.start()
+			return coordinatorOn(w)
+		}
+
+		c := rebuild() // no auditor has run, so only the first commit is in the journal
+		c.wantOffset("t", 5)
+		x.want(c.commit(member, "t", 8), group.ErrUnknownMember)
+		x.must(c.commit(outsider, "t", 2))
+		c = rebuild()
+		c.wantOffset("t", 2)
+		x.must(c.commit(c.join(nil), "t", 9))
+		x.must(x.node(nil).MaintainJournal(c.w.ctx))
+		c = rebuild()
+		c.wantOffset("t", 9)
+
+		x.must(w.DeleteTopic(c.w.ctx, "t"))
+		w.create("t", 1)
+		rebuild().wantOffset("t", -1)
+	})
+}
+
+func TestOffsetsEndWithTheirTopic(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
+		w.createTopic("tt", "first")
+		w.want(errors.Join(c.commit(outsider, "t", 5), c.commit(outsider, "tt", 6), c.commit(outsider, "u", 7)), nil)
+		w.want(c.dropOffsets(w.ctx, "t"), nil)
+		c.wantOffset("t", -1)
+		c.wantOffset("tt", 6)
+		w.createTopic("u", "second") // as if the commit had raced with the deletion
+		c.wantOffset("u", -1)
+		if all, err := c.AllOffsets(w.ctx, "g"); err != nil || len(all) != 1 {
+			t.Errorf("%+v, %v", all, err)
+		}
+		w.want(c.commit(outsider, "u", 1), nil)
+		c.wantOffset("u", 1)
+		w.want(c.commit(outsider, "missing", 1), ErrNoTopic)
+		c.wantOffset("missing", -1)
+	})
+}
+
+func TestGroupLimits(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
+		big := outsider
+		for i := range int32(300) {
+			big.Offsets = append(big.Offsets, PartitionOffset{Partition{"t", i}, CommittedOffset{Metadata: make([]byte, maxOffsetMetadata)}})
+		}
+		w.want(errOf(c.CommitOffsets(w.ctx, "g", big)), ErrCommitSize)
+		c.wantOffset("t", -1)
+		big.Offsets = big.Offsets[:2]
+		big.Offsets[1].Metadata = make([]byte, maxOffsetMetadata+1)
+		results, err := c.CommitOffsets(w.ctx, "g", big)
+		w.want(errors.Join(err, results[0]), nil)
+		w.want(results[1], ErrOffsetMetadata)
+		for _, name := range []string{"", strings.Repeat("g", maxGroupName+1)} {
+			w.want(errOf(c.JoinGroup(w.ctx, name, joinRequest())), ErrGroupName)
+		}
+		long := joinRequest()
+		long.InstanceID = strings.Repeat("i", 1<<15) // no response could hold it
+		w.want(errOf(c.JoinGroup(w.ctx, "g", long)), group.ErrName)
+		c.coordinator.bytes.Add(maxCoordinatorBytes)
+		w.want(errOf(c.JoinGroup(w.ctx, "g", joinRequest())), ErrBusy)
+
+		var heads []catalog.StateChange
+		for i := range maxGroups - 1 {
+			heads = append(heads, catalog.StateChange{Key: groupKey(groupHeadsPrefix, fmt.Sprint(i)), Value: []byte("{}")})
+		}
+		w.want(errOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, heads...)), nil)
+		w.want(errOf(c.JoinGroup(w.ctx, "another", joinRequest())), ErrTooManyGroups)
+		w.want(c.commit(outsider, "t", 1), nil)
+	})
+}
+
+func TestGroupDeletes(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
+		w.want(c.DeleteGroup(w.ctx, "g"), ErrNoGroup)
+		member := c.join(nil)
+		w.want(errors.Join(c.commit(member, "t", 1), c.commit(member, "u", 2)), nil)
+		w.want(c.commit(outsider, "t", 0), group.ErrUnknownMember)
+		w.want(c.DeleteGroup(w.ctx, "g"), ErrGroupNotEmpty)
+		results, err := c.DeleteOffsets(w.ctx, "g", []Partition{{"t", 0}, {"u", 0}, {"u", 300}})
+		w.want(err, nil)
+		for i, kind := range []error{ErrGroupSubscribed, nil, ErrNoTopic} {
+			w.want(results[i], kind)
+		}
+		c.wantOffset("t", 1)
+		c.wantOffset("u", -1)
+		time.Sleep(11 * time.Second) // the session ends
+		w.want(c.DeleteGroup(w.ctx, "g"), nil)
+		w.want(c.beat(member), group.ErrUnknownMember)
+		w.want(c.commit(member, "t", 2), group.ErrGeneration)
+		if left := slices.Concat(w.records(groupHeadsPrefix), w.records(groupOffsetsPrefix), w.records(groupMembersPrefix)); len(left) > 0 {
+			t.Errorf("%s remains", left[0].Key)
+		}
+	})
+}
+
+func TestEmptyGroupsExpire(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
+		w.want(c.commit(c.join(nil), "t", 5), nil)
+		w.want(errOf(c.JoinGroup(w.ctx, "never committed", joinRequest())), nil)
+		c.writer.term.Store(0)
+		next := w.takeOver() // no member returns, so only the sweep loads the groups
+		time.Sleep(3*groupSweepEvery + time.Minute)
+		if listed, err := next.ListGroups(w.ctx); err != nil || len(listed) != 1 || listed[0] != (ListedGroup{"g", group.ConsumerType, group.Empty}) {
+			t.Fatalf("%+v, %v", listed, err)
+		}
+		for _, step := range []struct {
+			empty time.Duration
+			want  int64
+		}{{groupRetention - time.Hour, 5}, {groupRetention, -1}} {
+			w.put(groupKey(groupHeadsPrefix, "g"), fmt.Sprintf(`{"committed":true,"empty_since":%q}`, time.Now().Add(-step.empty).Format(time.RFC3339)))
+			next.coordinator.unload(next.coordinator.findOrAdd("g", localLog{}))
+			w.want(next.sweepGroups(w.ctx), nil)
+			next.wantOffset("t", step.want)
+		}
+	})
+}
+
+func TestGroupLagsAreFilteredBeforePaging(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
+		for _, name := range []string{"a", "g", "g2", "z"} {
+			commit := outsider
+			commit.Offsets = []PartitionOffset{{Partition{"t", 1}, CommittedOffset{Offset: 2}}, {Partition: Partition{"u", 0}}}
+			w.want(errOf(c.CommitOffsets(w.ctx, name, commit)), nil)
+		}
+		w.want(errOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, topic.End{Next: 7}.Put("topics/t/1", 0))), nil)
+		c.writer.term.Store(0) // any process can list them
+		var got []string
+		for q := (GroupQuery{Limit: 1}); ; {
+			page, next, err := c.As(Caller{Token: "team"}).GroupLags(w.ctx, q)
+			w.want(err, nil)
+			p := page[0].Partitions[0]
+			if got, q.After = append(got, fmt.Sprintln(page[0].Group, p.Stream, p.Offset, *p.Lag)), next; next == "" {
+				break
+			}
+		}
+		if want := []string{"g topics/t/1 2 5\n", "g2 topics/t/1 2 5\n"}; !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		if page, _, err := c.GroupLags(w.ctx, GroupQuery{Stream: "topics/u/0"}); err != nil || len(page) != 4 || page[0].Topic != "u" {
+			t.Errorf("%+v, %v", page, err)
+		}
+	})
+}
+
+func TestLimitedTokenInGroups(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, root *testCoordinator) {
+		w.want(errors.Join(root.commit(outsider, "t", 1), root.commit(outsider, "u", 2)), nil)
+		w.want(errOf(root.JoinGroup(w.ctx, "other", joinRequest())), nil)
+		team := &testCoordinator{Session: root.As(Caller{Token: "team"}), w: w}
+		w.want(team.commit(outsider, "t", 3), nil)
+		for _, name := range []string{"u", "missing"} {
+			w.want(team.commit(outsider, name, 3), access.ErrLimited)
+			got, results, err := team.FetchOffsets(w.ctx, "g", []Partition{{name, 0}})
+			if err != nil || !errors.Is(results[0], access.ErrLimited) || got[0].Offset != -1 {
+				t.Errorf("%+v, %v, %v", got, results, err)
+			}
+		}
+		w.want(team.DeleteGroup(w.ctx, "g"), access.ErrLimited)
+		all, err := team.AllOffsets(w.ctx, "g")
+		listed, listErr := team.ListGroups(w.ctx)
+		if w.want(errors.Join(err, listErr), nil); len(all) != 1 || len(listed) != 1 {
+			t.Errorf("%+v, %+v", all, listed)
+		}
+		root.wantOffset("u", 2)
+	})
+}
+
+func TestTokenCannotReachConsumersOfOtherStreams(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, root *testCoordinator) {
+		static := joinRequest()
+		static.InstanceID = "i"
+		joined, err := root.JoinGroup(w.ctx, "g", static)
+		w.want(err, nil)
+		member := Commit{Identity: group.Identity{MemberID: joined.MemberID}, Generation: joined.Generation}
+		w.want(errOf(root.SyncGroup(w.ctx, "g", group.Sync{Identity: member.Identity, Generation: member.Generation})), nil)
+		w.want(root.commit(member, "t", 1), nil)
+
+		own := joinRequest()
+		own.Protocols[0].Metadata = []byte("\x00\x00\x00\x00\x00\x01\x00\x01u")
+		refused := func(c *testCoordinator) {
+			other := c.As(Caller{Token: "only u"})
+			w.want(errOf(other.DescribeGroup(w.ctx, "g")), access.ErrLimited)
+			w.want(errOf(other.JoinGroup(w.ctx, "g", own)), access.ErrLimited)
+			w.want(errOf(other.JoinGroup(w.ctx, "g", static)), access.ErrLimited)
+			w.want(errOf(other.LeaveGroup(w.ctx, "g", []group.Identity{{InstanceID: "i"}})), access.ErrLimited)
+			w.want(c.beat(member), nil)
+		}
+		refused(root)
+		next := w.takeOver()
+		refused(next)
+		w.want(errOf(next.As(Caller{Token: "team"}).DescribeGroup(w.ctx, "g")), nil)
+
+		other := next.As(Caller{Token: "only u"})
+		go func() { _, _ = other.JoinGroup(w.ctx, "own", own) }()
+		synctest.Wait()
+		w.want(errOf(other.JoinGroup(w.ctx, "own", own)), nil)
+		if listed, err := other.ListGroups(w.ctx); err != nil || len(listed) != 1 || listed[0].Name != "own" {
+			t.Errorf("%+v, %v", listed, err)
+		}
+	})
+}
+
+// The broker has no parts, so an operation that looks anything up before its check panics.
+func TestGroupOperationsCheckTheName(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	for name, op := range groupOperations(ctx, "other") {
+		if err := op.call(Parts{}.New(RoleWriter, Options{Tokens: groupTokens{}}).As(Caller{Token: "team"})); !errors.Is(err, access.ErrLimited) {
+			t.Errorf("%s outside the token's groups: %v", name, err)
+		}
+		others := strings.Replace("append view read", op.scope, "", 1)
+		if err := op.call(Parts{}.New(RoleWriter, Options{Tokens: teamToken(others)}).As(Caller{})); !errors.Is(err, access.ErrForbidden) {
+			t.Errorf("%s without the scope %s: %v", name, op.scope, err)
+		}
+	}
+}
+
+type groupOperation struct {
+	scope string
+	call  func(*Session) error
+}
+
+func groupOperations(ctx context.Context, name string) map[string]groupOperation {
+	return map[string]groupOperation{
+		"FindCoordinator": {access.View, func(s *Session) error { return errOf(s.FindCoordinator(ctx, name)) }},
+		"DescribeGroup":   {access.View, func(s *Session) error { return errOf(s.DescribeGroup(ctx, name)) }},
+		"AllOffsets":      {access.View, func(s *Session) error { return errOf(s.AllOffsets(ctx, name)) }},
+		"FetchOffsets": {access.View, func(s *Session) error {
+			_, _, err := s.FetchOffsets(ctx, name, nil)
+			return err
+		}},
+		"JoinGroup":     {access.Read, func(s *Session) error { return errOf(s.JoinGroup(ctx, name, group.Join{})) }},
+		"SyncGroup":     {access.Read, func(s *Session) error { return errOf(s.SyncGroup(ctx, name, group.Sync{})) }},
+		"Heartbeat":     {access.Read, func(s *Session) error { return s.Heartbeat(ctx, name, group.Identity{}, 1) }},
+		"LeaveGroup":    {access.Read, func(s *Session) error { return errOf(s.LeaveGroup(ctx, name, nil)) }},
+		"CommitOffsets": {access.Read, func(s *Session) error { return errOf(s.CommitOffsets(ctx, name, Commit{})) }},
+		"DeleteOffsets": {access.Admin, func(s *Session) error { return errOf(s.DeleteOffsets(ctx, name, nil)) }},
+		"DeleteGroup":   {access.Admin, func(s *Session) error { return s.DeleteGroup(ctx, name) }},
+	}
+}

@@ -1,0 +1,291 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/state/statetable"
+)
+
+// Each prefix is followed by a group's name in hex.
+const (
+	groupHeadsPrefix = statetable.Kafka + "groups/"
+	// The keys of offsets continue with a slash and the topic's name.
+	groupOffsetsPrefix = statetable.Kafka + "offsets/"
+	// Members are not journaled: they can be large, and would be out of date after a rebuild.
+	groupMembersPrefix = statetable.Members
+)
+
+const (
+	// maxGroups bounds what consumers with generated group names can add to the catalog.
+	maxGroups = catalog.MaxPage
+	// offsetsPage is small, because each record may have a mebibyte.
+	offsetsPage = 200
+)
+
+func groupKey(prefix, name string) string { return prefix + hex.EncodeToString([]byte(name)) }
+
+func offsetsKey(name, topic string) string { return groupKey(groupOffsetsPrefix, name) + "/" + topic }
+
+func splitOffsetsKey(key string) (name, topic string) {
+	encoded, topic, _ := strings.Cut(strings.TrimPrefix(key, groupOffsetsPrefix), "/")
+	decoded, _ := hex.DecodeString(encoded) // only offsetsKey forms these keys
+	return string(decoded), topic
+}
+
+// groupHead is the record that every write of a group replaces conditionally. A new coordinator
+// rewrites it first, which fences the previous one.
+type groupHead struct {
+	ProtocolType string `json:"protocol_type,omitempty"`
+	Generation   int32  `json:"generation"`
+	Members      int    `json:"members,omitempty"`
+	// EmptySince is when the last member left, or a later commit. It is zero if there are members.
+	EmptySince time.Time `json:"empty_since,omitzero"`
+	Committed  bool      `json:"committed,omitempty"`
+
+	name    string
+	version int64 // 0 if the group does not exist
+}
+
+func (h *groupHead) expired(now time.Time) bool {
+	keep := groupSweepEvery
+	if h.Committed {
+		keep = groupRetention
+	}
+	return !h.EmptySince.IsZero() && now.Sub(h.EmptySince) >= keep
+}
+
+// groupOffsets is a group's committed offsets in one topic.
+type groupOffsets struct {
+	// TopicID keeps them from applying to a later topic of the same name.
+	TopicID    string                    `json:"topic_id"`
+	Partitions map[int32]CommittedOffset `json:"partitions"`
+
+	group, topic string
+	updated      time.Time
+}
+
+// decodeHead takes an unreadable head for that of a group that may have members and offsets.
+func decodeHead(r *catalog.StateRecord) groupHead {
+	var h groupHead
+	if json.Unmarshal(r.Value, &h) != nil {
+		h = groupHead{Committed: true}
+	}
+	name, _ := hex.DecodeString(strings.TrimPrefix(r.Key, groupHeadsPrefix))
+	h.name, h.version = string(name), r.Version
+	return h
+}
+
+func decodeOffsets(r *catalog.StateRecord) (o groupOffsets, _ error) {
+	o.group, o.topic = splitOffsetsKey(r.Key)
+	if o.updated = r.Updated; json.Unmarshal(r.Value, &o) != nil || o.Partitions == nil {
+		return groupOffsets{group: o.group}, fmt.Errorf("%w: state record %q; upgrade this process, or delete the group", ErrGroupUnreadable, r.Key)
+	}
+	return o, nil
+}
+
+func (b *Broker) readHead(ctx context.Context, name string) (groupHead, error) {
+	r, err := b.state().GetState(ctx, groupKey(groupHeadsPrefix, name))
+	if errors.Is(err, catalog.ErrNotFound) {
+		err = fmt.Errorf("%w: %q", ErrNoGroup, name)
+	}
+	if err != nil {
+		return groupHead{}, err
+	}
+	return decodeHead(&r), nil
+}
+
+// groupHeads returns every group, and the catalog's time.
+func (b *Broker) groupHeads(ctx context.Context) (heads []groupHead, now time.Time, _ error) {
+	for after := ""; ; {
+		page, err := b.state().ListState(ctx, groupHeadsPrefix, after, 0)
+		for i := range page.Records {
+			heads, after = append(heads, decodeHead(&page.Records[i])), page.Records[i].Key
+		}
+		if err != nil || !page.More {
+			return heads, page.Now, err
+		}
+	}
+}
+
+// readMembers returns no members if their record is missing or unreadable. They then join again.
+func (b *Broker) readMembers(ctx context.Context, h *groupHead) (group.Snapshot, error) {
+	empty := group.Snapshot{State: group.Empty, Generation: h.Generation, ProtocolType: h.ProtocolType}
+	if !h.EmptySince.IsZero() {
+		return empty, nil
+	}
+	r, err := b.state().GetState(ctx, groupKey(groupMembersPrefix, h.name))
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return empty, err
+	}
+	if s := (group.Snapshot{State: group.Stable}); json.Unmarshal(r.Value, &s) == nil && len(s.Members) > 0 {
+		return s, nil
+	}
+	return empty, nil
+}
+
+// claimGroup makes this process the only one that can write a group. The turn is held.
+func (b *Broker) claimGroup(ctx context.Context, g *loadedGroup, create bool) (_ *group.Group, err error) {
+	if g.head, err = b.readHead(ctx, g.name); create && errors.Is(err, ErrNoGroup) {
+		g.head, err = groupHead{name: g.name, EmptySince: time.Now()}, b.checkGroupCount(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	// A replaced owner may not have noticed yet. If its successor wrote the head before the read
+	// above, the chain's row shows that. If it does so later, one of the two writes conflicts.
+	row, err := b.catalog.Chain(ctx, g.log.chain)
+	if err != nil {
+		return nil, err
+	}
+	if row.Closed || row.Term != g.log.term {
+		return nil, ErrNotCoordinator
+	}
+	stored, err := b.readMembers(ctx, &g.head)
+	if err != nil {
+		return nil, err
+	}
+	if len(stored.Members) == 0 && g.head.EmptySince.IsZero() {
+		g.head.Members, g.head.EmptySince = 0, time.Now()
+	}
+	if err := b.writeGroup(ctx, g); err != nil {
+		return nil, err
+	}
+	return group.New(time.Now(), stored, rand.Text), nil
+}
+
+func (b *Broker) checkGroupCount(ctx context.Context) error {
+	page, err := b.state().ListState(ctx, groupHeadsPrefix, "", maxGroups)
+	if err == nil && len(page.Records) == maxGroups {
+		err = fmt.Errorf("%w: the limit is %d; delete some with a Kafka admin client", ErrTooManyGroups, maxGroups)
+	}
+	return err
+}
+
+// writeGroup stores g.head together with other changes. The turn is held.
+func (b *Broker) writeGroup(ctx context.Context, g *loadedGroup, changes ...catalog.StateChange) error {
+	value, err := json.Marshal(&g.head)
+	if err != nil {
+		return err
+	}
+	return b.writeFenced(ctx, g, catalog.StateChange{Value: value}, changes)
+}
+
+func (b *Broker) writeFenced(ctx context.Context, g *loadedGroup, head catalog.StateChange, changes []catalog.StateChange) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), groupWriteTime)
+	defer cancel()
+	head.Key, head.Expect = groupKey(groupHeadsPrefix, g.name), g.head.version
+	records, err := b.state().UpdateState(ctx, append([]catalog.StateChange{head}, changes...)...)
+	if err == nil {
+		g.head.version = records[0].Version
+		return nil
+	}
+	b.coordinator.unload(g)
+	if errors.Is(err, catalog.ErrConflict) {
+		return ErrNotCoordinator
+	}
+	b.opts.Logger.WarnContext(ctx, "could not store a consumer group; its clients will retry", "group", g.name, "err", err)
+	return err
+}
+
+// writeMembers stores no members if they do not fit a record. The group still works, but
+// rebalances when its coordinator moves.
+func (b *Broker) writeMembers(ctx context.Context, g *loadedGroup, s *group.Snapshot) error {
+	g.head.ProtocolType, g.head.Generation, g.head.EmptySince = s.ProtocolType, s.Generation, time.Time{}
+	if g.head.Members = len(s.Members); len(s.Members) == 0 {
+		g.head.EmptySince = time.Now()
+	}
+	change := deleteRecord(groupKey(groupMembersPrefix, g.name))
+	if value, err := json.Marshal(s); err == nil && len(s.Members) > 0 && len(value) <= catalog.MaxStateValue {
+		change.Value, change.Delete = value, false
+	}
+	return b.writeGroup(ctx, g, change)
+}
+
+func deleteRecord(key string) catalog.StateChange {
+	return catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion}
+}
+
+// removeGroup deletes a group and its offsets if mayRemove agrees, or returns ErrGroupNotEmpty.
+func (b *Broker) removeGroup(ctx context.Context, g *loadedGroup, mayRemove func(*group.Group) bool) error {
+	release, err := g.takeTurn(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	err = g.with(func(m *group.Group, _ time.Time) error {
+		if !mayRemove(m) {
+			return ErrGroupNotEmpty
+		}
+		g.members = nil // new members wait for the turn, and then create the group again
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	defer b.coordinator.unload(g)
+	for {
+		page, err := b.state().ListState(ctx, offsetsKey(g.name, ""), "", offsetsPage)
+		if err != nil {
+			return err
+		}
+		changes := []catalog.StateChange{deleteRecord(groupKey(groupMembersPrefix, g.name))}
+		for i := range page.Records {
+			changes = append(changes, deleteRecord(page.Records[i].Key))
+		}
+		if !page.More {
+			return b.writeFenced(ctx, g, catalog.StateChange{Delete: true}, changes)
+		}
+		if err := b.writeGroup(ctx, g, changes...); err != nil {
+			return err
+		}
+	}
+}
+
+// eachOffsetsRecord visits the records with a prefix and a key above after, while visit returns true.
+func (b *Broker) eachOffsetsRecord(ctx context.Context, prefix, after string, visit func(*catalog.StateRecord) (bool, error)) error {
+	for {
+		page, err := b.state().ListState(ctx, prefix, after, offsetsPage)
+		for i := range page.Records {
+			after = page.Records[i].Key
+			if more, err := visit(&page.Records[i]); err != nil || !more {
+				return err
+			}
+		}
+		if err != nil || !page.More {
+			return err
+		}
+	}
+}
+
+// readOffsets returns a group's offsets by topic: in at least the given topics, or in all for none.
+func (b *Broker) readOffsets(ctx context.Context, name string, topics []string) (map[string]groupOffsets, error) {
+	prefix, out := offsetsKey(name, ""), map[string]groupOffsets{}
+	if len(topics) == 1 {
+		prefix += topics[0] // its record is the first with this prefix
+	}
+	return out, b.eachOffsetsRecord(ctx, prefix, "", func(r *catalog.StateRecord) (bool, error) {
+		o, err := decodeOffsets(r)
+		out[o.topic] = o
+		return len(topics) != 1, err
+	})
+}
+
+// dropOffsets deletes every group's committed offsets in a topic. Call it inside the
+// journal.Batch that deletes the topic. It can be repeated.
+func (b *Broker) dropOffsets(ctx context.Context, topic string) error {
+	return b.eachOffsetsRecord(ctx, groupOffsetsPrefix, "", func(r *catalog.StateRecord) (_ bool, err error) {
+		if _, own := splitOffsetsKey(r.Key); own == topic {
+			_, err = b.state().UpdateState(ctx, deleteRecord(r.Key))
+		}
+		return true, err
+	})
+}

@@ -1,0 +1,183 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// The special timestamps of ListOffset.
+const (
+	Latest   int64 = -1
+	Earliest int64 = -2
+)
+
+// describeAtOnce bounds the partitions of a topic whose offsets are looked up in parallel.
+const describeAtOnce = 8
+
+// ListOffset returns the first record whose time is at least timestamp, in Unix milliseconds. Both
+// results are -1 if there is none. For Earliest and Latest, the returned timestamp is -1.
+func (s *Session) ListOffset(ctx context.Context, p Partition, timestamp int64) (offset, recordTime int64, _ error) {
+	open, err := s.openPartition(ctx, access.View, p)
+	if err != nil {
+		return -1, -1, err
+	}
+	v, err := open.view(ctx)
+	switch {
+	case err != nil:
+		return -1, -1, err
+	case timestamp == Latest:
+		return v.end.Next, -1, nil
+	case timestamp < Earliest:
+		return -1, -1, fmt.Errorf("%w: timestamp %d: use a time, -1 for the end or -2 for the start", ErrInvalid, timestamp)
+	}
+	release, err := s.admitRead(ctx)
+	if err != nil {
+		return -1, -1, err
+	}
+	defer release()
+	if timestamp == Earliest {
+		offset, err = open.start(ctx, &v)
+		return offset, -1, err
+	}
+	at, rowTime, found, err := v.firstRow(ctx, segment.Pos{}, coldload.Bounds{Since: time.UnixMilli(timestamp)})
+	if err != nil || !found {
+		return -1, -1, err
+	}
+	return at.offset, time.Unix(0, rowTime).UnixMilli(), nil
+}
+
+// start returns the first offset. It reads a row only if the last one that it found was deleted.
+func (p *partition) start(ctx context.Context, v *partitionView) (int64, error) {
+	if known := p.knownFirst(); known.pos != (segment.Pos{}) {
+		if live, err := v.isLive(ctx, known.pos); err != nil {
+			return -1, err
+		} else if live {
+			return known.offset, nil
+		}
+	}
+	first, err := v.first(ctx)
+	if err != nil {
+		return -1, err
+	}
+	p.noteFirst(first)
+	p.remember(first.offset, first)
+	return first.offset, nil
+}
+
+// DeleteRecords permanently deletes the records before an offset, or all for Latest. It returns
+// the partition's first offset.
+func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) (start int64, _ error) {
+	open, err := s.openPartition(ctx, access.Admin, p)
+	if err != nil {
+		return -1, err
+	}
+	v, err := open.view(ctx)
+	if err != nil {
+		return -1, err
+	}
+	if before == Latest {
+		before = v.end.Next
+	}
+	if before < 0 || before > v.end.Next {
+		return -1, v.outOfRange(before)
+	}
+	keep := bookmarkAtEnd(v.end)
+	if before < v.end.Next {
+		keep, err = v.seek(ctx, before)
+	}
+	if errors.Is(err, ErrOffsetRange) { // they are deleted already
+		return open.start(ctx, &v)
+	}
+	if err == nil && keep.pos != (segment.Pos{}) {
+		_, err = s.Trim(ctx, v.stream, Position{Pos: keep.pos}, DeleteOptions{})
+	}
+	if err != nil {
+		return -1, err
+	}
+	return open.start(ctx, &v)
+}
+
+// savingEnd returns a deletion that first saves the stream's end, if it is a partition that this
+// writer owns. Otherwise a crash soon after the last row's deletion would leave a gap in its offsets.
+func (b *Broker) savingEnd(ctx context.Context, stream string, deletion func() error) func() error {
+	return func() error {
+		if log := b.streamLog(stream); b.topics.prefix.Get().Has(stream) && log.exists() {
+			_ = log.epoch.topicLog().SaveEnd(ctx, stream) // a gap is safe, and unreadable rows must be deletable
+		}
+		return deletion()
+	}
+}
+
+// PartitionStatus describes a partition. Start is -1 if its first row cannot be read.
+type PartitionStatus struct {
+	Stream     string
+	Shard      segment.Shard
+	Leader     Endpoint // its ID is NoLeader if there is none
+	Start, End int64
+}
+
+// Partitions describes each partition of a topic, on any process.
+func (s *Session) Partitions(ctx context.Context, name string) ([]PartitionStatus, error) {
+	prefix, err := s.authorizeTopic(ctx, name, access.View)
+	if err != nil {
+		return nil, err
+	}
+	rec, err := s.loadTopic(ctx, name)
+	if err = cmp.Or(err, rec.checkLive(name)); err != nil {
+		return nil, err
+	}
+	out := make([]PartitionStatus, rec.Partitions)
+	var g errgroup.Group
+	g.SetLimit(describeAtOnce)
+	for i := range rec.Partitions {
+		g.Go(func() (err error) {
+			v := partitionView{epoch: s.epoch, stream: prefix.Stream(name, i)}
+			if v.end, err = s.partitionEnd(ctx, prefix, v.stream); err != nil {
+				return err
+			}
+			first, err := v.first(ctx)
+			if unreadable(err) {
+				first.offset, err = -1, nil
+			}
+			leader, _ := s.LeaderOf(ctx, s.ChainOf(v.stream))
+			out[i] = PartitionStatus{v.stream, s.ChainOf(v.stream).Shard, leader, first.offset, v.end.Next}
+			return err
+		})
+	}
+	return out, g.Wait()
+}
+
+// partitionEnd returns the end of a partition's absorbed and mirrored rows.
+func (b *Broker) partitionEnd(ctx context.Context, prefix topic.Prefix, stream string) (topic.End, error) {
+	if log := b.streamLog(stream); log.exists() {
+		if end, err := log.epoch.topicLog().End(ctx, stream); !LogStopped(err) {
+			return end, err
+		}
+	}
+	end, err := topic.Finder{Catalog: b.catalog, Classes: b.classes, Prefix: prefix}.End(ctx, stream)
+	if err != nil || !b.mirrors(ctx) {
+		return end, err
+	}
+	from, rows, err := b.reader.TailStart(ctx, stream, segment.Pos{}, coldload.Bounds{}, 1)
+	if isAbsent(err) || err == nil && (rows == 0 || !end.Last.Less(from)) {
+		return end, nil
+	} else if err != nil {
+		return end, err
+	}
+	for row, err := range b.reader.RowsWithin(ctx, stream, from, coldload.Bounds{Limit: 1}) {
+		if rec, numbered := topic.FromRow(row.Row); numbered || err != nil {
+			return topic.End{Last: row.Pos(), Next: rec.Offset + 1}, err
+		}
+	}
+	return end, nil
+}

@@ -1,0 +1,77 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/localtier"
+)
+
+// Produce is a batch for one partition.
+type Produce struct {
+	Topic     string
+	Partition int32
+	topic.Batch
+	// WireBytes is the batch's size as it was sent, which the topic's max.message.bytes limits.
+	WireBytes int
+}
+
+// Produce enqueues a batch at its partition's leader, after those of earlier calls, and returns
+// without waiting for the disk. Under backpressure it blocks until ctx ends, and during a reshard
+// until the next epoch is served. It keeps none of the records' bytes.
+//
+// After an error, nothing was stored. Its kinds are ErrNoTopic, access.ErrForbidden,
+// topic.ErrSequence, topic.ErrProducerEpoch, localtier.ErrTooLarge, localtier.ErrInvalid,
+// localtier.ErrBackpressure, those of Moved and LogStopped, and those of the catalog and the bucket.
+func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error) {
+	r, err := s.Rights(access.Append)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		open, err := s.openPartition(ctx, access.Append, Partition{p.Topic, p.Partition})
+		if err != nil {
+			return nil, err
+		}
+		rec, b := open.record.Load(), p.Batch
+		if p.WireBytes > rec.maxMessageBytes() {
+			return nil, fmt.Errorf("%w: the batch has %d bytes, but max.message.bytes of topic %q is %d; send smaller batches, or raise that config",
+				localtier.ErrTooLarge, p.WireBytes, p.Topic, rec.maxMessageBytes())
+		}
+		if b.Closed = &open.closed; b.Producer != nil {
+			b.Producer = new(*b.Producer)
+			b.Producer.ID ^= topicSalt(rec.ID)
+		}
+		pending, err := open.enqueue(ctx, namespace.ForPrefixes(r.Streams), b)
+		replaced := err != nil && ctx.Err() == nil && open.log.epoch.served.Err() != nil
+		if !replaced && !errors.Is(err, topic.ErrClosed) {
+			return pending, err
+		}
+	}
+}
+
+// enqueue stops waiting once the epoch is replaced, because the backpressure of a closed epoch never ends.
+func (p *partition) enqueue(ctx context.Context, namespace string, b topic.Batch) (topic.Pending, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(p.log.epoch.served, cancel)()
+	return p.log.epoch.topicLog().Enqueue(ctx, p.stream, namespace, b)
+}
+
+// topicSalt makes every producer new to a topic that was deleted and created again.
+func topicSalt(topicID string) int64 { return int64(xxhash.Sum64String(topicID) >> 1) }
+
+// ProducerEvictions counts the producers and keys that this process's shards have forgotten for
+// lack of space, since the last reshard.
+func (b *Broker) ProducerEvictions() int64 {
+	if e := b.current.Load(); e.writer != nil {
+		return e.topicLog().Evictions()
+	}
+	return 0
+}

@@ -1,0 +1,39 @@
+package broker
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+func TestProduceContinuesAfterReshard(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		w := x.start()
+		w.create("orders", 1)
+		produce := func() (int64, error) {
+			pending, err := w.Produce(ctx, Produce{Topic: "orders", Batch: topic.Batch{AckAll: true, Records: []topic.Record{{Value: []byte("v")}}}})
+			if err != nil {
+				return -1, err
+			}
+			return pending.Wait(ctx)
+		}
+		mustGet(produce())(t)
+		x.reshardWithin(2, time.Minute)
+
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			if offset, err := produce(); offset != 1 || err != nil {
+				t.Errorf("a batch sent between the epochs: offset %d, %v; want 1", offset, err)
+			}
+		}()
+		synctest.Wait()
+		w.Serve(x.start().w, x.newest())
+		<-done
+	})
+}

@@ -1,0 +1,98 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"iter"
+
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/segment"
+)
+
+// Row is a stored row. Unless Owned is set, its bytes are valid until the next row is requested.
+type Row struct {
+	coldload.ShardRow
+	// Term completes the row's token. If it is 0, the row is published and EPOCH.SEQ identifies it.
+	Term segment.Term
+	// Owned means that the caller may keep and change the bytes. They share an allocation with
+	// the adjacent rows of this read.
+	Owned bool
+}
+
+// Token returns the row's token, which is only meaningful if Term is set.
+func (r *Row) Token() segment.Token { return segment.Token{Epoch: r.Epoch, Term: r.Term, Seq: r.Seq} }
+
+// CheckReadable accepts the names of streams that can be read, which include reserved ones.
+func CheckReadable(stream string) error {
+	if err := segment.CheckStream(stream); err != nil && segment.CheckReserved(stream) != nil {
+		return err
+	}
+	return nil
+}
+
+// Read yields a stream's rows in order, each once, or ends with an error. It includes mirrored
+// rows, and all other unpublished ones if this process owns the stream's shard, which the Origin reports.
+func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, iter.Seq2[Row, error]) {
+	if err := cmp.Or(s.AuthorizeStream(access.View, stream), CheckReadable(stream)); err != nil {
+		return Origin{}, failed(err)
+	}
+	origin := s.streamOrigin(ctx, stream, r.To)
+	if r.FromEnd {
+		rows, err := s.seekEnd(ctx, stream, &r, false)
+		if err != nil {
+			return origin, failed(err)
+		}
+		if rows == 0 {
+			return origin, func(func(Row, error) bool) {}
+		}
+		r.Limit = min(cmp.Or(r.Limit, rows), rows)
+	}
+	return origin, s.checkedRows(ctx, stream, &r, streamOptions{origin: origin})
+}
+
+func failed(err error) iter.Seq2[Row, error] {
+	return func(yield func(Row, error) bool) { yield(Row{}, err) }
+}
+
+func withTerms(rows iter.Seq2[coldload.ShardRow, error], termIn func(segment.Epoch) segment.Term) iter.Seq2[Row, error] {
+	return func(yield func(Row, error) bool) {
+		for row, err := range rows {
+			if err != nil {
+				yield(Row{}, err)
+				return
+			}
+			if !yield(Row{ShardRow: row, Term: cmp.Or(row.Term, termIn(row.Epoch))}, nil) {
+				return
+			}
+		}
+	}
+}
+
+func withoutTerms(rows iter.Seq2[Row, error]) iter.Seq2[coldload.ShardRow, error] {
+	return func(yield func(coldload.ShardRow, error) bool) {
+		rows(func(row Row, err error) bool { return yield(row.ShardRow, err) })
+	}
+}
+
+func ofStream(stream string, rows iter.Seq2[coldload.Row, error]) iter.Seq2[coldload.ShardRow, error] {
+	return func(yield func(coldload.ShardRow, error) bool) {
+		for row, err := range rows {
+			if !yield(coldload.ShardRow{Stream: stream, Epoch: row.Epoch, Term: row.Term, Row: row.Row}, err) {
+				return
+			}
+		}
+	}
+}
+
+// bounded wraps yield so that it omits rows outside the time range and stops at b.Limit.
+func bounded(b coldload.Bounds, yield func(coldload.ShardRow, error) bool) func(coldload.ShardRow, error) bool {
+	minTime, maxTime, rows := b.MinTime(), b.MaxTime(), 0
+	return func(row coldload.ShardRow, err error) bool {
+		if err == nil && (row.Time < minTime || row.Time > maxTime) {
+			return true
+		}
+		rows++
+		return yield(row, err) && rows != b.Limit
+	}
+}

@@ -1,0 +1,147 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// maxTailWindow bounds the seqs that one step of a search in local files collects.
+const maxTailWindow = 1 << 16
+
+// streamEnd is where the last rows of a stream start, or the position after it if rows is 0.
+type streamEnd struct {
+	start segment.Pos
+	rows  int
+	// claim is the position before start if a takeover can still invalidate it.
+	claim *segment.Token
+}
+
+// seekEnd replaces a range's tail with a position, and returns how many rows follow it.
+func (e *epoch) seekEnd(ctx context.Context, stream string, r *Range, follow bool) (rows int, _ error) {
+	if r.Token != nil {
+		if err := e.reader.Check(ctx, stream, *r.Token); err != nil {
+			return 0, err
+		}
+	}
+	end, err := e.findEnd(ctx, stream, r, follow)
+	switch {
+	case err == nil, follow && isAbsent(err):
+	case errors.Is(err, catalog.ErrNotFound) && e.writer != nil && end.claim == nil:
+		return 0, cmp.Or(e.servedElsewhere(ctx, stream), noStream(stream)) // its owner may have unpublished rows
+	default:
+		return 0, asNoStream(stream, err)
+	}
+	if r.From.Less(end.start) {
+		r.From, r.Token, r.Start = end.start, nil, end.claim
+	}
+	return end.rows, nil
+}
+
+// isAbsent reports that a stream has no rows in the bucket. It may have unpublished ones.
+func isAbsent(err error) bool {
+	return errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted)
+}
+
+func (b *Broker) findEnd(ctx context.Context, stream string, r *Range, follow bool) (end streamEnd, err error) {
+	search := localSearch{log: b.streamLog(stream), stream: stream, want: r, cold: r.bounds()}
+	if search.log.exists() {
+		switch err := search.run(ctx); {
+		case err == nil:
+			end, ctx = search.end, mirror.Omit(ctx)
+		case !follow || !LogStopped(err):
+			return end, err
+		default:
+			search.cold = r.bounds()
+		}
+	}
+	if search.exists && end.claim != nil && end.rows == r.Tail {
+		return end, nil
+	}
+	start, rows, err := b.reader.TailStart(ctx, stream, r.From, search.cold, r.Tail-end.rows)
+	switch {
+	case search.exists && isAbsent(err):
+		return end, nil
+	case err == nil && (rows > 0 || end.claim == nil):
+		return streamEnd{start: start, rows: end.rows + rows}, nil
+	}
+	return end, err
+}
+
+// localSearch looks backwards through the rows that only a stream's owner has.
+type localSearch struct {
+	log    localLog
+	stream string
+	want   *Range
+
+	end    streamEnd
+	cold   coldload.Bounds // what remains to be searched in the bucket
+	exists bool            // the stream is known to exist
+}
+
+func (l *localSearch) run(ctx context.Context) error {
+	for range MaxTurns {
+		var notLocal *localtier.NotLocalError
+		if err := l.search(ctx); !errors.As(err, &notLocal) {
+			l.end.claim = new(l.log.token(l.end.start.Seq - 1))
+			return err
+		}
+	}
+	return errTooManyTurns
+}
+
+func (l *localSearch) search(ctx context.Context) error {
+	first, next, err := l.log.span(ctx)
+	if err != nil {
+		return err
+	}
+	// The plan is newer than first, so it includes every row that has left the disk.
+	p, err := l.log.epoch.catalog.Plan(ctx, catalog.PlanRequest{Stream: l.stream, From: l.log.pos(1), Limit: 1})
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return err
+	}
+	floor := later(l.log.pos(max(first, 1)), later(p.LiveFrom, p.Stream.Last.Next()))
+	if floor.Epoch != l.log.chain.Epoch {
+		return localtier.ErrClosed
+	}
+	l.end = streamEnd{start: l.log.pos(max(next, floor.Seq))}
+	l.exists, l.cold = err == nil && !p.Stream.Deleted, l.want.bounds()
+	// Rows that are published during the search must not be counted twice.
+	if below := l.log.pos(floor.Seq - 1); l.cold.To == (segment.Pos{}) || below.Less(l.cold.To) {
+		l.cold.To = below
+	}
+	for width := segment.Seq(256); next > floor.Seq && (l.end.rows < l.want.Tail || !l.exists); width = min(4*width, maxTailWindow) {
+		from := next - min(width, next-floor.Seq)
+		if err := l.count(ctx, from, next-1); err != nil {
+			return err
+		}
+		next = from
+	}
+	return nil
+}
+
+func (l *localSearch) count(ctx context.Context, from, to segment.Seq) error {
+	r := l.want
+	minTime, maxTime := l.cold.MinTime(), l.cold.MaxTime()
+	var wanted []segment.Pos
+	for row, err := range l.log.epoch.diskRows(ctx, l.stream, from, to) {
+		if err != nil {
+			return err
+		}
+		l.exists = true
+		pos := l.log.pos(row.Seq)
+		if minTime <= row.Time && row.Time <= maxTime && !pos.Less(r.From) && (r.To == segment.Pos{} || !r.To.Less(pos)) {
+			wanted = append(wanted, pos)
+		}
+	}
+	if n := min(len(wanted), r.Tail-l.end.rows); n > 0 {
+		l.end.start, l.end.rows = wanted[len(wanted)-n], l.end.rows+n
+	}
+	return nil
+}

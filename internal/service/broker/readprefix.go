@@ -1,0 +1,258 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/selection"
+	"github.com/strandline/strandline/segment"
+)
+
+// PrefixRead selects the rows of all streams whose name starts with Prefix, within the caller's limits.
+type PrefixRead struct {
+	Prefix       string
+	Since, Until time.Time // as in Range
+	Limit        int       // 0 is no limit
+	// Published omits the rows that only an owner has, instead of asking for them.
+	Published bool
+}
+
+// ReadPrefix yields the rows of many streams, shard by shard and epoch by epoch, so that each
+// stream is in order. It includes every row that was acknowledged before it began, or ends with an
+// error. If that is ErrUnpublished, only rows of owners that could not be asked are missing.
+//
+// A stream that is trimmed or deleted before its first row is yielded starts later or is omitted.
+// After that row, a trim of rows that are still to come is an error.
+func (s *Session) ReadPrefix(ctx context.Context, q PrefixRead) iter.Seq2[Row, error] {
+	return s.prefixRows(q, func(r *prefixRead) error { return r.run(ctx) })
+}
+
+func (s *Session) prefixRows(q PrefixRead, run func(*prefixRead) error) iter.Seq2[Row, error] {
+	rights, err := s.Rights(access.View)
+	if err != nil {
+		return failed(err)
+	}
+	if q.Prefix != "" {
+		if err := segment.CheckStream(q.Prefix); err != nil {
+			return failed(fmt.Errorf("prefix: %w", err))
+		}
+	}
+	return func(yield func(Row, error) bool) {
+		r := &prefixRead{Session: s, q: q, allowed: rights.Streams, yield: yield, begun: map[string]streamProgress{}}
+		r.times = coldload.Bounds{Since: q.Since, Until: q.Until}
+		if err := run(r); err != nil && !r.done {
+			yield(Row{}, err)
+		}
+	}
+}
+
+// prefixRead is one call of ReadPrefix. It is the selection.Streams of its scans.
+type prefixRead struct {
+	*Session
+	q       PrefixRead
+	allowed access.Prefixes
+	times   coldload.Bounds
+	yield   func(Row, error) bool
+	rows    int
+	done    bool // the caller wants no more rows
+
+	// begun has the streams with a yielded row.
+	begun       map[string]streamProgress
+	skipped     []segment.Shard // whose owner could not be asked
+	unreachable []string        // those owners
+
+	chain segment.Chain
+	next  segment.Seq    // the first seq of chain that has not been yielded or passed
+	token *segment.Token // of the chain's last yielded row, if a takeover can still lose it
+}
+
+type streamProgress struct {
+	at        segment.Pos // a trim up to here omits nothing
+	published bool        // the catalog had the stream
+}
+
+// Has implements selection.Streams.
+func (r *prefixRead) Has(stream string) bool {
+	return strings.HasPrefix(stream, r.q.Prefix) && r.allowed.Has(stream) && !strings.HasPrefix(stream, "~")
+}
+
+// Each implements selection.Streams.
+func (r *prefixRead) Each(ctx context.Context, f func(*catalog.Stream)) error {
+	for _, prefix := range r.allowed.Within(r.q.Prefix) {
+		if err := streamops.EachStream(ctx, r.catalog, prefix, "", func(st *catalog.Stream) (bool, error) {
+			if r.Has(st.Name) {
+				f(st)
+			}
+			return true, nil
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Advance implements selection.Streams. A scan omits trimmed rows, which would leave a hole in a stream.
+func (r *prefixRead) Advance(stream string, row segment.Pos, live segment.Seq) error {
+	if live != 0 {
+		if err := r.overtaken(&catalog.Stream{Name: stream, LiveFrom: segment.Pos{Epoch: row.Epoch, Seq: live}}); err != nil {
+			return err
+		}
+	}
+	r.begun[stream] = streamProgress{at: row.Next(), published: true}
+	return nil
+}
+
+func (r *prefixRead) overtaken(st *catalog.Stream) error {
+	p, begun := r.begun[st.Name]
+	if !begun || !p.at.Less(st.LiveFrom) {
+		return nil
+	}
+	kind := coldload.ErrTrimmed
+	if st.Deleted {
+		kind = coldload.ErrDeleted
+	}
+	return fmt.Errorf("stream %q at %s: %w during the read; repeat the read", st.Name, p.at, kind)
+}
+
+func (r *prefixRead) run(ctx context.Context) error {
+	tops, err := r.catalog.Topologies(ctx)
+	if err != nil {
+		return err
+	}
+	tops = slices.DeleteFunc(tops, func(t catalog.Topology) bool { return t.State == catalog.TopologyOpening })
+	chains, err := r.catalog.Chains(ctx) // before the streams, so that an upload in between hides none
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(chains, func(a, b catalog.ChainRow) int {
+		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
+	})
+	used, err := r.chainsInUse(ctx, tops)
+	for i := 0; i < len(chains) && err == nil && !r.done; i++ {
+		if row := &chains[i]; used[row.Chain] || !row.Closed {
+			if top := catalog.EpochIn(tops, row.Epoch); top != nil {
+				err = r.readChain(ctx, row, top, used[row.Chain])
+			}
+		}
+	}
+	if err == nil && len(r.skipped) > 0 {
+		err = fmt.Errorf("%w: the owners of shards %v could not be asked, so recent rows may be missing; "+
+			"read from a writer, see strandline status, or set published=true to do without them", ErrUnpublished, r.skipped)
+	}
+	return err
+}
+
+// chainsInUse returns the chains that may have published rows of the selected streams.
+func (r *prefixRead) chainsInUse(ctx context.Context, tops []catalog.Topology) (map[segment.Chain]bool, error) {
+	used := map[segment.Chain]bool{}
+	return used, r.Each(ctx, func(st *catalog.Stream) {
+		for i := range tops {
+			if t := &tops[i]; st.LiveFrom.Epoch <= t.Epoch && t.Epoch <= st.Last.Epoch && !st.Last.Less(st.LiveFrom) {
+				used[segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(st.Name, t.Shards)}] = true
+			}
+		}
+	})
+}
+
+// readChain reads a chain, given its row from the start of the read.
+func (r *prefixRead) readChain(ctx context.Context, start *catalog.ChainRow, top *catalog.Topology, used bool) error {
+	now, err := r.catalog.Chain(ctx, start.Chain)
+	if err != nil {
+		return err
+	}
+	r.chain, r.next, r.token = start.Chain, now.WatermarkSeq+1, nil
+	if len(r.begunIn(top)) > 0 {
+		r.next = start.WatermarkSeq + 1 // if rows have expired since, the scan fails
+	}
+	if !used {
+		r.next = max(r.next, start.NextSeq)
+	}
+	if r.next < now.NextSeq {
+		if err := r.readBucket(ctx, now.NextSeq-1); err != nil || r.done {
+			return err
+		}
+		r.next = now.NextSeq
+	}
+	if !now.Closed {
+		if err := r.readRecent(ctx); err != nil || r.done {
+			return err
+		}
+	}
+	return r.checkTrims(ctx, top)
+}
+
+// begunIn returns the begun streams that belong to the current chain.
+func (r *prefixRead) begunIn(top *catalog.Topology) []string {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(r.begun)), func(name string) bool {
+		return segment.ShardOf(name, top.Shards) != r.chain.Shard
+	})
+}
+
+// checkTrims finds the streams whose last rows in the chain were omitted because of a trim.
+func (r *prefixRead) checkTrims(ctx context.Context, top *catalog.Topology) error {
+	names := r.begunIn(top)
+	slices.Sort(names)
+	for page := range slices.Chunk(names, catalog.MaxPage) {
+		streams, err := catalog.FindStreams(ctx, r.catalog, page)
+		found := make(map[string]bool, len(streams))
+		for i := 0; i < len(streams) && err == nil; i++ {
+			found[streams[i].Name], err = true, r.overtaken(&streams[i])
+		}
+		for _, name := range page {
+			if p := r.begun[name]; err == nil && p.published && !found[name] { // its record was removed too
+				err = r.overtaken(&catalog.Stream{Name: name, LiveFrom: p.at.Next(), Deleted: true})
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if top.State != catalog.TopologyClosed { // no later epoch is read
+		for _, name := range names {
+			delete(r.begun, name)
+		}
+	}
+	return nil
+}
+
+// readBucket reads up to a seq, or with 0 all published and mirrored rows.
+func (r *prefixRead) readBucket(ctx context.Context, to segment.Seq) error {
+	b := r.times
+	b.To.Seq = to
+	return r.deliver(ctx, withTerms(r.reader.ScanWithin(selection.With(ctx, r), r.chain, r.next, b), Origin{}.termIn))
+}
+
+// deliver yields the selected rows. It fails if they do not continue the history of the last one.
+func (r *prefixRead) deliver(ctx context.Context, rows iter.Seq2[Row, error]) error {
+	minTime, maxTime, shard := r.times.MinTime(), r.times.MaxTime(), r.chain.Shard
+	var last segment.Token
+	for row, err := range coldload.Checked(rows, r.token, func(tok segment.Token) error { return r.reader.CheckShard(ctx, shard, tok) }) {
+		if err != nil {
+			return err
+		}
+		if r.next = row.Seq + 1; !r.Has(row.Stream) || row.Time < minTime || row.Time > maxTime {
+			continue
+		}
+		if row.Term != 0 {
+			last, r.token = row.Token(), &last
+			if _, begun := r.begun[row.Stream]; !begun {
+				r.begun[row.Stream] = streamProgress{at: last.Pos()}
+			}
+		}
+		r.rows++
+		if r.done = !r.yield(row, nil) || r.rows == r.q.Limit; r.done {
+			break
+		}
+	}
+	return nil
+}

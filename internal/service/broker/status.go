@@ -1,0 +1,146 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/service/node"
+)
+
+// Inspector describes what the catalog and the bucket hold.
+type Inspector interface {
+	Status(ctx context.Context, q StatusQuery) (*health.Status, error)
+	Explain(ctx context.Context, q Question) (*check.Explanation, error)
+}
+
+type nodeInspector struct {
+	*node.Node
+	alarms *health.AlarmLog
+}
+
+func (n nodeInspector) Status(ctx context.Context, q StatusQuery) (*health.Status, error) {
+	st, err := health.Read(ctx, n.Node, n.alarms, q.Objects)
+	if err != nil {
+		return nil, err
+	}
+	announced, err := readAnnouncements(ctx, catalog.StateOf(n.Catalog))
+	if announced.addTo(st); err == nil && q.Writers {
+		err = st.ReadQuarantine(ctx, n.Dir)
+	}
+	return st, err
+}
+
+// WriterProbe queries another writer. Each method times out within a few seconds.
+type WriterProbe interface {
+	// Shards fails with a health.TokenError if the writer refuses the caller.
+	Shards(ctx context.Context, address string, c Caller) ([]health.Shard, error)
+	// Ready finds problems that a shard's state does not show, such as a full disk.
+	Ready(ctx context.Context, address string) error
+}
+
+// StatusQuery selects the costly parts of a status.
+type StatusQuery struct {
+	// Objects lists the buckets to count their objects.
+	Objects bool
+	// Writers queries the other writers, if there is an Options.Writers, and reads this disk's quarantine.
+	Writers bool
+}
+
+// Inspects reports whether the broker serves Status and Explain.
+func (b *Broker) Inspects() bool { return b.inspector != nil }
+
+// Status returns the state of the deployment and its health verdict.
+func (s *Session) Status(ctx context.Context, q StatusQuery) (*health.Report, error) {
+	own, err := s.OwnShards()
+	if err != nil {
+		return nil, err
+	}
+	st, err := s.inspector.Status(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if st.Shards = own; q.Writers && s.opts.Writers != nil {
+		s.queryWriters(ctx, st)
+	}
+	return s.opts.Process.Report(ctx, st, s.Ready(ctx))
+}
+
+// OwnShards returns the state of this process's shards. It makes no request.
+func (s *Session) OwnShards() ([]health.Shard, error) {
+	if err := s.Authorize(access.View); err != nil || s.opts.Process.Shards == nil {
+		return []health.Shard{}, err
+	}
+	return health.ShardsOf(s.opts.Process.Shards()), nil
+}
+
+// maxWriterQueries bounds the queries of one status that are in flight.
+const maxWriterQueries = 32
+
+// queryWriters adds the responses of the other writers with a lease. One that fails becomes a problem.
+func (s *Session) queryWriters(ctx context.Context, st *health.Status) {
+	others := map[string]bool{}
+	for i := range st.Chains {
+		c := &st.Chains[i]
+		own := func(x health.Shard) bool { return x.Epoch == c.Epoch && x.Shard == c.Shard && x.Term >= c.Term }
+		if c.Address != "" && !c.Closed && st.Time.Before(c.LeaseEnd) && !slices.ContainsFunc(st.Shards, own) {
+			others[c.Address] = true
+		}
+	}
+	st.NotReady = map[string]string{}
+	var mu sync.Mutex // guards st
+	var g errgroup.Group
+	g.SetLimit(maxWriterQueries)
+	for address := range others {
+		g.Go(func() error {
+			var notReady error
+			shards, err := s.opts.Writers.Shards(ctx, address, s.caller)
+			if err == nil && misdirected(st, address, shards) {
+				shards, err = nil, errors.New("a writer of other shards responds at that --advertise address")
+			}
+			if err == nil {
+				notReady = s.opts.Writers.Ready(ctx, address)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if st.Shards = append(st.Shards, shards...); err != nil {
+				st.AddSilent(address, err)
+			} else if notReady != nil {
+				st.NotReady[address] = notReady.Error()
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // failures are in st
+	slices.SortFunc(st.Shards, func(x, y health.Shard) int {
+		return cmp.Or(cmp.Compare(x.Shard, y.Shard), cmp.Compare(x.Epoch, y.Epoch))
+	})
+}
+
+// misdirected reports whether a static writer's address leads to another writer of the same epoch.
+// Automatic writers check each other's addresses, and their shards may move during a status.
+func misdirected(st *health.Status, address string, got []health.Shard) bool {
+	if len(got) == 0 || len(st.Members) > 0 {
+		return false
+	}
+	var expected bool
+	for i := range st.Chains {
+		c := &st.Chains[i]
+		if c.Address != address || c.Closed || c.Epoch != got[0].Epoch || !st.Time.Before(c.LeaseEnd) {
+			continue
+		}
+		if slices.ContainsFunc(got, func(x health.Shard) bool { return x.Shard == c.Shard }) {
+			return false
+		}
+		expected = true
+	}
+	return expected
+}

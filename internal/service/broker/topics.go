@@ -1,0 +1,233 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+// The error kinds of topics. Operations also return access.ErrForbidden, localtier.ErrNotOwner (see
+// Moved and LogStopped), and the errors of the reader and the catalog.
+var (
+	ErrNoTopic       = errors.New("no such topic or partition")
+	ErrTopicName     = topic.ErrName
+	ErrTopicExists   = errors.New("the topic already exists")
+	ErrTopicDeleting = errors.New("the topic is being deleted")
+	ErrPartitions    = errors.New("invalid partition count")
+	ErrTopicConfig   = errors.New("invalid topic config")
+	ErrOffsetRange   = errors.New("offset out of range")
+	ErrNoLeader      = errors.New("no writer with a Kafka listener serves the shard")
+)
+
+// MaxPartitions bounds a topic's record and its part of a metadata response.
+const MaxPartitions = 10_000
+
+// anyScope lets every valid token find the topics that it may use.
+var anyScope = []string{access.View, access.Append, access.Admin}
+
+// NewTopic describes a topic to create.
+type NewTopic struct {
+	Name       string
+	Partitions int32 // -1 is the default
+	Configs    map[string]string
+	DryRun     bool
+}
+
+// Topic is a topic with its effective configs, by name.
+type Topic struct {
+	Name       string
+	Partitions int32
+	Configs    []TopicConfig
+	Deleting   bool // only in the result of Topics
+}
+
+// Partition names a partition.
+type Partition struct {
+	Topic string
+	Index int32
+}
+
+func noTopic(name string) error {
+	return fmt.Errorf("%w: %.200q; see strandline topics list", ErrNoTopic, name)
+}
+
+func checkPartitions(n int32) error {
+	if n < 1 || n > MaxPartitions {
+		return fmt.Errorf("%w: %d; use 1 to %d", ErrPartitions, n, MaxPartitions)
+	}
+	return nil
+}
+
+// rightsOfAny returns the caller's rights and the first of the scopes that it has.
+func (s *Session) rightsOfAny(scopes ...string) (r access.Rights, scope string, err error) {
+	for _, scope = range scopes {
+		if r, err = s.Rights(scope); !errors.Is(err, access.ErrForbidden) {
+			break
+		}
+	}
+	return r, scope, err
+}
+
+// authorizeTopic requires one of the scopes for all streams of a topic, and returns the topic prefix.
+func (s *Session) authorizeTopic(ctx context.Context, name string, scopes ...string) (topic.Prefix, error) {
+	r, scope, err := s.rightsOfAny(scopes...)
+	if err != nil {
+		return "", err
+	}
+	prefix, err := s.topicPrefix(ctx)
+	if err != nil {
+		return "", err
+	}
+	if prefix == "" {
+		return "", fmt.Errorf("%w: topics are not enabled in this deployment; start a writer with --kafka first", ErrNoTopic)
+	}
+	if err := s.checkStream(r, scope, prefix.Streams(name)); err != nil {
+		return "", err
+	}
+	return prefix, prefix.CheckName(name)
+}
+
+// CreateTopic creates a topic, which every writer can use at once. Rows that were appended to its
+// streams before become its first records.
+func (s *Session) CreateTopic(ctx context.Context, t NewTopic) (Topic, error) {
+	scopes := []string{access.Admin, access.Append}
+	if _, ok := t.Configs[retentionConfig]; ok {
+		scopes = scopes[:1] // a retention rule deletes rows
+	}
+	prefix, err := s.authorizeTopic(ctx, t.Name, scopes...)
+	if err != nil {
+		return Topic{}, err
+	}
+	if t.Partitions == -1 {
+		t.Partitions = cmp.Or(s.topics.options().Partitions, 1)
+	}
+	streams, configs := prefix.Streams(t.Name), map[string]*string{}
+	for name, value := range t.Configs {
+		configs[name] = &value
+	}
+	change, err := parseConfigs(streams, configs)
+	if err = cmp.Or(checkPartitions(t.Partitions), err, s.checkChange()); err != nil {
+		return Topic{}, err
+	}
+	rules, err := s.streams.Rules(ctx)
+	if err != nil {
+		return Topic{}, err
+	}
+	created := topicRecord{ID: rand.Text(), Partitions: t.Partitions}
+	change.applyTo(&created)
+	err = s.updateTopic(ctx, t.Name, topicUpdate{rule: change.rule, dryRun: t.DryRun, apply: func(rec *topicRecord) error {
+		switch {
+		case rec.Deleting:
+			return fmt.Errorf("%w: %q; create it again once strandline topics list no longer shows it", ErrTopicDeleting, t.Name)
+		case rec.exists():
+			return fmt.Errorf("%w: %q", ErrTopicExists, t.Name)
+		}
+		*rec = created
+		return nil
+	}})
+	if !t.DryRun {
+		err = s.record(ctx, event{eventTopicCreate, t.Name, "created with " + printable.Count(int(t.Partitions), "partition")}, err)
+	}
+	if change.rule != nil {
+		rules[streams] = change.rule.Age
+	}
+	return created.describe(t.Name, streams, rules), err
+}
+
+// Topic returns one topic.
+func (s *Session) Topic(ctx context.Context, name string) (Topic, error) {
+	prefix, err := s.authorizeTopic(ctx, name, anyScope...)
+	if err != nil {
+		return Topic{}, err
+	}
+	rec, err := s.loadTopic(ctx, name)
+	if err = cmp.Or(err, rec.checkLive(name)); err != nil {
+		return Topic{}, err
+	}
+	rules, err := s.streams.Rules(ctx)
+	return rec.describe(name, prefix.Streams(name), rules), err
+}
+
+// Topics lists by name the topics of which the caller may use a partition.
+func (s *Session) Topics(ctx context.Context) (out []Topic, _ error) {
+	r, _, err := s.rightsOfAny(anyScope...)
+	if err != nil {
+		return nil, err
+	}
+	prefix, err := s.topicPrefix(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all, err := s.listTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rules, err := s.streams.Rules(ctx)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if streams := prefix.Streams(name); len(r.Streams.Within(streams)) > 0 {
+			out = append(out, all[name].describe(name, streams, rules))
+		}
+	}
+	return out, err
+}
+
+// AddPartitions raises a topic's partition count to total.
+func (s *Session) AddPartitions(ctx context.Context, name string, total int32, dryRun bool) error {
+	if _, err := s.authorizeTopic(ctx, name, access.Admin); err != nil {
+		return err
+	}
+	return s.changeTopic(ctx, name, fmt.Sprintf("partitions set to %d", total), topicUpdate{dryRun: dryRun, apply: func(rec *topicRecord) error {
+		if total <= rec.Partitions {
+			return fmt.Errorf("%w: topic %q already has %d partitions; the count can only rise", ErrPartitions, name, rec.Partitions)
+		}
+		rec.Partitions = total
+		return checkPartitions(total)
+	}})
+}
+
+// AlterTopic sets configs. A nil value restores the default.
+func (s *Session) AlterTopic(ctx context.Context, name string, configs map[string]*string, dryRun bool) error {
+	prefix, err := s.authorizeTopic(ctx, name, access.Admin)
+	if err != nil {
+		return err
+	}
+	change, err := parseConfigs(prefix.Streams(name), configs)
+	if err != nil {
+		return err
+	}
+	detail := fmt.Sprintf("configs %v changed", slices.Sorted(maps.Keys(configs)))
+	return s.changeTopic(ctx, name, detail, topicUpdate{rule: change.rule, dryRun: dryRun, apply: func(rec *topicRecord) error {
+		change.applyTo(rec)
+		return nil
+	}})
+}
+
+// changeTopic is updateTopic for a topic that must exist, and records the event.
+func (s *Session) changeTopic(ctx context.Context, name, detail string, u topicUpdate) error {
+	if err := s.checkChange(); err != nil {
+		return err
+	}
+	apply := u.apply
+	u.apply = func(rec *topicRecord) error {
+		if err := rec.checkLive(name); err != nil {
+			return err
+		}
+		return apply(rec)
+	}
+	if err := s.updateTopic(ctx, name, u); !u.dryRun || err != nil {
+		return s.record(ctx, event{eventTopicChange, name, detail}, err)
+	}
+	return nil
+}
+
+func (b *Broker) state() catalog.StateStore { return statetable.Writable(b.catalog) }

@@ -1,0 +1,198 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/segment"
+)
+
+// watchers has one watcher for each local log that somebody waits on. A commit then wakes only
+// those who wait for its streams, however many others there are.
+type watchers struct {
+	mu    sync.Mutex // also guards the mutable fields of each watcher and subscription
+	byLog map[watched]*watcher
+}
+
+// watched is the rows of a log that a watcher announces.
+type watched struct {
+	log localLog
+	// visible announces rows when they are absorbed or mirrored, instead of when they are durable.
+	visible bool
+}
+
+// watcher waits for the commits of one log.
+type watcher struct {
+	watched
+	stop context.CancelFunc
+	done chan struct{} // closed when the log has stopped, or stop was called
+
+	next segment.Seq                           // rows before it have been announced
+	subs map[string]map[*subscription]struct{} // by stream; "" is the whole shard
+}
+
+// subscription announces the new rows of a stream or shard to one goroutine.
+type subscription struct {
+	all     *watchers
+	watcher *watcher
+	stream  string
+	wake    chan struct{}
+	from    segment.Seq // no announced row that wait has yet to return is before it; 0 if there is none
+}
+
+// subscribe announces every row from the returned seq on. The caller must close the subscription.
+func (ws *watchers) subscribe(ctx context.Context, log localLog, stream string) (*subscription, segment.Seq, error) {
+	_, next, err := log.span(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
+	sub, next := ws.join(ctx, watched{log: log}, next, stream, make(chan struct{}, 1))
+	return sub, next, nil
+}
+
+// subscribeVisible signals wake when a stream may have new visible rows, and when the subscription
+// has ended. Several subscriptions can share the channel. The caller must close the subscription.
+func (ws *watchers) subscribeVisible(ctx context.Context, log localLog, stream string, wake chan struct{}) (*subscription, error) {
+	next, err := log.epoch.topicLog().AwaitVisible(ctx, log.chain.Shard, 0)
+	if err != nil {
+		return nil, err
+	}
+	sub, _ := ws.join(ctx, watched{log, true}, next, stream, wake)
+	return sub, nil
+}
+
+func (ws *watchers) join(ctx context.Context, rows watched, next segment.Seq, stream string, wake chan struct{}) (*subscription, segment.Seq) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	w := ws.byLog[rows]
+	if w == nil {
+		w = &watcher{watched: rows, next: max(next, 1), done: make(chan struct{}), subs: map[string]map[*subscription]struct{}{}}
+		ctx, w.stop = context.WithCancel(context.WithoutCancel(ctx))
+		ws.byLog[rows] = w
+		go ws.run(ctx, w)
+	}
+	sub := &subscription{all: ws, watcher: w, stream: stream, wake: wake}
+	if w.subs[stream] == nil {
+		w.subs[stream] = map[*subscription]struct{}{}
+	}
+	w.subs[stream][sub] = struct{}{}
+	return sub, w.next
+}
+
+// run ends at the first error. Subscribers then read the log themselves, and meet that error.
+func (ws *watchers) run(ctx context.Context, w *watcher) {
+	defer ws.forget(w)
+	for next := w.next; ; {
+		ends, end, err := w.await(ctx, next)
+		if err != nil {
+			return
+		}
+		ws.announce(w, ends, end)
+		if next = end; sleep(ctx, followPause) != nil {
+			return
+		}
+	}
+}
+
+// await returns the streams that may have rows from a seq on, and the seq after those rows.
+func (w *watcher) await(ctx context.Context, from segment.Seq) (ends map[string]segment.Seq, next segment.Seq, err error) {
+	writer, shard := w.log.epoch.writer, w.log.chain.Shard
+	if !w.visible {
+		if err := writer.Await(ctx, shard, from); err != nil {
+			return nil, 0, err
+		}
+		return writer.StreamEnds(ctx, shard, from)
+	}
+	if next, err = w.log.epoch.topicLog().AwaitVisible(ctx, shard, from); err == nil {
+		ends, _, err = writer.StreamEnds(ctx, shard, from)
+	}
+	return ends, next, err
+}
+
+func (ws *watchers) announce(w *watcher, ends map[string]segment.Seq, next segment.Seq) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ends[""] = next - 1
+	for stream := range ends {
+		for sub := range w.subs[stream] {
+			if w.visible {
+				sub.signal()
+			} else if sub.from == 0 {
+				sub.from = w.next
+				sub.wake <- struct{}{}
+			}
+		}
+	}
+	w.next = next
+}
+
+func (ws *watchers) forget(w *watcher) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.byLog[w.watched] == w {
+		delete(ws.byLog, w.watched)
+	}
+	if close(w.done); !w.visible {
+		return
+	}
+	for _, subs := range w.subs {
+		for sub := range subs {
+			sub.signal()
+		}
+	}
+}
+
+func (s *subscription) signal() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// ended reports whether nothing more will be announced.
+func (s *subscription) ended() bool {
+	select {
+	case <-s.watcher.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// wait returns the seqs between which the new rows are: from up to, but excluding, next. If the
+// watcher or ctx has ended, ok is false, and no unreturned row is before from.
+func (s *subscription) wait(ctx context.Context) (from, next segment.Seq, ok bool) {
+	select {
+	case <-s.wake:
+		ok = true
+	case <-s.watcher.done:
+	case <-ctx.Done():
+	}
+	wakeup.Yield(ctx)
+	s.all.mu.Lock()
+	defer s.all.mu.Unlock()
+	from, next = cmp.Or(s.from, s.watcher.next), s.watcher.next
+	if ok {
+		s.from = 0
+	}
+	return from, next, ok
+}
+
+func (s *subscription) close() {
+	ws, w := s.all, s.watcher
+	ws.mu.Lock()
+	if delete(w.subs[s.stream], s); len(w.subs[s.stream]) == 0 {
+		delete(w.subs, s.stream)
+	}
+	last := len(w.subs) == 0
+	if last && ws.byLog[w.watched] == w {
+		delete(ws.byLog, w.watched)
+	}
+	ws.mu.Unlock()
+	if last {
+		w.stop()
+		<-w.done
+	}
+}

@@ -1,0 +1,144 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/segment"
+)
+
+type memberState string
+
+const (
+	memberServing  memberState = "serving"
+	memberStandby  memberState = "standby"
+	memberDraining memberState = "draining"
+	memberDegraded memberState = "degraded"
+	memberSilent   memberState = "silent"
+)
+
+// Member is a writer started with --shards auto.
+type Member struct {
+	// ID differs between two processes at one address. Volume is the ID of its data directory, if known.
+	ID     string `json:"id"`
+	Volume string `json:"volume,omitempty"`
+
+	Address   string          `json:"address"`
+	State     memberState     `json:"state"`
+	Heartbeat time.Time       `json:"heartbeat"`
+	Shards    []segment.Shard `json:"shards"`
+	// Local lists the shards that may hold unpublished local rows, and so fail over slowly.
+	Local []segment.Shard `json:"local_shards"`
+	// LeaseEnd is when the last of those shards can be taken over, unless the writer renews its lease.
+	LeaseEnd time.Time `json:"local_lease_end,omitzero"`
+	// Quarantined counts the rows on its disk that await salvage.
+	Quarantined uint64 `json:"quarantined_rows,omitempty"`
+	// Unreachable is why the writer at UnreachableFrom cannot reach it at Address.
+	Unreachable     string `json:"unreachable,omitempty"`
+	UnreachableFrom string `json:"unreachable_from,omitempty"`
+
+	run string
+}
+
+func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology) (out []Member, _ error) {
+	if len(tops) == 0 {
+		return nil, nil
+	}
+	view, err := assign.Read(ctx, cat, node.Newest(tops).Epoch)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range view.Members {
+		o := Member{Address: m.Address, State: memberServing, Heartbeat: view.Now.Add(-m.Age), Shards: []segment.Shard{}, Local: []segment.Shard{}}
+		o.ID, o.run, o.Quarantined = m.ID, m.Run, m.Quarantined
+		if m.Age <= 2*assign.Heartbeat { // otherwise it has probably stopped
+			o.UnreachableFrom, o.Unreachable = view.Unreachable(m.ID)
+		}
+		for i := range view.Shards {
+			if s := &view.Shards[i]; s.Member() == m.ID {
+				if o.Shards = append(o.Shards, s.Row.Shard); !s.Published() {
+					o.Local = append(o.Local, s.Row.Shard)
+					if s.Row.LeaseEnd.After(o.LeaseEnd) {
+						o.LeaseEnd = s.Row.LeaseEnd.UTC()
+					}
+				}
+			}
+		}
+		restarted := slices.ContainsFunc(view.Members, func(x assign.Member) bool { return x.Address == m.Address && x.Age < m.Age })
+		switch silent := restarted && o.Unreachable == "" || m.Age > assign.OverdueAfter; {
+		case silent && len(o.Shards) == 0:
+			continue
+		case silent:
+			o.State = memberSilent
+		case m.Draining:
+			o.State = memberDraining
+		case m.Unfit || len(m.Failed) > 0:
+			o.State = memberDegraded
+		case len(o.Shards) == 0:
+			o.State = memberStandby
+		}
+		out = append(out, o)
+	}
+	return out, nil
+}
+
+func (st *Status) memberProblems() (out []Problem) {
+	for _, m := range st.Members {
+		if m.Quarantined > 0 {
+			out = append(out, Problem{
+				fmt.Sprintf("The writer at %s holds %s, missing from the log.", m.Address, printable.Count(m.Quarantined, "quarantined row")),
+				"Unless clients have resent them as new appends, run with that writer's --dir: strandline salvage --all --dry-run",
+			})
+		}
+		if m.Unreachable != "" {
+			out = append(out, Problem{
+				fmt.Sprintf("The writer with --advertise %s cannot be reached from %s, so it gets no shards: %s", m.Address, m.UnreachableFrom, m.Unreachable),
+				"Correct its --advertise, or the DNS or network between the writers. A new name can take 30 s to resolve.",
+			})
+		}
+		switch m.State {
+		case memberSilent:
+			next := "Restart it. Otherwise another automatic writer, if there is one, takes over within 15 s."
+			if len(m.Local) > 0 {
+				next = fmt.Sprintf("Restart it on the same disk. It may hold unpublished rows of %s, so %s.", ShardList(m.Local), takeoverText(m.LeaseEnd, st.Time))
+			}
+			if successor := st.successorOf(m); successor != "" {
+				next = fmt.Sprintf("Its address now belongs to a writer on another volume, %s. Another automatic writer takes over within 15 s.", successor)
+				if len(m.Local) > 0 {
+					next = fmt.Sprintf("Its address now belongs to a writer on another volume, %s. If volume %s still exists, start a writer on it. It may hold unpublished rows of %s, so %s.",
+						successor, m.Volume, ShardList(m.Local), takeoverText(m.LeaseEnd, st.Time))
+				}
+			}
+			silence := st.Time.Sub(m.Heartbeat).Round(time.Second)
+			out = append(out, Problem{fmt.Sprintf("The writer of %s at %s has sent no heartbeat for %v.", ShardList(m.Shards), m.Address, silence), next})
+		case memberDegraded:
+			out = append(out, Problem{fmt.Sprintf("The writer at %s cannot take shards.", m.Address), "Check its log, its free disk space and its access to the bucket."})
+		}
+	}
+	return out
+}
+
+// stoppedAt reports whether an address belongs only to automatic writers that send no heartbeats.
+func (st *Status) stoppedAt(address string) (stopped bool) {
+	for _, m := range st.Members {
+		if m.Address == address {
+			if stopped = m.State == memberSilent; !stopped {
+				break
+			}
+		}
+	}
+	return stopped
+}
+
+func takeoverText(leaseEnd, now time.Time) string {
+	if !now.Before(leaseEnd) {
+		return "failover waited for its lease, which has ended; another automatic writer, if there is one, takes over shortly"
+	}
+	return fmt.Sprintf("failover waits until its lease ends at %s, in %v", leaseEnd.Format(time.RFC3339), leaseEnd.Sub(now).Round(time.Second))
+}

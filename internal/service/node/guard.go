@@ -1,0 +1,58 @@
+package node
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/segment"
+)
+
+// standbyLag is how far a PostgreSQL standby may lag before its readers call it stale.
+const standbyLag = 3 * time.Second
+
+// guard refuses a stale catalog, and makes reads fail if it becomes stale later.
+func (n *Node) guard(ctx context.Context, mayBeStandby bool) error {
+	n.Witness = witness.NewGuard(n.Catalog, n.Classes, n.log())
+	if mayBeStandby {
+		n.Witness.Lag = standbyLag
+	}
+	if isDeferred(n.Classes[string(segment.ClassStandard)]) {
+		n.Witness.Expect(n.lastUsed.mark())
+	}
+	n.Catalog = n.Witness.Catalog()
+	return n.Witness.Start(ctx)
+}
+
+// monitored lets the journal, the writer and the auditor share the node's monitor.
+func (n *Node) monitored(cat catalog.Catalog) catalog.Catalog {
+	if n.Witness == nil {
+		return cat
+	}
+	return n.Witness.Share(cat)
+}
+
+// WatchCatalog keeps Stale current until the node is closed, even if nothing is read.
+func (n *Node) WatchCatalog(ctx context.Context) {
+	if n.Witness == nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { n.Witness.Run(ctx) })
+	n.OnClose(func() error {
+		cancel()
+		running.Wait()
+		return nil
+	})
+}
+
+// Stale returns the error of reads while the catalog is known to have lost commits.
+func (n *Node) Stale() error {
+	if n.Witness == nil {
+		return nil
+	}
+	return n.Witness.Err()
+}

@@ -1,0 +1,117 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/base/advice"
+	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// outdatedLimit bounds how long a slow bucket delays a start for refuseOutdated.
+const outdatedLimit = 10 * time.Second
+
+// refuseOutdated fails if the first standard bucket is a copy from before the catalog's last
+// changes. An inconclusive check passes, because a writer must restart during an outage.
+func (n *Node) refuseOutdated(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, outdatedLimit)
+	defer cancel()
+	store := n.Classes[string(segment.ClassStandard)].First()
+	evidence, err := n.outdated(ctx, store)
+	if err != nil {
+		n.log().Debug("could not check whether the bucket is an outdated copy", "error", err)
+	}
+	if evidence == "" {
+		return nil
+	}
+	return advice.Errorf("%w: %s is an outdated copy of the bucket: %s; set %s to the bucket that was used last, such as the --to of migrate-bucket; "+
+		"if only this copy is left, run strandline rebuild, which drops the later changes", check.ErrNotMine, store.Name(), evidence, advice.Store)
+}
+
+// refuseOtherCopy fails if the catalog was rebuilt from another copy of the bucket. A rebuild marks
+// the bucket before it creates the catalog, so otherwise the bucket's generation is never lower.
+func (n *Node) refuseOtherCopy(ctx context.Context) error {
+	generation, err := catalog.Generation(ctx, catalog.StateOf(n.Direct))
+	set := n.Classes[string(segment.ClassStandard)]
+	if err != nil || generation == 0 || len(set) == 0 || isAway(set.First()) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, outdatedLimit)
+	defer cancel()
+	stamp, _, found, err := check.Stamp(ctx, set.First())
+	var mark witness.Mark
+	if err == nil && found && stamp.Generation < generation {
+		if mark, err = witness.Read(ctx, n.Classes); err == nil && mark.Generation < generation {
+			return advice.Errorf("%w: the catalog was rebuilt from another copy of the bucket (generation %d, but %s has %d); set %s to that copy, or run strandline rebuild on this one",
+				check.ErrNotMine, generation, set.First().Name(), stamp.Generation, advice.Store)
+		}
+	}
+	if err != nil { // as in refuseOutdated, an inconclusive check passes
+		n.log().Debug("could not compare the generations of the catalog and the bucket", "error", err)
+	}
+	return nil
+}
+
+// outdated returns its evidence, or "". The bucket's witness lags the catalog's by at most one mark,
+// after a crash. A missing slot alone is damage, which must not prevent a start. So the evidence is
+// a greater lag, or both together. A bucket without a witness, such as a replica, gives none.
+func (n *Node) outdated(ctx context.Context, store *objstore.Store) (string, error) {
+	page, err := catalog.StateOf(n.Direct).ListState(ctx, witness.StateKey, "", 1)
+	if err != nil || len(page.Records) == 0 || page.Records[0].Key != witness.StateKey {
+		return "", err
+	}
+	committed, err := witness.Decode(page.Records[0].Value)
+	if err != nil {
+		return "", err
+	}
+	published, err := witness.Read(ctx, n.Classes)
+	switch {
+	case err != nil, published.Count == 0, published.Generation != committed.Generation, published.Count >= committed.Count:
+		return "", err
+	case committed.Count-published.Count > 1:
+		return fmt.Sprintf("it lacks changes that the catalog records (witness %d, the catalog is at %d)", published.Count, committed.Count), nil
+	}
+	key, err := n.missingLastSlot(ctx, store)
+	if key == "" {
+		return "", err
+	}
+	// A slot is deleted only after a new mark is published, which may have happened meanwhile.
+	if now, err := witness.Read(ctx, n.Classes); err != nil || now != published {
+		return "", err
+	}
+	return "it lacks " + key, nil
+}
+
+// missingLastSlot returns the key of a chain's newest slot that the standard bucket should have and lacks.
+func (n *Node) missingLastSlot(ctx context.Context, store *objstore.Store) (string, error) {
+	tops, err := n.Direct.Topologies(ctx)
+	if err != nil {
+		return "", err
+	}
+	classes := map[segment.Epoch]segment.Class{}
+	for _, top := range tops {
+		classes[top.Epoch] = top.Class
+	}
+	chains, err := n.Direct.Chains(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, row := range chains {
+		if classes[row.Epoch] != segment.ClassStandard || row.AbsorbedEnd <= max(row.Condemned, 1) {
+			continue
+		}
+		key := segment.SlotKey(row.Chain, row.AbsorbedEnd-1)
+		if _, err := store.Head(ctx, key); errors.Is(err, objstore.ErrNotFound) {
+			return key, nil
+		} else if err != nil {
+			return "", err
+		}
+	}
+	return "", nil
+}

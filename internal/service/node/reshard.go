@@ -1,0 +1,305 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// Reshard changes the topology. After a crash or an error at any step, the same change
+// resumes from the state in the catalog.
+type Reshard struct {
+	Node *Node
+	// Drain is how long writers get to publish their rows before their shards are taken over.
+	Drain time.Duration
+	// Config and Cut are passed to localtier.CloseChain.
+	Config localtier.Config
+	Cut    func(localtier.Step) error
+	// AfterStep, if set, is called at each crash point. An error stops the reshard there.
+	AfterStep func(step string) error
+}
+
+// Change derives the requested settings from the current ones. A nil function keeps them.
+type Change struct {
+	// Epoch may change the shard count, class, buckets and compaction setting.
+	Epoch     func(last catalog.Topology) (catalog.Topology, error)
+	Retention func(last catalog.Retention) (catalog.Retention, error)
+}
+
+// Plan lists the remaining steps of a change.
+type Plan struct {
+	Next      *catalog.Topology  // the epoch to open; nil if the current one stays
+	First     bool               // Next is the deployment's first epoch
+	Close     []catalog.Topology // the epochs to close before Next opens
+	Retain    []segment.Epoch    // the epochs whose policy becomes Retention
+	Retention catalog.Retention
+}
+
+// Run plans a change and applies it.
+func (r *Reshard) Run(ctx context.Context, c Change) error {
+	plan, err := r.Plan(ctx, c)
+	if err != nil {
+		return err
+	}
+	return r.Apply(ctx, plan)
+}
+
+// Plan validates a change and writes nothing.
+func (r *Reshard) Plan(ctx context.Context, c Change) (Plan, error) {
+	tops, err := r.Node.Catalog.Topologies(ctx)
+	if err != nil {
+		return Plan{}, err
+	}
+	p := Plan{First: len(tops) == 0}
+	if p.First {
+		tops = []catalog.Topology{r.Node.FirstTopology()}
+	}
+	last := tops[len(tops)-1]
+	p.Retention = last.Retention
+	if c.Retention != nil {
+		if p.Retention, err = c.Retention(last.Retention); err != nil {
+			return Plan{}, err
+		}
+		// A stream's oldest rows expire first, so an older epoch with a longer policy would
+		// block retention in all newer ones.
+		for _, top := range tops {
+			p.Retain = append(p.Retain, top.Epoch)
+		}
+	}
+	next := last
+	if c.Epoch != nil {
+		if next, err = c.Epoch(last); err != nil {
+			return Plan{}, err
+		}
+	}
+	switch {
+	case p.First:
+	case c.Epoch == nil, last.State == catalog.TopologyOpen && sameEpoch(last, next):
+		return p, nil
+	case last.State != catalog.TopologyOpening:
+		next.Epoch, next.State = last.Epoch+1, catalog.TopologyOpening
+	case !sameEpoch(last, next):
+		return Plan{}, Usagef("epoch %d is being opened: finish that first with --shards %d --class %s --settle=%t", last.Epoch, last.Shards, last.Class, last.Settle)
+	}
+	next.Retention = p.Retention
+	p.Next = &next
+	for _, old := range tops {
+		if old.Epoch < next.Epoch && old.State != catalog.TopologyClosed {
+			p.Close = append(p.Close, old)
+		}
+	}
+	return p, nil
+}
+
+// sameEpoch tells whether b would be the epoch a again.
+func sameEpoch(a, b catalog.Topology) bool {
+	return a.Shards == b.Shards && a.Class == b.Class && a.Settle == b.Settle && slices.Equal(a.Buckets, b.Buckets)
+}
+
+// Apply carries out a plan.
+func (r *Reshard) Apply(ctx context.Context, p Plan) (err error) {
+	switch {
+	case p.First:
+		_, err = check.EnsureEpoch(ctx, r.Node.Catalog, r.Node.Classes, *p.Next)
+	case p.Next != nil:
+		err = r.change(ctx, p.Close, *p.Next)
+	}
+	if err != nil {
+		return err
+	}
+	for _, epoch := range p.Retain {
+		if err := r.retain(ctx, epoch, p.Retention); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// retain replaces the policy of an epoch.
+func (r *Reshard) retain(ctx context.Context, epoch segment.Epoch, policy catalog.Retention) error {
+	_, err := r.Node.Catalog.SetRetention(ctx, epoch, policy)
+	return err
+}
+
+// change closes tops and opens next.
+func (r *Reshard) change(ctx context.Context, tops []catalog.Topology, next catalog.Topology) error {
+	// Crash before or after this: epoch e+1 is not there, or stands as opening. Nobody writes
+	// to it, and the old one goes on until it is closing.
+	if _, err := check.EnsureEpoch(ctx, r.Node.Catalog, r.Node.Classes, next); err != nil {
+		return err
+	}
+	if err := r.retain(ctx, next.Epoch, next.Retention); err != nil { // one that stood may have another
+		return err
+	}
+	if err := r.step("opening"); err != nil {
+		return err
+	}
+	for _, old := range tops {
+		if err := r.close(ctx, old); err != nil {
+			return fmt.Errorf("close epoch %d: %w; run the same command again to resume", old.Epoch, err)
+		}
+	}
+	// Crash here: every lower epoch is closed, and the next run only opens.
+	_, err := r.Node.Catalog.SetTopologyState(ctx, next.Epoch, catalog.TopologyOpening, catalog.TopologyOpen)
+	if err != nil {
+		return fmt.Errorf("open epoch %d: %w; run the same command again to resume", next.Epoch, err)
+	}
+	r.Node.log().Info("the new epoch is open", "epoch", next.Epoch, "shards", next.Shards)
+	return nil
+}
+
+// close ends an epoch: no more rows, then every chain fenced for good.
+func (r *Reshard) close(ctx context.Context, top catalog.Topology) error {
+	if top.State == catalog.TopologyOpen {
+		var err error
+		if top, err = r.Node.Catalog.SetTopologyState(ctx, top.Epoch, catalog.TopologyOpen, catalog.TopologyClosing); err != nil {
+			return err
+		}
+		// Crash here: appends are refused until the next run.
+		if err := r.step("closing"); err != nil {
+			return err
+		}
+	}
+	if top.State == catalog.TopologyClosed {
+		return nil
+	}
+	if err := r.drainAndClose(ctx, top); err != nil {
+		return err
+	}
+	if _, err := r.Node.Catalog.SetTopologyState(ctx, top.Epoch, catalog.TopologyClosing, catalog.TopologyClosed); err != nil {
+		return err
+	}
+	return r.step("closed")
+}
+
+// takeover says which chains are closed although their lease has not ended.
+type takeover struct {
+	all       bool            // the drain has timed out
+	abandoned []segment.Shard // their owners are silent and have acknowledged no local rows
+}
+
+func (r *Reshard) drainAndClose(ctx context.Context, top catalog.Topology) error {
+	for end := time.Now().Add(r.Drain); ; {
+		take, err := r.letGo(ctx, top, end)
+		if err != nil {
+			return err
+		}
+		// An owner that returns with a local append at the last moment gets the rest of the drain.
+		if err := r.closeChains(ctx, top, take); len(take.abandoned) == 0 || !errors.Is(err, localtier.ErrHeld) {
+			return err
+		}
+	}
+}
+
+// closeConcurrency is how many chains are closed at once. Each takes several bucket round trips,
+// and no shard accepts appends meanwhile.
+const closeConcurrency = 32
+
+func (r *Reshard) closeChains(ctx context.Context, top catalog.Topology, take takeover) error {
+	o := r.Node.WriterOptions(top)
+	o.Dir, o.Steal, o.Config, o.Cut = "", take.all, r.Config, r.Cut
+	closeChain := func(shard segment.Shard) error {
+		o := o
+		o.Auto = slices.Contains(take.abandoned, shard)
+		row, err := localtier.CloseChain(ctx, o, shard)
+		if err != nil {
+			return err
+		}
+		r.Node.log().Info("chain closed", "chain", row.Chain.String(), "next_seq", row.NextSeq)
+		// Crash here: this chain is closed, and the next run finds it so.
+		return r.step(fmt.Sprintf("closed %d", shard))
+	}
+	// An error lets the chains in flight finish, because an interrupted one keeps its lease.
+	g, failed := errgroup.WithContext(context.Background())
+	g.SetLimit(closeConcurrency)
+	for shard := segment.Shard(0); uint32(shard) < top.Shards && failed.Err() == nil; shard++ {
+		if r.AfterStep == nil {
+			g.Go(func() error { return closeChain(shard) })
+		} else if err := closeChain(shard); err != nil { // crash points need a repeatable order
+			return err
+		}
+	}
+	return g.Wait()
+}
+
+// DrainEvery is how often leases are looked at while owners publish.
+const DrainEvery = 200 * time.Millisecond
+
+// letGo waits until every chain of the epoch is released or abandoned, or until end.
+func (r *Reshard) letGo(ctx context.Context, top catalog.Topology, end time.Time) (takeover, error) {
+	var planner assign.Planner
+	for {
+		owners, err := r.Owners(ctx, top)
+		if err != nil || len(owners) == 0 {
+			return takeover{}, err
+		}
+		left := time.Until(end)
+		if left <= 0 {
+			r.Node.log().Warn("writers did not release their shards within --drain; taking them over", "epoch", top.Epoch, "chains", len(owners), "first", owners[0].Address)
+			return takeover{all: true}, nil
+		}
+		if r.Drain > assign.DeadAfter { // a shorter drain ends before any owner counts as dead
+			view, err := assign.Read(ctx, r.Node.Catalog, top.Epoch)
+			if err != nil {
+				return takeover{}, err
+			}
+			planner.Observe(view, time.Now())
+			if shards := allAbandoned(&planner, view); len(shards) > 0 {
+				r.Node.log().Info("taking over the shards of silent writers that hold no local rows", "epoch", top.Epoch, "chains", len(shards))
+				return takeover{abandoned: shards}, nil
+			}
+		}
+		select {
+		case <-time.After(min(left, cmp.Or(r.Node.Poll, DrainEvery))):
+		case <-ctx.Done():
+			return takeover{}, context.Cause(ctx)
+		}
+	}
+}
+
+// allAbandoned returns the shards with a valid lease, or nil if any of them must be waited for.
+func allAbandoned(p *assign.Planner, v *assign.View) (shards []segment.Shard) {
+	for i := range v.Shards {
+		switch s := &v.Shards[i]; {
+		case !v.Now.Before(s.Row.LeaseEnd):
+		case p.Abandoned(s):
+			shards = append(shards, s.Row.Shard)
+		default:
+			return nil
+		}
+	}
+	return shards
+}
+
+// Owners are the chains of an epoch that somebody may be writing to.
+func (r *Reshard) Owners(ctx context.Context, top catalog.Topology) (out []catalog.ChainRow, err error) {
+	now, err := r.Node.Catalog.Now(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := r.Node.Catalog.Chains(ctx)
+	for i := range rows {
+		if c := &rows[i]; c.Epoch == top.Epoch && !c.Closed && now.Before(c.LeaseEnd) {
+			out = append(out, *c)
+		}
+	}
+	return out, err
+}
+
+func (r *Reshard) step(name string) error {
+	if r.AfterStep == nil {
+		return nil
+	}
+	return r.AfterStep(name)
+}

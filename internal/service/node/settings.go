@@ -1,0 +1,80 @@
+package node
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/strandline/strandline/internal/service/objcache"
+	"github.com/strandline/strandline/objstore"
+)
+
+// bare returns the driver inside this package's wrappers.
+func bare(d objstore.Driver) objstore.Driver {
+	for {
+		switch w := d.(type) {
+		case *objcache.Driver:
+			d = w.Driver
+		case unclosed:
+			d = w.Driver
+		case *unverified:
+			d = w.Driver
+		case *away:
+			d = w.Driver
+		default:
+			return d
+		}
+	}
+}
+
+func settingsOf(ctx context.Context, d objstore.Driver) (objstore.Settings, error) {
+	if inspector, ok := d.(objstore.Inspector); ok {
+		return inspector.Settings(ctx)
+	}
+	return objstore.Settings{}, &objstore.Error{Op: "settings", Key: d.Name(), Kind: objstore.ErrUnsupported}
+}
+
+// The wrappers pass Settings on, so that the auditor sees versioning through them.
+
+func (u unclosed) Settings(ctx context.Context) (objstore.Settings, error) {
+	return settingsOf(ctx, u.Driver)
+}
+
+func (u *unverified) Settings(ctx context.Context) (objstore.Settings, error) {
+	return settingsOf(ctx, u.Driver)
+}
+
+func (a *away) Settings(ctx context.Context) (objstore.Settings, error) {
+	if err := a.reach(ctx); err != nil {
+		return objstore.Settings{}, err
+	}
+	return settingsOf(ctx, a.Driver)
+}
+
+// onVersionedKey holds the function that a BucketCheck calls instead of refusing a versioned bucket.
+type onVersionedKey struct{}
+
+type onVersioned func(ctx context.Context, store, detail string)
+
+// tolerateVersioning makes Check report versioning instead of refusing it, if the directory has
+// been a writer's before. It may hold acknowledged rows, which only this writer can publish.
+func (c *Config) tolerateVersioning(n *Node) {
+	if used, _ := os.ReadDir(filepath.Join(c.Dir, WriterDir)); len(used) == 0 {
+		return
+	}
+	check, cat := c.Check, n.Catalog
+	var reported sync.Map // a check is repeated while it is inconclusive
+	report := onVersioned(func(ctx context.Context, store, detail string) {
+		if _, again := reported.LoadOrStore(store, true); again {
+			return
+		}
+		n.log().Error("the bucket keeps deleted data; starting anyway, because this disk may hold unpublished rows", "store", store, "detail", detail)
+		if err := cat.Audit(ctx, "versioning", store, store+": "+detail); err != nil {
+			n.log().Warn("could not record the versioning alarm", "error", err)
+		}
+	})
+	c.Check = func(ctx context.Context, classes objstore.Classes) error {
+		return check(context.WithValue(ctx, onVersionedKey{}, report), classes)
+	}
+}

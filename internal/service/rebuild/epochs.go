@@ -1,0 +1,139 @@
+package rebuild
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/segment"
+)
+
+// findEpochs determines every epoch that was created, and lists its chains.
+func (r *run) findEpochs(context.Context) error {
+	r.noteSettings()
+	all := maps.Clone(r.recorded)
+	for _, t := range r.settings.Epochs {
+		if _, ok := all[t.Epoch]; !ok {
+			all[t.Epoch] = t
+		}
+	}
+	for id := range r.chains {
+		if _, ok := all[id.Epoch]; !ok && id.Epoch > 0 {
+			all[id.Epoch] = r.inferEpoch(id.Epoch)
+		}
+	}
+	var retention catalog.Retention // an epoch whose own was not recorded inherits it
+	for _, e := range slices.Sorted(maps.Keys(all)) {
+		if saved := catalog.EpochIn(r.settings.Epochs, e); saved != nil {
+			retention = saved.Retention
+		}
+		t := all[e]
+		t.State, t.Retention = catalog.TopologyClosed, retention
+		r.epochs = append(r.epochs, t)
+	}
+	for i := range r.epochs {
+		if err := r.addChains(&r.epochs[i]); err != nil {
+			return err
+		}
+	}
+	for _, c := range r.chains {
+		if c.top == nil && len(c.tracks) > 0 {
+			return fmt.Errorf("%w: the bucket has rows of chain %s, but epoch %d has no such shard; move those objects out of the bucket", segment.ErrCorrupt, c.Chain, c.Epoch)
+		}
+	}
+	r.placeTips()
+	return nil
+}
+
+func (r *run) noteSettings() {
+	if !r.journaled && r.promoted[segment.ClassStandard] == "" {
+		r.caveat("This bucket has no recovery journal (an earlier release wrote it). It does not record accepted losses, " +
+			"or trims and deletes that no auditor had processed: repeat recent ones.")
+	}
+	if r.settings == nil {
+		r.settings = &journal.Settings{}
+		r.caveat("Retention and graces are not recorded in the bucket. All rows are kept and the graces have their defaults " +
+			"until you run strandline topology set and strandline grace.")
+	} else if !r.journaled {
+		r.caveat("Retention and graces come from the previous catalog. Check them before you start an auditor or a writer.")
+	}
+}
+
+func (r *run) addChains(t *catalog.Topology) error {
+	set, err := r.Classes.Set(string(t.Class))
+	if err != nil {
+		return fmt.Errorf("epoch %d: %w (if that bucket is lost, give an empty one)", t.Epoch, err)
+	}
+	// The journal may know an epoch of which checkPrimaries found no valid record.
+	if !slices.ContainsFunc(r.epochs, func(o catalog.Topology) bool { return o.Class == t.Class && o.Epoch > t.Epoch }) {
+		if err := r.checkOrder(t.Class, t.Buckets); err != nil {
+			return err
+		}
+		r.noteOmittedReplicas(t.Class, t.Buckets)
+	}
+	if len(t.Buckets) != len(set) { // auditors require as many buckets as an epoch lists
+		t.Buckets = r.bucketNames(t.Class)
+	}
+	for shard := range segment.Shard(t.Shards) {
+		c := r.chain(segment.Chain{Epoch: t.Epoch, Shard: shard})
+		c.top, c.set = t, set
+		r.ordered = append(r.ordered, c)
+	}
+	return nil
+}
+
+// placeTips gives each stream's last known row a track, even if all its rows are gone.
+func (r *run) placeTips() {
+	for _, s := range r.streams {
+		if t := catalog.EpochIn(r.epochs, later(s.last, s.liveFrom).Epoch); t != nil {
+			c := r.track(s.name, segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(s.name, t.Shards)}).chain
+			if s.last.Epoch == t.Epoch {
+				c.highestSeq = max(c.highestSeq, s.last.Seq)
+			}
+		}
+	}
+}
+
+// inferEpoch finds the lowest shard count that explains where the streams of an epoch are.
+func (r *run) inferEpoch(e segment.Epoch) catalog.Topology {
+	t := catalog.Topology{Epoch: e, Settle: true}
+	var tracks []*track
+	for _, c := range r.chains {
+		if c.Epoch == e {
+			t.Shards, t.Class, tracks = max(t.Shards, uint32(c.Shard)+1), cmp.Or(t.Class, c.class), append(tracks, c.tracks...)
+		}
+	}
+	misplaced := func(k *track) bool { return segment.ShardOf(k.stream.name, t.Shards) != k.chain.Shard }
+	for t.Shards < catalog.MaxShards && slices.ContainsFunc(tracks, misplaced) {
+		t.Shards++
+	}
+	// With no slot and no head either, the epoch's bucket is lost or was not given.
+	if last := r.buckets[len(r.buckets)-1]; last.class != segment.ClassStandard {
+		t.Class = cmp.Or(t.Class, last.class)
+	}
+	t.Class = cmp.Or(t.Class, segment.ClassExpress)
+	t.Buckets = r.bucketNames(t.Class)
+	r.damaged(segment.TopologyKey(e), fmt.Sprintf("no valid record of this epoch; its objects fit a shard count of %d", t.Shards))
+	return t
+}
+
+func (r *run) bucketNames(class segment.Class) (names []string) {
+	for _, store := range r.Classes[string(class)] {
+		names = append(names, store.Name())
+	}
+	return names
+}
+
+// nextEpoch is the epoch to open. It is zero if the deployment never had one.
+func (r *run) nextEpoch() catalog.Topology {
+	if len(r.epochs) == 0 {
+		return catalog.Topology{}
+	}
+	t := r.epochs[len(r.epochs)-1]
+	t.Epoch, t.State, t.Buckets = t.Epoch+1, catalog.TopologyOpening, r.bucketNames(t.Class)
+	return t
+}

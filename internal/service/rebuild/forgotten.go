@@ -1,0 +1,117 @@
+package rebuild
+
+import (
+	"context"
+	"math"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// The journal has no trims of forgotten streams, but their rows can return to the bucket: by an
+// upload that arrives late, or with a backup. The horizon alone cannot tell them from live rows.
+// They are the rows below it that the newest listing of their range leaves out.
+
+// startListing notes that a complete checkpoint or export follows, which lists all live rows again.
+func (r *run) startListing() {
+	for _, c := range r.chains {
+		c.listed = nil
+		for _, t := range c.tracks {
+			t.outdated = len(t.spans)
+		}
+	}
+}
+
+// deleteForgotten deletes the rows of forgotten streams again.
+func (r *run) deleteForgotten(context.Context) error {
+	h := forgotten.Horizon{}
+	for key, value := range r.state {
+		if err := h.Add(key, value); err != nil {
+			return err
+		}
+	}
+	if r.forgotten = h.Lasts(); len(r.forgotten) == 0 {
+		return nil
+	}
+	unlisted := map[*chain]intervals{}
+	for _, c := range r.chains {
+		unlisted[c] = r.unlisted(c)
+	}
+	for _, s := range r.streams {
+		s.deleteForgotten(h.End(s.name), unlisted)
+	}
+	return nil
+}
+
+// unlisted returns the seqs whose live rows the journal may not list: it does not cover them, or
+// an earlier rebuild did not find them.
+func (r *run) unlisted(c *chain) intervals {
+	all := interval{1, math.MaxUint64}
+	if _, unverified := r.state[unverifiedKey(c)]; unverified {
+		return intervals{all}
+	}
+	open := c.listed.merged().gaps(all)
+	for _, t := range c.tracks {
+		for _, s := range t.spans[t.outdated:] {
+			if s.key == "" {
+				open = append(open, interval{s.first, s.last + 1})
+			}
+		}
+	}
+	return open.merged()
+}
+
+// deleteForgotten trims the stream's rows that precede every row that may be live.
+func (s *stream) deleteForgotten(end segment.Pos, unlisted map[*chain]intervals) {
+	keep := end
+	var found []segment.Pos // the last rows of candidates
+	for _, t := range s.tracks {
+		judge := func(first, last segment.Seq, listed bool) {
+			in := interval{max(first, t.live()), last + 1}
+			switch {
+			case last < t.live():
+			case !listed && unlisted[t.chain].gaps(in).size() == in.size():
+				found = append(found, t.pos(last))
+			case t.pos(in.first).Less(keep):
+				keep = t.pos(in.first)
+			}
+		}
+		for i := range t.spans {
+			judge(t.spans[i].first, t.spans[i].last, i >= t.outdated)
+		}
+		for _, p := range t.pieces {
+			judge(p.First, p.Last, false)
+		}
+	}
+	for _, last := range found {
+		switch {
+		case !last.Less(keep):
+		case keep == end: // the stream's true last row is unknown
+			s.trim(segment.StreamTrim{LiveFrom: end, Deleted: true})
+		default:
+			s.trim(segment.StreamTrim{LiveFrom: last.Next(), Deleted: true})
+		}
+	}
+}
+
+// forgottenBefore bounds the seqs of a chain that forgotten streams may have had. Their slots were
+// deleted first.
+func (r *run) forgottenBefore(c *chain) segment.Seq {
+	for other := range r.forgotten {
+		if other.Epoch > c.Epoch {
+			return c.start.next
+		}
+	}
+	return r.forgotten[c.Chain] + 1
+}
+
+// excludeOlder makes older releases refuse the new catalog, if it gets a horizon or topics.
+func (r *run) excludeOlder(ctx context.Context, cat catalog.Catalog) error {
+	if len(r.forgotten) == 0 && r.state[topic.PrefixKey] == nil {
+		return nil
+	}
+	_, err := forgotten.Apply(ctx, cat, forgotten.Batch{Force: true})
+	return err
+}

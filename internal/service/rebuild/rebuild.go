@@ -1,0 +1,148 @@
+package rebuild
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// StopWait is how long a rebuild waits for old auditors: 10 seconds in which one of the
+	// first release may still start a delete, and the rest for requests in flight.
+	StopWait = 25 * time.Second
+
+	defaultConcurrency = 64
+	// scanAttempts bounds how often the scan restarts because an auditor deleted a listed object.
+	scanAttempts = 5
+)
+
+// ErrSuperseded means that another rebuild started after this one.
+var ErrSuperseded = errors.New("another rebuild has started on this bucket; let it finish")
+
+// Options are the dependencies of a rebuild.
+type Options struct {
+	Classes objstore.Classes
+	// Previous is the catalog being replaced, or nil. It is read, before Create is called, for
+	// what the bucket does not record. Its only change is that its mirror is drained.
+	Previous catalog.Catalog
+	// DrainPrevious drains that mirror if Previous is read-only. It may be nil.
+	DrainPrevious func(context.Context) error
+	// CanMirror means that a lost catalog may have had a mirror.
+	CanMirror bool
+	// Create returns an empty catalog that is a catalog.Loader. The caller closes it.
+	Create func(context.Context) (catalog.Catalog, error)
+	Now    func() time.Time
+	NewID  func() segment.UUID
+	// Wait sleeps. If it is nil, the old processes are assumed to have stopped.
+	Wait func(context.Context, time.Duration) error
+	// Concurrency limits the requests in flight (default 64). With 1 their order is fixed.
+	Concurrency int
+	// DryRun only reads the buckets and reports.
+	DryRun bool
+	// IgnorePossibleLoss leaves streams readable that are not known to have had the missing rows.
+	IgnorePossibleLoss bool
+	// PrimaryLost lets a replica take the place of a primary bucket that is not given.
+	PrimaryLost bool
+	// Progress is called often, by one goroutine at a time. total is 0 if unknown. It may be nil.
+	Progress func(step string, done, total int)
+}
+
+// run is one rebuild.
+type run struct {
+	Options
+	buckets         []*bucket // the first standard bucket comes first
+	deployment      segment.UUID
+	generation      uint32
+	unfinishedFrom  uint32 // see firstGeneration
+	mark            witness.Mark
+	lastEntry       witness.Entry            // the newest linked entry of the journal, by the witness
+	previousCurrent bool                     // Previous had lost no commits
+	exported        map[string][]byte        // journal records from Previous
+	notes           []string                 // about the buckets and Previous
+	promoted        map[segment.Class]string // a note for each class whose primary bucket is lost
+	marked          bool                     // a bucket is marked as rebuilding
+	mirror          previousMirror
+
+	mu sync.Mutex // guards contents and Progress during concurrent steps
+	*contents
+}
+
+// Run rebuilds the catalog. Missing rows are not an error: see Report.Incomplete.
+func Run(ctx context.Context, o Options) (*Report, error) {
+	o.Concurrency = cmp.Or(o.Concurrency, defaultConcurrency)
+	r := &run{Options: o, promoted: map[segment.Class]string{}}
+	steps := []func(context.Context) error{r.readStamps, r.checkPrimaries, r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror}
+	if !o.DryRun {
+		steps = []func(context.Context) error{
+			r.readStamps, r.checkPrimaries, r.stopOldProcesses, r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror, r.load, r.finishStamps,
+		}
+	}
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			if r.marked && !errors.Is(err, ErrSuperseded) {
+				err = fmt.Errorf("%w; the bucket is marked as rebuilding, so the deployment is down until a rebuild finishes", err)
+			}
+			return nil, err
+		}
+	}
+	return r.finishReport(), nil
+}
+
+// reconstruct derives the catalog's contents in memory.
+func (r *run) reconstruct(ctx context.Context) error {
+	for attempt := 1; ; attempt++ {
+		r.contents = newContents()
+		var err error
+		for _, step := range []func(context.Context) error{r.list, r.readRecords, r.checkGaps, r.readFooters, r.findEpochs, r.closeChains, r.deleteForgotten, r.coverStreams} {
+			if err = step(ctx); err != nil {
+				break
+			}
+		}
+		if err == nil {
+			r.verify()
+		}
+		changed := errors.Is(err, errVanished) || err == nil && r.vanished && r.report.Incomplete()
+		if !changed || attempt == scanAttempts {
+			return err
+		}
+	}
+}
+
+var errVanished = fmt.Errorf("%w: an object was deleted during the rebuild; stop the auditors and run it again", objstore.ErrConflict)
+
+func (r *run) progress(step string, done, total int) {
+	if r.Progress != nil {
+		r.Progress(step, done, total)
+	}
+}
+
+// each calls do for every item, at most limit at a time, and stops at the first error.
+func each[T any](ctx context.Context, limit int, items []T, do func(context.Context, T) error) error {
+	if limit == 1 {
+		for _, item := range items {
+			if err := do(ctx, item); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	g, running := errgroup.WithContext(ctx)
+	g.SetLimit(limit)
+	for _, item := range items {
+		if running.Err() != nil {
+			break
+		}
+		g.Go(func() error { return do(running, item) })
+	}
+	return cmp.Or(g.Wait(), context.Cause(ctx))
+}

@@ -1,0 +1,124 @@
+package rebuild
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/segment"
+)
+
+// lostSlots is the state record by which a later rebuild recognises slots that an operator has
+// put back, even after auditors have deleted the slots that link to them.
+type lostSlots struct {
+	Holes []savedHole `json:"holes"`
+	// Deleted is set once the history has been extended back to such a slot. Auditors deleted
+	// the other slots before this position.
+	Deleted segment.ID `json:"deleted,omitempty"`
+}
+
+// savedHole is a hole that had lost rows. UUID is zero if no slot linked to it.
+type savedHole struct {
+	From  segment.ID   `json:"from"`
+	To    segment.ID   `json:"to"`
+	First segment.Seq  `json:"first"`
+	Next  segment.Seq  `json:"next"`
+	UUID  segment.UUID `json:"uuid"`
+}
+
+func lostSlotsKey(c *chain) string { return statetable.Rebuild + "slots/" + c.String() }
+
+func (r *run) readLostSlots(c *chain) {
+	if json.Unmarshal(r.state[lostSlotsKey(c)], &c.lostSlots) != nil { // most chains have none
+		c.lostSlots = lostSlots{}
+	}
+}
+
+func (r *run) saveLostSlots(c *chain) (err error) {
+	if len(c.lostSlots.Holes) > 0 {
+		r.state[lostSlotsKey(c)], err = json.Marshal(&c.lostSlots)
+	}
+	return err
+}
+
+func (l *lostSlots) add(h *hole) {
+	saved := savedHole{From: h.from, To: h.to, First: h.first, Next: h.next, UUID: h.uuid}
+	if h.from >= l.Deleted && !slices.Contains(l.Holes, saved) {
+		l.Holes = append(l.Holes, saved)
+	}
+}
+
+// matches reports whether a slot is one of the lost ones, and not a stalled writer's late upload.
+func (l *lostSlots) matches(s *segment.Slot) bool {
+	return s != nil && slices.ContainsFunc(l.Holes, func(h savedHole) bool {
+		if s.ID < h.From || s.ID > h.To || s.Base < h.First || s.Base >= h.Next {
+			return false
+		}
+		return h.UUID == segment.UUID{} || s.UUID == h.UUID || s.ID < h.To && s.Next <= h.Next
+	})
+}
+
+// firstRestored returns the lowest position of a slot that was put back, or limit if that is lower.
+func (c *chain) firstRestored(limit segment.ID) segment.ID {
+	for id, o := range c.slots {
+		if id < limit && c.lostSlots.matches(o.slot) {
+			limit = id
+		}
+	}
+	return limit
+}
+
+// reopen discards the end that an earlier rebuild recorded if a restored slot has replaced its
+// fence or has rows beyond it. The chain then gets a new fence. No other row can have the seqs
+// that this adds, because all later appends went to a new epoch.
+func (c *chain) reopen() {
+	recorded, last := c.known, c.slots[c.known.AbsorbedEnd-1]
+	if last == nil || last.slot == nil {
+		return
+	}
+	replaced := !last.byRebuild && c.replacesFence(last.slot)
+	if !replaced && (!last.byRebuild || last.slot.Prev != segment.UUID{}) {
+		return
+	}
+	from := c.firstRestored(min(recorded.Condemned, last.slot.ID))
+	for _, id := range slices.Sorted(maps.Keys(c.slots)) {
+		if s := c.slots[id].slot; s != nil && id >= from {
+			c.known.AbsorbedEnd, c.known.NextSeq, c.known.LastUUID = id, s.Base, s.Prev
+			break
+		}
+	}
+	c.known.Closed, c.known.Owner = false, segment.UUID{}
+	if !replaced && c.end().NextSeq <= recorded.NextSeq {
+		c.known = recorded
+	} else if recorded.Rebuilt() {
+		delete(c.terms, recorded.LastTerm) // the old fence's
+	}
+}
+
+// replacesFence reports whether the slot at the last recorded position was copied over a fence.
+func (c *chain) replacesFence(s *segment.Slot) bool {
+	known := &c.known
+	if s.UUID == known.LastUUID || s.Prev == known.LastUUID {
+		return false
+	}
+	if known.Rebuilt() {
+		return true
+	}
+	// A head does not record that its chain is closed.
+	for _, o := range c.slots {
+		if o.slot != nil && o.slot.UUID == known.LastUUID {
+			return false
+		}
+	}
+	return s.ID >= known.Condemned && s.Rows() > 0 && s.Next >= known.NextSeq
+}
+
+// endsCorrupt reports whether the last slot before a position is corrupt and of unknown length.
+// It ignores the fences that reopen discarded.
+func (c *chain) endsCorrupt(id segment.ID) bool {
+	for id--; c.slots[id] != nil && c.slots[id].byRebuild; {
+		id--
+	}
+	return c.slots[id] != nil && c.slots[id].corrupt && id >= c.known.AbsorbedEnd
+}

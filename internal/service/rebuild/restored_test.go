@@ -1,0 +1,136 @@
+package rebuild_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/segment"
+)
+
+// damageSlot deletes or truncates a slot of the first chain, and returns a function that restores it.
+func (s *site) damageSlot(id segment.ID, truncate bool) (restore func()) {
+	s.stop()
+	key := segment.SlotKey(firstChain, id)
+	body := s.get(key)
+	if s.delete(key); truncate {
+		s.put(key, body[:50])
+	}
+	return func() { s.put(key, body) }
+}
+
+func (s *site) sweep() {
+	s.Helper()
+	s.stop()
+	time.Sleep(48 * time.Hour)
+	sweeper := must(s.NewAuditor(node.AuditorConfig{Duties: auditor.Config{Sweep: true}}))
+	must(sweeper.Once(s.ctx, auditor.OnceOptions{Linger: 90 * time.Minute}))
+}
+
+// recoversFully checks that nothing is reported, also by later rebuilds and after auditors ran.
+func (s *site) recoversFully() {
+	s.Helper()
+	for i := range 3 {
+		if r := s.recovers(); !r.Verified || len(r.Damaged) > 0 {
+			s.Fatalf("rebuild %d: %+v", i, r)
+		}
+		if i == 1 {
+			s.converges()
+		}
+	}
+}
+
+func TestLastSlotPutBack(t *testing.T) {
+	for damage, truncate := range map[string]bool{"before the fence": true, "over the fence": false} {
+		for name, meanwhile := range map[string]func(s *site, restore func()){
+			"at once":        func(*site, func()) {},
+			"after appends":  func(s *site, _ func()) { s.slot("a", "b") },
+			"after an audit": func(s *site, _ func()) { s.drain() },
+			"before a sweep": func(s *site, restore func()) { restore(); s.drain(); s.sweep() },
+			"only the heads": func(s *site, _ func()) { s.dropJournal() },
+		} {
+			for rows, last := range map[string][]string{"one row": {"a"}, "three rows": {"a", "c", "a"}} {
+				t.Run(damage+"/"+name+"/"+rows, func(t *testing.T) {
+					onSite(t, func(s *site) {
+						s.slot("a", "a")
+						s.slot("b", "b")
+						token := s.slot(last...)
+						restore := s.damageSlot(3, truncate)
+						s.rebuild()
+						meanwhile(s, restore)
+						restore()
+						s.recoversFully()
+						s.ok(s.reader().Check(s.ctx, "a", token))
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestOneOfTwoCorruptLastSlotsPutBack(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.slot("a")
+		s.slot("a", "a", "a")
+		s.slot("a", "a")
+		second, third := s.damageSlot(2, true), s.damageSlot(3, true)
+		s.rebuild()
+		second()
+		if r := s.rebuild(); r.Rows != 4 || !r.Incomplete() {
+			s.Fatalf("want 4 rows and a loss: %+v", r)
+		}
+		s.expectLost("a")
+		third()
+		s.recoversFully()
+	})
+}
+
+func TestMiddleSlotPutBackAfterItsNeighboursWereDeleted(t *testing.T) {
+	for name, meanwhile := range map[string]func(s *site, restore func()){
+		"after the auditor":  func(s *site, restore func()) { s.drain(); restore() },
+		"before the auditor": func(s *site, restore func()) { restore(); s.drain() },
+		"after two rebuilds": func(s *site, restore func()) { s.drain(); s.rebuild(); restore() },
+		"with a late upload": func(s *site, restore func()) {
+			s.drain()
+			restore()
+			s.putSlot(3, 1, &segment.Slot{Next: 4, UUID: uuid.New()}, "zombie")
+			s.recovers()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				s.slot("a")
+				s.slot("b", "b")
+				s.slot("a")
+				s.slot("a")
+				restore := s.damageSlot(2, false)
+				s.expectMissing(s.rebuild(), "b:2-3")
+				meanwhile(s, restore)
+				s.sweep()
+				s.recoversFully()
+			})
+		})
+	}
+}
+
+func TestLateUploadDoesNotReplaceALostSlot(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.slot("a")
+		s.slot("a")
+		s.slot("a")
+		s.damageSlot(2, false)
+		s.rebuild()
+		s.drain()
+		s.putSlot(2, 1, &segment.Slot{Next: 2}, "zombie")
+		s.expectMissing(s.rebuild(), "a:2-2")
+		s.remove("a")
+		s.drain()
+		if s.sweep(); slices.Contains(s.keys(segment.SlotPrefix(firstChain)), segment.SlotKey(firstChain, 2)) {
+			s.Error("the slot is kept although the lost rows were deleted")
+		}
+	})
+}

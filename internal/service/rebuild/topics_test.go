@@ -1,0 +1,171 @@
+package rebuild_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+const partition = "topics/t/0"
+
+func (s *site) createTopic() {
+	must(topic.RecordPrefix(s.ctx, s.Catalog, ""))
+	must(catalog.StateOf(s.Catalog).UpdateState(s.ctx, catalog.StateChange{Key: topic.TopicKeys + "t"}))
+	s.ok(journal.New(s.Direct, s.Classes).Checkpoint(s.ctx))
+}
+
+func (s *site) producesAt(stream string, want int64) {
+	s.Helper()
+	pending := must(s.open().Topics().Enqueue(s.ctx, stream, "", topic.Batch{AckAll: true, Records: []topic.Record{{Value: []byte("v")}}}))
+	if got, err := pending.Wait(s.ctx); err != nil || got != want {
+		s.Fatalf("%s: got offset %d, %v; want %d", stream, got, err, want)
+	}
+}
+
+func TestOffsetsContinueAfterARebuild(t *testing.T) {
+	t.Parallel()
+	for _, deleted := range []bool{false, true} {
+		onSite(t, func(s *site) {
+			s.createTopic()
+			s.slot("a", "b")
+			s.producesAt(partition, 0)
+			s.producesAt(partition, 1)
+			if s.stop(); deleted {
+				s.remove(partition)
+				s.drain()
+			}
+			s.rebuild()
+			s.producesAt(partition, 2)
+		})
+	}
+}
+
+func TestRebuildSkipsTheOffsetsOfLostMirroredRows(t *testing.T) {
+	t.Parallel()
+	for _, lost := range []bool{false, true} {
+		onSite(t, func(s *site) {
+			s.createTopic()
+			s.enableMirror()
+			s.producesAt(partition, 0)
+			next := int64(1)
+			if lost {
+				s.rebuild()
+				next = topic.LossGap
+			} else {
+				s.rebuild(s.withPrevious)
+			}
+			s.abandon()
+			s.producesAt(partition, next)
+			s.producesAt("topics/newer/0", 0)
+		})
+	}
+}
+
+func (s *site) nextOffset() int64 { return must(s.open().Topics().End(s.ctx, partition)).Next }
+
+func TestRebuildDoesNotReuseExpiredOffsets(t *testing.T) {
+	t.Parallel()
+	for _, recorded := range []bool{true, false} {
+		onSite(t, func(s *site) {
+			s.createTopic()
+			s.producesAt(partition, 0)
+			s.stop()
+			must(s.Catalog.SetRetention(s.ctx, 1, catalog.Retention{Mode: catalog.RetentionInterest, Rows: 1, SegmentBytes: 1}))
+			s.ok(journal.New(s.Direct, s.Classes).Checkpoint(s.ctx)) // with the saved end 1
+			old := s.keys(segment.JournalPrefix)
+			s.producesAt(partition, 1)
+			s.producesAt(partition, 2)
+			s.slot("busy")
+			s.slot("busy")
+			must(s.open().Retain(s.ctx)) // before compaction, so that no object names the partition
+			if s.drain(); !recorded {
+				s.delete(slices.DeleteFunc(s.keys(segment.JournalPrefix), func(key string) bool { return slices.Contains(old, key) })...)
+			}
+			s.rebuild()
+			if next := s.nextOffset(); next < 3 || recorded != (next < topic.LossGap) {
+				s.Errorf("the expiry is in the journal: %v; the next offset is %d", recorded, next)
+			}
+		})
+	}
+}
+
+func TestRebuildKeepsOffsetsDenseAfterADelete(t *testing.T) {
+	t.Parallel()
+	onSite(t, func(s *site) {
+		s.createTopic()
+		s.slot("a", "b")
+		s.producesAt(partition, 0)
+		s.stop()
+		s.remove(partition)
+		s.rebuild()
+		s.producesAt(partition, 1)
+	})
+}
+
+func TestLossInAnotherStreamLeavesOffsetsDense(t *testing.T) {
+	t.Parallel()
+	onSite(t, func(s *site) {
+		s.createTopic()
+		s.slot("big")
+		s.producesAt(partition, 0)
+		s.drain()
+		s.delete(s.keys(segment.StreamPrefix("big"))...)
+		if !s.rebuild().Incomplete() {
+			s.Fatal("nothing was lost")
+		}
+		s.producesAt(partition, 1)
+	})
+}
+
+func TestRebuildDoesNotReuseTheOffsetsOfLostSlots(t *testing.T) {
+	t.Parallel()
+	onSite(t, func(s *site) {
+		s.createTopic()
+		s.slot("a")
+		s.producesAt(partition, 0)
+		lost := must(s.Catalog.Chain(s.ctx, firstChain)).AbsorbedEnd - 1
+		s.slot("a")
+		s.stop()
+		s.loseSlot(firstChain, lost)
+		s.rebuild(func(o *rebuild.Options) { o.IgnorePossibleLoss = true })
+		s.producesAt(partition, topic.LossGap)
+	})
+}
+
+// forgetCounter counts the calls that make older releases refuse a catalog.
+type forgetCounter struct {
+	*memory.Catalog
+	calls int
+}
+
+func (c *forgetCounter) ForgetStreams(ctx context.Context, b forgotten.Batch) (int, error) {
+	c.calls++
+	return c.Catalog.ForgetStreams(ctx, b)
+}
+
+func TestTopicsExcludeOlderReleasesAfterARebuild(t *testing.T) {
+	t.Parallel()
+	onSite(t, func(s *site) {
+		s.createTopic()
+		keys := s.keys(segment.JournalPrefix)
+		if r := must(journal.Decode(s.get(keys[len(keys)-1]))); r.Version == 1 {
+			s.Error("an older release would rebuild from this checkpoint")
+		}
+		cat := &forgetCounter{Catalog: memory.New(memory.Options{})}
+		must(rebuild.Run(s.ctx, options(s.Classes, cat)))
+		if cat.calls == 0 {
+			s.Error("an older release would open the new catalog")
+		}
+		if s.use(cat); s.open().Topics().Prefix().Get() != topic.DefaultPrefix {
+			s.Error("a writer does not know the prefix")
+		}
+	})
+}

@@ -1,0 +1,94 @@
+package forgotten
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
+)
+
+const (
+	batchSize = 2000
+	// UnerasedKey exists while the bucket's records may name a forgotten stream.
+	UnerasedKey = statetable.Journal + "unerased"
+)
+
+// ErrOlderProcess means that no stream can be forgotten yet, because that would stop a running process.
+var ErrOlderProcess = errors.New("finished streams keep their names while a process of an older release uses the catalog; upgrade or stop it")
+
+// MarkUnerased is the change that creates UnerasedKey.
+func MarkUnerased() catalog.StateChange {
+	return catalog.StateChange{Key: UnerasedKey, Expect: catalog.AnyVersion}
+}
+
+// Batch is one transaction of a Store.
+type Batch struct {
+	// Streams are removed if they are as given, and have no ref and no teardown marker.
+	Streams []catalog.Stream
+	// Burned are keys whose intents are removed with their markers, if they are burned.
+	Burned []string
+	// Events get a new subject and detail.
+	Events []catalog.AuditRow
+	// Force skips the check for older processes.
+	Force bool
+}
+
+// Store is the catalog operation that forgets streams. All three catalogs implement it.
+type Store interface {
+	// ForgetStreams applies a batch of at most catalog.MaxPage streams, and returns how many it removed.
+	// Any batch makes older releases refuse the catalog from then on. The first one therefore fails
+	// with ErrOlderProcess if such a process is seen to be connected.
+	ForgetStreams(ctx context.Context, b Batch) (int, error)
+}
+
+// Apply calls c's ForgetStreams. The error is errors.ErrUnsupported if it has none.
+func Apply(ctx context.Context, c catalog.Catalog, b Batch) (int, error) {
+	if s, ok := c.(Store); ok {
+		return s.ForgetStreams(ctx, b)
+	}
+	return 0, fmt.Errorf("%w: this catalog cannot forget streams", errors.ErrUnsupported)
+}
+
+// Prepare makes older releases refuse the catalog. It reports false for a catalog that cannot
+// forget, which keeps its streams. The error may be ErrOlderProcess.
+func Prepare(ctx context.Context, c catalog.Catalog) (bool, error) {
+	if _, ok := c.(catalog.StateStore); !ok {
+		return false, nil
+	}
+	_, err := Apply(ctx, c, Batch{})
+	if errors.Is(err, errors.ErrUnsupported) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// Forget raises the horizon and removes streams. The caller has verified that the bucket holds
+// none of their rows.
+func Forget(ctx context.Context, c catalog.Catalog, streams []catalog.Stream) (removed int, _ error) {
+	if len(streams) == 0 {
+		return 0, nil
+	}
+	if ok, err := Prepare(ctx, c); !ok {
+		return 0, err
+	}
+	state := catalog.StateOf(c)
+	epochs, err := c.Topologies(ctx)
+	if err == nil {
+		err = raise(ctx, state, epochs, streams)
+	}
+	if err != nil {
+		return 0, err
+	}
+	// A crash here leaves a horizon that is higher than necessary.
+	for batch := range slices.Chunk(streams, batchSize) {
+		n, err := Apply(ctx, c, Batch{Streams: batch})
+		if removed += n; err != nil {
+			return removed, err
+		}
+	}
+	_, err = state.UpdateState(ctx, MarkUnerased()) // another auditor may have cleared it meanwhile
+	return removed, err
+}

@@ -1,0 +1,220 @@
+package journal
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// batch collects committed changes. Its entry reads each one again after the witness has
+// advanced, because a failover before that point goes unnoticed.
+type batch struct {
+	mu       sync.Mutex
+	journal  *Journal // set once the catalog is known to be current
+	trims    map[string]segment.Pos
+	state    map[string]int64 // versions; 0 for a deleted record
+	lost     []catalog.Ref
+	chains   []segment.Chain        // closed ones whose consumers changed
+	settings []func(*Settings) bool // whether a change is in effect
+	purges   []string               // marker IDs
+	repeats  bool                   // see BatchRepeatable
+	founds   bool                   // the first epoch was created
+}
+
+type batchKey struct{}
+
+// Batch runs fn and then writes one entry for all changes that fn made with its context on a
+// catalog from Journal.Catalog, even if fn fails. Those changes may be concurrent. Writes to
+// durable state records are included; outside a batch they are left to Maintain.
+func Batch(ctx context.Context, fn func(context.Context) error) error {
+	return runBatch(ctx, false, fn)
+}
+
+// BatchRepeatable is Batch for changes that are made again without an operator if a rebuild undoes
+// them. Its entry is not linked, which saves a PUT.
+func BatchRepeatable(ctx context.Context, fn func(context.Context) error) error {
+	return runBatch(ctx, true, fn)
+}
+
+func runBatch(ctx context.Context, repeats bool, fn func(context.Context) error) error {
+	if batchOf(ctx) != nil {
+		return fn(ctx)
+	}
+	b := &batch{trims: map[string]segment.Pos{}, state: map[string]int64{}, repeats: repeats}
+	failed := fn(context.WithValue(ctx, batchKey{}, b))
+	if len(b.trims)+len(b.state)+len(b.lost)+len(b.chains)+len(b.settings)+len(b.purges) == 0 {
+		return failed
+	}
+	err := b.write(ctx)
+	if errors.Is(err, objstore.ErrDenied) {
+		effect := "the change took effect"
+		if len(b.trims) > 0 {
+			effect = "the rows are deleted"
+		}
+		err = fmt.Errorf("%s, but the bucket refused to record it, so a rebuild could undo it; repeat it with write access to the bucket: %w", effect, err)
+	} else if err != nil {
+		err = fmt.Errorf("the change may have taken effect, but is not recorded in the bucket; repeat it: %w", err)
+	}
+	return cmp.Or(failed, err)
+}
+
+// write ends by consulting the witness, because a rebuild that has started may have listed the
+// journal before this entry.
+func (b *batch) write(ctx context.Context) (err error) {
+	fill := func(e *entry) error { return b.fill(ctx, e) }
+	switch {
+	case b.founds:
+		err = b.journal.writeFirst(ctx, fill)
+	case b.repeats:
+		err = b.journal.write(ctx, false, fill)
+	default:
+		return b.journal.writeLinked(ctx, fill)
+	}
+	if err != nil {
+		return err
+	}
+	return b.journal.witness.Check(ctx)
+}
+
+func batchOf(ctx context.Context) *batch {
+	b, _ := ctx.Value(batchKey{}).(*batch)
+	return b
+}
+
+// change commits one change, unless the catalog is stale, and notes its result in a batch.
+func change[T any](ctx context.Context, j *Journal, commit func() (T, error), note func(*batch, T)) (result T, err error) {
+	err = Batch(ctx, func(ctx context.Context) (err error) {
+		b := batchOf(ctx)
+		b.mu.Lock()
+		checked := b.journal != nil
+		b.mu.Unlock()
+		if !checked {
+			if err := j.witness.Check(ctx); err != nil {
+				return err
+			}
+		}
+		if result, err = commit(); err != nil {
+			return err
+		}
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.journal = j
+		note(b, result)
+		return nil
+	})
+	return result, err
+}
+
+func (b *batch) fill(ctx context.Context, e *entry) error {
+	for _, add := range []func(context.Context, *entry) error{b.addSettings, b.addTrims, b.addPurges, b.addLosses, b.addState, b.addChains} {
+		if err := add(ctx, e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *batch) addSettings(ctx context.Context, e *entry) (err error) {
+	if len(b.settings) == 0 {
+		return nil
+	}
+	if e.record.Settings, err = readSettings(ctx, e.cat); err != nil {
+		return err
+	}
+	for _, inEffect := range b.settings {
+		if !inEffect(e.record.Settings) {
+			return ErrUndone
+		}
+	}
+	return nil
+}
+
+func (b *batch) addTrims(ctx context.Context, e *entry) error {
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(b.trims)), pageSize) {
+		streams, err := catalog.FindStreams(ctx, e.cat, names)
+		if err != nil {
+			return err
+		}
+		if len(streams) < len(names) {
+			return ErrUndone
+		}
+		for i := range streams {
+			if streams[i].LiveFrom.Less(b.trims[streams[i].Name]) {
+				return ErrUndone
+			}
+			if err := cmp.Or(e.addStream(&streams[i]), e.addEnd(ctx, &streams[i])); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// addEnd adds the saved end of a partition that has no rows left, so that its offsets continue
+// without a gap after a rebuild.
+func (e *entry) addEnd(ctx context.Context, s *catalog.Stream) error {
+	if !s.Last.Less(s.LiveFrom) || topic.PrefixOf(s.Name) == "" {
+		return nil
+	}
+	r, err := catalog.StateOf(e.cat).GetState(ctx, topic.EndKey(s.Name))
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return e.addState(State{Key: []byte(r.Key), Value: r.Value})
+}
+
+func (b *batch) addLosses(ctx context.Context, e *entry) error {
+	for i := range b.lost {
+		r := &b.lost[i]
+		plan, err := e.cat.Plan(ctx, catalog.PlanRequest{Stream: r.Stream, From: r.LastPos(), To: r.LastPos(), Limit: 1})
+		if err != nil {
+			return err
+		}
+		if len(plan.Refs) > 0 && plan.Refs[0].Kind != catalog.RefLost {
+			return ErrUndone
+		}
+	}
+	return e.addSpans(b.lost)
+}
+
+func (b *batch) addState(ctx context.Context, e *entry) error {
+	for _, key := range slices.Sorted(maps.Keys(b.state)) {
+		r, err := catalog.StateOf(e.cat).GetState(ctx, key)
+		deleted := errors.Is(err, catalog.ErrNotFound)
+		if err != nil && !deleted {
+			return err
+		}
+		if r.Version < b.state[key] || b.state[key] == 0 && !deleted {
+			return ErrUndone
+		}
+		if err := e.addState(State{Key: []byte(key), Value: r.Value, Deleted: deleted}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *batch) addChains(ctx context.Context, e *entry) error {
+	for _, chain := range b.chains {
+		row, err := e.cat.Chain(ctx, chain)
+		if err == nil {
+			err = e.addChain(&row)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,243 @@
+package journal
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	progressKey = statetable.Journal + "progress"
+
+	// A checkpoint is due after checkpointAge if anything was written, and earlier once the
+	// later records exceed maxRecords, or both minBytes and the size of the last checkpoint.
+	checkpointAge = 24 * time.Hour
+	maxRecords    = 2000
+	minBytes      = 4 << 20
+
+	// commitSlack is how long a state record's timestamp may precede its commit.
+	commitSlack = time.Minute
+)
+
+// progress is what Maintain remembers in the catalog, for all auditors.
+type progress struct {
+	Checkpointed time.Time  `json:"checkpointed"`
+	Slots        segment.ID `json:"slots"`  // registered by then, over all chains
+	Listed       uint64     `json:"listed"` // the last entry when the journal was last listed
+	Synced       time.Time  `json:"synced"`
+	Digest       uint64     `json:"digest"` // of the state at Synced
+}
+
+// Maintain records what changes without an entry of its own (cursors, arrival times,
+// watermarks, changes by older releases), and writes a checkpoint when one is due. It makes
+// no bucket request if nothing has changed.
+func (j *Journal) Maintain(ctx context.Context) error {
+	if err := j.ensureOrder(ctx); err != nil {
+		return err
+	}
+	state := catalog.StateOf(j.cat)
+	page, err := state.ListState(ctx, progressKey, "", 1)
+	if err != nil || j.store == nil {
+		return err
+	}
+	var was progress
+	if len(page.Records) == 1 && json.Unmarshal(page.Records[0].Value, &was) != nil {
+		was = progress{} // start again with a checkpoint
+	}
+	now, err := j.catchUp(ctx, was, page.Now)
+	if err != nil || now == was {
+		return err
+	}
+	return j.saveProgress(ctx, now)
+}
+
+// writeFirst writes a new deployment's first entry as a checkpoint, so that Maintain owes none.
+func (j *Journal) writeFirst(ctx context.Context, fill func(*entry) error) error {
+	now, err := j.cat.Now(ctx)
+	if err != nil {
+		return err
+	}
+	digest, slots, err := j.summarize(ctx)
+	if err != nil {
+		return err
+	}
+	err = j.write(ctx, true, func(e *entry) error {
+		if err := fill(e); err != nil {
+			return err
+		}
+		return e.addEverything(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	return j.saveProgress(ctx, progress{Checkpointed: now, Slots: slots, Synced: now, Digest: digest})
+}
+
+func (j *Journal) saveProgress(ctx context.Context, p progress) error {
+	value, err := json.Marshal(p)
+	if err != nil {
+		return err
+	}
+	_, err = catalog.StateOf(j.cat).UpdateState(ctx, catalog.StateChange{Key: progressKey, Value: value, Expect: catalog.AnyVersion})
+	if errors.Is(err, catalog.ErrNoState) {
+		return nil
+	}
+	return err
+}
+
+func (j *Journal) catchUp(ctx context.Context, p progress, now time.Time) (progress, error) {
+	digest, slots, err := j.summarize(ctx)
+	if err != nil {
+		return p, err
+	}
+	last, err := lastNumber(ctx, catalog.StateOf(j.cat))
+	if err != nil {
+		return p, err
+	}
+	if last == 0 {
+		// The first release wrote no witness, so only the chains reveal that its catalog is stale.
+		// A journal started from that catalog would look complete to a rebuild.
+		if err := witness.NewMonitor(j.cat, j.classes).Scan(ctx, now); witness.IsStale(err) {
+			return p, err
+		}
+	}
+	due := p.Checkpointed.IsZero() || slots != p.Slots && now.Sub(p.Checkpointed) >= checkpointAge
+	if !due && last != p.Listed {
+		if due, err = j.tooLong(ctx); err != nil {
+			return p, err
+		}
+	}
+	p.Listed = last
+	switch {
+	case due:
+		p.Checkpointed, p.Slots, err = now, slots, j.Checkpoint(ctx)
+	case digest != p.Digest:
+		err = j.write(ctx, false, func(e *entry) error { return e.addChanges(ctx, p.Synced.Add(-commitSlack)) })
+	default:
+		return p, nil
+	}
+	p.Synced, p.Digest = now, digest
+	return p, err
+}
+
+// summarize returns a digest of what addChanges records, and the number of registered slots.
+func (j *Journal) summarize(ctx context.Context) (digest uint64, slots segment.ID, err error) {
+	settings, err := readSettings(ctx, j.cat)
+	if err != nil {
+		return 0, 0, err
+	}
+	rows, err := j.cat.Chains(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+	digest = xxhash.Sum64String(fmt.Sprint(*settings))
+	for _, r := range rows {
+		if !r.Closed {
+			r.Consumers = nil // they are in its slots
+		}
+		digest += xxhash.Sum64String(fmt.Sprint(r.Chain, r.WatermarkSeq, r.Consumers))
+		slots += r.AbsorbedEnd
+	}
+	err = eachDurable(ctx, j.cat, func(r *catalog.StateRecord) error {
+		digest += xxhash.Sum64String(fmt.Sprintln(r.Key, r.Version))
+		return nil
+	})
+	return digest, slots, err
+}
+
+func (e *entry) addChanges(ctx context.Context, since time.Time) error {
+	rows, err := e.cat.Chains(ctx)
+	if err != nil {
+		return err
+	}
+	for i := range rows {
+		if err := e.addChain(&rows[i]); err != nil {
+			return err
+		}
+	}
+	if e.record.Settings, err = readSettings(ctx, e.cat); err != nil {
+		return err
+	}
+	return eachDurable(ctx, e.cat, func(r *catalog.StateRecord) error {
+		if r.Updated.Before(since) {
+			return nil
+		}
+		return e.addState(State{Key: []byte(r.Key), Value: r.Value})
+	})
+}
+
+// list returns the journal's records, and the last key of the newest checkpoint, if any.
+func (j *Journal) list(ctx context.Context) (records []objstore.Info, checkpoint segment.Key, err error) {
+	for info, err := range j.store.List(ctx, segment.JournalPrefix, "") {
+		if err != nil {
+			return nil, checkpoint, err
+		}
+		if k, err := segment.ParseKey(info.Key); err == nil {
+			records = append(records, info)
+			if k.ID == CheckpointPart && info.Key > checkpoint.String() {
+				checkpoint = k
+			}
+		}
+	}
+	return records, checkpoint, nil
+}
+
+func (j *Journal) tooLong(ctx context.Context) (bool, error) {
+	records, checkpoint, err := j.list(ctx)
+	end := checkpoint.String()
+	var baseBytes, laterBytes, later int64
+	for i := range records {
+		if records[i].Key <= end {
+			baseBytes += records[i].Size
+		} else {
+			later, laterBytes = later+1, laterBytes+records[i].Size
+		}
+	}
+	return end == "" || later > maxRecords || laterBytes > max(baseBytes, minBytes), err
+}
+
+// WriteCheckpoint writes an entry that holds everything, and deletes nothing.
+func (j *Journal) WriteCheckpoint(ctx context.Context) error {
+	return j.write(ctx, true, func(e *entry) error { return e.addEverything(ctx) })
+}
+
+// Checkpoint writes a checkpoint and deletes the entries before the previous one. What
+// remains is enough for a rebuild even if one of the two checkpoints is lost.
+func (j *Journal) Checkpoint(ctx context.Context) error {
+	records, previous, err := j.list(ctx)
+	if err != nil {
+		return err
+	}
+	if err := j.WriteCheckpoint(ctx); err != nil {
+		return err
+	}
+	first := segment.JournalKey(previous.Revision, previous.N, 0)
+	var replaced []string
+	for i := range records {
+		if records[i].Key < first {
+			replaced = append(replaced, records[i].Key)
+		}
+	}
+	if len(replaced) == 0 {
+		return nil
+	}
+	slices.Sort(replaced)
+	results, err := j.store.Delete(ctx, replaced)
+	for _, r := range results {
+		if r.Err != nil {
+			return fmt.Errorf("delete %s: %w", r.Key, r.Err)
+		}
+	}
+	return err
+}

@@ -1,0 +1,117 @@
+package mirror
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/segment"
+)
+
+// ErrDamaged means that mirrored rows cannot be decoded, and that retrying will not help.
+var ErrDamaged = errors.New("mirrored rows are damaged")
+
+// MaxPieceBytes bounds the frames of one piece.
+const MaxPieceBytes = 4 << 20
+
+// The codecs of a piece.
+const (
+	codecNone = iota
+	codecS2
+)
+
+// Seal makes a piece of the whole frames that begin at an offset of a segment file. first is the
+// seq of the segment's next row at that offset. It verifies every frame.
+func (k *Key) Seal(s mirrortable.Segment, from int64, first segment.Seq, raw []byte) (mirrortable.Piece, error) {
+	p := mirrortable.Piece{Segment: s, From: from, To: from + int64(len(raw)), First: first, Next: first, Key: k.ID}
+	for payload, err := range Batches(&p, raw) {
+		if err != nil {
+			return p, err
+		}
+		stream, seq, rows, err := segment.BatchSpan(payload)
+		if err != nil || seq != p.Next {
+			return p, damaged(&p, errors.Join(fmt.Errorf("expected a batch at seq %d", p.Next), err))
+		}
+		p.Next += segment.Seq(rows)
+		p.Streams = append(p.Streams, mirrortable.StreamHash(stream))
+	}
+	slices.Sort(p.Streams)
+	p.Streams = slices.Compact(p.Streams)
+
+	plain := make([]byte, 1+s2.MaxEncodedLen(len(raw)))
+	if n := len(s2.Encode(plain[1:], raw)); n < len(raw) {
+		plain[0], plain = codecS2, plain[:1+n]
+	} else {
+		plain = append(append(plain[:0], codecNone), raw...)
+	}
+	p.Data = append(make([]byte, 0, 1+len(plain)+k.aead.Overhead()), formatVersion)
+	p.Data = k.aead.Seal(p.Data, nil, plain, place(&p))
+	return p, nil
+}
+
+func (k *Key) open(p *mirrortable.Piece) ([]byte, error) {
+	if len(p.Data) == 0 || p.Data[0] != formatVersion {
+		return nil, damaged(p, errors.New("unknown format"))
+	}
+	plain, err := k.aead.Open(nil, nil, p.Data[1:], place(p))
+	if err != nil {
+		return nil, damaged(p, err)
+	}
+	raw, err := decompress(plain, p.To-p.From)
+	if err != nil {
+		return nil, damaged(p, err)
+	}
+	return raw, nil
+}
+
+func decompress(plain []byte, size int64) ([]byte, error) {
+	switch {
+	case len(plain) == 0 || size > MaxPieceBytes:
+	case plain[0] == codecNone && int64(len(plain)-1) == size:
+		return plain[1:], nil
+	case plain[0] == codecS2:
+		if n, err := s2.DecodedLen(plain[1:]); err == nil && int64(n) == size {
+			return s2.Decode(nil, plain[1:])
+		}
+	}
+	return nil, errors.New("unknown codec or wrong length")
+}
+
+// place is the additional data of a piece's cipher.
+func place(p *mirrortable.Piece) []byte {
+	b := append(append(make([]byte, 0, 104), p.UUID[:]...), p.Prev[:]...)
+	for _, n := range [...]uint64{
+		uint64(p.Chain.Epoch), uint64(p.Chain.Shard), uint64(p.Term), uint64(p.ID), uint64(p.Base),
+		uint64(p.From), uint64(p.To), uint64(p.First), uint64(p.Next),
+	} {
+		b = binary.LittleEndian.AppendUint64(b, n)
+	}
+	return b
+}
+
+// Batches yields the payload of each batch frame in the bytes of a piece, for segment.DecodeBatch.
+// Payloads alias raw. An error is ErrDamaged, and ends the sequence.
+func Batches(p *mirrortable.Piece, raw []byte) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		for at := max(0, segment.HeaderBytes-p.From); at < int64(len(raw)); {
+			frame, n, err := segment.ParseFrame(raw[at:], p.UUID, p.From+at)
+			if err != nil {
+				yield(nil, damaged(p, err))
+				return
+			}
+			if frame.Kind == segment.KindBatch && !yield(frame.Payload, nil) {
+				return
+			}
+			at += int64(n)
+		}
+	}
+}
+
+func damaged(p *mirrortable.Piece, cause error) error {
+	return fmt.Errorf("%w: bytes %d to %d of segment %d of chain %s: %w", ErrDamaged, p.From, p.To, p.ID, p.Chain, cause)
+}

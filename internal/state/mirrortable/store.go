@@ -1,0 +1,118 @@
+package mirrortable
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/unwrap"
+	"github.com/strandline/strandline/segment"
+)
+
+var (
+	// ErrOff means that mirroring is not enabled. It matches catalog.ErrConflict.
+	ErrOff = fmt.Errorf("%w: mirroring is not enabled", catalog.ErrConflict)
+	// ErrKeyRetired means that a piece names a key that is retired, revoked or not registered.
+	// It matches catalog.ErrConflict.
+	ErrKeyRetired = fmt.Errorf("%w: the mirror key is retired", catalog.ErrConflict)
+	// ErrUnsupported means that the catalog cannot have a mirror.
+	ErrUnsupported = errors.New("mirroring needs a PostgreSQL catalog")
+)
+
+// Mode is what a process has learned about mirroring from its catalog calls.
+type Mode int32
+
+// The modes. A process never returns to Unused.
+const (
+	Unused   Mode = iota // no call has found it enabled
+	Enabled              // the latest call found it enabled, perhaps draining
+	Disabled             // an earlier call found it enabled, and the latest did not
+)
+
+// Outcome is what Append did with one chain's pieces.
+type Outcome int
+
+// The outcomes.
+const (
+	Busy   Outcome = iota // the gate was locked and nothing was stored; send them again
+	Closed                // the gate is not open for their term, and nothing was stored
+	Stored                // each piece is stored, or its segment is absorbed
+)
+
+// Store is a catalog's mirror. It is safe for concurrent use, and honours catalog.Within. Every
+// change is durable on return and may be repeated after catalog.ErrAmbiguous. While mirroring is
+// off, it reads as empty, Append and RegisterKey return ErrOff, and other changes do nothing.
+type Store interface {
+	// Known makes no request. If it returns Unused after another call of the same catalog has
+	// returned, no row was mirrored when that call began.
+	Known() Mode
+
+	// Append stores pieces of any number of chains in one commit. They are in cursor order and
+	// name one key, and those of one chain have one term. It never waits for a gate. It skips
+	// pieces that exist, and those whose Base is before the gate's NextSeq. It stores nothing if
+	// it returns ErrKeyRetired. Only an open gate refuses a key, so that writers do not keep
+	// creating keys while the mirror drains.
+	Append(ctx context.Context, pieces []Piece) (map[segment.Chain]Outcome, error)
+	// Read returns at least one piece if any matches.
+	Read(ctx context.Context, q Query) (Page, error)
+	// Extents sums up a chain's pieces by segment, in order.
+	Extents(ctx context.Context, c segment.Chain) ([]Extent, error)
+	// Discard closes a chain's gate, and deletes its pieces whose Next is above from.
+	Discard(ctx context.Context, c segment.Chain, from segment.Seq) error
+	Status(ctx context.Context) (Status, error)
+
+	// RegisterKey lets pieces name a key. It returns ErrKeyRetired if the key is retired or revoked.
+	RegisterKey(ctx context.Context, id KeyID) error
+	// RevokeKeys makes Append refuse these keys, even while pieces name them. It registers unknown
+	// keys as revoked. Writers then create new keys.
+	RevokeKeys(ctx context.Context, ids []KeyID) error
+	// RetireKeys retires each key that no piece names, if it is revoked or at least this old.
+	RetireKeys(ctx context.Context, age time.Duration) error
+	// ForgetKey removes a retired key's record. It leaves any other key alone.
+	ForgetKey(ctx context.Context, id KeyID) error
+
+	// Enable turns mirroring on, or ends draining. From then on, builds without a mirror cannot use
+	// the catalog. Each gate opens with its chain's next slot.
+	Enable(ctx context.Context) error
+	// Drain closes all gates and keeps them closed.
+	Drain(ctx context.Context) error
+	// Disable turns mirroring off. It returns catalog.ErrConflict unless the mirror is draining
+	// and has no mirrored rows or keys left.
+	Disable(ctx context.Context) error
+}
+
+// Provider is a catalog that reports its mirror.
+type Provider interface {
+	Mirror(ctx context.Context) (Store, error)
+}
+
+// Of returns a catalog's mirror, or None. It makes a request only if a program's wrapper hides
+// the catalog's Mirror method.
+func Of[C any](ctx context.Context, c C) (Store, error) {
+	provider, ok, err := unwrap.As[Provider](ctx, c)
+	if !ok || err != nil {
+		return None{}, err
+	}
+	return provider.Mirror(ctx)
+}
+
+// None is the Store of a catalog that cannot have a mirror. It is always off.
+type None struct{}
+
+func (None) Known() Mode { return Unused }
+
+func (None) Append(context.Context, []Piece) (map[segment.Chain]Outcome, error) { return nil, ErrOff }
+
+func (None) Read(context.Context, Query) (Page, error)                 { return Page{}, nil }
+func (None) Extents(context.Context, segment.Chain) ([]Extent, error)  { return nil, nil }
+func (None) Discard(context.Context, segment.Chain, segment.Seq) error { return nil }
+func (None) Status(context.Context) (Status, error)                    { return Status{}, nil }
+func (None) RegisterKey(context.Context, KeyID) error                  { return ErrOff }
+func (None) RevokeKeys(context.Context, []KeyID) error                 { return nil }
+func (None) RetireKeys(context.Context, time.Duration) error           { return nil }
+func (None) ForgetKey(context.Context, KeyID) error                    { return nil }
+func (None) Enable(context.Context) error                              { return ErrUnsupported }
+func (None) Drain(context.Context) error                               { return nil }
+func (None) Disable(context.Context) error                             { return nil }

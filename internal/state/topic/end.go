@@ -1,0 +1,68 @@
+package topic
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/segment"
+)
+
+// endKeys is followed by a stream's name.
+const endKeys = statetable.Kafka + "ends/"
+
+// End is where a partition ends. Numbering falls back on the saved one when no row remains, and
+// ignores the rows up to its Last. Only the end of absorbed rows may be saved, because a takeover
+// can reuse other positions.
+type End struct {
+	// Last is the position of the last row, which may be deleted. It is zero if there was none.
+	Last segment.Pos `json:"last"`
+	// Next is the offset of the next row. It is 0 after the topic's deletion.
+	Next int64 `json:"next"`
+	// Loss is the latest loss whose gap was added to Next, so that it is not added twice.
+	Loss segment.Pos `json:"loss,omitzero"`
+}
+
+// EndKey returns the key of a partition's saved End.
+func EndKey(stream string) string { return endKeys + stream }
+
+// Put returns the change that saves e.
+func (e End) Put(stream string, expect int64) catalog.StateChange {
+	value, _ := json.Marshal(e) // no field can fail to encode
+	return catalog.StateChange{Key: EndKey(stream), Value: value, Expect: expect}
+}
+
+// LoadEnd returns a partition's saved End and the record's version. Both are zero if there is none.
+func LoadEnd(ctx context.Context, state catalog.StateStore, stream string) (e End, version int64, err error) {
+	version, err = load(ctx, state, EndKey(stream), &e)
+	return e, version, err
+}
+
+// SaveEnd saves e, unless the saved End is at the same or a later row.
+func SaveEnd(ctx context.Context, state catalog.StateStore, stream string, e End) error {
+	for {
+		saved, version, err := LoadEnd(ctx, state, stream)
+		if err != nil || !saved.Last.Less(e.Last) {
+			return err
+		}
+		if _, err = state.UpdateState(ctx, e.Put(stream, version)); !errors.Is(err, catalog.ErrConflict) {
+			return err
+		}
+	}
+}
+
+func load[T any](ctx context.Context, state catalog.StateStore, key string, into *T) (version int64, _ error) {
+	r, err := state.GetState(ctx, key)
+	switch {
+	case errors.Is(err, catalog.ErrNotFound):
+		return 0, nil
+	case err != nil:
+		return 0, fmt.Errorf("read the state record %q: %w", key, err)
+	case json.Unmarshal(r.Value, into) != nil:
+		return 0, fmt.Errorf("%w: state record %q is unreadable; if a newer strandline wrote it, upgrade this process", catalog.ErrCorrupt, key)
+	}
+	return r.Version, nil
+}

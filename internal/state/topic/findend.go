@@ -1,0 +1,133 @@
+package topic
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/slotread"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// Catalog is the part of a catalog that a Finder needs, besides its state store.
+type Catalog interface {
+	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
+	Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error)
+	Topologies(ctx context.Context) ([]catalog.Topology, error)
+}
+
+// Finder determines where partitions end, in any process.
+type Finder struct {
+	Catalog Catalog
+	Classes objstore.Classes
+	Prefix  Prefix
+}
+
+// End returns the end of a partition's absorbed rows. It reads the last of them from the bucket,
+// unless the saved End is current.
+func (f Finder) End(ctx context.Context, stream string) (End, error) {
+	state := statetable.Of(f.Catalog)
+	plan, err := f.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return End{}, fmt.Errorf("read the end of stream %q: %w", stream, err)
+	}
+	end, _, err := LoadEnd(ctx, state, stream)
+	if err != nil {
+		return End{}, err
+	}
+	var losses []Loss
+	name, _, _ := f.Prefix.Parse(stream)
+	if _, err := load(ctx, state, LossKey(name), &losses); err != nil {
+		return End{}, err
+	}
+	last := plan.Stream.Last
+	if !end.Last.Less(last) {
+		return end.skipLosses(stream, losses), nil
+	}
+	end, rows, err := f.lastKnown(ctx, stream, end, last)
+	if err != nil {
+		return End{}, fmt.Errorf("find the next offset of stream %q: %w", stream, err)
+	}
+	end = end.skipLosses(stream, losses)
+	end.Last, end.Next = last, end.Next+rows
+	return end, nil
+}
+
+// lastKnown searches backwards for a row with an offset, and falls back on the saved End. It also
+// returns how many rows follow, or an upper bound if some are deleted or lost.
+func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segment.Pos) (_ End, rows int64, _ error) {
+	for failed := ""; saved.Last.Less(at); {
+		plan, err := f.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, From: at, To: at, Limit: 1})
+		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+			return End{}, 0, err
+		}
+		if len(plan.Refs) == 0 || plan.Dead(at) {
+			n, err := f.seqsBetween(ctx, stream, saved.Last, at)
+			return saved, rows + n, err
+		}
+		ref := &plan.Refs[0]
+		end, n, err := f.read(ctx, ref, saved.Last, at)
+		switch {
+		case errors.Is(err, objstore.ErrNotFound) && ref.Key != failed:
+			failed = ref.Key // plan again: compaction may have replaced it
+		case err != nil || end != End{}:
+			return end, rows + n, err
+		default:
+			at, rows = ref.PrevLast, rows+n
+		}
+	}
+	return saved, rows, nil
+}
+
+// read is lastKnown for a ref's rows in (after, last]. The End is zero if none has an offset.
+func (f Finder) read(ctx context.Context, ref *catalog.Ref, after, last segment.Pos) (end End, rows int64, err error) {
+	first, to := ref.First, min(ref.Last, last.Seq)
+	if after.Epoch == ref.Epoch {
+		first = max(first, after.Seq+1)
+	}
+	if ref.Kind == catalog.RefLost {
+		return end, int64(min(uint64(to-first+1), cmp.Or(ref.Rows, math.MaxUint64))), nil
+	}
+	for _, from := range []segment.Seq{to, first} { // the last row nearly always has an offset
+		rows = 0
+		err = slotread.EachRow(ctx, f.Classes, ref, from, to, func(row segment.Row) bool {
+			rows++
+			if r, numbered := FromRow(row); numbered {
+				end, rows = End{Last: segment.Pos{Epoch: ref.Epoch, Seq: row.Seq}, Next: r.Offset + 1}, 0
+			}
+			return true
+		})
+		if err != nil || end != (End{}) {
+			break
+		}
+	}
+	return end, rows, err
+}
+
+// seqsBetween bounds the number of a stream's rows in (after, last].
+func (f Finder) seqsBetween(ctx context.Context, stream string, after, last segment.Pos) (int64, error) {
+	n := int64(last.Seq) - int64(after.Seq)
+	if after.Epoch == last.Epoch {
+		return n, nil
+	}
+	epochs, err := f.Catalog.Topologies(ctx)
+	if err != nil {
+		return 0, err
+	}
+	for _, top := range epochs {
+		if top.Epoch < after.Epoch || top.Epoch >= last.Epoch {
+			continue
+		}
+		row, err := f.Catalog.Chain(ctx, segment.Chain{Epoch: top.Epoch, Shard: segment.ShardOf(stream, top.Shards)})
+		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+			return 0, err
+		}
+		n += max(int64(row.NextSeq)-1, 0)
+	}
+	return max(n, int64(last.Seq)), nil
+}

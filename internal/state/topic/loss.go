@@ -1,0 +1,77 @@
+package topic
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sort"
+	"strings"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/segment"
+)
+
+// LossGap is how many offsets a partition skips after a loss. No partition loses that many rows.
+const LossGap = 1 << 32
+
+// lossKeys is followed by a topic's name. The record lists its losses by position.
+const lossKeys = statetable.Kafka + "losses/"
+
+// LossKey returns the key of a topic's losses. Delete that record with the topic.
+func LossKey(name string) string { return lossKeys + name }
+
+// Loss means that rows which consumers may have seen are no longer in the log.
+type Loss struct {
+	// At is after the lost rows. It affects the partitions that have no row from there on.
+	At segment.Pos `json:"at"`
+	// Shard is the affected one of Shards. If Shards is 0, all are affected.
+	Shard  segment.Shard `json:"shard,omitzero"`
+	Shards uint32        `json:"shards,omitzero"`
+}
+
+// RecordLoss makes the affected partitions of all existing topics skip LossGap offsets, so that no
+// offset of a lost row is reused. Call it before the shards accept rows again. It can be repeated.
+func RecordLoss(ctx context.Context, state catalog.StateStore, l Loss) error {
+	topics, err := catalog.AllState(ctx, state, TopicKeys)
+	if err != nil {
+		return err
+	}
+	for _, t := range topics {
+		var losses []Loss
+		key := LossKey(strings.TrimPrefix(t.Key, TopicKeys))
+		version, err := load(ctx, state, key, &losses)
+		if err == nil && !slices.Contains(losses, l) {
+			before := sort.Search(len(losses), func(i int) bool { return l.At.Less(losses[i].At) })
+			value, _ := json.Marshal(slices.Insert(losses, before, l)) // no field can fail to encode
+			_, err = state.UpdateState(ctx, catalog.StateChange{Key: key, Value: value, Expect: version})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// skipLosses adds the gaps of the losses after e.
+func (e End) skipLosses(stream string, losses []Loss) End {
+	for _, l := range losses {
+		if e.Last.Less(l.At) && e.Loss.Less(l.At) && (l.Shards == 0 || segment.ShardOf(stream, l.Shards) == l.Shard) {
+			e.Next, e.Loss = e.Next+LossGap, l.At
+		}
+	}
+	return e
+}
+
+// Lag returns how many of a partition's offsets from one on are before its end and in no gap.
+func Lag(ctx context.Context, state catalog.StateStore, name string, from int64, end End) (int64, error) {
+	lag := max(end.Next-max(from, 0), 0)
+	// This rounds, because a consumer that has seen lost rows is a little way into their gap.
+	gaps := (lag + LossGap/2) / LossGap
+	if gaps == 0 {
+		return lag, nil
+	}
+	var losses []Loss
+	_, err := load(ctx, state, LossKey(name), &losses)
+	return max(lag-min(gaps, int64(len(losses)))*LossGap, 0), err
+}

@@ -1,0 +1,30 @@
+package verbs
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/streambatch"
+)
+
+// LiveStreams forwards the optional filtered listing.
+func (x *around) LiveStreams(ctx context.Context, prefix, after string, limit int) ([]catalog.Stream, error) {
+	return one(ctx, x, Verb{Name: "LiveStreams", About: []any{prefix, after, limit}}, func(ctx context.Context) ([]catalog.Stream, error) {
+		return streambatch.LiveStreams(ctx, x.catalog, prefix, after, limit)
+	})
+}
+
+// WalkStreams forwards the optional batch walk.
+func (x *around) WalkStreams(ctx context.Context, ids []int64, limit int) (map[int64]catalog.WalkPage, error) {
+	return one(ctx, x, Verb{Name: "WalkStreams", About: []any{len(ids), limit}}, func(ctx context.Context) (map[int64]catalog.WalkPage, error) {
+		return streambatch.WalkStreams(ctx, x.catalog, ids, limit)
+	})
+}
+
+// ResolveTeardowns forwards the optional batch resolve.
+func (x *around) ResolveTeardowns(ctx context.Context, markers []catalog.MarkerRef) error {
+	_, err := one(ctx, x, Verb{Name: "ResolveTeardowns", Mutates: true, About: []any{len(markers)}}, func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, streambatch.ResolveTeardowns(ctx, x.catalog, markers)
+	})
+	return err
+}

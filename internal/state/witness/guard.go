@@ -1,0 +1,277 @@
+package witness
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/verbs"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// scanEvery is the pace of Run. Reads rely on a scan only for trustFor, which is less than a
+	// restore or a failover takes. A catalog that pauses for that long may have had one.
+	scanEvery = 2 * time.Second
+	trustFor  = 500 * time.Millisecond
+	// patience bounds a check that cannot complete. Reads then proceed, because a replica
+	// bucket or the cache may serve them, and are not delayed again for retryAfter.
+	patience   = 5 * time.Second
+	retryAfter = 30 * time.Second
+)
+
+// Guard makes reads fail while the catalog is stale. It checks only the chains that are read.
+type Guard struct {
+	*Monitor
+	raw catalog.Catalog
+	log *slog.Logger
+
+	refreshing  turn
+	scope       atomic.Pointer[scope]
+	interrupted atomic.Bool // the catalog failed or paused since the last scan
+	rechecked   time.Time   // when that last made all chains due; guarded by refreshing
+}
+
+// scope is what the last scan covered. It is immutable.
+type scope struct {
+	all    bool
+	chains map[segment.Chain]bool
+	epochs []catalog.Topology
+	until  time.Time
+	failed bool
+}
+
+// subject is what a read depends on: a stream, a chain or, if zero, everything.
+type subject struct {
+	stream string
+	to     segment.Pos // the end of a read of the stream, if it has one
+	chain  segment.Chain
+}
+
+type readingKey struct{}
+
+// Reading tells a Guard that lookups of streams, chains and terms made with the returned context
+// serve a read of one chain. It checks that chain and no other.
+func Reading(ctx context.Context, c segment.Chain) context.Context {
+	return context.WithValue(ctx, readingKey{}, c)
+}
+
+func (s subject) chains(epochs []catalog.Topology) []segment.Chain {
+	if s.stream == "" {
+		return []segment.Chain{s.chain}
+	}
+	chains := make([]segment.Chain, len(epochs))
+	for i := range epochs {
+		chains[i] = segment.Chain{Epoch: epochs[i].Epoch, Shard: segment.ShardOf(s.stream, epochs[i].Shards)}
+	}
+	return chains
+}
+
+func (s *scope) has(c segment.Chain) bool { return s.all || s.chains[c] }
+
+func (s *scope) covers(read subject) bool {
+	if s.all || s.failed {
+		return true
+	}
+	for _, c := range read.chains(s.epochs) {
+		if !s.chains[c] {
+			return false
+		}
+	}
+	return true
+}
+
+// NewGuard returns a guard that logs its warnings to log.
+func NewGuard(cat catalog.Catalog, classes objstore.Classes, log *slog.Logger) *Guard {
+	g := &Guard{Monitor: NewMonitor(cat, classes), raw: cat, log: log, refreshing: make(turn, 1)}
+	g.scope.Store(&scope{chains: map[segment.Chain]bool{}})
+	return g
+}
+
+// Start compares the witness once, and fails only if the catalog is stale.
+func (g *Guard) Start(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	err := g.pollWitness(ctx, time.Now())
+	if IsStale(err) {
+		return err
+	}
+	if err != nil && catalog.KindOf(err) == nil {
+		g.failOpen(&scope{chains: map[segment.Chain]bool{}}, err)
+	}
+	return nil
+}
+
+// Catalog returns the catalog with its stream lookups, read plans and status guarded.
+func (g *Guard) Catalog() catalog.Catalog {
+	return verbs.Around(g.raw, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+		var read subject
+		switch v.Name {
+		case "Plan", "Stream", "ChainRefs":
+			switch about := v.About[0].(type) {
+			case catalog.PlanRequest:
+				read.stream, read.to = about.Stream, about.To
+			case string:
+				read.stream = about
+			case segment.Chain:
+				read.chain = about
+			}
+		case "Streams", "FindStreams":
+			read.chain, _ = ctx.Value(readingKey{}).(segment.Chain)
+		case "Chain", "Terms": // a stale catalog would hide new rows, or call a valid token invalid
+			var reading bool
+			if read.chain, reading = ctx.Value(readingKey{}).(segment.Chain); !reading {
+				return do(ctx) // writers need both while they replay slots
+			}
+		case "Status":
+		default:
+			return do(ctx)
+		}
+		if err := g.admit(ctx, read); err != nil {
+			return err
+		}
+		// Status must work in any state. FindStreams of all chains serves only to look up trims.
+		needsRows := v.Name != "Status" && (v.Name != "FindStreams" || read != subject{}) && ctx.Value(registeredKey{}) == nil
+		if needsRows {
+			if err := g.probeEnds(ctx, read); err != nil {
+				return err
+			}
+			if err := g.awaitSlots(ctx, read); err != nil {
+				return err
+			}
+		}
+		err := g.timed(func() error { return do(ctx) })
+		if !g.interrupted.Load() || errors.Is(err, catalog.ErrUnavailable) {
+			return err
+		}
+		// The driver may have waited out a restore and read the restored catalog.
+		if err := g.admit(ctx, read); err != nil {
+			return err
+		}
+		if pending := g.pendingFor(read); needsRows && len(pending) > 0 {
+			return pending[0].err()
+		}
+		return err
+	})
+}
+
+// timed makes a catalog call and notes whether the catalog was interrupted.
+func (g *Guard) timed(call func() error) error {
+	start := time.Now()
+	err := call()
+	if time.Since(start) > trustFor || errors.Is(err, catalog.ErrUnavailable) && !errors.Is(err, context.Canceled) {
+		g.interrupted.Store(true)
+	}
+	return err
+}
+
+// Run scans all chains until ctx ends, so that Err stays current while idle.
+func (g *Guard) Run(ctx context.Context) {
+	for reported := false; g.refreshing.take(ctx) == nil; {
+		_ = g.refresh(ctx, subject{}) // the readiness probe reports an outage
+		g.refreshing.release()
+		err := g.Err()
+		if err != nil && !reported {
+			g.log.Error("the catalog is stale; reads are rejected", "error", err)
+		}
+		reported = err != nil
+		if !sleep(ctx, scanEvery) {
+			return
+		}
+	}
+}
+
+func (g *Guard) current(read subject) bool {
+	s := g.scope.Load()
+	return g.Err() == nil && !g.interrupted.Load() && time.Now().Before(s.until) && s.covers(read)
+}
+
+func (g *Guard) admit(ctx context.Context, read subject) error {
+	if g.current(read) {
+		return nil
+	}
+	if err := g.refreshing.take(ctx); err != nil {
+		return err
+	}
+	defer g.refreshing.release()
+	if !g.current(read) {
+		if err := g.refresh(ctx, read); err != nil {
+			return err
+		}
+	}
+	return g.Err()
+}
+
+// refresh adds the subject to the scope and scans. It fails if the catalog cannot be read. The
+// caller holds g.refreshing.
+func (g *Guard) refresh(ctx context.Context, read subject) error {
+	old := g.scope.Load()
+	s := &scope{all: old.all || read == subject{}, chains: maps.Clone(old.chains)}
+	if err := g.timed(func() (err error) {
+		s.epochs, err = g.cat.Topologies(ctx)
+		return err
+	}); err != nil && !IsStale(err) {
+		g.interrupted.Store(true)
+		return err
+	}
+	for _, c := range read.chains(s.epochs) {
+		s.chains[c] = true
+	}
+	if g.interrupted.Load() {
+		g.distrust(old)
+	}
+	bounded, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	switch err := g.scan(bounded, time.Now(), s.has); {
+	case err == nil, IsStale(err):
+		s.until = time.Now().Add(trustFor)
+		g.scope.Store(s)
+	case ctx.Err() != nil:
+		return err
+	case errors.Is(err, catalog.ErrUnavailable):
+		g.interrupted.Store(true)
+		return err
+	default:
+		g.failOpen(s, err)
+	}
+	return nil
+}
+
+// distrust makes reads wait for a scan that reads the witness and, at most once per retryAfter,
+// every chain again.
+func (g *Guard) distrust(old *scope) {
+	g.scope.Store(&scope{all: old.all, chains: old.chains, failed: old.failed})
+	g.interrupted.Store(false)
+	g.mu.Lock()
+	g.checked = time.Time{}
+	g.mu.Unlock()
+	if time.Since(g.rechecked) > retryAfter {
+		g.rechecked = time.Now()
+		g.scanning <- struct{}{}
+		clear(g.verified)
+		g.takeReports()
+		g.scanning.release()
+	}
+}
+
+// failOpen lets reads proceed although the bucket could not be checked.
+func (g *Guard) failOpen(s *scope, cause error) {
+	s.failed, s.until = true, time.Now().Add(retryAfter)
+	if !g.scope.Swap(s).failed {
+		g.log.Warn("cannot verify that the catalog is current; reads continue", "error", cause)
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

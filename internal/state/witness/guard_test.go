@@ -1,0 +1,190 @@
+package witness_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/state/verbs"
+	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/objstore/faultstore"
+	"github.com/strandline/strandline/objstore/memstore"
+	"github.com/strandline/strandline/segment"
+)
+
+func (s *site) guard(shards uint32) *witness.Guard {
+	_, err := s.cat.EnsureTopology(s.t.Context(), catalog.Topology{
+		Epoch: 1, Shards: shards, Class: segment.ClassStandard, Buckets: []string{"mem"}, Settle: true, State: catalog.TopologyOpen,
+	})
+	s.must(err)
+	return witness.NewGuard(s.cat, s.classes, slog.New(slog.DiscardHandler))
+}
+
+func TestReaderChecksOnlyItsChain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		cat := s.guard(256).Catalog()
+		for range 20 {
+			if _, err := cat.Stream(t.Context(), "s"); witness.IsStale(err) {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+		}
+		if s.gets.Load() != 3 || s.puts.Load() != 0 {
+			t.Errorf("%d GETs and %d PUTs, want the witness, one head and one slot", s.gets.Load(), s.puts.Load())
+		}
+	})
+}
+
+func TestRunningReaderNoticesARestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		g := s.guard(2)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go g.Run(ctx)
+		synctest.Wait()
+		backup := s.cat.Snapshot()
+		s.must(s.process().Advance(ctx))
+		time.Sleep(3 * time.Second)
+		s.must(g.Err())
+		s.cat.Restore(backup)
+		time.Sleep(2 * time.Second)
+		_, err := g.Catalog().Plan(ctx, catalog.PlanRequest{Stream: "s"})
+		s.stale(err)
+	})
+}
+
+// The reader never saw the lost commit, and the driver hides the outage by waiting.
+func TestFirstReadAfterARestore(t *testing.T) {
+	for _, waiting := range []string{"Topologies", "Plan"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t)
+			s.guard(1)
+			restoreAt := ""
+			cat := witness.NewGuard(verbs.Around(s.cat, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+				if v.Name == restoreAt {
+					restoreAt = ""
+					backup := s.cat.Snapshot()
+					s.must(s.process().Advance(ctx))
+					time.Sleep(time.Second)
+					s.cat.Restore(backup)
+				}
+				return do(ctx)
+			}), s.classes, slog.New(slog.DiscardHandler)).Catalog()
+			_, err := cat.Streams(t.Context(), "", 1)
+			s.must(err)
+			time.Sleep(time.Second)
+			restoreAt = waiting
+			_, err = cat.Plan(t.Context(), catalog.PlanRequest{Stream: "s"})
+			s.stale(err)
+		})
+	}
+}
+
+func TestStandbyMayLagBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		g := s.guard(1)
+		g.Lag = 3 * time.Second
+		standby := s.cat.Snapshot()
+		s.must(s.process().Advance(t.Context()))
+		primary := s.cat.Snapshot()
+		s.cat.Restore(standby)
+		time.AfterFunc(5*time.Second, func() { s.cat.Restore(primary) })
+		s.stale(g.Start(t.Context()))
+		s.must(g.Start(t.Context()))
+	})
+}
+
+func TestReadsContinueDuringABucketOutage(t *testing.T) {
+	s := newSite(t)
+	s.fault = func(faultstore.Call) faultstore.Fault { return faultstore.Fault{Kind: faultstore.NotApplied} }
+	g := s.guard(1)
+	s.must(g.Start(t.Context()))
+	_, err := g.Catalog().Streams(t.Context(), "", 1)
+	s.must(err)
+}
+
+func TestReadsOverLostRegistrations(t *testing.T) {
+	for lost := range 3 {
+		synctest.Test(t, func(t *testing.T) {
+			x, row := audittest.New(t, memstore.Options{}), audittest.Write{Stream: "s", Rows: 1}
+			db := x.DB.(*memory.Catalog)
+			x.Slot(row)
+			backup := db.Snapshot()
+			for range lost {
+				x.Slot(row)
+			}
+			db.Restore(backup)
+			var log strings.Builder
+			cat := witness.NewGuard(db, x.Classes, slog.New(slog.NewTextHandler(&log, nil))).Catalog()
+			_, err := cat.Plan(x.Ctx(), catalog.PlanRequest{Stream: "s"})
+			if (err == nil) != (lost == 0) || witness.IsStale(err) != (lost == 2) || strings.Contains(log.String(), "WARN") != (lost == 1) {
+				t.Errorf("%d lost slots: error %v, log %q", lost, err, log.String())
+			}
+			x.Clock.Advance(2 * audittest.OwnerLease)
+			_, err = x.Auditor("a", auditor.Config{}).Once(x.Ctx(), auditor.OnceOptions{})
+			x.Must(err)
+			if s, err := cat.Stream(x.Ctx(), "s"); err != nil || int(s.Last.Seq) != 1+lost {
+				t.Errorf("after replaying %d slots: %+v, %v", lost, s, err)
+			}
+		})
+	}
+}
+
+func TestReadsAroundOneUnregisteredSlot(t *testing.T) {
+	t.Parallel()
+	for _, registered := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			x := audittest.New(t, memstore.Options{})
+			db := x.DB.(*memory.Catalog)
+			x.Slot(audittest.Write{Stream: "s", Rows: 1}, audittest.Write{Stream: "other", Rows: 1})
+			before := db.Snapshot()
+			x.Slot(audittest.Write{Stream: "s", Rows: 1})
+			after := db.Snapshot()
+			db.Restore(before)
+			defer db.Restore(after)
+			guard := witness.NewGuard(db, x.Classes, slog.New(slog.DiscardHandler))
+			cat := guard.Catalog()
+			for _, unaffected := range []catalog.PlanRequest{{Stream: "other"}, {Stream: "s", To: segment.Pos{Epoch: 1, Seq: 2}}} {
+				_, err := cat.Plan(x.Ctx(), unaffected)
+				x.Must(err)
+			}
+			_, err := witness.RegisteredOnly(cat).Plan(x.Ctx(), catalog.PlanRequest{Stream: "s"})
+			x.Must(err)
+			if registered { // by a slow writer
+				time.AfterFunc(3*time.Second, func() { db.Restore(after) })
+			}
+			plan, err := cat.Plan(x.Ctx(), catalog.PlanRequest{Stream: "s"})
+			if registered && (err != nil || len(plan.Refs) != 2) || !registered && !errors.Is(err, catalog.ErrUnavailable) {
+				t.Errorf("registered %t: %d refs, %v", registered, len(plan.Refs), err)
+			}
+			_, listed := cat.Streams(x.Ctx(), "", 10)
+			_, scanned := cat.ChainRefs(x.Ctx(), x.Chain, 1, 10)
+			slots, err := guard.Unregistered(x.Ctx())
+			if x.Must(err); (listed == nil) != registered || (scanned == nil) != registered || (len(slots) == 0) != registered {
+				t.Errorf("registered %t: %v; %v; %v", registered, listed, scanned, slots)
+			}
+			x.Clock.Advance(time.Hour)
+			report, err := check.Fsck(x.Ctx(), db, x.Classes, check.Config{})
+			if x.Must(err); (report.Verdict == check.Clean) != registered {
+				t.Errorf("registered %t: fsck says %s", registered, report.Verdict)
+			}
+		})
+	}
+}
+
+func TestMain(m *testing.M) {
+	segment.KeepCoders(4) // encoders created in one synctest bubble cannot be used in another
+	m.Run()
+}

@@ -1,0 +1,265 @@
+package witness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/objstore"
+)
+
+// checkEvery is how often Poll reads the bucket when nothing is suspicious. On S3 that costs
+// two cents per month.
+const checkEvery = time.Minute
+
+// Witness compares and advances the marks of one catalog and its bucket. It is safe for
+// concurrent use. It does nothing if there is no standard class or no state store; see RequireState.
+type Witness struct {
+	state catalog.StateStore
+	store *objstore.Store
+	turn  turn // held while advancing
+
+	hasState atomic.Bool // a state store has responded
+	topics   atomic.Pointer[string]
+
+	mu          sync.Mutex
+	published   object    // the newest version seen in the bucket
+	polled      Mark      // the catalog's mark at the last Poll
+	checked     time.Time // when Poll last read the bucket; zero if it must do so again
+	entry       Entry     // the newest that was passed to Record
+	unsupported bool
+}
+
+// New returns the witness of a catalog, given as any of its interfaces.
+func New[C any](cat C, classes objstore.Classes) *Witness {
+	w := &Witness{state: catalog.StateOf(cat), turn: make(turn, 1)}
+	if store, err := home(classes); err == nil {
+		w.store = store
+	}
+	return w
+}
+
+// turn is a mutex whose wait ends with the context.
+type turn chan struct{}
+
+func (t turn) take(ctx context.Context) error {
+	select {
+	case t <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (t turn) release() { <-t }
+
+// record is the catalog's mark and its version in the state store.
+type record struct {
+	Mark
+	version int64
+}
+
+// readRecord reads the catalog's mark and compares it with one that was published earlier.
+func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err error) {
+	page, err := w.state.ListState(ctx, StateKey, "", 2)
+	if !page.Now.IsZero() {
+		w.hasState.Store(true)
+	}
+	for i := range page.Records {
+		if page.Records[i].Key == statetable.WitnessTopics {
+			w.topics.Store(new(string(page.Records[i].Value)))
+		}
+	}
+	switch {
+	case err != nil:
+		return r, fmt.Errorf("read the catalog's witness: %w", err)
+	case page.Now.IsZero() || w.store == nil:
+		// No database responded, so the empty page is no evidence.
+		return r, catalog.ErrNoState
+	case len(page.Records) > 0 && page.Records[0].Key == StateKey:
+		r.version = page.Records[0].Version
+		if r.Mark, err = Decode(page.Records[0].Value); err != nil {
+			return r, Stale("its witness record is corrupt")
+		}
+	}
+	return r, compare(published, r.Mark)
+}
+
+// TopicPrefix returns the prefix of Kafka topics, or "" if no read of the catalog's mark has found one.
+func (w *Witness) TopicPrefix() string {
+	if p := w.topics.Load(); p != nil {
+		return *p
+	}
+	return ""
+}
+
+func unlessUnsupported(err error) error {
+	if errors.Is(err, catalog.ErrNoState) {
+		return nil
+	}
+	return err
+}
+
+func (w *Witness) lastPublished() object {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.published
+}
+
+func (w *Witness) remember(o object) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.published.after(o.Mark) {
+		w.published = o
+	}
+}
+
+// readBoth reads the bucket and then the catalog.
+func (w *Witness) readBoth(ctx context.Context) (object, record, error) {
+	if w.store == nil {
+		return object{}, record{}, catalog.ErrNoState
+	}
+	o, err := readObject(ctx, w.store)
+	if err != nil {
+		return o, record{}, err
+	}
+	w.remember(o)
+	r, err := w.readRecord(ctx, w.lastPublished().Mark)
+	return o, r, err
+}
+
+// Check returns catalog.ErrRolledBack if the catalog has lost a published mark. It costs one GET.
+func (w *Witness) Check(ctx context.Context) error {
+	_, _, err := w.readBoth(ctx)
+	return unlessUnsupported(err)
+}
+
+// RequireState must pass before data is deleted. It fails if the catalog's state store is out of
+// reach although the bucket shows that there is one: its mark and retention rules are then unknown.
+func (w *Witness) RequireState(ctx context.Context) error {
+	if w.hasState.Load() || w.store == nil {
+		return nil
+	}
+	page, err := w.state.ListState(ctx, StateKey, "", 1)
+	if err != nil || !page.Now.IsZero() {
+		return unlessUnsupported(err)
+	}
+	if o, err := readObject(ctx, w.store); err != nil || o.Count == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: %w, but %s shows that the deployment uses one, so nothing is deleted; add the methods of catalog.StateStore to the catalog or its wrapper",
+		catalog.ErrInvalid, catalog.ErrNoState, w.store.Name())
+}
+
+// Recheck is Check against the newest mark that this process has seen. It costs no request.
+func (w *Witness) Recheck(ctx context.Context) error {
+	_, err := w.readRecord(ctx, w.lastPublished().Mark)
+	return unlessUnsupported(err)
+}
+
+// Poll is Check for frequent callers. It reads the bucket once per minute, and as soon as the
+// catalog's mark has moved backwards or the catalog has been unreachable.
+func (w *Witness) Poll(ctx context.Context, now time.Time) error {
+	r, err := w.readRecord(ctx, w.lastPublished().Mark)
+	w.mu.Lock()
+	due := !r.Includes(w.polled) || now.Sub(w.checked).Abs() >= checkEvery
+	if err != nil || !r.Includes(w.polled) {
+		w.checked = time.Time{}
+	}
+	w.polled, w.unsupported = r.Mark, errors.Is(err, catalog.ErrNoState)
+	w.mu.Unlock()
+	if err != nil || !due {
+		return unlessUnsupported(err)
+	}
+	if err := w.Check(ctx); err != nil {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.checked = now
+	return nil
+}
+
+// Overdue reports whether Poll has failed, or has not been called for too long to be trusted.
+func (w *Witness) Overdue(now time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.unsupported && now.Sub(w.checked).Abs() > 2*checkEvery
+}
+
+// Advance returns once the bucket holds a mark that was committed during the call. From then
+// on, the loss of anything that the catalog held at that commit is detected. Concurrent callers
+// share marks, also across processes, so none waits for more than two to be published.
+func (w *Witness) Advance(ctx context.Context) error { return unlessUnsupported(w.advance(ctx)) }
+
+// Written returns the store's time of the newest mark, or zero if there is none. After Advance,
+// that is a reading of the store's clock. It costs at most one GET.
+func (w *Witness) Written(ctx context.Context) (_ time.Time, err error) {
+	o := w.lastPublished()
+	if o.etag != "" && o.modified.IsZero() { // S3 omits it from the response to a PUT
+		o, err = readObject(ctx, w.store)
+	}
+	return o.modified, err
+}
+
+func (w *Witness) advance(ctx context.Context) error {
+	start, err := w.readRecord(ctx, w.lastPublished().Mark)
+	if err != nil {
+		return err
+	}
+	if err := w.turn.take(ctx); err != nil {
+		return err
+	}
+	defer w.turn.release()
+	o, r := w.lastPublished(), start
+	if o.after(start.Mark) {
+		_, err := w.readRecord(ctx, o.Mark)
+		return err
+	}
+	var raced error
+	for range maxRounds {
+		if raced != nil || o.Mark != r.Mark || o.etag == "" {
+			if o, r, err = w.readBoth(ctx); err != nil || o.after(start.Mark) {
+				return err
+			}
+		}
+		switch raced = w.publishNext(ctx, &o, &r); {
+		case raced == nil && o.after(start.Mark):
+			return nil
+		case raced != nil && !lostRace(raced) && !errors.Is(raced, catalog.ErrConflict) && !errors.Is(raced, catalog.ErrAmbiguous):
+			return fmt.Errorf("advance the witness: %w", raced)
+		}
+	}
+	return fmt.Errorf("%w: could not advance the witness in %d attempts (%s); try again", objstore.ErrUnavailable, maxRounds, fmt.Sprint(raced))
+}
+
+// publishNext publishes the catalog's pending mark, after committing one if there is none.
+func (w *Witness) publishNext(ctx context.Context, o *object, r *record) error {
+	if r.Mark == o.Mark {
+		next := r.next(w.recordedEntry())
+		put, err := w.state.UpdateState(ctx, append(next.changes(r.version), catalog.StateChange{Key: r.guardKey(), Expect: r.version, Delete: true})...)
+		if err != nil {
+			return err
+		}
+		*r = record{next, put[0].Version}
+	}
+	// A crash here leaves the catalog one mark ahead. The next Advance publishes it.
+	info, err := w.store.PutIfMatch(ctx, Key, r.encode(), o.etag)
+	if errors.Is(err, objstore.ErrAmbiguous) {
+		// Another process may have replaced our write before it could be read back.
+		if now, rerr := readObject(ctx, w.store); rerr == nil && now.etag != o.etag {
+			return objstore.ErrPrecondition
+		}
+	}
+	if err != nil {
+		return err
+	}
+	*o = object{r.Mark, info.ETag, info.Modified}
+	w.remember(*o)
+	return nil
+}
