@@ -1,4 +1,4 @@
-// Command both runs `strandline bench auditor` on this machine's disk and on a MinIO server
+// Command auditfigures runs `strandline bench auditor` on this machine's disk and on a MinIO server
 // that it starts for the purpose, one after the other:
 //
 //	go run ./internal/harness/auditfigures [-dir DIR] [-- flags of bench auditor]

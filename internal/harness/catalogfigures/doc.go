@@ -1,4 +1,4 @@
-// Command both runs `strandline bench catalog` on SQLite and on a PostgreSQL server that it
+// Command catalogfigures runs `strandline bench catalog` on SQLite and on a PostgreSQL server that it
 // starts for the purpose, with what an operator would set on a machine of 4 GiB:
 //
 //	go run ./internal/harness/catalogfigures [-- flags of bench catalog]

@@ -14,13 +14,12 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/internal/harness/payload"
 	"github.com/strandline/strandline/segment"
 )
 
 // rowsSent are the rows that producers append.
-func rowsSent() payload.Sizes {
-	return payload.Sizes{Fat: "fat/", Least: 8 << 10, Spread: 24 << 10}
+func rowsSent() Sizes {
+	return Sizes{Fat: "fat/", Least: 8 << 10, Spread: 24 << 10}
 }
 
 // producer appends numbered rows to one stream and retries each batch until it is acknowledged.
