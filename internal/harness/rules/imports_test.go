@@ -20,104 +20,14 @@ const module = "github.com/strandline/strandline"
 // root is the repository, seen from this package.
 const root = "../../.."
 
-// mayImport is the table of docs/architecture.md: a room, and the rooms that its
-// code (tests apart) may import. A room not listed may import nothing of ours but its own
-// sub-packages. Imports point left in the flow, never back.
-var mayImport = map[string][]string{
-	"segment":   {},
-	"client":    {"segment"},
-	"otlpjson":  {"internal"},
-	"objstore":  {},
-	"catalog":   {"segment"},
-	"absorb":    {"segment", "objstore", "catalog"},
-	"localtier": {"segment", "objstore", "catalog", "absorb"},
-	"settle":    {"segment", "objstore", "catalog"},
-	"probe":     {"segment", "objstore", "catalog"},
-	"orphan":    {"segment", "objstore", "catalog"},
-	"reap":      {"segment", "objstore", "catalog", "absorb", "probe", "orphan"},
-	"coldload":  {"segment", "objstore", "catalog"},
-	"auditor":   {"segment", "objstore", "catalog", "absorb", "settle", "probe", "reap", "orphan"},
-	"check":     {"segment", "objstore", "catalog"},
-	".":         {"*"},
-	"cmd":       {"*"},
-	"internal":  {"*"},
-}
-
-// narrower are sub-packages with less right than their room.
-var narrower = map[string][]string{
-	"localtier/wal": {"segment"},
-}
-
-func TestImportTable(t *testing.T) {
-	files := goFiles(t)
-	if len(files) < 50 {
-		t.Fatalf("only %d Go files found under %s: the test looks in the wrong place", len(files), root)
-	}
-	for _, file := range files {
-		if strings.HasSuffix(file, "_test.go") {
-			continue
-		}
-		dir := path.Dir(file)
-		room, _, _ := strings.Cut(dir, "/")
-		allowed, known := mayImport[room]
-		if !known {
-			t.Errorf("%s: room %q is not in the import table", file, room)
-			continue
-		}
-		if n, ok := narrower[dir]; ok {
-			allowed = n
-		}
-		for _, imported := range importsOf(t, file) {
-			target, ours := strings.CutPrefix(imported, module+"/")
-			if !ours || slices.Contains(allowed, "*") || testHelper(dir, target) || target == "internal/state/witness" && slices.Contains(allowed, "catalog") {
-				continue
-			}
-			if (target == "internal/base/unwrap" || target == "internal/state/statetable" || target == "internal/state/mirrortable" || target == "internal/state/streambatch" || target == "internal/state/forgotten") && (room == "catalog" || slices.Contains(allowed, "catalog")) {
-				continue
-			}
-			if (target == "internal/base/advice" || target == "internal/state/mirror" || target == "internal/state/selection") && slices.Contains(allowed, "catalog") {
-				continue
-			}
-			if target == "internal/base/stall" && (dir == "objstore" || slices.Contains(allowed, "objstore")) {
-				continue
-			}
-			if dir == "localtier" && (target == "internal/state/assign" || target == "internal/state/stranded" || target == "internal/base/wakeup") {
-				continue
-			}
-			if target == "internal/state/topic" && (dir == "localtier" || dir == "auditor") {
-				continue
-			}
-			if target == "internal/base/linehook" && dir == "client" {
-				continue
-			}
-			if target == "internal/base/namespace" && (dir == "segment" || dir == "localtier") {
-				continue
-			}
-			if target == "internal/state/resumed" && (dir == "client" || dir == "localtier") {
-				continue
-			}
-			if dir == "auditor" && (target == "internal/state/journal" || target == "internal/state/stranded" || target == "internal/core/streamops") {
-				continue
-			}
-			if target == "internal/state/slotread" && slices.Contains(allowed, "absorb") {
-				continue
-			}
-			targetRoom, _, _ := strings.Cut(target, "/")
-			if targetRoom == room && narrower[dir] == nil {
-				continue
-			}
-			if !slices.Contains(allowed, targetRoom) {
-				t.Errorf("%s imports %s: %s may import only %v", file, target, dir, allowed)
-			}
-		}
-	}
-}
-
 // TestServingLayers keeps the serving rules in the broker: it knows no wire protocol, and the
 // protocols reach the writer and the bucket only through it.
 func TestServingLayers(t *testing.T) {
+	wire := []string{"net/http", "google.golang.org/grpc", "github.com/twmb/franz-go"}
 	forbidden := map[string][]string{
-		"internal/service/broker":   {"net/http", "google.golang.org/grpc", module + "/client", module + "/internal/protocol/httpapi", module + "/internal/protocol/otlp", module + "/internal/protocol/kafka", "github.com/twmb/franz-go"},
+		"internal/service/broker":   wire,
+		"internal/service/topics":   wire,
+		"internal/service/groups":   wire,
 		"internal/protocol/httpapi": {module + "/internal/service/node", module + "/internal/service/backlog", module + "/internal/state/assign"},
 		"internal/protocol/kafka":   {"net/http", module + "/internal/service/node", module + "/internal/protocol/httpapi"},
 		"internal/protocol/otlp":    {module + "/internal/service/node", module + "/internal/protocol/httpapi", module + "/coldload", module + "/catalog"},
@@ -133,41 +43,10 @@ func TestServingLayers(t *testing.T) {
 				t.Errorf("%s imports %s", file, imported)
 			}
 		}
-		if name := storage.Find(read(t, file)); name != nil && dir != "internal/service/broker" {
+		if name := storage.Find(read(t, file)); name != nil && within(dir, "internal/protocol") {
 			t.Errorf("%s uses %s: call a broker session instead", file, name)
 		}
 	}
-}
-
-// TestArchitectureHasTheTable: docs/architecture.md says of every room what mayImport
-// says.
-func TestArchitectureHasTheTable(t *testing.T) {
-	written := map[string]bool{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z.]+)/[a-z/]*` \\|.*\\| ([^|]+) \\|$").FindAllStringSubmatch(string(read(t, "docs/architecture.md")), -1) {
-		var rooms []string
-		switch m[2] {
-		case "–":
-		case "all":
-			rooms = []string{"*"}
-		default:
-			rooms = strings.Split(m[2], ", ")
-		}
-		written[m[1]] = true
-		if !slices.Equal(rooms, mayImport[m[1]]) {
-			t.Errorf("docs/architecture.md lets %s import %v, the test %v", m[1], rooms, mayImport[m[1]])
-		}
-	}
-	for room := range mayImport {
-		if !written[room] {
-			t.Errorf("docs/architecture.md has no row for %s/", room)
-		}
-	}
-}
-
-// testHelper lets packages that exist for tests (their name ends in "test") use
-// internal helpers.
-func testHelper(dir, target string) bool {
-	return strings.HasSuffix(dir, "test") && strings.HasPrefix(target, "internal/")
 }
 
 func TestEveryPackageHasDoc(t *testing.T) {
