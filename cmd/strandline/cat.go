@@ -13,8 +13,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -108,11 +108,11 @@ func (a *app) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFlag strin
 
 // cat reads without --server.
 func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) error {
-	session, tops, err := commandSession(ctx, t, 0)
+	via, err := a.routeIn(ctx, t, &r.caller, 0)
 	if err != nil {
 		return err
 	}
-	want, err := r.rangeIn(tops, session.Epoch())
+	want, err := r.rangeIn(via.tops, via.Session.Epoch())
 	if err != nil {
 		return err
 	}
@@ -121,9 +121,9 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 			return err
 		}
 	}
-	err = a.readDirect(ctx, t, r, directRead{
-		doing: "cat " + stream, top: node.Newest(tops), origins: ofStream(stream),
-		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) { return session.Read(ctx, stream, want) },
+	err = a.readDirect(ctx, via, r, directRead{
+		doing: "cat " + stream, origins: direct.OfStream(stream),
+		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) { return via.Session.Read(ctx, stream, want) },
 		rest: func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
 			if o.From != client.FromNow && o.After == "" && want.Token == nil && want.From != (segment.Pos{}) {
 				o.From = want.From.String()

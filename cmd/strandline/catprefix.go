@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"iter"
 	"strconv"
@@ -9,9 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/segment"
 )
 
 // addCatPrefix lets cat take --prefix instead of a stream.
@@ -51,28 +49,21 @@ func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err er
 		return err
 	}
 	defer func() { err = closing(err, t) }()
-	session, tops, err := commandSession(ctx, t, 0)
+	via, err := a.routeIn(ctx, t, &r.caller, 0)
 	if err != nil {
 		return err
 	}
 	if !r.backend.cold() { // a running writer serves all of it, because it has the recent rows
-		c, err := a.ownerFirstClient(t, node.Newest(tops), target{backend: &r.backend, at: &r.clientFlags}, ofAllShards)
+		c, err := a.readClient(via, &r.backend, direct.OfAllShards)
 		if err != nil {
 			return err
 		}
 		return a.copyRows(c, r, rows)
 	}
 	q := broker.PrefixRead{Prefix: prefix, Since: r.since, Until: r.until, Limit: r.limit}
-	if _, _, err = a.printRows("cat --prefix "+strconv.Quote(prefix), r, r.exposed(ctx, t, session.ReadPrefix(ctx, q))); errors.Is(err, broker.ErrUnpublished) {
+	if _, _, err = a.printRows("cat --prefix "+strconv.Quote(prefix), r, r.exposed(ctx, t, via.Session.ReadPrefix(ctx, q))); errors.Is(err, broker.ErrUnpublished) {
 		a.warnIncomplete(errors.New("a writer may have rows that are not uploaded yet; to include them, name it with --server"))
 		return nil
 	}
 	return err
-}
-
-func ofAllShards(ctx context.Context, s *broker.Session) (origins []broker.Origin, _ error) {
-	for shard := range segment.Shard(s.Shards()) {
-		origins = append(origins, s.ShardOrigin(ctx, broker.ShardRef{Shard: shard}))
-	}
-	return origins, nil
 }

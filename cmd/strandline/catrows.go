@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/protocol/rowformat"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -168,8 +169,7 @@ func (a *app) readFrom(r *readFlags, rows rowSource) error {
 // directRead is a read without --server.
 type directRead struct {
 	doing   string
-	top     catalog.Topology
-	origins originsFunc
+	origins direct.Origins
 	// bucket reads the published rows, and rest those that the options select through a client.
 	bucket func() (broker.Origin, iter.Seq2[broker.Row, error])
 	rest   rowSource
@@ -177,8 +177,8 @@ type directRead struct {
 
 // readDirect prints the published rows straight from the bucket, which is fastest, and then asks
 // the owner for the rest. The owner serves all of a follow, and of a read relative to the end.
-func (a *app) readDirect(ctx context.Context, t *tier, r *readFlags, d directRead) error {
-	c, err := a.ownerFirstClient(t, d.top, target{backend: &r.backend, at: &r.clientFlags}, d.origins)
+func (a *app) readDirect(ctx context.Context, via *route, r *readFlags, d directRead) error {
+	c, err := a.readClient(via, &r.backend, d.origins)
 	if err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (a *app) readDirect(ctx context.Context, t *tier, r *readFlags, d directRea
 		return a.copyRows(c, r, d.rest)
 	}
 	origin, rows := d.bucket()
-	last, n, err := a.printRows(d.doing, r, r.exposed(ctx, t, rows))
+	last, n, err := a.printRows(d.doing, r, r.exposed(ctx, via.tier, rows))
 	// The owner may have a stream that the bucket lacks, or that was deleted and appended to again.
 	absent := n == 0 && (errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted))
 	if r.backend.cold() || origin.Complete() || err != nil && !absent || n > 0 && n == r.limit {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/localtier"
@@ -57,6 +56,13 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 }
 
 var errServedCold = errors.New("the server answered without the shard's owner, which may have rows that are not uploaded yet")
+
+// warnIncomplete prints its warning once per command.
+func (a *app) warnIncomplete(cause error) {
+	if !a.warnedIncomplete.Swap(true) {
+		fmt.Fprintf(a.err, "strandline: warning: recent rows may be missing: %s\n", printable.Text(cause.Error()))
+	}
+}
 
 // unsent tells the client what this process refuses to send.
 type unsent struct{ http.RoundTripper }
@@ -172,9 +178,4 @@ func graced(ctx context.Context, d time.Duration) (context.Context, context.Canc
 		}
 	})
 	return out, func() { stop(); cancel(context.Canceled) }
-}
-
-// live says whether a chain's owner may be asked: it has an address and a lease.
-func live(row *catalog.ChainRow, now time.Time) bool {
-	return row.Address != "" && now.Before(row.LeaseEnd)
 }

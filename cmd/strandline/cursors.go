@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"
 )
@@ -40,7 +41,7 @@ func (a *app) consumeCommand() *cobra.Command {
 		if r.follow {
 			tg.patience = followPatience
 		}
-		err := a.withReader(ctx, tg, node.ModeWrite, ofStream(stream), func(c *client.Client) error {
+		err := a.withReader(ctx, tg, node.ModeWrite, direct.OfStream(stream), func(c *client.Client) error {
 			out := r.printer(a)
 			return c.Consume(ctx, stream, client.ConsumeOptions{Name: *name, Limit: r.limit, Follow: r.follow}, func(rows []client.Row) error {
 				n, err := out.batch(rows)
@@ -92,9 +93,9 @@ func (a *app) cursorsLs() *cobra.Command {
 	}
 	tg := newTarget(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		stream, origins := "", originsFunc(ofAllStreams)
+		stream, origins := "", direct.Origins(direct.OfAllStreams)
 		if len(args) > 0 {
-			stream, origins = args[0], ofStream(args[0])
+			stream, origins = args[0], direct.OfStream(args[0])
 		}
 		return a.withReader(cmd.Context(), tg, node.ModeRead, origins, func(c *client.Client) error {
 			cursors, err := c.Cursors(cmd.Context(), stream)

@@ -20,7 +20,7 @@
 //	auditorflags.go    the duties' knobs; auditorserve.go an auditor's routes
 //	client.go          commands through a server; owners.go who answers for a shard
 //	appendrows.go, catrows.go   rows in, rows out
-//	ownerfirst.go, defaultserver.go   where reads go without --server
+//	target.go, defaultserver.go   where requests go without --server
 //	alarms.go, statuslocal.go, unread.go, untaken.go   how status is printed (internal/service/health decides it); doctorprint.go: what doctor says
 //	exit.go, help.go   exit codes, help
 package main

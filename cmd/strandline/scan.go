@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
 )
@@ -51,13 +51,13 @@ func (a *app) scanCommand() *cobra.Command {
 }
 
 func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFlags) error {
-	session, tops, err := commandSession(ctx, t, chain.Epoch)
+	via, err := a.routeIn(ctx, t, &r.caller, chain.Epoch)
 	if err != nil {
 		return err
 	}
-	chain.Epoch = session.Epoch()
-	if uint32(chain.Shard) >= session.Shards() {
-		return usage("shard %d: epoch %d has the shards 0 to %d", chain.Shard, chain.Epoch, session.Shards()-1)
+	chain.Epoch = via.Session.Epoch()
+	if uint32(chain.Shard) >= via.Session.Shards() {
+		return usage("shard %d: epoch %d has the shards 0 to %d", chain.Shard, chain.Epoch, via.Session.Shards()-1)
 	}
 	want, err := r.rangeIn(nil, chain.Epoch)
 	if err != nil {
@@ -68,10 +68,10 @@ func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFla
 			return usage("position %s is from another epoch than the shard's (%d): set --epoch", p, chain.Epoch)
 		}
 	}
-	return a.readDirect(ctx, t, r, directRead{
-		doing: fmt.Sprintf("scan shard %d", chain.Shard), top: *catalog.EpochIn(tops, chain.Epoch), origins: ofChain(chain),
+	return a.readDirect(ctx, via, r, directRead{
+		doing: fmt.Sprintf("scan shard %d", chain.Shard), origins: direct.OfChain(chain),
 		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) {
-			return session.ReadShard(ctx, broker.ShardRef{Shard: chain.Shard}, want)
+			return via.Session.ReadShard(ctx, broker.ShardRef{Shard: chain.Shard}, want)
 		},
 		rest: func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
 			return c.ShardRows(ctx, chain, o)

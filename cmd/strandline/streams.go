@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"
@@ -57,7 +58,7 @@ func (a *app) streamsCommand() *cobra.Command {
 				return usage("use either --all or --live")
 			}
 			o := client.ListOptions{Prefix: prefix, Details: long, Live: live || !all && !a.json}
-			return a.withReader(cmd.Context(), target{backend: &b, at: &from}, node.ModeRead, ofAllStreams, func(c *client.Client) error {
+			return a.withReader(cmd.Context(), target{backend: &b, at: &from}, node.ModeRead, direct.OfAllStreams, func(c *client.Client) error {
 				return a.listStreams(cmd.Context(), c, o)
 			})
 		},

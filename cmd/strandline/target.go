@@ -3,17 +3,20 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/protocol/direct"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/segment"
 )
 
 // target is the deployment that a command works on: a server, or the catalog and bucket directly.
@@ -31,69 +34,94 @@ func newTarget(f *pflag.FlagSet) target {
 	return t
 }
 
-// withTarget calls f with a client. Without --server, this process serves its requests.
-func (a *app) withTarget(ctx context.Context, tg target, mode node.Mode, f func(*client.Client) error) (err error) {
+// route is an opened deployment with the router to its owners.
+type route struct {
+	*direct.Router
+	tier *tier
+	tops []catalog.Topology
+}
+
+// routeIn returns the route for an epoch; 0 is the newest.
+func (a *app) routeIn(ctx context.Context, t *tier, caller *callerFlags, epoch segment.Epoch) (*route, error) {
+	tops, err := t.Catalog.Topologies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	top, err := epochOf(tops, epoch)
+	if err != nil {
+		return nil, err
+	}
+	b, err := broker.New(t.Node, broker.RoleCommand, broker.Options{})
+	if err != nil {
+		return nil, err
+	}
+	b.Serve(nil, top)
+	return &route{tier: t, tops: tops, Router: &direct.Router{
+		Session: b.As(broker.Caller{}), Caller: func() (client.Config, error) { return a.clientConfig(caller) },
+		Explain: asked, TokenHint: "set --token-from or " + tokenVariable, Patience: followPatience,
+	}}, nil
+}
+
+// request is a command's use of a client.
+type request func(*client.Client) error
+
+func (f request) on(c *client.Client, err error) error {
+	if err != nil {
+		return err
+	}
+	return f(c)
+}
+
+// withRoute runs atServer if --server is set. Otherwise it opens the deployment and runs here.
+func (a *app) withRoute(ctx context.Context, tg target, mode node.Mode, atServer request, here func(*route) error) (err error) {
 	if tg.at.server != "" {
-		c, err := a.newClientWith(tg.at.server, &tg.at.caller, cmp.Or(tg.patience, commandPatience))
-		if err != nil {
-			return err
-		}
-		return asked(f(c))
+		return asked(atServer.on(a.newClientWith(tg.at.server, &tg.at.caller, cmp.Or(tg.patience, commandPatience))))
 	}
 	t, err := tg.backend.open(ctx, mode)
 	if err != nil {
 		return err
 	}
 	defer func() { err = closing(err, t) }()
-	c, err := newestCatalogClient(ctx, t)
+	via, err := a.routeIn(ctx, t, &tg.at.caller, 0)
 	if err != nil {
 		return err
 	}
-	return f(c)
+	return here(via)
 }
 
-// newestCatalogClient is catalogClient in the newest epoch.
-func newestCatalogClient(ctx context.Context, t *tier) (*client.Client, error) {
-	tops, err := t.Catalog.Topologies(ctx)
-	if err != nil {
-		return nil, err
+// withTarget calls f with a client. Without --server, this process serves its requests.
+func (a *app) withTarget(ctx context.Context, tg target, mode node.Mode, f request) error {
+	return a.withRoute(ctx, tg, mode, f, func(via *route) error { return f.on(via.Local()) })
+}
+
+// withReader is withTarget for a command that should see unpublished rows.
+func (a *app) withReader(ctx context.Context, tg target, mode node.Mode, origins direct.Origins, f request) error {
+	return a.withRoute(ctx, tg, mode, f, func(via *route) error { return f.on(a.readClient(via, tg.backend, origins)) })
+}
+
+// readClient returns a client for reads. Only a data directory asks the owner.
+func (a *app) readClient(via *route, b *backendFlags, origins direct.Origins) (*client.Client, error) {
+	if b.cold() {
+		return via.Local()
 	}
-	top, err := epochOf(tops, 0)
-	if err != nil {
-		return nil, err
-	}
-	return catalogClient(t, top)
+	return via.Reader(origins, a.warnIncomplete, sync.OnceFunc(func() {
+		fmt.Fprintln(a.err, "strandline: warning: the token is limited, so the running writer omits other streams and cursors; to see all, use a token without limits")
+	}))
 }
 
 // withStreamOwner is withTarget for an admin request that the running owner of a stream should serve,
 // because it has the unpublished rows. If it cannot be asked, f runs on the catalog.
-func (a *app) withStreamOwner(ctx context.Context, tg target, stream string, f func(*client.Client) error) (err error) {
-	if tg.at.server != "" {
-		return a.withTarget(ctx, tg, node.ModeWrite, f)
-	}
-	t, err := tg.backend.open(ctx, node.ModeWrite)
-	if err != nil {
-		return err
-	}
-	defer func() { err = closing(err, t) }()
-	session, tops, err := commandSession(ctx, t, 0)
-	if err != nil {
-		return err
-	}
-	if o := session.Origin(ctx, stream); o.Leased && o.Owner != "" {
-		owner, cause := a.reachWriter(ctx, session, strings.TrimSuffix(o.Owner, "/"), &tg.at.caller)
-		if cause == nil {
-			if cause = asked(f(owner)); !errors.Is(cause, client.ErrForbidden) && !errors.Is(cause, client.ErrUnreachable) {
-				return cause
+func (a *app) withStreamOwner(ctx context.Context, tg target, stream string, f request) error {
+	return a.withRoute(ctx, tg, node.ModeWrite, f, func(via *route) error {
+		if o := via.Session.Origin(ctx, stream); o.Leased && o.Owner != "" {
+			served, err := via.Admin(ctx, o.Owner, f)
+			if served {
+				return err
 			}
+			a.warnIncomplete(fmt.Errorf("cannot query the writer at %s: %w", o.Owner, err))
 		}
-		a.warnIncomplete(fmt.Errorf("cannot query the writer at %s: %w", o.Owner, cause))
-	}
-	c, err := catalogClient(t, node.Newest(tops))
-	if err != nil {
-		return err
-	}
-	return f(c)
+		return f.on(via.Local())
+	})
 }
 
 // typed reports whether a flag is on the command line. A setting that is shared with other

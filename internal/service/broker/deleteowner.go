@@ -57,6 +57,19 @@ func (s *Session) holderOf(ctx context.Context, row *catalog.ChainRow, now time.
 	return h
 }
 
+// Owner returns the address of a chain's running owner, or "" if there is none to call.
+func (s *Session) Owner(ctx context.Context, c segment.Chain) (address string, closed bool, _ error) {
+	row, err := s.catalog.Chain(ctx, c)
+	if err != nil || row.Closed {
+		return "", row.Closed, err
+	}
+	now, err := s.catalog.Now(ctx)
+	if h := s.holderOf(ctx, &row, now, false); err == nil && h.state == heldByPeer {
+		return h.owner, false, nil
+	}
+	return "", false, err
+}
+
 // refusal explains why a delete cannot cover the chain.
 func (h *holder) refusal() error { return RefuseDelete(h.chain.Shard, h.obstacle()) }
 

@@ -1,4 +1,4 @@
-package main
+package direct
 
 import (
 	"context"
@@ -12,14 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/inproc"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -30,12 +25,11 @@ const ownerCheckEvery = time.Second
 // the running writer, which has the unpublished rows. If there is none to ask, it serves the
 // request from the catalog and bucket, and warns if that may omit rows.
 type ownerFirst struct {
-	broker  *broker.Broker
-	origins originsFunc
-	remote  http.RoundTripper
-	cold    http.RoundTripper
-	warn    func(cause error)
-	// warnLimited reports that the writer has omitted what the token does not cover.
+	router      *Router
+	origins     Origins
+	remote      client.Config
+	cold        http.RoundTripper
+	warn        func(cause error)
 	warnLimited func()
 	limited     atomic.Bool // the writer treats the token as limited
 
@@ -45,84 +39,51 @@ type ownerFirst struct {
 	cause   error    // why not; nil if the bucket has every row
 }
 
-// originsFunc returns the chains that a command reads, in order of preference.
-type originsFunc func(context.Context, *broker.Session) ([]broker.Origin, error)
+// Origins returns the chains that a command reads, in order of preference.
+type Origins func(context.Context, *broker.Session) ([]broker.Origin, error)
 
-func ofStream(stream string) originsFunc {
+// OfStream selects a stream's chain.
+func OfStream(stream string) Origins {
 	return func(ctx context.Context, s *broker.Session) ([]broker.Origin, error) {
 		return []broker.Origin{s.Origin(ctx, stream)}, nil
 	}
 }
 
-func ofChain(c segment.Chain) originsFunc {
+// OfChain selects one chain.
+func OfChain(c segment.Chain) Origins {
 	return func(ctx context.Context, s *broker.Session) ([]broker.Origin, error) {
 		return []broker.Origin{s.ShardOrigin(ctx, broker.ShardRef{Shard: c.Shard, Epoch: c.Epoch})}, nil
 	}
 }
 
-func ofAllStreams(ctx context.Context, s *broker.Session) ([]broker.Origin, error) {
+// OfAllStreams selects the chains that a listing would miss.
+func OfAllStreams(ctx context.Context, s *broker.Session) ([]broker.Origin, error) {
 	return s.Incomplete(ctx)
 }
 
-// ownerFirstClient returns a client for an opened deployment. Only a data directory asks the owner.
-func (a *app) ownerFirstClient(t *tier, top catalog.Topology, tg target, origins originsFunc) (*client.Client, error) {
-	if tg.backend.cold() {
-		return catalogClient(t, top)
+// OfAllShards selects every chain of the epoch.
+func OfAllShards(ctx context.Context, s *broker.Session) (origins []broker.Origin, _ error) {
+	for shard := range segment.Shard(s.Shards()) {
+		origins = append(origins, s.ShardOrigin(ctx, broker.ShardRef{Shard: shard}))
 	}
-	cfg, err := a.clientConfig(&tg.at.caller)
+	return origins, nil
+}
+
+// Reader returns a client that prefers the running owner of the selected chains. warn reports why rows
+// may be missing, and warnLimited that the writer has omitted what the token does not cover.
+func (r *Router) Reader(origins Origins, warn func(cause error), warnLimited func()) (*client.Client, error) {
+	cfg, err := r.Caller()
 	if err != nil {
 		return nil, err
 	}
-	b, err := commandBroker(t, top)
-	if err != nil {
-		return nil, err
-	}
-	routes := httpapi.Handler(httpapi.Deps{Broker: b})
-	cfg.HTTP = &http.Client{Transport: &ownerFirst{
-		broker: b, origins: origins, remote: cfg.HTTP.Transport, cold: inproc.Transport{Handler: routes}, warn: a.warnIncomplete,
-		warnLimited: sync.OnceFunc(func() {
-			fmt.Fprintln(a.err, "strandline: warning: the token is limited, so the running writer omits other streams and cursors; to see all, use a token without limits")
-		}),
-	}}
-	cfg.URL, cfg.Patience, cfg.WaitForServer, cfg.OnRetry = "http://catalog", followPatience, true, nil
+	cfg.HTTP = &http.Client{Transport: &ownerFirst{router: r, origins: origins, remote: cfg, cold: r.local(), warn: warn, warnLimited: warnLimited}}
+	cfg.URL, cfg.Patience, cfg.WaitForServer, cfg.OnRetry = localURL, r.Patience, true, nil
 	return client.New(cfg)
-}
-
-// withReader is withTarget for a command that should see unpublished rows.
-func (a *app) withReader(ctx context.Context, tg target, mode node.Mode, origins originsFunc, f func(*client.Client) error) (err error) {
-	if tg.at.server != "" || tg.backend.cold() {
-		return a.withTarget(ctx, tg, mode, f)
-	}
-	t, err := tg.backend.open(ctx, mode)
-	if err != nil {
-		return err
-	}
-	defer func() { err = closing(err, t) }()
-	tops, err := t.Catalog.Topologies(ctx)
-	if err != nil {
-		return err
-	}
-	top, err := epochOf(tops, 0)
-	if err != nil {
-		return err
-	}
-	c, err := a.ownerFirstClient(t, top, tg, origins)
-	if err != nil {
-		return err
-	}
-	return f(c)
-}
-
-// warnIncomplete prints its warning once per command.
-func (a *app) warnIncomplete(cause error) {
-	if !a.warnedIncomplete.Swap(true) {
-		fmt.Fprintf(a.err, "strandline: warning: recent rows may be missing: %s\n", printable.Text(cause.Error()))
-	}
 }
 
 // RoundTrip implements http.RoundTripper. All requests of the reading commands can be repeated.
 func (o *ownerFirst) RoundTrip(r *http.Request) (*http.Response, error) {
-	owner, cause := o.find(r.Context(), r.Header)
+	owner, cause := o.find(r.Context())
 	if owner != nil {
 		resp, err := o.send(r, owner)
 		if err == nil && o.limited.Load() && selectsManyStreams(r.URL) {
@@ -161,7 +122,7 @@ func (o *ownerFirst) send(r *http.Request, owner *url.URL) (_ *http.Response, er
 			return nil, err
 		}
 	}
-	resp, err := o.remote.RoundTrip(out)
+	resp, err := o.remote.HTTP.Transport.RoundTrip(out)
 	if err != nil {
 		return nil, fmt.Errorf("cannot query the writer at %s: %w", owner, err)
 	}
@@ -177,7 +138,6 @@ var errOwnerStarted = errors.New("the shard's owner can be queried again")
 // asked. The client then resumes after its last row.
 func (o *ownerFirst) untilOwner(r *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
-	header := r.Header.Clone()
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
 		for {
@@ -186,7 +146,7 @@ func (o *ownerFirst) untilOwner(r *http.Request) (*http.Response, error) {
 				return
 			case <-time.After(ownerCheckEvery):
 			}
-			if owner, _ := o.find(ctx, header); owner != nil {
+			if owner, _ := o.find(ctx); owner != nil {
 				cancel(errOwnerStarted)
 			}
 		}
@@ -215,22 +175,22 @@ func (b stoppingBody) Close() error {
 }
 
 // find returns a writer to ask. Without one, it returns why rows may be missing, if they may.
-func (o *ownerFirst) find(ctx context.Context, header http.Header) (*url.URL, error) {
+func (o *ownerFirst) find(ctx context.Context) (*url.URL, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if time.Since(o.checked) >= ownerCheckEvery {
-		if o.owner, o.cause = o.search(ctx, header); ctx.Err() == nil {
+		if o.owner, o.cause = o.search(ctx); ctx.Err() == nil {
 			o.checked = time.Now()
 		}
 	}
 	return o.owner, o.cause
 }
 
-func (o *ownerFirst) search(ctx context.Context, header http.Header) (_ *url.URL, cause error) {
-	if err := o.broker.Refresh(ctx); err != nil {
+func (o *ownerFirst) search(ctx context.Context) (_ *url.URL, cause error) {
+	if err := o.router.Session.Refresh(ctx); err != nil {
 		return nil, err
 	}
-	origins, err := o.origins(ctx, o.broker.As(broker.Caller{}))
+	origins, err := o.origins(ctx, o.router.Session.As(broker.Caller{}))
 	if err != nil {
 		return nil, err
 	}
@@ -248,7 +208,7 @@ func (o *ownerFirst) search(ctx context.Context, header http.Header) (_ *url.URL
 			why = failed[origin.Owner]
 		default:
 			address := strings.TrimSuffix(origin.Owner, "/")
-			limited, err := probeWriter(ctx, o.remote, o.broker.Deployment(), address, access.Read, header)
+			limited, err := o.router.probe(ctx, o.remote, address, access.Read)
 			if err == nil {
 				o.limited.Store(limited)
 				return url.Parse(address)
@@ -261,35 +221,4 @@ func (o *ownerFirst) search(ctx context.Context, header http.Header) (_ *url.URL
 		}
 	}
 	return nil, cause
-}
-
-// probeWriter checks that a writer responds in time and accepts the token. After a crash, a server of
-// another deployment may be listening at its address. With the read scope, it also reports a limited token.
-func probeWriter(ctx context.Context, remote http.RoundTripper, deployment segment.UUID, address, scope string, header http.Header) (limited bool, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address+"/v1/shards", http.NoBody)
-	if err != nil {
-		return false, err
-	}
-	req.Header["Authorization"] = header["Authorization"]
-	resp, err := remote.RoundTrip(req)
-	if err != nil {
-		return false, asked(err)
-	}
-	defer func() { _ = resp.Body.Close() }() // only the header matters
-	switch theirs := resp.Header.Get(httpapi.DeploymentHeader); {
-	case theirs != "" && theirs != deployment.String():
-		return false, errors.New("that address now serves another deployment; see strandline status")
-	case resp.StatusCode == http.StatusForbidden && theirs != "" && scope != access.Read: // the request itself is checked later
-	case resp.StatusCode == http.StatusForbidden && theirs != "" && !strings.Contains(resp.Header.Get("WWW-Authenticate"), "insufficient_scope"):
-		return true, nil
-	case resp.StatusCode == http.StatusForbidden && scope != access.Read:
-		return false, fmt.Errorf("it requires a token with the read and %s scopes; set --token-from or %s", scope, tokenVariable)
-	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
-		return false, fmt.Errorf("it requires a token with the %s scope; set --token-from or %s", scope, tokenVariable)
-	case resp.StatusCode != http.StatusOK:
-		return false, fmt.Errorf("it responded with %s; see strandline status", resp.Status)
-	}
-	return false, nil
 }

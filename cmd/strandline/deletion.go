@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/localtier"
@@ -28,33 +27,19 @@ type deletion struct {
 }
 
 // runDeletion runs d at its target.
-func (a *app) runDeletion(ctx context.Context, tg target, mode node.Mode, d deletion) (err error) {
-	if tg.at.server != "" {
-		return a.withTarget(ctx, tg, mode, d.atServer)
-	}
-	t, err := tg.backend.open(ctx, mode)
-	if err != nil {
-		return err
-	}
-	defer func() { err = closing(err, t) }()
-	return a.deleteDirectly(ctx, t, &tg.at.caller, d)
+func (a *app) runDeletion(ctx context.Context, tg target, mode node.Mode, d deletion) error {
+	return a.withRoute(ctx, tg, mode, d.atServer, func(via *route) error { return d.run(ctx, via) })
 }
 
-// deleteDirectly runs d on an opened deployment, or at the owner if there is one.
-func (a *app) deleteDirectly(ctx context.Context, t *tier, caller *callerFlags, d deletion) error {
-	session, tops, err := commandSession(ctx, t, 0)
-	if err != nil {
-		return err
-	}
-	err = d.here(session, tops, false)
+// run runs d on an opened deployment, or at the owner if there is one.
+func (d deletion) run(ctx context.Context, via *route) error {
+	err := d.here(via.Session, via.tops, false)
 	if elsewhere, ok := errors.AsType[*localtier.NotOwnerError](err); ok {
-		owner, cause := a.reachWriter(ctx, session, elsewhere.Owner, caller)
-		if cause == nil {
-			if cause = asked(d.atOwner(ctx, owner)); !errors.Is(cause, client.ErrForbidden) && !errors.Is(cause, client.ErrUnreachable) {
-				return cause
-			}
+		served, cause := via.Admin(ctx, elsewhere.Owner, func(owner *client.Client) error { return d.atOwner(ctx, owner) })
+		if served {
+			return cause
 		}
-		if err := d.checkForcible(ctx, session, elsewhere.Stream); err != nil {
+		if err := d.checkForcible(ctx, via.Session, elsewhere.Stream); err != nil {
 			return err
 		}
 		err = broker.RefuseDelete(elsewhere.Shard, fmt.Sprintf("its writer at %s cannot be asked to delete them (%v); retry when it can", elsewhere.Owner, cause))
@@ -63,7 +48,7 @@ func (a *app) deleteDirectly(ctx context.Context, t *tier, caller *callerFlags, 
 		}
 	}
 	if d.force && errors.Is(err, broker.ErrUnpublished) {
-		return d.here(session, tops, true)
+		return d.here(via.Session, via.tops, true)
 	}
 	return err
 }
@@ -99,42 +84,17 @@ func (d deletion) checkForcible(ctx context.Context, s *broker.Session, stream s
 	return nil
 }
 
-// reachWriter returns a client for the writer at an address from the catalog.
-func (a *app) reachWriter(ctx context.Context, s *broker.Session, address string, caller *callerFlags) (*client.Client, error) {
-	cfg, err := a.clientConfig(caller)
-	if err != nil {
-		return nil, err
-	}
-	header := http.Header{}
-	if cfg.Token != nil {
-		token, err := cfg.Token(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if token != "" {
-			header.Set("Authorization", "Bearer "+token)
-		}
-	}
-	if _, err := probeWriter(ctx, cfg.HTTP.Transport, s.Deployment(), address, access.Admin, header); err != nil {
-		return nil, err
-	}
-	cfg.URL = address
-	return client.New(cfg)
-}
-
-// deleteStreamDirectly is deleteDirectly for one stream, and returns that stream afterwards.
+// deleteStreamDirectly is runDeletion for one stream without --server, and returns that stream afterwards.
 func (a *app) deleteStreamDirectly(ctx context.Context, tg target, stream string, d deletion) (s catalog.Stream, err error) {
-	t, err := tg.backend.open(ctx, node.ModeWrite)
-	if err != nil {
-		return s, err
-	}
-	defer func() { err = closing(err, t) }()
-	if err = a.deleteDirectly(ctx, t, &tg.at.caller, d); err != nil {
-		return s, explainMissing(stream, err)
-	}
-	if s, err = t.Catalog.Stream(ctx, stream); d.force && errors.Is(err, catalog.ErrNotFound) {
-		return catalog.Stream{Name: stream, Deleted: true}, nil
-	}
+	err = a.withRoute(ctx, tg, node.ModeWrite, d.atServer, func(via *route) (err error) {
+		if err = d.run(ctx, via); err != nil {
+			return explainMissing(stream, err)
+		}
+		if s, err = via.tier.Catalog.Stream(ctx, stream); d.force && errors.Is(err, catalog.ErrNotFound) {
+			s, err = catalog.Stream{Name: stream, Deleted: true}, nil
+		}
+		return err
+	})
 	return s, err
 }
 

@@ -1,0 +1,94 @@
+package direct
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/protocol/inproc"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
+)
+
+const (
+	localURL  = "http://catalog"
+	probeTime = 3 * time.Second // limits the wait for a writer that may be stuck
+)
+
+// Router gives a command the same client calls with and without a running writer.
+type Router struct {
+	Session   *broker.Session               // of a broker with RoleCommand
+	Caller    func() (client.Config, error) // loads the credentials for calls to writers
+	Explain   func(error) error             // adds the next step to a failed call
+	TokenHint string                        // how the user supplies a token
+	Patience  time.Duration                 // of the clients from Local and Reader
+}
+
+func (r *Router) local() http.RoundTripper {
+	return inproc.Transport{Handler: httpapi.Handler(httpapi.Deps{Broker: r.Session.Broker})}
+}
+
+// Local returns a client that uses only the catalog and bucket.
+func (r *Router) Local() (*client.Client, error) {
+	return client.New(client.Config{URL: localURL, HTTP: &http.Client{Transport: r.local()}, Patience: r.Patience})
+}
+
+// Admin runs f at an owner. If that is unreachable or refuses the token, served is false and err is the cause.
+func (r *Router) Admin(ctx context.Context, owner string, f func(*client.Client) error) (served bool, err error) {
+	cfg, err := r.Caller()
+	if err != nil {
+		return false, err
+	}
+	cfg.URL = strings.TrimSuffix(owner, "/")
+	if _, err := r.probe(ctx, cfg, cfg.URL, access.Admin); err != nil {
+		return false, err
+	}
+	c, err := client.New(cfg)
+	if err != nil {
+		return false, err
+	}
+	err = r.Explain(f(c))
+	return !errors.Is(err, client.ErrForbidden) && !errors.Is(err, client.ErrUnreachable), err
+}
+
+// probe checks that a writer responds in time and accepts the token. After a crash, a server of
+// another deployment may be listening at its address. With the read scope, it also reports a limited token.
+func (r *Router) probe(ctx context.Context, cfg client.Config, address, scope string) (limited bool, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address+"/v1/shards", http.NoBody)
+	if err != nil {
+		return false, err
+	}
+	if cfg.Token != nil {
+		if token, err := cfg.Token(ctx); err != nil {
+			return false, err
+		} else if token != "" {
+			req.Header.Set("Authorization", "Bearer "+token)
+		}
+	}
+	resp, err := cfg.HTTP.Transport.RoundTrip(req)
+	if err != nil {
+		return false, r.Explain(err)
+	}
+	defer func() { _ = resp.Body.Close() }() // only the header matters
+	switch theirs := resp.Header.Get(httpapi.DeploymentHeader); {
+	case theirs != "" && theirs != r.Session.Deployment().String():
+		return false, errors.New("that address now serves another deployment; see strandline status")
+	case resp.StatusCode == http.StatusForbidden && theirs != "" && scope != access.Read: // the request itself is checked later
+	case resp.StatusCode == http.StatusForbidden && theirs != "" && !strings.Contains(resp.Header.Get("WWW-Authenticate"), "insufficient_scope"):
+		return true, nil
+	case resp.StatusCode == http.StatusForbidden && scope != access.Read:
+		return false, fmt.Errorf("it requires a token with the read and %s scopes; %s", scope, r.TokenHint)
+	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
+		return false, fmt.Errorf("it requires a token with the %s scope; %s", scope, r.TokenHint)
+	case resp.StatusCode != http.StatusOK:
+		return false, fmt.Errorf("it responded with %s; see strandline status", resp.Status)
+	}
+	return false, nil
+}
