@@ -21,6 +21,7 @@ import (
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/service/stack"
 	"github.com/strandline/strandline/internal/service/volumes"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore/doctor"
@@ -173,7 +174,7 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 		return err
 	}
 	db.run("writer", epochs.Run)
-	db.run("topics", db.broker.RunTopics)
+	db.run("topics", stack.New(db.broker).Run)
 	db.run("auditor", aud.Run)
 	db.run("stall reporter", health.StallReporter{State: catalog.StateOf(n.Catalog), Logger: n.Logger, Shards: db.shards, Auditor: aud}.Run)
 	return nil

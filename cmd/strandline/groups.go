@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/groups"
 )
 
 // groupOffset is a Kafka group's offset in a partition. It has the field names of a client.Cursor where they mean the same.
 type groupOffset struct {
-	broker.PartitionLag
+	groups.PartitionLag
 	Name    string    `json:"name"`
 	Group   bool      `json:"group"` // always set, to tell it from a cursor
 	Topic   string    `json:"topic"`
@@ -26,7 +26,7 @@ type groupOffset struct {
 func listGroupOffsets(ctx context.Context, c *client.Client, stream string) (out []groupOffset, _ error) {
 	for after := ""; ; {
 		var page struct {
-			Groups []broker.GroupLag
+			Groups []groups.Lag
 			Next   string
 		}
 		err := c.Groups(ctx, stream, after, &page)

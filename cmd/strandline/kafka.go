@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/internal/protocol/kafka"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -46,8 +46,8 @@ func (k *kafkaFlags) validate(listen *listenFlags) error {
 	if k.prefix != "" {
 		errs = append(errs, topic.Prefix(k.prefix).Check())
 	}
-	if k.partitions < 1 || k.partitions > broker.MaxPartitions {
-		errs = append(errs, fmt.Errorf("--kafka-partitions %d: must be 1 to %d", k.partitions, broker.MaxPartitions))
+	if k.partitions < 1 || k.partitions > topics.MaxPartitions {
+		errs = append(errs, fmt.Errorf("--kafka-partitions %d: must be 1 to %d", k.partitions, topics.MaxPartitions))
 	}
 	return errors.Join(errs...)
 }
@@ -81,7 +81,7 @@ func (s *service) newKafkaServer() *kafka.Server {
 	if files := s.around.access.tls; files != nil {
 		o.TLS = files.Kafka()
 	}
-	return kafka.NewServer(s.broker, o)
+	return kafka.NewServer(s.stack, o)
 }
 
 // listenKafka opens the port and registers this writer as a Kafka broker. The caller serves or closes it.
@@ -92,7 +92,7 @@ func (s *service) listenKafka(ctx context.Context) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("serve Kafka: %w; use another --kafka", err)
 	}
-	if err := s.broker.EnableTopics(ctx, broker.TopicOptions{Prefix: k.prefix, Advertise: k.advertised(listener.Addr()), Partitions: k.partitions}); err != nil {
+	if err := s.stack.Topics.Enable(ctx, topics.Options{Prefix: k.prefix, Advertise: k.advertised(listener.Addr()), Partitions: k.partitions}); err != nil {
 		return nil, errors.Join(fmt.Errorf("serve Kafka: %w", err), listener.Close())
 	}
 	return listener, nil

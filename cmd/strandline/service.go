@@ -19,6 +19,7 @@ import (
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/service/stack"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -43,6 +44,7 @@ type service struct {
 	room     *node.RewriteRoom // of its rewriting; nil: it looks at no disk
 
 	broker   *broker.Broker
+	stack    *stack.Stack
 	remote   *httpapi.Remote
 	bodies   *httpapi.Bodies
 	kafka    *kafka.Server // nil without --kafka
@@ -100,7 +102,7 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 	err = serveHTTP(ctx, &httpService{
 		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
 		handler: s.handler(),
-		parts:   append(parts, s.watchLeft, s.broker.WatchOwners, s.broker.RunTopics, stalls.Run, epochs.Run),
+		parts:   append(parts, s.watchLeft, s.broker.WatchOwners, s.stack.Run, stalls.Run, epochs.Run),
 		leave:   func(ctx context.Context) { s.now.Load().writer.Leave(ctx) },
 		flush:   func(ctx context.Context) error { return s.now.Load().writer.Flush(ctx) },
 		finish:  func(ctx context.Context) error { return s.now.Load().writer.Close(ctx) },
@@ -129,7 +131,7 @@ func (s *service) equip(address string) (in *logs, err error) {
 	if in, err = s.openLogs(); err != nil {
 		return nil, err
 	}
-	s.bodies = httpapi.NewBodies()
+	s.stack, s.bodies = stack.New(s.broker), httpapi.NewBodies()
 	s.kafka = s.newKafkaServer()
 	s.show(in)
 	s.onRetry = in.CountRetry
@@ -205,7 +207,7 @@ func (s *service) serving(w *localtier.Writer) broker.CheckedWriter {
 
 func (s *service) handler() http.Handler {
 	return s.around.handler(httpapi.Deps{
-		Broker: s.broker, Remote: s.remote, Bodies: s.bodies, Run: s.runID, Logger: s.log, DefaultAck: s.defaultAck, LogsAck: localtier.Ack(s.flags.otlp.ack),
+		Broker: s.broker, Stack: s.stack, Remote: s.remote, Bodies: s.bodies, Run: s.runID, Logger: s.log, DefaultAck: s.defaultAck, LogsAck: localtier.Ack(s.flags.otlp.ack),
 	})
 }
 

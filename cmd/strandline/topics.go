@@ -11,8 +11,8 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -37,8 +37,8 @@ func (a *app) topicsCreate() *cobra.Command {
 	f.StringVar(&o.Retention, "age", "", "permanently delete records this long after they arrive, such as 12h or 7d, or forever (default: as for other streams)")
 	f.IntVar(&o.MaxMessageBytes, "max-message-bytes", 0, "largest record batch that producers may send (default: 1048588)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if o.Partitions < 1 || o.Partitions > broker.MaxPartitions {
-			return usage("--partitions %d: use 1 to %d", o.Partitions, broker.MaxPartitions)
+		if o.Partitions < 1 || o.Partitions > topics.MaxPartitions {
+			return usage("--partitions %d: use 1 to %d", o.Partitions, topics.MaxPartitions)
 		}
 		if o.MaxMessageBytes < 0 || o.MaxMessageBytes > segment.MaxFrameBytes {
 			return usage("--max-message-bytes %d: use 1 to %d", o.MaxMessageBytes, segment.MaxFrameBytes)

@@ -1,6 +1,9 @@
 package wakeup
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Task identifies a goroutine, or a group of them, to the simulator. The zero value does nothing.
 type Task struct {
@@ -31,5 +34,21 @@ func (t Task) Start(ctx context.Context, name string) context.Context {
 func Yield(ctx context.Context) {
 	if t := Of(ctx); t.Await != nil {
 		t.Await(t.Name)
+	}
+}
+
+// Sleep waits for a duration and then for the goroutine's turn. It fails if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) error {
+	if d <= 0 {
+		return nil
+	}
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		Yield(ctx)
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }

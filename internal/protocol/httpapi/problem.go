@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -78,12 +79,12 @@ var kinds = []struct {
 	{broker.ErrReadOnly, http.StatusNotImplemented, "read-only"},
 	{broker.ErrKeyReused, http.StatusConflict, "idempotency-key-reused"},
 	{broker.ErrChainEnded, http.StatusGone, "chain-ended"},
-	{broker.ErrNoTopic, http.StatusNotFound, "no-such-topic"},
-	{broker.ErrTopicExists, http.StatusConflict, "topic-exists"},
-	{broker.ErrTopicDeleting, http.StatusConflict, "topic-deleting"},
-	{broker.ErrTopicName, http.StatusBadRequest, "invalid-name"},
-	{broker.ErrPartitions, http.StatusBadRequest, "invalid-request"},
-	{broker.ErrTopicConfig, http.StatusBadRequest, "invalid-request"},
+	{topics.ErrNoTopic, http.StatusNotFound, "no-such-topic"},
+	{topics.ErrTopicExists, http.StatusConflict, "topic-exists"},
+	{topics.ErrTopicDeleting, http.StatusConflict, "topic-deleting"},
+	{topics.ErrTopicName, http.StatusBadRequest, "invalid-name"},
+	{topics.ErrPartitions, http.StatusBadRequest, "invalid-request"},
+	{topics.ErrTopicConfig, http.StatusBadRequest, "invalid-request"},
 	{segment.ErrName, http.StatusBadRequest, "invalid-name"},
 	{broker.ErrInvalid, http.StatusBadRequest, "invalid-request"},
 	{localtier.ErrInvalid, http.StatusBadRequest, "invalid-request"},

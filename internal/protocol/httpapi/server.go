@@ -11,12 +11,15 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/stack"
 	"github.com/strandline/strandline/localtier"
 )
 
 // Deps of a Handler.
 type Deps struct {
 	Broker *broker.Broker
+	// Stack has the topics and groups of Broker. It may be nil unless the process runs one.
+	Stack *stack.Stack
 	// Remote relays requests to other writers. It is the Remote of the Broker, or nil if that has none.
 	Remote *Remote
 	Logger *slog.Logger
@@ -61,6 +64,9 @@ func Handler(d Deps) http.Handler { return d.logsInForm(newServer(d).handler()) 
 func newServer(d Deps) *server {
 	if d.Logger == nil {
 		d.Logger = slog.New(slog.DiscardHandler)
+	}
+	if d.Stack == nil {
+		d.Stack = stack.New(d.Broker)
 	}
 	if d.Bodies == nil {
 		d.Bodies = NewBodies()

@@ -9,11 +9,12 @@ import (
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/topics"
 )
 
 const topicPattern = "/v1/topics/{topic}"
 
-func topicOut(t broker.Topic) sdk.Topic {
+func topicOut(t topics.Topic) sdk.Topic {
 	out := sdk.Topic{Name: t.Name, Partitions: int(t.Partitions), Configs: map[string]string{}, Deleting: t.Deleting}
 	for _, c := range t.Configs {
 		out.Configs[c.Name] = c.Value
@@ -22,16 +23,16 @@ func topicOut(t broker.Topic) sdk.Topic {
 }
 
 func (s *server) listTopics(w http.ResponseWriter, r *http.Request) ([]sdk.Topic, error) {
-	topics, err := s.session(w, r).Topics(r.Context())
-	out := make([]sdk.Topic, len(topics))
-	for i, t := range topics {
+	all, err := s.Stack.Topics.For(s.session(w, r)).Topics(r.Context())
+	out := make([]sdk.Topic, len(all))
+	for i, t := range all {
 		out[i] = topicOut(t)
 	}
 	return out, err
 }
 
 func (s *server) describeTopic(w http.ResponseWriter, r *http.Request) (sdk.Topic, error) {
-	session := s.session(w, r)
+	session := s.Stack.Topics.For(s.session(w, r))
 	t, err := session.Topic(r.Context(), r.PathValue("topic"))
 	if err != nil {
 		return sdk.Topic{}, err
@@ -40,7 +41,7 @@ func (s *server) describeTopic(w http.ResponseWriter, r *http.Request) (sdk.Topi
 	partitions, err := session.Partitions(r.Context(), t.Name)
 	for _, p := range partitions {
 		details := sdk.TopicPartition{Stream: p.Stream, Shard: uint32(p.Shard), Start: p.Start, End: p.End}
-		if p.Leader.ID != broker.NoLeader {
+		if p.Leader.ID != topics.NoLeader {
 			details.Leader = net.JoinHostPort(p.Leader.Host, strconv.Itoa(int(p.Leader.Port)))
 		}
 		out.Details = append(out.Details, details)
@@ -49,11 +50,11 @@ func (s *server) describeTopic(w http.ResponseWriter, r *http.Request) (sdk.Topi
 }
 
 func (s *server) createTopic(w http.ResponseWriter, r *http.Request) (sdk.Topic, error) {
-	q, t := r.URL.Query(), broker.NewTopic{Name: r.PathValue("topic"), Partitions: -1, Configs: map[string]string{}}
+	q, t := r.URL.Query(), topics.NewTopic{Name: r.PathValue("topic"), Partitions: -1, Configs: map[string]string{}}
 	if q.Has("partitions") {
 		n, err := strconv.ParseUint(q.Get("partitions"), 10, 31)
 		if t.Partitions = int32(n); err != nil {
-			return sdk.Topic{}, fmt.Errorf("%w: partitions=%.64q: use 1 to %d", broker.ErrInvalid, q.Get("partitions"), broker.MaxPartitions)
+			return sdk.Topic{}, fmt.Errorf("%w: partitions=%.64q: use 1 to %d", broker.ErrInvalid, q.Get("partitions"), topics.MaxPartitions)
 		}
 	}
 	if q.Has("retention") {
@@ -66,11 +67,11 @@ func (s *server) createTopic(w http.ResponseWriter, r *http.Request) (sdk.Topic,
 	if q.Has("max_message_bytes") {
 		t.Configs["max.message.bytes"] = q.Get("max_message_bytes")
 	}
-	created, err := s.session(w, r).CreateTopic(r.Context(), t)
+	created, err := s.Stack.Topics.For(s.session(w, r)).CreateTopic(r.Context(), t)
 	return topicOut(created), err
 }
 
 func (s *server) deleteTopic(w http.ResponseWriter, r *http.Request) (sdk.Topic, error) {
 	name := r.PathValue("topic")
-	return sdk.Topic{Name: name}, s.session(w, r).DeleteTopic(r.Context(), name)
+	return sdk.Topic{Name: name}, s.Stack.Topics.For(s.session(w, r)).DeleteTopic(r.Context(), name)
 }

@@ -194,5 +194,5 @@ func (c *conn) write(frame []byte, limit time.Duration) {
 
 // session is new for each request, and never forwards.
 func (c *conn) session() *broker.Session {
-	return c.server.broker.As(broker.Caller{Token: c.sasl.token, Forwarding: broker.ForwardDeclined})
+	return c.server.stack.Broker.As(broker.Caller{Token: c.sasl.token, Forwarding: broker.ForwardDeclined})
 }

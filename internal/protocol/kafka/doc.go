@@ -1,4 +1,4 @@
-// Package kafka serves the Kafka wire protocol. A handler parses a request, calls a broker.Session
+// Package kafka serves the Kafka wire protocol. A handler parses a request, calls topics or groups,
 // and encodes the result. No storage rule is in this package.
 //
 // Each connection has two goroutines. One reads requests and enqueues Produce batches at once. The

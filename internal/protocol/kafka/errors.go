@@ -14,6 +14,8 @@ import (
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
@@ -50,17 +52,17 @@ func errorCode(err error) int16 {
 		return codeRequestTimedOut
 	case is(access.ErrForbidden, access.ErrUnauthenticated):
 		return codeTopicAuthorizationFailed
-	case is(broker.ErrNoTopic, broker.ErrTopicDeleting):
+	case is(topics.ErrNoTopic, topics.ErrTopicDeleting):
 		return codeUnknownTopicOrPartition
-	case is(broker.ErrTopicName, topic.ErrName):
+	case is(topics.ErrTopicName, topic.ErrName):
 		return codeInvalidTopic
-	case is(broker.ErrTopicExists):
+	case is(topics.ErrTopicExists):
 		return codeTopicAlreadyExists
-	case is(broker.ErrPartitions):
+	case is(topics.ErrPartitions):
 		return codeInvalidPartitions
-	case is(broker.ErrTopicConfig):
+	case is(topics.ErrTopicConfig):
 		return codeInvalidConfig
-	case is(broker.ErrOffsetRange):
+	case is(topics.ErrOffsetRange):
 		return codeOffsetOutOfRange
 	case is(topic.ErrSequence):
 		return codeOutOfOrderSequenceNumber
@@ -70,7 +72,7 @@ func errorCode(err error) int16 {
 		return codeMessageTooLarge
 	case is(broker.ErrInvalid, localtier.ErrInvalid):
 		return codeInvalidRequest
-	case broker.Moved(err), broker.LogStopped(err), is(broker.ErrNoLeader, broker.ErrStopping, net.ErrClosed):
+	case broker.Moved(err), broker.LogStopped(err), is(topics.ErrNoLeader, broker.ErrStopping, net.ErrClosed):
 		return codeNotLeaderOrFollower
 	case broker.Rejected(err), is(broker.ErrUnpublished, context.DeadlineExceeded, context.Canceled,
 		catalog.ErrUnavailable, catalog.ErrAmbiguous, objstore.ErrUnavailable, objstore.ErrShort):
@@ -136,17 +138,17 @@ var groupCodes = []struct {
 	{group.ErrSessionTimeout, codeInvalidSessionTimeout},
 	{group.ErrName, codeInvalidRequest},
 	{group.ErrFull, codeGroupMaxSizeReached},
-	{broker.ErrNotCoordinator, codeNotCoordinator},
+	{groups.ErrNotCoordinator, codeNotCoordinator},
 	{broker.ErrStopping, codeNotCoordinator},
-	{broker.ErrGroupName, codeInvalidGroupID},
-	{broker.ErrNoGroup, codeGroupIDNotFound},
-	{broker.ErrGroupNotEmpty, codeNonEmptyGroup},
-	{broker.ErrTooManyGroups, codePolicyViolation},
-	{broker.ErrGroupSubscribed, codeGroupSubscribedToTopic},
-	{broker.ErrOffsetMetadata, codeOffsetMetadataTooLarge},
-	{broker.ErrCommitSize, codeInvalidCommitOffsetSize},
-	{broker.ErrGroupUnreadable, codeUnknownServerError},
-	{broker.ErrNoTopic, codeUnknownTopicOrPartition},
+	{groups.ErrGroupName, codeInvalidGroupID},
+	{groups.ErrNoGroup, codeGroupIDNotFound},
+	{groups.ErrGroupNotEmpty, codeNonEmptyGroup},
+	{groups.ErrTooManyGroups, codePolicyViolation},
+	{groups.ErrGroupSubscribed, codeGroupSubscribedToTopic},
+	{groups.ErrOffsetMetadata, codeOffsetMetadataTooLarge},
+	{groups.ErrCommitSize, codeInvalidCommitOffsetSize},
+	{groups.ErrGroupUnreadable, codeUnknownServerError},
+	{topics.ErrNoTopic, codeUnknownTopicOrPartition},
 	{broker.ErrInvalid, codeInvalidRequest},
 	{access.ErrForbidden, codeGroupAuthorizationFailed},
 	{access.ErrUnauthenticated, codeGroupAuthorizationFailed},

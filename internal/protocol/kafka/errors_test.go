@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
@@ -36,8 +37,8 @@ func TestErrorCodes(t *testing.T) {
 		{coldload.ErrLost, storage, storage},
 		{coldload.ErrCorrupt, storage, storage},
 		{access.ErrLimited, codeTopicAuthorizationFailed, codeTopicAuthorizationFailed},
-		{broker.ErrNoTopic, codeUnknownTopicOrPartition, codeUnknownTopicOrPartition},
-		{broker.ErrOffsetRange, codeOffsetOutOfRange, codeOffsetOutOfRange},
+		{topics.ErrNoTopic, codeUnknownTopicOrPartition, codeUnknownTopicOrPartition},
+		{topics.ErrOffsetRange, codeOffsetOutOfRange, codeOffsetOutOfRange},
 		{topic.ErrSequence, codeOutOfOrderSequenceNumber, storage},
 		{topic.ErrProducerEpoch, codeInvalidProducerEpoch, storage},
 		{localtier.ErrTooLarge, codeMessageTooLarge, storage},

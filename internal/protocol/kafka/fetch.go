@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -24,11 +24,11 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 		resp.ErrorCode = codeFetchSessionIDNotFound
 		return resp
 	}
-	q := broker.FetchRequest{MinBytes: int(req.MinBytes), MaxWait: min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxFetchWait)}
+	q := topics.FetchRequest{MinBytes: int(req.MinBytes), MaxWait: min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxFetchWait)}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			limit := max(int(p.PartitionMaxBytes), 0)
-			q.Partitions = append(q.Partitions, broker.FetchPartition{Partition: broker.Partition{Topic: t.Topic, Index: p.Partition}, Offset: p.FetchOffset, MaxBytes: limit})
+			q.Partitions = append(q.Partitions, topics.FetchPartition{Partition: topics.Partition{Topic: t.Topic, Index: p.Partition}, Offset: p.FetchOffset, MaxBytes: limit})
 			q.MaxBytes += limit
 		}
 	}
@@ -55,11 +55,11 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 
 // fetchOrWait first reads without waiting. If it must wait, it lowers the byte limit to little more
 // than the minimum, so that idle consumers reserve no memory.
-func (c *call) fetchOrWait(ctx context.Context, q broker.FetchRequest) fetched {
+func (c *call) fetchOrWait(ctx context.Context, q topics.FetchRequest) fetched {
 	now := q
 	now.MaxWait = 0
 	got := c.fetchReserved(ctx, now)
-	failed := slices.ContainsFunc(got.results, func(f broker.Fetched) bool { return f.Err != nil })
+	failed := slices.ContainsFunc(got.results, func(f topics.Fetched) bool { return f.Err != nil })
 	if failed || q.MaxWait <= 0 || got.size() >= q.MinBytes {
 		return got
 	}
@@ -69,7 +69,7 @@ func (c *call) fetchOrWait(ctx context.Context, q broker.FetchRequest) fetched {
 
 // fetchReserved leaves the results' memory in c.held. When memory is short it returns less, so that
 // slow reads from the bucket cannot stop consumers of recent records.
-func (c *call) fetchReserved(ctx context.Context, q broker.FetchRequest) fetched {
+func (c *call) fetchReserved(ctx context.Context, q topics.FetchRequest) fetched {
 	budget := c.conn.server.memory.responses
 	c.release()
 	switch {
@@ -106,7 +106,7 @@ func (c *call) fetchReserved(ctx context.Context, q broker.FetchRequest) fetched
 
 // fetched has a result and a batch for each partition of a request.
 type fetched struct {
-	results []broker.Fetched
+	results []topics.Fetched
 	batches []fetchedBatch
 }
 
@@ -119,7 +119,7 @@ func (f fetched) size() (n int) {
 
 // readBatches encodes records straight from the broker's memory. Each new batch takes the space
 // that the one before has not used.
-func (c *call) readBatches(ctx context.Context, q broker.FetchRequest) fetched {
+func (c *call) readBatches(ctx context.Context, q topics.FetchRequest) fetched {
 	batches, last := make([]fetchedBatch, len(q.Partitions)), &fetchedBatch{data: c.batches}
 	q.Emit = func(i int, r topic.Record) {
 		if b := &batches[i]; b.count == 0 {
@@ -128,7 +128,7 @@ func (c *call) readBatches(ctx context.Context, q broker.FetchRequest) fetched {
 		}
 		batches[i].add(&r)
 	}
-	return fetched{c.session.Fetch(ctx, q), batches}
+	return fetched{c.topics().Fetch(ctx, q), batches}
 }
 
 func (c *call) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsResponse {
@@ -137,9 +137,9 @@ func (c *call) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) *k
 		out := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
 			part := kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition, Offset: -1, Timestamp: -1, LeaderEpoch: -1}
-			if p.Timestamp < broker.Earliest { // the special timestamps of later versions
+			if p.Timestamp < topics.Earliest { // the special timestamps of later versions
 				part.ErrorCode = codeUnsupportedVersion
-			} else if offset, at, err := c.session.ListOffset(ctx, broker.Partition{Topic: t.Topic, Index: p.Partition}, p.Timestamp); err != nil {
+			} else if offset, at, err := c.topics().ListOffset(ctx, topics.Partition{Topic: t.Topic, Index: p.Partition}, p.Timestamp); err != nil {
 				part.ErrorCode = c.conn.server.report(kmsg.ListOffsets, t.Topic, readCode(err), err)
 			} else {
 				part.Offset, part.Timestamp = offset, at

@@ -10,17 +10,18 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/topics"
 )
 
 func (c *call) findCoordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest) *kmsg.FindCoordinatorResponse {
-	resp := &kmsg.FindCoordinatorResponse{NodeID: broker.NoLeader, Port: -1}
+	resp := &kmsg.FindCoordinatorResponse{NodeID: topics.NoLeader, Port: -1}
 	if req.CoordinatorType != 0 {
 		resp.ErrorCode, resp.ErrorMessage = c.refuseTransactions(), errorMessage(errTransactions)
 		return resp
 	}
-	at, err := c.session.FindCoordinator(ctx, req.CoordinatorKey)
+	at, err := c.groups().FindCoordinator(ctx, req.CoordinatorKey)
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = groupCode(err), errorMessage(err)
 		return resp
@@ -41,7 +42,7 @@ func (c *call) joinGroup(ctx context.Context, req *kmsg.JoinGroupRequest) *kmsg.
 	for _, p := range req.Protocols {
 		j.Protocols = append(j.Protocols, group.Protocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
 	}
-	joined, err := c.session.JoinGroup(ctx, req.Group, j)
+	joined, err := c.groups().JoinGroup(ctx, req.Group, j)
 	resp := &kmsg.JoinGroupResponse{ErrorCode: groupCode(err), Generation: -1, MemberID: req.MemberID}
 	if joined.MemberID != "" {
 		resp.MemberID = joined.MemberID
@@ -68,7 +69,7 @@ func (c *call) syncGroup(ctx context.Context, req *kmsg.SyncGroupRequest) *kmsg.
 	for _, a := range req.GroupAssignment {
 		s.Assignments[a.MemberID] = bytes.Clone(a.MemberAssignment)
 	}
-	synced, err := c.session.SyncGroup(ctx, req.Group, s)
+	synced, err := c.groups().SyncGroup(ctx, req.Group, s)
 	if err != nil {
 		return &kmsg.SyncGroupResponse{ErrorCode: groupCode(err)}
 	}
@@ -76,7 +77,7 @@ func (c *call) syncGroup(ctx context.Context, req *kmsg.SyncGroupRequest) *kmsg.
 }
 
 func (c *call) heartbeat(ctx context.Context, req *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse {
-	err := c.session.Heartbeat(ctx, req.Group, identity(req.MemberID, req.InstanceID), req.Generation)
+	err := c.groups().Heartbeat(ctx, req.Group, identity(req.MemberID, req.InstanceID), req.Generation)
 	return &kmsg.HeartbeatResponse{ErrorCode: groupCode(err)}
 }
 
@@ -88,7 +89,7 @@ func (c *call) leaveGroup(ctx context.Context, req *kmsg.LeaveGroupRequest) *kms
 	for _, m := range req.Members {
 		members = append(members, identity(m.MemberID, m.InstanceID))
 	}
-	results, err := c.session.LeaveGroup(ctx, req.Group, members)
+	results, err := c.groups().LeaveGroup(ctx, req.Group, members)
 	if err == nil && req.Version < 3 {
 		err = results[0]
 	}
@@ -103,7 +104,7 @@ func (c *call) leaveGroup(ctx context.Context, req *kmsg.LeaveGroupRequest) *kms
 func (c *call) describeGroups(ctx context.Context, req *kmsg.DescribeGroupsRequest) *kmsg.DescribeGroupsResponse {
 	resp := &kmsg.DescribeGroupsResponse{}
 	for _, name := range distinct(req.Groups, itself) {
-		s, err := c.session.DescribeGroup(ctx, name)
+		s, err := c.groups().DescribeGroup(ctx, name)
 		if err == nil {
 			contents := 0
 			for i := range s.Members {
@@ -135,7 +136,7 @@ func describeGroup(out *kmsg.DescribeGroupsResponseGroup, s *group.Snapshot) {
 }
 
 func (c *call) listGroups(ctx context.Context, req *kmsg.ListGroupsRequest) *kmsg.ListGroupsResponse {
-	groups, err := c.session.ListGroups(ctx)
+	groups, err := c.groups().ListGroups(ctx)
 	contents := 0
 	for _, g := range groups {
 		contents += len(g.Name) + len(g.ProtocolType)
@@ -158,7 +159,7 @@ func (c *call) listGroups(ctx context.Context, req *kmsg.ListGroupsRequest) *kms
 func (c *call) deleteGroups(ctx context.Context, req *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsResponse {
 	resp := &kmsg.DeleteGroupsResponse{}
 	for _, name := range distinct(req.Groups, itself) {
-		resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{Group: name, ErrorCode: groupCode(c.session.DeleteGroup(ctx, name))})
+		resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{Group: name, ErrorCode: groupCode(c.groups().DeleteGroup(ctx, name))})
 	}
 	return resp
 }
@@ -180,3 +181,5 @@ func instanceOf(m *group.Member) *string {
 	}
 	return &m.InstanceID
 }
+
+func (c *call) groups() *groups.Session { return c.conn.server.stack.Groups.For(c.session) }

@@ -20,6 +20,8 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/service/stack"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -74,13 +76,14 @@ func startServer(t testing.TB, o testOptions) *testServer {
 	b := must(broker.New(n, broker.RoleWriter, bo))
 	b.Serve(broker.CheckedWriter{Writer: w, Node: n, MinFreeDisk: -1}, top)
 	l := must(net.Listen("tcp", "127.0.0.1:0"))
-	if err := b.EnableTopics(ctx, broker.TopicOptions{Advertise: l.Addr().String()}); err != nil {
+	services := stack.New(b)
+	if err := services.Topics.Enable(ctx, topics.Options{Advertise: l.Addr().String()}); err != nil {
 		t.Fatal(err)
 	}
 	if o.Memory == nil {
 		o.Memory = memlimit.NewPool(256 << 20)
 	}
-	s := &testServer{Server: NewServer(b, o.Options), address: l.Addr().String(), writer: w, uploads: uploads}
+	s := &testServer{Server: NewServer(services, o.Options), address: l.Addr().String(), writer: w, uploads: uploads}
 	serving, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -88,7 +91,7 @@ func startServer(t testing.TB, o testOptions) *testServer {
 			t.Error(err)
 		}
 	})
-	running.Go(func() { _ = b.RunTopics(serving) })
+	running.Go(func() { _ = services.Run(serving) })
 	s.stop = cancel
 	t.Cleanup(func() {
 		cancel()

@@ -6,23 +6,24 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/topics"
 )
 
 func (c *call) offsetCommit(ctx context.Context, req *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
-	commit := broker.Commit{Identity: identity(req.MemberID, req.InstanceID), Generation: req.Generation}
+	commit := groups.Commit{Identity: identity(req.MemberID, req.InstanceID), Generation: req.Generation}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			if req.Version < 6 {
 				p.LeaderEpoch = -1
 			}
-			commit.Offsets = append(commit.Offsets, broker.PartitionOffset{
-				Partition:       broker.Partition{Topic: t.Topic, Index: p.Partition},
-				CommittedOffset: broker.CommittedOffset{Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: []byte(nullAsEmpty(p.Metadata))},
+			commit.Offsets = append(commit.Offsets, groups.PartitionOffset{
+				Partition:       topics.Partition{Topic: t.Topic, Index: p.Partition},
+				CommittedOffset: groups.CommittedOffset{Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: []byte(nullAsEmpty(p.Metadata))},
 			})
 		}
 	}
-	results, err := c.session.CommitOffsets(ctx, req.Group, commit)
+	results, err := c.groups().CommitOffsets(ctx, req.Group, commit)
 	resp, i := &kmsg.OffsetCommitResponse{}, 0
 	for _, t := range req.Topics {
 		out := kmsg.OffsetCommitResponseTopic{Topic: t.Topic}
@@ -36,21 +37,21 @@ func (c *call) offsetCommit(ctx context.Context, req *kmsg.OffsetCommitRequest) 
 }
 
 func (c *call) offsetFetch(ctx context.Context, req *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse {
-	var wanted []broker.Partition
+	var wanted []topics.Partition
 	for _, t := range req.Topics {
 		for _, index := range t.Partitions {
-			wanted = append(wanted, broker.Partition{Topic: t.Topic, Index: index})
+			wanted = append(wanted, topics.Partition{Topic: t.Topic, Index: index})
 		}
 	}
 	wanted = distinct(wanted, itself)
-	var offsets []broker.PartitionOffset
+	var offsets []groups.PartitionOffset
 	var results []error
 	var err error
 	if req.Topics == nil && req.Version >= 2 {
-		offsets, err = c.session.AllOffsets(ctx, req.Group)
+		offsets, err = c.groups().AllOffsets(ctx, req.Group)
 		results = make([]error, len(offsets))
 	} else {
-		offsets, results, err = c.session.FetchOffsets(ctx, req.Group, wanted)
+		offsets, results, err = c.groups().FetchOffsets(ctx, req.Group, wanted)
 	}
 	contents := 0
 	for i := range offsets {
@@ -61,7 +62,7 @@ func (c *call) offsetFetch(ctx context.Context, req *kmsg.OffsetFetchRequest) *k
 	if err = cmp.Or(err, c.charge(len(offsets), contents)); err != nil {
 		offsets = nil
 		for _, p := range wanted {
-			offsets = append(offsets, broker.PartitionOffset{Partition: p, CommittedOffset: broker.CommittedOffset{Offset: -1, LeaderEpoch: -1}})
+			offsets = append(offsets, groups.PartitionOffset{Partition: p, CommittedOffset: groups.CommittedOffset{Offset: -1, LeaderEpoch: -1}})
 		}
 	}
 	resp := &kmsg.OffsetFetchResponse{ErrorCode: groupCode(err)}
@@ -78,13 +79,13 @@ func (c *call) offsetFetch(ctx context.Context, req *kmsg.OffsetFetchRequest) *k
 }
 
 func (c *call) offsetDelete(ctx context.Context, req *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse {
-	var partitions []broker.Partition
+	var partitions []topics.Partition
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			partitions = append(partitions, broker.Partition{Topic: t.Topic, Index: p.Partition})
+			partitions = append(partitions, topics.Partition{Topic: t.Topic, Index: p.Partition})
 		}
 	}
-	results, err := c.session.DeleteOffsets(ctx, req.Group, partitions)
+	results, err := c.groups().DeleteOffsets(ctx, req.Group, partitions)
 	resp, i := &kmsg.OffsetDeleteResponse{ErrorCode: groupCode(err)}, 0
 	if err != nil {
 		return resp

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -118,13 +118,13 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	deadline := time.Now().Add(req.timeout)
 	ctx, cancel := context.WithDeadline(c.reading, deadline)
 	defer cancel()
-	session := c.session()
+	session := c.server.stack.Topics.For(c.session())
 	var stalled error
 	for _, t := range req.topics {
 		for i := range t.partitions {
 			p := &t.partitions[i]
 			if p.err = req.refusal; p.err == nil {
-				p.err = c.server.enqueueBatch(ctx, session, broker.Produce{Topic: t.name, Batch: topic.Batch{AckAll: req.acks == -1}}, p)
+				p.err = c.server.enqueueBatch(ctx, session, topics.Produce{Topic: t.name, Batch: topic.Batch{AckAll: req.acks == -1}}, p)
 			}
 			p.data = nil
 			if p.err != nil && (ctx.Err() != nil || req.acks == 0 || p.first && retriable(produceCode(p.err))) {
@@ -140,7 +140,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 }
 
 // enqueueBatch completes batch from p, and sets p.pending.
-func (s *Server) enqueueBatch(ctx context.Context, session *broker.Session, batch broker.Produce, p *producedPartition) error {
+func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, batch topics.Produce, p *producedPartition) error {
 	b, err := parseBatch(p.data)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/service/stack"
 )
 
 // Authenticator checks SASL passwords. *access.Tokens is one.
@@ -44,7 +45,7 @@ type Options struct {
 
 // Server is the Kafka listener of one writer.
 type Server struct {
-	broker          *broker.Broker
+	stack           *stack.Stack
 	opts            Options
 	apis            map[kmsg.Key]api
 	memory          memory
@@ -55,13 +56,13 @@ type Server struct {
 }
 
 // NewServer returns a server for a broker that has Kafka enabled.
-func NewServer(b *broker.Broker, o Options) *Server {
+func NewServer(services *stack.Stack, o Options) *Server {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.IdleTimeout = cmp.Or(o.IdleTimeout, 10*time.Minute)
 	o.AuthTimeout = cmp.Or(o.AuthTimeout, 10*time.Second)
 	o.StallTimeout = cmp.Or(o.StallTimeout, 10*time.Second)
 	o.MaxConnections = cmp.Or(o.MaxConnections, int(o.Memory.Size>>14))
-	s := &Server{broker: b, opts: o, apis: map[kmsg.Key]api{}, memory: newMemory(o.Memory), warnings: rate.NewLimiter(1, 10)}
+	s := &Server{stack: services, opts: o, apis: map[kmsg.Key]api{}, memory: newMemory(o.Memory), warnings: rate.NewLimiter(1, 10)}
 	for _, a := range table() {
 		s.apis[a.key] = a
 	}

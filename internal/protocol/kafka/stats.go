@@ -69,7 +69,7 @@ func (s *Server) Stats() Stats {
 	st := &s.stats
 	return Stats{
 		Connections: st.connections.Load(), Produced: st.produced.Load(), Fetched: st.fetched.Load(),
-		Evictions: s.broker.ProducerEvictions(), PendingBytes: s.memory.produce.used.Load() + s.memory.records.used.Load(),
+		Evictions: s.stack.Topics.ProducerEvictions(), PendingBytes: s.memory.produce.used.Load() + s.memory.records.used.Load(),
 		Requests: st.requests.snapshot(), Closed: st.closed.snapshot(), Errors: st.errors.snapshot(),
 	}
 }

@@ -9,11 +9,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/topics"
 )
 
 func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.MetadataResponse {
-	q := broker.MetadataQuery{
+	q := topics.MetadataQuery{
 		All:    req.Topics == nil || req.Version == 0 && len(req.Topics) == 0,
 		Create: req.Version < 4 || req.AllowAutoTopicCreation,
 	}
@@ -22,7 +22,7 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 	}
 	q.Topics = distinct(q.Topics, itself)
 	resp := kmsg.NewPtrMetadataResponse()
-	m, err := c.session.Metadata(ctx, q)
+	m, err := c.topics().Metadata(ctx, q)
 	size := 0
 	for _, t := range m.Topics {
 		size += (1+len(t.Leaders))*listedBytes + len(t.Name)*listedCopies
@@ -35,7 +35,7 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 		c.conn.closeNow(&closeError{closedInternal, fmt.Errorf("list brokers and topics: %w", err)})
 		return resp
 	}
-	deployment := c.conn.server.broker.Deployment()
+	deployment := c.conn.server.stack.Broker.Deployment()
 	resp.ClusterID, resp.ControllerID = new(base64.RawURLEncoding.EncodeToString(deployment[:])), m.Controller
 	for _, b := range m.Brokers {
 		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: b.ID, Host: b.Host, Port: b.Port})
@@ -47,7 +47,7 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 		out.Topic, out.ErrorCode = &t.Name, metadataCode(t.Err)
 		for i, leader := range t.Leaders {
 			p := kmsg.MetadataResponseTopicPartition{Partition: int32(i), Leader: leader, LeaderEpoch: -1, ErrorCode: codeLeaderNotAvailable}
-			if leader != broker.NoLeader {
+			if leader != topics.NoLeader {
 				p.ErrorCode, p.Replicas = codeNone, []int32{leader}
 				p.ISR = p.Replicas
 			}
@@ -62,7 +62,7 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 func (c *call) createTopics(ctx context.Context, req *kmsg.CreateTopicsRequest) *kmsg.CreateTopicsResponse {
 	resp := kmsg.NewPtrCreateTopicsResponse()
 	for _, t := range req.Topics {
-		spec := broker.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, Configs: map[string]string{}, DryRun: req.ValidateOnly}
+		spec := topics.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, Configs: map[string]string{}, DryRun: req.ValidateOnly}
 		if len(t.ReplicaAssignment) > 0 {
 			spec.Partitions = int32(len(t.ReplicaAssignment))
 		}
@@ -71,11 +71,11 @@ func (c *call) createTopics(ctx context.Context, req *kmsg.CreateTopicsRequest) 
 				spec.Configs[config.Name] = *config.Value
 			}
 		}
-		created, err := c.session.CreateTopic(ctx, spec)
+		created, err := c.topics().CreateTopic(ctx, spec)
 		out := kmsg.NewCreateTopicsResponseTopic()
 		out.Topic, out.ErrorCode, out.ErrorMessage = t.Topic, errorCode(err), errorMessage(err)
 		out.Configs = []kmsg.CreateTopicsResponseTopicConfig{} // Java's admin client throws on null
-		if errors.Is(err, broker.ErrTopicDeleting) {
+		if errors.Is(err, topics.ErrTopicDeleting) {
 			out.ErrorCode = codeTopicAlreadyExists
 		} else if err == nil {
 			out.NumPartitions, out.ReplicationFactor = created.Partitions, 1
@@ -91,7 +91,7 @@ func (c *call) createTopics(ctx context.Context, req *kmsg.CreateTopicsRequest) 
 func (c *call) createPartitions(ctx context.Context, req *kmsg.CreatePartitionsRequest) *kmsg.CreatePartitionsResponse {
 	resp := kmsg.NewPtrCreatePartitionsResponse()
 	for _, t := range req.Topics {
-		err := c.session.AddPartitions(ctx, t.Topic, t.Count, req.ValidateOnly)
+		err := c.topics().AddPartitions(ctx, t.Topic, t.Count, req.ValidateOnly)
 		resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{Topic: t.Topic, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err)})
 	}
 	return resp
@@ -100,9 +100,9 @@ func (c *call) createPartitions(ctx context.Context, req *kmsg.CreatePartitionsR
 func (c *call) deleteTopics(ctx context.Context, req *kmsg.DeleteTopicsRequest) *kmsg.DeleteTopicsResponse {
 	resp := kmsg.NewPtrDeleteTopicsResponse()
 	for _, name := range req.TopicNames {
-		err := c.session.DeleteTopic(ctx, name)
+		err := c.topics().DeleteTopic(ctx, name)
 		out := kmsg.DeleteTopicsResponseTopic{Topic: &name, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err)}
-		if errors.Is(err, broker.ErrTopicDeleting) { // as in Kafka, the deletion continues
+		if errors.Is(err, topics.ErrTopicDeleting) { // as in Kafka, the deletion continues
 			out.ErrorCode = codeRequestTimedOut
 		}
 		resp.Topics = append(resp.Topics, out)
@@ -115,7 +115,7 @@ func (c *call) deleteRecords(ctx context.Context, req *kmsg.DeleteRecordsRequest
 	for _, t := range req.Topics {
 		out := kmsg.DeleteRecordsResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
-			start, err := c.session.DeleteRecords(ctx, broker.Partition{Topic: t.Topic, Index: p.Partition}, p.Offset)
+			start, err := c.topics().DeleteRecords(ctx, topics.Partition{Topic: t.Topic, Index: p.Partition}, p.Offset)
 			if err != nil {
 				start = -1
 			}
@@ -133,10 +133,10 @@ var errOnlyTopicConfigs = refuse(codeInvalidRequest, "only topics have configs; 
 func (c *call) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	for _, r := range distinct(req.Resources, func(r kmsg.DescribeConfigsRequestResource) string { return r.ResourceType.String() + r.ResourceName }) {
-		var t broker.Topic
+		var t topics.Topic
 		var err error
 		if r.ResourceType == kmsg.ConfigResourceTypeTopic {
-			t, err = c.session.Topic(ctx, r.ResourceName)
+			t, err = c.topics().Topic(ctx, r.ResourceName)
 		} else if r.ResourceType != kmsg.ConfigResourceTypeBroker {
 			err = errOnlyTopicConfigs
 		}
@@ -153,7 +153,7 @@ func (c *call) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsReq
 	return resp
 }
 
-func configSource(c broker.TopicConfig) kmsg.ConfigSource {
+func configSource(c topics.TopicConfig) kmsg.ConfigSource {
 	if c.Default {
 		return kmsg.ConfigSourceDefaultConfig
 	}
@@ -165,7 +165,7 @@ func (c *call) incrementalAlterConfigs(ctx context.Context, req *kmsg.Incrementa
 	for _, r := range req.Resources {
 		changes, err := configChanges(r)
 		if err == nil {
-			err = c.session.AlterTopic(ctx, r.ResourceName, changes, req.ValidateOnly)
+			err = c.topics().AlterTopic(ctx, r.ResourceName, changes, req.ValidateOnly)
 		}
 		resp.Resources = append(resp.Resources, kmsg.IncrementalAlterConfigsResponseResource{
 			ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err),
@@ -191,3 +191,5 @@ func configChanges(r kmsg.IncrementalAlterConfigsRequestResource) (map[string]*s
 	}
 	return changes, nil
 }
+
+func (c *call) topics() *topics.Session { return c.conn.server.stack.Topics.For(c.session) }

@@ -49,7 +49,7 @@ func (e *epoch) checkAckAfterTakeover(ctx context.Context, c segment.Chain, name
 		return nil
 	}
 	pulled := e.deliveries.get(c, name).pulled
-	if term := e.logOf(c).term; term <= 1 || pulled == term {
+	if term := e.LogOf(c).term; term <= 1 || pulled == term {
 		return nil
 	}
 	k, err := e.consumer(ctx, c, name)

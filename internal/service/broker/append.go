@@ -50,7 +50,7 @@ func (e *epoch) CheckWriter(ctx context.Context, stream string) error {
 func (s *Session) Append(ctx context.Context, a Append) (localtier.Result, error) {
 	r, err := s.Rights(access.Append)
 	if err == nil {
-		err = s.checkStream(r, access.Append, a.Stream)
+		err = s.CheckStream(r, access.Append, a.Stream)
 	}
 	if err == nil {
 		err = s.CheckWriter(ctx, a.Stream)

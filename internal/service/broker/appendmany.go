@@ -41,7 +41,7 @@ func (s *Session) AppendMany(ctx context.Context, appends []Append) ([]AppendRes
 	results, own := make([]AppendResult, len(appends)), namespace.ForPrefixes(r.Streams)
 	var allowed []Append
 	for i, a := range appends {
-		if results[i].Err = s.checkStream(r, access.Append, a.Stream); results[i].Err == nil {
+		if results[i].Err = s.CheckStream(r, access.Append, a.Stream); results[i].Err == nil {
 			results[i].Err = s.checkAttributes(ctx, &a)
 		}
 		if results[i].Err == nil {

@@ -49,7 +49,7 @@ func (e *epoch) addBacklog(ctx context.Context, ref ShardRef, consumers ...*loca
 // caughtUp reports whether this owner has seen the consumer finish all earlier epochs.
 func (e *epoch) caughtUp(c segment.Chain, name string) bool {
 	term := e.deliveries.get(c, name).caughtUp
-	return term != 0 && term == e.logOf(c).term
+	return term != 0 && term == e.LogOf(c).term
 }
 
 func drainKey(closed segment.Chain, name string) string {

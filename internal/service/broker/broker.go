@@ -7,13 +7,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/mirror"
-	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -61,9 +62,9 @@ type Options struct {
 type Broker struct {
 	role    Role
 	opts    Options
+	parts   Parts
 	catalog Catalog
 	reader  Reader
-	classes objstore.Classes
 	mirror  *mirror.Source
 	trimmer Trimmer // nil if the process changes nothing
 	streams *streamops.Manager
@@ -81,11 +82,10 @@ type Broker struct {
 	feeds       feeds
 	watchers    watchers
 	sharedRefs  sharedRefs
-	reads       chan struct{} // see admitRead
+	reads       chan struct{} // see AdmitRead
 	deliveries  deliveries
-	coordinator coordinator
 	readiness   cachedCheck
-	topics      topics
+	prefix      topic.PrefixCache
 }
 
 // maxReads is far below the limit on followers, because each read may fetch ahead from the bucket.
@@ -115,8 +115,8 @@ func (p Parts) New(role Role, o Options) *Broker {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.FollowPoll = cmp.Or(o.FollowPoll, DefaultFollowPoll)
 	o.Hold = cmp.Or(o.Hold, HoldTime)
-	b := &Broker{role: role, opts: o, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
-	b.watchers.byLog, b.feeds.catalog, b.classes = map[watched]*watcher{}, p.Catalog, p.Classes
+	b := &Broker{role: role, opts: o, parts: p, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
+	b.watchers.byLog, b.feeds.catalog = map[watched]*watcher{}, p.Catalog
 	b.inspector, b.events, b.mirror = p.Inspector, p.Events, mirror.NewSource(p.Catalog, p.Classes)
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
 	b.mirrorTails = mirrorTails{source: b.mirror, catalog: p.Catalog, polls: &b.tips.polls, byChain: map[segment.Chain]*polledChain{}}
@@ -136,6 +136,15 @@ func (b *Broker) Deployment() segment.UUID { return b.deployment }
 
 // Catalog returns the catalog, for listings that involve no row.
 func (b *Broker) Catalog() Catalog { return b.catalog }
+
+// State returns the catalog's state table.
+func (b *Broker) State() catalog.StateStore { return statetable.Writable(b.catalog) }
+
+// Parts returns what the broker is built on.
+func (b *Broker) Parts() *Parts { return &b.parts }
+
+// Options returns the options, with their defaults applied.
+func (b *Broker) Options() Options { return b.opts }
 
 // ManagesStreams reports whether the broker serves cursors, retention rules and bulk deletes.
 func (b *Broker) ManagesStreams() bool { return b.streams != nil }
@@ -165,19 +174,4 @@ func (b *Broker) Stats() Stats {
 		st.Outages = len(p.outages)
 	}
 	return st
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		wakeup.Yield(ctx)
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -137,7 +137,7 @@ func (s *Session) CreateConsumer(ctx context.Context, ref ShardRef, name string,
 		return out, err
 	}
 	if !out.Existed { // it cannot have rows of an earlier owner
-		term := s.logOf(c).term
+		term := s.LogOf(c).term
 		s.deliveries.update(c, name, func(d *delivered) { d.pulled = term })
 	}
 	out.Clamped = !out.Existed && after.Seq != 0 && out.Cursor != after.Seq

@@ -22,7 +22,7 @@ import (
 func (s *Session) Cursors(ctx context.Context, q streamops.CursorQuery) (_ []streamops.CursorStatus, next string, _ error) {
 	r, err := s.Rights(access.View)
 	if err == nil && q.Stream != "" {
-		err = s.checkStream(r, access.View, q.Stream)
+		err = s.CheckStream(r, access.View, q.Stream)
 	}
 	if err != nil {
 		return nil, "", err
@@ -39,11 +39,11 @@ func (s *Session) Cursors(ctx context.Context, q streamops.CursorQuery) (_ []str
 
 // countLocal counts a stream's rows on this writer's disk from a position on, as far as it can read them.
 func (b *Broker) countLocal(ctx context.Context, stream string, from segment.Pos) int64 {
-	log := b.streamLog(stream)
-	if !log.exists() {
+	log := b.StreamLog(stream)
+	if !log.Exists() {
 		return b.countMirrored(ctx, stream, from)
 	}
-	first, next, err := log.span(ctx)
+	first, next, err := log.Span(ctx)
 	if from = later(from, log.pos(first)); err != nil || from.Epoch != log.chain.Epoch || from.Seq >= next {
 		return 0
 	}
@@ -52,7 +52,7 @@ func (b *Broker) countLocal(ctx context.Context, stream string, from segment.Pos
 }
 
 func (b *Broker) countMirrored(ctx context.Context, stream string, from segment.Pos) (n int64) {
-	if b.mirrors(ctx) {
+	if b.Mirrors(ctx) {
 		n, _ = streamops.Count(b.reader.RowsWithin(ctx, stream, from, coldload.Bounds{}))
 	}
 	return n
@@ -63,7 +63,7 @@ func (b *Broker) countMirrored(ctx context.Context, stream string, from segment.
 func (e *epoch) preferOwner(ctx context.Context, stream string) error {
 	if err := e.checkTrimmer(ctx, stream); errors.Is(err, ErrCannotDelete) {
 		return ErrReadOnly
-	} else if err != nil || e.writer == nil || e.streamLog(stream).exists() {
+	} else if err != nil || e.writer == nil || e.StreamLog(stream).Exists() {
 		return err
 	}
 	return e.servedElsewhere(ctx, stream)
@@ -96,11 +96,11 @@ func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range
 
 // isIdle reports that no row follows a cursor, if the stream's owner can tell that cheaply.
 func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID) bool {
-	log := b.streamLog(id.Stream)
-	if !log.exists() {
+	log := b.StreamLog(id.Stream)
+	if !log.Exists() {
 		return false
 	}
-	first, _, err := log.span(ctx) // before the catalog, which then has every row before first
+	first, _, err := log.Span(ctx) // before the catalog, which then has every row before first
 	if err != nil {
 		return false
 	}
@@ -168,7 +168,7 @@ func (e *epoch) checkExists(ctx context.Context, stream string) error {
 // termsOf returns a function that gives the term for the tokens of a stream's rows in an epoch.
 func (e *epoch) termsOf(ctx context.Context, stream string) func(segment.Epoch) segment.Term {
 	src, terms := streamSource{e, stream}, map[segment.Epoch]segment.Term{}
-	if log := src.log(); log.exists() {
+	if log := src.log(); log.Exists() {
 		terms[log.chain.Epoch] = log.term
 	}
 	return func(number segment.Epoch) segment.Term {
@@ -199,8 +199,8 @@ func (s *Session) AckCursor(ctx context.Context, id streamops.CursorID, row Posi
 		last = *row.Token
 	}
 	var localEnd segment.Token
-	if log := s.streamLog(id.Stream); log.exists() {
-		_, end, err := log.span(ctx)
+	if log := s.StreamLog(id.Stream); log.Exists() {
+		_, end, err := log.Span(ctx)
 		if err != nil {
 			return next, err
 		}
@@ -214,7 +214,7 @@ func (s *Session) AckCursor(ctx context.Context, id streamops.CursorID, row Posi
 
 // ackMirrored acknowledges a row that was not published, if it is mirrored or published by now.
 func (s *Session) ackMirrored(ctx context.Context, id streamops.CursorID, last segment.Token, beyondTip error) (next segment.Pos, _ error) {
-	if !s.mirrors(ctx) {
+	if !s.Mirrors(ctx) {
 		return next, beyondTip
 	}
 	chain, err := (&streamSource{s.epoch, id.Stream}).chain(ctx, last.Epoch)
@@ -259,7 +259,7 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 	}
 	next, err = s.streams.ResetCursor(ctx, id, to.Pos)
 	err = s.record(ctx, event{eventCursorReset, id.Stream, fmt.Sprintf("cursor %q reset to %s", id.Name, next)}, err)
-	if paused == nil && isAny(err, catalog.ErrBeyondTip, catalog.ErrNotFound) {
+	if paused == nil && IsAny(err, catalog.ErrBeyondTip, catalog.ErrNotFound) {
 		err = cmp.Or(s.CheckAbsorbed(ctx, id.Stream), err)
 	}
 	if errors.Is(err, catalog.ErrNotFound) {
@@ -277,14 +277,14 @@ func (b *Broker) checkToken(ctx context.Context, stream string, p Position) erro
 
 // RemoveCursor deletes a cursor.
 func (s *Session) RemoveCursor(ctx context.Context, id streamops.CursorID) error {
-	if err := cmp.Or(s.AuthorizeCursor(access.Admin, id), s.checkChange()); err != nil {
+	if err := cmp.Or(s.AuthorizeCursor(access.Admin, id), s.CheckChange()); err != nil {
 		return err
 	}
 	return s.record(ctx, event{eventCursorDelete, id.Stream, fmt.Sprintf("cursor %q deleted", id.Name)}, s.streams.RemoveCursor(ctx, id))
 }
 
-// checkChange returns nil if this process may change the catalog.
-func (s *Session) checkChange() error {
+// CheckChange returns nil if this process may change the catalog.
+func (s *Session) CheckChange() error {
 	if s.trimmer != nil {
 		return nil
 	}

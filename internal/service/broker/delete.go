@@ -81,7 +81,7 @@ func (s *Session) trim(ctx context.Context, stream string, o DeleteOptions, with
 			return nil, err
 		}
 	}
-	return s.withAllRows(ctx, stream, o, ofAllRows)
+	return s.WithAllRows(ctx, stream, o, ofAllRows)
 }
 
 // TrimBefore permanently deletes a stream's rows up to the first whose timestamp is t or later.
@@ -112,7 +112,7 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 	if err := s.checkCurrent(ctx, stream); err != nil {
 		return out, err
 	}
-	out.Skipped, err = s.withAllRows(ctx, stream, o, s.savingEnd(ctx, stream, func() error {
+	out.Skipped, err = s.WithAllRows(ctx, stream, o, s.savingEnd(ctx, stream, func() error {
 		err := journal.Batch(ctx, func(ctx context.Context) (err error) {
 			if out.Stream, err = s.trimmer.DeleteStream(ctx, stream); err != nil || !o.Purge {
 				return err
@@ -192,4 +192,15 @@ func (e conditionError) Unwrap() error { return e.ConditionError }
 func (e conditionError) Error() string {
 	return fmt.Sprintf("the last row of stream %q is %s, expected %s; nothing was deleted: read the newer rows, then retry with the current position",
 		e.Stream, e.Current, e.Expected)
+}
+
+// savingEnd returns a deletion that first saves the stream's end, if it is a partition that this
+// writer owns. Otherwise a crash soon after the last row's deletion would leave a gap in its offsets.
+func (b *Broker) savingEnd(ctx context.Context, stream string, deletion func() error) func() error {
+	return func() error {
+		if log := b.StreamLog(stream); b.prefix.Get().Has(stream) && log.Exists() {
+			_ = log.Topics().SaveEnd(ctx, stream) // a gap is safe, and unreadable rows must be deletable
+		}
+		return deletion()
+	}
 }

@@ -158,9 +158,9 @@ func (s *Session) reachHolder(ctx context.Context, stream string, paused, force 
 	return h, h.state != heldByNobody, nil
 }
 
-// withAllRows runs change while the catalog has every acknowledged row of a stream and none is
+// WithAllRows runs change while the catalog has every acknowledged row of a stream and none is
 // appended. It returns the stream's shard if o.Force made it run without that guarantee.
-func (s *Session) withAllRows(ctx context.Context, stream string, o DeleteOptions, change func() error) (skipped []segment.Shard, _ error) {
+func (s *Session) WithAllRows(ctx context.Context, stream string, o DeleteOptions, change func() error) (skipped []segment.Shard, _ error) {
 	paused, resume, err := s.pause(ctx, stream, false)
 	if err != nil {
 		return nil, err

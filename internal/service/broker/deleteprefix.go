@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/localtier"
@@ -44,7 +45,7 @@ func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDelet
 	}
 	prefixes := r.Streams.Within(q.Prefix)
 	if len(prefixes) == 0 {
-		return out, s.checkStream(r, access.Admin, q.Prefix)
+		return out, s.CheckStream(r, access.Admin, q.Prefix)
 	}
 	for i := 0; i < len(prefixes) && err == nil; i++ {
 		var part PrefixDeleted
@@ -77,7 +78,7 @@ func (s *Session) deleteWholePrefix(ctx context.Context, q PrefixDelete) (Prefix
 		}
 		d.Session = s.As(s.caller)
 		d.tokenName.Store(s.tokenName.Load())
-		if time.Since(began) > s.opts.Hold || sleep(ctx, holdPoll) != nil {
+		if time.Since(began) > s.opts.Hold || wakeup.Sleep(ctx, holdPoll) != nil {
 			return d.out, &UnreachableError{Cause: err}
 		}
 	}

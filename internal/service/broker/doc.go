@@ -8,6 +8,10 @@
 // current epoch. Operations are methods of the session, and check the caller's scope and limits
 // themselves; see [Kind].
 //
+// Packages topics and groups are built on the broker. They check rights through a session, and then
+// use a [Log], a [StreamView], [Broker.State] or [Broker.Parts], which check none. Protocols must
+// not use those.
+//
 // The package knows no wire protocol. It reaches other writers through a [Remote], and passes a
 // follower's rows to a [Sink].
 package broker

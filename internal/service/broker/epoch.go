@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -67,43 +68,59 @@ func (e *epoch) ChainOf(stream string) segment.Chain {
 // writes reports whether a chain belongs to the writer's epoch. The catalog has all there is of other chains.
 func (e *epoch) writes(c segment.Chain) bool { return e.writer != nil && c.Epoch == e.number }
 
-// localLog is a shard that this process owns, in one term. The zero value is none.
-type localLog struct {
+// Log is a shard that this process owns, in one term. The zero value is none.
+type Log struct {
 	epoch *epoch
 	chain segment.Chain
 	term  segment.Term
 }
 
-func (l localLog) exists() bool { return l.term != 0 }
+// Exists reports whether l is a log, and not the zero value.
+func (l Log) Exists() bool { return l.term != 0 }
 
-// span returns the seqs that can be read from the disk: first up to, but excluding, next.
-func (l localLog) span(ctx context.Context) (first, next segment.Seq, err error) {
+// Chain returns the log's epoch and shard.
+func (l Log) Chain() segment.Chain { return l.chain }
+
+// Term returns the term in which this process owns the log.
+func (l Log) Term() segment.Term { return l.term }
+
+// Takes reports whether a stream belongs to the log's shard.
+func (l Log) Takes(stream string) bool { return l.epoch.ChainOf(stream) == l.chain }
+
+// Served ends when the broker begins to serve another epoch.
+func (l Log) Served() context.Context { return l.epoch.served }
+
+// Topics returns the writer's side of partitions.
+func (l Log) Topics() topic.Log { return l.epoch.writer.Topics() }
+
+// Span returns the seqs that can be read from the disk: first up to, but excluding, next.
+func (l Log) Span(ctx context.Context) (first, next segment.Seq, err error) {
 	return l.epoch.writer.LocalShard(ctx, l.chain.Shard)
 }
 
-func (l localLog) pos(seq segment.Seq) segment.Pos {
+func (l Log) pos(seq segment.Seq) segment.Pos {
 	return segment.Pos{Epoch: l.chain.Epoch, Seq: seq}
 }
 
-func (l localLog) token(seq segment.Seq) segment.Token {
+func (l Log) token(seq segment.Seq) segment.Token {
 	return segment.Token{Epoch: l.chain.Epoch, Term: l.term, Seq: seq}
 }
 
-// logOf returns the log of a chain if the process owns it now, which may be in a later epoch than a session's.
-func (b *Broker) logOf(c segment.Chain) localLog {
+// LogOf returns the log of a chain if the process owns it now, which may be in a later epoch than a session's.
+func (b *Broker) LogOf(c segment.Chain) Log {
 	if e := b.current.Load(); e.writes(c) {
 		if term := e.writer.Term(c.Shard); term != 0 {
-			return localLog{e, c, term}
+			return Log{e, c, term}
 		}
 	}
-	return localLog{}
+	return Log{}
 }
 
-// streamLog returns the log that takes a stream's appends now, if the process owns it.
-func (b *Broker) streamLog(stream string) localLog { return b.logOf(b.current.Load().ChainOf(stream)) }
+// StreamLog returns the log that takes a stream's appends now, if the process owns it.
+func (b *Broker) StreamLog(stream string) Log { return b.LogOf(b.current.Load().ChainOf(stream)) }
 
 // Owns reports whether this process owns a chain.
-func (b *Broker) Owns(c segment.Chain) bool { return b.logOf(c).exists() }
+func (b *Broker) Owns(c segment.Chain) bool { return b.LogOf(c).Exists() }
 
 // shardCounts caches each epoch's shard count, which never changes.
 type shardCounts struct {

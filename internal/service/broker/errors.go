@@ -88,21 +88,22 @@ func Rejected(err error) bool {
 	if failed, ok := errors.AsType[*UnreachableError](err); ok {
 		return failed.Undelivered
 	}
-	return Moved(err) || isAny(err, ErrBusy, localtier.ErrBackpressure, localtier.ErrDiskFull, wal.ErrBackpressure, wal.ErrFull)
+	return Moved(err) || IsAny(err, ErrBusy, localtier.ErrBackpressure, localtier.ErrDiskFull, wal.ErrBackpressure, wal.ErrFull)
 }
 
 // LogStopped reports whether a local log no longer serves rows, so that the bucket has all there is.
 func LogStopped(err error) bool {
-	return isAny(err, localtier.ErrNotOwner, localtier.ErrFenced, localtier.ErrLeaseLost, localtier.ErrClosed, localtier.ErrHalted,
+	return IsAny(err, localtier.ErrNotOwner, localtier.ErrFenced, localtier.ErrLeaseLost, localtier.ErrClosed, localtier.ErrHalted,
 		localtier.ErrChainClosed, localtier.ErrRolledBack, wal.ErrClosed)
 }
 
-// isOutage reports whether the catalog or the bucket did not respond.
-func isOutage(err error) bool {
-	return isAny(err, catalog.ErrUnavailable, catalog.ErrAmbiguous, objstore.ErrUnavailable, objstore.ErrShort, context.DeadlineExceeded)
+// IsOutage reports whether the catalog or the bucket did not respond.
+func IsOutage(err error) bool {
+	return IsAny(err, catalog.ErrUnavailable, catalog.ErrAmbiguous, objstore.ErrUnavailable, objstore.ErrShort, context.DeadlineExceeded)
 }
 
-func isAny(err error, kinds ...error) bool {
+// IsAny reports whether err matches one of the kinds.
+func IsAny(err error, kinds ...error) bool {
 	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 }
 

@@ -24,11 +24,6 @@ const (
 	eventCursorDelete   = "cursor-delete"
 	eventConsumerCreate = "consumer-create"
 	eventConsumerDelete = "consumer-delete"
-	eventTopicCreate    = "topic-create"
-	eventTopicChange    = "topic-change"
-	eventTopicDelete    = "topic-delete"
-	eventGroupDelete    = "group-delete"
-	eventGroupOffsets   = "group-offsets-delete"
 )
 
 // recordTime limits how long an event can delay a response.
@@ -40,7 +35,7 @@ type event struct{ kind, subject, detail string }
 // record stores the event of a change that succeeded or may have, and returns the change's error.
 // It also runs after the caller has disconnected. An event that the catalog refuses is logged.
 func (s *Session) record(ctx context.Context, e event, changeErr error) error {
-	uncertain := isAny(changeErr, catalog.ErrAmbiguous, objstore.ErrAmbiguous, objstore.ErrUnavailable, context.Canceled, context.DeadlineExceeded)
+	uncertain := IsAny(changeErr, catalog.ErrAmbiguous, objstore.ErrAmbiguous, objstore.ErrUnavailable, context.Canceled, context.DeadlineExceeded)
 	if s.events == nil || changeErr != nil && !uncertain {
 		return changeErr
 	}
@@ -57,4 +52,9 @@ func (s *Session) record(ctx context.Context, e event, changeErr error) error {
 		s.opts.Logger.ErrorContext(ctx, "could not store the event of a change", "kind", e.kind, "subject", e.subject, "detail", detail, "err", err)
 	}
 	return changeErr
+}
+
+// RecordEvent stores the event of a change that succeeded or may have, and returns changeErr.
+func (s *Session) RecordEvent(ctx context.Context, kind, subject, detail string, changeErr error) error {
+	return s.record(ctx, event{kind, subject, detail}, changeErr)
 }

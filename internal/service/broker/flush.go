@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/localtier"
@@ -80,7 +81,7 @@ func (s *Session) flushAll(ctx context.Context, scope FlushScope) (skipped []seg
 		err = f.run(ctx)
 		moving := errors.Is(err, localtier.ErrClosed) || errors.As(err, &failed) || errors.As(err, &refused) && refused.Code == "closing"
 		again := n < attempts || f.resharding && time.Since(began) < HoldTime
-		if !moving || !again || sleep(ctx, holdPoll<<min(n, attempts-1)) != nil {
+		if !moving || !again || wakeup.Sleep(ctx, holdPoll<<min(n, attempts-1)) != nil {
 			slices.Sort(f.skipped)
 			return f.skipped, err
 		}

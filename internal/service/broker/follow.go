@@ -60,7 +60,7 @@ func (s *Session) FollowShard(ctx context.Context, ref ShardRef, r Range, out Si
 }
 
 func (s *Session) seekFollower(ctx context.Context, src source, r *Range) error {
-	release, err := s.admitRead(ctx)
+	release, err := s.AdmitRead(ctx)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ type follower struct {
 	watch   streamWatch
 	// claim is the token that pos depends on, until that is known to be published.
 	claim      *segment.Token
-	log        localLog  // the log that pos is in; none means the bucket
+	log        Log       // the log that pos is in; none means the bucket
 	relayAfter time.Time // when it may read from another writer again
 	sinkErr    error     // why readFromOwner could not send a row
 	current    bool      // it kept up with the bucket in its last round
@@ -135,7 +135,7 @@ func (f *follower) findOrigin(ctx context.Context) Origin {
 	if err != nil {
 		return Origin{} // the first round reports the error
 	}
-	if log := f.logOf(c); log.exists() && f.serves(ctx, c) {
+	if log := f.LogOf(c); log.Exists() && f.serves(ctx, c) {
 		return Origin{Chain: c, Term: log.term}
 	}
 	if l := f.relay(ctx); l != nil {
@@ -163,7 +163,7 @@ func (f *follower) run(ctx context.Context) error {
 			return context.Cause(ctx)
 		case err == nil, awaitsRegistration(err):
 			f.failing = time.Time{}
-		case !f.accepted || !isOutage(err):
+		case !f.accepted || !IsOutage(err):
 			return err
 		case f.failing.IsZero():
 			f.failing = f.round
@@ -185,7 +185,7 @@ func awaitsRegistration(err error) bool {
 
 // sendRound reports whether it read from the chain's owner.
 func (f *follower) sendRound(ctx context.Context) (fromOwner bool, err error) {
-	if log := f.src.log(); log.exists() && f.pos.Epoch <= log.chain.Epoch {
+	if log := f.src.log(); log.Exists() && f.pos.Epoch <= log.chain.Epoch {
 		l := f.localLive(ctx, log) // started first, so that it has every row that sendLocal leaves
 		if err = f.sendLocal(ctx, log); err == nil && l != nil && f.log == log {
 			err = f.sendLive(ctx, l)
@@ -194,7 +194,7 @@ func (f *follower) sendRound(ctx context.Context) (fromOwner bool, err error) {
 			return f.log == log, err
 		}
 	}
-	f.log = localLog{}
+	f.log = Log{}
 	if f.caller.Forwarding == ForwardDone {
 		return false, localtier.ErrNotOwner // the writer that asked finds the next owner
 	}

@@ -32,7 +32,7 @@ func (f *follower) sendLive(ctx context.Context, l *live) error {
 				err = f.awaitClosed(ctx, step.changed)
 			}
 		default:
-			if l.log.exists() && f.pos.Less(step.end) {
+			if l.log.Exists() && f.pos.Less(step.end) {
 				f.pos, f.claim = step.end, new(l.log.token(step.end.Seq-1))
 			}
 			return nil
@@ -51,7 +51,7 @@ var errNextRound = errors.New("the follower must read from another source")
 
 // catchUp sends the rows before a position from the owner, which applies trims to them.
 func (f *follower) catchUp(ctx context.Context, l *live, before segment.Pos) error {
-	if l.log.exists() {
+	if l.log.Exists() {
 		return errNextRound
 	}
 	if f.readFromOwner(ctx, l, before) {
@@ -90,7 +90,7 @@ func (f *follower) readFromOwner(ctx context.Context, l *live, before segment.Po
 }
 
 // localLive returns the shared reader of a log's new rows, or nil.
-func (f *follower) localLive(ctx context.Context, log localLog) *live {
+func (f *follower) localLive(ctx context.Context, log Log) *live {
 	b, src := f.Broker, f.src
 	return f.feed.liveFrom(ctx, liveOrigin{chain: log.chain, log: log}, func(ctx context.Context, l *live) { b.fillFromLog(ctx, l, src) })
 }
@@ -132,7 +132,7 @@ func (f *follower) sendRelayed(ctx context.Context, l *live) (bool, error) {
 
 // seekAtOwner replaces a range's tail with the position that the stream's owner finds.
 func (s *Session) seekAtOwner(ctx context.Context, src source, r *Range) (found bool) {
-	if src.log().exists() {
+	if src.log().Exists() {
 		return false
 	}
 	chain, owner := s.remoteOwner(ctx, src)

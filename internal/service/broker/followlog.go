@@ -10,14 +10,14 @@ import (
 )
 
 // sendLocal sends the rows in this process's log.
-func (f *follower) sendLocal(ctx context.Context, log localLog) error {
+func (f *follower) sendLocal(ctx context.Context, log Log) error {
 	if f.log != log {
 		if err := f.enterLog(ctx, log); err != nil || f.log != log {
 			return err
 		}
 	}
 	for range MaxTurns {
-		_, next, err := log.span(ctx)
+		_, next, err := log.Span(ctx)
 		if err != nil {
 			return err
 		}
@@ -41,7 +41,7 @@ func (f *follower) sendLocal(ctx context.Context, log localLog) error {
 }
 
 // sendBefore sends the log's rows before next.
-func (f *follower) sendBefore(ctx context.Context, log localLog, next segment.Seq) error {
+func (f *follower) sendBefore(ctx context.Context, log Log, next segment.Seq) error {
 	if f.pos.Seq >= next {
 		return nil
 	}
@@ -57,8 +57,8 @@ func (f *follower) sendBefore(ctx context.Context, log localLog, next segment.Se
 
 // enterLog moves the follower to a log, after sending what the bucket has. It leaves f.log
 // unchanged while its claim in an earlier epoch is undecided.
-func (f *follower) enterLog(ctx context.Context, log localLog) error {
-	if _, _, err := log.span(ctx); err != nil {
+func (f *follower) enterLog(ctx context.Context, log Log) error {
+	if _, _, err := log.Span(ctx); err != nil {
 		return err // saves the catalog queries below
 	}
 	var live segment.Pos

@@ -49,7 +49,7 @@ func (f *follower) sendMirrored(ctx context.Context, tail *mirrorTail) error {
 		f.claim = &segment.Token{Epoch: tail.chain.Epoch, Term: tail.term, Seq: f.pos.Seq - 1}
 	}()
 	if first := tail.pos(tail.first); f.pos.Less(first) {
-		release, err := f.admitRead(ctx)
+		release, err := f.AdmitRead(ctx)
 		if err != nil {
 			return err
 		}

@@ -22,7 +22,7 @@ type source interface {
 	// newestChain returns the chain that takes the source's new rows, if any does.
 	newestChain() segment.Chain
 	// log returns the log that has the source's new rows, if this process owns it.
-	log() localLog
+	log() Log
 	// chain returns the source's chain in an epoch.
 	chain(ctx context.Context, e segment.Epoch) (segment.Chain, error)
 	// tip makes one catalog query.
@@ -32,7 +32,7 @@ type source interface {
 	// published yields the bucket's rows from a position up to before. It may omit rows older than since.
 	published(ctx context.Context, from, before segment.Pos, since time.Time) iter.Seq2[coldload.ShardRow, error]
 	// local yields a log's rows between two seqs, inclusive.
-	local(ctx context.Context, log localLog, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error]
+	local(ctx context.Context, log Log, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error]
 	// failsOnTrim is whether a trimmed row ends the follow; otherwise it is omitted.
 	failsOnTrim() bool
 	// check validates a token against the history.
@@ -50,7 +50,7 @@ type streamSource struct {
 }
 
 func (s *streamSource) key() string        { return streamKeyPrefix + s.name }
-func (s *streamSource) log() localLog      { return s.streamLog(s.name) }
+func (s *streamSource) log() Log           { return s.StreamLog(s.name) }
 func (s *streamSource) mayBeCreated() bool { return true }
 func (s *streamSource) failsOnTrim() bool  { return true }
 
@@ -73,7 +73,7 @@ func (s *streamSource) published(ctx context.Context, from, before segment.Pos, 
 	return ofStream(s.name, s.reader.RowsWithin(ctx, s.name, from, coldload.Bounds{To: before, Since: since}))
 }
 
-func (s *streamSource) local(ctx context.Context, log localLog, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error] {
+func (s *streamSource) local(ctx context.Context, log Log, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error] {
 	return log.epoch.diskRows(ctx, s.name, from, to)
 }
 
@@ -108,7 +108,7 @@ type chainSource struct {
 }
 
 func (s *chainSource) key() string        { return "chain " + s.of.String() }
-func (s *chainSource) log() localLog      { return s.logOf(s.of) }
+func (s *chainSource) log() Log           { return s.LogOf(s.of) }
 func (s *chainSource) mayBeCreated() bool { return false } // an epoch's chains are created with it
 func (s *chainSource) failsOnTrim() bool  { return false }
 
@@ -142,7 +142,7 @@ func (s *chainSource) published(ctx context.Context, from, before segment.Pos, s
 	}
 }
 
-func (s *chainSource) local(ctx context.Context, log localLog, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error] {
+func (s *chainSource) local(ctx context.Context, log Log, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error] {
 	return localShardRows(ctx, log.epoch.writer, s.of, from, to)
 }
 

@@ -26,7 +26,7 @@ const (
 // liveOrigin is where a feed's new rows come from.
 type liveOrigin struct {
 	chain segment.Chain
-	log   localLog // none if the rows come from owner
+	log   Log // none if the rows come from owner
 	owner string
 }
 
@@ -175,7 +175,7 @@ func (b *Broker) fillFromLog(ctx context.Context, l *live, src source) {
 	if err != nil {
 		return
 	}
-	defer sub.close()
+	defer sub.Close()
 	l.start(l.log.term, l.log.pos(first))
 	for atTip := time.Now(); ; {
 		keptUp := time.Since(atTip) < TrimCheckEvery

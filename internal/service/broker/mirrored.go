@@ -17,8 +17,8 @@ import (
 // them, not even a forced one. Everything in this file must follow another catalog call of the
 // same request; see mirror.Source.Table.
 
-// mirrors reports whether mirroring is enabled, and so whether every writer marks its local rows.
-func (b *Broker) mirrors(ctx context.Context) bool {
+// Mirrors reports whether mirroring is enabled, and so whether every writer marks its local rows.
+func (b *Broker) Mirrors(ctx context.Context) bool {
 	table, _ := b.mirror.Table(ctx) // without it, callers assume that rows may be missing
 	return table != nil && table.Known() == mirrortable.Enabled
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/segment"
@@ -99,7 +100,7 @@ func (w *mirrorWatch) close() {
 func (m *mirrorTails) run(ctx context.Context, table mirrortable.Store) {
 	for ctx.Err() == nil {
 		if began := time.Now(); !m.poll(ctx, table) {
-			_ = sleep(ctx, MirrorPoll-time.Since(began)) // the loop checks ctx
+			_ = wakeup.Sleep(ctx, MirrorPoll-time.Since(began)) // the loop checks ctx
 		}
 	}
 }

@@ -95,7 +95,7 @@ func (e *epoch) streamOrigin(ctx context.Context, stream string, to segment.Pos)
 // chainOrigin returns the origin of a chain's rows up to a position; zero is no bound. active means
 // that the chain has had a writer and is not closed. If the catalog fails, rows may be missing.
 func (b *Broker) chainOrigin(ctx context.Context, c segment.Chain, to segment.Pos) (_ Origin, active bool) {
-	if log := b.logOf(c); log.exists() && b.serves(ctx, c) { // a stopped log may have a successor
+	if log := b.LogOf(c); log.Exists() && b.serves(ctx, c) { // a stopped log may have a successor
 		return Origin{Chain: c, Term: log.term}, true
 	}
 	row, err := b.catalog.Chain(ctx, c)
@@ -114,7 +114,7 @@ func (b *Broker) originOf(ctx context.Context, row *catalog.ChainRow) Origin {
 	}
 	o := Origin{Chain: row.Chain, Owner: row.Address, Leased: time.Now().Before(row.LeaseEnd)}
 	o.Published = !o.Leased && b.leftNoRows(ctx, row)
-	o.Mirrored = o.Leased && b.mirrors(ctx) && b.leftNoRows(ctx, row)
+	o.Mirrored = o.Leased && b.Mirrors(ctx) && b.leftNoRows(ctx, row)
 	return o
 }
 

@@ -203,7 +203,7 @@ func (b *Broker) WatchOwners(ctx context.Context) error {
 	if b.Automatic() {
 		maxAge = ownerTTL
 	}
-	for running := b.peers != nil; running; running = sleep(ctx, ownerTTL) == nil {
+	for running := b.peers != nil; running; running = wakeup.Sleep(ctx, ownerTTL) == nil {
 		if table := b.peers.owners.Load(); !b.ownsAll() && (table == nil || time.Since(table.read) >= maxAge) {
 			_ = b.peers.awaitLookup(ctx, lookupTime) // after a failure, the table keeps the last owners
 		}

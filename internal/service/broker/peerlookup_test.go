@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/segment"
 )
@@ -48,7 +49,7 @@ func (o *remoteOwner) forward(ctx context.Context, work time.Duration) (time.Dur
 		Chain: func(s *Session) segment.Chain { return s.ChainOf("s") },
 		Remote: func(ctx context.Context, owner string) error {
 			o.received.Add(1)
-			if sleep(ctx, work) != nil {
+			if wakeup.Sleep(ctx, work) != nil {
 				return &UnreachableError{Owner: owner, Cause: context.Cause(ctx), Sent: true}
 			}
 			return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -126,7 +127,7 @@ func (p *peers) whileOwner(ctx context.Context, c segment.Chain, owner string) (
 	const checks = 3
 	ctx, cancel := context.WithCancelCause(ctx)
 	watch := time.AfterFunc(ownerTTL, func() {
-		for replaced := 0; replaced < checks && sleep(ctx, ownerTTL) == nil; {
+		for replaced := 0; replaced < checks && wakeup.Sleep(ctx, ownerTTL) == nil; {
 			if now, err := p.owner(ctx, c, ownerTTL); err == nil && now != owner {
 				replaced++
 			}

@@ -47,8 +47,8 @@ func (s *Session) pullConsumer(ctx context.Context, ref ShardRef, name string, l
 
 // lacksConsumer reports whether a pull would create a consumer that must be recorded.
 func (s *Session) lacksConsumer(ctx context.Context, c segment.Chain, name string) bool {
-	log := s.logOf(c)
-	if s.events == nil || !log.exists() || s.deliveries.get(c, name).pulled == log.term {
+	log := s.LogOf(c)
+	if s.events == nil || !log.Exists() || s.deliveries.get(c, name).pulled == log.term {
 		return false
 	}
 	_, err := s.consumer(ctx, c, name)
@@ -96,7 +96,7 @@ func (p *consumerPull) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return p.send(p.deliveries.track(c, c, p.name, p.coldPull(ctx, c, k)), p.logOf(c).term)
+		return p.send(p.deliveries.track(c, c, p.name, p.coldPull(ctx, c, k)), p.LogOf(c).term)
 	}
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func (p *consumerPull) run(ctx context.Context) error {
 				return
 			}
 		}
-	}), p.logOf(c).term)
+	}), p.LogOf(c).term)
 }
 
 func (p *consumerPull) send(rows iter.Seq2[coldload.ShardRow, error], term segment.Term) error {
@@ -148,7 +148,7 @@ func (p *consumerPull) pullBacklog(ctx context.Context) (finished bool, err erro
 			return false, err
 		}
 	}
-	term := p.logOf(c).term
+	term := p.LogOf(c).term
 	p.deliveries.update(c, p.name, func(d *delivered) { d.caughtUp = term })
 	return true, nil
 }

@@ -54,11 +54,11 @@ func (r *streamRead) readMirrored(ctx context.Context) error {
 // diskStart returns the first position on the writer's disk, if the read should use the disk for
 // published rows. With a time bound it should not, because only the bucket has a time index.
 func (r *streamRead) diskStart(ctx context.Context) (segment.Pos, bool) {
-	log := r.logOf(r.ChainOf(r.stream))
+	log := r.LogOf(r.ChainOf(r.stream))
 	if log.epoch != r.epoch || r.bucketOnly || !r.bounds.Since.IsZero() || !r.bounds.Until.IsZero() {
 		return segment.Pos{}, false
 	}
-	first, next, err := log.span(ctx)
+	first, next, err := log.Span(ctx)
 	return log.pos(max(first, 1)), err == nil && first < next
 }
 

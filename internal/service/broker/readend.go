@@ -32,7 +32,7 @@ func (e *epoch) seekEnd(ctx context.Context, stream string, r *Range, follow boo
 	}
 	end, err := e.findEnd(ctx, stream, r, follow)
 	switch {
-	case err == nil, follow && isAbsent(err):
+	case err == nil, follow && IsAbsent(err):
 	case errors.Is(err, catalog.ErrNotFound) && e.writer != nil && end.claim == nil:
 		return 0, cmp.Or(e.servedElsewhere(ctx, stream), noStream(stream)) // its owner may have unpublished rows
 	default:
@@ -44,14 +44,14 @@ func (e *epoch) seekEnd(ctx context.Context, stream string, r *Range, follow boo
 	return end.rows, nil
 }
 
-// isAbsent reports that a stream has no rows in the bucket. It may have unpublished ones.
-func isAbsent(err error) bool {
+// IsAbsent reports that a stream has no rows in the bucket. It may have unpublished ones.
+func IsAbsent(err error) bool {
 	return errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted)
 }
 
 func (b *Broker) findEnd(ctx context.Context, stream string, r *Range, follow bool) (end streamEnd, err error) {
-	search := localSearch{log: b.streamLog(stream), stream: stream, want: r, cold: r.bounds()}
-	if search.log.exists() {
+	search := localSearch{log: b.StreamLog(stream), stream: stream, want: r, cold: r.bounds()}
+	if search.log.Exists() {
 		switch err := search.run(ctx); {
 		case err == nil:
 			end, ctx = search.end, mirror.Omit(ctx)
@@ -66,7 +66,7 @@ func (b *Broker) findEnd(ctx context.Context, stream string, r *Range, follow bo
 	}
 	start, rows, err := b.reader.TailStart(ctx, stream, r.From, search.cold, r.Tail-end.rows)
 	switch {
-	case search.exists && isAbsent(err):
+	case search.exists && IsAbsent(err):
 		return end, nil
 	case err == nil && (rows > 0 || end.claim == nil):
 		return streamEnd{start: start, rows: end.rows + rows}, nil
@@ -76,7 +76,7 @@ func (b *Broker) findEnd(ctx context.Context, stream string, r *Range, follow bo
 
 // localSearch looks backwards through the rows that only a stream's owner has.
 type localSearch struct {
-	log    localLog
+	log    Log
 	stream string
 	want   *Range
 
@@ -97,7 +97,7 @@ func (l *localSearch) run(ctx context.Context) error {
 }
 
 func (l *localSearch) search(ctx context.Context) error {
-	first, next, err := l.log.span(ctx)
+	first, next, err := l.log.Span(ctx)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/selection"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -18,7 +19,7 @@ import (
 // ReadPrefixOwned is the part of another writer's ReadPrefix that only this one can serve: the rows
 // of a chain that it owns, from a seq on.
 func (s *Session) ReadPrefixOwned(ctx context.Context, q PrefixRead, c segment.Chain, from segment.Seq) (Origin, iter.Seq2[Row, error]) {
-	log := s.logOf(c)
+	log := s.LogOf(c)
 	return Origin{Chain: c, Term: log.term}, s.prefixRows(q, func(r *prefixRead) error {
 		r.chain, r.next = c, from
 		return r.readDisk(ctx, log)
@@ -33,7 +34,7 @@ func (r *prefixRead) readRecent(ctx context.Context) error {
 		var err error
 		switch {
 		case origin.Term != 0:
-			err = r.readDisk(ctx, r.logOf(r.chain))
+			err = r.readDisk(ctx, r.LogOf(r.chain))
 		case origin.Complete():
 			return r.readBucket(ctx, 0)
 		case !r.Forwards() || !origin.Leased || owner == "" || slices.Contains(r.unreachable, owner) || r.peers.silent(ctx, owner):
@@ -51,7 +52,7 @@ func (r *prefixRead) readRecent(ctx context.Context) error {
 		case !Moved(err):
 			r.unreachable = append(r.unreachable, owner) // it may have published its rows before it stopped
 		}
-		if err := sleep(ctx, holdPoll); err != nil {
+		if err := wakeup.Sleep(ctx, holdPoll); err != nil {
 			return err
 		}
 	}
@@ -63,11 +64,11 @@ func (r *prefixRead) skipOwner(ctx context.Context) error {
 	return r.readBucket(ctx, 0)
 }
 
-func (r *prefixRead) readDisk(ctx context.Context, log localLog) error {
-	if log.exists() {
+func (r *prefixRead) readDisk(ctx context.Context, log Log) error {
+	if log.Exists() {
 		rows := log.epoch.shardSource(r.chain).RowsWithin(selection.With(ctx, r), r.chain, r.next, r.times)
 		// A source that no longer has the shard ends with the published rows, without an error.
-		if err := r.deliver(ctx, withTerms(rows, Origin{Chain: r.chain, Term: log.term}.termIn)); err != nil || r.done || r.logOf(r.chain) == log {
+		if err := r.deliver(ctx, withTerms(rows, Origin{Chain: r.chain, Term: log.term}.termIn)); err != nil || r.done || r.LogOf(r.chain) == log {
 			return err
 		}
 	}

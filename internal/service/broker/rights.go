@@ -46,7 +46,7 @@ func (s *Session) Rights(scope string) (access.Rights, error) {
 func (s *Session) Authorize(scope string) error {
 	r, err := s.Rights(scope)
 	if err == nil && r.Limited() {
-		return s.refuseLimited(r, scope, access.NeedsUnlimited)
+		return s.RefuseLimited(r, scope, access.NeedsUnlimited)
 	}
 	return err
 }
@@ -57,7 +57,7 @@ func (s *Session) AuthorizeStream(scope, stream string) error {
 	if err != nil {
 		return err
 	}
-	return s.checkStream(r, scope, stream)
+	return s.CheckStream(r, scope, stream)
 }
 
 // AuthorizeCursor returns an error unless the caller has a scope for a cursor and its stream.
@@ -67,20 +67,21 @@ func (s *Session) AuthorizeCursor(scope string, id streamops.CursorID) error {
 		return err
 	}
 	if r.Streams.Has(id.Stream) && !r.Cursors.Has(id.Name) {
-		return s.refuseLimited(r, scope, fmt.Sprintf("it is limited to cursors that start with %q; use such a name, or another token", []string(r.Cursors)))
+		return s.RefuseLimited(r, scope, fmt.Sprintf("it is limited to cursors that start with %q; use such a name, or another token", []string(r.Cursors)))
 	}
-	return s.checkStream(r, scope, id.Stream)
+	return s.CheckStream(r, scope, id.Stream)
 }
 
-// checkStream checks a name, or all names with a prefix. Its error depends only on the token.
-func (s *Session) checkStream(r access.Rights, scope, stream string) error {
+// CheckStream checks a name, or all names with a prefix. Its error depends only on the token.
+func (s *Session) CheckStream(r access.Rights, scope, stream string) error {
 	if r.Streams.Has(stream) {
 		return nil
 	}
-	return s.refuseLimited(r, scope, fmt.Sprintf("it is limited to streams that start with %q; use such a name, or another token", []string(r.Streams)))
+	return s.RefuseLimited(r, scope, fmt.Sprintf("it is limited to streams that start with %q; use such a name, or another token", []string(r.Streams)))
 }
 
-func (s *Session) refuseLimited(r access.Rights, scope, why string) error {
+// RefuseLimited counts a request outside a token's limits, and returns its error.
+func (s *Session) RefuseLimited(r access.Rights, scope, why string) error {
 	s.opts.Tokens.NoteRefusal(r.Name, scope, s.caller.RequestID)
 	return fmt.Errorf("%w: %s", access.ErrLimited, why)
 }

@@ -3,8 +3,6 @@ package broker
 import (
 	"errors"
 	"iter"
-	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -12,25 +10,11 @@ import (
 
 	"github.com/strandline/strandline/internal/base/namespace"
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/resumed"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
-
-// teamToken is limited to the streams of one team. As a string, it lists its scopes.
-type teamToken string
-
-func (scopes teamToken) Authorize(_, scope string) (access.Rights, error) {
-	if !strings.Contains(string(scopes), scope) {
-		return access.Rights{}, access.ErrForbidden
-	}
-	return access.Rights{Name: "team", Limits: access.Limits{Streams: access.Prefixes{"team/"}}}, nil
-}
-
-func (teamToken) NoteRefusal(_, _, _ string) {}
-
-func errOf[T any](_ T, err error) error { return err }
 
 func firstErr(rows iter.Seq2[Row, error]) error {
 	for _, err := range rows {
@@ -51,7 +35,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		scope string
 		call  func(*Session) error
 	}{
-		"Append": {NamesStreams, access.Append, func(s *Session) error { return errOf(s.Append(ctx, Append{Stream: other})) }},
+		"Append": {NamesStreams, access.Append, func(s *Session) error { return sitetest.ErrOf(s.Append(ctx, Append{Stream: other})) }},
 		"AppendMany": {NamesStreams, access.Append, func(s *Session) error {
 			results, err := s.AppendMany(ctx, []Append{{Stream: other}})
 			if err != nil {
@@ -59,32 +43,26 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 			}
 			return results[0].Err
 		}},
-		"Produce":      {NamesStreams, access.Append, func(s *Session) error { return errOf(s.Produce(ctx, Produce{Topic: other})) }},
 		"Read":         {NamesStreams, access.View, func(s *Session) error { return readErr(s.Read(ctx, other, Range{})) }},
 		"Follow":       {NamesStreams, access.View, func(s *Session) error { return s.Follow(ctx, other, Range{}, nil) }},
 		"FollowRows":   {NamesStreams, access.View, func(s *Session) error { return firstErr(s.FollowRows(ctx, other, Range{}, nil)) }},
-		"Trim":         {NamesStreams, access.Admin, func(s *Session) error { return errOf(s.Trim(ctx, other, Position{}, DeleteOptions{})) }},
-		"TrimBefore":   {NamesStreams, access.Admin, func(s *Session) error { return errOf(s.TrimBefore(ctx, other, time.Now(), DeleteOptions{})) }},
-		"Delete":       {NamesStreams, access.Admin, func(s *Session) error { return errOf(s.Delete(ctx, other, DeleteOptions{})) }},
+		"Trim":         {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.Trim(ctx, other, Position{}, DeleteOptions{})) }},
+		"TrimBefore":   {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.TrimBefore(ctx, other, time.Now(), DeleteOptions{})) }},
+		"Delete":       {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.Delete(ctx, other, DeleteOptions{})) }},
 		"PullCursor":   {NamesStreams, access.Read, func(s *Session) error { return firstErr(s.PullCursor(ctx, id, Range{}, 0)) }},
-		"AckCursor":    {NamesStreams, access.Read, func(s *Session) error { return errOf(s.AckCursor(ctx, id, Position{})) }},
-		"ResetCursor":  {NamesStreams, access.Admin, func(s *Session) error { return errOf(s.ResetCursor(ctx, id, Position{})) }},
+		"AckCursor":    {NamesStreams, access.Read, func(s *Session) error { return sitetest.ErrOf(s.AckCursor(ctx, id, Position{})) }},
+		"ResetCursor":  {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.ResetCursor(ctx, id, Position{})) }},
 		"RemoveCursor": {NamesStreams, access.Admin, func(s *Session) error { return s.RemoveCursor(ctx, id) }},
-		"PreviewRule":  {NamesStreams, access.Admin, func(s *Session) error { return errOf(s.PreviewRule(ctx, rule)) }},
+		"PreviewRule":  {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.PreviewRule(ctx, rule)) }},
 		"ChangeRule":   {NamesStreams, access.Admin, func(s *Session) error { return s.ChangeRule(ctx, rule) }},
 
-		"Streams":      {TakesPrefix, access.View, func(s *Session) error { return errOf(s.Streams(ctx, StreamQuery{}, nil)) }},
-		"Rules":        {TakesPrefix, access.View, func(s *Session) error { return errOf(s.Rules(ctx)) }},
-		"DeletePrefix": {TakesPrefix, access.Admin, func(s *Session) error { return errOf(s.DeletePrefix(ctx, PrefixDelete{Prefix: other})) }},
-		"Flush":        {TakesPrefix, access.Admin, func(s *Session) error { return errOf(s.Flush(ctx, FlushScope{})) }},
+		"Streams":      {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Streams(ctx, StreamQuery{}, nil)) }},
+		"Rules":        {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Rules(ctx)) }},
+		"DeletePrefix": {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.DeletePrefix(ctx, PrefixDelete{Prefix: other})) }},
+		"Flush":        {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.Flush(ctx, FlushScope{})) }},
 		"ReadPrefix":   {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ReadPrefix(ctx, PrefixRead{})) }},
 		"ReadPrefixOwned": {TakesPrefix, access.View, func(s *Session) error {
 			return readErr(s.ReadPrefixOwned(ctx, PrefixRead{}, segment.Chain{}, 1))
-		}},
-		"ListGroups": {TakesPrefix, access.View, func(s *Session) error { return errOf(s.ListGroups(ctx)) }},
-		"GroupLags": {TakesPrefix, access.View, func(s *Session) error {
-			_, _, err := s.GroupLags(ctx, GroupQuery{})
-			return err
 		}},
 		"Cursors": {TakesPrefix, access.View, func(s *Session) error {
 			_, _, err := s.Cursors(ctx, streamops.CursorQuery{})
@@ -93,34 +71,30 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 
 		"ReadShard":      {SpansStreams, access.View, func(s *Session) error { return readErr(s.ReadShard(ctx, ref, Range{})) }},
 		"FollowShard":    {SpansStreams, access.View, func(s *Session) error { return s.FollowShard(ctx, ref, Range{}, nil) }},
-		"Consumers":      {SpansStreams, access.View, func(s *Session) error { return errOf(s.Consumers(ctx, ref)) }},
-		"Consumer":       {SpansStreams, access.View, func(s *Session) error { return errOf(s.Consumer(ctx, ref, "c")) }},
-		"CreateConsumer": {SpansStreams, access.Read, func(s *Session) error { return errOf(s.CreateConsumer(ctx, ref, "c", Position{})) }},
+		"Consumers":      {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Consumers(ctx, ref)) }},
+		"Consumer":       {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Consumer(ctx, ref, "c")) }},
+		"CreateConsumer": {SpansStreams, access.Read, func(s *Session) error { return sitetest.ErrOf(s.CreateConsumer(ctx, ref, "c", Position{})) }},
 		"PullConsumer":   {SpansStreams, access.Read, func(s *Session) error { return firstErr(s.PullConsumer(ctx, ref, "c", 1, 0)) }},
-		"AckConsumer":    {SpansStreams, access.Read, func(s *Session) error { return errOf(s.AckConsumer(ctx, ref, "c", Position{})) }},
+		"AckConsumer":    {SpansStreams, access.Read, func(s *Session) error { return sitetest.ErrOf(s.AckConsumer(ctx, ref, "c", Position{})) }},
 		"RemoveConsumer": {SpansStreams, access.Admin, func(s *Session) error { return s.RemoveConsumer(ctx, ref, "c") }},
-		"Status":         {SpansStreams, access.View, func(s *Session) error { return errOf(s.Status(ctx, StatusQuery{})) }},
-		"OwnShards":      {SpansStreams, access.View, func(s *Session) error { return errOf(s.OwnShards()) }},
-		"Explain":        {SpansStreams, access.View, func(s *Session) error { return errOf(s.Explain(ctx, Question{})) }},
+		"Status":         {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Status(ctx, StatusQuery{})) }},
+		"OwnShards":      {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.OwnShards()) }},
+		"Explain":        {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Explain(ctx, Question{})) }},
 	}
 	// These are checks, or route a request that an operation then checks.
 	helpers := []string{
-		// See TestTopicOperationsCheckTheName and TestLimitedTokenSeesOnlyItsTopics.
-		"AddPartitions", "AlterTopic", "CreateTopic", "DeleteRecords", "DeleteTopic", "Fetch", "ListOffset", "Metadata", "Partitions", "Topic", "Topics",
+		"CheckChange", "CheckStream", "RecordEvent", "RefuseLimited", "Renew", "WithAllRows", // for topics and groups
 		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights",
 		"CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "ShardOrigin",
 	}
-	helpers = slices.AppendSeq(helpers, maps.Keys(groupOperations(ctx, ""))) // these have their own test
-	for method := range reflect.TypeFor[*Session]().Methods() {
-		_, withoutCaller := reflect.TypeFor[*epoch]().MethodByName(method.Name)
-		if _, declared := operations[method.Name]; !declared && !withoutCaller && !slices.Contains(helpers, method.Name) {
-			t.Errorf("Session.%s declares no kind: add it to this table", method.Name)
+	for _, name := range sitetest.OwnMethods[*Session, *epoch]() {
+		if _, declared := operations[name]; !declared && !slices.Contains(helpers, name) {
+			t.Errorf("Session.%s declares no kind: add it to this table", name)
 		}
 	}
 	const all = "append view read admin"
 	as := func(scopes string) *Session {
-		b := Parts{}.New(RoleWriter, Options{Tokens: teamToken(scopes)})
-		b.topics.prefix.Set(topic.DefaultPrefix)
+		b := Parts{}.New(RoleWriter, Options{Tokens: sitetest.TeamToken(scopes)})
 		return b.As(Caller{})
 	}
 	for name, op := range operations {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -73,7 +74,7 @@ func (p *peers) deliver(ctx context.Context, caller Caller, d *Delivery) error {
 			failed.Redirect = true
 			return failed
 		}
-		if waited || sleep(ctx, holdPoll) != nil {
+		if waited || wakeup.Sleep(ctx, holdPoll) != nil {
 			if errors.Is(err, localtier.ErrNotOwner) {
 				err = p.unserved(c, owner)
 			}
@@ -123,11 +124,11 @@ func (p *peers) attempt(ctx context.Context, s *Session, d *Delivery, maxAge tim
 
 // serves reports whether this writer has a chain and has not released it at the end of its epoch.
 func (b *Broker) serves(ctx context.Context, c segment.Chain) bool {
-	log := b.logOf(c)
-	if !log.exists() {
+	log := b.LogOf(c)
+	if !log.Exists() {
 		return false
 	}
-	_, _, err := log.span(ctx)
+	_, _, err := log.Span(ctx)
 	return !Moved(err)
 }
 
@@ -144,7 +145,7 @@ func (b *Broker) acrossHandover(ctx context.Context, try func() error) error {
 		if err := try(); !b.redirectsHere(err) {
 			return err
 		}
-		if time.Since(began) > HoldTime || sleep(ctx, holdPoll) != nil {
+		if time.Since(began) > HoldTime || wakeup.Sleep(ctx, holdPoll) != nil {
 			return &UnreachableError{Cause: errors.New("the shard's handover has not finished"), Undelivered: true}
 		}
 	}

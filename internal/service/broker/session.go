@@ -40,6 +40,9 @@ type Session struct {
 // As begins a session.
 func (b *Broker) As(c Caller) *Session { return &Session{epoch: b.current.Load(), caller: c} }
 
+// Renew begins another session of the same caller, in the current epoch.
+func (s *Session) Renew() *Session { return s.As(s.caller) }
+
 // Forwards reports whether the session's requests may be sent on to another writer.
 func (s *Session) Forwards() bool {
 	return s.peers != nil && s.caller.Forwarding != ForwardDeclined && s.caller.Forwarding != ForwardDone

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 
@@ -14,6 +15,8 @@ import (
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
 )
 
 // Inspector describes what the catalog and the bucket hold.
@@ -32,8 +35,8 @@ func (n nodeInspector) Status(ctx context.Context, q StatusQuery) (*health.Statu
 	if err != nil {
 		return nil, err
 	}
-	announced, err := readAnnouncements(ctx, catalog.StateOf(n.Catalog))
-	if announced.addTo(st); err == nil && q.Writers {
+	announced, err := topic.ReadAnnouncements(ctx, catalog.StateOf(n.Catalog))
+	if addListeners(st, announced); err == nil && q.Writers {
 		err = st.ReadQuarantine(ctx, n.Dir)
 	}
 	return st, err
@@ -143,4 +146,23 @@ func misdirected(st *health.Status, address string, got []health.Shard) bool {
 		expected = true
 	}
 	return expected
+}
+
+// addListeners finds the writers that have no listener although another has one, and the broker IDs of
+// the others. A writer that has announced any shard is about to announce the others.
+func addListeners(st *health.Status, a topic.Announcements) {
+	shards, listening := map[string][]segment.Shard{}, map[string]bool{}
+	st.KafkaBrokers = map[int32][]string{}
+	for i := range st.Chains {
+		c := &st.Chains[i]
+		if c.Closed || !st.Time.Before(c.LeaseEnd) {
+			continue
+		}
+		shards[c.Address] = append(shards[c.Address], c.Shard)
+		if at, ok := a.Listener(segment.Chain{Epoch: c.Epoch, Shard: c.Shard}, c.Term); ok && !listening[c.Address] {
+			listening[c.Address], st.KafkaBrokers[at.ID] = true, append(st.KafkaBrokers[at.ID], c.Address)
+		}
+	}
+	maps.DeleteFunc(shards, func(address string, _ []segment.Shard) bool { return len(listening) == 0 || listening[address] })
+	st.WithoutKafka = shards
 }

@@ -180,7 +180,7 @@ func (s *Session) PreviewRule(ctx context.Context, change streamops.RuleChange) 
 
 // ChangeRule sets or removes a retention rule. The caller needs all streams with its prefix.
 func (s *Session) ChangeRule(ctx context.Context, change streamops.RuleChange) error {
-	if err := cmp.Or(s.AuthorizeStream(access.Admin, change.Prefix), s.checkChange()); err != nil {
+	if err := cmp.Or(s.AuthorizeStream(access.Admin, change.Prefix), s.CheckChange()); err != nil {
 		return err
 	}
 	e := event{eventRule, change.Prefix, "set to " + streamops.FormatAge(change.Age)}

@@ -77,8 +77,8 @@ func (s *Session) unpublished(ctx context.Context, q *StreamQuery) (Unpublished,
 func (e *epoch) unpublishedHere(ctx context.Context, q *StreamQuery) Unpublished {
 	here := Unpublished{Last: map[string]segment.Pos{}}
 	for shard := range segment.Shard(e.shards) {
-		log := e.logOf(segment.Chain{Epoch: e.number, Shard: shard})
-		if !log.exists() {
+		log := e.LogOf(segment.Chain{Epoch: e.number, Shard: shard})
+		if !log.Exists() {
 			continue
 		}
 		ends, _, err := log.epoch.writer.StreamEnds(ctx, shard, 0)

@@ -47,7 +47,7 @@ func (w waitingPull) rows(ctx context.Context, wait time.Duration) iter.Seq2[Row
 
 // pullOnce reports whether it yielded anything.
 func (w waitingPull) pullOnce(ctx context.Context, yield func(Row, error) bool) (yielded bool) {
-	release, err := w.admitRead(ctx)
+	release, err := w.AdmitRead(ctx)
 	if err != nil {
 		yield(Row{}, err)
 		return true
@@ -67,7 +67,7 @@ func (w waitingPull) pullOnce(ctx context.Context, yield func(Row, error) bool) 
 // watch must be called before the first pull. await then reports whether there may be new rows.
 func (w waitingPull) watch(ctx context.Context) (await func() bool, release func()) {
 	log := w.src.log()
-	if !log.exists() {
+	if !log.Exists() {
 		return w.watchCatalog(ctx)
 	}
 	sub, _, err := w.watchers.subscribe(ctx, log, w.src.stream())
@@ -76,11 +76,11 @@ func (w waitingPull) watch(ctx context.Context) (await func() bool, release func
 	}
 	return func() bool {
 		if w.pollsCatalog != nil && w.pollsCatalog() {
-			return sleep(ctx, w.opts.FollowPoll) == nil
+			return wakeup.Sleep(ctx, w.opts.FollowPoll) == nil
 		}
 		_, _, ok := sub.wait(ctx)
 		return ok
-	}, sub.close
+	}, sub.Close
 }
 
 // watchCatalog waits for published or mirrored rows. A writer stops after one polling interval, so
@@ -118,8 +118,8 @@ func (w waitingPull) watchCatalog(ctx context.Context) (await func() bool, relea
 	}, func() { mirrored.close(); releaseTip() }
 }
 
-// admitRead waits for one of the reads that followers and waiting pulls may run at once.
-func (b *Broker) admitRead(ctx context.Context) (release func(), _ error) {
+// AdmitRead waits for one of the reads that followers and waiting pulls may run at once.
+func (b *Broker) AdmitRead(ctx context.Context) (release func(), _ error) {
 	select {
 	case b.reads <- struct{}{}:
 		return func() { <-b.reads }, nil

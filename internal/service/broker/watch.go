@@ -18,7 +18,7 @@ type watchers struct {
 
 // watched is the rows of a log that a watcher announces.
 type watched struct {
-	log localLog
+	log Log
 	// visible announces rows when they are absorbed or mirrored, instead of when they are durable.
 	visible bool
 }
@@ -30,11 +30,11 @@ type watcher struct {
 	done chan struct{} // closed when the log has stopped, or stop was called
 
 	next segment.Seq                           // rows before it have been announced
-	subs map[string]map[*subscription]struct{} // by stream; "" is the whole shard
+	subs map[string]map[*Subscription]struct{} // by stream; "" is the whole shard
 }
 
-// subscription announces the new rows of a stream or shard to one goroutine.
-type subscription struct {
+// Subscription announces the new rows of a stream or shard to one goroutine.
+type Subscription struct {
 	all     *watchers
 	watcher *watcher
 	stream  string
@@ -43,8 +43,8 @@ type subscription struct {
 }
 
 // subscribe announces every row from the returned seq on. The caller must close the subscription.
-func (ws *watchers) subscribe(ctx context.Context, log localLog, stream string) (*subscription, segment.Seq, error) {
-	_, next, err := log.span(ctx)
+func (ws *watchers) subscribe(ctx context.Context, log Log, stream string) (*Subscription, segment.Seq, error) {
+	_, next, err := log.Span(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -52,30 +52,30 @@ func (ws *watchers) subscribe(ctx context.Context, log localLog, stream string) 
 	return sub, next, nil
 }
 
-// subscribeVisible signals wake when a stream may have new visible rows, and when the subscription
+// SubscribeVisible signals wake when a stream may have new visible rows, and when the subscription
 // has ended. Several subscriptions can share the channel. The caller must close the subscription.
-func (ws *watchers) subscribeVisible(ctx context.Context, log localLog, stream string, wake chan struct{}) (*subscription, error) {
-	next, err := log.epoch.topicLog().AwaitVisible(ctx, log.chain.Shard, 0)
+func (l Log) SubscribeVisible(ctx context.Context, stream string, wake chan struct{}) (*Subscription, error) {
+	next, err := l.Topics().AwaitVisible(ctx, l.chain.Shard, 0)
 	if err != nil {
 		return nil, err
 	}
-	sub, _ := ws.join(ctx, watched{log, true}, next, stream, wake)
+	sub, _ := l.epoch.watchers.join(ctx, watched{l, true}, next, stream, wake)
 	return sub, nil
 }
 
-func (ws *watchers) join(ctx context.Context, rows watched, next segment.Seq, stream string, wake chan struct{}) (*subscription, segment.Seq) {
+func (ws *watchers) join(ctx context.Context, rows watched, next segment.Seq, stream string, wake chan struct{}) (*Subscription, segment.Seq) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := ws.byLog[rows]
 	if w == nil {
-		w = &watcher{watched: rows, next: max(next, 1), done: make(chan struct{}), subs: map[string]map[*subscription]struct{}{}}
+		w = &watcher{watched: rows, next: max(next, 1), done: make(chan struct{}), subs: map[string]map[*Subscription]struct{}{}}
 		ctx, w.stop = context.WithCancel(context.WithoutCancel(ctx))
 		ws.byLog[rows] = w
 		go ws.run(ctx, w)
 	}
-	sub := &subscription{all: ws, watcher: w, stream: stream, wake: wake}
+	sub := &Subscription{all: ws, watcher: w, stream: stream, wake: wake}
 	if w.subs[stream] == nil {
-		w.subs[stream] = map[*subscription]struct{}{}
+		w.subs[stream] = map[*Subscription]struct{}{}
 	}
 	w.subs[stream][sub] = struct{}{}
 	return sub, w.next
@@ -90,7 +90,7 @@ func (ws *watchers) run(ctx context.Context, w *watcher) {
 			return
 		}
 		ws.announce(w, ends, end)
-		if next = end; sleep(ctx, followPause) != nil {
+		if next = end; wakeup.Sleep(ctx, followPause) != nil {
 			return
 		}
 	}
@@ -105,7 +105,7 @@ func (w *watcher) await(ctx context.Context, from segment.Seq) (ends map[string]
 		}
 		return writer.StreamEnds(ctx, shard, from)
 	}
-	if next, err = w.log.epoch.topicLog().AwaitVisible(ctx, shard, from); err == nil {
+	if next, err = w.log.Topics().AwaitVisible(ctx, shard, from); err == nil {
 		ends, _, err = writer.StreamEnds(ctx, shard, from)
 	}
 	return ends, next, err
@@ -144,15 +144,15 @@ func (ws *watchers) forget(w *watcher) {
 	}
 }
 
-func (s *subscription) signal() {
+func (s *Subscription) signal() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
 }
 
-// ended reports whether nothing more will be announced.
-func (s *subscription) ended() bool {
+// Ended reports whether nothing more will be announced.
+func (s *Subscription) Ended() bool {
 	select {
 	case <-s.watcher.done:
 		return true
@@ -163,7 +163,7 @@ func (s *subscription) ended() bool {
 
 // wait returns the seqs between which the new rows are: from up to, but excluding, next. If the
 // watcher or ctx has ended, ok is false, and no unreturned row is before from.
-func (s *subscription) wait(ctx context.Context) (from, next segment.Seq, ok bool) {
+func (s *Subscription) wait(ctx context.Context) (from, next segment.Seq, ok bool) {
 	select {
 	case <-s.wake:
 		ok = true
@@ -180,7 +180,8 @@ func (s *subscription) wait(ctx context.Context) (from, next segment.Seq, ok boo
 	return from, next, ok
 }
 
-func (s *subscription) close() {
+// Close ends the subscription.
+func (s *Subscription) Close() {
 	ws, w := s.all, s.watcher
 	ws.mu.Lock()
 	if delete(w.subs[s.stream], s); len(w.subs[s.stream]) == 0 {

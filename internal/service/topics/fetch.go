@@ -1,4 +1,4 @@
-package broker
+package topics
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -56,7 +57,7 @@ func (s *Session) Fetch(ctx context.Context, req FetchRequest) []Fetched {
 	f, out := &fetch{Session: s, req: &req, reads: make([]partitionRead, len(req.Partitions))}, make([]Fetched, len(req.Partitions))
 	for i, p := range req.Partitions {
 		out[i].Start, out[i].End = -1, -1
-		f.reads[i] = partitionRead{out: &out[i], index: i, emit: req.Emit, offset: p.Offset}
+		f.reads[i] = partitionRead{Service: s.Service, out: &out[i], index: i, emit: req.Emit, offset: p.Offset}
 		f.reads[i].open, out[i].Err = s.openPartition(ctx, access.View, p.Partition)
 	}
 	if !f.round(ctx) && req.MaxWait > 0 {
@@ -91,30 +92,30 @@ func (f *fetch) round(ctx context.Context) (due bool) {
 
 // await repeats rounds as rows become visible. It also ends when a shard moves or the process stops.
 func (f *fetch) await(ctx context.Context) {
-	timeout := time.NewTimer(min(f.req.MaxWait, MaxWait))
+	timeout := time.NewTimer(min(f.req.MaxWait, broker.MaxWait))
 	defer timeout.Stop()
-	wake, subs := make(chan struct{}, 1), make([]*subscription, 0, len(f.reads))
+	wake, subs := make(chan struct{}, 1), make([]*broker.Subscription, 0, len(f.reads))
 	defer func() {
 		for _, sub := range subs {
-			sub.close()
+			sub.Close()
 		}
 	}()
 	for i := range f.reads {
 		open := f.reads[i].open
-		sub, err := f.watchers.subscribeVisible(ctx, open.log, open.stream, wake)
+		sub, err := open.log.SubscribeVisible(ctx, open.stream, wake)
 		if err != nil {
 			f.round(ctx) // it reports the error
 			return
 		}
 		subs = append(subs, sub)
 	}
-	for !f.round(ctx) && !slices.ContainsFunc(subs, (*subscription).ended) {
+	for !f.round(ctx) && !slices.ContainsFunc(subs, (*broker.Subscription).Ended) {
 		select {
 		case <-wake:
 			wakeup.Yield(ctx)
 		case <-timeout.C:
 			return
-		case <-f.opts.Stopping:
+		case <-f.broker.Options().Stopping:
 			return
 		case <-ctx.Done():
 			return

@@ -1,4 +1,4 @@
-package broker
+package topics
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -38,9 +39,9 @@ func (s *Session) ListOffset(ctx context.Context, p Partition, timestamp int64) 
 	case timestamp == Latest:
 		return v.end.Next, -1, nil
 	case timestamp < Earliest:
-		return -1, -1, fmt.Errorf("%w: timestamp %d: use a time, -1 for the end or -2 for the start", ErrInvalid, timestamp)
+		return -1, -1, fmt.Errorf("%w: timestamp %d: use a time, -1 for the end or -2 for the start", broker.ErrInvalid, timestamp)
 	}
-	release, err := s.admitRead(ctx)
+	release, err := s.broker.AdmitRead(ctx)
 	if err != nil {
 		return -1, -1, err
 	}
@@ -59,7 +60,7 @@ func (s *Session) ListOffset(ctx context.Context, p Partition, timestamp int64) 
 // start returns the first offset. It reads a row only if the last one that it found was deleted.
 func (p *partition) start(ctx context.Context, v *partitionView) (int64, error) {
 	if known := p.knownFirst(); known.pos != (segment.Pos{}) {
-		if live, err := v.isLive(ctx, known.pos); err != nil {
+		if live, err := v.IsLive(ctx, known.pos); err != nil {
 			return -1, err
 		} else if live {
 			return known.offset, nil
@@ -99,7 +100,7 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 		return open.start(ctx, &v)
 	}
 	if err == nil && keep.pos != (segment.Pos{}) {
-		_, err = s.Trim(ctx, v.stream, Position{Pos: keep.pos}, DeleteOptions{})
+		_, err = s.caller.Trim(ctx, v.stream, broker.Position{Pos: keep.pos}, broker.DeleteOptions{})
 	}
 	if err != nil {
 		return -1, err
@@ -107,22 +108,11 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 	return open.start(ctx, &v)
 }
 
-// savingEnd returns a deletion that first saves the stream's end, if it is a partition that this
-// writer owns. Otherwise a crash soon after the last row's deletion would leave a gap in its offsets.
-func (b *Broker) savingEnd(ctx context.Context, stream string, deletion func() error) func() error {
-	return func() error {
-		if log := b.streamLog(stream); b.topics.prefix.Get().Has(stream) && log.exists() {
-			_ = log.epoch.topicLog().SaveEnd(ctx, stream) // a gap is safe, and unreadable rows must be deletable
-		}
-		return deletion()
-	}
-}
-
 // PartitionStatus describes a partition. Start is -1 if its first row cannot be read.
 type PartitionStatus struct {
 	Stream     string
 	Shard      segment.Shard
-	Leader     Endpoint // its ID is NoLeader if there is none
+	Leader     topic.Endpoint // its ID is NoLeader if there is none
 	Start, End int64
 }
 
@@ -132,7 +122,7 @@ func (s *Session) Partitions(ctx context.Context, name string) ([]PartitionStatu
 	if err != nil {
 		return nil, err
 	}
-	rec, err := s.loadTopic(ctx, name)
+	rec, err := s.Definition(ctx, name)
 	if err = cmp.Or(err, rec.checkLive(name)); err != nil {
 		return nil, err
 	}
@@ -141,40 +131,41 @@ func (s *Session) Partitions(ctx context.Context, name string) ([]PartitionStatu
 	g.SetLimit(describeAtOnce)
 	for i := range rec.Partitions {
 		g.Go(func() (err error) {
-			v := partitionView{epoch: s.epoch, stream: prefix.Stream(name, i)}
-			if v.end, err = s.partitionEnd(ctx, prefix, v.stream); err != nil {
+			v := partitionView{stream: prefix.Stream(name, i)}
+			if v.end, err = s.PartitionEnd(ctx, prefix, v.stream); err != nil {
 				return err
 			}
+			v.StreamView = s.caller.View(v.stream, v.end.Last)
 			first, err := v.first(ctx)
 			if unreadable(err) {
 				first.offset, err = -1, nil
 			}
-			leader, _ := s.LeaderOf(ctx, s.ChainOf(v.stream))
-			out[i] = PartitionStatus{v.stream, s.ChainOf(v.stream).Shard, leader, first.offset, v.end.Next}
+			leader, _ := s.LeaderOf(ctx, s.caller.ChainOf(v.stream))
+			out[i] = PartitionStatus{v.stream, s.caller.ChainOf(v.stream).Shard, leader, first.offset, v.end.Next}
 			return err
 		})
 	}
 	return out, g.Wait()
 }
 
-// partitionEnd returns the end of a partition's absorbed and mirrored rows.
-func (b *Broker) partitionEnd(ctx context.Context, prefix topic.Prefix, stream string) (topic.End, error) {
-	if log := b.streamLog(stream); log.exists() {
-		if end, err := log.epoch.topicLog().End(ctx, stream); !LogStopped(err) {
+// PartitionEnd returns the end of a partition's absorbed and mirrored rows.
+func (s *Service) PartitionEnd(ctx context.Context, prefix topic.Prefix, stream string) (topic.End, error) {
+	if log := s.broker.StreamLog(stream); log.Exists() {
+		if end, err := log.Topics().End(ctx, stream); !broker.LogStopped(err) {
 			return end, err
 		}
 	}
-	end, err := topic.Finder{Catalog: b.catalog, Classes: b.classes, Prefix: prefix}.End(ctx, stream)
-	if err != nil || !b.mirrors(ctx) {
+	end, err := topic.Finder{Catalog: s.broker.Catalog(), Classes: s.broker.Parts().Classes, Prefix: prefix}.End(ctx, stream)
+	if err != nil || !s.broker.Mirrors(ctx) {
 		return end, err
 	}
-	from, rows, err := b.reader.TailStart(ctx, stream, segment.Pos{}, coldload.Bounds{}, 1)
-	if isAbsent(err) || err == nil && (rows == 0 || !end.Last.Less(from)) {
+	from, rows, err := s.broker.Parts().Reader.TailStart(ctx, stream, segment.Pos{}, coldload.Bounds{}, 1)
+	if broker.IsAbsent(err) || err == nil && (rows == 0 || !end.Last.Less(from)) {
 		return end, nil
 	} else if err != nil {
 		return end, err
 	}
-	for row, err := range b.reader.RowsWithin(ctx, stream, from, coldload.Bounds{Limit: 1}) {
+	for row, err := range s.broker.Parts().Reader.RowsWithin(ctx, stream, from, coldload.Bounds{Limit: 1}) {
 		if rec, numbered := topic.FromRow(row.Row); numbered || err != nil {
 			return topic.End{Last: row.Pos(), Next: rec.Offset + 1}, err
 		}

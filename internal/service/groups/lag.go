@@ -1,4 +1,4 @@
-package broker
+package groups
 
 import (
 	"context"
@@ -15,15 +15,18 @@ import (
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
-// GroupQuery selects the offsets of groups.
-type GroupQuery struct {
+// measureAtOnce bounds the partitions whose ends are looked up in parallel.
+const measureAtOnce = 8
+
+// LagQuery selects the offsets of groups.
+type LagQuery struct {
 	Stream string // one partition; empty selects all
 	After  string // from the previous page
 	Limit  int    // of pairs of group and topic
 }
 
-// GroupLag is a group's progress in one topic.
-type GroupLag struct {
+// Lag is a group's progress in one topic.
+type Lag struct {
 	Group string `json:"group"`
 	Topic string `json:"topic"`
 	// Members is the count after the group's last rebalance.
@@ -43,29 +46,29 @@ type PartitionLag struct {
 
 // GroupLags returns a page of offsets by group and topic, and q.After for the next page. It works
 // in every process, and filters before it pages, as Cursors does.
-func (s *Session) GroupLags(ctx context.Context, q GroupQuery) (out []GroupLag, next string, _ error) {
-	r, err := s.Rights(access.View)
+func (s *Session) GroupLags(ctx context.Context, q LagQuery) (out []Lag, next string, _ error) {
+	r, err := s.caller.Rights(access.View)
 	if err == nil && q.Stream != "" {
-		err = s.checkStream(r, access.View, q.Stream)
+		err = s.caller.CheckStream(r, access.View, q.Stream)
 	}
 	if err != nil {
 		return nil, "", err
 	}
-	prefix, err := s.topicPrefix(ctx)
-	if out = []GroupLag{}; err != nil || prefix == "" || q.Stream != "" && !prefix.Has(q.Stream) {
+	prefix, err := s.broker.TopicPrefix(ctx)
+	if out = []Lag{}; err != nil || prefix == "" || q.Stream != "" && !prefix.Has(q.Stream) {
 		return out, "", err
 	}
-	topics, err := s.listTopics(ctx)
+	defined, err := s.topics.Definitions(ctx)
 	if err != nil {
 		return nil, "", err
 	}
 	last := ""
 	err = s.eachOffsetsRecord(ctx, groupOffsetsPrefix, groupOffsetsPrefix+q.After, func(rec *catalog.StateRecord) (bool, error) {
 		o, err := decodeOffsets(rec)
-		if !r.Cursors.Has(o.group) || err == nil && !o.appliesTo(topics[o.topic]) {
+		if !r.Cursors.Has(o.group) || err == nil && !o.appliesTo(defined[o.topic]) {
 			return true, nil
 		}
-		lag := GroupLag{Group: o.group, Topic: o.topic, Updated: o.updated.UTC()}
+		lag := Lag{Group: o.group, Topic: o.topic, Updated: o.updated.UTC()}
 		for _, index := range slices.Sorted(maps.Keys(o.Partitions)) {
 			if stream := prefix.Stream(o.topic, index); r.Streams.Has(stream) && (q.Stream == "" || q.Stream == stream) {
 				lag.Partitions = append(lag.Partitions, PartitionLag{Partition: index, Stream: stream, Offset: o.Partitions[index].Offset})
@@ -88,13 +91,13 @@ func (s *Session) GroupLags(ctx context.Context, q GroupQuery) (out []GroupLag, 
 
 // measureGroups finds each partition's end once. For a partition that another process is appending
 // to, that reads the bucket.
-func (b *Broker) measureGroups(ctx context.Context, prefix topic.Prefix, lags []GroupLag) (err error) {
+func (c *Coordinator) measureGroups(ctx context.Context, prefix topic.Prefix, lags []Lag) (err error) {
 	var head groupHead
 	byStream := map[string][]*PartitionLag{}
 	for i := range lags {
 		g := &lags[i]
 		if head.name != g.Group {
-			if head, err = b.readHead(ctx, g.Group); err != nil && !errors.Is(err, ErrNoGroup) {
+			if head, err = c.readHead(ctx, g.Group); err != nil && !errors.Is(err, ErrNoGroup) {
 				return err
 			}
 		}
@@ -104,13 +107,13 @@ func (b *Broker) measureGroups(ctx context.Context, prefix topic.Prefix, lags []
 		}
 	}
 	var reads errgroup.Group
-	reads.SetLimit(describeAtOnce)
+	reads.SetLimit(measureAtOnce)
 	for stream, partitions := range byStream {
 		reads.Go(func() error {
-			if end, err := b.partitionEnd(ctx, prefix, stream); err == nil {
+			if end, err := c.topics.PartitionEnd(ctx, prefix, stream); err == nil {
 				name, _, _ := prefix.Parse(stream)
 				for _, p := range partitions {
-					if lag, err := topic.Lag(ctx, b.state(), name, p.Offset, end); err == nil {
+					if lag, err := topic.Lag(ctx, c.broker.State(), name, p.Offset, end); err == nil {
 						p.Lag = &lag
 					}
 				}

@@ -1,4 +1,4 @@
-package broker
+package groups
 
 import (
 	"cmp"
@@ -12,8 +12,10 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // The error kinds of consumer groups, in addition to those of package group.
@@ -34,11 +36,11 @@ const maxGroupName = 512
 
 // checkGroup applies the limits for cursor names to a group's name.
 func (s *Session) checkGroup(scope, name string) (access.Rights, error) {
-	r, err := s.Rights(scope)
+	r, err := s.caller.Rights(scope)
 	switch {
 	case err != nil:
 	case !r.Cursors.Has(name):
-		err = s.refuseLimited(r, scope, fmt.Sprintf("it is limited to cursors and groups that start with %q; use such a name, or another token", []string(r.Cursors)))
+		err = s.caller.RefuseLimited(r, scope, fmt.Sprintf("it is limited to cursors and groups that start with %q; use such a name, or another token", []string(r.Cursors)))
 	case name == "" || len(name) > maxGroupName:
 		err = fmt.Errorf("%w: use 1 to %d bytes", ErrGroupName, maxGroupName)
 	}
@@ -54,37 +56,31 @@ func (s *Session) checkCoordinator(ctx context.Context, scope, name string) (acc
 	return r, err
 }
 
-// seesTopic reports whether a token's limits include any partition of a topic. The prefix must be
-// loaded, as it is in a process with a listener.
-func (b *Broker) seesTopic(r access.Rights, name string) bool {
-	return len(r.Streams.Within(b.topics.prefix.Get().Streams(name))) > 0
-}
-
 // hidesMembers reports whether a group has a member, other than self, that consumes a topic outside
 // a token's streams. As with cursors, the token must neither disturb nor see such consumers.
-func (b *Broker) hidesMembers(r access.Rights, members group.Snapshot, self string) bool {
+func (c *Coordinator) hidesMembers(r access.Rights, members group.Snapshot, self string) bool {
 	if r.Streams == nil {
 		return false
 	}
 	members.Members = slices.DeleteFunc(slices.Clone(members.Members), func(m group.Member) bool { return m.MemberID == self })
 	consumed, _ := members.Subscriptions()
-	return slices.ContainsFunc(slices.Collect(maps.Keys(consumed)), func(name string) bool { return !b.seesTopic(r, name) })
+	return slices.ContainsFunc(slices.Collect(maps.Keys(consumed)), func(name string) bool { return !c.topics.VisibleTo(r, name) })
 }
 
 func (s *Session) refuseMembers(r access.Rights, scope string) error {
-	return s.refuseLimited(r, scope, "the group's members consume topics outside its streams; use another group or token")
+	return s.caller.RefuseLimited(r, scope, "the group's members consume topics outside its streams; use another group or token")
 }
 
 // FindCoordinator returns the listener of the owner of the shard that a group's name hashes to.
-func (s *Session) FindCoordinator(ctx context.Context, name string) (Endpoint, error) {
+func (s *Session) FindCoordinator(ctx context.Context, name string) (topic.Endpoint, error) {
 	scope := access.View
-	if _, err := s.Rights(scope); errors.Is(err, access.ErrForbidden) {
+	if _, err := s.caller.Rights(scope); errors.Is(err, access.ErrForbidden) {
 		scope = access.Admin // enough to delete groups
 	}
 	if _, err := s.checkGroup(scope, name); err != nil {
-		return Endpoint{}, err
+		return topic.Endpoint{}, err
 	}
-	return s.LeaderOf(ctx, s.ChainOf(name))
+	return s.topics.LeaderOf(ctx, s.caller.ChainOf(name))
 }
 
 // openAsMember opens a group for a member, or for a new one if create is set.
@@ -101,10 +97,10 @@ func (s *Session) openAsMember(ctx context.Context, name string, create bool) (*
 }
 
 // awaitStep runs a request that adds up to size bytes to a group, and waits for its reply.
-func awaitStep[T any](ctx context.Context, b *Broker, g *loadedGroup, size int, f func(*group.Group, time.Time) (<-chan T, error)) (out T, _ error) {
+func awaitStep[T any](ctx context.Context, c *Coordinator, g *loadedGroup, size int, f func(*group.Group, time.Time) (<-chan T, error)) (out T, _ error) {
 	var reply <-chan T
-	if err := b.step(ctx, g, func(m *group.Group, now time.Time) (err error) {
-		if err = b.coordinator.reserve(g, int64(size)); err == nil {
+	if err := c.step(ctx, g, func(m *group.Group, now time.Time) (err error) {
+		if err = c.reserve(g, int64(size)); err == nil {
 			reply, err = f(m, now)
 		}
 		return err
@@ -131,7 +127,7 @@ func (s *Session) JoinGroup(ctx context.Context, name string, j group.Join) (out
 	if err != nil {
 		return out, err
 	}
-	out, err = awaitStep(ctx, s.Broker, g, j.Size(), func(m *group.Group, now time.Time) (<-chan group.Joined, error) {
+	out, err = awaitStep(ctx, s.Coordinator, g, j.Size(), func(m *group.Group, now time.Time) (<-chan group.Joined, error) {
 		if r.Streams != nil && s.hidesMembers(r, m.Snapshot(), j.MemberID) {
 			return nil, s.refuseMembers(r, access.Read)
 		}
@@ -150,7 +146,7 @@ func (s *Session) SyncGroup(ctx context.Context, name string, req group.Sync) (o
 	for _, assignment := range req.Assignments {
 		size += len(assignment)
 	}
-	out, err = awaitStep(ctx, s.Broker, g, size, func(m *group.Group, now time.Time) (<-chan group.Synced, error) { return m.Sync(now, req), nil })
+	out, err = awaitStep(ctx, s.Coordinator, g, size, func(m *group.Group, now time.Time) (<-chan group.Synced, error) { return m.Sync(now, req), nil })
 	return out, cmp.Or(err, out.Err)
 }
 
@@ -166,7 +162,7 @@ func (s *Session) Heartbeat(ctx context.Context, name string, id group.Identity,
 // LeaveGroup removes members, and returns an error or nil for each.
 func (s *Session) LeaveGroup(ctx context.Context, name string, members []group.Identity) ([]error, error) {
 	if len(members) > group.MaxMembers {
-		return nil, fmt.Errorf("%w: name at most %d members", ErrInvalid, group.MaxMembers)
+		return nil, fmt.Errorf("%w: name at most %d members", broker.ErrInvalid, group.MaxMembers)
 	}
 	g, r, err := s.openAsMember(ctx, name, false)
 	results := slices.Repeat([]error{err}, len(members))
@@ -209,8 +205,8 @@ func (s *Session) DescribeGroup(ctx context.Context, name string) (out group.Sna
 	return out, err
 }
 
-func (b *Broker) loadedSnapshot(name string) (s group.Snapshot, ok bool) {
-	if g := b.coordinator.find(name); g != nil {
+func (c *Coordinator) loadedSnapshot(name string) (s group.Snapshot, ok bool) {
+	if g := c.find(name); g != nil {
 		s, err := g.snapshot()
 		return s, err == nil
 	}
@@ -226,7 +222,7 @@ type ListedGroup struct {
 // ListGroups returns the groups that this process coordinates. Clients query every broker. A token
 // that is limited to some streams sees the groups that have an offset in them, or consume only them.
 func (s *Session) ListGroups(ctx context.Context) (out []ListedGroup, _ error) {
-	r, err := s.Rights(access.View)
+	r, err := s.caller.Rights(access.View)
 	if err != nil {
 		return nil, err
 	}
@@ -239,7 +235,7 @@ func (s *Session) ListGroups(ctx context.Context) (out []ListedGroup, _ error) {
 		return nil, err
 	}
 	for _, h := range heads {
-		if !r.Cursors.Has(h.name) || !s.streamLog(h.name).exists() {
+		if !r.Cursors.Has(h.name) || !s.broker.StreamLog(h.name).Exists() {
 			continue
 		}
 		listed := ListedGroup{h.name, h.ProtocolType, group.Empty}
@@ -257,10 +253,10 @@ func (s *Session) ListGroups(ctx context.Context) (out []ListedGroup, _ error) {
 }
 
 // groupsWithOffsets returns the groups that have an offset in a topic of a token's streams.
-func (b *Broker) groupsWithOffsets(ctx context.Context, r access.Rights) (map[string]bool, error) {
+func (c *Coordinator) groupsWithOffsets(ctx context.Context, r access.Rights) (map[string]bool, error) {
 	names := map[string]bool{}
-	return names, b.eachOffsetsRecord(ctx, groupOffsetsPrefix, "", func(rec *catalog.StateRecord) (bool, error) {
-		if name, own := splitOffsetsKey(rec.Key); b.seesTopic(r, own) {
+	return names, c.eachOffsetsRecord(ctx, groupOffsetsPrefix, "", func(rec *catalog.StateRecord) (bool, error) {
+		if name, own := splitOffsetsKey(rec.Key); c.topics.VisibleTo(r, own) {
 			names[name] = true
 		}
 		return true, nil
@@ -284,5 +280,5 @@ func (s *Session) DeleteGroup(ctx context.Context, name string) error {
 	err = journal.Batch(ctx, func(ctx context.Context) error {
 		return s.removeGroup(ctx, g, func(m *group.Group) bool { return m.State() == group.Empty })
 	})
-	return s.record(ctx, event{eventGroupDelete, name, "group and offsets deleted"}, err)
+	return s.caller.RecordEvent(ctx, "group-delete", name, "group and offsets deleted", err)
 }

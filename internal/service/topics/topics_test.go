@@ -1,4 +1,4 @@
-package broker
+package topics
 
 import (
 	"context"
@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -27,7 +29,7 @@ func partitionOn(shard segment.Shard) (p Partition, stream string) {
 }
 
 func (w *topicWriter) admits(p Partition) error {
-	return errOf(w.openPartition(w.x.t.Context(), access.Append, p))
+	return sitetest.ErrOf(w.openPartition(w.x.T.Context(), access.Append, p))
 }
 
 func TestTopicIsUsableAtOnceOnEveryWriter(t *testing.T) {
@@ -35,29 +37,29 @@ func TestTopicIsUsableAtOnceOnEveryWriter(t *testing.T) {
 		a, b := x.start(0), x.start(1)
 		time.Sleep(2 * topicsPoll)
 		p, _ := partitionOn(1)
-		x.want(b.admits(p), ErrNoTopic)
+		x.Want(b.admits(p), ErrNoTopic)
 		a.create("orders", 8)
-		x.must(b.admits(p))
-		x.want(a.admits(p), localtier.ErrNotOwner)
-		x.want(fetchOne(t.Context(), a.Session, p, 0, 100, time.Second).Err, localtier.ErrNotOwner)
-		x.want(errOf(a.DeleteRecords(t.Context(), p, 0)), localtier.ErrNotOwner)
-		x.want(b.admits(Partition{"orders", 8}), ErrNoTopic)
-		x.must(a.AddPartitions(t.Context(), "orders", 9, false))
+		x.Must(b.admits(p))
+		x.Want(a.admits(p), localtier.ErrNotOwner)
+		x.Want(fetchOne(t.Context(), a.Session, p, 0, 100, time.Second).Err, localtier.ErrNotOwner)
+		x.Want(sitetest.ErrOf(a.DeleteRecords(t.Context(), p, 0)), localtier.ErrNotOwner)
+		x.Want(b.admits(Partition{"orders", 8}), ErrNoTopic)
+		x.Must(a.AddPartitions(t.Context(), "orders", 9, false))
 		q := MetadataQuery{Topics: []string{"orders", "new", "no/such"}, Create: true}
-		m := mustGet(b.Metadata(t.Context(), q))(t)
+		m := sitetest.Must(b.Metadata(t.Context(), q))(t)
 		if len(m.Brokers) != 2 || len(m.Topics[0].Leaders) != 9 || m.Topics[0].Leaders[p.Index] != m.Controller || slices.Contains(m.Topics[0].Leaders, NoLeader) || len(m.Topics[1].Leaders) != 1 {
 			t.Fatalf("%+v", m)
 		}
-		x.want(m.Topics[2].Err, ErrTopicName)
+		x.Want(m.Topics[2].Err, ErrTopicName)
 
 		waiting := make(chan fetchedRecords)
 		go func() { waiting <- fetchOne(t.Context(), b.Session, p, 0, 100, time.Minute) }()
 		time.Sleep(time.Second)
-		b.stop()
-		if got := <-waiting; !LogStopped(got.Err) {
+		b.Stop()
+		if got := <-waiting; !broker.LogStopped(got.Err) {
 			t.Errorf("a fetch that waited at the old owner: %+v", got)
 		}
-		if m = mustGet(a.Metadata(t.Context(), q))(t); len(m.Brokers) != 1 || m.Topics[0].Leaders[p.Index] != NoLeader {
+		if m = sitetest.Must(a.Metadata(t.Context(), q))(t); len(m.Brokers) != 1 || m.Topics[0].Leaders[p.Index] != NoLeader {
 			t.Fatalf("without the owner: %+v", m)
 		}
 	})
@@ -67,33 +69,33 @@ func TestTopicConfigs(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		ctx, w := t.Context(), x.start()
 		for name, value := range map[string]string{"cleanup.policy": "compact", "retention.bytes": "100", "retention.ms": "soon", "max.message.bytes": "0", "colour": "red"} {
-			x.want(errOf(w.CreateTopic(ctx, NewTopic{Name: "orders", Partitions: 1, Configs: map[string]string{name: value}})), ErrTopicConfig)
+			x.Want(sitetest.ErrOf(w.CreateTopic(ctx, NewTopic{Name: "orders", Partitions: 1, Configs: map[string]string{name: value}})), ErrTopicConfig)
 		}
-		x.want(errOf(w.CreateTopic(ctx, NewTopic{Name: "orders"})), ErrPartitions)
+		x.Want(sitetest.ErrOf(w.CreateTopic(ctx, NewTopic{Name: "orders"})), ErrPartitions)
 		create := NewTopic{Name: "orders", Partitions: -1, Configs: map[string]string{"retention.ms": "5000", "max.message.bytes": "99", "segment.ms": "1"}, DryRun: true}
-		mustGet(w.CreateTopic(ctx, create))(t)
+		sitetest.Must(w.CreateTopic(ctx, create))(t)
 		create.DryRun = false
-		created := mustGet(w.CreateTopic(ctx, create))(t)
-		x.want(errOf(w.CreateTopic(ctx, create)), ErrTopicExists)
-		x.want(w.AddPartitions(ctx, "orders", 1, false), ErrPartitions)
-		if got := mustGet(w.Topic(ctx, "orders"))(t); !slices.Equal(got.Configs, created.Configs) || !slices.Contains(got.Configs, TopicConfig{"retention.ms", "5000", false}) {
+		created := sitetest.Must(w.CreateTopic(ctx, create))(t)
+		x.Want(sitetest.ErrOf(w.CreateTopic(ctx, create)), ErrTopicExists)
+		x.Want(w.AddPartitions(ctx, "orders", 1, false), ErrPartitions)
+		if got := sitetest.Must(w.Topic(ctx, "orders"))(t); !slices.Equal(got.Configs, created.Configs) || !slices.Contains(got.Configs, TopicConfig{"retention.ms", "5000", false}) {
 			t.Fatalf("%+v, created as %+v", got, created)
 		}
 		limit := func() int {
-			return mustGet(w.openPartition(ctx, access.Append, orders0))(t).record.Load().maxMessageBytes()
+			return sitetest.Must(w.openPartition(ctx, access.Append, orders0))(t).record.Load().maxMessageBytes()
 		}
-		if rules := mustGet(w.Rules(ctx))(t); rules["topics/orders/"] != 5*time.Second || limit() != 99 {
+		if rules := sitetest.Must(w.caller.Rules(ctx))(t); rules["topics/orders/"] != 5*time.Second || limit() != 99 {
 			t.Fatalf("rules %v, limit %d", rules, limit())
 		}
-		x.must(x.command().AlterTopic(ctx, "orders", map[string]*string{"max.message.bytes": nil}, false))
+		x.Must(x.command().AlterTopic(ctx, "orders", map[string]*string{"max.message.bytes": nil}, false))
 		if time.Sleep(2 * topicsPoll); limit() != defaultMaxMessageBytes {
 			t.Errorf("the limit is still %d", limit())
 		}
-		x.must(w.DeleteTopic(ctx, "orders"))
-		if rules := mustGet(w.Rules(ctx))(t); len(rules) > 0 {
+		x.Must(w.DeleteTopic(ctx, "orders"))
+		if rules := sitetest.Must(w.caller.Rules(ctx))(t); len(rules) > 0 {
 			t.Errorf("the rule outlived its topic: %v", rules)
 		}
-		x.want(w.DeleteTopic(ctx, "orders"), ErrNoTopic)
+		x.Want(w.DeleteTopic(ctx, "orders"), ErrNoTopic)
 	})
 }
 
@@ -107,42 +109,42 @@ func TestRecreatedTopicStartsAtZero(t *testing.T) {
 			if got := fetchOne(ctx, b.Session, p, 0, 1000, 0); got.Err != nil || got.End != 0 {
 				t.Fatalf("the new topic: %+v", got)
 			}
-			b.write(stream, localtier.AckShared, 2, 10)
+			b.Write(stream, localtier.AckShared, 2, 10)
 			if got := fetchOne(ctx, b.Session, p, 0, 1000, 0); len(got.Records) != 2 || got.End != 2 {
 				t.Fatalf("the new topic's records: %+v", got)
 			}
-			b.write(stream, localtier.AckLocal, 3, 10)
+			b.Write(stream, localtier.AckLocal, 3, 10)
 		}
 		recreate()
 
 		t.Log("another owner has unpublished rows, and is enqueuing a batch")
-		open := mustGet(b.openPartition(ctx, access.Append, p))(t)
-		x.must(a.DeleteTopic(ctx, "orders"))
-		x.want(errOf(b.w.Topics().Enqueue(ctx, stream, "", topic.Batch{Records: []topic.Record{{}}, Closed: &open.closed})), topic.ErrClosed)
-		x.want(b.admits(p), ErrNoTopic)
+		open := sitetest.Must(b.openPartition(ctx, access.Append, p))(t)
+		x.Must(a.DeleteTopic(ctx, "orders"))
+		x.Want(sitetest.ErrOf(b.Log.Topics().Enqueue(ctx, stream, "", topic.Batch{Records: []topic.Record{{}}, Closed: &open.closed})), topic.ErrClosed)
+		x.Want(b.admits(p), ErrNoTopic)
 		recreate()
 
 		t.Log("a dead owner has them")
-		fork := segment.Pos{Epoch: 1, Seq: mustGet(x.cat.Chain(ctx, b.ChainOf(stream)))(t).NextSeq}
-		term := b.w.Term(1)
-		b.kill()
+		fork := segment.Pos{Epoch: 1, Seq: sitetest.Must(x.Cat.Chain(ctx, b.caller.ChainOf(stream)))(t).NextSeq}
+		term := b.Log.Term(1)
+		b.Kill()
 		time.Sleep(localtier.DefaultLeaseTime)
-		x.want(a.DeleteTopic(ctx, "orders"), ErrTopicDeleting)
-		x.want(errOf(a.CreateTopic(ctx, NewTopic{Name: "orders", Partitions: 1})), ErrTopicDeleting)
-		x.want(mustGet(a.Metadata(ctx, MetadataQuery{Topics: []string{"orders"}, Create: true}))(t).Topics[0].Err, ErrNoTopic)
+		x.Want(a.DeleteTopic(ctx, "orders"), ErrTopicDeleting)
+		x.Want(sitetest.ErrOf(a.CreateTopic(ctx, NewTopic{Name: "orders", Partitions: 1})), ErrTopicDeleting)
+		x.Want(sitetest.Must(a.Metadata(ctx, MetadataQuery{Topics: []string{"orders"}, Create: true}))(t).Topics[0].Err, ErrNoTopic)
 		b = x.start(1)
-		x.want(b.admits(p), ErrNoTopic)
+		x.Want(b.admits(p), ErrNoTopic)
 		time.Sleep(3 * topicsPoll)
-		if d := mustGet(stranded.DeletionOf(ctx, catalog.StateOf(x.cat), stream))(t); !d.Covers(fork, term) {
+		if d := sitetest.Must(stranded.DeletionOf(ctx, catalog.StateOf(x.Cat), stream))(t); !d.Covers(fork, term) {
 			t.Errorf("salvage would restore the dead owner's rows: %+v", d)
 		}
 		recreate()
 
 		t.Log("no writer runs, and the catalog is lost afterwards")
-		a.stop()
-		b.stop()
-		x.must(x.command().DeleteTopic(ctx, "orders"))
-		x.rebuild(false)
+		a.Stop()
+		b.Stop()
+		x.Must(x.command().DeleteTopic(ctx, "orders"))
+		x.Rebuild(false)
 		a, b = x.start(0), x.start(1)
 		recreate()
 	})
@@ -152,12 +154,12 @@ func TestStalledDeletionSparesTheNextTopic(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w := x.start()
 		w.create("orders", 1)
-		stalled := topicDeletion{Session: w.Session, prefix: topic.DefaultPrefix, name: "orders", id: mustGet(w.loadTopic(t.Context(), "orders"))(t).ID}
-		x.must(w.DeleteTopic(t.Context(), "orders"))
+		stalled := topicDeletion{Session: w.Session, prefix: topic.DefaultPrefix, name: "orders", id: sitetest.Must(w.Definition(t.Context(), "orders"))(t).ID}
+		x.Must(w.DeleteTopic(t.Context(), "orders"))
 		w.create("orders", 1)
-		w.write(orders0Stream, localtier.AckShared, 2, 10)
-		x.want(stalled.deletePartition(t.Context(), 0), errDeletionOver)
-		x.want(stalled.finish(t.Context()), errDeletionOver)
+		w.Write(orders0Stream, localtier.AckShared, 2, 10)
+		x.Want(stalled.deletePartition(t.Context(), 0), errDeletionOver)
+		x.Want(stalled.finish(t.Context()), errDeletionOver)
 		w.wantRange(0, 2)
 	})
 }
@@ -165,14 +167,14 @@ func TestStalledDeletionSparesTheNextTopic(t *testing.T) {
 // Another process deletes the topic, and may create it again, before each catalog call of a deletion in turn.
 func TestRacingDeletionsSucceed(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-		x.start().stop()
+		x.start().Stop()
 		ctx, rival := t.Context(), x.command()
-		create := func(name string) topicRecord {
-			mustGet(rival.CreateTopic(ctx, NewTopic{Name: name, Partitions: 1}))(t)
-			return mustGet(rival.loadTopic(ctx, name))(t)
+		create := func(name string) Definition {
+			sitetest.Must(rival.CreateTopic(ctx, NewTopic{Name: name, Partitions: 1}))(t)
+			return sitetest.Must(rival.Definition(ctx, name))(t)
 		}
 		var before func()
-		x.cat = verbs.Around(x.cat, func(ctx context.Context, _ verbs.Verb, do func(context.Context) error) error {
+		x.Cat = verbs.Around(x.Cat, func(ctx context.Context, _ verbs.Verb, do func(context.Context) error) error {
 			if before != nil {
 				before()
 			}
@@ -182,15 +184,15 @@ func TestRacingDeletionsSucceed(t *testing.T) {
 		for _, again := range []bool{false, true} {
 			for at, raced := 1, true; raced; at++ {
 				name, calls := fmt.Sprintf("t-%d-%v", at, again), 0
-				var next topicRecord
+				var next Definition
 				create(name)
 				before = func() {
 					if calls++; calls != at {
 						return
 					}
-					rec := mustGet(rival.loadTopic(ctx, name))(t)
+					rec := sitetest.Must(rival.Definition(ctx, name))(t)
 					if rec.Deleting {
-						x.must(rival.DeleteTopic(ctx, name))
+						x.Must(rival.DeleteTopic(ctx, name))
 					}
 					if again && rec.checkLive(name) != nil {
 						next = create(name)
@@ -201,7 +203,7 @@ func TestRacingDeletionsSucceed(t *testing.T) {
 					t.Fatalf("call %d: %v after %v", at, err, time.Since(began))
 				}
 				raced = calls >= at
-				if got := mustGet(rival.loadTopic(ctx, name))(t); got.ID != next.ID || got.Deleting {
+				if got := sitetest.Must(rival.Definition(ctx, name))(t); got.ID != next.ID || got.Deleting {
 					t.Fatalf("call %d: the old topic remains, or the new one is deleted", at)
 				}
 			}
@@ -218,17 +220,17 @@ func (withOlderProcess) ForgetStreams(context.Context, forgotten.Batch) (int, er
 
 func TestTopicsWaitForOlderProcesses(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-		x.cat = withOlderProcess{verbs.Forward(x.cat)}
+		x.Cat = withOlderProcess{verbs.Forward(x.Cat)}
 		s := x.command()
-		if err := s.EnableTopics(t.Context(), TopicOptions{Advertise: "a.invalid:1"}); err == nil {
+		if err := s.Enable(t.Context(), Options{Advertise: "a.invalid:1"}); err == nil {
 			t.Fatal("topics were enabled, although an older auditor would omit them from its checkpoints")
 		}
-		x.want(errOf(s.CreateTopic(t.Context(), NewTopic{Name: "orders", Partitions: 1})), ErrNoTopic)
+		x.Want(sitetest.ErrOf(s.CreateTopic(t.Context(), NewTopic{Name: "orders", Partitions: 1})), ErrNoTopic)
 	})
 }
 
 // ordersTokens limits every token but root to the topic orders. A token is its only scope.
-type ordersTokens struct{ teamToken }
+type ordersTokens struct{ sitetest.TeamToken }
 
 func (ordersTokens) Authorize(token, scope string) (access.Rights, error) {
 	switch token {
@@ -245,21 +247,21 @@ func TestLimitedTokenSeesOnlyItsTopics(t *testing.T) {
 		x.tokens = ordersTokens{}
 		ctx, w := t.Context(), x.start()
 		w.create("secret", 1)
-		viewer, producer := w.As(Caller{Token: access.View}), w.As(Caller{Token: access.Append})
+		viewer, producer := w.as(broker.Caller{Token: access.View}), w.as(broker.Caller{Token: access.Append})
 		q := MetadataQuery{Topics: []string{"secret", "missing", "orders"}, Create: true}
-		m := mustGet(viewer.Metadata(ctx, q))(t)
-		x.want(m.Topics[0].Err, access.ErrLimited)
-		x.want(m.Topics[1].Err, access.ErrLimited)
-		x.want(m.Topics[2].Err, ErrNoTopic)
-		x.want(errOf(producer.CreateTopic(ctx, NewTopic{Name: "orders", Partitions: 1, Configs: map[string]string{"retention.ms": "1"}})), access.ErrForbidden)
-		x.must(mustGet(producer.Metadata(ctx, q))(t).Topics[2].Err)
-		m, listed := mustGet(viewer.Metadata(ctx, MetadataQuery{All: true}))(t), mustGet(viewer.Topics(ctx))(t)
+		m := sitetest.Must(viewer.Metadata(ctx, q))(t)
+		x.Want(m.Topics[0].Err, access.ErrLimited)
+		x.Want(m.Topics[1].Err, access.ErrLimited)
+		x.Want(m.Topics[2].Err, ErrNoTopic)
+		x.Want(sitetest.ErrOf(producer.CreateTopic(ctx, NewTopic{Name: "orders", Partitions: 1, Configs: map[string]string{"retention.ms": "1"}})), access.ErrForbidden)
+		x.Must(sitetest.Must(producer.Metadata(ctx, q))(t).Topics[2].Err)
+		m, listed := sitetest.Must(viewer.Metadata(ctx, MetadataQuery{All: true}))(t), sitetest.Must(viewer.Topics(ctx))(t)
 		if len(m.Topics) != 1 || len(listed) != 1 || listed[0].Name != "orders" {
 			t.Errorf("%+v and %+v", m.Topics, listed)
 		}
-		x.must(fetchOne(ctx, viewer, orders0, 0, 1, 0).Err)
-		x.want(fetchOne(ctx, producer, orders0, 0, 1, 0).Err, access.ErrForbidden)
-		x.want(errOf(w.As(Caller{}).Metadata(ctx, q)), access.ErrForbidden)
+		x.Must(fetchOne(ctx, viewer, orders0, 0, 1, 0).Err)
+		x.Want(fetchOne(ctx, producer, orders0, 0, 1, 0).Err, access.ErrForbidden)
+		x.Want(sitetest.ErrOf(w.as(broker.Caller{}).Metadata(ctx, q)), access.ErrForbidden)
 	})
 }
 
@@ -267,13 +269,14 @@ func TestLimitedTokenSeesOnlyItsTopics(t *testing.T) {
 func topicOperations(ctx context.Context) map[string]topicOperation {
 	p, admin, view := orders0, []string{access.Admin}, []string{access.View}
 	return map[string]topicOperation{
-		"CreateTopic":   {[]string{access.Admin, access.Append}, func(s *Session) error { return errOf(s.CreateTopic(ctx, NewTopic{Name: p.Topic})) }},
-		"Topic":         {anyScope, func(s *Session) error { return errOf(s.Topic(ctx, p.Topic)) }},
+		"CreateTopic":   {[]string{access.Admin, access.Append}, func(s *Session) error { return sitetest.ErrOf(s.CreateTopic(ctx, NewTopic{Name: p.Topic})) }},
+		"Topic":         {anyScope, func(s *Session) error { return sitetest.ErrOf(s.Topic(ctx, p.Topic)) }},
+		"Produce":       {[]string{access.Append}, func(s *Session) error { return sitetest.ErrOf(s.Produce(ctx, Produce{Topic: p.Topic})) }},
 		"DeleteTopic":   {admin, func(s *Session) error { return s.DeleteTopic(ctx, p.Topic) }},
 		"AddPartitions": {admin, func(s *Session) error { return s.AddPartitions(ctx, p.Topic, 2, false) }},
 		"AlterTopic":    {admin, func(s *Session) error { return s.AlterTopic(ctx, p.Topic, nil, false) }},
-		"DeleteRecords": {admin, func(s *Session) error { return errOf(s.DeleteRecords(ctx, p, 0)) }},
-		"Partitions":    {view, func(s *Session) error { return errOf(s.Partitions(ctx, p.Topic)) }},
+		"DeleteRecords": {admin, func(s *Session) error { return sitetest.ErrOf(s.DeleteRecords(ctx, p, 0)) }},
+		"Partitions":    {view, func(s *Session) error { return sitetest.ErrOf(s.Partitions(ctx, p.Topic)) }},
 		"Fetch":         {view, func(s *Session) error { return fetchOne(ctx, s, p, 0, 1, 0).Err }},
 		"ListOffset": {view, func(s *Session) error {
 			_, _, err := s.ListOffset(ctx, p, Latest)
@@ -290,11 +293,17 @@ type topicOperation struct {
 // The broker has no parts, so an operation that looks anything up before its check panics.
 func TestTopicOperationsCheckTheName(t *testing.T) {
 	t.Parallel()
+	for _, name := range sitetest.OwnMethods[*Session, *Service]() {
+		// See TestLimitedTokenSeesOnlyItsTopics for the listings.
+		if _, ok := topicOperations(t.Context())[name]; !ok && name != "Metadata" && name != "Topics" {
+			t.Errorf("add Session.%s to topicOperations", name)
+		}
+	}
 	for name, op := range topicOperations(t.Context()) {
 		for _, scope := range anyScope {
-			b := Parts{}.New(RoleWriter, Options{Tokens: teamToken(scope)})
-			b.topics.prefix.Set(topic.DefaultPrefix)
-			if err := op.call(b.As(Caller{})); !isAny(err, access.ErrForbidden) || isAny(err, access.ErrLimited) != slices.Contains(op.scopes, scope) {
+			b := broker.Parts{}.New(broker.RoleWriter, broker.Options{Tokens: sitetest.TeamToken(scope)})
+			b.PrefixCache().Set(topic.DefaultPrefix)
+			if err := op.call(New(b).as(broker.Caller{})); !broker.IsAny(err, access.ErrForbidden) || broker.IsAny(err, access.ErrLimited) != slices.Contains(op.scopes, scope) {
 				t.Errorf("%s with the scope %s: %v", name, scope, err)
 			}
 		}

@@ -1,4 +1,4 @@
-package broker
+package topics
 
 import (
 	"context"
@@ -28,9 +28,9 @@ type Produce struct {
 //
 // After an error, nothing was stored. Its kinds are ErrNoTopic, access.ErrForbidden,
 // topic.ErrSequence, topic.ErrProducerEpoch, localtier.ErrTooLarge, localtier.ErrInvalid,
-// localtier.ErrBackpressure, those of Moved and LogStopped, and those of the catalog and the bucket.
+// localtier.ErrBackpressure, those of broker.Moved and broker.LogStopped, and those of the catalog and the bucket.
 func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error) {
-	r, err := s.Rights(access.Append)
+	r, err := s.caller.Rights(access.Append)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 			b.Producer.ID ^= topicSalt(rec.ID)
 		}
 		pending, err := open.enqueue(ctx, namespace.ForPrefixes(r.Streams), b)
-		replaced := err != nil && ctx.Err() == nil && open.log.epoch.served.Err() != nil
+		replaced := err != nil && ctx.Err() == nil && open.log.Served().Err() != nil
 		if !replaced && !errors.Is(err, topic.ErrClosed) {
 			return pending, err
 		}
@@ -60,8 +60,8 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 func (p *partition) enqueue(ctx context.Context, namespace string, b topic.Batch) (topic.Pending, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(p.log.epoch.served, cancel)()
-	return p.log.epoch.topicLog().Enqueue(ctx, p.stream, namespace, b)
+	defer context.AfterFunc(p.log.Served(), cancel)()
+	return p.log.Topics().Enqueue(ctx, p.stream, namespace, b)
 }
 
 // topicSalt makes every producer new to a topic that was deleted and created again.
@@ -69,9 +69,9 @@ func topicSalt(topicID string) int64 { return int64(xxhash.Sum64String(topicID) 
 
 // ProducerEvictions counts the producers and keys that this process's shards have forgotten for
 // lack of space, since the last reshard.
-func (b *Broker) ProducerEvictions() int64 {
-	if e := b.current.Load(); e.writer != nil {
-		return e.topicLog().Evictions()
+func (s *Service) ProducerEvictions() int64 {
+	if log := s.broker.TopicLog(); log != nil {
+		return log.Evictions()
 	}
 	return 0
 }

@@ -1,4 +1,4 @@
-package broker
+package topics
 
 import (
 	"cmp"
@@ -9,15 +9,13 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // The error kinds of topics. Operations also return access.ErrForbidden, localtier.ErrNotOwner (see
-// Moved and LogStopped), and the errors of the reader and the catalog.
+// broker.Moved and broker.LogStopped), and the errors of the reader and the catalog.
 var (
 	ErrNoTopic       = errors.New("no such topic or partition")
 	ErrTopicName     = topic.ErrName
@@ -71,7 +69,7 @@ func checkPartitions(n int32) error {
 // rightsOfAny returns the caller's rights and the first of the scopes that it has.
 func (s *Session) rightsOfAny(scopes ...string) (r access.Rights, scope string, err error) {
 	for _, scope = range scopes {
-		if r, err = s.Rights(scope); !errors.Is(err, access.ErrForbidden) {
+		if r, err = s.caller.Rights(scope); !errors.Is(err, access.ErrForbidden) {
 			break
 		}
 	}
@@ -84,14 +82,14 @@ func (s *Session) authorizeTopic(ctx context.Context, name string, scopes ...str
 	if err != nil {
 		return "", err
 	}
-	prefix, err := s.topicPrefix(ctx)
+	prefix, err := s.broker.TopicPrefix(ctx)
 	if err != nil {
 		return "", err
 	}
 	if prefix == "" {
 		return "", fmt.Errorf("%w: topics are not enabled in this deployment; start a writer with --kafka first", ErrNoTopic)
 	}
-	if err := s.checkStream(r, scope, prefix.Streams(name)); err != nil {
+	if err := s.caller.CheckStream(r, scope, prefix.Streams(name)); err != nil {
 		return "", err
 	}
 	return prefix, prefix.CheckName(name)
@@ -109,23 +107,23 @@ func (s *Session) CreateTopic(ctx context.Context, t NewTopic) (Topic, error) {
 		return Topic{}, err
 	}
 	if t.Partitions == -1 {
-		t.Partitions = cmp.Or(s.topics.options().Partitions, 1)
+		t.Partitions = cmp.Or(s.options().Partitions, 1)
 	}
 	streams, configs := prefix.Streams(t.Name), map[string]*string{}
 	for name, value := range t.Configs {
 		configs[name] = &value
 	}
 	change, err := parseConfigs(streams, configs)
-	if err = cmp.Or(checkPartitions(t.Partitions), err, s.checkChange()); err != nil {
+	if err = cmp.Or(checkPartitions(t.Partitions), err, s.caller.CheckChange()); err != nil {
 		return Topic{}, err
 	}
-	rules, err := s.streams.Rules(ctx)
+	rules, err := s.broker.Parts().Streams.Rules(ctx)
 	if err != nil {
 		return Topic{}, err
 	}
-	created := topicRecord{ID: rand.Text(), Partitions: t.Partitions}
+	created := Definition{ID: rand.Text(), Partitions: t.Partitions}
 	change.applyTo(&created)
-	err = s.updateTopic(ctx, t.Name, topicUpdate{rule: change.rule, dryRun: t.DryRun, apply: func(rec *topicRecord) error {
+	err = s.updateTopic(ctx, t.Name, topicUpdate{rule: change.rule, dryRun: t.DryRun, apply: func(rec *Definition) error {
 		switch {
 		case rec.Deleting:
 			return fmt.Errorf("%w: %q; create it again once strandline topics list no longer shows it", ErrTopicDeleting, t.Name)
@@ -136,7 +134,7 @@ func (s *Session) CreateTopic(ctx context.Context, t NewTopic) (Topic, error) {
 		return nil
 	}})
 	if !t.DryRun {
-		err = s.record(ctx, event{eventTopicCreate, t.Name, "created with " + printable.Count(int(t.Partitions), "partition")}, err)
+		err = s.caller.RecordEvent(ctx, "topic-create", t.Name, "created with "+printable.Count(int(t.Partitions), "partition"), err)
 	}
 	if change.rule != nil {
 		rules[streams] = change.rule.Age
@@ -150,11 +148,11 @@ func (s *Session) Topic(ctx context.Context, name string) (Topic, error) {
 	if err != nil {
 		return Topic{}, err
 	}
-	rec, err := s.loadTopic(ctx, name)
+	rec, err := s.Definition(ctx, name)
 	if err = cmp.Or(err, rec.checkLive(name)); err != nil {
 		return Topic{}, err
 	}
-	rules, err := s.streams.Rules(ctx)
+	rules, err := s.broker.Parts().Streams.Rules(ctx)
 	return rec.describe(name, prefix.Streams(name), rules), err
 }
 
@@ -164,15 +162,15 @@ func (s *Session) Topics(ctx context.Context) (out []Topic, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	prefix, err := s.topicPrefix(ctx)
+	prefix, err := s.broker.TopicPrefix(ctx)
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.listTopics(ctx)
+	all, err := s.Definitions(ctx)
 	if err != nil {
 		return nil, err
 	}
-	rules, err := s.streams.Rules(ctx)
+	rules, err := s.broker.Parts().Streams.Rules(ctx)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if streams := prefix.Streams(name); len(r.Streams.Within(streams)) > 0 {
 			out = append(out, all[name].describe(name, streams, rules))
@@ -186,7 +184,7 @@ func (s *Session) AddPartitions(ctx context.Context, name string, total int32, d
 	if _, err := s.authorizeTopic(ctx, name, access.Admin); err != nil {
 		return err
 	}
-	return s.changeTopic(ctx, name, fmt.Sprintf("partitions set to %d", total), topicUpdate{dryRun: dryRun, apply: func(rec *topicRecord) error {
+	return s.changeTopic(ctx, name, fmt.Sprintf("partitions set to %d", total), topicUpdate{dryRun: dryRun, apply: func(rec *Definition) error {
 		if total <= rec.Partitions {
 			return fmt.Errorf("%w: topic %q already has %d partitions; the count can only rise", ErrPartitions, name, rec.Partitions)
 		}
@@ -206,7 +204,7 @@ func (s *Session) AlterTopic(ctx context.Context, name string, configs map[strin
 		return err
 	}
 	detail := fmt.Sprintf("configs %v changed", slices.Sorted(maps.Keys(configs)))
-	return s.changeTopic(ctx, name, detail, topicUpdate{rule: change.rule, dryRun: dryRun, apply: func(rec *topicRecord) error {
+	return s.changeTopic(ctx, name, detail, topicUpdate{rule: change.rule, dryRun: dryRun, apply: func(rec *Definition) error {
 		change.applyTo(rec)
 		return nil
 	}})
@@ -214,20 +212,24 @@ func (s *Session) AlterTopic(ctx context.Context, name string, configs map[strin
 
 // changeTopic is updateTopic for a topic that must exist, and records the event.
 func (s *Session) changeTopic(ctx context.Context, name, detail string, u topicUpdate) error {
-	if err := s.checkChange(); err != nil {
+	if err := s.caller.CheckChange(); err != nil {
 		return err
 	}
 	apply := u.apply
-	u.apply = func(rec *topicRecord) error {
+	u.apply = func(rec *Definition) error {
 		if err := rec.checkLive(name); err != nil {
 			return err
 		}
 		return apply(rec)
 	}
 	if err := s.updateTopic(ctx, name, u); !u.dryRun || err != nil {
-		return s.record(ctx, event{eventTopicChange, name, detail}, err)
+		return s.caller.RecordEvent(ctx, "topic-change", name, detail, err)
 	}
 	return nil
 }
 
-func (b *Broker) state() catalog.StateStore { return statetable.Writable(b.catalog) }
+// VisibleTo reports whether a token's limits include any partition of a topic. The prefix must be
+// loaded, as it is in a process with a listener.
+func (s *Service) VisibleTo(r access.Rights, name string) bool {
+	return len(r.Streams.Within(s.broker.PrefixCache().Get().Streams(name))) > 0
+}

@@ -1,4 +1,4 @@
-package broker
+package groups
 
 import (
 	"context"
@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
 )
 
@@ -28,19 +30,38 @@ const (
 	maxCoordinatorBytes = 256 << 20
 )
 
-// coordinator has the groups that this process has loaded.
-type coordinator struct {
+// Coordinator serves the groups of this process's shards. It is safe for concurrent use.
+type Coordinator struct {
+	broker *broker.Broker
+	topics *topics.Service
+
 	mu     sync.Mutex
 	groups map[string]*loadedGroup
 	bytes  atomic.Int64 // as of each group's last tick, plus what was added since
 }
+
+// New returns a coordinator, and makes each topic's deletion delete its offsets. Package stack calls it.
+func New(b *broker.Broker, t *topics.Service) *Coordinator {
+	c := &Coordinator{broker: b, topics: t, groups: map[string]*loadedGroup{}}
+	t.OnDelete(c.dropOffsets)
+	return c
+}
+
+// Session is one request's view of the groups.
+type Session struct {
+	*Coordinator
+	caller *broker.Session
+}
+
+// For returns a session with the caller and epoch of a broker session.
+func (c *Coordinator) For(caller *broker.Session) *Session { return &Session{c, caller} }
 
 // loadedGroup is a group in one term of its shard. After any failed write it is unloaded, and the
 // next request loads it again. That rewrites the head, so a write with an unknown outcome cannot
 // take effect later.
 type loadedGroup struct {
 	name string
-	log  localLog
+	log  broker.Log
 
 	// turn is held for catalog access, and guards head. Heartbeats do not wait for it.
 	turn   chan struct{}
@@ -82,16 +103,16 @@ func (g *loadedGroup) snapshot() (s group.Snapshot, err error) {
 }
 
 // reserve counts memory that a request adds to the group. The group's lock is held.
-func (c *coordinator) reserve(g *loadedGroup, bytes int64) error {
+func (c *Coordinator) reserve(g *loadedGroup, bytes int64) error {
 	if c.bytes.Load()+bytes > maxCoordinatorBytes {
-		return fmt.Errorf("%w: the members of this writer's groups use %d MiB; add shards and writers", ErrBusy, maxCoordinatorBytes>>20)
+		return fmt.Errorf("%w: the members of this writer's groups use %d MiB; add shards and writers", broker.ErrBusy, maxCoordinatorBytes>>20)
 	}
 	g.bytes += bytes
 	c.bytes.Add(bytes)
 	return nil
 }
 
-func (c *coordinator) unload(g *loadedGroup) {
+func (c *Coordinator) unload(g *loadedGroup) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.groups[g.name] == g {
@@ -106,25 +127,22 @@ func (c *coordinator) unload(g *loadedGroup) {
 	g.members, g.unloaded, g.bytes = nil, true, 0
 }
 
-func (c *coordinator) find(name string) *loadedGroup {
+func (c *Coordinator) find(name string) *loadedGroup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.groups[name]
 }
 
-func (c *coordinator) findOrAdd(name string, log localLog) *loadedGroup {
+func (c *Coordinator) findOrAdd(name string, log broker.Log) *loadedGroup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.groups == nil {
-		c.groups = map[string]*loadedGroup{}
-	}
 	if c.groups[name] == nil {
 		c.groups[name] = &loadedGroup{name: name, log: log, turn: make(chan struct{}, 1)}
 	}
 	return c.groups[name]
 }
 
-func (c *coordinator) all() []*loadedGroup {
+func (c *Coordinator) all() []*loadedGroup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Collect(maps.Values(c.groups))
@@ -132,38 +150,38 @@ func (c *coordinator) all() []*loadedGroup {
 
 // coordinates returns the log of the group's shard, if this process serves it. That needs no SQL
 // while the writer's own heartbeats succeed.
-func (b *Broker) coordinates(ctx context.Context, name string) (log localLog, err error) {
-	if log = b.streamLog(name); !log.exists() {
+func (c *Coordinator) coordinates(ctx context.Context, name string) (log broker.Log, err error) {
+	if log = c.broker.StreamLog(name); !log.Exists() {
 		err = ErrNotCoordinator
-	} else if _, _, err = log.span(ctx); Moved(err) || LogStopped(err) {
+	} else if _, _, err = log.Span(ctx); broker.Moved(err) || broker.LogStopped(err) {
 		err = ErrNotCoordinator
 	}
 	// Sessions must not expire while heartbeats are refused.
-	if g := b.coordinator.find(name); g != nil && ctx.Err() == nil && (err != nil || g.log != log) {
-		b.coordinator.unload(g)
+	if g := c.find(name); g != nil && ctx.Err() == nil && (err != nil || g.log != log) {
+		c.unload(g)
 	}
 	return log, err
 }
 
 // openGroup returns a loaded group. The error is ErrNoGroup if there is none, unless create is set.
-func (b *Broker) openGroup(ctx context.Context, name string, create bool) (*loadedGroup, error) {
+func (c *Coordinator) openGroup(ctx context.Context, name string, create bool) (*loadedGroup, error) {
 	for {
-		log, err := b.coordinates(ctx, name)
+		log, err := c.coordinates(ctx, name)
 		if err != nil {
 			return nil, err
 		}
-		g := b.coordinator.findOrAdd(name, log)
+		g := c.findOrAdd(name, log)
 		if g.with(func(*group.Group, time.Time) error { return nil }) == nil {
 			return g, nil
 		}
-		if done, err := b.loadOnce(ctx, g, create); done {
+		if done, err := c.loadOnce(ctx, g, create); done {
 			return g, err
 		}
 	}
 }
 
 // loadOnce reports false if another request has unloaded g meanwhile.
-func (b *Broker) loadOnce(ctx context.Context, g *loadedGroup, create bool) (done bool, _ error) {
+func (c *Coordinator) loadOnce(ctx context.Context, g *loadedGroup, create bool) (done bool, _ error) {
 	release, err := g.takeTurn(ctx)
 	if err != nil {
 		return true, err
@@ -175,9 +193,9 @@ func (b *Broker) loadOnce(ctx context.Context, g *loadedGroup, create bool) (don
 	if loaded || unloaded {
 		return loaded, nil
 	}
-	members, err := b.claimGroup(ctx, g, create)
+	members, err := c.claimGroup(ctx, g, create)
 	if err != nil {
-		b.coordinator.unload(g)
+		c.unload(g)
 		return true, err
 	}
 	g.mu.Lock()
@@ -189,21 +207,21 @@ func (b *Broker) loadOnce(ctx context.Context, g *loadedGroup, create bool) (don
 }
 
 // step runs a request in the state machine, and then stores the members if it requires that.
-func (b *Broker) step(ctx context.Context, g *loadedGroup, f func(*group.Group, time.Time) error) error {
+func (c *Coordinator) step(ctx context.Context, g *loadedGroup, f func(*group.Group, time.Time) error) error {
 	unsaved := false
 	err := g.with(func(m *group.Group, now time.Time) error {
 		defer func() { unsaved = m.Unsaved() }()
 		return f(m, now)
 	})
 	if unsaved {
-		b.saveGroup(ctx, g)
+		c.saveGroup(ctx, g)
 	}
 	return err
 }
 
 // saveGroup stores the members, unless another goroutine is doing so. A failure unloads the group,
 // which sends its waiting members to look for the coordinator again.
-func (b *Broker) saveGroup(ctx context.Context, g *loadedGroup) {
+func (c *Coordinator) saveGroup(ctx context.Context, g *loadedGroup) {
 	if !g.saving.CompareAndSwap(false, true) {
 		return // the next tick stores any later change
 	}
@@ -220,65 +238,60 @@ func (b *Broker) saveGroup(ctx context.Context, g *loadedGroup) {
 		}
 		return nil
 	})
-	if s.State == "" || b.writeMembers(ctx, g, &s) != nil {
+	if s.State == "" || c.writeMembers(ctx, g, &s) != nil {
 		return
 	}
-	b.opts.Logger.InfoContext(ctx, "stored the members of a consumer group", "group", g.name, "generation", s.Generation, "members", len(s.Members))
+	c.broker.Options().Logger.InfoContext(ctx, "stored the members of a consumer group", "group", g.name, "generation", s.Generation, "members", len(s.Members))
 	_ = g.with(func(m *group.Group, now time.Time) error {
 		m.Saved(now, s)
 		return nil
 	})
 }
 
-// runGroups applies the groups' timeouts and deletes expired groups, until ctx ends.
-func (b *Broker) runGroups(ctx context.Context) {
-	for b.topics.listener.Load() == nil {
-		if sleep(ctx, topicsPoll) != nil {
-			return
-		}
-	}
+// Run applies the groups' timeouts and deletes expired groups, until ctx ends.
+func (c *Coordinator) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	running.Go(func() {
-		for sleep(ctx, groupSweepEvery) == nil {
-			if err := b.sweepGroups(ctx); err != nil && ctx.Err() == nil {
-				b.opts.Logger.WarnContext(ctx, "could not delete expired consumer groups; retrying later", "err", err)
+		for wakeup.Sleep(ctx, groupSweepEvery) == nil {
+			if err := c.sweepGroups(ctx); err != nil && ctx.Err() == nil {
+				c.broker.Options().Logger.WarnContext(ctx, "could not delete expired consumer groups; retrying later", "err", err)
 			}
 		}
 	})
-	for sleep(ctx, groupTick) == nil {
-		for _, g := range b.coordinator.all() {
-			if b.streamLog(g.name) != g.log {
-				b.coordinator.unload(g)
-			} else if b.tickGroup(ctx, g) && !g.saving.Load() {
-				running.Go(func() { b.saveGroup(ctx, g) })
+	for wakeup.Sleep(ctx, groupTick) == nil {
+		for _, g := range c.all() {
+			if c.broker.StreamLog(g.name) != g.log {
+				c.unload(g)
+			} else if c.tickGroup(ctx, g) && !g.saving.Load() {
+				running.Go(func() { c.saveGroup(ctx, g) })
 			}
 		}
 	}
 	running.Wait()
-	for _, g := range b.coordinator.all() {
-		b.coordinator.unload(g)
+	for _, g := range c.all() {
+		c.unload(g)
 	}
 }
 
-func (b *Broker) tickGroup(ctx context.Context, g *loadedGroup) (unsaved bool) {
+func (c *Coordinator) tickGroup(ctx context.Context, g *loadedGroup) (unsaved bool) {
 	var expired []group.Identity
 	_ = g.with(func(m *group.Group, now time.Time) error {
 		expired, unsaved = m.Tick(now), m.Unsaved()
 		bytes := int64(m.Size())
-		b.coordinator.bytes.Add(bytes - g.bytes)
+		c.bytes.Add(bytes - g.bytes)
 		g.bytes = bytes
 		return nil
 	})
 	for _, id := range expired {
-		b.opts.Logger.InfoContext(ctx, "a member of a consumer group timed out", "group", g.name, "member", id.MemberID)
+		c.broker.Options().Logger.InfoContext(ctx, "a member of a consumer group timed out", "group", g.name, "member", id.MemberID)
 	}
 	return unsaved
 }
 
 // sweepGroups deletes this coordinator's expired groups. It also loads those that were stored with
 // members, so that members that never return time out.
-func (b *Broker) sweepGroups(ctx context.Context) error {
-	heads, now, err := b.groupHeads(ctx)
+func (c *Coordinator) sweepGroups(ctx context.Context) error {
+	heads, now, err := c.groupHeads(ctx)
 	if err != nil {
 		return err
 	}
@@ -287,17 +300,17 @@ func (b *Broker) sweepGroups(ctx context.Context) error {
 	}
 	return journal.BatchRepeatable(ctx, func(ctx context.Context) (failures error) {
 		for _, h := range heads {
-			if !b.streamLog(h.name).exists() || !h.EmptySince.IsZero() && !h.expired(now) {
+			if !c.broker.StreamLog(h.name).Exists() || !h.EmptySince.IsZero() && !h.expired(now) {
 				continue
 			}
-			g, err := b.openGroup(ctx, h.name, false)
+			g, err := c.openGroup(ctx, h.name, false)
 			if err == nil && h.expired(now) {
-				err = b.removeGroup(ctx, g, func(m *group.Group) bool { return m.Idle() && g.head.expired(now) })
+				err = c.removeGroup(ctx, g, func(m *group.Group) bool { return m.Idle() && g.head.expired(now) })
 				if err == nil {
-					b.opts.Logger.InfoContext(ctx, "deleted an expired consumer group", "group", h.name, "empty_since", h.EmptySince)
+					c.broker.Options().Logger.InfoContext(ctx, "deleted an expired consumer group", "group", h.name, "empty_since", h.EmptySince)
 				}
 			}
-			if !isAny(err, ErrNoGroup, ErrNotCoordinator, ErrGroupNotEmpty) {
+			if !broker.IsAny(err, ErrNoGroup, ErrNotCoordinator, ErrGroupNotEmpty) {
 				failures = errors.Join(failures, err)
 			}
 		}

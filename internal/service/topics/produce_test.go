@@ -1,4 +1,4 @@
-package broker
+package topics
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -22,8 +23,8 @@ func TestProduceContinuesAfterReshard(t *testing.T) {
 			}
 			return pending.Wait(ctx)
 		}
-		mustGet(produce())(t)
-		x.reshardWithin(2, time.Minute)
+		sitetest.Must(produce())(t)
+		x.ReshardWithin(2, time.Minute)
 
 		done := make(chan struct{})
 		go func() {
@@ -33,7 +34,7 @@ func TestProduceContinuesAfterReshard(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		w.Serve(x.start().w, x.newest())
+		w.broker.Serve(x.start().Log, x.Newest())
 		<-done
 	})
 }

@@ -1,4 +1,4 @@
-package broker
+package topics
 
 import (
 	"cmp"
@@ -46,7 +46,7 @@ type configChange struct {
 	rule            *streamops.RuleChange
 }
 
-func (c configChange) applyTo(rec *topicRecord) {
+func (c configChange) applyTo(rec *Definition) {
 	if c.maxMessageBytes != nil {
 		rec.MaxMessageBytes = *c.maxMessageBytes
 	}
@@ -92,10 +92,10 @@ func (c *configChange) set(streams, name, text string, reset bool) (advice strin
 	return ""
 }
 
-func (r topicRecord) maxMessageBytes() int { return cmp.Or(r.MaxMessageBytes, defaultMaxMessageBytes) }
+func (r Definition) maxMessageBytes() int { return cmp.Or(r.MaxMessageBytes, defaultMaxMessageBytes) }
 
 // describe reports the retention of the rule that applies, which may be one for a shorter prefix.
-func (r topicRecord) describe(name, streams string, rules catalog.PrefixRules) Topic {
+func (r Definition) describe(name, streams string, rules catalog.PrefixRules) Topic {
 	matched, age := rules.Match(streams)
 	retention := "-1"
 	if age != 0 && age != streamops.Forever {

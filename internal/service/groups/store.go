@@ -1,4 +1,4 @@
-package broker
+package groups
 
 import (
 	"context"
@@ -92,8 +92,8 @@ func decodeOffsets(r *catalog.StateRecord) (o groupOffsets, _ error) {
 	return o, nil
 }
 
-func (b *Broker) readHead(ctx context.Context, name string) (groupHead, error) {
-	r, err := b.state().GetState(ctx, groupKey(groupHeadsPrefix, name))
+func (c *Coordinator) readHead(ctx context.Context, name string) (groupHead, error) {
+	r, err := c.broker.State().GetState(ctx, groupKey(groupHeadsPrefix, name))
 	if errors.Is(err, catalog.ErrNotFound) {
 		err = fmt.Errorf("%w: %q", ErrNoGroup, name)
 	}
@@ -104,9 +104,9 @@ func (b *Broker) readHead(ctx context.Context, name string) (groupHead, error) {
 }
 
 // groupHeads returns every group, and the catalog's time.
-func (b *Broker) groupHeads(ctx context.Context) (heads []groupHead, now time.Time, _ error) {
+func (c *Coordinator) groupHeads(ctx context.Context) (heads []groupHead, now time.Time, _ error) {
 	for after := ""; ; {
-		page, err := b.state().ListState(ctx, groupHeadsPrefix, after, 0)
+		page, err := c.broker.State().ListState(ctx, groupHeadsPrefix, after, 0)
 		for i := range page.Records {
 			heads, after = append(heads, decodeHead(&page.Records[i])), page.Records[i].Key
 		}
@@ -117,12 +117,12 @@ func (b *Broker) groupHeads(ctx context.Context) (heads []groupHead, now time.Ti
 }
 
 // readMembers returns no members if their record is missing or unreadable. They then join again.
-func (b *Broker) readMembers(ctx context.Context, h *groupHead) (group.Snapshot, error) {
+func (c *Coordinator) readMembers(ctx context.Context, h *groupHead) (group.Snapshot, error) {
 	empty := group.Snapshot{State: group.Empty, Generation: h.Generation, ProtocolType: h.ProtocolType}
 	if !h.EmptySince.IsZero() {
 		return empty, nil
 	}
-	r, err := b.state().GetState(ctx, groupKey(groupMembersPrefix, h.name))
+	r, err := c.broker.State().GetState(ctx, groupKey(groupMembersPrefix, h.name))
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return empty, err
 	}
@@ -133,37 +133,37 @@ func (b *Broker) readMembers(ctx context.Context, h *groupHead) (group.Snapshot,
 }
 
 // claimGroup makes this process the only one that can write a group. The turn is held.
-func (b *Broker) claimGroup(ctx context.Context, g *loadedGroup, create bool) (_ *group.Group, err error) {
-	if g.head, err = b.readHead(ctx, g.name); create && errors.Is(err, ErrNoGroup) {
-		g.head, err = groupHead{name: g.name, EmptySince: time.Now()}, b.checkGroupCount(ctx)
+func (c *Coordinator) claimGroup(ctx context.Context, g *loadedGroup, create bool) (_ *group.Group, err error) {
+	if g.head, err = c.readHead(ctx, g.name); create && errors.Is(err, ErrNoGroup) {
+		g.head, err = groupHead{name: g.name, EmptySince: time.Now()}, c.checkGroupCount(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
 	// A replaced owner may not have noticed yet. If its successor wrote the head before the read
 	// above, the chain's row shows that. If it does so later, one of the two writes conflicts.
-	row, err := b.catalog.Chain(ctx, g.log.chain)
+	row, err := c.broker.Catalog().Chain(ctx, g.log.Chain())
 	if err != nil {
 		return nil, err
 	}
-	if row.Closed || row.Term != g.log.term {
+	if row.Closed || row.Term != g.log.Term() {
 		return nil, ErrNotCoordinator
 	}
-	stored, err := b.readMembers(ctx, &g.head)
+	stored, err := c.readMembers(ctx, &g.head)
 	if err != nil {
 		return nil, err
 	}
 	if len(stored.Members) == 0 && g.head.EmptySince.IsZero() {
 		g.head.Members, g.head.EmptySince = 0, time.Now()
 	}
-	if err := b.writeGroup(ctx, g); err != nil {
+	if err := c.writeGroup(ctx, g); err != nil {
 		return nil, err
 	}
 	return group.New(time.Now(), stored, rand.Text), nil
 }
 
-func (b *Broker) checkGroupCount(ctx context.Context) error {
-	page, err := b.state().ListState(ctx, groupHeadsPrefix, "", maxGroups)
+func (c *Coordinator) checkGroupCount(ctx context.Context) error {
+	page, err := c.broker.State().ListState(ctx, groupHeadsPrefix, "", maxGroups)
 	if err == nil && len(page.Records) == maxGroups {
 		err = fmt.Errorf("%w: the limit is %d; delete some with a Kafka admin client", ErrTooManyGroups, maxGroups)
 	}
@@ -171,34 +171,34 @@ func (b *Broker) checkGroupCount(ctx context.Context) error {
 }
 
 // writeGroup stores g.head together with other changes. The turn is held.
-func (b *Broker) writeGroup(ctx context.Context, g *loadedGroup, changes ...catalog.StateChange) error {
+func (c *Coordinator) writeGroup(ctx context.Context, g *loadedGroup, changes ...catalog.StateChange) error {
 	value, err := json.Marshal(&g.head)
 	if err != nil {
 		return err
 	}
-	return b.writeFenced(ctx, g, catalog.StateChange{Value: value}, changes)
+	return c.writeFenced(ctx, g, catalog.StateChange{Value: value}, changes)
 }
 
-func (b *Broker) writeFenced(ctx context.Context, g *loadedGroup, head catalog.StateChange, changes []catalog.StateChange) error {
+func (c *Coordinator) writeFenced(ctx context.Context, g *loadedGroup, head catalog.StateChange, changes []catalog.StateChange) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), groupWriteTime)
 	defer cancel()
 	head.Key, head.Expect = groupKey(groupHeadsPrefix, g.name), g.head.version
-	records, err := b.state().UpdateState(ctx, append([]catalog.StateChange{head}, changes...)...)
+	records, err := c.broker.State().UpdateState(ctx, append([]catalog.StateChange{head}, changes...)...)
 	if err == nil {
 		g.head.version = records[0].Version
 		return nil
 	}
-	b.coordinator.unload(g)
+	c.unload(g)
 	if errors.Is(err, catalog.ErrConflict) {
 		return ErrNotCoordinator
 	}
-	b.opts.Logger.WarnContext(ctx, "could not store a consumer group; its clients will retry", "group", g.name, "err", err)
+	c.broker.Options().Logger.WarnContext(ctx, "could not store a consumer group; its clients will retry", "group", g.name, "err", err)
 	return err
 }
 
 // writeMembers stores no members if they do not fit a record. The group still works, but
 // rebalances when its coordinator moves.
-func (b *Broker) writeMembers(ctx context.Context, g *loadedGroup, s *group.Snapshot) error {
+func (c *Coordinator) writeMembers(ctx context.Context, g *loadedGroup, s *group.Snapshot) error {
 	g.head.ProtocolType, g.head.Generation, g.head.EmptySince = s.ProtocolType, s.Generation, time.Time{}
 	if g.head.Members = len(s.Members); len(s.Members) == 0 {
 		g.head.EmptySince = time.Now()
@@ -207,7 +207,7 @@ func (b *Broker) writeMembers(ctx context.Context, g *loadedGroup, s *group.Snap
 	if value, err := json.Marshal(s); err == nil && len(s.Members) > 0 && len(value) <= catalog.MaxStateValue {
 		change.Value, change.Delete = value, false
 	}
-	return b.writeGroup(ctx, g, change)
+	return c.writeGroup(ctx, g, change)
 }
 
 func deleteRecord(key string) catalog.StateChange {
@@ -215,7 +215,7 @@ func deleteRecord(key string) catalog.StateChange {
 }
 
 // removeGroup deletes a group and its offsets if mayRemove agrees, or returns ErrGroupNotEmpty.
-func (b *Broker) removeGroup(ctx context.Context, g *loadedGroup, mayRemove func(*group.Group) bool) error {
+func (c *Coordinator) removeGroup(ctx context.Context, g *loadedGroup, mayRemove func(*group.Group) bool) error {
 	release, err := g.takeTurn(ctx)
 	if err != nil {
 		return err
@@ -231,9 +231,9 @@ func (b *Broker) removeGroup(ctx context.Context, g *loadedGroup, mayRemove func
 	if err != nil {
 		return err
 	}
-	defer b.coordinator.unload(g)
+	defer c.unload(g)
 	for {
-		page, err := b.state().ListState(ctx, offsetsKey(g.name, ""), "", offsetsPage)
+		page, err := c.broker.State().ListState(ctx, offsetsKey(g.name, ""), "", offsetsPage)
 		if err != nil {
 			return err
 		}
@@ -242,18 +242,18 @@ func (b *Broker) removeGroup(ctx context.Context, g *loadedGroup, mayRemove func
 			changes = append(changes, deleteRecord(page.Records[i].Key))
 		}
 		if !page.More {
-			return b.writeFenced(ctx, g, catalog.StateChange{Delete: true}, changes)
+			return c.writeFenced(ctx, g, catalog.StateChange{Delete: true}, changes)
 		}
-		if err := b.writeGroup(ctx, g, changes...); err != nil {
+		if err := c.writeGroup(ctx, g, changes...); err != nil {
 			return err
 		}
 	}
 }
 
 // eachOffsetsRecord visits the records with a prefix and a key above after, while visit returns true.
-func (b *Broker) eachOffsetsRecord(ctx context.Context, prefix, after string, visit func(*catalog.StateRecord) (bool, error)) error {
+func (c *Coordinator) eachOffsetsRecord(ctx context.Context, prefix, after string, visit func(*catalog.StateRecord) (bool, error)) error {
 	for {
-		page, err := b.state().ListState(ctx, prefix, after, offsetsPage)
+		page, err := c.broker.State().ListState(ctx, prefix, after, offsetsPage)
 		for i := range page.Records {
 			after = page.Records[i].Key
 			if more, err := visit(&page.Records[i]); err != nil || !more {
@@ -267,12 +267,12 @@ func (b *Broker) eachOffsetsRecord(ctx context.Context, prefix, after string, vi
 }
 
 // readOffsets returns a group's offsets by topic: in at least the given topics, or in all for none.
-func (b *Broker) readOffsets(ctx context.Context, name string, topics []string) (map[string]groupOffsets, error) {
+func (c *Coordinator) readOffsets(ctx context.Context, name string, topics []string) (map[string]groupOffsets, error) {
 	prefix, out := offsetsKey(name, ""), map[string]groupOffsets{}
 	if len(topics) == 1 {
 		prefix += topics[0] // its record is the first with this prefix
 	}
-	return out, b.eachOffsetsRecord(ctx, prefix, "", func(r *catalog.StateRecord) (bool, error) {
+	return out, c.eachOffsetsRecord(ctx, prefix, "", func(r *catalog.StateRecord) (bool, error) {
 		o, err := decodeOffsets(r)
 		out[o.topic] = o
 		return len(topics) != 1, err
@@ -281,10 +281,10 @@ func (b *Broker) readOffsets(ctx context.Context, name string, topics []string) 
 
 // dropOffsets deletes every group's committed offsets in a topic. Call it inside the
 // journal.Batch that deletes the topic. It can be repeated.
-func (b *Broker) dropOffsets(ctx context.Context, topic string) error {
-	return b.eachOffsetsRecord(ctx, groupOffsetsPrefix, "", func(r *catalog.StateRecord) (_ bool, err error) {
+func (c *Coordinator) dropOffsets(ctx context.Context, topic string) error {
+	return c.eachOffsetsRecord(ctx, groupOffsetsPrefix, "", func(r *catalog.StateRecord) (_ bool, err error) {
 		if _, own := splitOffsetsKey(r.Key); own == topic {
-			_, err = b.state().UpdateState(ctx, deleteRecord(r.Key))
+			_, err = c.broker.State().UpdateState(ctx, deleteRecord(r.Key))
 		}
 		return true, err
 	})

@@ -1,4 +1,4 @@
-package broker
+package groups
 
 import (
 	"context"
@@ -12,9 +12,13 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -49,7 +53,7 @@ func (w *groupWorld) want(err, kind error) {
 }
 
 func (w *groupWorld) put(key, value string) {
-	w.want(errOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, catalog.StateChange{Key: key, Value: []byte(value), Expect: catalog.AnyVersion})), nil)
+	w.want(sitetest.ErrOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, catalog.StateChange{Key: key, Value: []byte(value), Expect: catalog.AnyVersion})), nil)
 }
 
 func (w *groupWorld) createTopic(name, id string) {
@@ -80,7 +84,7 @@ type testCoordinator struct {
 }
 
 type termWriter struct {
-	Writer
+	broker.Writer
 	term      atomic.Uint32
 	leaseLost atomic.Bool
 }
@@ -136,7 +140,7 @@ func (c *countedCatalog) UpdateState(ctx context.Context, changes ...catalog.Sta
 
 // groupTokens has the token "team", which is limited to the topic "t" and to groups that start with "g",
 // and the token "only u", which is limited to that topic.
-type groupTokens struct{ teamToken }
+type groupTokens struct{ sitetest.TeamToken }
 
 func (groupTokens) Authorize(token, _ string) (r access.Rights, _ error) {
 	switch token {
@@ -151,12 +155,11 @@ func (groupTokens) Authorize(token, _ string) (r access.Rights, _ error) {
 func (w *groupWorld) start() *testCoordinator {
 	c := &testCoordinator{w: w, writer: &termWriter{}, calls: &countedCatalog{Catalog: journal.New(w.Catalog, w.Classes).Catalog()}}
 	c.writer.term.Store(uint32(w.Term))
-	b := Parts{Catalog: c.calls}.New(RoleWriter, Options{Tokens: groupTokens{}})
+	b := broker.Parts{Catalog: c.calls}.New(broker.RoleWriter, broker.Options{Tokens: groupTokens{}})
 	b.Serve(c.writer, catalog.Topology{Epoch: w.Chain.Epoch, Shards: 1})
-	b.topics.listener.Store(&topicListener{})
-	b.topics.prefix.Set(topic.DefaultPrefix)
-	go b.runGroups(w.ctx)
-	c.Session = b.As(Caller{})
+	b.PrefixCache().Set(topic.DefaultPrefix)
+	c.Session = coordinatorOf(b).as(broker.Caller{})
+	go c.Run(w.ctx)
 	return c
 }
 
@@ -187,14 +190,14 @@ func (c *testCoordinator) beat(as Commit) error {
 }
 
 func (c *testCoordinator) commit(as Commit, name string, offset int64) error {
-	as.Offsets = []PartitionOffset{{Partition{Topic: name}, CommittedOffset{Offset: offset}}}
+	as.Offsets = []PartitionOffset{{topics.Partition{Topic: name}, CommittedOffset{Offset: offset}}}
 	results, err := c.CommitOffsets(c.w.ctx, "g", as)
 	return errors.Join(append(results, err)...)
 }
 
 func (c *testCoordinator) wantOffset(name string, want int64) {
 	c.w.t.Helper()
-	got, results, err := c.FetchOffsets(c.w.ctx, "g", []Partition{{Topic: name}})
+	got, results, err := c.FetchOffsets(c.w.ctx, "g", []topics.Partition{{Topic: name}})
 	if c.w.want(errors.Join(append(results, err)...), nil); got[0].Offset != want {
 		c.w.t.Fatalf("the offset in %s is %d, want %d", name, got[0].Offset, want)
 	}
@@ -223,7 +226,7 @@ func TestGroupCosts(t *testing.T) {
 		if n, records := c.calls.writes.Load()-writes, len(w.Keys(segment.KeyJournal))-journaled; n != 10 || records != 0 {
 			t.Errorf("10 distinct commits made %d writes and %d journal records", n, records)
 		}
-		w.want(errOf(c.LeaveGroup(w.ctx, "g", []group.Identity{member.Identity})), nil)
+		w.want(sitetest.ErrOf(c.LeaveGroup(w.ctx, "g", []group.Identity{member.Identity})), nil)
 		w.want(c.commit(outsider, "t", 0), nil)
 		w.want(c.DeleteGroup(w.ctx, "g"), nil)
 		if n := len(w.Keys(segment.KeyJournal)) - journaled; n != 2 {
@@ -262,9 +265,9 @@ func TestHandoverEndsWaitingJoins(t *testing.T) {
 	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
 		member := c.join(nil)
 		time.AfterFunc(time.Second, func() { c.writer.term.Store(0) })
-		w.want(errOf(c.JoinGroup(w.ctx, "g", joinRequest())), ErrNotCoordinator)
+		w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, "g", joinRequest())), ErrNotCoordinator)
 		w.want(c.beat(member), ErrNotCoordinator)
-		if n := c.coordinator.bytes.Load(); n != 0 || len(c.coordinator.all()) != 0 {
+		if n := c.bytes.Load(); n != 0 || len(c.all()) != 0 {
 			t.Errorf("%d bytes are still counted", n)
 		}
 	})
@@ -297,7 +300,7 @@ func TestGroupWithoutStoredMembersKeepsItsOffsets(t *testing.T) {
 					if size > 1 || statetable.IsJournaled(r.Key) {
 						t.Fatalf("%s is stored", r.Key)
 					}
-					w.want(errOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, deleteRecord(r.Key))), nil)
+					w.want(sitetest.ErrOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, deleteRecord(r.Key))), nil)
 				}
 				next := w.takeOver()
 				w.want(next.commit(member, "t", 6), group.ErrUnknownMember)
@@ -310,17 +313,13 @@ func TestGroupWithoutStoredMembersKeepsItsOffsets(t *testing.T) {
 	}
 }
 
-func coordinatorOn(w *topicWriter) *testCoordinator {
-	return &testCoordinator{Session: w.As(Caller{}), w: &groupWorld{t: w.x.t, ctx: w.x.t.Context()}}
-}
-
 func TestGroupOutlastsACatalogOutage(t *testing.T) {
 	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
 		member := c.join(nil)
 		w.want(c.commit(member, "t", 1), nil)
 		c.calls.down.Store(true)
 		w.want(c.commit(member, "t", 2), catalog.ErrUnavailable)
-		w.want(errOf(c.AllOffsets(w.ctx, "g")), catalog.ErrUnavailable)
+		w.want(sitetest.ErrOf(c.AllOffsets(w.ctx, "g")), catalog.ErrUnavailable)
 		w.want(c.beat(member), nil)
 		c.writer.leaseLost.Store(true)
 		for range 20 { // longer than the session timeout
@@ -335,42 +334,94 @@ func TestGroupOutlastsACatalogOutage(t *testing.T) {
 	})
 }
 
+func coordinatorOf(b *broker.Broker) *Coordinator { return New(b, topics.New(b)) }
+
+func (c *Coordinator) as(caller broker.Caller) *Session { return c.For(c.broker.As(caller)) }
+
+// realWriter coordinates the groups of every shard.
+type realWriter struct {
+	*testCoordinator
+	*sitetest.Writer
+}
+
+func startWriter(x *sitetest.Site) realWriter {
+	c := &testCoordinator{w: &groupWorld{t: x.T, ctx: x.T.Context()}}
+	return realWriter{c, x.Start(func(n *node.Node, log *localtier.Writer, top catalog.Topology) []sitetest.Task {
+		b := sitetest.Must(broker.New(n, broker.RoleWriter, broker.Options{}))(x.T)
+		b.Serve(log, top)
+		c.Session = coordinatorOf(b).as(broker.Caller{})
+		x.Must(c.topics.Enable(c.w.ctx, topics.Options{Advertise: "broker.invalid:9092"}))
+		return []sitetest.Task{c.topics.Run, c.Run}
+	})}
+}
+
+func (c *testCoordinator) create(name string) {
+	sitetest.Must(c.topics.For(c.caller).CreateTopic(c.w.ctx, topics.NewTopic{Name: name, Partitions: 1}))(c.w.t)
+}
+
+func TestLagOmitsTheGapOfALoss(t *testing.T) {
+	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+		w := startWriter(x)
+		w.create("t")
+		w.Write("topics/t/0", localtier.AckShared, 5, 10)
+		w.Stop()
+		next := sitetest.Must(x.Cat.Chain(t.Context(), segment.Chain{Epoch: 1}))(t).NextSeq
+		x.Must(topic.RecordLoss(t.Context(), catalog.StateOf(x.Cat), topic.Loss{At: segment.Pos{Epoch: 1, Seq: next}}))
+		w = startWriter(x)
+		wantLag := func(from, want int64) {
+			t.Helper()
+			x.Must(w.commit(outsider, "t", from))
+			if page, _, err := w.GroupLags(t.Context(), LagQuery{}); err != nil || *page[0].Partitions[0].Lag != want {
+				t.Errorf("the lag from offset %d is not %d: %+v, %v", from, want, page, err)
+			}
+		}
+		wantLag(5, 0)
+		wantLag(7, 0)
+		w.Write("topics/t/0", localtier.AckShared, 3, 10)
+		wantLag(2, 6)
+		wantLag(5+topic.LossGap+1, 2)
+	})
+}
+
 // TestGroupOnRealWriters follows one group through a handover, a reshard and rebuilds.
 func TestGroupOnRealWriters(t *testing.T) {
-	inTopicSite(t, 1, func(_ *testing.T, x *topicSite) {
-		w := x.start()
-		w.create("t", 1)
-		old := coordinatorOn(w)
+	sitetest.Run(t, 1, func(_ *testing.T, x *sitetest.Site) {
+		w := startWriter(x)
+		w.create("t")
+		old := w.testCoordinator
 		member := old.join(nil)
-		x.must(old.commit(member, "t", 5))
-		w.stop()
-		x.want(old.beat(member), ErrNotCoordinator)
-		w = x.start()
-		x.must(coordinatorOn(w).commit(member, "t", 6))
-		w.stop()
-		x.reshard(3)
-		w = x.start()
-		x.must(coordinatorOn(w).commit(member, "t", 7))
+		x.Must(old.commit(member, "t", 5))
+		w.Stop()
+		x.Want(old.beat(member), ErrNotCoordinator)
+		w = startWriter(x)
+		x.Must(w.commit(member, "t", 6))
+		w.Stop()
+		x.Reshard(3)
+		w = startWriter(x)
+		x.Must(w.commit(member, "t", 7))
 		rebuild := func() *testCoordinator {
-			w.kill()
-			x.rebuild(false)
-			w = x.start()
-			return coordinatorOn(w)
+			w.Kill()
+			x.Rebuild(false)
+			w = startWriter(x)
+			return w.testCoordinator
 		}
 
 		c := rebuild() // no auditor has run, so only the first commit is in the journal
 		c.wantOffset("t", 5)
-		x.want(c.commit(member, "t", 8), group.ErrUnknownMember)
-		x.must(c.commit(outsider, "t", 2))
+		x.Want(c.commit(member, "t", 8), group.ErrUnknownMember)
+		x.Must(c.commit(outsider, "t", 2))
 		c = rebuild()
 		c.wantOffset("t", 2)
-		x.must(c.commit(c.join(nil), "t", 9))
-		x.must(x.node(nil).MaintainJournal(c.w.ctx))
+		x.Must(c.commit(c.join(nil), "t", 9))
+		x.Must(x.Node(nil).MaintainJournal(c.w.ctx))
 		c = rebuild()
 		c.wantOffset("t", 9)
 
-		x.must(w.DeleteTopic(c.w.ctx, "t"))
-		w.create("t", 1)
+		x.Must(w.topics.For(w.caller).DeleteTopic(c.w.ctx, "t"))
+		if left := sitetest.Must(w.readOffsets(c.w.ctx, "g", nil))(x.T); len(left) > 0 {
+			x.T.Errorf("offsets outlived their topic: %v", left)
+		}
+		w.create("t")
 		rebuild().wantOffset("t", -1)
 	})
 }
@@ -389,7 +440,7 @@ func TestOffsetsEndWithTheirTopic(t *testing.T) {
 		}
 		w.want(c.commit(outsider, "u", 1), nil)
 		c.wantOffset("u", 1)
-		w.want(c.commit(outsider, "missing", 1), ErrNoTopic)
+		w.want(c.commit(outsider, "missing", 1), topics.ErrNoTopic)
 		c.wantOffset("missing", -1)
 	})
 }
@@ -398,9 +449,9 @@ func TestGroupLimits(t *testing.T) {
 	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
 		big := outsider
 		for i := range int32(300) {
-			big.Offsets = append(big.Offsets, PartitionOffset{Partition{"t", i}, CommittedOffset{Metadata: make([]byte, maxOffsetMetadata)}})
+			big.Offsets = append(big.Offsets, PartitionOffset{topics.Partition{Topic: "t", Index: i}, CommittedOffset{Metadata: make([]byte, maxOffsetMetadata)}})
 		}
-		w.want(errOf(c.CommitOffsets(w.ctx, "g", big)), ErrCommitSize)
+		w.want(sitetest.ErrOf(c.CommitOffsets(w.ctx, "g", big)), ErrCommitSize)
 		c.wantOffset("t", -1)
 		big.Offsets = big.Offsets[:2]
 		big.Offsets[1].Metadata = make([]byte, maxOffsetMetadata+1)
@@ -408,20 +459,20 @@ func TestGroupLimits(t *testing.T) {
 		w.want(errors.Join(err, results[0]), nil)
 		w.want(results[1], ErrOffsetMetadata)
 		for _, name := range []string{"", strings.Repeat("g", maxGroupName+1)} {
-			w.want(errOf(c.JoinGroup(w.ctx, name, joinRequest())), ErrGroupName)
+			w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, name, joinRequest())), ErrGroupName)
 		}
 		long := joinRequest()
 		long.InstanceID = strings.Repeat("i", 1<<15) // no response could hold it
-		w.want(errOf(c.JoinGroup(w.ctx, "g", long)), group.ErrName)
-		c.coordinator.bytes.Add(maxCoordinatorBytes)
-		w.want(errOf(c.JoinGroup(w.ctx, "g", joinRequest())), ErrBusy)
+		w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, "g", long)), group.ErrName)
+		c.bytes.Add(maxCoordinatorBytes)
+		w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, "g", joinRequest())), broker.ErrBusy)
 
 		var heads []catalog.StateChange
 		for i := range maxGroups - 1 {
 			heads = append(heads, catalog.StateChange{Key: groupKey(groupHeadsPrefix, fmt.Sprint(i)), Value: []byte("{}")})
 		}
-		w.want(errOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, heads...)), nil)
-		w.want(errOf(c.JoinGroup(w.ctx, "another", joinRequest())), ErrTooManyGroups)
+		w.want(sitetest.ErrOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, heads...)), nil)
+		w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, "another", joinRequest())), ErrTooManyGroups)
 		w.want(c.commit(outsider, "t", 1), nil)
 	})
 }
@@ -433,9 +484,9 @@ func TestGroupDeletes(t *testing.T) {
 		w.want(errors.Join(c.commit(member, "t", 1), c.commit(member, "u", 2)), nil)
 		w.want(c.commit(outsider, "t", 0), group.ErrUnknownMember)
 		w.want(c.DeleteGroup(w.ctx, "g"), ErrGroupNotEmpty)
-		results, err := c.DeleteOffsets(w.ctx, "g", []Partition{{"t", 0}, {"u", 0}, {"u", 300}})
+		results, err := c.DeleteOffsets(w.ctx, "g", []topics.Partition{{Topic: "t", Index: 0}, {Topic: "u", Index: 0}, {Topic: "u", Index: 300}})
 		w.want(err, nil)
-		for i, kind := range []error{ErrGroupSubscribed, nil, ErrNoTopic} {
+		for i, kind := range []error{ErrGroupSubscribed, nil, topics.ErrNoTopic} {
 			w.want(results[i], kind)
 		}
 		c.wantOffset("t", 1)
@@ -453,7 +504,7 @@ func TestGroupDeletes(t *testing.T) {
 func TestEmptyGroupsExpire(t *testing.T) {
 	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
 		w.want(c.commit(c.join(nil), "t", 5), nil)
-		w.want(errOf(c.JoinGroup(w.ctx, "never committed", joinRequest())), nil)
+		w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, "never committed", joinRequest())), nil)
 		c.writer.term.Store(0)
 		next := w.takeOver() // no member returns, so only the sweep loads the groups
 		time.Sleep(3*groupSweepEvery + time.Minute)
@@ -465,7 +516,7 @@ func TestEmptyGroupsExpire(t *testing.T) {
 			want  int64
 		}{{groupRetention - time.Hour, 5}, {groupRetention, -1}} {
 			w.put(groupKey(groupHeadsPrefix, "g"), fmt.Sprintf(`{"committed":true,"empty_since":%q}`, time.Now().Add(-step.empty).Format(time.RFC3339)))
-			next.coordinator.unload(next.coordinator.findOrAdd("g", localLog{}))
+			next.unload(next.findOrAdd("g", broker.Log{}))
 			w.want(next.sweepGroups(w.ctx), nil)
 			next.wantOffset("t", step.want)
 		}
@@ -476,14 +527,14 @@ func TestGroupLagsAreFilteredBeforePaging(t *testing.T) {
 	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
 		for _, name := range []string{"a", "g", "g2", "z"} {
 			commit := outsider
-			commit.Offsets = []PartitionOffset{{Partition{"t", 1}, CommittedOffset{Offset: 2}}, {Partition: Partition{"u", 0}}}
-			w.want(errOf(c.CommitOffsets(w.ctx, name, commit)), nil)
+			commit.Offsets = []PartitionOffset{{topics.Partition{Topic: "t", Index: 1}, CommittedOffset{Offset: 2}}, {Partition: topics.Partition{Topic: "u", Index: 0}}}
+			w.want(sitetest.ErrOf(c.CommitOffsets(w.ctx, name, commit)), nil)
 		}
-		w.want(errOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, topic.End{Next: 7}.Put("topics/t/1", 0))), nil)
+		w.want(sitetest.ErrOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, topic.End{Next: 7}.Put("topics/t/1", 0))), nil)
 		c.writer.term.Store(0) // any process can list them
 		var got []string
-		for q := (GroupQuery{Limit: 1}); ; {
-			page, next, err := c.As(Caller{Token: "team"}).GroupLags(w.ctx, q)
+		for q := (LagQuery{Limit: 1}); ; {
+			page, next, err := c.as(broker.Caller{Token: "team"}).GroupLags(w.ctx, q)
 			w.want(err, nil)
 			p := page[0].Partitions[0]
 			if got, q.After = append(got, fmt.Sprintln(page[0].Group, p.Stream, p.Offset, *p.Lag)), next; next == "" {
@@ -493,7 +544,7 @@ func TestGroupLagsAreFilteredBeforePaging(t *testing.T) {
 		if want := []string{"g topics/t/1 2 5\n", "g2 topics/t/1 2 5\n"}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
-		if page, _, err := c.GroupLags(w.ctx, GroupQuery{Stream: "topics/u/0"}); err != nil || len(page) != 4 || page[0].Topic != "u" {
+		if page, _, err := c.GroupLags(w.ctx, LagQuery{Stream: "topics/u/0"}); err != nil || len(page) != 4 || page[0].Topic != "u" {
 			t.Errorf("%+v, %v", page, err)
 		}
 	})
@@ -502,12 +553,12 @@ func TestGroupLagsAreFilteredBeforePaging(t *testing.T) {
 func TestLimitedTokenInGroups(t *testing.T) {
 	inGroupWorld(t, func(w *groupWorld, root *testCoordinator) {
 		w.want(errors.Join(root.commit(outsider, "t", 1), root.commit(outsider, "u", 2)), nil)
-		w.want(errOf(root.JoinGroup(w.ctx, "other", joinRequest())), nil)
-		team := &testCoordinator{Session: root.As(Caller{Token: "team"}), w: w}
+		w.want(sitetest.ErrOf(root.JoinGroup(w.ctx, "other", joinRequest())), nil)
+		team := &testCoordinator{Session: root.as(broker.Caller{Token: "team"}), w: w}
 		w.want(team.commit(outsider, "t", 3), nil)
 		for _, name := range []string{"u", "missing"} {
 			w.want(team.commit(outsider, name, 3), access.ErrLimited)
-			got, results, err := team.FetchOffsets(w.ctx, "g", []Partition{{name, 0}})
+			got, results, err := team.FetchOffsets(w.ctx, "g", []topics.Partition{{Topic: name, Index: 0}})
 			if err != nil || !errors.Is(results[0], access.ErrLimited) || got[0].Offset != -1 {
 				t.Errorf("%+v, %v, %v", got, results, err)
 			}
@@ -529,28 +580,28 @@ func TestTokenCannotReachConsumersOfOtherStreams(t *testing.T) {
 		joined, err := root.JoinGroup(w.ctx, "g", static)
 		w.want(err, nil)
 		member := Commit{Identity: group.Identity{MemberID: joined.MemberID}, Generation: joined.Generation}
-		w.want(errOf(root.SyncGroup(w.ctx, "g", group.Sync{Identity: member.Identity, Generation: member.Generation})), nil)
+		w.want(sitetest.ErrOf(root.SyncGroup(w.ctx, "g", group.Sync{Identity: member.Identity, Generation: member.Generation})), nil)
 		w.want(root.commit(member, "t", 1), nil)
 
 		own := joinRequest()
 		own.Protocols[0].Metadata = []byte("\x00\x00\x00\x00\x00\x01\x00\x01u")
 		refused := func(c *testCoordinator) {
-			other := c.As(Caller{Token: "only u"})
-			w.want(errOf(other.DescribeGroup(w.ctx, "g")), access.ErrLimited)
-			w.want(errOf(other.JoinGroup(w.ctx, "g", own)), access.ErrLimited)
-			w.want(errOf(other.JoinGroup(w.ctx, "g", static)), access.ErrLimited)
-			w.want(errOf(other.LeaveGroup(w.ctx, "g", []group.Identity{{InstanceID: "i"}})), access.ErrLimited)
+			other := c.as(broker.Caller{Token: "only u"})
+			w.want(sitetest.ErrOf(other.DescribeGroup(w.ctx, "g")), access.ErrLimited)
+			w.want(sitetest.ErrOf(other.JoinGroup(w.ctx, "g", own)), access.ErrLimited)
+			w.want(sitetest.ErrOf(other.JoinGroup(w.ctx, "g", static)), access.ErrLimited)
+			w.want(sitetest.ErrOf(other.LeaveGroup(w.ctx, "g", []group.Identity{{InstanceID: "i"}})), access.ErrLimited)
 			w.want(c.beat(member), nil)
 		}
 		refused(root)
 		next := w.takeOver()
 		refused(next)
-		w.want(errOf(next.As(Caller{Token: "team"}).DescribeGroup(w.ctx, "g")), nil)
+		w.want(sitetest.ErrOf(next.as(broker.Caller{Token: "team"}).DescribeGroup(w.ctx, "g")), nil)
 
-		other := next.As(Caller{Token: "only u"})
+		other := next.as(broker.Caller{Token: "only u"})
 		go func() { _, _ = other.JoinGroup(w.ctx, "own", own) }()
 		synctest.Wait()
-		w.want(errOf(other.JoinGroup(w.ctx, "own", own)), nil)
+		w.want(sitetest.ErrOf(other.JoinGroup(w.ctx, "own", own)), nil)
 		if listed, err := other.ListGroups(w.ctx); err != nil || len(listed) != 1 || listed[0].Name != "own" {
 			t.Errorf("%+v, %v", listed, err)
 		}
@@ -561,12 +612,18 @@ func TestTokenCannotReachConsumersOfOtherStreams(t *testing.T) {
 func TestGroupOperationsCheckTheName(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
+	for _, name := range sitetest.OwnMethods[*Session, *Coordinator]() {
+		// See TestListingsNeedTheViewScope for the listings.
+		if _, ok := groupOperations(ctx, "")[name]; !ok && name != "ListGroups" && name != "GroupLags" {
+			t.Errorf("add Session.%s to groupOperations", name)
+		}
+	}
 	for name, op := range groupOperations(ctx, "other") {
-		if err := op.call(Parts{}.New(RoleWriter, Options{Tokens: groupTokens{}}).As(Caller{Token: "team"})); !errors.Is(err, access.ErrLimited) {
+		if err := op.call(coordinatorOf(broker.Parts{}.New(broker.RoleWriter, broker.Options{Tokens: groupTokens{}})).as(broker.Caller{Token: "team"})); !errors.Is(err, access.ErrLimited) {
 			t.Errorf("%s outside the token's groups: %v", name, err)
 		}
 		others := strings.Replace("append view read", op.scope, "", 1)
-		if err := op.call(Parts{}.New(RoleWriter, Options{Tokens: teamToken(others)}).As(Caller{})); !errors.Is(err, access.ErrForbidden) {
+		if err := op.call(coordinatorOf(broker.Parts{}.New(broker.RoleWriter, broker.Options{Tokens: sitetest.TeamToken(others)})).as(broker.Caller{})); !errors.Is(err, access.ErrForbidden) {
 			t.Errorf("%s without the scope %s: %v", name, op.scope, err)
 		}
 	}
@@ -579,19 +636,30 @@ type groupOperation struct {
 
 func groupOperations(ctx context.Context, name string) map[string]groupOperation {
 	return map[string]groupOperation{
-		"FindCoordinator": {access.View, func(s *Session) error { return errOf(s.FindCoordinator(ctx, name)) }},
-		"DescribeGroup":   {access.View, func(s *Session) error { return errOf(s.DescribeGroup(ctx, name)) }},
-		"AllOffsets":      {access.View, func(s *Session) error { return errOf(s.AllOffsets(ctx, name)) }},
+		"FindCoordinator": {access.View, func(s *Session) error { return sitetest.ErrOf(s.FindCoordinator(ctx, name)) }},
+		"DescribeGroup":   {access.View, func(s *Session) error { return sitetest.ErrOf(s.DescribeGroup(ctx, name)) }},
+		"AllOffsets":      {access.View, func(s *Session) error { return sitetest.ErrOf(s.AllOffsets(ctx, name)) }},
 		"FetchOffsets": {access.View, func(s *Session) error {
 			_, _, err := s.FetchOffsets(ctx, name, nil)
 			return err
 		}},
-		"JoinGroup":     {access.Read, func(s *Session) error { return errOf(s.JoinGroup(ctx, name, group.Join{})) }},
-		"SyncGroup":     {access.Read, func(s *Session) error { return errOf(s.SyncGroup(ctx, name, group.Sync{})) }},
+		"JoinGroup":     {access.Read, func(s *Session) error { return sitetest.ErrOf(s.JoinGroup(ctx, name, group.Join{})) }},
+		"SyncGroup":     {access.Read, func(s *Session) error { return sitetest.ErrOf(s.SyncGroup(ctx, name, group.Sync{})) }},
 		"Heartbeat":     {access.Read, func(s *Session) error { return s.Heartbeat(ctx, name, group.Identity{}, 1) }},
-		"LeaveGroup":    {access.Read, func(s *Session) error { return errOf(s.LeaveGroup(ctx, name, nil)) }},
-		"CommitOffsets": {access.Read, func(s *Session) error { return errOf(s.CommitOffsets(ctx, name, Commit{})) }},
-		"DeleteOffsets": {access.Admin, func(s *Session) error { return errOf(s.DeleteOffsets(ctx, name, nil)) }},
+		"LeaveGroup":    {access.Read, func(s *Session) error { return sitetest.ErrOf(s.LeaveGroup(ctx, name, nil)) }},
+		"CommitOffsets": {access.Read, func(s *Session) error { return sitetest.ErrOf(s.CommitOffsets(ctx, name, Commit{})) }},
+		"DeleteOffsets": {access.Admin, func(s *Session) error { return sitetest.ErrOf(s.DeleteOffsets(ctx, name, nil)) }},
 		"DeleteGroup":   {access.Admin, func(s *Session) error { return s.DeleteGroup(ctx, name) }},
+	}
+}
+
+func TestListingsNeedTheViewScope(t *testing.T) {
+	t.Parallel()
+	s := coordinatorOf(broker.Parts{}.New(broker.RoleWriter, broker.Options{Tokens: sitetest.TeamToken("append read admin")})).as(broker.Caller{})
+	_, _, lagErr := s.GroupLags(t.Context(), LagQuery{})
+	for name, err := range map[string]error{"GroupLags": lagErr, "ListGroups": sitetest.ErrOf(s.ListGroups(t.Context()))} {
+		if !errors.Is(err, access.ErrForbidden) || errors.Is(err, access.ErrLimited) {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

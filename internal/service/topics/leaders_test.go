@@ -1,4 +1,4 @@
-package broker
+package topics
 
 import (
 	"fmt"
@@ -7,7 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -16,17 +19,17 @@ import (
 func TestBrokerIDStartsWithZeroByte(t *testing.T) {
 	t.Parallel()
 	for i := range 100 {
-		if at, err := endpointAt(fmt.Sprintf("writer-%d:9092", i)); err != nil || at.ID>>24 != 0 {
-			t.Fatalf("writer %d has the ID %#x: %v", i, at.ID, err)
+		if at, ok := topic.EndpointAt(fmt.Sprintf("writer-%d:9092", i)); !ok || at.ID>>24 != 0 {
+			t.Fatalf("writer %d has the ID %#x: %v", i, at.ID, ok)
 		}
 	}
 }
 
 func TestStatusNamesAWriterWithoutListener(t *testing.T) {
 	inTopicSite(t, 2, func(t *testing.T, x *topicSite) {
-		o := x.node(nil).WriterOptions(x.newest())
+		o := x.Node(nil).WriterOptions(x.Newest())
 		o.Shards, o.Address, o.Config.MinFreeDisk = []segment.Shard{1}, "http://plain.invalid", 1
-		plain := mustGet(localtier.Open(t.Context(), o))(t)
+		plain := sitetest.Must(localtier.Open(t.Context(), o))(t)
 		if got := x.kafkaProblems(); len(got) != 0 {
 			t.Errorf("without any listener: %v", got)
 		}
@@ -34,7 +37,7 @@ func TestStatusNamesAWriterWithoutListener(t *testing.T) {
 		if got := x.kafkaProblems(); len(got) != 1 || !strings.Contains(got[0].What, "shard 1 at "+o.Address) {
 			t.Errorf("with one listener: %v", got)
 		}
-		x.must(plain.Close(t.Context()))
+		x.Must(plain.Close(t.Context()))
 		x.start(1)
 		if got := x.kafkaProblems(); len(got) != 0 {
 			t.Errorf("with two listeners: %v", got)
@@ -48,8 +51,8 @@ func TestStatusNamesWritersWithOneBrokerID(t *testing.T) {
 		var first string
 		for i := 0; first == ""; i++ {
 			x.advertise = fmt.Sprintf("writer-%d.invalid:9092", i)
-			id := mustGet(endpointAt(x.advertise))(t).ID
-			first, seen[id] = seen[id], x.advertise
+			at, _ := topic.EndpointAt(x.advertise)
+			first, seen[at.ID] = seen[at.ID], x.advertise
 		}
 		x.start(0, 1)
 		if got := x.kafkaProblems(); len(got) != 0 {
@@ -65,6 +68,6 @@ func TestStatusNamesWritersWithOneBrokerID(t *testing.T) {
 
 func (x *topicSite) kafkaProblems() []health.Problem {
 	time.Sleep(time.Second)
-	report := mustGet(x.command().Status(x.t.Context(), StatusQuery{}))(x.t)
+	report := sitetest.Must(x.command().caller.Status(x.T.Context(), broker.StatusQuery{}))(x.T)
 	return slices.DeleteFunc(report.Problems, func(p health.Problem) bool { return !strings.Contains(p.Next, "--kafka") })
 }

@@ -1,4 +1,4 @@
-package broker
+package groups
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -29,7 +30,7 @@ const (
 )
 
 // CommittedOffset is where a group continues in a partition. Only clients interpret its fields.
-// The JSON names are short, so that a topic of MaxPartitions fits one record.
+// The JSON names are short, so that a topic of topics.MaxPartitions fits one record.
 type CommittedOffset struct {
 	Offset      int64  `json:"o"`
 	LeaderEpoch int32  `json:"e"`
@@ -41,7 +42,7 @@ var noOffset = CommittedOffset{Offset: -1, LeaderEpoch: -1}
 
 // PartitionOffset is a partition with its committed offset.
 type PartitionOffset struct {
-	Partition
+	topics.Partition
 	CommittedOffset
 }
 
@@ -55,24 +56,24 @@ type Commit struct {
 // offsetTargets is the partitions of a request, checked against the caller's limits and the catalog.
 type offsetTargets struct {
 	results []error // for each partition
-	topics  map[string]topicRecord
+	topics  map[string]topics.Definition
 	names   []string // of the topics with a partition that passed
 }
 
 // liveTopics reads the catalog, because a cached topic may have been deleted and created again.
-func (b *Broker) liveTopics(ctx context.Context, names []string) (out map[string]topicRecord, err error) {
+func (c *Coordinator) liveTopics(ctx context.Context, names []string) (out map[string]topics.Definition, err error) {
 	if len(names) > maxTopicLookups {
-		return b.listTopics(ctx)
+		return c.topics.Definitions(ctx)
 	}
-	out = map[string]topicRecord{}
+	out = map[string]topics.Definition{}
 	for i := 0; err == nil && i < len(names); i++ {
-		out[names[i]], err = b.loadTopic(ctx, names[i])
+		out[names[i]], err = c.topics.Definition(ctx, names[i])
 	}
 	return out, err
 }
 
-func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope string, partitions []Partition) (t offsetTargets, _ error) {
-	prefix, err := s.topicPrefix(ctx)
+func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope string, partitions []topics.Partition) (t offsetTargets, _ error) {
+	prefix, err := s.broker.TopicPrefix(ctx)
 	if err != nil {
 		return t, err
 	}
@@ -82,7 +83,7 @@ func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope strin
 	for i, p := range partitions {
 		if stream := prefix.Stream(p.Topic, p.Index); !r.Streams.Has(stream) {
 			if refusal == nil {
-				refusal = s.checkStream(r, scope, stream)
+				refusal = s.caller.CheckStream(r, scope, stream)
 			}
 			t.results[i] = refusal
 		} else if len(p.Topic) <= topic.MaxName {
@@ -94,7 +95,7 @@ func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope strin
 	}
 	clear(names)
 	for i, p := range partitions {
-		if t.results[i] = cmp.Or(t.results[i], t.topics[p.Topic].checkPartition(p)); t.results[i] == nil {
+		if t.results[i] = cmp.Or(t.results[i], t.topics[p.Topic].CheckPartition(p)); t.results[i] == nil {
 			names[p.Topic] = true
 		}
 	}
@@ -103,11 +104,11 @@ func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope strin
 }
 
 // liveOffsets returns a record for each of the topics. Offsets of an earlier topic of that name are dropped.
-func (b *Broker) liveOffsets(ctx context.Context, name string, t *offsetTargets) (map[string]groupOffsets, error) {
+func (c *Coordinator) liveOffsets(ctx context.Context, name string, t *offsetTargets) (map[string]groupOffsets, error) {
 	if len(t.names) == 0 {
 		return nil, nil
 	}
-	stored, err := b.readOffsets(ctx, name, t.names)
+	stored, err := c.readOffsets(ctx, name, t.names)
 	for _, own := range t.names {
 		if id := t.topics[own].ID; stored[own].TopicID != id {
 			stored[own] = groupOffsets{TopicID: id, Partitions: map[int32]CommittedOffset{}}
@@ -126,7 +127,7 @@ func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]e
 	if err != nil {
 		return nil, err
 	}
-	partitions := make([]Partition, len(c.Offsets))
+	partitions := make([]topics.Partition, len(c.Offsets))
 	for i := range c.Offsets {
 		partitions[i] = c.Offsets[i].Partition
 	}
@@ -181,13 +182,13 @@ func applyCommit(stored map[string]groupOffsets, c *Commit, results []error) (ch
 }
 
 // writeOffsets replaces a group's records of some topics. The turn is held.
-func (b *Broker) writeOffsets(ctx context.Context, g *loadedGroup, records map[string]groupOffsets) error {
+func (c *Coordinator) writeOffsets(ctx context.Context, g *loadedGroup, records map[string]groupOffsets) error {
 	memberless := !g.head.EmptySince.IsZero()
 	if len(records) == 0 && (!memberless || time.Since(g.head.EmptySince) < commitRefresh) {
 		// Idle consumers repeat their offsets. A write would make the auditor update the journal forever.
-		head, err := b.readHead(ctx, g.name)
+		head, err := c.readHead(ctx, g.name)
 		if errors.Is(err, ErrNoGroup) || err == nil && head.version != g.head.version {
-			b.coordinator.unload(g)
+			c.unload(g)
 			return ErrNotCoordinator
 		}
 		return err
@@ -208,12 +209,12 @@ func (b *Broker) writeOffsets(ctx context.Context, g *loadedGroup, records map[s
 	if g.head.Committed = true; memberless {
 		g.head.EmptySince = time.Now()
 	}
-	return b.writeGroup(ctx, g, changes...)
+	return c.writeGroup(ctx, g, changes...)
 }
 
 // FetchOffsets returns a group's offset, and an error or nil, for each partition. The offset is -1
 // if there is none, or no such partition.
-func (s *Session) FetchOffsets(ctx context.Context, name string, partitions []Partition) (out []PartitionOffset, results []error, _ error) {
+func (s *Session) FetchOffsets(ctx context.Context, name string, partitions []topics.Partition) (out []PartitionOffset, results []error, _ error) {
 	r, err := s.checkCoordinator(ctx, access.View, name)
 	if err != nil {
 		return nil, nil, err
@@ -228,7 +229,7 @@ func (s *Session) FetchOffsets(ctx context.Context, name string, partitions []Pa
 		if !ok || t.results[i] != nil {
 			o = noOffset
 		}
-		if out = append(out, PartitionOffset{p, o}); errors.Is(t.results[i], ErrNoTopic) {
+		if out = append(out, PartitionOffset{p, o}); errors.Is(t.results[i], topics.ErrNoTopic) {
 			t.results[i] = nil
 		}
 	}
@@ -245,41 +246,41 @@ func (s *Session) AllOffsets(ctx context.Context, name string) ([]PartitionOffse
 	return slices.DeleteFunc(all, func(o PartitionOffset) bool { return !r.Streams.Has(prefix.Stream(o.Topic, o.Index)) }), err
 }
 
-func (b *Broker) allOffsets(ctx context.Context, name string) (out []PartitionOffset, _ topic.Prefix, _ error) {
-	prefix, err := b.topicPrefix(ctx)
+func (c *Coordinator) allOffsets(ctx context.Context, name string) (out []PartitionOffset, _ topic.Prefix, _ error) {
+	prefix, err := c.broker.TopicPrefix(ctx)
 	if err != nil {
 		return nil, "", err
 	}
-	stored, err := b.readOffsets(ctx, name, nil)
+	stored, err := c.readOffsets(ctx, name, nil)
 	if err != nil {
 		return nil, "", err
 	}
 	names := slices.Sorted(maps.Keys(stored))
-	topics, err := b.liveTopics(ctx, names)
+	defined, err := c.liveTopics(ctx, names)
 	for _, own := range names {
-		if o := stored[own]; o.appliesTo(topics[own]) {
+		if o := stored[own]; o.appliesTo(defined[own]) {
 			for _, index := range slices.Sorted(maps.Keys(o.Partitions)) {
-				out = append(out, PartitionOffset{Partition{own, index}, o.Partitions[index]})
+				out = append(out, PartitionOffset{topics.Partition{Topic: own, Index: index}, o.Partitions[index]})
 			}
 		}
 	}
 	return out, prefix, err
 }
 
-func (o *groupOffsets) appliesTo(t topicRecord) bool { return o.TopicID == t.ID && !t.Deleting }
+func (o *groupOffsets) appliesTo(t topics.Definition) bool { return o.TopicID == t.ID && !t.Deleting }
 
 // checkAllOffsets refuses a caller whose limits exclude a partition in which the group has an offset.
 func (s *Session) checkAllOffsets(ctx context.Context, r access.Rights, name string) error {
 	all, prefix, err := s.allOffsets(ctx, name)
 	for i := 0; err == nil && i < len(all); i++ {
-		err = s.checkStream(r, access.Admin, prefix.Stream(all[i].Topic, all[i].Index))
+		err = s.caller.CheckStream(r, access.Admin, prefix.Stream(all[i].Topic, all[i].Index))
 	}
 	return err
 }
 
 // DeleteOffsets permanently deletes a group's offsets in topics that its members do not consume.
 // It returns an error or nil for each partition.
-func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []Partition) ([]error, error) {
+func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []topics.Partition) ([]error, error) {
 	r, err := s.checkGroup(access.Admin, name)
 	if err != nil {
 		return nil, err
@@ -320,7 +321,7 @@ func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []P
 		return s.writeOffsets(ctx, g, changed)
 	})
 	if len(changed) > 0 {
-		err = s.record(ctx, event{eventGroupOffsets, name, fmt.Sprintf("offsets in %d topics deleted", len(changed))}, err)
+		err = s.caller.RecordEvent(ctx, "group-offsets-delete", name, fmt.Sprintf("offsets in %d topics deleted", len(changed)), err)
 	}
 	return t.results, err
 }

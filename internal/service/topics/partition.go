@@ -1,4 +1,4 @@
-package broker
+package topics
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -20,8 +21,8 @@ const maxBookmarks = 128
 // is read, so a deletion either closes it or is seen by that read.
 type partition struct {
 	stream string
-	log    localLog
-	record atomic.Pointer[topicRecord] // set once
+	log    broker.Log
+	record atomic.Pointer[Definition] // set once
 	closed atomic.Bool
 
 	mu        sync.Mutex
@@ -48,36 +49,36 @@ type keptBookmark struct {
 // openPartition checks the caller's rights, that a partition exists and that this writer leads it.
 // It queries the catalog only on the partition's first use after a change of owner or topic.
 func (s *Session) openPartition(ctx context.Context, scope string, p Partition) (*partition, error) {
-	r, err := s.Rights(scope)
+	r, err := s.caller.Rights(scope)
 	if err != nil {
 		return nil, err
 	}
-	prefix, err := s.topicPrefix(ctx)
+	prefix, err := s.broker.TopicPrefix(ctx)
 	if err != nil {
 		return nil, err
 	}
 	stream := prefix.Stream(p.Topic, p.Index)
-	if err := s.checkStream(r, scope, stream); err != nil {
+	if err := s.caller.CheckStream(r, scope, stream); err != nil {
 		return nil, err
 	}
 	if !prefix.Has(stream) {
 		return nil, noTopic(p.Topic)
 	}
-	log := s.streamLog(stream)
-	if !log.exists() {
-		if s.topics.cached(p.Topic).checkPartition(p) != nil {
-			rec, err := s.loadTopic(ctx, p.Topic)
-			if err = cmp.Or(err, rec.checkPartition(p)); err != nil {
+	log := s.broker.StreamLog(stream)
+	if !log.Exists() {
+		if s.cached(p.Topic).CheckPartition(p) != nil {
+			rec, err := s.Definition(ctx, p.Topic)
+			if err = cmp.Or(err, rec.CheckPartition(p)); err != nil {
 				return nil, err
 			}
 		}
-		return nil, &localtier.NotOwnerError{Stream: stream, Shard: s.ChainOf(stream).Shard}
+		return nil, &localtier.NotOwnerError{Stream: stream, Shard: s.caller.ChainOf(stream).Shard}
 	}
-	open := s.topics.register(p, stream, log)
+	open := s.register(p, stream, log)
 	if open.record.Load() == nil {
-		rec, err := s.loadTopic(ctx, p.Topic)
-		if err = cmp.Or(err, rec.checkPartition(p)); err != nil {
-			s.topics.close(func(_ Partition, other *partition) bool { return other == open })
+		rec, err := s.Definition(ctx, p.Topic)
+		if err = cmp.Or(err, rec.CheckPartition(p)); err != nil {
+			s.close(func(_ Partition, other *partition) bool { return other == open })
 			return nil, err
 		}
 		open.record.CompareAndSwap(nil, &rec)
@@ -85,29 +86,26 @@ func (s *Session) openPartition(ctx context.Context, scope string, p Partition) 
 	return open, nil
 }
 
-func (t *topics) register(p Partition, stream string, log localLog) *partition {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	switch old := t.partitions[p]; {
-	case old != nil && old.log == log:
+func (s *Service) register(p Partition, stream string, log broker.Log) *partition {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if old := s.partitions[p]; old != nil && old.log == log {
 		return old
-	case old != nil:
+	} else if old != nil {
 		old.closed.Store(true)
-	case t.partitions == nil:
-		t.partitions = map[Partition]*partition{}
 	}
-	t.partitions[p] = &partition{stream: stream, log: log, first: bookmark{offset: -1}, endSeen: -1}
-	return t.partitions[p]
+	s.partitions[p] = &partition{stream: stream, log: log, first: bookmark{offset: -1}, endSeen: -1}
+	return s.partitions[p]
 }
 
 // close makes the next use of some partitions read their topic again.
-func (t *topics) close(match func(Partition, *partition) bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for p, open := range t.partitions {
+func (s *Service) close(match func(Partition, *partition) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for p, open := range s.partitions {
 		if match(p, open) {
 			open.closed.Store(true)
-			delete(t.partitions, p)
+			delete(s.partitions, p)
 		}
 	}
 }
@@ -115,7 +113,7 @@ func (t *topics) close(match func(Partition, *partition) bool) {
 // view returns the rows that consumers may see. It leaves a bookmark at their end, so that a
 // consumer that waits there needs no seek.
 func (p *partition) view(ctx context.Context) (partitionView, error) {
-	end, err := p.log.epoch.topicLog().End(ctx, p.stream)
+	end, err := p.log.Topics().End(ctx, p.stream)
 	if err != nil {
 		return partitionView{}, err
 	}
@@ -126,7 +124,7 @@ func (p *partition) view(ctx context.Context) (partitionView, error) {
 	if moved {
 		p.remember(end.Next, bookmarkAtEnd(end))
 	}
-	return partitionView{p.log.epoch, p.stream, end}, nil
+	return partitionView{p.log.View(p.stream, end.Last), p.stream, end}, nil
 }
 
 func bookmarkAtEnd(end topic.End) bookmark {
@@ -173,6 +171,3 @@ func (p *partition) noteFirst(b bookmark) {
 		p.first = b
 	}
 }
-
-// topicLog returns the writer's side of partitions.
-func (e *epoch) topicLog() topic.Log { return e.writer.Topics() }

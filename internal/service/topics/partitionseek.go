@@ -1,74 +1,41 @@
-package broker
+package topics
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"math"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
 // partitionView is a partition's rows up to an end, in any process.
 type partitionView struct {
-	*epoch
+	broker.StreamView
 	stream string
 	end    topic.End
-}
-
-func (v *partitionView) rows(ctx context.Context, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.ShardRow, error] {
-	switch b.To = v.end.Last; {
-	case b.To == segment.Pos{}:
-		return func(func(coldload.ShardRow, error) bool) {}
-	case v.Owns(v.ChainOf(v.stream)):
-		return withoutTerms(v.streamRows(ctx, v.stream, from, b, streamOptions{}))
-	}
-	return ofStream(v.stream, v.reader.RowsWithin(ctx, v.stream, from, b))
 }
 
 func posOf(row *coldload.ShardRow) segment.Pos { return segment.Pos{Epoch: row.Epoch, Seq: row.Seq} }
 
 // overtaken reports whether a read failed because its rows were deleted.
-func overtaken(err error) bool { return errors.Is(err, coldload.ErrTrimmed) || isAbsent(err) }
+func overtaken(err error) bool { return errors.Is(err, coldload.ErrTrimmed) || broker.IsAbsent(err) }
 
 func (v *partitionView) outOfRange(offset int64) error {
 	return fmt.Errorf("%w: stream %q has no offset %d; its next offset is %d", ErrOffsetRange, v.stream, offset, v.end.Next)
 }
 
 // unreadable reports whether a read failed because its rows are lost or corrupt.
-func unreadable(err error) bool { return isAny(err, coldload.ErrLost, coldload.ErrCorrupt) }
-
-// isLive reports whether a row has not been deleted. An unpublished one cannot have been.
-func (v *partitionView) isLive(ctx context.Context, at segment.Pos) (bool, error) {
-	p, err := v.catalog.Plan(ctx, catalog.PlanRequest{Stream: v.stream, From: at, To: at, Limit: 1})
-	if errors.Is(err, catalog.ErrNotFound) {
-		return true, nil
-	}
-	return err == nil && !p.Dead(at), err
-}
-
-// countBack returns the position of the first of the last n rows from a position on, and how many
-// of them are live.
-func (v *partitionView) countBack(ctx context.Context, from segment.Pos, n int64) (segment.Pos, int64, error) {
-	if v.end.Last == (segment.Pos{}) {
-		return segment.Pos{}, 0, nil
-	}
-	found, err := v.findEnd(ctx, v.stream, &Range{From: from, To: v.end.Last, Tail: int(min(n, math.MaxInt))}, false)
-	if isAbsent(err) {
-		return segment.Pos{}, 0, nil
-	}
-	return found.start, int64(found.rows), err
-}
+func unreadable(err error) bool { return broker.IsAny(err, coldload.ErrLost, coldload.ErrCorrupt) }
 
 // firstRow returns the first row from a position on, and its time. If there is none, found is false.
 func (v *partitionView) firstRow(ctx context.Context, from segment.Pos, b coldload.Bounds) (at bookmark, rowTime int64, found bool, _ error) {
 	b.Limit = 1
-	for row, err := range v.rows(ctx, from, b) {
-		if from == (segment.Pos{}) && isAbsent(err) {
+	for row, err := range v.Rows(ctx, from, b) {
+		if from == (segment.Pos{}) && broker.IsAbsent(err) {
 			break
 		}
 		if err != nil {
@@ -80,7 +47,7 @@ func (v *partitionView) firstRow(ctx context.Context, from segment.Pos, b coldlo
 	if !found || at.offset >= 0 {
 		return at, rowTime, found, nil
 	}
-	_, rows, err := v.countBack(ctx, at.pos, math.MaxInt64) // the row has no attributes
+	_, rows, err := v.CountBack(ctx, at.pos, math.MaxInt64) // the row has no attributes
 	at.offset = (v.end.Next - rows) % topic.LossGap
 	return at, rowTime, true, err
 }
@@ -97,7 +64,7 @@ func (v *partitionView) first(ctx context.Context) (bookmark, error) {
 // seek returns the row with an offset below the end. If that is lost or in a gap, it returns the
 // place after the last readable row before it, from which a read finds out which.
 func (v *partitionView) seek(ctx context.Context, offset int64) (at bookmark, err error) {
-	for range MaxTurns {
+	for range broker.MaxTurns {
 		if at, err = v.search(ctx, offset); !overtaken(err) {
 			break
 		}
@@ -118,7 +85,7 @@ func (v *partitionView) search(ctx context.Context, offset int64) (bookmark, err
 // countTo finds a row by counting back from the end. It tries each number of gaps in between.
 func (v *partitionView) countTo(ctx context.Context, offset int64) (at bookmark, found bool, _ error) {
 	for n := v.end.Next - offset; n > 0 && offset >= 0; n -= topic.LossGap {
-		pos, rows, err := v.countBack(ctx, segment.Pos{}, n)
+		pos, rows, err := v.CountBack(ctx, segment.Pos{}, n)
 		if err == nil && rows == n {
 			if at, _, found, err = v.firstRow(ctx, pos, coldload.Bounds{}); found && at.offset == offset {
 				return at, true, err

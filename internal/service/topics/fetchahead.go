@@ -1,4 +1,4 @@
-package broker
+package topics
 
 import (
 	"context"
@@ -90,7 +90,7 @@ func (p *readerPool) close(o *openRead) {
 
 // readAhead adds rows from an open read, if the consumer has or should have one.
 func (r *partitionRead) readAhead(ctx context.Context) (err error) {
-	pool := &r.topics.readers
+	pool := &r.readers
 	o := pool.take(func(o *openRead) bool { return o.partition == r.open && o.offset == r.at.offset })
 	resumed := o != nil
 	if !resumed {
@@ -101,7 +101,7 @@ func (r *partitionRead) readAhead(ctx context.Context) (err error) {
 	unwatch := context.AfterFunc(ctx, o.cancel)
 	more := true
 	if resumed {
-		more, err = r.isLive(ctx, o.pos) // the read itself checks only now and then
+		more, err = r.IsLive(ctx, o.pos) // the read itself checks only now and then
 	}
 	if more && err == nil {
 		o.into = r
@@ -121,19 +121,19 @@ func (r *partitionRead) startRead(ctx context.Context) *openRead {
 	if time.Since(r.at.left) > catchUpPause || r.end.Next-r.at.offset < 2*int64(r.limit/max(r.at.rowBytes, 1)) {
 		return nil
 	}
-	first, _, err := r.open.log.span(ctx)
-	to := r.open.log.pos(max(first, 1) - 1)
+	first, _, err := r.open.log.Span(ctx)
+	to := segment.Pos{Epoch: r.open.log.Chain().Epoch, Seq: max(first, 1) - 1}
 	if r.end.Last.Less(to) {
 		to = r.end.Last
 	}
-	if err != nil || r.at.pos == (segment.Pos{}) || to.Less(r.at.pos) || !r.topics.readers.reserve() {
+	if err != nil || r.at.pos == (segment.Pos{}) || to.Less(r.at.pos) || !r.readers.reserve() {
 		return nil
 	}
 	o := &openRead{partition: r.open}
 	ctx, o.cancel = context.WithCancel(mirror.Omit(context.WithoutCancel(ctx)))
 	// With a limit, the read starts from the chunk that the previous page left.
 	b := coldload.Bounds{To: to, Limit: int(min(r.end.Next-r.at.offset, 1<<31-2))}
-	o.next, o.stop = iter.Pull(o.fill(ofStream(r.stream, r.reader.RowsWithin(ctx, r.stream, r.at.pos, b))))
+	o.next, o.stop = iter.Pull(o.fill(r.BucketRows(ctx, r.at.pos, b)))
 	return o
 }
 

@@ -1,4 +1,4 @@
-package broker
+package topics
 
 import (
 	"cmp"
@@ -28,6 +28,7 @@ func fetchedBytes(row *segment.Row) int { return len(row.Txn) + len(row.Payload)
 
 // partitionRead is one partition's part of a fetch.
 type partitionRead struct {
+	*Service
 	open   *partition
 	out    *Fetched
 	index  int // in the request
@@ -64,7 +65,7 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 	if r.full = !r.exempt && r.limit <= r.bytes+batchAllowance; r.full {
 		return nil
 	}
-	release, err := r.admitRead(ctx)
+	release, err := r.broker.AdmitRead(ctx)
 	if err != nil {
 		return err
 	}
@@ -87,8 +88,8 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 
 // confirmLeader keeps a writer that has been replaced from making a consumer reset its position.
 func (r *partitionRead) confirmLeader(ctx context.Context) error {
-	row, err := r.catalog.Chain(ctx, r.open.log.chain)
-	if err == nil && row.Term != r.open.log.term {
+	row, err := r.broker.Catalog().Chain(ctx, r.open.log.Chain())
+	if err == nil && row.Term != r.open.log.Term() {
 		return &localtier.NotOwnerError{Stream: r.stream, Shard: row.Shard, Owner: row.Address}
 	}
 	return err
@@ -128,7 +129,7 @@ func (r *partitionRead) readPage(ctx context.Context) error {
 	room := r.limit - r.bytes
 	rows := int(min(max(int64(room-room/8)/int64(cmp.Or(r.at.rowBytes, guessedRowBytes)), 1), r.end.Next-r.at.offset))
 	seen, surplus := 0, 0
-	for row, err := range r.rows(ctx, r.at.pos, coldload.Bounds{Limit: rows}) {
+	for row, err := range r.Rows(ctx, r.at.pos, coldload.Bounds{Limit: rows}) {
 		if err == nil && !r.full {
 			err = r.add(&row)
 		}

@@ -1,4 +1,4 @@
-package broker
+package topics
 
 import (
 	"cmp"
@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
@@ -33,12 +35,12 @@ func (s *Session) DeleteTopic(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkChange(); err != nil {
+	if err := s.caller.CheckChange(); err != nil {
 		return err
 	}
 	d := topicDeletion{prefix: prefix, name: name}
 	retrying := false
-	mark := topicUpdate{apply: func(rec *topicRecord) error {
+	mark := topicUpdate{apply: func(rec *Definition) error {
 		if retrying && rec.ID != d.id { // another process has finished the deletion; journal that
 			return nil
 		}
@@ -55,15 +57,15 @@ func (s *Session) DeleteTopic(ctx context.Context, name string) error {
 		retrying = true
 		err = s.updateTopic(ctx, name, mark)
 	}
-	if err := s.record(ctx, event{eventTopicDelete, name, "deleted"}, err); err != nil {
+	if err := s.caller.RecordEvent(ctx, "topic-delete", name, "deleted", err); err != nil {
 		return err
 	}
 	for began := time.Now(); ; {
-		d.Session = s.As(s.caller) // the epoch may change meanwhile
+		d.Session = s.For(s.caller.Renew()) // the epoch may change meanwhile
 		if err = d.advance(ctx); err == nil {
 			return nil
 		}
-		if time.Since(began) > s.opts.Hold || sleep(ctx, deletePoll) != nil {
+		if time.Since(began) > s.broker.Options().Hold || wakeup.Sleep(ctx, deletePoll) != nil {
 			return fmt.Errorf("%w: %q; its writers finish that by themselves, and its name stays taken until then; last obstacle: %v", ErrTopicDeleting, name, err) //nolint:errorlint // only the first kind applies
 		}
 	}
@@ -79,15 +81,15 @@ type topicDeletion struct {
 // errDeletionOver means that another process has finished the deletion.
 var errDeletionOver = errors.New("the topic is already deleted")
 
-func (d *topicDeletion) check(rec *topicRecord) error {
+func (d *topicDeletion) check(rec *Definition) error {
 	if rec.ID != d.id || !rec.Deleting {
 		return errDeletionOver
 	}
 	return nil
 }
 
-func (d *topicDeletion) load(ctx context.Context) (topicRecord, error) {
-	rec, err := d.loadTopic(ctx, d.name)
+func (d *topicDeletion) load(ctx context.Context) (Definition, error) {
+	rec, err := d.Definition(ctx, d.name)
 	return rec, cmp.Or(err, d.check(&rec))
 }
 
@@ -112,13 +114,13 @@ func (d *topicDeletion) advance(ctx context.Context) error {
 
 // confirm returns nil if no partition is pending afterwards.
 func (d *topicDeletion) confirm(ctx context.Context, pending []int32) error {
-	d.topics.close(func(p Partition, _ *partition) bool { return p.Topic == d.name })
+	d.close(func(p Partition, _ *partition) bool { return p.Topic == d.name })
 	done, failed := map[int32]bool{}, map[segment.Shard]bool{}
 	var obstacle error
 	// The deletes are journaled first, so that no rebuild restores their rows into a new topic.
 	if err := journal.Batch(ctx, func(ctx context.Context) error {
 		for _, i := range pending {
-			if shard := d.ChainOf(d.prefix.Stream(d.name, i)).Shard; failed[shard] {
+			if shard := d.caller.ChainOf(d.prefix.Stream(d.name, i)).Shard; failed[shard] {
 				continue
 			} else if err := d.deletePartition(ctx, i); err != nil {
 				failed[shard], obstacle = true, err
@@ -130,7 +132,7 @@ func (d *topicDeletion) confirm(ctx context.Context, pending []int32) error {
 	}); err != nil || len(done) == 0 {
 		return cmp.Or(err, obstacle)
 	}
-	return cmp.Or(d.updateTopic(ctx, d.name, topicUpdate{apply: func(rec *topicRecord) error {
+	return cmp.Or(d.updateTopic(ctx, d.name, topicUpdate{apply: func(rec *Definition) error {
 		rec.Pending = slices.DeleteFunc(slices.Clone(rec.Pending), func(i int32) bool { return done[i] })
 		return d.check(rec)
 	}}), obstacle)
@@ -138,26 +140,26 @@ func (d *topicDeletion) confirm(ctx context.Context, pending []int32) error {
 
 func (d *topicDeletion) deletePartition(ctx context.Context, i int32) error {
 	stream := d.prefix.Stream(d.name, i)
-	_, err := d.withAllRows(ctx, stream, DeleteOptions{}, func() error {
+	_, err := d.caller.WithAllRows(ctx, stream, broker.DeleteOptions{}, func() error {
 		// Both are read before the topic, so a process that stalls here cannot harm a new topic of this name.
-		st, err := d.catalog.Stream(ctx, stream)
+		st, err := d.broker.Catalog().Stream(ctx, stream)
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 			return err
 		}
-		_, version, err := topic.LoadEnd(ctx, d.state(), stream)
+		_, version, err := topic.LoadEnd(ctx, d.broker.State(), stream)
 		if err == nil {
 			_, err = d.load(ctx)
 		}
 		if err == nil {
-			err = d.streams.DeleteThrough(ctx, stream, st.Last)
+			err = d.broker.Parts().Streams.DeleteThrough(ctx, stream, st.Last)
 		}
-		if log := d.streamLog(stream); log.exists() {
-			defer log.epoch.topicLog().Reload(stream)
+		if log := d.broker.StreamLog(stream); log.Exists() {
+			defer log.Topics().Reload(stream)
 		}
 		if err != nil || st.Last == (segment.Pos{}) && version == 0 {
 			return err
 		}
-		_, err = d.state().UpdateState(ctx, topic.End{Last: st.Last}.Put(stream, version))
+		_, err = d.broker.State().UpdateState(ctx, topic.End{Last: st.Last}.Put(stream, version))
 		return err
 	})
 	return err
@@ -168,13 +170,15 @@ func (d *topicDeletion) finish(ctx context.Context) error {
 		if _, err := d.load(ctx); err != nil {
 			return err
 		}
-		if err := d.dropOffsets(ctx, d.name); err != nil {
-			return err
+		for _, step := range d.onDelete {
+			if err := step(ctx, d.name); err != nil {
+				return err
+			}
 		}
 		rule := &streamops.RuleChange{Prefix: d.prefix.Streams(d.name), Remove: true}
-		return d.updateTopic(ctx, d.name, topicUpdate{rule: rule, apply: func(rec *topicRecord) error {
+		return d.updateTopic(ctx, d.name, topicUpdate{rule: rule, apply: func(rec *Definition) error {
 			err := d.check(rec)
-			*rec = topicRecord{}
+			*rec = Definition{}
 			return err
 		}})
 	})

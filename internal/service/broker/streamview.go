@@ -1,0 +1,63 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"math"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/segment"
+)
+
+// StreamView reads a stream up to a fixed position. It checks no rights and never forwards.
+type StreamView struct {
+	epoch  *epoch
+	stream string
+	last   segment.Pos // zero if there are no rows
+}
+
+// View returns a stream's rows through last, in the session's epoch.
+func (e *epoch) View(stream string, last segment.Pos) StreamView { return StreamView{e, stream, last} }
+
+// View returns a stream's rows through last, in the log's epoch.
+func (l Log) View(stream string, last segment.Pos) StreamView { return l.epoch.View(stream, last) }
+
+// Rows includes the local log if this process owns the stream. It ignores b.To.
+func (v *StreamView) Rows(ctx context.Context, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.ShardRow, error] {
+	switch b.To = v.last; {
+	case b.To == segment.Pos{}:
+		return func(func(coldload.ShardRow, error) bool) {}
+	case v.epoch.Owns(v.epoch.ChainOf(v.stream)):
+		return withoutTerms(v.epoch.streamRows(ctx, v.stream, from, b, streamOptions{}))
+	}
+	return v.BucketRows(ctx, from, b)
+}
+
+// BucketRows reads only the bucket, through b.To.
+func (v *StreamView) BucketRows(ctx context.Context, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.ShardRow, error] {
+	return ofStream(v.stream, v.epoch.reader.RowsWithin(ctx, v.stream, from, b))
+}
+
+// CountBack returns the position of the first of the last n rows from a position on, and how many
+// of them are live.
+func (v *StreamView) CountBack(ctx context.Context, from segment.Pos, n int64) (segment.Pos, int64, error) {
+	if v.last == (segment.Pos{}) {
+		return segment.Pos{}, 0, nil
+	}
+	found, err := v.epoch.findEnd(ctx, v.stream, &Range{From: from, To: v.last, Tail: int(min(n, math.MaxInt))}, false)
+	if IsAbsent(err) {
+		return segment.Pos{}, 0, nil
+	}
+	return found.start, int64(found.rows), err
+}
+
+// IsLive reports whether a row has not been deleted. An unpublished one cannot have been.
+func (v *StreamView) IsLive(ctx context.Context, at segment.Pos) (bool, error) {
+	p, err := v.epoch.catalog.Plan(ctx, catalog.PlanRequest{Stream: v.stream, From: at, To: at, Limit: 1})
+	if errors.Is(err, catalog.ErrNotFound) {
+		return true, nil
+	}
+	return err == nil && !p.Dead(at), err
+}

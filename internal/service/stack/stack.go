@@ -1,0 +1,37 @@
+package stack
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/topics"
+)
+
+// Stack is the services of one process.
+type Stack struct {
+	Broker *broker.Broker
+	Topics *topics.Service
+	Groups *groups.Coordinator
+}
+
+// New builds the services on a broker. It starts nothing.
+func New(b *broker.Broker) *Stack {
+	t := topics.New(b)
+	return &Stack{b, t, groups.New(b, t)}
+}
+
+// Run does a writer's background work until ctx ends, and returns nil.
+func (s *Stack) Run(ctx context.Context) error {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { s.Topics.Run(ctx) })
+	for ctx.Err() == nil && !s.Topics.Enabled() { // only a writer with a listener coordinates groups
+		_ = wakeup.Sleep(ctx, time.Second) // the loop checks ctx
+	}
+	s.Groups.Run(ctx)
+	return nil
+}

@@ -1,0 +1,188 @@
+package topics
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// leaderPoll is how soon a writer announces a shard that it has taken. Checking needs no query.
+	leaderPoll = 100 * time.Millisecond
+	// topicsPoll is how soon a writer notices that another process changed or deleted a topic.
+	topicsPoll = time.Second
+	// topicsStepTime limits one round of either.
+	topicsStepTime = time.Minute
+)
+
+// Options configure a writer that has a Kafka listener.
+type Options struct {
+	// Prefix is recorded on the first start. Empty accepts the recorded one, or records the default.
+	Prefix string
+	// Advertise is the HOST:PORT at which clients reach this writer.
+	Advertise string
+	// Partitions is the partition count of a topic that is created without one. The default is 1.
+	Partitions int32
+}
+
+type topicListener struct {
+	Options
+	self topic.Endpoint
+}
+
+func (s *Service) options() topicListener {
+	if l := s.listener.Load(); l != nil {
+		return *l
+	}
+	return topicListener{self: topic.Endpoint{ID: NoLeader}}
+}
+
+// Enable records the prefix and makes this writer a Kafka broker. Call it after Serve, and
+// before it listens. The background work is in Run, which every writer runs.
+func (s *Service) Enable(ctx context.Context, o Options) error {
+	self, ok := topic.EndpointAt(o.Advertise)
+	if !ok {
+		return fmt.Errorf("%w: Kafka address %q: use HOST:PORT", broker.ErrInvalid, o.Advertise)
+	}
+	if err := checkPartitions(cmp.Or(o.Partitions, 1)); err != nil {
+		return err
+	}
+	err := journal.Batch(ctx, func(ctx context.Context) error {
+		prefix, err := topic.RecordPrefix(ctx, s.broker.Catalog(), topic.Prefix(o.Prefix))
+		s.broker.PrefixCache().Set(prefix)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("enable Kafka topics: %w", err)
+	}
+	s.listener.Store(&topicListener{o, self})
+	if log := s.broker.TopicLog(); log != nil {
+		log.Prefix().Set(s.broker.PrefixCache().Get())
+	}
+	return nil
+}
+
+// Enabled reports whether Enable has succeeded in this process.
+func (s *Service) Enabled() bool { return s.listener.Load() != nil }
+
+// Run announces the shards that this writer leads, keeps its topics current and takes its part
+// in deletions, until ctx ends. It makes no query unless the deployment has
+// topics.
+func (s *Service) Run(ctx context.Context) {
+	defer s.readers.closeParked(func(*openRead) bool { return true })
+	var running sync.WaitGroup
+	defer running.Wait()
+	for s.broker.PrefixCache().Get() == "" {
+		if wakeup.Sleep(ctx, topicsPoll) != nil {
+			return
+		}
+		if log := s.broker.TopicLog(); log != nil {
+			s.broker.PrefixCache().Set(log.Prefix().Get())
+		}
+	}
+	running.Go(func() { s.repeat(ctx, leaderPoll, "announce this Kafka broker", s.oncePerLog(s.announceLeader)) })
+	running.Go(func() { s.repeat(ctx, topicsPoll, "find the ends of partitions", s.oncePerLog(s.loadEnds)) })
+	s.repeat(ctx, topicsPoll, "update Kafka topics", (&topicWatch{Service: s}).step)
+}
+
+// repeat logs only the first of consecutive failures, and waits longer after each.
+func (s *Service) repeat(ctx context.Context, every time.Duration, task string, step func(context.Context) error) {
+	for pause, failing := time.Duration(0), false; wakeup.Sleep(ctx, pause) == nil && ctx.Err() == nil; {
+		stepping, cancel := context.WithTimeout(ctx, topicsStepTime)
+		err := step(stepping)
+		if cancel(); err != nil && !failing && ctx.Err() == nil {
+			s.broker.Options().Logger.WarnContext(ctx, "a background task failed; retrying", "task", task, "err", err)
+		}
+		if pause, failing = every, err != nil; failing {
+			pause = topicsPoll
+		}
+	}
+}
+
+// errNotYet makes oncePerLog try again, and is no failure.
+var errNotYet = errors.New("not yet")
+
+// oncePerLog returns a step that runs task for each log that this writer owns, until it has succeeded.
+func (s *Service) oncePerLog(task func(context.Context, broker.Log) error) func(context.Context) error {
+	done := map[segment.Shard]broker.Log{}
+	return func(ctx context.Context) (failed error) {
+		e := s.broker.As(broker.Caller{})
+		for shard := range segment.Shard(e.Shards()) {
+			log := s.broker.LogOf(segment.Chain{Epoch: e.Epoch(), Shard: shard})
+			if !log.Exists() || log == done[shard] {
+				continue
+			}
+			if err := task(ctx, log); err == nil {
+				done[shard] = log
+			} else if !errors.Is(err, errNotYet) && !broker.LogStopped(err) {
+				failed = err
+			}
+		}
+		return failed
+	}
+}
+
+// loadEnds makes a new owner find and save the ends that its predecessor may not have saved. That
+// keeps offsets dense if retention deletes all rows before the next append.
+func (s *Service) loadEnds(ctx context.Context, log broker.Log) error {
+	all := s.listed.Load()
+	if all == nil {
+		return errNotYet
+	}
+	for name, rec := range *all {
+		for i := range rec.Partitions {
+			if stream := s.broker.PrefixCache().Get().Stream(name, i); !rec.Deleting && log.Takes(stream) {
+				// Any other error is reported to the partition's next user.
+				if _, err := log.Topics().End(ctx, stream); broker.IsOutage(err) || ctx.Err() != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// topicWatch is the state of Run between two polls.
+type topicWatch struct {
+	*Service
+	changed string // the value of topicsChangedKey before the last listing
+}
+
+func (w *topicWatch) step(ctx context.Context) (failed error) {
+	changed, err := w.broker.State().GetState(ctx, topicsChangedKey)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return err
+	}
+	if w.listed.Load() == nil || string(changed.Value) != w.changed {
+		all, err := w.Definitions(ctx)
+		if err != nil {
+			return err
+		}
+		w.changed = string(changed.Value)
+		w.listed.Store(&all)
+		w.close(func(p Partition, open *partition) bool {
+			rec := open.record.Load()
+			return rec == nil || rec.version != all[p.Topic].version
+		})
+	}
+	w.close(func(_ Partition, open *partition) bool { return !w.broker.Owns(open.log.Chain()) })
+	for name, rec := range *w.listed.Load() {
+		if rec.Deleting {
+			d := topicDeletion{Session: w.For(w.broker.As(broker.Caller{Forwarding: broker.ForwardDeclined})), prefix: w.broker.PrefixCache().Get(), name: name, id: rec.ID}
+			if err := d.advance(ctx); err != nil && !broker.Moved(err) {
+				failed = fmt.Errorf("delete topic %q: %w", name, err)
+			}
+		}
+	}
+	return failed
+}

@@ -1,0 +1,44 @@
+package topics
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/strandline/strandline/internal/service/broker"
+)
+
+// Service serves the topics of one process. It is safe for concurrent use. Its own methods check no
+// rights; requests use a Session.
+type Service struct {
+	broker   *broker.Broker
+	onDelete []func(ctx context.Context, name string) error
+
+	listener atomic.Pointer[topicListener]         // nil until Enable
+	listed   atomic.Pointer[map[string]Definition] // by the last poll; for catalog outages
+	leaders  atomic.Pointer[leaders]
+	readers  readerPool
+
+	mu         sync.Mutex
+	partitions map[Partition]*partition // those that this writer serves
+}
+
+// New returns the topics of a broker. Package stack calls it.
+func New(b *broker.Broker) *Service {
+	return &Service{broker: b, partitions: map[Partition]*partition{}}
+}
+
+// OnDelete adds a repeatable step to the journal batch that ends each topic's deletion. Call it
+// before the service is used.
+func (s *Service) OnDelete(step func(ctx context.Context, name string) error) {
+	s.onDelete = append(s.onDelete, step)
+}
+
+// Session is one request's view of the topics.
+type Session struct {
+	*Service
+	caller *broker.Session
+}
+
+// For returns a session with the caller and epoch of a broker session.
+func (s *Service) For(caller *broker.Session) *Session { return &Session{s, caller} }

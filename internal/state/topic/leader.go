@@ -1,0 +1,87 @@
+package topic
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/segment"
+)
+
+// A writer with a listener stores its address under each shard that it owns, with the term. The
+// record counts only while that term has the lease, so it needs no heartbeat and no cleanup.
+
+const leaderPrefix = statetable.Kafka + "leaders/"
+
+// Endpoint is a writer's Kafka listener.
+type Endpoint struct {
+	ID   int32
+	Host string
+	Port int32
+}
+
+// EndpointAt derives the broker ID from the address, so it survives restarts and rebuilds. IDs stay
+// below 2^24: librdkafka reads the cluster ID up to a zero byte, which the controller's ID must supply.
+func EndpointAt(address string) (_ Endpoint, ok bool) {
+	host, portText, err := net.SplitHostPort(address)
+	port, portErr := strconv.ParseUint(portText, 10, 16)
+	if err != nil || portErr != nil || host == "" || port == 0 {
+		return Endpoint{}, false
+	}
+	return Endpoint{ID: int32(xxhash.Sum64String(address) >> 40), Host: host, Port: int32(port)}, true
+}
+
+type leaderRecord struct {
+	Epoch   segment.Epoch `json:"epoch"`
+	Term    segment.Term  `json:"term"`
+	Address string        `json:"address"`
+}
+
+func leaderKey(shard segment.Shard) string { return fmt.Sprintf("%s%d", leaderPrefix, shard) }
+
+// Announce stores the address of a chain's owner, unless a successor has stored its own.
+func Announce(ctx context.Context, state catalog.StateStore, c segment.Chain, term segment.Term, address string) error {
+	key := leaderKey(c.Shard)
+	stored, err := state.GetState(ctx, key)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return err
+	}
+	var was leaderRecord
+	if json.Unmarshal(stored.Value, &was) == nil && cmp.Or(cmp.Compare(was.Epoch, c.Epoch), cmp.Compare(was.Term, term)) > 0 {
+		return nil
+	}
+	value, _ := json.Marshal(leaderRecord{c.Epoch, term, address}) // no field can fail to encode
+	_, err = state.UpdateState(ctx, catalog.StateChange{Key: key, Value: value, Expect: stored.Version})
+	return err
+}
+
+// Announcements are the leader records by key.
+type Announcements map[string]leaderRecord
+
+// ReadAnnouncements skips unreadable records.
+func ReadAnnouncements(ctx context.Context, state catalog.StateStore) (Announcements, error) {
+	records, err := catalog.AllState(ctx, state, leaderPrefix)
+	announced := Announcements{}
+	for _, stored := range records {
+		var rec leaderRecord
+		if json.Unmarshal(stored.Value, &rec) == nil {
+			announced[stored.Key] = rec
+		}
+	}
+	return announced, err
+}
+
+// Listener returns what the owner of a chain has announced in a term.
+func (a Announcements) Listener(c segment.Chain, term segment.Term) (Endpoint, bool) {
+	rec := a[leaderKey(c.Shard)]
+	at, ok := EndpointAt(rec.Address)
+	return at, ok && rec.Epoch == c.Epoch && rec.Term == term
+}
