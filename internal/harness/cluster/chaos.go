@@ -99,7 +99,11 @@ func (c *chaos) commonFaults() []fault {
 			})
 			if c.auto {
 				c.overlapping.Wait() // keep the outage out of the next fault's pause
-				// A starting MinIO sends Retry-After, which writers obey for up to 30 seconds.
+				// The next fault may stop a writer and require exit code 0. That is only right once the
+				// outage is over for that writer: a starting MinIO sends Retry-After: 60, which outlasts
+				// the 40 s shutdown timeout, and a writer that cannot publish must exit with code 5
+				// (TestStopWithTheBucketAway). Resumed appends do not show this, because mirrored ones
+				// need no bucket. The load continues, so the stop still has rows to publish.
 				for _, w := range running(c.writers) {
 					c.flush(w)
 				}

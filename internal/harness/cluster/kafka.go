@@ -68,7 +68,10 @@ func (k *kafkaLoad) connect(name string, options ...kgo.Opt) (_ *kgo.Client, clo
 	c, err := kgo.NewClient(append(options, kgo.SeedBrokers(seeds...), kgo.WithContext(k.ctx), kgo.DisableClientMetrics(),
 		kgo.WithLogger(kgo.BasicLogger(log, kgo.LogLevelInfo, func() string { return time.Now().Format("15:04:05.000 ") })),
 		kgo.MetadataMinAge(500*time.Millisecond), kgo.MetadataMaxAge(10*time.Second), kgo.RequestTimeoutOverhead(callTimeout),
-		kgo.AlwaysRetryEOF(), // by default, a writer that stops during a connection's first request looks like wrong credentials
+		// By default franz-go takes an EOF before a connection's first response for wrong credentials,
+		// and fails its unsent records. No broker that is killed at that moment can prevent this, so it
+		// is no finding. Any other failed record still is, as is one that is never acknowledged.
+		kgo.AlwaysRetryEOF(),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 250 * time.Millisecond }))...)
 	k.must(err)
 	closeClient = sync.OnceFunc(func() { c.Close(); _ = log.Close() }) // the log is only for diagnosis
