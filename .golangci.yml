@@ -38,6 +38,3 @@ issues:
   # All of them: the tool's own bounds hide the fourth of a kind until three are mended.
   max-issues-per-linter: 0
   max-same-issues: 0
-formatters:
-  enable:
-    - gofumpt

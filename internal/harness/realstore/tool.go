@@ -21,16 +21,14 @@ import (
 
 // tools maps a program's name to its module under tools/ and its package.
 var tools = map[string]struct{ module, pkg string }{
-	"minio":         {"minio", "github.com/minio/minio"},
-	"versitygw":     {"versitygw", "github.com/versity/versitygw/cmd/versitygw"},
-	"collector":     {"otelcol", "github.com/strandline/strandline/tools/otelcol/collector"},
-	"telemetrygen":  {"otelcol", "github.com/open-telemetry/opentelemetry-collector-contrib/cmd/telemetrygen"},
-	"golangci-lint": {"lint", "github.com/golangci/golangci-lint/v2/cmd/golangci-lint"},
-	"gofumpt":       {"lint", "mvdan.cc/gofumpt"},
-	"staticcheck":   {"lint", "honnef.co/go/tools/cmd/staticcheck"},
-	"apidiff":       {"apidiff", "golang.org/x/exp/cmd/apidiff"},
-	"govulncheck":   {"vuln", "golang.org/x/vuln/cmd/govulncheck"},
-	"indexdb":       {"vuln", "golang.org/x/vulndb/cmd/indexdb"},
+	"minio":        {"minio", "github.com/minio/minio"},
+	"versitygw":    {"versitygw", "github.com/versity/versitygw/cmd/versitygw"},
+	"collector":    {"otelcol", "github.com/strandline/strandline/tools/otelcol/collector"},
+	"telemetrygen": {"otelcol", "github.com/open-telemetry/opentelemetry-collector-contrib/cmd/telemetrygen"},
+	"gofumpt":      {"lint", "mvdan.cc/gofumpt"},
+	"apidiff":      {"apidiff", "golang.org/x/exp/cmd/apidiff"},
+	"govulncheck":  {"vuln", "golang.org/x/vuln/cmd/govulncheck"},
+	"indexdb":      {"vuln", "golang.org/x/vulndb/cmd/indexdb"},
 }
 
 // userCache is looked up at start, because some tests change HOME.
@@ -102,7 +100,8 @@ func goBuild(ctx context.Context, module, pkg, binary string) error {
 	partial := binary + ".partial"
 	cmd := exec.CommandContext(ctx, "go", "build", "-mod=readonly", "-ldflags=-w", "-o", partial, pkg)
 	cmd.Dir = module
-	cmd.Env = append(os.Environ(), "GOWORK=off", "GOFLAGS=-buildvcs=false", "CGO_ENABLED=0")
+	// The compiler flags are the Makefile's, so that packages shared with the tests are compiled once.
+	cmd.Env = append(os.Environ(), "GOWORK=off", "GOFLAGS=-buildvcs=false -trimpath -gcflags=all=-dwarf=false", "CGO_ENABLED=0", "GOGC=400")
 	var output bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &output, &output
 	if err := cmd.Run(); err != nil {
