@@ -3,7 +3,6 @@ package wal
 import (
 	"sync/atomic"
 	"syscall"
-	_ "unsafe" // for go:linkname
 )
 
 // syncsInFlight counts the fdatasync calls of all logs in the process.
@@ -24,22 +23,3 @@ func fdatasync(fd uintptr) error {
 	}
 	return nil
 }
-
-// fdatasyncWithoutProcessor must not grow the stack or call the race detector during the call.
-//
-//go:nosplit
-//go:norace
-func fdatasyncWithoutProcessor(fd uintptr) syscall.Errno {
-	entersyscallblock()
-	_, _, errno := syscall.RawSyscall(syscall.SYS_FDATASYNC, fd, 0, 0)
-	exitsyscall()
-	return errno
-}
-
-// The runtime keeps these two functions available to other modules (go.dev/issue/67401).
-
-//go:linkname entersyscallblock runtime.entersyscallblock
-func entersyscallblock()
-
-//go:linkname exitsyscall runtime.exitsyscall
-func exitsyscall()
