@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/localtier/wal"
@@ -74,10 +75,8 @@ func (db *DB) call(ctx context.Context, op operation, attempt func(context.Conte
 			!stoppedSince.IsZero() && time.Since(stoppedSince) >= client.DefaultPatience:
 			return op.failed(p, uncertain)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return op.failed(fmt.Errorf("%w: %w", context.Cause(ctx), p), uncertain)
+		if err := wakeup.Wait(ctx, pause); err != nil {
+			return op.failed(fmt.Errorf("%w: %w", err, p), uncertain)
 		}
 	}
 }

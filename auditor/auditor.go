@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
@@ -105,7 +106,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		return nil, fmt.Errorf("auditor: the budget belongs to auditor %q, not %q: each needs its own", d.Budget.deps.ID, d.ID)
 	}
 	if d.Wait == nil {
-		d.Wait = wait
+		d.Wait = wakeup.Wait
 	}
 	cfg = cfg.withDefaults()
 	guard := &guard{cat: d.Catalog, classes: d.Classes, clock: d.Clock, log: d.Logger}
@@ -157,18 +158,6 @@ func (a *Auditor) register(ctx context.Context) error {
 		a.ledger.auditors(live)
 	}
 	return err
-}
-
-// wait is the timer behind Deps.Wait.
-func wait(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
 
 // duty is one kind of work. run does what is due now, once, and says how many

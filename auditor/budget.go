@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/strandline/strandline/internal/base/stall"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/settle"
 )
 
@@ -86,7 +87,7 @@ func NewBudget(d BudgetDeps, l Limits) (*Budget, error) {
 		return nil, errors.New("auditor: BudgetDeps requires ID, Catalog and Clock")
 	}
 	if d.Wait == nil {
-		d.Wait = wait
+		d.Wait = wakeup.Wait
 	}
 	d.Lease = cmp.Or(d.Lease, DefaultLease)
 	d.Movers = cmp.Or(d.Movers, 1)

@@ -3,6 +3,8 @@ package check
 import (
 	"fmt"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/strandline/strandline/catalog"
 )
 
@@ -120,17 +122,17 @@ func (f *RowFacts) unservedIs(e *Explanation) {
 // servedIs: a ref covers the position.
 func (f *RowFacts) servedIs(e *Explanation) {
 	r := f.Ref
-	e.why("%s %s serves rows %d to %d of the stream, %s rows", r.Kind, r.Key, r.First, r.Last, commas(int64(r.Rows)))
+	e.why("%s %s serves rows %d to %d of the stream, %s rows", r.Kind, r.Key, r.First, r.Last, humanize.Comma(int64(r.Rows)))
 	if !f.objectServes(e) {
 		return
 	}
 	c := f.Chunk
-	e.why("in %s, in the chunk at byte %s, %s bytes stored (%s), %s raw, rows %d to %d", c.Bucket, commas(c.Offset), commas(c.Stored), c.Codec, commas(c.Raw), c.First, c.Last)
+	e.why("in %s, in the chunk at byte %s, %s bytes stored (%s), %s raw, rows %d to %d", c.Bucket, humanize.Comma(c.Offset), humanize.Comma(c.Stored), c.Codec, humanize.Comma(c.Raw), c.First, c.Last)
 	switch {
 	case f.Read == nil && f.Dense:
 		e.is(IsLive, "served by %s %s", r.Kind, r.Key)
 	case f.Read == nil:
-		e.is(IsLive, "if it is a row of this stream (check with --read): its %s %s serves %s rows in seqs %d to %d", r.Kind, r.Key, commas(int64(r.Rows)), r.First, r.Last)
+		e.is(IsLive, "if it is a row of this stream (check with --read): its %s %s serves %s rows in seqs %d to %d", r.Kind, r.Key, humanize.Comma(int64(r.Rows)), r.First, r.Last)
 	case f.Read.Unread:
 		e.is(IsUnreadable, "the bytes of its chunk could not be read")
 		e.why("%s", f.Read.Broken)
@@ -146,7 +148,7 @@ func (f *RowFacts) servedIs(e *Explanation) {
 		e.is(NoRow, "the stream has no row there: the chunk was read, and the seq is another stream's")
 	default:
 		e.is(IsLive, "read and verified from %s", f.Read.Bucket)
-		e.why("its time is %s, its payload %s bytes%s; all %s rows of the chunk decode", f.Read.Time.Format("2006-01-02T15:04:05.000Z07:00"), commas(int64(f.Read.Payload)), f.txnText(), commas(int64(f.Read.Rows)))
+		e.why("its time is %s, its payload %s bytes%s; all %s rows of the chunk decode", f.Read.Time.Format("2006-01-02T15:04:05.000Z07:00"), humanize.Comma(int64(f.Read.Payload)), f.txnText(), humanize.Comma(int64(f.Read.Rows)))
 	}
 	f.objectNext(e)
 }

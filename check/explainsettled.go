@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -78,7 +81,7 @@ func (f *KeyFacts) places(e *Explanation) {
 		if !c.Exists {
 			continue
 		}
-		e.why("it is in %s, %s bytes, written %s", c.Bucket, commas(c.Bytes), relative(f.Now, c.Put))
+		e.why("it is in %s, %s bytes, written %s", c.Bucket, humanize.Comma(c.Bytes), relative(f.Now, c.Put))
 		if c.Broken != "" {
 			e.why("that copy is not a valid object: %s", c.Broken)
 		}
@@ -87,7 +90,7 @@ func (f *KeyFacts) places(e *Explanation) {
 		}
 	}
 	if f.Uploads > 0 {
-		e.why("%s of it unfinished", count(f.Uploads, "upload"))
+		e.why("%s of it unfinished", printable.Count(f.Uploads, "upload"))
 	}
 }
 
@@ -97,17 +100,17 @@ func (f *KeyFacts) named(e *Explanation) {
 		e.why("no ref points to it")
 		return
 	}
-	e.why("referenced by %s of %s, %d live, %d dead; %s", count(f.RefsTotal, "ref"), count(f.Streams, "stream"), f.LiveRefs, f.RefsTotal-f.LiveRefs, count(int(f.LiveRows), "live row"))
+	e.why("referenced by %s of %s, %d live, %d dead; %s", printable.Count(f.RefsTotal, "ref"), printable.Count(f.Streams, "stream"), f.LiveRefs, f.RefsTotal-f.LiveRefs, printable.Count(int(f.LiveRows), "live row"))
 	const shown = 5
 	for i, r := range f.Refs {
 		if i == shown {
-			e.why("and %s more", count(f.RefsTotal-shown, "ref"))
+			e.why("and %s more", printable.Count(f.RefsTotal-shown, "ref"))
 			break
 		}
 		e.why("%s", r.text())
 	}
 	if f.sound() {
-		e.why("%s bytes of its chunks are live, %s dead", commas(f.LiveBytes), commas(f.DeadBytes))
+		e.why("%s bytes of its chunks are live, %s dead", humanize.Comma(f.LiveBytes), humanize.Comma(f.DeadBytes))
 	}
 }
 
@@ -134,14 +137,14 @@ func (f *KeyFacts) damagedIs(e *Explanation) bool {
 	}
 	switch {
 	case !f.exists():
-		e.is(IsMissing, "it is missing, and %s of %s need it", count(int(f.LiveRows), "live row"), count(f.Streams, "stream"))
+		e.is(IsMissing, "it is missing, and %s of %s need it", printable.Count(int(f.LiveRows), "live row"), printable.Count(f.Streams, "stream"))
 		e.next("Strandline never deletes a referenced object: check for a lifecycle rule or another user of the bucket")
 	case !f.sound() && f.unread():
-		e.is(IsUnreadable, "its bytes could not be read, and %s of %s need it", count(int(f.LiveRows), "live row"), count(f.Streams, "stream"))
+		e.is(IsUnreadable, "its bytes could not be read, and %s of %s need it", printable.Count(int(f.LiveRows), "live row"), printable.Count(f.Streams, "stream"))
 		f.unreadNext(e)
 		return true
 	case !f.sound():
-		e.is(IsDamaged, "it is corrupt, and %s of %s need it", count(int(f.LiveRows), "live row"), count(f.Streams, "stream"))
+		e.is(IsDamaged, "it is corrupt, and %s of %s need it", printable.Count(int(f.LiveRows), "live row"), printable.Count(f.Streams, "stream"))
 	default:
 		for _, r := range f.Refs {
 			if r.Trouble != "" {
@@ -200,7 +203,7 @@ func (f *KeyFacts) settledIs(e *Explanation) {
 
 func (f *KeyFacts) liveIs(e *Explanation) {
 	if f.DeadBytes > 0 {
-		e.is(PartlyDead, "readers need it, and %s of its %s bytes of rows are dead", commas(f.DeadBytes), commas(f.LiveBytes+f.DeadBytes))
+		e.is(PartlyDead, "readers need it, and %s of its %s bytes of rows are dead", humanize.Comma(f.DeadBytes), humanize.Comma(f.LiveBytes+f.DeadBytes))
 		if f.marker(catalog.DutyGC) == nil && f.Dead == nil {
 			e.next("gc rewrites it once at least half of it and --gc-least bytes (default 64 MiB) are dead, or otherwise after --gc-max-age")
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -128,7 +129,7 @@ func (f *KeyFacts) condemnedIs(e *Explanation, check *MarkerFact) {
 		e.is(IsTrimmed, "marked for deletion %s, and deleted; its chain's trimmed cursor advances next", relative(f.Now, f.Chain.CondemnedAt))
 	}
 	if f.LiveRefs > 0 {
-		e.next("but %s still point to it, which blocks the trim-check; run strandline fsck", count(f.LiveRefs, "live ref"))
+		e.next("but %s still point to it, which blocks the trim-check; run strandline fsck", printable.Count(f.LiveRefs, "live ref"))
 	}
 	f.checkNext(e, check)
 }
@@ -172,21 +173,4 @@ func firstText(texts ...string) string {
 		}
 	}
 	return ""
-}
-
-// count is a number of things.
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return commas(int64(n)) + " " + what + "s"
-}
-
-// commas is a number with its thousands apart.
-func commas(n int64) string {
-	s := fmt.Sprint(n)
-	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
 }

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"math/rand/v2"
 	"time"
 )
@@ -29,19 +28,4 @@ func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2+1) }
 func asked(d time.Duration) time.Duration {
 	d = min(d, longestAsked)
 	return d + rand.N(d/4+1)
-}
-
-// sleep waits; false: the context ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

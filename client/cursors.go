@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 // Cursor is a named, durable position in one stream.
@@ -172,7 +174,7 @@ func (c *Client) Consume(ctx context.Context, stream string, o ConsumeOptions, h
 		if !retry {
 			return err
 		}
-		if !sleep(ctx, pause-time.Since(began)) {
+		if wakeup.Sleep(ctx, pause-time.Since(began)) != nil || ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		pause = min(2*pause, consumePollMax)

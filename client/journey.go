@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 // maxHops bounds how often one round is sent on from owner to owner.
@@ -64,7 +66,7 @@ func (c *Client) do(ctx context.Context, q *call) (*answer, error) {
 		if pause > 0 {
 			c.tell(q, err)
 		}
-		if !sleep(ctx, pause) {
+		if wakeup.Sleep(ctx, pause) != nil || ctx.Err() != nil {
 			return nil, j.ended(ctx, err)
 		}
 	}

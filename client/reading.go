@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -89,7 +90,7 @@ func (r *reading) run(ctx context.Context) error {
 		}
 		r.log.Debug("resuming after the last row", "op", r.q.op, "server", a.server, "last", r.last.Position(), "err", err)
 		r.tell(&r.q, err)
-		if !sleep(ctx, pause) {
+		if wakeup.Sleep(ctx, pause) != nil || ctx.Err() != nil {
 			return fmt.Errorf("%s: %w", r.q.op, context.Cause(ctx))
 		}
 	}

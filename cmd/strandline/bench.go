@@ -19,14 +19,10 @@ import (
 )
 
 func (a *app) benchCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "bench",
 		Short: "Benchmark the object store, catalog or auditor",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.benchStoreCommand(), a.benchAuditorCommand(), a.benchCatalogCommand())
-	return cmd
+	}, a.benchStoreCommand(), a.benchAuditorCommand(), a.benchCatalogCommand())
 }
 
 // maxRounds is far more than medians gain by.

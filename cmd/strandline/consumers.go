@@ -17,7 +17,7 @@ import (
 )
 
 func (a *app) consumersCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "consumers",
 		Short: "Manage durable consumers and read rows through them",
 		Long: "A consumer is a named cursor on one shard. The cursor is the last acknowledged position and survives restarts and " +
@@ -26,11 +26,7 @@ func (a *app) consumersCommand() *cobra.Command {
 			" shard.\n\n" +
 			"After a change of shard count, pull returns the remaining rows of earlier epochs first, and lag includes them. " +
 			"Use --epoch to work on one epoch only.",
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.consumersLs(), a.consumersCreate(), a.consumersAck(), a.consumersRm(), a.consumersPull())
-	return cmd
+	}, a.consumersLs(), a.consumersCreate(), a.consumersAck(), a.consumersRm(), a.consumersPull())
 }
 
 // parseShard reads SHARD.

@@ -74,14 +74,10 @@ func (p *rowPrinter) batch(rows []client.Row) (n int, err error) {
 }
 
 func (a *app) cursorsCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use: "cursors", Short: "List, reset or delete the cursors of consume",
 		Long: "A cursor is a named position in one stream. Unlike a shard's consumers, it does not delay retention.",
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.cursorsLs(), a.cursorsReset(), a.cursorsRm())
-	return cmd
+	}, a.cursorsLs(), a.cursorsReset(), a.cursorsRm())
 }
 
 func (a *app) cursorsLs() *cobra.Command {

@@ -17,15 +17,11 @@ const whatQuarantineIs = "When a shard is taken over or its epoch is closed, the
 	"moves them to DIR/writer/quarantine. They are not part of the log and are never deleted automatically."
 
 func (a *app) quarantineCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "quarantine",
 		Short: "List or delete rows left unpublished by a takeover",
 		Long:  whatQuarantineIs + "\nUse salvage to append them again, or quarantine rm to delete them.",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.quarantineLs(), a.quarantineRm(), a.quarantineDismiss())
-	return cmd
+	}, a.quarantineLs(), a.quarantineRm(), a.quarantineDismiss())
 }
 
 func (a *app) quarantineLs() *cobra.Command {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
@@ -158,10 +159,8 @@ func (s *readService) firstEpoch(ctx context.Context) error {
 		if !errors.Is(err, broker.ErrNoEpoch) || time.Now().After(end) {
 			return err
 		}
-		select {
-		case <-time.After(node.BootstrapPoll):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := wakeup.Wait(ctx, node.BootstrapPoll); err != nil {
+			return err
 		}
 	}
 }

@@ -14,18 +14,14 @@ import (
 )
 
 func (a *app) retentionCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "retention",
 		Short: "Set how long streams are kept, by name prefix",
 		Long: "A rule keeps rows for some time after they arrive; row timestamps are ignored. The longest matching prefix applies, " +
 			"and the empty prefix matches every stream. Streams without a rule follow their shard's retention (see topology set), " +
 			"which by default keeps everything.\n\n" +
 			"An auditor applies the rules every --retention-every. It does not wait for consumers.",
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.retentionSet(), a.retentionLs(), a.retentionRm(), a.retentionConfirm())
-	return cmd
+	}, a.retentionSet(), a.retentionLs(), a.retentionRm(), a.retentionConfirm())
 }
 
 const dryRunRule = "print what would expire now, and change nothing"

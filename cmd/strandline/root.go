@@ -159,3 +159,10 @@ func durationsInWords(_ []string, a slog.Attr) slog.Attr {
 	}
 	return a
 }
+
+// parentCommand adds subcommands to cmd, which prints its help when it is run without one.
+func parentCommand(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
+	cmd.Args, cmd.RunE = cobra.NoArgs, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	cmd.AddCommand(subcommands...)
+	return cmd
+}

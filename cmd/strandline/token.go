@@ -18,7 +18,7 @@ import (
 )
 
 func (a *app) tokenCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "token",
 		Short: "Create bearer tokens and token file entries",
 		Long: "A server's --token-file has one line per token, with its name, scopes, limits and hash. The scopes are:\n\n" +
@@ -28,11 +28,7 @@ func (a *app) tokenCommand() *cobra.Command {
 			"  admin   trim, delete and flush; delete through a cache\n\n" +
 			"The file is reloaded when it changes, so replace it atomically with mv. If the new file is invalid, the previous tokens " +
 			"stay in effect.",
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.tokenNewCommand(), a.tokenHashCommand())
-	return cmd
+	}, a.tokenNewCommand(), a.tokenHashCommand())
 }
 
 // tokenFlags are the rights of a new token.

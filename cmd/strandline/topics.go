@@ -17,16 +17,12 @@ import (
 )
 
 func (a *app) topicsCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "topics",
 		Short: "Create, list, describe and delete Kafka topics",
 		Long: "Partition N of topic T is the stream topics/T/N, unless --kafka-prefix chose another prefix. " +
 			"A writer must have been started with --kafka once before topics can be created.",
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.topicsCreate(), a.topicsList(), a.topicsDescribe(), a.topicsDelete())
-	return cmd
+	}, a.topicsCreate(), a.topicsList(), a.topicsDescribe(), a.topicsDelete())
 }
 
 func (a *app) topicsCreate() *cobra.Command {

@@ -32,16 +32,12 @@ type topologyFlags struct {
 }
 
 func (a *app) topologyCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "topology",
 		Short: "Show or change shard count, storage class and retention",
 		Long: "An epoch is one version of the topology. Changing the shard count, storage class or compaction setting starts a new " +
 			"epoch, in which the streams continue. Retention can change at any time without a new epoch.",
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.topologyShow(), a.topologySet())
-	return cmd
+	}, a.topologyShow(), a.topologySet())
 }
 
 func (a *app) topologyShow() *cobra.Command {

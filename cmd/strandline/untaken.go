@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/localtier"
@@ -57,10 +58,8 @@ func (a *app) noteUntaken(ctx context.Context, cat catalog.Catalog, running bool
 			fmt.Fprintf(a.err, "strandline: note: %s\n", u)
 			return nil
 		}
-		select {
-		case <-time.After(node.DrainEvery):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := wakeup.Wait(ctx, node.DrainEvery); err != nil {
+			return err
 		}
 	}
 }

@@ -42,11 +42,19 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return nil
 	}
+	err := Wait(ctx, d)
+	if err == nil {
+		Yield(ctx)
+	}
+	return err
+}
+
+// Wait is Sleep without the turn, for callers whose order does not matter.
+func Wait(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-t.C:
-		Yield(ctx)
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

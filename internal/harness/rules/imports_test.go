@@ -32,7 +32,7 @@ func TestServingLayers(t *testing.T) {
 		"internal/protocol/kafka":   {"net/http", module + "/internal/service/node", module + "/internal/protocol/httpapi"},
 		"internal/protocol/otlp":    {module + "/internal/service/node", module + "/internal/protocol/httpapi", module + "/coldload", module + "/catalog"},
 	}
-	storage := regexp.MustCompile(`\b(localtier\.(Writer|Open)|coldload\.(Reader|New)|streamops\.(Manager|New)|broker\.(Writer|Reader|Trimmer))\b`)
+	storage := regexp.MustCompile(`\b(localtier\.(Writer|Open)|coldload\.(Reader|New)|streamops\.(Manager|New)|broker\.(Writer|Reader|Trimmer|Log|StreamView))\b|\.(State|Parts|TopicLog|WithAllRows)\(`)
 	for _, file := range goFiles(t) {
 		dir := path.Dir(file)
 		if forbidden[dir] == nil || strings.HasSuffix(file, "_test.go") {

@@ -152,9 +152,6 @@ func (b *Broker) ManagesStreams() bool { return b.streams != nil }
 // Automatic reports whether the process is a writer with --shards auto.
 func (b *Broker) Automatic() bool { return b.opts.AutoAddress != "" }
 
-// CanForward reports whether the broker can send requests on to other writers.
-func (b *Broker) CanForward() bool { return b.peers != nil }
-
 // Stats describes the work that followers share, and forwarding.
 type Stats struct {
 	CachedBytes int   // of shared pages

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -33,10 +34,8 @@ func OpenWhenCreated(ctx context.Context, cfg Config, m Mode) (*Node, error) {
 			cfg.Logger.Warn("no deployment here yet: waiting for a writer to create it", "error", err, "at_most", BootstrapTimeout.String())
 			said = true
 		}
-		select {
-		case <-time.After(BootstrapPoll):
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if err := wakeup.Wait(ctx, BootstrapPoll); err != nil {
+			return nil, err
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -59,12 +60,7 @@ func (a *away) pauseToRetry(ctx context.Context, d time.Duration) error {
 	if err := a.unmet(); err != nil {
 		return err
 	}
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return wakeup.Wait(ctx, d)
 }
 
 // checkPrimary makes the checks of Open and Bootstrap on a node that has one bucket.

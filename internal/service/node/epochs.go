@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -97,10 +98,8 @@ func (e *Epochs) advance(ctx context.Context) error {
 			return err
 		}
 		e.Node.log().Warn("cannot open the next epoch; retrying", "error", err)
-		select {
-		case <-time.After(cmp.Or(e.Node.Poll, EpochEvery)):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := wakeup.Wait(ctx, cmp.Or(e.Node.Poll, EpochEvery)); err != nil {
+			return err
 		}
 	}
 }
@@ -134,10 +133,8 @@ func (n *Node) WaitOpen(ctx context.Context, least segment.Epoch) (catalog.Topol
 			n.log().Warn("no epoch is open: waiting for the topology change to end (strandline topology show)", "from", least)
 			warned = true
 		}
-		select {
-		case <-time.After(cmp.Or(n.Poll, EpochEvery)):
-		case <-ctx.Done():
-			return catalog.Topology{}, context.Cause(ctx)
+		if err := wakeup.Wait(ctx, cmp.Or(n.Poll, EpochEvery)); err != nil {
+			return catalog.Topology{}, err
 		}
 	}
 }

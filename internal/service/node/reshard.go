@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -260,10 +261,8 @@ func (r *Reshard) letGo(ctx context.Context, top catalog.Topology, end time.Time
 				return takeover{abandoned: shards}, nil
 			}
 		}
-		select {
-		case <-time.After(min(left, cmp.Or(r.Node.Poll, DrainEvery))):
-		case <-ctx.Done():
-			return takeover{}, context.Cause(ctx)
+		if err := wakeup.Wait(ctx, min(left, cmp.Or(r.Node.Poll, DrainEvery))); err != nil {
+			return takeover{}, err
 		}
 	}
 }

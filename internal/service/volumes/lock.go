@@ -9,6 +9,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 // dirLock is held shared by every writer on a data directory, and exclusively by the one that checks it.
@@ -29,11 +31,9 @@ func lockDir(ctx context.Context, path string) (*dirLock, error) {
 	l.first = !errors.Is(l.flock(syscall.LOCK_EX), syscall.EWOULDBLOCK)
 	// Any other error means that directories cannot be locked here. Then last fails too.
 	for errors.Is(l.flock(syscall.LOCK_SH), syscall.EWOULDBLOCK) {
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
+		if err := wakeup.Wait(ctx, 20*time.Millisecond); err != nil {
 			l.release()
-			return nil, context.Cause(ctx)
+			return nil, err
 		}
 	}
 	return l, nil

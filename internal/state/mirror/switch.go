@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
@@ -102,7 +103,7 @@ func (s *switcher) awaitWriters(ctx context.Context) error {
 		return err
 	}
 	if slices.ContainsFunc(chains, func(c catalog.ChainRow) bool { return !c.Closed && c.LeaseEnd.After(s.before.Now) }) {
-		return pause(ctx, noticeTime)
+		return wakeup.Wait(ctx, noticeTime)
 	}
 	return nil
 }
@@ -152,7 +153,7 @@ func (s *switcher) drainStep(ctx context.Context, waiting func([]Backlog)) (off 
 		if waiting != nil {
 			waiting(Backlogs(&status))
 		}
-		return false, pause(ctx, drainPoll)
+		return false, wakeup.Wait(ctx, drainPoll)
 	case slices.ContainsFunc(status.Keys, func(k mirrortable.Key) bool { return k.Retired.IsZero() }):
 		return false, s.table.RetireKeys(ctx, 0)
 	case len(status.Keys) > 0:
@@ -161,7 +162,7 @@ func (s *switcher) drainStep(ctx context.Context, waiting func([]Backlog)) (off 
 	if err := s.table.Disable(ctx); !errors.Is(err, catalog.ErrConflict) { // a writer has just registered a key
 		return false, err
 	}
-	return false, pause(ctx, drainPoll)
+	return false, wakeup.Wait(ctx, drainPoll)
 }
 
 // deleteRetired deletes keys only after the witness covers their retirement, so that no undetected
@@ -171,7 +172,7 @@ func (s *switcher) deleteRetired(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := pause(ctx, keyDelay); err != nil {
+	if err := wakeup.Wait(ctx, keyDelay); err != nil {
 		return err
 	}
 	session, err := s.cat.Session(ctx)
@@ -203,15 +204,4 @@ func (s *switcher) deleteRetired(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

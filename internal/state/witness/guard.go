@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -180,7 +181,7 @@ func (g *Guard) Run(ctx context.Context) {
 			g.log.Error("the catalog is stale; reads are rejected", "error", err)
 		}
 		reported = err != nil
-		if !sleep(ctx, scanEvery) {
+		if wakeup.Wait(ctx, scanEvery) != nil {
 			return
 		}
 	}
@@ -264,14 +265,5 @@ func (g *Guard) failOpen(s *scope, cause error) {
 	s.failed, s.until = true, time.Now().Add(retryAfter)
 	if !g.scope.Swap(s).failed {
 		g.log.Warn("cannot verify that the catalog is current; reads continue", "error", cause)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -207,7 +208,7 @@ func (m *Monitor) pollWitness(ctx context.Context, now time.Time) error {
 
 // await reports whether a catalog that was healthy so far catches up within Lag.
 func (m *Monitor) await(ctx context.Context, caughtUp func() bool) bool {
-	for end := time.Now().Add(m.Lag); m.Err() == nil && time.Now().Before(end) && sleep(ctx, m.Lag/30); {
+	for end := time.Now().Add(m.Lag); m.Err() == nil && time.Now().Before(end) && wakeup.Wait(ctx, m.Lag/30) == nil; {
 		if caughtUp() {
 			return true
 		}

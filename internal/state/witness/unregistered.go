@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/segment"
 )
@@ -136,7 +137,7 @@ func (g *Guard) awaitSlot(ctx context.Context, p *pendingSlot) error {
 		if time.Now().After(p.deadline) {
 			break
 		}
-		if !sleep(ctx, wait) {
+		if wakeup.Wait(ctx, wait) != nil {
 			return fmt.Errorf("%w: wait for a segment to be registered: %w", catalog.ErrUnavailable, context.Cause(ctx))
 		}
 	}
