@@ -101,7 +101,11 @@ func (d *dataSet) checkBucket(t *testing.T, want recordedState) {
 	r := start(t, d.args("reader")...)
 	replayCalls(t, r.url, want.Reads)
 	r.end(t)
+	d.checkConsistent(t)
+}
 
+func (d *dataSet) checkConsistent(t *testing.T) {
+	t.Helper()
 	fsck := cli(t, "", d.args("fsck", "--deep", "--json")...)
 	var report check.Report
 	err := json.Unmarshal([]byte(fsck.out), &report)
@@ -118,6 +122,7 @@ type dataSet struct {
 	Local     recordedState // the same plus the unpublished rows
 	Consumers []recordedCall
 	Features  *recordedFeatures // nil for the first release
+	Topics    *recordedTopics   // replaces the fields above in the data set of writeTopics
 
 	dir, engine, catalog string
 }
@@ -163,8 +168,13 @@ func openDataSet(t *testing.T, engine string) *dataSet {
 
 func openRelease(t *testing.T, release, engine string) *dataSet {
 	t.Helper()
+	return openArchive(t, archivePath(release, engine), engine)
+}
+
+func openArchive(t *testing.T, path, engine string) *dataSet {
+	t.Helper()
 	d := newDataSet(t, engine)
-	archive, err := zip.OpenReader(archivePath(release, engine))
+	archive, err := zip.OpenReader(path)
 	stopOnError(t, err)
 	stopOnError(t, errors.Join(os.CopyFS(d.dir, archive), archive.Close()))
 	responses, err := os.ReadFile(filepath.Join(d.dir, responsesFile))

@@ -20,13 +20,14 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/protocol/telemetry"
 )
 
-// `make released-data` copies this file into the released source and runs it there,
-// so it must not use helpers from other test files.
+// `make released-data` runs this file in the released source, so it can use only helpers that the release has.
 var writeSurface = flag.String("write-surface", "", "write this build's interface to the file instead of checking it")
 
 const moduleRoot = "../.."
@@ -73,12 +74,13 @@ func (s *surface) lacks(released string) string {
 }
 
 // TestReleasedSurface checks that every released command, flag, route, JSON field, error code,
-// exit code and metric still exists. Additions pass.
+// exit code, Kafka request version and metric still exists. Additions pass.
 func TestReleasedSurface(t *testing.T) {
 	t.Parallel()
 	var s surface
 	s.addCommand((&app{streams: streams{out: io.Discard, err: io.Discard}}).root())
 	s.addHTTP(t)
+	s.addKafka(t)
 	s.addJSON(t)
 	for _, group := range telemetry.Table() {
 		for _, m := range group.Metrics {
@@ -173,6 +175,25 @@ func (s *surface) addHTTP(t *testing.T) {
 	}
 }
 
+// addKafka lists the requests and versions that a running listener advertises.
+func (s *surface) addKafka(t *testing.T) {
+	t.Helper()
+	address := freeAddress(t)
+	startUp(t, t.TempDir(), "--kafka", address)
+	c, err := kgo.NewClient(kgo.SeedBrokers(address))
+	stopOnError(t, err)
+	defer c.Close()
+	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(t.Context(), c)
+	stopOnError(t, err)
+	for _, api := range resp.ApiKeys {
+		var versions []string
+		for v := api.MinVersion; v <= api.MaxVersion; v++ {
+			versions = append(versions, fmt.Sprint("v", v))
+		}
+		s.add("kafka "+kmsg.NameForKey(api.ApiKey), versions...)
+	}
+}
+
 // schemaNames lists a parameter or field with its allowed values and nested fields. A referenced
 // schema has a line of its own, but counts here too, so that an inline one can be given a name.
 func schemaNames(name string, schema *openapi3.SchemaRef) []string {
@@ -191,9 +212,7 @@ func schemaNames(name string, schema *openapi3.SchemaRef) []string {
 }
 
 // notShipped are the directories of development tools, whose output may change.
-var notShipped = []string{
-	"bench", "tools", "internal/harness/browsertest", "internal/harness/cluster", "internal/harness/demo", "internal/harness/e2e", "internal/harness/sim", "internal/harness/vulncheck",
-}
+var notShipped = []string{"bench", "tools", "internal/harness"}
 
 // productFiles finds the product's files by the end of their name, in whichever package they are.
 func productFiles(t *testing.T, suffix string) (paths []string) {

@@ -61,12 +61,17 @@ func writeDataSet(t *testing.T, release, engine string) {
 	w.useEmptyCatalog(t)
 	w.direct("rebuild", "--yes", "--assume-stopped")
 	w.writeLastEpoch()
+	w.kill()
+	w.save(archivePath(release, engine))
+}
+
+// kill also waits until the writer's leases have ended.
+func (w *dataSetWriter) kill() {
 	var killed *exec.ExitError
 	if err := w.server.kill(); !errors.As(err, &killed) {
-		t.Fatalf("killing the writer: %v", err)
+		w.t.Fatalf("killing the writer: %v", err)
 	}
 	time.Sleep(expiresWithin)
-	w.save(archivePath(release, engine))
 }
 
 // expiresWithin is the longest lease or grace in a data set. They have all ended when it is saved,
@@ -111,23 +116,23 @@ func (w *dataSetWriter) writeLastEpoch() {
 	stopOnError(w.t, json.Unmarshal(w.direct("status", "--json"), &w.Features.Status))
 }
 
-func (w *dataSetWriter) start(shards int) {
+func (w *dataSetWriter) start(shards int, flags ...string) {
 	args := with(w.writerArgs(filepath.Join(w.dir, "writer")),
 		"--http", "127.0.0.1:0", "--shards", "auto", "--segment-age", "1h", "--lease-time", expiresWithin.String())
-	w.server = startProcess(w.t, *releasedBinary, args...)
+	w.server = startProcess(w.t, *releasedBinary, with(args, flags...)...)
 	waitForShards(w.t, w.server.url, shards)
 }
 
 // direct runs a released command on the catalog and bucket.
 func (w *dataSetWriter) direct(args ...string) []byte {
 	w.t.Helper()
-	return w.run(*releasedBinary, w.args(args...)...)
+	return runProgram(w.t, *releasedBinary, w.args(args...)...)
 }
 
 // served runs a released command through the writer.
 func (w *dataSetWriter) served(args ...string) {
 	w.t.Helper()
-	w.run(*releasedBinary, with(args, "--server", w.server.url)...)
+	runProgram(w.t, *releasedBinary, with(args, "--server", w.server.url)...)
 }
 
 // append returns the position of the last row.
@@ -138,12 +143,12 @@ func (w *dataSetWriter) append(stream, rows string) string {
 	return fmt.Sprint(got.Epoch, ".", got.Last)
 }
 
-func (w *dataSetWriter) run(program string, args ...string) []byte {
-	w.t.Helper()
-	cmd := exec.CommandContext(w.t.Context(), program, args...)
-	cmd.Stderr = w.t.Output()
+func runProgram(t *testing.T, program string, args ...string) []byte {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
-	stopOnError(w.t, err)
+	stopOnError(t, err)
 	return out
 }
 
@@ -157,7 +162,7 @@ func (w *dataSetWriter) ok(c recordedCall) recordedCall {
 
 func (w *dataSetWriter) settle() {
 	w.ok(recordedCall{Method: "POST", Path: "/v1/flush"})
-	w.run(*releasedBinary, with(w.settleArgs(), keepDeletedRows...)...)
+	runProgram(w.t, *releasedBinary, with(w.settleArgs(), keepDeletedRows...)...)
 }
 
 func (w *dataSetWriter) appendRows(stage string) {
@@ -216,15 +221,17 @@ func (w *dataSetWriter) save(path string) {
 	stopOnError(w.t, os.CopyFS(snapshot, os.DirFS(w.dir)))
 	stopOnError(w.t, os.RemoveAll(filepath.Join(snapshot, "catalog.db-reserve"))) // 16 MiB of spare disk space
 	if w.engine == "postgres" {
-		dump := w.run("pg_dump", "--inserts", "--no-owner", w.catalog)
+		dump := runProgram(w.t, "pg_dump", "--inserts", "--no-owner", w.catalog)
 		dump = regexp.MustCompile(`(?m)^\\.*\n`).ReplaceAll(dump, nil) // psql commands are not SQL
 		stopOnError(w.t, os.WriteFile(filepath.Join(snapshot, dumpFile), dump, 0o644))
 	}
 
-	var err error
-	w.direct("retention", "set", "later/", "--age", "forever")
-	w.Features.LaterWitness, err = os.ReadFile(w.bucketFile(segment.WitnessKey()))
-	stopOnError(w.t, err)
+	if w.Features != nil {
+		var err error
+		w.direct("retention", "set", "later/", "--age", "forever")
+		w.Features.LaterWitness, err = os.ReadFile(w.bucketFile(segment.WitnessKey()))
+		stopOnError(w.t, err)
+	}
 
 	responses, err := json.MarshalIndent(w.dataSet, "", "\t")
 	stopOnError(w.t, err)

@@ -1,0 +1,193 @@
+//go:build unix
+
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/strandline/strandline/segment"
+)
+
+// TestRollingUpgrade replaces two writers of the newest release, while an idempotent producer
+// and a group stay connected. Each version takes a shard from the other, forwards requests to it,
+// and compacts and reads its rows. On PostgreSQL, appends are mirrored.
+func TestRollingUpgrade(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a released binary")
+	}
+	t.Parallel()
+	all := releases(t)
+	released := strings.TrimSpace(string(runProgram(t, filepath.Join(moduleRoot, "tools", "released"), "binary", all[len(all)-1])))
+	current := buildBinary(t)
+	for _, engine := range []string{"sqlite", "postgres"} {
+		t.Run(engine, func(t *testing.T) {
+			t.Parallel()
+			u := startUpgrade(t, engine, released)
+			u.check("released-writers", current)
+			u.replace(0, syscall.SIGTERM, current)
+			u.check("one-upgraded", released)
+			u.replace(1, syscall.SIGTERM, released)
+			u.check("shard-handed-back", current)
+			u.replace(1, syscall.SIGKILL, current)
+			u.check("both-upgraded", released)
+			u.finish(released, current)
+		})
+	}
+}
+
+// upgrade is a deployment of two automatic writers, with its clients.
+type upgrade struct {
+	*dataSet
+	t           *testing.T
+	writers     [2]*child
+	http, kafka [2]string
+
+	acknowledged atomic.Int64 // records in each partition
+	stopProducer func()
+	member       ordersClient
+	committed    orderOffsets
+	rows         string // appended over HTTP to one stream of each shard
+}
+
+func startUpgrade(t *testing.T, engine, binary string) *upgrade {
+	u := &upgrade{dataSet: newDataSet(t, engine), t: t}
+	runProgram(t, binary, u.args("topology", "set", "--shards", "2")...)
+	if u.mirrors() {
+		runProgram(t, binary, u.args("mirror", "enable", "--yes")...)
+	}
+	for i := range u.writers {
+		u.http[i], u.kafka[i] = freeAddress(t), freeAddress(t)
+		u.launch(i, binary)
+	}
+	runProgram(t, binary, "topics", "create", ordersTopic, "--partitions", fmt.Sprint(ordersPartitions), "--server", u.writers[0].url)
+	u.member = joinBilling(t, u.kafka[:]...)
+
+	c, stop := newOrdersClient(t, u.kafka[:], kgo.StopProducerOnDataLossDetected()), make(chan struct{})
+	var producer sync.WaitGroup
+	producer.Go(func() { u.produce(c, stop) })
+	u.stopProducer = sync.OnceFunc(func() { close(stop); producer.Wait() })
+	t.Cleanup(func() { c.Close(); u.stopProducer() }) // only Close interrupts an idempotent batch
+	return u
+}
+
+func (u *upgrade) launch(i int, binary string) {
+	disk := filepath.Join(u.dir, fmt.Sprint("writer-", i))
+	w := startProcess(u.t, binary, with(u.writerArgs(disk), "--shards", "auto", "--http", u.http[i], "--kafka", u.kafka[i])...)
+	u.writers[i] = w
+	u.t.Cleanup(func() {
+		if err := w.kill(); u.t.Failed() {
+			u.t.Logf("writer %d, %s: %v\n%s", i, binary, err, w.log)
+		}
+	})
+}
+
+func (u *upgrade) replace(i int, signal syscall.Signal, binary string) {
+	if err := u.writers[i].end(signal); signal != syscall.SIGKILL {
+		stopOnError(u.t, err)
+		waitForShards(u.t, u.writers[1-i].url, 2)
+		u.consume()
+	}
+	u.launch(i, binary)
+}
+
+// produce appends to all partitions until stop is closed.
+func (u *upgrade) produce(c ordersClient, stop <-chan struct{}) {
+	for pace := time.Tick(100 * time.Millisecond); ; u.acknowledged.Add(1) {
+		select {
+		case <-stop:
+			return
+		case <-pace:
+		}
+		offset := u.acknowledged.Load()
+		var records []*kgo.Record
+		for p := range int32(ordersPartitions) {
+			records = append(records, orderAt(p, offset))
+		}
+		for _, r := range c.ProduceSync(u.t.Context(), records...) {
+			if r.Err != nil || r.Record.Offset != offset {
+				u.t.Errorf("record %d of partition %d got offset %d: %v", offset, r.Record.Partition, r.Record.Offset, r.Err)
+				return
+			}
+		}
+	}
+}
+
+// consume has the group read and commit beyond the records that are in flight now.
+func (u *upgrade) consume() {
+	u.member.wantCommitted(u.committed)
+	u.committed = u.member.consume(u.committed, u.acknowledged.Load()+2)
+	stopOnError(u.t, u.member.retry(func() error { return u.member.CommitUncommittedOffsets(u.t.Context()) }))
+}
+
+// check uses each shard through its owner and through the other writer, and then compacts.
+func (u *upgrade) check(stage, auditor string) {
+	u.t.Log(stage)
+	for _, w := range u.writers {
+		waitForShards(u.t, w.url, 1)
+	}
+	u.consume()
+	for i, w := range u.writers {
+		row, other := fmt.Sprint(stage, "-", i), u.writers[1-i]
+		u.rows = strings.TrimSpace(u.rows + " " + row)
+		for shard := range segment.Shard(2) {
+			call := recordedCall{Method: "POST", Path: "/v1/streams/" + streamOf(2, shard) + "/rows?sequence=1&producer=" + row, Body: row}
+			for _, server := range []string{w.url, other.url} { // the second is a retry
+				if got := call.send(u.t, server); got.Status >= http.StatusMultipleChoices {
+					u.t.Fatalf("%+v", got)
+				}
+				cli(u.t, "", "cat", streamOf(2, shard), "--server", server).wantOut(u.t, u.rows)
+			}
+		}
+	}
+	recordedCall{Method: "POST", Path: "/v1/flush"}.send(u.t, u.writers[0].url)
+	before := u.packs()
+	eventually(u.t, "the auditor compacts", func() bool {
+		runProgram(u.t, auditor, u.settleArgs()...)
+		return u.packs() > before
+	})
+}
+
+func (u *upgrade) packs() int {
+	files, err := filepath.Glob(u.bucketFile(segment.PackPrefix + "*/*"))
+	stopOnError(u.t, err)
+	return len(files)
+}
+
+// finish reads everything again: over Kafka, and from the bucket with each binary.
+func (u *upgrade) finish(binaries ...string) {
+	u.stopProducer()
+	end := u.acknowledged.Load()
+	u.member.consume(u.committed, end)
+	newOrdersClient(u.t, u.kafka[:], kgo.ConsumeTopics(ordersTopic)).consume(orderOffsets{}, end)
+	for _, w := range u.writers {
+		stopOnError(u.t, w.end(syscall.SIGTERM))
+	}
+	for _, binary := range binaries {
+		var records int64
+		for shard := range segment.Shard(2) {
+			rows := runProgram(u.t, binary, u.args("cat", streamOf(2, shard))...)
+			if !slices.Equal(strings.Fields(string(rows)), strings.Fields(u.rows)) {
+				u.t.Errorf("%s reads %q, want %q", binary, rows, u.rows)
+			}
+			n := strings.Count(string(runProgram(u.t, binary, u.args("scan", fmt.Sprint(shard), "--ndjson")...)), `"topics/`+ordersTopic)
+			if records += int64(n); n == 0 {
+				u.t.Errorf("shard %d has no partition", shard)
+			}
+		}
+		if records != end*ordersPartitions {
+			u.t.Errorf("%s reads %d records, want %d", binary, records, end*ordersPartitions)
+		}
+	}
+	u.checkConsistent(u.t)
+}
