@@ -50,14 +50,14 @@ func (c *counter) before(seq segment.Seq) int {
 	return sort.Search(len(c.marks), func(i int) bool { return c.marks[i].last >= seq })
 }
 
-func (m offsetMark) end(epoch segment.Epoch) topic.End {
-	return topic.End{Last: segment.Pos{Epoch: epoch, Seq: m.last}, Next: m.next}
+func (c *counter) endAt(m offsetMark, epoch segment.Epoch) topic.End {
+	return topic.End{Last: segment.Pos{Epoch: epoch, Seq: m.last}, Next: m.next, Skipped: c.absorbed.Skipped}
 }
 
 // advance drops the marks before the first unabsorbed row.
 func (c *counter) advance(unabsorbed segment.Pos) {
 	if n := c.before(unabsorbed.Seq); n > 0 {
-		c.absorbed = c.marks[n-1].end(unabsorbed.Epoch)
+		c.absorbed = c.endAt(c.marks[n-1], unabsorbed.Epoch)
 		if c.marks = c.marks[n:]; len(c.marks) == 0 {
 			c.marks = nil
 		}
@@ -157,7 +157,12 @@ func (s *shardLog) readEnd(ctx context.Context, stream string) (topic.End, error
 	if err != nil {
 		return topic.End{}, err
 	}
-	return topic.Finder{Catalog: cat, Classes: s.classes, Prefix: s.limits.prefix.Get()}.End(ctx, stream)
+	end, err := topic.Finder{Catalog: cat, Classes: s.classes, Prefix: s.limits.prefix.Get()}.End(ctx, stream)
+	if err == nil && end.Next > 0 && end.Skipped.To == end.Next {
+		// Once a row follows the gap, nothing else shows where it began.
+		err = topic.SaveEnd(ctx, statetable.Writable(s.catalog), stream, end)
+	}
+	return end, err
 }
 
 // frontier returns the first row that is not absorbed, and the first that is not mirrored either.
@@ -184,7 +189,7 @@ func (s *shardLog) partitionEnd(ctx context.Context, stream string, mirrored boo
 	c.advance(unabsorbed)
 	c.seen = max(c.seen, unseen) // the mirror starts again after a database failover
 	if n := c.before(c.seen); mirrored && n > 0 {
-		return c.marks[n-1].end(s.chain.Epoch), nil
+		return c.endAt(c.marks[n-1], s.chain.Epoch), nil
 	}
 	return c.absorbed, nil
 }

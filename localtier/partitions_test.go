@@ -435,3 +435,34 @@ func TestPartitionKeepsTheGapOfALossWhenItsRowsAreDeleted(t *testing.T) {
 		endsAt(f.T, f.start("c", stealing).Writer, 2+topic.LossGap)
 	})
 }
+
+func TestPartitionRecognisesDeletedBatches(t *testing.T) {
+	t.Parallel()
+	for _, deleted := range []int64{4, 5, 9, 10} {
+		withFleet(t, 1, func(f *fleet) {
+			createTopic(f.T, f.cat)
+			batch := func(offset int64, value string) topic.Batch { // the sequence wraps
+				return sequenced(1, int32((math.MaxInt32-4+offset)&math.MaxInt32), "v", value)
+			}
+			a := f.start("a")
+			for i := range int64(5) {
+				producesAt(f.T, a.Writer, batch(2*i, "v"), 2*i)
+			}
+			noError(f.T, a.Close(f.Context()))
+			_, err := f.cat.TrimStream(f.Context(), partition0, segment.Pos{Epoch: 1, Seq: segment.Seq(deleted + 1)})
+			noError(f.T, err)
+			b := f.start("b", stealing)
+			for i := range int64(5) {
+				want := 2 * i
+				if want+2 <= deleted { // the slot of a partly deleted batch remains
+					want = -1
+				}
+				producesAt(f.T, b.Writer, batch(2*i, "v"), want)
+			}
+			for _, other := range []topic.Batch{batch(8, "other"), batch(7, "v"), batch(9, "v"), batch(11, "v")} {
+				refusesBatch(f.T, b.Writer, other, topic.ErrSequence)
+			}
+			producesAt(f.T, b.Writer, batch(10, "v"), 10)
+		})
+	}
+}

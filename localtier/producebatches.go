@@ -148,7 +148,7 @@ func (s *shardLog) batchAgain(ctx context.Context, q *request) (*pendingBatch, e
 	rows := segment.Producer{First: at.Seq, Last: at.Seq + segment.Seq(len(q.rows)) - 1}
 	ack := q.Ack
 	return startPending(ctx, offset, func(ctx context.Context) error {
-		if at.Epoch != s.chain.Epoch {
+		if at.Epoch != s.chain.Epoch || offset < 0 { // only published rows can be deleted
 			return nil
 		}
 		return uncertain(s.acknowledge(ctx, wal.Offset{Segment: s.segmentOf(rows)}, rows.Last, ack))
@@ -161,39 +161,62 @@ func (s *shardLog) findBatch(ctx context.Context, q *request, last *lastBatch) (
 	if behind := (last.next() - p.Sequence) & sequenceMask; uint64(p.Epoch) != last.epoch() || len(q.rows) == 0 || behind > sequenceMask/2 {
 		return segment.Pos{}, 0, nil
 	}
-	at := last.at
+	at, next := last.at, last.next() // a batch, and the sequence after it
 	for i := 0; i < retriedBatches && at != (segment.Pos{}); i++ {
 		first, err := s.readRows(ctx, q.stream, at, 1)
 		if err != nil {
 			return segment.Pos{}, 0, err
 		}
 		if len(first) == 0 {
-			break
+			return s.findDeletedBatch(ctx, q, last, at, next)
 		}
 		link, _ := topic.LinkOf(first[0].Txn)
 		if link.Sequence != p.Sequence {
-			at = link.Previous
+			at, next = link.Previous, link.Sequence
 			continue
 		}
 		if int(link.Records) != len(q.rows) {
 			break
 		}
 		stored, err := s.readRows(ctx, q.stream, at, len(q.rows))
+		if err == nil && len(stored) < len(q.rows) {
+			return s.findDeletedBatch(ctx, q, last, at, next)
+		}
 		if err != nil || !sameRecords(q.rows, stored) {
 			return segment.Pos{}, 0, err
 		}
 		r, _ := topic.FromRow(stored[0])
 		return at, r.Offset, nil
 	}
-	// The rows of the last batch may be deleted, but its digest remains.
-	d, found, _ := s.carried.digest(last.Producer)
-	if last.closed != nil {
-		d, found = last.closed.table.Digest(last.Producer)
-	}
-	if q.clearNumbers(); found && q.Producer.Sequence == last.Sequence && q.matches(d) {
-		return last.at, -1, nil
-	}
 	return segment.Pos{}, 0, nil
+}
+
+// findDeletedBatch continues findBatch at a batch that cannot be read and ends before the sequence
+// next. The last batch still has its digest. Earlier ones are recognised by their sequences, as in
+// Kafka, but not if their rows are lost.
+func (s *shardLog) findDeletedBatch(ctx context.Context, q *request, last *lastBatch, at segment.Pos, next int32) (segment.Pos, int64, error) {
+	if at == last.at {
+		d, found, _ := s.carried.digest(last.Producer)
+		if last.closed != nil {
+			d, found = last.closed.table.Digest(last.Producer)
+		}
+		if q.clearNumbers(); found && q.Producer.Sequence == last.Sequence && q.matches(d) {
+			return at, -1, nil
+		}
+		next -= int32(last.Last - last.First + 1)
+	}
+	if (uint64(next)-q.Producer.Sequence)&sequenceMask > sequenceMask/2 {
+		return segment.Pos{}, 0, nil
+	}
+	cat, err := catalogWith[planner](ctx, s.catalog, "Plan")
+	if err != nil {
+		return segment.Pos{}, 0, err
+	}
+	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: q.stream, From: at, To: at, Limit: 1})
+	if errors.Is(err, catalog.ErrNotFound) || err == nil && !plan.Dead(at) {
+		return segment.Pos{}, 0, nil
+	}
+	return at, -1, err
 }
 
 func sameRecords(sent, stored []segment.Row) bool {

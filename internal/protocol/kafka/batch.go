@@ -162,6 +162,16 @@ type fetchedBatch struct {
 	data                            []byte
 	count                           int
 	firstOffset, firstTime, maxTime int64
+	attributes                      uint16
+}
+
+// gapMarker returns a transaction's commit marker, which moves a consumer past an offset without a
+// record. An empty batch would make KafkaJS spin and kafka-go rewind.
+func gapMarker(offset int64, now time.Time) fetchedBatch {
+	b := fetchedBatch{attributes: transactionalBit | controlBit}
+	// The key is a version and the type "commit"; the value is a version and a coordinator epoch.
+	b.add(&topic.Record{Offset: offset, Time: now.UnixNano(), Key: []byte{0, 0, 0, 1}, Value: make([]byte, 6)})
+	return b
 }
 
 func (b *fetchedBatch) add(r *topic.Record) {
@@ -189,8 +199,8 @@ func (b *fetchedBatch) finish() []byte {
 	}
 	be := binary.BigEndian
 	h := be.AppendUint32(be.AppendUint64(b.data[:0], uint64(b.firstOffset)), uint32(len(b.data)-batchLengthAt-4))
-	h = append(h, "\xff\xff\xff\xff\x02\x00\x00\x00\x00\x00\x00"...) // leader epoch -1, magic, checksum, attributes
-	h = be.AppendUint32(h, uint32(b.count-1))
+	h = append(h, "\xff\xff\xff\xff\x02\x00\x00\x00\x00"...) // leader epoch -1, magic, checksum
+	h = be.AppendUint32(be.AppendUint16(h, b.attributes), uint32(b.count-1))
 	h = be.AppendUint64(be.AppendUint64(h, uint64(b.firstTime)), uint64(b.maxTime))
 	h = append(h, "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"...) // no producer ID, epoch or sequence
 	be.PutUint32(b.data[len(h):], uint32(b.count))

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/snappy/xerial"
@@ -172,4 +173,18 @@ func FuzzBatch(f *testing.F) {
 			t.Fatalf("the records changed in a round trip: %v", err)
 		}
 	})
+}
+
+func TestGapMarkerIsACommitMarker(t *testing.T) {
+	t.Parallel()
+	marker := gapMarker(topic.LossGap, time.UnixMilli(7))
+	var b kmsg.RecordBatch
+	var r kmsg.Record
+	var key kmsg.ControlRecordKey
+	if b.ReadFrom(marker.finish()) != nil || r.ReadFrom(b.Records) != nil || key.ReadFrom(r.Key) != nil {
+		t.Fatalf("cannot decode %x", marker.data)
+	}
+	if b.FirstOffset != topic.LossGap || b.LastOffsetDelta != 0 || b.Attributes != 0x30 || b.ProducerID != -1 || key.Type != kmsg.ControlRecordKeyTypeCommit {
+		t.Errorf("%+v with the key %+v", b, key)
+	}
 }

@@ -45,7 +45,9 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 			part.Partition, part.ErrorCode = p.Partition, c.conn.server.report(kmsg.Fetch, t.Topic, readCode(f.Err), f.Err)
 			part.HighWatermark, part.LastStableOffset, part.LogStartOffset = f.End, f.End, f.Start
 			part.RecordBatches = got.batches[i].finish()
-			c.conn.server.stats.fetched.Add(int64(got.batches[i].count))
+			if !f.AtEnd {
+				c.conn.server.stats.fetched.Add(int64(got.batches[i].count))
+			}
 			out.Partitions, i = append(out.Partitions, part), i+1
 		}
 		resp.Topics = append(resp.Topics, out)
@@ -128,7 +130,13 @@ func (c *call) readBatches(ctx context.Context, q topics.FetchRequest) fetched {
 		}
 		batches[i].add(&r)
 	}
-	return fetched{c.topics().Fetch(ctx, q), batches}
+	results := c.topics().Fetch(ctx, q)
+	for i, f := range results {
+		if f.AtEnd {
+			batches[i] = gapMarker(f.End-1, time.Now())
+		}
+	}
+	return fetched{results, batches}
 }
 
 func (c *call) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsResponse {

@@ -39,7 +39,10 @@ type Fetched struct {
 	// End is the high watermark, and Start the first offset when it was last looked up. Either is
 	// -1 if it is unknown.
 	Start, End int64
-	Err        error
+	// AtEnd means that only a gap is between the requested offset and End. Count is 0, and the
+	// consumer must continue at End.
+	AtEnd bool
+	Err   error
 }
 
 // fetch is one call of Fetch.
@@ -85,7 +88,7 @@ func (f *fetch) round(ctx context.Context) (due bool) {
 			}
 			f.bytes += r.bytes - before
 		}
-		due = due || r.full || r.out.Err != nil
+		due = due || r.full || r.out.AtEnd || r.out.Err != nil
 	}
 	return due || f.bytes >= f.req.MinBytes
 }

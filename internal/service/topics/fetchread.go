@@ -55,11 +55,26 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 	if r.offset > r.end.Next {
 		return cmp.Or(r.confirmLeader(ctx), r.outOfRange(r.offset))
 	}
+	requested := r.offset
+	err = r.readVisible(ctx)
+	if r.out.Count == 0 && errors.Is(err, ErrOffsetRange) && r.end.MayHaveGap(r.offset) {
+		if err = r.skipLeadingGap(ctx); err == nil {
+			err = r.readVisible(ctx)
+		}
+	}
+	if err != nil || r.out.Count > 0 || r.full || requested == r.end.Next {
+		return err
+	}
+	return r.skipTrailingGap()
+}
+
+// readVisible reads from an offset that is not beyond the end.
+func (r *partitionRead) readVisible(ctx context.Context) error {
 	if r.offset < max(r.out.Start, 0) {
 		return r.outOfRange(r.offset)
 	}
 	at, known := r.open.bookmarkFor(r.offset)
-	if r.offset == r.end.Next || known && r.end.Last.Less(at.pos) {
+	if r.at = at; r.offset == r.end.Next || known && r.end.Last.Less(at.pos) {
 		return nil
 	}
 	if r.full = !r.exempt && r.limit <= r.bytes+batchAllowance; r.full {
@@ -70,7 +85,7 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer release()
-	if r.at = at; !known {
+	if !known {
 		return r.seekAndRead(ctx)
 	}
 	switch err = r.read(ctx); {
@@ -166,7 +181,7 @@ func (r *partitionRead) add(row *coldload.ShardRow) error {
 	case rec.Offset < r.offset:
 		return &coldload.ReadError{Stream: r.stream, At: posOf(row), Kind: coldload.ErrCorrupt, Detail: fmt.Sprintf("the row has offset %d, expected %d", rec.Offset, r.offset)}
 	case skipped%topic.LossGap != 0:
-		return &coldload.ReadError{Stream: r.stream, At: posOf(row), Kind: coldload.ErrLost, Detail: fmt.Sprintf("offsets %d to %d are missing", r.at.offset, rec.Offset-1)}
+		return r.missingBefore(rec.Offset, posOf(row))
 	case skipped > 0 && n > 0: // a response has consecutive offsets
 		r.full = true
 		return nil

@@ -83,6 +83,13 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 		return -1, err
 	}
 	v, err := open.view(ctx)
+	if err == nil && (before == Latest || before > v.end.Next) {
+		// Records with acks=1 are acknowledged before they are visible.
+		_, err = s.caller.WithAllRows(ctx, open.stream, broker.DeleteOptions{}, func() (err error) {
+			v, err = open.view(ctx)
+			return err
+		})
+	}
 	if err != nil {
 		return -1, err
 	}
@@ -167,7 +174,7 @@ func (s *Service) PartitionEnd(ctx context.Context, prefix topic.Prefix, stream 
 	}
 	for row, err := range s.broker.Parts().Reader.RowsWithin(ctx, stream, from, coldload.Bounds{Limit: 1}) {
 		if rec, numbered := topic.FromRow(row.Row); numbered || err != nil {
-			return topic.End{Last: row.Pos(), Next: rec.Offset + 1}, err
+			return topic.End{Last: row.Pos(), Next: rec.Offset + 1, Skipped: end.Skipped}, err
 		}
 	}
 	return end, nil

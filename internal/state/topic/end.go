@@ -24,7 +24,20 @@ type End struct {
 	Next int64 `json:"next"`
 	// Loss is the latest loss whose gap was added to Next, so that it is not added twice.
 	Loss segment.Pos `json:"loss,omitzero"`
+	// LossTerm is that loss's Term.
+	LossTerm segment.Term `json:"loss_term,omitzero"`
+	// Skipped is the latest gap that was left because the last rows were deleted before their end
+	// was saved. A consumer that had read them all is somewhere in it.
+	Skipped Gap `json:"skipped,omitzero"`
 }
+
+// Gap is the offsets in [From, To).
+type Gap struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+}
+
+func (g Gap) has(offset int64) bool { return g.From <= offset && offset < g.To }
 
 // EndKey returns the key of a partition's saved End.
 func EndKey(stream string) string { return endKeys + stream }

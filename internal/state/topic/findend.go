@@ -49,12 +49,16 @@ func (f Finder) End(ctx context.Context, stream string) (End, error) {
 	if !end.Last.Less(last) {
 		return end.skipLosses(stream, losses), nil
 	}
-	end, rows, err := f.lastKnown(ctx, stream, end, last)
+	known, rows, err := f.lastKnown(ctx, stream, end, last)
 	if err != nil {
 		return End{}, fmt.Errorf("find the next offset of stream %q: %w", stream, err)
 	}
-	end = end.skipLosses(stream, losses)
+	known.Skipped = end.Skipped
+	end = known.skipLosses(stream, losses)
 	end.Last, end.Next = last, end.Next+rows
+	if rows > 0 && len(plan.Refs) == 0 {
+		end.Skipped = Gap{From: known.Next + 1, To: end.Next}
+	}
 	return end, nil
 }
 

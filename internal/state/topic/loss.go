@@ -28,7 +28,11 @@ type Loss struct {
 	// Shard is the affected one of Shards. If Shards is 0, all are affected.
 	Shard  segment.Shard `json:"shard,omitzero"`
 	Shards uint32        `json:"shards,omitzero"`
+	// Term tells apart losses at one position, which each new owner of a shard uses again.
+	Term segment.Term `json:"term,omitzero"`
 }
+
+func (l Loss) before(o Loss) bool { return l.At.Less(o.At) || l.At == o.At && l.Term < o.Term }
 
 // RecordLoss makes the affected partitions of all existing topics skip LossGap offsets, so that no
 // offset of a lost row is reused. Call it before the shards accept rows again. It can be repeated.
@@ -42,7 +46,7 @@ func RecordLoss(ctx context.Context, state catalog.StateStore, l Loss) error {
 		key := LossKey(strings.TrimPrefix(t.Key, TopicKeys))
 		version, err := load(ctx, state, key, &losses)
 		if err == nil && !slices.Contains(losses, l) {
-			before := sort.Search(len(losses), func(i int) bool { return l.At.Less(losses[i].At) })
+			before := sort.Search(len(losses), func(i int) bool { return l.before(losses[i]) })
 			value, _ := json.Marshal(slices.Insert(losses, before, l)) // no field can fail to encode
 			_, err = state.UpdateState(ctx, catalog.StateChange{Key: key, Value: value, Expect: version})
 		}
@@ -56,15 +60,24 @@ func RecordLoss(ctx context.Context, state catalog.StateStore, l Loss) error {
 // skipLosses adds the gaps of the losses after e.
 func (e End) skipLosses(stream string, losses []Loss) End {
 	for _, l := range losses {
-		if e.Last.Less(l.At) && e.Loss.Less(l.At) && (l.Shards == 0 || segment.ShardOf(stream, l.Shards) == l.Shard) {
-			e.Next, e.Loss = e.Next+LossGap, l.At
+		added := Loss{At: e.Loss, Term: e.LossTerm}
+		if e.Last.Less(l.At) && added.before(l) && (l.Shards == 0 || segment.ShardOf(stream, l.Shards) == l.Shard) {
+			e.Next, e.Loss, e.LossTerm = e.Next+LossGap, l.At, l.Term
 		}
 	}
 	return e
 }
 
+// MayHaveGap reports whether a gap can be between an offset and e. Lag gives the answer.
+func (e End) MayHaveGap(from int64) bool {
+	return from >= 0 && (e.Skipped.has(from) || e.Next-from >= LossGap/2)
+}
+
 // Lag returns how many of a partition's offsets from one on are before its end and in no gap.
 func Lag(ctx context.Context, state catalog.StateStore, name string, from int64, end End) (int64, error) {
+	if end.Skipped.has(from) {
+		from = end.Skipped.To
+	}
 	lag := max(end.Next-max(from, 0), 0)
 	// This rounds, because a consumer that has seen lost rows is a little way into their gap.
 	gaps := (lag + LossGap/2) / LossGap

@@ -1,0 +1,52 @@
+package topics
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// markerAllowance covers what the wire format needs for Fetched.AtEnd.
+const markerAllowance = batchAllowance + 17
+
+// skipLeadingGap moves to the partition's first offset, unless that passes a deleted record.
+func (r *partitionRead) skipLeadingGap(ctx context.Context) error {
+	release, err := r.broker.AdmitRead(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	first, err := r.open.start(ctx, &r.partitionView)
+	if err != nil {
+		return err
+	}
+	name, _, _ := r.broker.PrefixCache().Get().Parse(r.stream)
+	deleted, err := topic.Lag(ctx, r.broker.State(), name, r.offset, topic.End{Next: first, Skipped: r.end.Skipped})
+	if err != nil {
+		return err
+	}
+	if deleted > 0 || first > r.end.Next {
+		return r.outOfRange(r.offset)
+	}
+	r.offset = max(r.offset, first)
+	return nil
+}
+
+// skipTrailingGap follows a read that began before the end and found no row.
+func (r *partitionRead) skipTrailingGap() error {
+	if r.offset < r.end.Next && (r.end.Next-r.at.offset)%topic.LossGap != 0 {
+		return r.missingBefore(r.end.Next, r.at.pos)
+	}
+	if r.full = !r.exempt && r.limit < markerAllowance; !r.full {
+		r.out.AtEnd, r.bytes = true, markerAllowance
+	}
+	return nil
+}
+
+// missingBefore is the error for offsets that have no rows and are in no gap.
+func (r *partitionRead) missingBefore(offset int64, at segment.Pos) error {
+	return &coldload.ReadError{Stream: r.stream, At: at, Kind: coldload.ErrLost, Detail: fmt.Sprintf("offsets %d to %d are missing", r.at.offset, offset-1)}
+}

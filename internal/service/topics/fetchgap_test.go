@@ -1,0 +1,111 @@
+package topics
+
+import (
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// wantToEnd follows orders0 as a consumer does, and returns the end that it reaches.
+func (w *topicWriter) wantToEnd(from int64, records int) int64 {
+	w.x.T.Helper()
+	for offset, seen := from, 0; ; {
+		switch got := w.fetch(offset); {
+		case got.Count > 0:
+			offset, seen = got.Records[got.Count-1].Offset+1, seen+got.Count
+		case got.AtEnd && offset < got.End:
+			offset = got.End
+		case got.Err != nil || got.AtEnd || offset != got.End || seen != records:
+			w.x.T.Fatalf("from %d: stopped at %d after %d of %d records: %+v", from, offset, seen, records, got)
+		default:
+			return offset
+		}
+	}
+}
+
+func (x *topicSite) loseLastRows(term segment.Term) {
+	next := sitetest.Must(x.Cat.Chain(x.T.Context(), segment.Chain{Epoch: 1}))(x.T).NextSeq
+	x.Must(topic.RecordLoss(x.T.Context(), catalog.StateOf(x.Cat), topic.Loss{At: segment.Pos{Epoch: 1, Seq: next}, Term: term}))
+}
+
+func TestConsumersCrossTheGapsOfLosses(t *testing.T) {
+	for _, c := range []struct{ written, deleted int64 }{{0, 0}, {5, 0}, {5, 3}, {5, 5}} {
+		inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+			w := x.start()
+			if w.create("orders", 1); c.written > 0 {
+				w.Write(orders0Stream, localtier.AckShared, int(c.written), 10)
+				sitetest.Must(w.DeleteRecords(t.Context(), orders0, c.deleted))(t)
+			}
+			w.Stop()
+			x.loseLastRows(1)
+			x.loseLastRows(2)
+			w = x.start()
+			resumed := c.written + 2*topic.LossGap
+			for added := range 2 {
+				for _, from := range []int64{c.deleted, c.written, c.written + 2, c.written + topic.LossGap} {
+					if end := w.wantToEnd(from, added+int(max(c.written-from, 0))); end != resumed+int64(added) {
+						t.Fatalf("%+v: the end is %d", c, end)
+					}
+				}
+				x.Want(w.fetch(c.deleted-1).Err, ErrOffsetRange)
+				w.Write(orders0Stream, localtier.AckShared, 1, 10)
+			}
+			sitetest.Must(w.DeleteRecords(t.Context(), orders0, resumed+1))(t)
+			x.Want(w.fetch(c.written).Err, ErrOffsetRange)
+		})
+	}
+}
+
+func TestGapMarkersKeepTheByteLimit(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		w.create("orders", 2)
+		w.Stop()
+		x.loseLastRows(1)
+		req := FetchRequest{MinBytes: 1000, MaxBytes: 1, MaxWait: time.Minute, Partitions: []FetchPartition{{orders0, 0, 1000}, {Partition{"orders", 1}, 0, 1000}}}
+		if got := fetchAll(t.Context(), x.start().Session, req); !got[0].AtEnd || got[1].AtEnd || got[1].Err != nil {
+			t.Errorf("%+v", got)
+		}
+	})
+}
+
+func TestConsumerCrossesAnExpiryAfterACrash(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		sitetest.Must(w.CreateTopic(t.Context(), NewTopic{Name: "orders", Partitions: 1, Configs: map[string]string{"retention.ms": "60000"}}))(t)
+		w.Write(orders0Stream, localtier.AckShared, 5, 10)
+		w.Kill()
+		x.Audit()
+		x.Audit()
+		for added := range 3 {
+			w = x.start()
+			if end := w.wantToEnd(5, added); end != int64(6+added) { // the shard had six rows
+				t.Fatalf("the end is %d after %d new records", end, added)
+			}
+			x.Want(w.fetch(0).Err, ErrOffsetRange)
+			w.Write(orders0Stream, localtier.AckShared, 1, 10)
+			time.Sleep(time.Duration(added) * time.Minute) // the second owner saves the end again
+			w.Kill()
+		}
+	})
+}
+
+func TestDeleteRecordsIncludesUnpublishedOnes(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		w.create("orders", 1)
+		for _, c := range []struct{ before, start, end int64 }{{Latest, 10, 10}, {19, 19, 20}} {
+			for range 10 {
+				pending := sitetest.Must(w.Produce(t.Context(), Produce{Topic: "orders", Batch: topic.Batch{Records: []topic.Record{{}}}}))(t)
+				sitetest.Must(pending.Wait(t.Context()))(t)
+			}
+			sitetest.Must(w.DeleteRecords(t.Context(), orders0, c.before))(t)
+			w.wantRange(c.start, c.end)
+		}
+	})
+}
