@@ -99,9 +99,8 @@ func (c *call) createPartitions(ctx context.Context, req *kmsg.CreatePartitionsR
 
 func (c *call) deleteTopics(ctx context.Context, req *kmsg.DeleteTopicsRequest) *kmsg.DeleteTopicsResponse {
 	resp := kmsg.NewPtrDeleteTopicsResponse()
-	for _, name := range req.TopicNames {
-		err := c.topics().DeleteTopic(ctx, name)
-		out := kmsg.DeleteTopicsResponseTopic{Topic: &name, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err)}
+	for i, err := range c.topics().DeleteTopics(ctx, req.TopicNames) {
+		out := kmsg.DeleteTopicsResponseTopic{Topic: &req.TopicNames[i], ErrorCode: errorCode(err), ErrorMessage: errorMessage(err)}
 		if errors.Is(err, topics.ErrTopicDeleting) { // as in Kafka, the deletion continues
 			out.ErrorCode = codeRequestTimedOut
 		}

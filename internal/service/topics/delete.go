@@ -8,21 +8,19 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/segment"
 )
 
 // A topic is deleted in three steps, each of which any process can repeat:
 //
 //  1. Its record is marked, and lists every partition as pending.
 //  2. Each shard's owner stops admitting batches, deletes the rows, restarts the offsets, and takes
-//     its partitions off the list. Anyone may do that for a shard without an owner or unpublished rows.
+//     its partitions off the list, a page at a time. Anyone may do that for a shard without an
+//     owner or unpublished rows.
 //  3. The record is deleted with the topic's retention rule, after its committed offsets.
 
 // deletePoll is how often DeleteTopic checks whether the other owners have finished.
@@ -31,43 +29,89 @@ const deletePoll = 200 * time.Millisecond
 // DeleteTopic permanently deletes a topic, its rows and its committed offsets. ErrTopicDeleting means
 // that an owner has not confirmed in time. The deletion then continues in the background.
 func (s *Session) DeleteTopic(ctx context.Context, name string) error {
-	prefix, err := s.authorizeTopic(ctx, name, access.Admin)
-	if err != nil {
-		return err
+	return s.DeleteTopics(ctx, []string{name})[0]
+}
+
+// DeleteTopics is DeleteTopic with a result for each name. It marks all topics first, even if ctx ends.
+func (s *Session) DeleteTopics(ctx context.Context, names []string) []error {
+	marking, cancel := context.WithTimeout(context.WithoutCancel(ctx), topicsStepTime)
+	defer cancel()
+	results := make([]error, len(names))
+	var allowed []*requestedDeletion
+	for i, name := range names {
+		prefix, err := s.authorizeTopic(marking, name, access.Admin)
+		if err == nil {
+			err = s.caller.CheckChange()
+		}
+		if results[i] = err; err == nil {
+			allowed = append(allowed, &requestedDeletion{topicDeletion{Session: s, prefix: prefix, name: name}, &results[i]})
+		}
 	}
-	if err := s.caller.CheckChange(); err != nil {
-		return err
+	markAll(marking, allowed)
+	for _, d := range allowed {
+		*d.result = s.caller.RecordEvent(marking, "topic-delete", d.name, "deleted", *d.result)
 	}
-	d := topicDeletion{prefix: prefix, name: name}
-	retrying := false
-	mark := topicUpdate{apply: func(rec *Definition) error {
-		if retrying && rec.ID != d.id { // another process has finished the deletion; journal that
-			return nil
+	s.awaitDeletions(ctx, slices.DeleteFunc(allowed, func(d *requestedDeletion) bool { return *d.result != nil }))
+	return results
+}
+
+// requestedDeletion is one topic of a call of DeleteTopics.
+type requestedDeletion struct {
+	topicDeletion
+	result *error
+}
+
+// markAll normally writes one journal entry. That fails if another process finishes one of the
+// deletions meanwhile, so it then tries each half.
+func markAll(ctx context.Context, all []*requestedDeletion) {
+	mark := func(ctx context.Context) error {
+		for _, d := range all {
+			*d.result = d.updateTopic(ctx, d.name, topicUpdate{apply: d.mark})
 		}
-		if d.id = rec.ID; !rec.exists() {
-			return noTopic(name)
-		}
-		for i := int32(0); !rec.Deleting && i < rec.Partitions; i++ {
-			rec.Pending = append(rec.Pending, i)
-		}
-		rec.Deleting = true
 		return nil
-	}}
-	if err = s.updateTopic(ctx, name, mark); errors.Is(err, journal.ErrUndone) {
-		retrying = true
-		err = s.updateTopic(ctx, name, mark)
 	}
-	if err := s.caller.RecordEvent(ctx, "topic-delete", name, "deleted", err); err != nil {
-		return err
+	err := journal.Batch(ctx, mark)
+	switch {
+	case !errors.Is(err, journal.ErrUndone):
+	case len(all) == 1:
+		err = journal.Batch(ctx, mark)
+	default:
+		markAll(ctx, all[:len(all)/2])
+		markAll(ctx, all[len(all)/2:])
+		return
 	}
+	for _, d := range all {
+		*d.result = cmp.Or(*d.result, err)
+	}
+}
+
+func (d *topicDeletion) mark(rec *Definition) error {
+	if d.id != "" && rec.ID != d.id { // another process has finished the deletion; journal that
+		return nil
+	}
+	if d.id = rec.ID; !rec.exists() {
+		return noTopic(d.name)
+	}
+	for i := int32(0); !rec.Deleting && i < rec.Partitions; i++ {
+		rec.Pending = append(rec.Pending, i)
+	}
+	rec.Deleting = true
+	return nil
+}
+
+func (s *Session) awaitDeletions(ctx context.Context, left []*requestedDeletion) {
 	for began := time.Now(); ; {
-		d.Session = s.For(s.caller.Renew()) // the epoch may change meanwhile
-		if err = d.advance(ctx); err == nil {
-			return nil
+		left = slices.DeleteFunc(left, func(d *requestedDeletion) bool {
+			d.Session = s.For(s.caller.Renew()) // the epoch may change meanwhile
+			*d.result = d.advance(ctx)
+			return *d.result == nil
+		})
+		if len(left) == 0 || time.Since(began) > s.broker.Options().Hold || wakeup.Sleep(ctx, deletePoll) != nil {
+			break
 		}
-		if time.Since(began) > s.broker.Options().Hold || wakeup.Sleep(ctx, deletePoll) != nil {
-			return fmt.Errorf("%w: %q; its writers finish that by themselves, and its name stays taken until then; last obstacle: %v", ErrTopicDeleting, name, err) //nolint:errorlint // only the first kind applies
-		}
+	}
+	for _, d := range left {
+		*d.result = fmt.Errorf("%w: %q; its writers finish that by themselves, and its name stays taken until then; last obstacle: %v", ErrTopicDeleting, d.name, *d.result) //nolint:errorlint // only the first kind applies
 	}
 }
 
@@ -95,9 +139,13 @@ func (d *topicDeletion) load(ctx context.Context) (Definition, error) {
 
 // advance does what this process can, and returns nil once the topic is gone.
 func (d *topicDeletion) advance(ctx context.Context) error {
-	rec, err := d.load(ctx)
-	if err == nil {
-		err = d.confirm(ctx, rec.Pending)
+	release, err := d.takeTurn(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	for done := false; err == nil && !done; {
+		done, err = d.confirmPage(ctx)
 	}
 	if err == nil {
 		err = d.finish(ctx)
@@ -112,57 +160,23 @@ func (d *topicDeletion) advance(ctx context.Context) error {
 	return err
 }
 
-// confirm returns nil if no partition is pending afterwards.
-func (d *topicDeletion) confirm(ctx context.Context, pending []int32) error {
-	d.close(func(p Partition, _ *partition) bool { return p.Topic == d.name })
-	done, failed := map[int32]bool{}, map[segment.Shard]bool{}
-	var obstacle error
-	// The deletes are journaled first, so that no rebuild restores their rows into a new topic.
-	if err := journal.Batch(ctx, func(ctx context.Context) error {
-		for _, i := range pending {
-			if shard := d.caller.ChainOf(d.prefix.Stream(d.name, i)).Shard; failed[shard] {
-				continue
-			} else if err := d.deletePartition(ctx, i); err != nil {
-				failed[shard], obstacle = true, err
-			} else {
-				done[i] = true
-			}
+// takeTurn keeps a request and the background task from doing the same work twice.
+func (d *topicDeletion) takeTurn(ctx context.Context) (release func(), _ error) {
+	for ctx.Err() == nil {
+		d.mu.Lock()
+		busy := d.deleting[d.id]
+		d.deleting[d.id] = true
+		d.mu.Unlock()
+		if !busy {
+			return func() {
+				d.mu.Lock()
+				defer d.mu.Unlock()
+				delete(d.deleting, d.id)
+			}, nil
 		}
-		return nil
-	}); err != nil || len(done) == 0 {
-		return cmp.Or(err, obstacle)
+		_ = wakeup.Sleep(ctx, deletePoll) // the loop checks ctx
 	}
-	return cmp.Or(d.updateTopic(ctx, d.name, topicUpdate{apply: func(rec *Definition) error {
-		rec.Pending = slices.DeleteFunc(slices.Clone(rec.Pending), func(i int32) bool { return done[i] })
-		return d.check(rec)
-	}}), obstacle)
-}
-
-func (d *topicDeletion) deletePartition(ctx context.Context, i int32) error {
-	stream := d.prefix.Stream(d.name, i)
-	_, err := d.caller.WithAllRows(ctx, stream, broker.DeleteOptions{}, func() error {
-		// Both are read before the topic, so a process that stalls here cannot harm a new topic of this name.
-		st, err := d.broker.Catalog().Stream(ctx, stream)
-		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-			return err
-		}
-		_, version, err := topic.LoadEnd(ctx, d.broker.State(), stream)
-		if err == nil {
-			_, err = d.load(ctx)
-		}
-		if err == nil {
-			err = d.broker.Parts().Streams.DeleteThrough(ctx, stream, st.Last)
-		}
-		if log := d.broker.StreamLog(stream); log.Exists() {
-			defer log.Topics().Reload(stream)
-		}
-		if err != nil || st.Last == (segment.Pos{}) && version == 0 {
-			return err
-		}
-		_, err = d.broker.State().UpdateState(ctx, topic.End{Last: st.Last}.Put(stream, version))
-		return err
-	})
-	return err
+	return nil, context.Cause(ctx)
 }
 
 func (d *topicDeletion) finish(ctx context.Context) error {

@@ -100,10 +100,7 @@ func TestDeleteRecordsIncludesUnpublishedOnes(t *testing.T) {
 		w := x.start()
 		w.create("orders", 1)
 		for _, c := range []struct{ before, start, end int64 }{{Latest, 10, 10}, {19, 19, 20}} {
-			for range 10 {
-				pending := sitetest.Must(w.Produce(t.Context(), Produce{Topic: "orders", Batch: topic.Batch{Records: []topic.Record{{}}}}))(t)
-				sitetest.Must(pending.Wait(t.Context()))(t)
-			}
+			w.produce(10)
 			sitetest.Must(w.DeleteRecords(t.Context(), orders0, c.before))(t)
 			w.wantRange(c.start, c.end)
 		}

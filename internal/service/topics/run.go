@@ -92,6 +92,7 @@ func (s *Service) Run(ctx context.Context) {
 	}
 	running.Go(func() { s.repeat(ctx, leaderPoll, "announce this Kafka broker", s.oncePerLog(s.announceLeader)) })
 	running.Go(func() { s.repeat(ctx, topicsPoll, "find the ends of partitions", s.oncePerLog(s.loadEnds)) })
+	running.Go(func() { s.repeat(ctx, topicsPoll, "delete Kafka topics", s.continueDeletions) })
 	s.repeat(ctx, topicsPoll, "update Kafka topics", (&topicWatch{Service: s}).step)
 }
 
@@ -158,7 +159,7 @@ type topicWatch struct {
 	changed string // the value of topicsChangedKey before the last listing
 }
 
-func (w *topicWatch) step(ctx context.Context) (failed error) {
+func (w *topicWatch) step(ctx context.Context) error {
 	changed, err := w.broker.State().GetState(ctx, topicsChangedKey)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return err
@@ -176,9 +177,18 @@ func (w *topicWatch) step(ctx context.Context) (failed error) {
 		})
 	}
 	w.close(func(_ Partition, open *partition) bool { return !w.broker.Owns(open.log.Chain()) })
-	for name, rec := range *w.listed.Load() {
-		if rec.Deleting {
-			d := topicDeletion{Session: w.For(w.broker.As(broker.Caller{Forwarding: broker.ForwardDeclined})), prefix: w.broker.PrefixCache().Get(), name: name, id: rec.ID}
+	return nil
+}
+
+// continueDeletions is a task of its own, so that a long deletion delays no change of other topics.
+func (s *Service) continueDeletions(ctx context.Context) (failed error) {
+	all := s.listed.Load()
+	if all == nil {
+		return nil
+	}
+	for name, rec := range *all {
+		if rec.Deleting && ctx.Err() == nil {
+			d := topicDeletion{Session: s.For(s.broker.As(broker.Caller{Forwarding: broker.ForwardDeclined})), prefix: s.broker.PrefixCache().Get(), name: name, id: rec.ID}
 			if err := d.advance(ctx); err != nil && !broker.Moved(err) {
 				failed = fmt.Errorf("delete topic %q: %w", name, err)
 			}

@@ -21,11 +21,12 @@ type Service struct {
 
 	mu         sync.Mutex
 	partitions map[Partition]*partition // those that this writer serves
+	deleting   map[string]bool          // the IDs of the topics that a goroutine is deleting
 }
 
 // New returns the topics of a broker. Package stack calls it.
 func New(b *broker.Broker) *Service {
-	return &Service{broker: b, partitions: map[Partition]*partition{}}
+	return &Service{broker: b, partitions: map[Partition]*partition{}, deleting: map[string]bool{}}
 }
 
 // OnDelete adds a repeatable step to the journal batch that ends each topic's deletion. Call it

@@ -66,6 +66,16 @@ func (w *topicWriter) create(name string, partitions int32) {
 	sitetest.Must(w.CreateTopic(w.x.T.Context(), NewTopic{Name: name, Partitions: partitions}))(w.x.T)
 }
 
+// produce adds n records to orders0, one by one and with acks=1.
+func (w *topicWriter) produce(n int) {
+	t := w.x.T
+	t.Helper()
+	for range n {
+		pending := sitetest.Must(w.Produce(t.Context(), Produce{Topic: "orders", Batch: topic.Batch{Records: []topic.Record{{}}}}))(t)
+		sitetest.Must(pending.Wait(t.Context()))(t)
+	}
+}
+
 // fetchedRecords is a result with copies of its records.
 type fetchedRecords struct {
 	Fetched

@@ -158,7 +158,7 @@ func TestStalledDeletionSparesTheNextTopic(t *testing.T) {
 		x.Must(w.DeleteTopic(t.Context(), "orders"))
 		w.create("orders", 1)
 		w.Write(orders0Stream, localtier.AckShared, 2, 10)
-		x.Want(stalled.deletePartition(t.Context(), 0), errDeletionOver)
+		x.Want(stalled.deletePartitions(t.Context(), []string{orders0Stream}), errDeletionOver)
 		x.Want(stalled.finish(t.Context()), errDeletionOver)
 		w.wantRange(0, 2)
 	})
@@ -273,6 +273,7 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"Topic":         {anyScope, func(s *Session) error { return sitetest.ErrOf(s.Topic(ctx, p.Topic)) }},
 		"Produce":       {[]string{access.Append}, func(s *Session) error { return sitetest.ErrOf(s.Produce(ctx, Produce{Topic: p.Topic})) }},
 		"DeleteTopic":   {admin, func(s *Session) error { return s.DeleteTopic(ctx, p.Topic) }},
+		"DeleteTopics":  {admin, func(s *Session) error { return s.DeleteTopics(ctx, []string{p.Topic})[0] }},
 		"AddPartitions": {admin, func(s *Session) error { return s.AddPartitions(ctx, p.Topic, 2, false) }},
 		"AlterTopic":    {admin, func(s *Session) error { return s.AlterTopic(ctx, p.Topic, nil, false) }},
 		"DeleteRecords": {admin, func(s *Session) error { return sitetest.ErrOf(s.DeleteRecords(ctx, p, 0)) }},
