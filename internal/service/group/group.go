@@ -96,7 +96,8 @@ type member struct {
 	heard   time.Time
 	joining chan<- Joined // set while it waits for a response
 	syncing chan<- Synced
-	synced  bool // it has requested its assignment in this generation
+	synced  bool   // it has requested its assignment in this generation
+	held    []byte // the last assignment that it received
 }
 
 // Group is one consumer group.
@@ -128,7 +129,7 @@ func New(now time.Time, from Snapshot, newID func() string) *Group {
 	}
 	for _, m := range from.Members {
 		g.state, g.protocol, g.leader = Stable, from.Protocol, from.Leader
-		g.add(&member{Member: m, heard: now, synced: true})
+		g.add(&member{Member: m, heard: now, synced: true, held: m.Assignment})
 	}
 	return g
 }

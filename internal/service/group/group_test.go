@@ -344,7 +344,12 @@ func TestSaveOfAnEarlierGenerationIsIgnored(t *testing.T) {
 func FuzzSubscription(f *testing.F) {
 	f.Add(topics("a", "bc"))
 	f.Add([]byte{0, 0, 255, 255, 255, 255})
+	f.Add(append(topics("a"), 0, 0, 0, 1, 0, 0, 0, 7))
+	f.Add(append(topics("a"), 255, 255, 255, 255))
 	f.Fuzz(func(t *testing.T, metadata []byte) {
+		if assigned, _ := topicList(metadata, true); 6*len(assigned) > len(metadata) {
+			t.Errorf("%q assigns %v", metadata, assigned)
+		}
 		names, ok := subscription(metadata)
 		var list []string
 		for name := range names {

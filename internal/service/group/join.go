@@ -119,7 +119,7 @@ func (g *Group) rejoin(now time.Time, m *member, j *Join, reply chan<- Joined) {
 	if restarted {
 		m.refuse(ErrFenced)
 		delete(g.byID, m.MemberID)
-		m.MemberID = g.memberID(j)
+		m.MemberID, m.held = g.memberID(j), nil
 		if g.byID[m.MemberID] = m; g.leader == before.MemberID {
 			g.leader = m.MemberID
 		}

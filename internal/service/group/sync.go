@@ -61,7 +61,7 @@ func (g *Group) assign(assignments map[string][]byte) error {
 
 func (g *Group) deliver(now time.Time, m *member) {
 	m.syncing <- Synced{ProtocolType: g.protocolType, Protocol: g.protocol, Assignment: m.Assignment}
-	m.syncing, m.heard = nil, now
+	m.syncing, m.heard, m.held = nil, now, m.Assignment
 }
 
 // Snapshot is a group at one moment. The fields with JSON names are stored.

@@ -72,6 +72,7 @@ type loadedGroup struct {
 	members  *group.Group // nil before it is loaded, and once it is unloaded
 	unloaded bool
 	bytes    int64
+	used     map[string]usedTopic // by name; changing it needs the turn too
 }
 
 func (g *loadedGroup) takeTurn(ctx context.Context) (release func(), _ error) {
@@ -137,7 +138,7 @@ func (c *Coordinator) findOrAdd(name string, log broker.Log) *loadedGroup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.groups[name] == nil {
-		c.groups[name] = &loadedGroup{name: name, log: log, turn: make(chan struct{}, 1)}
+		c.groups[name] = &loadedGroup{name: name, log: log, turn: make(chan struct{}, 1), used: map[string]usedTopic{}}
 	}
 	return c.groups[name]
 }
@@ -232,13 +233,24 @@ func (c *Coordinator) saveGroup(ctx context.Context, g *loadedGroup) {
 	}
 	defer release()
 	var s group.Snapshot // has no state unless there is something to store
+	var assigned []string
 	_ = g.with(func(m *group.Group, _ time.Time) error {
 		if m.Unsaved() {
-			s = m.Snapshot()
+			s, assigned = m.Snapshot(), m.AssignedTopics()
 		}
 		return nil
 	})
-	if s.State == "" || c.writeMembers(ctx, g, &s) != nil {
+	if s.State == "" {
+		return
+	}
+	if err := c.refreshTopics(ctx, g, assigned); err != nil {
+		if ctx.Err() == nil {
+			c.unload(g)
+		}
+		return
+	}
+	// An evicted member must not be stored with the new topic's ID.
+	if now, err := g.snapshot(); err != nil || now.State != s.State || now.Generation != s.Generation || c.writeMembers(ctx, g, &s, assigned) != nil {
 		return
 	}
 	c.broker.Options().Logger.InfoContext(ctx, "stored the members of a consumer group", "group", g.name, "generation", s.Generation, "members", len(s.Members))

@@ -150,9 +150,13 @@ func (s *Session) SyncGroup(ctx context.Context, name string, req group.Sync) (o
 	return out, cmp.Or(err, out.Err)
 }
 
-// Heartbeat extends a member's session. It makes no catalog request once the group is loaded.
+// Heartbeat extends a member's session. It makes no catalog request once the group is loaded,
+// unless one of its topics was created again.
 func (s *Session) Heartbeat(ctx context.Context, name string, id group.Identity, generation int32) error {
 	g, _, err := s.openAsMember(ctx, name, false)
+	if err == nil {
+		err = s.watchTopics(ctx, g)
+	}
 	if err != nil {
 		return err
 	}
@@ -193,7 +197,9 @@ func (s *Session) DescribeGroup(ctx context.Context, name string) (out group.Sna
 	if !loaded {
 		var h groupHead
 		if h, err = s.readHead(ctx, name); err == nil {
-			out, err = s.readMembers(ctx, &h)
+			var stored storedMembers
+			stored, err = s.readMembers(ctx, &h)
+			out = stored.Snapshot
 		}
 	}
 	switch {

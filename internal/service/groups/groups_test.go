@@ -438,8 +438,8 @@ func TestOffsetsEndWithTheirTopic(t *testing.T) {
 		if all, err := c.AllOffsets(w.ctx, "g"); err != nil || len(all) != 1 {
 			t.Errorf("%+v, %v", all, err)
 		}
-		w.want(c.commit(outsider, "u", 1), nil)
-		c.wantOffset("u", 1)
+		w.want(c.commit(outsider, "u", 0), nil)
+		c.wantOffset("u", 0)
 		w.want(c.commit(outsider, "missing", 1), topics.ErrNoTopic)
 		c.wantOffset("missing", -1)
 	})

@@ -67,7 +67,9 @@ func (c *Coordinator) liveTopics(ctx context.Context, names []string) (out map[s
 	}
 	out = map[string]topics.Definition{}
 	for i := 0; err == nil && i < len(names); i++ {
-		out[names[i]], err = c.topics.Definition(ctx, names[i])
+		if len(names[i]) <= topic.MaxName {
+			out[names[i]], err = c.topics.Definition(ctx, names[i])
+		}
 	}
 	return out, err
 }
@@ -86,7 +88,7 @@ func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope strin
 				refusal = s.caller.CheckStream(r, scope, stream)
 			}
 			t.results[i] = refusal
-		} else if len(p.Topic) <= topic.MaxName {
+		} else {
 			names[p.Topic] = true
 		}
 	}
@@ -149,10 +151,16 @@ func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]e
 			return err
 		}
 		defer release()
+		if err := s.noteCommitted(ctx, g, &t); err != nil {
+			return err
+		}
 		if err := g.with(func(m *group.Group, now time.Time) error { return m.CheckCommit(now, c.Identity, c.Generation) }); err != nil {
 			return err
 		}
 		stored, err := s.liveOffsets(ctx, name, &t)
+		if err == nil {
+			err = s.refuseOldPositions(ctx, g, c.Offsets, stored, t.results)
+		}
 		if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -116,9 +117,15 @@ func (c *Coordinator) groupHeads(ctx context.Context) (heads []groupHead, now ti
 	}
 }
 
+// storedMembers is the record of a group's members, with their topics.
+type storedMembers struct {
+	group.Snapshot
+	Topics map[string]usedTopic `json:"topics,omitempty"`
+}
+
 // readMembers returns no members if their record is missing or unreadable. They then join again.
-func (c *Coordinator) readMembers(ctx context.Context, h *groupHead) (group.Snapshot, error) {
-	empty := group.Snapshot{State: group.Empty, Generation: h.Generation, ProtocolType: h.ProtocolType}
+func (c *Coordinator) readMembers(ctx context.Context, h *groupHead) (storedMembers, error) {
+	empty := storedMembers{Snapshot: group.Snapshot{State: group.Empty, Generation: h.Generation, ProtocolType: h.ProtocolType}}
 	if !h.EmptySince.IsZero() {
 		return empty, nil
 	}
@@ -126,7 +133,7 @@ func (c *Coordinator) readMembers(ctx context.Context, h *groupHead) (group.Snap
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return empty, err
 	}
-	if s := (group.Snapshot{State: group.Stable}); json.Unmarshal(r.Value, &s) == nil && len(s.Members) > 0 {
+	if s := (storedMembers{Snapshot: group.Snapshot{State: group.Stable}}); json.Unmarshal(r.Value, &s) == nil && len(s.Members) > 0 {
 		return s, nil
 	}
 	return empty, nil
@@ -159,7 +166,10 @@ func (c *Coordinator) claimGroup(ctx context.Context, g *loadedGroup, create boo
 	if err := c.writeGroup(ctx, g); err != nil {
 		return nil, err
 	}
-	return group.New(time.Now(), stored, rand.Text), nil
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	maps.Copy(g.used, stored.Topics)
+	return group.New(time.Now(), stored.Snapshot, rand.Text), nil
 }
 
 func (c *Coordinator) checkGroupCount(ctx context.Context) error {
@@ -198,13 +208,19 @@ func (c *Coordinator) writeFenced(ctx context.Context, g *loadedGroup, head cata
 
 // writeMembers stores no members if they do not fit a record. The group still works, but
 // rebalances when its coordinator moves.
-func (c *Coordinator) writeMembers(ctx context.Context, g *loadedGroup, s *group.Snapshot) error {
+func (c *Coordinator) writeMembers(ctx context.Context, g *loadedGroup, s *group.Snapshot, assigned []string) error {
 	g.head.ProtocolType, g.head.Generation, g.head.EmptySince = s.ProtocolType, s.Generation, time.Time{}
 	if g.head.Members = len(s.Members); len(s.Members) == 0 {
 		g.head.EmptySince = time.Now()
 	}
 	change := deleteRecord(groupKey(groupMembersPrefix, g.name))
-	if value, err := json.Marshal(s); err == nil && len(s.Members) > 0 && len(value) <= catalog.MaxStateValue {
+	record := storedMembers{*s, map[string]usedTopic{}}
+	for _, name := range assigned {
+		if used, known := g.used[name]; known {
+			record.Topics[name] = used
+		}
+	}
+	if value, err := json.Marshal(&record); err == nil && len(s.Members) > 0 && len(value) <= catalog.MaxStateValue {
 		change.Value, change.Delete = value, false
 	}
 	return c.writeGroup(ctx, g, change)

@@ -160,7 +160,7 @@ func (s *Session) findTopic(ctx context.Context, prefix topic.Prefix, name strin
 		return Definition{}, err
 	}
 	rec, err := s.Definition(ctx, name)
-	if cached := s.cached(name); broker.IsOutage(err) && cached.exists() {
+	if cached := s.Cached(name); broker.IsOutage(err) && cached.exists() {
 		rec, err = cached, nil
 	}
 	if err == nil && create && !rec.exists() {

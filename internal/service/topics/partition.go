@@ -66,7 +66,7 @@ func (s *Session) openPartition(ctx context.Context, scope string, p Partition) 
 	}
 	log := s.broker.StreamLog(stream)
 	if !log.Exists() {
-		if s.cached(p.Topic).CheckPartition(p) != nil {
+		if s.Cached(p.Topic).CheckPartition(p) != nil {
 			rec, err := s.Definition(ctx, p.Topic)
 			if err = cmp.Or(err, rec.CheckPartition(p)); err != nil {
 				return nil, err

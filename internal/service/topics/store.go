@@ -56,7 +56,8 @@ func decodeTopic(r *catalog.StateRecord) (Definition, error) {
 	return rec, nil
 }
 
-func (s *Service) cached(name string) Definition {
+// Cached is Definition as of the last poll.
+func (s *Service) Cached(name string) Definition {
 	if all := s.listed.Load(); all != nil {
 		return (*all)[name]
 	}
