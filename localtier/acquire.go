@@ -27,6 +27,9 @@ func (s *shardLog) acquire(ctx context.Context, before catalog.ChainRow) error {
 	} else {
 		s.carried.restart(row.Consumers, nil) // the epoch before left them
 	}
+	if err := s.takeMirrorMark(ctx, false); err != nil {
+		return err
+	}
 	if err := s.confirmTerm(ctx, row); err != nil {
 		return err
 	}

@@ -98,6 +98,9 @@ func (s *shardLog) leave(ctx context.Context, cause error) error {
 		s.saveEnds(ctx, 0)
 		// A crash before this leaves a lease that ends by itself.
 		if err = s.unmarkLocal(ctx); err == nil {
+			err = s.endMirrorMark(ctx)
+		}
+		if err == nil {
 			s.recordCleanEnd(ctx)
 			err = s.catalog.ReleaseChain(ctx, s.chain, s.owner, s.term)
 		}

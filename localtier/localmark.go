@@ -21,6 +21,7 @@ type localMark struct {
 	lock      chan struct{} // around updates of the record; capacity 1
 	attempted atomic.Bool   // the record may exist, and appends do not wait for it
 	failed    atomic.Bool   // the last attempt to store it failed
+	mirror    mirrorMark
 }
 
 func (s *shardLog) holder() stranded.Holder {

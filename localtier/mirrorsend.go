@@ -229,7 +229,12 @@ func (m *mirrorSender) checkSession(ctx context.Context, shards []*shardLog) err
 		m.session = session
 	}
 	for _, s := range shards {
-		if s.mirrorSession != m.session && s.mirrorSession != "" {
+		if s.mirrorSession == "" { // mirroring may have been enabled since the last poll
+			if err := s.renewMirrorMark(catalog.Within(ctx, m.session), m.session); err != nil {
+				m.session = ""
+				return err
+			}
+		} else if s.mirrorSession != m.session {
 			s.changeMirror(func(m *shardMirror) { m.sent = mirrorEnd{} })
 			if err := s.lookAgain(catalog.Within(ctx, m.session)); isFatal(err) {
 				s.stopAndTell(ctx, err)

@@ -25,6 +25,7 @@ import (
 // shardLog is one chain, owned by one directory.
 type shardLog struct {
 	chain   segment.Chain
+	shards  uint32 // of its epoch
 	dir     string
 	cfg     Config
 	catalog Catalog
@@ -183,7 +184,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 		b.Owed = absorb.NewOwed()
 	}
 	s := &shardLog{
-		chain: chain, dir: filepath.Join(o.Dir, chain.String()), cfg: o.Config,
+		chain: chain, shards: o.Topology.Shards, dir: filepath.Join(o.Dir, chain.String()), cfg: o.Config,
 		catalog: o.Catalog, bucket: b, classes: o.Classes, address: o.Address, steal: o.Steal, witness: o.witness,
 		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry, mirrorTable: o.mirror, task: o.task,
 	}

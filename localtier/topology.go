@@ -55,6 +55,9 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 	row, err := s.closeChain(ctx, preempt)
 	if err == nil {
 		s.term = row.Term + 1 // the chain may have been closed by an earlier run
+		_, err = s.retireMirrorMarks(ctx, false)
+	}
+	if err == nil {
 		err = s.reportStranded(ctx)
 	}
 	if err != nil {

@@ -102,7 +102,11 @@ func (st *Status) uploadText() string {
 func (st *Status) strandedProblems() (out []Problem) {
 	shards := map[string][]string{}
 	for _, f := range st.Stranded {
-		shards[f.Name()] = append(shards[f.Name()], fmt.Sprintf("shard %d after %s", f.Shard, f.LastSafePos()))
+		place := fmt.Sprintf("shard %d after %s", f.Shard, f.LastSafePos())
+		if f.Mirrored {
+			place += " (if PostgreSQL lost commits in its restart or failover)"
+		}
+		shards[f.Name()] = append(shards[f.Name()], place)
 	}
 	for _, writer := range sorted(shards) {
 		out = append(out, Problem{

@@ -162,7 +162,11 @@ func skipLostOffsets(ctx context.Context, cat catalog.Catalog, s LostSpan) error
 	if err != nil {
 		return err
 	}
-	loss := topic.Loss{At: segment.Pos{Epoch: s.Epoch, Seq: s.First}, Shard: s.Shard}
+	row, err := cat.Chain(ctx, segment.Chain{Epoch: s.Epoch, Shard: s.Shard})
+	if err != nil {
+		return err
+	}
+	loss := topic.Loss{At: segment.Pos{Epoch: s.Epoch, Seq: s.First}, Shard: s.Shard, Term: row.LastTerm}
 	if top := catalog.EpochIn(epochs, s.Epoch); top != nil {
 		loss.Shards = top.Shards
 	}

@@ -54,6 +54,8 @@ type Failover struct {
 	// LastSafe is the last seq that the writer published. Rows it acknowledged after that are missing.
 	LastSafe segment.Seq `json:"last_safe_seq"`
 	Time     time.Time   `json:"time"`
+	// Mirrored means that the database restarted or failed over too, and may have lost mirrored rows.
+	Mirrored bool `json:"mirrored,omitempty"`
 }
 
 // LastSafePos is LastSafe as a position.
@@ -81,7 +83,7 @@ func Report(ctx context.Context, cat Catalog, owner Holder) (marked bool, _ erro
 		if h.Writer == owner.Writer {
 			marked = true
 		} else if h.Term < owner.Term {
-			if err := report(ctx, cat, h, mark.Version); err != nil {
+			if err := report(ctx, cat, Failover{Holder: h}, catalog.StateChange{Key: mark.Key, Expect: mark.Version, Delete: true}); err != nil {
 				return false, fmt.Errorf("record the failover from writer %s: %w", h.Name(), err)
 			}
 		}
@@ -89,12 +91,12 @@ func Report(ctx context.Context, cat Catalog, owner Holder) (marked bool, _ erro
 	return marked, nil
 }
 
-func report(ctx context.Context, cat Catalog, h Holder, markVersion int64) error {
+func report(ctx context.Context, cat Catalog, f Failover, unmark catalog.StateChange) error {
+	h := f.Holder
 	terms, err := cat.Terms(ctx, h.Chain())
 	if err != nil {
 		return err
 	}
-	f := Failover{Holder: h}
 	for _, t := range terms {
 		if t.Term <= h.Term || t.Owner == h.Writer {
 			f.LastSafe = max(f.LastSafe, t.LastSeq)
@@ -107,15 +109,16 @@ func report(ctx context.Context, cat Catalog, h Holder, markVersion int64) error
 	if err != nil {
 		return err
 	}
+	missing := fmt.Sprintf("rows it acknowledged with ack=local after position %s are missing from the log", f.LastSafePos())
+	if f.Mirrored {
+		missing = fmt.Sprintf("the database restarted or failed over, and if it lost commits, mirrored rows after position %s are missing from the log", f.LastSafePos())
+	}
 	// A crash after the event repeats it.
 	err = cat.Audit(ctx, EventKind, h.Chain().String(), fmt.Sprintf(
-		"writer %s was replaced on shard %d; rows it acknowledged with ack=local after position %s are missing from the log: restart it on its disk, then run strandline salvage",
-		h.Name(), h.Shard, f.LastSafePos()))
+		"writer %s was replaced on shard %d; %s: restart it on its disk, then run strandline salvage", h.Name(), h.Shard, missing))
 	if err != nil {
 		return err
 	}
-	unmark := h.Unmark()
-	unmark.Expect = markVersion
 	record := catalog.StateChange{Key: key(statetable.Stranded, h.Chain(), h.Writer), Value: value, Expect: catalog.AnyVersion}
 	if _, err = statetable.Writable(cat).UpdateState(ctx, unmark, record); errors.Is(err, catalog.ErrConflict) {
 		return nil // the disk has returned, or another owner was first
@@ -140,7 +143,7 @@ func List(ctx context.Context, state catalog.StateStore) ([]Failover, error) {
 
 // Resolve deletes the records of a shard directory, if there are any.
 func Resolve(ctx context.Context, state catalog.StateStore, chain segment.Chain, writer segment.UUID) error {
-	_, err := state.UpdateState(ctx, remove(statetable.Local, chain, writer), remove(statetable.Stranded, chain, writer))
+	_, err := state.UpdateState(ctx, remove(statetable.Local, chain, writer), remove(mirrorMarks, chain, writer), remove(statetable.Stranded, chain, writer))
 	if err != nil && !errors.Is(err, catalog.ErrNoState) {
 		return fmt.Errorf("resolve the failover of chain %s: %w", chain, err)
 	}

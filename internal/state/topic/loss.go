@@ -3,6 +3,7 @@ package topic
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"sort"
 	"strings"
@@ -38,23 +39,26 @@ func (l Loss) before(o Loss) bool { return l.At.Less(o.At) || l.At == o.At && l.
 // offset of a lost row is reused. Call it before the shards accept rows again. It can be repeated.
 func RecordLoss(ctx context.Context, state catalog.StateStore, l Loss) error {
 	topics, err := catalog.AllState(ctx, state, TopicKeys)
-	if err != nil {
-		return err
+	for i := 0; err == nil && i < len(topics); i++ {
+		err = l.addTo(ctx, state, LossKey(strings.TrimPrefix(topics[i].Key, TopicKeys)))
 	}
-	for _, t := range topics {
+	return err
+}
+
+// addTo retries conflicts, because the new owners of several shards record their losses at once.
+func (l Loss) addTo(ctx context.Context, state catalog.StateStore, key string) error {
+	for {
 		var losses []Loss
-		key := LossKey(strings.TrimPrefix(t.Key, TopicKeys))
 		version, err := load(ctx, state, key, &losses)
-		if err == nil && !slices.Contains(losses, l) {
-			before := sort.Search(len(losses), func(i int) bool { return l.before(losses[i]) })
-			value, _ := json.Marshal(slices.Insert(losses, before, l)) // no field can fail to encode
-			_, err = state.UpdateState(ctx, catalog.StateChange{Key: key, Value: value, Expect: version})
+		if err != nil || slices.Contains(losses, l) {
+			return err
 		}
-		if err != nil {
+		before := sort.Search(len(losses), func(i int) bool { return l.before(losses[i]) })
+		value, _ := json.Marshal(slices.Insert(losses, before, l)) // no field can fail to encode
+		if _, err = state.UpdateState(ctx, catalog.StateChange{Key: key, Value: value, Expect: version}); !errors.Is(err, catalog.ErrConflict) {
 			return err
 		}
 	}
-	return nil
 }
 
 // skipLosses adds the gaps of the losses after e.

@@ -1,0 +1,71 @@
+package topics
+
+import (
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/localtier"
+)
+
+// loseCommits produces records that a consumer sees and a promoted standby lacks.
+func (w *topicWriter) loseCommits(records int) {
+	db, ok := w.x.Cat.(*memory.Catalog)
+	if !ok {
+		w.x.T.Fatal("the catalog is wrapped")
+	}
+	standby := db.Snapshot()
+	w.produce(records)
+	db.Restore(standby)
+}
+
+func TestDatabaseFailoverReusesNoOffset(t *testing.T) {
+	for name, c := range map[string]struct {
+		then func(*topicSite, *topicWriter)
+		gaps int
+	}{
+		"the writer dies":       {func(_ *topicSite, w *topicWriter) { w.Kill() }, 1},
+		"the writer stops":      {func(_ *topicSite, w *topicWriter) { w.Stop() }, 0},
+		"the writer dies later": {func(_ *topicSite, w *topicWriter) { time.Sleep(11 * time.Second); w.Kill() }, 0},
+		"a reshard takes over": {func(x *topicSite, w *topicWriter) {
+			w.Kill()
+			time.Sleep(2 * localtier.DefaultLeaseTime)
+			x.Reshard(2)
+		}, 1},
+		"twice at one position": {func(x *topicSite, w *topicWriter) {
+			w.Kill()
+			w = x.start()
+			w.loseCommits(5)
+			w.Kill()
+		}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, enabledFirst := range []bool{true, false} {
+				inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+					if enabledFirst {
+						x.EnableMirror()
+					}
+					w := x.start()
+					x.EnableMirror()
+					w.create("orders", 1)
+					w.produce(2)
+					w.loseCommits(5)
+					c.then(x, w)
+					x.start().Kill() // a further takeover adds no gap
+					w = x.start()
+					w.produce(8)
+					if end := w.wantToEnd(7, 8); end/topic.LossGap != int64(c.gaps) {
+						t.Errorf("the end is %d, want %d gaps", end, c.gaps)
+					}
+					if got := sitetest.Must(stranded.List(t.Context(), catalog.StateOf(x.Cat)))(t); len(got) != c.gaps || c.gaps > 0 && (!got[0].Mirrored || got[0].LastSafe != 2) {
+						t.Errorf("reported failovers: %+v", got)
+					}
+				})
+			}
+		})
+	}
+}

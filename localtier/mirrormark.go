@@ -1,0 +1,152 @@
+package localtier
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// A database that restarts or fails over may lose mirrored rows, and the bucket has no trace of them.
+// Their owner publishes them from its disk. If it dies first, its stranded.MirrorMark makes the
+// next owner leave a gap in the offsets of partitions, and report the failover.
+
+// mirrorMark is the state of a shard's stranded.MirrorMark. It is under localMark.lock.
+type mirrorMark struct {
+	stored catalog.Session // empty if there is no mark
+	seen   catalog.Session // the latest
+	before segment.Seq     // rows before it may have been mirrored before that session
+	ended  bool            // the shard stores no further mark
+}
+
+// earlierMirrorMarks returns the marks of earlier terms, and the session that followed their read.
+func (s *shardLog) earlierMirrorMarks(ctx context.Context) ([]stranded.MirrorMark, catalog.Session, error) {
+	if s.mirrorTable.Known() != mirrortable.Enabled {
+		return nil, "", nil
+	}
+	marks, err := stranded.MirrorMarks(ctx, statetable.Of(s.catalog), s.chain, s.term)
+	if err != nil {
+		return nil, "", err
+	}
+	session, err := s.catalog.Session(ctx)
+	return marks, session, err
+}
+
+// skipDoubtfulOffsets precedes a fence, because the next epoch can number rows once one has closed the chain.
+func (s *shardLog) skipDoubtfulOffsets(ctx context.Context, fence segment.Seq) error {
+	marks, session, err := s.earlierMirrorMarks(ctx)
+	for _, m := range marks {
+		if err == nil && m.Session != session {
+			loss := topic.Loss{At: segment.Pos{Epoch: s.chain.Epoch, Seq: fence}, Shard: s.chain.Shard, Shards: s.shards, Term: m.Term}
+			err = journal.Batch(ctx, func(ctx context.Context) error { return topic.RecordLoss(ctx, statetable.Writable(s.catalog), loss) })
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("check whether the database may have lost mirrored rows: %w", err)
+	}
+	return nil
+}
+
+// retireMirrorMarks follows the fence, and returns the session for this owner's mark. A directory
+// that resumes keeps that of its last run.
+func (s *shardLog) retireMirrorMarks(ctx context.Context, resumed bool) (own catalog.Session, _ error) {
+	marks, session, err := s.earlierMirrorMarks(ctx)
+	for _, m := range marks {
+		if resumed && m.Writer == s.owner {
+			own = m.Session
+		} else if err == nil {
+			err = m.Retire(ctx, s.catalog, session)
+		}
+	}
+	return cmp.Or(own, session), err
+}
+
+// takeMirrorMark precedes confirmTerm, so that the database cannot lose the mark unnoticed.
+func (s *shardLog) takeMirrorMark(ctx context.Context, resumed bool) error {
+	session, err := s.retireMirrorMarks(ctx, resumed)
+	if err != nil {
+		return fmt.Errorf("check the previous owner's mirrored rows: %w", err)
+	}
+	s.mark.mirror = mirrorMark{}
+	return s.storeMirrorMark(ctx, session)
+}
+
+// storeMirrorMark deletes the mark if the session is empty.
+func (s *shardLog) storeMirrorMark(ctx context.Context, session catalog.Session) error {
+	if s.mark.mirror.stored == session {
+		return nil
+	}
+	mark := stranded.MirrorMark{Holder: s.holder(), Session: session}
+	change := mark.Put()
+	if session == "" {
+		change = mark.Delete()
+	}
+	if err := s.updateMark(ctx, change); err != nil {
+		return fmt.Errorf("record the database session of mirrored rows: %w", err)
+	}
+	s.mark.mirror.stored = session
+	return nil
+}
+
+func (s *shardLog) withMirrorMark(ctx context.Context, f func(*mirrorMark) error) (err error) {
+	lockErr := s.withMark(ctx, func() {
+		if !s.mark.mirror.ended {
+			err = f(&s.mark.mirror)
+		}
+	})
+	return cmp.Or(lockErr, err)
+}
+
+// renewMirrorMark moves the mark to a session, once the rows from before it are published. It stores
+// a missing mark at once. The session is empty if mirroring has been disabled.
+func (s *shardLog) renewMirrorMark(ctx context.Context, session catalog.Session) error {
+	return s.withMirrorMark(ctx, func(m *mirrorMark) error {
+		if m.stored == session || s.stoppedBy() != nil {
+			return nil
+		}
+		if m.seen != session || m.before == 0 {
+			m.seen, m.before = session, s.wal.State().DurableNext
+		}
+		if m.stored != "" && s.chainRow().NextSeq < m.before {
+			s.wantSeal(s.segmentOf(segment.Producer{First: m.before - 1, Last: m.before - 1}))
+			return nil
+		}
+		return within(ctx, markTimeout, func(ctx context.Context) error {
+			if row, err := s.catalog.Chain(ctx, s.chain); err != nil || row.Term != s.term {
+				return err // a replaced owner must not restore its mark
+			}
+			m.before = 0
+			return s.storeMirrorMark(ctx, session)
+		})
+	})
+}
+
+// endMirrorMark follows the publication of the term's last row.
+func (s *shardLog) endMirrorMark(ctx context.Context) error {
+	return s.withMirrorMark(ctx, func(m *mirrorMark) error {
+		m.ended = true
+		return s.storeMirrorMark(ctx, "")
+	})
+}
+
+// renewMirrorMarks leaves failures to the next poll.
+func (w *Writer) renewMirrorMarks(ctx context.Context) {
+	var session catalog.Session
+	var err error
+	mode := w.opts.mirror.Known()
+	if mode == mirrortable.Enabled {
+		session, err = w.opts.Catalog.Session(ctx)
+	}
+	for _, s := range w.held() {
+		if err == nil && mode != mirrortable.Unused {
+			err = s.renewMirrorMark(ctx, session)
+		}
+	}
+}
