@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
@@ -25,6 +26,9 @@ import (
 
 // deletePoll is how often DeleteTopic checks whether the other owners have finished.
 const deletePoll = 200 * time.Millisecond
+
+// markPage is how many topics one transaction marks. Each record can have 50 kB.
+const markPage = 200
 
 // DeleteTopic permanently deletes a topic, its rows and its committed offsets. ErrTopicDeleting means
 // that an owner has not confirmed in time. The deletion then continues in the background.
@@ -47,7 +51,7 @@ func (s *Session) DeleteTopics(ctx context.Context, names []string) []error {
 			allowed = append(allowed, &requestedDeletion{topicDeletion{Session: s, prefix: prefix, name: name}, &results[i]})
 		}
 	}
-	markAll(marking, allowed)
+	s.markAll(marking, allowed)
 	for _, d := range allowed {
 		*d.result = s.caller.RecordEvent(marking, "topic-delete", d.name, "deleted", *d.result)
 	}
@@ -63,10 +67,15 @@ type requestedDeletion struct {
 
 // markAll normally writes one journal entry. That fails if another process finishes one of the
 // deletions meanwhile, so it then tries each half.
-func markAll(ctx context.Context, all []*requestedDeletion) {
+func (s *Service) markAll(ctx context.Context, all []*requestedDeletion) {
 	mark := func(ctx context.Context) error {
-		for _, d := range all {
-			*d.result = d.updateTopic(ctx, d.name, topicUpdate{apply: d.mark})
+		for page := range slices.Chunk(all, markPage) {
+			if len(page) > 1 && s.markTogether(ctx, page) {
+				continue
+			}
+			for _, d := range page {
+				*d.result = s.updateTopic(ctx, d.name, topicUpdate{apply: d.mark})
+			}
 		}
 		return nil
 	}
@@ -76,13 +85,34 @@ func markAll(ctx context.Context, all []*requestedDeletion) {
 	case len(all) == 1:
 		err = journal.Batch(ctx, mark)
 	default:
-		markAll(ctx, all[:len(all)/2])
-		markAll(ctx, all[len(all)/2:])
+		s.markAll(ctx, all[:len(all)/2])
+		s.markAll(ctx, all[len(all)/2:])
 		return
 	}
 	for _, d := range all {
 		*d.result = cmp.Or(*d.result, err)
 	}
+}
+
+// markTogether tries to mark topics in one transaction. A repeated name or a conflict prevents that.
+func (s *Service) markTogether(ctx context.Context, page []*requestedDeletion) (marked bool) {
+	defined, err := s.Definitions(ctx)
+	if err != nil {
+		return false
+	}
+	var changes []catalog.StateChange
+	names := map[string]bool{}
+	for _, d := range page {
+		rec := defined[d.name]
+		if *d.result = d.mark(&rec); *d.result == nil {
+			changes, names[d.name] = append(changes, rec.changes(d.name, rec.version)...), true
+		}
+	}
+	if len(changes) > 0 {
+		_, err = s.broker.State().UpdateState(ctx, append(changes, announceChange())...)
+	}
+	s.close(func(p Partition, _ *partition) bool { return names[p.Topic] })
+	return err == nil
 }
 
 func (d *topicDeletion) mark(rec *Definition) error {

@@ -2,6 +2,7 @@ package topics
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -70,5 +71,28 @@ func TestDeletionWaitsForMirroredRows(t *testing.T) {
 		time.Sleep(3 * topicsPoll)
 		w.create("orders", 1)
 		w.wantRange(0, 0)
+	})
+}
+
+func TestDeleteTopicsWithARivalAndARepeatedName(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		for _, name := range []string{"a", "b", "c", "d"} {
+			w.create(name, 1)
+		}
+		w.Stop()
+		rival := x.command()
+		x.Cat = verbs.Around(x.Cat, func(ctx context.Context, _ verbs.Verb, do func(context.Context) error) error {
+			if sitetest.Must(rival.Definition(t.Context(), "b"))(t).Deleting { // before the marks are journaled
+				x.Must(rival.DeleteTopic(t.Context(), "b"))
+			}
+			return do(ctx)
+		})
+		for _, names := range [][]string{{"a", "b", "c"}, {"d", "d"}} {
+			x.Must(errors.Join(x.command().DeleteTopics(t.Context(), names)...))
+		}
+		if left := sitetest.Must(rival.Definitions(t.Context()))(t); len(left) > 0 {
+			t.Errorf("%v remain", left)
+		}
 	})
 }

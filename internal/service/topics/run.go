@@ -186,8 +186,9 @@ func (s *Service) continueDeletions(ctx context.Context) (failed error) {
 	if all == nil {
 		return nil
 	}
+	began := time.Now()
 	for name, rec := range *all {
-		if rec.Deleting && ctx.Err() == nil {
+		if rec.Deleting && time.Since(began) < topicsStepTime/2 { // the next round takes the others
 			d := topicDeletion{Session: s.For(s.broker.As(broker.Caller{Forwarding: broker.ForwardDeclined})), prefix: s.broker.PrefixCache().Get(), name: name, id: rec.ID}
 			if err := d.advance(ctx); err != nil && !broker.Moved(err) {
 				failed = fmt.Errorf("delete topic %q: %w", name, err)

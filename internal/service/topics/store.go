@@ -116,16 +116,7 @@ func (s *Service) tryUpdateTopic(ctx context.Context, name string, u topicUpdate
 	if err := u.apply(&rec); err != nil {
 		return err
 	}
-	changes := []catalog.StateChange{
-		{Key: topic.TopicKeys + name, Expect: version, Delete: !rec.exists()},
-		{Key: topicsChangedKey, Value: []byte(rand.Text()), Expect: catalog.AnyVersion},
-	}
-	if rec.exists() {
-		changes[0].Value, _ = json.Marshal(rec) // no field can fail to encode
-	}
-	if rec.Deleting || !rec.exists() {
-		changes = append(changes, catalog.StateChange{Key: topic.LossKey(name), Delete: true, Expect: catalog.AnyVersion})
-	}
+	changes := append(rec.changes(name, version), announceChange())
 	if u.rule != nil {
 		change, err := s.broker.Parts().Streams.PrepareRule(ctx, *u.rule)
 		if err == nil {
@@ -142,4 +133,20 @@ func (s *Service) tryUpdateTopic(ctx context.Context, name string, u topicUpdate
 		_, err := s.broker.State().UpdateState(ctx, changes...)
 		return err
 	})
+}
+
+// changes replaces a version of a topic's record with r.
+func (r Definition) changes(name string, version int64) []catalog.StateChange {
+	changes := []catalog.StateChange{{Key: topic.TopicKeys + name, Expect: version, Delete: !r.exists()}}
+	if r.exists() {
+		changes[0].Value, _ = json.Marshal(r) // no field can fail to encode
+	}
+	if r.Deleting || !r.exists() {
+		changes = append(changes, catalog.StateChange{Key: topic.LossKey(name), Delete: true, Expect: catalog.AnyVersion})
+	}
+	return changes
+}
+
+func announceChange() catalog.StateChange {
+	return catalog.StateChange{Key: topicsChangedKey, Value: []byte(rand.Text()), Expect: catalog.AnyVersion}
 }
