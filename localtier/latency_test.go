@@ -28,6 +28,8 @@ type slowBucket struct {
 	streams []string // one per shard
 	puts    atomic.Int64
 	down    atomic.Bool
+
+	unchecked atomic.Bool // down since the process started
 }
 
 func withSlowBucket(t *testing.T, shards uint32, cfg Config, test func(*testing.T, *slowBucket)) {
@@ -36,6 +38,8 @@ func withSlowBucket(t *testing.T, shards uint32, cfg Config, test func(*testing.
 		ctx, b := t.Context(), &slowBucket{t: t}
 		store, err := objstore.New(faultstore.Wrap(memstore.New(memstore.Options{}), func(c faultstore.Call) faultstore.Fault {
 			switch {
+			case b.unchecked.Load():
+				return uncheckedFault()
 			case b.down.Load():
 				return faultstore.Fault{Kind: faultstore.NotApplied}
 			case c.Op == objstore.OpPut:

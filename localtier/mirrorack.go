@@ -17,6 +17,7 @@ const mirrorPatience = time.Second
 // shardMirror is the state of a shard's mirrored rows.
 type shardMirror struct {
 	acked, fallbacks atomic.Int64
+	uploadErr        lastError // set while the publisher cannot reach the bucket
 
 	// The fields below are under progress.mu.
 	sent      mirrorEnd

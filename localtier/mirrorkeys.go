@@ -3,6 +3,7 @@ package localtier
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -21,7 +22,8 @@ const (
 // mirrorKeys holds a writer's current key. It is replaced only when it is used, so an idle writer
 // makes no request. Only the sender calls its methods.
 type mirrorKeys struct {
-	opts Options
+	opts    Options
+	present atomic.Bool // key is set; any goroutine may read this
 
 	key      *mirror.Key
 	rotateAt time.Time
@@ -57,6 +59,7 @@ func (k *mirrorKeys) use(key *mirror.Key) {
 	k.next, k.rotateAt = nil, time.Now().Add(keyRetry)
 	if key != nil {
 		k.key, k.rotateAt = key, time.Now().Add(keyRotation)
+		k.present.Store(true)
 	}
 }
 
@@ -72,6 +75,7 @@ func (k *mirrorKeys) create(ctx context.Context) (*mirror.Key, error) {
 func (k *mirrorKeys) discard(key *mirror.Key) {
 	if k.key == key {
 		k.key = nil
+		k.present.Store(false)
 	}
 }
 

@@ -26,6 +26,8 @@ const (
 	mirrorCommitBytes = 16 << 20
 	// mirrorWarnEvery keeps a lasting fault from flooding the log.
 	mirrorWarnEvery = time.Minute
+	// vacuumRecheck is how soon an idle writer stops reporting a transaction that has ended.
+	vacuumRecheck = 5 * time.Second
 )
 
 // mirrorSender copies the unpublished bytes of all of a writer's shards to the catalog. One commit
@@ -35,6 +37,9 @@ type mirrorSender struct {
 	rate *rate.Limiter
 	held atomic.Int64 // bytes of this writer's pieces
 	keys mirrorKeys
+
+	vacuumErr lastError // mirrortable.ErrVacuumBlocked, while that lasts
+	pollErr   lastError // set while the witness's polls cannot reach the bucket
 
 	mu      sync.Mutex // taken after progress.mu
 	waiting []*shardLog
@@ -47,10 +52,14 @@ type mirrorSender struct {
 
 func newMirrorSender(o Options) *mirrorSender {
 	perSecond := o.Config.MirrorRate
-	return &mirrorSender{
+	m := &mirrorSender{
 		opts: o, keys: mirrorKeys{opts: o}, wake: make(chan struct{}, 1),
 		rate: rate.NewLimiter(rate.Limit(perSecond), int(min(perSecond, 1<<30))),
 	}
+	if o.unchecked {
+		m.pollErr.set(witness.ErrUnchecked)
+	}
+	return m
 }
 
 func (m *mirrorSender) enqueue(shards ...*shardLog) {
@@ -76,8 +85,15 @@ func (m *mirrorSender) take() []*shardLog {
 func (m *mirrorSender) run(ctx context.Context) {
 	defer m.keys.wait()
 	for failures := 0; ; {
+		var recheck <-chan time.Time
+		if m.vacuumErr.get() != nil {
+			recheck = time.After(vacuumRecheck)
+		}
 		select {
 		case <-m.wake:
+		case <-recheck:
+			m.checkVacuum(ctx)
+			continue
 		case <-ctx.Done():
 			return
 		}
@@ -141,6 +157,7 @@ func (m *mirrorSender) send(ctx context.Context, shards []*shardLog) (busy bool,
 	if err != nil {
 		return false, err
 	}
+	m.checkVacuum(ctx)
 	pieces, senders := m.collect(shards, key)
 	if len(pieces) == 0 {
 		return true, nil // rows that are still wanted are in a segment that is being sealed
@@ -204,6 +221,8 @@ func (m *mirrorSender) collect(shards []*shardLog, key *mirror.Key) (pieces []mi
 // admit protects the database from more than it can take. collected bytes precede these in the commit.
 func (m *mirrorSender) admit(collected, size int64) error {
 	switch cfg := &m.opts.Config; {
+	case m.vacuumErr.get() != nil:
+		return m.vacuumErr.get()
 	case size > mirror.MaxPieceBytes:
 		return fmt.Errorf("it has %d bytes to send, and the limit is %d", size, mirror.MaxPieceBytes)
 	case m.held.Load()+collected+size > cfg.MirrorMax:
@@ -212,6 +231,15 @@ func (m *mirrorSender) admit(collected, size int64) error {
 		return fmt.Errorf("the writer exceeds --mirror-rate (%d bytes per second)", cfg.MirrorRate)
 	}
 	return nil
+}
+
+func (m *mirrorSender) checkVacuum(ctx context.Context) {
+	err := m.opts.mirror.CheckVacuum(ctx, m.opts.Config.MirrorMax)
+	if err == nil || errors.Is(err, mirrortable.ErrVacuumBlocked) {
+		m.vacuumErr.set(err)
+	} else if ctx.Err() == nil {
+		m.warn("cannot check whether a long transaction makes the mirror table grow", "error", err)
+	}
 }
 
 // checkSession makes sure that the database has lost no takeover. After a restart or failover it

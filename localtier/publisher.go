@@ -47,6 +47,7 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 		done(err)
 		s.stalls.published(err)
 		s.trackDenial(err)
+		s.mirror.uploadErr.noteBucket(err)
 		doubt = doubtful(err)
 		s.failing = err != nil && !errors.Is(err, errProbe)
 		switch {

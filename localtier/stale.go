@@ -122,6 +122,7 @@ const witnessEvery = 5 * time.Second
 func (w *Writer) witnessLoop(ctx context.Context) {
 	for pause(ctx, witnessEvery) {
 		err := w.opts.witness.Poll(ctx, w.opts.Now())
+		w.limits.mirror.pollErr.noteBucket(err)
 		w.limits.prefix.notice(w.opts.witness)
 		switch {
 		case err == nil:

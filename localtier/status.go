@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"errors"
 	"time"
 )
@@ -36,7 +37,7 @@ func (s *shardLog) status() ShardStatus {
 		last = stopped
 	}
 	if last == nil {
-		last = s.wal.Err()
+		last = cmp.Or(s.wal.Err(), s.limits.mirror.vacuumErr.get())
 	}
 	if last != nil {
 		out.LastError = last.Error()

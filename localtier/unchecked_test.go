@@ -14,6 +14,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
+func uncheckedFault() faultstore.Fault {
+	return faultstore.Fault{Kind: faultstore.NotApplied, Err: fmt.Errorf("%w: %w", objstore.ErrUnavailable, witness.ErrUnchecked)}
+}
+
 // uncheckedWorld has a bucket that fails with witness.ErrUnchecked while the flag is set.
 func uncheckedWorld(t *testing.T, shards uint32) (*world, *atomic.Bool) {
 	down := new(atomic.Bool)
@@ -22,7 +26,7 @@ func uncheckedWorld(t *testing.T, shards uint32) (*world, *atomic.Bool) {
 			if !down.Load() {
 				return faultstore.Fault{}
 			}
-			return faultstore.Fault{Kind: faultstore.NotApplied, Err: fmt.Errorf("%w: %w", objstore.ErrUnavailable, witness.ErrUnchecked)}
+			return uncheckedFault()
 		})
 	}), down
 }

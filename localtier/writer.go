@@ -236,7 +236,7 @@ func (w *Writer) Status() []ShardStatus {
 // Ready is nil while every shard takes rows and may upload them, and what was set aside is within its cap
 // (*QuarantineError).
 func (w *Writer) Ready() error {
-	return errors.Join(w.each((*shardLog).ready), w.quarantineRefusal(), w.stallRefusal(), w.auto.refusal(), w.auto.cutOff())
+	return errors.Join(w.each((*shardLog).ready), w.quarantineRefusal(), w.stallRefusal(), w.mirrorRefusal(), w.auto.refusal(), w.auto.cutOff())
 }
 
 // Close ends the writer as on SIGTERM: no more appends, then seal, publish, absorb,

@@ -205,6 +205,8 @@ func (m mirrorStore) RetireKeys(ctx context.Context, age time.Duration) error {
 	})
 }
 
+func (mirrorStore) CheckVacuum(context.Context, int64) error { return nil }
+
 func (m mirrorStore) ForgetKey(ctx context.Context, id mirrortable.KeyID) error {
 	return m.c.write(ctx, "ForgetMirrorKey", func(t *tx) error {
 		if key, _ := t.mirrorKey.get(id); !key.Retired.IsZero() {

@@ -67,6 +67,9 @@ const (
 type DB struct {
 	pool        *pgxpool.Pool
 	appendPool  *pgxpool.Pool // see newAppendPool; nil if readOnly
+	queue       connQueue     // in front of pool
+	appendFull  refusal       // of a connection for appendPool
+	vacuum      vacuumDebt
 	mode        mirrorMode
 	dialer      *dialer
 	sequences   sequenceCheck
@@ -126,6 +129,10 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 	d.pooled = found.pooled || config.pooler != poolerAuto
 	if !opt.ReadOnly {
 		d.sequences.checkOnConnect(config.Config)
+	}
+	d.queue.permits = make(chan struct{}, config.MaxConns)
+	if !found.pooled {
+		d.queue.renewUnlessFull(config.Config)
 	}
 	if d.pool, err = pgxpool.NewWithConfig(ctx, config.Config); err != nil {
 		return nil, mapError("open", err)

@@ -142,6 +142,8 @@ func mapError(doing string, err error) error {
 	return fmt.Errorf("%w: %s: %w%s", kind, doing, err, nextStep(kind, err))
 }
 
+const fullNext = "; raise max_connections, or lower --catalog-max-conns"
+
 const droppedNext = "; if the database was dropped or restored, stop all processes and run `strandline rebuild` (see docs/recovery.md)"
 
 // nextStep is what an operator may do about it.
@@ -156,7 +158,7 @@ func nextStep(kind, err error) string {
 	case noSession(err):
 		return "; PostgreSQL is not accepting sessions: check its log and free disk space"
 	case code == codeTooMany:
-		return "; raise max_connections, or lower --catalog-max-conns"
+		return fullNext
 	case code == codeLockTimeout, code == codeCanceled:
 		return "; the server was too slow or a lock was held for too long: check pg_stat_activity"
 	case code == codeNoStatement, code == codeDuplicateStatement:

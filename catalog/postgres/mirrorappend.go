@@ -73,12 +73,7 @@ func newAppendPool(ctx context.Context, config *pgxpool.Config) (*pgxpool.Pool, 
 			return err
 		}
 		// Planning the statement takes longer than running it.
-		if _, err := c.Exec(ctx, "SET plan_cache_mode = force_generic_plan"); err != nil {
-			return err
-		}
-		var session catalog.Session
-		err := c.QueryRow(ctx, askSession, pgx.QueryExecModeExec).Scan(&session)
-		c.PgConn().CustomData()[sessionKey] = session
+		_, err := c.Exec(ctx, "SET plan_cache_mode = force_generic_plan")
 		return err
 	}
 	return pgxpool.NewWithConfig(ctx, config)
@@ -114,6 +109,7 @@ func (m mirrorStore) Append(ctx context.Context, pieces []mirrortable.Piece) (ma
 		return nil, mapError(appendVerb, err)
 	}
 	d.mode.saw(result.version, before)
+	d.vacuum.add(pieces)
 	return result.outcomes(firstPieces(pieces))
 }
 
@@ -214,19 +210,42 @@ func (d *DB) appendWithRetry(ctx context.Context, pieces []mirrortable.Piece) (a
 	return result, err
 }
 
+// appendConn borrows an ordinary connection while the server has no room for that of appendPool.
+func (d *DB) appendConn(ctx context.Context) (c *pgxpool.Conn, release func(*pgxpool.Conn), err error) {
+	if !d.appendFull.within(fullRetry) {
+		if c, err = d.appendPool.Acquire(ctx); !d.appendFull.note(err) {
+			return c, (*pgxpool.Conn).Release, err
+		}
+	}
+	c, err = d.queue.acquire(ctx, d.pool)
+	return c, d.queue.release, err
+}
+
+func cachedSession(ctx context.Context, c *pgx.Conn) (catalog.Session, error) {
+	data := c.PgConn().CustomData()
+	session, known := data[sessionKey].(catalog.Session)
+	if !known {
+		if err := c.QueryRow(ctx, askSession, pgx.QueryExecModeExec).Scan(&session); err != nil {
+			return "", err
+		}
+		data[sessionKey] = session
+	}
+	return session, nil
+}
+
 func (d *DB) appendOnce(ctx context.Context, pieces []mirrortable.Piece) (r appendResult, sent bool, err error) {
-	c, err := d.appendPool.Acquire(ctx)
+	c, release, err := d.appendConn(ctx)
 	if errors.Is(err, catalog.ErrInvalid) || loginRefused(err) { // as in acquire, neither is final
 		return r, false, fmt.Errorf("%w: %s%s", catalog.ErrUnavailable, err.Error(), refusedFor(err))
 	}
 	if err != nil {
 		return r, false, err
 	}
-	defer c.Release()
-	err = catalog.CheckSession(ctx, appendVerb, func() catalog.Session {
-		session, _ := c.Conn().PgConn().CustomData()[sessionKey].(catalog.Session)
-		return session
-	})
+	defer release(c)
+	session, err := cachedSession(ctx, c.Conn())
+	if err == nil {
+		err = catalog.CheckSession(ctx, appendVerb, func() catalog.Session { return session })
+	}
 	if sent = err == nil; sent {
 		noticesOf(c.Conn()).forget()
 		r, err = d.insertPieces(ctx, c.Conn(), pieces)

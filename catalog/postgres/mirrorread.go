@@ -173,6 +173,7 @@ func (m mirrorStore) Status(ctx context.Context) (s mirrortable.Status, err erro
 			return nil
 		}
 		t.askDraining(&s.Draining)
+		t.askOne("SELECT pg_total_relation_size('mirror'), current_setting('synchronous_standby_names') = '' AND NOT pg_is_in_recovery()", nil, nil, &s.TableBytes, &s.NoStandby)
 		t.askExtents(&s.Extents, "")
 		t.ask("SELECT epoch, shard, term, next_seq FROM mirror_gate ORDER BY epoch, shard", func(scan column.Scan) error {
 			var g mirrortable.Gate

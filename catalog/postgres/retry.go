@@ -78,7 +78,9 @@ func (d *DB) run(ctx context.Context, verb, begin string, fn func(*tx) error) er
 			// A single statement does not tell which version it found.
 			fn, again, rechecked = withClock(fn), true, true
 		case gone(err):
-			d.pool.Reset() // idle connections lead to the same server
+			if !serverFull(err) {
+				d.pool.Reset() // idle connections lead to the same server
+			}
 			wait, again = away.next(goneFirst, goneWait), away.spent <= d.goneFor
 		}
 		if !again || !sleep(ctx, wait) {
@@ -135,8 +137,10 @@ func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) erro
 	if err != nil {
 		return err
 	}
-	defer c.Release() // one within a transaction is closed, and with it the transaction
-	t := &tx{ctx: ctx, c: c.Conn(), begin: begin, clock: d.clock, hook: d.hook, mode: &d.mode, began: d.mode.get()}
+	defer d.queue.release(c) // one within a transaction is closed, and with it the transaction
+	statements, done := d.queue.statementContext(ctx)
+	defer done()
+	t := &tx{ctx: statements, c: c.Conn(), begin: begin, clock: d.clock, hook: d.hook, mode: &d.mode, began: d.mode.get()}
 	err = fn(t)
 	if err == nil {
 		err = ctx.Err()
@@ -209,7 +213,7 @@ func rollback(ctx context.Context, t *tx, c *pgxpool.Conn, cause error) {
 func (d *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	waiting, cancel := context.WithTimeout(ctx, d.acquireWait)
 	defer cancel()
-	c, err := d.pool.Acquire(waiting)
+	c, err := d.queue.acquire(waiting, d.pool)
 	if err != nil && d.serves && errors.Is(err, catalog.ErrInvalid) {
 		// Somebody changed the server since Open, and may change it back: wait, and do not halt.
 		// So the error is not wrapped: what is invalid would halt.
@@ -219,6 +223,9 @@ func (d *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 		return nil, fmt.Errorf("%w: %w%s", catalog.ErrUnavailable, err, refusedFor(err))
 	}
 	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
+		if d.queue.refused.within(d.acquireWait) {
+			return nil, fmt.Errorf("%w: PostgreSQL refuses more connections, and the open ones were busy for %v%s", catalog.ErrUnavailable, d.acquireWait, fullNext)
+		}
 		if d.pool.Stat().AcquiredConns() < d.pool.Config().MaxConns {
 			return nil, fmt.Errorf("%w: no server in the DSN responded for %v; check that PostgreSQL is running and reachable: %w", catalog.ErrUnavailable, d.acquireWait, err)
 		}

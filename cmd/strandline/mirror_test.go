@@ -38,7 +38,8 @@ func TestMirrorAsksFirst(t *testing.T) {
 	mirror("y\n", "enable", "--json").want(t, exitOK, `"changed": true`)
 	mirror("", "enable").want(t, exitOK, "already enabled")
 	mirror("n\n", "disable").want(t, exitUsage, "--yes")
-	mirror("", "status").want(t, exitOK, "is enabled")
+	mirror("", "status").want(t, exitOK, "is enabled", "no synchronous standby")
+	cli(t, "", with([]string{"status"}, tier...)...).want(t, exitOK, "no synchronous standby")
 	mirror("", "disable", "--yes", "--json").want(t, exitOK, `"enabled": false`, `"changed": true`)
 	cli(t, "", with([]string{"events"}, tier...)...).want(t, exitOK, "enabled", "disabled")
 }

@@ -10,6 +10,9 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
+const noStandbyWarning = "Warning: PostgreSQL has no synchronous standby, so a database failover can lose mirrored rows.\n" +
+	"Set synchronous_standby_names, unless the database's storage is replicated synchronously."
+
 // mirrorReport is what mirror status prints with --json.
 type mirrorReport struct {
 	Enabled  bool `json:"enabled"`
@@ -19,6 +22,8 @@ type mirrorReport struct {
 	Keys       int           `json:"keys"`
 	Rows       uint64        `json:"rows"`
 	Bytes      int64         `json:"bytes"`
+	TableBytes int64         `json:"table_bytes"`
+	NoStandby  bool          `json:"no_synchronous_standby,omitempty"`
 	Shards     []mirrorShard `json:"shards"` // those with mirrored rows
 }
 
@@ -31,7 +36,7 @@ type mirrorShard struct {
 }
 
 func mirrorReportOf(s *mirrortable.Status) mirrorReport {
-	out := mirrorReport{Enabled: s.Enabled, Draining: s.Draining, Keys: len(s.Keys), Shards: []mirrorShard{}}
+	out := mirrorReport{Enabled: s.Enabled, Draining: s.Draining, Keys: len(s.Keys), TableBytes: s.TableBytes, NoStandby: s.NoStandby, Shards: []mirrorShard{}}
 	for _, gate := range s.Gates {
 		if gate.Term != 0 {
 			out.OpenShards++
@@ -59,6 +64,10 @@ func (a *app) showMirror(_ context.Context, r *mirrorRun) error {
 		fmt.Fprintf(a.out, "The mirror is enabled, and accepts the rows of %s. Any other shard joins after its next upload.\n", countOf(report.OpenShards, "shard"))
 	}
 	fmt.Fprintf(a.out, "It holds %s (%s) and has %s.\n", countOf(report.Rows, "unpublished row"), bytesText(report.Bytes), countOf(report.Keys, "encryption key"))
+	fmt.Fprintf(a.out, "Its table takes %s, including reusable space.\n", bytesText(report.TableBytes))
+	if report.NoStandby {
+		fmt.Fprintln(a.out, noStandbyWarning)
+	}
 	if len(report.Shards) == 0 {
 		return nil
 	}

@@ -57,6 +57,9 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 		fmt.Fprintln(a.out, "Mirroring is being turned off; see strandline mirror status.")
 	} else if m != nil && m.Enabled {
 		fmt.Fprintln(a.out, "Mirroring is on.")
+		if m.NoStandby {
+			fmt.Fprintln(a.out, noStandbyWarning)
+		}
 	}
 	fmt.Fprintf(a.out, "\ndeployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, countOf(st.Auditors, "auditor"))
 	tables := [][][]string{shardLines(st), consumerLines(st), quarantineLines(st)}

@@ -26,6 +26,8 @@ const (
 type Mirror struct {
 	Enabled  bool `json:"enabled"`
 	Draining bool `json:"draining,omitempty"`
+	// NoStandby is a warning and not a problem, because some services replicate the disk instead.
+	NoStandby bool `json:"no_synchronous_standby,omitempty"`
 	// Shards are those with mirrored rows that are not yet published.
 	Shards []MirroredShard `json:"shards"`
 	// HeldKeys counts the keys of rows that a rebuild could not publish.
@@ -56,7 +58,7 @@ func readMirror(ctx context.Context, n *node.Node, rows []catalog.ChainRow) (*Mi
 	if err != nil || !status.Enabled && len(held) == 0 {
 		return nil, err
 	}
-	out := &Mirror{Enabled: status.Enabled, Draining: status.Draining, Shards: []MirroredShard{}, HeldKeys: len(held)}
+	out := &Mirror{Enabled: status.Enabled, Draining: status.Draining, NoStandby: status.NoStandby, Shards: []MirroredShard{}, HeldKeys: len(held)}
 	ctx, cancel := context.WithTimeout(ctx, mirrorVerifyTime)
 	defer cancel()
 	keys, budget := mirror.NewKeyring(n.Classes), int64(mirrorVerifyBytes)

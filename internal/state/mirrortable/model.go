@@ -128,6 +128,10 @@ type Status struct {
 	Extents  []Extent // by chain, and then in order
 	Keys     []Key    // oldest first
 	Now      time.Time
+	// TableBytes is the table's size on disk, with deleted pieces and free space.
+	TableBytes int64
+	// NoStandby means that the database commits without waiting for a standby.
+	NoStandby bool
 }
 
 // Key returns the record of a key, if it is registered.

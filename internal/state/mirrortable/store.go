@@ -17,6 +17,8 @@ var (
 	// ErrKeyRetired means that a piece names a key that is retired, revoked or not registered.
 	// It matches catalog.ErrConflict.
 	ErrKeyRetired = fmt.Errorf("%w: the mirror key is retired", catalog.ErrConflict)
+	// ErrVacuumBlocked means that the database has to keep too many deleted pieces.
+	ErrVacuumBlocked = errors.New("PostgreSQL cannot vacuum the mirror table, so mirrored appends wait for the bucket")
 	// ErrUnsupported means that the catalog cannot have a mirror.
 	ErrUnsupported = errors.New("mirroring needs a PostgreSQL catalog")
 )
@@ -55,6 +57,9 @@ type Store interface {
 	// it returns ErrKeyRetired. Only an open gate refuses a key, so that writers do not keep
 	// creating keys while the mirror drains.
 	Append(ctx context.Context, pieces []Piece) (map[segment.Chain]Outcome, error)
+	// CheckVacuum returns ErrVacuumBlocked while an old snapshot keeps more than limit bytes that this
+	// process has appended. It rarely makes a request, so it can precede every Append.
+	CheckVacuum(ctx context.Context, limit int64) error
 	// Read returns at least one piece if any matches.
 	Read(ctx context.Context, q Query) (Page, error)
 	// Extents sums up a chain's pieces by segment, in order.
@@ -105,6 +110,7 @@ func (None) Known() Mode { return Unused }
 
 func (None) Append(context.Context, []Piece) (map[segment.Chain]Outcome, error) { return nil, ErrOff }
 
+func (None) CheckVacuum(context.Context, int64) error                  { return nil }
 func (None) Read(context.Context, Query) (Page, error)                 { return Page{}, nil }
 func (None) Extents(context.Context, segment.Chain) ([]Extent, error)  { return nil, nil }
 func (None) Discard(context.Context, segment.Chain, segment.Seq) error { return nil }

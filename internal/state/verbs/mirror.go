@@ -24,6 +24,11 @@ type aroundMirror struct {
 
 func (m aroundMirror) Known() mirrortable.Mode { return m.store.Known() }
 
+// CheckVacuum is no verb, because nearly all of its calls make no request.
+func (m aroundMirror) CheckVacuum(ctx context.Context, limit int64) error {
+	return m.store.CheckVacuum(ctx, limit)
+}
+
 func (m aroundMirror) Append(ctx context.Context, pieces []mirrortable.Piece) (map[segment.Chain]mirrortable.Outcome, error) {
 	v := Verb{Name: "AppendMirror", Mutates: true}
 	for i := range pieces {

@@ -48,7 +48,8 @@ function health(status, servers) {
   }
   return h("section", { class: "card verdict good" }, h("h2", {}, "Healthy"),
     note(`${count(status.current.length, "shard")}, ${count(status.streams - status.deleted_streams, "stream")}, ${count(status.auditors, "auditor")}.`,
-      status.current.some((chain) => !chain.local) && [" Writers that were not queried are judged by their leases; ", code("strandline status"), " queries them."]));
+      status.current.some((chain) => !chain.local) && [" Writers that were not queried are judged by their leases; ", code("strandline status"), " queries them."]),
+    status.mirror?.no_synchronous_standby && note("PostgreSQL has no synchronous standby, so a database failover can lose mirrored rows."));
 }
 
 // Returns the rows per second between two statuses. It is null if a shard has changed hands, or
