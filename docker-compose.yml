@@ -107,7 +107,7 @@ services:
 
   mirror: # runs once the first writer has created the deployment
     <<: *strandline
-    command: ["mirror", "enable", "--yes"]
+    command: ["mirror", "enable", "--yes", "--min-ack=mirrored"]
     restart: on-failure
     healthcheck: {disable: true}
     depends_on:

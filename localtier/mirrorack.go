@@ -49,7 +49,9 @@ func (m *shardMirror) notify() {
 }
 
 // DefaultAck returns what AckDefault currently means.
-func (w *Writer) DefaultAck() Ack {
+func (w *Writer) DefaultAck() Ack { return w.EffectiveAck(AckDefault) }
+
+func (w *Writer) configuredAck() Ack {
 	switch {
 	case w.opts.Config.Ack != AckDefault:
 		return w.opts.Config.Ack

@@ -33,7 +33,7 @@ func (l partitionLog) Enqueue(ctx context.Context, stream, namespace string, b t
 		return nil, err
 	}
 	q := &request{stream: stream, partition: &partitionAppend{produced: true, producer: b.Producer, closed: b.Closed}}
-	q.Ack, q.ExactTimes = l.w.batchAck(b.AckAll), true
+	q.Ack, q.ExactTimes = l.w.atLeastMinimum(l.w.batchAck(b.AckAll)), true
 	var link *topic.Link
 	if p := b.Producer; p != nil {
 		if p.ID < 0 || p.Epoch < 0 || p.Sequence < 0 {

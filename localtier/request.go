@@ -38,9 +38,7 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 			return Result{}, fmt.Errorf("producer: %w", err)
 		}
 	}
-	if o.Ack == AckDefault {
-		o.Ack = w.DefaultAck()
-	}
+	o.Ack = w.EffectiveAck(o.Ack)
 	if !o.Ack.known() {
 		return Result{}, fmt.Errorf("%w: acknowledgement %q: use local, mirrored or shared", ErrInvalid, o.Ack)
 	}

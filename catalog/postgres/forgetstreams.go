@@ -20,7 +20,7 @@ func (d *DB) ForgetStreams(ctx context.Context, b forgotten.Batch) (removed int,
 		lastEpochs[i], lastSeqs[i], liveEpochs[i], liveSeqs[i] = int64(s.Last.Epoch), int64(s.Last.Seq), int64(s.LiveFrom.Epoch), int64(s.LiveFrom.Seq)
 	}
 	err = d.write(ctx, "ForgetStreams", func(t *tx) error {
-		if err := t.excludeOlder(b.Force); err != nil {
+		if err := t.excludeOlder(b); err != nil {
 			return err
 		}
 		for _, key := range b.Burned {
@@ -45,31 +45,35 @@ func (d *DB) ForgetStreams(ctx context.Context, b forgotten.Batch) (removed int,
 	return removed, nil
 }
 
-// markCurrent takes a lock by which a session shows that it is not of an older release.
-const markCurrent = "SELECT pg_try_advisory_lock_shared(1398035020, 1001)"
+// markCurrent takes a lock for each version that excludes older releases, but not this one.
+const markCurrent = "SELECT pg_try_advisory_lock_shared(1398035020, 1001), pg_try_advisory_lock_shared(1398035020, 1002)"
 
-// olderSessions finds the sessions of strandline without that lock, except those that are still
+// olderSessions finds the sessions of strandline without a version's lock, except those that are still
 // connecting. One that is overlooked, for example on a standby, is refused like one that starts later.
 const olderSessions = `SELECT count(*), coalesce(string_agg(DISTINCT coalesce(host(client_addr), 'local or hidden'), ', '), '') FROM pg_stat_activity a
  WHERE datname = current_database() AND pid <> pg_backend_pid() AND coalesce(backend_start < clock_timestamp() - interval '1 s', true)
  AND (application_name LIKE '%strandline%' OR application_name = current_setting('application_name'))
- AND pid <> ALL (ARRAY(SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND classid = 1398035020 AND objid = 1001 AND pid IS NOT NULL))`
+ AND pid <> ALL (ARRAY(SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND classid = 1398035020 AND objid::int8 = $1 AND pid IS NOT NULL))`
 
-func (t *tx) excludeOlder(force bool) error {
+func (t *tx) excludeOlder(b forgotten.Batch) error {
+	version := forgetVersion
+	if b.Exclude03 {
+		version = after03Version
+	}
 	var done bool
-	if _, err := t.one("SELECT EXISTS (SELECT FROM goose_db_version WHERE is_applied AND version_id = $1)", []any{forgetVersion}, &done); err != nil || done {
+	if _, err := t.one("SELECT EXISTS (SELECT FROM goose_db_version WHERE is_applied AND version_id >= $1)", []any{version}, &done); err != nil || done {
 		return err
 	}
-	if !force {
+	if !b.Force {
 		var sessions int
 		var hosts string
-		if _, err := t.one(olderSessions, nil, &sessions, &hosts); err != nil {
+		if _, err := t.one(olderSessions, []any{version}, &sessions, &hosts); err != nil {
 			return err
 		}
 		if sessions > 0 {
 			return fmt.Errorf("%w (%d database sessions, from %s)", forgotten.ErrOlderProcess, sessions, hosts)
 		}
 	}
-	t.exec("INSERT INTO goose_db_version (version_id, is_applied) VALUES ($1, true)", forgetVersion)
+	t.exec("INSERT INTO goose_db_version (version_id, is_applied) VALUES ($1, true)", version)
 	return nil
 }

@@ -14,6 +14,14 @@ import (
 
 func TestForgettingExcludesOlderReleases(t *testing.T) {
 	t.Parallel()
+	t.Run("0.2.0", func(t *testing.T) { testExcludes(t, "SELECT", forgotten.Batch{}, forgetVersion) })
+	t.Run("0.3.0", func(t *testing.T) {
+		testExcludes(t, "SELECT pg_advisory_lock_shared(1398035020, 1001)", forgotten.Batch{Exclude03: true}, after03Version)
+	})
+}
+
+func testExcludes(t *testing.T, olderLogin string, b forgotten.Batch, excluding int64) {
+	t.Parallel()
 	ctx, opt := t.Context(), Options{DSN: pgserver.NewDatabase(t)}
 	d := openWith(t, opt)
 	reader := Options{DSN: asNewRole(t, opt.DSN, "GRANT SELECT ON ALL TABLES IN SCHEMA strandline TO $role").String(), ReadOnly: true}
@@ -23,8 +31,8 @@ func TestForgettingExcludesOlderReleases(t *testing.T) {
 	config.RuntimeParams["application_name"] = "strandline"
 	older := must(pgx.ConnectConfig(ctx, config))
 	defer func() { _ = older.Close(ctx) }()
-	must(older.Exec(ctx, "SELECT pg_sleep(1.1)")) // it is no longer connecting
-	if _, err := d.ForgetStreams(ctx, forgotten.Batch{}); !errors.Is(err, forgotten.ErrOlderProcess) {
+	must(older.Exec(ctx, olderLogin+"; SELECT pg_sleep(1.1)")) // it is no longer connecting
+	if _, err := d.ForgetStreams(ctx, b); !errors.Is(err, forgotten.ErrOlderProcess) {
 		t.Fatalf("with an older session: %v", err)
 	}
 	released := func(want int64) {
@@ -39,7 +47,7 @@ func TestForgettingExcludesOlderReleases(t *testing.T) {
 		t.Fatal(err)
 	}
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		_, err := d.ForgetStreams(ctx, forgotten.Batch{})
+		_, err := d.ForgetStreams(ctx, b)
 		if err == nil {
 			break
 		}
@@ -47,16 +55,17 @@ func TestForgettingExcludesOlderReleases(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	released(forgetVersion)
+	released(excluding)
 	for _, c := range []*DB{running, openWith(t, opt), openWith(t, reader)} {
 		must(c.Terms(ctx, testChain))
 		wantSame(t, "mirror mode", c.mode.get(), mirrortable.Unused)
 	}
 
+	must(d.ForgetStreams(ctx, forgotten.Batch{}))
 	w := newMirrorWorld(t, d)
 	w.ok(w.Enable(ctx))
 	w.ok(errors.Join(w.Drain(ctx), w.Disable(ctx)))
-	released(forgetVersion)
+	released(excluding)
 	w.open()
 	w.append(mirrortable.Stored, w.piece(testChain, 2, 0))
 }

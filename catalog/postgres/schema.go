@@ -39,8 +39,10 @@ const (
 	// forgetVersion is recorded in addition once a stream has been forgotten, which keeps older builds
 	// out too. This build's checks leave it out.
 	forgetVersion = 1001
+	// after03Version likewise keeps release 0.3.0 out.
+	after03Version = 1002
 	// applied selects the rows of goose_db_version that make up the version.
-	applied = "is_applied AND version_id <> 1001"
+	applied = "is_applied AND version_id NOT IN (1001, 1002)"
 )
 
 // migrate brings the schema up to the last of these migrations. It connects by itself:
@@ -85,7 +87,7 @@ func migrateOn(ctx context.Context, db *sql.DB, schema string, from fs.FS) error
 	switch {
 	case err != nil:
 		return err
-	case have > max(want, mirrorVersion) && have != forgetVersion:
+	case have > max(want, mirrorVersion) && have != forgetVersion && have != after03Version:
 		return newer(schema, have)
 	case have >= want:
 		return nil // no lock is taken at an ordinary start

@@ -15,7 +15,7 @@ const lastStreamID = "SELECT max(coalesce((SELECT max(id) FROM stream), 0), coal
 func (d *DB) ForgetStreams(ctx context.Context, b forgotten.Batch) (removed int, err error) {
 	err = d.write(ctx, "ForgetStreams", func(t *tx) error {
 		removed = 0
-		if err := d.excludeOlder(t, b.Force); err != nil {
+		if err := d.excludeOlder(t, b); err != nil {
 			return err
 		}
 		if err := t.exec("INSERT OR REPLACE INTO counter VALUES ('stream', (" + lastStreamID + "))"); err != nil {
@@ -54,15 +54,19 @@ func (d *DB) ForgetStreams(ctx context.Context, b forgotten.Batch) (removed int,
 	return removed, nil
 }
 
-func (d *DB) excludeOlder(t *tx, force bool) error {
+func (d *DB) excludeOlder(t *tx, b forgotten.Batch) error {
+	want := forgetVersion
+	if b.Exclude03 {
+		want = after03Version
+	}
 	var version int
-	if _, err := t.one("PRAGMA user_version", nil, &version); err != nil || version == forgetVersion {
+	if _, err := t.one("PRAGMA user_version", nil, &version); err != nil || version >= want {
 		return err
 	}
-	if !force {
+	if !b.Force {
 		if pids := olderProcesses(d.opt.Path); len(pids) > 0 {
 			return fmt.Errorf("%w (process IDs %v)", forgotten.ErrOlderProcess, pids)
 		}
 	}
-	return t.exec(fmt.Sprint("PRAGMA user_version = ", forgetVersion))
+	return t.exec(fmt.Sprint("PRAGMA user_version = ", want))
 }

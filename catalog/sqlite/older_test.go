@@ -74,6 +74,12 @@ func TestForgettingWaitsForOlderProcesses(t *testing.T) {
 	if err := d.pool.QueryRowContext(t.Context(), "PRAGMA user_version").Scan(&version); err != nil || version <= schemaVersion {
 		t.Errorf("an older release accepts version %d: %v", version, err)
 	}
+	for _, b := range []forgotten.Batch{{Exclude03: true}, {}} {
+		_, err := d.ForgetStreams(t.Context(), b)
+		if err = errors.Join(err, d.pool.QueryRowContext(t.Context(), "PRAGMA user_version").Scan(&version)); err != nil || version <= forgetVersion {
+			t.Errorf("release 0.3.0 accepts version %d: %v", version, err)
+		}
+	}
 	again, err := Open(t.Context(), Options{Path: path})
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,9 @@ const schemaVersion = len(migrations)
 // The tables are those of schemaVersion.
 const forgetVersion = 1000 + schemaVersion
 
+// after03Version likewise keeps release 0.3.0 out.
+const after03Version = 2000 + schemaVersion
+
 // Times are Unix nanoseconds, 0 for none; UUIDs are 16 bytes; digests and sums are
 // the 64 bits as a signed integer.
 const schema1 = `

@@ -123,6 +123,10 @@ func examples() map[string][]string {
 		"mirror enable":  {"strandline mirror enable --config strandline.yaml --yes"},
 		"mirror disable": {"strandline mirror disable --config strandline.yaml --yes"},
 		"mirror status":  {"strandline mirror status --config strandline.yaml"},
+		"min-ack": {
+			"strandline min-ack",
+			"strandline min-ack mirrored --config strandline.yaml --yes",
+		},
 		"grace": {
 			"strandline grace",
 			"strandline grace --read-grace 30m --orphan-grace 2h",

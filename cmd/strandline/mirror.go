@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 )
@@ -24,7 +25,7 @@ const (
 	disableEffects = `Disabling the mirror has these effects:
   - Mirrored rows are uploaded to the bucket, and their encryption keys are deleted.
   - Writers without --ack return to local: a lost disk can lose acknowledged rows.
-  - Appends with ack=mirrored wait for the bucket.
+  - Appends with ack=mirrored wait for the bucket. While strandline min-ack is set, all appends do.
 `
 	// drainReportEvery spaces the lines in which disable names what it waits for.
 	drainReportEvery = 10 * time.Second
@@ -35,6 +36,7 @@ const (
 type mirrorFlags struct {
 	caller callerFlags
 	yes    bool
+	minAck string
 }
 
 func (a *app) mirrorCommand() *cobra.Command {
@@ -51,10 +53,11 @@ func (a *app) mirrorCommand() *cobra.Command {
 	enable.Short = "Enable the mirror, and make mirrored the default acknowledgement"
 	enable.Long = "Needs a PostgreSQL catalog, and a role that may create tables in its schema. Processes of older versions stop working until " +
 		"the mirror is disabled, so upgrade all of them first. Running writers without --ack switch to mirrored before the command returns."
+	enable.Flags().StringVar(&f.minAck, "min-ack", "", "also set the minimum acknowledgement, as strandline min-ack does")
 	disable := f.command("disable", node.ModeWrite, a.disableMirror)
 	disable.Short = "Upload the mirrored rows, delete their keys and disable the mirror"
 	disable.Long = "Asks each shard's owner to upload its mirrored rows, and waits until they are published. A shard whose writer is down needs a new owner first. " +
-		"Afterwards, writers without --ack acknowledge locally, and older versions can use the catalog again unless it has Kafka topics or forgotten streams.\n\n" +
+		"Afterwards, writers without --ack acknowledge locally, and older versions can use the catalog again unless it has had Kafka topics, forgotten streams or a minimum acknowledgement.\n\n" +
 		"If the command is interrupted, mirrored appends wait for the bucket until you run it again or run mirror enable."
 	f.caller.register(disable.Flags())
 	for _, change := range []*cobra.Command{enable, disable} {
@@ -120,6 +123,11 @@ func (a *app) enableMirror(ctx context.Context, r *mirrorRun) error {
 			return err
 		}
 	}
+	if r.flags.minAck != "" {
+		if err := a.setMinAck(ctx, r.tier, minack.Level(r.flags.minAck), r.flags.yes); err != nil {
+			return err
+		}
+	}
 	changed, err := mirror.Enable(ctx, r.Catalog, r.Classes)
 	switch {
 	case err != nil && changed:
@@ -153,7 +161,7 @@ func (a *app) disableMirror(ctx context.Context, r *mirrorRun) error {
 	case !changed:
 		return printResult(a, mirrorSwitched{}, "The mirror is already disabled.")
 	}
-	return printResult(a, mirrorSwitched{Changed: true}, "The mirror is disabled. Writers without --ack return to local within seconds.")
+	return printResult(a, mirrorSwitched{Changed: true}, "The mirror is disabled. Writers without --ack return to local within seconds, unless strandline min-ack is set.")
 }
 
 // requestUploads reports what disable waits for, and spares it the wait for --segment-age.

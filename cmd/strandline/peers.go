@@ -36,6 +36,6 @@ func (s *service) newRemote() (*httpapi.Remote, error) {
 	}
 	return &httpapi.Remote{
 		Transport: peerTransport(relay), Own: httpapi.Identity{Transport: peerTransport(*own), Token: own.token},
-		DefaultAck: s.defaultAck,
+		EffectiveAck: s.effectiveAck,
 	}, nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -207,15 +208,15 @@ func (s *service) serving(w *localtier.Writer) broker.CheckedWriter {
 
 func (s *service) handler() http.Handler {
 	return s.around.handler(httpapi.Deps{
-		Broker: s.broker, Stack: s.stack, Remote: s.remote, Bodies: s.bodies, Run: s.runID, Logger: s.log, DefaultAck: s.defaultAck, LogsAck: localtier.Ack(s.flags.otlp.ack),
+		Broker: s.broker, Stack: s.stack, Remote: s.remote, Bodies: s.bodies, Run: s.runID, Logger: s.log, EffectiveAck: s.effectiveAck, LogsAck: localtier.Ack(s.flags.otlp.ack),
 	})
 }
 
-func (s *service) defaultAck() localtier.Ack {
+func (s *service) effectiveAck(ack localtier.Ack) localtier.Ack {
 	if now := s.now.Load(); now != nil {
-		return now.writer.DefaultAck()
+		return now.writer.EffectiveAck(ack)
 	}
-	return s.flags.writer.Ack
+	return cmp.Or(ack, s.flags.writer.Ack)
 }
 
 // process is this writer's part of the status.

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -60,6 +61,9 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 		if m.NoStandby {
 			fmt.Fprintln(a.out, noStandbyWarning)
 		}
+	}
+	if st.MinAck != "" && st.MinAck != minack.Local {
+		fmt.Fprintln(a.out, minAckText(st.MinAck))
 	}
 	fmt.Fprintf(a.out, "\ndeployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, countOf(st.Auditors, "auditor"))
 	tables := [][][]string{shardLines(st), consumerLines(st), quarantineLines(st)}

@@ -140,6 +140,10 @@ func TestMirrorHook(t *testing.T) {
 	if reflect.DeepEqual(job.Labels, writer.Labels) {
 		t.Error("the hook's pod counts as a writer")
 	}
+	upgrade := render(t, "mirror: {enable: always}", "--is-upgrade")
+	if !slices.Contains(c.Args, "--min-ack=mirrored") || len(object[batchv1.Job](t, upgrade["mirror.yaml"], "Job").Spec.Template.Spec.Containers[0].Args) != len(c.Args)-1 {
+		t.Errorf("an install runs %v; it must set the minimum acknowledgement, and an upgrade must not", c.Args)
+	}
 	help, err := exec.Command(product(t), append(c.Args, "--help")...).CombinedOutput()
 	if err != nil || !strings.Contains(string(help), "strandline mirror enable [flags]") {
 		t.Errorf("%v: %v\n%s", c.Args, err, help)

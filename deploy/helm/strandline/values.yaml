@@ -36,6 +36,9 @@ mirror:
   #   always: after every install and upgrade. Choose it only when no such release runs.
   #   never: this does not turn mirroring off.
   enable: onInstall
+  # The minimum acknowledgement that the hook sets, except in helm upgrade; "" leaves it as it is.
+  # Release 0.3.0 and older stop working once one is set.
+  minAck: mirrored
 
 kafka:
   enabled: false # serve the Kafka protocol on port 9092 of each writer

@@ -52,15 +52,15 @@ type Remote struct {
 	Transport http.RoundTripper
 	// Own is used for callers with broker.ForwardAsWriter.
 	Own Identity
-	// DefaultAck returns this writer's default, which the owner is assumed to share. It only selects
+	// EffectiveAck is that of this writer, which the owner is assumed to share. It only selects
 	// time limits, and may be nil.
-	DefaultAck func() localtier.Ack
+	EffectiveAck func(localtier.Ack) localtier.Ack
 }
 
 // appendTime returns the time limit of a forwarded append.
 func (p *Remote) appendTime(ack localtier.Ack) time.Duration {
-	if ack == localtier.AckDefault && p.DefaultAck != nil {
-		ack = p.DefaultAck()
+	if p.EffectiveAck != nil {
+		ack = p.EffectiveAck(ack)
 	}
 	if ack == localtier.AckLocal {
 		return localAppendTime

@@ -43,10 +43,10 @@ type Deps struct {
 	Metrics http.Handler
 	// Bodies is the memory of appends in flight. If nil, it is sized from the process's memory limit.
 	Bodies *Bodies
-	// DefaultAck returns the writer's current default, and may be nil. LogsAck is that of OTLP if it
+	// EffectiveAck is that of the writer, and may be nil. LogsAck is the level of OTLP if it
 	// differs. They only select limits.
-	DefaultAck func() localtier.Ack
-	LogsAck    localtier.Ack
+	EffectiveAck func(localtier.Ack) localtier.Ack
+	LogsAck      localtier.Ack
 	// Holds names what of its work a process that is ready holds back, and why: an answer of
 	// /readyz has it, and is no other for it. nil: nothing.
 	Holds func() []string

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"time"
@@ -67,7 +68,7 @@ func (s setup) deps() Deps {
 	b := parts.New(role, o)
 	b.Serve(s.Writer, catalog.Topology{Epoch: s.Epoch, Shards: s.Shards})
 	return Deps{
-		Broker: b, Remote: s.Remote, Bodies: s.Bodies, DefaultAck: func() localtier.Ack { return s.Ack }, LogsAck: s.LogsAck, Holds: s.Holds,
+		Broker: b, Remote: s.Remote, Bodies: s.Bodies, EffectiveAck: func(ack localtier.Ack) localtier.Ack { return cmp.Or(ack, s.Ack) }, LogsAck: s.LogsAck, Holds: s.Holds,
 		Guard: s.Guard, Wrap: s.Wrap, Logs: s.Logs, Metrics: s.Metrics, LogsForm: s.LogsForm,
 	}
 }

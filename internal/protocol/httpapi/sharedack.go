@@ -42,8 +42,8 @@ func (s *server) ackOf(r *http.Request) (ack localtier.Ack) {
 	} else if r.URL.RawQuery != "" {
 		ack = localtier.Ack(r.URL.Query().Get("ack"))
 	}
-	if ack == localtier.AckDefault && s.DefaultAck != nil {
-		return s.DefaultAck()
+	if s.EffectiveAck != nil {
+		return s.EffectiveAck(ack)
 	}
 	return ack
 }

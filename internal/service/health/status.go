@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/volumes"
+	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
@@ -39,6 +40,8 @@ type Status struct {
 	Unregistered []string `json:"unregistered,omitempty"`
 	// Dead are the deleted rows that are still stored.
 	Dead catalog.DeadTotals `json:"dead"`
+	// MinAck is the level to which writers raise every append.
+	MinAck minack.Level `json:"min_ack,omitempty"`
 	// Mirror is nil unless mirroring is on, or a rebuild has kept its keys.
 	Mirror *Mirror `json:"mirror,omitempty"`
 	// Untaken are the shards of the open epoch that no living writer has; nil: each is taken.
@@ -145,6 +148,9 @@ func Read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*S
 		return nil, err
 	}
 	if out.Mirror, err = readMirror(ctx, n, rows); err != nil {
+		return nil, err
+	}
+	if out.MinAck, err = minack.Read(ctx, n.Catalog); err != nil {
 		return nil, err
 	}
 	out.Dead = catalog.SumDead(dead, st.Now)

@@ -12,6 +12,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -40,7 +42,7 @@ func (r *run) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadRows, r.loadSettings, r.copySlots, r.loadTopics, r.openEpoch} {
+	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadMinAck, r.loadRows, r.loadSettings, r.copySlots, r.loadTopics, r.openEpoch} {
 		if err := step(ctx, cat); err != nil {
 			if errors.Is(r.checkCurrent(ctx), ErrSuperseded) {
 				return ErrSuperseded
@@ -49,6 +51,10 @@ func (r *run) load(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (r *run) loadMinAck(ctx context.Context, cat catalog.Catalog) error {
+	return minack.Restore(ctx, cat, r.state[statetable.RebuildMinAck])
 }
 
 func (r *run) saveExported(ctx context.Context, key string) error {

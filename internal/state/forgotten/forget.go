@@ -34,6 +34,8 @@ type Batch struct {
 	Events []catalog.AuditRow
 	// Force skips the check for older processes.
 	Force bool
+	// Exclude03 also makes release 0.3.0 refuse the catalog. Only PostgreSQL sees its processes.
+	Exclude03 bool
 }
 
 // Store is the catalog operation that forgets streams. All three catalogs implement it.

@@ -22,6 +22,8 @@ const (
 	// horizonVersion marks a record with the horizon of forgotten streams or with Kafka state, which a
 	// rebuild by an older release would not honour. The format is the same.
 	horizonVersion = 2
+	// after03Version likewise marks a record that release 0.3.0 would not honour.
+	after03Version = 3
 	// MaxRecordBytes bounds a record, compressed or not.
 	MaxRecordBytes = 64 << 20
 	// CheckpointPart is the part number of a checkpoint's last record.
@@ -113,6 +115,9 @@ func Encode(r *Record) ([]byte, error) {
 	}) {
 		r.Version = horizonVersion
 	}
+	if slices.ContainsFunc(r.State, func(s State) bool { return string(s.Key) == statetable.RebuildMinAck && !s.Deleted }) {
+		r.Version = after03Version
+	}
 	var b bytes.Buffer
 	z := compressors.Get().(*gzip.Writer)
 	defer compressors.Put(z)
@@ -133,7 +138,7 @@ func Decode(b []byte) (*Record, error) {
 	if err == nil {
 		err = json.Unmarshal(b, &r)
 	}
-	if r.Version > horizonVersion {
+	if r.Version > after03Version {
 		return nil, ErrNewer
 	}
 	if err == nil {

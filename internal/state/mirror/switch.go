@@ -94,15 +94,20 @@ func Enable(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) 
 	if err := s.witness.Advance(ctx); err != nil {
 		return changed, err
 	}
-	return changed, s.awaitWriters(ctx)
+	return changed, AwaitWriters(ctx, cat)
 }
 
-func (s *switcher) awaitWriters(ctx context.Context) error {
-	chains, err := s.cat.Chains(ctx)
+// AwaitWriters returns once running writers have had time to poll the catalog.
+func AwaitWriters(ctx context.Context, cat catalog.Catalog) error {
+	now, err := cat.Now(ctx)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(chains, func(c catalog.ChainRow) bool { return !c.Closed && c.LeaseEnd.After(s.before.Now) }) {
+	chains, err := cat.Chains(ctx)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(chains, func(c catalog.ChainRow) bool { return !c.Closed && c.LeaseEnd.After(now) }) {
 		return wakeup.Wait(ctx, noticeTime)
 	}
 	return nil

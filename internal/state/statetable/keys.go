@@ -41,6 +41,14 @@ const (
 	RebuildTopics = Rebuild + "topics"
 )
 
+// These records hold the minimum acknowledgement level, if there is one.
+const (
+	// WitnessMinAck is the copy that writers receive with the record Witness.
+	WitnessMinAck = Witness + "/min-ack"
+	// RebuildMinAck is the journaled copy.
+	RebuildMinAck = Rebuild + "min-ack"
+)
+
 // Durability says what a rebuild does with the records of a family.
 type Durability string
 

@@ -26,6 +26,7 @@ type Witness struct {
 
 	hasState atomic.Bool // a state store has responded
 	topics   atomic.Pointer[string]
+	minAck   atomic.Pointer[string]
 
 	mu          sync.Mutex
 	published   object    // the newest version seen in the bucket
@@ -66,14 +67,21 @@ type record struct {
 
 // readRecord reads the catalog's mark and compares it with one that was published earlier.
 func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err error) {
-	page, err := w.state.ListState(ctx, StateKey, "", 2)
+	page, err := w.state.ListState(ctx, StateKey, "", 3)
 	if !page.Now.IsZero() {
 		w.hasState.Store(true)
 	}
-	for i := range page.Records {
-		if page.Records[i].Key == statetable.WitnessTopics {
-			w.topics.Store(new(string(page.Records[i].Value)))
+	var minAck *string
+	for _, stored := range page.Records {
+		switch stored.Key {
+		case statetable.WitnessTopics:
+			w.topics.Store(new(string(stored.Value)))
+		case statetable.WitnessMinAck:
+			minAck = new(string(stored.Value))
 		}
+	}
+	if err == nil {
+		w.minAck.Store(minAck)
 	}
 	switch {
 	case err != nil:
@@ -88,6 +96,14 @@ func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err
 		}
 	}
 	return r, compare(published, r.Mark)
+}
+
+// MinAck returns the minimum acknowledgement level as of the last read of the catalog's mark, or "".
+func (w *Witness) MinAck() string {
+	if level := w.minAck.Load(); level != nil {
+		return *level
+	}
+	return ""
 }
 
 // TopicPrefix returns the prefix of Kafka topics, or "" if no read of the catalog's mark has found one.

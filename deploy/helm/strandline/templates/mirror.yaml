@@ -13,5 +13,9 @@ spec:
   template:
     {{- $role := omit .Values.writer "affinity" "resources" }}
     {{- $_ := set $role "resources" (dict "requests" (dict "cpu" "50m" "memory" "128Mi") "limits" (dict "memory" "512Mi")) }}
-    {{- include "strandline.pod" (dict "root" . "name" "mirror" "role" $role "args" (list "mirror" "enable" "--yes")) | nindent 4 }}
+    {{- $args := list "mirror" "enable" "--yes" }}
+    {{- if and .Values.mirror.minAck .Release.IsInstall }}
+    {{- $args = append $args (print "--min-ack=" .Values.mirror.minAck) }}
+    {{- end }}
+    {{- include "strandline.pod" (dict "root" . "name" "mirror" "role" $role "args" $args) | nindent 4 }}
 {{- end }}

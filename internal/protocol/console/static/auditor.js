@@ -21,6 +21,7 @@ const EVENTS = {
   "takeover": ["", "A writer took over %."],
   "close": ["", "A topology change closed %."],
   "mirror": ["", "An operator % the mirror."],
+  "min-ack": ["", "An operator set the minimum acknowledgement to %."],
   "delete": ["", "Stream % was deleted."],
   "delete-prefix": ["", "Streams that start with % were deleted."],
   "trim": ["", "Stream % was trimmed."],
