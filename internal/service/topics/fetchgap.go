@@ -3,6 +3,8 @@ package topics
 import (
 	"context"
 	"fmt"
+	"math"
+	"slices"
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -49,4 +51,39 @@ func (r *partitionRead) skipTrailingGap() error {
 // missingBefore is the error for offsets that have no rows and are in no gap.
 func (r *partitionRead) missingBefore(offset int64, at segment.Pos) error {
 	return &coldload.ReadError{Stream: r.stream, At: at, Kind: coldload.ErrLost, Detail: fmt.Sprintf("offsets %d to %d are missing", r.at.offset, offset-1)}
+}
+
+// seekInGap is seek for a consumer that has seen lost rows. It starts from the recorded losses,
+// because a bisection takes dozens of reads, which can outlast every attempt of the client.
+func (r *partitionRead) seekInGap(ctx context.Context) (at bookmark, found bool, _ error) {
+	if !r.end.MayHaveGap(r.offset) {
+		return at, false, nil
+	}
+	losses, err := topic.LossesOf(ctx, r.broker.State(), r.stream)
+	for _, l := range slices.Backward(losses) {
+		if at, found, err = r.afterLastRowBefore(ctx, l.At); err != nil || !found {
+			break
+		}
+		if at.offset <= r.offset {
+			next, _, more, err := r.firstRow(ctx, at.pos, coldload.Bounds{})
+			return at, err == nil && (!more || next.offset >= r.offset), err
+		}
+	}
+	return at, false, err
+}
+
+// afterLastRowBefore returns the place after the last live row before a position.
+func (v *partitionView) afterLastRowBefore(ctx context.Context, before segment.Pos) (at bookmark, found bool, err error) {
+	var later int64
+	if !v.end.Last.Less(before) {
+		if _, later, err = v.CountBack(ctx, before, math.MaxInt64); err != nil {
+			return at, false, err
+		}
+	}
+	pos, rows, err := v.CountBack(ctx, segment.Pos{}, later+1)
+	if err != nil || rows <= later {
+		return at, false, err
+	}
+	at, _, found, err = v.firstRow(ctx, pos, coldload.Bounds{})
+	return bookmark{offset: at.offset + 1, pos: at.pos.Next()}, found, err
 }

@@ -106,3 +106,23 @@ func TestDeleteRecordsIncludesUnpublishedOnes(t *testing.T) {
 		}
 	})
 }
+
+func TestSeekInAGapIsCheap(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		x.EnableMirror()
+		w := x.start()
+		w.create("orders", 1)
+		w.produce(5) // only the first is published
+		w.Kill()
+		x.Rebuild(true)
+		w = x.start()
+		w.produce(8)
+		w.Stop()
+		x.Reshard(1)
+		w = x.start()
+		w.wantToEnd(0, 9)
+		if got := fetchOne(x.Counted(), w.Session, orders0, 5, 1<<20, 0); got.Count != 8 || x.Queries.Load() > 30 {
+			t.Errorf("%d records after %d queries: %v", got.Count, x.Queries.Load(), got.Err)
+		}
+	})
+}

@@ -111,7 +111,11 @@ func (r *partitionRead) confirmLeader(ctx context.Context) error {
 }
 
 func (r *partitionRead) seekAndRead(ctx context.Context) (err error) {
-	if r.at, err = r.seek(ctx, r.offset); err != nil {
+	var found bool
+	if r.at, found, err = r.seekInGap(ctx); !found && (err == nil || overtaken(err) || unreadable(err)) {
+		r.at, err = r.seek(ctx, r.offset)
+	}
+	if err != nil {
 		return err
 	}
 	r.open.remember(r.offset, r.at)

@@ -35,6 +35,17 @@ type Loss struct {
 
 func (l Loss) before(o Loss) bool { return l.At.Less(o.At) || l.At == o.At && l.Term < o.Term }
 
+func (l Loss) affects(stream string) bool {
+	return l.Shards == 0 || segment.ShardOf(stream, l.Shards) == l.Shard
+}
+
+// LossesOf returns the losses in a partition's shards, in order.
+func LossesOf(ctx context.Context, state catalog.StateStore, stream string) (losses []Loss, _ error) {
+	name, _, _ := PrefixOf(stream).Parse(stream)
+	_, err := load(ctx, state, LossKey(name), &losses)
+	return slices.DeleteFunc(losses, func(l Loss) bool { return !l.affects(stream) }), err
+}
+
 // RecordLoss makes the affected partitions of all existing topics skip LossGap offsets, so that no
 // offset of a lost row is reused. Call it before the shards accept rows again. It can be repeated.
 func RecordLoss(ctx context.Context, state catalog.StateStore, l Loss) error {
@@ -65,7 +76,7 @@ func (l Loss) addTo(ctx context.Context, state catalog.StateStore, key string) e
 func (e End) skipLosses(stream string, losses []Loss) End {
 	for _, l := range losses {
 		added := Loss{At: e.Loss, Term: e.LossTerm}
-		if e.Last.Less(l.At) && added.before(l) && (l.Shards == 0 || segment.ShardOf(stream, l.Shards) == l.Shard) {
+		if e.Last.Less(l.At) && added.before(l) && l.affects(stream) {
 			e.Next, e.Loss, e.LossTerm = e.Next+LossGap, l.At, l.Term
 		}
 	}
