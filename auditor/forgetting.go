@@ -67,7 +67,7 @@ func (a *Auditor) forgetFinished(ctx context.Context, renew func() error) error 
 			return err
 		}
 	}
-	return nil
+	return forgotten.MergeDeletions(ctx, a.Catalog, now, a.cfg.GCMaxAge/2)
 }
 
 // finished collects streams that have no live row and no row in a slot. It is then narrowed down
@@ -185,8 +185,8 @@ func (f *finished) keepIf(keep func(s *catalog.Stream) bool) {
 	maps.DeleteFunc(f.streams, func(_ string, s catalog.Stream) bool { return keep(&s) })
 }
 
-// keepStranded keeps the streams of shards whose rows may still be salvaged. Salvage would have to
-// skip those that the horizon covers.
+// keepStranded keeps the streams of shards whose rows may still be salvaged. Each would need a
+// record by name in its place.
 func (f *finished) keepStranded(ctx context.Context) error {
 	failovers, err := stranded.List(ctx, statetable.Of(f.Catalog))
 	for i := range failovers {

@@ -82,6 +82,9 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	if p.ID != "" && !s.takeSequence(q) {
 		return 0, queued, errTaken
 	}
+	if err := s.checkOrigin(q); err != nil {
+		return 0, queued, err
+	}
 	if err := s.checkPaused(q); err != nil {
 		return 0, queued, err
 	}
@@ -123,6 +126,9 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 			s.carried.queue(carriedChange{ticket: ticket, kind: segment.KindBatch, digest: digest, producer: segment.Producer{
 				ID: p.ID, Sequence: p.Sequence, First: b.First, Last: b.Last(),
 			}})
+			if isAlias(p.ID) {
+				s.aliases.added.Add(1)
+			}
 		}
 	}
 	return first, queued, nil

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -60,6 +61,8 @@ type shardLog struct {
 	unchecked        bool   // resumed without the bucket; the publisher's own after opening
 	producerCache    string // Options.ProducerCache
 
+	forced []stranded.Pending // to complete while opening
+
 	auto *autoShard // nil unless Options.Auto
 
 	mirrorTable   mirrortable.Store
@@ -68,6 +71,7 @@ type shardLog struct {
 
 	mark      localMark
 	carried   carried
+	aliases   aliases
 	counters  counters
 	ancestors []ancestorEpoch // newest first; read-only after opening
 	snapshots snapshotFloor
@@ -175,6 +179,9 @@ func (s *shardLog) own(ctx context.Context) error {
 		return errors.Join(s.opening("acquire the chain", err), s.closeLog())
 	}
 	s.serve()
+	if err := s.completeForced(ctx); err != nil {
+		return errors.Join(s.opening("complete a forced delete", err), s.giveBack(ctx))
+	}
 	return nil
 }
 
@@ -253,6 +260,7 @@ func (s *shardLog) serve() {
 	s.end = end
 	s.carried.countEvictions(&s.limits.evictions)
 	s.boundSpares()
+	s.findAliases()
 	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealLoop} {
 		s.running.Go(func() { loop(ctx) })
 	}

@@ -50,7 +50,10 @@ func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
 		if err := s.refusal(); err != nil {
 			return Result{}, err
 		}
-		res, err := s.retryOfAncestor(ctx, q)
+		res, err := s.appendAsAlias(ctx, q)
+		if err == nil && res.Last == 0 && !s.aliases.continues(q.Producer) {
+			res, err = s.retryOfAncestor(ctx, q)
+		}
 		if err != nil || res.Last != 0 {
 			return res, s.confirmRefusal(ctx, q.stream, err)
 		}
@@ -60,6 +63,9 @@ func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
 			}
 		} else {
 			res, err = s.appendAgain(ctx, q, ack)
+		}
+		if errors.Is(err, errResent) { // salvage searches only published rows
+			return res, cmp.Or(s.flush(ctx), err)
 		}
 		if !errors.Is(err, errTaken) {
 			return res, s.confirmRefusal(ctx, q.stream, err)
@@ -92,7 +98,7 @@ func (s *shardLog) confirmRefusal(ctx context.Context, stream string, err error)
 // while number is held.
 func (s *shardLog) nextOf(p Producer) bool {
 	last, known, _ := s.carried.producer(p.ID)
-	return !known || p.follows(last.Sequence)
+	return !known || p.follows(last.Sequence) || p.Sequence > last.Sequence && s.aliases.continues(p)
 }
 
 // appendNext is the append; errTaken if another attempt was faster.

@@ -48,6 +48,7 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 	}
 	ctx, done := s.traced(ctx, Traced{Step: TraceAppend, Stream: stream, Rows: len(rows)})
 	q := request{AppendOptions: o, stream: stream, rows: rows}
+	q.takeOrigin()
 	for again := true; again; again = err != nil && errors.Is(err, errNewPrefix) {
 		switch err = s.classify(ctx, &q); {
 		case err != nil:
@@ -72,6 +73,10 @@ type request struct {
 	paused <-chan struct{} // see errPaused
 
 	partition *partitionAppend // nil unless the stream is a partition of a topic
+
+	origin *origin // of salvaged rows that had a producer
+	// aliasesSeen is one more than aliases.added when the request looked for its alias, or 0.
+	aliasesSeen uint64
 
 	// For producers only: which rows stamp changed, and the time it gave them.
 	stamped  []bool

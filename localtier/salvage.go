@@ -95,7 +95,7 @@ type SalvageOptions struct {
 	// Shards is the shard count of the open epoch.
 	Shards uint32
 	// Send is Writer.AppendWith, or a client of it. It must pass on the options, and return a
-	// *SequenceError and ErrCondition as such. Its Result is ignored.
+	// *SequenceError and ErrCondition as such. Of its Result, only Repeated is used.
 	Send func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error)
 	// IncludeDeleted appends the rows that would be skipped, and those that earlier runs skipped.
 	IncludeDeleted bool
@@ -112,7 +112,8 @@ type SalvageResult struct {
 	// Uncertain lists, in order, the streams in Skipped that may never have been deleted: a
 	// forgotten stream was, and it may have had another name.
 	Uncertain []string
-	// Resent counts, like Skipped, the rows left out because a client's retry has stored them.
+	// Resent counts, like Skipped, the rows left out because a client's retry or another
+	// salvage has stored them.
 	Resent map[string]uint64
 	// Unchecked lists the streams whose search for resent rows met a missing or corrupt object.
 	// Their rows are appended, and may be stored twice.
@@ -206,6 +207,8 @@ type leftFrame struct {
 	ordinal uint64
 	// digest is the last one before the frame. It is the frame's own if First is the same.
 	digest segment.RowsDigest
+	// created is when the writer began the segment.
+	created int64
 }
 
 func (j *salvageJob) run(ctx context.Context) error {
@@ -285,7 +288,7 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver, visit func(context
 		if b.First < l.Base {
 			b.Rows, b.First = b.Rows[l.Base-b.First:], l.Base // a trim can end inside a frame
 		}
-		if err := visit(ctx, &leftFrame{b, l, ordinals[shard], digest}); err != nil {
+		if err := visit(ctx, &leftFrame{b, l, ordinals[shard], digest, sc.Start().Created}); err != nil {
 			return fmt.Errorf("salvage rows %d to %d of stream %q: %w", b.First, b.Last(), b.Stream, err)
 		}
 	}
@@ -293,6 +296,7 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver, visit func(context
 
 // sendNew sends a frame's live rows, unless an earlier run dealt with it.
 func (j *salvageJob) sendNew(ctx context.Context, f *leftFrame) error {
+	j.filter.noteTimes(f)
 	if j.frames++; j.frames <= j.progress.Frames {
 		j.filter.noteSent(f.Stream)
 		return nil
@@ -328,7 +332,7 @@ func (j *salvageJob) sendLive(ctx context.Context, f *leftFrame) (deleted int, e
 		}
 		o.IfLast = j.filter.condition(f.of.Term)
 	}
-	if err = j.send(ctx, f.Stream, f.Rows[deleted:], o); errors.Is(err, ErrCondition) {
+	if err = j.sendOnce(ctx, f, f.Rows[deleted:], o); errors.Is(err, ErrCondition) {
 		return len(f.Rows), nil
 	}
 	return deleted, err
@@ -353,17 +357,36 @@ func (j *salvageJob) sendSkipped(ctx context.Context, f *leftFrame) error {
 		return err
 	}
 	id := salvagePrefix + uuid.NewSHA1(f.of.UUID, []byte("deleted")).String()
-	return j.send(ctx, f.Stream, f.Rows[first-f.First:last-f.First+1], AppendOptions{Producer: Producer{ID: id, Sequence: f.ordinal}})
+	return j.sendOnce(ctx, f, f.Rows[first-f.First:last-f.First+1], AppendOptions{Producer: Producer{ID: id, Sequence: f.ordinal}})
 }
 
-func (j *salvageJob) send(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (err error) {
+// sendOnce adds the origin of a whole append, so that the owner recognises other copies of it.
+func (j *salvageJob) sendOnce(ctx context.Context, f *leftFrame, rows []segment.Row, o AppendOptions) error {
+	from, ok := j.finder.originOf(f)
+	if !ok || len(rows) < len(f.Rows) {
+		return j.send(ctx, f, rows, o)
+	}
+	for condition := o.IfLast; ; from.unsent = false {
+		o.IfLast, o.ReportRepeat = condition+originMark+from.String(), true
+		if err := j.send(ctx, f, rows, o); !from.unsent || !errors.Is(err, ErrCondition) {
+			return err
+		}
+		delete(j.finder.searched, f.Stream)
+		if resent, err := j.skipIfResent(ctx, f); err != nil || resent {
+			return err
+		}
+	}
+}
+
+func (j *salvageJob) send(ctx context.Context, f *leftFrame, rows []segment.Row, o AppendOptions) (err error) {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	p := o.Producer
+	var res Result
 	if !j.DryRun {
 		o.Ack, o.ExactTimes = AckShared, true
-		_, err = j.Send(ctx, stream, rows, o)
+		res, err = j.Send(ctx, f.Stream, rows, o)
 	}
 	var seq *SequenceError
 	switch {
@@ -374,6 +397,8 @@ func (j *salvageJob) send(ctx context.Context, stream string, rows []segment.Row
 		return fmt.Errorf("the stream's owner cannot continue after skipped rows; upgrade it, then run salvage again: %w", err)
 	case err != nil:
 		return err
+	case res.Repeated:
+		j.resent.add(f.Stream, f.First, len(rows))
 	default:
 		j.result.Rows += uint64(len(rows))
 	}

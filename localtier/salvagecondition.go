@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -23,7 +25,7 @@ func (f *salvageFilter) condition(term segment.Term) string {
 // salvagedFrom returns the token of a request's salvage condition, if it has one.
 func (q *request) salvagedFrom() (segment.Token, bool) {
 	text, ok := strings.CutPrefix(q.IfLast, salvageCondition)
-	if !ok || !isSalvage(q.Producer) {
+	if !ok || q.origin == nil && !isSalvage(q.Producer) {
 		return segment.Token{}, false
 	}
 	from, err := segment.ParseToken(text)
@@ -37,7 +39,8 @@ func (s *shardLog) enqueueUnlessDeleted(ctx context.Context, q *request, from se
 	}
 	for {
 		q.tip = &streamTip{pausesEnded: s.pausesEnded.Load(), anyEnd: true}
-		_, deleted, err := deletedSince(ctx, cat, q.stream, from.Pos(), from.Term)
+		// A delete during the salvage has a later term, so times do not matter.
+		_, deleted, err := deletedSince(ctx, cat, q.stream, stranded.Rows{Fork: from.Pos(), Term: from.Term, Written: math.MaxInt64})
 		if err != nil {
 			return 0, queued, err
 		}

@@ -14,18 +14,19 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// salvageFilter finds the quarantined rows that were deleted after they were written. It compares
-// positions and terms, never clocks.
+// salvageFilter finds the quarantined rows that were deleted after they were written.
 type salvageFilter struct {
 	cat catalog.Catalog
 	// fork is where the log continued without the directory's rows. They were all acknowledged
 	// before the row that now has this position.
 	fork segment.Pos
 	sent map[string]bool // streams
+	// written has each stream's stranded.Rows.Written, up to the current frame.
+	written map[string]int64
 }
 
 func newSalvageFilter(ctx context.Context, cat catalog.Catalog, chain segment.Chain, firstLeft segment.Seq) (*salvageFilter, error) {
-	f := &salvageFilter{cat: cat, fork: segment.Pos{Epoch: chain.Epoch, Seq: firstLeft}, sent: map[string]bool{}}
+	f := &salvageFilter{cat: cat, fork: segment.Pos{Epoch: chain.Epoch, Seq: firstLeft}, sent: map[string]bool{}, written: map[string]int64{}}
 	row, err := cat.Chain(ctx, chain)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return f, nil
@@ -52,9 +53,21 @@ func (f *salvageFilter) noteSent(stream string) {
 	}
 }
 
+// noteTimes sees every frame in order, so that a stream's deleted rows precede all its others.
+func (f *salvageFilter) noteTimes(frame *leftFrame) {
+	if f == nil {
+		return
+	}
+	written := max(f.written[frame.Stream], frame.created)
+	for i := range frame.Rows {
+		written = max(written, frame.Rows[i].Time)
+	}
+	f.written[frame.Stream] = written
+}
+
 // check returns the frame's stream, and how many of the frame's first rows are deleted.
 func (f *salvageFilter) check(ctx context.Context, frame *leftFrame) (_ catalog.Stream, deleted int, _ error) {
-	s, all, err := deletedSince(ctx, f.cat, frame.Stream, f.fork, frame.of.Term)
+	s, all, err := deletedSince(ctx, f.cat, frame.Stream, stranded.Rows{Fork: f.fork, Term: frame.of.Term, Written: f.written[frame.Stream]})
 	if err != nil {
 		return s, 0, err
 	}
@@ -67,13 +80,14 @@ func (f *salvageFilter) check(ctx context.Context, frame *leftFrame) (_ catalog.
 	return s, deleted, nil
 }
 
-// uncertain returns the skipped streams for which no delete or trim is recorded by name.
+// uncertain returns the skipped streams for which no delete or trim is recorded by name or prefix.
 func (f *salvageFilter) uncertain(ctx context.Context, skipped skippedRows, term segment.Term) (streams []string, _ error) {
 	for _, stream := range slices.Sorted(maps.Keys(skipped)) {
-		s, all, err := deletedByName(ctx, f.cat, stream, f.fork, term)
+		s, d, err := recordedDeletes(ctx, f.cat, stream)
 		if err != nil {
 			return nil, err
 		}
+		all := f.fork.Less(s.LiveFrom) || d.Deletes(stranded.Rows{Fork: f.fork, Term: term})
 		if last := (segment.Pos{Epoch: f.fork.Epoch, Seq: skipped[stream].Last}); !all && !last.Less(s.LiveFrom) {
 			streams = append(streams, stream)
 		}
@@ -85,51 +99,52 @@ type streamLookup interface {
 	Stream(ctx context.Context, name string) (catalog.Stream, error)
 }
 
-// deletedByName is deletedSince without the horizon of forgotten streams.
-func deletedByName(ctx context.Context, cat streamLookup, stream string, fork segment.Pos, term segment.Term) (catalog.Stream, bool, error) {
+// recordedDeletes returns a stream, with the LiveFrom it had if it was forgotten, and its deletes.
+func recordedDeletes(ctx context.Context, cat streamLookup, stream string) (catalog.Stream, stranded.Deleted, error) {
 	s, err := cat.Stream(ctx, stream)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return s, false, fmt.Errorf("check whether the stream was deleted: %w", err)
+		return s, stranded.Deleted{}, fmt.Errorf("check whether the stream was deleted: %w", err)
 	}
-	deletion, err := stranded.DeletionOf(ctx, statetable.Of(cat), stream)
-	if err != nil {
-		return s, false, fmt.Errorf("check whether the stream was deleted: %w", err)
+	d, err := stranded.DeletionOf(ctx, statetable.Of(cat), stream)
+	if s.LiveFrom.Less(d.End) {
+		s.LiveFrom = d.End
 	}
-	return s, fork.Less(s.LiveFrom) || deletion.Covers(fork, term), nil
+	return s, d, err
 }
 
-// deletedSince reports whether a delete or trim covers all of a stream's rows that a term left at a fork.
-func deletedSince(ctx context.Context, cat streamLookup, stream string, fork segment.Pos, term segment.Term) (catalog.Stream, bool, error) {
-	s, all, err := deletedByName(ctx, cat, stream, fork, term)
-	if err != nil || all {
+// deletedSince reports whether a delete or trim covers all of some rows of a stream.
+func deletedSince(ctx context.Context, cat streamLookup, stream string, rows stranded.Rows) (catalog.Stream, bool, error) {
+	s, d, err := recordedDeletes(ctx, cat, stream)
+	if all := rows.Fork.Less(s.LiveFrom) || d.Deletes(rows); err != nil || all {
 		return s, all, err
 	}
-	horizon, err := horizonAt(ctx, cat, stream, fork)
-	if end := horizon.End(stream); s.LiveFrom.Less(end) {
+	// What follows matters only for a disk that was not known to be outstanding.
+	horizon, err := forgotten.Of(ctx, statetable.Of(cat), stream)
+	unnamed, end := horizon.Unnamed(stream)
+	possible := unnamed.Merge(d.Possible).Deletes(rows)
+	if err != nil || !possible && !s.LiveFrom.Less(end) {
+		return s, false, err
+	}
+	if live, err := hasRowBefore(ctx, cat, stream, rows.Fork); err != nil || live {
+		return s, false, err
+	}
+	if s.LiveFrom.Less(end) {
 		s.LiveFrom = end
 	}
-	return s, fork.Less(s.LiveFrom) || horizon.Covers(stream, fork, term), err
+	return s, possible || rows.Fork.Less(s.LiveFrom), nil
 }
 
-// horizonAt returns the horizon of forgotten streams, unless a live row before the fork shows that
-// this stream was not forgotten since.
-func horizonAt(ctx context.Context, cat streamLookup, stream string, fork segment.Pos) (forgotten.Horizon, error) {
-	horizon, err := forgotten.Of(ctx, statetable.Of(cat), stream)
-	if err != nil || len(horizon) == 0 {
-		return nil, err
-	}
+// hasRowBefore reports whether a live row before the fork shows that a stream was not deleted since.
+func hasRowBefore(ctx context.Context, cat streamLookup, stream string, fork segment.Pos) (bool, error) {
 	plans, err := catalogWith[planner](ctx, cat, "Plan")
 	if err != nil {
-		return nil, err
+		return false, err
 	}
 	plan, err := plans.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return nil, fmt.Errorf("read the start of the stream: %w", err)
+		return false, fmt.Errorf("read the start of the stream: %w", err)
 	}
-	if len(plan.Refs) > 0 && plan.Refs[0].FirstPos().Less(fork) {
-		return nil, nil
-	}
-	return horizon, nil
+	return len(plan.Refs) > 0 && plan.Refs[0].FirstPos().Less(fork), nil
 }
 
 // warn adds any warning to result, before the first rows that a stream gets.

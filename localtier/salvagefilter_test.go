@@ -7,12 +7,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
@@ -136,33 +139,63 @@ func TestSalvageSkipsRowsDeletedSince(t *testing.T) {
 	}
 }
 
-func TestSalvageListsStreamsThatOnlyTheHorizonCovers(t *testing.T) {
+func TestSalvageIsExactUntilTheFailoverIsDismissed(t *testing.T) {
 	t.Parallel()
 	sharing := "" // a name in the same group as "new"
 	for i := 0; sharing == "" || sha256.Sum256([]byte(sharing))[0] != sha256.Sum256([]byte("new"))[0]; i++ {
 		sharing = fmt.Sprint("t", i)
 	}
-	withFleet(t, 1, func(f *fleet) {
-		a := f.start("a")
-		f.write(a, AckShared, "s")
-		f.write(a, AckLocal, "s", "new")
-		a.kill()
-		time.Sleep(fleetLease)
-		b := f.start("b", stealing)
-		f.remove("s")
-		f.write(b, AckShared, sharing)
-		f.remove(sharing)
-		gone, err := f.cat.Stream(f.Context(), sharing)
-		noError(f.T, err)
-		_, err = forgotten.Forget(f.Context(), f.cat, []catalog.Stream{gone})
-		noError(f.T, err)
-		a = f.start("a")
-		for _, o := range []SalvageOptions{{DryRun: true}, {}, {}} {
-			if got := f.salvage(a, b, o); len(got.Skipped) != 2 || fmt.Sprint(got.Uncertain) != "[new]" {
-				f.Errorf("%+v, want two skipped streams, of which new is uncertain", got)
+	for name, c := range map[string]struct {
+		remove  func(*fleet, *fleetWriter)
+		records int // that remain in the end
+	}{
+		"forgotten stream": {func(f *fleet, b *fleetWriter) {
+			f.write(b, AckShared, sharing)
+			f.remove(sharing)
+			gone, err := f.cat.Stream(f.Context(), sharing)
+			noError(f.T, err)
+			_, err = forgotten.Forget(f.Context(), f.cat, []catalog.Stream{gone})
+			noError(f.T, err)
+		}, 1},
+		"unknown stream": {func(f *fleet, _ *fleetWriter) { noError(f.T, stranded.RecordUnknown(f.Context(), f.cat, sharing)) }, 1},
+		"prefixes": {func(f *fleet, _ *fleetWriter) {
+			for i := range stranded.MaxPrefixes + 10 {
+				noError(f.T, stranded.RecordPrefix(f.Context(), f.cat, sharing+strings.Repeat("/", i), stranded.Force{}))
+				time.Sleep(time.Millisecond) // virtual: the oldest are merged
 			}
-		}
-	})
+		}, 1 + stranded.MaxPrefixes},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, 1, func(f *fleet) {
+				ctx, a := f.Context(), f.start("a")
+				f.write(a, AckShared, "s", "old")
+				f.write(a, AckLocal, "s", "old", "new", sharing)
+				a.kill()
+				time.Sleep(fleetLease)
+				b := f.start("b", stealing)
+				f.remove("s")
+				c.remove(f, b)
+				a = f.start("a")
+				noError(f.T, forgotten.MergeDeletions(ctx, f.cat, time.Now(), 0))
+				if got := f.salvage(a, b, SalvageOptions{DryRun: true}); got.Rows != 2 || got.Skipped[sharing] != 1 || len(got.Uncertain) > 0 {
+					f.Errorf("%+v, want only the deleted streams skipped", got)
+				}
+
+				failovers, err := stranded.List(ctx, f.cat)
+				noError(f.T, err)
+				noError(f.T, stranded.Resolve(ctx, f.cat, failovers[0].Chain(), failovers[0].Writer))
+				noError(f.T, forgotten.MergeDeletions(ctx, f.cat, time.Now(), 0))
+				if left, err := catalog.AllState(ctx, f.cat, statetable.Deleted); err != nil || len(left) != c.records {
+					f.Errorf("%d records remain, want %d: %v", len(left), c.records, err)
+				}
+				for _, o := range []SalvageOptions{{DryRun: true}, {}, {}} {
+					if got := f.salvage(a, b, o); len(got.Skipped) != 3 || !slices.Contains(got.Uncertain, "new") || slices.Contains(got.Uncertain, "s") {
+						f.Errorf("%+v, want three skipped streams, of which new is uncertain and s is not", got)
+					}
+				}
+			})
+		})
+	}
 }
 
 func TestSalvageStoresNoRowTwiceIfAStreamIsDeletedBetweenRuns(t *testing.T) {
@@ -234,7 +267,7 @@ func TestDeleteWithoutAFailoverStoresNoRecord(t *testing.T) {
 		f.members[0].kill()
 		f.write(f.start("a", static), AckLocal, "other")
 		f.remove("s")
-		if d, err := stranded.DeletionOf(f.Context(), f.cat, "s"); err != nil || d != (stranded.Deletion{}) {
+		if d, err := stranded.DeletionOf(f.Context(), f.cat, "s"); err != nil || d != (stranded.Deleted{}) {
 			f.Errorf("recorded %+v: %v", d, err)
 		}
 	})

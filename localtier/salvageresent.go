@@ -64,10 +64,13 @@ type candidates map[string][]candidate
 
 // resentFinder finds the quarantined frames that the log has after the fork.
 type resentFinder struct {
-	job     *salvageJob
-	pending map[string]candidates // of the streams not searched yet; nil before the first search
-	flushed map[segment.Shard]bool
-	found   map[segment.Seq]bool // by the frame's first seq
+	job      *salvageJob
+	pending  map[string]candidates // that no search has decided; nil before the first
+	searched map[string]bool
+	// leading and trailing mark, by first seq, the appends with which a producer begins and ends here.
+	leading, trailing map[segment.Seq]bool
+	flushed           map[segment.Shard]bool
+	found             map[segment.Seq]bool // by the frame's first seq
 }
 
 // has searches a stream the first time that one of its frames has a producer.
@@ -81,14 +84,43 @@ func (r *resentFinder) has(ctx context.Context, f *leftFrame) (bool, error) {
 		if err := r.job.eachFrame(ctx, r.collect); err != nil && !segment.IsStructural(err) && !errors.Is(err, fs.ErrNotExist) {
 			return false, err
 		}
+		r.markEnds()
 	}
-	if wanted, ok := r.pending[f.Stream]; ok {
+	if wanted := r.pending[f.Stream]; len(wanted) > 0 && !r.searched[f.Stream] {
 		if err := r.search(ctx, f.Stream, wanted); err != nil {
 			return false, fmt.Errorf("check whether a client has resent them: %w", err)
 		}
-		delete(r.pending, f.Stream)
+		r.searched[f.Stream] = true
 	}
 	return r.found[f.First], nil
+}
+
+// markEnds finds the appends that can have been in flight when the shard changed its owner.
+func (r *resentFinder) markEnds() {
+	r.searched, r.leading, r.trailing = map[string]bool{}, map[segment.Seq]bool{}, map[segment.Seq]bool{}
+	for _, stream := range r.pending {
+		for producer, appends := range stream {
+			inFlight := 1
+			if isBatchProducer(producer) {
+				inFlight = retriedBatches
+			}
+			for i := range min(inFlight, len(appends)) {
+				r.leading[appends[i].first], r.trailing[appends[len(appends)-1-i].first] = true, true
+			}
+		}
+	}
+}
+
+// originOf follows has.
+func (r *resentFinder) originOf(f *leftFrame) (o origin, ok bool) {
+	if r == nil || f.Producer == "" {
+		return o, false
+	}
+	o.ID, o.Sequence = resumed.Original(f.Producer, f.Sequence)
+	undecided := r.pending[f.Stream][o.ID]
+	o.sum, o.aliased = newCandidate(f, o.Sequence).sum, r.leading[f.First] || r.trailing[f.First]
+	o.unsent = r.trailing[f.First] && len(undecided) > 0 && undecided[0].first <= f.First
+	return o, true
 }
 
 func (r *resentFinder) collect(_ context.Context, f *leftFrame) error {
@@ -144,7 +176,7 @@ func (r *resentFinder) search(ctx context.Context, stream string, wanted candida
 			page.From = ref.LastPos().Next()
 		}
 	}
-	if incomplete {
+	if incomplete && !slices.Contains(r.job.result.Unchecked, stream) {
 		r.job.result.Unchecked = append(r.job.result.Unchecked, stream)
 	}
 	return nil

@@ -243,7 +243,10 @@ func (s *shardLog) acquireTerm(ctx context.Context, row catalog.ChainRow, resume
 	case err == nil:
 		s.term = got.Term
 		s.lease.extend(asked)
-		return got, s.at(StepAcquired)
+		if err := s.at(StepAcquired); err != nil {
+			return got, err
+		}
+		return got, s.adoptForced(ctx, got)
 	case errors.As(err, &c) && c.Guard == "lease":
 		return got, advise(s.notAcquired(ErrHeld, err), heldNext)
 	}

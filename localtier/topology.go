@@ -60,6 +60,9 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 	if err == nil {
 		err = s.reportStranded(ctx)
 	}
+	if err == nil {
+		err = s.completeForced(ctx)
+	}
 	if err != nil {
 		return row, &ShardError{Chain: s.chain, Dir: "", Doing: "close the chain", Err: err}
 	}
@@ -76,8 +79,11 @@ func (s *shardLog) closeChain(ctx context.Context, preempt bool) (catalog.ChainR
 		if !movedOn(err) && !errors.Is(err, errSetAside) {
 			break
 		}
-		if row, err = s.look(ctx); err != nil || row.Closed {
+		if row, err = s.look(ctx); err != nil {
 			return row, err
+		}
+		if row.Closed { // by a run that may have been interrupted
+			return row, s.adoptForced(ctx, row)
 		}
 		if preempt {
 			if s.steal, err = s.preempt(ctx, row); err != nil {

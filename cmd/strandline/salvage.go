@@ -37,7 +37,7 @@ func (a *app) salvageCommand() *cobra.Command {
 		Use:   "salvage [DIRECTORY]",
 		Short: "Append quarantined rows to their streams again",
 		Long: whatQuarantineIs + "\n\nSalvaged rows get new positions and keep their timestamp, transaction and payload. Running salvage again after an " +
-			"error is safe. It can duplicate rows that a client has resent without their original producer or key, or resends later. The manual's recovery page lists all cases.\n\n" +
+			"error is safe. It can duplicate rows that a client has resent without their original producer or key. The manual's recovery page lists all cases.\n\n" +
 			"Salvage skips and lists rows of a stream that was deleted, or trimmed past them, after they were written, and " +
 			"appends that a retry with the same producer or key has already stored.\n\n" +
 			"DIRECTORY is a path or a name from quarantine ls. It is kept until you run quarantine rm.",
@@ -53,7 +53,7 @@ func (a *app) salvageCommand() *cobra.Command {
 			defer func() { err = closing(err, t) }()
 			var list []localtier.Quarantine
 			if f.all {
-				list, err = localtier.ListQuarantine(cmd.Context(), filepath.Join(t.Dir, node.WriterDir))
+				list, err = quarantinedIn(cmd.Context(), t.Dir)
 			} else {
 				list = make([]localtier.Quarantine, 1)
 				list[0], err = chosen(cmd.Context(), t.Dir, args[0])
@@ -71,6 +71,21 @@ func (a *app) salvageCommand() *cobra.Command {
 	fs.BoolVar(&f.deleted, "include-deleted", false, "also append the rows of streams that were deleted or trimmed since")
 	fs.BoolVar(&f.dryRun, "dry-run", false, "print what would be appended without appending it")
 	return cmd
+}
+
+// quarantinedIn fails for a directory that no writer has used, where an empty list would mislead.
+func quarantinedIn(ctx context.Context, dir string) ([]localtier.Quarantine, error) {
+	root := filepath.Join(dir, node.WriterDir)
+	list, err := localtier.ListQuarantine(ctx, root)
+	const next = "pass the --dir of the writer that has the rows; strandline status names that writer"
+	switch {
+	case err != nil || len(list) > 0:
+	case dir == "":
+		err = errors.New("nothing was salvaged, because no writer's directory was given: " + next)
+	case gone(root):
+		err = fmt.Errorf("nothing was salvaged, because no writer has used %s: %s", dir, next)
+	}
+	return list, err
 }
 
 // salvaged is what became of one directory.
@@ -270,14 +285,18 @@ func (s *salvager) send(ctx context.Context, stream string, rows []segment.Row, 
 		}
 		s.clients[shard] = c
 	}
-	options := client.AppendOptions{Producer: o.Producer.ID, Sequence: o.Producer.Sequence, ExactTimes: true, IfLast: o.IfLast}
-	_, err = c.Append(ctx, stream, rows, options)
-	if errors.Is(err, client.ErrInvalid) && o.IfLast != "" { // an older owner, whose deletes are not ordered with any append
-		options.IfLast = ""
-		_, err = c.Append(ctx, stream, rows, options)
+	options := client.AppendOptions{Producer: o.Producer.ID, Sequence: o.Producer.Sequence, ExactTimes: true, IfLast: o.IfLast, ReportRepeat: o.ReportRepeat}
+	got, err := c.Append(ctx, stream, rows, options)
+	// An older owner knows only the first part of the condition, or none of it.
+	first, _, _ := strings.Cut(o.IfLast, ";")
+	for _, condition := range []string{first, ""} {
+		if errors.Is(err, client.ErrInvalid) && condition != options.IfLast {
+			options.IfLast = condition
+			got, err = c.Append(ctx, stream, rows, options)
+		}
 	}
 	if errors.Is(err, client.ErrCondition) {
 		return none, errors.Join(localtier.ErrCondition, err)
 	}
-	return none, asSequence(err, o.Producer)
+	return localtier.Result{Repeated: got.Repeated}, asSequence(err, o.Producer)
 }

@@ -76,6 +76,9 @@ func TestSalvageSkipsAnAppendersRetry(t *testing.T) {
 	old.done = nil
 
 	cli(t, "", with([]string{"writer", "--dir", disk, "--http", "127.0.0.1:0"}, tier...)...).want(t, exitFenced)
+	for _, dir := range [][]string{nil, {"--dir", t.TempDir()}} {
+		cli(t, "", with(with([]string{"salvage", "--all"}, dir...), tier...)...).want(t, exitFailed, "nothing was salvaged", "--dir")
+	}
 	salvage := with([]string{"salvage", "--all", "--dir", disk}, tier...)
 	cli(t, "", salvage...).want(t, exitOK, "1 row appended", `skipped: 1 row of stream "s"`)
 	cli(t, "", with(salvage, "--json")...).want(t, exitOK, `"resent"`)

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -20,6 +21,8 @@ type DeleteOptions struct {
 	Only func(stream string) bool
 	// Purge also schedules a purge, and includes streams that are already deleted.
 	Purge bool
+	// Skipped are the shards in which the delete is forced.
+	Skipped []stranded.Skipped
 }
 
 // Deletion is the result of DeletePrefix.
@@ -50,8 +53,8 @@ func CheckDeletePrefix(prefix string) error {
 	return segment.CheckStream(prefix)
 }
 
-// DeletePrefix deletes the uploaded rows of all streams whose name starts with prefix. It is not
-// atomic: after an error, the result counts the streams that were deleted.
+// DeletePrefix deletes the uploaded and stranded rows of all streams whose name starts with prefix.
+// It is not atomic: after an error, the result counts the streams that were deleted.
 func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptions) (Deletion, error) {
 	done := Deletion{Sample: []string{}}
 	if err := CheckDeletePrefix(prefix); err != nil {
@@ -59,7 +62,15 @@ func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptio
 	}
 	var batch []catalog.StreamCut
 	flush := func() error {
-		if err := journal.Batch(ctx, func(ctx context.Context) error { return m.deleteBatch(ctx, batch, o) }); err != nil {
+		err := journal.Batch(ctx, func(ctx context.Context) error {
+			if done.Streams == 0 { // the first batch
+				if err := stranded.RecordPrefix(ctx, m.cat, prefix, stranded.Force{Skipped: o.Skipped, Purge: o.Purge}); err != nil {
+					return err
+				}
+			}
+			return m.deleteBatch(ctx, batch, o)
+		})
+		if err != nil {
 			return err
 		}
 		for _, cut := range batch[:min(len(batch), sampleSize-len(done.Sample))] {
@@ -84,6 +95,11 @@ func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptio
 		err = fmt.Errorf("deleting prefix %q stopped after %d streams; repeat it to continue: %w", prefix, done.Streams, err)
 	}
 	return done, err
+}
+
+// RecordForced extends a stream's delete to the rows of a writer that it has skipped.
+func (m *Manager) RecordForced(ctx context.Context, s *catalog.Stream, skipped stranded.Skipped, purge bool) error {
+	return journal.Batch(ctx, func(ctx context.Context) error { return stranded.RecordForced(ctx, m.cat, s, skipped, purge) })
 }
 
 func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o DeleteOptions) error {

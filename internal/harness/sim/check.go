@@ -46,7 +46,7 @@ type checker struct {
 	pinnedUntil time.Time // a scenario allows no shard to move before this
 
 	pending   []func() // checks that need the final history
-	salvaging string   // the producer of salvage's append in flight
+	salvaging bool     // an append of salvage is in flight
 
 	mu       sync.Mutex // findings
 	findings []Finding

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -144,7 +145,11 @@ func forgetPlants() []Plant {
 			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return forgetsEarly{verbs.Forward(c)} }
 		}},
 		above("no horizon for reads", ruleForget, forgetAndRecreate, noHorizon),
-		above("no horizon for salvage", ruleSalvage, forgetAfterFailover, func(c *verbs.Forwarder) catalog.Catalog { return hidesHorizon{c} }),
+		above("no record for salvage", ruleSalvage, forgetAfterFailover, func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, ".DeletionOf"} }),
+		above("no horizon for salvage", ruleSalvage, forgetAfterDismissal, func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, ".deletedSince"} }),
+		above("only the horizon for salvage", "I1", lateRows{before: replace, after: finishPurges}.play, func(c *verbs.Forwarder) catalog.Catalog {
+			return hidesState{c, ".OutstandingDisks"}
+		}),
 	}
 }
 
@@ -166,13 +171,25 @@ func (c forgetsEarly) Slots(ctx context.Context, chain segment.Chain, from segme
 	return c.Forwarder.Slots(ctx, chain, from, limit)
 }
 
-type hidesHorizon struct{ *verbs.Forwarder }
+// hidesState shows one function an empty state table.
+type hidesState struct {
+	*verbs.Forwarder
+	from string
+}
 
-func (c hidesHorizon) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	if calledFrom(".horizonAt") {
-		key = statetable.Forgotten + "none"
+func (c hidesState) key(key string) string {
+	if calledFrom(c.from) {
+		return statetable.Forgotten + "none"
 	}
-	return c.Forwarder.GetState(ctx, key)
+	return key
+}
+
+func (c hidesState) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	return c.Forwarder.GetState(ctx, c.key(key))
+}
+
+func (c hidesState) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
+	return c.Forwarder.ListState(ctx, c.key(prefix), after, limit)
 }
 
 // removeAndForget deletes the stream, and runs auditors until it is forgotten.
@@ -259,4 +276,16 @@ func forgetAfterFailover(s *script) {
 		s.dropAndRebuild()
 	}
 	s.publish(s.spawn("w2"))
+}
+
+// forgetAfterDismissal purges it once the operator has declared that disk lost.
+func forgetAfterDismissal(s *script) {
+	s.crash(s.strandRows())
+	p := s.spawn("op1")
+	failovers, err := stranded.List(p.ctx, catalog.StateOf(p.catalog))
+	s.must(err)
+	for _, f := range failovers {
+		s.must(stranded.Resolve(p.ctx, catalog.StateOf(p.catalog), f.Chain(), f.Writer))
+	}
+	s.removeAndForget(true)
 }

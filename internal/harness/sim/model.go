@@ -41,8 +41,6 @@ type record struct {
 	was       bool          // until the catalog was rolled back
 	in        segment.Chain // where, and at
 	at        segment.Seq
-
-	salvagedBy string // the producer, which names the quarantined segment
 }
 
 // history is a chain's rows, from seq 1 on.

@@ -91,6 +91,13 @@ func (s *Sim) operatorRemove() {
 func (s *Sim) removeStream(stream string, purge bool) {
 	s.operate("rm", 3, func(ctx context.Context, p *process) error {
 		succeeded := s.check.beginCut(stream, segment.Pos{})
+		if s.cfg.Seed%3 == 0 && stream != streamNames[0] { // which is a prefix of the others
+			err := p.removePrefix(stream, purge)
+			if err == nil {
+				succeeded()
+			}
+			return err
+		}
 		deleted, err := p.catalog.DeleteStream(ctx, stream)
 		if err == nil {
 			succeeded()

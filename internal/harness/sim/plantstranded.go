@@ -28,6 +28,9 @@ func strandedPlants() []Plant {
 		{Name: "consumer: trims that do not check it", Rules: []Rule{ruleSkipped}, tune: scripted(consumerDuringExpiry), plant: func(cfg *Config) { cfg.skip(memory.Consumer) }},
 		above("salvage: a delete that is not recorded", ruleSalvage, deleteAfterFailover, dropping(statetable.Deleted)),
 		above("salvage: the same, before a rebuild", ruleSalvage, rebuildAfterDelete, dropping(statetable.Deleted)),
+		above("salvage: a prefix that is not recorded", ruleSalvage, lateRows{byPrefix: true, unknown: true, after: replace}.play, dropping(statetable.Deleted)),
+		above("salvage: a forced delete that is not recorded", ruleSalvage, lateRows{after: replace}.play, dropping(statetable.Deleted)),
+		above("delete: a restart ignores a forced one", ruleDelete, lateRows{after: restart}.play, func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, ".PendingIn"} }),
 		above("salvage: trims ignored", ruleSalvage, trimAfterFailover, func(c *verbs.Forwarder) catalog.Catalog { return hidesTrims{c} }),
 		above("salvage: local rows not recorded", ruleUnreported, deleteAfterFailover, dropping(statetable.Local)),
 	}

@@ -42,7 +42,6 @@ type process struct {
 	held          []chan struct{} // Sim.mu; those that are held there, until it is dead
 	readEra       int             // how often the catalog had been replaced when the current read began
 	readStart     *liveness       // when the current read began; nil after the faults
-	lastCut       string          // Sim.applying; the stream of its latest trim or delete
 	rebuilds      bool
 	witnessFailed atomic.Bool // a fault hit one of its requests for the witness
 	audits        bool        // an auditor works in it

@@ -25,17 +25,17 @@ type sendFunc = func(context.Context, string, []segment.Row, localtier.AppendOpt
 
 // salvageOptions salvage the process's disk through w, which serves every shard.
 func (p *process) salvageOptions(w *localtier.Writer, send sendFunc) localtier.SalvageOptions {
-	sending := func(producer string) {
+	sending := func(now bool) {
 		p.sim.applying.Lock()
 		defer p.sim.applying.Unlock()
-		p.sim.check.salvaging = producer
+		p.sim.check.salvaging = now
 	}
 	return localtier.SalvageOptions{
 		Catalog: p.catalog, Classes: p.classes, FS: p.machine.disk, Shards: o(w),
 		Flush: func(ctx context.Context, _ segment.Shard) error { return w.Flush(ctx) },
 		Send: func(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error) {
-			sending(o.Producer.ID)
-			defer sending("")
+			sending(true)
+			defer sending(false)
 			return send(ctx, stream, rows, o)
 		},
 	}
@@ -45,10 +45,8 @@ func (p *process) salvageOptions(w *localtier.Writer, send sendFunc) localtier.S
 func (k *checker) hiddenFromSalvage(r *record) bool {
 	var why string
 	switch {
-	case k.salvaging == "":
+	case !k.salvaging:
 		return false
-	case r.salvagedBy != "" && r.salvagedBy != k.salvaging: // that copy does not carry the client's producer
-		why = "came from another quarantine"
 	case r.at <= k.rows[r.in].WatermarkSeq:
 		why = "has expired"
 	case k.isLost(r.stream, segment.Pos{Epoch: r.in.Epoch, Seq: r.at}):
@@ -95,11 +93,17 @@ type cut struct {
 
 // noteCut follows each step. A delete reaches stranded rows in a second commit, before it returns.
 func (k *checker) noteCut(v memory.View, c *call) {
+	stream, _, _ := strings.Cut(c.key, " ")
 	switch {
 	case c.what == "cat TrimStream" || c.what == "cat DeleteStream":
-		c.p.lastCut, _, _ = strings.Cut(c.key, " ")
 	case c.what != "cat UpdateState" || !strings.HasPrefix(c.key, statetable.Deleted):
 		return
+	default: // each prefix that is deleted is also the name of the only stream that has it
+		for _, name := range append([]string{deletedStream}, streamNames...) {
+			if strings.Contains(c.key, stranded.Hash(name)) {
+				stream = name
+			}
+		}
 	}
 	applied := cut{len(k.model.records), map[segment.Chain]segment.Term{}}
 	for row := range v.Chains() {
@@ -107,7 +111,7 @@ func (k *checker) noteCut(v memory.View, c *call) {
 			applied.ended[row.Chain]--
 		}
 	}
-	k.cuts[c.p.lastCut] = append(k.cuts[c.p.lastCut], applied)
+	k.cuts[stream] = append(k.cuts[stream], applied)
 }
 
 // maySkip reports whether salvage listed the i-th row's stream, and a trim or delete came after

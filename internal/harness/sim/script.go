@@ -118,19 +118,21 @@ func (s *script) publish(p *process) *process {
 }
 
 // append appends three rows.
-func (s *script) append(p *process, ack localtier.Ack) error {
+func (s *script) append(p *process, ack localtier.Ack) error { return s.appendTo(p, scriptStream, ack) }
+
+func (s *script) appendTo(p *process, stream string, ack localtier.Ack) error {
 	if s.check.broken() {
 		return nil
 	}
 	defer quiesce()
-	recs := s.model.attempt(p, scriptStream, 3, 40)
+	recs := s.model.attempt(p, stream, 3, 40)
 	rows := make([]segment.Row, len(recs))
 	for i, r := range recs {
 		rows[i].Payload = []byte(r.payload)
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, time.Hour)
 	defer cancel()
-	res, err := p.writer.Load().AppendAs(ctx, localtier.Producer{}, scriptStream, rows, ack)
+	res, err := p.writer.Load().AppendAs(ctx, localtier.Producer{}, stream, rows, ack)
 	if err == nil {
 		s.check.acknowledged(p, recs, res, ack)
 	}

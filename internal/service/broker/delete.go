@@ -21,8 +21,8 @@ type DeleteOptions struct {
 	IfLast string
 	// Purge schedules the early removal of a deleted stream's rows from the bucket.
 	Purge bool
-	// Force proceeds without an owner that cannot be reached. Its unpublished rows may return.
-	// It never skips mirrored rows.
+	// Force proceeds without an owner that cannot be reached. Its unpublished rows may return if it
+	// is still running. It never skips mirrored rows.
 	Force bool
 }
 
@@ -112,7 +112,7 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 	if err := s.checkCurrent(ctx, stream); err != nil {
 		return out, err
 	}
-	out.Skipped, err = s.WithAllRows(ctx, stream, o, s.savingEnd(ctx, stream, func() error {
+	deletePublished := s.savingEnd(ctx, stream, func() error {
 		err := journal.Batch(ctx, func(ctx context.Context) (err error) {
 			if out.Stream, err = s.trimmer.DeleteStream(ctx, stream); err != nil || !o.Purge {
 				return err
@@ -126,10 +126,21 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 			return cmp.Or(s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, nil), err)
 		}
 		return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, asNoStream(stream, err))
-	}))
-	if out.Skipped != nil && errors.Is(err, catalog.ErrNotFound) { // all its rows may be unpublished
-		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, nil
-	}
+	})
+	out.Skipped, err = s.withHolder(ctx, stream, o, func(h holder) error {
+		if h.skipped.Term == 0 {
+			return deletePublished()
+		}
+		if s.streams == nil {
+			return ErrCannotDelete
+		}
+		if err := deletePublished(); errors.Is(err, catalog.ErrNotFound) { // all its rows may be unpublished
+			out.Stream = catalog.Stream{Name: stream, Deleted: true}
+		} else if err != nil {
+			return err
+		}
+		return s.streams.RecordForced(ctx, &out.Stream, h.skipped, o.Purge)
+	})
 	if o.IfLast == "" { // a condition cannot be forced
 		err = OfferForce(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -26,6 +27,8 @@ type holder struct {
 	term  segment.Term
 	state holderState
 	owner string // the last known address
+	// skipped is what a forced delete records. It is set if another process holds the chain.
+	skipped stranded.Skipped
 }
 
 type holderState int
@@ -51,10 +54,19 @@ func (s *Session) holderOf(ctx context.Context, row *catalog.ChainRow, now time.
 		h.state = heldByPeer
 	case leased:
 		h.state = heldByEmbedded
-	case !s.leftNoRows(ctx, row):
+	case !s.leftNoRows(ctx, row) || s.mayResume(ctx, row):
 		h.state = heldByStopped
 	}
+	if h.state != heldByNobody && h.state != heldHere {
+		h.skipped = stranded.Skipped{Chain: row.Chain, Term: row.Term, Unpublished: row.NextSeq, Expired: !leased, At: now}
+	}
 	return h
+}
+
+// mayResume finds the rows that a claim does not show, such as those of Kafka's acks=1.
+func (s *Session) mayResume(ctx context.Context, row *catalog.ChainRow) bool {
+	may, err := stranded.MayResume(ctx, catalog.StateOf(s.catalog), row)
+	return may || err != nil
 }
 
 // Owner returns the address of a chain's running owner, or "" if there is none to call.
@@ -96,7 +108,7 @@ func OfferForce(err error) error {
 	if !errors.Is(err, ErrUnpublished) {
 		return err
 	}
-	return fmt.Errorf("%w, or force the delete (rm --force, or force=true), after which those rows may return", err)
+	return fmt.Errorf("%w, or force the delete (rm --force, or force=true), after which those rows may return if the writer is still running", err)
 }
 
 // streamHolder returns who may have a stream's unpublished rows, in any epoch that is not closed.
@@ -161,6 +173,11 @@ func (s *Session) reachHolder(ctx context.Context, stream string, paused, force 
 // WithAllRows runs change while the catalog has every acknowledged row of a stream and none is
 // appended. It returns the stream's shard if o.Force made it run without that guarantee.
 func (s *Session) WithAllRows(ctx context.Context, stream string, o DeleteOptions, change func() error) (skipped []segment.Shard, _ error) {
+	return s.withHolder(ctx, stream, o, func(holder) error { return change() })
+}
+
+// withHolder is WithAllRows for a change that depends on who holds the stream.
+func (s *Session) withHolder(ctx context.Context, stream string, o DeleteOptions, change func(holder) error) (skipped []segment.Shard, _ error) {
 	paused, resume, err := s.pause(ctx, stream, false)
 	if err != nil {
 		return nil, err
@@ -179,7 +196,7 @@ func (s *Session) WithAllRows(ctx context.Context, stream string, o DeleteOption
 	if err := s.checkLast(ctx, stream, o.IfLast); err != nil {
 		return nil, err
 	}
-	if err := change(); err != nil || skipped != nil {
+	if err := change(h); err != nil || skipped != nil {
 		return skipped, err
 	}
 	// A writer that took the shard meanwhile may have acknowledged rows before the commit.

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -89,8 +90,9 @@ var errShardMoved = errors.New("a shard changed its owner during the delete, so 
 // prefixDeletion is one call of DeletePrefix.
 type prefixDeletion struct {
 	*Session
-	q   PrefixDelete
-	out PrefixDeleted
+	q       PrefixDelete
+	out     PrefixDeleted
+	skipped []stranded.Skipped
 }
 
 // count divides the work as a delete does, so it needs no other scope at the peers.
@@ -167,7 +169,7 @@ func (d *prefixDeletion) holders(ctx context.Context, paused []segment.Shard) (h
 }
 
 func (d *prefixDeletion) attempt(ctx context.Context) error {
-	d.out.Skipped = nil
+	d.out.Skipped, d.skipped = nil, nil
 	var elsewhere []segment.Chain // covered by their owners, or skipped
 	var delegated []segment.Chain // of those, the ones that their owners covered
 	if !d.q.OwnedOnly {
@@ -235,7 +237,7 @@ func (d *prefixDeletion) deleteIn(ctx context.Context, chains []segment.Chain, i
 	if err != nil {
 		return err
 	}
-	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: selected})
+	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: selected, Skipped: d.skipped})
 	d.out.Add(done)
 	e := event{eventDeletePrefix, d.q.Prefix, fmt.Sprintf("%d streams %s", done.Streams, deletedVerb(d.q.Purge))}
 	switch {
@@ -287,7 +289,7 @@ func (d *prefixDeletion) skip(ctx context.Context, holders ...holder) error {
 		return d.refuse(ctx, holders)
 	}
 	for _, h := range holders {
-		d.out.Skipped = append(d.out.Skipped, h.chain.Shard)
+		d.out.Skipped, d.skipped = append(d.out.Skipped, h.chain.Shard), append(d.skipped, h.skipped)
 	}
 	slices.Sort(d.out.Skipped)
 	return nil

@@ -79,7 +79,7 @@ func Forget(ctx context.Context, c catalog.Catalog, streams []catalog.Stream) (r
 	state := catalog.StateOf(c)
 	epochs, err := c.Topologies(ctx)
 	if err == nil {
-		err = raise(ctx, state, epochs, streams)
+		err = raise(ctx, c, epochs, streams)
 	}
 	if err != nil {
 		return 0, err

@@ -31,11 +31,31 @@ type mark struct {
 	// Low and Last are the lowest and highest of their last rows, or 0 if it has only a deletion.
 	Low  segment.Seq `json:"low"`
 	Last segment.Seq `json:"last"`
+	// Unnamed is Last without the streams that still have a record by name. Nil means Last.
+	Unnamed *segment.Seq `json:"unnamed,omitempty"`
 	// Deletion is the latest of their deletion records in this chain.
 	Deletion stranded.Deletion `json:"deletion,omitzero"`
 }
 
 func (m *mark) has(name string) bool { return segment.ShardOf(name, m.Shards) == m.Chain.Shard }
+
+func (m *mark) lastUnnamed() segment.Seq { return *cmp.Or(m.Unnamed, &m.Last) }
+
+func (m *mark) addUnnamed(last segment.Seq) {
+	last = max(last, m.lastUnnamed())
+	if m.Unnamed = &last; last >= m.Last {
+		m.Unnamed = nil
+	}
+}
+
+// add includes a stream's last row. named means that the stream keeps a record by name.
+func (m *mark) add(last segment.Seq, named bool) {
+	unnamed := m.lastUnnamed()
+	m.Low, m.Last, m.Unnamed = min(cmp.Or(m.Low, last), last), max(m.Last, last), &unnamed
+	if !named {
+		m.addUnnamed(last)
+	}
+}
 
 // Horizon holds the marks of some or all groups, by state key.
 type Horizon map[string][]mark
@@ -109,9 +129,17 @@ func (h Horizon) mayEndIn(name string, from, before segment.Pos) bool {
 	})
 }
 
-// Covers is stranded.Deletion.Covers for the forgotten streams that may have had this name.
-func (h Horizon) Covers(name string, fork segment.Pos, term segment.Term) bool {
-	return slices.ContainsFunc(h[keyOf(name)], func(m mark) bool { return m.has(name) && m.Deletion.Covers(fork, term) })
+// Unnamed sums up the forgotten streams that may have had this name and have no record by name:
+// their deletes, and the position after their last row.
+func (h Horizon) Unnamed(name string) (d stranded.Deletion, end segment.Pos) {
+	marks := slices.Clone(h[keyOf(name)])
+	for i := range marks {
+		m := &marks[i]
+		if m.Last = m.lastUnnamed(); m.has(name) {
+			d = d.Merge(m.Deletion)
+		}
+	}
+	return d, endOf(marks, name)
 }
 
 // Lasts returns the last row of any forgotten stream, for each chain in which one ended.
@@ -127,54 +155,92 @@ func (h Horizon) Lasts() map[segment.Chain]segment.Seq {
 	return lasts
 }
 
-// markOf returns a record's mark for a name in an epoch. The pointer is valid until the next call.
-func (h Horizon) markOf(key, name string, e segment.Epoch, epochs []catalog.Topology) *mark {
-	shards := uint32(1) // a deletion can name an epoch that does not exist yet
-	if top := catalog.EpochIn(epochs, e); top != nil {
-		shards = top.Shards
+// update is a change of the horizon and of the records by name.
+type update struct {
+	state    catalog.StateStore
+	horizon  Horizon
+	versions map[string]int64
+	changed  map[string]bool
+	disks    stranded.Outstanding
+
+	puts, removals []catalog.StateChange // of records by name
+}
+
+func beginUpdate(ctx context.Context, c catalog.Catalog) (u *update, err error) {
+	u = &update{state: catalog.StateOf(c), changed: map[string]bool{}}
+	if u.horizon, u.versions, err = load(ctx, u.state); err == nil {
+		u.disks, err = stranded.OutstandingDisks(ctx, c)
 	}
-	chain := segment.Chain{Epoch: e, Shard: segment.ShardOf(name, shards)}
+	return u, err
+}
+
+// mark returns a record's mark for a chain. The pointer is valid until the next call.
+func (u *update) mark(key string, chain segment.Chain, shards uint32) *mark {
+	h := u.horizon
 	i := slices.IndexFunc(h[key], func(m mark) bool { return m.Chain == chain && m.Shards == shards })
 	if i < 0 {
 		i, h[key] = len(h[key]), append(h[key], mark{Chain: chain, Shards: shards})
 	}
+	u.changed[key] = true
 	return &h[key][i]
 }
 
-// raise adds streams to the horizon, and moves their deletion records into it.
-func raise(ctx context.Context, state catalog.StateStore, epochs []catalog.Topology, streams []catalog.Stream) error {
-	h, versions, err := load(ctx, state)
-	if err != nil {
-		return err
+// commit stores before it removes, so that a crash loses no delete.
+func (u *update) commit(ctx context.Context) error {
+	changes := append([]catalog.StateChange{MarkUnerased()}, u.puts...)
+	for _, key := range slices.Sorted(maps.Keys(u.changed)) {
+		value, _ := json.Marshal(u.horizon[key]) // no field can fail to encode
+		changes = append(changes, catalog.StateChange{Key: key, Value: value, Expect: u.versions[key]})
 	}
-	names, changed := make([]string, len(streams)), map[string]bool{}
-	for i := range streams {
-		s := &streams[i]
-		names[i] = s.Name
-		for _, key := range []string{keyOf(s.Name), summaryKey} {
-			m := h.markOf(key, s.Name, s.Last.Epoch, epochs)
-			m.Low, m.Last, changed[key] = min(cmp.Or(m.Low, s.Last.Seq), s.Last.Seq), max(m.Last, s.Last.Seq), true
-		}
-	}
-	var removals []catalog.StateChange
-	err = stranded.EachDeletion(ctx, state, names, func(name string, d stranded.Deletion, remove catalog.StateChange) {
-		if m := h.markOf(keyOf(name), name, d.Epoch, epochs); !m.Deletion.After(d) {
-			m.Deletion = d
-		}
-		removals = append(removals, remove)
-	})
-	if err != nil {
-		return err
-	}
-	changes := []catalog.StateChange{MarkUnerased()}
-	for _, key := range slices.Sorted(maps.Keys(changed)) {
-		value, _ := json.Marshal(h[key]) // no field can fail to encode
-		changes = append(changes, catalog.StateChange{Key: key, Value: value, Expect: versions[key]})
-	}
-	for batch := range slices.Chunk(append(changes, removals...), batchSize) {
-		if _, err := state.UpdateState(ctx, batch...); err != nil {
+	for batch := range slices.Chunk(append(changes, u.removals...), batchSize) {
+		if _, err := u.state.UpdateState(ctx, batch...); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// raise adds streams to the horizon.
+func raise(ctx context.Context, c catalog.Catalog, epochs []catalog.Topology, streams []catalog.Stream) error {
+	records := make(map[string]stranded.Record, len(streams))
+	for i := range streams {
+		records[stranded.Hash(streams[i].Name)] = stranded.Record{}
+	}
+	_, err := stranded.EachRecord(ctx, catalog.StateOf(c), func(r stranded.Record) {
+		if _, wanted := records[r.Hash]; wanted {
+			records[r.Hash] = r
+		}
+	})
+	if err != nil {
+		return err
+	}
+	u, err := beginUpdate(ctx, c)
+	if err != nil {
+		return err
+	}
+	for i := range streams {
+		u.add(&streams[i], records[stranded.Hash(streams[i].Name)], epochs)
+	}
+	return u.commit(ctx)
+}
+
+// add keeps a record by name if rows of the stream's shard may yet be salvaged. The horizon would
+// make salvage skip those of other streams too.
+func (u *update) add(s *catalog.Stream, r stranded.Record, epochs []catalog.Topology) {
+	named, shards := r.Forced != 0 || u.disks.Has(s.Name, epochs), uint32(1)
+	if top := catalog.EpochIn(epochs, s.Last.Epoch); top != nil {
+		shards = top.Shards
+	}
+	chain := segment.Chain{Epoch: s.Last.Epoch, Shard: segment.ShardOf(s.Name, shards)}
+	u.mark(keyOf(s.Name), chain, shards).add(s.Last.Seq, named)
+	u.mark(summaryKey, chain, shards).add(s.Last.Seq, false)
+	switch r.Detach(s.Name, epochs); {
+	case named:
+		if r.End.Less(s.Last.Next()) {
+			r.End = s.Last.Next()
+		}
+		u.puts = append(u.puts, r.Put())
+	case r.Version != 0:
+		u.merge(&r)
+	}
 }

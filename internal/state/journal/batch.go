@@ -64,6 +64,9 @@ func runBatch(ctx context.Context, repeats bool, fn func(context.Context) error)
 	} else if err != nil {
 		err = fmt.Errorf("the change may have taken effect, but is not recorded in the bucket; repeat it: %w", err)
 	}
+	if errors.Is(failed, catalog.ErrNotFound) { // a caller would take that for a completed delete
+		return cmp.Or(err, failed)
+	}
 	return cmp.Or(failed, err)
 }
 

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -30,7 +31,11 @@ func (c *journaled) TrimStream(ctx context.Context, name string, pos segment.Pos
 
 func (c *journaled) DeleteStream(ctx context.Context, name string) (s catalog.Stream, err error) {
 	err = Batch(ctx, func(ctx context.Context) (err error) {
-		if s, err = change(ctx, c.j, func() (catalog.Stream, error) { return c.j.cat.DeleteStream(ctx, name) }, (*batch).noteTrim); err != nil {
+		s, err = change(ctx, c.j, func() (catalog.Stream, error) { return c.j.cat.DeleteStream(ctx, name) }, (*batch).noteTrim)
+		if errors.Is(err, catalog.ErrNotFound) {
+			return cmp.Or(stranded.RecordUnknown(ctx, c, name), err)
+		}
+		if err != nil {
 			return err
 		}
 		return stranded.RecordDeletes(ctx, c, []catalog.Stream{s})

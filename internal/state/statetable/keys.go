@@ -15,6 +15,7 @@ const (
 	Deleted    = "deleted/"
 	Drain      = "drain/"
 	Expiry     = "expiry/"
+	Forced     = "forced/"
 	Forgotten  = "forgotten/"
 	Generation = catalog.GenerationKey
 	Journal    = "journal/"
@@ -75,6 +76,7 @@ var Families = []Family{
 	{Deleted, Journaled},
 	{Drain, Transient},
 	{Expiry, Transient},
+	{Forced, Transient},
 	{Forgotten, Journaled},
 	{Generation, Recreated},
 	{Journal, Recreated},

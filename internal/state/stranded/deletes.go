@@ -1,11 +1,7 @@
 package stranded
 
 import (
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,115 +12,89 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Deletion orders a stream's deletion against stranded rows. Positions cannot do that if the
-// stream has no row after the failover: it then looks the same as one deleted before those rows
-// were written. The zero Deletion covers nothing.
-type Deletion struct {
-	// Epoch and Term are those of the stream's shard at the deletion.
-	Epoch segment.Epoch `json:"epoch"`
-	Term  segment.Term  `json:"term"`
-	// Unpublished is the shard's first unpublished seq, if that term's lease had expired.
-	Unpublished segment.Seq `json:"unpublished,omitempty"`
-}
-
-// Covers reports whether the deletion came after the rows of a term that were stranded from fork on.
-func (d Deletion) Covers(fork segment.Pos, term segment.Term) bool {
-	if fork.Epoch != d.Epoch {
-		return fork.Epoch < d.Epoch
-	}
-	return term < d.Term || term == d.Term && fork.Seq <= d.Unpublished
-}
-
-// After orders two deletions in one chain. The later one covers all that the other does.
-func (d Deletion) After(o Deletion) bool {
-	return cmp.Or(cmp.Compare(d.Epoch, o.Epoch), cmp.Compare(d.Term, o.Term), cmp.Compare(d.Unpublished, o.Unpublished)) > 0
-}
-
-// deletionKey does not retain the stream's name.
-func deletionKey(stream string) string {
-	sum := sha256.Sum256([]byte(stream))
-	return statetable.Deleted + hex.EncodeToString(sum[:16])
-}
-
-// DeletionOf returns the last recorded deletion of a stream, or zero.
-func DeletionOf(ctx context.Context, state catalog.StateStore, stream string) (d Deletion, _ error) {
-	record, err := state.GetState(ctx, deletionKey(stream))
-	if errors.Is(err, catalog.ErrNotFound) {
-		return d, nil
-	}
-	if err != nil {
-		return d, err
-	}
-	if err := json.Unmarshal(record.Value, &d); err != nil {
-		return d, unreadable(record.Key, err)
-	}
-	return d, nil
-}
-
-// EachDeletion visits the recorded deletions of some streams, each with the change that removes it.
-func EachDeletion(ctx context.Context, state catalog.StateStore, streams []string, visit func(stream string, d Deletion, remove catalog.StateChange)) error {
-	names := make(map[string]string, len(streams))
-	for _, name := range streams {
-		names[deletionKey(name)] = name
-	}
-	for after, more := "", true; more; {
-		page, err := state.ListState(ctx, statetable.Deleted, after, 0)
-		if err != nil {
-			return err
-		}
-		for _, r := range page.Records {
-			after = r.Key
-			name, wanted := names[r.Key]
-			if !wanted {
-				continue
-			}
-			var d Deletion
-			if err := json.Unmarshal(r.Value, &d); err != nil {
-				return unreadable(r.Key, err)
-			}
-			visit(name, d, catalog.StateChange{Key: r.Key, Expect: r.Version, Delete: true})
-		}
-		more = page.More
-	}
-	return nil
-}
-
-// RecordDeletes follows the deletion of up to catalog.MaxPage streams. It stores a Deletion only
-// for those whose shard has changed or lost its owner since their last row.
+// RecordDeletes follows the deletion of up to catalog.MaxPage streams. Last is zero for one that the
+// catalog does not have. It stores nothing for a stream whose trim already covers all stranded rows,
+// because its shard has kept its owner since the last row. It makes at most three queries per shard.
 func RecordDeletes(ctx context.Context, cat catalog.Catalog, deleted []catalog.Stream) error {
 	if len(deleted) == 0 {
 		return nil
 	}
-	changes, err := deletionsOf(ctx, cat, deleted)
-	if err == nil && len(changes) > 0 {
+	owners, err := lookUpOwners(ctx, cat)
+	if err != nil {
+		return notRecorded(err)
+	}
+	var changes []catalog.StateChange
+	for i := range deleted {
+		s := &deleted[i]
+		o, err := owners.of(ctx, s.Name)
+		switch {
+		case err != nil:
+			return notRecorded(err)
+		case !s.Last.Less(o.since) && o.Unpublished == 0:
+		case len(deleted) == 1:
+			return owners.record(ctx, s, o.Deletion, nil)
+		default:
+			changes = append(changes, owners.put(Record{Hash: Hash(s.Name), Version: catalog.AnyVersion}, s, o.Deletion))
+		}
+	}
+	if len(changes) > 0 {
 		_, err = statetable.Writable(cat).UpdateState(ctx, changes...)
 	}
-	if err != nil && !errors.Is(err, catalog.ErrNoState) {
-		return fmt.Errorf("the rows are deleted, but salvage could still restore unpublished ones; repeat the delete: %w", err)
-	}
-	return nil
+	return notRecorded(err)
 }
 
-func deletionsOf(ctx context.Context, cat catalog.Catalog, deleted []catalog.Stream) (changes []catalog.StateChange, err error) {
-	owners := ownerLookup{cat: cat, chains: map[segment.Chain]ownership{}}
-	if owners.epochs, err = cat.Topologies(ctx); err != nil {
-		return nil, err
+// RecordUnknown follows the delete of a name that the catalog does not have. All rows of the stream
+// may be on an outstanding disk.
+func RecordUnknown(ctx context.Context, cat catalog.Catalog, name string) error {
+	if disks, err := OutstandingDisks(ctx, cat); err != nil || !disks.Any() {
+		return notRecorded(err)
 	}
-	if owners.now, err = cat.Now(ctx); err != nil {
-		return nil, err
+	return RecordDeletes(ctx, cat, []catalog.Stream{{Name: name}})
+}
+
+// RecordForced follows a delete that skipped the stream's writer.
+func RecordForced(ctx context.Context, cat catalog.Catalog, s *catalog.Stream, skipped Skipped, purge bool) error {
+	owners, err := lookUpOwners(ctx, cat)
+	if err != nil {
+		return notRecorded(err)
 	}
-	for _, s := range deleted {
-		o, err := owners.of(ctx, s.Name)
-		if err != nil {
-			return nil, err
+	return owners.record(ctx, s, skipped.deletion(), Force{[]Skipped{skipped}, purge}.pending(target(Hash(s.Name))))
+}
+
+// record adds a deletion to a name's record.
+func (l *ownerLookup) record(ctx context.Context, s *catalog.Stream, d Deletion, others []catalog.StateChange) error {
+	state := statetable.Writable(l.cat)
+	return store(ctx, state, others, func() (catalog.StateChange, error) {
+		r, err := recordOf(ctx, state, s.Name)
+		return l.put(r, s, d), err
+	})
+}
+
+func (l *ownerLookup) put(r Record, s *catalog.Stream, d Deletion) catalog.StateChange {
+	if r.Deletion, r.Shard, r.Shards = r.Merge(d), 0, 0; s.Last == (segment.Pos{}) {
+		r.Detach(s.Name, l.epochs)
+	}
+	return r.Put()
+}
+
+// store commits a read-modify-write together with other changes, and repeats it after a conflict.
+func store(ctx context.Context, state catalog.StateStore, others []catalog.StateChange, modify func() (catalog.StateChange, error)) error {
+	for {
+		change, err := modify()
+		if err == nil {
+			_, err = state.UpdateState(ctx, append([]catalog.StateChange{change}, others...)...)
 		}
-		if !s.Last.Less(o.since) && o.Unpublished == 0 {
-			continue
+		if !errors.Is(err, catalog.ErrConflict) {
+			return notRecorded(err)
 		}
-		value, _ := json.Marshal(o.Deletion) // no field can fail to encode
-		changes = append(changes, catalog.StateChange{Key: deletionKey(s.Name), Value: value, Expect: catalog.AnyVersion})
 	}
-	return changes, nil
+}
+
+func notRecorded(err error) error {
+	if err == nil || errors.Is(err, catalog.ErrNoState) {
+		return nil
+	}
+	return fmt.Errorf("the delete is not recorded, so unpublished rows could return; repeat the delete: %w", err)
 }
 
 // ownership is the present state of a shard.
@@ -140,6 +110,14 @@ type ownerLookup struct {
 	epochs []catalog.Topology
 	now    time.Time
 	chains map[segment.Chain]ownership
+}
+
+func lookUpOwners(ctx context.Context, cat catalog.Catalog) (l *ownerLookup, err error) {
+	l = &ownerLookup{cat: cat, chains: map[segment.Chain]ownership{}}
+	if l.epochs, err = cat.Topologies(ctx); err == nil {
+		l.now, err = cat.Now(ctx)
+	}
+	return l, err
 }
 
 // of returns the state of the stream's oldest chain that is not closed.

@@ -1,9 +1,10 @@
 // Package stranded keeps track of acknowledged rows that a failover may have left on the old
-// owner's disk. It has three families of state records:
+// owner's disk. It has these families of state records:
 //
 //	local/      a writer has acknowledged local rows of a chain; removed once all are published
 //	stranded/   such a writer was replaced; removed by salvage or by an operator
-//	deleted/    a stream was deleted after a failover, so salvage must not append its rows
+//	deleted/    a name or prefix was deleted, and with it the rows that the catalog did not have
+//	forced/     a delete skipped a shard's writer; removed by the next owner, which completes it
 //
 // The rows themselves, and their quarantine, belong to package localtier.
 package stranded

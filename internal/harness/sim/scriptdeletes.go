@@ -1,0 +1,115 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// lateRows deletes a stream while some of its rows are only on the disk of w1. That disk also has
+// rows of keptStream, which must survive.
+type lateRows struct {
+	byPrefix bool
+	unknown  bool // the catalog has no row of the stream
+	running  bool // w1 accepts more rows after the delete
+	// before and after surround the delete. It is forced unless before has replaced w1.
+	before, after func(*script)
+}
+
+// keptStream shares its part of the horizon with scriptStream.
+func keptStream() string {
+	for i := 0; ; i++ {
+		if name := fmt.Sprint("kept", i); stranded.Hash(name)[:2] == stranded.Hash(scriptStream)[:2] {
+			return name
+		}
+	}
+}
+
+func (c lateRows) play(s *script) {
+	owner := s.spawn("w1")
+	if s.must(s.open(owner)); !c.unknown {
+		s.must(s.append(owner, localtier.AckShared))
+	}
+	s.must(s.append(owner, localtier.AckLocal))
+	covered := s.check.acknowledgedIn(scriptStream)
+	s.must(s.appendTo(owner, keptStream(), localtier.AckLocal))
+	if !c.running {
+		s.crash(owner)
+	}
+	if c.before != nil {
+		c.before(s)
+	}
+	s.removeAsCommand(c.byPrefix)
+	if c.running {
+		time.Sleep(time.Millisecond)
+		s.must(s.append(owner, localtier.AckLocal))
+		s.crash(owner)
+	}
+	if s.check.broken() {
+		return
+	}
+	last := covered[len(covered)-1]
+	end := segment.Pos{Epoch: last.chain.Epoch, Seq: last.seq + 1}
+	s.applying.Lock()
+	s.check.trims[scriptStream] = end
+	s.applying.Unlock()
+	c.after(s)
+
+	s.applying.Lock()
+	defer s.applying.Unlock()
+	for _, r := range covered {
+		r.deleted = !r.inHistory
+	}
+	live := later(s.check.live[scriptStream], s.check.forgottenEnd(scriptStream))
+	s.expect(!last.inHistory || !live.Less(end), ruleDelete, "the rows before %s were deleted, but the stream is live from %s", end, live)
+}
+
+// removeAsCommand is rm --force --purge.
+func (s *script) removeAsCommand(byPrefix bool) {
+	p := s.spawn("op1")
+	b, err := broker.New(p.node(), broker.RoleCommand, broker.Options{})
+	if s.must(err); s.check.broken() {
+		return
+	}
+	b.Serve(nil, node.Newest(s.epochs()))
+	if session := b.As(broker.Caller{}); byPrefix {
+		_, err = session.DeletePrefix(p.ctx, broker.PrefixDelete{Prefix: scriptStream, Force: true, Purge: true})
+	} else {
+		_, err = session.Delete(p.ctx, scriptStream, broker.DeleteOptions{Force: true, Purge: true})
+	}
+	s.expect(err == nil || errors.Is(err, catalog.ErrNotFound), ruleScript, "%v", err)
+}
+
+// runOnce starts a writer and stops it cleanly.
+func (s *script) runOnce(name string) {
+	p := s.spawn(name)
+	if s.must(s.open(p)); !s.check.broken() {
+		s.must(p.writer.Load().Close(p.ctx))
+	}
+}
+
+func restart(s *script) { s.runOnce("w1") }
+
+func replace(s *script) { s.runOnce("w2") }
+
+// finishPurges lets the auditor forget the purged streams.
+func finishPurges(s *script) {
+	for range 3 {
+		s.must(s.audit(s.spawn("a1")))
+	}
+}
+
+// removePrefix deletes a stream by a prefix that no other stream has. Like a delete by name, it
+// goes straight to the catalog.
+func (p *process) removePrefix(prefix string, purge bool) error {
+	_, err := streamops.New(p.catalog, p.classes, nil).DeletePrefix(p.ctx, prefix, streamops.DeleteOptions{Purge: purge})
+	return err
+}

@@ -1,0 +1,92 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/localtier"
+)
+
+func TestDeleteCoversLateRowsAndNoOthers(t *testing.T) {
+	t.Parallel()
+	expire := func(s *script) { time.Sleep(s.cfg.Lease) }
+	rebuild := func(s *script) { s.dropAndRebuild() }
+	reshard := func(s *script) {
+		expire(s)
+		p := s.spawn("op2")
+		s.must(p.reshard(p.ctx, 2, true))
+	}
+	// dieBefore ends a restart of w1 at a call, and lets w2 take over.
+	dieBefore := func(call string) func(*script) {
+		return func(s *script) {
+			p := s.spawn("w1")
+			s.dieBefore(p, call, func() error { return s.open(p) })
+			replace(s)
+		}
+	}
+	for name, c := range map[string]lateRows{
+		"restart":                      {after: restart},
+		"restart after the lease":      {before: expire, after: restart},
+		"restart after the purge":      {after: func(s *script) { finishPurges(s); restart(s) }},
+		"restart with newer rows":      {running: true, after: restart},
+		"restart dies after uploading": {after: dieBefore("cat AbsorbSlot")},
+		"restart dies before its trim": {after: dieBefore("cat TrimStream")},
+		"takeover":                     {after: replace},
+		"takeover after the purge":     {after: func(s *script) { finishPurges(s); replace(s) }},
+		"takeover with newer rows":     {running: true, after: replace},
+		"reshard":                      {after: reshard},
+		"rebuild":                      {after: rebuild},
+		"after a takeover":             {before: replace, after: finishPurges},
+		"after a reshard":              {before: reshard, after: finishPurges},
+		"after a rebuild":              {before: rebuild, after: finishPurges},
+	} {
+		for variant := range 4 {
+			c := c
+			c.byPrefix, c.unknown = variant&1 != 0, variant&2 != 0
+			t.Run(fmt.Sprintf("%s prefix=%t unknown=%t", name, c.byPrefix, c.unknown), func(t *testing.T) {
+				t.Parallel()
+				cfg := Default(1)
+				forgetting(c.play)(&cfg)
+				runClean(t, cfg)
+			})
+		}
+	}
+}
+
+func TestDeleteWaitsForRowsThatARestartWouldPublish(t *testing.T) {
+	t.Parallel()
+	for name, prepare := range map[string]func(*testing.T, *script){
+		"the claim omits them, as after acks=1": func(t *testing.T, s *script) {
+			row := s.check.rows[scriptChain]
+			claim := assign.Claim{Member: "w1", Owner: row.Owner, Term: row.Term}
+			_, err := s.cat.UpdateState(t.Context(), claim.Put(scriptChain))
+			s.must(err)
+		},
+		"a takeover died before its fence": func(_ *testing.T, s *script) {
+			p := s.spawn("w2")
+			s.dieBefore(p, "store put seg/", func() error { return s.open(p) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			playScript(t, func(s *script) {
+				owner := s.publish(s.spawn("w1"))
+				s.must(s.append(owner, localtier.AckLocal))
+				s.crash(owner)
+				prepare(t, s)
+				time.Sleep(2 * s.cfg.Lease)
+				p := s.spawn("op1")
+				b, err := broker.New(p.node(), broker.RoleCommand, broker.Options{})
+				if err == nil {
+					b.Serve(nil, node.Newest(s.epochs()))
+					_, err = b.As(broker.Caller{}).Delete(p.ctx, scriptStream, broker.DeleteOptions{})
+				}
+				s.expect(errors.Is(err, broker.ErrUnpublished), ruleDelete, "the delete returned %v", err)
+			})
+		})
+	}
+}

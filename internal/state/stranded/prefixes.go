@@ -1,0 +1,190 @@
+package stranded
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	prefixKeys = statetable.Deleted + "prefix/"
+	// mergedKey replaces the records of old prefixes. It sorts after them, so a listing misses neither.
+	mergedKey = prefixKeys + "merged"
+	// MaxPrefixes is how many records of prefixes MergePrefixes leaves. Salvage lists them for each append.
+	MaxPrefixes = 256
+)
+
+// A target is what a delete asked for: the Hash of a name, or the length and Hash of a prefix.
+type target string
+
+func prefixTarget(prefix string) target {
+	return target(strconv.Itoa(len(prefix)) + "-" + Hash(prefix))
+}
+
+func (t target) matches(stream string) bool {
+	length, hash, isPrefix := strings.Cut(string(t), "-")
+	if !isPrefix {
+		return string(t) == Hash(stream)
+	}
+	n, err := strconv.Atoi(length)
+	return err == nil && n <= len(stream) && hash == Hash(stream[:n])
+}
+
+// byShard is the record of a prefix: one Deletion for each shard of an epoch.
+type byShard []Deletion
+
+func decodeByShard(stored *catalog.StateRecord) (b byShard, _ error) {
+	if err := json.Unmarshal(stored.Value, &b); err != nil || len(b) == 0 {
+		return nil, unreadable(stored.Key, cmp.Or(err, errors.New("it lists no shard")))
+	}
+	return b, nil
+}
+
+func (b byShard) epoch() segment.Epoch {
+	return slices.MinFunc(b, func(x, y Deletion) int { return cmp.Compare(x.Epoch, y.Epoch) }).Epoch
+}
+
+// merge relies on an epoch having no rows until all shards of the previous one are closed.
+func (b byShard) merge(o byShard) byShard {
+	switch {
+	case len(b) == 0:
+		return o
+	case len(b) == len(o):
+		merged := make(byShard, len(b))
+		for i := range b {
+			merged[i] = b[i].Merge(o[i])
+		}
+		return merged
+	case b.epoch() > o.epoch() || b.epoch() == o.epoch() && !b.beforeEpoch():
+		return b
+	}
+	return o
+}
+
+// beforeEpoch reports whether no shard of the record's epoch had a writer yet.
+func (b byShard) beforeEpoch() bool {
+	return !slices.ContainsFunc(b, func(d Deletion) bool { return d != Deletion{Epoch: b[0].Epoch} })
+}
+
+func (b byShard) put(key string, version int64) catalog.StateChange {
+	value, _ := json.Marshal(b) // no field can fail to encode
+	return catalog.StateChange{Key: key, Value: value, Expect: version}
+}
+
+func (d *Deleted) addPrefixes(ctx context.Context, state catalog.StateStore, stream string) error {
+	records, err := catalog.AllState(ctx, state, prefixKeys)
+	for i := range records {
+		into := &d.Deletion
+		if key := records[i].Key; key == mergedKey {
+			into = &d.Possible
+		} else if !target(key[len(prefixKeys):]).matches(stream) {
+			continue
+		}
+		b, err := decodeByShard(&records[i])
+		if err != nil {
+			return err
+		}
+		*into = into.Merge(b[segment.ShardOf(stream, uint32(len(b)))])
+	}
+	return err
+}
+
+// RecordPrefix records the delete of all streams with a prefix, including those that the catalog
+// does not have. Its queries do not depend on the number of streams or shards.
+func RecordPrefix(ctx context.Context, cat catalog.Catalog, prefix string, force Force) error {
+	now, err := presentTerms(ctx, cat)
+	if err != nil {
+		return notRecorded(err)
+	}
+	for _, s := range force.Skipped {
+		if s.Chain.Epoch == now.epoch() && int(s.Chain.Shard) < len(now) {
+			now[s.Chain.Shard] = now[s.Chain.Shard].Merge(s.deletion())
+		}
+	}
+	if !slices.ContainsFunc(now, func(d Deletion) bool { return d.Epoch > 1 || d.Term > 1 || d.Forced != 0 }) {
+		return nil // there is no earlier term
+	}
+	asked, state := prefixTarget(prefix), statetable.Writable(cat)
+	key := prefixKeys + string(asked)
+	return store(ctx, state, force.pending(asked), func() (catalog.StateChange, error) {
+		stored, err := state.GetState(ctx, key)
+		if errors.Is(err, catalog.ErrNotFound) {
+			return now.put(key, 0), nil
+		}
+		var earlier byShard
+		if err == nil {
+			earlier, err = decodeByShard(&stored)
+		}
+		return earlier.merge(now).put(key, stored.Version), err
+	})
+}
+
+// presentTerms returns deletions that cover every term before the present one.
+func presentTerms(ctx context.Context, cat catalog.Catalog) (byShard, error) {
+	epochs, err := cat.Topologies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := cat.Chains(ctx)
+	now := byShard{{}}
+	for i := range epochs {
+		t := &epochs[i]
+		now = slices.Repeat(byShard{{Epoch: t.Epoch}}, int(t.Shards))
+		for j := range rows {
+			if row := &rows[j]; row.Epoch == t.Epoch && row.Closed {
+				now[row.Shard].Epoch++
+			} else if row.Epoch == t.Epoch {
+				now[row.Shard].Term = row.Term
+			}
+		}
+		if t.State != catalog.TopologyClosed && now.epoch() == t.Epoch {
+			break
+		}
+	}
+	return now, err
+}
+
+// MergePrefixes merges the oldest records of prefixes into one, unless a disk is outstanding.
+func MergePrefixes(ctx context.Context, cat catalog.Catalog) error {
+	state := catalog.StateOf(cat)
+	records, err := catalog.AllState(ctx, state, prefixKeys)
+	if err != nil || len(records) <= MaxPrefixes {
+		return err
+	}
+	if disks, err := OutstandingDisks(ctx, cat); err != nil || disks.Any() {
+		return err
+	}
+	var merged byShard
+	var version int64
+	if last := records[len(records)-1]; last.Key == mergedKey {
+		if merged, err = decodeByShard(&last); err != nil {
+			return err
+		}
+		records, version = records[:len(records)-1], last.Version
+	}
+	slices.SortStableFunc(records, func(a, b catalog.StateRecord) int { return a.Updated.Compare(b.Updated) })
+	for batch := range slices.Chunk(records[:len(records)-MaxPrefixes+1], catalog.MaxPage-1) {
+		var changes []catalog.StateChange
+		for i := range batch {
+			b, err := decodeByShard(&batch[i])
+			if err != nil {
+				return err
+			}
+			merged, changes = merged.merge(b), append(changes, catalog.StateChange{Key: batch[i].Key, Expect: batch[i].Version, Delete: true})
+		}
+		stored, err := state.UpdateState(ctx, append(changes, merged.put(mergedKey, version))...)
+		if err != nil {
+			return err
+		}
+		version = stored[len(batch)].Version
+	}
+	return nil
+}

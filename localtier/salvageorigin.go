@@ -1,0 +1,180 @@
+package localtier
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/strandline/strandline/internal/state/resumed"
+	"github.com/strandline/strandline/segment"
+)
+
+// A salvaged append can arrive a second time: from another quarantine, or as its client's retry.
+// So salvage tells the owner each append's origin. The owner stores those that can arrive again
+// under an alias, a producer derived from the origin, and its producer table finds the second copy.
+
+const (
+	aliasPrefix = "salvaged/"
+	// originMark separates a salvage condition from the origin.
+	originMark = ";"
+)
+
+// origin identifies an append by what its client sent.
+type origin struct {
+	Producer
+	sum uint64 // see candidate.sumOf
+	// aliased is set for a producer's first and last appends in a quarantine. No others were retried.
+	aliased bool
+	// unsent makes the owner refuse the rows if the client has reached this sequence.
+	unsent bool
+}
+
+func (o origin) String() string {
+	return fmt.Sprintf("%t,%t,%d,%d,%s", o.aliased, o.unsent, o.sum, o.Sequence, o.ID)
+}
+
+func parseOrigin(text string) (o origin, ok bool) {
+	f := strings.SplitN(text, ",", 5)
+	if len(f) < 5 {
+		return o, false
+	}
+	o.aliased, o.unsent, o.ID = f[0] == "true", f[1] == "true", f[4]
+	o.sum, _ = strconv.ParseUint(f[2], 10, 64) // the comparison below finds any error
+	o.Sequence, _ = strconv.ParseUint(f[3], 10, 64)
+	return o, o.ID != "" && o.String() == text
+}
+
+func isAlias(producer string) bool { return strings.HasPrefix(producer, aliasPrefix) }
+
+func (o origin) alias() Producer {
+	if isAlias(o.ID) { // a salvage that was itself quarantined
+		return o.Producer
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d,%d,%s", o.sum, o.Sequence, o.ID))
+	return Producer{ID: aliasPrefix + base64.RawURLEncoding.EncodeToString(sum[:16]), Sequence: 1}
+}
+
+// ownOrigin returns the origin that salvage would give a client's request.
+func (q *request) ownOrigin() origin {
+	rows, c := q.rows, candidate{stamped: make([]bool, len(q.rows))}
+	for i := range rows {
+		c.stamped[i] = q.Keyed || rows[i].Time == q.noTime()
+	}
+	if q.partition != nil {
+		rows = q.partition.stored(rows)
+	}
+	o := origin{sum: c.sumOf(&segment.Batch{Stream: q.stream, Rows: rows})}
+	o.ID, o.Sequence = resumed.Original(q.Producer.ID, q.Producer.Sequence)
+	return o
+}
+
+// takeOrigin moves the origin out of a salvage's condition.
+func (q *request) takeOrigin() {
+	if condition, text, found := strings.Cut(q.IfLast, originMark); found && isSalvage(q.Producer) {
+		if o, ok := parseOrigin(text); ok {
+			q.IfLast, q.origin = condition, &o
+		}
+	}
+}
+
+// aliases is a shard's state for them.
+type aliases struct {
+	// added rises, under the number lock, with each alias. While it is 0, appends look for none.
+	added     atomic.Uint64
+	termStart segment.Seq
+
+	mu sync.Mutex
+	// repeated has the sequences that clients retried after a salvage, and continue from. Its
+	// size is bounded by the aliases.
+	repeated map[Producer]bool
+}
+
+// findAliases runs before the shard serves.
+func (s *shardLog) findAliases() {
+	s.aliases.termStart = s.wal.State().Next
+	note := func(table []segment.Producer) {
+		if slices.ContainsFunc(table, func(p segment.Producer) bool { return isAlias(p.ID) }) {
+			s.aliases.added.Store(1)
+		}
+	}
+	for _, epoch := range s.ancestors {
+		for _, c := range epoch.chains {
+			note(c.table.List())
+		}
+	}
+	s.carried.mu.Lock()
+	defer s.carried.mu.Unlock()
+	note(s.carried.listProducers())
+}
+
+// continues reports whether p follows a retry that an alias answered.
+func (a *aliases) continues(p Producer) bool {
+	if a.added.Load() == 0 {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.repeated[Producer{ID: p.ID, Sequence: p.Sequence - 1}]
+}
+
+func (a *aliases) noteRepeated(p Producer) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.repeated == nil {
+		a.repeated = map[Producer]bool{}
+	}
+	a.repeated[p] = true
+}
+
+// appendAsAlias handles a request whose rows are stored under an alias, or are to be. The zero
+// Result leaves it to its own producer.
+func (s *shardLog) appendAsAlias(ctx context.Context, q *request) (Result, error) {
+	seen := s.aliases.added.Load()
+	if q.aliasesSeen = seen + 1; seen == 0 && q.origin == nil || isAlias(q.Producer.ID) {
+		return Result{}, nil
+	}
+	// Only a client's first append in this term can be the retry of a quarantined one.
+	last, known, _ := s.carried.producer(q.Producer.ID)
+	if known && (q.Producer.Sequence <= last.Sequence || q.origin == nil && last.First >= s.aliases.termStart) {
+		return Result{}, nil
+	}
+	alias := *q
+	if alias.Keyed = true; q.origin != nil {
+		alias.Producer = q.origin.alias()
+	} else {
+		alias.Producer = q.ownOrigin().alias()
+	}
+	_, stored, _ := s.carried.producer(alias.Producer.ID)
+	if earlier, _ := s.ancestorOf(&alias); !stored && earlier == nil && (q.origin == nil || !q.origin.aliased) {
+		return Result{}, nil
+	}
+	res, err := s.appendAs(ctx, &alias)
+	if err == nil && q.origin == nil {
+		s.aliases.noteRepeated(q.Producer)
+	}
+	return res, err
+}
+
+// errResent makes salvage search the log again.
+var errResent = fmt.Errorf("%w: the client may have resent the rows during the salvage; nothing was appended", ErrCondition)
+
+// checkOrigin decides a race between a salvage and a retry. The number lock is held.
+func (s *shardLog) checkOrigin(q *request) error {
+	if q.aliasesSeen != 0 && q.aliasesSeen != s.aliases.added.Load()+1 {
+		return errTaken
+	}
+	if o := q.origin; o != nil && o.unsent {
+		last, known, _ := s.carried.producer(o.ID)
+		_, renamed, _ := s.carried.producer(resumed.Name(o.ID, o.Sequence))
+		if renamed || known && notAfter(o.ID, o.Sequence, last.Sequence) {
+			return errResent
+		}
+	}
+	return nil
+}

@@ -1,0 +1,100 @@
+package localtier
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/segment"
+)
+
+func (f *fleet) wantRows(w *fleetWriter, rows segment.Seq) {
+	f.Helper()
+	if got := w.Status()[0].NextSeq - 1; got != rows {
+		f.Errorf("the log has %d rows, want %d", got, rows)
+	}
+}
+
+func TestSalvageStoresAnAppendInTwoQuarantinesOnce(t *testing.T) {
+	t.Parallel()
+	for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
+		withFleet(t, 1, func(f *fleet) {
+			a, b := f.strand(appendOf("p", 1), appendOf("p", 2), appendOf("p", 3))
+			a.kill()
+			f.appendAll(b, AckLocal, appendOf("p", 3), appendOf("p", 4), appendOf("p", 5))
+			b.kill()
+			time.Sleep(fleetLease)
+			c := f.start("c", stealing)
+			for i, name := range order {
+				if got := f.salvage(f.start(name), c, SalvageOptions{}); got.Rows != uint64(3-i) || got.Resent["s"] != uint64(i) {
+					f.Errorf("%v: %s gave %+v", order, name, got)
+				}
+			}
+			f.wantRows(c, 1+5)
+		})
+	}
+}
+
+func TestRetryAroundASalvageIsStoredOnce(t *testing.T) {
+	t.Parallel()
+	p2 := appendOf("p", 2)
+	keyed, timed, otherRows := p2, p2, p2
+	keyed.keyed, timed.time, otherRows.payload = true, 5, "other"
+	for name, c := range map[string]struct {
+		left, retry sentAppend
+		copies      segment.Seq
+	}{
+		"producer":      {p2, p2, 1},
+		"key":           {keyed, keyed, 1},
+		"explicit time": {timed, timed, 1},
+		"resumed":       {p2, appendOf("p/resumed-2", 1), 1},
+		"other rows":    {p2, otherRows, 2},
+		"another time":  {timed, p2, 2},
+	} {
+		for _, when := range []string{"during", "after", "after a restart"} {
+			t.Run(name+" "+when, func(t *testing.T) {
+				withFleet(t, 1, func(f *fleet) {
+					a := f.start("a")
+					f.appendAll(a, AckShared, appendOf("p", 1))
+					f.appendAll(a, AckLocal, c.left)
+					a.kill()
+					time.Sleep(fleetLease)
+					b, retried := f.start("b", stealing), false
+					retry := func() {
+						if !retried {
+							f.appendAll(b, AckLocal, c.retry, c.retry, appendOf(c.retry.producer, c.retry.sequence+1))
+						}
+						retried = true
+					}
+					a = f.start("a")
+					f.salvage(a, b, SalvageOptions{Send: func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error) {
+						if when == "during" {
+							retry()
+						}
+						return b.AppendWith(ctx, stream, rows, o)
+					}})
+					if a.kill(); when == "after a restart" {
+						b.kill()
+						b = f.start("b", stealing)
+					}
+					retry()
+					f.wantRows(b, 2+c.copies)
+				})
+			})
+		}
+	}
+}
+
+func FuzzParseOrigin(f *testing.F) {
+	f.Add("true,false,1,2,p", uint64(3))
+	f.Add("a,b;c", uint64(0))
+	f.Fuzz(func(t *testing.T, text string, n uint64) {
+		if o, ok := parseOrigin(text); ok && o.String() != text {
+			t.Errorf("%q is taken for %q", text, o)
+		}
+		want := origin{Producer: Producer{"p" + text, n}, sum: ^n, aliased: n&1 == 0, unsent: n&2 == 0}
+		if got, ok := parseOrigin(want.String()); !ok || got != want {
+			t.Errorf("%q is taken for %q", want, got)
+		}
+	})
+}
