@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -13,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -139,13 +141,23 @@ func (r *streamRead) localEnd(ctx context.Context) segment.Seq {
 	return 0
 }
 
-// publishedUpTo reports whether the bucket has the shard's rows before end.
+// publishedUpTo reports whether the bucket has this writer's rows before end, which is 0 if the
+// shard had already moved. After a takeover, other rows can have their positions.
 func (r *streamRead) publishedUpTo(ctx context.Context, end segment.Seq) bool {
-	if end == 0 {
+	chain, term := r.ChainOf(r.stream), r.origin.termIn(r.number)
+	if end == 1 || end == 0 && term == 0 {
 		return true
 	}
-	row, err := r.catalog.Chain(ctx, r.ChainOf(r.stream))
-	return err == nil && row.NextSeq >= end
+	row, err := r.catalog.Chain(ctx, chain)
+	if err != nil || term == 0 || row.Term == term {
+		return err == nil && row.NextSeq >= end
+	}
+	if end == 0 {
+		clean, err := stranded.CleanTerms(ctx, statetable.Of(r.catalog), chain)
+		return err == nil && slices.Contains(clean, term)
+	}
+	terms, err := r.catalog.Terms(ctx, chain)
+	return err == nil && slices.ContainsFunc(terms, func(t catalog.TermRow) bool { return t.Term <= term && t.LastSeq+1 >= end })
 }
 
 // checkDisk makes the filter examine the disk's first rows if they may belong to a forgotten
