@@ -17,8 +17,10 @@ var (
 
 // TestAutoWriters runs automatic assignment under all faults and rules.
 func TestAutoWriters(t *testing.T) {
-	coverage := sim.Coverage{}
-	for n := *from; n < *from+*autoSeeds; n++ {
+	coverage, moves := sim.Coverage{}, []string{"handover", "fast failover", "slow failover"}
+	// Few seeds have a slow failover, and any new catalog query changes which.
+	lacksMove := func(ran uint64) bool { return *autoSeeds >= 10 && ran < 40 && len(coverage.Missing(moves)) > 0 }
+	for n := *from; n < *from+*autoSeeds || lacksMove(n-*from); n++ {
 		cfg := sim.Default(n).WithAutoWriters()
 		if *show {
 			cfg.Trace = os.Stdout
@@ -32,7 +34,7 @@ func TestAutoWriters(t *testing.T) {
 		}
 		coverage.Add(r.Coverage)
 	}
-	for _, move := range []string{"handover", "fast failover", "slow failover"} {
+	for _, move := range moves {
 		if t.Logf("%s: %d", move, coverage[move]); coverage[move] == 0 && *autoSeeds >= 10 {
 			t.Errorf("no seed had a %s", move)
 		}

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -192,9 +194,36 @@ func (b *batch) addLosses(ctx context.Context, e *entry) error {
 	return e.addSpans(b.lost)
 }
 
+// listDeletes reads the records of many deletes with one query. It may leave some out.
+func (b *batch) listDeletes(ctx context.Context, e *entry) (map[string]catalog.StateRecord, error) {
+	const worthListing = 16
+	listed, deletes := map[string]catalog.StateRecord{}, 0
+	for key := range b.state {
+		if strings.HasPrefix(key, statetable.Deleted) {
+			deletes++
+		}
+	}
+	if deletes < worthListing {
+		return listed, nil
+	}
+	page, err := catalog.StateOf(e.cat).ListState(ctx, statetable.Deleted, "", catalog.MaxPage)
+	for _, r := range page.Records {
+		listed[r.Key] = r
+	}
+	return listed, err
+}
+
 func (b *batch) addState(ctx context.Context, e *entry) error {
+	listed, err := b.listDeletes(ctx, e)
+	if err != nil {
+		return err
+	}
 	for _, key := range slices.Sorted(maps.Keys(b.state)) {
-		r, err := catalog.StateOf(e.cat).GetState(ctx, key)
+		var err error
+		r, ok := listed[key]
+		if !ok {
+			r, err = catalog.StateOf(e.cat).GetState(ctx, key)
+		}
 		deleted := errors.Is(err, catalog.ErrNotFound)
 		if err != nil && !deleted {
 			return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/tiertest"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultstore"
@@ -54,6 +55,25 @@ func TestBatchIsOneEntry(t *testing.T) {
 	r, err := Decode(body)
 	if ok(t, err); len(r.Streams) != len(writes) {
 		t.Errorf("%d streams were recorded", len(r.Streams))
+	}
+}
+
+func TestRecordingDeletesCostsAFixedNumberOfQueries(t *testing.T) {
+	queriesFor := func(streams int) (queries int) {
+		x := tierWith(t, func(faultstore.Call) faultstore.Fault { return faultstore.Fault{} })
+		cat := New(verbs.Around(x.Catalog, func(ctx context.Context, _ verbs.Verb, do func(context.Context) error) error {
+			queries++
+			return do(ctx)
+		}), x.Classes).Catalog()
+		deleted := make([]catalog.Stream, streams)
+		for i := range deleted {
+			deleted[i].Name = fmt.Sprint(i)
+		}
+		ok(t, Batch(t.Context(), func(ctx context.Context) error { return stranded.RecordDeletes(ctx, cat, deleted) }))
+		return queries
+	}
+	if few, many := queriesFor(50), queriesFor(1000); few != many {
+		t.Errorf("%d queries for 50 streams, and %d for 1,000", few, many)
 	}
 }
 
