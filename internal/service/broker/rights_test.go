@@ -83,9 +83,9 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	}
 	// These are checks, or route a request that an operation then checks.
 	helpers := []string{
-		"CheckChange", "CheckStream", "RecordEvent", "RefuseLimited", "Renew", "WithAllRows", // for topics and groups
+		"CheckChange", "CheckStream", "RecordEvent", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
 		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights",
-		"CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "ShardOrigin",
+		"CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "Owner", "ShardOrigin",
 	}
 	for _, name := range sitetest.OwnMethods[*Session, *epoch]() {
 		if _, declared := operations[name]; !declared && !slices.Contains(helpers, name) {
