@@ -7,6 +7,11 @@ SEEDS ?= 2000
 # than they compute, except under the race detector. With more than two cores: make test JOBS=16
 JOBS ?= $(if $(filter test-long test-cluster test-packages kafka-check,$@),6,4)
 
+# With -trimpath, all checkouts share Go's build cache. Tests need no debugger information.
+BUILD_GOFLAGS := $(shell $(GO) env GOFLAGS)
+export GOFLAGS := $(BUILD_GOFLAGS) $(filter-out $(BUILD_GOFLAGS),-trimpath -gcflags=all=-dwarf=false)
+build release: GOFLAGS := $(BUILD_GOFLAGS)
+
 # go test starts packages in the order given, so the longest come first.
 PKGS ?= ./catalog/postgres ./cmd/strandline ./internal/harness/cluster ./objstore/faultproxy ./localtier ./localtier/wal ./internal/harness/sim ./settle ./auditor ./reap ./objstore/... ./...
 # Only make test uses Go's test cache, and not in CI: the cache cannot see a change to an outside server.
@@ -82,8 +87,8 @@ vulncheck: ## check for known vulnerabilities with govulncheck
 	@mkdir -p .cache
 	$(GO) run ./internal/harness/vulncheck
 
-macos-check: ## compile every package and its tests for macOS, without linking
-	GOOS=darwin GOARCH=arm64 $(GO) list -export -test ./... >/dev/null
+macos-check: ## type-check every package and its tests for macOS
+	$(GO) run -exec 'env GOOS=darwin GOARCH=arm64' ./internal/harness/typecheck ./...
 
 fmt: ## format all Go files
 	./tools/lint/run --fix

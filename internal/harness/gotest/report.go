@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,6 +11,12 @@ import (
 	"slices"
 	"strings"
 	"time"
+)
+
+// The totals list the slowest tests, to show where a stage's time goes.
+const (
+	slowSeconds = 10
+	slowListed  = 5
 )
 
 // testID names a test or subtest. An empty Test stands for the package itself.
@@ -21,6 +28,7 @@ func (id testID) String() string { return id.Package + " " + id.Test }
 type event struct {
 	testID
 	Action, Output string
+	Elapsed        float64 // seconds
 }
 
 // report is the io.Writer that reads the output of go test -json.
@@ -34,6 +42,7 @@ type report struct {
 	partial []byte                         // an unfinished line
 	output  map[string]map[string][]string // by package and test, until it passes
 	ended   map[testID]bool
+	slow    []event
 	failed  []string
 	skipped []string // with their reasons
 	left    int      // tests that a short run skipped as expected
@@ -81,6 +90,9 @@ func (r *report) add(e event) {
 
 func (r *report) endTest(e event) {
 	r.ended[e.testID] = true
+	if e.Elapsed >= slowSeconds {
+		r.slow = append(r.slow, e)
+	}
 	switch e.Action {
 	case "fail":
 		r.failed = append(r.failed, "  "+e.String()+"\n")
@@ -115,6 +127,10 @@ func (r *report) endPackage(e event) {
 
 // finish prints the totals. It returns the failures that the exit code of go test does not show.
 func (r *report) finish(name string) error {
+	slices.SortFunc(r.slow, func(a, b event) int { return cmp.Compare(b.Elapsed, a.Elapsed) })
+	for _, e := range r.slow[:min(len(r.slow), slowListed)] {
+		fmt.Fprintf(r.out, "slow %4.0fs %s\n", e.Elapsed, e.testID)
+	}
 	var errs []error
 	if len(r.skipped) > 0 {
 		fmt.Fprintf(r.out, "Skipped tests:\n%s", strings.Join(r.skipped, ""))
