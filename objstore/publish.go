@@ -38,6 +38,10 @@ func (s *Store) publish(ctx context.Context, p publication) (Info, error) {
 	var unknown error // the first attempt that may have been applied
 	for n := 0; ; n++ {
 		info, err := s.publishOnce(ctx, p)
+		if err == nil && n > 0 && p.op == OpComplete {
+			// versitygw reports success while an earlier attempt is running, even if that one then fails.
+			err = &Error{Op: string(p.op), Key: p.key, Kind: ErrAmbiguous, Err: errors.New("the object of a retried completion is unconfirmed")}
+		}
 		if err == nil {
 			return info, nil
 		}
@@ -113,7 +117,11 @@ func (p publication) verdict(err, unknown error) error {
 // readBack decides by what stands under the key. done is false if the write is
 // to be tried again.
 func (s *Store) readBack(ctx context.Context, p publication, cause, unknown error) (info Info, err error, done bool) {
-	info, err = s.standing(ctx, p.key)
+	read := s.standing
+	if p.op == OpComplete && errors.Is(cause, ErrAmbiguous) {
+		read = s.Head // absence only leads to a retry, which is read back too, so it needs no proof
+	}
+	info, err = read(ctx, p.key)
 	switch {
 	case err == nil && info.Meta[MetaNonce] == p.nonce:
 		return info, nil, true
