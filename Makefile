@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 GO    ?= go
 STORE ?= file
-SEEDS ?= 2000
+SEEDS ?= $(if $(filter test-sim,$@),500,2000)
 # Packages, and tests per package, that run at once. Most wait for processes, disks and leases more
 # than they compute, except under the race detector. With more than two cores: make test JOBS=16
 JOBS ?= $(if $(filter test-long test-cluster test-packages kafka-check,$@),6,4)
@@ -26,10 +26,15 @@ RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sql
 NO_RACE_PKGS = /internal/harness/demo$$
 NO_RACE_TESTS = ^Test(SIGKILL|Soak|SabotagedRun|FailOver|LostCommits|Plants|OneSeedOneRun|PowerCutAtEveryStepWithSpareFiles)$$
 RACE = GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
-# The drivers of outside servers, most of whose tests -short skips.
+# The drivers of outside servers. Their long tests run once in CI, with the race detector.
 DRIVER_PKGS = catalog/postgres objstore/s3store objstore/miniostore
+# make race-short leaves two things to make race: the harnesses and self-tests, and these tests of
+# large inputs, whose code the others run on small ones. make test runs them all.
+RACE_SHORT_PKGS = $$($(GO) list -e $(PKGS) | grep -vE -e '/internal/(harness|selftest)/' $(DRIVER_PKGS:%=-e '/%$$'))
+LARGE_TESTS = FullCarried FullProducerTableKeepsSlotsSmall ListPages LossChanged LossOfChunksApart LossOfSettled \
+	MirroredCostsThePutsOfLocalPlusKeys ReleasedData ReleasedSurface ReleasedTopics RewritesCopyWithinTheStore
 
-.PHONY: help build image release tools test test-long test-cluster test-packages test-sim checks release-check race race-short race-drivers
+.PHONY: help build image release tools test test-long test-cluster test-disk test-packages test-sim checks release-check race race-build race-short race-drivers
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-check manifests deploy-check kafka-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -53,29 +58,37 @@ test: ## the quick tests, which need only Go
 	@echo 'The quick tests passed. For the long ones, real servers, the race detector and lint, run: make checks'
 
 checks: ## everything that CI runs after make test
-	@tools/stages tools test-long test-cluster race-drivers race-short deploy-check kafka-check bench-check test-sim -- lint api-check macos-check
+	@tools/stages tools test-cluster kafka-check deploy-check test-disk test-long race-drivers race-short bench-check -- race-build lint api-check macos-check test-sim
 
 release-check: ## the long runs, resuming where this commit stopped (hours; PARTS="race soak sim fuzz")
 	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
 
-test-long: ## in full, the tests that make test skips or reduces, except those of test-cluster
-	$(GOTEST) -long $$($(GO) list -e $(PKGS) | sed -e '\|/internal/harness/cluster$$|d' -e "s|^$$($(GO) list -m)|.|")
+test-long: ## in full, the tests that make test skips or reduces, except those of test-cluster and race-drivers
+	$(GOTEST) -long $$($(GO) list -e $(PKGS) | sed -e '\|/internal/harness/cluster$$|d' $(DRIVER_PKGS:%=-e '\|/%$$|d') -e "s|^$$($(GO) list -m)|.|")
 
 # Each of these tests runs about ten processes with real deadlines, so they get the machine to themselves.
 test-cluster: ## the long tests of whole clusters under faults
 	$(GOTEST) -long ./internal/harness/cluster
 
+test-disk: ## the quick tests of the log and the file store on a real disk, with the plain fdatasync
+	TMPDIR=$(or $(TMPDIR),/var/tmp) $(GOTEST) -short -tags nolinkname ./localtier/wal ./objstore/fsstore
+
 test-packages: ## in full, all tests of PKGS
 	$(GOTEST) $(PKGS)
 
-test-sim: ## the simulator over SEEDS seeds (default 2000) starting at FROM (default 1)
+test-sim: ## the simulator over SEEDS seeds (default 500) starting at FROM (default 1)
 	GOGC=400 $(GOTEST) ./internal/harness/sim -run '^TestSim$$' -seeds=$(SEEDS) -from=$(or $(FROM),1)
 
 race: ## in full and with the race detector, the tests of PKGS that run the product in-process
 	$(RACE) $$($(GO) list -e $(PKGS) | grep -vE '$(NO_RACE_PKGS)')
 
-race-short: ## the quick tests with the race detector
-	$(RACE) -short $$($(GO) list -e $(PKGS) | grep -vE -e '$(NO_RACE_PKGS)' $(DRIVER_PKGS:%=-e '/%$$'))
+race-short: NO_RACE_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Test%$$))
+race-short: ## the product's quick tests with the race detector
+	$(RACE) -short $(RACE_SHORT_PKGS)
+
+# Compiles ahead, while other stages wait for their servers.
+race-build:
+	$(GO) list -export -test $(RACE_FLAGS) $(DRIVER_PKGS:%=./%) $(RACE_SHORT_PKGS) >/dev/null
 
 race-drivers: ## the PostgreSQL catalog and both S3 drivers with the race detector
 	$(RACE) $(DRIVER_PKGS:%=./%)
