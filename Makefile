@@ -34,7 +34,7 @@ RACE_SHORT_PKGS = $$($(GO) list -e $(PKGS) | grep -vE -e '/internal/(harness|sel
 LARGE_TESTS = FullCarried FullProducerTableKeepsSlotsSmall ListPages LossChanged LossOfChunksApart LossOfSettled \
 	MirroredCostsThePutsOfLocalPlusKeys ReleasedData ReleasedSurface ReleasedTopics RewritesCopyWithinTheStore
 
-.PHONY: help build image release tools test test-long test-cluster test-disk test-packages test-sim checks release-check race race-build race-short race-drivers
+.PHONY: help build image release tools test test-long test-cluster test-disk test-packages test-rest test-sim checks release-check race race-build race-short race-drivers
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-check manifests deploy-check kafka-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -58,7 +58,11 @@ test: ## the quick tests, which need only Go
 	@echo 'The quick tests passed. For the long ones, real servers, the race detector and lint, run: make checks'
 
 checks: ## everything that CI runs after make test
-	@tools/stages tools test-cluster kafka-check deploy-check test-disk test-long race-drivers race-short bench-check -- race-build lint api-check macos-check test-sim
+	@tools/stages tools test-cluster test-rest -- race-build lint api-check macos-check test-sim
+
+# The stages after + mostly wait, or use one core.
+test-rest:
+	@tools/stages test-long race-short + race-drivers kafka-check deploy-check bench-check test-disk
 
 release-check: ## the long runs, resuming where this commit stopped (hours; PARTS="race soak sim fuzz")
 	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
