@@ -29,7 +29,7 @@ const (
 )
 
 // adoptForced follows the acquisition of a term, and precedes any change to the chain's rows.
-func (s *shardLog) adoptForced(ctx context.Context, row catalog.ChainRow) error {
+func (s *shardLog) adoptForced(ctx context.Context, before, row catalog.ChainRow) error {
 	state := statetable.Writable(s.catalog)
 	pending, err := stranded.PendingIn(ctx, state, s.chain)
 	if s.forced = nil; err != nil || len(pending) == 0 {
@@ -43,7 +43,11 @@ func (s *shardLog) adoptForced(ctx context.Context, row catalog.ChainRow) error 
 	for _, p := range pending {
 		switch {
 		case p.MirroredEnd != 0:
-		case p.From != row.NextSeq: // the writer kept running, and its streams may be in use again
+		case p.From != row.NextSeq || !p.FollowsLease(&before):
+			// The writer may have accepted rows after the delete. Clients choose timestamps, so
+			// those prove nothing, and unlike salvage's skipping a trim cannot be undone.
+			s.log.Warn("a forced delete did not follow the end of the writer's lease, so its unpublished rows can return; repeat the delete",
+				"chain", s.chain.String(), "deleted_at", time.Unix(0, p.Forced))
 			changes = append(changes, p.Remove())
 			continue
 		default:

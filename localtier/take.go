@@ -246,7 +246,7 @@ func (s *shardLog) acquireTerm(ctx context.Context, row catalog.ChainRow, resume
 		if err := s.at(StepAcquired); err != nil {
 			return got, err
 		}
-		return got, s.adoptForced(ctx, got)
+		return got, s.adoptForced(ctx, row, got)
 	case errors.As(err, &c) && c.Guard == "lease":
 		return got, advise(s.notAcquired(ErrHeld, err), heldNext)
 	}

@@ -83,7 +83,7 @@ func (s *shardLog) closeChain(ctx context.Context, preempt bool) (catalog.ChainR
 			return row, err
 		}
 		if row.Closed { // by a run that may have been interrupted
-			return row, s.adoptForced(ctx, row)
+			return row, s.adoptForced(ctx, row, row)
 		}
 		if preempt {
 			if s.steal, err = s.preempt(ctx, row); err != nil {

@@ -108,7 +108,7 @@ func explainMissing(stream string, err error) error {
 // warnSkipped reports the shards in which a delete was forced.
 func (a *app) warnSkipped(shards []segment.Shard) {
 	if len(shards) > 0 {
-		fmt.Fprintf(a.err, "strandline: warning: no writer could be reached for shards %v. If it has stopped, its unpublished rows stay deleted. "+
-			"If it is still running, they may return: run this again once it can be reached\n", shards)
+		fmt.Fprintf(a.err, "strandline: warning: no writer could be reached for shards %v. If it has stopped and its lease has ended, its unpublished rows stay deleted. "+
+			"Otherwise they may return: run this again once it can be reached\n", shards)
 	}
 }

@@ -172,7 +172,7 @@ func (a *app) rmCommand() *cobra.Command {
 		Short: "Permanently delete a stream, or all streams with a prefix",
 		Long: "Positions are not reused: later appends to the same name continue at higher sequence numbers.\n\n" +
 			"Every acknowledged row is deleted, including those that are not uploaded yet. If the writer that may have such rows " +
-			"cannot be reached, rm fails. With --force it proceeds, and those rows stay deleted if the writer has stopped. A writer that is still running uploads them, which recreates the stream.",
+			"cannot be reached, rm fails. With --force it proceeds, and those rows stay deleted if the writer has stopped and its lease has ended. Otherwise it can still upload them, which recreates the stream.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			bulk.Force = bulk.Force && a.typed(cmd, "force")

@@ -96,6 +96,8 @@ func (s *script) runOnce(name string) {
 	}
 }
 
+func expire(s *script) { time.Sleep(s.cfg.Lease) }
+
 func restart(s *script) { s.runOnce("w1") }
 
 func replace(s *script) { s.runOnce("w2") }

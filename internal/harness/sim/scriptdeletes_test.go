@@ -14,7 +14,6 @@ import (
 
 func TestDeleteCoversLateRowsAndNoOthers(t *testing.T) {
 	t.Parallel()
-	expire := func(s *script) { time.Sleep(s.cfg.Lease) }
 	rebuild := func(s *script) { s.dropAndRebuild() }
 	reshard := func(s *script) {
 		expire(s)
@@ -30,12 +29,10 @@ func TestDeleteCoversLateRowsAndNoOthers(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]lateRows{
-		"restart":                      {after: restart},
 		"restart after the lease":      {before: expire, after: restart},
-		"restart after the purge":      {after: func(s *script) { finishPurges(s); restart(s) }},
-		"restart with newer rows":      {running: true, after: restart},
-		"restart dies after uploading": {after: dieBefore("cat AbsorbSlot")},
-		"restart dies before its trim": {after: dieBefore("cat TrimStream")},
+		"restart after the purge":      {before: expire, after: func(s *script) { finishPurges(s); restart(s) }},
+		"restart dies after uploading": {before: expire, after: dieBefore("cat AbsorbSlot")},
+		"restart dies before its trim": {before: expire, after: dieBefore("cat TrimStream")},
 		"takeover":                     {after: replace},
 		"takeover after the purge":     {after: func(s *script) { finishPurges(s); replace(s) }},
 		"takeover with newer rows":     {running: true, after: replace},
@@ -56,6 +53,24 @@ func TestDeleteCoversLateRowsAndNoOthers(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A row's timestamp comes from its client, so it cannot show that the row preceded a delete.
+func TestRestartKeepsRowsAcceptedAfterAForcedDelete(t *testing.T) {
+	t.Parallel()
+	playScript(t, func(s *script) {
+		owner := s.publish(s.spawn("w1"))
+		s.must(s.append(owner, localtier.AckLocal))
+		s.mu.Lock()
+		s.stepped += time.Second // the delete's time is now later than the next row's
+		s.mu.Unlock()
+		s.removeAsCommand(false)
+		live := s.check.live[scriptStream]
+		s.must(s.append(owner, localtier.AckLocal))
+		s.crash(owner)
+		restart(s)
+		s.expect(s.check.live[scriptStream] == live, ruleDelete, "the restart deleted the rows from %s to %s", live, s.check.live[scriptStream])
+	})
 }
 
 func TestDeleteWaitsForRowsThatARestartWouldPublish(t *testing.T) {

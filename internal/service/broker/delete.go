@@ -21,8 +21,8 @@ type DeleteOptions struct {
 	IfLast string
 	// Purge schedules the early removal of a deleted stream's rows from the bucket.
 	Purge bool
-	// Force proceeds without an owner that cannot be reached. Its unpublished rows may return if it
-	// is still running. It never skips mirrored rows.
+	// Force proceeds without an owner that cannot be reached. Its unpublished rows may return.
+	// It never skips mirrored rows.
 	Force bool
 }
 

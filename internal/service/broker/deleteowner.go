@@ -108,7 +108,7 @@ func OfferForce(err error) error {
 	if !errors.Is(err, ErrUnpublished) {
 		return err
 	}
-	return fmt.Errorf("%w, or force the delete (rm --force, or force=true), after which those rows may return if the writer is still running", err)
+	return fmt.Errorf("%w, or force the delete (rm --force, or force=true), after which those rows may return", err)
 }
 
 // streamHolder returns who may have a stream's unpublished rows, in any epoch that is not closed.

@@ -52,6 +52,12 @@ type Pending struct {
 // Matches reports whether the delete asked for a stream.
 func (p *Pending) Matches(stream string) bool { return p.Target.matches(stream) }
 
+// FollowsLease reports whether the skipped writer's last lease ended before the delete, so that it
+// acknowledged no later row. The chain's row must be from before the next term.
+func (p *Pending) FollowsLease(row *catalog.ChainRow) bool {
+	return row.Term == p.Term && !row.LeaseEnd.After(time.Unix(0, p.Forced))
+}
+
 // Put is the change that stores p.
 func (p *Pending) Put() catalog.StateChange {
 	value, _ := json.Marshal(p) // no field can fail to encode
