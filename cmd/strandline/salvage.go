@@ -196,7 +196,7 @@ func (a *app) printSalvaged(out []salvaged, dryRun bool) error {
 		}
 	}
 	if len(out) == 0 {
-		_, err := fmt.Fprintln(a.out, "nothing is quarantined")
+		_, err := fmt.Fprintln(a.out, "nothing is quarantined in this directory; if its writer was replaced, start it once on this directory, which quarantines its unpublished rows")
 		return err
 	}
 	return nil
