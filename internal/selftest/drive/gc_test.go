@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -65,7 +66,16 @@ func TestGCBroken(t *testing.T) {
 	t.Run("a retained segment is gone", func(t *testing.T) {
 		breaking(t, GC, "killed", func(_ context.Context, s *site) error {
 			path, err := newest(s)
-			return errors.Join(err, os.Remove(path))
+			// Its slot is deleted too, or the restarted writer might download it before the read.
+			id, parseErr := strconv.ParseUint(strings.TrimSuffix(filepath.Base(path), ".seg"), 16, 64)
+			if err := errors.Join(err, parseErr, os.Remove(path)); err != nil {
+				t.Fatal(err)
+			}
+			slot, err := slotFile(s.bucketDir(), segment.SlotKey(s.chain(0), segment.ID(id)))
+			if err := errors.Join(err, os.Remove(slot)); err != nil {
+				t.Fatal(err)
+			}
+			return nil
 		}, "restart_ok")
 	})
 	t.Run("a reclaimed segment is left", func(t *testing.T) {
