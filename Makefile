@@ -34,7 +34,7 @@ RACE_SHORT_PKGS = $$($(GO) list -e $(PKGS) | grep -vE -e '/internal/(harness|sel
 LARGE_TESTS = FullCarried FullProducerTableKeepsSlotsSmall ListPages LossChanged LossOfChunksApart LossOfSettled \
 	MirroredCostsThePutsOfLocalPlusKeys ReleasedData ReleasedSurface ReleasedTopics RewritesCopyWithinTheStore
 
-.PHONY: help build image release tools test test-long test-cluster test-disk test-packages test-rest test-sim checks release-check race race-build race-short race-drivers
+.PHONY: help build image release tools test test-long test-cluster test-disk test-packages test-rest test-sim checks release-check race race-short race-drivers
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-check manifests deploy-check kafka-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -58,7 +58,7 @@ test: ## the quick tests, which need only Go
 	@echo 'The quick tests passed. For the long ones, real servers, the race detector and lint, run: make checks'
 
 checks: ## everything that CI runs after make test
-	@tools/stages tools test-cluster test-rest -- race-build lint api-check macos-check test-sim
+	@tools/stages tools test-cluster test-rest -- lint api-check macos-check test-sim
 
 # The stages after + mostly wait, or use one core.
 test-rest:
@@ -89,10 +89,6 @@ race: ## in full and with the race detector, the tests of PKGS that run the prod
 race-short: NO_RACE_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Test%$$))
 race-short: ## the product's quick tests with the race detector
 	$(RACE) -short $(RACE_SHORT_PKGS)
-
-# Compiles ahead, while other stages wait for their servers.
-race-build:
-	$(GO) list -export -test $(RACE_FLAGS) $(DRIVER_PKGS:%=./%) $(RACE_SHORT_PKGS) >/dev/null
 
 race-drivers: ## the PostgreSQL catalog and both S3 drivers with the race detector
 	$(RACE) $(DRIVER_PKGS:%=./%)
