@@ -26,15 +26,17 @@ RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sql
 NO_RACE_PKGS = /internal/harness/demo$$
 NO_RACE_TESTS = ^Test(SIGKILL|Soak|SabotagedRun|FailOver|LostCommits|Plants|OneSeedOneRun|PowerCutAtEveryStepWithSpareFiles)$$
 RACE = GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
-# The drivers of outside servers. Their long tests run once in CI, with the race detector.
+# The drivers of outside servers. CI runs each of their long tests once: these sweeps without the
+# race detector, and the others with it.
 DRIVER_PKGS = catalog/postgres objstore/s3store objstore/miniostore
-# make race-short leaves two things to make race: the harnesses and self-tests, and these tests of
-# large inputs, whose code the others run on small ones. make test runs them all.
-RACE_SHORT_PKGS = $$($(GO) list -e $(PKGS) | grep -vE -e '/internal/(harness|selftest)/' $(DRIVER_PKGS:%=-e '/%$$'))
-LARGE_TESTS = FullCarried FullProducerTableKeepsSlotsSmall ListPages LossChanged LossOfChunksApart LossOfSettled \
+DRIVER_SWEEPS = ^Test(Express|LostAnswer|Races|Twin)$$
+# make race-short leaves these to make race: harnesses, self-tests, the packages of formats and
+# offline checks, and tests of large inputs. make test runs them all.
+RACE_LATER_PKGS = /internal/(harness|selftest)/|/objstore/(doctor|fault|internal/s3test)|/(catalog|check|rebuild|segment)$$
+LARGE_TESTS = DownloadedBytes FullCarried FullProducerTableKeepsSlotsSmall ListPages LoneShortChunksAreCopiedAlong \
 	MirroredCostsThePutsOfLocalPlusKeys ReleasedData ReleasedSurface ReleasedTopics RewritesCopyWithinTheStore
 
-.PHONY: help build image release tools test test-long test-cluster test-disk test-packages test-rest test-sim checks release-check race race-short race-drivers
+.PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim checks release-check race race-short race-drivers
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-check manifests deploy-check kafka-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -62,17 +64,20 @@ checks: ## everything that CI runs after make test
 
 # The stages after + mostly wait, or use one core.
 test-rest:
-	@tools/stages test-long race-short + race-drivers kafka-check deploy-check bench-check test-disk
+	@tools/stages test-long race-short + race-drivers test-drivers kafka-check deploy-check bench-check test-disk
 
 release-check: ## the long runs, resuming where this commit stopped (hours; PARTS="race soak sim fuzz")
 	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
 
-test-long: ## in full, the tests that make test skips or reduces, except those of test-cluster and race-drivers
+test-long: ## in full, the tests that make test skips or reduces, except those of clusters and drivers
 	$(GOTEST) -long $$($(GO) list -e $(PKGS) | sed -e '\|/internal/harness/cluster$$|d' $(DRIVER_PKGS:%=-e '\|/%$$|d') -e "s|^$$($(GO) list -m)|.|")
 
 # Each of these tests runs about ten processes with real deadlines, so they get the machine to themselves.
 test-cluster: ## the long tests of whole clusters under faults
 	$(GOTEST) -long ./internal/harness/cluster
+
+test-drivers: ## the sweeps of the PostgreSQL catalog and the S3 drivers that race-drivers omits
+	$(GOTEST) -run '$(DRIVER_SWEEPS)' $(DRIVER_PKGS:%=./%)
 
 test-disk: ## the quick tests of the log and the file store on a real disk, with the plain fdatasync
 	TMPDIR=$(or $(TMPDIR),/var/tmp) $(GOTEST) -short -tags nolinkname ./localtier/wal ./objstore/fsstore
@@ -88,8 +93,9 @@ race: ## in full and with the race detector, the tests of PKGS that run the prod
 
 race-short: NO_RACE_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Test%$$))
 race-short: ## the product's quick tests with the race detector
-	$(RACE) -short $(RACE_SHORT_PKGS)
+	$(RACE) -short $$($(GO) list -e $(PKGS) | grep -vE -e '$(RACE_LATER_PKGS)' $(DRIVER_PKGS:%=-e '/%$$'))
 
+race-drivers: NO_RACE_TESTS := $(DRIVER_SWEEPS)
 race-drivers: ## the PostgreSQL catalog and both S3 drivers with the race detector
 	$(RACE) $(DRIVER_PKGS:%=./%)
 
