@@ -108,7 +108,7 @@ func (s *shardLog) withMirrorMark(ctx context.Context, f func(*mirrorMark) error
 // a missing mark at once. The session is empty if mirroring has been disabled.
 func (s *shardLog) renewMirrorMark(ctx context.Context, session catalog.Session) error {
 	return s.withMirrorMark(ctx, func(m *mirrorMark) error {
-		if m.stored == session || s.stoppedBy() != nil {
+		if !s.needsMirrorMark(session) {
 			return nil
 		}
 		if m.seen != session || m.before == 0 {
@@ -126,6 +126,11 @@ func (s *shardLog) renewMirrorMark(ctx context.Context, session catalog.Session)
 			return s.storeMirrorMark(ctx, session)
 		})
 	})
+}
+
+// needsMirrorMark is false for a stopped shard, whose mark must stay for its successor to judge.
+func (s *shardLog) needsMirrorMark(session catalog.Session) bool {
+	return s.mark.mirror.stored != session && s.stoppedBy() == nil
 }
 
 // endMirrorMark follows the publication of the term's last row.
