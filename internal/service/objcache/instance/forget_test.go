@@ -132,6 +132,7 @@ func TestK30DeleteWaitsForWrites(t *testing.T) {
 			return writeFile(path, header, content)
 		}
 		x.same("seg/a", objstore.Whole)
+		synctest.Wait() // the read returns before its file is written, and an earlier delete would prevent that write
 		x.setFault(func(c faultstore.Call) faultstore.Fault {
 			if c.Op == objstore.OpDelete {
 				return faultstore.Fault{Before: func() { asked <- len(x.files()) }}
