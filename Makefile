@@ -22,7 +22,7 @@ GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS) $(if $(CI)$(fi
 RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sqlite=-d=checkptr=0
 # These run only without the race detector. This package and the first five tests exercise a separate,
 # uninstrumented binary. The other tests are deterministic sweeps over code that TestSim and
-# TestPowerCutsWithSpareFiles run under the detector.
+# TestPowerCutsWithSpareFiles cover in make race.
 NO_RACE_PKGS = /internal/harness/demo$$
 NO_RACE_TESTS = ^Test(SIGKILL|Soak|SabotagedRun|FailOver|LostCommits|Plants|OneSeedOneRun|PowerCutAtEveryStepWithSpareFiles)$$
 RACE = GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'

@@ -82,8 +82,11 @@ func (c ordersClient) consume(next orderOffsets, end int64) orderOffsets {
 	for p := range next {
 		for next[p] < end {
 			fetches := c.PollFetches(ctx)
-			if err := fetches.Err(); err != nil {
-				c.t.Fatalf("consumed up to %v of %d: %v", next, end, err)
+			for _, failed := range fetches.Errors() {
+				// The client reports a coordinator that is down, and then joins again by itself.
+				if _, session := errors.AsType[*kgo.ErrGroupSession](failed.Err); !session || !transient(failed.Err) {
+					c.t.Fatalf("consumed up to %v of %d: %v", next, end, failed.Err)
+				}
 			}
 			for _, r := range fetches.Records() {
 				if got, want := describeOrder(r), describeOrder(orderAt(r.Partition, next[r.Partition])); got != want {
@@ -96,13 +99,18 @@ func (c ordersClient) consume(next orderOffsets, end int64) orderOffsets {
 	return next
 }
 
-// retry repeats a request after the errors of a moving shard or a restarting writer.
+// transient reports whether a moving shard or a restarting writer explains an error.
+func transient(err error) bool {
+	_, network := errors.AsType[*net.OpError](err)
+	return network || kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err) || errors.Is(err, io.EOF)
+}
+
+// retry repeats a request after transient errors.
 func (c ordersClient) retry(request func() error) (err error) {
 	c.t.Helper()
 	eventually(c.t, "a Kafka request gets a final response", func() bool {
 		err = request()
-		_, network := errors.AsType[*net.OpError](err)
-		return !kerr.IsRetriable(err) && !kgo.IsRetryableBrokerErr(err) && !errors.Is(err, io.EOF) && !network
+		return !transient(err)
 	})
 	return err
 }
