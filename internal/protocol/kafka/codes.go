@@ -53,4 +53,5 @@ const (
 	codeFencedInstanceID                   int16 = 82
 	codeGroupSubscribedToTopic             int16 = 86
 	codeInvalidRecord                      int16 = 87
+	codeUnknownTopicID                     int16 = 100
 )

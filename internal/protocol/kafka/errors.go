@@ -52,6 +52,8 @@ func errorCode(err error) int16 {
 		return codeRequestTimedOut
 	case is(access.ErrForbidden, access.ErrUnauthenticated):
 		return codeTopicAuthorizationFailed
+	case is(topics.ErrNoTopicID):
+		return codeUnknownTopicID
 	case is(topics.ErrNoTopic, topics.ErrTopicDeleting):
 		return codeUnknownTopicOrPartition
 	case is(topics.ErrTopicName, topic.ErrName):
@@ -99,7 +101,7 @@ func produceCode(err error) int16 {
 
 // retriable reports whether producers send a batch again after a code from produceCode.
 func retriable(code int16) bool {
-	return code == codeNotLeaderOrFollower || code == codeUnknownTopicOrPartition || code == codeNotEnoughReplicas || code == codeKafkaStorageError
+	return code == codeNotLeaderOrFollower || code == codeUnknownTopicOrPartition || code == codeUnknownTopicID || code == codeNotEnoughReplicas || code == codeKafkaStorageError
 }
 
 // readCode makes a consumer retry at the same offset after any failure to read, including lost rows.
@@ -109,7 +111,7 @@ func readCode(err error) int16 {
 		return codeNotLeaderOrFollower
 	}
 	switch code := errorCode(err); code {
-	case codeNone, codeOffsetOutOfRange, codeNotLeaderOrFollower, codeUnknownTopicOrPartition, codeTopicAuthorizationFailed:
+	case codeNone, codeOffsetOutOfRange, codeNotLeaderOrFollower, codeUnknownTopicOrPartition, codeUnknownTopicID, codeTopicAuthorizationFailed:
 		return code
 	case codeInvalidTopic:
 		return codeUnknownTopicOrPartition
@@ -119,7 +121,7 @@ func readCode(err error) int16 {
 
 func metadataCode(err error) int16 {
 	switch code := errorCode(err); code {
-	case codeNone, codeUnknownTopicOrPartition, codeInvalidTopic, codeTopicAuthorizationFailed:
+	case codeNone, codeUnknownTopicOrPartition, codeUnknownTopicID, codeInvalidTopic, codeTopicAuthorizationFailed:
 		return code
 	}
 	return codeLeaderNotAvailable

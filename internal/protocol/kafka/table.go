@@ -37,7 +37,7 @@ type api struct {
 	handle     func(*call, context.Context, kmsg.Request) kmsg.Response
 }
 
-// table lists what ApiVersions advertises. These versions have no topic IDs.
+// table lists what ApiVersions advertises.
 func table() []api {
 	return []api{
 		// enqueueProduce refuses versions below 3. Older librdkafka compresses only if 0 is advertised.
@@ -51,10 +51,14 @@ func table() []api {
 		serve(0, 5, (*call).deleteTopics),
 		serve(0, 2, (*call).deleteRecords),
 		serve(0, 4, (*call).initProducerID),
-		serve(0, 4, (*call).describeConfigs),
 		serve(0, 2, (*call).saslAuthenticate),
 		serve(0, 3, (*call).createPartitions),
+
+		// Configs.
+		serve(0, 4, (*call).describeConfigs),
 		serve(0, 1, (*call).incrementalAlterConfigs),
+
+		// Groups.
 		serve(2, 8, (*call).offsetCommit),
 		serve(1, 7, (*call).offsetFetch),
 		serve(0, 3, (*call).findCoordinator),

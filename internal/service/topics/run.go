@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -140,7 +139,7 @@ func (s *Service) loadEnds(ctx context.Context, log broker.Log) error {
 	if all == nil {
 		return errNotYet
 	}
-	for name, rec := range *all {
+	for name, rec := range all.ByName {
 		for i := range rec.Partitions {
 			if stream := s.broker.PrefixCache().Get().Stream(name, i); !rec.Deleting && log.Takes(stream) {
 				// Any other error is reported to the partition's next user.
@@ -156,24 +155,19 @@ func (s *Service) loadEnds(ctx context.Context, log broker.Log) error {
 // topicWatch is the state of Run between two polls.
 type topicWatch struct {
 	*Service
-	changed string // the value of topicsChangedKey before the last listing
+	applied *Directory
 }
 
 func (w *topicWatch) step(ctx context.Context) error {
-	changed, err := w.broker.State().GetState(ctx, topicsChangedKey)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+	d, err := w.Directory(ctx)
+	if err != nil {
 		return err
 	}
-	if w.listed.Load() == nil || string(changed.Value) != w.changed {
-		all, err := w.Definitions(ctx)
-		if err != nil {
-			return err
-		}
-		w.changed = string(changed.Value)
-		w.listed.Store(&all)
+	if d != w.applied {
+		w.applied = d
 		w.close(func(p Partition, open *partition) bool {
 			rec := open.record.Load()
-			return rec == nil || rec.version != all[p.Topic].version
+			return rec == nil || rec.version != d.ByName[p.Topic].version
 		})
 	}
 	w.close(func(_ Partition, open *partition) bool { return !w.broker.Owns(open.log.Chain()) })
@@ -187,7 +181,7 @@ func (s *Service) continueDeletions(ctx context.Context) (failed error) {
 		return nil
 	}
 	began := time.Now()
-	for name, rec := range *all {
+	for name, rec := range all.ByName {
 		if rec.Deleting && time.Since(began) < topicsStepTime/2 { // the next round takes the others
 			d := topicDeletion{Session: s.For(s.broker.As(broker.Caller{Forwarding: broker.ForwardDeclined})), prefix: s.broker.PrefixCache().Get(), name: name, id: rec.ID}
 			if err := d.advance(ctx); err != nil && !broker.Moved(err) {

@@ -14,8 +14,8 @@ type Service struct {
 	broker   *broker.Broker
 	onDelete []func(ctx context.Context, name string) error
 
-	listener atomic.Pointer[topicListener]         // nil until Enable
-	listed   atomic.Pointer[map[string]Definition] // by the last poll; for catalog outages
+	listener atomic.Pointer[topicListener] // nil until Enable
+	listed   atomic.Pointer[Directory]
 	leaders  atomic.Pointer[leaders]
 	readers  readerPool
 
@@ -39,7 +39,10 @@ func (s *Service) OnDelete(step func(ctx context.Context, name string) error) {
 type Session struct {
 	*Service
 	caller *broker.Session
+
+	directory    *Directory // see directoryOnce
+	directoryErr error
 }
 
 // For returns a session with the caller and epoch of a broker session.
-func (s *Service) For(caller *broker.Session) *Session { return &Session{s, caller} }
+func (s *Service) For(caller *broker.Session) *Session { return &Session{Service: s, caller: caller} }

@@ -57,12 +57,7 @@ func decodeTopic(r *catalog.StateRecord) (Definition, error) {
 }
 
 // Cached is Definition as of the last poll.
-func (s *Service) Cached(name string) Definition {
-	if all := s.listed.Load(); all != nil {
-		return (*all)[name]
-	}
-	return Definition{}
-}
+func (s *Service) Cached(name string) Definition { return s.LastDirectory().ByName[name] }
 
 // Definition returns the zero record if there is no such topic.
 func (s *Service) Definition(ctx context.Context, name string) (rec Definition, _ error) {

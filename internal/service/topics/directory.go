@@ -1,0 +1,100 @@
+package topics
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+
+	"github.com/strandline/strandline/catalog"
+)
+
+// UUID is a topic's ID in the Kafka protocol. The zero value is none.
+type UUID [16]byte
+
+// String returns the form that Kafka's tools print.
+func (id UUID) String() string { return base64.RawURLEncoding.EncodeToString(id[:]) }
+
+// ErrNoTopicID means that no live topic has an ID.
+var ErrNoTopicID = errors.New("no topic has this ID")
+
+func noTopicID(id UUID) error {
+	return fmt.Errorf("%w: %s; the topic may have been deleted, so look it up by name", ErrNoTopicID, id)
+}
+
+// UUID is derived from the stored ID, so every release and every rebuild agree on it.
+func (r Definition) UUID() UUID {
+	if !r.exists() {
+		return UUID{}
+	}
+	sum := sha256.Sum256([]byte(r.ID))
+	sum[0] &= 0x7f // the printed form must not start with a hyphen
+	return UUID(sum[:])
+}
+
+// Directory is a listing of all topics. It never changes.
+type Directory struct {
+	// ByName includes the topics that are being deleted.
+	ByName  map[string]Definition
+	byID    map[UUID]string
+	changed string // the value of topicsChangedKey before the listing
+}
+
+// Name returns the live topic with an ID, or ErrNoTopicID.
+func (d *Directory) Name(id UUID) (string, error) {
+	if name, ok := d.byID[id]; ok {
+		return name, nil
+	}
+	return "", noTopicID(id)
+}
+
+// LastDirectory returns the latest listing without a query. It is the same pointer until a topic
+// changes, and its ByName is nil before the first listing.
+func (s *Service) LastDirectory() *Directory { return cmp.Or(s.listed.Load(), &Directory{}) }
+
+// Directory shows every earlier change. It makes one query, unless a topic has changed.
+func (s *Service) Directory(ctx context.Context) (*Directory, error) {
+	changed, err := s.broker.State().GetState(ctx, topicsChangedKey)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return nil, fmt.Errorf("list topics: %w", err)
+	}
+	last := s.listed.Load()
+	if last != nil && last.changed == string(changed.Value) {
+		return last, nil
+	}
+	d := &Directory{byID: map[UUID]string{}, changed: string(changed.Value)}
+	if d.ByName, err = s.Definitions(ctx); err != nil {
+		return nil, err
+	}
+	for name, rec := range d.ByName {
+		if !rec.Deleting {
+			d.byID[rec.UUID()] = name
+		}
+	}
+	s.listed.CompareAndSwap(last, d) // a slow listing must not replace a later one
+	return d, nil
+}
+
+// NameOf returns the topic that has or lately had an ID, and checks no rights. The caller must
+// compare the ID with the definition that it then uses. A session asks the catalog at most once.
+func (s *Session) NameOf(ctx context.Context, id UUID) (string, error) {
+	if name, ok := s.LastDirectory().byID[id]; ok {
+		return name, nil
+	}
+	d, err := s.directoryOnce(ctx)
+	if err != nil {
+		return "", err
+	}
+	return d.Name(id)
+}
+
+func (s *Session) directoryOnce(ctx context.Context) (*Directory, error) {
+	if s.directory == nil && s.directoryErr == nil {
+		ctx, cancel := context.WithTimeout(ctx, lookupTime)
+		defer cancel()
+		s.directory, s.directoryErr = s.Directory(ctx)
+	}
+	return s.directory, s.directoryErr
+}
