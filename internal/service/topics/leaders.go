@@ -163,7 +163,7 @@ func (s *Session) findTopic(ctx context.Context, prefix topic.Prefix, name strin
 	if cached := s.Cached(name); broker.IsOutage(err) && cached.exists() {
 		rec, err = cached, nil
 	}
-	if err == nil && create && !rec.exists() {
+	if err == nil && create && !rec.exists() && s.createsOnFirstUse(name) {
 		// A consumer without the right to create the topic waits for it, as if it had not asked.
 		if _, err = s.CreateTopic(ctx, NewTopic{Name: name, Partitions: -1}); err == nil || broker.IsAny(err, ErrTopicExists, ErrTopicDeleting, access.ErrForbidden) {
 			rec, err = s.Definition(ctx, name)

@@ -32,6 +32,8 @@ type Options struct {
 	Advertise string
 	// Partitions is the partition count of a topic that is created without one. The default is 1.
 	Partitions int32
+	// NoAutoCreate keeps clients from creating a topic by asking for its metadata.
+	NoAutoCreate bool
 }
 
 type topicListener struct {

@@ -233,3 +233,12 @@ func (s *Session) changeTopic(ctx context.Context, name, detail string, u topicU
 func (s *Service) VisibleTo(r access.Rights, name string) bool {
 	return len(r.Streams.Within(s.broker.PrefixCache().Get().Streams(name))) > 0
 }
+
+// reserved reports whether Kafka uses a name for its own state.
+func reserved(name string) bool {
+	return name == "__consumer_offsets" || name == "__transaction_state" || name == "__share_group_state" || name == "__cluster_metadata"
+}
+
+func (s *Service) createsOnFirstUse(name string) bool {
+	return !s.options().NoAutoCreate && !reserved(name)
+}
