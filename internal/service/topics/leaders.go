@@ -21,7 +21,7 @@ func (s *Service) announceLeader(ctx context.Context, log broker.Log) error {
 	if !s.Enabled() {
 		return errNotYet
 	}
-	return topic.Announce(ctx, s.broker.State(), log.Chain(), log.Term(), s.options().Advertise)
+	return topic.Announce(ctx, s.broker.State(), log.Chain(), log.Term(), s.options().Advertise, s.options().Zone)
 }
 
 // leaders caches the listeners of other writers.

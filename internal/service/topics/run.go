@@ -30,6 +30,8 @@ type Options struct {
 	Prefix string
 	// Advertise is the HOST:PORT at which clients reach this writer.
 	Advertise string
+	// Zone is the rack that clients see. It may be empty.
+	Zone string
 	// Partitions is the partition count of a topic that is created without one. The default is 1.
 	Partitions int32
 	// NoAutoCreate keeps clients from creating a topic by asking for its metadata.
@@ -66,6 +68,7 @@ func (s *Service) Enable(ctx context.Context, o Options) error {
 	if err != nil {
 		return fmt.Errorf("enable Kafka topics: %w", err)
 	}
+	self.Rack = o.Zone
 	s.listener.Store(&topicListener{o, self})
 	if log := s.broker.TopicLog(); log != nil {
 		log.Prefix().Set(s.broker.PrefixCache().Get())

@@ -26,6 +26,7 @@ type Endpoint struct {
 	ID   int32
 	Host string
 	Port int32
+	Rack string // the writer's zone, if it has one
 }
 
 // EndpointAt derives the broker ID from the address, so it survives restarts and rebuilds. IDs stay
@@ -43,12 +44,13 @@ type leaderRecord struct {
 	Epoch   segment.Epoch `json:"epoch"`
 	Term    segment.Term  `json:"term"`
 	Address string        `json:"address"`
+	Zone    string        `json:"zone,omitempty"`
 }
 
 func leaderKey(shard segment.Shard) string { return fmt.Sprintf("%s%d", leaderPrefix, shard) }
 
-// Announce stores the address of a chain's owner, unless a successor has stored its own.
-func Announce(ctx context.Context, state catalog.StateStore, c segment.Chain, term segment.Term, address string) error {
+// Announce stores the address and zone of a chain's owner, unless a successor has stored its own.
+func Announce(ctx context.Context, state catalog.StateStore, c segment.Chain, term segment.Term, address, zone string) error {
 	key := leaderKey(c.Shard)
 	stored, err := state.GetState(ctx, key)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
@@ -58,7 +60,7 @@ func Announce(ctx context.Context, state catalog.StateStore, c segment.Chain, te
 	if json.Unmarshal(stored.Value, &was) == nil && cmp.Or(cmp.Compare(was.Epoch, c.Epoch), cmp.Compare(was.Term, term)) > 0 {
 		return nil
 	}
-	value, _ := json.Marshal(leaderRecord{c.Epoch, term, address}) // no field can fail to encode
+	value, _ := json.Marshal(leaderRecord{c.Epoch, term, address, zone}) // no field can fail to encode
 	_, err = state.UpdateState(ctx, catalog.StateChange{Key: key, Value: value, Expect: stored.Version})
 	return err
 }
@@ -83,5 +85,6 @@ func ReadAnnouncements(ctx context.Context, state catalog.StateStore) (Announcem
 func (a Announcements) Listener(c segment.Chain, term segment.Term) (Endpoint, bool) {
 	rec := a[leaderKey(c.Shard)]
 	at, ok := EndpointAt(rec.Address)
+	at.Rack = rec.Zone
 	return at, ok && rec.Epoch == c.Epoch && rec.Term == term
 }
