@@ -35,7 +35,7 @@ func cannotTrackSession(err error) bool {
 func (a *Auditor) afterSessionRecord(run func(context.Context) (int, error)) func(context.Context) (int, error) {
 	return func(ctx context.Context) (int, error) {
 		if !a.sessionRecorded.Load() {
-			if _, err := a.recordSession(ctx); err != nil && !cannotTrackSession(err) {
+			if _, err := a.recordSession(ctx, time.Time{}); err != nil && !cannotTrackSession(err) {
 				return 0, err
 			}
 			a.sessionRecorded.Store(true)
@@ -45,11 +45,12 @@ func (a *Auditor) afterSessionRecord(run func(context.Context) (int, error)) fun
 }
 
 // recordSession returns when an auditor first noticed the database's latest restart or failover,
-// by the database's clock. The time is zero if there has been none.
-func (a *Auditor) recordSession(ctx context.Context) (noticed time.Time, err error) {
+// by the database's clock. The time is zero if there has been none. For an upload that was announced
+// before the first record, that is unknown, so the record counts as one.
+func (a *Auditor) recordSession(ctx context.Context, announced time.Time) (noticed time.Time, err error) {
 	const attempts = 3 // other jobs and auditors store the same record
 	for range attempts {
-		if noticed, err = a.tryRecordSession(ctx); !errors.Is(err, catalog.ErrConflict) {
+		if noticed, err = a.tryRecordSession(ctx, announced); !errors.Is(err, catalog.ErrConflict) {
 			break
 		}
 	}
@@ -59,7 +60,7 @@ func (a *Auditor) recordSession(ctx context.Context) (noticed time.Time, err err
 	return noticed, nil
 }
 
-func (a *Auditor) tryRecordSession(ctx context.Context) (noticed time.Time, err error) {
+func (a *Auditor) tryRecordSession(ctx context.Context, announced time.Time) (noticed time.Time, err error) {
 	state := statetable.Writable(a.Catalog)
 	stored, err := state.GetState(ctx, statetable.Session)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
@@ -85,7 +86,7 @@ func (a *Auditor) tryRecordSession(ctx context.Context) (noticed time.Time, err 
 		}
 		stored = written[0]
 	}
-	if !r.Changed {
+	if !r.Changed && !announced.Before(stored.Updated) {
 		return time.Time{}, nil
 	}
 	return stored.Updated, nil
@@ -94,8 +95,8 @@ func (a *Auditor) tryRecordSession(ctx context.Context) (noticed time.Time, err 
 // orphanDelay returns how long the object of a condemned intent must still be kept: for one read
 // grace after any lost commit of it was last visible. That was before the failover was noticed,
 // and also before the intent was condemned, so further restarts cannot extend the delay.
-func (a *Auditor) orphanDelay(ctx context.Context, condemned time.Time) (time.Duration, error) {
-	since, err := a.recordSession(ctx)
+func (a *Auditor) orphanDelay(ctx context.Context, announced, condemned time.Time) (time.Duration, error) {
+	since, err := a.recordSession(ctx, announced)
 	switch {
 	case cannotTrackSession(err), since.After(condemned):
 		since = condemned
@@ -129,7 +130,7 @@ func (c delayingCatalog) CondemnIntent(ctx context.Context, m catalog.MarkerRef)
 	if err != nil || verdict != catalog.Condemned {
 		return verdict, intent, err
 	}
-	left, err := c.auditor.orphanDelay(ctx, intent.Changed)
+	left, err := c.auditor.orphanDelay(ctx, intent.Announced, intent.Changed)
 	if err == nil && left > 0 {
 		err = &delayedError{left}
 	}

@@ -42,6 +42,7 @@ func TestAbandonedUploadIsKeptForOneGraceAfterAFailover(t *testing.T) {
 		keptFor         time.Duration
 	}{
 		"no failover":            {func(int) bool { return false }, 0},
+		"no session record":      {func(int) bool { return false }, grace},
 		"one failover":           {func(run int) bool { return run == 0 }, grace},
 		"one before every run":   {func(int) bool { return true }, grace},
 		"one before it, noticed": {func(run int) bool { return run == -1 }, 0},
@@ -55,8 +56,10 @@ func TestAbandonedUploadIsKeptForOneGraceAfterAFailover(t *testing.T) {
 				}
 				once(x, x.Auditor("a", auditor.Config{Duties: []string{string(duty)}}))
 			}
-			audit(-2, catalog.DutySettle)
-			audit(-1, catalog.DutySettle)
+			if name != "no session record" {
+				audit(-2, catalog.DutySettle)
+				audit(-1, catalog.DutySettle)
+			}
 			key := abandonUpload(x)
 			for run, waited := 0, time.Duration(0); waited <= c.keptFor; run, waited = run+1, waited+grace/4 {
 				audit(run, catalog.DutyOrphan)

@@ -18,8 +18,8 @@ type DeleteOptions struct {
 	DryRun bool
 	// Purge applies Client.Purge to each stream, including those that are already deleted.
 	Purge bool
-	// Force proceeds without a writer that cannot be reached, instead of failing with ErrUnpublished.
-	// Rows that are only on its disk may return. The result lists its shards.
+	// Force waits for an unreachable writer to upload its rows, instead of failing with ErrUnpublished.
+	// If its lease ends first, it is replaced, and the result lists its shards.
 	Force bool
 }
 
@@ -33,7 +33,7 @@ func (o DeleteOptions) query() url.Values {
 	return q
 }
 
-// DeleteWith is Delete with options. It returns the stream's shard if it needed o.Force.
+// DeleteWith is Delete with options. It returns the stream's shard if o.Force replaced its writer.
 func (c *Client) DeleteWith(ctx context.Context, stream string, o DeleteOptions) (_ Trimmed, skipped []segment.Shard, _ error) {
 	got, err := document[struct {
 		Trimmed

@@ -22,6 +22,7 @@ type localMark struct {
 	attempted atomic.Bool   // the record may exist, and appends do not wait for it
 	failed    atomic.Bool   // the last attempt to store it failed
 	mirror    mirrorMark
+	witnessed atomic.Bool // there is a mirror mark, and the database cannot lose it unnoticed
 }
 
 func (s *shardLog) holder() stranded.Holder {

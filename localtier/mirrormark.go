@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -75,6 +76,7 @@ func (s *shardLog) takeMirrorMark(ctx context.Context, resumed bool) error {
 		return fmt.Errorf("check the previous owner's mirrored rows: %w", err)
 	}
 	s.mark.mirror = mirrorMark{}
+	s.mark.witnessed.Store(session != "")
 	return s.storeMirrorMark(ctx, session)
 }
 
@@ -87,6 +89,7 @@ func (s *shardLog) storeMirrorMark(ctx context.Context, session catalog.Session)
 	change := mark.Put()
 	if session == "" {
 		change = mark.Delete()
+		s.mark.witnessed.Store(false)
 	}
 	if err := s.updateMark(ctx, change); err != nil {
 		return fmt.Errorf("record the database session of mirrored rows: %w", err)
@@ -114,7 +117,7 @@ func (s *shardLog) renewMirrorMark(ctx context.Context, session catalog.Session)
 		if m.seen != session || m.before == 0 {
 			m.seen, m.before = session, s.wal.State().DurableNext
 		}
-		if m.stored != "" && s.chainRow().NextSeq < m.before {
+		if s.mark.witnessed.Load() && s.chainRow().NextSeq < m.before {
 			s.wantSeal(s.segmentOf(segment.Producer{First: m.before - 1, Last: m.before - 1}))
 			return nil
 		}
@@ -126,6 +129,31 @@ func (s *shardLog) renewMirrorMark(ctx context.Context, session catalog.Session)
 			return s.storeMirrorMark(ctx, session)
 		})
 	})
+}
+
+// witnessMarks precedes the first pieces of shards that were taken while mirroring was off.
+func (m *mirrorSender) witnessMarks(ctx context.Context, shards []*shardLog) error {
+	if !slices.ContainsFunc(shards, func(s *shardLog) bool { return !s.mark.witnessed.Load() }) {
+		return nil
+	}
+	var late []*shardLog
+	for _, s := range slices.Concat(shards, m.all()) { // one PUT covers them all
+		if s.mark.witnessed.Load() {
+			continue
+		}
+		if err := s.renewMirrorMark(ctx, m.session); err != nil {
+			return err
+		}
+		late = append(late, s)
+	}
+	err := m.opts.witness.Advance(ctx)
+	for i := 0; err == nil && i < len(late); i++ {
+		err = late[i].withMirrorMark(ctx, func(mark *mirrorMark) error {
+			late[i].mark.witnessed.Store(mark.stored == m.session)
+			return nil
+		})
+	}
+	return err
 }
 
 // needsMirrorMark is false for a stopped shard, whose mark must stay for its successor to judge.

@@ -48,6 +48,7 @@ type mirrorSender struct {
 	// The fields below belong to run.
 	session catalog.Session // the witness was checked in it; empty if it has to be checked
 	warned  time.Time
+	all     func() []*shardLog // the writer's shards
 }
 
 func newMirrorSender(o Options) *mirrorSender {
@@ -256,13 +257,12 @@ func (m *mirrorSender) checkSession(ctx context.Context, shards []*shardLog) err
 		}
 		m.session = session
 	}
+	if err := m.witnessMarks(catalog.Within(ctx, m.session), shards); err != nil {
+		m.session = ""
+		return err
+	}
 	for _, s := range shards {
-		if s.mirrorSession == "" { // mirroring may have been enabled since the last poll
-			if err := s.renewMirrorMark(catalog.Within(ctx, m.session), m.session); err != nil {
-				m.session = ""
-				return err
-			}
-		} else if s.mirrorSession != m.session {
+		if s.mirrorSession != "" && s.mirrorSession != m.session {
 			s.changeMirror(func(m *shardMirror) { m.sent = mirrorEnd{} })
 			if err := s.lookAgain(catalog.Within(ctx, m.session)); isFatal(err) {
 				s.stopAndTell(ctx, err)

@@ -16,7 +16,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -60,8 +59,6 @@ type shardLog struct {
 	startedUnchecked bool   // Options.unchecked
 	unchecked        bool   // resumed without the bucket; the publisher's own after opening
 	producerCache    string // Options.ProducerCache
-
-	forced []stranded.Pending // to complete while opening
 
 	auto *autoShard // nil unless Options.Auto
 
@@ -179,9 +176,6 @@ func (s *shardLog) own(ctx context.Context) error {
 		return errors.Join(s.opening("acquire the chain", err), s.closeLog())
 	}
 	s.serve()
-	if err := s.completeForced(ctx); err != nil {
-		return errors.Join(s.opening("complete a forced delete", err), s.giveBack(ctx))
-	}
 	return nil
 }
 

@@ -71,10 +71,12 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 		if err := s.refusal(); err != nil {
 			return nil, err
 		}
-		var pending *pendingBatch
-		if _, next := s.nextBatch(q); next {
+		pending, err := s.salvagedBatch(ctx, q)
+		switch _, next := s.nextBatch(q); {
+		case pending != nil || err != nil:
+		case next:
 			pending, err = s.enqueueNextBatch(ctx, q)
-		} else {
+		default:
 			pending, err = s.batchAgain(ctx, q)
 		}
 		if !errors.Is(err, errTaken) {

@@ -87,6 +87,8 @@ func (s *shardLog) nextBatch(q *request) (previous segment.Pos, next bool) {
 	switch last, known := s.lastBatchOf(q); {
 	case !known:
 		return previous, true
+	case s.aliases.continuesBatch(q, last.Sequence):
+		return last.at, true
 	case uint64(p.Epoch) == last.epoch():
 		return last.at, p.Sequence == last.next()
 	default:
@@ -120,13 +122,8 @@ func (q *request) clearNumbers() {
 // batchAgain responds to a batch that is not the next one. errTaken means that it may be by now.
 func (s *shardLog) batchAgain(ctx context.Context, q *request) (*pendingBatch, error) {
 	last, known := s.lastBatchOf(q)
-	if last.pending != nil {
-		// What is decided here must not be taken back.
-		if _, err := last.pending.ticket.Wait(ctx); err != nil && (!writeFailed(last.pending.ticket, err) || errors.Is(err, wal.ErrPoisoned)) {
-			return nil, s.notDurable("the producer's earlier records", last.pending.ticket, err)
-		} else if err != nil {
-			return nil, errTaken
-		}
+	if err := s.awaitBatch(ctx, &last); err != nil {
+		return nil, err
 	}
 	p := q.partition.producer
 	if _, next := s.nextBatch(q); next || !known {
@@ -144,6 +141,24 @@ func (s *shardLog) batchAgain(ctx context.Context, q *request) (*pendingBatch, e
 		return nil, cmp.Or(s.confirmOwner(ctx, q.stream), fmt.Errorf("%w: sequence %d of epoch %d is not a retry of the same records, and the next is sequence %d of epoch %d",
 			topic.ErrSequence, p.Sequence, p.Epoch, last.next(), last.epoch()))
 	}
+	return s.repeatedBatch(ctx, q, at, offset), nil
+}
+
+// awaitBatch returns once a batch can no longer be taken back, or errTaken if it was.
+func (s *shardLog) awaitBatch(ctx context.Context, b *lastBatch) error {
+	if b.pending == nil {
+		return nil
+	}
+	if _, err := b.pending.ticket.Wait(ctx); err != nil && (!writeFailed(b.pending.ticket, err) || errors.Is(err, wal.ErrPoisoned)) {
+		return s.notDurable("the producer's earlier records", b.pending.ticket, err)
+	} else if err != nil {
+		return errTaken
+	}
+	return nil
+}
+
+// repeatedBatch acknowledges the retry of a stored batch.
+func (s *shardLog) repeatedBatch(ctx context.Context, q *request, at segment.Pos, offset int64) *pendingBatch {
 	s.repeated(q, Result{})
 	rows := segment.Producer{First: at.Seq, Last: at.Seq + segment.Seq(len(q.rows)) - 1}
 	ack := q.Ack
@@ -152,7 +167,7 @@ func (s *shardLog) batchAgain(ctx context.Context, q *request) (*pendingBatch, e
 			return nil
 		}
 		return uncertain(s.acknowledge(ctx, wal.Offset{Segment: s.segmentOf(rows)}, rows.Last, ack))
-	}), nil
+	})
 }
 
 // findBatch returns the position and offset of the batch that q repeats, or a zero position.

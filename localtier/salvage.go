@@ -207,8 +207,6 @@ type leftFrame struct {
 	ordinal uint64
 	// digest is the last one before the frame. It is the frame's own if First is the same.
 	digest segment.RowsDigest
-	// created is when the writer began the segment.
-	created int64
 }
 
 func (j *salvageJob) run(ctx context.Context) error {
@@ -288,7 +286,7 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver, visit func(context
 		if b.First < l.Base {
 			b.Rows, b.First = b.Rows[l.Base-b.First:], l.Base // a trim can end inside a frame
 		}
-		if err := visit(ctx, &leftFrame{b, l, ordinals[shard], digest, sc.Start().Created}); err != nil {
+		if err := visit(ctx, &leftFrame{b, l, ordinals[shard], digest}); err != nil {
 			return fmt.Errorf("salvage rows %d to %d of stream %q: %w", b.First, b.Last(), b.Stream, err)
 		}
 	}
@@ -296,7 +294,6 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver, visit func(context
 
 // sendNew sends a frame's live rows, unless an earlier run dealt with it.
 func (j *salvageJob) sendNew(ctx context.Context, f *leftFrame) error {
-	j.filter.noteTimes(f)
 	if j.frames++; j.frames <= j.progress.Frames {
 		j.filter.noteSent(f.Stream)
 		return nil

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"strings"
 
-	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -39,8 +37,7 @@ func (s *shardLog) enqueueUnlessDeleted(ctx context.Context, q *request, from se
 	}
 	for {
 		q.tip = &streamTip{pausesEnded: s.pausesEnded.Load(), anyEnd: true}
-		// A delete during the salvage has a later term, so times do not matter.
-		_, deleted, err := deletedSince(ctx, cat, q.stream, stranded.Rows{Fork: from.Pos(), Term: from.Term, Written: math.MaxInt64})
+		_, deleted, err := deletedSince(ctx, cat, q.stream, from.Pos(), from.Term)
 		if err != nil {
 			return 0, queued, err
 		}

@@ -21,12 +21,10 @@ type salvageFilter struct {
 	// before the row that now has this position.
 	fork segment.Pos
 	sent map[string]bool // streams
-	// written has each stream's stranded.Rows.Written, up to the current frame.
-	written map[string]int64
 }
 
 func newSalvageFilter(ctx context.Context, cat catalog.Catalog, chain segment.Chain, firstLeft segment.Seq) (*salvageFilter, error) {
-	f := &salvageFilter{cat: cat, fork: segment.Pos{Epoch: chain.Epoch, Seq: firstLeft}, sent: map[string]bool{}, written: map[string]int64{}}
+	f := &salvageFilter{cat: cat, fork: segment.Pos{Epoch: chain.Epoch, Seq: firstLeft}, sent: map[string]bool{}}
 	row, err := cat.Chain(ctx, chain)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return f, nil
@@ -53,21 +51,9 @@ func (f *salvageFilter) noteSent(stream string) {
 	}
 }
 
-// noteTimes sees every frame in order, so that a stream's deleted rows precede all its others.
-func (f *salvageFilter) noteTimes(frame *leftFrame) {
-	if f == nil {
-		return
-	}
-	written := max(f.written[frame.Stream], frame.created)
-	for i := range frame.Rows {
-		written = max(written, frame.Rows[i].Time)
-	}
-	f.written[frame.Stream] = written
-}
-
 // check returns the frame's stream, and how many of the frame's first rows are deleted.
 func (f *salvageFilter) check(ctx context.Context, frame *leftFrame) (_ catalog.Stream, deleted int, _ error) {
-	s, all, err := deletedSince(ctx, f.cat, frame.Stream, stranded.Rows{Fork: f.fork, Term: frame.of.Term, Written: f.written[frame.Stream]})
+	s, all, err := deletedSince(ctx, f.cat, frame.Stream, f.fork, frame.of.Term)
 	if err != nil {
 		return s, 0, err
 	}
@@ -87,7 +73,7 @@ func (f *salvageFilter) uncertain(ctx context.Context, skipped skippedRows, term
 		if err != nil {
 			return nil, err
 		}
-		all := f.fork.Less(s.LiveFrom) || d.Deletes(stranded.Rows{Fork: f.fork, Term: term})
+		all := f.fork.Less(s.LiveFrom) || d.Covers(f.fork, term)
 		if last := (segment.Pos{Epoch: f.fork.Epoch, Seq: skipped[stream].Last}); !all && !last.Less(s.LiveFrom) {
 			streams = append(streams, stream)
 		}
@@ -112,26 +98,26 @@ func recordedDeletes(ctx context.Context, cat streamLookup, stream string) (cata
 	return s, d, err
 }
 
-// deletedSince reports whether a delete or trim covers all of some rows of a stream.
-func deletedSince(ctx context.Context, cat streamLookup, stream string, rows stranded.Rows) (catalog.Stream, bool, error) {
+// deletedSince reports whether a delete or trim covers all of a term's rows that were stranded from fork on.
+func deletedSince(ctx context.Context, cat streamLookup, stream string, fork segment.Pos, term segment.Term) (catalog.Stream, bool, error) {
 	s, d, err := recordedDeletes(ctx, cat, stream)
-	if all := rows.Fork.Less(s.LiveFrom) || d.Deletes(rows); err != nil || all {
+	if all := fork.Less(s.LiveFrom) || d.Covers(fork, term); err != nil || all {
 		return s, all, err
 	}
 	// What follows matters only for a disk that was not known to be outstanding.
 	horizon, err := forgotten.Of(ctx, statetable.Of(cat), stream)
 	unnamed, end := horizon.Unnamed(stream)
-	possible := unnamed.Merge(d.Possible).Deletes(rows)
+	possible := unnamed.Merge(d.Possible).Covers(fork, term)
 	if err != nil || !possible && !s.LiveFrom.Less(end) {
 		return s, false, err
 	}
-	if live, err := hasRowBefore(ctx, cat, stream, rows.Fork); err != nil || live {
+	if live, err := hasRowBefore(ctx, cat, stream, fork); err != nil || live {
 		return s, false, err
 	}
 	if s.LiveFrom.Less(end) {
 		s.LiveFrom = end
 	}
-	return s, possible || rows.Fork.Less(s.LiveFrom), nil
+	return s, possible || fork.Less(s.LiveFrom), nil
 }
 
 // hasRowBefore reports whether a live row before the fork shows that a stream was not deleted since.

@@ -160,7 +160,7 @@ func TestSalvageIsExactUntilTheFailoverIsDismissed(t *testing.T) {
 		"unknown stream": {func(f *fleet, _ *fleetWriter) { noError(f.T, stranded.RecordUnknown(f.Context(), f.cat, sharing)) }, 1},
 		"prefixes": {func(f *fleet, _ *fleetWriter) {
 			for i := range stranded.MaxPrefixes + 10 {
-				noError(f.T, stranded.RecordPrefix(f.Context(), f.cat, sharing+strings.Repeat("/", i), stranded.Force{}))
+				noError(f.T, stranded.RecordPrefix(f.Context(), f.cat, sharing+strings.Repeat("/", i), func(context.Context, catalog.Catalog) error { return nil }))
 				time.Sleep(time.Millisecond) // virtual: the oldest are merged
 			}
 		}, 1 + stranded.MaxPrefixes},
@@ -183,7 +183,14 @@ func TestSalvageIsExactUntilTheFailoverIsDismissed(t *testing.T) {
 
 				failovers, err := stranded.List(ctx, f.cat)
 				noError(f.T, err)
-				noError(f.T, stranded.Resolve(ctx, f.cat, failovers[0].Chain(), failovers[0].Writer))
+				noError(f.T, failovers[0].Dismiss(ctx, f.cat))
+				noError(f.T, forgotten.MergeDeletions(ctx, f.cat, time.Now(), 0))
+				if got := f.salvage(a, b, SalvageOptions{DryRun: true}); got.Rows != 2 {
+					f.Errorf("%+v, want the same after a dismissal", got)
+				}
+
+				_, err = f.cat.UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildDismissed, Expect: catalog.AnyVersion, Delete: true}) // as if it were old
+				noError(f.T, err)
 				noError(f.T, forgotten.MergeDeletions(ctx, f.cat, time.Now(), 0))
 				if left, err := catalog.AllState(ctx, f.cat, statetable.Deleted); err != nil || len(left) != c.records {
 					f.Errorf("%d records remain, want %d: %v", len(left), c.records, err)

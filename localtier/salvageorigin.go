@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/state/resumed"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -159,6 +160,42 @@ func (s *shardLog) appendAsAlias(ctx context.Context, q *request) (Result, error
 		s.aliases.noteRepeated(q.Producer)
 	}
 	return res, err
+}
+
+// salvagedBatch responds to a Kafka batch that a salvage has stored. It returns nil for any other.
+func (s *shardLog) salvagedBatch(ctx context.Context, q *request) (*pendingBatch, error) {
+	seen := s.aliases.added.Load()
+	if q.partition.producer == nil {
+		return nil, nil
+	}
+	if q.aliasesSeen = seen + 1; seen == 0 {
+		return nil, nil
+	}
+	alias := *q
+	alias.Producer = q.ownOrigin().alias()
+	stored, found := s.lastBatchOf(&alias)
+	if !found {
+		return nil, nil
+	}
+	if err := s.awaitBatch(ctx, &stored); err != nil {
+		return nil, err
+	}
+	rows, err := s.readRows(ctx, q.stream, stored.at, 1)
+	if err != nil {
+		return nil, fmt.Errorf("read the salvaged records that a producer retries: %w", err)
+	}
+	first := topic.Record{Offset: -1} // if they are deleted
+	if len(rows) > 0 {
+		first, _ = topic.FromRow(rows[0])
+	}
+	s.aliases.noteRepeated(q.Producer)
+	return s.repeatedBatch(ctx, q, stored.at, first.Offset), nil
+}
+
+// continuesBatch is continues for a Kafka batch. last is the producer's sequence in the table.
+func (a *aliases) continuesBatch(q *request, last uint64) bool {
+	start := sequenceAfter(q.partition.producer, 0)
+	return a.continues(Producer{ID: q.Producer.ID, Sequence: start + 1}) && notAfter(q.Producer.ID, last, start)
 }
 
 // errResent makes salvage search the log again.

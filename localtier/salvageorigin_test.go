@@ -2,9 +2,11 @@ package localtier
 
 import (
 	"context"
+	"strconv"
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -82,6 +84,42 @@ func TestRetryAroundASalvageIsStoredOnce(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestKafkaRetryAroundASalvageIsStoredOnce(t *testing.T) {
+	t.Parallel()
+	for early := range 4 { // batches that are retried during the salvage
+		withFleet(t, 1, func(f *fleet) {
+			createTopic(f.T, f.cat)
+			a := f.start("a")
+			producesAt(f.T, a.Writer, sequenced(0, 0, "0"), 0)
+			a.noBucket.Store(true)
+			batch := func(i int) topic.Batch { return sequenced(0, int32(i), strconv.Itoa(i)) }
+			for i := 1; i <= 3; i++ {
+				producesAt(f.T, a.Writer, leaderOnly(batch(i)), int64(i))
+			}
+			a.kill()
+			time.Sleep(fleetLease)
+			b, next := f.start("b", stealing), 1
+			sendThrough := func(last int) {
+				for ; next <= last; next++ {
+					producesAt(f.T, b.Writer, batch(next), int64(next))
+				}
+			}
+			got := f.salvage(f.start("a"), b, SalvageOptions{Send: func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error) {
+				sendThrough(early)
+				return b.AppendWith(ctx, stream, rows, o)
+			}})
+			if got.Rows != uint64(3-early) {
+				f.Errorf("%d early retries: %+v", early, got)
+			}
+			for range 2 {
+				next = 1
+				sendThrough(4)
+			}
+			f.wantRows(b, 5)
+		})
 	}
 }
 

@@ -243,10 +243,7 @@ func (s *shardLog) acquireTerm(ctx context.Context, row catalog.ChainRow, resume
 	case err == nil:
 		s.term = got.Term
 		s.lease.extend(asked)
-		if err := s.at(StepAcquired); err != nil {
-			return got, err
-		}
-		return got, s.adoptForced(ctx, row, got)
+		return got, s.at(StepAcquired)
 	case errors.As(err, &c) && c.Guard == "lease":
 		return got, advise(s.notAcquired(ErrHeld, err), heldNext)
 	}

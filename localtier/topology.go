@@ -31,6 +31,26 @@ import (
 // automatic writer is also taken if that writer has acknowledged no local rows.
 func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.ChainRow, error) {
 	preempt := o.Auto && !o.Steal
+	s, err := shardWithoutDir(ctx, o, shard)
+	if err != nil {
+		return catalog.ChainRow{}, err
+	}
+	row, err := s.closeChain(ctx, preempt)
+	if err == nil {
+		s.term = row.Term + 1 // the chain may have been closed by an earlier run
+		_, err = s.retireMirrorMarks(ctx, false)
+	}
+	if err == nil {
+		err = s.reportStranded(ctx)
+	}
+	if err != nil {
+		return row, &ShardError{Chain: s.chain, Dir: "", Doing: "close the chain", Err: err}
+	}
+	return row, nil
+}
+
+// shardWithoutDir returns a shard that can take its chain over, but not serve it.
+func shardWithoutDir(ctx context.Context, o Options, shard segment.Shard) (*shardLog, error) {
 	o.Shards, o.Auto = []segment.Shard{shard}, false
 	if o.Dir == "" {
 		o.Dir = "no directory" // named in errors only
@@ -40,33 +60,19 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 	o, err := o.complete()
 	o.Topology.State = state
 	if err != nil {
-		return catalog.ChainRow{}, err
+		return nil, err
 	}
 	set, err := o.Classes.Set(string(o.Topology.Class))
 	if err != nil {
-		return catalog.ChainRow{}, err
+		return nil, err
 	}
 	if o.mirror, err = mirrortable.Of(ctx, o.Catalog); err != nil {
-		return catalog.ChainRow{}, err
+		return nil, err
 	}
 	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard)
 	s.limits = newLimits(o)
 	s.owner = uuid.New() // of this act: nothing resumes it
-	row, err := s.closeChain(ctx, preempt)
-	if err == nil {
-		s.term = row.Term + 1 // the chain may have been closed by an earlier run
-		_, err = s.retireMirrorMarks(ctx, false)
-	}
-	if err == nil {
-		err = s.reportStranded(ctx)
-	}
-	if err == nil {
-		err = s.completeForced(ctx)
-	}
-	if err != nil {
-		return row, &ShardError{Chain: s.chain, Dir: "", Doing: "close the chain", Err: err}
-	}
-	return row, nil
+	return s, nil
 }
 
 func (s *shardLog) closeChain(ctx context.Context, preempt bool) (catalog.ChainRow, error) {
@@ -79,11 +85,8 @@ func (s *shardLog) closeChain(ctx context.Context, preempt bool) (catalog.ChainR
 		if !movedOn(err) && !errors.Is(err, errSetAside) {
 			break
 		}
-		if row, err = s.look(ctx); err != nil {
+		if row, err = s.look(ctx); err != nil || row.Closed {
 			return row, err
-		}
-		if row.Closed { // by a run that may have been interrupted
-			return row, s.adoptForced(ctx, row, row)
 		}
 		if preempt {
 			if s.steal, err = s.preempt(ctx, row); err != nil {

@@ -97,6 +97,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 func (w *Writer) serve(opening context.Context, shared *limits) {
 	ctx, end := context.WithCancel(w.opts.task.Start(context.Background(), "writer"))
 	w.end, w.limits = end, shared
+	shared.mirror.all = w.held
 	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, shared.mirror.run} {
 		w.running.Go(func() { loop(ctx) })
 	}

@@ -69,7 +69,7 @@ func dismiss(ctx context.Context, cat catalog.Catalog, writer string) ([]strande
 			if err := cat.Audit(ctx, "dismissed", f.Chain().String(), detail); err != nil {
 				return err
 			}
-			if err := stranded.Resolve(ctx, catalog.StateOf(cat), f.Chain(), f.Writer); err != nil {
+			if err := f.Dismiss(ctx, catalog.StateOf(cat)); err != nil {
 				return err
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/state/mirrortable"
 )
 
 const minAckEffects = `A minimum acknowledgement has these effects:
@@ -60,6 +61,13 @@ func (a *app) minAckCommand() *cobra.Command {
 		level, err := minack.Read(ctx, t.Catalog)
 		if err != nil {
 			return err
+		}
+		table, err := mirrortable.Of(ctx, t.Catalog)
+		if err != nil {
+			return err
+		}
+		if level == minack.Mirrored && table.Known() != mirrortable.Enabled {
+			fmt.Fprintln(a.err, "strandline: warning: mirroring is off, so every append waits for an upload; see strandline mirror enable")
 		}
 		return printResult(a, minAckReport{level}, minAckText(level))
 	}

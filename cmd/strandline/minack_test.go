@@ -17,6 +17,7 @@ func TestMinAckSurvivesARebuild(t *testing.T) {
 	direct("min-ack", "all", "--yes").want(t, exitUsage, "mirrored")
 	direct("min-ack", "shared").want(t, exitUsage, "--yes")
 	direct("min-ack").want(t, exitOK, "is local")
+	direct("min-ack", "mirrored", "--yes").want(t, exitOK, "mirror enable")
 	for _, level := range []string{"mirrored", "local", "shared"} {
 		direct("min-ack", level, "--yes").want(t, exitOK, "is "+level)
 		tier[1] = "sqlite://" + filepath.Join(dir, level+".db")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/node"
@@ -47,6 +48,9 @@ func (a *app) salvageCommand() *cobra.Command {
 				return usage("use either DIRECTORY or --all; usage: %s", cmd.UseLine())
 			}
 			t, err := f.backend.open(cmd.Context(), node.ModeWrite)
+			if errors.Is(err, check.ErrNoDeployment) { // its own advice is to create one
+				return fmt.Errorf("nothing was salvaged: %w; pass the --dir, and any --catalog and --store, of the writer that has the rows", check.ErrNoDeployment)
+			}
 			if err != nil {
 				return err
 			}
@@ -285,7 +289,7 @@ func (s *salvager) send(ctx context.Context, stream string, rows []segment.Row, 
 		}
 		s.clients[shard] = c
 	}
-	options := client.AppendOptions{Producer: o.Producer.ID, Sequence: o.Producer.Sequence, ExactTimes: true, IfLast: o.IfLast, ReportRepeat: o.ReportRepeat}
+	options := client.AppendOptions{Ack: client.AckShared, Producer: o.Producer.ID, Sequence: o.Producer.Sequence, ExactTimes: true, IfLast: o.IfLast, ReportRepeat: o.ReportRepeat}
 	got, err := c.Append(ctx, stream, rows, options)
 	// An older owner knows only the first part of the condition, or none of it.
 	first, _, _ := strings.Cut(o.IfLast, ";")

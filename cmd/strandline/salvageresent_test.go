@@ -92,3 +92,8 @@ func TestSalvageDoesNotCallUncertainRowsDeleted(t *testing.T) {
 		t.Error(notes)
 	}
 }
+
+func TestSalvageOfAMistypedDirectory(t *testing.T) {
+	t.Parallel()
+	cli(t, "", "salvage", "--all", "--dir", t.TempDir()+"/typo").want(t, exitFailed, "nothing was salvaged", "--dir")
+}

@@ -2,6 +2,7 @@ package streamops
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
@@ -21,8 +24,6 @@ type DeleteOptions struct {
 	Only func(stream string) bool
 	// Purge also schedules a purge, and includes streams that are already deleted.
 	Purge bool
-	// Skipped are the shards in which the delete is forced.
-	Skipped []stranded.Skipped
 }
 
 // Deletion is the result of DeletePrefix.
@@ -64,7 +65,7 @@ func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptio
 	flush := func() error {
 		err := journal.Batch(ctx, func(ctx context.Context) error {
 			if done.Streams == 0 { // the first batch
-				if err := stranded.RecordPrefix(ctx, m.cat, prefix, stranded.Force{Skipped: o.Skipped, Purge: o.Purge}); err != nil {
+				if err := stranded.RecordPrefix(ctx, m.cat, prefix, exclude03); err != nil {
 					return err
 				}
 			}
@@ -97,9 +98,19 @@ func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptio
 	return done, err
 }
 
-// RecordForced extends a stream's delete to the rows of a writer that it has skipped.
-func (m *Manager) RecordForced(ctx context.Context, s *catalog.Stream, skipped stranded.Skipped, purge bool) error {
-	return journal.Batch(ctx, func(ctx context.Context) error { return stranded.RecordForced(ctx, m.cat, s, skipped, purge) })
+// exclude03 keeps release 0.3.0 from salvaging rows under a deleted prefix.
+func exclude03(ctx context.Context, cat catalog.Catalog) error {
+	switch _, err := forgotten.Apply(ctx, cat, forgotten.Batch{Exclude03: true}); {
+	case errors.Is(err, errors.ErrUnsupported):
+		return nil
+	case errors.Is(err, forgotten.ErrOlderProcess):
+		return fmt.Errorf("%w: a replaced writer may have rows with this prefix, and a running process of an older release could salvage them; "+
+			"upgrade or stop that process, or delete the streams by name", ErrInvalid)
+	case err != nil:
+		return err
+	}
+	_, err := catalog.StateOf(cat).UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildAfter03, Value: []byte("true"), Expect: catalog.AnyVersion})
+	return err
 }
 
 func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o DeleteOptions) error {

@@ -15,6 +15,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 const (
@@ -197,6 +200,14 @@ func (k *kafkaLoad) drain() {
 
 func (k *kafkaLoad) judge() {
 	for _, l := range k.partitions {
+		losses, err := topic.LossesOf(k.ctx, catalog.StateOf(k.catalog), l.stream)
+		k.must(err)
+		for _, x := range losses {
+			if x.Term != 0 { // a takeover after a database restart, which excuses a gap but no record
+				l.lose(catalogLoss{resumed: posOf(x.At)})
+				k.add("gaps after a takeover", 1)
+			}
+		}
 		rows := k.readAll("cat " + l.stream)
 		k.add("mirrored records lost with a catalog", l.judge(rows))
 		k.add("rows compared at the end", len(rows))

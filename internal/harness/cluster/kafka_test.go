@@ -18,15 +18,17 @@ func kafkaScenario() scenario {
 
 // soakKafka runs Kafka clients under random faults, with and without mirroring.
 func soakKafka(t *testing.T) {
-	least := map[string]int{"records consumed": 1, "rows compared at the end": 1, "takeovers": 1}
+	least := map[string]int{"records consumed": 1, "rows compared at the end": 1, "takeovers": 1, "topics deleted": 1, "streams forgotten": 1}
 	kafkaScenario().test(t, least, func(r *run) {
 		r.produceAndConsume()
 		c := &chaos{run: r, rng: rand.New(rand.NewPCG(r.seed, 0))}
 		if r.seed%2 == 1 {
 			c.switchMirroring()
 		}
+		deletes := r.topic.startChurn()
 		c.inject(*duration, slices.Concat(c.commonFaults(), c.autoFaults(), c.rebuildFaults(), c.kafkaFaults()))
 		r.finish()
+		r.add("streams forgotten", deletes.checkDeleted())
 	})
 }
 

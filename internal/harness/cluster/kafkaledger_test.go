@@ -41,6 +41,12 @@ func TestPartitionLedger(t *testing.T) {
 			l.consume("other", 1, rows[1].payload)
 			return rows
 		}},
+		"a gap that lost nothing": {"", func(l *partitionLedger, rows []row) []row {
+			l.lose(catalogLoss{resumed: 4})
+			next := row{seq: 4, payload: l.send(0), offset: 3 + topic.LossGap}
+			l.ack(next.offset, next.payload)
+			return append(rows, next)
+		}},
 		"mirrored, lost with the catalog":  {"", loseLast(catalogLoss{true, 2, epoch2}, topic.LossGap)},
 		"shared, lost with the catalog":    {"loss:", loseLast(catalogLoss{false, 2, epoch2}, topic.LossGap)},
 		"published, lost with the catalog": {"loss:", loseLast(catalogLoss{true, 3, epoch2}, topic.LossGap)},

@@ -30,7 +30,6 @@ func strandedPlants() []Plant {
 		above("salvage: the same, before a rebuild", ruleSalvage, rebuildAfterDelete, dropping(statetable.Deleted)),
 		above("salvage: a prefix that is not recorded", ruleSalvage, lateRows{byPrefix: true, unknown: true, after: replace}.play, dropping(statetable.Deleted)),
 		above("salvage: a forced delete that is not recorded", ruleSalvage, lateRows{after: replace}.play, dropping(statetable.Deleted)),
-		above("delete: a restart ignores a forced one", ruleDelete, lateRows{before: expire, after: restart}.play, func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, ".PendingIn"} }),
 		above("salvage: trims ignored", ruleSalvage, trimAfterFailover, func(c *verbs.Forwarder) catalog.Catalog { return hidesTrims{c} }),
 		above("salvage: local rows not recorded", ruleUnreported, deleteAfterFailover, dropping(statetable.Local)),
 	}

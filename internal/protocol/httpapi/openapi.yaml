@@ -889,7 +889,7 @@ components:
     force:
       name: force
       in: query
-      description: Proceed without a writer that cannot be reached, instead of failing with unpublished-rows. Rows that are only on its disk may return.
+      description: Instead of failing with unpublished-rows, wait until an unreachable writer uploads its rows. If its lease ends first, replace it; its unpublished rows of other streams then need salvage.
       schema: {type: boolean, default: false}
     wait:
       name: wait

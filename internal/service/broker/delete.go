@@ -21,8 +21,8 @@ type DeleteOptions struct {
 	IfLast string
 	// Purge schedules the early removal of a deleted stream's rows from the bucket.
 	Purge bool
-	// Force proceeds without an owner that cannot be reached. Its unpublished rows may return.
-	// It never skips mirrored rows.
+	// Force waits until an unreachable owner has published its rows, and fences it if its lease ends
+	// first. It does not apply to mirrored rows.
 	Force bool
 }
 
@@ -31,7 +31,7 @@ type Deleted struct {
 	catalog.Stream
 	// Unchanged means that a trim by time found no row to delete.
 	Unchanged bool
-	// Skipped is the stream's shard if Force was needed.
+	// Skipped is the stream's shard if Force fenced its owner.
 	Skipped []segment.Shard
 }
 
@@ -127,21 +127,11 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 		}
 		return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, asNoStream(stream, err))
 	})
-	out.Skipped, err = s.withHolder(ctx, stream, o, func(h holder) error {
-		if h.skipped.Term == 0 {
-			return deletePublished()
-		}
-		if s.streams == nil {
-			return ErrCannotDelete
-		}
-		if err := deletePublished(); errors.Is(err, catalog.ErrNotFound) { // all its rows may be unpublished
-			out.Stream = catalog.Stream{Name: stream, Deleted: true}
-		} else if err != nil {
-			return err
-		}
-		return s.streams.RecordForced(ctx, &out.Stream, h.skipped, o.Purge)
-	})
-	if o.IfLast == "" { // a condition cannot be forced
+	out.Skipped, err = s.WithAllRows(ctx, stream, o, deletePublished)
+	if out.Skipped != nil && errors.Is(err, catalog.ErrNotFound) { // the delete is recorded for its stranded rows
+		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, nil
+	}
+	if o.IfLast == "" && !o.Force { // a condition cannot be forced
 		err = OfferForce(err)
 	}
 	return out, err

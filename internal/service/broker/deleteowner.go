@@ -27,8 +27,6 @@ type holder struct {
 	term  segment.Term
 	state holderState
 	owner string // the last known address
-	// skipped is what a forced delete records. It is set if another process holds the chain.
-	skipped stranded.Skipped
 }
 
 type holderState int
@@ -56,9 +54,6 @@ func (s *Session) holderOf(ctx context.Context, row *catalog.ChainRow, now time.
 		h.state = heldByEmbedded
 	case !s.leftNoRows(ctx, row) || s.mayResume(ctx, row):
 		h.state = heldByStopped
-	}
-	if h.state != heldByNobody && h.state != heldHere {
-		h.skipped = stranded.Skipped{Chain: row.Chain, Term: row.Term, Unpublished: row.NextSeq, Expired: !leased, At: now}
 	}
 	return h
 }
@@ -108,7 +103,7 @@ func OfferForce(err error) error {
 	if !errors.Is(err, ErrUnpublished) {
 		return err
 	}
-	return fmt.Errorf("%w, or force the delete (rm --force, or force=true), after which those rows may return", err)
+	return fmt.Errorf("%w, or force the delete (rm --force, or force=true), which replaces that writer if it does not upload them before its lease ends", err)
 }
 
 // streamHolder returns who may have a stream's unpublished rows, in any epoch that is not closed.
@@ -171,13 +166,8 @@ func (s *Session) reachHolder(ctx context.Context, stream string, paused, force 
 }
 
 // WithAllRows runs change while the catalog has every acknowledged row of a stream and none is
-// appended. It returns the stream's shard if o.Force made it run without that guarantee.
+// appended. It returns the stream's shard if o.Force fenced its owner.
 func (s *Session) WithAllRows(ctx context.Context, stream string, o DeleteOptions, change func() error) (skipped []segment.Shard, _ error) {
-	return s.withHolder(ctx, stream, o, func(holder) error { return change() })
-}
-
-// withHolder is WithAllRows for a change that depends on who holds the stream.
-func (s *Session) withHolder(ctx context.Context, stream string, o DeleteOptions, change func(holder) error) (skipped []segment.Shard, _ error) {
 	paused, resume, err := s.pause(ctx, stream, false)
 	if err != nil {
 		return nil, err
@@ -191,13 +181,16 @@ func (s *Session) withHolder(ctx context.Context, stream string, o DeleteOptions
 	case !o.Force || o.IfLast != "":
 		return nil, h.refusal()
 	default:
-		skipped = []segment.Shard{h.chain.Shard}
+		if skipped, err = s.force(ctx, h); err == nil {
+			err = change()
+		}
+		return skipped, err
 	}
 	if err := s.checkLast(ctx, stream, o.IfLast); err != nil {
 		return nil, err
 	}
-	if err := change(h); err != nil || skipped != nil {
-		return skipped, err
+	if err := change(); err != nil {
+		return nil, err
 	}
 	// A writer that took the shard meanwhile may have acknowledged rows before the commit.
 	after, err := s.streamHolder(ctx, stream, paused != nil)

@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -30,7 +29,7 @@ type PrefixDelete struct {
 // PrefixDeleted is the result of DeletePrefix.
 type PrefixDeleted struct {
 	streamops.Deletion
-	// Skipped shards had no reachable writer, and may have rows that return.
+	// Skipped shards were fenced by Force or, in a dry run, had no reachable writer.
 	Skipped []segment.Shard
 	// Owned are the chains that an OwnedOnly request covered.
 	Owned []segment.Chain
@@ -90,9 +89,9 @@ var errShardMoved = errors.New("a shard changed its owner during the delete, so 
 // prefixDeletion is one call of DeletePrefix.
 type prefixDeletion struct {
 	*Session
-	q       PrefixDelete
-	out     PrefixDeleted
-	skipped []stranded.Skipped
+	q           PrefixDelete
+	out         PrefixDeleted
+	unreachable []holder
 }
 
 // count divides the work as a delete does, so it needs no other scope at the peers.
@@ -169,13 +168,16 @@ func (d *prefixDeletion) holders(ctx context.Context, paused []segment.Shard) (h
 }
 
 func (d *prefixDeletion) attempt(ctx context.Context) error {
-	d.out.Skipped, d.skipped = nil, nil
+	d.unreachable = nil
 	var elsewhere []segment.Chain // covered by their owners, or skipped
 	var delegated []segment.Chain // of those, the ones that their owners covered
 	if !d.q.OwnedOnly {
 		// Own shards are paused only afterwards, or two writers could wait for each other.
 		var err error
 		if delegated, elsewhere, err = d.deleteAtPeers(ctx); err != nil {
+			return err
+		}
+		if err := d.forceUnreachable(ctx); err != nil {
 			return err
 		}
 	}
@@ -237,7 +239,7 @@ func (d *prefixDeletion) deleteIn(ctx context.Context, chains []segment.Chain, i
 	if err != nil {
 		return err
 	}
-	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: selected, Skipped: d.skipped})
+	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: selected})
 	d.out.Add(done)
 	e := event{eventDeletePrefix, d.q.Prefix, fmt.Sprintf("%d streams %s", done.Streams, deletedVerb(d.q.Purge))}
 	switch {
@@ -288,11 +290,24 @@ func (d *prefixDeletion) skip(ctx context.Context, holders ...holder) error {
 	if len(holders) > 0 && !d.q.Force {
 		return d.refuse(ctx, holders)
 	}
-	for _, h := range holders {
-		d.out.Skipped, d.skipped = append(d.out.Skipped, h.chain.Shard), append(d.skipped, h.skipped)
+	d.unreachable = append(d.unreachable, holders...)
+	for i := 0; d.q.DryRun && i < len(holders); i++ {
+		d.out.Skipped = append(d.out.Skipped, holders[i].chain.Shard)
 	}
-	slices.Sort(d.out.Skipped)
 	return nil
+}
+
+// forceUnreachable fences nobody for a delete that their mirrored rows would stop.
+func (d *prefixDeletion) forceUnreachable(ctx context.Context) error {
+	if len(d.unreachable) == 0 {
+		return nil
+	}
+	if err := d.refuse(ctx, d.unreachable); !errors.Is(err, ErrUnpublished) {
+		return err
+	}
+	fenced, err := d.force(ctx, d.unreachable...)
+	d.out.Skipped = append(d.out.Skipped, fenced...)
+	return err
 }
 
 // deleteAt asks the owner of some chains, and returns those in which it deleted.

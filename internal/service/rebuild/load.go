@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -42,7 +43,7 @@ func (r *run) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadMinAck, r.loadRows, r.loadSettings, r.copySlots, r.loadTopics, r.openEpoch} {
+	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadMinAck, r.loadRows, r.loadSettings, r.copySlots, r.advanceCommits, r.loadTopics, r.openEpoch} {
 		if err := step(ctx, cat); err != nil {
 			if errors.Is(r.checkCurrent(ctx), ErrSuperseded) {
 				return ErrSuperseded
@@ -54,6 +55,11 @@ func (r *run) load(ctx context.Context) error {
 }
 
 func (r *run) loadMinAck(ctx context.Context, cat catalog.Catalog) error {
+	if _, excluded := r.state[statetable.RebuildAfter03]; excluded {
+		if _, err := forgotten.Apply(ctx, cat, forgotten.Batch{Force: true, Exclude03: true}); err != nil {
+			return err
+		}
+	}
 	return minack.Restore(ctx, cat, r.state[statetable.RebuildMinAck])
 }
 

@@ -2,11 +2,13 @@ package rebuild_test
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -168,4 +170,31 @@ func TestTopicsExcludeOlderReleasesAfterARebuild(t *testing.T) {
 			s.Error("a writer does not know the prefix")
 		}
 	})
+}
+
+func TestRebuildMovesCommitsPastDeletedRecords(t *testing.T) {
+	t.Parallel()
+	type record struct {
+		TopicID    string                           `json:"topic_id"`
+		Partitions map[int32]groups.CommittedOffset `json:"partitions"`
+	}
+	for deleted := range int64(4) {
+		onSite(t, func(s *site) {
+			const key = topic.CommitKeys + "67/t"
+			value := must(json.Marshal(record{"id", map[int32]groups.CommittedOffset{0: {Offset: 1, Metadata: []byte("m")}}}))
+			must(catalog.StateOf(s.Catalog).UpdateState(s.ctx, catalog.StateChange{Key: key, Value: value}))
+			s.createTopic()
+			for offset := range int64(3) {
+				s.producesAt(partition, offset)
+			}
+			s.stop()
+			must(s.Catalog.TrimStream(s.ctx, partition, segment.Pos{Epoch: 1, Seq: segment.Seq(deleted + 1)}))
+			s.rebuild()
+			var got record
+			s.ok(json.Unmarshal(must(catalog.StateOf(s.Catalog).GetState(s.ctx, key)).Value, &got))
+			if p := got.Partitions[0]; p.Offset != max(deleted, 1) || string(p.Metadata) != "m" || got.TopicID != "id" {
+				s.Errorf("%d deleted records: %+v", deleted, got)
+			}
+		})
+	}
 }

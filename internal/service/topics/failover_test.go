@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -68,4 +69,15 @@ func TestDatabaseFailoverReusesNoOffset(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLossOfTheFirstMirroredRowsIsNoticed(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		w.create("orders", 1)
+		x.EnableMirror()
+		w.loseCommits(5)
+		w.Kill()
+		x.Want(witness.New(x.Cat, x.Node(nil).Classes).Check(t.Context()), catalog.ErrRolledBack)
+	})
 }

@@ -227,7 +227,7 @@ func raise(ctx context.Context, c catalog.Catalog, epochs []catalog.Topology, st
 // add keeps a record by name if rows of the stream's shard may yet be salvaged. The horizon would
 // make salvage skip those of other streams too.
 func (u *update) add(s *catalog.Stream, r stranded.Record, epochs []catalog.Topology) {
-	named, shards := r.Forced != 0 || u.disks.Has(s.Name, epochs), uint32(1)
+	named, shards := u.disks.Has(s.Name, epochs), uint32(1)
 	if top := catalog.EpochIn(epochs, s.Last.Epoch); top != nil {
 		shards = top.Shards
 	}

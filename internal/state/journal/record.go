@@ -115,7 +115,9 @@ func Encode(r *Record) ([]byte, error) {
 	}) {
 		r.Version = horizonVersion
 	}
-	if slices.ContainsFunc(r.State, func(s State) bool { return string(s.Key) == statetable.RebuildMinAck && !s.Deleted }) {
+	if slices.ContainsFunc(r.State, func(s State) bool {
+		return string(s.Key) == statetable.RebuildMinAck && !s.Deleted || string(s.Key) == statetable.RebuildAfter03
+	}) {
 		r.Version = after03Version
 	}
 	var b bytes.Buffer

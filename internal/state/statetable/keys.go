@@ -15,7 +15,6 @@ const (
 	Deleted    = "deleted/"
 	Drain      = "drain/"
 	Expiry     = "expiry/"
-	Forced     = "forced/"
 	Forgotten  = "forgotten/"
 	Generation = catalog.GenerationKey
 	Journal    = "journal/"
@@ -50,6 +49,16 @@ const (
 	RebuildMinAck = Rebuild + "min-ack"
 )
 
+const (
+	// WitnessUploads starts the keys of forced deletes' requests to writers. They sort after
+	// WitnessTopics, because a poll reads only the first records of the family.
+	WitnessUploads = Witness + "/upload/"
+	// RebuildDismissed is updated whenever a failover is dismissed.
+	RebuildDismissed = Rebuild + "dismissed"
+	// RebuildAfter03 keeps release 0.3.0 excluded across a rebuild.
+	RebuildAfter03 = Rebuild + "after-0.3"
+)
+
 // Durability says what a rebuild does with the records of a family.
 type Durability string
 
@@ -76,7 +85,6 @@ var Families = []Family{
 	{Deleted, Journaled},
 	{Drain, Transient},
 	{Expiry, Transient},
-	{Forced, Transient},
 	{Forgotten, Journaled},
 	{Generation, Recreated},
 	{Journal, Recreated},

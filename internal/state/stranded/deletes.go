@@ -32,7 +32,7 @@ func RecordDeletes(ctx context.Context, cat catalog.Catalog, deleted []catalog.S
 			return notRecorded(err)
 		case !s.Last.Less(o.since) && o.Unpublished == 0:
 		case len(deleted) == 1:
-			return owners.record(ctx, s, o.Deletion, nil)
+			return owners.record(ctx, s, o.Deletion)
 		default:
 			changes = append(changes, owners.put(Record{Hash: Hash(s.Name), Version: catalog.AnyVersion}, s, o.Deletion))
 		}
@@ -52,19 +52,10 @@ func RecordUnknown(ctx context.Context, cat catalog.Catalog, name string) error 
 	return RecordDeletes(ctx, cat, []catalog.Stream{{Name: name}})
 }
 
-// RecordForced follows a delete that skipped the stream's writer.
-func RecordForced(ctx context.Context, cat catalog.Catalog, s *catalog.Stream, skipped Skipped, purge bool) error {
-	owners, err := lookUpOwners(ctx, cat)
-	if err != nil {
-		return notRecorded(err)
-	}
-	return owners.record(ctx, s, skipped.deletion(), Force{[]Skipped{skipped}, purge}.pending(target(Hash(s.Name))))
-}
-
 // record adds a deletion to a name's record.
-func (l *ownerLookup) record(ctx context.Context, s *catalog.Stream, d Deletion, others []catalog.StateChange) error {
+func (l *ownerLookup) record(ctx context.Context, s *catalog.Stream, d Deletion) error {
 	state := statetable.Writable(l.cat)
-	return store(ctx, state, others, func() (catalog.StateChange, error) {
+	return store(ctx, state, func() (catalog.StateChange, error) {
 		r, err := recordOf(ctx, state, s.Name)
 		return l.put(r, s, d), err
 	})
@@ -77,12 +68,12 @@ func (l *ownerLookup) put(r Record, s *catalog.Stream, d Deletion) catalog.State
 	return r.Put()
 }
 
-// store commits a read-modify-write together with other changes, and repeats it after a conflict.
-func store(ctx context.Context, state catalog.StateStore, others []catalog.StateChange, modify func() (catalog.StateChange, error)) error {
+// store commits a read-modify-write, and repeats it after a conflict.
+func store(ctx context.Context, state catalog.StateStore, modify func() (catalog.StateChange, error)) error {
 	for {
 		change, err := modify()
 		if err == nil {
-			_, err = state.UpdateState(ctx, append([]catalog.StateChange{change}, others...)...)
+			_, err = state.UpdateState(ctx, change)
 		}
 		if !errors.Is(err, catalog.ErrConflict) {
 			return notRecorded(err)

@@ -25,17 +25,6 @@ type Deletion struct {
 	Term  segment.Term  `json:"term"`
 	// Unpublished is the shard's first unpublished seq, if that term's lease had expired.
 	Unpublished segment.Seq `json:"unpublished,omitempty"`
-	// Forced is the time of a forced delete, in Unix nanoseconds. The writer may have accepted
-	// more rows in the same term, and nothing but time tells those apart.
-	Forced int64 `json:"forced,omitempty"`
-}
-
-// Rows describes rows of one stream that enter the log late.
-type Rows struct {
-	Fork segment.Pos // the first position that their writer had not published
-	Term segment.Term
-	// Written is the latest time, in Unix nanoseconds, that they or the stream's earlier such rows show.
-	Written int64
 }
 
 // Covers reports whether the deletion came after all rows of a term that were stranded from fork on.
@@ -46,18 +35,13 @@ func (d Deletion) Covers(fork segment.Pos, term segment.Term) bool {
 	return term < d.Term || term == d.Term && fork.Seq <= d.Unpublished
 }
 
-// Deletes is the rule for every path by which rows enter the log after a delete.
-func (d Deletion) Deletes(r Rows) bool {
-	return d.Covers(r.Fork, r.Term) || d.Forced != 0 && r.Fork.Epoch == d.Epoch && r.Term == d.Term && r.Written <= d.Forced
-}
-
 // Merge returns the deletion that covers what either of two in one shard does.
 func (d Deletion) Merge(o Deletion) Deletion {
 	switch cmp.Or(cmp.Compare(d.Epoch, o.Epoch), cmp.Compare(d.Term, o.Term)) {
 	case -1:
 		return o
 	case 0:
-		d.Unpublished, d.Forced = max(d.Unpublished, o.Unpublished), max(d.Forced, o.Forced)
+		d.Unpublished = max(d.Unpublished, o.Unpublished)
 	}
 	return d
 }

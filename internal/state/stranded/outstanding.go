@@ -16,11 +16,32 @@ import (
 // afterRebuild is how long every shard counts as outstanding after a rebuild, which loses the marks.
 const afterRebuild = 7 * 24 * time.Hour
 
+// afterDismissal is how long a dismissed disk has to return after all.
+const afterDismissal = 30 * 24 * time.Hour
+
+// Dismiss is Resolve for a disk that an operator believes to be lost.
+func (f Failover) Dismiss(ctx context.Context, state catalog.StateStore) error {
+	if _, err := state.UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildDismissed, Value: []byte(f.Writer.String()), Expect: catalog.AnyVersion}); err != nil {
+		return fmt.Errorf("dismiss the failover of chain %s: %w", f.Chain(), err)
+	}
+	return Resolve(ctx, state, f.Chain(), f.Writer)
+}
+
+func updatedAfter(ctx context.Context, state catalog.StateStore, key string, t time.Time) (bool, error) {
+	r, err := state.GetState(ctx, key)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return false, nil
+	}
+	return r.Updated.After(t), err
+}
+
 // Outstanding is the shards for which a disk may have acknowledged rows that no running writer is
 // about to publish. Their deletes must stay recorded by name.
 type Outstanding struct {
 	all    bool
 	chains map[segment.Chain]bool
+	// replaced means that a failover is unresolved, or that a rebuild may have hidden one.
+	replaced bool
 }
 
 // Any reports whether there is such a shard.
@@ -33,18 +54,17 @@ func (o Outstanding) Has(stream string, epochs []catalog.Topology) bool {
 	})
 }
 
-// OutstandingDisks reads the marks before the failovers, because Report turns one into the other.
+// OutstandingDisks reads marks, failovers and dismissals in the order in which they replace each other.
 func OutstandingDisks(ctx context.Context, cat catalog.Catalog) (Outstanding, error) {
 	o, state := Outstanding{chains: map[segment.Chain]bool{}}, statetable.Of(cat)
 	now, err := cat.Now(ctx)
 	if err != nil {
 		return o, err
 	}
-	rebuilt, err := state.GetState(ctx, statetable.Generation)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+	rebuilt, err := updatedAfter(ctx, state, statetable.Generation, now.Add(-afterRebuild))
+	if err != nil {
 		return o, err
 	}
-	o.all = err == nil && now.Sub(rebuilt.Updated) < afterRebuild
 	marks, err := holders(ctx, state, statetable.Local)
 	var rows []catalog.ChainRow
 	if len(marks) > 0 {
@@ -60,9 +80,14 @@ func OutstandingDisks(ctx context.Context, cat catalog.Catalog) (Outstanding, er
 		}
 	}
 	failovers, err := List(ctx, state)
+	if err != nil {
+		return o, err
+	}
 	for i := range failovers {
 		o.chains[failovers[i].Chain()] = true
 	}
+	dismissed, err := updatedAfter(ctx, state, statetable.RebuildDismissed, now.Add(-afterDismissal))
+	o.all, o.replaced = rebuilt || dismissed, rebuilt || len(failovers) > 0
 	return o, err
 }
 

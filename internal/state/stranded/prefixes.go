@@ -22,20 +22,15 @@ const (
 	MaxPrefixes = 256
 )
 
-// A target is what a delete asked for: the Hash of a name, or the length and Hash of a prefix.
-type target string
-
-func prefixTarget(prefix string) target {
-	return target(strconv.Itoa(len(prefix)) + "-" + Hash(prefix))
+// prefixKey has a prefix's length and Hash.
+func prefixKey(prefix string) string {
+	return prefixKeys + strconv.Itoa(len(prefix)) + "-" + Hash(prefix)
 }
 
-func (t target) matches(stream string) bool {
-	length, hash, isPrefix := strings.Cut(string(t), "-")
-	if !isPrefix {
-		return string(t) == Hash(stream)
-	}
+func matchesKey(stream, key string) bool {
+	length, _, _ := strings.Cut(key[len(prefixKeys):], "-")
 	n, err := strconv.Atoi(length)
-	return err == nil && n <= len(stream) && hash == Hash(stream[:n])
+	return err == nil && n <= len(stream) && key == prefixKey(stream[:n])
 }
 
 // byShard is the record of a prefix: one Deletion for each shard of an epoch.
@@ -85,7 +80,7 @@ func (d *Deleted) addPrefixes(ctx context.Context, state catalog.StateStore, str
 		into := &d.Deletion
 		if key := records[i].Key; key == mergedKey {
 			into = &d.Possible
-		} else if !target(key[len(prefixKeys):]).matches(stream) {
+		} else if !matchesKey(stream, key) {
 			continue
 		}
 		b, err := decodeByShard(&records[i])
@@ -99,22 +94,24 @@ func (d *Deleted) addPrefixes(ctx context.Context, state catalog.StateStore, str
 
 // RecordPrefix records the delete of all streams with a prefix, including those that the catalog
 // does not have. Its queries do not depend on the number of streams or shards.
-func RecordPrefix(ctx context.Context, cat catalog.Catalog, prefix string, force Force) error {
+// Release 0.3.0 ignores the record, so it first calls exclude03 if there may be rows to salvage.
+func RecordPrefix(ctx context.Context, cat catalog.Catalog, prefix string, exclude03 func(context.Context, catalog.Catalog) error) error {
 	now, err := presentTerms(ctx, cat)
 	if err != nil {
 		return notRecorded(err)
 	}
-	for _, s := range force.Skipped {
-		if s.Chain.Epoch == now.epoch() && int(s.Chain.Shard) < len(now) {
-			now[s.Chain.Shard] = now[s.Chain.Shard].Merge(s.deletion())
-		}
-	}
-	if !slices.ContainsFunc(now, func(d Deletion) bool { return d.Epoch > 1 || d.Term > 1 || d.Forced != 0 }) {
+	if !slices.ContainsFunc(now, func(d Deletion) bool { return d.Epoch > 1 || d.Term > 1 }) {
 		return nil // there is no earlier term
 	}
-	asked, state := prefixTarget(prefix), statetable.Writable(cat)
-	key := prefixKeys + string(asked)
-	return store(ctx, state, force.pending(asked), func() (catalog.StateChange, error) {
+	disks, err := OutstandingDisks(ctx, cat)
+	if err == nil && disks.replaced {
+		err = exclude03(ctx, cat)
+	}
+	if err != nil {
+		return err
+	}
+	key, state := prefixKey(prefix), statetable.Writable(cat)
+	return store(ctx, state, func() (catalog.StateChange, error) {
 		stored, err := state.GetState(ctx, key)
 		if errors.Is(err, catalog.ErrNotFound) {
 			return now.put(key, 0), nil

@@ -14,6 +14,9 @@ import (
 // endKeys is followed by a stream's name.
 const endKeys = statetable.Kafka + "ends/"
 
+// CommitKeys is followed by a group and a topic. The record has that group's committed offsets.
+const CommitKeys = statetable.Kafka + "offsets/"
+
 // End is where a partition ends. Numbering falls back on the saved one when no row remains, and
 // ignores the rows up to its Last. Only the end of absorbed rows may be saved, because a takeover
 // can reuse other positions.
@@ -75,7 +78,11 @@ func load[T any](ctx context.Context, state catalog.StateStore, key string, into
 	case err != nil:
 		return 0, fmt.Errorf("read the state record %q: %w", key, err)
 	case json.Unmarshal(r.Value, into) != nil:
-		return 0, fmt.Errorf("%w: state record %q is unreadable; if a newer strandline wrote it, upgrade this process", catalog.ErrCorrupt, key)
+		return 0, unreadable(key)
 	}
 	return r.Version, nil
+}
+
+func unreadable(key string) error {
+	return fmt.Errorf("%w: state record %q is unreadable; if a newer strandline wrote it, upgrade this process", catalog.ErrCorrupt, key)
 }

@@ -62,6 +62,33 @@ func (f Finder) End(ctx context.Context, stream string) (End, error) {
 	return end, nil
 }
 
+// DeletedBefore returns an offset before which a partition has no live row. It is the first offset,
+// or 0 if nothing was deleted or the first row does not tell.
+func (f Finder) DeletedBefore(ctx context.Context, stream string) (offset int64, _ error) {
+	plan, err := f.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return 0, err
+	}
+	if len(plan.Refs) == 0 {
+		end, err := f.End(ctx, stream)
+		return end.Next, err
+	}
+	ref := &plan.Refs[0]
+	if ref.Kind == catalog.RefLost || ref.PrevLast == (segment.Pos{}) && plan.Stream.LiveFrom == (segment.Pos{}) && !plan.Dead(ref.FirstPos()) {
+		return 0, nil
+	}
+	err = slotread.EachRow(ctx, f.Classes, ref, ref.First, ref.Last, func(row segment.Row) bool {
+		if plan.Dead(segment.Pos{Epoch: ref.Epoch, Seq: row.Seq}) {
+			return true
+		}
+		if r, numbered := FromRow(row); numbered {
+			offset = r.Offset
+		}
+		return false
+	})
+	return offset, err
+}
+
 // lastKnown searches backwards for a row with an offset, and falls back on the saved End. It also
 // returns how many rows follow, or an upper bound if some are deleted or lost.
 func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segment.Pos) (_ End, rows int64, _ error) {

@@ -49,27 +49,46 @@ func LossesOf(ctx context.Context, state catalog.StateStore, stream string) (los
 // RecordLoss makes the affected partitions of all existing topics skip LossGap offsets, so that no
 // offset of a lost row is reused. Call it before the shards accept rows again. It can be repeated.
 func RecordLoss(ctx context.Context, state catalog.StateStore, l Loss) error {
-	topics, err := catalog.AllState(ctx, state, TopicKeys)
-	for i := 0; err == nil && i < len(topics); i++ {
-		err = l.addTo(ctx, state, LossKey(strings.TrimPrefix(topics[i].Key, TopicKeys)))
+	for {
+		// The new owners of several shards record their losses at once.
+		if err := l.addToAll(ctx, state); !errors.Is(err, catalog.ErrConflict) {
+			return err
+		}
 	}
-	return err
 }
 
-// addTo retries conflicts, because the new owners of several shards record their losses at once.
-func (l Loss) addTo(ctx context.Context, state catalog.StateStore, key string) error {
-	for {
+func (l Loss) addToAll(ctx context.Context, state catalog.StateStore) error {
+	topics, err := catalog.AllState(ctx, state, TopicKeys)
+	if err != nil || len(topics) == 0 {
+		return err
+	}
+	records, err := catalog.AllState(ctx, state, lossKeys)
+	if err != nil {
+		return err
+	}
+	stored := make(map[string]catalog.StateRecord, len(records))
+	for _, r := range records {
+		stored[r.Key] = r
+	}
+	var changes []catalog.StateChange
+	for _, t := range topics {
+		key := LossKey(strings.TrimPrefix(t.Key, TopicKeys))
 		var losses []Loss
-		version, err := load(ctx, state, key, &losses)
-		if err != nil || slices.Contains(losses, l) {
-			return err
+		if r, ok := stored[key]; ok && json.Unmarshal(r.Value, &losses) != nil {
+			return unreadable(key)
 		}
-		before := sort.Search(len(losses), func(i int) bool { return l.before(losses[i]) })
-		value, _ := json.Marshal(slices.Insert(losses, before, l)) // no field can fail to encode
-		if _, err = state.UpdateState(ctx, catalog.StateChange{Key: key, Value: value, Expect: version}); !errors.Is(err, catalog.ErrConflict) {
+		if !slices.Contains(losses, l) {
+			before := sort.Search(len(losses), func(i int) bool { return l.before(losses[i]) })
+			value, _ := json.Marshal(slices.Insert(losses, before, l)) // no field can fail to encode
+			changes = append(changes, catalog.StateChange{Key: key, Value: value, Expect: stored[key].Version})
+		}
+	}
+	for batch := range slices.Chunk(changes, catalog.MaxPage) {
+		if _, err := state.UpdateState(ctx, batch...); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
 // skipLosses adds the gaps of the losses after e.

@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"testing"
 	"time"
+
+	"github.com/strandline/strandline/objstore"
 )
 
 func TestRetryAfter(t *testing.T) {
@@ -58,4 +60,15 @@ func FuzzRetryAfter(f *testing.F) {
 			t.Errorf("%q, %q: %v", text, date, got)
 		}
 	})
+}
+
+func TestStartingMinIOIsRetriedSoon(t *testing.T) {
+	for code, want := range map[string]time.Duration{"XMinioServerNotInitialized": time.Second, "SlowDown": time.Minute} {
+		for _, inBody := range []string{code, ""} {
+			ex := &Exchange{attempted: true, status: http.StatusServiceUnavailable, code: inBody, header: http.Header{"Retry-After": {"60"}, "X-Minio-Error-Code": {code}}}
+			if got := objstore.RetryAfter(Verdict(ex, "k", objstore.ErrUnavailable)); got != want {
+				t.Errorf("%s: %v, want %v", code, got, want)
+			}
+		}
+	}
 }

@@ -29,6 +29,9 @@ func Verdict(ex *Exchange, key string, err error) error {
 	if ex.status >= http.StatusBadRequest || ex.code != "" {
 		e.RetryAfter, e.Throttled = RetryAfter(ex.header, time.Now()), ex.overloaded()
 	}
+	if ex.starting() {
+		e.RetryAfter = min(e.RetryAfter, time.Second)
+	}
 	return e
 }
 
