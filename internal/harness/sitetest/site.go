@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"reflect"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/rebuild"
@@ -42,6 +44,21 @@ type Site struct {
 	started int
 	// Queries counts the catalog calls that are made with a context from Counted.
 	Queries atomic.Int64
+	// GetDelay slows each GET of Reads, and QueryDelay each counted query, by a time.Duration.
+	GetDelay, QueryDelay atomic.Int64
+}
+
+// slowGets is the bucket with Site.GetDelay.
+type slowGets struct {
+	*memstore.Driver
+	delay *atomic.Int64
+}
+
+func (d slowGets) Get(ctx context.Context, key string, r objstore.Range, ifMatch string) (io.ReadCloser, objstore.Info, error) {
+	if err := wakeup.Sleep(ctx, time.Duration(d.delay.Load())); err != nil {
+		return nil, objstore.Info{}, err
+	}
+	return d.Driver.Get(ctx, key, r, ifMatch)
 }
 
 type countedKey struct{}
@@ -55,7 +72,7 @@ func Run(t *testing.T, shards uint32, test func(*testing.T, *Site)) {
 	segment.KeepCoders(16)
 	synctest.Test(t, func(t *testing.T) {
 		x := &Site{T: t, Cat: memory.New(memory.Options{}), Bucket: memstore.New(memstore.Options{})}
-		x.Reads = Must(objstore.New(x.Bucket, objstore.Config{}))(t)
+		x.Reads = Must(objstore.New(slowGets{x.Bucket, &x.GetDelay}, objstore.Config{}))(t)
 		x.Classes = objstore.Classes{string(segment.ClassStandard): {Must(objstore.New(x.Bucket, objstore.Config{}))(t)}}
 		Must(check.Ensure(t.Context(), x.Cat, x.Classes))(t)
 		Must(x.Cat.SeedReadGrace(t.Context(), time.Minute))(t)
@@ -94,6 +111,9 @@ func (x *Site) Node(dead *atomic.Bool) *node.Node {
 	cat := verbs.Around(x.Cat, func(ctx context.Context, _ verbs.Verb, do func(context.Context) error) error {
 		if ctx.Value(countedKey{}) != nil {
 			x.Queries.Add(1)
+			if err := wakeup.Sleep(ctx, time.Duration(x.QueryDelay.Load())); err != nil {
+				return err
+			}
 		}
 		if dead != nil && dead.Load() {
 			return catalog.ErrUnavailable

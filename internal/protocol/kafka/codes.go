@@ -42,6 +42,7 @@ const (
 	codeOutOfOrderSequenceNumber           int16 = 45
 	codeInvalidProducerEpoch               int16 = 47
 	codeTransactionalIDAuthorizationFailed int16 = 53
+	codeSecurityDisabled                   int16 = 54
 	codeKafkaStorageError                  int16 = 56
 	codeSASLAuthenticationFailed           int16 = 58
 	codeNonEmptyGroup                      int16 = 68
@@ -54,4 +55,6 @@ const (
 	codeGroupSubscribedToTopic             int16 = 86
 	codeInvalidRecord                      int16 = 87
 	codeUnknownTopicID                     int16 = 100
+	codeMismatchedEndpointType             int16 = 114
+	codeUnsupportedEndpointType            int16 = 115
 )

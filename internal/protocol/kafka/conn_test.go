@@ -14,7 +14,7 @@ import (
 func TestAPIVersions(t *testing.T) {
 	t.Parallel()
 	c := startServer(t, testOptions{}).dial(t)
-	c.send(&kmsg.ApiVersionsRequest{Version: 4})
+	c.send(&kmsg.ApiVersionsRequest{Version: 5})
 	if resp := receive[*kmsg.ApiVersionsResponse](c, &kmsg.ApiVersionsRequest{}); resp.ErrorCode != codeUnsupportedVersion || len(resp.ApiKeys) != len(table()) {
 		t.Errorf("a newer version: %+v", resp)
 	}
@@ -39,7 +39,7 @@ func TestMalformedRequests(t *testing.T) {
 		"large Metadata":  []byte("\x00\x20\x00\x00\x00\x03"),
 		"short header":    sized("\x00\x03\x00"),
 		"unknown key":     frameOf(&kmsg.EndTxnRequest{}, 1),
-		"newer version":   frameOf(&kmsg.MetadataRequest{Version: 12}, 1),
+		"newer version":   frameOf(&kmsg.MetadataRequest{Version: 14}, 1),
 		"array length":    sized("\x00\x03\x00\x01\x00\x00\x00\x01\x00\x00\x7f\xff\xff\xff"),
 		"many elements":   frameOf(&kmsg.DeleteTopicsRequest{TopicNames: make([]string, maxElements+1)}, 1),
 		"empty topics":    frameOf(&kmsg.ProduceRequest{Version: 9, Topics: make([]kmsg.ProduceRequestTopic, 1000)}, 1),

@@ -4,6 +4,5 @@
 // Each connection has two goroutines. One reads requests and enqueues Produce batches at once. The
 // other waits for their results, runs all other requests, and writes the responses in request order.
 //
-// table.go lists the requests and versions. The handlers are in produce.go, fetch.go, topics.go,
-// groups.go, offsets.go and sasl.go. errors.go maps the broker's errors to Kafka's codes.
+// table.go lists the requests, their versions and their handlers. errors.go maps errors to Kafka's codes.
 package kafka

@@ -50,7 +50,9 @@ func errorCode(err error) int16 {
 	switch {
 	case is(topic.ErrUncertain): // first, because its cause may be a kind that says nothing was stored
 		return codeRequestTimedOut
-	case is(access.ErrForbidden, access.ErrUnauthenticated):
+	case is(access.ErrUnauthenticated): // the token has just expired; the client retries on a new connection
+		return codeNotLeaderOrFollower
+	case is(access.ErrForbidden):
 		return codeTopicAuthorizationFailed
 	case is(topics.ErrNoTopicID):
 		return codeUnknownTopicID
@@ -104,14 +106,17 @@ func retriable(code int16) bool {
 	return code == codeNotLeaderOrFollower || code == codeUnknownTopicOrPartition || code == codeUnknownTopicID || code == codeNotEnoughReplicas || code == codeKafkaStorageError
 }
 
-// readCode makes a consumer retry at the same offset after any failure to read, including lost rows.
-// Only an offset outside the log may make it reset its position.
+// readCode keeps a consumer at its offset after any failure to read. Clients report lost rows, and
+// retry other failures. Only an offset outside the log may make them reset their position.
 func readCode(err error) int16 {
 	if errors.Is(err, context.Canceled) { // a client left or the writer is stopping; storage has not failed
 		return codeNotLeaderOrFollower
 	}
+	if err != nil && topics.Unreadable(err) {
+		return codeCorruptMessage
+	}
 	switch code := errorCode(err); code {
-	case codeNone, codeOffsetOutOfRange, codeNotLeaderOrFollower, codeUnknownTopicOrPartition, codeUnknownTopicID, codeTopicAuthorizationFailed:
+	case codeNone, codeOffsetOutOfRange, codeUnsupportedVersion, codeNotLeaderOrFollower, codeUnknownTopicOrPartition, codeUnknownTopicID, codeTopicAuthorizationFailed:
 		return code
 	case codeInvalidTopic:
 		return codeUnknownTopicOrPartition
@@ -153,7 +158,7 @@ var groupCodes = []struct {
 	{topics.ErrNoTopic, codeUnknownTopicOrPartition},
 	{broker.ErrInvalid, codeInvalidRequest},
 	{access.ErrForbidden, codeGroupAuthorizationFailed},
-	{access.ErrUnauthenticated, codeGroupAuthorizationFailed},
+	{access.ErrUnauthenticated, codeNotCoordinator},
 }
 
 // groupCode returns the code for an error of a group request. Other errors are outages, after
@@ -197,7 +202,7 @@ func (s *Server) report(key kmsg.Key, topicName string, code int16, err error) i
 	if code != codeNone {
 		s.stats.errors.add(PartitionError{key.Name(), code})
 	}
-	if code == codeKafkaStorageError || code == codeUnknownServerError || code == codeNotEnoughReplicas {
+	if code == codeKafkaStorageError || code == codeUnknownServerError || code == codeNotEnoughReplicas || code == codeCorruptMessage {
 		s.warn("a Kafka request failed", "request", key.Name(), "topic", topicName, "error", err)
 	}
 	return code

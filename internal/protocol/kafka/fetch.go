@@ -29,7 +29,9 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 		for _, p := range t.Partitions {
 			limit := max(int(p.PartitionMaxBytes), 0)
 			q.Partitions = append(q.Partitions, topics.FetchPartition{Partition: topics.Partition{Topic: t.Topic, Index: p.Partition}, Offset: p.FetchOffset, MaxBytes: limit})
-			q.MaxBytes += limit
+			if q.MaxBytes += limit; req.Version >= 13 {
+				q.IDs = append(q.IDs, t.TopicID)
+			}
 		}
 	}
 	q.MaxBytes = max(min(q.MaxBytes, int(req.MaxBytes), int(c.conn.server.memory.responses.size/16)), 1)
@@ -38,7 +40,10 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 	got, i := c.fetchOrWait(ctx, q), 0
 	c.conn.catchingUp = got.size() > max(q.MaxBytes/2, smallResponseBytes)
 	for _, t := range req.Topics {
-		out := kmsg.FetchResponseTopic{Topic: t.Topic}
+		out := kmsg.FetchResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
+		if q.IDs != nil { // for the log
+			t.Topic, _ = c.conn.server.stack.Topics.LastDirectory().Name(t.TopicID)
+		}
 		for _, p := range t.Partitions {
 			f := got.results[i]
 			part := kmsg.NewFetchResponseTopicPartition()
@@ -58,11 +63,10 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 // fetchOrWait first reads without waiting. If it must wait, it lowers the byte limit to little more
 // than the minimum, so that idle consumers reserve no memory.
 func (c *call) fetchOrWait(ctx context.Context, q topics.FetchRequest) fetched {
-	now := q
+	now, began := q, time.Now()
 	now.MaxWait = 0
 	got := c.fetchReserved(ctx, now)
-	failed := slices.ContainsFunc(got.results, func(f topics.Fetched) bool { return f.Err != nil })
-	if failed || q.MaxWait <= 0 || got.size() >= q.MinBytes {
+	if q.MaxWait -= time.Since(began); q.MaxWait <= 0 || got.size() >= q.MinBytes || slices.ContainsFunc(got.results, topics.Fetched.EndsWait) {
 		return got
 	}
 	q.MaxBytes = min(q.MaxBytes, max(2*q.MinBytes, smallResponseBytes))
@@ -137,24 +141,4 @@ func (c *call) readBatches(ctx context.Context, q topics.FetchRequest) fetched {
 		}
 	}
 	return fetched{results, batches}
-}
-
-func (c *call) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsResponse {
-	resp := kmsg.NewPtrListOffsetsResponse()
-	for _, t := range req.Topics {
-		out := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}
-		for _, p := range t.Partitions {
-			part := kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition, Offset: -1, Timestamp: -1, LeaderEpoch: -1}
-			if p.Timestamp < topics.Earliest { // the special timestamps of later versions
-				part.ErrorCode = codeUnsupportedVersion
-			} else if offset, at, err := c.topics().ListOffset(ctx, topics.Partition{Topic: t.Topic, Index: p.Partition}, p.Timestamp); err != nil {
-				part.ErrorCode = c.conn.server.report(kmsg.ListOffsets, t.Topic, readCode(err), err)
-			} else {
-				part.Offset, part.Timestamp = offset, at
-			}
-			out.Partitions = append(out.Partitions, part)
-		}
-		resp.Topics = append(resp.Topics, out)
-	}
-	return resp
 }

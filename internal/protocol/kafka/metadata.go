@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"encoding/base64"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,10 +15,23 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 		Create: req.Version < 4 || req.AllowAutoTopicCreation,
 	}
 	for _, t := range req.Topics {
+		if t.TopicID != (topics.UUID{}) {
+			q.IDs = append(q.IDs, t.TopicID)
+		}
 		q.Topics = append(q.Topics, nullAsEmpty(t.Topic))
 	}
-	q.Topics = distinct(q.Topics, itself)
+	if q.Topics, q.IDs = distinct(q.Topics, itself), distinct(q.IDs, itself); len(q.IDs) > 0 {
+		q.Topics = nil // as in Kafka
+	}
 	resp := kmsg.NewPtrMetadataResponse()
+	if len(q.IDs) > 0 && req.Version < 12 { // these have the field, but no null name for an unknown ID
+		for _, t := range req.Topics {
+			out := kmsg.NewMetadataResponseTopic()
+			out.Topic, out.TopicID, out.ErrorCode = new(nullAsEmpty(t.Topic)), t.TopicID, codeInvalidRequest
+			resp.Topics = append(resp.Topics, out)
+		}
+		return resp
+	}
 	m, err := c.topics().Metadata(ctx, q)
 	size := 0
 	for _, t := range m.Topics {
@@ -33,25 +45,60 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 		c.conn.closeNow(&closeError{closedInternal, fmt.Errorf("list brokers and topics: %w", err)})
 		return resp
 	}
-	deployment := c.conn.server.stack.Broker.Deployment()
-	resp.ClusterID, resp.ControllerID = new(base64.RawURLEncoding.EncodeToString(deployment[:])), m.Controller
+	resp.ClusterID, resp.ControllerID = new(c.clusterID()), m.Controller
 	for _, b := range m.Brokers {
 		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: b.ID, Host: b.Host, Port: b.Port})
 	}
 	resp.AuthorizedOperations = c.authorized(req.IncludeClusterAuthorizedOperations, clusterOperations, nil)
 	for _, t := range m.Topics {
-		out := kmsg.NewMetadataResponseTopic()
+		out := describeLeaders(t)
 		out.AuthorizedOperations = c.authorized(req.IncludeTopicAuthorizedOperations, topicOperations, t.Err)
-		out.Topic, out.ErrorCode = &t.Name, metadataCode(t.Err)
-		for i, leader := range t.Leaders {
-			p := kmsg.MetadataResponseTopicPartition{Partition: int32(i), Leader: leader, LeaderEpoch: -1, ErrorCode: codeLeaderNotAvailable}
-			if leader != topics.NoLeader {
-				p.ErrorCode, p.Replicas = codeNone, []int32{leader}
-				p.ISR = p.Replicas
-			}
-			out.Partitions = append(out.Partitions, p)
-		}
 		resp.Topics = append(resp.Topics, out)
+	}
+	return resp
+}
+
+func describeLeaders(t topics.TopicLeaders) kmsg.MetadataResponseTopic {
+	out := kmsg.MetadataResponseTopic{Topic: &t.Name, TopicID: t.ID, ErrorCode: metadataCode(t.Err)}
+	if t.Err != nil && t.ID != (topics.UUID{}) {
+		out.Topic = nil
+	}
+	for i, leader := range t.Leaders {
+		p := kmsg.MetadataResponseTopicPartition{Partition: int32(i), Leader: leader, LeaderEpoch: -1, ErrorCode: codeLeaderNotAvailable}
+		if leader != topics.NoLeader {
+			p.ErrorCode, p.Replicas = codeNone, []int32{leader}
+			p.ISR = p.Replicas
+		}
+		out.Partitions = append(out.Partitions, p)
+	}
+	return out
+}
+
+func (c *call) clusterID() string {
+	return topics.UUID(c.conn.server.stack.Broker.Deployment()).String()
+}
+
+// The endpoint types of DescribeCluster.
+const (
+	brokerEndpoints     = 1
+	controllerEndpoints = 2
+)
+
+func (c *call) describeCluster(ctx context.Context, req *kmsg.DescribeClusterRequest) *kmsg.DescribeClusterResponse {
+	resp := kmsg.NewPtrDescribeClusterResponse()
+	m, err := c.topics().Metadata(ctx, topics.MetadataQuery{})
+	if req.EndpointType == controllerEndpoints {
+		err = refuse(codeMismatchedEndpointType, "there are no controllers; use bootstrap.servers")
+	} else if req.EndpointType != brokerEndpoints {
+		err = refuse(codeUnsupportedEndpointType, "endpoint type %d is unknown; use 1 for brokers", req.EndpointType)
+	}
+	if resp.ErrorCode, resp.ErrorMessage = errorCode(err), errorMessage(err); err != nil {
+		return resp
+	}
+	resp.ClusterID, resp.ControllerID = c.clusterID(), m.Controller
+	resp.ClusterAuthorizedOperations = c.authorized(req.IncludeClusterAuthorizedOperations, clusterOperations, nil)
+	for _, b := range m.Brokers {
+		resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.ID, Host: b.Host, Port: b.Port})
 	}
 	return resp
 }

@@ -223,6 +223,10 @@ func (c *conn) contextOf(req kmsg.Request) (context.Context, context.CancelFunc)
 	switch req := req.(type) {
 	case *kmsg.FetchRequest, *kmsg.JoinGroupRequest, *kmsg.SyncGroupRequest:
 		return context.WithCancel(c.reading)
+	case *kmsg.ListOffsetsRequest:
+		if req.Version >= 10 { // kmsg invents a timeout for the others
+			return context.WithTimeout(c.open, requestTimeout(req.TimeoutMillis))
+		}
 	case kmsg.TimeoutRequest:
 		return context.WithTimeout(c.open, requestTimeout(req.Timeout()))
 	}
@@ -262,6 +266,10 @@ func countElements(v reflect.Value) (n int) {
 
 // respond encodes the response in frame, which is empty or nil.
 func (c *conn) respond(h header, resp kmsg.Response, frame []byte) {
+	if c.sasl.revoked.Load() && h.key != kmsg.Produce {
+		c.closeNow(errRevoked)
+		return
+	}
 	frame = binary.BigEndian.AppendUint32(slices.Grow(frame, 128)[:4], uint32(h.correlationID))
 	if resp.IsFlexible() && h.key != kmsg.ApiVersions { // whose header never has tagged fields
 		frame = append(frame, 0)

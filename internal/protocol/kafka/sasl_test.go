@@ -99,6 +99,48 @@ func TestSASL(t *testing.T) {
 	}
 }
 
+func TestReauthentication(t *testing.T) {
+	t.Parallel()
+	old, oldEntry := newToken("old", "append,read")
+	next, nextEntry := newToken("next", "append,read")
+	oldEntry.Expires = time.Now().Add(time.Hour).Truncate(time.Second)
+	tokens, replace := openTokens(t, oldEntry, nextEntry)
+	s := startServer(t, testOptions{tokens: tokens, Options: Options{AuthTimeout: patience}})
+	authenticate := func(c *testClient, message string) *kmsg.SASLAuthenticateResponse {
+		roundTrip[*kmsg.SASLHandshakeResponse](c, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"})
+		return roundTrip[*kmsg.SASLAuthenticateResponse](c, &kmsg.SASLAuthenticateRequest{Version: 2, SASLAuthBytes: []byte(message)})
+	}
+	renewed, stale := s.dial(t), s.dialAs(t, old)
+	if life := authenticate(renewed, "u\x00u\x00"+old).SessionLifetimeMillis; life <= 0 || life > time.Hour.Milliseconds() {
+		t.Errorf("the session lasts %d ms", life)
+	}
+	if resp := authenticate(renewed, "\x00u\x00"+next); resp.ErrorCode != codeNone || resp.SessionLifetimeMillis != 0 {
+		t.Errorf("%+v", resp)
+	}
+	stale.createTopic("t")
+	s.uploads.closed.Store(true)
+	req := produceOf("t", -1, valueBatch("v"))
+	stale.send(req)
+	eventually(t, "the batch to be on the disk", func() bool { return renewed.fetch(fetchOf("t", 1, 0)).ErrorCode == codeNone })
+	replace(nextEntry)
+	eventually(t, "the revocation", func() bool { return s.Stats().Closed[string(closedAuth)] == 1 })
+	s.uploads.closed.Store(false)
+	if got := receive[*kmsg.ProduceResponse](stale, req).Topics[0].Partitions[0]; got.ErrorCode != codeNone {
+		t.Errorf("the batch in flight: %+v", got)
+	}
+	stale.wantClosed()
+	if got := renewed.produce(req); got.BaseOffset != 1 {
+		t.Errorf("with the next token: %+v", got)
+	}
+	for _, message := range []string{"\x00u\x00" + old, "\x00\x00" + next, "other\x00u\x00" + next} {
+		c := s.dialAs(t, next)
+		if code := authenticate(c, message).ErrorCode; code != codeSASLAuthenticationFailed {
+			t.Errorf("%.8q got code %d", message, code)
+		}
+		c.wantClosed()
+	}
+}
+
 func TestAuthTimeout(t *testing.T) {
 	t.Parallel()
 	_, entry := newToken("app", "read")

@@ -21,8 +21,8 @@ import (
 // Authenticator checks SASL passwords. *access.Tokens is one.
 type Authenticator interface {
 	// Connect returns an error unless a token is valid. Until stop is called, it calls revoked if the
-	// token expires, is removed or loses rights.
-	Connect(token, from string, revoked func()) (stop func(), err error)
+	// token expires, is removed or loses rights. expires is zero for a token without an end.
+	Connect(token, from string, revoked func()) (stop func(), expires time.Time, err error)
 }
 
 // Options configure a Server. Only Memory is required.

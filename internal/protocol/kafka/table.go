@@ -42,17 +42,25 @@ func table() []api {
 	return []api{
 		// enqueueProduce refuses versions below 3. Older librdkafka compresses only if 0 is advertised.
 		{key: kmsg.Produce, minVersion: 0, maxVersion: 9},
-		serve(4, 12, (*call).fetch),
-		serve(1, 6, (*call).listOffsets),
-		serve(0, 9, (*call).metadata),
+		serve(4, 18, (*call).fetch),
+		serve(0, 11, (*call).listOffsets),
+		serve(0, 13, (*call).metadata),
+		serve(0, 2, (*call).describeCluster),
 		serve(0, 1, (*call).saslHandshake),
-		serve(0, 3, (*call).apiVersions),
+		serve(0, 4, (*call).apiVersions),
 		serve(0, 6, (*call).createTopics),
-		serve(0, 5, (*call).deleteTopics),
+		serve(0, 6, (*call).deleteTopics),
 		serve(0, 2, (*call).deleteRecords),
 		serve(0, 4, (*call).initProducerID),
 		serve(0, 2, (*call).saslAuthenticate),
 		serve(0, 3, (*call).createPartitions),
+
+		// Always refused.
+		serve(0, 3, (*call).describeACLs),
+		serve(0, 3, (*call).createACLs),
+		serve(0, 3, (*call).deleteACLs),
+		serve(0, 1, (*call).describeQuotas),
+		serve(0, 1, (*call).alterQuotas),
 
 		// Configs.
 		serve(0, 4, (*call).describeConfigs),

@@ -48,33 +48,4 @@ func (c *call) createPartitions(ctx context.Context, req *kmsg.CreatePartitionsR
 	return resp
 }
 
-func (c *call) deleteTopics(ctx context.Context, req *kmsg.DeleteTopicsRequest) *kmsg.DeleteTopicsResponse {
-	resp := kmsg.NewPtrDeleteTopicsResponse()
-	for i, err := range c.topics().DeleteTopics(ctx, req.TopicNames) {
-		out := kmsg.DeleteTopicsResponseTopic{Topic: &req.TopicNames[i], ErrorCode: errorCode(err), ErrorMessage: errorMessage(err)}
-		if errors.Is(err, topics.ErrTopicDeleting) { // as in Kafka, the deletion continues
-			out.ErrorCode = codeRequestTimedOut
-		}
-		resp.Topics = append(resp.Topics, out)
-	}
-	return resp
-}
-
-func (c *call) deleteRecords(ctx context.Context, req *kmsg.DeleteRecordsRequest) *kmsg.DeleteRecordsResponse {
-	resp := kmsg.NewPtrDeleteRecordsResponse()
-	for _, t := range req.Topics {
-		out := kmsg.DeleteRecordsResponseTopic{Topic: t.Topic}
-		for _, p := range t.Partitions {
-			start, err := c.topics().DeleteRecords(ctx, topics.Partition{Topic: t.Topic, Index: p.Partition}, p.Offset)
-			if err != nil {
-				start = -1
-			}
-			code := c.conn.server.report(kmsg.DeleteRecords, t.Topic, errorCode(err), err)
-			out.Partitions = append(out.Partitions, kmsg.DeleteRecordsResponseTopicPartition{Partition: p.Partition, LowWatermark: start, ErrorCode: code})
-		}
-		resp.Topics = append(resp.Topics, out)
-	}
-	return resp
-}
-
 func (c *call) topics() *topics.Session { return c.conn.server.stack.Topics.For(c.session) }

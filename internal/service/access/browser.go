@@ -25,7 +25,7 @@ func credentials(headers []string, scheme string) string {
 	if len(headers) != 1 || len(headers[0]) <= len(scheme) || !asciiEqualFold(headers[0][:len(scheme)], scheme) {
 		return ""
 	}
-	return headers[0][len(scheme):]
+	return strings.TrimLeft(headers[0][len(scheme):], " ")
 }
 
 // MayUseStoredCredentials reports whether a request has credentials that a browser can add by

@@ -1,11 +1,14 @@
 package access
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+)
 
 // Connect authenticates a connection that presents its token once, as Kafka's do. Each request must
 // still be authorised. Until stop is called, revoked is called once if the token expires, is removed,
 // or loses a scope, a stream or a cursor. It must not block or call the Tokens.
-func (t *Tokens) Connect(token, from string, revoked func()) (stop func(), err error) {
+func (t *Tokens) Connect(token, from string, revoked func()) (stop func(), expires time.Time, err error) {
 	v, e := t.decideToken("", token)
 	if v == lacking {
 		v = granted
@@ -13,9 +16,9 @@ func (t *Tokens) Connect(token, from string, revoked func()) (stop func(), err e
 	t.count(v, e, attempt{what: "SASL", from: from})
 	if v != granted {
 		p, _ := problemOf(v, "")
-		return nil, fmt.Errorf("%w: %s", ErrUnauthenticated, p.Detail)
+		return nil, time.Time{}, fmt.Errorf("%w: %s", ErrUnauthenticated, p.Detail)
 	}
 	s := &session{hash: e.Hash, scopes: e.Scopes, limits: e.Limits, end: revoked}
 	t.begin(s)
-	return func() { t.finish(s) }, nil
+	return func() { t.finish(s) }, e.Expires, nil
 }

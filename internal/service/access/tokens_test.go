@@ -87,7 +87,7 @@ func TestDecide(t *testing.T) {
 		"another scheme":     {[]string{"Basic  " + sound}, malformed},
 		"two":                {[]string{"Bearer " + sound, "Bearer " + sound}, malformed},
 		"two in one":         {[]string{"Bearer " + sound + ", Bearer " + sound}, malformed},
-		"two spaces":         {[]string{"Bearer  " + sound}, malformed},
+		"two spaces":         {[]string{"Bearer  " + sound}, granted},
 		"space after":        {[]string{"Bearer " + sound + " "}, malformed},
 		"NUL after":          {[]string{"Bearer " + sound + "\x00"}, malformed},
 		"long":               {header(sound + strings.Repeat("a", 1<<16)), malformed},

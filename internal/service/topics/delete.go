@@ -38,6 +38,15 @@ func (s *Session) DeleteTopic(ctx context.Context, name string) error {
 
 // DeleteTopics is DeleteTopic with a result for each name. It marks all topics first, even if ctx ends.
 func (s *Session) DeleteTopics(ctx context.Context, names []string) []error {
+	return s.deleteTopics(ctx, names, nil)
+}
+
+// DeleteListed is DeleteTopics for the topics of a listing. It spares later ones with their names.
+func (s *Session) DeleteListed(ctx context.Context, d *Directory, names []string) []error {
+	return s.deleteTopics(ctx, names, d.ByName)
+}
+
+func (s *Session) deleteTopics(ctx context.Context, names []string, listed map[string]Definition) []error {
 	marking, cancel := context.WithTimeout(context.WithoutCancel(ctx), topicsStepTime)
 	defer cancel()
 	results := make([]error, len(names))
@@ -48,7 +57,7 @@ func (s *Session) DeleteTopics(ctx context.Context, names []string) []error {
 			err = s.caller.CheckChange()
 		}
 		if results[i] = err; err == nil {
-			allowed = append(allowed, &requestedDeletion{topicDeletion{Session: s, prefix: prefix, name: name}, &results[i]})
+			allowed = append(allowed, &requestedDeletion{topicDeletion{Session: s, prefix: prefix, name: name, id: listed[name].ID}, &results[i]})
 		}
 	}
 	s.markAll(marking, allowed)

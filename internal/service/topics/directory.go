@@ -7,9 +7,13 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 )
+
+// catalogPatience limits how long a request waits to learn about its topics.
+const catalogPatience = 5 * time.Second
 
 // UUID is a topic's ID in the Kafka protocol. The zero value is none.
 type UUID [16]byte
@@ -92,7 +96,7 @@ func (s *Session) NameOf(ctx context.Context, id UUID) (string, error) {
 
 func (s *Session) directoryOnce(ctx context.Context) (*Directory, error) {
 	if s.directory == nil && s.directoryErr == nil {
-		ctx, cancel := context.WithTimeout(ctx, lookupTime)
+		ctx, cancel := context.WithTimeout(ctx, catalogPatience)
 		defer cancel()
 		s.directory, s.directoryErr = s.Directory(ctx)
 	}

@@ -1,7 +1,6 @@
 package topics
 
 import (
-	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -28,7 +27,7 @@ func TestFetchSeesOnlySafeRows(t *testing.T) {
 		if synctest.Wait(); len(waiting) > 0 {
 			t.Fatalf("a fetch returned before the upload: %+v", <-waiting)
 		}
-		w.wantRange(0, 0)
+		w.wantUnpublished(0, 0, 3)
 		began := time.Now()
 		x.Must(w.Log.Flush(t.Context()))
 		if got := <-waiting; len(got.Records) != 3 || time.Since(began) > time.Second {
@@ -50,7 +49,7 @@ func TestFetchSeesOnlySafeRows(t *testing.T) {
 			t.Fatalf("the mirrored rows were published: %+v", st)
 		}
 		w.Write(orders0Stream, localtier.AckLocal, 1, 10)
-		w.wantRange(0, 5)
+		w.wantUnpublished(0, 5, 6)
 		if start, err := w.DeleteRecords(t.Context(), orders0, 4); start != 4 || err != nil {
 			t.Fatalf("deleting a mirrored record: %d, %v", start, err)
 		}
@@ -107,27 +106,6 @@ func TestFetchKeepsItsLimits(t *testing.T) {
 		got := fetchAll(t.Context(), w.Session, FetchRequest{MinBytes: 5000, MaxBytes: 1 << 20, MaxWait: time.Second, Partitions: []FetchPartition{{orders0, 8, 1 << 20}}})
 		if len(got[0].Records) != 2 || time.Since(began) != time.Second {
 			t.Errorf("below the minimum: %d records after %v", len(got[0].Records), time.Since(began))
-		}
-	})
-}
-
-func TestSlowFetchReturnsWhatItHas(t *testing.T) {
-	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-		const partitions = 5
-		w := x.start()
-		w.create("orders", partitions)
-		req := FetchRequest{MinBytes: 1 << 20, MaxBytes: 1 << 20, MaxWait: time.Minute, Emit: func(int, topic.Record) { time.Sleep(slowRound / 2) }}
-		for i := range int32(partitions) {
-			w.Write(fmt.Sprint("topics/orders/", i), localtier.AckShared, 1, 10)
-			req.Partitions = append(req.Partitions, FetchPartition{Partition{"orders", i}, 0, 1 << 20})
-		}
-		for _, want := range [][]int{{1, 1, 0, 0, 0}, {0, 0, 1, 1, 0}} {
-			for i, got := range w.Fetch(t.Context(), req) {
-				if got.Err != nil || got.Count != want[i] || got.End != 1 {
-					t.Errorf("partition %d: %+v, want %d records", i, got, want[i])
-				}
-				req.Partitions[i].Offset += int64(got.Count)
-			}
 		}
 	})
 }
@@ -192,6 +170,12 @@ func TestLostRowsAreAnError(t *testing.T) {
 			for offset := range int64(3) {
 				x.Want(w.fetch(3+offset).Err, coldload.ErrLost)
 			}
+			before := x.Reads.Counters()
+			x.Want(w.fetch(3).Err, coldload.ErrLost)
+			if n := x.Reads.Counters().Sub(before).Requests[objstore.OpGet]; n > 0 {
+				t.Errorf("a retry made %d requests", n)
+			}
+			time.Sleep(lossMemory)
 			if got := w.fetch(6); len(got.Records) != 3 || got.Err != nil {
 				t.Fatalf("after the loss: %d records, %v", len(got.Records), got.Err)
 			}

@@ -94,7 +94,7 @@ func (r *partitionRead) readAhead(ctx context.Context) (err error) {
 	o := pool.take(func(o *openRead) bool { return o.partition == r.open && o.offset == r.at.offset })
 	resumed := o != nil
 	if !resumed {
-		if o = r.startRead(ctx); o == nil {
+		if o = r.openAhead(ctx); o == nil {
 			return nil
 		}
 	}
@@ -116,8 +116,8 @@ func (r *partitionRead) readAhead(ctx context.Context) (err error) {
 	return err
 }
 
-// startRead opens a read of the rows that have left the writer's disk, or returns nil.
-func (r *partitionRead) startRead(ctx context.Context) *openRead {
+// openAhead opens a read of the rows that have left the writer's disk, or returns nil.
+func (r *partitionRead) openAhead(ctx context.Context) *openRead {
 	if time.Since(r.at.left) > catchUpPause || r.end.Next-r.at.offset < 2*int64(r.limit/max(r.at.rowBytes, 1)) {
 		return nil
 	}
@@ -145,7 +145,7 @@ func (o *openRead) fill(rows iter.Seq2[coldload.ShardRow, error]) iter.Seq[error
 				if err == nil {
 					err = o.into.add(&row)
 				}
-				if err == nil && !o.into.full {
+				if err == nil && !o.into.More {
 					break
 				}
 				if o.pos = posOf(&row); !yield(err) {

@@ -16,12 +16,7 @@ const markerAllowance = batchAllowance + 17
 
 // skipLeadingGap moves to the partition's first offset, unless that passes a deleted record.
 func (r *partitionRead) skipLeadingGap(ctx context.Context) error {
-	release, err := r.broker.AdmitRead(ctx)
-	if err != nil {
-		return err
-	}
-	defer release()
-	first, err := r.open.start(ctx, &r.partitionView)
+	first, err := r.start(ctx, r.open, &r.partitionView)
 	if err != nil {
 		return err
 	}
@@ -42,8 +37,8 @@ func (r *partitionRead) skipTrailingGap() error {
 	if r.offset < r.end.Next && (r.end.Next-r.at.offset)%topic.LossGap != 0 {
 		return r.missingBefore(r.end.Next, r.at.pos)
 	}
-	if r.full = !r.exempt && r.limit < markerAllowance; !r.full {
-		r.out.AtEnd, r.bytes = true, markerAllowance
+	if r.More = !r.exempt && r.limit < markerAllowance; !r.More {
+		r.AtEnd, r.bytes = true, markerAllowance
 	}
 	return nil
 }

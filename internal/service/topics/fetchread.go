@@ -26,21 +26,34 @@ var errNoRows = errors.New("the rows before the partition's end are missing")
 
 func fetchedBytes(row *segment.Row) int { return len(row.Txn) + len(row.Payload) + recordAllowance }
 
-// partitionRead is one partition's part of a fetch.
-type partitionRead struct {
-	*Service
-	open   *partition
-	out    *Fetched
-	index  int // in the request
-	emit   func(int, topic.Record)
+func isOffsetRange(err error) bool { return errors.Is(err, ErrOffsetRange) }
+
+// progress is how far a fetch is in one partition.
+type progress struct {
+	Fetched
 	offset int64 // the next one that the consumer needs
 	limit  int   // on bytes
 	exempt bool  // its first record may exceed the limit
+	bytes  int
+}
+
+func (p *progress) fits(size int) bool {
+	return p.Count == 0 && p.exempt || max(p.bytes, batchAllowance)+size <= p.limit
+}
+
+func (p *progress) advance(offset int64, size int) {
+	p.Count, p.bytes, p.offset = p.Count+1, max(p.bytes, batchAllowance)+size, offset+1
+}
+
+// partitionRead is one round of a fetch in one partition.
+type partitionRead struct {
+	*Service
+	progress
+	open *partition
+	emit func(_ topic.Record, _ segment.Pos, size int) (taken bool)
 
 	partitionView
-	at    bookmark
-	bytes int
-	full  bool // more rows are visible than it returns
+	at bookmark
 }
 
 // run adds the visible rows that fit.
@@ -48,21 +61,60 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 	if r.partitionView, err = r.open.view(ctx); err != nil {
 		return err
 	}
-	r.out.Start, r.out.End = r.open.knownFirst().offset, r.end.Next
-	if r.end.Next == 0 {
-		r.out.Start = 0
+	if err := r.checkSameTopic(ctx); err != nil {
+		return err
 	}
-	if r.offset > r.end.Next {
-		return cmp.Or(r.confirmLeader(ctx), r.outOfRange(r.offset))
+	if r.End = r.end.Next; r.offset > r.End {
+		return r.checkUnpublished(ctx)
 	}
+	return r.open.unlessLost(readKey{at: r.offset}, func() error {
+		if err := r.readAcrossGaps(ctx); err == nil || r.Count == 0 {
+			return err
+		}
+		r.More = true // the error belongs to a later offset
+		return nil
+	})
+}
+
+// checkSameTopic fails if the view may show a later topic of the same name.
+func (r *partitionRead) checkSameTopic(ctx context.Context) error {
+	if !r.open.closed.Load() {
+		return nil
+	}
+	name, _, _ := r.broker.PrefixCache().Get().Parse(r.stream)
+	rec, err := r.Definition(ctx, name)
+	if err == nil && (rec.Deleting || rec.ID != r.open.record.Load().ID) {
+		return noTopic(name)
+	}
+	return err
+}
+
+// checkUnpublished accepts an offset beyond the visible end if the log has reached it, because
+// acks=1 returns such offsets.
+func (r *partitionRead) checkUnpublished(ctx context.Context) error {
+	_, next, err := r.open.log.Span(ctx)
+	if err != nil {
+		return err
+	}
+	if ahead := r.offset - r.End; ahead < int64(next) {
+		all := r.open.log.View(r.stream, segment.Pos{Epoch: r.open.log.Chain().Epoch, Seq: next - 1})
+		_, rows, err := all.CountBack(ctx, bookmarkAtEnd(r.end).pos, ahead)
+		if rows == ahead || err != nil && !overtaken(err) {
+			return err
+		}
+	}
+	return cmp.Or(r.confirmLeader(ctx), r.outOfRange(r.offset))
+}
+
+func (r *partitionRead) readAcrossGaps(ctx context.Context) error {
 	requested := r.offset
-	err = r.readVisible(ctx)
-	if r.out.Count == 0 && errors.Is(err, ErrOffsetRange) && r.end.MayHaveGap(r.offset) {
+	err := r.readVisible(ctx)
+	if r.Count == 0 && isOffsetRange(err) && r.end.MayHaveGap(r.offset) {
 		if err = r.skipLeadingGap(ctx); err == nil {
 			err = r.readVisible(ctx)
 		}
 	}
-	if err != nil || r.out.Count > 0 || r.full || requested == r.end.Next {
+	if err != nil || r.Count > 0 || r.More || requested == r.end.Next {
 		return err
 	}
 	return r.skipTrailingGap()
@@ -70,14 +122,14 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 
 // readVisible reads from an offset that is not beyond the end.
 func (r *partitionRead) readVisible(ctx context.Context) error {
-	if r.offset < max(r.out.Start, 0) {
+	if r.offset < max(r.open.knownFirst().offset, 0) {
 		return r.outOfRange(r.offset)
 	}
 	at, known := r.open.bookmarkFor(r.offset)
 	if r.at = at; r.offset == r.end.Next || known && r.end.Last.Less(at.pos) {
 		return nil
 	}
-	if r.full = !r.exempt && r.limit <= r.bytes+batchAllowance; r.full {
+	if r.More = !r.exempt && r.limit <= r.bytes+batchAllowance; r.More {
 		return nil
 	}
 	release, err := r.broker.AdmitRead(ctx)
@@ -89,10 +141,10 @@ func (r *partitionRead) readVisible(ctx context.Context) error {
 		return r.seekAndRead(ctx)
 	}
 	switch err = r.read(ctx); {
-	case r.out.Count > 0:
+	case r.Count > 0:
 	case overtaken(err), errors.Is(err, errNoRows): // the bookmark can be in deleted rows of other streams
 		return r.seekAndRead(ctx)
-	case unreadable(err): // so can a range that a rebuild marked as possibly lost
+	case Unreadable(err): // so can a range that a rebuild marked as possibly lost
 		if at, found, _ := r.countTo(ctx, r.offset); found && at.pos != r.at.pos {
 			r.at = at
 			return r.read(ctx)
@@ -112,7 +164,7 @@ func (r *partitionRead) confirmLeader(ctx context.Context) error {
 
 func (r *partitionRead) seekAndRead(ctx context.Context) (err error) {
 	var found bool
-	if r.at, found, err = r.seekInGap(ctx); !found && (err == nil || overtaken(err) || unreadable(err)) {
+	if r.at, found, err = r.seekInGap(ctx); !found && (err == nil || overtaken(err) || Unreadable(err)) {
 		r.at, err = r.seek(ctx, r.offset)
 	}
 	if err != nil {
@@ -132,10 +184,10 @@ func (r *partitionRead) seekAndRead(ctx context.Context) (err error) {
 func (r *partitionRead) read(ctx context.Context) error {
 	from := r.at.offset
 	err := r.readAhead(ctx)
-	for err == nil && !r.full && !r.end.Last.Less(r.at.pos) {
+	for err == nil && !r.More && !r.end.Last.Less(r.at.pos) {
 		err = r.readPage(ctx)
 	}
-	if r.at.offset > from || r.full {
+	if r.at.offset > from || r.More {
 		r.at.left = time.Now()
 		r.open.remember(r.offset, r.at)
 	}
@@ -149,13 +201,13 @@ func (r *partitionRead) readPage(ctx context.Context) error {
 	rows := int(min(max(int64(room-room/8)/int64(cmp.Or(r.at.rowBytes, guessedRowBytes)), 1), r.end.Next-r.at.offset))
 	seen, surplus := 0, 0
 	for row, err := range r.Rows(ctx, r.at.pos, coldload.Bounds{Limit: rows}) {
-		if err == nil && !r.full {
+		if err == nil && !r.More {
 			err = r.add(&row)
 		}
 		if err != nil {
 			return err
 		}
-		if seen++; r.full {
+		if seen++; r.More {
 			if surplus += fetchedBytes(&row.Row); surplus > r.limit {
 				break
 			}
@@ -164,18 +216,17 @@ func (r *partitionRead) readPage(ctx context.Context) error {
 	if seen == 0 {
 		return errNoRows
 	}
-	r.full = r.full || r.bytes > r.limit/2 && !r.end.Last.Less(r.at.pos)
+	r.More = r.More || r.bytes > r.limit/2 && !r.end.Last.Less(r.at.pos)
 	return nil
 }
 
-// add emits a row, or sets full.
+// add emits a row, or sets More.
 func (r *partitionRead) add(row *coldload.ShardRow) error {
-	size, n := fetchedBytes(&row.Row), r.out.Count
+	size, n := fetchedBytes(&row.Row), r.Count
 	if n == 0 {
 		r.at.rowBytes = size
-		size += batchAllowance
 	}
-	if r.full = r.bytes+size > r.limit && (n > 0 || !r.exempt); r.full {
+	if r.More = !r.fits(size); r.More {
 		return nil
 	}
 	rec, numbered := topic.FromRow(row.Row)
@@ -187,15 +238,16 @@ func (r *partitionRead) add(row *coldload.ShardRow) error {
 	case skipped%topic.LossGap != 0:
 		return r.missingBefore(rec.Offset, posOf(row))
 	case skipped > 0 && n > 0: // a response has consecutive offsets
-		r.full = true
+		r.More = true
 		return nil
 	}
 	if rec.Offset == 0 {
 		r.open.noteFirst(bookmark{pos: posOf(row)})
-		r.out.Start = 0
 	}
-	r.emit(r.index, rec)
-	r.out.Count, r.bytes, r.offset = n+1, r.bytes+size, rec.Offset+1
+	if r.More = !r.emit(rec, posOf(row), size); r.More {
+		return nil
+	}
+	r.advance(rec.Offset, size)
 	r.at.offset, r.at.pos, r.at.rowBytes = r.offset, posOf(row).Next(), (r.bytes-batchAllowance)/(n+1)
 	return nil
 }

@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
@@ -89,85 +86,4 @@ func (s *Service) LeaderOf(ctx context.Context, c segment.Chain) (topic.Endpoint
 		return at, nil
 	}
 	return topic.Endpoint{ID: NoLeader}, fmt.Errorf("%w: shard %d; retry, or see strandline status", ErrNoLeader, c.Shard)
-}
-
-// MetadataQuery selects topics.
-type MetadataQuery struct {
-	All    bool // every topic that the caller may use
-	Topics []string
-	Create bool // create missing topics, if the caller may
-}
-
-// Metadata lists brokers and topics. Brokers has this writer, which is the controller, and every leader.
-type Metadata struct {
-	Brokers    []topic.Endpoint
-	Controller int32
-	Topics     []TopicLeaders // in the query's order
-}
-
-// TopicLeaders has a broker ID, or NoLeader, for each partition of a topic.
-type TopicLeaders struct {
-	Name    string
-	Leaders []int32
-	Err     error
-}
-
-// Metadata needs any scope. It reads the topics from the catalog, so it shows every earlier change.
-func (s *Session) Metadata(ctx context.Context, q MetadataQuery) (out Metadata, _ error) {
-	r, scope, err := s.rightsOfAny(anyScope...)
-	if err != nil {
-		return out, err
-	}
-	prefix, err := s.broker.TopicPrefix(ctx)
-	if err != nil {
-		return out, err
-	}
-	self := s.options().self
-	brokers, byShard := map[int32]topic.Endpoint{self.ID: self}, make([]int32, s.caller.Shards())
-	for shard := range byShard {
-		at, err := s.LeaderOf(ctx, segment.Chain{Epoch: s.caller.Epoch(), Shard: segment.Shard(shard)})
-		if byShard[shard] = at.ID; err == nil {
-			brokers[at.ID] = at
-		}
-	}
-	out.Controller = self.ID
-	out.Brokers = slices.SortedFunc(maps.Values(brokers), func(a, b topic.Endpoint) int { return cmp.Compare(a.ID, b.ID) })
-	var all map[string]Definition
-	if q.All {
-		if all, err = s.Definitions(ctx); err != nil {
-			return out, err
-		}
-		q.Topics = slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return !s.VisibleTo(r, name) || all[name].Deleting })
-	}
-	for _, name := range q.Topics {
-		t, rec := TopicLeaders{Name: name}, all[name]
-		if !s.VisibleTo(r, name) {
-			t.Err = s.caller.CheckStream(r, scope, prefix.Streams(name))
-		} else if !q.All {
-			rec, t.Err = s.findTopic(ctx, prefix, name, q.Create)
-		}
-		for i := int32(0); t.Err == nil && i < rec.Partitions; i++ {
-			t.Leaders = append(t.Leaders, byShard[s.caller.ChainOf(prefix.Stream(name, i)).Shard])
-		}
-		out.Topics = append(out.Topics, t)
-	}
-	return out, nil
-}
-
-// findTopic returns a live topic. During a catalog outage it uses the cached one.
-func (s *Session) findTopic(ctx context.Context, prefix topic.Prefix, name string, create bool) (Definition, error) {
-	if err := prefix.CheckName(name); err != nil {
-		return Definition{}, err
-	}
-	rec, err := s.Definition(ctx, name)
-	if cached := s.Cached(name); broker.IsOutage(err) && cached.exists() {
-		rec, err = cached, nil
-	}
-	if err == nil && create && !rec.exists() && s.createsOnFirstUse(name) {
-		// A consumer without the right to create the topic waits for it, as if it had not asked.
-		if _, err = s.CreateTopic(ctx, NewTopic{Name: name, Partitions: -1}); err == nil || broker.IsAny(err, ErrTopicExists, ErrTopicDeleting, access.ErrForbidden) {
-			rec, err = s.Definition(ctx, name)
-		}
-	}
-	return rec, cmp.Or(err, rec.checkLive(name))
 }

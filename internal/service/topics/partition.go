@@ -3,6 +3,7 @@ package topics
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,10 +26,14 @@ type partition struct {
 	record atomic.Pointer[Definition] // set once
 	closed atomic.Bool
 
+	viewed, startChecked instant
+	refused              atomic.Pointer[int64] // the last offset whose read was slow and could not be detached
+
 	mu        sync.Mutex
 	bookmarks []keptBookmark // the newest is last
 	first     bookmark       // the first live row when it was last looked up; the offset is -1 before
 	endSeen   int64          // the offset of the newest bookmark at the end, or -1
+	failed    []failedRead
 }
 
 // bookmark means that the first row from pos on has the offset, unless it was deleted or follows a gap.
@@ -86,6 +91,23 @@ func (s *Session) openPartition(ctx context.Context, scope string, p Partition) 
 	return open, nil
 }
 
+// openByID is openPartition for the topic with an ID, and never for a later one of its name.
+func (s *Session) openByID(ctx context.Context, scope string, id UUID, index int32) (*partition, error) {
+	name, err := s.NameOf(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	open, err := s.openPartition(ctx, scope, Partition{name, index})
+	if errors.Is(err, ErrNoTopic) { // either the topic or only the partition
+		if d, failed := s.directoryOnce(ctx); failed == nil && d.byID[id] == "" {
+			return nil, noTopicID(id)
+		}
+	} else if err == nil && open.record.Load().UUID() != id {
+		return nil, noTopicID(id)
+	}
+	return open, err
+}
+
 func (s *Service) register(p Partition, stream string, log broker.Log) *partition {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,9 +135,16 @@ func (s *Service) close(match func(Partition, *partition) bool) {
 // view returns the rows that consumers may see. It leaves a bookmark at their end, so that a
 // consumer that waits there needs no seek.
 func (p *partition) view(ctx context.Context) (partitionView, error) {
-	end, err := p.log.Topics().End(ctx, p.stream)
+	var end topic.End
+	err := p.unlessLost(readKey{lookup: true, at: Latest}, func() (err error) {
+		end, err = p.log.Topics().End(ctx, p.stream)
+		return err
+	})
 	if err != nil {
 		return partitionView{}, err
+	}
+	if p.viewed.set(); end.Next == 0 {
+		p.noteFirst(bookmark{})
 	}
 	p.mu.Lock()
 	moved := p.endSeen != end.Next
@@ -158,16 +187,17 @@ func (p *partition) bookmarkFor(fetched int64) (bookmark, bool) {
 	return bookmark{}, false
 }
 
-func (p *partition) knownFirst() bookmark {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.first
+// endsOnDisk reports whether the writer has the partition's last row without the bucket.
+func (v *partitionView) endsOnDisk(ctx context.Context, log broker.Log) bool {
+	first, _, err := log.Span(ctx)
+	return err == nil && !v.end.Last.Less(segment.Pos{Epoch: log.Chain().Epoch, Seq: first})
 }
 
-func (p *partition) noteFirst(b bookmark) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.first.offset <= b.offset {
-		p.first = b
-	}
+// instant is a time that goroutines share. The zero value is long ago.
+type instant struct{ nanos atomic.Int64 }
+
+func (i *instant) set() { i.nanos.Store(time.Now().UnixNano()) }
+
+func (i *instant) olderThan(d time.Duration) bool {
+	return time.Since(time.Unix(0, i.nanos.Load())) > d
 }

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -16,64 +14,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// The special timestamps of ListOffset.
-const (
-	Latest   int64 = -1
-	Earliest int64 = -2
-)
-
 // describeAtOnce bounds the partitions of a topic whose offsets are looked up in parallel.
 const describeAtOnce = 8
-
-// ListOffset returns the first record whose time is at least timestamp, in Unix milliseconds. Both
-// results are -1 if there is none. For Earliest and Latest, the returned timestamp is -1.
-func (s *Session) ListOffset(ctx context.Context, p Partition, timestamp int64) (offset, recordTime int64, _ error) {
-	open, err := s.openPartition(ctx, access.View, p)
-	if err != nil {
-		return -1, -1, err
-	}
-	v, err := open.view(ctx)
-	switch {
-	case err != nil:
-		return -1, -1, err
-	case timestamp == Latest:
-		return v.end.Next, -1, nil
-	case timestamp < Earliest:
-		return -1, -1, fmt.Errorf("%w: timestamp %d: use a time, -1 for the end or -2 for the start", broker.ErrInvalid, timestamp)
-	}
-	release, err := s.broker.AdmitRead(ctx)
-	if err != nil {
-		return -1, -1, err
-	}
-	defer release()
-	if timestamp == Earliest {
-		offset, err = open.start(ctx, &v)
-		return offset, -1, err
-	}
-	at, rowTime, found, err := v.firstRow(ctx, segment.Pos{}, coldload.Bounds{Since: time.UnixMilli(timestamp)})
-	if err != nil || !found {
-		return -1, -1, err
-	}
-	return at.offset, time.Unix(0, rowTime).UnixMilli(), nil
-}
-
-// start returns the first offset. It reads a row only if the last one that it found was deleted.
-func (p *partition) start(ctx context.Context, v *partitionView) (int64, error) {
-	if known := p.knownFirst(); known.pos != (segment.Pos{}) {
-		if live, err := v.IsLive(ctx, known.pos); err != nil {
-			return -1, err
-		} else if live {
-			return known.offset, nil
-		}
-	}
-	first, err := v.first(ctx)
-	if err != nil {
-		return -1, err
-	}
-	p.noteFirst(first)
-	p.remember(first.offset, first)
-	return first.offset, nil
-}
 
 // DeleteRecords permanently deletes the records before an offset, or all for Latest. It returns
 // the partition's first offset.
@@ -104,7 +46,7 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 		keep, err = v.seek(ctx, before)
 	}
 	if errors.Is(err, ErrOffsetRange) { // they are deleted already
-		return open.start(ctx, &v)
+		return s.start(ctx, open, &v)
 	}
 	if err == nil && keep.pos != (segment.Pos{}) {
 		_, err = s.caller.Trim(ctx, v.stream, broker.Position{Pos: keep.pos}, broker.DeleteOptions{})
@@ -112,7 +54,8 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 	if err != nil {
 		return -1, err
 	}
-	return open.start(ctx, &v)
+	open.forgetLosses()
+	return s.start(ctx, open, &v)
 }
 
 // PartitionStatus describes a partition. Start is -1 if its first row cannot be read.
@@ -144,7 +87,7 @@ func (s *Session) Partitions(ctx context.Context, name string) ([]PartitionStatu
 			}
 			v.StreamView = s.caller.View(v.stream, v.end.Last)
 			first, err := v.first(ctx)
-			if unreadable(err) {
+			if Unreadable(err) {
 				first.offset, err = -1, nil
 			}
 			leader, _ := s.LeaderOf(ctx, s.caller.ChainOf(v.stream))

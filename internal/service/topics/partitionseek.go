@@ -28,9 +28,6 @@ func (v *partitionView) outOfRange(offset int64) error {
 	return fmt.Errorf("%w: stream %q has no offset %d; its next offset is %d", ErrOffsetRange, v.stream, offset, v.end.Next)
 }
 
-// unreadable reports whether a read failed because its rows are lost or corrupt.
-func unreadable(err error) bool { return broker.IsAny(err, coldload.ErrLost, coldload.ErrCorrupt) }
-
 // firstRow returns the first row from a position on, and its time. If there is none, found is false.
 func (v *partitionView) firstRow(ctx context.Context, from segment.Pos, b coldload.Bounds) (at bookmark, rowTime int64, found bool, _ error) {
 	b.Limit = 1
@@ -91,7 +88,7 @@ func (v *partitionView) countTo(ctx context.Context, offset int64) (at bookmark,
 				return at, true, err
 			}
 		}
-		if err != nil && !unreadable(err) {
+		if err != nil && !Unreadable(err) {
 			return at, false, err
 		}
 	}
@@ -115,7 +112,7 @@ func (v *partitionView) bisect(ctx context.Context, offset int64) (bookmark, err
 		mid := (number(at.pos) + hi - 1) / 2
 		from := segment.Pos{Epoch: segment.Epoch(mid >> seqBits), Seq: segment.Seq(mid & (1<<seqBits - 1))}
 		switch row, _, found, err := v.firstRow(ctx, from, coldload.Bounds{}); {
-		case err != nil && !unreadable(err):
+		case err != nil && !Unreadable(err):
 			return at, err
 		case !found || row.offset >= offset:
 			hi = mid

@@ -84,6 +84,8 @@ func (s *Service) Enabled() bool { return s.listener.Load() != nil }
 // topics.
 func (s *Service) Run(ctx context.Context) {
 	defer s.readers.closeParked(func(*openRead) bool { return true })
+	defer s.detached.stop()
+	defer s.stop()
 	var running sync.WaitGroup
 	defer running.Wait()
 	for s.broker.PrefixCache().Get() == "" {

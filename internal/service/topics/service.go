@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/strandline/strandline/internal/service/broker"
 )
 
@@ -16,8 +18,14 @@ type Service struct {
 
 	listener atomic.Pointer[topicListener] // nil until Enable
 	listed   atomic.Pointer[Directory]
+	outage   instant // when Metadata last found the catalog unreachable
 	leaders  atomic.Pointer[leaders]
 	readers  readerPool
+	detached detachedReads
+
+	lookups, startRefreshes *semaphore.Weighted
+	running                 context.Context // ends with Run
+	stop                    context.CancelFunc
 
 	mu         sync.Mutex
 	partitions map[Partition]*partition // those that this writer serves
@@ -26,7 +34,10 @@ type Service struct {
 
 // New returns the topics of a broker. Package stack calls it.
 func New(b *broker.Broker) *Service {
-	return &Service{broker: b, partitions: map[Partition]*partition{}, deleting: map[string]bool{}}
+	s := &Service{broker: b, partitions: map[Partition]*partition{}, deleting: map[string]bool{}}
+	s.lookups, s.startRefreshes = semaphore.NewWeighted(maxLookups), semaphore.NewWeighted(maxStartRefreshes)
+	s.running, s.stop = context.WithCancel(context.Background())
+	return s
 }
 
 // OnDelete adds a repeatable step to the journal batch that ends each topic's deletion. Call it

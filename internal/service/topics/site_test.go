@@ -104,12 +104,21 @@ func (w *topicWriter) fetch(offset int64) fetchedRecords {
 
 // wantRange checks the offsets of orders0 in every way that a client can see them.
 func (w *topicWriter) wantRange(start, end int64) {
+	w.x.T.Helper()
+	w.wantUnpublished(start, end, end)
+}
+
+// wantUnpublished is wantRange for a log that continues to next, where consumers may wait.
+func (w *topicWriter) wantUnpublished(start, end, next int64) {
 	t := w.x.T
 	t.Helper()
+	if got := w.fetch(next); got.Err != nil || got.Count > 0 || got.End != end {
+		t.Fatalf("at %d: %+v", next, got)
+	}
 	if start > 0 {
 		w.x.Want(w.fetch(start-1).Err, ErrOffsetRange)
 	}
-	w.x.Want(w.fetch(end+1).Err, ErrOffsetRange)
+	w.x.Want(w.fetch(next+1).Err, ErrOffsetRange)
 	for offset := end; offset >= start; offset-- { // backwards, so that each needs a seek
 		got := w.fetch(offset)
 		if got.Err != nil || got.End != end || int64(len(got.Records)) != end-offset || offset < end && got.Records[0].Offset != offset {

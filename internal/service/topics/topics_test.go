@@ -274,11 +274,17 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"Produce":       {[]string{access.Append}, func(s *Session) error { return sitetest.ErrOf(s.Produce(ctx, Produce{Topic: p.Topic})) }},
 		"DeleteTopic":   {admin, func(s *Session) error { return s.DeleteTopic(ctx, p.Topic) }},
 		"DeleteTopics":  {admin, func(s *Session) error { return s.DeleteTopics(ctx, []string{p.Topic})[0] }},
+		"DeleteListed":  {admin, func(s *Session) error { return s.DeleteListed(ctx, &Directory{}, []string{p.Topic})[0] }},
 		"AddPartitions": {admin, func(s *Session) error { return s.AddPartitions(ctx, p.Topic, 2, false) }},
 		"AlterTopic":    {admin, func(s *Session) error { return s.AlterTopic(ctx, p.Topic, nil, false) }},
 		"DeleteRecords": {admin, func(s *Session) error { return sitetest.ErrOf(s.DeleteRecords(ctx, p, 0)) }},
 		"Partitions":    {view, func(s *Session) error { return sitetest.ErrOf(s.Partitions(ctx, p.Topic)) }},
 		"Fetch":         {view, func(s *Session) error { return fetchOne(ctx, s, p, 0, 1, 0).Err }},
+		"ListOffsets": {view, func(s *Session) error {
+			l := &OffsetLookup{Partition: p}
+			s.ListOffsets(ctx, []*OffsetLookup{l})
+			return l.Err
+		}},
 		"ListOffset": {view, func(s *Session) error {
 			_, _, err := s.ListOffset(ctx, p, Latest)
 			return err
@@ -296,7 +302,7 @@ func TestTopicOperationsCheckTheName(t *testing.T) {
 	t.Parallel()
 	for _, name := range sitetest.OwnMethods[*Session, *Service]() {
 		// See TestLimitedTokenSeesOnlyItsTopics for the listings.
-		if _, ok := topicOperations(t.Context())[name]; !ok && name != "Metadata" && name != "Topics" {
+		if _, ok := topicOperations(t.Context())[name]; !ok && name != "NameOf" && name != "Metadata" && name != "Topics" {
 			t.Errorf("add Session.%s to topicOperations", name)
 		}
 	}

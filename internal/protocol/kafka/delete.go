@@ -1,0 +1,76 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/topics"
+)
+
+func (c *call) deleteTopics(ctx context.Context, req *kmsg.DeleteTopicsRequest) *kmsg.DeleteTopicsResponse {
+	resp := kmsg.NewPtrDeleteTopicsResponse()
+	if req.Version < 6 {
+		for i, err := range c.topics().DeleteTopics(ctx, req.TopicNames) {
+			resp.Topics = append(resp.Topics, deletedTopic(kmsg.DeleteTopicsRequestTopic{Topic: &req.TopicNames[i]}, err))
+		}
+		return resp
+	}
+	listed, failed := c.topics().Directory(ctx)
+	var found []kmsg.DeleteTopicsRequestTopic
+	var names []string
+	for _, t := range req.Topics {
+		name, err := nullAsEmpty(t.Topic), failed
+		if (t.Topic == nil) == (t.TopicID == topics.UUID{}) {
+			err = refuse(codeInvalidRequest, "give either a topic's name or its ID")
+		} else if t.Topic == nil && err == nil {
+			name, err = listed.Name(t.TopicID)
+		}
+		if err == nil {
+			found, names = append(found, t), append(names, name)
+		} else {
+			resp.Topics = append(resp.Topics, deletedTopic(t, err))
+		}
+	}
+	if len(names) == 0 {
+		return resp
+	}
+	for i, err := range c.topics().DeleteListed(ctx, listed, names) {
+		if err == nil {
+			found[i].Topic, found[i].TopicID = &names[i], listed.ByName[names[i]].UUID()
+		} else if found[i].Topic == nil && errors.Is(err, access.ErrForbidden) { // its message has the name
+			err = refuse(codeTopicAuthorizationFailed, "the token may not delete this topic; use one with the admin scope for it")
+		}
+		resp.Topics = append(resp.Topics, deletedTopic(found[i], err))
+	}
+	return resp
+}
+
+func deletedTopic(t kmsg.DeleteTopicsRequestTopic, err error) kmsg.DeleteTopicsResponseTopic {
+	out := kmsg.DeleteTopicsResponseTopic{Topic: t.Topic, TopicID: t.TopicID, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err)}
+	if errors.Is(err, topics.ErrTopicDeleting) { // as in Kafka, the deletion continues
+		out.ErrorCode = codeRequestTimedOut
+	} else if out.ErrorCode == codeInvalidTopic {
+		out.ErrorCode = codeUnknownTopicOrPartition
+	}
+	return out
+}
+
+func (c *call) deleteRecords(ctx context.Context, req *kmsg.DeleteRecordsRequest) *kmsg.DeleteRecordsResponse {
+	resp := kmsg.NewPtrDeleteRecordsResponse()
+	for _, t := range req.Topics {
+		out := kmsg.DeleteRecordsResponseTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			start, err := c.topics().DeleteRecords(ctx, topics.Partition{Topic: t.Topic, Index: p.Partition}, p.Offset)
+			if err != nil {
+				start = -1
+			}
+			code := c.conn.server.report(kmsg.DeleteRecords, t.Topic, errorCode(err), err)
+			out.Partitions = append(out.Partitions, kmsg.DeleteRecordsResponseTopicPartition{Partition: p.Partition, LowWatermark: start, ErrorCode: code})
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	return resp
+}

@@ -1,0 +1,171 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/segment"
+)
+
+// The special timestamps of ListOffset.
+const (
+	Latest      int64 = -1
+	Earliest    int64 = -2
+	LargestTime int64 = -3
+)
+
+const (
+	// maxLookups bounds the lookups of one request, and those of a process that read rows.
+	maxLookups = 32
+	// lookupStall is how long a request that has some offsets waits for one more.
+	lookupStall = 3 * time.Second
+)
+
+// OffsetLookup has the arguments and the results of one ListOffset.
+type OffsetLookup struct {
+	Partition
+	Timestamp          int64
+	Offset, RecordTime int64
+	Err                error
+}
+
+// ListOffsets fills in the results. Lookups that stall fail instead of withholding the others.
+// Clients repeat only those, which then have the whole time of a request.
+func (s *Session) ListOffsets(ctx context.Context, lookups []*OffsetLookup) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stalled := time.AfterFunc(math.MaxInt64, func() { cancel(context.DeadlineExceeded) })
+	defer stalled.Stop()
+	var next atomic.Int64
+	var workers sync.WaitGroup
+	for range min(len(lookups), maxLookups) {
+		workers.Go(func() {
+			for i := next.Add(1) - 1; i < int64(len(lookups)); i = next.Add(1) - 1 {
+				if lookups[i].run(ctx, s); lookups[i].Err == nil {
+					stalled.Reset(lookupStall)
+				}
+			}
+		})
+	}
+	workers.Wait()
+}
+
+func (l *OffsetLookup) run(ctx context.Context, s *Session) {
+	defer confinePanic(&l.Err)
+	l.Offset, l.RecordTime, l.Err = s.ListOffset(ctx, l.Partition, l.Timestamp)
+}
+
+// ListOffset returns the first record whose time is at least timestamp, in Unix milliseconds. Both
+// results are -1 if there is none. For Earliest and Latest, the returned timestamp is -1.
+func (s *Session) ListOffset(ctx context.Context, p Partition, timestamp int64) (offset, recordTime int64, _ error) {
+	open, err := s.openPartition(ctx, access.View, p)
+	if err != nil {
+		return -1, -1, err
+	}
+	v, err := open.view(ctx)
+	switch {
+	case err != nil:
+		return -1, -1, err
+	case timestamp == Latest:
+		return v.end.Next, -1, nil
+	case timestamp == Earliest:
+		if offset, err = s.start(ctx, open, &v); Unreadable(err) {
+			// Clients repeat a failed lookup forever, but report the failure of a fetch from here.
+			return max(open.knownFirst().offset, 0), -1, nil
+		}
+		return offset, -1, err
+	case timestamp < LargestTime:
+		return -1, -1, fmt.Errorf("%w: timestamp %d: use a time, -1 for the end, -2 for the start or -3 for the largest time", broker.ErrInvalid, timestamp)
+	}
+	found := timedOffset{-1, -1}
+	err = s.lookUp(ctx, open, timestamp, func() (err error) {
+		if timestamp == LargestTime {
+			found, err = s.largestTime(ctx, &v)
+		} else {
+			found, err = v.firstSince(ctx, timestamp)
+		}
+		return err
+	})
+	return found.offset, found.millis, err
+}
+
+// lookUp runs a search that reads rows.
+func (s *Service) lookUp(ctx context.Context, p *partition, timestamp int64, search func() error) error {
+	return p.unlessLost(readKey{lookup: true, at: timestamp}, func() error {
+		if !s.lookups.TryAcquire(1) {
+			if err := s.lookups.Acquire(ctx, 1); err != nil {
+				return err
+			}
+			wakeup.Yield(ctx)
+		}
+		defer s.lookups.Release(1)
+		return search()
+	})
+}
+
+// timedOffset is a record's offset and time. Both are -1 for none.
+type timedOffset struct{ offset, millis int64 }
+
+func millisOf(nanos int64) int64 { return time.Unix(0, nanos).UnixMilli() }
+
+func (v *partitionView) firstSince(ctx context.Context, millis int64) (timedOffset, error) {
+	at, rowTime, found, err := v.firstRow(ctx, segment.Pos{}, coldload.Bounds{Since: time.UnixMilli(millis)})
+	if err != nil || !found {
+		return timedOffset{-1, -1}, err
+	}
+	return timedOffset{at.offset, millisOf(rowTime)}, nil
+}
+
+// largestTime starts from the largest time in the catalog, so it downloads few chunks.
+func (s *Service) largestTime(ctx context.Context, v *partitionView) (timedOffset, error) {
+	best := timedOffset{-1, -1}
+	since, err := s.largestPublishedTime(ctx, v)
+	if err == nil {
+		best, err = v.firstSince(ctx, since)
+	}
+	if err != nil {
+		return best, err
+	}
+	largest := best.millis
+	for row, err := range v.Rows(ctx, segment.Pos{}, coldload.Bounds{Since: time.UnixMilli(largest + 1)}) {
+		if broker.IsAbsent(err) {
+			break
+		} else if err != nil {
+			return timedOffset{-1, -1}, err
+		}
+		largest = max(largest, millisOf(row.Time))
+	}
+	if largest == best.millis {
+		return best, nil
+	}
+	return v.firstSince(ctx, largest)
+}
+
+// largestPublishedTime considers the refs of which every row is in the view.
+func (s *Service) largestPublishedTime(ctx context.Context, v *partitionView) (millis int64, _ error) {
+	for req := (catalog.PlanRequest{Stream: v.stream, To: v.end.Last, Limit: catalog.MaxPage}); ; {
+		plan, err := s.broker.Catalog().Plan(ctx, req)
+		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+			return 0, err
+		}
+		for i := range plan.Refs {
+			ref := &plan.Refs[i]
+			if req.From = ref.LastPos().Next(); !plan.Dead(ref.FirstPos()) && !v.end.Last.Less(ref.LastPos()) {
+				millis = max(millis, millisOf(ref.MaxTime))
+			}
+		}
+		if !plan.More || len(plan.Refs) == 0 {
+			return millis, nil
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package topics
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// MetadataQuery selects topics.
+type MetadataQuery struct {
+	All    bool // every topic that the caller may use
+	Topics []string
+	IDs    []UUID
+	Create bool // create the missing ones of Topics, if the caller may
+}
+
+// Metadata lists brokers and topics. Brokers has this writer, which is the controller, and every leader.
+type Metadata struct {
+	Brokers    []topic.Endpoint
+	Controller int32
+	Topics     []TopicLeaders // in the query's order
+}
+
+// TopicLeaders has a broker ID, or NoLeader, for each partition of a topic. After an error it has
+// only the name or the ID that was asked for.
+type TopicLeaders struct {
+	Name    string
+	ID      UUID
+	Leaders []int32
+	Err     error
+}
+
+// Metadata needs any scope. It shows every earlier change, except during a catalog outage.
+func (s *Session) Metadata(ctx context.Context, q MetadataQuery) (out Metadata, _ error) {
+	r, scope, err := s.rightsOfAny(anyScope...)
+	if err != nil {
+		return out, err
+	}
+	prefix, err := s.broker.TopicPrefix(ctx)
+	if err != nil {
+		return out, err
+	}
+	out, byShard := s.brokers(ctx)
+	d, outage := s.directoryFor(ctx, q)
+	if q.All && d.ByName == nil {
+		return out, outage
+	} else if q.All {
+		q.Topics = slices.DeleteFunc(slices.Sorted(maps.Keys(d.ByName)), func(name string) bool { return !s.VisibleTo(r, name) || d.ByName[name].Deleting })
+	}
+	describe := func(name string) TopicLeaders {
+		if !s.VisibleTo(r, name) {
+			return TopicLeaders{Name: name, Err: s.caller.CheckStream(r, scope, prefix.Streams(name))}
+		}
+		rec, err := d.ByName[name], prefix.CheckName(name)
+		if err == nil && !rec.exists() {
+			if err = outage; err == nil && q.Create && s.createsOnFirstUse(name) {
+				rec, err = s.createOnFirstUse(ctx, name)
+			}
+		}
+		if err = cmp.Or(err, rec.checkLive(name)); err != nil {
+			return TopicLeaders{Name: name, Err: err}
+		}
+		t := TopicLeaders{Name: name, ID: rec.UUID()}
+		for i := range rec.Partitions {
+			t.Leaders = append(t.Leaders, byShard[s.caller.ChainOf(prefix.Stream(name, i)).Shard])
+		}
+		return t
+	}
+	for _, name := range q.Topics {
+		out.Topics = append(out.Topics, describe(name))
+	}
+	for _, id := range q.IDs {
+		name, err := d.Name(id)
+		t := TopicLeaders{Err: cmp.Or(outage, err)}
+		if err == nil {
+			t = describe(name)
+		}
+		if t.Err != nil {
+			t.Name, t.ID = "", id
+		}
+		out.Topics = append(out.Topics, t)
+	}
+	return out, nil
+}
+
+func (s *Session) brokers(ctx context.Context) (_ Metadata, byShard []int32) {
+	self := s.options().self
+	brokers, byShard := map[int32]topic.Endpoint{self.ID: self}, make([]int32, s.caller.Shards())
+	for shard := range byShard {
+		at, err := s.LeaderOf(ctx, segment.Chain{Epoch: s.caller.Epoch(), Shard: segment.Shard(shard)})
+		if byShard[shard] = at.ID; err == nil {
+			brokers[at.ID] = at
+		}
+	}
+	sorted := slices.SortedFunc(maps.Values(brokers), func(a, b topic.Endpoint) int { return cmp.Compare(a.ID, b.ID) })
+	return Metadata{Brokers: sorted, Controller: self.ID}, byShard
+}
+
+// directoryFor lists at least the topics of a query. With an error it returns the last listing, and
+// after an outage it does not wait for the catalog again at once.
+func (s *Service) directoryFor(ctx context.Context, q MetadataQuery) (d *Directory, err error) {
+	last, patience := s.LastDirectory(), catalogPatience
+	known := last.ByName != nil && len(q.IDs) == 0 && !slices.ContainsFunc(q.Topics, func(name string) bool { return !last.ByName[name].exists() })
+	if known && (!q.All && len(q.Topics) == 0 || !s.outage.olderThan(lookupTime)) {
+		return last, nil
+	} else if known {
+		patience = lookupTime
+	}
+	lookup, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if q.All || len(q.Topics) != 1 || len(q.IDs) > 0 || s.broker.PrefixCache().Get().CheckName(q.Topics[0]) != nil {
+		d, err = s.Directory(lookup)
+	} else { // a client that creates topics one by one must not list them all each time
+		d = &Directory{ByName: map[string]Definition{}}
+		d.ByName[q.Topics[0]], err = s.Definition(lookup, q.Topics[0])
+	}
+	switch {
+	case err == nil:
+		return d, nil
+	case ctx.Err() == nil && (broker.IsOutage(err) || lookup.Err() != nil):
+		s.outage.set()
+		return last, err
+	}
+	return &Directory{}, err
+}
+
+// createOnFirstUse returns no topic to a consumer that may not create it, as if it had not asked.
+func (s *Session) createOnFirstUse(ctx context.Context, name string) (Definition, error) {
+	_, err := s.CreateTopic(ctx, NewTopic{Name: name, Partitions: -1})
+	if err != nil && !broker.IsAny(err, ErrTopicExists, ErrTopicDeleting, access.ErrForbidden) {
+		return Definition{}, err
+	}
+	return s.Definition(ctx, name)
+}
