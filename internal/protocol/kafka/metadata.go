@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.MetadataResponse {
@@ -47,7 +48,7 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 	}
 	resp.ClusterID, resp.ControllerID = new(c.clusterID()), m.Controller
 	for _, b := range m.Brokers {
-		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: b.ID, Host: b.Host, Port: b.Port})
+		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: b.ID, Host: b.Host, Port: b.Port, Rack: rackOf(b)})
 	}
 	resp.AuthorizedOperations = c.authorized(req.IncludeClusterAuthorizedOperations, clusterOperations, nil)
 	for _, t := range m.Topics {
@@ -74,6 +75,13 @@ func describeLeaders(t topics.TopicLeaders) kmsg.MetadataResponseTopic {
 	return out
 }
 
+func rackOf(b topic.Endpoint) *string {
+	if b.Rack == "" {
+		return nil
+	}
+	return &b.Rack
+}
+
 func (c *call) clusterID() string {
 	return topics.UUID(c.conn.server.stack.Broker.Deployment()).String()
 }
@@ -98,7 +106,7 @@ func (c *call) describeCluster(ctx context.Context, req *kmsg.DescribeClusterReq
 	resp.ClusterID, resp.ControllerID = c.clusterID(), m.Controller
 	resp.ClusterAuthorizedOperations = c.authorized(req.IncludeClusterAuthorizedOperations, clusterOperations, nil)
 	for _, b := range m.Brokers {
-		resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.ID, Host: b.Host, Port: b.Port})
+		resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.ID, Host: b.Host, Port: b.Port, Rack: rackOf(b)})
 	}
 	return resp
 }

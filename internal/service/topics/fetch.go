@@ -165,25 +165,28 @@ func (f *fetch) read(ctx context.Context, p *fetchPart) error {
 		}
 	}
 	crowded, refused := f.detached.full(), p.open.refused.Load()
-	if running || crowded && (refused != nil && *refused == p.offset || loaded && !v.endsOnDisk(ctx, p.open.log) || f.hasty && !p.fits(1)) {
+	if running || crowded && (refused != nil && *refused == p.offset || loaded && !v.endsOnDisk(ctx, p.open.log)) {
 		f.delayed = true
 		return nil
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if f.hasty && !crowded {
-		return f.readWithin(ctx, p, hastyPatience)
+	if p.More = f.hasty && !p.fits(1); p.More {
+		return nil
 	}
-	return f.readWithin(ctx, p, readPatience)
+	return f.readBriefly(ctx, p, crowded)
 }
 
-func (f *fetch) readWithin(ctx context.Context, p *fetchPart, patience time.Duration) error {
-	b := f.startRead(ctx, p)
+func (f *fetch) readBriefly(ctx context.Context, p *fetchPart, crowded bool) error {
+	b, patience := f.startRead(ctx, p, crowded), readPatience
+	if f.hasty && !crowded {
+		patience = hastyPatience
+	}
 	awaitDone(ctx, b.done, patience)
 	switch f.detached.detach(b) {
 	case readFinished:
-		p.progress = b.progress
+		p.progress, f.delayed = b.progress, f.delayed || b.postponed
 		return b.err
 	case readCancelled:
 		p.open.refused.Store(new(p.offset))

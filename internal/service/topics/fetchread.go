@@ -51,6 +51,8 @@ type partitionRead struct {
 	progress
 	open *partition
 	emit func(_ topic.Record, _ segment.Pos, size int) (taken bool)
+	// crowded means that no more reads can be detached. One that needs the bucket is then postponed.
+	crowded, postponed bool
 
 	partitionView
 	at bookmark
@@ -66,6 +68,9 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 	}
 	if r.End = r.end.Next; r.offset > r.End {
 		return r.checkUnpublished(ctx)
+	}
+	if r.postponed = r.crowded && r.offset < r.End && !r.endsOnDisk(ctx, r.open.log); r.postponed {
+		return nil
 	}
 	return r.open.unlessLost(readKey{at: r.offset}, func() error {
 		if err := r.readAcrossGaps(ctx); err == nil || r.Count == 0 {

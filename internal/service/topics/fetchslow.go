@@ -52,9 +52,9 @@ type bufferedRecord struct {
 }
 
 // startRead reads on from where a part of a fetch is.
-func (f *fetch) startRead(ctx context.Context, p *fetchPart) *backgroundRead {
+func (f *fetch) startRead(ctx context.Context, p *fetchPart, crowded bool) *backgroundRead {
 	b := &backgroundRead{done: make(chan struct{}), part: p}
-	b.partitionRead = partitionRead{Service: f.Service, open: p.open, progress: p.progress, emit: b.deliver}
+	b.partitionRead = partitionRead{Service: f.Service, open: p.open, progress: p.progress, emit: b.deliver, crowded: crowded}
 	ctx, b.cancel = context.WithTimeout(wakeup.Of(ctx).Start(context.WithoutCancel(ctx), p.open.stream), readTime)
 	go func() {
 		defer b.detached.finish(b)
