@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -17,12 +18,14 @@ import (
 // kafkaFlags configure the Kafka listener of up and writer.
 type kafkaFlags struct {
 	listen, advertise, prefix string
+	zone                      string
 	partitions                int32
 }
 
 func (k *kafkaFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&k.listen, "kafka", "", "listen address for Kafka clients, such as 127.0.0.1:9092 (default: off)")
 	f.StringVar(&k.advertise, "kafka-advertise", "", "HOST:PORT at which Kafka clients reach this writer (default: derived from --kafka)")
+	f.StringVar(&k.zone, "zone", "", "availability zone of this writer, which Kafka clients see as its rack (default: none)")
 	f.StringVar(&k.prefix, "kafka-prefix", "", "prefix of the streams that store Kafka topics; cannot change after the first start with --kafka (default: "+string(topic.DefaultPrefix)+")")
 	f.Int32Var(&k.partitions, "kafka-partitions", 1, "partitions of a Kafka topic that is created on first use")
 }
@@ -42,6 +45,9 @@ func (k *kafkaFlags) validate(listen *listenFlags) error {
 	}
 	if k.advertise != "" && k.listen == "" {
 		errs = append(errs, errors.New("--kafka-advertise has no effect without a listener: add --kafka HOST:PORT, or remove it"))
+	}
+	if len(k.zone) > 255 || strings.ContainsFunc(k.zone, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		errs = append(errs, fmt.Errorf("--zone %q: use up to 255 ASCII characters without spaces, such as us-east-1a", k.zone))
 	}
 	if k.prefix != "" {
 		errs = append(errs, topic.Prefix(k.prefix).Check())
@@ -92,7 +98,7 @@ func (s *service) listenKafka(ctx context.Context) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("serve Kafka: %w; use another --kafka", err)
 	}
-	if err := s.stack.Topics.Enable(ctx, topics.Options{Prefix: k.prefix, Advertise: k.advertised(listener.Addr()), Partitions: k.partitions}); err != nil {
+	if err := s.stack.Topics.Enable(ctx, topics.Options{Prefix: k.prefix, Zone: k.zone, Advertise: k.advertised(listener.Addr()), Partitions: k.partitions}); err != nil {
 		return nil, errors.Join(fmt.Errorf("serve Kafka: %w", err), listener.Close())
 	}
 	return listener, nil

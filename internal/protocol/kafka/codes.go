@@ -58,3 +58,12 @@ const (
 	codeMismatchedEndpointType             int16 = 114
 	codeUnsupportedEndpointType            int16 = 115
 )
+
+// The codes of the consumer group protocol.
+const (
+	codeFencedMemberEpoch        int16 = 110
+	codeUnreleasedInstanceID     int16 = 111
+	codeUnsupportedAssignor      int16 = 112
+	codeStaleMemberEpoch         int16 = 113
+	codeInvalidRegularExpression int16 = 128
+)

@@ -47,6 +47,7 @@ type conn struct {
 	sasl saslState
 	// catchingUp means that the last Fetch was nearly full. Only handlers use it.
 	catchingUp bool
+	offsets    offsetQueue
 }
 
 // step is the responder's work for one request. Steps form a list in request order, whose length
@@ -79,6 +80,7 @@ func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn) 
 	c.sasl.authenticated = s.opts.Tokens == nil
 	c.reading, c.stopReading = context.WithCancelCause(stopping)
 	c.open, c.abort = context.WithCancel(aborting)
+	defer c.offsets.wait()
 	defer c.abort()
 	defer c.sasl.close()
 	context.AfterFunc(c.open, func() {

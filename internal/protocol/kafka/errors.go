@@ -144,13 +144,24 @@ var groupCodes = []struct {
 	{group.ErrProtocol, codeInconsistentGroupProtocol},
 	{group.ErrSessionTimeout, codeInvalidSessionTimeout},
 	{group.ErrName, codeInvalidRequest},
+	{group.ErrBeat, codeInvalidRequest},
+	{group.ErrGroupType, codeGroupIDNotFound},
+	{group.ErrFencedEpoch, codeFencedMemberEpoch},
+	{group.ErrStaleEpoch, codeStaleMemberEpoch},
+	{group.ErrInstanceInUse, codeUnreleasedInstanceID},
+	{group.ErrAssignor, codeUnsupportedAssignor},
+	{group.ErrPattern, codeInvalidRegularExpression},
 	{group.ErrFull, codeGroupMaxSizeReached},
 	{groups.ErrNotCoordinator, codeNotCoordinator},
 	{broker.ErrStopping, codeNotCoordinator},
 	{groups.ErrGroupName, codeInvalidGroupID},
 	{groups.ErrNoGroup, codeGroupIDNotFound},
 	{groups.ErrGroupNotEmpty, codeNonEmptyGroup},
-	{groups.ErrTooManyGroups, codePolicyViolation},
+	{groups.ErrTooManyGroups, codeCoordinatorLoadInProgress},
+	{errOffsetsSlow, codeCoordinatorLoadInProgress}, // clients retry, and keep their connection
+	{groups.ErrTopicForbidden, codeTopicAuthorizationFailed},
+	{groups.ErrCommitVersion, codeUnsupportedVersion},
+	{topics.ErrNoTopicID, codeUnknownTopicID},
 	{groups.ErrGroupSubscribed, codeGroupSubscribedToTopic},
 	{groups.ErrOffsetMetadata, codeOffsetMetadataTooLarge},
 	{groups.ErrCommitSize, codeInvalidCommitOffsetSize},
@@ -179,7 +190,7 @@ func groupCode(err error) int16 {
 // whole request and those of its partitions.
 func offsetCode(err error, results []error, i int) int16 {
 	switch {
-	case err != nil:
+	case i >= len(results) || results[i] == nil:
 		return groupCode(err)
 	case errors.Is(results[i], access.ErrForbidden):
 		return codeTopicAuthorizationFailed

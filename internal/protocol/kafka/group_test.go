@@ -16,6 +16,7 @@ func wantGroupCode(t *testing.T, what string, got, want int16) {
 }
 
 // TestGroupRequests takes a member through its life, in the oldest and the newest versions.
+// TestConsumerGroupRequests has the later versions of the requests for offsets.
 func TestGroupRequests(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testOptions{})
@@ -34,7 +35,10 @@ func TestGroupRequests(t *testing.T) {
 				return -1
 			}
 			c.createTopic(name)
-			found := roundTrip[*kmsg.FindCoordinatorResponse](c, &kmsg.FindCoordinatorRequest{Version: v(kmsg.FindCoordinator), CoordinatorKey: name})
+			found := roundTrip[*kmsg.FindCoordinatorResponse](c, &kmsg.FindCoordinatorRequest{Version: v(kmsg.FindCoordinator), CoordinatorKey: name, CoordinatorKeys: []string{name}})
+			if newest {
+				found.ErrorCode, found.NodeID = found.Coordinators[0].ErrorCode, found.Coordinators[0].NodeID
+			}
 			if found.ErrorCode != codeNone || found.NodeID != c.metadata(9, false, name).Brokers[0].NodeID {
 				t.Fatalf("%+v", found)
 			}
@@ -57,18 +61,18 @@ func TestGroupRequests(t *testing.T) {
 
 			commit := func(generation, partition int32) int16 {
 				return roundTrip[*kmsg.OffsetCommitResponse](c, &kmsg.OffsetCommitRequest{
-					Version: v(kmsg.OffsetCommit), Group: name, MemberID: id, Generation: generation,
+					Version: min(v(kmsg.OffsetCommit), 9), Group: name, MemberID: id, Generation: generation,
 					Topics: []kmsg.OffsetCommitRequestTopic{{Topic: name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: partition, Offset: 7, Metadata: new("\xff")}}}},
 				}).Topics[0].Partitions[0].ErrorCode
 			}
 			fetch := func(group string) []kmsg.OffsetFetchResponseTopicPartition {
 				return roundTrip[*kmsg.OffsetFetchResponse](c, &kmsg.OffsetFetchRequest{
-					Version: v(kmsg.OffsetFetch), Group: group, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: name, Partitions: []int32{0, 1}}},
+					Version: min(v(kmsg.OffsetFetch), 7), Group: group, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: name, Partitions: []int32{0, 1}}},
 				}).Topics[0].Partitions
 			}
 			wantGroupCode(t, "a commit before the assignment", commit(1, 0), codeRebalanceInProgress)
 			synced := roundTrip[*kmsg.SyncGroupResponse](c, &kmsg.SyncGroupRequest{
-				Version: v(kmsg.SyncGroup), Group: name, MemberID: id, Generation: 1,
+				Version: v(kmsg.SyncGroup), ProtocolType: new("consumer"), Protocol: new("range"), Group: name, MemberID: id, Generation: 1,
 				GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberID: id, MemberAssignment: []byte("a")}},
 			})
 			if synced.ErrorCode != codeNone || string(synced.MemberAssignment) != "a" {
@@ -82,7 +86,8 @@ func TestGroupRequests(t *testing.T) {
 			if p := fetch(name); p[0].Offset != 7 || *p[0].Metadata != "\xff" || p[1].Offset != -1 || p[1].ErrorCode != codeNone {
 				t.Errorf("%+v", p)
 			}
-			wantGroupCode(t, "a fetch without a group", fetch("")[0].ErrorCode, codeInvalidGroupID)
+			wantGroupCode(t, "a fetch without a group", fetch("")[0].ErrorCode, codeNone)
+			wantGroupCode(t, "a fetch with a long name", fetch(strings.Repeat("g", 600))[0].ErrorCode, codeInvalidGroupID)
 			if all := roundTrip[*kmsg.OffsetFetchResponse](c, &kmsg.OffsetFetchRequest{Version: 7, Group: name}); len(all.Topics) != 1 || all.Topics[0].Partitions[0].Offset != 7 {
 				t.Errorf("%+v", all)
 			}

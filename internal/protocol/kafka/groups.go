@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"slices"
+	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -16,22 +17,36 @@ import (
 )
 
 func (c *call) findCoordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest) *kmsg.FindCoordinatorResponse {
-	resp := &kmsg.FindCoordinatorResponse{NodeID: topics.NoLeader, Port: -1}
-	if req.CoordinatorType != 0 {
-		resp.ErrorCode, resp.ErrorMessage = c.refuseTransactions(), errorMessage(errTransactions)
-		return resp
+	if req.Version < 4 {
+		at := c.coordinatorOf(ctx, req.CoordinatorType, req.CoordinatorKey)
+		return &kmsg.FindCoordinatorResponse{ErrorCode: at.ErrorCode, ErrorMessage: at.ErrorMessage, NodeID: at.NodeID, Host: at.Host, Port: at.Port}
 	}
-	at, err := c.groups().FindCoordinator(ctx, req.CoordinatorKey)
-	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = groupCode(err), errorMessage(err)
-		return resp
+	resp := &kmsg.FindCoordinatorResponse{}
+	for _, key := range req.CoordinatorKeys {
+		resp.Coordinators = append(resp.Coordinators, c.coordinatorOf(ctx, req.CoordinatorType, key))
 	}
-	resp.NodeID, resp.Host, resp.Port = at.ID, at.Host, at.Port
 	return resp
 }
 
+func (c *call) coordinatorOf(ctx context.Context, keyType int8, key string) kmsg.FindCoordinatorResponseCoordinator {
+	const groupKey, transactionKey = 0, 1
+	out := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: topics.NoLeader, Port: -1}
+	switch keyType {
+	case groupKey:
+		at, err := c.groups().FindCoordinator(ctx, key)
+		if out.ErrorCode, out.ErrorMessage = groupCode(err), errorMessage(err); err == nil {
+			out.NodeID, out.Host, out.Port = at.ID, at.Host, at.Port
+		}
+	case transactionKey:
+		out.ErrorCode, out.ErrorMessage = c.refuseTransactions(), errorMessage(errTransactions)
+	default:
+		out.ErrorCode, out.ErrorMessage = codeInvalidRequest, new("only consumer groups have a coordinator; share groups are not supported")
+	}
+	return out
+}
+
 func (c *call) joinGroup(ctx context.Context, req *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
-	j := group.Join{ProtocolType: req.ProtocolType, RequireID: req.Version >= 4, Member: group.Member{
+	j := group.Join{ProtocolType: req.ProtocolType, RequireID: req.Version >= 4, CanSkip: req.Version >= 9, Member: group.Member{
 		Identity: identity(req.MemberID, req.InstanceID), ClientID: c.clientID, Host: c.conn.host,
 		SessionTimeout:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
 		RebalanceTimeout: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
@@ -54,6 +69,7 @@ func (c *call) joinGroup(ctx context.Context, req *kmsg.JoinGroupRequest) *kmsg.
 		return resp
 	}
 	resp.Generation, resp.ProtocolType, resp.Protocol, resp.LeaderID = joined.Generation, &joined.ProtocolType, &joined.Protocol, joined.Leader
+	resp.SkipAssignment, c.conn.offsets.patience = joined.SkipAssignment, min(offsetPatience, j.SessionTimeout/2)
 	for _, m := range joined.Members {
 		metadata, _ := m.Metadata(joined.Protocol)
 		resp.Members = append(resp.Members, kmsg.JoinGroupResponseMember{MemberID: m.MemberID, InstanceID: instanceOf(&m), ProtocolMetadata: metadata})
@@ -61,7 +77,44 @@ func (c *call) joinGroup(ctx context.Context, req *kmsg.JoinGroupRequest) *kmsg.
 	return resp
 }
 
+// maxSyncBytes has space for the most assignments that a group takes, with their members' IDs.
+const maxSyncBytes = group.MaxBytes + 1<<20
+
+// fewAssignments reports whether a SyncGroup request decodes into little more than its own size.
+// Only then may it exceed the limit of other requests; see decodeFactor.
+func fewAssignments(r reader, version int16) bool {
+	flexible := version >= 4
+	length := func(size int) int64 {
+		switch {
+		case flexible:
+			return int64(r.uvarint()) - 1
+		case size == 2:
+			return int64(r.int16())
+		}
+		return int64(r.int32())
+	}
+	untagged := func() bool { return !flexible || r.uvarint() == 0 }
+	r.take(length(2))                           // the group
+	r.int32()                                   // the generation
+	for _, since := range []int16{0, 3, 5, 5} { // the member, instance, protocol type and protocol
+		if version >= since {
+			r.nullable(length(2))
+		}
+	}
+	n := length(4)
+	ok := 0 <= n && n <= group.MaxMembers
+	for ; ok && n > 0; n-- {
+		r.take(length(2))
+		r.nullable(length(4))
+		ok = untagged()
+	}
+	return ok && untagged() && !r.failed
+}
+
 func (c *call) syncGroup(ctx context.Context, req *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
+	if c.conn.offsets.heard(); req.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil) {
+		return &kmsg.SyncGroupResponse{ErrorCode: codeInconsistentGroupProtocol}
+	}
 	s := group.Sync{
 		Identity: identity(req.MemberID, req.InstanceID), Generation: req.Generation,
 		ProtocolType: nullAsEmpty(req.ProtocolType), Protocol: nullAsEmpty(req.Protocol), Assignments: map[string][]byte{},
@@ -77,6 +130,7 @@ func (c *call) syncGroup(ctx context.Context, req *kmsg.SyncGroupRequest) *kmsg.
 }
 
 func (c *call) heartbeat(ctx context.Context, req *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse {
+	c.conn.offsets.heard()
 	err := c.groups().Heartbeat(ctx, req.Group, identity(req.MemberID, req.InstanceID), req.Generation)
 	return &kmsg.HeartbeatResponse{ErrorCode: groupCode(err)}
 }
@@ -104,22 +158,41 @@ func (c *call) leaveGroup(ctx context.Context, req *kmsg.LeaveGroupRequest) *kms
 func (c *call) describeGroups(ctx context.Context, req *kmsg.DescribeGroupsRequest) *kmsg.DescribeGroupsResponse {
 	resp := &kmsg.DescribeGroupsResponse{}
 	for _, name := range distinct(req.Groups, itself) {
+		out := kmsg.DescribeGroupsResponseGroup{Group: name}
 		s, err := c.groups().DescribeGroup(ctx, name)
-		if err == nil {
-			contents := 0
-			for i := range s.Members {
-				contents += s.Members[i].Size() + len(s.Members[i].Assignment)
+		if err == nil && (s.State == group.Dead || s.Plan != nil) {
+			if out.State = string(group.Dead); req.Version >= 6 {
+				err = notOfType(name, &s, "classic")
 			}
-			err = c.charge(len(s.Members), contents)
-		}
-		out := kmsg.NewDescribeGroupsResponseGroup()
-		if out.Group, out.ErrorCode = name, groupCode(err); err == nil {
+		} else if err = cmp.Or(err, c.chargeMembers(&s)); err == nil {
 			describeGroup(&out, &s)
 		}
-		out.AuthorizedOperations = c.authorized(req.IncludeAuthorizedOperations, groupOperations, err)
+		out.ErrorCode, out.ErrorMessage = groupCode(err), errorMessage(err)
+		out.AuthorizedOperations = c.authorizedInGroup(req.IncludeAuthorizedOperations, err)
 		resp.Groups = append(resp.Groups, out)
 	}
 	return resp
+}
+
+func notOfType(name string, s *group.Snapshot, wanted string) error {
+	if s.State == group.Dead {
+		return fmt.Errorf("%w: group %q does not exist", groups.ErrNoGroup, name)
+	}
+	return fmt.Errorf("%w: group %q is not a %s group", groups.ErrNoGroup, name, wanted)
+}
+
+func (c *call) authorizedInGroup(requested bool, err error) int32 {
+	return c.authorized(requested && !errors.Is(err, groups.ErrNoGroup) && !errors.Is(err, groups.ErrGroupName), groupOperations, err)
+}
+
+func (c *call) chargeMembers(s *group.Snapshot) error {
+	elements, contents := len(s.Members), 0
+	for i := range s.Members {
+		m := &s.Members[i]
+		elements += len(m.Target) + len(m.Assigned) + len(m.Revoking)
+		contents += m.Size() + len(m.Assignment)
+	}
+	return c.charge(elements, contents)
 }
 
 // describeGroup omits the protocol, subscriptions and assignments during a rebalance, as Kafka does.
@@ -144,16 +217,27 @@ func (c *call) listGroups(ctx context.Context, req *kmsg.ListGroupsRequest) *kms
 	if err = cmp.Or(err, c.charge(len(groups), contents)); err != nil {
 		groups = nil
 	}
-	resp, wanted := &kmsg.ListGroupsResponse{ErrorCode: groupCode(err)}, map[group.State]bool{}
-	for _, state := range []group.State{group.Empty, group.Preparing, group.Completing, group.Stable} {
-		wanted[state] = len(req.StatesFilter) == 0 || slices.ContainsFunc(req.StatesFilter, func(s string) bool { return strings.EqualFold(s, string(state)) })
-	}
+	resp := &kmsg.ListGroupsResponse{ErrorCode: groupCode(err)}
+	hasState, hasType := filterOf(req.StatesFilter), filterOf(req.TypesFilter)
 	for _, g := range groups {
-		if wanted[g.State] {
-			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: g.Name, ProtocolType: g.ProtocolType, GroupState: string(g.State)})
+		out := kmsg.ListGroupsResponseGroup{Group: g.Name, ProtocolType: g.ProtocolType, GroupState: string(g.State), GroupType: "consumer"}
+		if g.Classic {
+			out.GroupType = "classic"
+		}
+		if hasState(out.GroupState) && hasType(out.GroupType) {
+			resp.Groups = append(resp.Groups, out)
 		}
 	}
 	return resp
+}
+
+// filterOf ignores case. Without names, it accepts everything.
+func filterOf(names []string) func(string) bool {
+	wanted := map[string]bool{}
+	for _, name := range names {
+		wanted[strings.ToLower(strings.TrimSpace(name))] = true
+	}
+	return func(name string) bool { return len(names) == 0 || wanted[strings.ToLower(name)] }
 }
 
 func (c *call) deleteGroups(ctx context.Context, req *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsResponse {

@@ -1,8 +1,8 @@
 package kafka
 
 import (
-	"cmp"
 	"context"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -10,9 +10,33 @@ import (
 	"github.com/strandline/strandline/internal/service/topics"
 )
 
-func (c *call) offsetCommit(ctx context.Context, req *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
-	commit := groups.Commit{Identity: identity(req.MemberID, req.InstanceID), Generation: req.Generation}
+// offsetSession is what a request for offsets works with.
+type offsetSession struct {
+	groups *groups.Session
+	topics *topics.Session
+}
+
+// nameOf adds a topic to the IDs that the service verifies. An unknown ID gets the empty name.
+func (s offsetSession) nameOf(ctx context.Context, id topics.UUID, ids map[string]topics.UUID) (string, error) {
+	name, err := s.topics.NameOf(ctx, id)
+	if other, ok := ids[name]; errors.Is(err, topics.ErrNoTopicID) || err == nil && ok && other != id {
+		name, err = "", nil
+	}
+	ids[name] = id
+	return name, err
+}
+
+func (s offsetSession) commit(ctx context.Context, req *kmsg.OffsetCommitRequest) (_ []error, err error) {
+	commit := groups.Commit{
+		Identity: identity(req.MemberID, req.InstanceID), Generation: req.Generation,
+		TopicIDs: map[string]topics.UUID{}, ClassicOnly: req.Version < 9,
+	}
 	for _, t := range req.Topics {
+		if req.Version >= 10 {
+			if t.Topic, err = s.nameOf(ctx, t.TopicID, commit.TopicIDs); err != nil {
+				return nil, err
+			}
+		}
 		for _, p := range t.Partitions {
 			if req.Version < 6 {
 				p.LeaderEpoch = -1
@@ -23,57 +47,25 @@ func (c *call) offsetCommit(ctx context.Context, req *kmsg.OffsetCommitRequest) 
 			})
 		}
 	}
-	results, err := c.groups().CommitOffsets(ctx, req.Group, commit)
+	return s.groups.CommitOffsets(ctx, req.Group, commit)
+}
+
+func (c *call) offsetCommit(ctx context.Context, req *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
+	if req.Generation >= 0 {
+		c.conn.offsets.isMember()
+	}
+	results, err := withOffsets(ctx, c, func(ctx context.Context, s offsetSession) ([]error, error) { return s.commit(ctx, req) })
+	if req.Version >= 9 && errors.Is(err, groups.ErrNoGroup) {
+		err = groups.ErrNoGroup // earlier versions report another generation
+	}
 	resp, i := &kmsg.OffsetCommitResponse{}, 0
 	for _, t := range req.Topics {
-		out := kmsg.OffsetCommitResponseTopic{Topic: t.Topic}
+		out := kmsg.OffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for _, p := range t.Partitions {
 			out.Partitions = append(out.Partitions, kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: offsetCode(err, results, i)})
 			i++
 		}
 		resp.Topics = append(resp.Topics, out)
-	}
-	return resp
-}
-
-func (c *call) offsetFetch(ctx context.Context, req *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse {
-	var wanted []topics.Partition
-	for _, t := range req.Topics {
-		for _, index := range t.Partitions {
-			wanted = append(wanted, topics.Partition{Topic: t.Topic, Index: index})
-		}
-	}
-	wanted = distinct(wanted, itself)
-	var offsets []groups.PartitionOffset
-	var results []error
-	var err error
-	if req.Topics == nil && req.Version >= 2 {
-		offsets, err = c.groups().AllOffsets(ctx, req.Group)
-		results = make([]error, len(offsets))
-	} else {
-		offsets, results, err = c.groups().FetchOffsets(ctx, req.Group, wanted)
-	}
-	contents := 0
-	for i := range offsets {
-		contents += len(offsets[i].Metadata)
-	}
-	// Some clients read only the partitions' codes, and would take a missing partition for one
-	// without an offset. Version 1 has no other code.
-	if err = cmp.Or(err, c.charge(len(offsets), contents)); err != nil {
-		offsets = nil
-		for _, p := range wanted {
-			offsets = append(offsets, groups.PartitionOffset{Partition: p, CommittedOffset: groups.CommittedOffset{Offset: -1, LeaderEpoch: -1}})
-		}
-	}
-	resp := &kmsg.OffsetFetchResponse{ErrorCode: groupCode(err)}
-	for i, o := range offsets {
-		if i == 0 || o.Topic != offsets[i-1].Topic {
-			resp.Topics = append(resp.Topics, kmsg.OffsetFetchResponseTopic{Topic: o.Topic})
-		}
-		t := &resp.Topics[len(resp.Topics)-1]
-		t.Partitions = append(t.Partitions, kmsg.OffsetFetchResponseTopicPartition{
-			Partition: o.Index, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: new(string(o.Metadata)), ErrorCode: offsetCode(err, results, i),
-		})
 	}
 	return resp
 }

@@ -89,7 +89,9 @@ func (c *conn) readPrefix() (size int, key kmsg.Key, err error) {
 		if err != nil {
 			return 0, 0, err
 		}
-		if key = kmsg.Key(binary.BigEndian.Uint16(start)); key != kmsg.Produce {
+		if key = kmsg.Key(binary.BigEndian.Uint16(start)); key == kmsg.SyncGroup {
+			limit = min(limit, max(c.server.memory.maxRequestBytes, maxSyncBytes))
+		} else if key != kmsg.Produce {
 			limit = min(limit, c.server.memory.maxRequestBytes)
 		}
 	}
@@ -198,6 +200,8 @@ func (c *conn) dispatch(body []byte, held reservation) (done <-chan struct{}, er
 	h, req, err := c.readHeader(&r)
 	if h.key == kmsg.ApiVersions && errors.Is(err, errUnsupportedVersion) {
 		return c.queue(func() { defer held.release(); c.respond(h, c.server.unsupportedAPIVersions(), nil) }), nil
+	} else if err == nil && len(body) > c.server.memory.maxRequestBytes && !fewAssignments(r, h.version) {
+		err = errors.New("it has more assignments than a group has members, or tagged fields")
 	} else if err == nil {
 		elements, err = decode(req, r.rest)
 	}

@@ -67,17 +67,19 @@ func table() []api {
 		serve(0, 1, (*call).incrementalAlterConfigs),
 
 		// Groups.
-		serve(2, 8, (*call).offsetCommit),
-		serve(1, 7, (*call).offsetFetch),
-		serve(0, 3, (*call).findCoordinator),
-		serve(0, 7, (*call).joinGroup),
+		serve(1, 10, (*call).offsetCommit),
+		serve(1, 10, (*call).offsetFetch),
+		serve(0, 6, (*call).findCoordinator),
+		serve(0, 9, (*call).joinGroup),
 		serve(0, 4, (*call).heartbeat),
-		serve(0, 4, (*call).leaveGroup),
+		serve(0, 5, (*call).leaveGroup),
 		serve(0, 5, (*call).syncGroup),
-		serve(0, 5, (*call).describeGroups),
-		serve(0, 4, (*call).listGroups),
+		serve(0, 6, (*call).describeGroups),
+		serve(0, 5, (*call).listGroups),
 		serve(0, 2, (*call).deleteGroups),
 		serve(0, 0, (*call).offsetDelete),
+		serve(0, 1, (*call).consumerGroupHeartbeat),
+		serve(0, 1, (*call).consumerGroupDescribe),
 	}
 }
 

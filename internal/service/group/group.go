@@ -2,6 +2,7 @@ package group
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"time"
 )
@@ -15,8 +16,16 @@ var (
 	ErrRebalancing      = errors.New("the group is rebalancing; join it again")
 	ErrProtocol         = errors.New("the member has no protocol in common with the group")
 	ErrSessionTimeout   = errors.New("the session timeout must be between 6 seconds and 30 minutes")
-	ErrName             = errors.New("an instance ID or protocol name may have at most 255 bytes")
+	ErrName             = errors.New("an ID, rack or protocol name may have at most 255 bytes")
 	ErrFull             = errors.New("the group has too many members, or too much metadata")
+
+	ErrBeat          = errors.New("invalid heartbeat")
+	ErrGroupType     = errors.New("the group does not use the consumer protocol")
+	ErrFencedEpoch   = errors.New("the member is in another epoch; release its partitions and join again")
+	ErrStaleEpoch    = errors.New("the member is in another epoch; retry after its next heartbeat")
+	ErrInstanceInUse = errors.New("another member has this instance ID; stop it, or wait until its session ends")
+	ErrAssignor      = errors.New("unknown assignor; set group.remote.assignor to uniform or range")
+	ErrPattern       = errors.New("the subscription's pattern is not a valid RE2 expression")
 )
 
 // The timing is that of Kafka's defaults.
@@ -42,11 +51,13 @@ type State string
 
 // The states. A Group is never Dead: that describes a group that does not exist.
 const (
-	Empty      State = "Empty"
-	Preparing  State = "PreparingRebalance"
-	Completing State = "CompletingRebalance"
-	Stable     State = "Stable"
-	Dead       State = "Dead"
+	Empty       State = "Empty"
+	Preparing   State = "PreparingRebalance"
+	Completing  State = "CompletingRebalance"
+	Assigning   State = "Assigning"
+	Reconciling State = "Reconciling"
+	Stable      State = "Stable"
+	Dead        State = "Dead"
 )
 
 // Identity is who a request claims to come from.
@@ -70,7 +81,14 @@ type Member struct {
 	RebalanceTimeout time.Duration `json:"rebalance_timeout"`
 	Protocols        []Protocol    `json:"protocols"` // by preference
 	Assignment       []byte        `json:"assignment,omitempty"`
+
+	// These are set while the group uses the consumer protocol.
+	Subscription
+	Progress
 }
+
+// Classic reports whether the member uses the classic protocol.
+func (m *Member) Classic() bool { return len(m.Protocols) > 0 }
 
 // Metadata returns the member's metadata for a protocol, and whether it supports the protocol.
 func (m *Member) Metadata(protocol string) ([]byte, bool) {
@@ -84,7 +102,7 @@ func (m *Member) Metadata(protocol string) ([]byte, bool) {
 
 // Size estimates the memory of a member in bytes, without its assignment.
 func (m *Member) Size() int {
-	n := itemBytes + len(m.MemberID) + len(m.InstanceID) + len(m.ClientID) + len(m.Host)
+	n := itemBytes + len(m.MemberID) + len(m.InstanceID) + len(m.ClientID) + len(m.Host) + m.size()
 	for _, p := range m.Protocols {
 		n += itemBytes + len(p.Name) + len(p.Metadata)
 	}
@@ -98,6 +116,13 @@ type member struct {
 	syncing chan<- Synced
 	synced  bool   // it has requested its assignment in this generation
 	held    []byte // the last assignment that it received
+	canSkip bool   // see Join.CanSkip
+	oldID   string // of a static member, before its last restart
+
+	// Under the consumer protocol:
+	revision uint64      // of its last change
+	waiting  func(error) // responds once that is stored
+	deadline time.Time   // for its next step in a rebalance, if one is due
 }
 
 // Group is one consumer group.
@@ -117,6 +142,13 @@ type Group struct {
 	delayed  time.Time // the end of the initial delay, if this rebalance has one
 	assigned bool      // the leader has sent this generation's assignments
 
+	// Under the consumer protocol, generation is the group's epoch, and state is unused.
+	plan             *Plan // nil under the classic protocol
+	planned          time.Time
+	taken            Partitions // all that members hold
+	cluster, applied *Cluster
+	unbalanced       bool // the targets are from an unfinished classic rebalance
+
 	revision, saved uint64 // the group must be stored if they differ
 }
 
@@ -126,25 +158,52 @@ func New(now time.Time, from Snapshot, newID func() string) *Group {
 	g := &Group{
 		newID: newID, state: Empty, generation: from.Generation, protocolType: from.ProtocolType,
 		byID: map[string]*member{}, invited: map[string]time.Time{},
+		plan: from.Plan, taken: Partitions{}, cluster: &Cluster{},
 	}
 	for _, m := range from.Members {
 		g.state, g.protocol, g.leader = Stable, from.Protocol, from.Leader
 		g.add(&member{Member: m, heard: now, synced: true, held: m.Assignment})
+		maps.Copy(g.taken, m.Held())
 	}
 	return g
 }
 
 // State returns the group's state.
-func (g *Group) State() State { return g.state }
+func (g *Group) State() State {
+	switch {
+	case g.plan == nil:
+		return g.state
+	case len(g.members) == 0:
+		return Empty
+	case g.plan.Epoch != g.generation:
+		return Assigning
+	case slices.ContainsFunc(g.members, func(m *member) bool { return !m.reconciled(g.plan.Epoch) }):
+		return Reconciling
+	}
+	return Stable
+}
+
+// Classic reports whether the group uses the classic protocol.
+func (g *Group) Classic() bool { return g.plan == nil }
+
+// Member returns the member with an ID.
+func (g *Group) Member(id string) (_ Member, ok bool) {
+	if m := g.byID[id]; m != nil {
+		return m.Member, true
+	}
+	return Member{}, false
+}
 
 // Idle reports whether the group has no members, expects none and is stored.
-func (g *Group) Idle() bool { return g.state == Empty && len(g.invited) == 0 && g.saved == g.revision }
+func (g *Group) Idle() bool {
+	return g.State() == Empty && len(g.invited) == 0 && g.saved == g.revision
+}
 
 // Size estimates the group's memory in bytes.
 func (g *Group) Size() int {
-	n := len(g.invited) * (itemBytes + maxName)
+	n := len(g.invited)*(itemBytes+maxName) + 2*len(g.taken)*partitionBytes
 	for _, m := range g.members {
-		n += m.Size() + len(m.Assignment)
+		n += m.Size() + len(m.Assignment) + len(m.Target)*partitionBytes + 16*len(m.Matched)
 	}
 	return n
 }
@@ -155,8 +214,31 @@ func (g *Group) add(m *member) {
 
 func (g *Group) remove(m *member) {
 	m.refuse(ErrUnknownMember)
+	g.hold(m, nil, nil)
 	delete(g.byID, m.MemberID)
 	g.members = slices.DeleteFunc(g.members, func(other *member) bool { return other == m })
+}
+
+// dismiss removes members, and starts to reassign their partitions.
+func (g *Group) dismiss(now time.Time, members ...*member) {
+	for _, m := range members {
+		g.remove(m)
+	}
+	if len(members) > 0 {
+		g.rebalance(now)
+	}
+	g.completeJoin(now)
+}
+
+func (g *Group) rebalance(now time.Time) {
+	if g.plan != nil && g.onlyClassic() {
+		g.downgrade(now)
+	}
+	if g.plan == nil {
+		g.prepare(now)
+	} else {
+		g.raiseEpoch(true)
+	}
 }
 
 // refuse ends the member's waiting requests.
@@ -167,7 +249,10 @@ func (m *member) refuse(err error) {
 	if m.syncing != nil {
 		m.syncing <- Synced{Err: err}
 	}
-	m.joining, m.syncing = nil, nil
+	if m.waiting != nil {
+		m.waiting(err)
+	}
+	m.joining, m.syncing, m.waiting = nil, nil, nil
 }
 
 // static returns the member with an instance ID, or nil.
@@ -190,13 +275,15 @@ func (g *Group) find(id Identity) (*member, error) {
 	return nil, ErrUnknownMember
 }
 
-// hear extends the session of a member of the current generation.
+// hear extends the session of a classic member of the current generation.
 func (g *Group) hear(now time.Time, id Identity, generation int32) (*member, error) {
 	m, err := g.find(id)
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, err
-	}
-	if generation != g.generation {
+	case !m.Classic():
+		return nil, ErrUnknownMember
+	case g.plan == nil && generation != g.generation, g.plan != nil && generation != m.Epoch:
 		return nil, ErrGeneration
 	}
 	m.heard = now
@@ -205,7 +292,10 @@ func (g *Group) hear(now time.Time, id Identity, generation int32) (*member, err
 
 // Heartbeat extends a member's session. ErrRebalancing tells the member to join again.
 func (g *Group) Heartbeat(now time.Time, id Identity, generation int32) error {
-	_, err := g.hear(now, id, generation)
+	m, err := g.hear(now, id, generation)
+	if err == nil && g.plan != nil {
+		return g.heartbeatMixed(now, m)
+	}
 	if err == nil && g.state == Preparing {
 		return ErrRebalancing
 	}
@@ -214,9 +304,12 @@ func (g *Group) Heartbeat(now time.Time, id Identity, generation int32) error {
 
 // CheckCommit returns nil if offsets may be committed now. Members may commit until they have all
 // joined the next generation. Others, with a negative generation, may while the group is empty.
-func (g *Group) CheckCommit(now time.Time, id Identity, generation int32) error {
-	if generation < 0 && g.state == Empty {
+func (g *Group) CheckCommit(now time.Time, id Identity, generation int32, partitions ...Partition) error {
+	if generation < 0 && len(g.members) == 0 {
 		return nil
+	}
+	if g.plan != nil {
+		return g.checkEpoch(id.MemberID, generation, partitions)
 	}
 	_, err := g.hear(now, id, generation)
 	if err == nil && g.state == Completing {
@@ -225,43 +318,46 @@ func (g *Group) CheckCommit(now time.Time, id Identity, generation int32) error 
 	return err
 }
 
-// Leave removes a member. An administrator can name a static member by its instance ID alone.
-func (g *Group) Leave(now time.Time, id Identity) error {
-	defer g.completeJoin(now)
-	if _, ok := g.invited[id.MemberID]; ok {
-		delete(g.invited, id.MemberID)
-		return nil
+// Leave removes members, and returns an error or nil for each. An administrator can name a static
+// member by its instance ID alone.
+func (g *Group) Leave(now time.Time, ids ...Identity) []error {
+	results, before := make([]error, len(ids)), len(g.members)
+	for i, id := range ids {
+		if _, ok := g.invited[id.MemberID]; ok {
+			delete(g.invited, id.MemberID)
+			continue
+		}
+		if m := g.static(id.InstanceID); m != nil && id.MemberID == "" {
+			id = m.Identity
+		}
+		m, err := g.find(id)
+		if results[i] = err; err == nil {
+			g.remove(m)
+		}
 	}
-	if m := g.static(id.InstanceID); m != nil && id.MemberID == "" {
-		id = m.Identity
+	if len(g.members) < before {
+		g.rebalance(now)
 	}
-	m, err := g.find(id)
-	if err == nil {
-		g.remove(m)
-		g.prepare(now)
-	}
-	return err
+	g.completeJoin(now)
+	return results
 }
 
 // Tick applies the timeouts that have passed, and returns the members whose session ended or that
-// did not request their assignment in time.
+// did not take their step of a rebalance in time.
 func (g *Group) Tick(now time.Time) (expired []Identity) {
 	for id, until := range g.invited {
 		if !now.Before(until) {
 			delete(g.invited, id)
 		}
 	}
-	syncEnded := g.state != Preparing && !now.Before(g.deadline)
+	syncEnded := g.plan == nil && g.state != Preparing && !now.Before(g.deadline)
+	var gone []*member
 	for _, m := range g.members {
-		if m.joining == nil && m.syncing == nil && (now.Sub(m.heard) >= m.SessionTimeout || syncEnded && !m.synced) {
-			expired = append(expired, m.Identity)
+		if m.joining == nil && m.syncing == nil && (m.overdue(now) || syncEnded && !m.synced) {
+			expired, gone = append(expired, m.Identity), append(gone, m)
 		}
 	}
-	for _, id := range expired {
-		g.remove(g.byID[id.MemberID])
-		g.prepare(now)
-	}
-	g.completeJoin(now)
+	g.dismiss(now, gone...)
 	return expired
 }
 

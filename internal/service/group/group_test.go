@@ -23,10 +23,11 @@ type world struct {
 	now    time.Time
 	ids    int
 	stored []byte
+	topics *Cluster
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{t: t, now: time.Unix(1e9, 0), stored: []byte("{}")}
+	w := &world{t: t, now: time.Unix(1e9, 0), stored: []byte("{}"), topics: clusterOf(2)}
 	w.load()
 	return w
 }
@@ -37,6 +38,7 @@ func (w *world) load() {
 		w.t.Fatal(err)
 	}
 	w.Group = New(w.now, s, func() string { w.ids++; return strconv.Itoa(w.ids) })
+	w.SetCluster(w.topics)
 }
 
 func (w *world) store(s Snapshot) {
@@ -114,8 +116,8 @@ func (w *world) form(instances ...string) (ids []Identity) {
 
 func (w *world) is(state State, members int) {
 	w.t.Helper()
-	if w.state != state || len(w.members) != members {
-		w.t.Fatalf("the group is %s with %d members, want %s with %d", w.state, len(w.members), state, members)
+	if w.State() != state || len(w.members) != members {
+		w.t.Fatalf("the group is %s with %d members, want %s with %d", w.State(), len(w.members), state, members)
 	}
 }
 
@@ -305,7 +307,7 @@ func TestStaticMemberRestarts(t *testing.T) {
 		w.want(w.Heartbeat(w.now, old, 1), ErrFenced)
 		w.want(w.CheckCommit(w.now, old, 1), ErrFenced)
 		w.want(got(t, w.Join(w.now, request(old))).Err, ErrFenced)
-		w.want(w.Leave(w.now, old), ErrFenced)
+		w.want(w.Leave(w.now, old)[0], ErrFenced)
 		w.is(Stable, 2)
 		w.load()
 	}
@@ -314,8 +316,20 @@ func TestStaticMemberRestarts(t *testing.T) {
 	w.is(Preparing, 2)
 	w.Join(w.now, j)
 	w.want(got(t, waiting).Err, ErrFenced)
-	w.want(w.Leave(w.now, Identity{InstanceID: "b"}), nil)
+	w.want(w.Leave(w.now, Identity{InstanceID: "b"})[0], nil)
 	w.is(Completing, 1)
+}
+
+func TestRestartedLeaderLearnsThatItLeads(t *testing.T) {
+	t.Parallel()
+	w, j := newWorld(t), request(Identity{InstanceID: "a"})
+	w.form("a", "b")
+	j.CanSkip = true
+	reply := w.Join(w.now, j)
+	w.save()
+	if r := got(t, reply); r.Leader != r.MemberID || !r.SkipAssignment || len(r.Members) != 2 || r.Generation != 1 {
+		t.Errorf("%+v", r)
+	}
 }
 
 func TestStaticMemberOutlastsARebalance(t *testing.T) {

@@ -19,6 +19,8 @@ type Join struct {
 	// RequireID makes a new dynamic member request its ID first, so that one whose join times out
 	// does not leave a member behind with each attempt.
 	RequireID bool
+	// CanSkip means that the member understands Joined.SkipAssignment.
+	CanSkip bool
 }
 
 // Joined is the response to a Join. Only the leader gets Members. With ErrMemberIDRequired,
@@ -26,7 +28,9 @@ type Join struct {
 type Joined struct {
 	Snapshot
 	MemberID string
-	Err      error
+	// SkipAssignment tells a restarted static leader to watch the topics, but to keep the assignment.
+	SkipAssignment bool
+	Err            error
 }
 
 // Check returns an error for a request that no group would accept.
@@ -45,7 +49,16 @@ func (j *Join) Check() error {
 // Join returns a channel that receives one response, usually when all members have joined.
 func (g *Group) Join(now time.Time, j Join) <-chan Joined {
 	reply := make(chan Joined, 1)
+	if g.plan != nil && len(g.members) > 0 {
+		if err := g.joinMixed(now, &j, reply); err != nil {
+			reply <- Joined{Err: err}
+		}
+		return reply
+	}
 	m, err := g.admit(&j)
+	if err == nil && g.plan != nil { // an empty group starts again
+		g.plan, g.state, g.generation, g.protocolType = nil, Empty, 0, ""
+	}
 	switch {
 	case err != nil:
 		reply <- Joined{Err: err}
@@ -78,39 +91,45 @@ func (g *Group) memberID(j *Join) string {
 
 // admit checks a request, and returns the member that it updates, if any.
 func (g *Group) admit(j *Join) (m *member, err error) {
-	if err := j.Check(); err != nil {
-		return nil, err
-	}
 	_, invited := g.invited[j.MemberID]
 	switch {
 	case j.MemberID == "":
 		m = g.static(j.InstanceID)
 	case !invited || j.InstanceID != "":
-		if m, err = g.find(j.Identity); err != nil {
-			return nil, err
-		}
+		m, err = g.find(j.Identity)
 	}
-	shared := func(p Protocol) bool { return g.supports(p.Name, m) }
-	if len(g.members) > 0 && j.ProtocolType != g.protocolType || !slices.ContainsFunc(j.Protocols, shared) {
-		return nil, ErrProtocol
+	if err := cmp.Or(j.Check(), g.checkProtocols(j, m), err); err != nil {
+		return nil, err
 	}
-	size := j.Size()
-	for _, other := range g.members {
-		if other != m {
-			size += other.Size()
-		}
-	}
-	if size > MaxBytes || m == nil && !invited && len(g.members)+len(g.invited) >= MaxMembers {
+	if !g.fits(m, j.Size()) || m == nil && !invited && len(g.members)+len(g.invited) >= MaxMembers {
 		return nil, ErrFull
 	}
 	return m, nil
 }
 
-// supports reports whether all members but one support a protocol.
+func (g *Group) checkProtocols(j *Join, replaced *member) error {
+	shared := func(p Protocol) bool { return g.supports(p.Name, replaced) }
+	if len(g.members) > 0 && j.ProtocolType != g.protocolType || len(j.Protocols) > maxProtocols || !slices.ContainsFunc(j.Protocols, shared) {
+		return ErrProtocol
+	}
+	return nil
+}
+
+// fits reports whether the group has space for a member of some size, which may replace another.
+func (g *Group) fits(replaced *member, size int) bool {
+	for _, other := range g.members {
+		if other != replaced {
+			size += other.Size()
+		}
+	}
+	return size <= MaxBytes
+}
+
+// supports reports whether all classic members but one support a protocol.
 func (g *Group) supports(protocol string, except *member) bool {
 	return !slices.ContainsFunc(g.members, func(m *member) bool {
 		_, ok := m.Metadata(protocol)
-		return !ok && m != except
+		return !ok && m != except && m.Classic()
 	})
 }
 
@@ -119,14 +138,14 @@ func (g *Group) rejoin(now time.Time, m *member, j *Join, reply chan<- Joined) {
 	if restarted {
 		m.refuse(ErrFenced)
 		delete(g.byID, m.MemberID)
-		m.MemberID, m.held = g.memberID(j), nil
+		m.MemberID, m.oldID, m.held = g.memberID(j), m.MemberID, nil
 		if g.byID[m.MemberID] = m; g.leader == before.MemberID {
 			g.leader = m.MemberID
 		}
 	}
 	m.refuse(ErrRebalancing) // the member no longer waits for its earlier request
 	j.Identity, j.Assignment = m.Identity, m.Assignment
-	m.Member, m.heard, m.joining = j.Member, now, reply
+	m.Member, m.heard, m.joining, m.canSkip = j.Member, now, reply, j.CanSkip
 
 	unchanged := slices.EqualFunc(before.Protocols, m.Protocols, func(a, b Protocol) bool {
 		return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata)
@@ -165,7 +184,7 @@ func (g *Group) rebalanceTimeout() (d time.Duration) {
 
 // completeJoin begins the next generation if all members have joined, or their time has passed.
 func (g *Group) completeJoin(now time.Time) {
-	if g.state != Preparing {
+	if g.plan != nil || g.state != Preparing {
 		return
 	}
 	absent := func(m *member) bool { return m.joining == nil }
@@ -208,11 +227,11 @@ func (g *Group) respond(now time.Time, m *member) {
 	out := Joined{Snapshot: g.summary(), MemberID: m.MemberID}
 	switch {
 	case m.MemberID != g.leader:
-	case g.state == Completing:
-		out.Snapshot = g.Snapshot()
+	case g.state == Completing || m.canSkip:
+		out.Snapshot, out.SkipAssignment = g.Snapshot(), g.state != Completing
 	default:
 		// A restarted static leader must not compute an assignment, which would be ignored.
-		out.Leader += "-replaced"
+		out.Leader = m.oldID
 	}
 	m.joining <- out
 	m.joining, m.heard = nil, now

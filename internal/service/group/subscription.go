@@ -1,7 +1,6 @@
 package group
 
 import (
-	"encoding/binary"
 	"maps"
 	"slices"
 	"time"
@@ -10,35 +9,9 @@ import (
 // ConsumerType is the protocol type of consumers. The metadata of other types is opaque.
 const ConsumerType = "consumer"
 
-// subscription returns the topics in a consumer's metadata. Every version of it begins with a
-// 16-bit version, a 32-bit count, and that many names with 16-bit lengths.
+// subscription returns the topics in a consumer's metadata.
 func subscription(metadata []byte) (topics map[string]bool, ok bool) {
 	return topicList(metadata, false)
-}
-
-// topicList also reads an assignment, in which a 32-bit count and that many 32-bit partitions follow each name.
-func topicList(data []byte, assignment bool) (topics map[string]bool, ok bool) {
-	if len(data) < 6 {
-		return nil, false
-	}
-	topics, rest := map[string]bool{}, data[6:]
-	for range binary.BigEndian.Uint32(data[2:]) {
-		if len(rest) < 2 {
-			return nil, false
-		}
-		end := 2 + int(binary.BigEndian.Uint16(rest))
-		if len(rest) < end {
-			return nil, false
-		}
-		topics[string(rest[2:end])], rest = true, rest[end:]
-		if assignment {
-			if len(rest) < 4 || int64(len(rest)/4) <= int64(binary.BigEndian.Uint32(rest)) {
-				return nil, false
-			}
-			rest = rest[4+4*binary.BigEndian.Uint32(rest):]
-		}
-	}
-	return topics, true
 }
 
 func (g *Group) topicsOf(assignment []byte) (topics map[string]bool) {
@@ -50,6 +23,9 @@ func (g *Group) topicsOf(assignment []byte) (topics map[string]bool) {
 
 // AssignedTopics returns the topics in which members have partitions or are about to get some, in order.
 func (g *Group) AssignedTopics() []string {
+	if g.plan != nil {
+		return sortedSet(slices.Collect(maps.Values(g.plan.Names)))
+	}
 	topics := map[string]bool{}
 	for _, m := range g.members {
 		maps.Copy(topics, g.topicsOf(m.held))
@@ -84,6 +60,9 @@ func (g *Group) sameTopics(before, after *Member) bool {
 func (s *Snapshot) Subscriptions() (topics map[string]bool, known bool) {
 	topics, known = map[string]bool{}, true
 	for _, m := range s.Members {
+		for _, name := range m.topics() {
+			topics[name] = true
+		}
 		for _, p := range m.Protocols {
 			if own, ok := subscription(p.Metadata); ok && s.ProtocolType == ConsumerType {
 				maps.Copy(topics, own)

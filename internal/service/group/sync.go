@@ -10,6 +10,10 @@ type Sync struct {
 	Assignments            map[string][]byte // by member ID
 }
 
+func (s *Sync) agrees(protocolType, protocol string) bool {
+	return (s.ProtocolType == "" || s.ProtocolType == protocolType) && (s.Protocol == "" || protocol == "" || s.Protocol == protocol)
+}
+
 // Synced is the response to a Sync.
 type Synced struct {
 	ProtocolType, Protocol string
@@ -23,10 +27,16 @@ func (g *Group) Sync(now time.Time, s Sync) <-chan Synced {
 	m, err := g.hear(now, s.Identity, s.Generation)
 	switch {
 	case err != nil:
+	case g.plan != nil:
+		if err = g.syncMixed(now, m, &s, reply); err == nil {
+			return reply
+		}
+	case !s.agrees(g.protocolType, g.protocol):
+		if err = ErrProtocol; m.revision > 0 && g.state == Preparing { // it joined before a downgrade
+			err = ErrRebalancing
+		}
 	case g.state == Preparing:
 		err = ErrRebalancing
-	case s.ProtocolType != "" && s.ProtocolType != g.protocolType, s.Protocol != "" && s.Protocol != g.protocol:
-		err = ErrProtocol
 	case g.state == Completing && m.MemberID == g.leader && !g.assigned:
 		err = g.assign(s.Assignments)
 	}
@@ -72,12 +82,14 @@ type Snapshot struct {
 	Protocol     string   `json:"protocol"`
 	Leader       string   `json:"leader"`
 	Members      []Member `json:"members"`
+	// Plan is set under the consumer protocol. Generation is then the group's epoch.
+	Plan *Plan `json:"plan,omitempty"`
 
 	revision uint64
 }
 
 func (g *Group) summary() Snapshot {
-	return Snapshot{State: g.state, Generation: g.generation, ProtocolType: g.protocolType, Protocol: g.protocol, Leader: g.leader, revision: g.revision}
+	return Snapshot{State: g.State(), Plan: g.plan, Generation: g.generation, ProtocolType: g.protocolType, Protocol: g.protocol, Leader: g.leader, revision: g.revision}
 }
 
 // Snapshot describes the group and its members.
@@ -93,8 +105,18 @@ func (g *Group) Snapshot() Snapshot {
 // it must Close the group and load it again.
 func (g *Group) Unsaved() bool { return g.saved != g.revision }
 
-// Saved responds to the requests that waited for a snapshot, unless the group has changed since.
+// Saved responds to the requests that waited for a snapshot, unless their response has changed since.
 func (g *Group) Saved(now time.Time, s Snapshot) {
+	if g.plan != nil {
+		g.saved = max(g.saved, s.revision)
+		for _, m := range g.members {
+			if m.waiting != nil && m.revision <= g.saved {
+				m.waiting(nil)
+				m.waiting, m.heard = nil, now
+			}
+		}
+		return
+	}
 	if s.revision != g.revision || !g.Unsaved() {
 		return
 	}

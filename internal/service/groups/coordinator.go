@@ -24,6 +24,8 @@ const (
 	groupSweepEvery = 10 * time.Minute
 	// groupRetention is how long a group with committed offsets is kept after it becomes empty.
 	groupRetention = 7 * 24 * time.Hour
+	// unloadAfter is how long a group without members or commits stays in memory.
+	unloadAfter = 2 * commitRefresh
 	// groupWriteTime limits a catalog write, which continues if its caller disconnects.
 	groupWriteTime = 15 * time.Second
 	// maxCoordinatorBytes limits the members of all groups in this process.
@@ -38,11 +40,19 @@ type Coordinator struct {
 	mu     sync.Mutex
 	groups map[string]*loadedGroup
 	bytes  atomic.Int64 // as of each group's last tick, plus what was added since
+	// unjournaled has the keys of offsets whose commit needs the journal and may not have reached it,
+	// with that commit's number. A retry finds its offsets stored, but must not succeed without the journal.
+	unjournaled   map[string]int64
+	urgentCommits int64
+	admittedUntil time.Time // see admitGroup
+
+	cached      clusterCache
+	interrupted atomic.Bool // a group was unloaded whose members must still time out
 }
 
 // New returns a coordinator, and makes each topic's deletion delete its offsets. Package stack calls it.
 func New(b *broker.Broker, t *topics.Service) *Coordinator {
-	c := &Coordinator{broker: b, topics: t, groups: map[string]*loadedGroup{}}
+	c := &Coordinator{broker: b, topics: t, groups: map[string]*loadedGroup{}, unjournaled: map[string]int64{}}
 	t.OnDelete(c.dropOffsets)
 	return c
 }
@@ -50,11 +60,12 @@ func New(b *broker.Broker, t *topics.Service) *Coordinator {
 // Session is one request's view of the groups.
 type Session struct {
 	*Coordinator
-	caller *broker.Session
+	caller    *broker.Session
+	positions positions // nil without a Client
 }
 
 // For returns a session with the caller and epoch of a broker session.
-func (c *Coordinator) For(caller *broker.Session) *Session { return &Session{c, caller} }
+func (c *Coordinator) For(caller *broker.Session) *Session { return &Session{c, caller, nil} }
 
 // loadedGroup is a group in one term of its shard. After any failed write it is unloaded, and the
 // next request loads it again. That rewrites the head, so a write with an unknown outcome cannot
@@ -63,10 +74,11 @@ type loadedGroup struct {
 	name string
 	log  broker.Log
 
-	// turn is held for catalog access, and guards head. Heartbeats do not wait for it.
-	turn   chan struct{}
-	head   groupHead
-	saving atomic.Bool
+	// turn is held for catalog access, and guards the next two. Heartbeats do not wait for it.
+	turn        chan struct{}
+	head        groupHead
+	usedChanged bool // since a commit has stored used
+	saving      atomic.Bool
 
 	mu       sync.Mutex
 	members  *group.Group // nil before it is loaded, and once it is unloaded
@@ -95,6 +107,13 @@ func (g *loadedGroup) with(f func(m *group.Group, now time.Time) error) error {
 	return f(g.members, time.Now())
 }
 
+// is reports false if the group is not loaded.
+func (g *loadedGroup) is(f func(*group.Group) bool) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.members != nil && f(g.members)
+}
+
 func (g *loadedGroup) snapshot() (s group.Snapshot, err error) {
 	err = g.with(func(m *group.Group, _ time.Time) error {
 		s = m.Snapshot()
@@ -105,7 +124,7 @@ func (g *loadedGroup) snapshot() (s group.Snapshot, err error) {
 
 // reserve counts memory that a request adds to the group. The group's lock is held.
 func (c *Coordinator) reserve(g *loadedGroup, bytes int64) error {
-	if c.bytes.Load()+bytes > maxCoordinatorBytes {
+	if bytes > 0 && c.bytes.Load()+bytes > maxCoordinatorBytes {
 		return fmt.Errorf("%w: the members of this writer's groups use %d MiB; add shards and writers", broker.ErrBusy, maxCoordinatorBytes>>20)
 	}
 	g.bytes += bytes
@@ -122,7 +141,9 @@ func (c *Coordinator) unload(g *loadedGroup) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.members != nil {
-		g.members.Close(ErrNotCoordinator)
+		if g.members.Close(ErrNotCoordinator); !g.members.Idle() {
+			c.interrupted.Store(true)
+		}
 	}
 	c.bytes.Add(-g.bytes)
 	g.members, g.unloaded, g.bytes = nil, true, 0
@@ -207,23 +228,10 @@ func (c *Coordinator) loadOnce(ctx context.Context, g *loadedGroup, create bool)
 	return !g.unloaded, nil
 }
 
-// step runs a request in the state machine, and then stores the members if it requires that.
-func (c *Coordinator) step(ctx context.Context, g *loadedGroup, f func(*group.Group, time.Time) error) error {
-	unsaved := false
-	err := g.with(func(m *group.Group, now time.Time) error {
-		defer func() { unsaved = m.Unsaved() }()
-		return f(m, now)
-	})
-	if unsaved {
-		c.saveGroup(ctx, g)
-	}
-	return err
-}
-
-// saveGroup stores the members, unless another goroutine is doing so. A failure unloads the group,
+// saveGroup stores changed members, unless another goroutine is doing so. A failure unloads the group,
 // which sends its waiting members to look for the coordinator again.
 func (c *Coordinator) saveGroup(ctx context.Context, g *loadedGroup) {
-	if !g.saving.CompareAndSwap(false, true) {
+	if !g.is((*group.Group).Unsaved) || !g.saving.CompareAndSwap(false, true) {
 		return // the next tick stores any later change
 	}
 	defer g.saving.Store(false)
@@ -249,11 +257,17 @@ func (c *Coordinator) saveGroup(ctx context.Context, g *loadedGroup) {
 		}
 		return
 	}
-	// An evicted member must not be stored with the new topic's ID.
-	if now, err := g.snapshot(); err != nil || now.State != s.State || now.Generation != s.Generation || c.writeMembers(ctx, g, &s, assigned) != nil {
+	// An evicted member must not be stored with the new topic's ID. A plan has its own IDs.
+	if now, err := g.snapshot(); err != nil || s.Plan == nil && (now.State != s.State || now.Generation != s.Generation) {
 		return
 	}
-	c.broker.Options().Logger.InfoContext(ctx, "stored the members of a consumer group", "group", g.name, "generation", s.Generation, "members", len(s.Members))
+	before := g.head.Generation
+	if c.writeMembers(ctx, g, &s) != nil {
+		return
+	}
+	if s.Plan == nil || s.Generation != before {
+		c.broker.Options().Logger.InfoContext(ctx, "stored the members of a consumer group", "group", g.name, "generation", s.Generation, "members", len(s.Members))
+	}
 	_ = g.with(func(m *group.Group, now time.Time) error {
 		m.Saved(now, s)
 		return nil
@@ -263,6 +277,7 @@ func (c *Coordinator) saveGroup(ctx context.Context, g *loadedGroup) {
 // Run applies the groups' timeouts and deletes expired groups, until ctx ends.
 func (c *Coordinator) Run(ctx context.Context) {
 	var running sync.WaitGroup
+	running.Go(func() { c.watchShards(wakeup.Of(ctx).Start(ctx, "shards")) })
 	running.Go(func() {
 		for wakeup.Sleep(ctx, groupSweepEvery) == nil {
 			if err := c.sweepGroups(ctx); err != nil && ctx.Err() == nil {
@@ -303,15 +318,22 @@ func (c *Coordinator) tickGroup(ctx context.Context, g *loadedGroup) (unsaved bo
 // sweepGroups deletes this coordinator's expired groups. It also loads those that were stored with
 // members, so that members that never return time out.
 func (c *Coordinator) sweepGroups(ctx context.Context) error {
+	c.mu.Lock()
+	known := maps.Clone(c.unjournaled)
+	c.mu.Unlock()
 	heads, now, err := c.groupHeads(ctx)
 	if err != nil {
 		return err
 	}
+	c.forgetDeleted(heads, known)
 	if own := time.Now(); own.Before(now) { // one clock that is ahead deletes nothing
 		now = own
 	}
 	return journal.BatchRepeatable(ctx, func(ctx context.Context) (failures error) {
 		for _, h := range heads {
+			if g := c.find(h.name); g != nil && !h.EmptySince.IsZero() && now.Sub(h.EmptySince) > unloadAfter && g.is((*group.Group).Idle) {
+				c.unload(g)
+			}
 			if !c.broker.StreamLog(h.name).Exists() || !h.EmptySince.IsZero() && !h.expired(now) {
 				continue
 			}

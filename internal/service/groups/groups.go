@@ -24,11 +24,13 @@ var (
 	ErrGroupName       = errors.New("invalid group name")
 	ErrNoGroup         = errors.New("no such group")
 	ErrGroupNotEmpty   = errors.New("the group has members; stop them first")
-	ErrTooManyGroups   = errors.New("too many consumer groups")
+	ErrTooManyGroups   = errors.New("too many new consumer groups")
 	ErrGroupSubscribed = errors.New("the group's members consume the topic; stop them first")
-	ErrOffsetMetadata  = errors.New("an offset's metadata is longer than 4096 bytes")
+	ErrOffsetMetadata  = errors.New("an offset's metadata is longer than 4096 characters")
 	ErrGroupUnreadable = errors.New("a group's offsets are unreadable")
 	ErrCommitSize      = errors.New("the group's offsets do not fit the catalog; commit less metadata")
+	ErrCommitVersion   = errors.New("a member of the consumer protocol needs OffsetCommit 9 or later")
+	ErrTopicForbidden  = errors.New("the subscription has a topic that the token cannot read")
 )
 
 // maxGroupName keeps the keys of a group's records within catalog.MaxStateKey.
@@ -41,8 +43,17 @@ func (s *Session) checkGroup(scope, name string) (access.Rights, error) {
 	case err != nil:
 	case !r.Cursors.Has(name):
 		err = s.caller.RefuseLimited(r, scope, fmt.Sprintf("it is limited to cursors and groups that start with %q; use such a name, or another token", []string(r.Cursors)))
-	case name == "" || len(name) > maxGroupName:
-		err = fmt.Errorf("%w: use 1 to %d bytes", ErrGroupName, maxGroupName)
+	case len(name) > maxGroupName:
+		err = fmt.Errorf("%w: use at most %d bytes", ErrGroupName, maxGroupName)
+	}
+	return r, err
+}
+
+// checkNamed is checkGroup without the empty name, which can have offsets but no members.
+func (s *Session) checkNamed(scope, name string) (access.Rights, error) {
+	r, err := s.checkGroup(scope, name)
+	if err == nil && name == "" {
+		err = fmt.Errorf("%w: set group.id", ErrGroupName)
 	}
 	return r, err
 }
@@ -85,7 +96,7 @@ func (s *Session) FindCoordinator(ctx context.Context, name string) (topic.Endpo
 
 // openAsMember opens a group for a member, or for a new one if create is set.
 func (s *Session) openAsMember(ctx context.Context, name string, create bool) (*loadedGroup, access.Rights, error) {
-	r, err := s.checkGroup(access.Read, name)
+	r, err := s.checkNamed(access.Read, name)
 	if err != nil {
 		return nil, r, err
 	}
@@ -96,16 +107,20 @@ func (s *Session) openAsMember(ctx context.Context, name string, create bool) (*
 	return g, r, err
 }
 
-// awaitStep runs a request that adds up to size bytes to a group, and waits for its reply.
+// awaitStep runs a request that adds up to size bytes to a group, and waits for its reply. It stores
+// the group only if the reply is not ready, so that a slow catalog delays no other member.
 func awaitStep[T any](ctx context.Context, c *Coordinator, g *loadedGroup, size int, f func(*group.Group, time.Time) (<-chan T, error)) (out T, _ error) {
 	var reply <-chan T
-	if err := c.step(ctx, g, func(m *group.Group, now time.Time) (err error) {
+	if err := g.with(func(m *group.Group, now time.Time) (err error) {
 		if err = c.reserve(g, int64(size)); err == nil {
 			reply, err = f(m, now)
 		}
 		return err
 	}); err != nil {
 		return out, err
+	}
+	if len(reply) == 0 {
+		c.saveGroup(ctx, g)
 	}
 	select {
 	case out = <-reply:
@@ -120,9 +135,15 @@ func awaitStep[T any](ctx context.Context, c *Coordinator, g *loadedGroup, size 
 // necessary. The group keeps the request's slices.
 func (s *Session) JoinGroup(ctx context.Context, name string, j group.Join) (out group.Joined, _ error) {
 	invalid := j.Check()
+	if errors.Is(invalid, group.ErrProtocol) { // as in Kafka, only a group reports that
+		invalid = nil
+	}
 	g, r, err := s.openAsMember(ctx, name, j.MemberID == "" && invalid == nil)
 	if errors.Is(err, group.ErrUnknownMember) {
 		err = cmp.Or(invalid, err)
+	}
+	if err == nil && !g.is((*group.Group).Classic) {
+		err = s.refreshCluster(ctx, false)
 	}
 	if err != nil {
 		return out, err
@@ -131,6 +152,7 @@ func (s *Session) JoinGroup(ctx context.Context, name string, j group.Join) (out
 		if r.Streams != nil && s.hidesMembers(r, m.Snapshot(), j.MemberID) {
 			return nil, s.refuseMembers(r, access.Read)
 		}
+		m.SetCluster(s.cluster())
 		return m.Join(now, j), nil
 	})
 	return out, cmp.Or(err, out.Err)
@@ -150,16 +172,19 @@ func (s *Session) SyncGroup(ctx context.Context, name string, req group.Sync) (o
 	return out, cmp.Or(err, out.Err)
 }
 
+// heartbeatPatience limits how long a heartbeat waits for the catalog.
+const heartbeatPatience = time.Second
+
 // Heartbeat extends a member's session. It makes no catalog request once the group is loaded,
 // unless one of its topics was created again.
 func (s *Session) Heartbeat(ctx context.Context, name string, id group.Identity, generation int32) error {
 	g, _, err := s.openAsMember(ctx, name, false)
-	if err == nil {
-		err = s.watchTopics(ctx, g)
-	}
 	if err != nil {
 		return err
 	}
+	watching, cancel := context.WithTimeout(ctx, heartbeatPatience)
+	defer cancel()
+	_ = s.watchTopics(watching, g) // the next heartbeat tries again, and a commit checks for itself
 	return g.with(func(m *group.Group, now time.Time) error { return m.Heartbeat(now, id, generation) })
 }
 
@@ -176,15 +201,15 @@ func (s *Session) LeaveGroup(ctx context.Context, name string, members []group.I
 		return nil, err
 	}
 	byInstance := slices.ContainsFunc(members, func(id group.Identity) bool { return id.MemberID == "" })
-	return results, s.step(ctx, g, func(m *group.Group, now time.Time) error {
+	err = g.with(func(m *group.Group, now time.Time) error {
 		if byInstance && s.hidesMembers(r, m.Snapshot(), "") {
 			return s.refuseMembers(r, access.Read)
 		}
-		for i, id := range members {
-			results[i] = m.Leave(now, id)
-		}
+		results = m.Leave(now, members...)
 		return nil
 	})
+	s.saveGroup(ctx, g)
+	return results, err
 }
 
 // DescribeGroup returns a group's members. A group that does not exist is group.Dead.
@@ -199,8 +224,11 @@ func (s *Session) DescribeGroup(ctx context.Context, name string) (out group.Sna
 		if h, err = s.readHead(ctx, name); err == nil {
 			var stored storedMembers
 			stored, err = s.readMembers(ctx, &h)
-			out = stored.Snapshot
+			out = group.New(time.Now(), stored.Snapshot, nil).Snapshot()
 		}
+	}
+	if err == nil && out.Plan != nil { // callers look up the IDs of its topics
+		err = s.refreshCluster(ctx, false)
 	}
 	switch {
 	case errors.Is(err, ErrNoGroup):
@@ -223,6 +251,7 @@ func (c *Coordinator) loadedSnapshot(name string) (s group.Snapshot, ok bool) {
 type ListedGroup struct {
 	Name, ProtocolType string
 	State              group.State
+	Classic            bool // false under the consumer protocol
 }
 
 // ListGroups returns the groups that this process coordinates. Clients query every broker. A token
@@ -244,10 +273,10 @@ func (s *Session) ListGroups(ctx context.Context) (out []ListedGroup, _ error) {
 		if !r.Cursors.Has(h.name) || !s.broker.StreamLog(h.name).Exists() {
 			continue
 		}
-		listed := ListedGroup{h.name, h.ProtocolType, group.Empty}
+		listed := ListedGroup{h.name, h.ProtocolType, group.Empty, h.AssignmentEpoch == 0}
 		members, loaded := s.loadedSnapshot(h.name)
 		if loaded {
-			listed.ProtocolType, listed.State = members.ProtocolType, members.State
+			listed.ProtocolType, listed.State, listed.Classic = members.ProtocolType, members.State, members.Plan == nil
 		} else if h.EmptySince.IsZero() {
 			listed.State = group.Stable
 		}

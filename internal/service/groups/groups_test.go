@@ -40,7 +40,7 @@ func inGroupWorld(t *testing.T, test func(w *groupWorld, c *testCoordinator)) {
 		w.Clock.Advance(100 * 365 * 24 * time.Hour) // the earlier clock decides, which is the bubble's
 		w.put(topic.PrefixKey, "topics/")
 		w.createTopic("t", "first")
-		w.createTopic("u", "first")
+		w.createTopic("u", "first u")
 		test(w, w.start())
 	})
 }
@@ -467,12 +467,19 @@ func TestGroupLimits(t *testing.T) {
 		c.bytes.Add(maxCoordinatorBytes)
 		w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, "g", joinRequest())), broker.ErrBusy)
 
+		c.bytes.Add(-maxCoordinatorBytes)
+
 		var heads []catalog.StateChange
-		for i := range maxGroups - 1 {
+		for i := range catalog.MaxPage {
 			heads = append(heads, catalog.StateChange{Key: groupKey(groupHeadsPrefix, fmt.Sprint(i)), Value: []byte("{}")})
 		}
 		w.want(sitetest.ErrOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, heads...)), nil)
+		for range newGroupBurst - 1 {
+			w.want(c.admitGroup(), nil)
+		}
 		w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, "another", joinRequest())), ErrTooManyGroups)
+		time.Sleep(newGroupEvery)
+		w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, "another", joinRequest())), nil)
 		w.want(c.commit(outsider, "t", 1), nil)
 	})
 }
@@ -508,7 +515,7 @@ func TestEmptyGroupsExpire(t *testing.T) {
 		c.writer.term.Store(0)
 		next := w.takeOver() // no member returns, so only the sweep loads the groups
 		time.Sleep(3*groupSweepEvery + time.Minute)
-		if listed, err := next.ListGroups(w.ctx); err != nil || len(listed) != 1 || listed[0] != (ListedGroup{"g", group.ConsumerType, group.Empty}) {
+		if listed, err := next.ListGroups(w.ctx); err != nil || len(listed) != 1 || listed[0] != (ListedGroup{"g", group.ConsumerType, group.Empty, true}) {
 			t.Fatalf("%+v, %v", listed, err)
 		}
 		for _, step := range []struct {
@@ -643,6 +650,12 @@ func groupOperations(ctx context.Context, name string) map[string]groupOperation
 			_, _, err := s.FetchOffsets(ctx, name, nil)
 			return err
 		}},
+		"FetchOffsetsOf": {access.View, func(s *Session) error {
+			_, _, err := s.FetchOffsetsOf(ctx, name, nil, nil)
+			return err
+		}},
+		"CheckMember":   {access.View, func(s *Session) error { return s.CheckMember(ctx, name, "m", 1) }},
+		"Beat":          {access.Read, func(s *Session) error { return sitetest.ErrOf(s.Beat(ctx, name, group.Beat{})) }},
 		"JoinGroup":     {access.Read, func(s *Session) error { return sitetest.ErrOf(s.JoinGroup(ctx, name, group.Join{})) }},
 		"SyncGroup":     {access.Read, func(s *Session) error { return sitetest.ErrOf(s.SyncGroup(ctx, name, group.Sync{})) }},
 		"Heartbeat":     {access.Read, func(s *Session) error { return s.Heartbeat(ctx, name, group.Identity{}, 1) }},

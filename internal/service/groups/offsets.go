@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxOffsetMetadata is Kafka's default.
+	// maxOffsetMetadata is Kafka's default, in characters.
 	maxOffsetMetadata = 4096
 	// maxCommitBytes limits the records that one commit writes.
 	maxCommitBytes = 16 << 20
@@ -46,13 +46,6 @@ type PartitionOffset struct {
 	CommittedOffset
 }
 
-// Commit is a request to store offsets. A caller that is not a member has a negative Generation.
-type Commit struct {
-	group.Identity
-	Generation int32
-	Offsets    []PartitionOffset
-}
-
 // offsetTargets is the partitions of a request, checked against the caller's limits and the catalog.
 type offsetTargets struct {
 	results []error // for each partition
@@ -74,7 +67,7 @@ func (c *Coordinator) liveTopics(ctx context.Context, names []string) (out map[s
 	return out, err
 }
 
-func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope string, partitions []topics.Partition) (t offsetTargets, _ error) {
+func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope string, partitions []topics.Partition, ids map[string]topics.UUID) (t offsetTargets, _ error) {
 	prefix, err := s.broker.TopicPrefix(ctx)
 	if err != nil {
 		return t, err
@@ -97,6 +90,9 @@ func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope strin
 	}
 	clear(names)
 	for i, p := range partitions {
+		if id, ok := ids[p.Topic]; ok && (p.Topic == "" || t.results[i] == nil && (t.topics[p.Topic].Deleting || t.topics[p.Topic].UUID() != id)) {
+			t.results[i] = topics.ErrNoTopicID
+		}
 		if t.results[i] = cmp.Or(t.results[i], t.topics[p.Topic].CheckPartition(p)); t.results[i] == nil {
 			names[p.Topic] = true
 		}
@@ -119,76 +115,6 @@ func (c *Coordinator) liveOffsets(ctx context.Context, name string, t *offsetTar
 	return stored, err
 }
 
-// CommitOffsets stores offsets in one transaction, and returns an error or nil for each.
-//
-// The auditor copies most commits to the bucket's journal later, so a rebuild can restore older ones,
-// which repeats records. Two kinds are there on return, because losing them could skip records: a
-// partition's first commit, and one that moves a group without members back.
-func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]error, error) {
-	r, err := s.checkCoordinator(ctx, access.Read, name)
-	if err != nil {
-		return nil, err
-	}
-	partitions := make([]topics.Partition, len(c.Offsets))
-	for i := range c.Offsets {
-		partitions[i] = c.Offsets[i].Partition
-	}
-	t, err := s.checkTargets(ctx, r, access.Read, partitions)
-	if err != nil || len(t.names) == 0 {
-		return t.results, err
-	}
-	g, err := s.openGroup(ctx, name, c.Generation < 0)
-	if errors.Is(err, ErrNoGroup) {
-		err = group.ErrGeneration
-	}
-	if err != nil {
-		return nil, err
-	}
-	return t.results, journal.Batch(ctx, func(journaled context.Context) error {
-		// The check is made in turn, so that no later generation gets its assignments before the write.
-		release, err := g.takeTurn(ctx)
-		if err != nil {
-			return err
-		}
-		defer release()
-		if err := s.noteCommitted(ctx, g, &t); err != nil {
-			return err
-		}
-		if err := g.with(func(m *group.Group, now time.Time) error { return m.CheckCommit(now, c.Identity, c.Generation) }); err != nil {
-			return err
-		}
-		stored, err := s.liveOffsets(ctx, name, &t)
-		if err == nil {
-			err = s.refuseOldPositions(ctx, g, c.Offsets, stored, t.results)
-		}
-		if err != nil {
-			return err
-		}
-		changed, journalNow := applyCommit(stored, &c, t.results)
-		if journalNow {
-			return s.writeOffsets(journaled, g, changed)
-		}
-		return s.writeOffsets(ctx, g, changed)
-	})
-}
-
-// applyCommit returns the records that a commit changes, and whether it must be journaled at once.
-func applyCommit(stored map[string]groupOffsets, c *Commit, results []error) (changed map[string]groupOffsets, journalNow bool) {
-	changed = map[string]groupOffsets{}
-	for i, o := range c.Offsets {
-		if results[i] == nil && len(o.Metadata) > maxOffsetMetadata {
-			results[i] = ErrOffsetMetadata
-		}
-		was, known := stored[o.Topic].Partitions[o.Index]
-		if results[i] != nil || known && was.Offset == o.Offset && was.LeaderEpoch == o.LeaderEpoch && slices.Equal(was.Metadata, o.Metadata) {
-			continue
-		}
-		journalNow = journalNow || !known || c.Generation < 0 && o.Offset < was.Offset
-		stored[o.Topic].Partitions[o.Index], changed[o.Topic] = o.CommittedOffset, stored[o.Topic]
-	}
-	return changed, journalNow
-}
-
 // writeOffsets replaces a group's records of some topics. The turn is held.
 func (c *Coordinator) writeOffsets(ctx context.Context, g *loadedGroup, records map[string]groupOffsets) error {
 	memberless := !g.head.EmptySince.IsZero()
@@ -205,7 +131,7 @@ func (c *Coordinator) writeOffsets(ctx context.Context, g *loadedGroup, records 
 	total := 0
 	for _, name := range slices.Sorted(maps.Keys(records)) {
 		value, _ := json.Marshal(records[name]) // no field can fail to encode
-		if total += len(value); len(value) > catalog.MaxStateValue || total > maxCommitBytes || len(records) >= catalog.MaxPage {
+		if total += len(value); len(value) > catalog.MaxStateValue || total > maxCommitBytes || len(records)+2 > catalog.MaxPage {
 			return fmt.Errorf("group %q, topic %q: %w", g.name, name, ErrCommitSize)
 		}
 		change := deleteRecord(offsetsKey(g.name, name))
@@ -214,20 +140,34 @@ func (c *Coordinator) writeOffsets(ctx context.Context, g *loadedGroup, records 
 		}
 		changes = append(changes, change)
 	}
+	before := g.head
 	if g.head.Committed = true; memberless {
-		g.head.EmptySince = time.Now()
+		if g.head.EmptySince = time.Now(); g.usedChanged {
+			changes = append(changes, g.putMembers(group.Snapshot{}))
+		}
 	}
-	return c.writeGroup(ctx, g, changes...)
+	err := c.writeGroup(ctx, g, changes...)
+	if err != nil {
+		g.head = before
+	} else if memberless {
+		g.usedChanged = false
+	}
+	return err
 }
 
 // FetchOffsets returns a group's offset, and an error or nil, for each partition. The offset is -1
 // if there is none, or no such partition.
 func (s *Session) FetchOffsets(ctx context.Context, name string, partitions []topics.Partition) (out []PartitionOffset, results []error, _ error) {
+	return s.FetchOffsetsOf(ctx, name, partitions, nil)
+}
+
+// FetchOffsetsOf is FetchOffsets for topics that must have certain IDs.
+func (s *Session) FetchOffsetsOf(ctx context.Context, name string, partitions []topics.Partition, ids map[string]topics.UUID) (out []PartitionOffset, results []error, _ error) {
 	r, err := s.checkCoordinator(ctx, access.View, name)
 	if err != nil {
 		return nil, nil, err
 	}
-	t, err := s.checkTargets(ctx, r, access.View, partitions)
+	t, err := s.checkTargets(ctx, r, access.View, partitions, ids)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -237,7 +177,13 @@ func (s *Session) FetchOffsets(ctx context.Context, name string, partitions []to
 		if !ok || t.results[i] != nil {
 			o = noOffset
 		}
-		if out = append(out, PartitionOffset{p, o}); errors.Is(t.results[i], topics.ErrNoTopic) {
+		out = append(out, PartitionOffset{p, o})
+	}
+	if err == nil {
+		s.positions.note(name, out, &t)
+	}
+	for i := range t.results {
+		if errors.Is(t.results[i], topics.ErrNoTopic) {
 			t.results[i] = nil
 		}
 	}
@@ -289,7 +235,7 @@ func (s *Session) checkAllOffsets(ctx context.Context, r access.Rights, name str
 // DeleteOffsets permanently deletes a group's offsets in topics that its members do not consume.
 // It returns an error or nil for each partition.
 func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []topics.Partition) ([]error, error) {
-	r, err := s.checkGroup(access.Admin, name)
+	r, err := s.checkNamed(access.Admin, name)
 	if err != nil {
 		return nil, err
 	}
@@ -297,12 +243,13 @@ func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []t
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.checkTargets(ctx, r, access.Admin, partitions)
+	t, err := s.checkTargets(ctx, r, access.Admin, partitions, nil)
 	if err != nil {
 		return nil, err
 	}
 	changed := map[string]groupOffsets{}
-	err = journal.Batch(ctx, func(ctx context.Context) error {
+	err = journal.BatchUnderLock(ctx, func(ctx context.Context) error {
+		clear(changed)
 		release, err := g.takeTurn(ctx)
 		if err != nil {
 			return err

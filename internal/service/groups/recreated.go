@@ -13,11 +13,11 @@ import (
 	"github.com/strandline/strandline/internal/service/topics"
 )
 
-// A commit names its topic but not the topic's ID, so a position in a deleted topic would apply to
+// Most commits name their topic but not the topic's ID, so a position in a deleted topic would apply to
 // the next one of that name. A group therefore remembers the IDs of the topics that it uses. When
 // one changes, the members that had its partitions are evicted. Other clients, and those that
 // commit an old position after they have joined again, can be recognised only by an offset beyond
-// the partition's end.
+// the partition's end, or by their connection (see positions).
 
 // maxUsedTopics is how many topics a group remembers before it forgets the unassigned ones.
 const maxUsedTopics = 1000
@@ -39,8 +39,10 @@ func (g *loadedGroup) noteTopics(names []string, live map[string]topics.Definiti
 				return !found
 			})
 		}
+		m.EvictOutdated(now, func(name string) group.TopicID { return group.TopicID(live[name].UUID()) })
 		for _, name := range names {
 			if was, known := g.used[name]; live[name].ID != "" && live[name].ID != was.ID {
+				g.usedChanged = true
 				if g.used[name] = (usedTopic{ID: live[name].ID, Recreated: known}); known {
 					m.Evict(now, name)
 				}
@@ -111,7 +113,7 @@ func (c *Coordinator) refuseOldPositions(ctx context.Context, g *loadedGroup, of
 		reads.Go(func() error {
 			end, err := c.topics.PartitionEnd(ctx, prefix, prefix.Stream(o.Topic, o.Index))
 			if err == nil && o.Offset > end.Next {
-				results[i] = fmt.Errorf("offset %d is from before topic %q was created again: %w", o.Offset, o.Topic, group.ErrGeneration)
+				results[i] = oldPosition(o)
 			}
 			return err
 		})

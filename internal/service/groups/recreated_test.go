@@ -59,8 +59,25 @@ func TestRecreatedTopicWithoutMembers(t *testing.T) {
 		w.create("t")
 		x.Must(w.commit(outsider, "t", 50))
 		w.recreate(x)
+		w.Stop()
+		w = startWriter(x)
 		x.Want(w.commit(outsider, "t", 100), group.ErrGeneration)
 		w.recreate(x)
 		x.Must(w.commit(w.join([]byte(partitionOfT)), "t", 5)) // a new member is not evicted
+	})
+}
+
+func TestConnectionCannotContinueInARecreatedTopic(t *testing.T) {
+	sitetest.Run(t, 1, func(_ *testing.T, x *sitetest.Site) {
+		w := startWriter(x)
+		w.Session = new(Client).Session(w.Session)
+		w.create("t")
+		for _, startAgain := range []func(){func() { w.wantOffset("t", -1) }, func() { x.Must(w.commit(outsider, "t", 1)) }} {
+			x.Must(w.commit(outsider, "t", 5))
+			w.recreate(x)
+			x.Want(w.commit(outsider, "t", 6), group.ErrGeneration)
+			startAgain()
+			x.Must(w.commit(outsider, "t", 6))
+		}
 	})
 }

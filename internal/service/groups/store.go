@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 )
 
@@ -26,8 +27,8 @@ const (
 )
 
 const (
-	// maxGroups bounds what consumers with generated group names can add to the catalog.
-	maxGroups = catalog.MaxPage
+	// These bound what consumers with generated group names can add to the catalog.
+	newGroupBurst, newGroupEvery = 10_000, time.Second
 	// offsetsPage is small, because each record may have a mebibyte.
 	offsetsPage = 200
 )
@@ -48,6 +49,8 @@ type groupHead struct {
 	ProtocolType string `json:"protocol_type,omitempty"`
 	Generation   int32  `json:"generation"`
 	Members      int    `json:"members,omitempty"`
+	// AssignmentEpoch is set if the group uses the consumer protocol.
+	AssignmentEpoch int32 `json:"assignment_epoch,omitempty"`
 	// EmptySince is when the last member left, or a later commit. It is zero if there are members.
 	EmptySince time.Time `json:"empty_since,omitzero"`
 	Committed  bool      `json:"committed,omitempty"`
@@ -117,32 +120,10 @@ func (c *Coordinator) groupHeads(ctx context.Context) (heads []groupHead, now ti
 	}
 }
 
-// storedMembers is the record of a group's members, with their topics.
-type storedMembers struct {
-	group.Snapshot
-	Topics map[string]usedTopic `json:"topics,omitempty"`
-}
-
-// readMembers returns no members if their record is missing or unreadable. They then join again.
-func (c *Coordinator) readMembers(ctx context.Context, h *groupHead) (storedMembers, error) {
-	empty := storedMembers{Snapshot: group.Snapshot{State: group.Empty, Generation: h.Generation, ProtocolType: h.ProtocolType}}
-	if !h.EmptySince.IsZero() {
-		return empty, nil
-	}
-	r, err := c.broker.State().GetState(ctx, groupKey(groupMembersPrefix, h.name))
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return empty, err
-	}
-	if s := (storedMembers{Snapshot: group.Snapshot{State: group.Stable}}); json.Unmarshal(r.Value, &s) == nil && len(s.Members) > 0 {
-		return s, nil
-	}
-	return empty, nil
-}
-
 // claimGroup makes this process the only one that can write a group. The turn is held.
 func (c *Coordinator) claimGroup(ctx context.Context, g *loadedGroup, create bool) (_ *group.Group, err error) {
 	if g.head, err = c.readHead(ctx, g.name); create && errors.Is(err, ErrNoGroup) {
-		g.head, err = groupHead{name: g.name, EmptySince: time.Now()}, c.checkGroupCount(ctx)
+		g.head, err = groupHead{name: g.name, EmptySince: time.Now()}, c.admitGroup()
 	}
 	if err != nil {
 		return nil, err
@@ -163,21 +144,32 @@ func (c *Coordinator) claimGroup(ctx context.Context, g *loadedGroup, create boo
 	if len(stored.Members) == 0 && g.head.EmptySince.IsZero() {
 		g.head.Members, g.head.EmptySince = 0, time.Now()
 	}
+	if stored.Plan != nil { // the previous coordinator may have known newer topics
+		if err := c.refreshCluster(ctx, stored.Plan.Placement != ""); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.writeGroup(ctx, g); err != nil {
 		return nil, err
 	}
+	members := group.New(time.Now(), stored.Snapshot, rand.Text)
+	members.SetCluster(c.cluster())
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	maps.Copy(g.used, stored.Topics)
-	return group.New(time.Now(), stored.Snapshot, rand.Text), nil
+	return members, nil
 }
 
-func (c *Coordinator) checkGroupCount(ctx context.Context) error {
-	page, err := c.broker.State().ListState(ctx, groupHeadsPrefix, "", maxGroups)
-	if err == nil && len(page.Records) == maxGroups {
-		err = fmt.Errorf("%w: the limit is %d; delete some with a Kafka admin client", ErrTooManyGroups, maxGroups)
+// admitGroup limits the rate of new groups. Together with their expiry, that bounds their number.
+func (c *Coordinator) admitGroup() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	backlog := max(time.Until(c.admittedUntil), 0) + newGroupEvery
+	if backlog > newGroupBurst*newGroupEvery {
+		return fmt.Errorf("%w: after %d, a writer creates one per second; retry, and reuse group names", ErrTooManyGroups, newGroupBurst)
 	}
-	return err
+	c.admittedUntil = time.Now().Add(backlog)
+	return nil
 }
 
 // writeGroup stores g.head together with other changes. The turn is held.
@@ -198,32 +190,15 @@ func (c *Coordinator) writeFenced(ctx context.Context, g *loadedGroup, head cata
 		g.head.version = records[0].Version
 		return nil
 	}
+	if errors.Is(err, journal.ErrUnchecked) { // nothing was sent
+		return err
+	}
 	c.unload(g)
 	if errors.Is(err, catalog.ErrConflict) {
 		return ErrNotCoordinator
 	}
 	c.broker.Options().Logger.WarnContext(ctx, "could not store a consumer group; its clients will retry", "group", g.name, "err", err)
 	return err
-}
-
-// writeMembers stores no members if they do not fit a record. The group still works, but
-// rebalances when its coordinator moves.
-func (c *Coordinator) writeMembers(ctx context.Context, g *loadedGroup, s *group.Snapshot, assigned []string) error {
-	g.head.ProtocolType, g.head.Generation, g.head.EmptySince = s.ProtocolType, s.Generation, time.Time{}
-	if g.head.Members = len(s.Members); len(s.Members) == 0 {
-		g.head.EmptySince = time.Now()
-	}
-	change := deleteRecord(groupKey(groupMembersPrefix, g.name))
-	record := storedMembers{*s, map[string]usedTopic{}}
-	for _, name := range assigned {
-		if used, known := g.used[name]; known {
-			record.Topics[name] = used
-		}
-	}
-	if value, err := json.Marshal(&record); err == nil && len(s.Members) > 0 && len(value) <= catalog.MaxStateValue {
-		change.Value, change.Delete = value, false
-	}
-	return c.writeGroup(ctx, g, change)
 }
 
 func deleteRecord(key string) catalog.StateChange {

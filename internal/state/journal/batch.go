@@ -30,6 +30,8 @@ type batch struct {
 	purges   []string               // marker IDs
 	repeats  bool                   // see BatchRepeatable
 	founds   bool                   // the first epoch was created
+	locking  bool                   // see BatchUnderLock
+	toCheck  *Journal
 }
 
 type batchKey struct{}
@@ -45,6 +47,27 @@ func Batch(ctx context.Context, fn func(context.Context) error) error {
 // them. Its entry is not linked, which saves a PUT.
 func BatchRepeatable(ctx context.Context, fn func(context.Context) error) error {
 	return runBatch(ctx, true, fn)
+}
+
+// ErrUnchecked is how a change in BatchUnderLock fails before it has had any effect.
+var ErrUnchecked = errors.New("the catalog has not been compared with the bucket yet")
+
+// BatchUnderLock is Batch for a function that takes a lock, and must not wait for the bucket with it.
+// Its first change fails with ErrUnchecked, which fn returns. It then runs again, after the bucket was read.
+func BatchUnderLock(ctx context.Context, fn func(context.Context) error) error {
+	return Batch(ctx, func(ctx context.Context) error {
+		b := batchOf(ctx)
+		b.locking = true
+		err := fn(ctx)
+		if b.locking = false; !errors.Is(err, ErrUnchecked) {
+			return err
+		}
+		if err := b.toCheck.witness.Check(ctx); err != nil {
+			return err
+		}
+		b.journal = b.toCheck
+		return fn(ctx)
+	})
 }
 
 func runBatch(ctx context.Context, repeats bool, fn func(context.Context) error) error {
@@ -102,6 +125,10 @@ func change[T any](ctx context.Context, j *Journal, commit func() (T, error), no
 		b.mu.Lock()
 		checked := b.journal != nil
 		b.mu.Unlock()
+		if !checked && b.locking {
+			b.toCheck = j
+			return ErrUnchecked
+		}
 		if !checked {
 			if err := j.witness.Check(ctx); err != nil {
 				return err

@@ -1,0 +1,95 @@
+package groups
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/group"
+)
+
+// Beat serves a member of the consumer protocol, which joins, stays and leaves with this one request.
+// It makes no catalog request unless the member's state changes.
+func (s *Session) Beat(ctx context.Context, name string, b group.Beat) (out group.BeatReply, _ error) {
+	r, err := s.checkNamed(access.Read, name)
+	if err == nil {
+		err = cmp.Or(s.limitSubscription(r, &b), b.Check())
+	}
+	if err != nil {
+		return out, err
+	}
+	g, err := s.openGroup(ctx, name, b.Epoch == group.JoinEpoch)
+	if errors.Is(err, ErrNoGroup) {
+		err = b.NoGroup()
+	}
+	if err != nil {
+		return out, err
+	}
+	size := 0
+	if g.is(func(m *group.Group) bool { return m.Subscribes(&b) }) {
+		size, err = b.Size(), s.refreshCluster(ctx, b.Rack != "")
+		if err == nil && g.is((*group.Group).Classic) { // the upgrade takes assigned names for the current topics
+			err = s.watchTopics(ctx, g)
+		}
+	}
+	if err != nil {
+		return out, err
+	}
+	out, err = awaitStep(ctx, s.Coordinator, g, size, func(m *group.Group, now time.Time) (<-chan group.BeatReply, error) {
+		if r.Streams != nil && s.hidesMembers(r, affectedBy(m, &b), "") {
+			return nil, s.refuseMembers(r, access.Read)
+		}
+		m.SetCluster(s.cluster())
+		return m.Beat(now, b), nil
+	})
+	if err = cmp.Or(err, out.Err); err == nil && b.Epoch == group.LeaveEpoch {
+		s.saveGroup(ctx, g)
+	}
+	return out, err
+}
+
+// affectedBy returns all members for a join, and otherwise the sender, whose ID need not be a secret.
+func affectedBy(m *group.Group, b *group.Beat) group.Snapshot {
+	if b.Epoch == group.JoinEpoch {
+		return m.Snapshot()
+	}
+	sender, _ := m.Member(b.MemberID)
+	return group.Snapshot{Members: []group.Member{sender}}
+}
+
+// limitSubscription refuses named topics outside a token's streams, and keeps its pattern inside them.
+func (s *Session) limitSubscription(r access.Rights, b *group.Beat) error {
+	if b.Readable = nil; r.Streams == nil {
+		return nil
+	}
+	prefix := s.broker.PrefixCache().Get()
+	for _, name := range b.Topics {
+		if !s.topics.VisibleTo(r, name) {
+			return fmt.Errorf("%w: %w", ErrTopicForbidden, s.caller.CheckStream(r, access.Read, prefix.Streams(name)))
+		}
+	}
+	b.Readable = []string{}
+	for _, streams := range r.Streams.Within(string(prefix)) {
+		b.Readable = append(b.Readable, strings.TrimPrefix(streams, string(prefix)))
+	}
+	return nil
+}
+
+// CheckMember returns an error if a member of the consumer protocol must not start from the
+// committed offsets, because its epoch is not the current one.
+func (s *Session) CheckMember(ctx context.Context, name, memberID string, epoch int32) error {
+	if _, err := s.checkGroup(access.View, name); err != nil {
+		return err
+	}
+	g, err := s.openGroup(ctx, name, false)
+	if errors.Is(err, ErrNoGroup) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return g.with(func(m *group.Group, _ time.Time) error { return m.CheckFetch(memberID, epoch) })
+}
