@@ -11,7 +11,7 @@ import (
 type Topic struct {
 	Name       string `json:"topic"`
 	Partitions int    `json:"partitions"`
-	// Configs are the effective Kafka configs, such as retention.ms.
+	// Configs are the main Kafka configs, such as retention.ms, and all others that are set.
 	Configs map[string]string `json:"configs,omitempty"`
 	// Deleting means that a writer has yet to confirm the topic's deletion.
 	Deleting bool `json:"deleting,omitempty"`
@@ -36,6 +36,8 @@ type TopicOptions struct {
 	// Retention is an age, as in a RetentionRule. It needs the admin scope.
 	Retention       string
 	MaxMessageBytes int
+	// Configs are further Kafka topic configs, as NAME=VALUE pairs separated by commas.
+	Configs string
 }
 
 func topicPath(name string) string { return "/v1/topics/" + segmentOf(name) }
@@ -63,6 +65,9 @@ func (c *Client) CreateTopic(ctx context.Context, name string, o TopicOptions) (
 	}
 	if o.MaxMessageBytes != 0 {
 		q.Set("max_message_bytes", strconv.Itoa(o.MaxMessageBytes))
+	}
+	if o.Configs != "" {
+		q.Set("configs", o.Configs)
 	}
 	return document[Topic](ctx, c, &call{op: "create topic " + strconv.Quote(name), method: http.MethodPut, path: topicPath(name), query: q, place: anywhere})
 }

@@ -67,8 +67,9 @@ func (r Result) Token(seq segment.Seq) segment.Token {
 func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
 	p, stream := q.Producer, q.stream
 	var digest *segment.RowsDigest
-	if p.ID != "" && !q.Keyed {
-		q.clearNumbers()
+	if q.partition != nil && q.partition.produced {
+		digest = q.partition.digest
+	} else if p.ID != "" && !q.Keyed {
 		digest = &segment.RowsDigest{Sum: segment.SumRows(stream, q.rows), Assigned: q.assigned}
 	}
 	s.number.Lock()
@@ -107,7 +108,11 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	} else if s.limits.prefix.Get().Has(stream) {
 		return 0, queued, errNewPrefix
 	}
+	var previous segment.Seq
 	for i, rows := range frames {
+		if i > 0 && p.ID != "" { // only a Kafka batch has several; see cutBatch
+			p, digest = q.partition.rest[i-1].linkPart(segment.Pos{Epoch: s.chain.Epoch, Seq: previous})
+		}
 		b := segment.Batch{Stream: stream, Rows: rows, Producer: p.ID, Sequence: p.Sequence}
 		// The end of ctx is not looked at again: between two frames it would be too late.
 		ticket, err := s.wal.AppendDigested(context.Background(), &b, digest)
@@ -115,7 +120,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 			return first, queued, s.refusedInLine(err)
 		}
 		queued.add(ticket)
-		if i == 0 {
+		if previous = b.First; i == 0 {
 			first = b.First
 		}
 		s.index.queue(pendingFrame{ticket: ticket, stream: stream, first: b.First, rows: uint32(len(rows)), bytes: int64(segment.BatchBytes(&b))})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -88,6 +89,10 @@ type partitionAppend struct {
 	producer *topic.Producer // of a produced batch, if it is idempotent
 	closed   *atomic.Bool    // see topic.Batch
 
+	appendTime bool                // see topic.Record
+	digest     *segment.RowsDigest // set with producer
+	rest       []*request          // the batch's later parts
+
 	// Set under the number lock.
 	counter *counter
 	offset  int64 // of the first row
@@ -105,6 +110,7 @@ func (a *partitionAppend) stored(rows []segment.Row) []segment.Row {
 			records[i], _ = topic.FromRow(rows[i])
 		} else {
 			records[i], _ = topic.FromExplicit(rows[i])
+			records[i].AppendTime = false // only a topic's config sets it, which excludes older releases
 		}
 	}
 	return topic.Rows(records, nil)
@@ -115,14 +121,17 @@ func (s *shardLog) setOffsets(stream string, a *partitionAppend, frames [][]segm
 	if a.closed != nil && a.closed.Load() {
 		return topic.ErrClosed
 	}
-	if a.counter, a.offset, err = s.counters.peek(stream, s.now()); err != nil {
+	now := s.now()
+	if a.counter, a.offset, err = s.counters.peek(stream, now); err != nil {
 		return err
 	}
 	next := a.offset
 	for _, rows := range frames {
 		for i := range rows {
 			topic.SetOffset(rows[i].Txn, next)
-			next++
+			if next++; a.appendTime {
+				rows[i].Time = now.UnixMilli() * int64(time.Millisecond)
+			}
 		}
 	}
 	return nil

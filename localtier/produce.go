@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,19 +33,17 @@ func (l partitionLog) Enqueue(ctx context.Context, stream, namespace string, b t
 	if err := l.check(ctx, stream); err != nil {
 		return nil, err
 	}
-	q := &request{stream: stream, partition: &partitionAppend{produced: true, producer: b.Producer, closed: b.Closed}}
+	q := request{stream: stream}
 	q.Ack, q.ExactTimes = l.w.atLeastMinimum(l.w.batchAck(b.AckAll)), true
-	var link *topic.Link
 	if p := b.Producer; p != nil {
 		if p.ID < 0 || p.Epoch < 0 || p.Sequence < 0 {
 			return nil, fmt.Errorf("%w: a producer's ID, epoch and sequence cannot be negative", ErrInvalid)
 		}
-		link = &topic.Link{Sequence: p.Sequence, Records: int32(len(b.Records))}
-		q.Producer = Producer{ID: batchProducerName(namespace, p.ID, stream), Sequence: sequenceAfter(p, len(b.Records))}
+		q.Producer.ID = batchProducerName(namespace, p.ID, stream)
 	}
-	q.rows = topic.Rows(b.Records, link)
+	parts := cutBatch(q, b)
 	for {
-		pending, err := l.w.enqueueBatch(ctx, q)
+		pending, err := l.w.enqueueBatch(ctx, parts[0])
 		if err == nil {
 			return pending, nil
 		}
@@ -67,41 +66,73 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 			return nil, err
 		}
 	}
-	for {
+	// The parts that are already stored come first. Only the last part needs a wait.
+	whole := placement{}
+	for before := int64(0); ; {
 		if err := s.refusal(); err != nil {
 			return nil, err
 		}
-		pending, err := s.salvagedBatch(ctx, q)
-		switch _, next := s.nextBatch(q); {
-		case pending != nil || err != nil:
+		part, err := s.salvagedBatch(ctx, q)
+		_, next := s.nextBatch(q)
+		switch {
+		case part.wait != nil || err != nil:
+			next = false
 		case next:
-			pending, err = s.enqueueNextBatch(ctx, q)
+			part, err = s.enqueueNextBatch(ctx, q)
 		default:
-			pending, err = s.batchAgain(ctx, q)
+			part, err = s.batchAgain(ctx, q)
 		}
-		if !errors.Is(err, errTaken) {
-			return pending, err
+		switch {
+		case errors.Is(err, errTaken):
+			continue
+		case err != nil:
+			return nil, err
+		case before == 0:
+			whole = part
+		case part.offset != whole.offset+before:
+			whole.offset = -1
 		}
+		if whole.time, whole.wait = max(whole.time, part.time), part.wait; next || len(q.partition.rest) == 0 {
+			return startPending(ctx, whole), nil
+		}
+		q, before = q.partition.rest[0], before+int64(len(q.rows))
 	}
 }
 
-func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (*pendingBatch, error) {
-	first, queued, err := s.enqueueOneFrame(ctx, q)
+// placement is the result of a batch, once wait has succeeded.
+type placement struct {
+	offset, time int64 // see topic.Pending
+	wait         func(context.Context) error
+}
+
+// enqueueNextBatch queues a part and those after it.
+func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement, error) {
+	frames, size, err := s.admitParts(q)
 	if err != nil {
-		q.unstamp()
-		return nil, err
+		return placement{}, err
 	}
-	ack, last := q.Ack, first+segment.Seq(len(q.rows))-1
-	return startPending(ctx, q.partition.offset, func(ctx context.Context) error {
+	first, queued, refused := s.enqueueIf(ctx, q, frames, size)
+	if queued.last == (wal.Ticket{}) {
+		return placement{}, refused
+	}
+	p, ack, last := placement{offset: q.partition.offset, time: topic.NoTimestamp}, q.Ack, first-1
+	for _, rows := range frames[:len(queued.earlier)+1] {
+		last += segment.Seq(len(rows))
+	}
+	if q.partition.appendTime {
+		p.time = q.rows[0].Time
+	}
+	p.wait = func(ctx context.Context) error {
 		end, err := s.awaitDurable(context.WithoutCancel(ctx), queued.last, last)
-		if _, takenBack := errors.AsType[*BackpressureError](err); takenBack {
+		if _, takenBack := errors.AsType[*BackpressureError](err); takenBack && len(queued.earlier) == 0 {
 			return err
 		}
-		if err == nil {
+		if err = cmp.Or(err, refused); err == nil {
 			err = s.acknowledge(ctx, end, last, ack)
 		}
 		return uncertain(err)
-	}), nil
+	}
+	return p, nil
 }
 
 func (s *shardLog) awaitDurable(ctx context.Context, t wal.Ticket, last segment.Seq) (wal.Offset, error) {
@@ -124,21 +155,23 @@ func uncertain(err error) error {
 // of all shards start at once, in whatever order the caller waits. That goroutine ends with the
 // shard at the latest.
 type pendingBatch struct {
-	offset int64
+	placement
 	cancel context.CancelFunc
 	done   chan struct{}
 	err    error
 }
 
-func startPending(ctx context.Context, offset int64, wait func(context.Context) error) *pendingBatch {
+func startPending(ctx context.Context, at placement) *pendingBatch {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	p := &pendingBatch{offset: offset, cancel: cancel, done: make(chan struct{})}
+	p := &pendingBatch{placement: at, cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
-		p.err = wait(ctx)
+		p.err = at.wait(ctx)
 	}()
 	return p
 }
+
+func (p *pendingBatch) Time() int64 { return p.time }
 
 func (p *pendingBatch) Wait(ctx context.Context) (int64, error) {
 	defer p.cancel()

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
@@ -108,40 +109,41 @@ func (s *shardLog) takeSequence(q *request) bool {
 	return next
 }
 
-// clearNumbers undoes the numbering of an earlier attempt, which a digest must not cover.
-func (q *request) clearNumbers() {
-	if q.partition == nil || q.partition.producer == nil {
-		return
+// matches03 compares with a digest of release 0.3.0, which covers the unnumbered rows and their times.
+func (q *request) matches03(d segment.RowsDigest) bool {
+	rows := slices.Clone(q.rows)
+	topic.SetPrevious(rows[0].Txn, segment.Pos{})
+	for i := range rows {
+		if topic.SetOffset(rows[i].Txn, 0); rows[i].Time == topic.NoTimestamp {
+			rows[i].Time = d.Assigned
+		}
 	}
-	topic.SetPrevious(q.rows[0].Txn, segment.Pos{})
-	for i := range q.rows {
-		topic.SetOffset(q.rows[i].Txn, 0)
-	}
+	return segment.SumRows(q.stream, rows) == d.Sum
 }
 
 // batchAgain responds to a batch that is not the next one. errTaken means that it may be by now.
-func (s *shardLog) batchAgain(ctx context.Context, q *request) (*pendingBatch, error) {
+func (s *shardLog) batchAgain(ctx context.Context, q *request) (placement, error) {
 	last, known := s.lastBatchOf(q)
 	if err := s.awaitBatch(ctx, &last); err != nil {
-		return nil, err
+		return placement{}, err
 	}
 	p := q.partition.producer
 	if _, next := s.nextBatch(q); next || !known {
-		return nil, errTaken
+		return placement{}, errTaken
 	}
 	if uint64(p.Epoch) < last.epoch() {
-		return nil, cmp.Or(s.confirmOwner(ctx, q.stream), fmt.Errorf("%w: it sent epoch %d after epoch %d", topic.ErrProducerEpoch, p.Epoch, last.epoch()))
+		return placement{}, cmp.Or(s.confirmOwner(ctx, q.stream), fmt.Errorf("%w: it sent epoch %d after epoch %d", topic.ErrProducerEpoch, p.Epoch, last.epoch()))
 	}
-	at, offset, err := s.findBatch(ctx, q, &last)
+	found, err := s.findBatch(ctx, q, &last)
 	if err != nil {
-		return nil, fmt.Errorf("read the producer's earlier records to verify a retry: %w", err)
+		return placement{}, fmt.Errorf("read the producer's earlier records to verify a retry: %w", err)
 	}
-	if at == (segment.Pos{}) {
+	if found.at == (segment.Pos{}) {
 		// A replaced owner has not seen the producer's later batches.
-		return nil, cmp.Or(s.confirmOwner(ctx, q.stream), fmt.Errorf("%w: sequence %d of epoch %d is not a retry of the same records, and the next is sequence %d of epoch %d",
+		return placement{}, cmp.Or(s.confirmOwner(ctx, q.stream), fmt.Errorf("%w: sequence %d of epoch %d is not a retry of the same records, and the next is sequence %d of epoch %d",
 			topic.ErrSequence, p.Sequence, p.Epoch, last.next(), last.epoch()))
 	}
-	return s.repeatedBatch(ctx, q, at, offset), nil
+	return s.repeatedBatch(q, found), nil
 }
 
 // awaitBatch returns once a batch can no longer be taken back, or errTaken if it was.
@@ -158,36 +160,45 @@ func (s *shardLog) awaitBatch(ctx context.Context, b *lastBatch) error {
 }
 
 // repeatedBatch acknowledges the retry of a stored batch.
-func (s *shardLog) repeatedBatch(ctx context.Context, q *request, at segment.Pos, offset int64) *pendingBatch {
+func (s *shardLog) repeatedBatch(q *request, found storedBatch) placement {
+	at := found.at
 	s.repeated(q, Result{})
 	rows := segment.Producer{First: at.Seq, Last: at.Seq + segment.Seq(len(q.rows)) - 1}
 	ack := q.Ack
-	return startPending(ctx, offset, func(ctx context.Context) error {
-		if at.Epoch != s.chain.Epoch || offset < 0 { // only published rows can be deleted
+	return placement{found.offset, found.time, func(ctx context.Context) error {
+		if at.Epoch != s.chain.Epoch || found.offset < 0 { // only published rows can be deleted
 			return nil
 		}
 		return uncertain(s.acknowledge(ctx, wal.Offset{Segment: s.segmentOf(rows)}, rows.Last, ack))
-	})
+	}}
 }
 
-// findBatch returns the position and offset of the batch that q repeats, or a zero position.
-func (s *shardLog) findBatch(ctx context.Context, q *request, last *lastBatch) (segment.Pos, int64, error) {
+// storedBatch is where a batch starts, and its latest time. The zero value is none.
+type storedBatch struct {
+	at           segment.Pos
+	offset, time int64
+}
+
+// findBatch returns the batch that q repeats. Some clients give each attempt new timestamps.
+func (s *shardLog) findBatch(ctx context.Context, q *request, last *lastBatch) (storedBatch, error) {
 	p := q.partition.producer
 	if behind := (last.next() - p.Sequence) & sequenceMask; uint64(p.Epoch) != last.epoch() || len(q.rows) == 0 || behind > sequenceMask/2 {
-		return segment.Pos{}, 0, nil
+		return storedBatch{}, nil
 	}
 	at, next := last.at, last.next() // a batch, and the sequence after it
-	for i := 0; i < retriedBatches && at != (segment.Pos{}); i++ {
+	for passed := 0; passed < retriedBatches && at != (segment.Pos{}); {
 		first, err := s.readRows(ctx, q.stream, at, 1)
 		if err != nil {
-			return segment.Pos{}, 0, err
+			return storedBatch{}, err
 		}
 		if len(first) == 0 {
 			return s.findDeletedBatch(ctx, q, last, at, next)
 		}
 		link, _ := topic.LinkOf(first[0].Txn)
 		if link.Sequence != p.Sequence {
-			at, next = link.Previous, link.Sequence
+			if at, next = link.Previous, link.Sequence; !link.Continues {
+				passed++
+			}
 			continue
 		}
 		if int(link.Records) != len(q.rows) {
@@ -198,40 +209,41 @@ func (s *shardLog) findBatch(ctx context.Context, q *request, last *lastBatch) (
 			return s.findDeletedBatch(ctx, q, last, at, next)
 		}
 		if err != nil || !sameRecords(q.rows, stored) {
-			return segment.Pos{}, 0, err
+			return storedBatch{}, err
 		}
 		r, _ := topic.FromRow(stored[0])
-		return at, r.Offset, nil
+		latest := slices.MaxFunc(stored, func(a, b segment.Row) int { return cmp.Compare(a.Time, b.Time) })
+		return storedBatch{at, r.Offset, latest.Time}, nil
 	}
-	return segment.Pos{}, 0, nil
+	return storedBatch{}, nil
 }
 
 // findDeletedBatch continues findBatch at a batch that cannot be read and ends before the sequence
 // next. The last batch still has its digest. Earlier ones are recognised by their sequences, as in
 // Kafka, but not if their rows are lost.
-func (s *shardLog) findDeletedBatch(ctx context.Context, q *request, last *lastBatch, at segment.Pos, next int32) (segment.Pos, int64, error) {
+func (s *shardLog) findDeletedBatch(ctx context.Context, q *request, last *lastBatch, at segment.Pos, next int32) (storedBatch, error) {
 	if at == last.at {
 		d, found, _ := s.carried.digest(last.Producer)
 		if last.closed != nil {
 			d, found = last.closed.table.Digest(last.Producer)
 		}
-		if q.clearNumbers(); found && q.Producer.Sequence == last.Sequence && q.matches(d) {
-			return at, -1, nil
+		if found && q.Producer.Sequence == last.Sequence && (d.Sum == q.partition.digest.Sum || q.matches03(d)) {
+			return storedBatch{at, -1, topic.NoTimestamp}, nil
 		}
 		next -= int32(last.Last - last.First + 1)
 	}
 	if (uint64(next)-q.Producer.Sequence)&sequenceMask > sequenceMask/2 {
-		return segment.Pos{}, 0, nil
+		return storedBatch{}, nil
 	}
 	cat, err := catalogWith[planner](ctx, s.catalog, "Plan")
 	if err != nil {
-		return segment.Pos{}, 0, err
+		return storedBatch{}, err
 	}
 	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: q.stream, From: at, To: at, Limit: 1})
 	if errors.Is(err, catalog.ErrNotFound) || err == nil && !plan.Dead(at) {
-		return segment.Pos{}, 0, nil
+		return storedBatch{}, nil
 	}
-	return at, -1, err
+	return storedBatch{at, -1, topic.NoTimestamp}, err
 }
 
 func sameRecords(sent, stored []segment.Row) bool {
@@ -241,7 +253,7 @@ func sameRecords(sent, stored []segment.Row) bool {
 	for i := range sent {
 		a, _ := topic.FromRow(sent[i])
 		b, _ := topic.FromRow(stored[i])
-		if !a.SameContent(&b) || a.Time != b.Time && a.Time != NoTime {
+		if !a.SameContent(&b) {
 			return false
 		}
 	}

@@ -112,16 +112,21 @@ func (s *shardLog) appendNext(ctx context.Context, q *request, ack Ack) (Result,
 
 func (s *shardLog) enqueueOneFrame(ctx context.Context, q *request) (first segment.Seq, queued tickets, err error) {
 	var one [1][]segment.Row
-	frames, size, err := s.admit(one[:0], q)
+	frames, size, err := s.admitFrame(one[:0], q)
 	if err != nil {
 		return 0, queued, err
 	}
-	size += producerBytes
-	if len(frames) > 1 || size > segment.FrameHeaderBytes+segment.MaxFrameBytes {
-		return 0, queued, fmt.Errorf("%w: one append of an idempotent producer, or one Kafka batch, has to fit a frame of %d bytes: append fewer rows at once",
+	return s.enqueueIf(ctx, q, frames, size)
+}
+
+// admitFrame is admit for rows that must fit one frame with their producer. to is empty.
+func (s *shardLog) admitFrame(to [][]segment.Row, q *request) ([][]segment.Row, int64, error) {
+	frames, size, err := s.admit(to, q)
+	if size += producerBytes; len(frames) > 1 || size > segment.FrameHeaderBytes+segment.MaxFrameBytes {
+		return nil, 0, fmt.Errorf("%w: one append of an idempotent producer, or one Kafka record, has to fit a frame of %d bytes: append fewer rows at once",
 			ErrTooLarge, segment.MaxFrameBytes)
 	}
-	return s.enqueueIf(ctx, q, frames, size)
+	return frames, size, err
 }
 
 // appendAgain answers a sequence that is not the next one, once what the answer rests

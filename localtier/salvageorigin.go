@@ -64,8 +64,9 @@ func (o origin) alias() Producer {
 // ownOrigin returns the origin that salvage would give a client's request.
 func (q *request) ownOrigin() origin {
 	rows, c := q.rows, candidate{stamped: make([]bool, len(q.rows))}
+	kafka := isBatchProducer(q.Producer.ID)
 	for i := range rows {
-		c.stamped[i] = q.Keyed || rows[i].Time == q.noTime()
+		c.stamped[i] = kafka || q.Keyed || rows[i].Time == q.noTime()
 	}
 	if q.partition != nil {
 		rows = q.partition.stored(rows)
@@ -162,34 +163,34 @@ func (s *shardLog) appendAsAlias(ctx context.Context, q *request) (Result, error
 	return res, err
 }
 
-// salvagedBatch responds to a Kafka batch that a salvage has stored. It returns nil for any other.
-func (s *shardLog) salvagedBatch(ctx context.Context, q *request) (*pendingBatch, error) {
+// salvagedBatch responds to a Kafka batch that a salvage has stored. It returns zero for any other.
+func (s *shardLog) salvagedBatch(ctx context.Context, q *request) (placement, error) {
 	seen := s.aliases.added.Load()
 	if q.partition.producer == nil {
-		return nil, nil
+		return placement{}, nil
 	}
 	if q.aliasesSeen = seen + 1; seen == 0 {
-		return nil, nil
+		return placement{}, nil
 	}
 	alias := *q
 	alias.Producer = q.ownOrigin().alias()
 	stored, found := s.lastBatchOf(&alias)
 	if !found {
-		return nil, nil
+		return placement{}, nil
 	}
 	if err := s.awaitBatch(ctx, &stored); err != nil {
-		return nil, err
+		return placement{}, err
 	}
 	rows, err := s.readRows(ctx, q.stream, stored.at, 1)
 	if err != nil {
-		return nil, fmt.Errorf("read the salvaged records that a producer retries: %w", err)
+		return placement{}, fmt.Errorf("read the salvaged records that a producer retries: %w", err)
 	}
-	first := topic.Record{Offset: -1} // if they are deleted
+	first := topic.Record{Offset: -1, Time: topic.NoTimestamp} // if they are deleted
 	if len(rows) > 0 {
 		first, _ = topic.FromRow(rows[0])
 	}
 	s.aliases.noteRepeated(q.Producer)
-	return s.repeatedBatch(ctx, q, stored.at, first.Offset), nil
+	return s.repeatedBatch(q, storedBatch{stored.at, first.Offset, first.Time}), nil
 }
 
 // continuesBatch is continues for a Kafka batch. last is the producer's sequence in the table.

@@ -26,15 +26,21 @@ type candidate struct {
 	first    segment.Seq // in the quarantine
 	sequence uint64
 	// stamped marks the rows whose time may be the writer's, and so differs in a retry.
-	stamped []bool
-	sum     uint64
+	stamped   []bool
+	sum       uint64
+	continues bool // see topic.Link
 }
 
 func newCandidate(f *leftFrame, sequence uint64) candidate {
 	c := candidate{first: f.First, sequence: sequence, stamped: make([]bool, len(f.Rows))}
+	kafka := isBatchProducer(f.Producer) // whose retry may have any timestamps
 	for i := range f.Rows {
 		// Without a digest, either the sequence is derived from the rows or the release is too old to tell.
-		c.stamped[i] = f.digest.First != f.First || f.digest.Assigned != 0 && f.Rows[i].Time == f.digest.Assigned
+		c.stamped[i] = kafka || f.digest.First != f.First || f.digest.Assigned != 0 && f.Rows[i].Time == f.digest.Assigned
+	}
+	if kafka {
+		link, _ := topic.LinkOf(f.Rows[0].Txn)
+		c.continues = link.Continues
 	}
 	c.sum = c.sumOf(&f.Batch)
 	return c
@@ -47,7 +53,7 @@ func (c *candidate) sumOf(b *segment.Batch) uint64 {
 			rows[i].Time = 0
 		}
 		if r, numbered := topic.FromRow(rows[i]); numbered && topic.PrefixOf(b.Stream) != "" { // a retry gets other offsets
-			r.Offset, r.Time = 0, rows[i].Time
+			r.Offset, r.Time, r.AppendTime = 0, rows[i].Time, false
 			rows[i] = r.Row()
 		}
 	}
@@ -104,8 +110,15 @@ func (r *resentFinder) markEnds() {
 			if isBatchProducer(producer) {
 				inFlight = retriedBatches
 			}
-			for i := range min(inFlight, len(appends)) {
-				r.leading[appends[i].first], r.trailing[appends[len(appends)-1-i].first] = true, true
+			for i, whole := 0, 0; i < len(appends) && whole < inFlight; i++ {
+				if r.leading[appends[i].first] = true; i+1 == len(appends) || !appends[i+1].continues {
+					whole++
+				}
+			}
+			for i, whole := len(appends)-1, 0; i >= 0 && whole < inFlight; i-- {
+				if r.trailing[appends[i].first] = true; !appends[i].continues {
+					whole++
+				}
 			}
 		}
 	}

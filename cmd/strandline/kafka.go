@@ -20,6 +20,7 @@ type kafkaFlags struct {
 	listen, advertise, prefix string
 	zone                      string
 	partitions                int32
+	autoCreate                bool
 }
 
 func (k *kafkaFlags) register(f *pflag.FlagSet) {
@@ -28,6 +29,7 @@ func (k *kafkaFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&k.zone, "zone", "", "availability zone of this writer, which Kafka clients see as its rack (default: none)")
 	f.StringVar(&k.prefix, "kafka-prefix", "", "prefix of the streams that store Kafka topics; cannot change after the first start with --kafka (default: "+string(topic.DefaultPrefix)+")")
 	f.Int32Var(&k.partitions, "kafka-partitions", 1, "partitions of a Kafka topic that is created on first use")
+	f.BoolVar(&k.autoCreate, "kafka-auto-create", true, "create a Kafka topic when a client first uses it")
 }
 
 // validate reports every fault at once.
@@ -98,7 +100,7 @@ func (s *service) listenKafka(ctx context.Context) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("serve Kafka: %w; use another --kafka", err)
 	}
-	if err := s.stack.Topics.Enable(ctx, topics.Options{Prefix: k.prefix, Zone: k.zone, Advertise: k.advertised(listener.Addr()), Partitions: k.partitions}); err != nil {
+	if err := s.stack.Topics.Enable(ctx, topics.Options{Prefix: k.prefix, Zone: k.zone, Advertise: k.advertised(listener.Addr()), Partitions: k.partitions, NoAutoCreate: !k.autoCreate}); err != nil {
 		return nil, errors.Join(fmt.Errorf("serve Kafka: %w", err), listener.Close())
 	}
 	return listener, nil

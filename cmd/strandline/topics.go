@@ -3,8 +3,11 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,7 +16,6 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/segment"
 )
 
 func (a *app) topicsCommand() *cobra.Command {
@@ -32,16 +34,18 @@ func (a *app) topicsCreate() *cobra.Command {
 	f.IntVar(&o.Partitions, "partitions", 1, "number of partitions; it can be raised later, but not lowered")
 	f.StringVar(&o.Retention, "age", "", "permanently delete records this long after they arrive, such as 12h or 7d, or forever (default: as for other streams)")
 	f.IntVar(&o.MaxMessageBytes, "max-message-bytes", 0, "largest record batch that producers may send (default: 1048588)")
+	configs := f.StringArray("set", nil, "a Kafka topic config as NAME=VALUE, such as retention.bytes=1073741824; can be repeated")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if o.Partitions < 1 || o.Partitions > topics.MaxPartitions {
 			return usage("--partitions %d: use 1 to %d", o.Partitions, topics.MaxPartitions)
 		}
-		if o.MaxMessageBytes < 0 || o.MaxMessageBytes > segment.MaxFrameBytes {
-			return usage("--max-message-bytes %d: use 1 to %d", o.MaxMessageBytes, segment.MaxFrameBytes)
+		if o.MaxMessageBytes < 0 || o.MaxMessageBytes > math.MaxInt32 {
+			return usage("--max-message-bytes %d: use 1 to %d", o.MaxMessageBytes, math.MaxInt32)
 		}
 		if _, err := streamops.ParseAge(o.Retention); err != nil && o.Retention != "" {
 			return usage("--age %q: %w", o.Retention, err)
 		}
+		o.Configs = strings.Join(*configs, ",")
 		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
 			t, err := c.CreateTopic(cmd.Context(), args[0], o)
 			if err != nil {
@@ -56,10 +60,22 @@ func (a *app) topicsCreate() *cobra.Command {
 // topicRetention words the config retention.ms.
 func topicRetention(t *client.Topic) string {
 	ms, err := strconv.ParseInt(t.Configs["retention.ms"], 10, 64)
-	if err != nil || ms < 0 {
+	if err != nil || ms < 0 || ms >= streamops.Forever.Milliseconds() || t.Configs["cleanup.policy"] == "" {
 		return "-"
 	}
-	return streamops.FormatAge(time.Duration(ms) * time.Millisecond)
+	return streamops.FormatAge(time.Duration(max(ms, 1)) * time.Millisecond)
+}
+
+// topicConfigs lists retention.ms, max.message.bytes and the other configs that are set.
+func topicConfigs(t *client.Topic) string {
+	shown := []string{"retention.ms=" + t.Configs["retention.ms"], "max.message.bytes=" + t.Configs["max.message.bytes"]}
+	defaults := []string{"cleanup.policy=delete", "message.timestamp.type=CreateTime", "retention.bytes=-1"}
+	for _, name := range slices.Sorted(maps.Keys(t.Configs)) {
+		if pair := name + "=" + t.Configs[name]; !slices.Contains(shown, pair) && !slices.Contains(defaults, pair) {
+			shown = append(shown, pair)
+		}
+	}
+	return strings.Join(shown, ", ")
 }
 
 func (a *app) topicsList() *cobra.Command {
@@ -104,8 +120,7 @@ func (a *app) topicsDescribe() *cobra.Command {
 			if a.json {
 				return a.printJSON(t)
 			}
-			fmt.Fprintf(a.out, "Topic %s: %s, retention.ms=%s, max.message.bytes=%s\n\n",
-				t.Name, countOf(t.Partitions, "partition"), t.Configs["retention.ms"], t.Configs["max.message.bytes"])
+			fmt.Fprintf(a.out, "Topic %s: %s, %s\n\n", t.Name, countOf(t.Partitions, "partition"), topicConfigs(&t))
 			rows := [][]string{{"PARTITION", "STREAM", "SHARD", "LEADER", "START", "END"}}
 			for i, p := range t.Details {
 				start := strconv.FormatInt(p.Start, 10)

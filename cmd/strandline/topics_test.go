@@ -16,12 +16,14 @@ func TestTopicsCommand(t *testing.T) {
 		topics("create orders --partitions 0").want(t, exitUsage, "--partitions")
 		topics("create orders --age soon").want(t, exitUsage, "--age")
 		topics("create a/b").want(t, exitUsage, "a/b")
-		topics("create orders --partitions 2 --age 7d").want(t, exitOK, "2 partitions")
+		topics("create orders --set segment.ms").want(t, exitUsage, "NAME=VALUE")
+		topics("create orders --set segment.ms=0").want(t, exitUsage, "segment.ms")
+		topics("create orders --partitions 2 --age 7d --set leader.replication.throttled.replicas=0:1,1:1 --set segment.ms=5").want(t, exitOK, "2 partitions")
 		topics("create orders").want(t, exitFailed, "exists")
 		topics("list").wantOut(t, "TOPIC PARTITIONS RETENTION STATE orders 2 7d active")
 		cli(t, "a\nb\nc\n", "append", "topics/orders/1", "--server", up.url, "--ack", "shared").want(t, exitOK)
 		described := topics("describe orders")
-		if described.want(t, exitOK, "topics/orders/1"); !strings.HasSuffix(strings.Join(strings.Fields(described.out), " "), " 0 3") {
+		if described.want(t, exitOK, "topics/orders/1", "1048588, leader.replication.throttled.replicas=0:1,1:1, segment.ms=5\n"); !strings.HasSuffix(strings.Join(strings.Fields(described.out), " "), " 0 3") {
 			t.Errorf("partition 1 should have the offsets 0 to 2:\n%s", described.out)
 		}
 		topics("delete orders").want(t, exitOK)

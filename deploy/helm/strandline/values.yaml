@@ -42,6 +42,7 @@ mirror:
 
 kafka:
   enabled: false # serve the Kafka protocol on port 9092 of each writer
+  autoCreateTopics: true # create a topic when a client first uses it
 
 # The Service strandline, in front of the writers.
 service:

@@ -156,6 +156,9 @@ func (m *Manager) trimBefore(ctx context.Context, stream string, t time.Time, to
 		}
 		below = row.Pos()
 	}
+	if below, err = m.keepUntimed(ctx, &s, below, t); err != nil {
+		return s, false, fmt.Errorf("find the first row to keep: %w", err)
+	}
 	if !toEnd && s.Last.Less(below) {
 		return s, false, catalog.ErrBeyondTip
 	}

@@ -114,6 +114,41 @@ func (m *Manager) PrepareRule(ctx context.Context, c RuleChange) (catalog.StateC
 	return m.prepareRules(ctx, c.applyTo)
 }
 
+// RuleEdit is the rules with changes that a caller commits together with its own. It is immutable.
+type RuleEdit struct {
+	Rules         catalog.PrefixRules // without the hold
+	version       int64
+	held, changed bool
+}
+
+// EditRules reads the rules.
+func (m *Manager) EditRules(ctx context.Context) (e RuleEdit, err error) {
+	e.Rules, e.version, err = catalog.ReadPrefixRules(ctx, m.state)
+	e.held = e.Rules.Held()
+	delete(e.Rules, catalog.ExpiryHold)
+	return e, err
+}
+
+// With adds a change.
+func (e RuleEdit) With(c RuleChange) (_ RuleEdit, err error) {
+	e.Rules, err = c.applyTo(e.Rules)
+	e.changed = true
+	return e, err
+}
+
+// Changes returns the conditional update, or nothing if no change was added.
+func (e RuleEdit) Changes() []catalog.StateChange {
+	if !e.changed {
+		return nil
+	}
+	rules := maps.Clone(e.Rules)
+	if e.held {
+		rules[catalog.ExpiryHold] = 0
+	}
+	value, _ := json.Marshal(rules) // a map of numbers cannot fail to encode
+	return []catalog.StateChange{{Key: catalog.PrefixRulesKey, Value: value, Expect: e.version}}
+}
+
 func (m *Manager) prepareRules(ctx context.Context, update func(catalog.PrefixRules) (catalog.PrefixRules, error)) (catalog.StateChange, error) {
 	rules, version, err := catalog.ReadPrefixRules(ctx, m.state)
 	if err == nil {

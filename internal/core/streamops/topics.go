@@ -2,9 +2,15 @@ package streamops
 
 import (
 	"context"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -22,4 +28,58 @@ func (m *Manager) DeleteThrough(ctx context.Context, streams []catalog.Stream) e
 		return err
 	}
 	return stranded.RecordDeletes(ctx, m.cat, streams)
+}
+
+// keepUntimed lowers a trim by time to the first Kafka record that has no timestamp and arrived after t.
+func (m *Manager) keepUntimed(ctx context.Context, s *catalog.Stream, below segment.Pos, t time.Time) (segment.Pos, error) {
+	untimed := coldload.Bounds{To: s.Last, Since: time.Unix(0, topic.NoTimestamp), Until: time.Unix(0, topic.NoTimestamp+1), Limit: 1}
+	for from := (segment.Pos{}); topic.PrefixOf(s.Name) != "" && from.Less(below); {
+		at := below
+		for row, err := range m.reader.RowsWithin(ctx, s.Name, from, untimed) {
+			if err != nil {
+				return below, err
+			}
+			at = row.Pos()
+		}
+		if !at.Less(below) {
+			break
+		}
+		epochs, err := m.cat.Topologies(ctx)
+		epoch := catalog.EpochIn(epochs, at.Epoch)
+		if epoch == nil {
+			return at, err
+		}
+		times, err := m.arrivalsOf(ctx, segment.Chain{Epoch: at.Epoch, Shard: segment.ShardOf(s.Name, epoch.Shards)})
+		if err != nil {
+			return at, err
+		}
+		from.Epoch = at.Epoch
+		if from.Seq, _ = times.arrivedBy(t); from.Seq <= at.Seq {
+			return at, nil
+		}
+	}
+	return below, nil
+}
+
+// ExpireCuts applies a retention limit that the caller evaluates. Like Expire, it deletes nothing while
+// expiry is on hold.
+func (m *Manager) ExpireCuts(ctx context.Context, cuts []catalog.StreamCut) error {
+	rules, _, err := catalog.ReadPrefixRules(ctx, m.state)
+	if err != nil || rules.Held() {
+		return err
+	}
+	return journal.BatchRepeatable(ctx, func(ctx context.Context) error {
+		_, err := catalog.TrimStreams(ctx, m.cat, cuts)
+		return err
+	})
+}
+
+// Exclude03 makes release 0.3.0 refuse the catalog. In a journal batch, that also holds after a
+// rebuild. The error may be forgotten.ErrOlderProcess.
+func (m *Manager) Exclude03(ctx context.Context) error {
+	_, err := forgotten.Apply(ctx, m.cat, forgotten.Batch{Exclude03: true})
+	if err == nil {
+		_, err = m.state.UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildAfter03, Value: []byte("true"), Expect: catalog.AnyVersion})
+	}
+	return err
 }

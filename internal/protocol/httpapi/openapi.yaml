@@ -355,7 +355,11 @@ paths:
         - name: max_message_bytes
           in: query
           description: The largest record batch that Kafka producers may send.
-          schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048588}
+          schema: {type: integer, minimum: 0, maximum: 2147483647, default: 1048588}
+        - name: configs
+          in: query
+          description: Further Kafka topic configs, as NAME=VALUE pairs separated by commas. Those of retention also need the admin scope.
+          schema: {type: string}
       responses:
         "200":
           description: The new topic.

@@ -105,7 +105,7 @@ func (s *server) table() []route {
 		named(managed(unary("DELETE", cursorPattern, ScopeAdmin, replying(s, s.removeCursor)))),
 		filtered(managed(unary("GET", "/v1/topics", ScopeRead, replying(s, s.listTopics)))),
 		named(managed(unary("GET", topicPattern, ScopeRead, replying(s, s.describeTopic)))),
-		named(managed(unary("PUT", topicPattern, ScopeAppend, replying(s, s.createTopic), "partitions", "retention", "max_message_bytes"))),
+		named(managed(unary("PUT", topicPattern, ScopeAppend, replying(s, s.createTopic), "partitions", "retention", "max_message_bytes", "configs"))),
 		named(managed(unary("DELETE", topicPattern, ScopeAdmin, replying(s, s.deleteTopic)))),
 		global(unary("GET", "/v1/shards", ScopeRead, replying(s, s.served))),
 		global(rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "until", "format", "limit", "follow", "epoch")),

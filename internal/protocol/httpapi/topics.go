@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/core/streamops"
@@ -14,10 +16,15 @@ import (
 
 const topicPattern = "/v1/topics/{topic}"
 
+// mainConfigs are reported even at their defaults.
+var mainConfigs = []string{"cleanup.policy", "max.message.bytes", "message.timestamp.type", "retention.bytes", "retention.ms"}
+
 func topicOut(t topics.Topic) sdk.Topic {
 	out := sdk.Topic{Name: t.Name, Partitions: int(t.Partitions), Configs: map[string]string{}, Deleting: t.Deleting}
 	for _, c := range t.Configs {
-		out.Configs[c.Name] = c.Value
+		if !c.Default || slices.Contains(mainConfigs, c.Name) {
+			out.Configs[c.Name] = c.Value
+		}
 	}
 	return out
 }
@@ -63,12 +70,37 @@ func (s *server) createTopic(w http.ResponseWriter, r *http.Request) (sdk.Topic,
 			return sdk.Topic{}, fmt.Errorf("%w: retention=%.64q: %w", broker.ErrInvalid, q.Get("retention"), err)
 		}
 		t.Configs["retention.ms"] = strconv.FormatInt(age.Milliseconds(), 10)
+		if age == streamops.Forever {
+			t.Configs["retention.ms"] = "-1"
+		}
 	}
 	if q.Has("max_message_bytes") {
 		t.Configs["max.message.bytes"] = q.Get("max_message_bytes")
 	}
+	if err := addConfigs(t.Configs, q.Get("configs")); err != nil {
+		return sdk.Topic{}, err
+	}
 	created, err := s.Stack.Topics.For(s.session(w, r)).CreateTopic(r.Context(), t)
 	return topicOut(created), err
+}
+
+// addConfigs parses NAME=VALUE pairs. An item without a name continues the list before it.
+func addConfigs(configs map[string]string, text string) error {
+	pairs, last := map[string][]string{}, ""
+	for item := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' }) {
+		name, value, named := strings.Cut(item, "=")
+		if !named {
+			name, value = last, item
+		}
+		if _, taken := configs[name]; name == "" || taken || named && pairs[name] != nil {
+			return fmt.Errorf("%w: config %.64q: use NAME=VALUE, and set each config once", broker.ErrInvalid, item)
+		}
+		pairs[name], last = append(pairs[name], value), name
+	}
+	for name, values := range pairs {
+		configs[name] = strings.Join(values, ",")
+	}
+	return nil
 }
 
 func (s *server) deleteTopic(w http.ResponseWriter, r *http.Request) (sdk.Topic, error) {

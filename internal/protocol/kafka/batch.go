@@ -17,9 +17,11 @@ const (
 	batchMagicAt      = 16
 	batchChecksumAt   = 17
 	batchAttributesAt = 21
+	batchProducerAt   = 43
 	batchHeaderBytes  = 61
 
 	codecMask        = 0x07
+	appendTimeBit    = 0x08
 	transactionalBit = 0x10
 	controlBit       = 0x20
 )
@@ -28,7 +30,7 @@ const (
 	// A decoded record and its row take recordBytes apart from their contents, and a header headerBytes.
 	recordBytes = 224
 	headerBytes = 48
-	// maxDecodedBytes limits these for a batch. It allows a 1 MiB batch of empty records.
+	// maxDecodedBytes limits these for a batch of the usual size. It allows a 1 MiB batch of empty records.
 	maxDecodedBytes = 40 << 20
 	// maxMillis is the last timestamp that fits a row's nanoseconds, in the year 2262.
 	maxMillis = math.MaxInt64 / int64(time.Millisecond)
@@ -49,20 +51,34 @@ type batch struct {
 	records   []byte
 }
 
-// parseBatch accepts exactly one batch, as Kafka does since Produce version 3.
-func parseBatch(data []byte) (b batch, _ error) {
-	if len(data) > batchMagicAt && data[batchMagicAt] != 2 {
-		return b, refuse(codeUnsupportedForMessageFormat, "message format %d is not supported; configure the client for Kafka 0.11 or later", data[batchMagicAt])
+// checkFraming accepts exactly one batch, as Kafka does since Produce version 3.
+func checkFraming(data []byte) error {
+	if len(data) <= batchMagicAt {
+		return errShortBatch
 	}
-	if len(data) < batchHeaderBytes {
-		return b, errShortBatch
-	}
-	switch size := batchLengthAt + 4 + int64(binary.BigEndian.Uint32(data[batchLengthAt:])); {
-	case size < batchHeaderBytes || size > int64(len(data)):
-		return b, refuse(codeCorruptMessage, "the batch declares %d bytes and has %d", size, len(data))
+	switch size := batchLengthAt + 4 + int64(int32(binary.BigEndian.Uint32(data[batchLengthAt:]))); {
+	case data[batchMagicAt] < 2:
+		return refuse(codeInvalidRecord, "message format %d is not supported; configure the client for Kafka 0.11 or later", data[batchMagicAt])
+	case data[batchMagicAt] > 2 || size < batchHeaderBytes:
+		return refuse(codeCorruptMessage, "the batch declares format %d and %d bytes", data[batchMagicAt], size)
+	case size > int64(len(data)):
+		return errShortBatch
 	case size < int64(len(data)):
-		return b, refuse(codeInvalidRecord, "a request may have only one record batch per partition")
-	case binary.BigEndian.Uint32(data[batchChecksumAt:]) != crc32.Checksum(data[batchAttributesAt:], castagnoli):
+		return refuse(codeInvalidRecord, "a request may have only one record batch per partition")
+	}
+	return nil
+}
+
+// startsEpoch reports whether data claims to be the first batch of an idempotent producer's epoch.
+func startsEpoch(data []byte) bool {
+	r := reader{rest: data}
+	r.take(batchProducerAt)
+	return r.fixed(8) >= 0 && r.int16() >= 0 && r.int32() == 0 && !r.failed
+}
+
+// parseBatch follows checkFraming. Unless it is strict, it accepts two harmless faults that Kafka refuses.
+func parseBatch(data []byte, strict bool) (b batch, _ error) {
+	if binary.BigEndian.Uint32(data[batchChecksumAt:]) != crc32.Checksum(data[batchAttributesAt:], castagnoli) {
 		return b, refuse(codeCorruptMessage, "the batch's checksum does not match; send it again")
 	}
 	r := reader{rest: data[batchAttributesAt:]}
@@ -77,7 +93,11 @@ func parseBatch(data []byte) (b batch, _ error) {
 		return b, errTransactions
 	case b.count < 1 || int(lastDelta) != b.count-1:
 		return b, refuse(codeInvalidRecord, "the batch declares %d records and the last offset delta %d", b.count, lastDelta)
+	case strict && binary.BigEndian.Uint64(data) != 0:
+		return b, refuse(codeInvalidRecord, "the batch's base offset must be 0")
 	case producer.ID < 0:
+	case strict && producer.Sequence < 0:
+		return b, refuse(codeInvalidRecord, "the batch has a producer ID, but no sequence")
 	case producer.Epoch < 0 || producer.Sequence < 0:
 		// Without a sequence there is nothing to deduplicate.
 	default:
@@ -87,10 +107,10 @@ func parseBatch(data []byte) (b batch, _ error) {
 }
 
 // measure validates the uncompressed records without allocating, and returns what decode will allocate.
-func (b *batch) measure() (int64, error) {
+func (b *batch) measure(limit int64) (int64, error) {
 	r, size, headerKeys := reader{rest: b.records}, int64(0), int64(0)
 	for i := range b.count {
-		record, headers, n := b.readRecord(&r)
+		_, headers, n := b.readRecord(&r)
 		for j := int64(0); j < n && !headers.failed; j++ {
 			key, _ := readRecordHeader(&headers)
 			headerKeys += int64(len(key))
@@ -98,11 +118,8 @@ func (b *batch) measure() (int64, error) {
 		if r.failed || headers.failed || n < 0 || len(headers.rest) > 0 {
 			return 0, refuse(codeInvalidRecord, "record %d of the batch is malformed", i)
 		}
-		if record.Time > maxMillis || record.Time < -maxMillis {
-			return 0, refuse(codeInvalidTimestamp, "record %d has the timestamp %d; use Unix milliseconds before the year 2262", i, record.Time)
-		}
 		b.headers += n
-		if size += recordBytes + n*headerBytes; size > maxDecodedBytes {
+		if size += recordBytes + n*headerBytes; size > limit {
 			return 0, refuse(codeMessageTooLarge, "the batch has too many records or headers; lower the producer's batch.size")
 		}
 	}
@@ -119,8 +136,8 @@ func (b *batch) decode() []topic.Record {
 	unused := make([]topic.Header, b.headers)
 	for i := range records {
 		record, headers, n := b.readRecord(&r)
-		if record.Time == -1 { // no timestamp
-			record.Time = topic.NoTime
+		if record.Time > maxMillis || record.Time < -maxMillis {
+			record.Time = topic.InvalidTime
 		} else {
 			record.Time *= int64(time.Millisecond)
 		}
@@ -157,10 +174,12 @@ func readRecordHeader(r *reader) (key, value []byte) {
 	return key, r.nullable(r.varint())
 }
 
-// fetchedBatch builds an uncompressed batch from records with consecutive offsets.
+// fetchedBatch builds an uncompressed batch from records with consecutive offsets. Records with a log
+// append time need a batch for each time.
 type fetchedBatch struct {
 	data                            []byte
 	count                           int
+	closedBytes, closedRecords      int // of the batches before the last
 	firstOffset, firstTime, maxTime int64
 	attributes                      uint16
 }
@@ -176,15 +195,22 @@ func gapMarker(offset int64, now time.Time) fetchedBatch {
 
 func (b *fetchedBatch) add(r *topic.Record) {
 	at, out := millis(r.Time), b.data
-	if b.count == 0 {
+	if b.count > 0 && (r.AppendTime != (b.attributes&appendTimeBit != 0) || r.AppendTime && at != b.firstTime) {
+		b.closedBytes, b.closedRecords, b.attributes = len(b.finish()), b.count, 0
+	}
+	if r.AppendTime {
+		b.attributes = appendTimeBit
+	}
+	delta := int64(b.count - b.closedRecords)
+	if delta == 0 {
 		b.firstOffset, b.firstTime, b.maxTime, out = r.Offset, at, at, append(out, make([]byte, batchHeaderBytes)...)
 	}
-	size := 1 + varintBytes(at-b.firstTime) + varintBytes(int64(b.count)) + contentBytes(r)
+	size := 1 + varintBytes(at-b.firstTime) + varintBytes(delta) + contentBytes(r)
 	if need := size + binary.MaxVarintLen32; cap(out)-len(out) < need {
 		out = append(make([]byte, 0, 2*len(out)+need), out...)
 	}
 	out = append(binary.AppendVarint(out, int64(size)), 0)
-	out = binary.AppendVarint(binary.AppendVarint(out, at-b.firstTime), int64(b.count))
+	out = binary.AppendVarint(binary.AppendVarint(out, at-b.firstTime), delta)
 	out = binary.AppendVarint(appendNullable(appendNullable(out, r.Key), r.Value), int64(len(r.Headers)))
 	for _, h := range r.Headers {
 		out = appendNullable(append(binary.AppendVarint(out, int64(len(h.Key))), h.Key...), h.Value)
@@ -192,19 +218,19 @@ func (b *fetchedBatch) add(r *topic.Record) {
 	b.data, b.count, b.maxTime = out, b.count+1, max(b.maxTime, at)
 }
 
-// finish fills in the header.
+// finish fills in the last header.
 func (b *fetchedBatch) finish() []byte {
 	if b.count == 0 {
 		return []byte{} // some clients reject null
 	}
-	be := binary.BigEndian
-	h := be.AppendUint32(be.AppendUint64(b.data[:0], uint64(b.firstOffset)), uint32(len(b.data)-batchLengthAt-4))
+	be, data, count := binary.BigEndian, b.data[b.closedBytes:], b.count-b.closedRecords
+	h := be.AppendUint32(be.AppendUint64(data[:0], uint64(b.firstOffset)), uint32(len(data)-batchLengthAt-4))
 	h = append(h, "\xff\xff\xff\xff\x02\x00\x00\x00\x00"...) // leader epoch -1, magic, checksum
-	h = be.AppendUint32(be.AppendUint16(h, b.attributes), uint32(b.count-1))
+	h = be.AppendUint32(be.AppendUint16(h, b.attributes), uint32(count-1))
 	h = be.AppendUint64(be.AppendUint64(h, uint64(b.firstTime)), uint64(b.maxTime))
 	h = append(h, "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"...) // no producer ID, epoch or sequence
-	be.PutUint32(b.data[len(h):], uint32(b.count))
-	be.PutUint32(b.data[batchChecksumAt:], crc32.Checksum(b.data[batchAttributesAt:], castagnoli))
+	be.PutUint32(data[len(h):], uint32(count))
+	be.PutUint32(data[batchChecksumAt:], crc32.Checksum(data[batchAttributesAt:], castagnoli))
 	return b.data
 }
 

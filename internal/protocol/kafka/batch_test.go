@@ -49,12 +49,15 @@ func compressors() map[string]func(*kmsg.RecordBatch) {
 }
 
 func decodeBatch(d *decompressor, data []byte) ([]topic.Record, error) {
-	b, err := parseBatch(data)
+	if err := checkFraming(data); err != nil {
+		return nil, err
+	}
+	b, err := parseBatch(data, true)
 	if err == nil && b.codec != codecNone {
 		b.records, err = d.decompress(b.codec, b.records)
 	}
 	if err == nil {
-		_, err = b.measure()
+		_, err = b.measure(maxDecodedBytes)
 	}
 	if err != nil {
 		return nil, err
@@ -86,10 +89,10 @@ func wantRecords(t testing.TB, got, want []kmsg.Record, firstOffset int) {
 
 func TestBatchCodecs(t *testing.T) {
 	t.Parallel()
-	var d decompressor
+	d := decompressor{limit: usualBatchBytes}
 	for name, compress := range compressors() {
 		// The failures come first, because the next batch reuses their decoder.
-		bomb := batchOf(compress, kmsg.Record{Value: make([]byte, maxDecompressedBytes)})
+		bomb := batchOf(compress, kmsg.Record{Value: make([]byte, usualBatchBytes)})
 		if _, err := decodeBatch(&d, bomb); errorCode(err) != codeMessageTooLarge {
 			t.Errorf("%s: a batch that decompresses beyond the limit: %v", name, err)
 		}
@@ -117,10 +120,10 @@ func TestBatchRefusals(t *testing.T) {
 		code int16
 	}{
 		"null":           {nil, codeInvalidRecord},
-		"truncated":      {valid[:len(valid)-1], codeCorruptMessage},
+		"truncated":      {valid[:len(valid)-1], codeInvalidRecord},
 		"checksum":       {append(slices.Clone(valid[:len(valid)-1]), 9), codeCorruptMessage},
 		"two batches":    {slices.Concat(valid, valid), codeInvalidRecord},
-		"old format":     {edited(func(b *kmsg.RecordBatch) { b.Magic = 1 }), codeUnsupportedForMessageFormat},
+		"old format":     {edited(func(b *kmsg.RecordBatch) { b.Magic = 1 }), codeInvalidRecord},
 		"control":        {edited(func(b *kmsg.RecordBatch) { b.Attributes = controlBit | transactionalBit }), codeInvalidRecord},
 		"transactional":  {edited(func(b *kmsg.RecordBatch) { b.Attributes = transactionalBit }), codeTransactionalIDAuthorizationFailed},
 		"codec":          {edited(func(b *kmsg.RecordBatch) { b.Attributes = 5 }), codeUnsupportedCompressionType},
@@ -128,7 +131,7 @@ func TestBatchRefusals(t *testing.T) {
 		"record count":   {edited(func(b *kmsg.RecordBatch) { b.NumRecords, b.LastOffsetDelta = math.MaxInt32, math.MaxInt32-1 }), codeInvalidRecord},
 		"header count":   {edited(func(b *kmsg.RecordBatch) { b.Records = binary.AppendVarint([]byte{20, 0, 0, 0, 1, 1}, math.MaxInt32) }), codeInvalidRecord},
 		"trailing bytes": {edited(func(b *kmsg.RecordBatch) { b.Records = append(b.Records, 0) }), codeInvalidRecord},
-		"nanoseconds":    {edited(func(b *kmsg.RecordBatch) { b.FirstTimestamp *= 1e6 }), codeInvalidTimestamp},
+		"base offset":    {edited(func(b *kmsg.RecordBatch) { b.FirstOffset = 7 }), codeInvalidRecord},
 		"many headers":   {batchOf(nil, kmsg.Record{Headers: make([]kmsg.Header, maxDecodedBytes/headerBytes)}), codeMessageTooLarge},
 	} {
 		if _, err := decodeBatch(&decompressor{}, c.data); errorCode(err) != c.code {
@@ -137,11 +140,13 @@ func TestBatchRefusals(t *testing.T) {
 	}
 }
 
-func TestBatchWithoutTimes(t *testing.T) {
+func TestZstdWindowOfLevel22(t *testing.T) {
 	t.Parallel()
-	records, err := decodeBatch(nil, batchOf(func(b *kmsg.RecordBatch) { b.FirstTimestamp = -1 }, kmsg.Record{}))
-	if err != nil || records[0].Time != topic.NoTime {
-		t.Errorf("a record without a timestamp: %+v, %v", records, err)
+	batch := batchOf(func(b *kmsg.RecordBatch) { // a window of 128 MiB, and one raw block
+		b.Attributes, b.Records = int16(codecZstd), slices.Concat([]byte(zstdMagic), []byte{0, 17 << 3, byte(len(b.Records))<<3 | 1, 0, 0}, b.Records)
+	}, kmsg.Record{Value: []byte("v")})
+	if records, err := decodeBatch(&decompressor{limit: 1 << 20}, batch); err != nil || string(records[0].Value) != "v" {
+		t.Errorf("%+v, %v", records, err)
 	}
 }
 
@@ -153,7 +158,7 @@ func FuzzBatch(f *testing.F) {
 	for _, compress := range compressors() {
 		f.Add(batchOf(compress, small...))
 	}
-	var d decompressor
+	d := decompressor{limit: usualBatchBytes}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if _, err := decodeBatch(&d, data); err != nil && len(data) >= batchHeaderBytes {
 			data = sealBatch(slices.Clone(data))
@@ -166,7 +171,7 @@ func FuzzBatch(f *testing.F) {
 			return
 		}
 		for i := range records {
-			records[i].Offset, records[i].Time = int64(i), max(records[i].Time, 0)
+			records[i].Offset, records[i].Time = int64(i), min(records[i].Time, maxMillis*1e6)
 		}
 		again, err := decodeBatch(&d, encodeBatch(records))
 		if err != nil || !slices.EqualFunc(records, again, func(a, b topic.Record) bool { return a.SameContent(&b) && a.Time == b.Time }) {

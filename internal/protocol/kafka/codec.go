@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"math/bits"
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
@@ -26,31 +27,37 @@ const (
 )
 
 const (
-	// maxDecompressedBytes is what one frame can hold.
-	maxDecompressedBytes = segment.MaxFrameBytes
-	// decompressBytes covers a growing output buffer and the codec's window.
-	decompressBytes = 3 * maxDecompressedBytes
+	// usualBatchBytes is the size of the records for which every compressed batch reserves memory. A
+	// larger batch is decompressed again, with more.
+	usualBatchBytes = segment.MaxFrameBytes
+	// decompressCopies covers a growing output buffer and the codec's window.
+	decompressCopies = 3
+	zstdMagic        = "\x28\xb5\x2f\xfd"
+	zstdBlockBytes   = 128 << 10
 	// xerialMagic starts the Java client's snappy framing. Two 4-byte versions follow, and then
 	// blocks that each start with their size. Other clients send one bare block.
 	xerialMagic = "\x82SNAPPY\x00"
 )
 
-var errDecompressedSize = refuse(codeMessageTooLarge, "the batch exceeds %d bytes after decompression; lower the producer's batch.size", maxDecompressedBytes)
+var errDecompressedSize = refuse(codeMessageTooLarge, "the batch is too large after decompression; lower the producer's batch.size")
 
 // decompressor reuses the codecs' state.
-type decompressor struct{ gzip, lz4, zstd sync.Pool }
+type decompressor struct {
+	limit           int
+	gzip, lz4, zstd sync.Pool
+}
 
-// decompress returns a new slice of at most maxDecompressedBytes.
+// decompress returns a new slice of at most d.limit bytes.
 func (d *decompressor) decompress(c codec, data []byte) (out []byte, err error) {
 	switch c {
 	case codecGzip:
-		out, err = readPooled(&d.gzip, data, func() *gzip.Reader { return new(gzip.Reader) }, (*gzip.Reader).Reset)
+		out, err = readPooled(&d.gzip, data, d.limit, func() *gzip.Reader { return new(gzip.Reader) }, (*gzip.Reader).Reset)
 	case codecSnappy:
-		out, err = readSnappy(data)
+		out, err = readSnappy(data, d.limit)
 	case codecLZ4:
-		out, err = readPooled(&d.lz4, data, func() *lz4.Reader { return lz4.NewReader(nil) }, func(z *lz4.Reader, r io.Reader) error { z.Reset(r); return nil })
+		out, err = readPooled(&d.lz4, data, d.limit, func() *lz4.Reader { return lz4.NewReader(nil) }, func(z *lz4.Reader, r io.Reader) error { z.Reset(r); return nil })
 	case codecZstd:
-		out, err = readPooled(&d.zstd, data, newZstd, (*zstd.Decoder).Reset)
+		out, err = d.readZstd(data)
 	default:
 		return nil, refuse(codeUnsupportedCompressionType, "unknown compression type %d; use gzip, snappy, lz4 or zstd", c)
 	}
@@ -61,14 +68,29 @@ func (d *decompressor) decompress(c codec, data []byte) (out []byte, err error) 
 	return out, err
 }
 
-// newZstd returns a decoder that starts no goroutine, and needs no Close.
-func newZstd() *zstd.Decoder {
-	z, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxDecompressedBytes)) // the options are valid
-	return z
+// readZstd lowers the window that the frame declares, which is 128 MiB at level 22. Output within the
+// limit cannot refer further back than that limit.
+func (d *decompressor) readZstd(data []byte) ([]byte, error) {
+	const singleSegment, windowAt = 0x20, len(zstdMagic) + 1
+	windowLog := bits.Len(uint(d.limit - 1))
+	window := byte(windowLog-10) << 3
+	if len(data) > windowAt && bytes.HasPrefix(data, []byte(zstdMagic)) && data[windowAt-1]&singleSegment == 0 && data[windowAt] > window {
+		data = bytes.Clone(data)
+		data[windowAt] = window
+	}
+	out, err := readPooled(&d.zstd, data, d.limit, func() *zstd.Decoder {
+		// The options are valid. The decoder starts no goroutine, and needs no Close.
+		z, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(1<<windowLog))
+		return z
+	}, (*zstd.Decoder).Reset)
+	if errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded) || err != nil && len(out) > d.limit-zstdBlockBytes {
+		return nil, errDecompressedSize
+	}
+	return out, err
 }
 
 // readPooled grows its buffer with the output, and trusts no size that the input declares.
-func readPooled[R io.Reader](pool *sync.Pool, data []byte, create func() R, reset func(R, io.Reader) error) ([]byte, error) {
+func readPooled[R io.Reader](pool *sync.Pool, data []byte, limit int, create func() R, reset func(R, io.Reader) error) ([]byte, error) {
 	r, ok := pool.Get().(R)
 	if !ok {
 		r = create()
@@ -77,27 +99,27 @@ func readPooled[R io.Reader](pool *sync.Pool, data []byte, create func() R, rese
 	if err := reset(r, bytes.NewReader(data)); err != nil {
 		return nil, err
 	}
-	out := make([]byte, 0, min(4*len(data)+512, maxDecompressedBytes+1))
+	out := make([]byte, 0, min(4*len(data)+512, limit+1))
 	for {
 		n, err := r.Read(out[len(out):cap(out)])
 		switch out = out[:len(out)+n]; {
-		case len(out) > maxDecompressedBytes:
+		case len(out) > limit:
 			return nil, errDecompressedSize
 		case errors.Is(err, io.EOF):
 			return out, nil
 		case err != nil:
-			return nil, err
+			return out, err
 		case len(out) == cap(out):
-			out = append(make([]byte, 0, min(4*len(out), maxDecompressedBytes+1)), out...)
+			out = append(make([]byte, 0, min(4*len(out), limit+1)), out...)
 		}
 	}
 }
 
-func readSnappy(data []byte) ([]byte, error) {
+func readSnappy(data []byte, limit int) ([]byte, error) {
 	size := 0
 	err := eachSnappyBlock(data, func(block []byte) error {
 		n, err := s2.DecodedLen(block)
-		if size += n; size > maxDecompressedBytes {
+		if size += n; size > limit {
 			return errDecompressedSize
 		}
 		return err

@@ -2,74 +2,158 @@ package kafka
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/topics"
 )
 
-var errOnlyTopicConfigs = refuse(codeInvalidRequest, "only topics have configs; set a writer's options with its flags")
+type (
+	describedConfig = kmsg.DescribeConfigsResponseResourceConfig
+	configSynonym   = kmsg.DescribeConfigsResponseResourceConfigConfigSynonym
+)
 
-// describeConfigs lists no configs for a broker, because admin tools fail on an error there.
+// clusterConfig is the one default that Kafka 4 stores for the whole cluster.
+const clusterConfig = "min.insync.replicas"
+
+var errResourceType = refuse(codeInvalidRequest, "the request names an unknown resource type; ask for topics or brokers")
+
+func knownResource(t kmsg.ConfigResourceType) bool {
+	return t == kmsg.ConfigResourceTypeTopic || t == kmsg.ConfigResourceTypeBroker || t == kmsg.ConfigResourceTypeBrokerLogger ||
+		t == kmsg.ConfigResourceTypeClientMetrics || t == kmsg.ConfigResourceTypeGroupConfig
+}
+
 func (c *call) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
 	resp := kmsg.NewPtrDescribeConfigsResponse()
-	for _, r := range distinct(req.Resources, func(r kmsg.DescribeConfigsRequestResource) string { return r.ResourceType.String() + r.ResourceName }) {
-		var t topics.Topic
-		var err error
-		if r.ResourceType == kmsg.ConfigResourceTypeTopic {
-			t, err = c.topics().Topic(ctx, r.ResourceName)
-		} else if r.ResourceType != kmsg.ConfigResourceTypeBroker {
-			err = errOnlyTopicConfigs
+	valid := !slices.ContainsFunc(req.Resources, func(r kmsg.DescribeConfigsRequestResource) bool { return !knownResource(r.ResourceType) })
+	for _, r := range req.Resources {
+		var all, wanted []describedConfig
+		contents, err := 0, errResourceType
+		if valid {
+			all, err = c.configsOf(ctx, r.ResourceType, r.ResourceName)
+		}
+		for _, config := range all {
+			if !req.IncludeSynonyms {
+				config.ConfigSynonyms = nil
+			}
+			if len(r.ConfigNames) == 0 || slices.Contains(r.ConfigNames, config.Name) {
+				wanted, contents = append(wanted, config), contents+len(*config.Value)*(1+len(config.ConfigSynonyms))
+			}
+		}
+		if err == nil {
+			err = c.charge(len(wanted), contents)
 		}
 		out := kmsg.DescribeConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err)}
-		for _, config := range t.Configs {
-			if len(r.ConfigNames) == 0 || slices.Contains(r.ConfigNames, config.Name) {
-				out.Configs = append(out.Configs, kmsg.DescribeConfigsResponseResourceConfig{
-					Name: config.Name, Value: &config.Value, IsDefault: config.Default, Source: configSource(config),
-				})
-			}
+		if err == nil {
+			out.Configs = wanted
 		}
 		resp.Resources = append(resp.Resources, out)
 	}
 	return resp
 }
 
-func configSource(c topics.TopicConfig) kmsg.ConfigSource {
-	if c.Default {
-		return kmsg.ConfigSourceDefaultConfig
+func (c *call) configsOf(ctx context.Context, kind kmsg.ConfigResourceType, name string) (out []describedConfig, _ error) {
+	if kind == kmsg.ConfigResourceTypeTopic {
+		t, err := c.topics().Topic(ctx, name)
+		for _, config := range t.Configs {
+			out = append(out, topicConfig(config))
+		}
+		return out, err
 	}
-	return kmsg.ConfigSourceDynamicTopicConfig
+	d, err := c.topics().Defaults(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case kind == kmsg.ConfigResourceTypeBroker && name == "":
+		return slices.DeleteFunc(c.conn.server.brokerConfigs(d), func(config describedConfig) bool { return config.Name != clusterConfig }), nil
+	case kind == kmsg.ConfigResourceTypeBroker && name == fmt.Sprint(d.Broker):
+		return c.conn.server.brokerConfigs(d), nil
+	case kind == kmsg.ConfigResourceTypeBroker: // another broker: clients of release 0.3.0 expect no error
+	case name == "" || kind == kmsg.ConfigResourceTypeBrokerLogger && name != fmt.Sprint(d.Broker):
+		return nil, refuse(codeInvalidRequest, "%s %.64q is not a resource of broker %d; check its name", kind, name, d.Broker)
+	}
+	return nil, nil
 }
 
-func (c *call) incrementalAlterConfigs(ctx context.Context, req *kmsg.IncrementalAlterConfigsRequest) *kmsg.IncrementalAlterConfigsResponse {
-	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
-	for _, r := range req.Resources {
-		changes, err := configChanges(r)
-		if err == nil {
-			err = c.topics().AlterTopic(ctx, r.ResourceName, changes, req.ValidateOnly)
+func topicConfig(c topics.TopicConfig) describedConfig {
+	out := describedConfig{Name: c.Name, Value: &c.Value, IsDefault: c.Default, Source: kmsg.ConfigSourceDefaultConfig, ConfigType: kmsg.ConfigType(c.Type)}
+	add := func(name string, value *string, source kmsg.ConfigSource) {
+		out.ConfigSynonyms = append(out.ConfigSynonyms, configSynonym{Name: name, Value: value, Source: source})
+		out.Source = out.ConfigSynonyms[0].Source
+	}
+	if !c.Default {
+		add(c.Name, &c.Value, kmsg.ConfigSourceDynamicTopicConfig)
+	}
+	if c.Name == clusterConfig {
+		add(c.Name, &c.BrokerValue, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
+	}
+	if c.BrokerName != "" {
+		add(c.BrokerName, &c.BrokerValue, kmsg.ConfigSourceDefaultConfig)
+	}
+	return out
+}
+
+// brokerConfigs returns the defaults of topics and this writer's limits, under Kafka's names.
+func (s *Server) brokerConfigs(d topics.Defaults) (out []describedConfig) {
+	for _, c := range d.Configs {
+		if c.Name == "retention.ms" {
+			c.BrokerName, c.BrokerValue = "log.retention.ms", c.Value
 		}
-		resp.Resources = append(resp.Resources, kmsg.IncrementalAlterConfigsResponseResource{
-			ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err),
-		})
+		if c.Name = c.BrokerName; c.Name != "" {
+			out = append(out, topicConfig(c))
+		}
+	}
+	return append(out,
+		fixedConfig("auto.create.topics.enable", topics.Boolean, d.AutoCreate),
+		fixedConfig("broker.id", topics.Int, d.Broker),
+		fixedConfig("connections.max.idle.ms", topics.Long, s.opts.IdleTimeout.Milliseconds()),
+		fixedConfig("default.replication.factor", topics.Int, 1),
+		fixedConfig("delete.topic.enable", topics.Boolean, true),
+		fixedConfig("group.initial.rebalance.delay.ms", topics.Int, group.InitialDelay.Milliseconds()),
+		fixedConfig("group.max.session.timeout.ms", topics.Int, group.MaxSessionTimeout.Milliseconds()),
+		fixedConfig("group.max.size", topics.Int, group.MaxMembers),
+		fixedConfig("group.min.session.timeout.ms", topics.Int, group.MinSessionTimeout.Milliseconds()),
+		fixedConfig("max.connections", topics.Int, s.opts.MaxConnections),
+		fixedConfig("node.id", topics.Int, d.Broker),
+		fixedConfig("num.partitions", topics.Int, d.Partitions),
+		fixedConfig("socket.request.max.bytes", topics.Int, s.memory.maxProduceBytes),
+	)
+}
+
+func fixedConfig[T bool | int | int32 | int64](name string, kind topics.ConfigType, value T) describedConfig {
+	text := fmt.Sprint(value)
+	out := topicConfig(topics.TopicConfig{Name: name, Value: text, Default: true, Type: kind, BrokerName: name, BrokerValue: text})
+	out.ReadOnly = true
+	return out
+}
+
+func (c *call) listConfigResources(ctx context.Context, req *kmsg.ListConfigResourcesRequest) *kmsg.ListConfigResourcesResponse {
+	resp := kmsg.NewPtrListConfigResourcesResponse()
+	if slices.ContainsFunc(req.ResourceTypes, func(t int8) bool { return !knownResource(kmsg.ConfigResourceType(t)) }) {
+		resp.ErrorCode = codeUnsupportedVersion
+	}
+	if resp.ErrorCode != codeNone || req.Version == 0 { // which lists only subscriptions to client metrics
+		return resp
+	}
+	m, err := c.topics().Metadata(ctx, topics.MetadataQuery{All: true})
+	if err == nil {
+		err = c.charge(len(m.Topics), 0)
+	}
+	resp.ErrorCode = clusterCode(err)
+	add := func(kind kmsg.ConfigResourceType, name string) {
+		if err == nil && (len(req.ResourceTypes) == 0 || slices.Contains(req.ResourceTypes, int8(kind))) {
+			resp.ConfigResources = append(resp.ConfigResources, kmsg.ListConfigResourcesResponseConfigResource{Name: name, Type: int8(kind)})
+		}
+	}
+	for _, b := range m.Brokers {
+		add(kmsg.ConfigResourceTypeBrokerLogger, fmt.Sprint(b.ID))
+		add(kmsg.ConfigResourceTypeBroker, fmt.Sprint(b.ID))
+	}
+	for _, t := range m.Topics {
+		add(kmsg.ConfigResourceTypeTopic, t.Name)
 	}
 	return resp
-}
-
-func configChanges(r kmsg.IncrementalAlterConfigsRequestResource) (map[string]*string, error) {
-	if r.ResourceType != kmsg.ConfigResourceTypeTopic {
-		return nil, errOnlyTopicConfigs
-	}
-	changes := map[string]*string{}
-	for _, config := range r.Configs {
-		switch {
-		case config.Op == kmsg.IncrementalAlterConfigOpSet && config.Value != nil:
-			changes[config.Name] = config.Value
-		case config.Op == kmsg.IncrementalAlterConfigOpDelete:
-			changes[config.Name] = nil
-		default:
-			return nil, refuse(codeInvalidConfig, "config %q: set it to a value or delete it; append and subtract are not supported", config.Name)
-		}
-	}
-	return changes, nil
 }

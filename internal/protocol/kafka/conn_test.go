@@ -118,7 +118,7 @@ func FuzzRequest(f *testing.F) {
 	for _, req := range []kmsg.Request{
 		produceOf("t", 1, valueBatch("v")), fetchOf("t", 0, 0),
 		&kmsg.ListOffsetsRequest{Version: 6, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: make([]kmsg.ListOffsetsRequestTopicPartition, 1)}}},
-		&kmsg.CreateTopicsRequest{Version: 6, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "u", NumPartitions: 1, Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "retention.ms", Value: new("1000")}}}}},
+		&kmsg.CreateTopicsRequest{Version: 6, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "u", NumPartitions: 1, ReplicationFactor: 1, Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "retention.ms", Value: new("1000")}}}}},
 		&kmsg.JoinGroupRequest{Version: 7, Group: "g", SessionTimeoutMillis: 6000, ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}}},
 		&kmsg.OffsetCommitRequest{Version: 8, Group: "h", Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: make([]kmsg.OffsetCommitRequestTopicPartition, 1)}}},
 		&kmsg.OffsetFetchRequest{Version: 7, Group: "h", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}},

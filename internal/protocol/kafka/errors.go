@@ -44,6 +44,9 @@ func errorCode(err error) int16 {
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return r.code
 	}
+	if _, ok := errors.AsType[*topics.TimestampError](err); ok {
+		return codeInvalidTimestamp
+	}
 	is := func(kinds ...error) bool {
 		return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 	}

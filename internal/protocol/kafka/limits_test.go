@@ -154,7 +154,7 @@ func TestLargeResponsesNeedMemory(t *testing.T) {
 	s := startServer(t, testOptions{Options: Options{Memory: memlimit.NewPool(512 << 10)}})
 	c, budget := s.dial(t), s.memory.responses
 	const partitions = 2000 // more than the whole budget
-	roundTrip[*kmsg.CreateTopicsResponse](c, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "wide", NumPartitions: partitions}}})
+	roundTrip[*kmsg.CreateTopicsResponse](c, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "wide", NumPartitions: partitions, ReplicationFactor: 1}}})
 	c.createTopic("narrow")
 	commit := kmsg.OffsetCommitRequestTopic{Topic: "wide"}
 	for i := range int32(10) {

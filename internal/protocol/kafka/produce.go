@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,9 +15,20 @@ import (
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
+const (
+	// strictProduce is the first version that release 0.3.0 did not serve; see parseBatch.
+	strictProduce = 10
+	produceByID   = 13
+	// maxBatchBytes limits a batch's records after decompression, if there is enough memory.
+	maxBatchBytes = 64 << 20
+)
+
+var errAcks = refuse(codeInvalidRequiredAcks, "acks is invalid; use 0, 1 or all")
+
 // produceRequest is a Produce request and the state of its batches. It is decoded here and not by
 // kmsg, which could allocate many times the size of such a large request.
 type produceRequest struct {
+	version int16
 	acks    int16
 	timeout time.Duration
 	refusal error // applies to every partition
@@ -25,6 +37,7 @@ type produceRequest struct {
 
 type producedTopic struct {
 	name       string
+	id         topics.UUID
 	partitions []producedPartition
 }
 
@@ -32,6 +45,7 @@ type producedPartition struct {
 	index   int32
 	data    []byte
 	records int
+	framed  bool // the data is one batch
 	first   bool // the first batch of an idempotent producer's epoch
 	pending topic.Pending
 	err     error
@@ -68,11 +82,15 @@ func decodeProduce(r *reader, version int16) (*produceRequest, error) {
 		return n
 	}
 	transactional := version >= 3 && len(r.nullable(length(2))) > 0
-	req := &produceRequest{acks: r.int16(), timeout: requestTimeout(r.int32())}
+	req := &produceRequest{version: version, acks: r.int16(), timeout: requestTimeout(r.int32())}
 	req.topics = make([]producedTopic, count())
 	for i := range req.topics {
 		t := &req.topics[i]
-		t.name = string(r.take(length(2)))
+		if version >= produceByID {
+			copy(t.id[:], r.take(int64(len(t.id))))
+		} else {
+			t.name = string(r.take(length(2)))
+		}
 		t.partitions = make([]producedPartition, count())
 		for j := range t.partitions {
 			t.partitions[j] = producedPartition{index: r.int32(), data: r.nullable(length(4))}
@@ -88,8 +106,6 @@ func decodeProduce(r *reader, version int16) (*produceRequest, error) {
 		req.refusal = refuse(codeUnsupportedVersion, "Produce version %d is not supported; configure the client for Kafka 0.11 or later", version)
 	case transactional:
 		req.refusal = errTransactions
-	case req.acks < -1 || req.acks > 1:
-		req.refusal = refuse(codeInvalidRequiredAcks, "acks=%d is invalid; use 0, 1 or all", req.acks)
 	}
 	return req, nil
 }
@@ -120,11 +136,15 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	defer cancel()
 	session := c.server.stack.Topics.For(c.session())
 	var stalled error
-	for _, t := range req.topics {
-		for i := range t.partitions {
-			p := &t.partitions[i]
-			if p.err = req.refusal; p.err == nil {
-				p.err = c.server.enqueueBatch(ctx, session, topics.Produce{Topic: t.name, Batch: topic.Batch{AckAll: req.acks == -1}}, p)
+	for i := range req.topics {
+		t, refusal := &req.topics[i], req.refusal
+		if refusal == nil && h.version >= produceByID {
+			t.name, refusal = session.NameOf(ctx, t.id)
+		}
+		for j := range t.partitions {
+			p := &t.partitions[j]
+			if p.first, p.err = startsEpoch(p.data), refusal; p.err == nil {
+				p.err = c.server.enqueueBatch(ctx, session, req, t, p)
 			}
 			p.data = nil
 			if p.err != nil && (ctx.Err() != nil || req.acks == 0 || p.first && retriable(produceCode(p.err))) {
@@ -139,38 +159,83 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	return stalled
 }
 
-// enqueueBatch completes batch from p, and sets p.pending.
-func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, batch topics.Produce, p *producedPartition) error {
-	b, err := parseBatch(p.data)
-	if err != nil {
+// enqueueBatch sets p.pending. Of several faults it returns the one that Kafka finds first.
+func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req *produceRequest, t *producedTopic, p *producedPartition) error {
+	batch := topics.Produce{Topic: t.name, TopicID: t.id, Partition: p.index, Batch: topic.Batch{AckAll: req.acks == -1}}
+	err := checkFraming(p.data)
+	if p.framed = err == nil; p.framed && (req.acks < -1 || req.acks > 1) {
+		err = errAcks
+	}
+	var b decodedBatch
+	defer b.release()
+	if err == nil {
+		batch.WireBytes = len(p.data)
+		b.batch, err = parseBatch(p.data, req.version >= strictProduce)
+	}
+	if err == nil {
+		err = s.expand(ctx, &b)
+	}
+	if errors.Is(err, errTransactions) || !p.framed && errorCode(err) == codeCorruptMessage {
 		return err
+	} else if err != nil {
+		return cmp.Or(session.CheckProduce(ctx, batch), err)
 	}
-	p.first = b.producer != nil && b.producer.Sequence == 0
-	var scratch reservation
-	defer scratch.release()
-	decompressed := 0
-	if b.codec != codecNone {
-		if scratch, err = s.memory.decompressing.reserve(ctx, decompressBytes); err != nil {
-			return err
-		}
-		if b.records, err = s.codecs.decompress(b.codec, b.records); err != nil {
-			return err
-		}
-		decompressed = cap(b.records)
-	}
-	size, err := b.measure()
-	if err != nil {
-		return err
-	}
-	held, err := s.memory.records.reserve(ctx, size+int64(decompressed))
-	if err != nil {
-		return err
-	}
-	defer held.release()
-	scratch.release()
-	batch.Partition, batch.WireBytes, batch.Producer, batch.Records = p.index, len(p.data), b.producer, b.decode()
-	p.records = b.count
+	batch.Producer, batch.Records, p.records = b.producer, b.decode(), b.count
 	p.pending, err = session.Produce(ctx, batch)
+	return err
+}
+
+// decodedBatch is a batch with the memory to decode it.
+type decodedBatch struct {
+	batch
+	scratch, held reservation
+}
+
+func (b *decodedBatch) release() {
+	b.held.release()
+	b.scratch.release()
+}
+
+// expand decompresses and measures a batch. A large one can exceed the budget for records, so it
+// also keeps that for decompression.
+func (s *Server) expand(ctx context.Context, b *decodedBatch) error {
+	err := s.decompress(ctx, b, &s.codecs)
+	limit, decoded := int(min(s.memory.records.size, maxBatchBytes)), int64(maxDecodedBytes)
+	large := errors.Is(err, errDecompressedSize) && limit > usualBatchBytes
+	if large {
+		err, decoded = s.decompress(ctx, b, &decompressor{limit: limit}), max(decoded, int64(limit)*(decompressCopies-1))
+	}
+	if err != nil {
+		return err
+	}
+	size, err := b.measure(decoded)
+	if err != nil {
+		return err
+	}
+	if b.codec != codecNone {
+		size += int64(cap(b.records))
+	}
+	if b.held, err = s.memory.records.reserve(ctx, size); !large {
+		b.scratch.release()
+	}
+	return err
+}
+
+func (s *Server) decompress(ctx context.Context, b *decodedBatch, d *decompressor) (err error) {
+	if b.codec == codecNone && len(b.records) <= usualBatchBytes {
+		return nil
+	}
+	if b.codec == codecNone && len(b.records) > d.limit {
+		return errDecompressedSize
+	}
+	b.scratch.release()
+	if b.scratch, err = s.memory.decompressing.reserve(ctx, decompressCopies*int64(d.limit)); err != nil || b.codec == codecNone {
+		return err
+	}
+	records, err := d.decompress(b.codec, b.records)
+	if err == nil {
+		b.records = records
+	}
 	return err
 }
 
@@ -181,29 +246,50 @@ func (c *conn) finishProduce(h header, req *produceRequest, deadline time.Time) 
 	resp := kmsg.NewPtrProduceResponse()
 	resp.Version = h.version
 	for _, t := range req.topics {
-		out := kmsg.ProduceResponseTopic{Topic: t.name}
+		out := kmsg.ProduceResponseTopic{Topic: t.name, TopicID: t.id}
 		for _, p := range t.partitions {
-			part := kmsg.NewProduceResponseTopicPartition()
-			part.Partition, part.LogAppendTime, part.LogStartOffset = p.index, -1, -1
-			if p.err == nil {
-				part.BaseOffset, p.err = p.pending.Wait(ctx)
-			}
-			if p.err == nil {
-				c.server.stats.produced.Add(int64(p.records))
-			} else {
-				part.BaseOffset, part.ErrorMessage = -1, errorMessage(p.err)
-				part.ErrorCode = c.server.report(kmsg.Produce, t.name, produceCode(p.err), p.err)
-			}
+			part := c.server.awaitBatch(ctx, t.name, &p)
 			if p.err != nil && req.acks == 0 {
 				c.closeAfterResponses(p.closeError(t.name))
 			}
 			out.Partitions = append(out.Partitions, part)
 		}
-		resp.Topics = append(resp.Topics, out)
+		if len(out.Partitions) > 0 {
+			resp.Topics = append(resp.Topics, out)
+		}
 	}
 	if req.acks != 0 {
 		c.respond(h, resp, nil)
 	}
+}
+
+// awaitBatch sets p.err.
+func (s *Server) awaitBatch(ctx context.Context, topicName string, p *producedPartition) kmsg.ProduceResponseTopicPartition {
+	part := kmsg.NewProduceResponseTopicPartition()
+	part.Partition, part.LogAppendTime, part.LogStartOffset = p.index, -1, -1
+	if p.err == nil {
+		part.BaseOffset, p.err = p.pending.Wait(ctx)
+	}
+	if p.err == nil {
+		part.LogAppendTime = millis(p.pending.Time())
+		s.stats.produced.Add(int64(p.records))
+	} else {
+		part.BaseOffset, part.ErrorMessage = -1, errorMessage(p.err)
+		part.ErrorCode = s.report(kmsg.Produce, topicName, produceCode(p.err), p.err)
+	}
+	if refused, ok := errors.AsType[*topics.TimestampError](p.err); ok {
+		reason := new("the timestamp is out of range")
+		for _, i := range refused.Records {
+			part.ErrorRecords = append(part.ErrorRecords, kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: i, ErrorMessage: reason})
+		}
+	}
+	switch part.ErrorCode {
+	case codeNone, codeInvalidRecord, codeInvalidTimestamp, codeOutOfOrderSequenceNumber, codeInvalidProducerEpoch:
+		if p.framed {
+			part.LogStartOffset = s.stack.Topics.KnownStart(topics.Partition{Topic: topicName, Index: p.index}, part.BaseOffset)
+		}
+	}
+	return part
 }
 
 // errTransactions has the one code that every client treats as a fatal error of its transactional ID.
@@ -223,6 +309,8 @@ func (c *call) initProducerID(_ context.Context, req *kmsg.InitProducerIDRequest
 		resp.ErrorCode = c.refuseTransactions()
 	} else if _, err := c.session.Rights(access.Append); err != nil {
 		resp.ErrorCode = codeClusterAuthorizationFailed
+	} else if req.Version >= 5 && (req.TransactionalID != nil || (req.ProducerID == -1) != (req.ProducerEpoch == -1)) {
+		resp.ErrorCode = codeInvalidRequest // release 0.3.0 accepted these in the earlier versions
 	} else {
 		resp.ProducerID, resp.ProducerEpoch = rand.Int64(), 0
 	}

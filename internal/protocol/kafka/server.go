@@ -63,6 +63,7 @@ func NewServer(services *stack.Stack, o Options) *Server {
 	o.StallTimeout = cmp.Or(o.StallTimeout, 10*time.Second)
 	o.MaxConnections = cmp.Or(o.MaxConnections, int(o.Memory.Size>>14))
 	s := &Server{stack: services, opts: o, apis: map[kmsg.Key]api{}, memory: newMemory(o.Memory), warnings: rate.NewLimiter(1, 10)}
+	s.codecs.limit = usualBatchBytes
 	for _, a := range table() {
 		s.apis[a.key] = a
 	}

@@ -41,17 +41,17 @@ type api struct {
 func table() []api {
 	return []api{
 		// enqueueProduce refuses versions below 3. Older librdkafka compresses only if 0 is advertised.
-		{key: kmsg.Produce, minVersion: 0, maxVersion: 9},
+		{key: kmsg.Produce, minVersion: 0, maxVersion: 13},
 		serve(4, 18, (*call).fetch),
 		serve(0, 11, (*call).listOffsets),
 		serve(0, 13, (*call).metadata),
 		serve(0, 2, (*call).describeCluster),
 		serve(0, 1, (*call).saslHandshake),
 		serve(0, 4, (*call).apiVersions),
-		serve(0, 6, (*call).createTopics),
+		serve(0, 7, (*call).createTopics),
 		serve(0, 6, (*call).deleteTopics),
 		serve(0, 2, (*call).deleteRecords),
-		serve(0, 4, (*call).initProducerID),
+		serve(0, 5, (*call).initProducerID),
 		serve(0, 2, (*call).saslAuthenticate),
 		serve(0, 3, (*call).createPartitions),
 
@@ -65,6 +65,9 @@ func table() []api {
 		// Configs.
 		serve(0, 4, (*call).describeConfigs),
 		serve(0, 1, (*call).incrementalAlterConfigs),
+		serve(0, 2, (*call).alterConfigs),
+		serve(0, 1, (*call).listConfigResources),
+		serve(0, 5, (*call).describeLogDirs),
 
 		// Groups.
 		serve(1, 10, (*call).offsetCommit),

@@ -3,49 +3,142 @@ package kafka
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/service/topics"
 )
 
-// createTopics ignores the replication factor. It takes only the partition count from an assignment.
-func (c *call) createTopics(ctx context.Context, req *kmsg.CreateTopicsRequest) *kmsg.CreateTopicsResponse {
-	resp := kmsg.NewPtrCreateTopicsResponse()
-	for _, t := range req.Topics {
-		spec := topics.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, Configs: map[string]string{}, DryRun: req.ValidateOnly}
-		if len(t.ReplicaAssignment) > 0 {
-			spec.Partitions = int32(len(t.ReplicaAssignment))
-		}
-		for _, config := range t.Configs {
-			if config.Value != nil {
-				spec.Configs[config.Name] = *config.Value
-			}
-		}
-		created, err := c.topics().CreateTopic(ctx, spec)
-		out := kmsg.NewCreateTopicsResponseTopic()
-		out.Topic, out.ErrorCode, out.ErrorMessage = t.Topic, errorCode(err), errorMessage(err)
-		out.Configs = []kmsg.CreateTopicsResponseTopicConfig{} // Java's admin client throws on null
-		if errors.Is(err, topics.ErrTopicDeleting) {
-			out.ErrorCode = codeTopicAlreadyExists
+// refuseRepeats returns an error for each name that occurs more than once, and nil for the others.
+func refuseRepeats[T any](items []T, name func(T) string) map[string]error {
+	errs := map[string]error{}
+	for _, item := range items {
+		if err, seen := errs[name(item)]; !seen {
+			errs[name(item)] = nil
 		} else if err == nil {
-			out.NumPartitions, out.ReplicationFactor = created.Partitions, 1
-			for _, config := range created.Configs {
-				out.Configs = append(out.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: config.Name, Value: &config.Value, Source: int8(configSource(config))})
+			errs[name(item)] = refuse(codeInvalidRequest, "the request names %.200q more than once; remove the repeats", name(item))
+		}
+	}
+	return errs
+}
+
+func (c *call) createTopics(ctx context.Context, req *kmsg.CreateTopicsRequest) *kmsg.CreateTopicsResponse {
+	name := func(t kmsg.CreateTopicsRequestTopic) string { return t.Topic }
+	resp, refused := kmsg.NewPtrCreateTopicsResponse(), refuseRepeats(req.Topics, name)
+	var specs []topics.NewTopic
+	req.Topics = distinct(req.Topics, name)
+	for _, t := range req.Topics {
+		if refused[t.Topic] == nil {
+			specs = append(specs, newTopic(t, req.ValidateOnly))
+		}
+	}
+	for i, result := range c.topics().CreateTopics(ctx, specs) {
+		resp.Topics = append(resp.Topics, c.createdTopic(specs[i], result))
+	}
+	for _, t := range req.Topics {
+		if err := refused[t.Topic]; err != nil {
+			resp.Topics = append(resp.Topics, c.createdTopic(topics.NewTopic{Name: t.Topic}, topics.Result{Err: err}))
+		}
+	}
+	return resp
+}
+
+// newTopic takes only the partition count from an assignment.
+func newTopic(t kmsg.CreateTopicsRequestTopic, dryRun bool) topics.NewTopic {
+	spec := topics.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, Configs: map[string]string{}, DryRun: dryRun}
+	switch assigned := make([][]int32, len(t.ReplicaAssignment)); {
+	case len(assigned) > 0 && (t.NumPartitions != -1 || t.ReplicationFactor != -1):
+		spec.Refusal = refuse(codeInvalidRequest, "the topic has an assignment; set its partition count and replication factor to -1")
+	case len(assigned) > 0:
+		for _, a := range t.ReplicaAssignment {
+			if 0 <= a.Partition && int(a.Partition) < len(assigned) {
+				assigned[a.Partition] = a.Replicas
 			}
+		}
+		spec.Partitions, spec.Refusal = int32(len(assigned)), checkAssignment(assigned, len(assigned))
+	case t.ReplicationFactor == 0 || t.ReplicationFactor < -1:
+		spec.Refusal = refuse(codeInvalidReplicationFactor, "replication factor %d is invalid; use -1 or any positive number", t.ReplicationFactor)
+	}
+	for _, config := range t.Configs {
+		if config.Value != nil {
+			spec.Configs[config.Name] = *config.Value
+		} else {
+			spec.Refusal = refuse(codeInvalidConfig, "config %.64q is null; give it a value or remove it", config.Name)
+		}
+	}
+	return spec
+}
+
+// checkAssignment accepts any broker IDs, because a partition's shard decides its leader.
+func checkAssignment(assigned [][]int32, partitions int) error {
+	if len(assigned) != partitions || slices.ContainsFunc(assigned, func(brokers []int32) bool {
+		return len(brokers) == 0 || len(brokers) != len(assigned[0]) || len(distinct(brokers, itself)) != len(brokers)
+	}) {
+		return refuse(codeInvalidReplicaAssignment, "the assignment must give each of the %d new partitions the same number of distinct brokers; correct or remove it", partitions)
+	}
+	return nil
+}
+
+func (c *call) createdTopic(spec topics.NewTopic, r topics.Result) kmsg.CreateTopicsResponseTopic {
+	out := kmsg.NewCreateTopicsResponseTopic()
+	out.Topic, out.ErrorCode, out.ErrorMessage = spec.Name, errorCode(r.Err), errorMessage(r.Err)
+	out.Configs = []kmsg.CreateTopicsResponseTopicConfig{} // Java's admin client throws on null
+	if errors.Is(r.Err, topics.ErrTopicDeleting) {
+		out.ErrorCode = codeTopicAlreadyExists
+	} else if errors.Is(r.Err, topics.ErrTopicName) && spec.Name == "__cluster_metadata" {
+		out.ErrorCode = codeInvalidRequest
+	}
+	if r.Err != nil {
+		return out
+	}
+	t := r.Topic()
+	out.TopicID, out.NumPartitions, out.ReplicationFactor = t.ID, t.Partitions, 1
+	if out.ConfigErrorCode = errorCode(c.charge(len(t.Configs), 0)); out.ConfigErrorCode != codeNone {
+		return out
+	}
+	for _, config := range t.Configs {
+		if sent, ok := spec.Configs[config.Name]; ok { // as in Kafka, only DescribeConfigs normalises it
+			config.Value = sent
+		}
+		d := topicConfig(config)
+		out.Configs = append(out.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: d.Name, Value: d.Value, Source: int8(d.Source)})
+	}
+	return out
+}
+
+func (c *call) createPartitions(ctx context.Context, req *kmsg.CreatePartitionsRequest) *kmsg.CreatePartitionsResponse {
+	name := func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic }
+	resp, refused := kmsg.NewPtrCreatePartitionsResponse(), refuseRepeats(req.Topics, name)
+	for _, t := range distinct(req.Topics, name) {
+		err := refused[t.Topic]
+		if err == nil {
+			err = c.addPartitions(ctx, t, req.ValidateOnly)
+		}
+		out := kmsg.CreatePartitionsResponseTopic{Topic: t.Topic, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err)}
+		if out.ErrorCode == codeInvalidTopic {
+			out.ErrorCode = codeUnknownTopicOrPartition
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
 	return resp
 }
 
-func (c *call) createPartitions(ctx context.Context, req *kmsg.CreatePartitionsRequest) *kmsg.CreatePartitionsResponse {
-	resp := kmsg.NewPtrCreatePartitionsResponse()
-	for _, t := range req.Topics {
-		err := c.topics().AddPartitions(ctx, t.Topic, t.Count, req.ValidateOnly)
-		resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{Topic: t.Topic, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err)})
+func (c *call) addPartitions(ctx context.Context, t kmsg.CreatePartitionsRequestTopic, dryRun bool) error {
+	if t.Assignment != nil {
+		var assigned [][]int32
+		for _, a := range t.Assignment {
+			assigned = append(assigned, a.Replicas)
+		}
+		current, err := c.topics().Topic(ctx, t.Topic)
+		if err == nil && t.Count > current.Partitions {
+			err = checkAssignment(assigned, int(t.Count-current.Partitions))
+		}
+		if err != nil {
+			return err
+		}
 	}
-	return resp
+	return c.topics().AddPartitions(ctx, t.Topic, t.Count, dryRun)
 }
 
 func (c *call) topics() *topics.Session { return c.conn.server.stack.Topics.For(c.session) }

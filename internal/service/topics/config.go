@@ -4,110 +4,199 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/segment"
-)
-
-const (
-	retentionConfig  = "retention.ms"
-	maxMessageConfig = "max.message.bytes"
-	// defaultMaxMessageBytes is Kafka's, which the clients' own defaults fit.
-	defaultMaxMessageBytes = 1<<20 + 12
 )
 
 // TopicConfig is one setting of a topic.
 type TopicConfig struct {
 	Name, Value string
 	Default     bool
+	Type        ConfigType
+	// BrokerName and BrokerValue are the broker config that has the default, if any.
+	BrokerName, BrokerValue string
 }
 
-// fixedConfigs have only one supported value.
-var fixedConfigs = map[string]struct{ value, advice string }{
-	"cleanup.policy":         {"delete", "compacted topics are not supported; use delete"},
-	"message.timestamp.type": {"CreateTime", "records keep their producer's time; use CreateTime"},
-	"retention.bytes":        {"-1", "topics cannot be limited by size; use -1, and set retention.ms"},
+// ConfigOp has Kafka's numbers.
+type ConfigOp int8
+
+// The operations on a config. The last two need a list.
+const (
+	SetConfig ConfigOp = iota
+	ResetConfig
+	AppendConfig
+	SubtractConfig
+)
+
+// ConfigChange changes one config.
+type ConfigChange struct {
+	Name, Value string
+	Op          ConfigOp
 }
 
-// ignoredConfigs tune replicas, log files or compaction. They are accepted because tools send them.
-var ignoredConfigs = []string{
-	"compression.type", "delete.retention.ms", "file.delete.delay.ms", "flush.messages", "flush.ms", "index.interval.bytes",
-	"max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms", "min.insync.replicas", "preallocate",
-	"segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms", "unclean.leader.election.enable",
-}
+// overrides are the configs that are set on a topic, in their canonical form.
+type overrides map[string]string
 
-// configChange is a checked change of configs. Nil fields are unchanged.
-type configChange struct {
-	maxMessageBytes *int // 0 is the default
-	rule            *streamops.RuleChange
-}
-
-func (c configChange) applyTo(rec *Definition) {
-	if c.maxMessageBytes != nil {
-		rec.MaxMessageBytes = *c.maxMessageBytes
+func (o overrides) value(name string) string {
+	if value, set := o[name]; set {
+		return value
 	}
+	spec, _ := specOf(name)
+	return spec.fallback
 }
 
-// parseConfigs takes the prefix of the topic's streams. A nil value restores the default.
-func parseConfigs(streams string, configs map[string]*string) (c configChange, _ error) {
-	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		var text string
-		reset := configs[name] == nil
-		if !reset {
-			text = *configs[name]
-		}
-		if advice := c.set(streams, name, text, reset); advice != "" {
-			return c, fmt.Errorf("%w: %.64s=%.64s: %s", ErrTopicConfig, name, text, advice)
+func (o overrides) number(name string, fallback int64) int64 {
+	if text, set := o[name]; set {
+		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+			return n
 		}
 	}
-	return c, nil
+	return fallback
 }
 
-// set returns what to do instead if the config is not acceptable.
-func (c *configChange) set(streams, name, text string, reset bool) (advice string) {
-	n, err := strconv.ParseInt(text, 10, 64)
-	switch fixed, isFixed := fixedConfigs[name]; {
-	case name == maxMessageConfig:
-		if !reset && (err != nil || n < 1 || n > segment.MaxFrameBytes) {
-			return fmt.Sprintf("use 1 to %d", segment.MaxFrameBytes)
+func (o overrides) apply(changes []ConfigChange) error {
+	for _, c := range changes {
+		if advice := o.change(c); advice != "" {
+			return fmt.Errorf("%w: %.64s=%.64s: %s", ErrTopicConfig, c.Name, c.Value, advice)
 		}
-		c.maxMessageBytes = new(int(n))
-	case name == retentionConfig:
-		if !reset && (err != nil || n < -1) {
-			return "use a number of milliseconds, or -1 to keep records forever"
-		}
-		c.rule = &streamops.RuleChange{Prefix: streams, Age: streamops.Forever, Remove: reset}
-		if 0 <= n && n < streamops.Forever.Milliseconds() {
-			c.rule.Age = time.Duration(max(n, 1)) * time.Millisecond
-		}
-	case isFixed && !reset && text != fixed.value:
-		return fixed.advice
-	case !isFixed && !slices.Contains(ignoredConfigs, name):
-		return "this config is not supported; remove it"
 	}
+	if o.number("min.compaction.lag.ms", 0) > o.number("max.compaction.lag.ms", math.MaxInt64) {
+		return fmt.Errorf("%w: min.compaction.lag.ms exceeds max.compaction.lag.ms; lower it", ErrTopicConfig)
+	}
+	return nil
+}
+
+// change returns what to do instead if c is not acceptable.
+func (o overrides) change(c ConfigChange) (advice string) {
+	spec, known := specOf(c.Name)
+	switch {
+	case c.Op == ResetConfig: // MirrorMaker resets every config that its source knows
+		delete(o, c.Name)
+		return ""
+	case !known:
+		return "Kafka has no such topic config; remove it"
+	case c.Op == SetConfig:
+	case spec.values.kind == List && (c.Op == AppendConfig || c.Op == SubtractConfig):
+		c.Value = c.editList(o.value(c.Name))
+	default:
+		return "set or delete it; only a list can be appended to or subtracted from"
+	}
+	value, ok := spec.values.parse(strings.TrimSpace(c.Value))
+	if len(value) > math.MaxInt16 {
+		return fmt.Sprintf("use at most %d bytes", math.MaxInt16)
+	} else if !ok {
+		return "use " + spec.values.advice
+	}
+	o[c.Name] = value
 	return ""
 }
 
-func (r Definition) maxMessageBytes() int { return cmp.Or(r.MaxMessageBytes, defaultMaxMessageBytes) }
+func (c ConfigChange) editList(list string) string {
+	if len(c.Value) > math.MaxInt16 { // bounds the search below
+		return c.Value
+	}
+	items := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
+	for item := range strings.SplitSeq(c.Value, ",") {
+		if i := slices.Index(items, item); i < 0 && c.Op == AppendConfig {
+			items = append(items, item)
+		} else if i >= 0 && c.Op == SubtractConfig {
+			items = slices.Delete(items, i, i+1)
+		}
+	}
+	return strings.Join(items, ",")
+}
+
+// keepsAll reports an empty cleanup policy, which suspends both limits of retention.
+func (o overrides) keepsAll() bool { return o.value(cleanupConfig) == "" }
+
+// age is that of the topic's retention rule, or 0 if it needs none.
+func (o overrides) age() time.Duration {
+	switch ms := o.number(retentionConfig, -1); {
+	case o.keepsAll():
+	case o[retentionConfig] == "":
+		return 0
+	case 0 <= ms && ms < streamops.Forever.Milliseconds():
+		return time.Duration(max(ms, 1)) * time.Millisecond
+	}
+	return streamops.Forever
+}
+
+// sizeLimit is negative if there is none.
+func (o overrides) sizeLimit() int64 {
+	if o.keepsAll() {
+		return -1
+	}
+	return o.number(retentionBytesConfig, -1)
+}
+
+// timeLimits are how far a timestamp may be before and after the writer's time, in milliseconds.
+func (o overrides) timeLimits() (before, after int64) {
+	both := o.number(timeDifferenceConfig, math.MaxInt64)
+	return o.number(timeBeforeConfig, both), o.number(timeAfterConfig, both)
+}
+
+// excludes03 reports whether release 0.3.0 would ignore a config that has an effect.
+func (o overrides) excludes03() bool {
+	before, after := o.timeLimits()
+	return min(before, after) < math.MaxInt64 || o.sizeLimit() >= 0 || o.keepsAll() || o[timeTypeConfig] == logAppendTime || o[maxMessageConfig] == "0"
+}
+
+func (r Definition) maxMessageBytes() int {
+	return int(r.Configs.number(maxMessageConfig, int64(cmp.Or(r.MaxMessageBytes, defaultMaxMessageBytes))))
+}
+
+// overrides returns a copy of the topic's configs, given the age of its own retention rule or 0.
+// The rule decides, because strandline retention and release 0.3.0 change only that.
+func (r Definition) overrides(age time.Duration) overrides {
+	o := overrides{}
+	maps.Copy(o, r.Configs)
+	if r.MaxMessageBytes != 0 {
+		o[maxMessageConfig] = strconv.Itoa(r.MaxMessageBytes)
+	}
+	if o.age() == age {
+		return o
+	}
+	if o.keepsAll() {
+		delete(o, cleanupConfig)
+		delete(o, retentionBytesConfig) // it is still suspended
+	}
+	if delete(o, retentionConfig); age != 0 {
+		o[retentionConfig] = retentionValue(age)
+	}
+	return o
+}
+
+func (r *Definition) setOverrides(o overrides) {
+	r.Configs, r.MaxMessageBytes = o, int(o.number(maxMessageConfig, 0))
+}
+
+func retentionValue(age time.Duration) string {
+	if age == 0 || age == streamops.Forever {
+		return "-1"
+	}
+	return strconv.FormatInt(age.Milliseconds(), 10)
+}
 
 // describe reports the retention of the rule that applies, which may be one for a shorter prefix.
 func (r Definition) describe(name, streams string, rules catalog.PrefixRules) Topic {
-	matched, age := rules.Match(streams)
-	retention := "-1"
-	if age != 0 && age != streamops.Forever {
-		retention = strconv.FormatInt(age.Milliseconds(), 10)
+	t, o := Topic{Name: name, ID: r.UUID(), Partitions: r.Partitions, Deleting: r.Deleting}, r.overrides(rules[streams])
+	names := slices.AppendSeq(slices.Collect(maps.Keys(configs)), maps.Keys(o))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		spec, _ := specOf(name)
+		_, set := o[name]
+		c := TopicConfig{name, o.value(name), !set, spec.values.kind, spec.broker, spec.fallback}
+		if name == retentionConfig && !set {
+			_, age := rules.Match(streams)
+			c.Value = retentionValue(age)
+		}
+		t.Configs = append(t.Configs, c)
 	}
-	configs := []TopicConfig{
-		{maxMessageConfig, strconv.Itoa(r.maxMessageBytes()), r.MaxMessageBytes == 0},
-		{retentionConfig, retention, matched != streams},
-	}
-	for name, fixed := range fixedConfigs {
-		configs = append(configs, TopicConfig{name, fixed.value, true})
-	}
-	slices.SortFunc(configs, func(a, b TopicConfig) int { return cmp.Compare(a.Name, b.Name) })
-	return Topic{Name: name, Partitions: r.Partitions, Configs: configs, Deleting: r.Deleting}
+	return t
 }

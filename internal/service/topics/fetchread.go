@@ -55,7 +55,8 @@ type partitionRead struct {
 	crowded, postponed bool
 
 	partitionView
-	at bookmark
+	at         bookmark
+	appendTime int64 // of the last record; 0 if it has none
 }
 
 // run adds the visible rows that fit.
@@ -231,10 +232,17 @@ func (r *partitionRead) add(row *coldload.ShardRow) error {
 	if n == 0 {
 		r.at.rowBytes = size
 	}
+	rec, numbered := topic.FromRow(row.Row)
+	previous := r.appendTime
+	if r.appendTime = 0; rec.AppendTime {
+		r.appendTime = rec.Time
+	}
+	if n > 0 && r.appendTime != previous { // it starts a batch
+		size += batchAllowance
+	}
 	if r.More = !r.fits(size); r.More {
 		return nil
 	}
-	rec, numbered := topic.FromRow(row.Row)
 	switch skipped := rec.Offset - r.at.offset; {
 	case !numbered:
 		rec.Offset = r.at.offset

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -16,6 +17,7 @@ import (
 // Produce is a batch for one partition.
 type Produce struct {
 	Topic     string
+	TopicID   UUID // if set, the topic must have it
 	Partition int32
 	topic.Batch
 	// WireBytes is the batch's size as it was sent, which the topic's max.message.bytes limits.
@@ -26,7 +28,7 @@ type Produce struct {
 // without waiting for the disk. Under backpressure it blocks until ctx ends, and during a reshard
 // until the next epoch is served. It keeps none of the records' bytes.
 //
-// After an error, nothing was stored. Its kinds are ErrNoTopic, access.ErrForbidden,
+// After an error, nothing was stored. Its kinds are ErrNoTopic, ErrNoTopicID, *TimestampError, access.ErrForbidden,
 // topic.ErrSequence, topic.ErrProducerEpoch, localtier.ErrTooLarge, localtier.ErrInvalid,
 // localtier.ErrBackpressure, those of broker.Moved and broker.LogStopped, and those of the catalog and the bucket.
 func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error) {
@@ -35,14 +37,13 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 		return nil, err
 	}
 	for {
-		open, err := s.openPartition(ctx, access.Append, Partition{p.Topic, p.Partition})
+		open, err := s.openProduced(ctx, &p)
 		if err != nil {
 			return nil, err
 		}
 		rec, b := open.record.Load(), p.Batch
-		if p.WireBytes > rec.maxMessageBytes() {
-			return nil, fmt.Errorf("%w: the batch has %d bytes, but max.message.bytes of topic %q is %d; send smaller batches, or raise that config",
-				localtier.ErrTooLarge, p.WireBytes, p.Topic, rec.maxMessageBytes())
+		if err := rec.Configs.applyTimes(p.Topic, b.Records, time.Now()); err != nil {
+			return nil, err
 		}
 		if b.Closed = &open.closed; b.Producer != nil {
 			b.Producer = new(*b.Producer)
@@ -54,6 +55,43 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 			return pending, err
 		}
 	}
+}
+
+// CheckProduce returns the errors of Produce that do not depend on the records.
+func (s *Session) CheckProduce(ctx context.Context, p Produce) error {
+	_, err := s.openProduced(ctx, &p)
+	return err
+}
+
+func (s *Session) openProduced(ctx context.Context, p *Produce) (open *partition, err error) {
+	if p.TopicID == (UUID{}) {
+		open, err = s.openPartition(ctx, access.Append, Partition{p.Topic, p.Partition})
+	} else {
+		open, err = s.openByID(ctx, access.Append, p.TopicID, p.Partition)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if limit := open.record.Load().maxMessageBytes(); p.WireBytes > limit {
+		return nil, fmt.Errorf("%w: the batch has %d bytes, but max.message.bytes of topic %q is %d; send smaller batches, or raise that config",
+			localtier.ErrTooLarge, p.WireBytes, p.Topic, limit)
+	}
+	return open, nil
+}
+
+// KnownStart returns a partition's first offset when it was last looked up, or -1. It makes no
+// request. produced is the offset that a batch has just got, or -1.
+func (s *Service) KnownStart(p Partition, produced int64) int64 {
+	s.mu.Lock()
+	open := s.partitions[p]
+	s.mu.Unlock()
+	if open == nil {
+		return -1
+	}
+	if produced == 0 {
+		open.noteFirst(bookmark{})
+	}
+	return open.knownFirst().offset
 }
 
 // enqueue stops waiting once the epoch is replaced, because the backpressure of a closed epoch never ends.

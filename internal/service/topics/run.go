@@ -99,6 +99,8 @@ func (s *Service) Run(ctx context.Context) {
 	running.Go(func() { s.repeat(ctx, leaderPoll, "announce this Kafka broker", s.oncePerLog(s.announceLeader)) })
 	running.Go(func() { s.repeat(ctx, topicsPoll, "find the ends of partitions", s.oncePerLog(s.loadEnds)) })
 	running.Go(func() { s.repeat(ctx, topicsPoll, "delete Kafka topics", s.continueDeletions) })
+	sizes := &sizeRetention{Service: s, measured: map[string]measurement{}}
+	running.Go(func() { s.repeat(ctx, sizePoll, "apply retention.bytes", sizes.step) })
 	s.repeat(ctx, topicsPoll, "update Kafka topics", (&topicWatch{Service: s}).step)
 }
 
@@ -111,7 +113,7 @@ func (s *Service) repeat(ctx context.Context, every time.Duration, task string, 
 			s.broker.Options().Logger.WarnContext(ctx, "a background task failed; retrying", "task", task, "err", err)
 		}
 		if pause, failing = every, err != nil; failing {
-			pause = topicsPoll
+			pause = max(every, topicsPoll)
 		}
 	}
 }

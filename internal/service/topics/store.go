@@ -27,6 +27,8 @@ type Definition struct {
 	Deleting        bool   `json:"deleting,omitempty"`
 	// Pending are the partitions whose rows have yet to be deleted.
 	Pending []int32 `json:"pending,omitempty"`
+	// Configs is dropped when release 0.3.0 changes the topic, so MaxMessageBytes repeats one of them.
+	Configs overrides `json:"configs,omitempty"`
 
 	version int64
 }

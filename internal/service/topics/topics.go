@@ -3,13 +3,11 @@ package topics
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
-	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -33,17 +31,10 @@ const MaxPartitions = 10_000
 // anyScope lets every valid token find the topics that it may use.
 var anyScope = []string{access.View, access.Append, access.Admin}
 
-// NewTopic describes a topic to create.
-type NewTopic struct {
-	Name       string
-	Partitions int32 // -1 is the default
-	Configs    map[string]string
-	DryRun     bool
-}
-
 // Topic is a topic with its effective configs, by name.
 type Topic struct {
 	Name       string
+	ID         UUID
 	Partitions int32
 	Configs    []TopicConfig
 	Deleting   bool // only in the result of Topics
@@ -95,51 +86,22 @@ func (s *Session) authorizeTopic(ctx context.Context, name string, scopes ...str
 	return prefix, prefix.CheckName(name)
 }
 
-// CreateTopic creates a topic, which every writer can use at once. Rows that were appended to its
-// streams before become its first records.
-func (s *Session) CreateTopic(ctx context.Context, t NewTopic) (Topic, error) {
-	scopes := []string{access.Admin, access.Append}
-	if _, ok := t.Configs[retentionConfig]; ok {
-		scopes = scopes[:1] // a retention rule deletes rows
-	}
-	prefix, err := s.authorizeTopic(ctx, t.Name, scopes...)
-	if err != nil {
-		return Topic{}, err
-	}
-	if t.Partitions == -1 {
-		t.Partitions = cmp.Or(s.options().Partitions, 1)
-	}
-	streams, configs := prefix.Streams(t.Name), map[string]*string{}
-	for name, value := range t.Configs {
-		configs[name] = &value
-	}
-	change, err := parseConfigs(streams, configs)
-	if err = cmp.Or(checkPartitions(t.Partitions), err, s.caller.CheckChange()); err != nil {
-		return Topic{}, err
+// Defaults is what a topic gets from this writer if it is created without settings.
+type Defaults struct {
+	Topic
+	Broker     int32
+	AutoCreate bool
+}
+
+// Defaults needs any scope.
+func (s *Session) Defaults(ctx context.Context) (Defaults, error) {
+	if _, _, err := s.rightsOfAny(anyScope...); err != nil {
+		return Defaults{}, err
 	}
 	rules, err := s.broker.Parts().Streams.Rules(ctx)
-	if err != nil {
-		return Topic{}, err
-	}
-	created := Definition{ID: rand.Text(), Partitions: t.Partitions}
-	change.applyTo(&created)
-	err = s.updateTopic(ctx, t.Name, topicUpdate{rule: change.rule, dryRun: t.DryRun, apply: func(rec *Definition) error {
-		switch {
-		case rec.Deleting:
-			return fmt.Errorf("%w: %q; create it again once strandline topics list no longer shows it", ErrTopicDeleting, t.Name)
-		case rec.exists():
-			return fmt.Errorf("%w: %q", ErrTopicExists, t.Name)
-		}
-		*rec = created
-		return nil
-	}})
-	if !t.DryRun {
-		err = s.caller.RecordEvent(ctx, "topic-create", t.Name, "created with "+printable.Count(int(t.Partitions), "partition"), err)
-	}
-	if change.rule != nil {
-		rules[streams] = change.rule.Age
-	}
-	return created.describe(t.Name, streams, rules), err
+	o := s.options()
+	t := Definition{Partitions: cmp.Or(o.Partitions, 1)}.describe("", s.broker.PrefixCache().Get().Streams(""), rules)
+	return Defaults{t, o.self.ID, !o.NoAutoCreate}, err
 }
 
 // Topic returns one topic.
@@ -190,23 +152,6 @@ func (s *Session) AddPartitions(ctx context.Context, name string, total int32, d
 		}
 		rec.Partitions = total
 		return checkPartitions(total)
-	}})
-}
-
-// AlterTopic sets configs. A nil value restores the default.
-func (s *Session) AlterTopic(ctx context.Context, name string, configs map[string]*string, dryRun bool) error {
-	prefix, err := s.authorizeTopic(ctx, name, access.Admin)
-	if err != nil {
-		return err
-	}
-	change, err := parseConfigs(prefix.Streams(name), configs)
-	if err != nil {
-		return err
-	}
-	detail := fmt.Sprintf("configs %v changed", slices.Sorted(maps.Keys(configs)))
-	return s.changeTopic(ctx, name, detail, topicUpdate{rule: change.rule, dryRun: dryRun, apply: func(rec *Definition) error {
-		change.applyTo(rec)
-		return nil
 	}})
 }
 

@@ -68,7 +68,7 @@ func TestTopicIsUsableAtOnceOnEveryWriter(t *testing.T) {
 func TestTopicConfigs(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		ctx, w := t.Context(), x.start()
-		for name, value := range map[string]string{"cleanup.policy": "compact", "retention.bytes": "100", "retention.ms": "soon", "max.message.bytes": "0", "colour": "red"} {
+		for name, value := range map[string]string{"cleanup.policy": "compact", "retention.bytes": "1k", "retention.ms": "soon", "max.message.bytes": "-1", "colour": "red"} {
 			x.Want(sitetest.ErrOf(w.CreateTopic(ctx, NewTopic{Name: "orders", Partitions: 1, Configs: map[string]string{name: value}})), ErrTopicConfig)
 		}
 		x.Want(sitetest.ErrOf(w.CreateTopic(ctx, NewTopic{Name: "orders"})), ErrPartitions)
@@ -78,7 +78,7 @@ func TestTopicConfigs(t *testing.T) {
 		created := sitetest.Must(w.CreateTopic(ctx, create))(t)
 		x.Want(sitetest.ErrOf(w.CreateTopic(ctx, create)), ErrTopicExists)
 		x.Want(w.AddPartitions(ctx, "orders", 1, false), ErrPartitions)
-		if got := sitetest.Must(w.Topic(ctx, "orders"))(t); !slices.Equal(got.Configs, created.Configs) || !slices.Contains(got.Configs, TopicConfig{"retention.ms", "5000", false}) {
+		if got := sitetest.Must(w.Topic(ctx, "orders"))(t); !slices.Equal(got.Configs, created.Configs) || !slices.Contains(got.Configs, TopicConfig{Name: "retention.ms", Value: "5000", Type: Long, BrokerValue: "-1"}) {
 			t.Fatalf("%+v, created as %+v", got, created)
 		}
 		limit := func() int {
@@ -270,6 +270,9 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 	p, admin, view := orders0, []string{access.Admin}, []string{access.View}
 	return map[string]topicOperation{
 		"CreateTopic":   {[]string{access.Admin, access.Append}, func(s *Session) error { return sitetest.ErrOf(s.CreateTopic(ctx, NewTopic{Name: p.Topic})) }},
+		"CreateTopics":  {[]string{access.Admin, access.Append}, func(s *Session) error { return s.CreateTopics(ctx, []NewTopic{{Name: p.Topic}})[0].Err }},
+		"AlterTopics":   {admin, func(s *Session) error { return s.AlterTopics(ctx, Alteration{Name: p.Topic})[0].Err }},
+		"CheckProduce":  {[]string{access.Append}, func(s *Session) error { return s.CheckProduce(ctx, Produce{Topic: p.Topic}) }},
 		"Topic":         {anyScope, func(s *Session) error { return sitetest.ErrOf(s.Topic(ctx, p.Topic)) }},
 		"Produce":       {[]string{access.Append}, func(s *Session) error { return sitetest.ErrOf(s.Produce(ctx, Produce{Topic: p.Topic})) }},
 		"DeleteTopic":   {admin, func(s *Session) error { return s.DeleteTopic(ctx, p.Topic) }},
@@ -301,6 +304,9 @@ type topicOperation struct {
 func TestTopicOperationsCheckTheName(t *testing.T) {
 	t.Parallel()
 	for _, name := range sitetest.OwnMethods[*Session, *Service]() {
+		if name == "Sizes" || name == "Defaults" { // see TestConfigsAndSizesNeedRights
+			continue
+		}
 		// See TestLimitedTokenSeesOnlyItsTopics for the listings.
 		if _, ok := topicOperations(t.Context())[name]; !ok && name != "NameOf" && name != "Metadata" && name != "Topics" {
 			t.Errorf("add Session.%s to topicOperations", name)

@@ -22,8 +22,9 @@ var (
 )
 
 // Batch is records for one partition. They get consecutive offsets, and all or none are stored.
+// If they exceed a frame, ErrUncertain can leave the first ones, which an idempotent retry completes.
 type Batch struct {
-	// Records must fit one frame. Their offsets are ignored.
+	// Records must each fit a frame, and agree in AppendTime. Their offsets are ignored.
 	Records []Record
 	// AckAll waits for the bucket instead of the leader's disk. It makes no difference with
 	// mirroring, or on a writer whose default acknowledgement is shared.
@@ -46,8 +47,11 @@ type Producer struct {
 type Pending interface {
 	// Wait returns the first record's offset once the batch is as durable as requested. Call it
 	// once, even if nobody needs the result. The offset is -1 for a retry of records that have been
-	// deleted. Unless the error is ErrUncertain, nothing was stored.
+	// deleted, or that are not consecutive. Unless the error is ErrUncertain, nothing was stored.
 	Wait(ctx context.Context) (offset int64, _ error)
+	// Time is the time that the writer gave the records, or for a retry their latest stored one.
+	// Otherwise it is NoTimestamp.
+	Time() int64
 }
 
 // Log is a writer's access to the partitions that it owns. Methods that take a stream fail with

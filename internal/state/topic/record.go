@@ -6,12 +6,20 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/segment"
 )
 
-// NoTime marks a record that gets the writer's time. It equals localtier.NoTime.
-const NoTime = math.MinInt64
+// The special times of a record.
+const (
+	// NoTimestamp is Kafka's -1. It is stored like any other time.
+	NoTimestamp = -int64(time.Millisecond)
+	// InvalidTime stands for a produced timestamp that no row can hold.
+	InvalidTime = math.MaxInt64
+)
 
 // Record is a row of a partition. A nil Key or Value is null, which differs from empty.
 type Record struct {
@@ -22,6 +30,8 @@ type Record struct {
 	Headers []Header
 	// Txn is the transaction ID of a native append. Kafka clients do not see it.
 	Txn []byte
+	// AppendTime means that the writer sets Time, as for Kafka's LogAppendTime.
+	AppendTime bool
 }
 
 // Header is one of a record's ordered headers. Keys may repeat, and a nil Value is null.
@@ -36,6 +46,8 @@ type Link struct {
 	Sequence, Records int32
 	// Previous is the first row of the batch before, or zero if the producer's epoch starts here.
 	Previous segment.Pos
+	// Continues marks the later parts of a batch that exceeds a frame.
+	Continues bool
 }
 
 // The attributes of a record are stored in its row's Txn. docs/kafka-internals.md has the layout. The
@@ -46,7 +58,9 @@ const (
 	offsetAt   = flagsAt + 1
 	linkAt     = offsetAt + 8
 	previousAt = linkAt + 8
-	linkBytes  = 20
+	// LinkBytes is what a link adds to a row.
+	LinkBytes    = 20
+	continuesBit = 1 << 31 // in a link's count of records
 )
 
 const (
@@ -54,7 +68,8 @@ const (
 	nullValue
 	hasHeaders
 	hasLink
-	knownFlags = hasLink<<1 - 1
+	appendTime
+	knownFlags = appendTime<<1 - 1
 )
 
 var le = binary.LittleEndian
@@ -65,7 +80,7 @@ func (r *Record) Row() segment.Row { return Rows([]Record{*r}, nil)[0] }
 // Rows returns the rows that store records. They share the values. The first row gets the link, if
 // there is one.
 func Rows(records []Record, link *Link) []segment.Row {
-	size := linkBytes
+	size := LinkBytes
 	for i := range records {
 		size += records[i].attributeBytes()
 	}
@@ -95,8 +110,15 @@ func (r *Record) appendAttributes(dst []byte, link *Link) []byte {
 	var flags byte
 	if link != nil {
 		flags |= hasLink
-		dst = le.AppendUint32(le.AppendUint32(dst, uint32(link.Sequence)), uint32(link.Records))
+		count := uint32(link.Records)
+		if link.Continues {
+			count |= continuesBit
+		}
+		dst = le.AppendUint32(le.AppendUint32(dst, uint32(link.Sequence)), count)
 		dst = le.AppendUint64(le.AppendUint32(dst, uint32(link.Previous.Epoch)), uint64(link.Previous.Seq))
+	}
+	if r.AppendTime {
+		flags |= appendTime
 	}
 	if r.Key != nil {
 		flags |= hasKey
@@ -129,9 +151,9 @@ func FromRow(row segment.Row) (r Record, numbered bool) {
 	}
 	flags, d := row.Txn[flagsAt], decoder{rest: row.Txn[linkAt:]}
 	r = Native(row)
-	r.Offset = int64(le.Uint64(row.Txn[offsetAt:]))
+	r.Offset, r.AppendTime = int64(le.Uint64(row.Txn[offsetAt:])), flags&appendTime != 0
 	if flags&hasLink != 0 {
-		d.take(linkBytes)
+		d.take(LinkBytes)
 	}
 	if flags&hasKey != 0 {
 		r.Key = d.take(d.number())
@@ -166,11 +188,12 @@ func Marked(txn []byte) bool { return len(txn) >= linkAt && string(txn[:flagsAt]
 
 // LinkOf returns the link in a row's attributes, if it has one.
 func LinkOf(txn []byte) (Link, bool) {
-	if !Marked(txn) || txn[flagsAt]&hasLink == 0 || len(txn) < linkAt+linkBytes {
+	if !Marked(txn) || txn[flagsAt]&hasLink == 0 || len(txn) < linkAt+LinkBytes {
 		return Link{}, false
 	}
+	count := le.Uint32(txn[linkAt+4:])
 	return Link{
-		Sequence: int32(le.Uint32(txn[linkAt:])), Records: int32(le.Uint32(txn[linkAt+4:])),
+		Sequence: int32(le.Uint32(txn[linkAt:])), Records: int32(count &^ continuesBit), Continues: count&continuesBit != 0,
 		Previous: segment.Pos{Epoch: segment.Epoch(le.Uint32(txn[previousAt:])), Seq: segment.Seq(le.Uint64(txn[previousAt+4:]))},
 	}, true
 }
@@ -188,6 +211,26 @@ func SetPrevious(txn []byte, at segment.Pos) {
 func (r *Record) SameContent(o *Record) bool {
 	return sameBytes(r.Key, o.Key) && sameBytes(r.Value, o.Value) && bytes.Equal(r.Txn, o.Txn) &&
 		slices.EqualFunc(r.Headers, o.Headers, func(a, b Header) bool { return a.Key == b.Key && sameBytes(a.Value, b.Value) })
+}
+
+// SumContents hashes what SameContent compares, of rows that Rows made. The result is stored.
+func SumContents(rows []segment.Row) uint64 {
+	var d xxhash.Digest
+	d.Reset()
+	var head [9]byte
+	for i := range rows {
+		flags, rest := rows[i].Txn[flagsAt], rows[i].Txn[linkAt:]
+		if flags&hasLink != 0 {
+			rest = rest[LinkBytes:]
+		}
+		head[0] = flags &^ (hasLink | appendTime)
+		le.PutUint32(head[1:], uint32(len(rest)))
+		le.PutUint32(head[5:], uint32(len(rows[i].Payload)))
+		for _, b := range [...][]byte{head[:], rest, rows[i].Payload} {
+			_, _ = d.Write(b) // it cannot fail
+		}
+	}
+	return d.Sum64()
 }
 
 func sameBytes(a, b []byte) bool { return (a == nil) == (b == nil) && bytes.Equal(a, b) }

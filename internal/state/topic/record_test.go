@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/strandline/strandline/segment"
 )
 
@@ -20,6 +22,7 @@ var golden = []struct {
 	{Record{Value: []byte("v")}, nil, "ff4b5201 00 0000000000000000"},
 	{Record{Offset: 258, Key: []byte{}}, nil, "ff4b5201 03 0201000000000000 00"},
 	{Record{Offset: 1, Value: []byte{}, Txn: []byte("\xffKR\x01")}, nil, "ff4b5201 00 0100000000000000 ff4b5201"},
+	{Record{AppendTime: true}, &Link{Records: 2, Continues: true}, "ff4b5201 1a 0000000000000000 00000000 02000080 00000000 0000000000000000"},
 	{
 		Record{Offset: 7, Key: []byte("k"), Value: []byte("v"), Headers: []Header{{"a", []byte("b")}, {"a", nil}, {"", []byte{}}}, Txn: []byte("t")},
 		&Link{Sequence: 5, Records: 2, Previous: segment.Pos{Epoch: 3, Seq: 9}},
@@ -48,6 +51,14 @@ func TestGoldenAttributes(t *testing.T) {
 		if got, ok := LinkOf(txn); ok != (g.link != nil) || ok && got != *g.link {
 			t.Errorf("%s: got the link %+v, %v", g.txn, got, ok)
 		}
+	}
+}
+
+func TestGoldenSumOfContents(t *testing.T) {
+	t.Parallel()
+	rows := Rows([]Record{{Offset: 7, Time: 8, AppendTime: true, Key: []byte("k"), Value: []byte("v")}, {}}, &Link{Records: 2})
+	if got, want := SumContents(rows), xxhash.Sum64(unhex(t, "01 02000000 01000000 016b 76 02 00000000 00000000")); got != want {
+		t.Errorf("got %x, want %x", got, want)
 	}
 }
 

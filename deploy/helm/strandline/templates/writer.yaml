@@ -2,6 +2,9 @@
 {{- $args := list "writer" "--shards=auto" (printf "--advertise=https://%s:8420" $host) "--otlp-grpc=0.0.0.0:4317" }}
 {{- if .Values.kafka.enabled }}
 {{- $args = concat $args (list "--kafka=0.0.0.0:9092" (printf "--kafka-advertise=%s:9092" $host)) }}
+{{- if eq (toString .Values.kafka.autoCreateTopics) "false" }}
+{{- $args = append $args "--kafka-auto-create=false" }}
+{{- end }}
 {{- end -}}
 # The writers share the shards. Each keeps its unpublished rows on its own volume.
 apiVersion: apps/v1

@@ -1,0 +1,275 @@
+package topics
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/journal"
+)
+
+const (
+	// editPage is how many topics one transaction creates or configures.
+	editPage = 500
+	// worthListing is how many topics are looked up by listing all.
+	worthListing = 8
+)
+
+// NewTopic describes a topic to create.
+type NewTopic struct {
+	Name       string
+	Partitions int32 // -1 is the default
+	Configs    map[string]string
+	DryRun     bool
+	// Refusal is a fault that the protocol has found. As in Kafka, those of the name and the configs come first.
+	Refusal error
+}
+
+// Alteration changes a topic's configs.
+type Alteration struct {
+	Name    string
+	Changes []ConfigChange
+	Replace bool // reset all other configs
+	DryRun  bool
+}
+
+// Result is a topic after a change, or why the change failed.
+type Result struct {
+	Err error
+
+	name, streams string
+	rec           Definition
+	rules         catalog.PrefixRules // only the one that applies
+}
+
+// Topic describes the topic. That takes a few kilobytes, so it is done on demand.
+func (r Result) Topic() Topic { return r.rec.describe(r.name, r.streams, r.rules) }
+
+// topicEdit is one topic's part of a transaction.
+type topicEdit struct {
+	Alteration
+	create  *NewTopic // nil if the topic must exist
+	streams string
+	result  *Result
+}
+
+// CreateTopic creates a topic, which every writer can use at once. Rows that were appended to its
+// streams before become its first records.
+func (s *Session) CreateTopic(ctx context.Context, t NewTopic) (Topic, error) {
+	r := s.CreateTopics(ctx, []NewTopic{t})[0]
+	return r.Topic(), r.Err
+}
+
+// CreateTopics is CreateTopic for distinct names, with one journal entry.
+func (s *Session) CreateTopics(ctx context.Context, all []NewTopic) []Result {
+	edits := make([]topicEdit, len(all))
+	for i, t := range all {
+		if t.Partitions == -1 {
+			t.Partitions = cmp.Or(s.options().Partitions, 1)
+		}
+		edits[i] = topicEdit{Alteration: Alteration{Name: t.Name, DryRun: t.DryRun}, create: &t}
+		for _, name := range slices.Sorted(maps.Keys(t.Configs)) {
+			edits[i].Changes = append(edits[i].Changes, ConfigChange{Name: name, Value: t.Configs[name]})
+		}
+	}
+	return s.editTopics(ctx, edits)
+}
+
+// AlterTopic sets configs. A nil value restores the default.
+func (s *Session) AlterTopic(ctx context.Context, name string, configs map[string]*string, dryRun bool) error {
+	a := Alteration{Name: name, DryRun: dryRun}
+	for _, config := range slices.Sorted(maps.Keys(configs)) {
+		c := ConfigChange{Name: config, Op: ResetConfig}
+		if value := configs[config]; value != nil {
+			c.Op, c.Value = SetConfig, *value
+		}
+		a.Changes = append(a.Changes, c)
+	}
+	return s.AlterTopics(ctx, a)[0].Err
+}
+
+// AlterTopics changes the configs of distinct topics, with one journal entry.
+func (s *Session) AlterTopics(ctx context.Context, all ...Alteration) []Result {
+	edits := make([]topicEdit, len(all))
+	for i := range all {
+		edits[i].Alteration = all[i]
+	}
+	return s.editTopics(ctx, edits)
+}
+
+func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
+	results := make([]Result, len(edits))
+	var allowed []*topicEdit
+	for i := range edits {
+		e := &edits[i]
+		prefix, err := s.authorizeTopic(ctx, e.Name, e.scopes()...)
+		if err == nil {
+			err = s.caller.CheckChange()
+		}
+		if e.streams, e.result, results[i].Err = prefix.Streams(e.Name), &results[i], err; err == nil {
+			allowed = append(allowed, e)
+		}
+	}
+	journalErr := journal.Batch(ctx, func(ctx context.Context) error {
+		for page := range slices.Chunk(allowed, editPage) {
+			err := s.tryEdits(ctx, page)
+			for errors.Is(err, catalog.ErrConflict) {
+				if err = context.Cause(ctx); err == nil {
+					err = s.tryEdits(ctx, page)
+				}
+			}
+			for _, e := range page {
+				e.result.Err = cmp.Or(e.result.Err, err)
+			}
+		}
+		return nil
+	})
+	for _, e := range allowed {
+		if kind, detail := e.event(); !e.DryRun && e.result.rec.exists() { // it was part of a transaction
+			e.result.Err = s.caller.RecordEvent(ctx, kind, e.Name, detail, cmp.Or(e.result.Err, journalErr))
+		}
+	}
+	return results
+}
+
+// scopes lets producers create topics, but not decide when records are deleted.
+func (e *topicEdit) scopes() []string {
+	o := overrides{}
+	for _, c := range e.Changes {
+		o.change(c) // an invalid one is reported later
+	}
+	if e.create == nil || o.age() != 0 || o.sizeLimit() >= 0 {
+		return []string{access.Admin}
+	}
+	return []string{access.Admin, access.Append}
+}
+
+func (e *topicEdit) names() (names []string) {
+	for _, c := range e.Changes {
+		if _, known := specOf(c.Name); known {
+			names = append(names, c.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func (e *topicEdit) event() (kind, detail string) {
+	switch {
+	case e.create != nil:
+		return "topic-create", "created with " + printable.Count(int(e.create.Partitions), "partition")
+	case e.Replace:
+		return "topic-change", fmt.Sprintf("all configs replaced with %v", e.names())
+	}
+	return "topic-change", fmt.Sprintf("configs %v changed", e.names())
+}
+
+// apply changes rec, and returns the change of its retention rule, if any.
+func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *streamops.RuleChange, _ error) {
+	var refusal error
+	switch {
+	case e.create == nil:
+		refusal = rec.checkLive(e.Name)
+	case rec.Deleting:
+		return nil, fmt.Errorf("%w: %q; create it again once strandline topics list no longer shows it", ErrTopicDeleting, e.Name)
+	case rec.exists():
+		return nil, fmt.Errorf("%w: %q", ErrTopicExists, e.Name)
+	case reserved(e.Name):
+		return nil, fmt.Errorf("%w %q: Kafka reserves it for an internal topic; use another name", ErrTopicName, e.Name)
+	default:
+		rec.ID, rec.Partitions = rand.Text(), e.create.Partitions
+		refusal = cmp.Or(e.create.Refusal, checkPartitions(rec.Partitions))
+	}
+	o := rec.overrides(rules[e.streams])
+	before := o.age()
+	if e.Replace {
+		clear(o)
+	}
+	if err := cmp.Or(o.apply(e.Changes), refusal); err != nil {
+		return nil, err
+	}
+	rec.setOverrides(o)
+	// An unchanged rule is written too, because its journal entry may have failed the last time.
+	if age := o.age(); age != before || age != 0 && (o.keepsAll() || slices.Contains(e.names(), retentionConfig)) {
+		rule = &streamops.RuleChange{Prefix: e.streams, Age: age, Remove: age == 0}
+	}
+	return rule, nil
+}
+
+// tryEdits sets each edit's result, and commits those that are valid.
+func (s *Service) tryEdits(ctx context.Context, page []*topicEdit) error {
+	defined, err := s.definitionsFor(ctx, page)
+	if err != nil {
+		return err
+	}
+	tx := editTransaction{Service: s, names: map[string]bool{}}
+	if tx.rules, err = s.broker.Parts().Streams.EditRules(ctx); err != nil {
+		return err
+	}
+	for _, e := range page {
+		*e.result = tx.add(ctx, e, defined[e.Name])
+	}
+	if len(tx.changes) == 0 {
+		return nil
+	}
+	defer s.close(func(p Partition, _ *partition) bool { return tx.names[p.Topic] })
+	_, err = s.broker.State().UpdateState(ctx, append(append(tx.changes, announceChange()), tx.rules.Changes()...)...)
+	return err
+}
+
+func (s *Service) definitionsFor(ctx context.Context, page []*topicEdit) (defined map[string]Definition, err error) {
+	if len(page) >= worthListing {
+		return s.Definitions(ctx)
+	}
+	defined = map[string]Definition{}
+	for i := 0; err == nil && i < len(page); i++ {
+		defined[page[i].Name], err = s.Definition(ctx, page[i].Name)
+	}
+	return defined, err
+}
+
+// editTransaction collects the changes of one page.
+type editTransaction struct {
+	*Service
+	rules    streamops.RuleEdit
+	changes  []catalog.StateChange
+	names    map[string]bool
+	excluded bool
+}
+
+func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition) Result {
+	rules := tx.rules
+	rule, err := e.apply(&rec, rules.Rules)
+	if err == nil && rule != nil {
+		rules, err = rules.With(*rule)
+	}
+	if err == nil && !e.DryRun && !tx.excluded && rec.Configs.excludes03() {
+		err = tx.exclude03(ctx, e.Name)
+	}
+	if err != nil {
+		return Result{Err: err}
+	}
+	if !e.DryRun {
+		tx.rules, tx.changes, tx.names[e.Name] = rules, append(tx.changes, rec.changes(e.Name, rec.version)...), true
+	}
+	matched, age := rules.Rules.Match(e.streams)
+	return Result{name: e.Name, streams: e.streams, rec: rec, rules: catalog.PrefixRules{matched: age}}
+}
+
+func (tx *editTransaction) exclude03(ctx context.Context, name string) error {
+	err := tx.broker.Parts().Streams.Exclude03(ctx)
+	if errors.Is(err, forgotten.ErrOlderProcess) {
+		return fmt.Errorf("%w: a process of an older release uses the catalog and would ignore the configs of topic %q; upgrade or stop it first", ErrTopicConfig, name)
+	}
+	tx.excluded = err == nil
+	return err
+}

@@ -1,0 +1,207 @@
+package topics
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// sizePoll is how often retention.bytes is applied. A round that deletes costs one journal entry.
+	sizePoll = 30 * time.Second
+	// sizePage is how many partitions a round measures, and how many streams or refs one query reads.
+	sizePage = 1000
+)
+
+// storedRun is a partition's live rows in one object.
+type storedRun struct {
+	last     segment.Pos
+	bytes    int64 // before compression
+	prorated bool  // some of the object's rows are not included
+}
+
+// storedRuns lists a partition's published rows in order. Lost rows have no size.
+func (s *Service) storedRuns(ctx context.Context, stream string) (runs []storedRun, _ error) {
+	for page := (catalog.PlanRequest{Stream: stream, Limit: sizePage}); ; {
+		plan, err := s.broker.Catalog().Plan(ctx, page)
+		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+			return nil, fmt.Errorf("measure stream %q: %w", stream, err)
+		}
+		for i := range plan.Refs {
+			r := &plan.Refs[i]
+			first := r.First
+			for _, from := range []segment.Pos{page.From, plan.LiveIn(r.Epoch)} {
+				if from.Epoch == r.Epoch {
+					first = max(first, from.Seq)
+				}
+			}
+			run := storedRun{last: r.LastPos(), prorated: first > r.First}
+			if r.Kind != catalog.RefLost {
+				run.bytes = int64(float64(r.Last-first+1) / float64(r.Last-r.First+1) * float64(r.Bytes))
+			}
+			runs, page.From = append(runs, run), run.last.Next()
+		}
+		if !plan.More {
+			return runs, nil
+		}
+	}
+}
+
+// sizeCut returns the position before which rows can be deleted while at least limit bytes remain,
+// or zero. It keeps the last run, from which a new owner reads the next offset.
+func sizeCut(runs []storedRun, limit int64) segment.Pos {
+	var kept int64
+	for _, run := range slices.Backward(runs) {
+		if kept >= max(limit, 1) {
+			return run.last.Next()
+		}
+		if !run.prorated {
+			kept += run.bytes
+		}
+	}
+	return segment.Pos{}
+}
+
+// findStreams omits the streams without live rows.
+func (s *Service) findStreams(ctx context.Context, names []string) (all []catalog.Stream, _ error) {
+	for page := range slices.Chunk(names, sizePage) {
+		found, err := catalog.FindStreams(ctx, s.broker.Catalog(), page)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, slices.DeleteFunc(found, func(st catalog.Stream) bool { return st.Last.Less(st.LiveFrom) })...)
+	}
+	return all, nil
+}
+
+// PartitionSize is the bytes of a partition's published records, before compression.
+type PartitionSize struct {
+	Partition
+	Bytes int64
+}
+
+// Sizes measures, in order, the wanted partitions that this writer leads and the caller may view.
+func (s *Session) Sizes(ctx context.Context, wanted func(Partition) bool) (out []PartitionSize, _ error) {
+	r, _, err := s.rightsOfAny(access.Admin, access.View)
+	if err != nil {
+		return nil, err
+	}
+	d, err := s.Directory(ctx)
+	if err != nil {
+		return nil, err
+	}
+	index, prefix := map[string]int{}, s.broker.PrefixCache().Get()
+	for _, name := range slices.Sorted(maps.Keys(d.ByName)) {
+		for p, rec := (Partition{Topic: name}), d.ByName[name]; !rec.Deleting && p.Index < rec.Partitions; p.Index++ {
+			if stream := prefix.Stream(name, p.Index); wanted(p) && r.Streams.Has(stream) && s.broker.StreamLog(stream).Exists() {
+				index[stream] = len(out)
+				out = append(out, PartitionSize{Partition: p})
+			}
+		}
+	}
+	streams, err := s.findStreams(ctx, slices.Sorted(maps.Keys(index)))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(describeAtOnce)
+	for _, st := range streams {
+		g.Go(func() error {
+			runs, err := s.storedRuns(ctx, st.Name)
+			for _, run := range runs {
+				out[index[st.Name]].Bytes += run.bytes
+			}
+			return err
+		})
+	}
+	return out, cmp.Or(g.Wait(), err)
+}
+
+// sizeRetention applies retention.bytes. It needs only the catalog, so a writer also covers the
+// shards that have no leader.
+type sizeRetention struct {
+	*Service
+	round    int
+	measured map[string]measurement // by stream
+}
+
+// measurement is the state in which a partition was last brought within its limit.
+type measurement struct {
+	last  segment.Pos
+	limit int64
+	round int
+}
+
+// limited returns this writer's partitions that have a limit, by stream.
+func (r *sizeRetention) limited(ctx context.Context) map[string]Definition {
+	out, mine, epoch := map[string]Definition{}, map[segment.Chain]bool{}, r.broker.As(broker.Caller{})
+	for name, rec := range r.LastDirectory().ByName {
+		for i := int32(0); !rec.Deleting && rec.Configs.sizeLimit() >= 0 && i < rec.Partitions; i++ {
+			stream := r.broker.PrefixCache().Get().Stream(name, i)
+			chain := epoch.ChainOf(stream)
+			if _, known := mine[chain]; !known {
+				_, err := r.LeaderOf(ctx, chain)
+				mine[chain] = err != nil || r.broker.Owns(chain)
+			}
+			if mine[chain] {
+				out[stream] = rec
+			}
+		}
+	}
+	return out
+}
+
+// step measures the partitions that have changed, starting with those that have waited longest.
+func (r *sizeRetention) step(ctx context.Context) error {
+	began, limited := time.Now(), r.limited(ctx)
+	maps.DeleteFunc(r.measured, func(stream string, _ measurement) bool { return !limited[stream].exists() })
+	due, err := r.findStreams(ctx, slices.Sorted(maps.Keys(limited)))
+	if err != nil {
+		return err
+	}
+	due = slices.DeleteFunc(due, func(st catalog.Stream) bool {
+		return r.measured[st.Name].last == st.Last && r.measured[st.Name].limit == limited[st.Name].Configs.sizeLimit()
+	})
+	slices.SortFunc(due, func(a, b catalog.Stream) int {
+		return cmp.Or(cmp.Compare(r.measured[a.Name].round, r.measured[b.Name].round), cmp.Compare(a.Name, b.Name))
+	})
+	r.round++
+	var cuts []catalog.StreamCut
+	for i := 0; err == nil && i < min(len(due), sizePage) && time.Since(began) < topicsStepTime/2; i++ {
+		stream, limit := due[i].Name, limited[due[i].Name].Configs.sizeLimit()
+		var runs []storedRun
+		runs, err = r.storedRuns(ctx, stream)
+		r.measured[stream] = measurement{round: r.round} // due again, unless it needs no cut
+		if below := sizeCut(runs, limit); below != (segment.Pos{}) {
+			cuts = append(cuts, catalog.StreamCut{Name: stream, Below: below})
+		} else if err == nil {
+			r.measured[stream] = measurement{due[i].Last, limit, r.round}
+		}
+	}
+	return errors.Join(err, r.trim(ctx, cuts, limited))
+}
+
+// trim reads the topics again after the cuts were planned, so that none hits a topic that has got
+// another limit or was created again.
+func (r *sizeRetention) trim(ctx context.Context, cuts []catalog.StreamCut, planned map[string]Definition) error {
+	if len(cuts) == 0 {
+		return nil
+	}
+	d, err := r.Directory(ctx)
+	if err != nil {
+		return err
+	}
+	cuts = slices.DeleteFunc(cuts, func(c catalog.StreamCut) bool {
+		name, _, _ := r.broker.PrefixCache().Get().Parse(c.Name)
+		return d.ByName[name].ID != planned[c.Name].ID || d.ByName[name].Configs.sizeLimit() != planned[c.Name].Configs.sizeLimit()
+	})
+	return r.broker.Parts().Streams.ExpireCuts(ctx, cuts)
+}

@@ -1,0 +1,72 @@
+package localtier
+
+import (
+	"math"
+	"strings"
+	"testing"
+
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+func restamped(b topic.Batch) topic.Batch {
+	for i := range b.Records {
+		b.Records[i].Time += 1e9
+	}
+	return b
+}
+
+func TestPartitionCompletesALargeBatch(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	createTopic(t, w.cat)
+	value := strings.Repeat("v", segment.MaxFrameBytes/2)
+	large := sequenced(0, math.MaxInt32, "a", value, value, "b") // the sequence wraps
+	wr := w.open("a")
+	producesAt(t, wr, sequenced(0, math.MaxInt32, "a", value), 0) // what a crash after the first frame leaves
+	abandon(t, wr)
+	wr = w.open("b", steal)
+	producesAt(t, wr, large, 0)
+	endsAt(t, wr, 4)
+
+	large.Producer.Sequence = 3
+	producesAt(t, wr, large, 4)
+	for i := range int32(retriedBatches - 1) {
+		producesAt(t, wr, sequenced(0, 7+i, "v"), int64(8+i))
+	}
+	abandon(t, wr)
+	wr = w.open("c", steal)
+	producesAt(t, wr, restamped(large), 4) // its two parts count as one batch
+	large.Records[3].Value = []byte("other")
+	refusesBatch(t, wr, large, topic.ErrSequence)
+	refusesBatch(t, wr, sequenced(0, 11, "fits", value+value), ErrTooLarge)
+	endsAt(t, wr, 12)
+	w.mustClose(wr)
+}
+
+func TestPartitionRetryMayHaveNewTimestamps(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 1, func(f *fleet) {
+		createTopic(f.T, f.cat)
+		a := f.start("a")
+		producesAt(f.T, a.Writer, sequenced(0, 0, "v"), 0)
+		producesAt(f.T, a.Writer, restamped(sequenced(0, 0, "v")), 0)
+		noError(f.T, a.Close(f.Context()))
+		f.remove(partition0)
+		b := f.start("b", stealing)
+		producesAt(f.T, b.Writer, restamped(sequenced(0, 0, "v")), -1)
+		refusesBatch(f.T, b.Writer, sequenced(0, 0, "other"), topic.ErrSequence)
+	})
+
+	frame := func(b topic.Batch) *leftFrame {
+		rows := topic.Rows(b.Records, &topic.Link{Records: 1})
+		return &leftFrame{Batch: segment.Batch{Stream: partition0, Producer: batchProducerName("", 1, partition0), Rows: rows}}
+	}
+	if c := newCandidate(frame(batchOf("v")), 1); !c.sameRows(&frame(restamped(batchOf("v"))).Batch) || c.sameRows(&frame(batchOf("other")).Batch) {
+		t.Error("salvage must recognise the retry, and no other records")
+	}
+	released := segment.RowsDigest{Sum: segment.SumRows(partition0, frame(batchOf("v")).Rows)}
+	if !cutBatch(request{stream: partition0}, sequenced(0, 0, "v"))[0].matches03(released) {
+		t.Error("a digest of release 0.3.0 does not match")
+	}
+}
