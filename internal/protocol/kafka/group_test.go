@@ -82,6 +82,7 @@ func TestGroupRequests(t *testing.T) {
 			wantGroupCode(t, "a heartbeat", roundTrip[*kmsg.HeartbeatResponse](c, beat).ErrorCode, codeNone)
 			wantGroupCode(t, "a commit in another generation", commit(2, 0), codeIllegalGeneration)
 			wantGroupCode(t, "a commit in a missing partition", commit(1, 1), codeUnknownTopicOrPartition)
+			eventually(t, "the first commit", func() bool { return commit(1, 0) != codeCoordinatorLoadInProgress })
 			wantGroupCode(t, "a commit", commit(1, 0), codeNone)
 			if p := fetch(name); p[0].Offset != 7 || *p[0].Metadata != "\xff" || p[1].Offset != -1 || p[1].ErrorCode != codeNone {
 				t.Errorf("%+v", p)

@@ -147,7 +147,7 @@ type Group struct {
 	planned          time.Time
 	taken            Partitions // all that members hold
 	cluster, applied *Cluster
-	unbalanced       bool // the targets are from an unfinished classic rebalance
+	unbalanced       bool // the targets are from an incomplete classic assignment
 
 	revision, saved uint64 // the group must be stored if they differ
 }

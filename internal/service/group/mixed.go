@@ -47,8 +47,14 @@ func (g *Group) upgrade(now time.Time) error {
 		g.hold(m, m.Assigned, g.claim(joined[i].owned))
 	}
 	g.planTopics()
-	// An unfinished rebalance has left partitions without a member.
-	g.unbalanced = g.state != Empty && (g.state != Stable || slices.ContainsFunc(g.members, func(m *member) bool { return len(m.Revoking) > 0 }))
+	unassigned := 0 // by an unfinished rebalance, or because the leader has not seen them yet
+	for _, t := range g.plan.Topics {
+		unassigned += int(t.Partitions)
+	}
+	for _, m := range g.members {
+		unassigned -= len(m.Assigned)
+	}
+	g.unbalanced = len(g.members) > 0 && (g.state != Stable || unassigned != 0)
 	return nil
 }
 
@@ -118,11 +124,12 @@ func (g *Group) joinMixed(now time.Time, j *Join, reply chan<- Joined) (err erro
 		return found
 	}, m.Epoch, resubscribed)
 	if g.onlyClassic() { // it has replaced the last other member
-		stable := g.State() == Stable
+		// Only a member that knows that it leads will notice added partitions.
+		stable := g.State() == Stable && j.CanSkip
 		if g.downgrade(now); !stable {
 			g.prepare(now)
 		}
-		m.joining, m.canSkip = reply, j.CanSkip
+		g.leader, m.joining, m.canSkip = m.MemberID, reply, j.CanSkip
 		g.completeJoin(now)
 		return nil
 	}

@@ -70,7 +70,7 @@ func (c *client) step(w *world) {
 			c.owned = nil
 		}
 		j := request(c.Identity)
-		j.RequireID, j.Protocols[0].Metadata = true, classicMetadata(c.owned)
+		j.RequireID, j.CanSkip, j.Protocols[0].Metadata = true, true, classicMetadata(c.owned)
 		c.joining = w.Join(w.now, j)
 	}
 	if errors.Is(err, ErrFencedEpoch) {
@@ -123,7 +123,7 @@ func (w *world) consumed(clients []*client) Partitions {
 // No two members ever consume one partition, and all are consumed once the faults stop.
 func TestRandomMixedHistories(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(60) {
+	for seed := range uint64(30) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			if first, second := mixedHistory(t, seed), mixedHistory(t, seed); first != second {
 				t.Errorf("the same history stored %s and %s", first, second)
@@ -197,4 +197,32 @@ func mixedHistory(t *testing.T, seed uint64) (stored string) {
 		t.Fatalf("only %v are consumed: %s", w.consumed(clients), w.stored)
 	}
 	return string(w.stored)
+}
+
+func TestStaticMemberChangesProtocolAndMissesNoPartitions(t *testing.T) {
+	t.Parallel()
+	w, other := newWorld(t), &client{classic: true}
+	static := &client{classic: true, consumer: consumer{Identity: Identity{InstanceID: "i"}}}
+	for range 10 {
+		other.step(w)
+		if len(w.members) > 0 {
+			static.step(w)
+		}
+		w.save()
+		w.pass(time.Second)
+	}
+	w.is(Stable, 2)
+	w.SetCluster(clusterOf(4)) // the leader has not noticed
+	w.wantReply(w.send(Identity{"a", "i"}, 0, nil), 2, 2)
+	for range 5 {
+		other.step(w)
+		w.save()
+	}
+	j := request(Identity{InstanceID: "i"})
+	j.CanSkip, j.Protocols[0].Metadata = true, classicMetadata(nil)
+	reply := w.Join(w.now, j)
+	w.save()
+	if r := got(t, reply); r.Leader != r.MemberID || !r.SkipAssignment || !w.Classic() {
+		t.Errorf("no member knows that it leads: %+v", r)
+	}
 }

@@ -1,9 +1,13 @@
 package groups
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
+	"io"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -13,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -157,5 +162,32 @@ func TestRetriedFirstCommitIsJournaled(t *testing.T) {
 		if n := len(w.Keys(segment.KeyJournal)) - before; n != 1 {
 			t.Errorf("the retry and a later commit wrote %d journal records", n)
 		}
+	})
+}
+
+// stallingBucket calls a function before its next read.
+type stallingBucket struct {
+	objstore.Driver
+	stall atomic.Pointer[func()]
+}
+
+func (b *stallingBucket) Get(ctx context.Context, key string, r objstore.Range, ifMatch string) (io.ReadCloser, objstore.Info, error) {
+	if stall := b.stall.Swap(nil); stall != nil {
+		(*stall)()
+	}
+	return b.Driver.Get(ctx, key, r, ifMatch)
+}
+
+func TestStalledBucketDelaysOnlyFirstCommits(t *testing.T) {
+	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
+		member, first := c.consume(newConsumer("a"), 600), make(chan error, 1)
+		w.want(c.commit(member, "t", 1), nil)
+		w.bucket.stall.Store(new(func() { time.Sleep(time.Second) }))
+		go func() { first <- c.commit(member, "u", 1) }()
+		synctest.Wait()
+		w.want(c.commit(member, "t", 2), nil)
+		c.consume(newConsumer("b"), 0)
+		c.wantOffset("u", -1)
+		w.want(<-first, nil)
 	})
 }

@@ -23,20 +23,23 @@ import (
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
 // groupWorld is a deployment with one shard, and the topics "t" and "u" of 300 partitions each.
 type groupWorld struct {
 	*tiertest.Tier
-	t   *testing.T
-	ctx context.Context
+	t      *testing.T
+	ctx    context.Context
+	bucket *stallingBucket
 }
 
 func inGroupWorld(t *testing.T, test func(w *groupWorld, c *testCoordinator)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := &groupWorld{tiertest.New(t, nil), t, t.Context()}
+		w := &groupWorld{t: t, ctx: t.Context(), bucket: &stallingBucket{}}
+		w.Tier = tiertest.New(t, func(d objstore.Driver) objstore.Driver { w.bucket.Driver = d; return w.bucket })
 		w.Clock.Advance(100 * 365 * 24 * time.Hour) // the earlier clock decides, which is the bubble's
 		w.put(topic.PrefixKey, "topics/")
 		w.createTopic("t", "first")
