@@ -48,8 +48,9 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 	}
 	ctx, done := s.traced(ctx, Traced{Step: TraceAppend, Stream: stream, Rows: len(rows)})
 	q := request{AppendOptions: o, stream: stream, rows: rows}
+	err = s.checkSalvageTerm(&q)
 	q.takeOrigin()
-	for again := true; again; again = err != nil && errors.Is(err, errNewPrefix) {
+	for again := err == nil; again; again = err != nil && errors.Is(err, errNewPrefix) {
 		switch err = s.classify(ctx, &q); {
 		case err != nil:
 		case o.Producer.ID == "":

@@ -97,6 +97,9 @@ type SalvageOptions struct {
 	// Send is Writer.AppendWith, or a client of it. It must pass on the options, and return a
 	// *SequenceError and ErrCondition as such. Of its Result, only Repeated is used.
 	Send func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error)
+	// Confirm is for a Send that returns before its rows are in the bucket. It returns once they all
+	// are, and is called before progress is saved. It may be nil.
+	Confirm func(ctx context.Context) error
 	// IncludeDeleted appends the rows that would be skipped, and those that earlier runs skipped.
 	IncludeDeleted bool
 	// DryRun changes nothing, and calls neither Send nor Flush. So it finds only resent rows that are published.
@@ -215,7 +218,7 @@ func (j *salvageJob) run(ctx context.Context) error {
 			return err
 		}
 		clear(j.skipped)
-		if err := j.record(); err != nil {
+		if err := j.record(ctx); err != nil {
 			return err
 		}
 	}
@@ -223,10 +226,10 @@ func (j *salvageJob) run(ctx context.Context) error {
 		return nil
 	}
 	if err := j.eachFrame(ctx, j.sendNew); err != nil {
-		return errors.Join(err, j.record())
+		return errors.Join(err, j.record(ctx))
 	}
 	j.progress.Done = true
-	return j.record()
+	return j.record(ctx)
 }
 
 func (j *salvageJob) eachFrame(ctx context.Context, visit func(context.Context, *leftFrame) error) error {
@@ -305,7 +308,7 @@ func (j *salvageJob) sendNew(ctx context.Context, f *leftFrame) error {
 	j.skipped.add(f.Stream, f.First, deleted)
 	j.progress.Frames = j.frames
 	if j.frames%progressEvery == 0 {
-		return j.record()
+		return j.record(ctx)
 	}
 	return nil
 }
@@ -402,9 +405,14 @@ func (j *salvageJob) send(ctx context.Context, f *leftFrame, rows []segment.Row,
 	return nil
 }
 
-func (j *salvageJob) record() error {
+func (j *salvageJob) record(ctx context.Context) error {
 	if j.DryRun {
 		return nil
+	}
+	if j.Confirm != nil {
+		if err := j.Confirm(ctx); err != nil {
+			return err
+		}
 	}
 	// First, so that the progress never covers skipped rows that are not listed.
 	if err := j.skipped.store(j.FS, filepath.Join(j.dir, skippedFile)); err != nil {

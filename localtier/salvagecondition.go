@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -48,4 +49,16 @@ func (s *shardLog) enqueueUnlessDeleted(ctx context.Context, q *request, from se
 			return first, queued, err
 		}
 	}
+}
+
+// checkSalvageTerm evaluates and removes the part of a condition that stranded.InTerm added.
+func (s *shardLog) checkSalvageTerm(q *request) error {
+	ok := true
+	if isSalvage(q.Producer) {
+		q.IfLast, ok = stranded.CutTerm(s.chain.Epoch, s.term, q.IfLast)
+	}
+	if !ok {
+		return fmt.Errorf("%w: shard %d changed its owner during the salvage; nothing was appended", ErrCondition, s.chain.Shard)
+	}
+	return nil
 }

@@ -47,7 +47,7 @@ func (d deletion) run(ctx context.Context, via *route) error {
 			err = broker.OfferForce(err)
 		}
 	}
-	if d.force && errors.Is(err, broker.ErrUnpublished) {
+	if d.force && (errors.Is(err, broker.ErrUnpublished) || errors.Is(err, catalog.ErrNotFound)) {
 		return d.here(via.Session, via.tops, true)
 	}
 	return err

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/client"
@@ -117,9 +118,10 @@ const (
 // once waits for a writer that was just started and judges what it set aside.
 func (s *salvager) once(ctx context.Context, q localtier.Quarantine, f *salvageFlags) (sent localtier.SalvageResult, err error) {
 	o := localtier.SalvageOptions{
-		Catalog: s.tier.Catalog, Classes: s.tier.Classes, Shards: s.shards, Send: s.send, Flush: s.flush, DryRun: f.dryRun, IncludeDeleted: f.deleted,
+		Catalog: s.tier.Catalog, Classes: s.tier.Classes, Shards: s.shards, Send: s.send, Flush: s.flush, Confirm: s.confirm,
+		DryRun: f.dryRun, IncludeDeleted: f.deleted,
 	}
-	s.flushed = map[string]bool{}
+	s.flushed, s.senders = map[string]bool{}, map[segment.Shard]*salvageSender{}
 	for tries := 0; ; tries++ {
 		sent, err = localtier.SalvageWith(ctx, q, o)
 		if !errors.Is(err, wal.ErrLocked) || tries == judgeTries {
@@ -143,7 +145,7 @@ func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []loca
 	if err != nil {
 		return err
 	}
-	s := &salvager{app: a, tier: t, epoch: top.Epoch, shards: top.Shards, caller: &f.caller, clients: map[segment.Shard]*client.Client{}}
+	s := &salvager{app: a, tier: t, epoch: top.Epoch, shards: top.Shards, caller: &f.caller}
 	out := []salvaged{}
 	var errs []error
 	for i := range list {
@@ -244,8 +246,8 @@ type salvager struct {
 	epoch   segment.Epoch
 	shards  uint32
 	caller  *callerFlags
-	clients map[segment.Shard]*client.Client
-	flushed map[string]bool // owners' addresses, for the current directory
+	senders map[segment.Shard]*salvageSender // for the current directory
+	flushed map[string]bool                  // owners' addresses, for the current directory
 }
 
 // owner waits for a shard that has none: the writer that returns with the quarantine makes shards move.
@@ -282,25 +284,26 @@ func (s *salvager) flush(ctx context.Context, shard segment.Shard) error {
 
 func (s *salvager) send(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (none localtier.Result, err error) {
 	shard := segment.ShardOf(stream, s.shards)
-	c := s.clients[shard]
-	if c == nil {
-		if c, err = s.owner(ctx, shard); err != nil {
+	if s.senders[shard] == nil {
+		c, err := s.owner(ctx, shard)
+		if err != nil {
 			return none, err
 		}
-		s.clients[shard] = c
+		s.senders[shard] = &salvageSender{owner: c}
 	}
-	options := client.AppendOptions{Ack: client.AckShared, Producer: o.Producer.ID, Sequence: o.Producer.Sequence, ExactTimes: true, IfLast: o.IfLast, ReportRepeat: o.ReportRepeat}
-	got, err := c.Append(ctx, stream, rows, options)
-	// An older owner knows only the first part of the condition, or none of it.
-	first, _, _ := strings.Cut(o.IfLast, ";")
-	for _, condition := range []string{first, ""} {
-		if errors.Is(err, client.ErrInvalid) && condition != options.IfLast {
-			options.IfLast = condition
-			got, err = c.Append(ctx, stream, rows, options)
-		}
-	}
+	got, err := s.senders[shard].send(ctx, stream, rows, client.AppendOptions{
+		Producer: o.Producer.ID, Sequence: o.Producer.Sequence, ExactTimes: true, IfLast: o.IfLast, ReportRepeat: o.ReportRepeat,
+	})
 	if errors.Is(err, client.ErrCondition) {
 		return none, errors.Join(localtier.ErrCondition, err)
 	}
 	return localtier.Result{Repeated: got.Repeated}, asSequence(err, o.Producer)
+}
+
+func (s *salvager) confirm(ctx context.Context) error {
+	var g errgroup.Group
+	for _, sender := range s.senders {
+		g.Go(func() error { return sender.confirm(ctx) })
+	}
+	return g.Wait()
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -96,4 +97,32 @@ func TestSalvageDoesNotCallUncertainRowsDeleted(t *testing.T) {
 func TestSalvageOfAMistypedDirectory(t *testing.T) {
 	t.Parallel()
 	cli(t, "", "salvage", "--all", "--dir", t.TempDir()+"/typo").want(t, exitFailed, "nothing was salvaged", "--dir")
+}
+
+func TestSalvageResendsWhatItsOwnerLost(t *testing.T) {
+	t.Parallel()
+	tier := shared(t)
+	cli(t, "", with([]string{"topology", "set", "--shards", "1"}, tier...)...).want(t, exitOK)
+	var sender salvageSender
+	sendTo := func(url string, sequences ...uint64) {
+		var err error
+		sender.owner, err = client.New(client.Config{URL: url})
+		for i := 0; err == nil && i < len(sequences); i++ {
+			_, err = sender.send(t.Context(), "s", []segment.Row{{Time: 1, Payload: fmt.Append(nil, sequences[i])}},
+				client.AppendOptions{Producer: "salvage/" + segment.UUID{1}.String(), Sequence: sequences[i]})
+		}
+		if err != nil || len(sender.unconfirmed) != len(sequences) {
+			t.Fatalf("%d appends are unconfirmed: %v", len(sender.unconfirmed), err)
+		}
+	}
+	old := startWriter(t, tier, t.TempDir(), "--segment-age", "1h")
+	sendTo(old.url, 1, 2)
+	sendTo(startWriter(t, tier, t.TempDir(), "--steal", "--segment-age", "1h").url, 3, 4)
+	old.stop()
+	<-old.done // it fails, because it is fenced
+	old.done = nil
+	if err := sender.confirm(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	cli(t, "", with([]string{"cat", "s"}, tier...)...).wantOut(t, "1 2 3 4")
 }

@@ -228,8 +228,8 @@ func (a *app) rm(ctx context.Context, tg target, stream string, o client.DeleteO
 	switch {
 	case err != nil:
 		return err
-	case skipped != nil && s.LiveFrom == segment.Pos{} && got.LiveFrom == client.Position{} && !a.json:
-		_, err = fmt.Fprintf(a.out, "Stream %q has no uploaded rows to delete.\n", stream)
+	case o.Force && s.LiveFrom == segment.Pos{} && got.LiveFrom == client.Position{} && !a.json:
+		_, err = fmt.Fprintf(a.out, "Stream %q has no uploaded rows to delete. Salvage will skip any others.\n", stream)
 		return err
 	case o.Purge && !a.json:
 		return a.printPurging(stream)

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -128,13 +129,19 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 		return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, asNoStream(stream, err))
 	})
 	out.Skipped, err = s.WithAllRows(ctx, stream, o, deletePublished)
-	if out.Skipped != nil && errors.Is(err, catalog.ErrNotFound) { // the delete is recorded for its stranded rows
+	if o.Force && errors.Is(err, catalog.ErrNotFound) && (out.Skipped != nil || s.deleteRecorded(ctx, stream)) {
 		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, nil
 	}
 	if o.IfLast == "" && !o.Force { // a condition cannot be forced
 		err = OfferForce(err)
 	}
 	return out, err
+}
+
+// deleteRecorded reports whether a delete applies to a stream that may have only stranded rows.
+func (b *Broker) deleteRecorded(ctx context.Context, stream string) bool {
+	d, err := stranded.DeletionOf(ctx, b.State(), stream)
+	return err == nil && d.Deletion != stranded.Deletion{}
 }
 
 func deletedVerb(purge bool) string {

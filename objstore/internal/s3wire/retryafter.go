@@ -1,7 +1,6 @@
 package s3wire
 
 import (
-	"cmp"
 	"net/http"
 	"strconv"
 	"strings"
@@ -68,11 +67,4 @@ func loadCode(code string) bool {
 		return true
 	}
 	return false
-}
-
-// starting recognises a MinIO that is not ready yet. It asks for a minute or two, but needs about a
-// second. A response to HEAD has the reason only in its headers.
-func (ex *Exchange) starting() bool {
-	code := cmp.Or(ex.code, ex.header.Get("X-Minio-Error-Code"))
-	return strings.HasPrefix(code, "XMinio") && strings.HasSuffix(code, "NotInitialized")
 }

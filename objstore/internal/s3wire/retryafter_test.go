@@ -64,11 +64,9 @@ func FuzzRetryAfter(f *testing.F) {
 
 func TestStartingMinIOIsRetriedSoon(t *testing.T) {
 	for code, want := range map[string]time.Duration{"XMinioServerNotInitialized": time.Second, "SlowDown": time.Minute} {
-		for _, inBody := range []string{code, ""} {
-			ex := &Exchange{attempted: true, status: http.StatusServiceUnavailable, code: inBody, header: http.Header{"Retry-After": {"60"}, "X-Minio-Error-Code": {code}}}
-			if got := objstore.RetryAfter(Verdict(ex, "k", objstore.ErrUnavailable)); got != want {
-				t.Errorf("%s: %v, want %v", code, got, want)
-			}
+		ex := &Exchange{attempted: true, status: http.StatusServiceUnavailable, code: code, header: http.Header{"Retry-After": {"60"}}}
+		if got := objstore.RetryAfter(Verdict(ex, "k", objstore.ErrUnavailable)); got != want {
+			t.Errorf("%s: %v, want %v", code, got, want)
 		}
 	}
 }
