@@ -147,6 +147,10 @@ func (c ordersClient) sendBatch(producer int64, partition, sequence int32) (offs
 		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: encodeOrders(producer, partition, sequence)}},
 	}}}
 	err = c.retry(func() error {
+		// From version 13, Produce names a topic by its ID.
+		known, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(ordersTopic)}}}).RequestWith(c.t.Context(), c.SeedBrokers()[0])
+		stopOnError(c.t, err)
+		req.Topics[0].TopicID = known.Topics[0].TopicID
 		resp, err := req.RequestWith(c.t.Context(), c.SeedBrokers()[0])
 		stopOnError(c.t, err)
 		result := resp.Topics[0].Partitions[0]
