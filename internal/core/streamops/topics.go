@@ -33,6 +33,9 @@ func (m *Manager) DeleteThrough(ctx context.Context, streams []catalog.Stream) e
 // keepUntimed lowers a trim by time to the first Kafka record that has no timestamp and arrived after t.
 func (m *Manager) keepUntimed(ctx context.Context, s *catalog.Stream, below segment.Pos, t time.Time) (segment.Pos, error) {
 	untimed := coldload.Bounds{To: s.Last, Since: time.Unix(0, topic.NoTimestamp), Until: time.Unix(0, topic.NoTimestamp+1), Limit: 1}
+	if below.Less(s.Last) {
+		untimed.To = below
+	}
 	for from := (segment.Pos{}); topic.PrefixOf(s.Name) != "" && from.Less(below); {
 		at := below
 		for row, err := range m.reader.RowsWithin(ctx, s.Name, from, untimed) {

@@ -38,3 +38,23 @@ func TestProduceContinuesAfterReshard(t *testing.T) {
 		<-done
 	})
 }
+
+func TestLargeBatchIsRetriedAfterAMirrorReplay(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		x.EnableMirror()
+		ctx, w := t.Context(), x.start()
+		w.create("orders", 1)
+		half := topic.Record{Value: make([]byte, 8<<20)}
+		for range 2 {
+			batch := topic.Batch{Producer: &topic.Producer{ID: 1}, Records: []topic.Record{half, half, {}}}
+			if offset, err := sitetest.Must(w.Produce(ctx, Produce{Topic: "orders", Batch: batch}))(t).Wait(ctx); offset != 0 || err != nil {
+				t.Fatalf("offset %d, %v", offset, err)
+			}
+			w.Kill()
+			w = x.start()
+			if end := sitetest.Must(w.Log.Topics().End(ctx, orders0Stream))(t); end.Next != 3 {
+				t.Fatalf("%+v", end)
+			}
+		}
+	})
+}
