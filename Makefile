@@ -135,7 +135,7 @@ manifests: ## render deploy/kubernetes from the Helm chart
 deploy-check: ## validate alert rules, dashboard, runbook, Helm chart, Kubernetes manifests and the Compose file
 	cd tools/deploycheck && $(GOTEST) ./...
 
-kafka-check: ## real Kafka clients and franz-go's own tests against the binary (KAFKA_PYTHON adds two clients)
+kafka-check: ## compare the binary with Apache Kafka, and run real clients and tools against it (KAFKA_PYTHON adds two clients)
 	-cd tools/kafkaclients/drivers && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }   # without Node, the KafkaJS tests skip
 	cd tools/kafkaclients && $(GOTEST) ./...
 

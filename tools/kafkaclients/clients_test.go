@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,9 +35,10 @@ type job struct {
 	TransactionalID string `json:",omitempty"`
 	AutoCreate      bool
 
-	Group  string `json:",omitempty"` // starts at the earliest offset if the group has committed none
-	Offset int64
-	Since  int64 // Unix milliseconds; overrides Offset
+	Group         string `json:",omitempty"` // starts at the earliest offset if the group has committed none
+	GroupProtocol string // only for Java; the default is classic
+	Offset        int64
+	Since         int64 // Unix milliseconds; overrides Offset
 
 	Configs map[string]string
 }
@@ -107,6 +107,7 @@ const (
 	nullHeaders  feature = "producing null header values"
 	errorTexts   feature = "showing the broker's error message"
 	emptyFields  feature = "telling empty from null when consuming"
+	fetchErrors  feature = "failing on a fetch's CORRUPT_MESSAGE by default"
 )
 
 type entry struct {
@@ -121,8 +122,9 @@ func (e entry) has(f feature) bool { return !slices.Contains(e.lacks, f) }
 // clients includes the Python clients only if KAFKA_PYTHON names an interpreter that has them.
 func clients() []entry {
 	all := []entry{
-		{name: "franz-go", client: franz{}},
-		{name: "sarama", client: saramaClient{}},
+		{name: "java", client: javaClient{}, probe: javaProbe},
+		{name: "franz-go", client: franz{}, lacks: []feature{fetchErrors}},
+		{name: "sarama", client: saramaClient{}, lacks: []feature{fetchErrors}},
 		{name: "kafka-go", client: kafkaGo{}, lacks: []feature{idempotence, transactions, emptyFields}},
 		{name: "kcat", client: kcat{}, probe: []string{"kcat", "-V"}, lacks: []feature{admin, timestamps}},
 		{
@@ -148,12 +150,17 @@ func eachClient(t *testing.T, s server, test func(*testing.T, entry, job), needs
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			if c.probe != nil {
-				if err := exec.Command(c.probe[0], c.probe[1:]...).Run(); err != nil {
-					t.Skipf("%s is not installed (%v); see docs/kafka-testing.md", c.name, err)
-				}
+				skipWithout(t, c.name, c.probe)
 			}
 			test(t, c, job{endpoint: s.endpoint, Topic: strings.ReplaceAll(t.Name(), "/", ".")})
 		})
+	}
+}
+
+func skipWithout(t *testing.T, name string, probe []string) {
+	t.Helper()
+	if err := runQuietly(probe...); err != nil {
+		t.Skipf("%s is not installed (%v); see docs/kafka-testing.md", name, err)
 	}
 }
 

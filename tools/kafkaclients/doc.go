@@ -5,12 +5,15 @@
 //	scenarios_test.go, group_test.go
 //	                   what every client must be able to do
 //	clients_test.go    the table of clients and their common interface
-//	franz_test.go, sarama_test.go, kafkago_test.go, kcat_test.go
+//	franz_test.go, sarama_test.go, kafkago_test.go, kcat_test.go, java_test.go
 //	                   one adapter each
 //	driver_test.go     the adapter for the Node and Python programs in drivers/
 //	consumer_test.go   a consumer in the background
 //	server_test.go     the servers, all on loopback
 //	proxy_test.go      a proxy that loses Produce responses
+//	apache_test.go     Apache Kafka's jars and broker
+//	judge*_test.go     the comparison with that broker
+//	tools_test.go      Apache Kafka's command-line tools
 //	suite_test.go      franz-go's tests, as listed in testdata/franz-go.txt
 //
 // An adapter changes a client's default only where a scenario asks for the feature, or a comment says why.

@@ -3,6 +3,7 @@ package kafkaclients
 import (
 	"context"
 	"fmt"
+	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -80,13 +81,26 @@ func (f franz) consume(ctx context.Context, j job, report func(record)) error {
 			return err
 		}
 		for r := range fetches.RecordsAll() {
-			out := record{Partition: r.Partition, Offset: r.Offset, Millis: r.Timestamp.UnixMilli(), Key: r.Key, Value: r.Value}
-			for _, h := range r.Headers {
-				out.Headers = append(out.Headers, header(h))
-			}
-			report(out)
+			report(fromFranz(r))
 		}
 	}
+}
+
+func fromFranz(r *kgo.Record) record {
+	out := record{Partition: r.Partition, Offset: r.Offset, Millis: r.Timestamp.UnixMilli(), Key: r.Key, Value: r.Value}
+	for _, h := range r.Headers {
+		out.Headers = append(out.Headers, header(h))
+	}
+	return out
+}
+
+func (f franz) topicID(t *testing.T, j job) uuid {
+	c, err := f.open(j)
+	must(t, err)
+	defer c.Close()
+	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &j.Topic}}}).RequestWith(deadline(t), c)
+	must(t, err)
+	return resp.Topics[0].TopicID
 }
 
 func (f franz) createTopic(ctx context.Context, j job) error {

@@ -13,13 +13,14 @@ import (
 // lossyProxy forwards Kafka connections. In place of the response to a topic's first Produce
 // request it closes the connection, so the client cannot know that the batch was stored.
 type lossyProxy struct {
-	topics sync.Map // from the name to an *atomic.Int32 that counts its Produce requests
+	topics sync.Map // from the name and the ID to an *atomic.Int32 that counts its Produce requests
 }
 
 // watch makes the proxy lose a response for the topic, and returns the count of its Produce requests.
-func (p *lossyProxy) watch(topic string) *atomic.Int32 {
+func (p *lossyProxy) watch(topic string, id uuid) *atomic.Int32 {
 	requests := new(atomic.Int32)
 	p.topics.Store(topic, requests)
+	p.topics.Store(string(id[:]), requests)
 	return requests
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -173,7 +175,7 @@ func TestIdempotentRetry(t *testing.T) {
 	s.Address = front
 	eachClient(t, s, func(t *testing.T, c entry, j job) {
 		s.newTopic(t, j.Topic, 1)
-		requests := proxy.watch(j.Topic)
+		requests := proxy.watch(j.Topic, franz{}.topicID(t, j))
 		j.Records, j.Idempotent = numbered(20), true
 		must(t, c.produce(deadline(t), j))
 		if requests.Load() < 2 {
@@ -185,7 +187,7 @@ func TestIdempotentRetry(t *testing.T) {
 
 func TestSASLOverTLS(t *testing.T) {
 	t.Parallel()
-	eachClient(t, secured(t), func(t *testing.T, c entry, j job) {
+	eachClient(t, secured(t, "append,read"), func(t *testing.T, c entry, j job) {
 		j.Records, j.AutoCreate = numbered(3), true
 		wrong := j
 		wrong.Password = "wrong"
@@ -194,6 +196,28 @@ func TestSASLOverTLS(t *testing.T) {
 		j.Group = j.Topic
 		startConsumer(t, c, j).expect(t, j.Records)
 	})
+}
+
+// TestLostRecords deletes a partition's objects. Its consumer must fail instead of waiting.
+func TestLostRecords(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writer := func(t *testing.T) server {
+		return serve(t, "", "writer", "--dir", t.TempDir(), "--shards", "0-3", "--catalog", "sqlite://"+dir+"/catalog.db", "--store", "standard=file://"+dir+"/bucket")
+	}
+	t.Run("fill", func(t *testing.T) {
+		must(t, franz{}.produce(deadline(t), job{endpoint: writer(t).endpoint, Topic: "lost", AutoCreate: true, Records: numbered(3)}))
+	})
+	slots, err := filepath.Glob(dir + "/bucket/seg/*")
+	must(t, err)
+	s := writer(t)
+	for _, slot := range slots {
+		must(t, os.Remove(slot))
+	}
+	eachClient(t, s, func(t *testing.T, c entry, j job) {
+		j.Topic, j.Group = "lost", j.Topic
+		refused(t, c.consume(deadline(t), j, func(r record) { t.Errorf("got %s", r) }), "corrupt|invalid message|CRC")
+	}, fetchErrors)
 }
 
 func TestTransactionsAreRefused(t *testing.T) {

@@ -46,7 +46,9 @@ func run(m *testing.M) (err error) {
 	if err := errors.Join(child.Build(context.Background(), binary), os.Chdir(module)); err != nil {
 		return err
 	}
-	m.Run()
+	if m.Run(); javaDriver != nil {
+		return javaDriver.Kill()
+	}
 	return nil
 }
 
@@ -82,16 +84,22 @@ func twoWriters(t *testing.T) server {
 }
 
 // secured starts a deployment that requires TLS and a token.
-func secured(t *testing.T) server {
+func secured(t *testing.T, scopes string) server {
 	t.Helper()
 	dir, authority := t.TempDir(), tlstest.NewAuthority(t, "authority")
 	cert, key := authority.Issue(t, dir, "writer", time.Hour)
-	token, entry, _ := strings.Cut(strandline(t, "token", "new", "app", "--scopes", "append,read"), "\n")
-	tokens := filepath.Join(dir, "tokens")
-	must(t, os.WriteFile(tokens, []byte(entry), 0o600))
+	token, tokens := tokenFile(t, scopes)
 	s := serve(t, authority.File, "up", "--dir", t.TempDir(), "--token-file", tokens, "--tls-cert", cert, "--tls-key", key)
 	s.Password = token
 	return s
+}
+
+func tokenFile(t *testing.T, scopes string) (token, path string) {
+	t.Helper()
+	token, entry, _ := strings.Cut(strandline(t, "token", "new", "app", "--scopes", scopes), "\n")
+	path = filepath.Join(t.TempDir(), "tokens")
+	must(t, os.WriteFile(path, []byte(entry), 0o600))
+	return token, path
 }
 
 // serve starts a server and waits until it is ready. ca is empty without TLS.

@@ -44,7 +44,7 @@ type Site struct {
 	started int
 	// Queries counts the catalog calls that are made with a context from Counted.
 	Queries atomic.Int64
-	// GetDelay slows each GET of Reads, and QueryDelay each counted query, by a time.Duration.
+	// GetDelay slows each GET, and QueryDelay each counted query, by a time.Duration.
 	GetDelay, QueryDelay atomic.Int64
 }
 
@@ -73,7 +73,7 @@ func Run(t *testing.T, shards uint32, test func(*testing.T, *Site)) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &Site{T: t, Cat: memory.New(memory.Options{}), Bucket: memstore.New(memstore.Options{})}
 		x.Reads = Must(objstore.New(slowGets{x.Bucket, &x.GetDelay}, objstore.Config{}))(t)
-		x.Classes = objstore.Classes{string(segment.ClassStandard): {Must(objstore.New(x.Bucket, objstore.Config{}))(t)}}
+		x.Classes = objstore.Classes{string(segment.ClassStandard): {Must(objstore.New(slowGets{x.Bucket, &x.GetDelay}, objstore.Config{}))(t)}}
 		Must(check.Ensure(t.Context(), x.Cat, x.Classes))(t)
 		Must(x.Cat.SeedReadGrace(t.Context(), time.Minute))(t)
 		Must(x.Cat.SeedOrphanGrace(t.Context(), time.Hour))(t)

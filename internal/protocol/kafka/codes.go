@@ -34,7 +34,6 @@ const (
 	codeUnsupportedVersion                 int16 = 35
 	codeTopicAlreadyExists                 int16 = 36
 	codeInvalidPartitions                  int16 = 37
-	codeInvalidReplicationFactor           int16 = 38
 	codeInvalidReplicaAssignment           int16 = 39
 	codeInvalidConfig                      int16 = 40
 	codeInvalidRequest                     int16 = 42

@@ -16,6 +16,8 @@ const (
 	fetchCopies = 3
 	// maxFetchWait bounds how long a request holds its memory.
 	maxFetchWait = time.Minute
+	// readCommitted is an isolation level.
+	readCommitted = 1
 )
 
 func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchResponse {
@@ -48,7 +50,7 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 			f := got.results[i]
 			part := kmsg.NewFetchResponseTopicPartition()
 			part.Partition, part.ErrorCode = p.Partition, c.conn.server.report(kmsg.Fetch, t.Topic, readCode(f.Err), f.Err)
-			part.HighWatermark, part.LastStableOffset, part.LogStartOffset = f.End, f.End, f.Start
+			describeLog(&part, f, req.IsolationLevel == readCommitted)
 			part.RecordBatches = got.batches[i].finish()
 			if !f.AtEnd {
 				c.conn.server.stats.fetched.Add(int64(got.batches[i].count))
@@ -58,6 +60,17 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 		resp.Topics = append(resp.Topics, out)
 	}
 	return resp
+}
+
+// describeLog completes a partition that has its error code.
+func describeLog(part *kmsg.FetchResponseTopicPartition, f topics.Fetched, committedOnly bool) {
+	if f.Err != nil {
+		f.Start, f.End = -1, -1
+	}
+	part.HighWatermark, part.LastStableOffset, part.LogStartOffset = f.End, f.End, f.Start
+	if f.Err == nil && committedOnly || part.ErrorCode == codeUnknownTopicOrPartition || part.ErrorCode == codeUnknownTopicID {
+		part.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{} // not null, as in Kafka
+	}
 }
 
 // fetchOrWait first reads without waiting. If it must wait, it lowers the byte limit to little more

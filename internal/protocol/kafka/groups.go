@@ -195,13 +195,13 @@ func (c *call) chargeMembers(s *group.Snapshot) error {
 	return c.charge(elements, contents)
 }
 
-// describeGroup omits the protocol, subscriptions and assignments during a rebalance, as Kafka does.
+// describeGroup omits the protocol and the subscriptions during a rebalance, as Kafka does.
 func describeGroup(out *kmsg.DescribeGroupsResponseGroup, s *group.Snapshot) {
 	out.State, out.ProtocolType = string(s.State), s.ProtocolType
 	for _, m := range s.Members {
 		member := kmsg.DescribeGroupsResponseGroupMember{MemberID: m.MemberID, InstanceID: instanceOf(&m), ClientID: m.ClientID, ClientHost: "/" + m.Host}
-		if s.State == group.Stable {
-			out.Protocol, member.MemberAssignment = s.Protocol, m.Assignment
+		if member.MemberAssignment = m.Assignment; s.State == group.Stable {
+			out.Protocol = s.Protocol
 			member.ProtocolMetadata, _ = m.Metadata(s.Protocol)
 		}
 		out.Members = append(out.Members, member)

@@ -53,7 +53,10 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 	resp.AuthorizedOperations = c.authorized(req.IncludeClusterAuthorizedOperations, clusterOperations, nil)
 	for _, t := range m.Topics {
 		out := describeLeaders(t)
-		out.AuthorizedOperations = c.authorized(req.IncludeTopicAuthorizedOperations, topicOperations, t.Err)
+		if out.ErrorCode != codeTopicAuthorizationFailed { // rights apply to a name, also without a topic
+			t.Err = nil
+		}
+		out.AuthorizedOperations = c.authorized(req.IncludeTopicAuthorizedOperations && out.Topic != nil, topicOperations, t.Err)
 		resp.Topics = append(resp.Topics, out)
 	}
 	return resp

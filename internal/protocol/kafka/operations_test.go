@@ -25,7 +25,7 @@ func TestAuthorizedOperations(t *testing.T) {
 	}{
 		"the cluster":     {m.AuthorizedOperations, clusterOperations},
 		"a topic":         {m.Topics[0].AuthorizedOperations, opRead | opWrite | opCreate | opDescribe | opDescribeConfigs},
-		"a missing topic": {m.Topics[1].AuthorizedOperations, 0},
+		"a missing topic": {m.Topics[1].AuthorizedOperations, opRead | opWrite | opCreate | opDescribe | opDescribeConfigs},
 		"a group":         {g.Groups[0].AuthorizedOperations, opRead | opDescribe},
 		"not requested":   {c.metadata(9, false, "t").Topics[0].AuthorizedOperations, math.MinInt32},
 	} {

@@ -161,7 +161,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 
 // enqueueBatch sets p.pending. Of several faults it returns the one that Kafka finds first.
 func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req *produceRequest, t *producedTopic, p *producedPartition) error {
-	batch := topics.Produce{Topic: t.name, TopicID: t.id, Partition: p.index, Batch: topic.Batch{AckAll: req.acks == -1}}
+	batch := topics.Produce{Topic: t.name, TopicID: t.id, Partition: p.index, Batch: topic.Batch{AckAll: req.acks == -1}, Retries: req.acks != 0}
 	err := checkFraming(p.data)
 	if p.framed = err == nil; p.framed && (req.acks < -1 || req.acks > 1) {
 		err = errAcks

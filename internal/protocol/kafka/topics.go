@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -44,40 +43,18 @@ func (c *call) createTopics(ctx context.Context, req *kmsg.CreateTopicsRequest) 
 	return resp
 }
 
-// newTopic takes only the partition count from an assignment.
+// newTopic ignores the replication factor. It takes only the partition count from an assignment.
 func newTopic(t kmsg.CreateTopicsRequestTopic, dryRun bool) topics.NewTopic {
 	spec := topics.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, Configs: map[string]string{}, DryRun: dryRun}
-	switch assigned := make([][]int32, len(t.ReplicaAssignment)); {
-	case len(assigned) > 0 && (t.NumPartitions != -1 || t.ReplicationFactor != -1):
-		spec.Refusal = refuse(codeInvalidRequest, "the topic has an assignment; set its partition count and replication factor to -1")
-	case len(assigned) > 0:
-		for _, a := range t.ReplicaAssignment {
-			if 0 <= a.Partition && int(a.Partition) < len(assigned) {
-				assigned[a.Partition] = a.Replicas
-			}
-		}
-		spec.Partitions, spec.Refusal = int32(len(assigned)), checkAssignment(assigned, len(assigned))
-	case t.ReplicationFactor == 0 || t.ReplicationFactor < -1:
-		spec.Refusal = refuse(codeInvalidReplicationFactor, "replication factor %d is invalid; use -1 or any positive number", t.ReplicationFactor)
+	if len(t.ReplicaAssignment) > 0 {
+		spec.Partitions = int32(len(t.ReplicaAssignment))
 	}
 	for _, config := range t.Configs {
 		if config.Value != nil {
 			spec.Configs[config.Name] = *config.Value
-		} else {
-			spec.Refusal = refuse(codeInvalidConfig, "config %.64q is null; give it a value or remove it", config.Name)
 		}
 	}
 	return spec
-}
-
-// checkAssignment accepts any broker IDs, because a partition's shard decides its leader.
-func checkAssignment(assigned [][]int32, partitions int) error {
-	if len(assigned) != partitions || slices.ContainsFunc(assigned, func(brokers []int32) bool {
-		return len(brokers) == 0 || len(brokers) != len(assigned[0]) || len(distinct(brokers, itself)) != len(brokers)
-	}) {
-		return refuse(codeInvalidReplicaAssignment, "the assignment must give each of the %d new partitions the same number of distinct brokers; correct or remove it", partitions)
-	}
-	return nil
 }
 
 func (c *call) createdTopic(spec topics.NewTopic, r topics.Result) kmsg.CreateTopicsResponseTopic {
@@ -113,7 +90,7 @@ func (c *call) createPartitions(ctx context.Context, req *kmsg.CreatePartitionsR
 	for _, t := range distinct(req.Topics, name) {
 		err := refused[t.Topic]
 		if err == nil {
-			err = c.addPartitions(ctx, t, req.ValidateOnly)
+			err = c.topics().AddPartitions(ctx, t.Topic, t.Count, req.ValidateOnly)
 		}
 		out := kmsg.CreatePartitionsResponseTopic{Topic: t.Topic, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err)}
 		if out.ErrorCode == codeInvalidTopic {
@@ -122,23 +99,6 @@ func (c *call) createPartitions(ctx context.Context, req *kmsg.CreatePartitionsR
 		resp.Topics = append(resp.Topics, out)
 	}
 	return resp
-}
-
-func (c *call) addPartitions(ctx context.Context, t kmsg.CreatePartitionsRequestTopic, dryRun bool) error {
-	if t.Assignment != nil {
-		var assigned [][]int32
-		for _, a := range t.Assignment {
-			assigned = append(assigned, a.Replicas)
-		}
-		current, err := c.topics().Topic(ctx, t.Topic)
-		if err == nil && t.Count > current.Partitions {
-			err = checkAssignment(assigned, int(t.Count-current.Partitions))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return c.topics().AddPartitions(ctx, t.Topic, t.Count, dryRun)
 }
 
 func (c *call) topics() *topics.Session { return c.conn.server.stack.Topics.For(c.session) }

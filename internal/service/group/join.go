@@ -165,9 +165,13 @@ func (g *Group) prepare(now time.Time) {
 	if g.state == Preparing {
 		return
 	}
+	unfinished := g.state == Completing
 	g.state, g.assigned, g.saved = Preparing, false, g.revision
 	g.deadline, g.delayed = now.Add(g.rebalanceTimeout()), time.Time{}
 	for _, m := range g.members {
+		if unfinished {
+			m.Assignment = nil
+		}
 		if m.syncing != nil {
 			m.syncing <- Synced{Err: ErrRebalancing}
 			m.syncing, m.heard = nil, now
@@ -214,7 +218,7 @@ func (g *Group) completeJoin(now time.Time) {
 	// A very short rebalance timeout must still leave time for the round trip.
 	g.deadline = now.Add(max(g.rebalanceTimeout(), MinSessionTimeout))
 	for _, m := range g.members {
-		m.Assignment, m.synced = nil, false
+		m.synced = false
 	}
 	for _, m := range g.members {
 		if !absent(m) {

@@ -72,6 +72,16 @@ func (o overrides) apply(changes []ConfigChange) error {
 	return nil
 }
 
+// checkOperations refuses an operation that its config cannot have.
+func checkOperations(changes []ConfigChange) error {
+	for _, c := range changes {
+		if spec, _ := specOf(c.Name); c.Op != SetConfig && c.Op != ResetConfig && spec.values.kind != List {
+			return overrides{}.apply([]ConfigChange{c})
+		}
+	}
+	return nil
+}
+
 // change returns what to do instead if c is not acceptable.
 func (o overrides) change(c ConfigChange) (advice string) {
 	spec, known := specOf(c.Name)

@@ -30,8 +30,6 @@ type NewTopic struct {
 	Partitions int32 // -1 is the default
 	Configs    map[string]string
 	DryRun     bool
-	// Refusal is a fault that the protocol has found. As in Kafka, those of the name and the configs come first.
-	Refusal error
 }
 
 // Alteration changes a topic's configs.
@@ -112,8 +110,8 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 	for i := range edits {
 		e := &edits[i]
 		prefix, err := s.authorizeTopic(ctx, e.Name, e.scopes()...)
-		if err == nil {
-			err = s.caller.CheckChange()
+		if err == nil || errors.Is(err, ErrTopicName) { // as in Kafka, these come before the name
+			err = cmp.Or(checkOperations(e.Changes), err, s.caller.CheckChange())
 		}
 		if e.streams, e.result, results[i].Err = prefix.Streams(e.Name), &results[i], err; err == nil {
 			allowed = append(allowed, e)
@@ -187,7 +185,7 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 		return nil, fmt.Errorf("%w %q: Kafka reserves it for an internal topic; use another name", ErrTopicName, e.Name)
 	default:
 		rec.ID, rec.Partitions = rand.Text(), e.create.Partitions
-		refusal = cmp.Or(e.create.Refusal, checkPartitions(rec.Partitions))
+		refusal = checkPartitions(rec.Partitions)
 	}
 	o := rec.overrides(rules[e.streams])
 	before := o.age()

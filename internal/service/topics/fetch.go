@@ -145,8 +145,8 @@ func (f Fetched) EndsWait() bool { return f.More || f.AtEnd || f.Err != nil && !
 // read adds the records that a partition yields soon.
 func (f *fetch) read(ctx context.Context, p *fetchPart) error {
 	var v partitionView
-	loaded := !p.open.viewed.olderThan(time.Minute) && !p.open.closed.Load()
-	if loaded { // so the end needs no request
+	loaded := p.open.endLoaded()
+	if loaded {
 		var err error
 		if v, err = p.open.view(ctx); err != nil {
 			return err
@@ -164,7 +164,7 @@ func (f *fetch) read(ctx context.Context, p *fetchPart) error {
 			return err
 		}
 	}
-	crowded, refused := f.detached.full(), p.open.refused.Load()
+	crowded, refused := f.detached.count() == maxDetached, p.open.refused.Load()
 	if running || crowded && (refused != nil && *refused == p.offset || loaded && !v.endsOnDisk(ctx, p.open.log)) {
 		f.delayed = true
 		return nil
@@ -182,6 +182,8 @@ func (f *fetch) readBriefly(ctx context.Context, p *fetchPart, crowded bool) err
 	b, patience := f.startRead(ctx, p, crowded), readPatience
 	if f.hasty && !crowded {
 		patience = hastyPatience
+	} else if len(f.parts) == 1 && f.detached.count() == 0 { // it delays nothing else
+		patience = slowRound
 	}
 	awaitDone(ctx, b.done, patience)
 	switch f.detached.detach(b) {

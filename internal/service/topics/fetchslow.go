@@ -64,14 +64,7 @@ func (f *fetch) startRead(ctx context.Context, p *fetchPart, crowded bool) *back
 	return b
 }
 
-func (b *backgroundRead) finished() bool {
-	select {
-	case <-b.done:
-		return true
-	default:
-		return false
-	}
-}
+func (b *backgroundRead) finished() bool { return isClosed(b.done) }
 
 // deliver reports whether it took the record.
 func (b *backgroundRead) deliver(rec topic.Record, pos segment.Pos, size int) bool {
@@ -185,10 +178,11 @@ func (d *detachedReads) remove(b *backgroundRead) {
 	b.expiry.Stop()
 }
 
-func (d *detachedReads) full() bool {
+// count returns how many are running.
+func (d *detachedReads) count() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.running == maxDetached
+	return d.running
 }
 
 // nextFinish is closed when a detached read finishes.

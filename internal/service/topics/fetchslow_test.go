@@ -105,6 +105,37 @@ func TestDetachedReadReturnsNoDeletedRecord(t *testing.T) {
 	})
 }
 
+func TestSlowEndDelaysOnlyItsPartition(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		w.Write(orders0Stream, localtier.AckShared, 3, 10)
+		w.Kill()
+		w = x.start()
+		w.create("orders", 2)
+		x.GetDelay.Store(int64(time.Hour))
+		produce := func(index int32) (int64, error) {
+			pending, err := w.Produce(t.Context(), Produce{Topic: "orders", Partition: index, Retries: true, Batch: topic.Batch{Records: []topic.Record{{}}}})
+			if err != nil {
+				return -1, err
+			}
+			return pending.Wait(t.Context())
+		}
+		began := time.Now()
+		for range 3 {
+			x.Want(sitetest.ErrOf(produce(0)), broker.ErrBusy)
+			sitetest.Must(produce(1))(t)
+		}
+		if time.Since(began) > endPatience+time.Second {
+			t.Errorf("the batches took %v", time.Since(began))
+		}
+		x.GetDelay.Store(0)
+		time.Sleep(2 * topicsStepTime)
+		if offset, err := produce(0); offset != 3 {
+			t.Errorf("after the outage: %d, %v", offset, err)
+		}
+	})
+}
+
 func TestMetadataDuringACatalogOutage(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w, names := x.start(), []string{"a", "b", "c"}

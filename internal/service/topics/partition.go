@@ -34,6 +34,7 @@ type partition struct {
 	first     bookmark       // the first live row when it was last looked up; the offset is -1 before
 	endSeen   int64          // the offset of the newest bookmark at the end, or -1
 	failed    []failedRead
+	search    *endSearch
 }
 
 // bookmark means that the first row from pos on has the offset, unless it was deleted or follows a gap.
@@ -186,6 +187,9 @@ func (p *partition) bookmarkFor(fetched int64) (bookmark, bool) {
 	}
 	return bookmark{}, false
 }
+
+// endLoaded reports whether view needs no request. The log keeps an unused end for much longer.
+func (p *partition) endLoaded() bool { return !p.viewed.olderThan(time.Minute) && !p.closed.Load() }
 
 // endsOnDisk reports whether the writer has the partition's last row without the bucket.
 func (v *partitionView) endsOnDisk(ctx context.Context, log broker.Log) bool {

@@ -22,6 +22,8 @@ type Produce struct {
 	topic.Batch
 	// WireBytes is the batch's size as it was sent, which the topic's max.message.bytes limits.
 	WireBytes int
+	// Retries means that the client sends a refused batch again, so a slow partition may refuse it.
+	Retries bool
 }
 
 // Produce enqueues a batch at its partition's leader, after those of earlier calls, and returns
@@ -38,6 +40,9 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 	}
 	for {
 		open, err := s.openProduced(ctx, &p)
+		if err == nil && p.Retries {
+			err = s.awaitEnd(ctx, open)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -53,6 +53,7 @@ type Session struct {
 
 	directory    *Directory // see directoryOnce
 	directoryErr error
+	endMissed    bool // see awaitEnd
 }
 
 // For returns a session with the caller and epoch of a broker session.

@@ -1,0 +1,60 @@
+package topics
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/strandline/strandline/internal/service/broker"
+)
+
+// A partition's first batch after a takeover can need the bucket, to find the next offset. It would
+// hold up every batch behind it on its connection, so it is refused while that takes long.
+
+// endPatience is how long batches wait for one such search. Once a request has waited in vain, its
+// further partitions get hastyPatience.
+const endPatience = 5 * time.Second
+
+// endSearch loads a partition's end in the background.
+type endSearch struct {
+	began time.Time
+	done  chan struct{}
+	err   error
+}
+
+// awaitEnd returns nil once a batch can be numbered without a request.
+func (s *Session) awaitEnd(ctx context.Context, p *partition) error {
+	if p.endLoaded() {
+		return nil
+	}
+	search := s.searchEnd(p)
+	patience := endPatience - time.Since(search.began)
+	if s.endMissed {
+		patience = min(patience, hastyPatience)
+	}
+	if awaitDone(ctx, search.done, patience); isClosed(search.done) {
+		return search.err
+	}
+	s.endMissed = true
+	return fmt.Errorf("%w: the next offset of stream %q needs the bucket or the catalog, which is slow; retry", broker.ErrBusy, p.stream)
+}
+
+func (s *Service) searchEnd(p *partition) *endSearch {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.search != nil && !isClosed(p.search.done) {
+		return p.search
+	}
+	search := &endSearch{began: time.Now(), done: make(chan struct{})}
+	go func() {
+		defer close(search.done)
+		defer confinePanic(&search.err)
+		ctx, cancel := context.WithTimeout(s.running, readTime)
+		defer cancel()
+		if _, err := p.view(ctx); ctx.Err() != nil || broker.IsOutage(err) || Unreadable(err) {
+			search.err = err // Enqueue handles the others, such as those of a reshard
+		}
+	}()
+	p.search = search
+	return search
+}

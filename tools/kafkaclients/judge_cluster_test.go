@@ -1,0 +1,51 @@
+package kafkaclients
+
+import "github.com/twmb/franz-go/pkg/kmsg"
+
+var clusterSteps = []step{apiVersions, describeCluster, findCoordinator, authenticate, acls, acls, quotas, listConfigResources}
+
+func apiVersions(s *session) {
+	s.ask(&kmsg.ApiVersionsRequest{ClientSoftwareName: "judge", ClientSoftwareVersion: "1"})
+}
+
+func describeCluster(s *session) {
+	s.ask(&kmsg.DescribeClusterRequest{IncludeClusterAuthorizedOperations: s.coin(), EndpointType: mostly[int8](s, 1, 0, 2), IncludeFencedBrokers: s.coin()})
+}
+
+func findCoordinator(s *session) {
+	s.ask(&kmsg.FindCoordinatorRequest{CoordinatorKey: s.group(), CoordinatorKeys: some(s.group)})
+}
+
+func listConfigResources(s *session) {
+	s.ask(&kmsg.ListConfigResourcesRequest{ResourceTypes: some(func() int8 { return pick[int8](s, 2, 4, 8, 16, 3) })})
+}
+
+// authenticate uses a connection of its own.
+func authenticate(s *session) {
+	usual := s.conn
+	s.conn = s.dial()
+	defer func() { _, s.conn = s.conn.Close(), usual }()
+	handshake := &kmsg.SASLHandshakeRequest{Version: pick[int16](s, 0, 1, 1), Mechanism: mostly(s, "PLAIN", "SCRAM-SHA-512")}
+	if s.send(handshake).(*kmsg.SASLHandshakeResponse).ErrorCode == 0 && handshake.Version > 0 {
+		message := mostly(s, "", user, "another") + "\x00" + mostly(s, user, "") + "\x00" + mostly(s, s.broker.password, "wrong", "", "\x00")
+		s.ask(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte(message)})
+	}
+}
+
+func acls(s *session) {
+	const topic, literal, read, allow = kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow
+	s.ask(pick[kmsg.Request](s,
+		&kmsg.DescribeACLsRequest{ResourceType: topic, ResourcePatternType: literal, Operation: read, PermissionType: allow},
+		&kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{ResourceType: topic, ResourcePatternType: literal, Operation: read, PermissionType: allow}}},
+		&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{
+			{ResourceType: topic, ResourceName: s.topic(), ResourcePatternType: literal, Principal: "User:" + user, Host: "*", Operation: read, PermissionType: allow},
+		}},
+	))
+}
+
+func quotas(s *session) {
+	s.ask(pick[kmsg.Request](s, &kmsg.DescribeClientQuotasRequest{}, &kmsg.AlterClientQuotasRequest{ValidateOnly: true, Entries: []kmsg.AlterClientQuotasRequestEntry{{
+		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: &s.prefix}},
+		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: "producer_byte_rate", Value: 1000}},
+	}}}))
+}

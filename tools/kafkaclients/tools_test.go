@@ -1,0 +1,85 @@
+package kafkaclients
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+const toolsPackage = "org.apache.kafka.tools."
+
+var toolClasses = map[string]string{
+	"acls": toolsPackage + "AclCommand", "broker-api-versions": toolsPackage + "BrokerApiVersionsCommand", "cluster": toolsPackage + "ClusterTool",
+	"configs": "kafka.admin.ConfigCommand", "console-consumer": toolsPackage + "consumer.ConsoleConsumer",
+	"consumer-groups": toolsPackage + "consumer.group.ConsumerGroupCommand", "delete-records": toolsPackage + "DeleteRecordsCommand",
+	"get-offsets": toolsPackage + "GetOffsetShell", "groups": toolsPackage + "GroupsCommand", "log-dirs": toolsPackage + "LogDirsCommand",
+	"producer-perf-test": toolsPackage + "ProducerPerformance", "topics": toolsPackage + "TopicCommand",
+}
+
+// toolRuns have a pattern for the output, because several tools exit with 0 after an error.
+// The topic history starts with ten records.
+var toolRuns = []struct {
+	command, output string
+	fails           bool
+}{
+	{command: "topics --create --topic sales --partitions 2 --config retention.bytes=5000000 --config min.insync.replicas=1", output: "Created topic"},
+	{command: "topics --alter --topic sales --partitions 3"},
+	{command: "topics --describe --topic sales", output: `TopicId: \S{22}.*PartitionCount: 3.*retention.bytes=5000000`},
+	{command: "topics --describe --under-min-isr-partitions", output: "^exit"},
+	{command: "configs --topic sales --alter --add-config segment.ms=90000 --delete-config retention.bytes", output: "Completed"},
+	{command: "configs --topic sales --describe", output: `are:\n +min.insync.replicas=1 [^\n]*\n +segment.ms=90000`},
+	{command: "configs --entity-type brokers --describe --all", output: "message.max.bytes=1048588"},
+	{command: "producer-perf-test --topic sales --num-records 50 --record-size 100 --throughput -1", output: "50 records sent"},
+	{command: "get-offsets --topic history --time max-timestamp", output: "history:0:9"},
+	{command: "console-consumer --topic history --group audit --from-beginning --max-messages 4 --command-property group.protocol=consumer", output: "value0\n.*value3\n"},
+	{command: "consumer-groups --describe --group audit", output: "history +0 +4 +10 +6"},
+	{command: "groups --list --group-type consumer", output: "audit +Consumer"},
+	{command: "consumer-groups --group audit --reset-offsets --topic history --to-offset 8 --execute", output: "history +0 +8"},
+	{command: "console-consumer --topic history --group audit --max-messages 2", output: "value8\nvalue9\n"},
+	{command: "groups --list --group-type classic", output: "audit +Classic"},
+	{command: "consumer-groups --delete --group audit", output: "successful"},
+	{command: "delete-records --offset-json-file OFFSETS", output: "low_watermark: 6"},
+	{command: "log-dirs --describe --topic-list history", output: `"partition":"history-0","size":[1-9]`},
+	{command: "cluster list-endpoints", output: `127\.0\.0\.1`},
+	{command: "broker-api-versions", output: `ConsumerGroupHeartbeat\(68\): 0 to 1`},
+	{command: "acls --list", output: "ACLs are not supported", fails: true},
+	{command: "configs --entity-type clients --describe", output: "quotas are not supported", fails: true},
+	{command: "topics --delete --topic sales"},
+	{command: "topics --list", output: "^history\nexit"},
+}
+
+// TestKafkaTools runs Apache Kafka's command-line tools.
+func TestKafkaTools(t *testing.T) {
+	t.Parallel()
+	for name, s := range map[string]server{"plaintext": up(t), "SASL_SSL": secured(t, "append,read,admin")} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			j, offsets := job{endpoint: s.endpoint, Topic: "history", AutoCreate: true, Records: numbered(10)}, filepath.Join(t.TempDir(), "offsets")
+			must(t, franz{}.produce(deadline(t), j))
+			must(t, os.WriteFile(offsets, []byte(`{"partitions":[{"topic":"history","partition":0,"offset":6}]}`), 0o600))
+			script, connect := "", " --bootstrap-server "+s.Address+" --command-config "+writeProperties(t, j.javaSettings())+"\n"
+			for _, run := range toolRuns {
+				tool, args, _ := strings.Cut(strings.Replace(run.command, "OFFSETS", offsets, 1)+connect, " ")
+				script += toolClasses[tool] + " " + args
+			}
+			var printed []byte
+			command := java(t, "Tools")
+			err := runProgram(deadline(t), command, strings.NewReader(script), func(r io.Reader) (err error) {
+				printed, err = io.ReadAll(r)
+				return err
+			})
+			outputs := strings.Split(string(printed), "\x00")
+			if err != nil || len(outputs) <= len(toolRuns) {
+				t.Fatalf("%v\n%s", err, printed)
+			}
+			for i, run := range toolRuns {
+				if !regexp.MustCompile("(?s)"+run.output).MatchString(outputs[i]) || strings.HasSuffix(outputs[i], "exit 0") == run.fails {
+					t.Errorf("kafka-%s should print %q:\n%s", run.command, run.output, outputs[i])
+				}
+			}
+		})
+	}
+}
