@@ -18,8 +18,9 @@ type DeleteOptions struct {
 	DryRun bool
 	// Purge applies Client.Purge to each stream, including those that are already deleted.
 	Purge bool
-	// Force waits for an unreachable writer to upload its rows, instead of failing with ErrUnpublished.
-	// If its lease ends first, it is replaced, and the result lists its shards.
+	// Force proceeds without a writer that cannot be reached, instead of failing with ErrUnpublished.
+	// That takes up to 8 seconds, and the result lists its shards. The writer deletes its unpublished
+	// rows when it returns, except those that it accepted while cut off from the catalog.
 	Force bool
 }
 
@@ -33,7 +34,7 @@ func (o DeleteOptions) query() url.Values {
 	return q
 }
 
-// DeleteWith is Delete with options. It returns the stream's shard if o.Force replaced its writer.
+// DeleteWith is Delete with options. It returns the stream's shard if it needed o.Force.
 func (c *Client) DeleteWith(ctx context.Context, stream string, o DeleteOptions) (_ Trimmed, skipped []segment.Shard, _ error) {
 	got, err := document[struct {
 		Trimmed

@@ -88,6 +88,7 @@ func (s *shardLog) leave(ctx context.Context, cause error) error {
 	s.end()
 	s.hydrating.Wait()
 	s.running.Wait()
+	s.contact.close()
 	left, bytes := s.unpublished()
 	var err error
 	switch {

@@ -3,81 +3,201 @@ package localtier
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/segment"
 )
 
-// A forced delete waits until a chain's owner has either published its rows or been fenced.
+// An owner that finds a forced delete stores which rows precede it (see contact.go) and publishes
+// them. If the delete has stopped waiting by then, the owner also trims them.
 
-// requestedUploadTimeout bounds how long a request delays the writer's next poll, which retries it.
-const requestedUploadTimeout = 20 * time.Second
+const (
+	// forcedTimeout bounds one attempt, which includes the upload of the backlog.
+	forcedTimeout = time.Minute
+	// uploadedLife is when an owner removes a response whose requester has died.
+	uploadedLife = time.Minute
+)
 
-// serveUploads flushes the shards that forced deletes are waiting for.
-func (w *Writer) serveUploads(ctx context.Context) {
-	if !w.opts.witness.UploadsRequested() {
-		return
-	}
-	state := statetable.Writable(w.opts.Catalog)
-	requests, err := stranded.PendingUploads(ctx, state, w.opts.Now())
-	err = errors.Join(err, w.each(func(s *shardLog) error {
-		own := slices.DeleteFunc(slices.Clone(requests), func(u stranded.Upload) bool { return u.Chain != s.chain || u.Term > s.term })
-		if len(own) == 0 {
-			return nil
+// forcedPoll is one listing of the forced deletes.
+type forcedPoll struct {
+	began time.Time
+	found []stranded.Forced
+}
+
+func pollForced(ctx context.Context, cat Catalog, now time.Time) (p forcedPoll, err error) {
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	p.began = now
+	p.found, err = stranded.ListForced(ctx, statetable.Of(cat))
+	return p, err
+}
+
+// forcedPollLoop makes one query for all shards, and never waits for the bucket.
+func (w *Writer) forcedPollLoop(ctx context.Context) {
+	for pause(ctx, stranded.ForcedPoll) {
+		held := w.held()
+		p, err := pollForced(ctx, w.opts.Catalog, w.opts.Now())
+		if err != nil {
+			continue // the lease renewal reports an outage
 		}
-		err := within(ctx, requestedUploadTimeout, s.flush)
-		for i := 0; err == nil && i < len(own); i++ {
-			err = own[i].Confirm(ctx, state)
+		for _, s := range held {
+			select {
+			case s.forcedPolls <- p:
+			default:
+			}
 		}
-		return err
-	}))
-	if err != nil && ctx.Err() == nil {
-		w.opts.Logger.Warn("cannot upload the rows that a forced delete waits for; retrying", "error", err)
 	}
 }
 
-// FenceChain takes a chain over as a new writer would, and releases it at once. Rows that are only
-// on the previous owner's disk can then enter the log only by salvage. It needs no directory, and
-// may be repeated after any error. Without o.Steal, it fails with ErrHeld until the lease has ended.
-func FenceChain(ctx context.Context, o Options, shard segment.Shard) error {
-	s, err := shardWithoutDir(ctx, o, shard)
+func (s *shardLog) forcedLoop(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case p := <-s.forcedPolls:
+			work := s.notePoll(p)
+			if len(work) == 0 || s.stoppedBy() != nil {
+				continue
+			}
+			wakeup.Yield(ctx)
+			if err := s.serveForced(ctx, work); err != nil && ctx.Err() == nil {
+				s.log.Warn("cannot complete a forced delete; retrying", "chain", s.chain.String(), "error", err)
+			}
+		}
+	}
+}
+
+// notePoll returns the records that the shard must act on. Shard 0 also has those of closed epochs.
+func (s *shardLog) notePoll(p forcedPoll) (work []stranded.Forced) {
+	pending := false
+	for _, f := range p.found {
+		own, open := f.Chain() == s.chain, f.State != stranded.Uploaded
+		pending = pending || own && open
+		if (own && f.Term <= s.term || s.chain.Shard == 0 && f.Epoch < s.chain.Epoch) && (open || f.Age > uploadedLife) {
+			work = append(work, f)
+		}
+	}
+	if !pending {
+		s.renewContact(p.began)
+	}
+	return work
+}
+
+func (s *shardLog) forcedWork(ctx context.Context) ([]stranded.Forced, error) {
+	p, err := pollForced(ctx, s.catalog, s.now())
+	if errors.Is(err, catalog.ErrNoState) {
+		return nil, nil
+	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err = s.fenceOwner(ctx); movedOn(err) {
-		return s.notAcquired(ErrHeld, err)
+	return s.notePoll(p), nil
+}
+
+// adoptForced precedes a new owner's first upload, so that a successor can trim it without this disk.
+func (s *shardLog) adoptForced(ctx context.Context) ([]stranded.Forced, error) {
+	if err := s.loadContact(); err != nil {
+		return nil, err
 	}
-	if s.term != 0 {
-		// If this fails, the lease expires.
-		_ = within(context.WithoutCancel(ctx), catalogTimeout, func(ctx context.Context) error { return s.catalog.ReleaseChain(ctx, s.chain, s.owner, s.term) })
+	for {
+		work, err := s.forcedWork(ctx)
+		if err == nil {
+			err = s.storeCuts(ctx, work)
+		}
+		if !errors.Is(err, catalog.ErrConflict) {
+			return work, err
+		}
+	}
+}
+
+// serveAdopted precedes a new owner's first request. It needs the bucket only if the shard may have deleted rows.
+func (s *shardLog) serveAdopted(ctx context.Context, work []stranded.Forced, bucketDown bool) error {
+	needed := slices.ContainsFunc(work, func(f stranded.Forced) bool {
+		if f.Chain() != s.chain || f.State != stranded.Committed {
+			return false
+		}
+		ends, _, err := s.streamEnds(ctx, f.From)
+		for stream := range ends {
+			if f.Matches(stream) {
+				return true
+			}
+		}
+		return err != nil
+	})
+	if needed {
+		return s.serveForced(ctx, work)
+	}
+	if !bucketDown {
+		_ = s.serveForced(ctx, work) // forcedLoop retries and reports it
+	}
+	return nil
+}
+
+func (s *shardLog) storeCuts(ctx context.Context, work []stranded.Forced) error {
+	for i := range work {
+		f := &work[i]
+		if f.Chain() != s.chain || f.Cut != nil {
+			continue
+		}
+		// A restored catalog can have a record that this shard has completed since.
+		if err := s.witness.Recheck(ctx); err != nil {
+			return err
+		}
+		f.Cut = s.cutFor(f)
+		if err := f.Store(ctx, statetable.Writable(s.catalog)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// serveForced continues until a poll finds no more work.
+func (s *shardLog) serveForced(ctx context.Context, work []stranded.Forced) error {
+	for len(work) > 0 {
+		err := s.storeCuts(ctx, work)
+		if err == nil {
+			err = within(ctx, forcedTimeout, s.flush)
+		}
+		for i := 0; err == nil && i < len(work); i++ {
+			err = within(ctx, forcedTimeout, func(ctx context.Context) error { return s.finishForced(ctx, &work[i]) })
+		}
+		if err != nil && (!errors.Is(err, catalog.ErrConflict) || !pause(ctx, retryFlush) || s.stoppedBy() != nil) {
+			return err
+		}
+		if work, err = s.forcedWork(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// finishClosed finishes the forced deletes of a chain that has just been closed.
+func (s *shardLog) finishClosed(ctx context.Context) error {
+	p, err := pollForced(ctx, s.catalog, s.now())
+	for i := 0; err == nil && i < len(p.found); i++ {
+		if f := &p.found[i]; f.Chain() == s.chain && f.State == stranded.Committed {
+			err = s.finishForced(ctx, f)
+		}
+	}
+	if errors.Is(err, catalog.ErrNoState) || errors.Is(err, catalog.ErrConflict) { // the next epoch's writer is at it
+		return nil
 	}
 	return err
 }
 
-func (s *shardLog) fenceOwner(ctx context.Context) error {
-	if err := s.witness.Check(ctx); err != nil {
-		return err
+// finishForced runs once every earlier row of the delete's chain is published or left to salvage.
+func (s *shardLog) finishForced(ctx context.Context, f *stranded.Forced) error {
+	switch state := statetable.Writable(s.catalog); f.State {
+	case stranded.Requested:
+		f.State = stranded.Uploaded
+		return f.Store(ctx, state)
+	case stranded.Uploaded:
+		return f.Remove(ctx, state)
+	default:
+		return s.completeForced(ctx, f)
 	}
-	row, err := s.look(ctx)
-	if err != nil || row.Closed {
-		return err
-	}
-	if row, err = s.acquireTerm(ctx, row, false); err != nil {
-		return err
-	}
-	// After a crash before the fence, stranded.MayResume makes the next forced delete start again.
-	if row, err = s.takeOver(ctx, row, false); err != nil {
-		return err
-	}
-	if _, err := s.retireMirrorMarks(ctx, false); err != nil {
-		return fmt.Errorf("check the previous owner's mirrored rows: %w", err)
-	}
-	if err := s.reportStranded(ctx); err != nil {
-		return err
-	}
-	return s.confirmOwnTerm(ctx, row)
 }

@@ -58,6 +58,7 @@ func (s *shardLog) renewLoop(ctx context.Context) {
 		if err == nil {
 			if !s.lease.good() {
 				s.lapsed.Store(true)
+				s.contact.lapse(s.now())
 			}
 			s.lease.extend(asked)
 			s.chainMoved(row)

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -59,6 +60,9 @@ type shardLog struct {
 	startedUnchecked bool   // Options.unchecked
 	unchecked        bool   // resumed without the bucket; the publisher's own after opening
 	producerCache    string // Options.ProducerCache
+
+	contact     contact
+	forcedPolls chan forcedPoll // capacity 1
 
 	auto *autoShard // nil unless Options.Auto
 
@@ -175,7 +179,16 @@ func (s *shardLog) own(ctx context.Context) error {
 	if err := s.take(ctx); err != nil {
 		return errors.Join(s.opening("acquire the chain", err), s.closeLog())
 	}
+	forced, err := s.adoptForced(ctx)
+	if err != nil {
+		return errors.Join(s.opening("check for forced deletes", err), s.closeLog())
+	}
+	bucketDown := s.unchecked || s.unconfirmed.Load()
 	s.serve()
+	if err := s.serveAdopted(ctx, forced, bucketDown); err != nil {
+		failed := &ShardError{Chain: s.chain, Dir: s.dir, Doing: "complete a forced delete", Err: err, Next: "check the bucket and the catalog, and start again"}
+		return errors.Join(failed, s.giveBack(ctx))
+	}
 	return nil
 }
 
@@ -190,6 +203,8 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry, mirrorTable: o.mirror, task: o.task,
 	}
 	s.lease = lease{life: o.Config.LeaseTime, now: o.Now}
+	s.contact.window = lease{life: stranded.ContactTime, now: o.Now}
+	s.contact.lock, s.forcedPolls = make(chan struct{}, 1), make(chan forcedPoll, 1)
 	s.startedUnchecked, s.producerCache = o.unchecked, o.ProducerCache
 	s.progress.changed = make(chan struct{})
 	s.mark.lock = make(chan struct{}, 1)
@@ -255,7 +270,7 @@ func (s *shardLog) serve() {
 	s.carried.countEvictions(&s.limits.evictions)
 	s.boundSpares()
 	s.findAliases()
-	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealLoop} {
+	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealLoop, s.forcedLoop} {
 		s.running.Go(func() { loop(ctx) })
 	}
 	// Closing ends it first, so that it holds nothing up.

@@ -31,26 +31,6 @@ import (
 // automatic writer is also taken if that writer has acknowledged no local rows.
 func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.ChainRow, error) {
 	preempt := o.Auto && !o.Steal
-	s, err := shardWithoutDir(ctx, o, shard)
-	if err != nil {
-		return catalog.ChainRow{}, err
-	}
-	row, err := s.closeChain(ctx, preempt)
-	if err == nil {
-		s.term = row.Term + 1 // the chain may have been closed by an earlier run
-		_, err = s.retireMirrorMarks(ctx, false)
-	}
-	if err == nil {
-		err = s.reportStranded(ctx)
-	}
-	if err != nil {
-		return row, &ShardError{Chain: s.chain, Dir: "", Doing: "close the chain", Err: err}
-	}
-	return row, nil
-}
-
-// shardWithoutDir returns a shard that can take its chain over, but not serve it.
-func shardWithoutDir(ctx context.Context, o Options, shard segment.Shard) (*shardLog, error) {
 	o.Shards, o.Auto = []segment.Shard{shard}, false
 	if o.Dir == "" {
 		o.Dir = "no directory" // named in errors only
@@ -60,19 +40,33 @@ func shardWithoutDir(ctx context.Context, o Options, shard segment.Shard) (*shar
 	o, err := o.complete()
 	o.Topology.State = state
 	if err != nil {
-		return nil, err
+		return catalog.ChainRow{}, err
 	}
 	set, err := o.Classes.Set(string(o.Topology.Class))
 	if err != nil {
-		return nil, err
+		return catalog.ChainRow{}, err
 	}
 	if o.mirror, err = mirrortable.Of(ctx, o.Catalog); err != nil {
-		return nil, err
+		return catalog.ChainRow{}, err
 	}
 	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard)
 	s.limits = newLimits(o)
 	s.owner = uuid.New() // of this act: nothing resumes it
-	return s, nil
+	row, err := s.closeChain(ctx, preempt)
+	if err == nil {
+		s.term = row.Term + 1 // the chain may have been closed by an earlier run
+		_, err = s.retireMirrorMarks(ctx, false)
+	}
+	if err == nil {
+		err = s.reportStranded(ctx)
+	}
+	if err == nil {
+		err = s.finishClosed(ctx)
+	}
+	if err != nil {
+		return row, &ShardError{Chain: s.chain, Dir: "", Doing: "close the chain", Err: err}
+	}
+	return row, nil
 }
 
 func (s *shardLog) closeChain(ctx context.Context, preempt bool) (catalog.ChainRow, error) {

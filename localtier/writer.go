@@ -98,7 +98,7 @@ func (w *Writer) serve(opening context.Context, shared *limits) {
 	ctx, end := context.WithCancel(w.opts.task.Start(context.Background(), "writer"))
 	w.end, w.limits = end, shared
 	shared.mirror.all = w.held
-	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, shared.mirror.run} {
+	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, w.forcedPollLoop, shared.mirror.run} {
 		w.running.Go(func() { loop(ctx) })
 	}
 	// After a rebuild, the operator salvages as soon as the writer is ready. After a reshard,

@@ -62,10 +62,9 @@ func wantDeletesRefused(t *testing.T, dir, cause string) {
 	direct("cursors reset s c --to end").want(t, exitFailed, "not moved", cause)
 	direct("cursors reset s c").want(t, exitOK)
 	direct("rm unpublished").want(t, exitFailed, "--force")
-	r := direct("rm s --force") // waits for the writer's next poll
-	if r.want(t, exitOK, "deleted"); strings.Contains(r.err, "replaced") {
-		t.Errorf("a running writer was replaced: %s", r.err)
-	}
+	direct("rm unpublished --force").want(t, exitOK, "no uploaded rows", "may return")
+	direct("rm s --force").want(t, exitOK, "may return")
+	direct("rm --prefix s --yes --force").want(t, exitOK, "may return")
 }
 
 func TestDeletesFailWithoutTheOwner(t *testing.T) {

@@ -105,15 +105,10 @@ func explainMissing(stream string, err error) error {
 	return err
 }
 
-// warnSkipped reports the shards whose writer a forced delete has replaced.
+// warnSkipped reports the shards in which a delete was forced.
 func (a *app) warnSkipped(shards []segment.Shard) {
 	if len(shards) > 0 {
-		fmt.Fprintf(a.err, "strandline: warning: the writer of shards %v did not respond and was replaced. "+
-			"To restore its unpublished rows of other streams, restart it on its disk and run strandline salvage\n", shards)
+		fmt.Fprintf(a.err, "strandline: warning: no writer could be reached for shards %v. Its unpublished rows stay deleted, "+
+			"but may return if it accepted them while cut off from the catalog, or runs release 0.3.0 or older\n", shards)
 	}
-}
-
-// announceForce explains a wait that can last minutes.
-func (a *app) announceForce() {
-	fmt.Fprintln(a.err, "strandline: if a writer cannot be reached, --force waits until it uploads its rows or its lease ends (--lease-time, 5 minutes by default)")
 }

@@ -172,13 +172,11 @@ func (a *app) rmCommand() *cobra.Command {
 		Short: "Permanently delete a stream, or all streams with a prefix",
 		Long: "Positions are not reused: later appends to the same name continue at higher sequence numbers.\n\n" +
 			"Every acknowledged row is deleted, including those that are not uploaded yet. If the writer that may have such rows " +
-			"cannot be reached, rm fails. With --force it asks that writer through the catalog to upload them, and waits. If the writer's lease ends first, " +
-			"rm replaces it, and its unpublished rows of other streams need strandline salvage. In both cases the delete is final.",
+			"cannot be reached, rm fails. With --force it waits up to 8 seconds and proceeds, and the writer deletes those rows when it returns. " +
+			"It keeps any that it accepted while cut off from the catalog, because they may be newer than the delete.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if bulk.Force = bulk.Force && a.typed(cmd, "force"); bulk.Force && !bulk.DryRun {
-				a.announceForce()
-			}
+			bulk.Force = bulk.Force && a.typed(cmd, "force")
 			switch byPrefix := a.typed(cmd, "prefix"); {
 			case byPrefix == (len(args) == 1):
 				return usage("give either STREAM or --prefix; usage: %s", cmd.UseLine())
@@ -193,7 +191,7 @@ func (a *app) rmCommand() *cobra.Command {
 	cmd.Flags().StringVar(&bulk.prefix, "prefix", "", "delete every stream whose name starts with this text, after asking for confirmation")
 	cmd.Flags().BoolVar(&bulk.yes, "yes", false, "with --prefix, do not ask for confirmation")
 	cmd.Flags().BoolVar(&bulk.DryRun, "dry-run", false, "with --prefix, count the streams and delete nothing")
-	cmd.Flags().BoolVar(&bulk.Force, "force", false, "delete even if a shard's writer cannot be reached; waits up to its --lease-time, then replaces it")
+	cmd.Flags().BoolVar(&bulk.Force, "force", false, "delete even if a shard's writer cannot be reached; it deletes its unpublished rows when it returns")
 	cmd.Flags().BoolVar(&bulk.Purge, "purge", false, "remove the rows from storage in about 30 minutes (three read graces) instead of after --gc-max-age; needs a running auditor, and also works on a deleted stream")
 	b.register(cmd.Flags())
 	at.register(cmd.Flags(), "", askServer)
@@ -229,7 +227,7 @@ func (a *app) rm(ctx context.Context, tg target, stream string, o client.DeleteO
 	case err != nil:
 		return err
 	case o.Force && s.LiveFrom == segment.Pos{} && got.LiveFrom == client.Position{} && !a.json:
-		_, err = fmt.Fprintf(a.out, "Stream %q has no uploaded rows to delete. Salvage will skip any others.\n", stream)
+		_, err = fmt.Fprintf(a.out, "Stream %q has no uploaded rows to delete. The delete is recorded for any others.\n", stream)
 		return err
 	case o.Purge && !a.json:
 		return a.printPurging(stream)

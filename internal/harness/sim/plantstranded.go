@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -30,6 +31,10 @@ func strandedPlants() []Plant {
 		above("salvage: the same, before a rebuild", ruleSalvage, rebuildAfterDelete, dropping(statetable.Deleted)),
 		above("salvage: a prefix that is not recorded", ruleSalvage, lateRows{byPrefix: true, unknown: true, after: replace}.play, dropping(statetable.Deleted)),
 		above("salvage: a forced delete that is not recorded", ruleSalvage, lateRows{after: replace}.play, dropping(statetable.Deleted)),
+		above("delete: a restart ignores a forced one", ruleDelete, lateRows{after: restart}.play, func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, ".adoptForced"} }),
+		{Name: "delete: a writer omits its note for a forced one", Rules: []Rule{"I1"}, tune: scripted(silentOwner{after: (*silence).writeAndRestart, liveFrom: 4}.play), plant: func(cfg *Config) {
+			cfg.Hooks.Disk = func(_ string, d wal.FS) wal.FS { return omitsNote{d} }
+		}},
 		above("salvage: trims ignored", ruleSalvage, trimAfterFailover, func(c *verbs.Forwarder) catalog.Catalog { return hidesTrims{c} }),
 		above("salvage: local rows not recorded", ruleUnreported, deleteAfterFailover, dropping(statetable.Local)),
 	}

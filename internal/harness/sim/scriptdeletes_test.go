@@ -32,6 +32,7 @@ func TestDeleteCoversLateRowsAndNoOthers(t *testing.T) {
 		"restart after the lease":      {before: expire, after: restart},
 		"restart after the purge":      {before: expire, after: func(s *script) { finishPurges(s); restart(s) }},
 		"restart dies after uploading": {before: expire, after: dieBefore("cat AbsorbSlot")},
+		"restart dies before its trim": {after: dieBefore("cat TrimStream")},
 		"restart during the lease":     {after: restart},
 		"restart with newer rows":      {running: true, after: restart},
 		"takeover":                     {after: replace},

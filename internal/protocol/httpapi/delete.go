@@ -24,7 +24,7 @@ type Trimmed struct {
 	Purging  bool     `json:"purging,omitempty"`
 	// Unchanged means that a trim by time found no row to delete.
 	Unchanged bool `json:"unchanged,omitempty"`
-	// SkippedShards is the stream's shard if force=true replaced its writer.
+	// SkippedShards is the stream's shard if force=true was needed.
 	SkippedShards []segment.Shard `json:"skipped_shards,omitempty"`
 }
 

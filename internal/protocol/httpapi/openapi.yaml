@@ -893,7 +893,7 @@ components:
     force:
       name: force
       in: query
-      description: Instead of failing with unpublished-rows, wait until an unreachable writer uploads its rows. If its lease ends first, replace it; its unpublished rows of other streams then need salvage.
+      description: Proceed without a writer that cannot be reached, instead of failing with unpublished-rows. A delete then takes up to 8 seconds, and also covers the rows on its disk, except those that it accepted while cut off from the catalog.
       schema: {type: boolean, default: false}
     wait:
       name: wait

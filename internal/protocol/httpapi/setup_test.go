@@ -62,11 +62,6 @@ func (s setup) deps() Deps {
 		o.Tokens, s.Guard = s.Tokens, s.Tokens.GuardScope
 	}
 	parts := broker.Parts{Events: s.Events, Catalog: s.Catalog, Reader: s.Reader, Classes: s.Classes, Trimmer: s.Trimmer, Streams: s.Streams}
-	if cat, ok := s.Catalog.(catalog.Catalog); ok {
-		parts.WriterOptions = func(top catalog.Topology) localtier.Options {
-			return localtier.Options{Catalog: cat, Classes: s.Classes, Topology: top}
-		}
-	}
 	if s.Status != nil || s.Explain != nil {
 		parts.Inspector = inspector{&s}
 	}

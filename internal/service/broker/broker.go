@@ -102,7 +102,7 @@ func New(n *node.Node, role Role, o Options) (*Broker, error) {
 		parts.Reader, parts.Streams = reader, streamops.New(n.Catalog, n.Reads, reader)
 	}
 	if role == RoleWriter || role == RoleCommand {
-		parts.Trimmer, parts.WriterOptions = n.Catalog, n.WriterOptions
+		parts.Trimmer = n.Catalog
 	}
 	o.Logger = cmp.Or(o.Logger, n.Logger)
 	b := parts.New(role, o)

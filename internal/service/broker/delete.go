@@ -22,8 +22,8 @@ type DeleteOptions struct {
 	IfLast string
 	// Purge schedules the early removal of a deleted stream's rows from the bucket.
 	Purge bool
-	// Force waits until an unreachable owner has published its rows, and fences it if its lease ends
-	// first. It does not apply to mirrored rows.
+	// Force proceeds without an owner that cannot be reached. A delete then leaves the unpublished
+	// rows for that owner to delete, and a trim skips them. It never skips mirrored rows.
 	Force bool
 }
 
@@ -32,7 +32,7 @@ type Deleted struct {
 	catalog.Stream
 	// Unchanged means that a trim by time found no row to delete.
 	Unchanged bool
-	// Skipped is the stream's shard if Force fenced its owner.
+	// Skipped is the stream's shard if Force was needed.
 	Skipped []segment.Shard
 }
 
@@ -128,7 +128,15 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 		}
 		return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, asNoStream(stream, err))
 	})
-	out.Skipped, err = s.WithAllRows(ctx, stream, o, deletePublished)
+	out.Skipped, err = s.withAllRows(ctx, stream, o, deletePublished, func(c segment.Chain) error {
+		if s.streams == nil {
+			return ErrCannotDelete
+		}
+		if err := s.streams.Force(ctx, stranded.Name(stream), o.Purge, c); err != nil {
+			return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, err)
+		}
+		return deletePublished()
+	})
 	if o.Force && errors.Is(err, catalog.ErrNotFound) && (out.Skipped != nil || s.deleteRecorded(ctx, stream)) {
 		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, nil
 	}

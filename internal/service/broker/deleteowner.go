@@ -103,7 +103,7 @@ func OfferForce(err error) error {
 	if !errors.Is(err, ErrUnpublished) {
 		return err
 	}
-	return fmt.Errorf("%w, or force the delete (rm --force, or force=true), which replaces that writer if it does not upload them before its lease ends", err)
+	return fmt.Errorf("%w, or force the delete (rm --force, or force=true), which that writer completes when it returns", err)
 }
 
 // streamHolder returns who may have a stream's unpublished rows, in any epoch that is not closed.
@@ -166,8 +166,13 @@ func (s *Session) reachHolder(ctx context.Context, stream string, paused, force 
 }
 
 // WithAllRows runs change while the catalog has every acknowledged row of a stream and none is
-// appended. It returns the stream's shard if o.Force fenced its owner.
+// appended. It returns the stream's shard if o.Force made it run without that guarantee.
 func (s *Session) WithAllRows(ctx context.Context, stream string, o DeleteOptions, change func() error) (skipped []segment.Shard, _ error) {
+	return s.withAllRows(ctx, stream, o, change, func(segment.Chain) error { return change() })
+}
+
+// withAllRows runs forced in place of change if it needs o.Force.
+func (s *Session) withAllRows(ctx context.Context, stream string, o DeleteOptions, change func() error, forced func(segment.Chain) error) (skipped []segment.Shard, _ error) {
 	paused, resume, err := s.pause(ctx, stream, false)
 	if err != nil {
 		return nil, err
@@ -181,10 +186,7 @@ func (s *Session) WithAllRows(ctx context.Context, stream string, o DeleteOption
 	case !o.Force || o.IfLast != "":
 		return nil, h.refusal()
 	default:
-		if skipped, err = s.force(ctx, h); err == nil {
-			err = change()
-		}
-		return skipped, err
+		return []segment.Shard{h.chain.Shard}, forced(h.chain)
 	}
 	if err := s.checkLast(ctx, stream, o.IfLast); err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -29,7 +30,7 @@ type PrefixDelete struct {
 // PrefixDeleted is the result of DeletePrefix.
 type PrefixDeleted struct {
 	streamops.Deletion
-	// Skipped shards were fenced by Force or, in a dry run, had no reachable writer.
+	// Skipped shards had no reachable writer.
 	Skipped []segment.Shard
 	// Owned are the chains that an OwnedOnly request covered.
 	Owned []segment.Chain
@@ -168,7 +169,7 @@ func (d *prefixDeletion) holders(ctx context.Context, paused []segment.Shard) (h
 }
 
 func (d *prefixDeletion) attempt(ctx context.Context) error {
-	d.unreachable = nil
+	d.out.Skipped, d.unreachable = nil, nil
 	var elsewhere []segment.Chain // covered by their owners, or skipped
 	var delegated []segment.Chain // of those, the ones that their owners covered
 	if !d.q.OwnedOnly {
@@ -291,13 +292,13 @@ func (d *prefixDeletion) skip(ctx context.Context, holders ...holder) error {
 		return d.refuse(ctx, holders)
 	}
 	d.unreachable = append(d.unreachable, holders...)
-	for i := 0; d.q.DryRun && i < len(holders); i++ {
+	for i := range holders {
 		d.out.Skipped = append(d.out.Skipped, holders[i].chain.Shard)
 	}
 	return nil
 }
 
-// forceUnreachable fences nobody for a delete that their mirrored rows would stop.
+// forceUnreachable records nothing for a delete that their mirrored rows would stop.
 func (d *prefixDeletion) forceUnreachable(ctx context.Context) error {
 	if len(d.unreachable) == 0 {
 		return nil
@@ -305,9 +306,11 @@ func (d *prefixDeletion) forceUnreachable(ctx context.Context) error {
 	if err := d.refuse(ctx, d.unreachable); !errors.Is(err, ErrUnpublished) {
 		return err
 	}
-	fenced, err := d.force(ctx, d.unreachable...)
-	d.out.Skipped = append(d.out.Skipped, fenced...)
-	return err
+	var chains []segment.Chain
+	for _, h := range d.unreachable {
+		chains = append(chains, h.chain)
+	}
+	return d.streams.Force(ctx, stranded.Prefix(d.q.Prefix), d.q.Purge, chains...)
 }
 
 // deleteAt asks the owner of some chains, and returns those in which it deleted.

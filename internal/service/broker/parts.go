@@ -23,8 +23,6 @@ type Parts struct {
 	Streams   *streamops.Manager
 	Inspector Inspector
 	Events    EventLog // nil records no change
-	// WriterOptions lets a forced delete fence a shard.
-	WriterOptions func(catalog.Topology) localtier.Options
 }
 
 // Writer is the part of a *localtier.Writer that the broker uses.

@@ -37,24 +37,21 @@ func TestForcedDeleteCoversExactlyTheEarlierRows(t *testing.T) {
 				if w.appendLocal("s"); dead {
 					w.Kill()
 				}
-				leaseEnd := sitetest.Must(x.Cat.Chain(ctx, segment.Chain{Epoch: 1}))(t).LeaseEnd
-				fenced := sitetest.Must(x.forceDelete(ctx, "s", byPrefix))(t)
-				failovers := sitetest.Must(stranded.List(ctx, state))(t)
+				skipped := sitetest.Must(x.forceDelete(ctx, "s", byPrefix))(t)
 				covered := sitetest.Must(stranded.DeletionOf(ctx, state, "s"))(t).Covers(segment.Pos{Epoch: 1, Seq: 1}, 1)
-				if dead != (len(fenced) == 1) || len(failovers) != len(fenced) || dead != covered || dead == time.Now().Before(leaseEnd) {
-					t.Errorf("fenced %v, failovers %v, term covered: %t, lease left: %v", fenced, failovers, covered, time.Until(leaseEnd))
+				if term := sitetest.Must(x.Cat.Chain(ctx, segment.Chain{Epoch: 1}))(t).Term; len(skipped) != 1 || dead != covered || term != 1 {
+					t.Errorf("skipped %v, term %d, covered for salvage: %t", skipped, term, covered)
 				}
-				if _, err := state.GetState(ctx, statetable.RebuildAfter03); (err == nil) != (dead && byPrefix) {
-					t.Errorf("the exclusion of 0.3.0: %v", err)
-				}
-				if left := sitetest.Must(catalog.AllState(ctx, state, statetable.WitnessUploads))(t); len(left) > 0 {
-					t.Errorf("requests remain: %v", left)
-				}
+				_, err := state.GetState(ctx, statetable.RebuildAfter03)
+				x.Want(err, catalog.ErrNotFound)
 				if dead {
 					w = x.start()
 				}
 				w.appendLocal("s")
 				w.Stop()
+				if left := sitetest.Must(stranded.ListForced(ctx, state))(t); len(left) > 0 {
+					t.Errorf("records remain: %v", left)
+				}
 				if s := sitetest.Must(x.Cat.Stream(ctx, "s"))(t); max(s.LiveFrom.Seq, 1) != s.Last.Seq {
 					t.Errorf("%+v, want one live row", s)
 				}
@@ -63,15 +60,34 @@ func TestForcedDeleteCoversExactlyTheEarlierRows(t *testing.T) {
 	}
 }
 
-func TestForcedDeleteFailsIfARunningWriterIgnoresIt(t *testing.T) {
-	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-		row := sitetest.Must(x.Cat.AcquireChain(t.Context(), catalog.Acquire{Chain: segment.Chain{Epoch: 1}, Owner: segment.UUID{1}, Lease: time.Minute}))(t)
-		time.AfterFunc(time.Second, func() {
-			if _, err := x.Cat.RenewChain(t.Context(), row.Chain, row.Owner, row.Term, time.Minute); err != nil {
-				t.Error(err)
+func TestForcedDeleteWaitsOnlyForAWriterThatMayBeInContact(t *testing.T) {
+	for lease, waits := range map[time.Duration][]time.Duration{time.Hour: {stranded.ForcedWait, 0}, time.Second: {0, 0}} {
+		inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+			sitetest.Must(x.Cat.AcquireChain(t.Context(), catalog.Acquire{Chain: segment.Chain{Epoch: 1}, Owner: segment.UUID{1}, Lease: lease}))(t)
+			sitetest.Must(catalog.StateOf(x.Cat).UpdateState(t.Context(), stranded.Holder{Epoch: 1, Writer: segment.UUID{1}, Term: 1}.Mark()))(t)
+			time.Sleep(time.Minute) // virtual, like the waits
+			for i, want := range waits {
+				began := time.Now()
+				if skipped := sitetest.Must(x.forceDelete(t.Context(), "s", i > 0))(t); len(skipped) != 1 || time.Since(began) != want {
+					t.Errorf("lease %v: delete %d skipped %v and took %v, want %v", lease, i, skipped, time.Since(began), want)
+				}
 			}
 		})
-		_, err := x.forceDelete(t.Context(), "s", false)
-		x.Want(err, broker.ErrUnpublished)
+	}
+}
+
+func TestCancelledForcedDeleteDeletesNothing(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		w.appendLocal("s")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := x.forceDelete(ctx, "s", false)
+		x.Want(err, context.DeadlineExceeded)
+		time.Sleep(2 * time.Minute)
+		left := sitetest.Must(stranded.ListForced(t.Context(), catalog.StateOf(x.Cat)))(t)
+		if s := sitetest.Must(x.Cat.Stream(t.Context(), "s"))(t); s.Last.Less(s.LiveFrom) || len(left) > 0 {
+			t.Errorf("%+v, with the records %v", s, left)
+		}
 	})
 }

@@ -50,9 +50,8 @@ const (
 )
 
 const (
-	// WitnessUploads starts the keys of forced deletes' requests to writers. They sort after
-	// WitnessTopics, because a poll reads only the first records of the family.
-	WitnessUploads = Witness + "/upload/"
+	// RebuildForced starts the keys of pending forced deletes. Release 0.3.0 also journals this family.
+	RebuildForced = Rebuild + "forced/"
 	// RebuildDismissed is updated whenever a failover is dismissed.
 	RebuildDismissed = Rebuild + "dismissed"
 	// RebuildAfter03 keeps release 0.3.0 excluded across a rebuild.

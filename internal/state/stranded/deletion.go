@@ -98,9 +98,13 @@ func decodeRecord(stored *catalog.StateRecord) (Record, error) {
 }
 
 func recordOf(ctx context.Context, state catalog.StateStore, stream string) (Record, error) {
-	stored, err := state.GetState(ctx, statetable.Deleted+Hash(stream))
+	return recordAt(ctx, state, Hash(stream))
+}
+
+func recordAt(ctx context.Context, state catalog.StateStore, hash string) (Record, error) {
+	stored, err := state.GetState(ctx, statetable.Deleted+hash)
 	if errors.Is(err, catalog.ErrNotFound) {
-		return Record{Hash: Hash(stream)}, nil
+		return Record{Hash: hash}, nil
 	}
 	if err != nil {
 		return Record{}, err
@@ -118,8 +122,12 @@ type Deleted struct {
 
 // DeletionOf returns the recorded deletes of a stream, or zero.
 func DeletionOf(ctx context.Context, state catalog.StateStore, stream string) (Deleted, error) {
+	forced, err := forcedDeletion(ctx, state, stream) // first, because the other records replace it
+	if err != nil {
+		return Deleted{}, err
+	}
 	r, err := recordOf(ctx, state, stream)
-	d := Deleted{Deletion: r.Deletion, End: r.End}
+	d := Deleted{Deletion: r.Merge(forced), End: r.End}
 	if err == nil {
 		err = d.addPrefixes(ctx, state, stream)
 	}

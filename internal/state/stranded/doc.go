@@ -4,7 +4,8 @@
 //	local/      a writer has acknowledged local rows of a chain; removed once all are published
 //	stranded/   such a writer was replaced; removed by salvage or by an operator
 //	deleted/    a name or prefix was deleted, and with it the rows that the catalog did not have
-//	forced/     a delete skipped a shard's writer; removed by the next owner, which completes it
+//
+// A delete that could not reach a shard's writer is under rebuild/forced/ until an owner completes it.
 //
 // The rows themselves, and their quarantine, belong to package localtier.
 package stranded

@@ -110,17 +110,21 @@ func RecordPrefix(ctx context.Context, cat catalog.Catalog, prefix string, exclu
 	if err != nil {
 		return err
 	}
-	key, state := prefixKey(prefix), statetable.Writable(cat)
+	return now.addTo(ctx, statetable.Writable(cat), prefixKey(prefix))
+}
+
+// addTo merges b into a stored record.
+func (b byShard) addTo(ctx context.Context, state catalog.StateStore, key string) error {
 	return store(ctx, state, func() (catalog.StateChange, error) {
 		stored, err := state.GetState(ctx, key)
 		if errors.Is(err, catalog.ErrNotFound) {
-			return now.put(key, 0), nil
+			return b.put(key, 0), nil
 		}
 		var earlier byShard
 		if err == nil {
 			earlier, err = decodeByShard(&stored)
 		}
-		return earlier.merge(now).put(key, stored.Version), err
+		return earlier.merge(b).put(key, stored.Version), err
 	})
 }
 

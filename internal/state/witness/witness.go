@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,7 +27,6 @@ type Witness struct {
 	hasState atomic.Bool // a state store has responded
 	topics   atomic.Pointer[string]
 	minAck   atomic.Pointer[string]
-	uploads  atomic.Bool
 
 	mu          sync.Mutex
 	published   object    // the newest version seen in the bucket
@@ -70,7 +67,7 @@ type record struct {
 
 // readRecord reads the catalog's mark and compares it with one that was published earlier.
 func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err error) {
-	page, err := w.state.ListState(ctx, StateKey, "", 4)
+	page, err := w.state.ListState(ctx, StateKey, "", 3)
 	if !page.Now.IsZero() {
 		w.hasState.Store(true)
 	}
@@ -85,7 +82,6 @@ func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err
 	}
 	if err == nil {
 		w.minAck.Store(minAck)
-		w.uploads.Store(slices.ContainsFunc(page.Records, func(r catalog.StateRecord) bool { return strings.HasPrefix(r.Key, statetable.WitnessUploads) }))
 	}
 	switch {
 	case err != nil:
@@ -109,9 +105,6 @@ func (w *Witness) MinAck() string {
 	}
 	return ""
 }
-
-// UploadsRequested reports whether the last read of the catalog's mark found a statetable.WitnessUploads.
-func (w *Witness) UploadsRequested() bool { return w.uploads.Load() }
 
 // TopicPrefix returns the prefix of Kafka topics, or "" if no read of the catalog's mark has found one.
 func (w *Witness) TopicPrefix() string {

@@ -1,0 +1,175 @@
+package stranded
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/segment"
+)
+
+// These order a forced delete against a writer's appends by clock rates alone. They are part of the
+// protocol between processes: no release may lengthen ContactTime or shorten ForcedWait.
+const (
+	// ForcedPoll is how often a writer lists the forced deletes. It can miss one poll and stay in contact.
+	ForcedPoll = 3 * time.Second
+	// ContactTime is how long after the start of a poll that found none a writer knows that none has returned.
+	ContactTime = 7 * time.Second
+	// ForcedWait is how long a forced delete waits after it has stored its request.
+	ForcedWait = ContactTime + time.Second
+)
+
+// Target is what a delete asked for, as the key of its record. It does not reveal the name.
+type Target string
+
+// Name is the target of one stream.
+func Name(stream string) Target { return Target(statetable.Deleted + Hash(stream)) }
+
+// Prefix is the target of all streams with a prefix.
+func Prefix(prefix string) Target { return Target(prefixKey(prefix)) }
+
+func (t Target) isPrefix() bool { return strings.HasPrefix(string(t), prefixKeys) }
+
+// ForcedState is the progress of a forced delete. It changes once, by compare-and-set.
+type ForcedState string
+
+const (
+	// Requested asks the chain's owner to publish its rows. It deletes nothing.
+	Requested ForcedState = "requested"
+	// Uploaded is the owner's response, after which an ordinary delete covers them.
+	Uploaded ForcedState = "uploaded"
+	// Committed means that the delete stopped waiting, and the next owner to see it completes it.
+	Committed ForcedState = "committed"
+)
+
+// Cut selects a chain's rows that are before a seq and of no later term.
+type Cut struct {
+	Term   segment.Term `json:"term"`
+	Before segment.Seq  `json:"before"`
+}
+
+// Forced is a delete in one chain whose owner could not be reached.
+type Forced struct {
+	State  ForcedState   `json:"state"`
+	Target Target        `json:"target"`
+	Purge  bool          `json:"purge,omitempty"`
+	Epoch  segment.Epoch `json:"epoch"`
+	Shard  segment.Shard `json:"shard"`
+	Shards uint32        `json:"shards"`
+	// Term and From are the chain's term and first unpublished seq at the request.
+	Term segment.Term `json:"term"`
+	From segment.Seq  `json:"from"`
+	// LeaseEnd is set if the lease had ended at the commit.
+	LeaseEnd time.Time `json:"lease_end,omitzero"`
+	// Cut is the rows whose appends began before the delete returned. An owner sets it once.
+	Cut *Cut `json:"cut,omitempty"`
+
+	Key     string        `json:"-"`
+	Age     time.Duration `json:"-"` // of the last change, when it was listed
+	version int64
+}
+
+// Chain returns the delete's chain.
+func (f *Forced) Chain() segment.Chain { return segment.Chain{Epoch: f.Epoch, Shard: f.Shard} }
+
+// Matches reports whether the delete asked for a stream, and that belongs to its chain.
+func (f *Forced) Matches(stream string) bool {
+	return segment.ShardOf(stream, f.Shards) == f.Shard && (f.Target == Name(stream) || f.Target.isPrefix() && matchesKey(stream, string(f.Target)))
+}
+
+// Request stores f under a new key, for the chain's present term.
+func (f *Forced) Request(ctx context.Context, state catalog.StateStore, row *catalog.ChainRow) error {
+	f.State, f.Term, f.From, f.Cut, f.LeaseEnd, f.version = Requested, row.Term, max(row.NextSeq, 1), nil, time.Time{}, 0
+	for id := time.Now().UnixNano(); ; id++ {
+		f.Key = fmt.Sprintf("%s%s/%d/%s", statetable.RebuildForced, f.Chain(), id, f.Target)
+		if err := f.Store(ctx, state); !errors.Is(err, catalog.ErrConflict) {
+			return err
+		}
+	}
+}
+
+// Store fails with catalog.ErrConflict if the record has changed since it was read.
+func (f *Forced) Store(ctx context.Context, state catalog.StateStore) error {
+	value, _ := json.Marshal(f) // no field can fail to encode
+	stored, err := state.UpdateState(ctx, catalog.StateChange{Key: f.Key, Value: value, Expect: f.version})
+	if err == nil {
+		f.version = stored[0].Version
+	}
+	return err
+}
+
+// Remove deletes the record, on the same condition as Store.
+func (f *Forced) Remove(ctx context.Context, state catalog.StateStore) error {
+	_, err := state.UpdateState(ctx, catalog.StateChange{Key: f.Key, Expect: f.version, Delete: true})
+	return err
+}
+
+// ListForced fails with catalog.ErrNoState if no database responded.
+func ListForced(ctx context.Context, state catalog.StateStore) (all []Forced, _ error) {
+	for after, more := "", true; more; {
+		page, err := state.ListState(ctx, statetable.RebuildForced, after, 0)
+		if err == nil && page.Now.IsZero() {
+			err = catalog.ErrNoState
+		}
+		if err != nil {
+			return nil, fmt.Errorf("list the forced deletes: %w", err)
+		}
+		for _, r := range page.Records {
+			f := Forced{Key: r.Key, Age: page.Now.Sub(r.Updated), version: r.Version}
+			if err := json.Unmarshal(r.Value, &f); err != nil {
+				return nil, unreadable(r.Key, err)
+			}
+			if uint32(f.Shard) >= f.Shards {
+				return nil, unreadable(r.Key, errors.New("its shard is out of range"))
+			}
+			all, after = append(all, f), r.Key
+		}
+		more = page.More
+	}
+	return all, nil
+}
+
+// deletion covers the whole term. Its owner has not completed the delete, so each of its rows is
+// either older or was accepted out of contact.
+func (f *Forced) deletion() Deletion { return Deletion{Epoch: f.Epoch, Term: f.Term + 1} }
+
+func forcedDeletion(ctx context.Context, state catalog.StateStore, stream string) (d Deletion, _ error) {
+	all, err := ListForced(ctx, state)
+	if errors.Is(err, catalog.ErrNoState) {
+		return d, nil
+	}
+	for i := range all {
+		if f := &all[i]; f.State == Committed && f.Matches(stream) {
+			d = d.Merge(f.deletion())
+		}
+	}
+	return d, err
+}
+
+// RecordForSalvage adds a committed delete to its target's record, once its term is over.
+func (f *Forced) RecordForSalvage(ctx context.Context, state catalog.StateStore) error {
+	if f.Target.isPrefix() {
+		b := slices.Repeat(byShard{{Epoch: f.Epoch}}, int(f.Shards))
+		b[f.Shard] = f.deletion()
+		return b.addTo(ctx, state, string(f.Target))
+	}
+	return store(ctx, state, func() (catalog.StateChange, error) {
+		r, err := recordAt(ctx, state, strings.TrimPrefix(string(f.Target), statetable.Deleted))
+		if r.Deletion = r.Merge(f.deletion()); r.Epoch == f.Epoch && (r.Version == 0 || r.Shards != 0) {
+			r.Shard, r.Shards = f.Shard, f.Shards
+		}
+		return r.Put(), err
+	})
+}
+
+// PreviousMayResume reports whether an earlier owner with local rows can still take its chain back.
+func PreviousMayResume(ctx context.Context, state catalog.StateStore, row *catalog.ChainRow) (bool, error) {
+	marks, err := holders(ctx, state, statetable.Local+row.Chain.String())
+	return row.LastTerm < row.Term && slices.ContainsFunc(marks, func(h Holder) bool { return h.Writer != row.Owner }), err
+}

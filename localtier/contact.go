@@ -1,0 +1,159 @@
+package localtier
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+// A shard is in contact for stranded.ContactTime from the start of a poll that found no forced
+// delete, as long as its lease does not lapse. No forced delete can return in that time unless the
+// shard has seen it. Before it accepts an append at any other time, it notes its next seq on its
+// disk. So the rows before the note, or all if there is none, precede every pending forced delete.
+
+const (
+	contactFile    = "contact.json"
+	maxContactFile = 1 << 10
+)
+
+// contactNote is the content of contactFile. It says nothing about later terms, whose writer has not
+// been in contact yet or is of an older release.
+type contactNote struct {
+	Term segment.Term `json:"term"`
+	// LostAt is the seq from which rows were accepted out of contact, or 0.
+	LostAt segment.Seq `json:"lost_at"`
+	// AfterLease is Config.AckAfterLease.
+	AfterLease bool `json:"after_lease"`
+}
+
+type contact struct {
+	window lease
+	// claimed means that the file may claim all rows of this term.
+	claimed atomic.Bool
+
+	lock   chan struct{} // capacity 1; guards the file and the following fields
+	note   contactNote
+	closed bool
+	lapsed time.Time   // when an expired lease was last renewed
+	polled segment.Seq // the next seq when the window was last extended
+}
+
+func (c *contact) hold() (release func()) {
+	c.lock <- struct{}{}
+	return func() { <-c.lock }
+}
+
+// lapse precedes the extension of an expired lease, for which a forced delete does not wait.
+func (c *contact) lapse(now time.Time) {
+	defer c.hold()()
+	c.lapsed = now
+	c.window.renewed.Store(nil)
+}
+
+// close keeps a late append from writing to a directory that may have another owner by then.
+func (c *contact) close() {
+	defer c.hold()()
+	c.closed = true
+}
+
+// checkContact precedes each append, and follows the check of its lease.
+func (s *shardLog) checkContact(now time.Time) error {
+	c := &s.contact
+	if (!s.cfg.AckAfterLease || s.lease.goodAt(now)) && c.window.goodAt(now) || !c.claimed.Load() {
+		return nil
+	}
+	defer c.hold()()
+	if !c.claimed.Load() {
+		return nil
+	}
+	if c.closed {
+		return cmp.Or(s.progress.refusal(), ErrClosed)
+	}
+	if c.note.LostAt == 0 {
+		c.note.LostAt = max(s.wal.State().DurableNext, 1)
+	}
+	if s.writeContact(c.note) != nil {
+		// A full disk can still remove the file, which then claims no row.
+		err := s.fs().Remove(filepath.Join(s.dir, contactFile))
+		if err == nil || errors.Is(err, fs.ErrNotExist) {
+			err = s.fs().SyncDir(s.dir)
+		}
+		if err != nil {
+			return &BackpressureError{Chain: s.chain, Reason: fmt.Sprintf("cannot update %s in %s: %v", contactFile, s.dir, err), RetryAfter: stallPause}
+		}
+	}
+	c.claimed.Store(false)
+	return nil
+}
+
+// renewContact follows a poll that found no forced delete for the shard.
+func (s *shardLog) renewContact(began time.Time) {
+	c := &s.contact
+	defer c.hold()()
+	if began.Before(c.lapsed) {
+		return
+	}
+	c.window.renewed.Store(&began)
+	// The clock is read after this, so every append that found no claim began within the window.
+	claimed, next := c.claimed.Swap(true), s.wal.State().DurableNext
+	if !s.inContact() {
+		c.claimed.Store(claimed)
+		return
+	}
+	c.polled = next
+	if note := (contactNote{Term: s.term, AfterLease: s.cfg.AckAfterLease}); c.note != note {
+		if err := s.writeContact(note); err != nil {
+			s.log.Debug("cannot update "+contactFile+"; retrying", "chain", s.chain.String(), "error", err)
+			return
+		}
+		c.note = note
+	}
+}
+
+func (s *shardLog) inContact() bool { return s.lease.good() && s.contact.window.good() }
+
+func (s *shardLog) writeContact(note contactNote) error {
+	b, _ := json.Marshal(note) // no field can fail to encode
+	return wal.ReplaceFile(s.fs(), filepath.Join(s.dir, contactFile), b)
+}
+
+// loadContact treats a damaged file like a missing one, which claims no row.
+func (s *shardLog) loadContact() error {
+	b, err := wal.ReadFile(s.fs(), filepath.Join(s.dir, contactFile), maxContactFile)
+	if errors.Is(err, fs.ErrNotExist) || segment.IsStructural(err) {
+		return nil
+	}
+	if note := (contactNote{LostAt: 1}); json.Unmarshal(b, &note) == nil {
+		s.contact.note = note
+	}
+	// A catalog that has lost commits can give out a term twice.
+	s.contact.claimed.Store(s.contact.note.Term >= s.term)
+	return err
+}
+
+// cutFor returns the rows that are known to precede the return of a forced delete.
+func (s *shardLog) cutFor(f *stranded.Forced) *stranded.Cut {
+	c := &s.contact
+	defer c.hold()()
+	cut := &stranded.Cut{Term: f.Term, Before: s.wal.State().DurableNext}
+	afterLastLease := s.seen.Owner == s.owner && s.seen.Term == f.Term && !f.LeaseEnd.IsZero() && s.seen.LeaseEnd.Equal(f.LeaseEnd)
+	if f.State == stranded.Requested || afterLastLease && !s.cfg.AckAfterLease && !c.note.AfterLease {
+		return cut
+	}
+	if cut.Term = min(f.Term, c.note.Term); c.note.LostAt != 0 {
+		cut.Before = min(cut.Before, c.note.LostAt)
+	}
+	if s.inContact() { // the delete has returned too early, so a clock has jumped
+		cut.Before = min(cut.Before, c.polled)
+	}
+	return cut
+}
