@@ -265,6 +265,7 @@ func (f *follower) awaitClosed(ctx context.Context, ch <-chan struct{}) error {
 				return err
 			}
 		case <-ctx.Done():
+			wakeup.Yield(ctx) // the last follower to leave a feed waits for it to stop
 			return context.Cause(ctx)
 		}
 	}
