@@ -32,6 +32,13 @@ var cases = []script{
 		s.create(strings.Repeat("n", 200), 1)
 		s.validate(kmsg.CreateTopicsRequestTopic{Topic: "__transaction_state", NumPartitions: 1, ReplicationFactor: 1})
 	}},
+	{"Kafka's internal topics", func(s *session) {
+		const name = "__consumer_offsets"
+		s.sendProduce(&kmsg.ProduceRequest{Version: 9, Acks: -1, Topics: []kmsg.ProduceRequestTopic{
+			{Topic: name, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: encode(single("v"))}}},
+		}})
+		s.send(&kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new(name)}}})
+	}},
 	{"Topic names that differ only in . and _", func(s *session) { s.create("a.b", 1); s.create("a_b", 1) }},
 	{"Replicas that do not fit the cluster", func(s *session) {
 		s.create("b", 1)

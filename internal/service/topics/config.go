@@ -90,7 +90,7 @@ func (o overrides) change(c ConfigChange) (advice string) {
 		delete(o, c.Name)
 		return ""
 	case !known:
-		return "Kafka has no such topic config; remove it"
+		return "Kafka has no such topic config; check its spelling, or remove it"
 	case c.Op == SetConfig:
 	case spec.values.kind == List && (c.Op == AppendConfig || c.Op == SubtractConfig):
 		c.Value = c.editList(o.value(c.Name))

@@ -54,7 +54,7 @@ var configs = map[string]configSpec{
 	cleanupConfig:        {configValues{List, "delete; compacted topics are not supported", parsePolicy}, "delete", "log.cleanup.policy"},
 	maxMessageConfig:     {ints(0, math.MaxInt32), strconv.Itoa(defaultMaxMessageBytes), "message.max.bytes"},
 	retentionConfig:      {longs(-1), "-1", ""},
-	retentionBytesConfig: {longs(math.MinInt64), "-1", "log.retention.bytes"},
+	retentionBytesConfig: {byteLimits(), "-1", "log.retention.bytes"},
 	timeTypeConfig:       {oneOf("CreateTime", logAppendTime), "CreateTime", "log.message.timestamp.type"},
 	timeAfterConfig:      {longs(0), unlimited, "log.message.timestamp.after.max.ms"},
 	timeBeforeConfig:     {longs(0), unlimited, "log.message.timestamp.before.max.ms"},
@@ -123,6 +123,12 @@ func ints(least, most int64) configValues {
 		n, err := strconv.ParseInt(text, 10, 64)
 		return strconv.FormatInt(n, 10), err == nil && least <= n && n <= most
 	}}
+}
+
+func byteLimits() configValues {
+	v := longs(math.MinInt64)
+	v.advice = "a number of bytes without a unit, or -1 for no limit"
+	return v
 }
 
 func longs(least int64) configValues {

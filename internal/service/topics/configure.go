@@ -182,7 +182,7 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 	case rec.exists():
 		return nil, fmt.Errorf("%w: %q", ErrTopicExists, e.Name)
 	case reserved(e.Name):
-		return nil, fmt.Errorf("%w %q: Kafka reserves it for an internal topic; use another name", ErrTopicName, e.Name)
+		return nil, reservedName(e.Name)
 	default:
 		rec.ID, rec.Partitions = rand.Text(), e.create.Partitions
 		refusal = checkPartitions(rec.Partitions)

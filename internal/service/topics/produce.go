@@ -74,7 +74,9 @@ func (s *Session) openProduced(ctx context.Context, p *Produce) (open *partition
 	} else {
 		open, err = s.openByID(ctx, access.Append, p.TopicID, p.Partition)
 	}
-	if err != nil {
+	if errors.Is(err, ErrNoTopic) && reserved(p.Topic) {
+		return nil, reservedName(p.Topic)
+	} else if err != nil {
 		return nil, err
 	}
 	if limit := open.record.Load().maxMessageBytes(); p.WireBytes > limit {

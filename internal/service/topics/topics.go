@@ -184,6 +184,10 @@ func reserved(name string) bool {
 	return name == "__consumer_offsets" || name == "__transaction_state" || name == "__share_group_state" || name == "__cluster_metadata"
 }
 
+func reservedName(name string) error {
+	return fmt.Errorf("%w %q: Kafka reserves it for an internal topic; use another name", ErrTopicName, name)
+}
+
 func (s *Service) createsOnFirstUse(name string) bool {
 	return !s.options().NoAutoCreate && !reserved(name)
 }
