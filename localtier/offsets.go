@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
@@ -158,11 +159,21 @@ func (s *shardLog) readEnd(ctx context.Context, stream string) (topic.End, error
 		return topic.End{}, err
 	}
 	end, err := topic.Finder{Catalog: cat, Classes: s.classes, Prefix: s.limits.prefix.Get()}.End(ctx, stream)
-	if err == nil && end.Next > 0 && end.Skipped.To == end.Next {
-		// Once a row follows the gap, nothing else shows where it began.
-		err = topic.SaveEnd(ctx, statetable.Writable(s.catalog), stream, end)
+	if err == nil && end.Next > 0 && end.Skipped.To == end.Next && !end.Journaled {
+		err = s.saveGap(ctx, stream, end)
 	}
 	return end, err
+}
+
+// saveGap stores an end that follows a gap, also in the journal. Once a row follows the gap, nothing
+// else shows where it began. After a crash in here, the next owner starts again.
+func (s *shardLog) saveGap(ctx context.Context, stream string, end topic.End) error {
+	state := statetable.Writable(s.catalog)
+	if err := journal.BatchRepeatable(ctx, func(ctx context.Context) error { return topic.SaveGap(ctx, state, stream, end) }); err != nil {
+		return err
+	}
+	end.Journaled = true
+	return topic.SaveGap(ctx, state, stream, end)
 }
 
 // frontier returns the first row that is not absorbed, and the first that is not mirrored either.

@@ -162,7 +162,9 @@ func (r *resentFinder) search(ctx context.Context, stream string, wanted candida
 	if err := r.flush(ctx, stream); err != nil {
 		return err
 	}
-	page := catalog.PlanRequest{Stream: stream, From: r.job.filter.fork, Limit: resentPage}
+	// The filter's fork can be later, if a rebuild found a slot missing here. That may have been the next owner's.
+	from := segment.Pos{Epoch: r.job.filter.fork.Epoch, Seq: r.job.left[0].Base}
+	page := catalog.PlanRequest{Stream: stream, From: from, Limit: resentPage}
 	failed, incomplete := "", false // the last object that was missing or corrupt
 	for more := true; more && len(wanted) > 0; {
 		plan, err := r.job.Catalog.Plan(ctx, page)

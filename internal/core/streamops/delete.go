@@ -62,9 +62,10 @@ func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptio
 		return done, err
 	}
 	var batch []catalog.StreamCut
+	first := true
 	flush := func() error {
 		err := journal.Batch(ctx, func(ctx context.Context) error {
-			if done.Streams == 0 { // the first batch
+			if first {
 				if err := stranded.RecordPrefix(ctx, m.cat, prefix, exclude03); err != nil {
 					return err
 				}
@@ -74,14 +75,19 @@ func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptio
 		if err != nil {
 			return err
 		}
+		batch = slices.DeleteFunc(batch, func(cut catalog.StreamCut) bool { return !cut.Delete })
 		for _, cut := range batch[:min(len(batch), sampleSize-len(done.Sample))] {
 			done.Sample = append(done.Sample, cut.Name)
 		}
-		done.Streams, batch = done.Streams+len(batch), nil
+		done.Streams, batch, first = done.Streams+len(batch), nil, false
 		return nil
 	}
 	err := EachStream(ctx, m.cat, prefix, "", func(s *catalog.Stream) (bool, error) {
-		if (!s.Deleted || o.Purge) && (o.Only == nil || o.Only(s.Name)) {
+		switch {
+		case o.Only != nil && !o.Only(s.Name):
+		case s.Deleted && !o.Purge: // an earlier attempt may have failed before its journal entry
+			batch = append(batch, catalog.StreamCut{Name: s.Name, Below: s.LiveFrom})
+		default:
 			batch = append(batch, catalog.StreamCut{Name: s.Name, Delete: true})
 		}
 		if len(batch) < batchSize {
@@ -126,6 +132,19 @@ func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o D
 	return g.Wait()
 }
 
+// RepeatTrim journals how far a stream is trimmed. A request that finds its rows deleted calls it,
+// because an earlier attempt may have failed between its commit and its journal entry.
+func (m *Manager) RepeatTrim(ctx context.Context, stream string) error {
+	s, err := m.cat.Stream(ctx, stream)
+	if err == nil && s.LiveFrom != (segment.Pos{}) {
+		_, err = m.cat.TrimStream(ctx, stream, s.LiveFrom)
+	}
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
 // TrimBefore deletes a stream's uploaded rows up to the first whose timestamp is t or later.
 // unchanged reports that there was no such row to delete.
 func (m *Manager) TrimBefore(ctx context.Context, stream string, t time.Time) (s catalog.Stream, unchanged bool, err error) {
@@ -146,7 +165,11 @@ func (m *Manager) trimBefore(ctx context.Context, stream string, t time.Time, to
 	if err == nil && !toEnd && s.Last.Less(s.LiveFrom) {
 		err = catalog.ErrBeyondTip
 	}
-	if err != nil || s.Last.Less(s.LiveFrom) {
+	if err != nil {
+		return s, false, err
+	}
+	if s.Last.Less(s.LiveFrom) {
+		err = m.RepeatTrim(ctx, stream)
 		return s, err == nil, err
 	}
 	below := s.Last.Next()

@@ -2,6 +2,7 @@ package streamops
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -85,4 +86,15 @@ func (m *Manager) Exclude03(ctx context.Context) error {
 		_, err = m.state.UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildAfter03, Value: []byte("true"), Expect: catalog.AnyVersion})
 	}
 	return err
+}
+
+// DeleteStranded keeps salvage from restoring a stream's rows. It returns the position of its last
+// published row, which is zero if there is none.
+func (m *Manager) DeleteStranded(ctx context.Context, name string) (last segment.Pos, _ error) {
+	s, err := m.cat.Stream(ctx, name)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return last, err
+	}
+	s.Name = name
+	return s.Last, journal.Batch(ctx, func(ctx context.Context) error { return stranded.RecordDeletes(ctx, m.cat, []catalog.Stream{s}) })
 }

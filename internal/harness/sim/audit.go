@@ -37,7 +37,7 @@ func (p *process) runAuditor() {
 		return
 	}
 	var sum auditor.Summary
-	for p.pause(p.ctx, 3*time.Second+p.jitter(6*time.Second)) && !p.sim.ending() {
+	for p.pause(p.ctx, 3*time.Second+p.sim.cfg.auditPause+p.jitter(6*time.Second)) && !p.sim.ending() {
 		_, err := a.Once(p.ctx, auditor.OnceOptions{})
 		p.hit("auditor once " + p.outcome(err))
 		if p.alive() {

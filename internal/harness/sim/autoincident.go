@@ -69,6 +69,8 @@ func (p *process) delayTaker(ctx context.Context, verb string) {
 // wantsShared draws a client's acknowledgement.
 func (s *Sim) wantsShared(rng *rand.Rand) bool {
 	switch {
+	case s.cfg.localOnly:
+		return false
 	case s.cfg.incident != nil:
 		s.mu.Lock()
 		defer s.mu.Unlock()

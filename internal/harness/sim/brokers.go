@@ -112,6 +112,9 @@ func (s *Sim) loseOwnersDisk() {
 // until stop. Followers end when ctx does.
 func (p *process) listen(ctx context.Context) (serve func(*localtier.Writer, catalog.Topology), stop func(), err error) {
 	s := p.sim
+	if s.cfg.topics {
+		return p.listenForTopics(ctx)
+	}
 	if !s.cfg.brokers {
 		return func(*localtier.Writer, catalog.Topology) {}, func() {}, nil
 	}

@@ -80,6 +80,8 @@ func keyOf(args ...any) string {
 
 func aboutOf(a any) string {
 	switch a := a.(type) {
+	case string:
+		return a
 	case catalog.Acquire:
 		return fmt.Sprintf("%s term %d resume %t steal %t", a.Chain, a.Expect, a.Resume, a.Steal)
 	case catalog.Absorb:

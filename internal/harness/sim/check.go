@@ -2,11 +2,14 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -30,6 +33,7 @@ type checker struct {
 	lost     map[string]*content    // keys that an event took out of every bucket
 	promised promises
 	mirror   mirrorModel
+	topics   topicModel
 	changes  uint64
 
 	lives map[string][]segment.Pos // by stream: the position after its last row, each time it was forgotten
@@ -54,7 +58,7 @@ type checker struct {
 
 func newChecker(s *Sim) *checker {
 	return &checker{
-		lives: map[string][]segment.Pos{}, ends: map[string]segment.Pos{},
+		lives: map[string][]segment.Pos{}, ends: map[string]segment.Pos{}, topics: newTopicModel(),
 		closing: map[segment.Epoch]time.Time{}, consumers: map[segment.Chain]consumerPromise{}, cuts: map[string][]cut{}, unsalvaged: map[string]bool{},
 		sim: s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
 		rows: map[segment.Chain]catalog.ChainRow{}, live: map[string]segment.Pos{}, trims: map[string]segment.Pos{},
@@ -88,6 +92,11 @@ func (k *checker) after(c *call) {
 		return
 	}
 	k.changes = changes
+	if strings.HasPrefix(c.key, topic.TopicKeys) {
+		k.readTopics()
+	} else if k.sim.cfg.topics && strings.HasPrefix(c.key, statetable.Deleted) {
+		k.readDeletes()
+	}
 	k.sim.cat.View(func(v memory.View) {
 		k.chains(v)
 		k.resharded(v, c)
@@ -97,8 +106,9 @@ func (k *checker) after(c *call) {
 		k.noteCut(v, c)
 		k.consumersKept(v)
 		switch c.what {
-		case "cat AbsorbSlot", "cat CommitRewrite", "cat RetireRefs", "cat TrimStream", "cat DeleteStream", "cat RaiseWatermark", "cat AcceptLoss", "cat ForgetStreams":
+		case "cat AbsorbSlot", "cat CommitRewrite", "cat RetireRefs", "cat TrimStream", "cat TrimStreams", "cat DeleteStream", "cat RaiseWatermark", "cat AcceptLoss", "cat ForgetStreams":
 			k.refs(v)
+			k.stayDeleted(v)
 		}
 	})
 	k.mirrored()

@@ -150,6 +150,9 @@ func (k *checker) happened(c segment.Chain, r slotRow) {
 		return
 	}
 	rec := k.model.byPayload[r.payload]
+	if rec != nil && k.sim.cfg.topics {
+		k.entered(c, r, rec)
+	}
 	switch {
 	case rec == nil:
 		k.violated("I1", "chain %s seq %d of %q holds %q, which nobody appended", c, r.seq, r.stream, short(r.payload))
@@ -158,7 +161,7 @@ func (k *checker) happened(c segment.Chain, r slotRow) {
 	case rec.deleted:
 		k.violated(ruleSalvage, "%q of %q was deleted, and is back at %s seq %d", short(r.payload), r.stream, c, r.seq)
 	case rec.inHistory && k.hiddenFromSalvage(rec):
-	case rec.inHistory:
+	case rec.inHistory && !k.mayRepeat(rec):
 		k.violated("I1", "%q is twice in the history, the second time at %s seq %d", short(r.payload), c, r.seq)
 	default:
 		rec.inHistory, rec.in, rec.at = true, c, r.seq
@@ -179,7 +182,9 @@ func (k *checker) trimmed(v memory.View, c *call) {
 		if c.what == "cat DeleteStream" {
 			may = later(may, s.Last.Next())
 		}
-		if may.Less(s.LiveFrom) {
+		if k.sim.cfg.topics {
+			k.trimAsked(s, later(was, may), c)
+		} else if may.Less(s.LiveFrom) {
 			k.violated("I1", "stream %q: live_from is %s, the operator asked for %s at most", s.Name, s.LiveFrom, may)
 		}
 		k.live[s.Name] = s.LiveFrom

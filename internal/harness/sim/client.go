@@ -22,6 +22,9 @@ const clients = 3
 func (p *process) serve(ctx context.Context, w *localtier.Writer, t catalog.Topology) {
 	ctx, end := context.WithCancel(ctx)
 	for i := range clients {
+		if i > 0 && p.sim.cfg.topics {
+			break
+		}
 		n := p.served*clients + i
 		c := &client{p: p, w: w, rng: p.rand("client", n), name: fmt.Sprintf("%s-%d-%d", p.name, p.life, n)}
 		p.done.Go(func() { c.run(named(ctx, c.name)) })
@@ -91,6 +94,10 @@ func (c *client) append(ctx context.Context) {
 	p, s, rng := c.p, c.p.sim, c.rng
 	number := rng.IntN(len(streamNames))
 	stream := streamNames[number]
+	job := s.cfg.topics && rng.IntN(3) > 0
+	if job {
+		stream = s.jobAt(0)
+	}
 	if s.isIdle(stream) {
 		return
 	}
@@ -107,7 +114,7 @@ func (c *client) append(ctx context.Context) {
 	}
 	var as localtier.Producer
 	tries := 1
-	if rng.IntN(2) == 0 {
+	if rng.IntN(2) == 0 && !job {
 		c.told[number]++
 		as = localtier.Producer{ID: fmt.Sprintf("%s-%d-%d", c.name, c.gave, number), Sequence: c.told[number]}
 		s.sending(as, recs)
@@ -119,7 +126,7 @@ func (c *client) append(ctx context.Context) {
 			p.hit("append again " + kindOf(err))
 		}
 		if err == nil && p.alive() {
-			s.check.acknowledged(p, recs, res, ack)
+			s.check.acknowledged(p, recs, res, p.promised(ack))
 		}
 		if err == nil {
 			return

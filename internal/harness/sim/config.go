@@ -11,7 +11,9 @@ import (
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/service/backlog"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -60,6 +62,9 @@ type Config struct {
 	// brokers: writers serve HTTP to clients and to each other.
 	brokers bool
 	probes  bool // see WithProbes
+	// topics: writers serve topics and a group.
+	topics bool
+	load   topicLoad
 	// deletes: their clients are deleteCallers.
 	deletes bool
 	forgets bool // GCMaxAge is short in every seed
@@ -67,6 +72,8 @@ type Config struct {
 	finishes int
 	// takerDelay widens the windows before and after a taker's claim.
 	takerDelay time.Duration
+	auditPause time.Duration // added to the pause between an auditor's passes
+	localOnly  bool          // appends to streams never wait for the bucket
 	extraDrain time.Duration // added to a reshard's drain
 	// extraStreams raises the number of streams that seals a segment.
 	extraStreams int
@@ -114,6 +121,10 @@ type Hooks struct {
 	Broker func(*broker.Parts, *httpapi.Remote)
 	// Writer wraps the writer below a broker.
 	Writer func(broker.Writer) broker.Writer
+	// Fetched changes the result of a fetch.
+	Fetched func(*topics.Fetched)
+	// Beat changes a heartbeat of the consumer protocol.
+	Beat func(*group.Beat)
 	// NoJournal leaves changes out of the recovery journal.
 	NoJournal bool
 	// Skip names guards that the catalog does not ask.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -24,6 +25,12 @@ type slotRow struct {
 	stream  string
 	sum     uint64
 	payload string
+	offset  int64 // -1 outside a partition
+}
+
+func slotRowOf(stream string, r segment.Row) slotRow {
+	rec, _ := topic.FromRow(r)
+	return slotRow{r.Seq, stream, segment.RowSum(r), string(r.Payload), rec.Offset}
 }
 
 func digest(body []byte) uint64 { return xxhash.Sum64(body) }
@@ -65,7 +72,7 @@ func (o *content) chunk(c *segment.Chunk, stored []byte) error {
 			sum := segment.RowSum(r)
 			t.add(segment.Pos{Epoch: c.Epoch, Seq: r.Seq}, segment.Chain{Epoch: c.Epoch, Shard: c.Shard}, sum)
 			if o.footer.Kind == segment.ObjSlot {
-				o.rows = append(o.rows, slotRow{r.Seq, c.Stream, sum, string(r.Payload)})
+				o.rows = append(o.rows, slotRowOf(c.Stream, r))
 			}
 		}
 	}

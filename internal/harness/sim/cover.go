@@ -3,6 +3,7 @@ package sim
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/strandline/strandline/localtier"
 )
@@ -103,4 +104,39 @@ func crashPoints() []string {
 		string(localtier.StepFetched), string(localtier.StepHydrated), string(localtier.StepPlanned), string(localtier.StepWatermark),
 		string(localtier.StepReclaimed),
 	}
+}
+
+// countConsumed counts what had happened when the group received a record.
+func (k *checker) countConsumed(e *entry) {
+	s := k.sim
+	count := func(when string, is bool) {
+		if is {
+			s.cover.hitLocked(s, "consumed "+when)
+		}
+	}
+	count("after a rollback", s.back.behind)
+	count("after a rebuild", s.rebuilt)
+	count("after a reshard", e.pos.Epoch > 1 && !s.rebuilt)
+	count("after a salvage", e.salvaged)
+	count("in a recreated topic", e.life > 0)
+	count("after a stream was forgotten", len(k.lives) > 0)
+	count("from the mirror", e.pos.Seq >= k.rows[e.shard].NextSeq)
+	count("with automatic writers", s.cfg.auto)
+	count("with static writers", !s.cfg.auto)
+}
+
+// WantedWithTopics is what the seeds with topics must reach by themselves.
+func WantedWithTopics() []string {
+	faults := slices.DeleteFunc(Wanted(), func(w string) bool {
+		return !strings.HasPrefix(w, "event ") && !strings.HasPrefix(w, "fault store ") && !strings.HasPrefix(w, "fault catalog ")
+	})
+	return append(faults,
+		"consumed after a rollback", "consumed after a rebuild", "consumed after a reshard", "consumed after a salvage",
+		"consumed in a recreated topic", "consumed after a stream was forgotten", "consumed from the mirror",
+		"consumed with automatic writers", "consumed with static writers", "rollback replayed", "rebuilt after a rollback", "rebuilt after a drop",
+		"produce acks=0", "produce acks=1", "produce acks=all", "retry of a deleted batch", "append under min-ack",
+		"group commit", "group rebalance", "group member fenced", "group reset", "group resumed at its commit", "gap crossed", "gap crossed to the end",
+		"group revocation", "partition moved between protocols", "topic deleted", "operator delete records fine", "record expired", "deleted row not salvaged",
+		"forced delete of a name", "forced delete of a prefix", "forced delete of a topic", "forced delete fenced a writer",
+	)
 }

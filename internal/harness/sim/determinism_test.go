@@ -42,6 +42,18 @@ func TestOneSeedOneRun(t *testing.T) {
 	}
 }
 
+// TestOneSeedOneRunWithTopics replays the seeds of TestSim that have topics.
+func TestOneSeedOneRunWithTopics(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs seeds twice")
+	}
+	for n := *from; n < *from+uint64(max(*replays, 7)); n++ {
+		if hasTopics(n) {
+			replay(t, ordinary(n))
+		}
+	}
+}
+
 // replay runs cfg twice, and fails the test if the runs differ.
 func replay(t *testing.T, cfg sim.Config) sim.Result {
 	t.Helper()

@@ -21,7 +21,11 @@ func (s *Sim) readBack() error {
 	if err != nil {
 		return err
 	}
-	for _, stream := range streamNames {
+	streams := streamNames
+	if s.cfg.topics {
+		streams = sortedKeys(s.check.topics.entries)
+	}
+	for _, stream := range streams {
 		if err := p.readThrough(r, stream); err != nil {
 			return err
 		}
@@ -63,6 +67,7 @@ func (p *process) readThrough(r *coldload.Reader, stream string) error {
 func (k *checker) kept() {
 	for i, r := range k.model.records {
 		switch {
+		case r.batch != nil && r.inHistory: // it has an offset instead of a position
 		case r.isSafe() && r.inHistory && !r.destroyed && (r.in != r.chain || r.at != r.seq):
 			k.violated("I8", "%q was acknowledged as %s at %s seq %d, but is at %s seq %d", short(r.payload), r.acked, r.chain, r.seq, r.in, r.at)
 		case r.acked == localtier.AckMirrored && r.isSafe() && r.inHistory:

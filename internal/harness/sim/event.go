@@ -48,6 +48,13 @@ func (s *Sim) event() bool {
 
 // powerCuts ends the processes whose disks went off, and reports whether there were any.
 func (s *Sim) powerCuts() (killed bool) {
+	due := false // this runs before every step, and rarely has anything to do
+	for _, p := range s.processes {
+		due = due || !p.alive() || p.command && p.over() || p.machine != nil && p.machine.powerGone()
+	}
+	if !due {
+		return false
+	}
 	for _, name := range sortedKeys(s.processes) {
 		p := s.processes[name]
 		if p.machine != nil && p.alive() && p.machine.powerGone() {

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -51,6 +52,14 @@ func (s *Sim) isIdle(stream string) bool {
 type forgettingCatalog struct {
 	statefulCatalog
 	forgotten.Store
+}
+
+// TrimStreams makes each trim a step of its own, unless they must check consumers.
+func (c forgettingCatalog) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error) {
+	if slices.ContainsFunc(cuts, func(cut catalog.StreamCut) bool { return cut.AckedIn != segment.Chain{} }) {
+		return catalog.TrimStreams(ctx, c.mirrored, cuts)
+	}
+	return catalog.TrimStreams(ctx, c.statefulCatalog, cuts)
 }
 
 func (k *checker) noteStreams(v memory.View) {

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -150,7 +151,7 @@ func (k *checker) rowsOf(p *mirrortable.Piece) []slotRow {
 		err = errors.Join(err, frameErr, batchErr)
 		for i, r := range batch.Rows {
 			r.Seq = batch.First + segment.Seq(i)
-			rows = append(rows, slotRow{r.Seq, batch.Stream, segment.RowSum(r), string(r.Payload)})
+			rows = append(rows, slotRowOf(batch.Stream, r))
 			if rec := k.model.byPayload[string(r.Payload)]; rec != nil {
 				rec.mirrored = true
 			}
@@ -235,3 +236,26 @@ func (k *checker) tokenValid(r *record) {
 }
 
 func isMirrorKey(key string) bool { return strings.HasPrefix(key, mirror.KeyPrefix) }
+
+// lossReported checks a writer that has just opened. If it has replaced one whose mirrored rows the
+// catalog lost, status must report that.
+func (k *checker) lossReported(p *process, w *localtier.Writer) {
+	shards := w.Status()
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	if !k.sim.back.behind || k.sim.back.stale || p.name[0] != 'w' || !p.alive() {
+		return
+	}
+	failovers, err := stranded.List(context.Background(), k.sim.cat)
+	for _, r := range k.model.records {
+		took := slices.ContainsFunc(shards, func(st localtier.ShardStatus) bool {
+			return st.Chain == r.chain && st.Term > r.term && st.State == localtier.StateServing
+		})
+		if !r.dropped || r.acked != localtier.AckMirrored || r.inHistory || r.machine == p.machine || !took {
+			continue
+		}
+		if k.sim.cover.hitLocked(k.sim, "takeover after mirrored rows were lost"); !slices.ContainsFunc(failovers, func(f stranded.Failover) bool { return f.Chain() == r.chain }) {
+			k.violated(ruleUnreported, "the catalog lost %q, which %s had mirrored, and reports no failover (%v)", short(r.payload), r.machine.name, err)
+		}
+	}
+}

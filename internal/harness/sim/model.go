@@ -2,6 +2,7 @@ package sim
 
 import (
 	"sort"
+	"time"
 
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -27,6 +28,11 @@ type record struct {
 	life    int // of the machine's disk
 
 	follows segment.Pos // its condition, if that is a position
+
+	attempted time.Time
+	batch     *batch // nil unless it was produced to a topic
+	entry     *entry // its latest, in a run with topics
+	removed   bool   // an acknowledged delete covers it
 
 	acked localtier.Ack // "": nobody was told that it is there
 	chain segment.Chain // where it was said to be
@@ -111,7 +117,7 @@ func (m *model) attempt(p *process, stream string, n, size int) []*record {
 	for i := range out {
 		m.rows++
 		// The number is of the client's own: two clients may come in either order.
-		r := &record{payload: payloadOf(m.rows, size), stream: stream, machine: p.machine}
+		r := &record{payload: payloadOf(m.rows, size), stream: stream, machine: p.machine, attempted: time.Now()}
 		if p.machine != nil { // otherwise the acknowledgement sets both
 			r.life = p.machine.life
 		}

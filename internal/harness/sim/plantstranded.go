@@ -75,7 +75,7 @@ func consumerDuringExpiry(s *script) {
 		s.must(s.append(owner, localtier.AckShared))
 	}
 	a := s.spawn("a1")
-	m := streamops.New(verbs.Around(s.cat, a.verb), a.classes, nil) // a.catalog has no batched trims
+	m := streamops.New(verbs.Around(s.cat, a.verb), a.classes, nil)
 	s.must(m.ChangeRule(a.ctx, streamops.RuleChange{Prefix: "unrelated/", Age: streamops.Forever}))
 	s.retainOneRow()
 	s.applying.Lock()

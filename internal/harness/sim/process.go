@@ -46,6 +46,8 @@ type process struct {
 	witnessFailed atomic.Bool // a fault hit one of its requests for the witness
 	audits        bool        // an auditor works in it
 	immune        bool        // nothing befalls it
+	external      bool        // a client, which a rebuild does not stop
+	knowsMinAck   bool        // a writer that started after the minimum was set
 	command       bool        // an operator's: it does not start again by itself
 	machine       *machine    // a writer's
 	intercept     func(*call) // a script's hook before each call; may be nil
@@ -58,11 +60,17 @@ type process struct {
 	done    sync.WaitGroup
 }
 
-// newProcess wires a process; it does nothing yet.
-func (s *Sim) newProcess(name string) (*process, error) {
+// newBareProcess returns a process without a catalog or buckets.
+func (s *Sim) newBareProcess(name string) *process {
 	s.lives[name]++
 	p := &process{sim: s, name: name, life: s.lives[name], readEra: len(s.back.former), counts: map[string]int{}, uuids: map[string]int{}}
 	p.ctx, p.end = context.WithCancel(wakeup.Task{Await: p.yield}.Start(context.Background(), name))
+	return p
+}
+
+// newProcess wires a process; it does nothing yet.
+func (s *Sim) newProcess(name string) (*process, error) {
+	p := s.newBareProcess(name)
 	var set objstore.Set
 	for _, b := range s.buckets {
 		store, err := newStore(p, b)
@@ -74,7 +82,7 @@ func (s *Sim) newProcess(name string) (*process, error) {
 	p.catalog = s.cfg.Hooks.above(p.name, newCatalog(p, s.cfg.Hooks.catalog(p.name, p.checkAssignment(s.cat))))
 	p.classes = objstore.Classes{string(segment.ClassStandard): set}
 	if !s.cfg.Hooks.NoJournal {
-		p.catalog = journal.New(p.catalog, p.classes).Catalog()
+		p.catalog = journal.New(p.guarded(p.catalog), p.classes).Catalog()
 	}
 	return p, nil
 }

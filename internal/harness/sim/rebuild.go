@@ -66,7 +66,7 @@ func (s *Sim) recover() bool {
 func (s *Sim) halt() {
 	s.recovery.halted = true
 	for _, name := range sortedKeys(s.processes) {
-		if p := s.processes[name]; !p.rebuilds {
+		if p := s.processes[name]; !p.rebuilds && !p.external {
 			s.kill(p, "for the rebuild")
 		}
 	}

@@ -63,13 +63,18 @@ func (p *process) reshard(ctx context.Context, shards uint32, settle bool) error
 	p.resharding.Store(&want)
 	r := &node.Reshard{
 		Node: p.node(), Drain: reshardDrain + p.sim.cfg.extraDrain, Cut: p.cut,
-		Config:    localtier.Config{WAL: wal.Config{NewUUID: p.newUUID}, LeaseTime: p.sim.cfg.Lease, MinFreeDisk: -1, Jitter: p.jitter},
+		Config:    p.configWithoutDisk(),
 		AfterStep: func(step string) error { return p.cut(localtier.Step("reshard " + step)) },
 	}
 	if planted := p.sim.cfg.Hooks.Reshard; planted != nil {
 		return planted(ctx, r, want.change())
 	}
 	return r.Run(ctx, want.change())
+}
+
+// configWithoutDisk is for a command that fences chains.
+func (p *process) configWithoutDisk() localtier.Config {
+	return localtier.Config{WAL: wal.Config{NewUUID: p.newUUID}, LeaseTime: p.sim.cfg.Lease, MinFreeDisk: -1, Jitter: p.jitter}
 }
 
 // resharded checks a catalog change made by a reshard.

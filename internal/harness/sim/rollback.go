@@ -102,19 +102,33 @@ func (s *Sim) rollBack() {
 	b.lastValid = b.former[len(b.former)-1]
 	s.applying.Unlock()
 	s.diagnose()
+	if s.cfg.topics { // a guard relies on a failover taking some time
+		s.mu.Lock()
+		s.catalogAway = time.Now().Add(time.Second)
+		s.mu.Unlock()
+	}
+	if s.cfg.load.diesWithCatalog {
+		s.killLeader()
+		if a := s.victim("a"); a != nil {
+			s.kill(a, "with the catalog")
+		}
+	}
 }
 
 // replaceCatalog requires s.applying.
 func (s *Sim) replaceCatalog(with *memory.Snapshot, missing []rebuild.Missing) {
 	b := &s.back
 	b.former = append(b.former, s.cat.Snapshot())
+	s.cat.View(s.check.noteDead)
 	s.check.dropMirrored(b.commitsLost)
 	s.cat.Restore(with)
 	s.mu.Lock()
 	s.late = slices.DeleteFunc(s.late, func(c *call) bool { return !c.store() }) // sent to the old database
 	s.mu.Unlock()
 	s.compareMarks()
+	s.check.readTopics()
 	s.check.rebase(missing)
+	s.cat.View(s.check.stayDeleted)
 	s.check.mirrored()
 }
 

@@ -94,11 +94,15 @@ type cut struct {
 // noteCut follows each step. A delete reaches stranded rows in a second commit, before it returns.
 func (k *checker) noteCut(v memory.View, c *call) {
 	stream, _, _ := strings.Cut(c.key, " ")
+	var others []string
 	switch {
+	case c.what == "cat TrimStreams":
+		others = strings.Fields(strings.Trim(c.key, "[]"))
 	case c.what == "cat TrimStream" || c.what == "cat DeleteStream":
 	case c.what != "cat UpdateState" || !strings.HasPrefix(c.key, statetable.Deleted):
 		return
 	default: // each prefix that is deleted is also the name of the only stream that has it
+		others = k.topics.justDeleted
 		for _, name := range append([]string{deletedStream}, streamNames...) {
 			if strings.Contains(c.key, stranded.Hash(name)) {
 				stream = name
@@ -111,7 +115,9 @@ func (k *checker) noteCut(v memory.View, c *call) {
 			applied.ended[row.Chain]--
 		}
 	}
-	k.cuts[stream] = append(k.cuts[stream], applied)
+	for _, name := range append(others, stream) {
+		k.cuts[name] = append(k.cuts[name], applied)
+	}
 }
 
 // maySkip reports whether salvage listed the i-th row's stream, and a trim or delete came after

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -41,25 +42,10 @@ func (c *call) store() bool { return c.op != "" }
 // order is by what a call is, never by when it came: goroutines that wake together park
 // in any order.
 func (c *call) compare(d *call) int {
-	for _, by := range []int{
-		strings.Compare(c.p.name, d.p.name), strings.Compare(c.what, d.what), strings.Compare(c.key, d.key),
-		compareUint(c.site, d.site), c.nth - d.nth,
-	} {
-		if by != 0 {
-			return by
-		}
+	if c.p.name != d.p.name {
+		return strings.Compare(c.p.name, d.p.name)
 	}
-	return 0
-}
-
-func compareUint(a, b uint64) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
+	return cmp.Or(strings.Compare(c.what, d.what), strings.Compare(c.key, d.key), cmp.Compare(c.site, d.site), c.nth-d.nth)
 }
 
 // park waits until the scheduler decides on the call. A caller whose ctx ends first
@@ -80,8 +66,8 @@ func (s *Sim) park(ctx context.Context, c *call) fate {
 		return fate{}
 	}
 	var inline bool
-	// Walking the stack is expensive. Other calls are never inline or late, so they do it on demand.
-	if c.mutates || c.p.machine != nil {
+	// Walking the stack is expensive. Calls that cannot be inline do it on demand.
+	if s.mayRaise = s.mayRaise || c.what == "cat SetRetention"; c.what == "cat LeaseDuty" || c.what == "cat ReleaseDuty" || s.mayRaise && c.p.machine != nil {
 		c.site, inline = caller()
 	}
 	if inline {

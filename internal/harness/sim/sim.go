@@ -35,17 +35,19 @@ type Sim struct {
 	arrivals    int // calls that have parked
 	parked      []*call
 	late        []*call
-	yielders    []yielder
+	yielders    []*yielder
 	doomed      []*process
 	bill        bill
 	direct      bool // calls happen at once: the faults are over
+	mayRaise    bool // retention was set, so writers may raise watermarks
 	trace       trace
 	cover       Coverage
 	terms       map[string]bool // roles that are asked to end in order
 	catalogAway time.Time
-	localFrom   time.Time            // when an incident switches clients to local acknowledgements
-	stepped     time.Duration        // what the database's clock is ahead
-	listeners   map[string]*listener // by address
+	localFrom   time.Time               // when an incident switches clients to local acknowledgements
+	stepped     time.Duration           // what the database's clock is ahead
+	listeners   map[string]*listener    // by address
+	servers     map[string]*topicServer // likewise
 	placed      map[placement]recordingWriter
 
 	// The scheduler's own.
@@ -61,7 +63,9 @@ type Sim struct {
 	machines  map[string]*machine
 	running   sync.WaitGroup
 	auditing  sync.WaitGroup // those of them that audit
-	retained  bool           // a policy that gives up was ever set
+	producers []*producer
+	minAckSet bool // Sim.applying
+	retained  bool // a policy that gives up was ever set
 }
 
 // Result of a run.
@@ -100,6 +104,7 @@ func Run(cfg Config) Result {
 	}
 	s.trace = trace{all: cfg.Trace, began: time.Now()}
 	s.listeners, s.placed = map[string]*listener{}, map[placement]recordingWriter{}
+	s.servers = map[string]*topicServer{}
 	s.check = newChecker(s)
 	s.end = time.Now().Add(cfg.Span)
 	s.build()
@@ -178,6 +183,11 @@ func (s *Sim) found() error {
 	if _, err = p.node().Bootstrap(ctx, s.cfg.Shards); err != nil {
 		return err
 	}
+	if s.cfg.topics {
+		if err := p.foundTopics(); err != nil {
+			return err
+		}
+	}
 	return s.enableMirror()
 }
 
@@ -244,6 +254,9 @@ func (s *Sim) start() {
 	s.drawEvents()
 	s.drawIncident()
 	s.startCallers()
+	if s.cfg.topics {
+		s.startTopics()
+	}
 }
 
 // begin starts a process of a role.
@@ -257,7 +270,7 @@ func (s *Sim) begin(name string) {
 	run := p.runReader
 	switch name[0] {
 	case 'w':
-		p.machine = s.machines[name]
+		p.machine, p.knowsMinAck = s.machines[name], s.minAckSet && !s.back.behind
 		run = p.runWriter
 	case 'a':
 		s.auditing.Add(1)

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -15,16 +16,20 @@ import (
 )
 
 var (
-	seeds    = flag.Int("seeds", 24, "how many seeds to run; 0: until stopped")
-	from     = flag.Uint64("from", 1, "the first of them; 0: drawn at random")
-	one      = flag.Uint64("seed", 0, "run this seed alone")
-	show     = flag.Bool("show", false, "print every step")
-	mirrored = flag.Bool("mirror", false, "enable mirroring in every seed of TestSim, not in every fifth")
-	forgets  = flag.Bool("forget", false, "forget streams in every seed of TestSim, not in every fourth")
-	logs     = flag.Bool("logs", false, "print what the processes log")
+	seeds      = flag.Int("seeds", 24, "how many seeds to run; 0: until stopped")
+	from       = flag.Uint64("from", 1, "the first of them; 0: drawn at random")
+	one        = flag.Uint64("seed", 0, "run this seed alone")
+	show       = flag.Bool("show", false, "print every step")
+	mirrored   = flag.Bool("mirror", false, "enable mirroring in every seed of TestSim, not in every fifth")
+	forgets    = flag.Bool("forget", false, "forget streams in every seed of TestSim, not in every fourth")
+	onlyTopics = flag.Bool("topics", false, "skip the seeds of TestSim that have no topics")
+	logs       = flag.Bool("logs", false, "print what the processes log")
 )
 
 func TestMain(m *testing.M) {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400) // a run allocates much and keeps little
+	}
 	sim.Prepare()
 	m.Run()
 }
@@ -62,22 +67,28 @@ func TestSim(t *testing.T) {
 
 // totals are of all seeds so far.
 type totals struct {
-	mu       sync.Mutex // below
-	seeds    int
-	steps    int
-	rows     int
-	virtual  time.Duration
-	coverage sim.Coverage
-	began    time.Time
+	mu         sync.Mutex // below
+	seeds      int
+	steps      int
+	rows       int
+	virtual    time.Duration
+	coverage   sim.Coverage
+	withTopics sim.Coverage
+	next       uint64 // the seed after the last
+	began      time.Time
 }
 
 func (s *totals) run(t *testing.T, first uint64, n int) {
 	t.Helper()
 	if s.coverage == nil {
-		s.coverage, s.began = sim.Coverage{}, time.Now()
+		s.coverage, s.withTopics, s.began = sim.Coverage{}, sim.Coverage{}, time.Now()
 	}
+	s.next = first + uint64(n)
 	t.Run(fmt.Sprint("from", first), func(t *testing.T) {
 		for i := range uint64(n) {
+			if *onlyTopics && !hasTopics(first+i) {
+				continue
+			}
 			t.Run(fmt.Sprint(first+i), func(t *testing.T) {
 				t.Parallel()
 				s.add(seed(t, first+i))
@@ -86,9 +97,11 @@ func (s *totals) run(t *testing.T, first uint64, n int) {
 	})
 }
 
-// seed runs one.
-func seed(t *testing.T, n uint64) sim.Result {
-	t.Helper()
+// hasTopics uses a modulus that no other choice does, so topics meet all of those.
+func hasTopics(n uint64) bool { return n%13%3 == 1 }
+
+// ordinary returns the run of a seed in TestSim.
+func ordinary(n uint64) sim.Config {
 	cfg := sim.Default(n)
 	if n%11 == 5 && !cfg.Rollback { // a rollback is drawn in graces, and the default one is longer than a run
 		cfg = cfg.WithGracesUnset()
@@ -99,6 +112,16 @@ func seed(t *testing.T, n uint64) sim.Result {
 	if n%5 == 1 || *mirrored {
 		cfg = cfg.WithMirror()
 	}
+	if hasTopics(n) {
+		cfg = cfg.WithTopics()
+	}
+	return cfg
+}
+
+// seed runs one.
+func seed(t *testing.T, n uint64) sim.Result {
+	t.Helper()
+	cfg := ordinary(n)
 	if *show {
 		cfg.Trace = os.Stdout
 	}
@@ -120,6 +143,9 @@ func (s *totals) add(r sim.Result) {
 	s.rows += r.Rows
 	s.virtual += r.Virtual
 	s.coverage.Add(r.Coverage)
+	if hasTopics(r.Seed) {
+		s.withTopics.Add(r.Coverage)
+	}
 }
 
 // print says what was run, if it was many.
@@ -147,11 +173,23 @@ func (s *totals) enough(t *testing.T) {
 	if err := r.Err(); err != nil || r.Coverage[rare] == 0 {
 		t.Errorf("the script for %q reached it %d times: %v", rare, r.Coverage[rare], err)
 	}
-	if s.seeds < coverSeeds {
+	if s.seeds < coverSeeds || *onlyTopics {
 		return
 	}
 	s.coverage[rare] += r.Coverage[rare]
-	for _, what := range s.coverage.Missing(sim.Wanted()) {
+	// Any new catalog query changes which seeds reach a rare outcome.
+	for len(s.missing()) > 0 && s.seeds < 2*coverSeeds && !t.Failed() {
+		s.run(t, s.next, 20)
+	}
+	for _, what := range s.missing() {
 		t.Errorf("%d seeds never came by: %s", s.seeds, what)
 	}
+}
+
+func (s *totals) missing() []string {
+	missing := s.coverage.Missing(sim.Wanted())
+	for _, what := range s.withTopics.Missing(sim.WantedWithTopics()) {
+		missing = append(missing, what+", with topics")
+	}
+	return missing
 }

@@ -13,14 +13,14 @@ const tailMax = 400
 
 // trace is what happened, in order. Sim.mu guards it.
 type trace struct {
-	all   io.Writer // nil: only the tail is kept
-	lines []entry   // a ring
+	all   io.Writer   // nil: only the tail is kept
+	lines []traceLine // a ring
 	n     int
 	hash  uint64
 	began time.Time
 }
 
-type entry struct {
+type traceLine struct {
 	step int
 	at   time.Duration
 	who  string
@@ -29,7 +29,7 @@ type entry struct {
 	fate Fault
 }
 
-func (e *entry) String() string {
+func (e *traceLine) String() string {
 	s := fmt.Sprintf("%6d %12v %-5s %s %s", e.step, e.at, e.who, e.what, e.key)
 	if e.fate != FaultNone {
 		s += " ** " + string(e.fate)
@@ -43,21 +43,21 @@ func (t *trace) add(c *call, f fate) {
 		t.aside(c, f)
 		return
 	}
-	t.line(entry{who: c.p.name, what: c.what, key: c.key, fate: f.kind}, false)
+	t.line(traceLine{who: c.p.name, what: c.what, key: c.key, fate: f.kind}, false)
 }
 
 // aside takes in what happened at its own time: its place among the steps of one moment
 // is not the seed's to say.
 func (t *trace) aside(c *call, f fate) {
-	t.line(entry{who: c.p.name, what: c.what, key: c.key, fate: f.kind}, true)
+	t.line(traceLine{who: c.p.name, what: c.what, key: c.key, fate: f.kind}, true)
 }
 
 // note takes in an event.
 func (t *trace) note(who, what, detail string) {
-	t.line(entry{who: who, what: "-- " + what, key: detail}, false)
+	t.line(traceLine{who: who, what: "-- " + what, key: detail}, false)
 }
 
-func (t *trace) line(e entry, aside bool) {
+func (t *trace) line(e traceLine, aside bool) {
 	e.at = time.Since(t.began)
 	h := fnv.New64a()
 	text := strconv.AppendInt(make([]byte, 0, 256), int64(e.at), 10)

@@ -14,11 +14,11 @@ import (
 type yielder struct {
 	task   string
 	site   uint64
-	resume chan struct{}
+	resume chan struct{} // closed for its turn; a value asks for its site
 }
 
 // compare orders by identity, never by arrival.
-func (y yielder) compare(o yielder) int {
+func (y *yielder) compare(o *yielder) int {
 	return cmp.Or(strings.Compare(y.task, o.task), cmp.Compare(y.site, o.site))
 }
 
@@ -27,8 +27,7 @@ func named(ctx context.Context, name string) context.Context { return wakeup.Of(
 
 // yield implements wakeup.Task.Await.
 func (p *process) yield(task string) {
-	s, y := p.sim, yielder{task: task, resume: make(chan struct{})}
-	y.site, _ = caller()
+	s, y := p.sim, &yielder{task: task, resume: make(chan struct{}, 1)}
 	s.mu.Lock()
 	if s.direct || p.dead {
 		s.mu.Unlock()
@@ -37,9 +36,17 @@ func (p *process) yield(task string) {
 	s.yielders = append(s.yielders, y)
 	s.mu.Unlock()
 	s.poke()
-	select {
-	case <-y.resume:
-	case <-p.ctx.Done():
+	for asked := true; asked; {
+		select {
+		case _, asked = <-y.resume:
+		case <-p.ctx.Done():
+			return
+		}
+		if asked {
+			s.mu.Lock()
+			y.site, _ = caller()
+			s.mu.Unlock()
+		}
 	}
 }
 
@@ -51,8 +58,13 @@ func (s *Sim) resumeNext() bool {
 	if len(s.yielders) == 0 {
 		return false
 	}
-	first := slices.MinFunc(s.yielders, yielder.compare)
-	s.yielders = slices.DeleteFunc(s.yielders, func(y yielder) bool {
+	first := slices.MinFunc(s.yielders, (*yielder).compare)
+	if first.site == 0 && slices.ContainsFunc(s.yielders, func(y *yielder) bool { return y != first && y.task == first.task }) {
+		first.site = 1 // in case its process has died
+		first.resume <- struct{}{}
+		return true
+	}
+	s.yielders = slices.DeleteFunc(s.yielders, func(y *yielder) bool {
 		if y.compare(first) != 0 {
 			return false
 		}

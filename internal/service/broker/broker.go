@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -49,6 +50,10 @@ type Options struct {
 	Reads coldload.Config
 	// FollowPoll is how often followers of the bucket poll the catalog. The default is a second.
 	FollowPoll time.Duration
+	// MinPoll lengthens the shorter polls of topics and groups. The simulator sets it.
+	MinPoll time.Duration
+	// NewID returns the ID of a new topic or group member. The default is rand.Text.
+	NewID func() string
 	// ReadyCheck reports whether the catalog and bucket respond, for a process without a writer.
 	ReadyCheck func(ctx context.Context) error
 	// Process and Writers complete the status.
@@ -115,6 +120,9 @@ func (p Parts) New(role Role, o Options) *Broker {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.FollowPoll = cmp.Or(o.FollowPoll, DefaultFollowPoll)
 	o.Hold = cmp.Or(o.Hold, HoldTime)
+	if o.NewID == nil {
+		o.NewID = rand.Text
+	}
 	b := &Broker{role: role, opts: o, parts: p, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
 	b.watchers.byLog, b.feeds.catalog = map[watched]*watcher{}, p.Catalog
 	b.inspector, b.events, b.mirror = p.Inspector, p.Events, mirror.NewSource(p.Catalog, p.Classes)

@@ -11,13 +11,16 @@ import (
 
 // WithAllRowsOf is WithAllRows for many streams with one prefix, at the cost of one. change gets
 // those that this process can cover, and the obstacle says why it cannot cover the others.
+//
+// It also waits for rows that were never acknowledged. A writer that did not stop cleanly would
+// publish them when it returns, with the offsets of a topic that has been deleted.
 func (s *Session) WithAllRowsOf(ctx context.Context, prefix string, streams []string, change func(covered []string) error) (obstacle, _ error) {
 	paused, resume, err := s.pause(ctx, prefix, true)
 	if err != nil {
 		return nil, err
 	}
 	defer resume()
-	d := &prefixDeletion{Session: s, q: PrefixDelete{Prefix: prefix}}
+	d := &prefixDeletion{Session: s, q: PrefixDelete{Prefix: prefix}, unacknowledged: true}
 	before, err := d.holders(ctx, paused)
 	if err != nil {
 		return nil, err

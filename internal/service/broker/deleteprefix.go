@@ -90,6 +90,9 @@ var errShardMoved = errors.New("a shard changed its owner during the delete, so 
 // prefixDeletion is one call of DeletePrefix.
 type prefixDeletion struct {
 	*Session
+	// unacknowledged also counts a stopped owner that may have only such rows.
+	unacknowledged bool
+
 	q           PrefixDelete
 	out         PrefixDeleted
 	unreachable []holder
@@ -161,7 +164,14 @@ func (d *prefixDeletion) holders(ctx context.Context, paused []segment.Shard) (h
 	}
 	now, err := d.catalog.Now(ctx)
 	for i := 0; i < len(rows) && err == nil; i++ {
-		if h := d.holderOf(ctx, &rows[i], now, slices.Contains(paused, rows[i].Shard)); h.state != heldByNobody {
+		h := d.holderOf(ctx, &rows[i], now, slices.Contains(paused, rows[i].Shard))
+		if d.unacknowledged && h.state == heldByNobody && h.term != 0 {
+			var clean []segment.Term
+			if clean, err = stranded.CleanTerms(ctx, d.State(), h.chain); !slices.Contains(clean, h.term) {
+				h.state = heldByStopped
+			}
+		}
+		if h.state != heldByNobody {
 			holders = append(holders, h)
 		}
 	}

@@ -285,7 +285,7 @@ func (c *Coordinator) Run(ctx context.Context) {
 			}
 		}
 	})
-	for wakeup.Sleep(ctx, groupTick) == nil {
+	for wakeup.Sleep(ctx, max(groupTick, c.broker.Options().MinPoll)) == nil {
 		for _, g := range c.all() {
 			if c.broker.StreamLog(g.name) != g.log {
 				c.unload(g)

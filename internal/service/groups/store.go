@@ -2,7 +2,6 @@ package groups
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -152,7 +151,7 @@ func (c *Coordinator) claimGroup(ctx context.Context, g *loadedGroup, create boo
 	if err := c.writeGroup(ctx, g); err != nil {
 		return nil, err
 	}
-	members := group.New(time.Now(), stored.Snapshot, rand.Text)
+	members := group.New(time.Now(), stored.Snapshot, c.broker.Options().NewID)
 	members.SetCluster(c.cluster())
 	g.mu.Lock()
 	defer g.mu.Unlock()

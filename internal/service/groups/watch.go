@@ -23,7 +23,7 @@ const (
 func (c *Coordinator) watchShards(ctx context.Context) {
 	var resumed []broker.Log
 	var racksRead time.Time
-	for wakeup.Sleep(ctx, watchEvery) == nil {
+	for wakeup.Sleep(ctx, max(watchEvery, c.broker.Options().MinPoll)) == nil {
 		if !c.topics.Enabled() { // members could not reach this writer
 			continue
 		}

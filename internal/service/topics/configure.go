@@ -3,7 +3,6 @@ package topics
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -56,6 +55,7 @@ func (r Result) Topic() Topic { return r.rec.describe(r.name, r.streams, r.rules
 type topicEdit struct {
 	Alteration
 	create  *NewTopic // nil if the topic must exist
+	id      string    // of the new topic
 	streams string
 	result  *Result
 }
@@ -74,7 +74,7 @@ func (s *Session) CreateTopics(ctx context.Context, all []NewTopic) []Result {
 		if t.Partitions == -1 {
 			t.Partitions = cmp.Or(s.options().Partitions, 1)
 		}
-		edits[i] = topicEdit{Alteration: Alteration{Name: t.Name, DryRun: t.DryRun}, create: &t}
+		edits[i] = topicEdit{Alteration: Alteration{Name: t.Name, DryRun: t.DryRun}, create: &t, id: s.broker.Options().NewID()}
 		for _, name := range slices.Sorted(maps.Keys(t.Configs)) {
 			edits[i].Changes = append(edits[i].Changes, ConfigChange{Name: name, Value: t.Configs[name]})
 		}
@@ -184,7 +184,7 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 	case reserved(e.Name):
 		return nil, reservedName(e.Name)
 	default:
-		rec.ID, rec.Partitions = rand.Text(), e.create.Partitions
+		rec.ID, rec.Partitions = e.id, e.create.Partitions
 		refusal = checkPartitions(rec.Partitions)
 	}
 	o := rec.overrides(rules[e.streams])

@@ -219,6 +219,14 @@ func (d *topicDeletion) takeTurn(ctx context.Context) (release func(), _ error) 
 }
 
 func (d *topicDeletion) finish(ctx context.Context) error {
+	// The name is free before the last entry is written. If a rebuild then restores the record, it
+	// must list no partition, because those may have a new topic's rows.
+	if err := d.updateTopic(ctx, d.name, topicUpdate{apply: func(rec *Definition) error {
+		rec.Pending = nil
+		return d.check(rec)
+	}}); err != nil {
+		return err
+	}
 	return journal.Batch(ctx, func(ctx context.Context) error {
 		if _, err := d.load(ctx); err != nil {
 			return err

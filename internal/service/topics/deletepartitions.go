@@ -56,7 +56,8 @@ func (d *topicDeletion) deletePartitions(ctx context.Context, names []string) er
 	if err != nil {
 		return err
 	}
-	if _, err := d.load(ctx); err != nil {
+	// The mark may not be journaled yet. Without it, a rebuild would restart the offsets of a live topic.
+	if err := d.updateTopic(ctx, d.name, topicUpdate{apply: d.check}); err != nil {
 		return err
 	}
 	if err = d.broker.Parts().Streams.DeleteThrough(ctx, streams); err == nil && len(restarts) > 0 {

@@ -92,6 +92,8 @@ func TestConsumerCrossesAnExpiryAfterACrash(t *testing.T) {
 			time.Sleep(time.Duration(added) * time.Minute) // the second owner saves the end again
 			w.Kill()
 		}
+		x.Rebuild(false)
+		x.start().wantToEnd(5, 3)
 	})
 }
 

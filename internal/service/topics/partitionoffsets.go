@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -28,7 +29,13 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 	if err == nil && (before == Latest || before > v.end.Next) {
 		// Records with acks=1 are acknowledged before they are visible.
 		_, err = s.caller.WithAllRows(ctx, open.stream, broker.DeleteOptions{}, func() (err error) {
-			v, err = open.view(ctx)
+			if v, err = open.view(ctx); err != nil || before != Latest {
+				return err
+			}
+			last, err := s.broker.Parts().Streams.DeleteStranded(ctx, open.stream)
+			if err == nil && v.end.Last.Less(last) { // this writer has been replaced
+				return &localtier.NotOwnerError{Stream: open.stream, Shard: open.log.Chain().Shard}
+			}
 			return err
 		})
 	}
@@ -46,9 +53,8 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 		keep, err = v.seek(ctx, before)
 	}
 	if errors.Is(err, ErrOffsetRange) { // they are deleted already
-		return s.start(ctx, open, &v)
-	}
-	if err == nil && keep.pos != (segment.Pos{}) {
+		err = s.broker.Parts().Streams.RepeatTrim(ctx, v.stream)
+	} else if err == nil && keep.pos != (segment.Pos{}) {
 		_, err = s.caller.Trim(ctx, v.stream, broker.Position{Pos: keep.pos}, broker.DeleteOptions{})
 	}
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -112,7 +114,7 @@ func (s *Service) repeat(ctx context.Context, every time.Duration, task string, 
 		if cancel(); err != nil && !failing && ctx.Err() == nil {
 			s.broker.Options().Logger.WarnContext(ctx, "a background task failed; retrying", "task", task, "err", err)
 		}
-		if pause, failing = every, err != nil; failing {
+		if pause, failing = max(every, s.broker.Options().MinPoll), err != nil; failing {
 			pause = max(every, topicsPoll)
 		}
 	}
@@ -148,7 +150,8 @@ func (s *Service) loadEnds(ctx context.Context, log broker.Log) error {
 	if all == nil {
 		return errNotYet
 	}
-	for name, rec := range all.ByName {
+	for _, name := range slices.Sorted(maps.Keys(all.ByName)) {
+		rec := all.ByName[name]
 		for i := range rec.Partitions {
 			if stream := s.broker.PrefixCache().Get().Stream(name, i); !rec.Deleting && log.Takes(stream) {
 				// Any other error is reported to the partition's next user.
@@ -189,9 +192,16 @@ func (s *Service) continueDeletions(ctx context.Context) (failed error) {
 	if all == nil {
 		return nil
 	}
-	began := time.Now()
+	var marked []string
 	for name, rec := range all.ByName {
-		if rec.Deleting && time.Since(began) < topicsStepTime/2 { // the next round takes the others
+		if rec.Deleting {
+			marked = append(marked, name)
+		}
+	}
+	slices.Sort(marked)
+	began := time.Now()
+	for _, name := range marked {
+		if rec := all.ByName[name]; time.Since(began) < topicsStepTime/2 { // the next round takes the others
 			d := topicDeletion{Session: s.For(s.broker.As(broker.Caller{Forwarding: broker.ForwardDeclined})), prefix: s.broker.PrefixCache().Get(), name: name, id: rec.ID}
 			if err := d.advance(ctx); err != nil && !broker.Moved(err) {
 				failed = fmt.Errorf("delete topic %q: %w", name, err)

@@ -32,6 +32,8 @@ type End struct {
 	// Skipped is the latest gap that was left because the last rows were deleted before their end
 	// was saved. A consumer that had read them all is somewhere in it.
 	Skipped Gap `json:"skipped,omitzero"`
+	// Journaled means that a rebuild restores Skipped. It is set only while no row follows the gap.
+	Journaled bool `json:"journaled,omitempty"`
 }
 
 // Gap is the offsets in [From, To).
@@ -59,9 +61,20 @@ func LoadEnd(ctx context.Context, state catalog.StateStore, stream string) (e En
 
 // SaveEnd saves e, unless the saved End is at the same or a later row.
 func SaveEnd(ctx context.Context, state catalog.StateStore, stream string, e End) error {
+	return e.saveOver(ctx, state, stream, func(saved End) bool { return saved.Last.Less(e.Last) })
+}
+
+// SaveGap is SaveEnd, but also writes if the saved End is after the same gap.
+func SaveGap(ctx context.Context, state catalog.StateStore, stream string, e End) error {
+	return e.saveOver(ctx, state, stream, func(saved End) bool {
+		return saved.Last.Less(e.Last) || saved.Last == e.Last && saved.Skipped == e.Skipped
+	})
+}
+
+func (e End) saveOver(ctx context.Context, state catalog.StateStore, stream string, replaces func(saved End) bool) error {
 	for {
 		saved, version, err := LoadEnd(ctx, state, stream)
-		if err != nil || !saved.Last.Less(e.Last) {
+		if err != nil || !replaces(saved) {
 			return err
 		}
 		if _, err = state.UpdateState(ctx, e.Put(stream, version)); !errors.Is(err, catalog.ErrConflict) {

@@ -53,7 +53,7 @@ func (f Finder) End(ctx context.Context, stream string) (End, error) {
 	if err != nil {
 		return End{}, fmt.Errorf("find the next offset of stream %q: %w", stream, err)
 	}
-	known.Skipped = end.Skipped
+	known.Skipped, known.Journaled = end.Skipped, false
 	end = known.skipLosses(stream, losses)
 	end.Last, end.Next = last, end.Next+rows
 	if rows > 0 && len(plan.Refs) == 0 {

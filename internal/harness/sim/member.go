@@ -1,0 +1,233 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+const groupName = "g"
+
+// membership is a protocol by which a member gets its partitions.
+type membership interface {
+	// heartbeat joins the group if necessary, and passes any new assignment to member.own.
+	heartbeat()
+	leave()
+	// identity is what a commit must present.
+	identity() (_ group.Identity, generation int32)
+}
+
+// member is a consumer of all topics. Its reset policy is "earliest".
+type member struct {
+	*topicClient
+	protocol membership
+	owned    map[topics.Partition]*position // nil until the position is known
+}
+
+// position is the next offset that a consumer needs.
+type position struct {
+	offset int64
+	life   int // of the topic in which it was obtained, or unknownLife
+}
+
+// restart makes it a new consumer, without telling the group.
+func (m *member) restart() {
+	clear(m.owned)
+	if m.rng.IntN(100) < m.p.sim.cfg.load.newProtocol {
+		m.protocol = &consumerMember{member: m, id: group.Identity{MemberID: fmt.Sprint(m.p.name, "-", m.rng.Uint32())}}
+	} else {
+		m.protocol = &classicMember{member: m}
+	}
+}
+
+func (m *member) turn() {
+	switch m.rng.IntN(60) {
+	case 0:
+		m.restart()
+	case 1:
+		m.commit()
+		m.protocol.leave()
+		m.restart()
+	case 2: // often for longer than its session
+		m.p.pause(m.p.ctx, m.upTo(30*time.Second))
+		m.commit()
+	}
+	if m.rng.IntN(5) == 0 { // by a timer
+		m.commit()
+	}
+	m.protocol.heartbeat()
+	for _, part := range m.partitions() {
+		if m.owned[part] == nil {
+			m.owned[part], _ = m.resume(part) // the next turn retries
+		}
+		if at := m.owned[part]; at != nil {
+			_, _ = m.fetch(part, at, 150+m.rng.IntN(2000)) // likewise
+		}
+	}
+	if m.rng.IntN(6) == 0 {
+		m.commit()
+	}
+}
+
+func (m *member) partitions() []topics.Partition {
+	return slices.DeleteFunc(slices.Clone(partitions), func(p topics.Partition) bool {
+		_, owns := m.owned[p]
+		return !owns
+	})
+}
+
+// own replaces the member's partitions, and keeps its positions in those that it had.
+func (m *member) own(assigned []topics.Partition) {
+	maps.DeleteFunc(m.owned, func(p topics.Partition, _ *position) bool { return !slices.Contains(assigned, p) })
+	for _, part := range assigned {
+		if _, had := m.owned[part]; !had {
+			m.owned[part] = nil
+			m.p.sim.check.granted(m, part, m.leaders[groupName].leads(groupName))
+		}
+	}
+}
+
+func (m *member) commit() {
+	var c groups.Commit
+	c.Identity, c.Generation = m.protocol.identity()
+	for _, part := range partitions {
+		if at := m.owned[part]; at != nil {
+			c.Offsets = append(c.Offsets, groups.PartitionOffset{Partition: part, CommittedOffset: groups.CommittedOffset{Offset: at.offset}})
+		}
+	}
+	if len(c.Offsets) == 0 {
+		return
+	}
+	accepted := m.p.sim.check.beginCommit(m)
+	results, err := send(m.topicClient, "commit", groupName, func(ctx context.Context, t *topicServer) ([]error, error) {
+		return t.groups().CommitOffsets(ctx, groupName, c)
+	})
+	for i := 0; err == nil && i < len(results); i++ {
+		if results[i] == nil {
+			m.p.hit("group commit")
+			accepted(c.Offsets[i].Partition)
+		}
+	}
+}
+
+// resume returns the group's committed position, or else the partition's first.
+func (c *topicClient) resume(part topics.Partition) (*position, error) {
+	k := c.p.sim.check
+	before := k.topicNow(part.Topic)
+	offset, err := send(c, "committed", groupName, func(ctx context.Context, t *topicServer) (int64, error) {
+		offsets, results, err := t.groups().FetchOffsets(ctx, groupName, []topics.Partition{part})
+		if err != nil {
+			return 0, err
+		}
+		return offsets[0].Offset, results[0]
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case offset < 0:
+		return c.earliest(part)
+	}
+	c.p.hit("group resumed at its commit")
+	return k.startsAt(part, before, offset), nil
+}
+
+func (c *topicClient) earliest(part topics.Partition) (*position, error) {
+	k := c.p.sim.check
+	before := k.topicNow(part.Topic)
+	offset, err := send(c, "earliest", streamOf(part), func(ctx context.Context, t *topicServer) (int64, error) {
+		offset, _, err := t.topics().ListOffset(ctx, part, topics.Earliest)
+		return offset, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return k.startsAt(part, before, offset), nil
+}
+
+// fetched is the response for one partition.
+type fetched struct {
+	topics.Fetched
+	from    int64
+	records []numbered
+}
+
+// numbered is a record with its offset.
+type numbered struct {
+	offset  int64
+	payload string
+}
+
+// fetch advances a position, and reports whether it is at the partition's end.
+func (c *topicClient) fetch(part topics.Partition, at *position, maxBytes int) (atEnd bool, _ error) {
+	s := c.p.sim
+	before, from, wait := s.check.topicNow(part.Topic), at.offset, c.upTo(500*time.Millisecond)
+	f, err := send(c, "fetch", streamOf(part), func(ctx context.Context, t *topicServer) (f fetched, _ error) {
+		result := t.topics().Fetch(ctx, topics.FetchRequest{
+			Partitions: []topics.FetchPartition{{Partition: part, Offset: from, MaxBytes: maxBytes}}, MinBytes: 1, MaxBytes: maxBytes, MaxWait: wait,
+			Emit: func(_ int, r topic.Record) { f.records = append(f.records, numbered{r.Offset, string(r.Value)}) },
+		})
+		if f.Fetched, f.from = result[0], from; s.cfg.Hooks.Fetched != nil {
+			s.cfg.Hooks.Fetched(&f.Fetched)
+		}
+		return f, f.Err
+	})
+	if err == nil {
+		*at = s.check.fetched(part, before, *at, &f)
+		return at.offset == f.End, nil
+	}
+	if s.check.fetchFailed(part, before, *at, err); !errors.Is(err, topics.ErrOffsetRange) {
+		return false, err
+	}
+	c.p.hit("group reset")
+	first, err := c.earliest(part)
+	if err == nil {
+		*at = *first
+	}
+	return false, err
+}
+
+// drain reads each partition to its end, from the group's commit and from where its last consumer was.
+func (c *topicClient) drain() error {
+	k := c.p.sim.check
+	for _, part := range partitions {
+		state := k.topicNow(part.Topic)
+		if !state.live() {
+			continue
+		}
+		last, consumed := k.topics.reached[part]
+		at, err := c.resume(part)
+		if err == nil {
+			err = c.readToEnd(part, *at)
+		}
+		if err == nil {
+			k.startsAt(part, state, math.MaxInt64)
+		}
+		if consumed && err == nil && last.life == state.life {
+			err = c.readToEnd(part, last)
+		}
+		if err != nil && (len(k.lost) == 0 || !errors.Is(err, coldload.ErrLost)) {
+			return fmt.Errorf("read %s: %w", streamOf(part), err)
+		}
+	}
+	return nil
+}
+
+func (c *topicClient) readToEnd(part topics.Partition, at position) error {
+	for range 50 { // only a gap or a reset ends a response early
+		if atEnd, err := c.fetch(part, &at, 1<<20); atEnd || err != nil {
+			return err
+		}
+	}
+	c.p.sim.check.violated(ruleOffset, "a consumer of %s stays at offset %d, before the end", streamOf(part), at.offset)
+	return nil
+}

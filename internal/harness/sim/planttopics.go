@@ -1,0 +1,148 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/verbs"
+)
+
+// topicPlants are bugs in deletes, offsets and groups. Random runs find them all. Their tuning only
+// chooses which events are frequent.
+func topicPlants() []Plant {
+	plant := func(name string, rule Rule, bug func(*Config), load topicLoad, tunes ...func(*Config)) Plant {
+		return Plant{Name: "topics: " + name, Rules: []Rule{rule}, plant: bug, tune: func(cfg *Config) {
+			*cfg = cfg.WithTopics()
+			cfg.load, cfg.Events, cfg.Reshards, cfg.Shards, cfg.Buckets, cfg.Span = load, 0, 0, 1, 1, 90*time.Second
+			cfg.load.outage, cfg.Lease, cfg.Rates = 20*time.Second, 6*time.Second, Rates{Wait: 4, Refused: 2, Lost: 2}
+			cfg.auto, cfg.mirror, cfg.mirrorMax, cfg.Rollback, cfg.Drop = false, false, 0, false, false
+			for _, tune := range tunes {
+				tune(cfg)
+			}
+		}}
+	}
+	above := func(wrap func(*verbs.Forwarder) catalog.Catalog) func(*Config) {
+		return func(cfg *Config) {
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(verbs.Forward(c)) }
+		}
+	}
+	hiding := func(from string) func(*Config) {
+		return above(func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, from} })
+	}
+	dropping := func(family string) func(*Config) {
+		return above(func(c *verbs.Forwarder) catalog.Catalog { return dropsState{c, family} })
+	}
+	writer := func(wrap func(broker.Writer) broker.Writer) func(*Config) {
+		return func(cfg *Config) { cfg.Hooks.Writer = wrap }
+	}
+	loneAutoWriter := func(cfg *Config) { cfg.auto, cfg.Writers, cfg.Pace = true, 1, time.Hour }
+	rebuilt := func(cfg *Config) { cfg.mirror, cfg.load.dropsLast, cfg.Span = true, true, 30*time.Second }
+	uploadsSoon := func(cfg *Config) { cfg.SegmentAge = time.Second }
+	uploadsLate := func(cfg *Config) { cfg.SegmentAge, cfg.Pace = time.Minute, time.Hour }
+	manyJobs := func(cfg *Config) { cfg.Pace, cfg.localOnly = 2*time.Second, true }
+	failover := func(cfg *Config) {
+		cfg.mirror, cfg.Rollback, cfg.failoverAt, cfg.failoverSteps, cfg.Auditors = true, true, "AppendMirror", 60, 0
+		cfg.Span *= 2
+		cfg.Steps = 1800
+		uploadsLate(cfg)
+	}
+	forgets := func(cfg *Config) {
+		cfg.forgets, cfg.ReadGrace, cfg.auditPause, cfg.Steps, cfg.Span = true, 4*time.Second, 0, 6000, 2*time.Minute
+	}
+	removals := topicLoad{ownerCrashes: 1, removals: 6}
+	return []Plant{
+		plant("a deletion overlooks acks=1", ruleFinal, above(func(c *verbs.Forwarder) catalog.Catalog { return trustsClaims{hidesState{c, ".MayResume"}} }), topicLoad{ownerCrashes: 1, topicDeletes: 10}, loneAutoWriter),
+		plant("a deletion is not recorded", ruleFinal, dropping(statetable.Deleted), topicLoad{ownerCrashes: 1, topicDeletes: 3}),
+		plant("a forced delete skips the writer", ruleFinal, above(func(c *verbs.Forwarder) catalog.Catalog { return confirmsUploads{c} }), removals, manyJobs),
+		plant("a deleted prefix is not recorded", ruleFinal, hiding(".addPrefixes"), removals, manyJobs),
+		plant("salvage has only the horizon", "I1", hiding(".OutstandingDisks"), topicLoad{ownerCrashes: 1, purgedJobs: 5}, manyJobs, forgets),
+		plant("DeleteRecords overlooks acks=1", ruleFinal, writer(func(w broker.Writer) broker.Writer { return pausesNothing{w} }), topicLoad{hastyDeletes: 50}),
+		plant("a failover leaves no gap", ruleOffset, hiding(".skipDoubtfulOffsets"), topicLoad{members: 2, diesWithCatalog: true}, failover),
+		plant("a failover is not reported", ruleUnreported, hiding(".retireMirrorMarks"), topicLoad{diesWithCatalog: true}, failover),
+		plant("a rebuild leaves no gap", ruleOffset, hiding(".readEnd"), topicLoad{members: 1}, rebuilt, uploadsLate),
+		plant("a rebuild's gap resets a group", ruleOffset, hiding(".skipLeadingGap"), topicLoad{members: 1, recordDeletes: 20, expiries: 3}, rebuilt),
+		plant("the gap after an expiry resets a group", ruleOffset, writer(func(w broker.Writer) broker.Writer { return forgetsGap{w} }), topicLoad{members: 1, ownerCrashes: 3, expiries: 4}),
+		plant("a gap at the end is not crossed", ruleOffset, func(cfg *Config) { cfg.Hooks.Fetched = func(f *topics.Fetched) { f.AtEnd = false } }, topicLoad{members: 1}, rebuilt, uploadsSoon),
+		plant("a commit applies to the next topic", ruleGroup, above(func(c *verbs.Forwarder) catalog.Catalog { return oneTopicID{c} }), topicLoad{members: 2, topicDeletes: 6}),
+		plant("a partition moves before its revocation", ruleOwner, func(cfg *Config) { cfg.Hooks.Beat = func(b *group.Beat) { clear(b.Owned) } }, topicLoad{members: 3, newProtocol: 70}),
+		plant("the retry of deleted batches is refused", ruleRetry, above(func(c *verbs.Forwarder) catalog.Catalog { return hidesDeletedBatches{c} }), topicLoad{recordDeletes: 20, lostAcks: 80}, rebuilt),
+		plant("a retry after salvage is stored twice", "I1", writer(func(w broker.Writer) broker.Writer { return dropsCondition{w} }), topicLoad{lostAcks: 50}, rebuilt, uploadsLate),
+		plant("the minimum acknowledgement is ignored", "I8", dropping(statetable.RebuildMinAck), topicLoad{ownerCrashes: 3, minAck: minack.Shared}),
+		plant("an auditor overlooks a failover", "I4", above(func(c *verbs.Forwarder) catalog.Catalog { return oneSession{c} }), topicLoad{diesWithCatalog: true}, func(cfg *Config) {
+			cfg.Rollback, cfg.failoverAt, cfg.failoverSteps, cfg.ReadGrace = true, "CommitRewrite", 1, time.Hour
+			cfg.Steps, cfg.auditPause, cfg.OrphanGrace = 2000, 0, 15*time.Second
+		}),
+	}
+}
+
+// trustsClaims lets a deletion rely on a stopped writer's claim alone.
+type trustsClaims struct{ hidesState }
+
+func (c trustsClaims) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	if strings.HasPrefix(key, statetable.Clean) {
+		return catalog.StateRecord{Value: []byte("[1,2,3,4,5,6,7,8]")}, nil
+	}
+	return c.hidesState.GetState(ctx, key)
+}
+
+// confirmsUploads tells a forced delete that the writer has published its rows.
+type confirmsUploads struct{ *verbs.Forwarder }
+
+func (c confirmsUploads) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	if strings.HasPrefix(key, statetable.WitnessUploads) {
+		return catalog.StateRecord{Value: []byte(`{"done":true}`)}, nil
+	}
+	return c.Forwarder.GetState(ctx, key)
+}
+
+// oneTopicID shows groups the same ID for every topic of a name.
+type oneTopicID struct{ *verbs.Forwarder }
+
+func (c oneTopicID) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	r, err := c.Forwarder.GetState(ctx, key)
+	if def := new(topics.Definition); strings.HasPrefix(key, topic.TopicKeys) && calledFrom(".liveTopics") && json.Unmarshal(r.Value, def) == nil {
+		def.ID = key
+		r.Value, err = json.Marshal(def)
+	}
+	return r, err
+}
+
+type hidesDeletedBatches struct{ *verbs.Forwarder }
+
+func (c hidesDeletedBatches) Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error) {
+	if calledFrom(".findDeletedBatch") {
+		return catalog.Plan{}, nil
+	}
+	return c.Forwarder.Plan(ctx, r)
+}
+
+type oneSession struct{ *verbs.Forwarder }
+
+func (c oneSession) Session(ctx context.Context) (catalog.Session, error) {
+	if calledFrom(".tryRecordSession") {
+		return "1", nil
+	}
+	return c.Forwarder.Session(ctx)
+}
+
+// forgetsGap hides where a partition skipped offsets because its last rows had expired.
+type forgetsGap struct{ broker.Writer }
+
+func (w forgetsGap) Topics() topic.Log { return logWithoutGap{w.Writer.Topics()} }
+
+type logWithoutGap struct{ topic.Log }
+
+func (l logWithoutGap) End(ctx context.Context, stream string) (topic.End, error) {
+	end, err := l.Log.End(ctx, stream)
+	end.Skipped = topic.Gap{}
+	return end, err
+}

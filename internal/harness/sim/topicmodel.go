@@ -1,0 +1,177 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// topicModel is what the checker knows in a run with topics. Sim.applying guards it.
+type topicModel struct {
+	states   map[string]topicState // by name
+	lives    map[string]int        // by ID
+	names    map[group.TopicID]string
+	created  map[string]int  // by name: how many lives have begun
+	marked   map[string]int  // by name: how many of its lives were marked for deletion
+	expiring map[string]bool // by name
+
+	entries     map[string][]*entry // by stream, including those that the catalog has lost
+	deletions   []*deletion
+	recorded    map[string]stranded.Deletion  // by stream
+	justDeleted []string                      // see readDeletes
+	reached     map[topics.Partition]position // by the last fetch
+	owners      map[topics.Partition]grant
+}
+
+func newTopicModel() topicModel {
+	return topicModel{
+		states: map[string]topicState{}, lives: map[string]int{}, marked: map[string]int{}, expiring: map[string]bool{},
+		created: map[string]int{}, names: map[group.TopicID]string{}, entries: map[string][]*entry{}, reached: map[topics.Partition]position{}, owners: map[topics.Partition]grant{},
+		recorded: map[string]stranded.Deletion{},
+	}
+}
+
+// topicState is a topic as the catalog has it.
+type topicState struct {
+	id       string // empty if there is none
+	deleting bool
+	// life counts the earlier topics of this name.
+	life int
+}
+
+// unknownLife is that of a position which was obtained while its topic changed.
+const unknownLife = -1
+
+func (t topicState) live() bool { return t.id != "" && !t.deleting }
+
+// entry is a record at one place in the log. Salvage gives a record another entry.
+type entry struct {
+	*record
+	shard  segment.Chain
+	pos    segment.Pos
+	sum    uint64
+	offset int64
+	life   int
+
+	salvaged bool
+	seen     bool // by the group
+	wasDead  bool // in a catalog that has been replaced
+}
+
+func (k *checker) topicNow(name string) topicState {
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	return k.topics.states[name]
+}
+
+// byName resolves the topic IDs of an assignment, as a client does with its metadata.
+func (k *checker) byName(assigned group.Partitions) []topics.Partition {
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	has := map[topics.Partition]bool{}
+	for p := range assigned {
+		has[topics.Partition{Topic: k.topics.names[p.Topic], Index: p.Index}] = true
+	}
+	return slices.DeleteFunc(slices.Clone(partitions), func(p topics.Partition) bool { return !has[p] })
+}
+
+// readTopics follows every change of a topic, and the replacement of the catalog.
+func (k *checker) readTopics() {
+	m := &k.topics
+	for _, name := range topicNames {
+		var def topics.Definition
+		if r, err := k.sim.cat.GetState(context.Background(), topic.TopicKeys+name); err == nil && json.Unmarshal(r.Value, &def) != nil {
+			k.violated("format", "topic %q is stored as %q", name, r.Value)
+		}
+		was := m.states[name]
+		now := topicState{def.ID, def.Deleting, was.life}
+		switch life, known := m.lives[def.ID]; {
+		case known:
+			now.life = life
+		case def.ID != "":
+			if now.life < m.created[name] {
+				k.inherit(name, now.life)
+				now.life = m.created[name]
+			}
+			m.created[name] = now.life + 1
+			m.lives[def.ID], m.names[group.TopicID(def.UUID())] = now.life, name
+		default:
+			now.life = max(now.life, m.marked[name])
+		}
+		if m.states[name] = now; now.deleting {
+			m.marked[name] = max(m.marked[name], now.life+1)
+		}
+		for _, r := range k.model.records {
+			if b := r.batch; b != nil && b.Topic == name && b.serving > 0 && b.life < now.life {
+				b.straddles = true
+			}
+		}
+	}
+}
+
+// inherit gives a new topic the records of one whose unacknowledged creation the catalog has lost.
+func (k *checker) inherit(name string, life int) {
+	for _, r := range k.model.records {
+		if r.batch != nil && r.batch.Topic == name && r.batch.life >= life {
+			r.batch.straddles = true
+		}
+	}
+	for _, p := range partitionsOf(name) {
+		for _, e := range k.topics.entries[streamOf(p)] {
+			if e.life >= life {
+				e.life, e.seen = k.topics.created[name], false
+			}
+		}
+	}
+}
+
+// isNewest reports whether the catalog has a life of a topic, and has never had a later one.
+func (k *checker) isNewest(name string, life int) bool {
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	return k.topics.states[name].life == life && k.topics.created[name] == life+1
+}
+
+// entered follows a row's entry into the history.
+func (k *checker) entered(c segment.Chain, row slotRow, r *record) {
+	e := &entry{record: r, shard: c, pos: segment.Pos{Epoch: c.Epoch, Seq: row.seq}, sum: row.sum, offset: row.offset, salvaged: k.salvaging}
+	for _, old := range k.topics.entries[r.stream] {
+		if old.pos == e.pos && old.sum == e.sum { // replayed after a rollback
+			r.entry = old
+			return
+		}
+	}
+	if b := r.batch; b != nil {
+		if e.life = b.life; b.straddles || k.salvaging {
+			e.life = max(b.life, k.topics.states[b.Topic].life)
+		}
+		k.offsetIsNew(e)
+	}
+	r.entry, k.topics.entries[r.stream] = e, append(k.topics.entries[r.stream], e)
+}
+
+// isReadable reports whether an entry is in the history and not deleted.
+func (k *checker) isReadable(v memory.View, e *entry) bool {
+	return k.isLive(v, e.stream, e.shard, e.pos) && k.model.stream(e.stream).has(got{e.pos, e.sum})
+}
+
+// isDead reports whether an entry is deleted, or was by a change that the catalog has lost.
+func (k *checker) isDead(v memory.View, e *entry) bool {
+	return e.wasDead || !k.isLive(v, e.stream, e.shard, e.pos)
+}
+
+// noteDead precedes the replacement of the catalog.
+func (k *checker) noteDead(v memory.View) {
+	for _, entries := range k.topics.entries {
+		for _, e := range entries {
+			e.wasDead = k.isDead(v, e)
+		}
+	}
+}
