@@ -137,6 +137,6 @@ func WantedWithTopics() []string {
 		"produce acks=0", "produce acks=1", "produce acks=all", "retry of a deleted batch", "append under min-ack",
 		"group commit", "group rebalance", "group member fenced", "group reset", "group resumed at its commit", "gap crossed", "gap crossed to the end",
 		"group revocation", "partition moved between protocols", "topic deleted", "operator delete records fine", "record expired", "deleted row not salvaged",
-		"forced delete of a name", "forced delete of a prefix", "forced delete of a topic", "forced delete fenced a writer",
+		"forced delete of a name", "forced delete of a prefix", "forced delete of a topic", "forced delete stopped waiting",
 	)
 }

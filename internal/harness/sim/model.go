@@ -33,6 +33,8 @@ type record struct {
 	batch     *batch // nil unless it was produced to a topic
 	entry     *entry // its latest, in a run with topics
 	removed   bool   // an acknowledged delete covers it
+	// removedEarly means that it was unpublished when the last such delete began.
+	removedEarly bool
 
 	acked localtier.Ack // "": nobody was told that it is there
 	chain segment.Chain // where it was said to be

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/verbs"
 )
@@ -97,11 +98,13 @@ func (c trustsClaims) GetState(ctx context.Context, key string) (catalog.StateRe
 // confirmsUploads tells a forced delete that the writer has published its rows.
 type confirmsUploads struct{ *verbs.Forwarder }
 
-func (c confirmsUploads) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	if strings.HasPrefix(key, statetable.WitnessUploads) {
-		return catalog.StateRecord{Value: []byte(`{"done":true}`)}, nil
+func (c confirmsUploads) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
+	page, err := c.Forwarder.ListState(ctx, prefix, after, limit)
+	for i := 0; prefix == statetable.RebuildForced && i < len(page.Records); i++ {
+		r := &page.Records[i]
+		r.Value = []byte(strings.Replace(string(r.Value), string(stranded.Requested), string(stranded.Uploaded), 1))
 	}
-	return c.Forwarder.GetState(ctx, key)
+	return page, err
 }
 
 // oneTopicID shows groups the same ID for every topic of a name.

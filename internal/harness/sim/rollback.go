@@ -127,6 +127,7 @@ func (s *Sim) replaceCatalog(with *memory.Snapshot, missing []rebuild.Missing) {
 	s.mu.Unlock()
 	s.compareMarks()
 	s.check.readTopics()
+	s.check.readForced(nil)
 	s.check.rebase(missing)
 	s.cat.View(s.check.stayDeleted)
 	s.check.mirrored()

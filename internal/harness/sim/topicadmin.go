@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
-	"github.com/strandline/strandline/segment"
 )
 
 const jobPrefix = "jobs/"
@@ -177,22 +176,16 @@ func (s *Sim) purgeJob() {
 // rm runs a forced delete as a command, which cannot reach any writer.
 func (s *Sim) rm(kind, target string, o broker.DeleteOptions) {
 	s.administer("rm "+kind, target, o.Force, func(ctx context.Context, t *topicServer) error {
-		var fenced []segment.Shard
 		err := s.check.during(&deletion{target: target, before: topics.Latest}, func() error {
 			if kind == "name" {
-				out, err := t.session().Delete(ctx, target, o)
-				fenced = out.Skipped
+				_, err := t.session().Delete(ctx, target, o)
 				return err
 			}
-			out, err := t.session().DeletePrefix(ctx, broker.PrefixDelete{Prefix: target, Force: o.Force, Purge: o.Purge})
-			fenced = out.Skipped
+			_, err := t.session().DeletePrefix(ctx, broker.PrefixDelete{Prefix: target, Force: o.Force, Purge: o.Purge})
 			return err
 		})
 		if err == nil && o.Force {
 			t.p.hit("forced delete of a " + kind)
-		}
-		if len(fenced) > 0 {
-			t.p.hit("forced delete fenced a writer")
 		}
 		return err
 	})

@@ -113,11 +113,6 @@ func (p *process) newStack(role broker.Role, stopping <-chan struct{}) (*stack.S
 		o.AutoAddress = p.name
 	}
 	parts := broker.Parts{Catalog: p.catalog, Reader: reader, Classes: p.classes, Trimmer: p.catalog, Streams: streamops.New(p.catalog, p.classes, reader)}
-	parts.WriterOptions = func(t catalog.Topology) localtier.Options {
-		fence := p.node().WriterOptions(t)
-		fence.Cut, fence.Config = p.cut, p.configWithoutDisk()
-		return fence
-	}
 	return stack.New(parts.New(role, o)), nil
 }
 

@@ -1,0 +1,84 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"path"
+	"slices"
+
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+// forcedDelete is a forced delete that has stopped waiting for a chain's owner.
+type forcedDelete struct {
+	stranded.Forced
+	pending   bool
+	attempted int // rows, when it was last pending
+	// judged means that an owner has found it, with a disk that was in contact for these rows.
+	judged    bool
+	inContact stranded.Cut
+}
+
+func (f *forcedDelete) concerns(r *record) bool {
+	return r.chain == f.Chain() && r.term <= f.Term && f.Matches(r.stream)
+}
+
+// readForced follows each change of a forced delete by p and, with nil, a rollback.
+func (k *checker) readForced(p *process) {
+	stored, err := stranded.ListForced(context.Background(), k.sim.cat)
+	if err != nil {
+		k.violated("format", "%v", err)
+	}
+	for _, f := range k.forced {
+		if f.pending {
+			f.pending, f.attempted = false, len(k.model.records)
+		}
+	}
+	for _, now := range stored {
+		if now.State != stranded.Committed {
+			continue
+		}
+		i := slices.IndexFunc(k.forced, func(f *forcedDelete) bool { return f.Key == now.Key })
+		if i < 0 {
+			i, k.forced = len(k.forced), append(k.forced, &forcedDelete{Forced: now})
+			k.sim.cover.hitLocked(k.sim, "forced delete stopped waiting")
+		}
+		f := k.forced[i]
+		switch f.pending = true; {
+		case now.Cut == nil:
+			f.judged, f.inContact = false, stranded.Cut{}
+		case f.Cut != nil: // the owner responded during the wait
+			f.inContact = stranded.Cut{Term: f.Term}
+		case !f.judged && p != nil && p.machine != nil:
+			f.judged, f.inContact = true, p.machine.inContact(f.Chain())
+		}
+	}
+}
+
+// inContact returns the rows that a disk accepted in contact. Before is 0 if that was never lost.
+func (m *machine) inContact(chain segment.Chain) stranded.Cut {
+	var note struct {
+		Term   segment.Term `json:"term"`
+		Before segment.Seq  `json:"lost_at"`
+	}
+	if b, err := wal.ReadFile(m.disk, path.Join("/", m.name, chain.String(), "contact.json"), 1<<10); err != nil || json.Unmarshal(b, &note) != nil {
+		return stranded.Cut{}
+	}
+	return stranded.Cut(note)
+}
+
+// outlivesForced reports whether a row that was published after a forced delete may be live: until an
+// owner has completed that, and afterwards if its disk did not accept the row in contact.
+func (k *checker) outlivesForced(r *record) bool {
+	return r.removedEarly && r.in == r.chain && r.at == r.seq && slices.ContainsFunc(k.forced, func(f *forcedDelete) bool {
+		proven := r.term <= f.inContact.Term && (f.inContact.Before == 0 || r.seq < f.inContact.Before)
+		return f.concerns(r) && r.seq >= f.From && (f.pending || !proven)
+	})
+}
+
+// precedesForced reports whether the i-th row was attempted before a forced delete of it was completed.
+func (k *checker) precedesForced(i int) bool {
+	return slices.ContainsFunc(k.forced, func(f *forcedDelete) bool { return f.concerns(k.model.records[i]) && (f.pending || i < f.attempted) })
+}
