@@ -135,10 +135,28 @@ func (c *assignmentChecker) AcquireChain(ctx context.Context, a catalog.Acquire)
 	return row, err
 }
 
+// localClaims returns the terms whose owners have told the catalog of local rows.
+func (k *checker) localClaims() (terms []termOf) {
+	for chain := range k.rows {
+		if r, err := k.sim.cat.GetState(context.Background(), assign.ClaimKey(chain)); err == nil && assign.ClaimOf(r).Local {
+			terms = append(terms, termOf{chain, assign.ClaimOf(r).Term})
+		}
+	}
+	return terms
+}
+
+// noteLostClaims follows a rollback. No taker can know of such a term's rows, so they are left to
+// salvage, where I1 checks them.
+func (k *checker) noteLostClaims(before []termOf) {
+	kept := k.localClaims()
+	k.lostClaims = append(k.lostClaims, slices.DeleteFunc(before, func(t termOf) bool { return slices.Contains(kept, t) })...)
+}
+
 // stranded checks rows against the terms that were ended without regard to their lease.
 func (k *checker) stranded(recs []*record) {
 	for _, r := range recs {
-		if r.acked == localtier.AckLocal && !r.inHistory && slices.Contains(k.preempted, termOf{r.chain, r.term}) {
+		term := termOf{r.chain, r.term}
+		if r.acked == localtier.AckLocal && !r.inHistory && slices.Contains(k.preempted, term) && !slices.Contains(k.lostClaims, term) {
 			k.violated(ruleStranded, "%q is acknowledged and only on the disk of %s, but term %d of chain %s was preempted", short(r.payload), r.machine.name, r.term, r.chain)
 		}
 	}

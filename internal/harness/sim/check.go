@@ -47,6 +47,7 @@ type checker struct {
 	cuts       map[string][]cut // by stream
 	unsalvaged map[string]bool  // streams that salvage listed as skipped
 
+	lostClaims  []termOf  // terms whose claim of local rows a replaced catalog has lost
 	preempted   []termOf  // terms that an automatic writer ended without waiting for the lease
 	pinnedUntil time.Time // a scenario allows no shard to move before this
 

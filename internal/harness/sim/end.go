@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/strandline/strandline/auditor"
@@ -36,10 +35,6 @@ func (s *Sim) settleAll() {
 		{"read back", s.readBack},
 		{"follow to the end", s.catchUp},
 	} {
-		if step.name == "run dry" && os.Getenv("FAST") != "" {
-			s.check.kept()
-			return
-		} //TMP
 		s.note("", "end", step.name)
 		if err := s.calmly(step.do); err != nil {
 			s.check.violated("end", "%s: %v", step.name, err)

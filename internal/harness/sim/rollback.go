@@ -121,7 +121,9 @@ func (s *Sim) replaceCatalog(with *memory.Snapshot, missing []rebuild.Missing) {
 	b.former = append(b.former, s.cat.Snapshot())
 	s.cat.View(s.check.noteDead)
 	s.check.dropMirrored(b.commitsLost)
+	claimed := s.check.localClaims()
 	s.cat.Restore(with)
+	s.check.noteLostClaims(claimed)
 	s.mu.Lock()
 	s.late = slices.DeleteFunc(s.late, func(c *call) bool { return !c.store() }) // sent to the old database
 	s.mu.Unlock()

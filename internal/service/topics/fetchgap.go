@@ -34,7 +34,7 @@ func (r *partitionRead) skipLeadingGap(ctx context.Context) error {
 
 // skipTrailingGap follows a read that began before the end and found no row.
 func (r *partitionRead) skipTrailingGap() error {
-	if r.offset < r.end.Next && (r.end.Next-r.at.offset)%topic.LossGap != 0 {
+	if r.offset < r.end.Next && !r.end.OnlyGaps(r.at.offset, r.end.Next) {
 		return r.missingBefore(r.end.Next, r.at.pos)
 	}
 	if r.More = !r.exempt && r.limit < markerAllowance; !r.More {

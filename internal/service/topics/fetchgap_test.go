@@ -97,6 +97,21 @@ func TestConsumerCrossesAnExpiryAfterACrash(t *testing.T) {
 	})
 }
 
+func TestConsumerCrossesAGapWhoseDeletionIsUndone(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		w.create("orders", 1)
+		w.Write(orders0Stream, localtier.AckShared, 5, 10)
+		w.Kill()
+		sitetest.Must(x.Cat.DeleteStream(t.Context(), orders0Stream))(t) // not in the journal
+		w = x.start()
+		w.Write(orders0Stream, localtier.AckShared, 1, 10)
+		w.Kill()
+		x.Rebuild(false)
+		x.start().wantToEnd(0, 6)
+	})
+}
+
 func TestDeleteRecordsIncludesUnpublishedOnes(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w := x.start()

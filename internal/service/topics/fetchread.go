@@ -248,7 +248,7 @@ func (r *partitionRead) add(row *coldload.ShardRow) error {
 		rec.Offset = r.at.offset
 	case rec.Offset < r.offset:
 		return &coldload.ReadError{Stream: r.stream, At: posOf(row), Kind: coldload.ErrCorrupt, Detail: fmt.Sprintf("the row has offset %d, expected %d", rec.Offset, r.offset)}
-	case skipped%topic.LossGap != 0:
+	case !r.end.OnlyGaps(r.at.offset, rec.Offset):
 		return r.missingBefore(rec.Offset, posOf(row))
 	case skipped > 0 && n > 0: // a response has consecutive offsets
 		r.More = true

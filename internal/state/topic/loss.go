@@ -107,6 +107,12 @@ func (e End) MayHaveGap(from int64) bool {
 	return from >= 0 && (e.Skipped.has(from) || e.Next-from >= LossGap/2)
 }
 
+// OnlyGaps reports whether gaps explain why the offset after a row is not that of the next row. Rows
+// precede e.Skipped if a rebuild has undone their unacknowledged deletion.
+func (e End) OnlyGaps(after, next int64) bool {
+	return (next-after)%LossGap == 0 || e.Skipped.has(after) && next >= e.Skipped.To && (next-e.Skipped.To)%LossGap == 0
+}
+
 // Lag returns how many of a partition's offsets from one on are before its end and in no gap.
 func Lag(ctx context.Context, state catalog.StateStore, name string, from int64, end End) (int64, error) {
 	if end.Skipped.has(from) {
