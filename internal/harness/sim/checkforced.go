@@ -72,9 +72,10 @@ func (m *machine) inContact(chain segment.Chain) stranded.Cut {
 // outlivesForced reports whether a row that was published after a forced delete may be live: until an
 // owner has completed that, and afterwards if its disk did not accept the row in contact.
 func (k *checker) outlivesForced(r *record) bool {
-	return r.removedEarly && r.in == r.chain && r.at == r.seq && slices.ContainsFunc(k.forced, func(f *forcedDelete) bool {
-		proven := r.term <= f.inContact.Term && (f.inContact.Before == 0 || r.seq < f.inContact.Before)
-		return f.concerns(r) && r.seq >= f.From && (f.pending || !proven)
+	inPlace := r.at == r.seq || r.batch != nil && !r.entry.salvaged // a Kafka producer learns no seq
+	return r.removedEarly && r.in == r.chain && inPlace && slices.ContainsFunc(k.forced, func(f *forcedDelete) bool {
+		proven := r.term <= f.inContact.Term && (f.inContact.Before == 0 || r.at < f.inContact.Before)
+		return f.concerns(r) && r.at >= f.From && (f.pending || !proven)
 	})
 }
 

@@ -108,7 +108,7 @@ func (r *partitionRead) readAhead(ctx context.Context) (err error) {
 		err, more = o.next()
 		o.into = nil
 	}
-	if o.offset = r.at.offset; unwatch() && more && err == nil {
+	if o.offset = r.at.offset; unwatch() && more && err == nil && r.running.Err() == nil {
 		pool.park(o)
 	} else {
 		pool.close(o)

@@ -59,6 +59,7 @@ func (f *fetch) startRead(ctx context.Context, p *fetchPart, crowded bool) *back
 	go func() {
 		defer b.detached.finish(b)
 		defer confinePanic(&b.err)
+		defer context.AfterFunc(b.running, b.cancel)()
 		b.err = b.run(ctx)
 	}()
 	return b
