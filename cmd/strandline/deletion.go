@@ -108,7 +108,7 @@ func explainMissing(stream string, err error) error {
 // warnSkipped reports the shards in which a delete was forced.
 func (a *app) warnSkipped(shards []segment.Shard) {
 	if len(shards) > 0 {
-		fmt.Fprintf(a.err, "strandline: warning: no writer could be reached for shards %v. Its unpublished rows stay deleted, "+
-			"but may return if it accepted them while cut off from the catalog, or runs release 0.3.0 or older\n", shards)
+		fmt.Fprintf(a.err, "strandline: warning: no writer could be reached for shards %v. The delete also covers unpublished rows there, "+
+			"but those may return if their writer accepted them while cut off from the catalog, or runs release 0.3.0 or older\n", shards)
 	}
 }

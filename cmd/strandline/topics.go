@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/topics"
@@ -57,13 +58,19 @@ func (a *app) topicsCreate() *cobra.Command {
 	return cmd
 }
 
-// topicRetention words the config retention.ms.
+// topicRetention words the configs retention.ms and retention.bytes.
 func topicRetention(t *client.Topic) string {
-	ms, err := strconv.ParseInt(t.Configs["retention.ms"], 10, 64)
-	if err != nil || ms < 0 || ms >= streamops.Forever.Milliseconds() || t.Configs["cleanup.policy"] == "" {
+	var limits []string
+	if ms, err := strconv.ParseInt(t.Configs["retention.ms"], 10, 64); err == nil && 0 <= ms && ms < streamops.Forever.Milliseconds() {
+		limits = append(limits, streamops.FormatAge(time.Duration(max(ms, 1))*time.Millisecond))
+	}
+	if size, err := strconv.ParseInt(t.Configs["retention.bytes"], 10, 64); err == nil && size >= 0 {
+		limits = append(limits, printable.Bytes(size))
+	}
+	if len(limits) == 0 || t.Configs["cleanup.policy"] == "" {
 		return "-"
 	}
-	return streamops.FormatAge(time.Duration(max(ms, 1)) * time.Millisecond)
+	return strings.Join(limits, ", ")
 }
 
 // topicConfigs lists retention.ms, max.message.bytes and the other configs that are set.

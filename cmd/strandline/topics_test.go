@@ -30,7 +30,8 @@ func TestTopicsCommand(t *testing.T) {
 		topics("describe orders").want(t, exitFailed, "no such topic")
 		topics("list --json").wantOut(t, "[]")
 	}
-	cli(t, "", "topics", "create", "idle", "--server", up.url).want(t, exitOK)
+	cli(t, "", "topics", "create", "idle", "--set", "retention.bytes=2048", "--server", up.url).want(t, exitOK)
+	cli(t, "", "topics", "list", "--server", up.url).want(t, exitOK, "2.0 KiB")
 	up.end(t)
 	cli(t, "", "topics", "describe", "idle", "--dir", dir).want(t, exitOK, "none", "--kafka")
 }

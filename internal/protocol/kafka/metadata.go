@@ -25,7 +25,7 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 		q.Topics = nil // as in Kafka
 	}
 	resp := kmsg.NewPtrMetadataResponse()
-	if len(q.IDs) > 0 && req.Version < 12 { // these have the field, but no null name for an unknown ID
+	if len(q.IDs) > 0 && req.Version < 12 { // these have the field, but Kafka refuses it
 		for _, t := range req.Topics {
 			out := kmsg.NewMetadataResponseTopic()
 			out.Topic, out.TopicID, out.ErrorCode = new(nullAsEmpty(t.Topic)), t.TopicID, codeInvalidRequest
@@ -56,17 +56,16 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 		if out.ErrorCode != codeTopicAuthorizationFailed { // rights apply to a name, also without a topic
 			t.Err = nil
 		}
-		out.AuthorizedOperations = c.authorized(req.IncludeTopicAuthorizedOperations && out.Topic != nil, topicOperations, t.Err)
+		out.AuthorizedOperations = c.authorized(req.IncludeTopicAuthorizedOperations && out.ErrorCode != codeUnknownTopicID, topicOperations, t.Err)
 		resp.Topics = append(resp.Topics, out)
 	}
 	return resp
 }
 
+// describeLeaders gives an unknown ID an empty name. After a null one, a Java consumer with a pattern
+// never refreshes its metadata again.
 func describeLeaders(t topics.TopicLeaders) kmsg.MetadataResponseTopic {
 	out := kmsg.MetadataResponseTopic{Topic: &t.Name, TopicID: t.ID, ErrorCode: metadataCode(t.Err)}
-	if t.Err != nil && t.ID != (topics.UUID{}) {
-		out.Topic = nil
-	}
 	for i, leader := range t.Leaders {
 		p := kmsg.MetadataResponseTopicPartition{Partition: int32(i), Leader: leader, LeaderEpoch: -1, ErrorCode: codeLeaderNotAvailable}
 		if leader != topics.NoLeader {
