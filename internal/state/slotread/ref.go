@@ -2,6 +2,7 @@ package slotread
 
 import (
 	"context"
+	"errors"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -21,14 +22,30 @@ func EachRow(ctx context.Context, classes objstore.Classes, ref *catalog.Ref, fr
 	})
 }
 
-// EachFrame visits the frames of those chunks of a ref that have rows in [from, to].
+// EachFrame visits the frames of those chunks of a ref that have rows in [from, to]. If a copy of the
+// object is missing or corrupt, it continues in the next bucket.
 func EachFrame(ctx context.Context, classes objstore.Classes, ref *catalog.Ref, from, to segment.Seq, visit func(*segment.Frame) (more bool, _ error)) error {
 	set, err := classes.Set(string(ref.Class))
 	if err != nil {
 		return err
 	}
+	var visitErr error
+	for _, store := range set {
+		err = eachFrameIn(ctx, store, ref, &from, to, func(f *segment.Frame) (more bool, _ error) {
+			more, visitErr = visit(f)
+			return more, visitErr
+		})
+		if visitErr != nil || !errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, objstore.ErrCorrupt) && !segment.IsStructural(err) {
+			break
+		}
+	}
+	return err
+}
+
+// eachFrameIn advances from past each chunk that it has visited.
+func eachFrameIn(ctx context.Context, store *objstore.Store, ref *catalog.Ref, from *segment.Seq, to segment.Seq, visit func(*segment.Frame) (more bool, _ error)) error {
 	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := set.First().ReadSuffix(ctx, ref.Key, n)
+		tail, info, err := store.ReadSuffix(ctx, ref.Key, n)
 		return tail, info.Size, err
 	})
 	if err != nil {
@@ -36,11 +53,11 @@ func EachFrame(ctx context.Context, classes objstore.Classes, ref *catalog.Ref, 
 	}
 	var wanted segment.Footer
 	for _, chunk := range footer.Chunks {
-		if chunk.Stream == ref.Stream && chunk.Epoch == ref.Epoch && chunk.Last >= from && chunk.First <= to {
+		if chunk.Stream == ref.Stream && chunk.Epoch == ref.Epoch && chunk.Last >= *from && chunk.First <= to {
 			wanted.Chunks = append(wanted.Chunks, chunk)
 		}
 	}
-	chunks := NewChunks(ctx, set.First(), ref.Key, &wanted)
+	chunks := NewChunks(ctx, store, ref.Key, &wanted)
 	for i := range wanted.Chunks {
 		raw, err := chunks.Raw(i)
 		if err != nil {
@@ -56,6 +73,7 @@ func EachFrame(ctx context.Context, classes objstore.Classes, ref *catalog.Ref, 
 			}
 			raw = raw[n:]
 		}
+		*from = wanted.Chunks[i].Last + 1
 	}
 	return nil
 }
