@@ -156,8 +156,8 @@ func (k *checker) noteLostClaims(before []termOf) {
 func (k *checker) stranded(recs []*record) {
 	for _, r := range recs {
 		term := termOf{r.chain, r.term}
-		// Under min-ack, a local append is mirrored and needs no claim.
-		if r.acked == localtier.AckLocal && !r.inHistory && !r.dropped && slices.Contains(k.preempted, term) && !slices.Contains(k.lostClaims, term) {
+		// A row that was mirrored or published before a rollback needed no claim.
+		if r.acked == localtier.AckLocal && !r.inHistory && !r.dropped && !r.was && slices.Contains(k.preempted, term) && !slices.Contains(k.lostClaims, term) {
 			k.violated(ruleStranded, "%q is acknowledged and only on the disk of %s, but term %d of chain %s was preempted", short(r.payload), r.machine.name, r.term, r.chain)
 		}
 	}

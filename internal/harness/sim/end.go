@@ -27,7 +27,7 @@ func (s *Sim) settleAll() {
 		{"finish the topology", s.finishTopology},
 		{"reopen", s.reopen},
 		{"check the clients", s.checkCallers},
-		{"salvage", s.salvage},
+		{"salvage", s.salvageDespiteLosses},
 		{"accept losses", s.acceptLosses},
 		{"finish the topics", s.finishTopics},
 		{"run dry", s.runDry},

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"encoding/base32"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -19,6 +20,7 @@ import (
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/objstore"
 )
 
 // servicePoll replaces the services' shorter polls, which would take most of a run's steps.
@@ -182,6 +184,17 @@ func (s *Sim) startTopics() {
 	creator.repeat(12*time.Second, creator.createTopics)
 	s.dropDue = s.dropDue || load.dropsLast
 	s.drawTopicEvents()
+}
+
+// salvageDespiteLosses follows the error's advice if a partition's next offset is in a lost object.
+func (s *Sim) salvageDespiteLosses() error {
+	err := s.salvage()
+	if s.cfg.topics && errors.Is(err, objstore.ErrNotFound) {
+		if err = s.acceptLosses(); err == nil {
+			err = s.salvage()
+		}
+	}
+	return err
 }
 
 // finishTopics follows the salvage. Producers retry what is unacknowledged, marked topics must

@@ -20,10 +20,12 @@ func TestEndIsFoundInTheReplica(t *testing.T) {
 		first := sitetest.Must(objstore.New(memstore.New(memstore.Options{}), objstore.Config{}))(t)
 		finder := topic.Finder{Catalog: x.Cat, Classes: objstore.Classes{string(ref.Class): {first, x.Reads}}, Prefix: topic.DefaultPrefix}
 		for _, damage := range []string{"missing", "corrupt"} {
+			if damage == "corrupt" {
+				sitetest.Must(first.PutOnce(t.Context(), ref.Key, make([]byte, 1000), nil))(t)
+			}
 			if end, err := finder.End(t.Context(), orders0Stream); end.Next != 3 {
 				t.Errorf("the first copy is %s: %+v, %v", damage, end, err)
 			}
-			sitetest.Must(first.PutOnce(t.Context(), ref.Key, make([]byte, 1000), nil))(t)
 		}
 	})
 }

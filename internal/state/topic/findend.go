@@ -50,6 +50,9 @@ func (f Finder) End(ctx context.Context, stream string) (End, error) {
 		return end.skipLosses(stream, losses), nil
 	}
 	known, rows, err := f.lastKnown(ctx, stream, end, last)
+	if errors.Is(err, objstore.ErrNotFound) {
+		err = fmt.Errorf("%w; restore the object, or run strandline fsck and accept-loss", err)
+	}
 	if err != nil {
 		return End{}, fmt.Errorf("find the next offset of stream %q: %w", stream, err)
 	}
