@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,8 @@ func (a *app) salvageCommand() *cobra.Command {
 			}
 			t, err := f.backend.open(cmd.Context(), node.ModeWrite)
 			if errors.Is(err, check.ErrNoDeployment) { // its own advice is to create one
-				return fmt.Errorf("nothing was salvaged: %w; pass the --dir, and any --catalog and --store, of the writer that has the rows", check.ErrNoDeployment)
+				return fmt.Errorf("nothing was salvaged from %s: %w; pass the --dir, and any --catalog and --store, of the strandline up or writer that has the rows",
+					cmp.Or(f.backend.dir, node.DefaultDir()), check.ErrNoDeployment)
 			}
 			if err != nil {
 				return err

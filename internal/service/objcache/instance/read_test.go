@@ -203,6 +203,7 @@ func TestUnwritableDirectory(t *testing.T) {
 	x.same("seg/a", objstore.Whole)
 	x.settled()
 	x.same("seg/a", objstore.Whole)
+	x.settled()
 	if s := x.cache.Stats(); s.WriteErrors == 0 || s.Bytes != 0 {
 		t.Errorf("%+v", s)
 	}
@@ -243,7 +244,7 @@ func TestBytesStayWithinTheBound(t *testing.T) {
 	readers.Wait()
 	close(stop)
 	watch.Wait()
-	x.settled()
+	x.cache.work.Wait() // an eviction can begin after the last fill has ended
 	var disk int64
 	for _, f := range x.files() {
 		info, err := os.Stat(f)
