@@ -74,7 +74,6 @@ type totals struct {
 	virtual    time.Duration
 	coverage   sim.Coverage
 	withTopics sim.Coverage
-	next       uint64 // the seed after the last
 	began      time.Time
 }
 
@@ -83,7 +82,6 @@ func (s *totals) run(t *testing.T, first uint64, n int) {
 	if s.coverage == nil {
 		s.coverage, s.withTopics, s.began = sim.Coverage{}, sim.Coverage{}, time.Now()
 	}
-	s.next = first + uint64(n)
 	t.Run(fmt.Sprint("from", first), func(t *testing.T) {
 		for i := range uint64(n) {
 			if *onlyTopics && !hasTopics(first+i) {
@@ -177,10 +175,6 @@ func (s *totals) enough(t *testing.T) {
 		return
 	}
 	s.coverage[rare] += r.Coverage[rare]
-	// Any new catalog query changes which seeds reach a rare outcome.
-	for len(s.missing()) > 0 && s.seeds < 2*coverSeeds && !t.Failed() {
-		s.run(t, s.next, 20)
-	}
 	for _, what := range s.missing() {
 		t.Errorf("%d seeds never came by: %s", s.seeds, what)
 	}
