@@ -286,6 +286,7 @@ func TestRetentionCountsConsumersInTheMaking(t *testing.T) {
 	w.mustAppend(a, "s", AckLocal, names("s", 9)...)
 	s := a.shards[0]
 	mustCreate(t, a, "old", 5)
+	w.mustAppend(a, "s", AckLocal, "opens a segment")
 	disk.stall.Store(true)
 	made := make(chan error, 1)
 	go func() {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -33,17 +35,18 @@ func (f *sickFS) fail(on bool) { f.sick.Store(on) }
 
 func (f *sickFS) Create(name string) (wal.File, error) {
 	file, err := f.FS.Create(name)
-	return &sickFile{file, f}, err
+	return &sickFile{file, f, name}, err
 }
 
 func (f *sickFS) OpenWrite(name string) (wal.File, error) {
 	file, err := f.FS.OpenWrite(name)
-	return &sickFile{file, f}, err
+	return &sickFile{file, f, name}, err
 }
 
 type sickFile struct {
 	wal.File
-	fs *sickFS
+	fs   *sickFS
+	name string
 }
 
 func (f *sickFile) WriteAt(p []byte, off int64) (int, error) {
@@ -54,7 +57,7 @@ func (f *sickFile) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (f *sickFile) Sync() error {
-	if f.fs.stall.Load() {
+	if f.fs.stall.Load() && !strings.Contains(filepath.Base(f.name), ".json") { // those are written in the background
 		f.fs.syncing <- struct{}{}
 		<-f.fs.goOn
 	}
