@@ -1,6 +1,7 @@
 package streamops
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -244,7 +245,9 @@ func (m *Manager) ResetCursor(ctx context.Context, id CursorID, to segment.Pos) 
 
 // RemoveCursor deletes a cursor.
 func (m *Manager) RemoveCursor(ctx context.Context, id CursorID) error {
-	if _, err := m.cursorRecord(ctx, id); err != nil {
+	if _, err := m.cursorRecord(ctx, id); errors.Is(err, ErrNoCursor) {
+		return cmp.Or(m.resumeDelete(ctx, id.key()), err)
+	} else if err != nil {
 		return err
 	}
 	return m.putDurably(ctx, catalog.StateChange{Key: id.key(), Delete: true, Expect: catalog.AnyVersion})

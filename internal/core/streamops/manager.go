@@ -38,10 +38,15 @@ func New(cat catalog.Catalog, classes objstore.Classes, reader *coldload.Reader)
 // putDurably returns once a change is also in the bucket. Other state updates cost no bucket
 // request: the auditor copies them later, so a rebuild can restore an older value.
 func (m *Manager) putDurably(ctx context.Context, change catalog.StateChange) error {
-	return journal.Batch(ctx, func(ctx context.Context) error {
+	return journal.Batch(journal.Resumable(ctx), func(ctx context.Context) error {
 		_, err := m.state.UpdateState(ctx, change)
 		return err
 	})
+}
+
+// resumeDelete completes a putDurably that failed after its commit, for a retry that finds nothing to delete.
+func (m *Manager) resumeDelete(ctx context.Context, key string) error {
+	return journal.Resume(ctx, m.state, func(written string) bool { return written == key })
 }
 
 // retryConflicts repeats a read-modify-write until no other update comes between its steps.

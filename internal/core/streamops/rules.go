@@ -1,6 +1,7 @@
 package streamops
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -96,7 +97,11 @@ func (c RuleChange) applyTo(rules catalog.PrefixRules) (catalog.PrefixRules, err
 
 // ChangeRule stores a change. It takes effect at the next run of Expire.
 func (m *Manager) ChangeRule(ctx context.Context, c RuleChange) error {
-	return m.updateRules(ctx, c.applyTo)
+	err := m.updateRules(ctx, c.applyTo)
+	if errors.Is(err, ErrNoRule) {
+		return cmp.Or(m.resumeDelete(ctx, catalog.PrefixRulesKey), err)
+	}
+	return err
 }
 
 func (m *Manager) updateRules(ctx context.Context, update func(catalog.PrefixRules) (catalog.PrefixRules, error)) error {

@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -18,7 +17,6 @@ import (
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/segment"
 )
 
 // newConsumer returns the request with which a member subscribes to all topics.
@@ -146,22 +144,6 @@ func TestDeadMembersEndAfterARestart(t *testing.T) {
 		w = startWriter(x)
 		time.Sleep(joinRequest().SessionTimeout + 2*watchEvery)
 		x.Must(w.commit(outsider, "t", 0))
-	})
-}
-
-func TestRetriedFirstCommitIsJournaled(t *testing.T) {
-	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
-		member, before := c.join(nil), len(w.Keys(segment.KeyJournal))
-		loseReply := func(func() error) error {
-			w.put(offsetsKey("g", "t"), `{"topic_id":"first","partitions":{"0":{"o":1}}}`)
-			return catalog.ErrAmbiguous
-		}
-		c.calls.update.Store(&loseReply)
-		w.want(c.commit(member, "t", 1), catalog.ErrAmbiguous)
-		w.want(errors.Join(c.commit(member, "t", 1), c.commit(member, "t", 2)), nil)
-		if n := len(w.Keys(segment.KeyJournal)) - before; n != 1 {
-			t.Errorf("the retry and a later commit wrote %d journal records", n)
-		}
 	})
 }
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // Commit is a request to store offsets. A caller that is not a member has a negative Generation.
@@ -55,91 +56,71 @@ func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]e
 	if c.Generation < 0 {
 		s.positions.refuseContinued(name, c.Offsets, &t)
 	}
-	var journaled map[string]int64
-	err = journal.BatchUnderLock(ctx, func(batch context.Context) (err error) {
-		journaled, err = s.storeCommit(ctx, batch, g, &c, &t)
-		return err
-	})
-	if err == nil {
-		if s.noteJournaled(journaled); c.Generation < 0 {
-			s.positions.note(name, c.Offsets, &t)
-		}
+	err = journal.BatchUnderLock(ctx, func(batch context.Context) error { return s.storeCommit(ctx, batch, g, &c, &t) })
+	if err == nil && c.Generation < 0 {
+		s.positions.note(name, c.Offsets, &t)
 	}
 	return t.results, err
 }
 
-// storeCommit writes in the journal's batch if it must, and then returns the entries of unjournaled
-// that the batch settles.
-func (c *Coordinator) storeCommit(ctx, batch context.Context, g *loadedGroup, commit *Commit, t *offsetTargets) (map[string]int64, error) {
+// storeCommit writes in the journal's batch only if it must.
+func (c *Coordinator) storeCommit(ctx, batch context.Context, g *loadedGroup, commit *Commit, t *offsetTargets) error {
 	// The check is made in turn, so that no later generation gets its assignments before the write.
 	release, err := g.takeTurn(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer release()
 	if err := c.noteCommitted(ctx, g, t); err != nil {
-		return nil, err
+		return err
 	}
 	if err := g.with(func(m *group.Group, now time.Time) error { return commit.check(m, now, t) }); err != nil {
-		return nil, err
+		return err
 	}
 	stored, err := c.liveOffsets(ctx, g.name, t)
 	if err == nil {
 		err = c.refuseOldPositions(ctx, g, commit.Offsets, stored, t.results)
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
 	changed, urgent := applyCommit(stored, commit, t.results)
-	due := c.dueForJournal(g.name, t.names)
-	if len(due) == 0 && !urgent {
-		return nil, c.writeOffsets(ctx, g, changed)
+	if urgent {
+		return c.writeJournaled(batch, g, t, changed)
 	}
-	for key := range due {
-		_, name := splitOffsetsKey(key)
-		changed[name] = stored[name]
+	if err := c.resumeJournal(batch, g, t); err != nil {
+		return err
 	}
-	if err = c.writeOffsets(batch, g, changed); urgent && !errors.Is(err, journal.ErrUnchecked) {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.urgentCommits++
-		for name := range changed {
-			due[offsetsKey(g.name, name)] = c.urgentCommits
-		}
-		maps.Copy(c.unjournaled, due)
-	}
-	return due, err
+	return c.writeOffsets(ctx, g, changed)
 }
 
-func (c *Coordinator) dueForJournal(name string, topics []string) map[string]int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	due := map[string]int64{}
-	for _, own := range topics {
-		if key := offsetsKey(name, own); c.unjournaled[key] != 0 {
-			due[key] = c.unjournaled[key]
-		}
+// writeJournaled is writeOffsets in the journal's batch.
+func (c *Coordinator) writeJournaled(batch context.Context, g *loadedGroup, t *offsetTargets, changed map[string]groupOffsets) error {
+	g.journaled = false // the topics may be new to the group
+	err := c.resumeJournal(batch, g, t)
+	if g.journaled = false; err != nil {
+		return err
 	}
-	return due
+	return c.writeOffsets(journal.Resumable(batch), g, changed)
 }
 
-func (c *Coordinator) noteJournaled(settled map[string]int64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for key, commit := range settled {
-		if c.unjournaled[key] == commit {
-			delete(c.unjournaled, key)
-		}
+// resumeJournal completes the failed requests that this one may repeat. That includes the creation
+// of its topics, without which a rebuild would not apply the offsets. The turn is held.
+func (c *Coordinator) resumeJournal(batch context.Context, g *loadedGroup, t *offsetTargets) error {
+	if g.journaled {
+		return nil
 	}
-}
-
-// forgetDeleted drops those of some entries of unjournaled whose groups are not in a later listing.
-func (c *Coordinator) forgetDeleted(heads []groupHead, entries map[string]int64) {
-	maps.DeleteFunc(entries, func(key string, _ int64) bool {
-		name, _ := splitOffsetsKey(key)
-		return slices.ContainsFunc(heads, func(h groupHead) bool { return h.name == name })
+	found, own := false, offsetsKey(g.name, "")
+	err := journal.Resume(batch, c.broker.State(), func(key string) bool {
+		name, ok := strings.CutPrefix(key, topic.TopicKeys)
+		if strings.HasPrefix(key, own) {
+			_, name = splitOffsetsKey(key)
+			found, ok = true, true
+		}
+		return ok && slices.Contains(t.names, name)
 	})
-	c.noteJournaled(entries)
+	g.journaled = err == nil && !found
+	return err
 }
 
 func (c *Commit) check(m *group.Group, now time.Time, t *offsetTargets) error {

@@ -40,10 +40,7 @@ type Coordinator struct {
 	mu     sync.Mutex
 	groups map[string]*loadedGroup
 	bytes  atomic.Int64 // as of each group's last tick, plus what was added since
-	// unjournaled has the keys of offsets whose commit needs the journal and may not have reached it,
-	// with that commit's number. A retry finds its offsets stored, but must not succeed without the journal.
-	unjournaled   map[string]int64
-	urgentCommits int64
+
 	admittedUntil time.Time // see admitGroup
 
 	cached      clusterCache
@@ -52,7 +49,7 @@ type Coordinator struct {
 
 // New returns a coordinator, and makes each topic's deletion delete its offsets. Package stack calls it.
 func New(b *broker.Broker, t *topics.Service) *Coordinator {
-	c := &Coordinator{broker: b, topics: t, groups: map[string]*loadedGroup{}, unjournaled: map[string]int64{}}
+	c := &Coordinator{broker: b, topics: t, groups: map[string]*loadedGroup{}}
 	t.OnDelete(c.dropOffsets)
 	return c
 }
@@ -74,10 +71,11 @@ type loadedGroup struct {
 	name string
 	log  broker.Log
 
-	// turn is held for catalog access, and guards the next two. Heartbeats do not wait for it.
+	// turn is held for catalog access, and guards the next three. Heartbeats do not wait for it.
 	turn        chan struct{}
 	head        groupHead
 	usedChanged bool // since a commit has stored used
+	journaled   bool // no change of its offsets awaits journal.Resume
 	saving      atomic.Bool
 
 	mu       sync.Mutex
@@ -318,14 +316,10 @@ func (c *Coordinator) tickGroup(ctx context.Context, g *loadedGroup) (unsaved bo
 // sweepGroups deletes this coordinator's expired groups. It also loads those that were stored with
 // members, so that members that never return time out.
 func (c *Coordinator) sweepGroups(ctx context.Context) error {
-	c.mu.Lock()
-	known := maps.Clone(c.unjournaled)
-	c.mu.Unlock()
 	heads, now, err := c.groupHeads(ctx)
 	if err != nil {
 		return err
 	}
-	c.forgetDeleted(heads, known)
 	if own := time.Now(); own.Before(now) { // one clock that is ahead deletes nothing
 		now = own
 	}

@@ -305,7 +305,13 @@ func (s *Session) DeleteGroup(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	resume := func(ctx context.Context) error {
+		return journal.Resume(ctx, s.broker.State(), func(key string) bool { return key == groupKey(groupHeadsPrefix, name) })
+	}
 	g, err := s.openGroup(ctx, name, false)
+	if errors.Is(err, ErrNoGroup) { // after a failed attempt, a client takes this for success
+		return cmp.Or(resume(ctx), err)
+	}
 	if err == nil && r.Streams != nil {
 		err = s.checkAllOffsets(ctx, r, name)
 	}
@@ -313,7 +319,10 @@ func (s *Session) DeleteGroup(ctx context.Context, name string) error {
 		return err
 	}
 	err = journal.Batch(ctx, func(ctx context.Context) error {
-		return s.removeGroup(ctx, g, func(m *group.Group) bool { return m.State() == group.Empty })
+		if err := resume(ctx); err != nil {
+			return err
+		}
+		return s.removeGroup(journal.Resumable(ctx), g, func(m *group.Group) bool { return m.State() == group.Empty })
 	})
 	return s.caller.RecordEvent(ctx, "group-delete", name, "group and offsets deleted", err)
 }

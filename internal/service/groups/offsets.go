@@ -131,7 +131,7 @@ func (c *Coordinator) writeOffsets(ctx context.Context, g *loadedGroup, records 
 	total := 0
 	for _, name := range slices.Sorted(maps.Keys(records)) {
 		value, _ := json.Marshal(records[name]) // no field can fail to encode
-		if total += len(value); len(value) > catalog.MaxStateValue || total > maxCommitBytes || len(records)+2 > catalog.MaxPage {
+		if total += len(value); len(value) > catalog.MaxStateValue || total > maxCommitBytes || len(records)+2 > journal.MaxResumable {
 			return fmt.Errorf("group %q, topic %q: %w", g.name, name, ErrCommitSize)
 		}
 		change := deleteRecord(offsetsKey(g.name, name))
@@ -273,7 +273,7 @@ func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []t
 				changed[p.Topic] = stored[p.Topic]
 			}
 		}
-		return s.writeOffsets(ctx, g, changed)
+		return s.writeJournaled(ctx, g, &t, changed)
 	})
 	if len(changed) > 0 {
 		err = s.caller.RecordEvent(ctx, "group-offsets-delete", name, fmt.Sprintf("offsets in %d topics deleted", len(changed)), err)

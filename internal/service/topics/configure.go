@@ -117,7 +117,7 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 			allowed = append(allowed, e)
 		}
 	}
-	journalErr := journal.Batch(ctx, func(ctx context.Context) error {
+	journalErr := journal.Batch(journal.Resumable(ctx), func(ctx context.Context) error {
 		for page := range slices.Chunk(allowed, editPage) {
 			err := s.tryEdits(ctx, page)
 			for errors.Is(err, catalog.ErrConflict) {
@@ -134,6 +134,8 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 	for _, e := range allowed {
 		if kind, detail := e.event(); !e.DryRun && e.result.rec.exists() { // it was part of a transaction
 			e.result.Err = s.caller.RecordEvent(ctx, kind, e.Name, detail, cmp.Or(e.result.Err, journalErr))
+		} else if !e.DryRun && errors.Is(e.result.Err, ErrTopicExists) { // after a failed attempt, a client takes this for success
+			e.result.Err = cmp.Or(journalErr, e.result.Err)
 		}
 	}
 	return results
@@ -205,7 +207,16 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 
 // tryEdits sets each edit's result, and commits those that are valid.
 func (s *Service) tryEdits(ctx context.Context, page []*topicEdit) error {
+	var names []string
+	for _, e := range page {
+		if *e.result = (Result{}); !e.DryRun {
+			names = append(names, e.Name)
+		}
+	}
 	defined, err := s.definitionsFor(ctx, page)
+	if err == nil {
+		err = s.resumeJournal(ctx, names...)
+	}
 	if err != nil {
 		return err
 	}

@@ -62,10 +62,12 @@ func (s *Service) Enable(ctx context.Context, o Options) error {
 	if err := checkPartitions(cmp.Or(o.Partitions, 1)); err != nil {
 		return err
 	}
-	err := journal.Batch(ctx, func(ctx context.Context) error {
+	err := journal.Batch(journal.Resumable(ctx), func(ctx context.Context) error {
 		prefix, err := topic.RecordPrefix(ctx, s.broker.Catalog(), topic.Prefix(o.Prefix))
-		s.broker.PrefixCache().Set(prefix)
-		return err
+		if s.broker.PrefixCache().Set(prefix); err != nil {
+			return err
+		}
+		return journal.Resume(ctx, s.broker.State(), func(key string) bool { return key == topic.PrefixKey })
 	})
 	if err != nil {
 		return fmt.Errorf("enable Kafka topics: %w", err)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
@@ -129,6 +130,14 @@ func (s *Service) tryUpdateTopic(ctx context.Context, name string, u topicUpdate
 	return journal.Batch(ctx, func(ctx context.Context) error {
 		_, err := s.broker.State().UpdateState(ctx, changes...)
 		return err
+	})
+}
+
+// resumeJournal records the changes of some topics whose requests failed after the commit.
+func (s *Service) resumeJournal(ctx context.Context, names ...string) error {
+	return journal.Resume(ctx, s.broker.State(), func(key string) bool {
+		name, ok := strings.CutPrefix(key, topic.TopicKeys)
+		return ok && slices.Contains(names, name)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -167,7 +168,11 @@ func (s *Session) changeTopic(ctx context.Context, name, detail string, u topicU
 		}
 		return apply(rec)
 	}
-	if err := s.updateTopic(ctx, name, u); !u.dryRun || err != nil {
+	err := s.updateTopic(journal.Resumable(ctx), name, u)
+	if errors.Is(err, ErrPartitions) && !u.dryRun { // a failed attempt may have added them
+		err = cmp.Or(s.resumeJournal(ctx, name), err)
+	}
+	if !u.dryRun || err != nil {
 		return s.caller.RecordEvent(ctx, "topic-change", name, detail, err)
 	}
 	return nil

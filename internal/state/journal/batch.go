@@ -24,6 +24,7 @@ type batch struct {
 	journal  *Journal // set once the catalog is known to be current
 	trims    map[string]segment.Pos
 	state    map[string]int64 // versions; 0 for a deleted record
+	pending  map[string]int64 // versions; see Resume
 	lost     []catalog.Ref
 	chains   []segment.Chain        // closed ones whose consumers changed
 	settings []func(*Settings) bool // whether a change is in effect
@@ -74,12 +75,15 @@ func runBatch(ctx context.Context, repeats bool, fn func(context.Context) error)
 	if batchOf(ctx) != nil {
 		return fn(ctx)
 	}
-	b := &batch{trims: map[string]segment.Pos{}, state: map[string]int64{}, repeats: repeats}
+	b := &batch{trims: map[string]segment.Pos{}, state: map[string]int64{}, pending: map[string]int64{}, repeats: repeats}
 	failed := fn(context.WithValue(ctx, batchKey{}, b))
 	if len(b.trims)+len(b.state)+len(b.lost)+len(b.chains)+len(b.settings)+len(b.purges) == 0 {
 		return failed
 	}
 	err := b.write(ctx)
+	if err == nil {
+		b.clearPending(ctx)
+	}
 	if errors.Is(err, objstore.ErrDenied) {
 		effect := "the change took effect"
 		if len(b.trims) > 0 {

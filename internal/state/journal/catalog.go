@@ -85,13 +85,20 @@ func (c *journaled) UpdateState(ctx context.Context, changes ...catalog.StateCha
 	if batchOf(ctx) == nil || !slices.ContainsFunc(changes, func(c catalog.StateChange) bool { return statetable.IsJournaled(c.Key) }) {
 		return commit()
 	}
-	return change(ctx, c.j, commit, func(b *batch, records []catalog.StateRecord) {
+	own := len(changes)
+	if ctx.Value(resumableKey{}) != nil {
+		changes = slices.Concat(changes, pendingRecords(changes))
+	}
+	records, err := change(ctx, c.j, commit, func(b *batch, records []catalog.StateRecord) {
 		for i := range changes {
-			if statetable.IsJournaled(changes[i].Key) {
+			if i >= own {
+				b.pending[changes[i].Key] = records[i].Version
+			} else if statetable.IsJournaled(changes[i].Key) {
 				b.state[changes[i].Key] = records[i].Version
 			}
 		}
 	})
+	return records[:min(own, len(records))], err
 }
 
 func (b *batch) noteEpoch(t catalog.Topology) {

@@ -122,6 +122,9 @@ func (j *Journal) catchUp(ctx context.Context, p progress, now time.Time) (progr
 	switch {
 	case due:
 		p.Checkpointed, p.Slots, err = now, slots, j.Checkpoint(ctx)
+		if err == nil {
+			_ = j.resumeAbandoned(ctx) // the checkpoint has their changes, and the next one tries again
+		}
 	case digest != p.Digest:
 		err = j.write(ctx, false, func(e *entry) error { return e.addChanges(ctx, p.Synced.Add(-commitSlack)) })
 	default:

@@ -79,9 +79,11 @@ func (l Loss) addToAll(ctx context.Context, state catalog.StateStore) error {
 		}
 		if !slices.Contains(losses, l) {
 			before := sort.Search(len(losses), func(i int) bool { return l.before(losses[i]) })
-			value, _ := json.Marshal(slices.Insert(losses, before, l)) // no field can fail to encode
-			changes = append(changes, catalog.StateChange{Key: key, Value: value, Expect: stored[key].Version})
+			losses = slices.Insert(losses, before, l)
 		}
+		// An unchanged record is written too, because its journal entry may have failed the last time.
+		value, _ := json.Marshal(losses) // no field can fail to encode
+		changes = append(changes, catalog.StateChange{Key: key, Value: value, Expect: stored[key].Version})
 	}
 	for batch := range slices.Chunk(changes, catalog.MaxPage) {
 		if _, err := state.UpdateState(ctx, batch...); err != nil {
