@@ -37,7 +37,7 @@ LARGE_TESTS = DownloadedBytes FullCarried FullProducerTableKeepsSlotsSmall ListP
 	MirroredCostsThePutsOfLocalPlusKeys ReleasedData ReleasedSurface ReleasedTopics RewritesCopyWithinTheStore
 
 .PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim checks release-check race race-short race-drivers
-.PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-check manifests deploy-check kafka-check demo sim soak soak-real e2e clean
+.PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-check manifests deploy-check kafka-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -125,6 +125,10 @@ bench-local: build ## compare the log, library and server with their peers on th
 bench-s3: build ## speed and cost behind S3 latency, compared with SlateDB (ROWS=name,... SCALE=0.05 JITTER=0.2 DIR=...; ROWS=streams-1m or churn for a million streams)
 	-cd bench/slatedb && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }   # without Node, only the SlateDB rows fail
 	$(GO) run ./internal/harness/e2e/figures s3 -rows '$(ROWS)' -scale $(or $(SCALE),1) -jitter $(or $(JITTER),0) $(if $(DIR),-dir '$(DIR)')
+
+bench-kafka: $(if $(BINARY),,build) ## Kafka's Java client against Apache Kafka and Strandline (about 40 minutes, or 4 with ROWS='basic*'; SETUPS= ROUNDS= SCALE= BINARY= DIR=)
+	$(GO) run ./internal/harness/e2e/figures kafka -rows '$(ROWS)' -setups '$(SETUPS)' -rounds $(or $(ROUNDS),3) -scale $(or $(SCALE),1) \
+		$(if $(BINARY),-binary '$(BINARY)') $(if $(DIR),-dir '$(DIR)')
 
 bench-check: ## build and test the bench module
 	cd bench && $(GOTEST) ./...

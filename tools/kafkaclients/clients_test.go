@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/strandline/strandline/internal/harness/apachekafka"
 )
 
 // client is one Kafka client library or program. Each call uses new connections.
@@ -159,7 +161,7 @@ func eachClient(t *testing.T, s server, test func(*testing.T, entry, job), needs
 
 func skipWithout(t *testing.T, name string, probe []string) {
 	t.Helper()
-	if err := runQuietly(probe...); err != nil {
+	if err := apachekafka.Run(probe...); err != nil {
 		t.Skipf("%s is not installed (%v); see docs/kafka-testing.md", name, err)
 	}
 }

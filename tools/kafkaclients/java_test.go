@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/apachekafka"
 	"github.com/strandline/strandline/internal/harness/child"
 )
 
@@ -27,14 +27,13 @@ var javaDriverAddress = sync.OnceValues(func() (*net.TCPAddr, error) {
 	if err != nil {
 		return nil, err
 	}
-	command, err := javaCommand("Driver", fmt.Sprint(address.Port))
+	j, err := compileJava()
 	if err != nil {
 		return nil, err
 	}
-	if javaDriver, err = child.Launch("the Java client", filepath.Join(filepath.Dir(binary), "java.log"), exec.Command(command[0], command[1:]...)); err != nil {
-		return nil, err
-	}
-	return address, child.Poll(context.Background(), patience, "start the Java client", listens(javaDriver, address.String()))
+	javaDriver, err = apachekafka.Serve(context.Background(), "the Java client", filepath.Join(filepath.Dir(binary), "java.log"), address.String(),
+		j.Command(apachekafka.QuickStart(), "Driver", fmt.Sprint(address.Port)))
+	return address, err
 })
 
 func plainLogin(password string) string {

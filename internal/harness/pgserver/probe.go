@@ -43,3 +43,10 @@ func (s *Server) TableBytes(ctx context.Context, database, table string) (size i
 	err = conn.QueryRow(ctx, "SELECT pg_total_relation_size($1::text::regclass)", table).Scan(&size)
 	return size, errors.Join(err, conn.Close(ctx))
 }
+
+// PIDs lists the processes of a running server.
+func (s *Server) PIDs() []int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return append(childrenOf(s.cmd.Process.Pid), s.cmd.Process.Pid)
+}

@@ -28,4 +28,12 @@
 //	s3kafka*.go   Kafka clients; librdkafka is run by kafkaproducer.py
 //	s3streams.go  many streams
 //	s3peer.go     SlateDB, run by bench/slatedb/peer.js
+//
+// With the argument kafka it runs Kafka's Java client against Apache Kafka and Strandline in
+// alternating rounds. This is `make bench-kafka`:
+//
+//	kafka.go       flags, rounds and the tables
+//	kafkaloads.go  the workloads and their targets
+//	kafkatrial.go  the setups, and their CPU and memory
+//	kafkajava.go   the broker's JVM, and the client's, which runs KafkaBench.java
 package main

@@ -93,6 +93,8 @@ func main() {
 	var err error
 	if len(os.Args) > 1 && os.Args[1] == "s3" {
 		err = runS3(ctx, os.Args[2:])
+	} else if len(os.Args) > 1 && os.Args[1] == "kafka" {
+		err = runKafka(ctx, os.Args[2:])
 	} else {
 		err = run(ctx, flags())
 	}

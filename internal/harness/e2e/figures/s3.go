@@ -80,27 +80,26 @@ func selectScenarios(list string) ([]scenario, error) {
 	if list == "" {
 		return slices.DeleteFunc(all, func(s scenario) bool { return s.name == millionStreams || s.name == churnedStreams }), nil
 	}
-	var selected []scenario
+	return matching("-rows", list, all)
+}
+
+func (s scenario) String() string { return s.name }
+
+// matching selects items by a flag's comma-separated names or patterns.
+func matching[T fmt.Stringer](flagName, list string, all []T) ([]T, error) {
+	var selected []T
 	for pattern := range strings.SplitSeq(list, ",") {
 		before := len(selected)
 		for _, s := range all {
-			if ok, err := path.Match(pattern, s.name); ok && err == nil {
+			if ok, err := path.Match(pattern, s.String()); ok && err == nil {
 				selected = append(selected, s)
 			}
 		}
 		if len(selected) == before {
-			return nil, fmt.Errorf("-rows: %q matches no scenario; choose from %s", pattern, scenarioNames())
+			return nil, fmt.Errorf("%s: %q matches nothing; choose from %v", flagName, pattern, all)
 		}
 	}
 	return selected, nil
-}
-
-func scenarioNames() string {
-	var names []string
-	for _, s := range scenarios() {
-		names = append(names, s.name)
-	}
-	return strings.Join(names, ", ")
 }
 
 // s3Bench is one run of the table.
@@ -118,7 +117,7 @@ type s3Bench struct {
 func runS3(ctx context.Context, args []string) (err error) {
 	b := &s3Bench{profile: faultproxy.S3Profile(), out: os.Stdout}
 	fs := flag.NewFlagSet("figures s3", flag.ExitOnError)
-	list := fs.String("rows", "", "comma-separated names or patterns (default: all but "+millionStreams+" and "+churnedStreams+"): "+scenarioNames())
+	list := fs.String("rows", "", "comma-separated names or patterns (default: all but "+millionStreams+" and "+churnedStreams+"): "+fmt.Sprint(scenarios()))
 	dir := fs.String("dir", os.TempDir(), "directory for buckets, catalogs and writers; the mirror scenarios keep only the bucket there, and the rest in TMPDIR")
 	fs.StringVar(&b.binary, "binary", "bin/strandline", "the binary to measure")
 	fs.Float64Var(&b.scale, "scale", 1, "factor on sizes and durations; the targets apply at 1")
@@ -139,13 +138,18 @@ func runS3(ctx context.Context, args []string) (err error) {
 		b.timeout = cmp.Or(b.timeout, 2*time.Hour)
 	}
 	b.timeout = cmp.Or(b.timeout, 15*time.Minute)
+	return b.withMinio(ctx, *dir, func() error { return b.table(ctx, selected) })
+}
+
+// withMinio runs work while MinIO serves a temporary directory in dir.
+func (b *s3Bench) withMinio(ctx context.Context, dir string, work func() error) (err error) {
 	if _, err := exec.LookPath(b.binary); err != nil {
 		return fmt.Errorf("-binary: %w; run make build", err)
 	}
-	if *dir, err = filepath.Abs(*dir); err != nil {
+	if dir, err = filepath.Abs(dir); err != nil {
 		return err
 	}
-	if b.root, err = os.MkdirTemp(*dir, "strandline-bench-s3-*"); err != nil {
+	if b.root, err = os.MkdirTemp(dir, "strandline-bench-s3-*"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(b.root)) }()
@@ -153,7 +157,7 @@ func runS3(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.minio.Kill()) }()
-	return b.table(ctx, selected)
+	return work()
 }
 
 const rowFormat = "%-46s %17s %9s %-6s %7v %8v %8s %8s %8s %9s\n"
@@ -172,6 +176,10 @@ func (b *s3Bench) table(ctx context.Context, selected []scenario) error {
 			return context.Cause(ctx)
 		}
 	}
+	return b.summary(start)
+}
+
+func (b *s3Bench) summary(start time.Time) error {
 	b.printf("\n%d targets met, %d missed, %d measurements failed, in %v.\n", b.met, b.missed, b.failed, time.Since(start).Round(time.Second))
 	if b.failed > 0 {
 		return errors.New("some measurements failed; see the lines marked FAILED")
@@ -229,9 +237,8 @@ func (c *cost) monthly() string {
 	return fmt.Sprintf("%.3f*", dollars*hours)
 }
 
-// row prints one figure. c is nil for a further figure of the work in the row above.
-func (b *s3Bench) row(work string, value float64, unit string, t target, c *cost) {
-	var bound, verdict string
+// judge counts a value as met or missed, if it has a target.
+func (b *s3Bench) judge(t target, value float64) (bound, verdict string) {
 	if t != (target{}) {
 		bound = fmt.Sprint(t.relation, " ", t.bound)
 		if t.metBy(value) {
@@ -240,6 +247,12 @@ func (b *s3Bench) row(work string, value float64, unit string, t target, c *cost
 			verdict, b.missed = "MISSED", b.missed+1
 		}
 	}
+	return bound, verdict
+}
+
+// row prints one figure. c is nil for a further figure of the work in the row above.
+func (b *s3Bench) row(work string, value float64, unit string, t target, c *cost) {
+	bound, verdict := b.judge(t, value)
 	measured := fmt.Sprintf("%.4g %s", value, unit)
 	if value >= 1000 {
 		measured = fmt.Sprintf("%.0f %s", value, unit)

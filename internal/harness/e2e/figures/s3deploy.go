@@ -56,7 +56,7 @@ func (b *s3Bench) deploy(ctx context.Context, shards int, work func(context.Cont
 			err = errors.Join(err, s.Kill())
 		}
 		d.http.CloseIdleConnections()
-		err = errors.Join(err, d.proxy.Close(), os.RemoveAll(d.dir), os.RemoveAll(d.disks))
+		err = errors.Join(err, d.proxy.Close(), os.RemoveAll(d.dir), os.RemoveAll(d.disks), os.RemoveAll(filepath.Join(b.root, "minio", "data", d.bucket)))
 	}()
 	d.bare, err = miniostore.OpenBare(ctx, miniostore.Config{
 		Endpoint: d.proxy.Endpoint(), Bucket: d.bucket, PathStyle: true, AccessKey: b.minio.AccessKey, SecretKey: b.minio.SecretKey,
@@ -76,6 +76,10 @@ func (d *deployment) env(more ...string) []string {
 
 func (d *deployment) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, d.binary, args...)
+	if d.catalog == "" { // up keeps the catalog and the bucket in its directory
+		cmd.Env = d.env()
+		return cmd
+	}
 	cmd.Env = d.env("STRANDLINE_CATALOG="+d.catalog,
 		"STRANDLINE_STORE=standard=s3://"+d.bucket+"?region=us-east-1&path-style=true&endpoint=http://"+d.proxy.Endpoint())
 	return cmd

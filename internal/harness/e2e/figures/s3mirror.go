@@ -42,14 +42,7 @@ type durable struct {
 // the bucket can be on another device, as S3 is.
 func onDisk(settings map[string]string, work func(context.Context, *durable) error) func(context.Context, *deployment) error {
 	return func(ctx context.Context, d *deployment) (err error) {
-		var fs syscall.Statfs_t
-		if err := syscall.Statfs(os.TempDir(), &fs); err != nil {
-			return err
-		}
-		if fs.Type == tmpfsMagic {
-			return fmt.Errorf("%s is in memory, where fsync is free; set TMPDIR to a directory on a disk", os.TempDir())
-		}
-		if d.disks, err = os.MkdirTemp("", "strandline-bench-disks-*"); err != nil {
+		if d.disks, err = tempDirOnDisk(); err != nil {
 			return err
 		}
 		pg, err := pgserver.Open(ctx, pgserver.Options{Settings: settings})
@@ -63,6 +56,17 @@ func onDisk(settings map[string]string, work func(context.Context, *durable) err
 		}
 		return work(ctx, &durable{deployment: d, pg: pg, streams: d.streamPerShard()})
 	}
+}
+
+func tempDirOnDisk() (string, error) {
+	var fs syscall.Statfs_t
+	if err := syscall.Statfs(os.TempDir(), &fs); err != nil {
+		return "", err
+	}
+	if fs.Type == tmpfsMagic {
+		return "", fmt.Errorf("%s is in memory, where fsync is free; set TMPDIR to a directory on a disk", os.TempDir())
+	}
+	return os.MkdirTemp("", "strandline-bench-disks-*")
 }
 
 // mirroredWriter enables the mirror and starts a writer that has its key and all gates open.

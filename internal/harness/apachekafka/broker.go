@@ -1,0 +1,75 @@
+//go:build unix
+
+package apachekafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"github.com/strandline/strandline/internal/harness/child"
+)
+
+// Broker is a single broker that is its own controller.
+type Broker struct {
+	*child.Process
+	Address string
+	Data    string // has a directory for each partition
+}
+
+// StartBroker starts a broker in the empty directory dir, with the JVM's options and further
+// settings. Clients use the protocol in inter.broker.listener.name, by default PLAINTEXT.
+func (j Java) StartBroker(ctx context.Context, dir string, options []string, settings map[string]string) (*Broker, error) {
+	address, addressErr := child.ReserveAddress()
+	controller, err := child.ReserveAddress()
+	if err = errors.Join(addressErr, err); err != nil {
+		return nil, err
+	}
+	b := &Broker{Address: address.String(), Data: filepath.Join(dir, "data")}
+	protocol := cmp.Or(settings["inter.broker.listener.name"], "PLAINTEXT")
+	all := map[string]string{
+		"process.roles": "broker,controller", "node.id": "1", "controller.quorum.voters": "1@" + controller.String(), "log.dirs": b.Data,
+		"listeners": fmt.Sprintf("%s://%s,CONTROLLER://%s", protocol, address, controller), "controller.listener.names": "CONTROLLER",
+		"listener.security.protocol.map": protocol + ":" + protocol + ",CONTROLLER:PLAINTEXT", "offsets.topic.replication.factor": "1",
+		// A starved machine must not look like a failure.
+		"broker.session.timeout.ms": "600000", "initial.broker.registration.timeout.ms": "600000",
+	}
+	maps.Copy(all, settings)
+	config, err := WriteProperties(dir, all)
+	if err != nil {
+		return nil, err
+	}
+	if err := Run(j.Command(QuickStart(), "kafka.tools.StorageTool", "format", "-c", config, "-t", "Y29tcGFyZWQtYnJva2VyMQ")...); err != nil {
+		return nil, err
+	}
+	b.Process, err = Serve(ctx, "Apache Kafka", filepath.Join(dir, "log"), b.Address, j.Command(options, "kafka.Kafka", config))
+	return b, err
+}
+
+// Serve starts a command and waits until it listens at address. The caller kills it.
+func Serve(ctx context.Context, name, log, address string, command []string) (*child.Process, error) {
+	p, err := child.Launch(name, log, exec.Command(command[0], command[1:]...))
+	if err != nil {
+		return nil, err
+	}
+	err = child.Poll(ctx, 3*time.Minute, "start "+name, func() (bool, error) {
+		if p.Ended() {
+			return false, child.FatalError{Cause: &child.EndedError{Process: p}}
+		}
+		c, err := net.Dial("tcp", address)
+		if err != nil {
+			return false, err
+		}
+		return true, c.Close()
+	})
+	if err != nil {
+		return nil, errors.Join(err, p.Kill())
+	}
+	return p, nil
+}

@@ -1,0 +1,194 @@
+import com.fasterxml.jackson.databind.ObjectMapper;
+import java.io.*;
+import java.net.*;
+import java.time.Duration;
+import java.util.*;
+import org.apache.kafka.clients.admin.*;
+import org.apache.kafka.clients.consumer.*;
+import org.apache.kafka.clients.producer.*;
+import org.apache.kafka.common.*;
+import org.apache.kafka.common.serialization.*;
+
+/** Runs one job per connection, so that the JVM stays warm. See kafkajava.go. */
+public class KafkaBench {
+    public record Job(String operation, String address, String topic, int partitions, double seconds, long records, Map<String, String> settings) {
+        Map<String, Object> client() {
+            var all = new HashMap<String, Object>(settings);
+            all.put("bootstrap.servers", address);
+            return all;
+        }
+    }
+
+    public static class Result {
+        public volatile long records, bytes;
+        public double seconds, wireBytes;
+        public final List<Double> samples = new ArrayList<>();
+        public String failure = "";
+    }
+
+    static final byte[][] KEYS = new byte[50_000][], VALUES = new byte[100_000][];
+    static final int INTERVALS = 5, BATCH_BYTES = 16 << 10;
+    static final Duration PATIENCE = Duration.ofMinutes(1);
+
+    public static void main(String[] args) throws IOException {
+        var json = new ObjectMapper();
+        var random = new Random(1);
+        Arrays.setAll(KEYS, i -> Integer.toString(i).getBytes());
+        for (int i = 0; i < VALUES.length; i++) {
+            VALUES[i] = json.writeValueAsBytes(json.createObjectNode()
+                .put("id", Long.toHexString(random.nextLong())).put("time", 1_790_000_000_000L + i).put("service", "checkout-" + random.nextInt(8))
+                .put("level", "info").put("method", "POST").put("path", "/api/v2/orders/" + random.nextInt(100_000)).put("status", 200)
+                .put("millis", random.nextInt(400)).put("user", random.nextInt(50_000)).put("region", "eu-west-1").put("message", "request completed"));
+        }
+        var listener = new ServerSocket(Integer.parseInt(args[0]), 0, InetAddress.getByName("127.0.0.1"));
+        while (true) {
+            try (var socket = listener.accept()) {
+                String line = new BufferedReader(new InputStreamReader(socket.getInputStream())).readLine();
+                if (line != null) json.writeValue(socket.getOutputStream(), run(json.readValue(line, Job.class)));
+            }
+        }
+    }
+
+    static Result run(Job job) {
+        var result = new Result();
+        try {
+            switch (job.operation) {
+                case "create", "delete" -> administer(job);
+                case "saturate", "fill" -> produce(job, result);
+                case "drain" -> drain(job, result);
+                case "consume" -> consume(job, result);
+                case "echo" -> echo(job, result);
+                default -> throw new IllegalArgumentException(job.operation);
+            }
+        } catch (Exception e) {
+            result.failure = e.toString();
+        }
+        return result;
+    }
+
+    static double now() { return System.nanoTime() / 1e9; }
+
+    static Metric metric(Map<MetricName, ? extends Metric> all, String name) {
+        return all.values().stream().filter(m -> m.metricName().name().equals(name) && !m.metricName().tags().containsKey("node-id")).findAny().orElseThrow();
+    }
+
+    static void administer(Job job) throws Exception {
+        try (var admin = Admin.create(job.client())) {
+            if (job.operation.equals("delete")) admin.deleteTopics(List.of(job.topic)).all().get();
+            else admin.createTopics(List.of(new NewTopic(job.topic, job.partitions, (short) 1).configs(job.settings))).all().get();
+        }
+    }
+
+    /** A producer that counts acknowledgements. Closing it abandons the pending records, and throws any earlier failure. */
+    static class Sender implements Callback, AutoCloseable {
+        final Producer<byte[], byte[]> producer;
+        final Job job;
+        final Result result;
+        volatile Exception failure;
+        volatile boolean closed;
+        int next;
+
+        /** Sends one uncounted record to each partition, so that no load includes finding the leaders. */
+        Sender(Job job, Result result) {
+            this.job = job;
+            this.result = result;
+            producer = new KafkaProducer<>(job.client(), new ByteArraySerializer(), new ByteArraySerializer());
+            for (int p = 0; p < job.partitions; p++) producer.send(new ProducerRecord<>(job.topic, p, KEYS[0], VALUES[0]), this);
+            producer.flush();
+            result.records = result.bytes = 0;
+        }
+
+        void send(int records) {
+            if (failure != null) throw new KafkaException(failure);
+            for (; records > 0; records--, next = (next + 1) % VALUES.length)
+                producer.send(new ProducerRecord<>(job.topic, KEYS[next % KEYS.length], VALUES[next]), this);
+        }
+
+        /** Only the producer's network thread reports successes. */
+        public void onCompletion(RecordMetadata stored, Exception e) {
+            if (closed) return;
+            if (e != null) {
+                failure = e;
+                return;
+            }
+            result.records++;
+            result.bytes += stored.serializedValueSize();
+        }
+
+        public void close() {
+            closed = true;
+            result.wireBytes = (double) metric(producer.metrics(), "outgoing-byte-total").metricValue();
+            producer.close(Duration.ZERO);
+            if (failure != null) throw new KafkaException(failure);
+        }
+    }
+
+    static void produce(Job job, Result result) {
+        try (var sender = new Sender(job, result)) {
+            double start = now();
+            for (int i = 1; i <= INTERVALS; i++) {
+                double from = now(), before = result.bytes;
+                do sender.send(64); while (now() < start + job.seconds * i / INTERVALS || result.records == 0);
+                result.samples.add((result.bytes - before) / 1e6 / (now() - from));
+            }
+            if (job.operation.equals("fill")) sender.producer.flush();
+            result.seconds = now() - start;
+        }
+    }
+
+    static void drain(Job job, Result result) {
+        try (var sender = new Sender(job, result)) {
+            var free = metric(sender.producer.metrics(), "buffer-available-bytes");
+            while ((double) free.metricValue() >= BATCH_BYTES) sender.send(1);
+            double start = now();
+            sender.producer.flush();
+            result.seconds = now() - start;
+        }
+    }
+
+    /** Returns a consumer that skips the Sender's uncounted records. */
+    static Consumer<byte[], byte[]> consumer(Job job) {
+        var consumer = new KafkaConsumer<>(job.client(), new ByteArrayDeserializer(), new ByteArrayDeserializer());
+        consumer.assign(consumer.partitionsFor(job.topic).stream().map(p -> new TopicPartition(job.topic, p.partition())).toList());
+        consumer.assignment().forEach(p -> consumer.seek(p, 1));
+        return consumer;
+    }
+
+    static ConsumerRecords<byte[], byte[]> poll(Consumer<byte[], byte[]> consumer) {
+        var records = consumer.poll(PATIENCE);
+        if (records.isEmpty()) throw new IllegalStateException("an acknowledged record did not arrive within " + PATIENCE);
+        return records;
+    }
+
+    static void consume(Job job, Result result) {
+        try (var consumer = consumer(job)) {
+            long records = 0, bytes = 0;
+            double start = now();
+            while (records < job.records) {
+                for (var record : poll(consumer)) {
+                    records++;
+                    bytes += record.serializedValueSize();
+                }
+            }
+            result.seconds = now() - start;
+            result.records = records;
+            result.bytes = bytes;
+            result.wireBytes = (double) metric(consumer.metrics(), "incoming-byte-total").metricValue();
+            for (var p : consumer.assignment())
+                if (consumer.currentLag(p).orElse(0) > 0) throw new IllegalStateException(p + " has more records than were acknowledged");
+        }
+    }
+
+    static void echo(Job job, Result result) {
+        try (var sender = new Sender(job, result); var consumer = consumer(job)) {
+            for (double end = now() + job.seconds; now() < end || result.samples.size() < 2;) {
+                double start = now();
+                sender.send(1);
+                sender.producer.flush();
+                if (poll(consumer).count() != 1) throw new IllegalStateException("a record arrived twice");
+                result.samples.add((now() - start) * 1000);
+            }
+            result.samples.remove(0); // includes connecting
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+
+	"github.com/strandline/strandline/internal/harness/apachekafka"
+	"github.com/strandline/strandline/internal/harness/child"
+)
+
+//go:embed KafkaBench.java
+var javaSource []byte
+
+type javaOperation string
+
+const (
+	opCreate   javaOperation = "create" // with the settings as the topic's configs
+	opDelete   javaOperation = "delete"
+	opSaturate javaOperation = "saturate" // sends for some seconds, and samples the MB/s of each fifth
+	opFill     javaOperation = "fill"     // also waits for the pending records
+	opDrain    javaOperation = "drain"    // fills the producer's buffer, and times its flush
+	opConsume  javaOperation = "consume"
+	opEcho     javaOperation = "echo" // samples the milliseconds from send to receive
+)
+
+type javaJob struct {
+	Operation  javaOperation     `json:"operation"`
+	Address    string            `json:"address"`
+	Topic      string            `json:"topic"`
+	Partitions int               `json:"partitions"`
+	Seconds    float64           `json:"seconds"`
+	Records    int64             `json:"records"`
+	Settings   map[string]string `json:"settings"`
+}
+
+type javaResult struct {
+	Records   int64
+	Bytes     float64 // of the values, before compression
+	WireBytes float64
+	Seconds   float64
+	Samples   []float64
+	Failure   string
+}
+
+func (r javaResult) rate() float64 { return r.Bytes / 1e6 / r.Seconds }
+
+// withJVMs runs work while Apache Kafka and the Java client are running.
+func (b *kafkaBench) withJVMs(ctx context.Context, work func() error) (err error) {
+	dir, err := tempDirOnDisk()
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	source := filepath.Join(dir, "KafkaBench.java")
+	if err := os.WriteFile(source, javaSource, 0o600); err != nil {
+		return err
+	}
+	java, err := apachekafka.Compile(dir, source)
+	if err != nil {
+		return err
+	}
+	if b.client, err = child.ReserveAddress(); err != nil {
+		return err
+	}
+	client, err := apachekafka.Serve(ctx, "the Java client", filepath.Join(dir, "client.log"), b.client.String(),
+		java.Command([]string{"-Xms2g", "-Xmx2g", "-XX:+UseParallelGC"}, "KafkaBench", fmt.Sprint(b.client.Port)))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, client.Kill()) }()
+	// The heap and collector are those of Kafka's start script. The settings free a deleted topic's disk at once.
+	b.apache, err = java.StartBroker(ctx, dir, []string{"-Xms1g", "-Xmx1g", "-XX:+UseG1GC"},
+		map[string]string{"log.segment.delete.delay.ms": "100", "log.initial.task.delay.ms": "0"})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, b.apache.Kill()) }()
+	return work()
+}
+
+// java runs a job on the trial's broker and topic.
+func (t *trial) java(ctx context.Context, job javaJob) (r javaResult, err error) {
+	job.Address, job.Topic, job.Partitions, job.Seconds = t.address, t.topic, t.partitions, job.Seconds*t.scale
+	if job.Settings == nil {
+		job.Settings = map[string]string{}
+	}
+	c, err := net.DialTCP("tcp", nil, t.client)
+	if err != nil {
+		return r, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = c.Close() })
+	if err = errors.Join(json.NewEncoder(c).Encode(job), json.NewDecoder(c).Decode(&r)); err == nil && r.Failure != "" {
+		err = errors.New(r.Failure)
+	}
+	if err != nil {
+		return r, fmt.Errorf("the Java client's %s of %s: %w", job.Operation, job.Topic, err)
+	}
+	return r, nil
+}

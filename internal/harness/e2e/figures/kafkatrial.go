@@ -1,0 +1,173 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/pgserver"
+)
+
+// setup is a broker and its configuration. Strandline always runs as up, without tuning flags.
+type setup string
+
+const (
+	apacheDefault setup = "kafka"
+	apacheFsync   setup = "kafka-fsync" // flush.messages=1
+	plainUp       setup = "up"          // SQLite and a directory
+	plainS3       setup = "s3"          // PostgreSQL, and MinIO behind the S3 profile
+	mirroredS3    setup = "mirrored"    // the same with mirroring
+)
+
+func (s setup) String() string { return string(s) }
+func (s setup) ours() bool     { return s != apacheDefault && s != apacheFsync }
+
+// trial is one setup's turn in a round. Strandline gets a new deployment for each.
+type trial struct {
+	*kafkaBench
+	setup   setup
+	discard bool // a warm-up
+
+	address, topic  string
+	pid, partitions int
+	peak            int64
+
+	// These are nil where the setup has none.
+	site   *deployment
+	server *server
+	pg     *pgserver.Server
+}
+
+func (t *trial) note(f figure, value float64) {
+	if t.discard {
+		return
+	}
+	if !slices.ContainsFunc(t.figures, func(other figure) bool { return other.name == f.name }) {
+		t.figures = append(t.figures, f)
+	}
+	key := series{f.name, t.setup}
+	t.samples[key] = append(t.samples[key], value)
+}
+
+func (t *trial) run(ctx context.Context, group []workload) error {
+	const defaultShards = 4
+	if !t.setup.ours() {
+		t.address, t.pid = t.apache.Address, t.apache.PID()
+		return t.runWorkloads(ctx, group)
+	}
+	serve := func(ctx context.Context, d *deployment) error {
+		t.site = d
+		if err := t.startUp(ctx); err != nil {
+			return err
+		}
+		return t.runWorkloads(ctx, group)
+	}
+	if t.setup == plainUp {
+		return t.deploy(ctx, defaultShards, func(ctx context.Context, d *deployment) (err error) {
+			if d.disks, err = tempDirOnDisk(); err != nil {
+				return err
+			}
+			d.catalog = ""
+			return serve(ctx, d)
+		})
+	}
+	return t.deploy(ctx, defaultShards, onDisk(nil, func(ctx context.Context, d *durable) error {
+		if t.pg = d.pg; t.setup == mirroredS3 {
+			if err := errors.Join(d.create(ctx), d.prepare(ctx, "mirror", "enable", "--yes")); err != nil {
+				return err
+			}
+		}
+		return serve(ctx, d.deployment)
+	}))
+}
+
+// startUp starts Strandline on an empty directory, and then turns the S3 profile on.
+func (t *trial) startUp(ctx context.Context) error {
+	d := t.site
+	s, address, err := kafkaWriter(ctx, func(ctx context.Context, flags ...string) (*server, error) {
+		return d.serve(ctx, append([]string{"up", "--dir", d.writerDir(len(d.servers))}, flags...)...)
+	})
+	if err == nil {
+		t.server, t.address, t.pid = s, address, s.PID()
+		d.proxy.SetProfile(t.profile)
+	}
+	return err
+}
+
+func (t *trial) runWorkloads(ctx context.Context, group []workload) error {
+	for _, w := range group {
+		t.topics++
+		// The name decides the partitions' shards, so Strandline gets the same one in every round.
+		if t.topic, t.partitions = w.name, w.partitions; !t.setup.ours() {
+			t.topic += fmt.Sprint(".", t.topics)
+		}
+		create := javaJob{Operation: opCreate}
+		if t.setup == apacheFsync {
+			create.Settings = map[string]string{"flush.messages": "1"}
+		}
+		if _, err := t.java(ctx, create); err != nil {
+			return err
+		}
+		syscall.Sync()
+		if err := errors.Join(w.run(ctx, t), t.cleanUp(ctx)); err != nil {
+			return err
+		}
+		t.peak = max(t.peak, highWater(t.pid))
+	}
+	t.note(figure{name: group[0].group() + ": peak memory, MiB", ceiling: 300}, float64(t.peak)/(1<<20))
+	return nil
+}
+
+// cleanUp leaves no uploads or deletions for the next load. Strandline's topics are deleted with its deployment.
+func (t *trial) cleanUp(ctx context.Context) error {
+	if t.setup.ours() {
+		return t.server.client.Flush(ctx)
+	}
+	if _, err := t.java(ctx, javaJob{Operation: opDelete}); err != nil {
+		return err
+	}
+	return child.Poll(ctx, time.Minute, "Kafka deletes "+t.topic, func() (bool, error) {
+		left, err := filepath.Glob(filepath.Join(t.apache.Data, t.topic+"-*"))
+		return len(left) == 0, err
+	})
+}
+
+// metered runs a job, and also returns the CPU seconds per GB of the server and PostgreSQL.
+// They include the uploads that follow the last acknowledgement.
+func (t *trial) metered(ctx context.Context, job javaJob) (r javaResult, cpu float64, err error) {
+	before := t.cpuSeconds()
+	if r, err = t.java(ctx, job); err == nil && t.setup.ours() {
+		err = t.server.client.Flush(ctx)
+	}
+	for pid, seconds := range t.cpuSeconds() {
+		cpu += seconds - before[pid]
+	}
+	if err == nil && cpu == 0 {
+		err = errors.New("cannot read the server's CPU clock; run this on Linux")
+	}
+	return r, cpu / r.Bytes * 1e9, err
+}
+
+// cpuSeconds reads each process's CPU clock. The ticks in /proc are too coarse for Kafka's fetches.
+func (t *trial) cpuSeconds() map[int]float64 {
+	pids, seconds := []int{t.pid}, map[int]float64{}
+	if t.pg != nil {
+		pids = append(pids, t.pg.PIDs()...)
+	}
+	for _, pid := range pids {
+		var spent unix.Timespec
+		if clock := int32(^pid<<3 | 2); unix.ClockGettime(clock, &spent) == nil { // as clock_getcpuclockid
+			seconds[pid] = float64(spent.Nano()) / 1e9
+		}
+	}
+	return seconds
+}
