@@ -127,6 +127,7 @@ func TestChartOptions(t *testing.T) {
 		want   []string
 	}{
 		"kafka": {"kafka: {enabled: true}", []string{"--kafka=", "targetPort: kafka"}},
+		"zones": {"zones: {enabled: true, whenUnsatisfiable: DoNotSchedule}", []string{"whenUnsatisfiable: DoNotSchedule"}},
 		"settings": {
 			"settings: {segment-age: 20s, writer: {publish-rate: 2000000}, cors-origin: ['https://app.example.com']}",
 			[]string{"segment-age: 20s", "publish-rate: 2000000", "drain-delay: 10s"},
@@ -175,6 +176,10 @@ func TestChartRefusesBadValues(t *testing.T) {
 		"service: {nodePort: 30420}":            "service.type",
 		"settings: {tls-key: /key}":             "tls-key",
 		"settings: {writer: {shards: '0-3,7'}}": "shards",
+
+		"zones: {byOrdinal: [a]}":                       "zones.enabled",
+		"zones: {enabled: true, byOrdinal: [a b]}":      "byOrdinal",
+		"{zones: {enabled: true}, settings: {zone: a}}": "zone from settings",
 	} {
 		if _, err := helm(t, values, "template", "strandline", chart); err == nil || !strings.Contains(err.Error(), named) {
 			t.Errorf("%s: got %v, want an error that names %s", values, err, named)

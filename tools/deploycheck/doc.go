@@ -11,6 +11,7 @@
 //	engine_test.go     series, queries
 //	deploy_test.go     the product, built and running
 //	chart_test.go      the Helm chart renders deploy/kubernetes, and its options pass the same checks
+//	zones_test.go      each writer gets its zone
 //	upgrade_test.go    a cluster on the released manifests upgrades in place
 //	manifests_test.go  the manifests are decoded strictly, as written and as rendered
 //	relations_test.go  selectors, services, budgets, secrets name what is there

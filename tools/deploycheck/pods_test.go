@@ -254,6 +254,7 @@ func (p *pod) field(f *faults, at string, ordinal int32) string {
 	if p.kind == "StatefulSet" {
 		known["metadata.labels['apps.kubernetes.io/pod-index']"] = strconv.Itoa(int(ordinal))
 	}
+	known["metadata.labels['"+corev1.LabelTopologyZone+"']"] = p.pod.Labels[corev1.LabelTopologyZone]
 	value, is := known[at]
 	if !is {
 		f.add(p.name, "a pod of a %s has no field %s", p.kind, at)

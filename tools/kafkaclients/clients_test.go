@@ -42,6 +42,8 @@ type job struct {
 	Offset        int64
 	Since         int64 // Unix milliseconds; overrides Offset
 
+	ClientID, Rack string // only for Java, and for franz-go's producer
+
 	Configs map[string]string
 }
 

@@ -10,7 +10,8 @@
 //	driver_test.go     the adapter for the Node and Python programs in drivers/
 //	consumer_test.go   a consumer in the background
 //	server_test.go     the servers, all on loopback
-//	proxy_test.go      a proxy that loses Produce responses
+//	proxy_test.go      a proxy that loses Produce responses or counts bytes
+//	zones_test.go      the traffic between three zones
 //	apache_test.go     Apache Kafka's jars and broker
 //	judge*_test.go     the comparison with that broker
 //	tools_test.go      Apache Kafka's command-line tools

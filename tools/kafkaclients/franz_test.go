@@ -31,6 +31,9 @@ func (f franz) produce(ctx context.Context, j job) error {
 	if j.Codec != "" {
 		options = append(options, kgo.ProducerBatchCompression(codecs[j.Codec]))
 	}
+	if j.Rack != "" {
+		options = append(options, kgo.ClientID(j.ClientID), kgo.Rack(j.Rack), kgo.RackAwarePartitioning())
+	}
 	if j.AutoCreate {
 		options = append(options, kgo.AllowAutoTopicCreation())
 	}

@@ -49,6 +49,12 @@ func (j job) javaSettings() map[string]string {
 	if j.Group != "" {
 		s["group.id"], s["auto.offset.reset"], s["group.protocol"] = j.Group, "earliest", cmp.Or(j.GroupProtocol, "classic")
 	}
+	if j.ClientID != "" {
+		s["client.id"] = j.ClientID
+	}
+	if j.Rack != "" {
+		s["client.rack"], s["partitioner.class"] = j.Rack, "ZonePartitioner"
+	}
 	if j.Codec != "" {
 		s["compression.type"] = string(j.Codec)
 	}

@@ -8,23 +8,27 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// lossyProxy forwards Kafka connections. In place of the response to a topic's first Produce
+// kafkaProxy forwards Kafka connections. In place of the response to a watched topic's first Produce
 // request it closes the connection, so the client cannot know that the batch was stored.
-type lossyProxy struct {
+type kafkaProxy struct {
 	topics sync.Map // from the name and the ID to an *atomic.Int32 that counts its Produce requests
+	// count, if set, gets the size of each Produce request and Fetch response before the client has the response.
+	count func(clientID string, bytes int)
 }
 
 // watch makes the proxy lose a response for the topic, and returns the count of its Produce requests.
-func (p *lossyProxy) watch(topic string, id uuid) *atomic.Int32 {
+func (p *kafkaProxy) watch(topic string, id uuid) *atomic.Int32 {
 	requests := new(atomic.Int32)
 	p.topics.Store(topic, requests)
 	p.topics.Store(string(id[:]), requests)
 	return requests
 }
 
-func (p *lossyProxy) serve(t *testing.T, address, upstream string) {
+func (p *kafkaProxy) serve(t *testing.T, address, upstream string) {
 	listener, err := net.Listen("tcp", address)
 	must(t, err)
 	t.Cleanup(func() { must(t, listener.Close()) })
@@ -40,7 +44,7 @@ func (p *lossyProxy) serve(t *testing.T, address, upstream string) {
 }
 
 // forward passes on one request and its response at a time. Every request here has a response.
-func (p *lossyProxy) forward(client net.Conn, upstream string) {
+func (p *kafkaProxy) forward(client net.Conn, upstream string) {
 	defer func() { _ = client.Close() }()
 	server, err := net.Dial("tcp", upstream)
 	if err != nil {
@@ -48,21 +52,34 @@ func (p *lossyProxy) forward(client net.Conn, upstream string) {
 	}
 	defer func() { _ = server.Close() }()
 	for {
-		var request bytes.Buffer
+		var request, response bytes.Buffer
 		if copyFrame(io.MultiWriter(&request, server), client) != nil {
 			return
 		}
-		if p.loses(request.Bytes()) {
-			_ = copyFrame(io.Discard, server)
+		lose := p.loses(request.Bytes())
+		if copyFrame(&response, server) != nil || lose {
 			return
 		}
-		if copyFrame(client, server) != nil {
+		if p.count != nil {
+			p.meter(request.Bytes(), response.Bytes())
+		}
+		if _, err := response.WriteTo(client); err != nil {
 			return
 		}
 	}
 }
 
-func (p *lossyProxy) loses(request []byte) (first bool) {
+func (p *kafkaProxy) meter(request, response []byte) {
+	clientID := string(request[14:][:wire.BigEndian.Uint16(request[12:])])
+	switch kmsg.Key(wire.BigEndian.Uint16(request[4:])) {
+	case kmsg.Produce:
+		p.count(clientID, len(request))
+	case kmsg.Fetch:
+		p.count(clientID, len(response))
+	}
+}
+
+func (p *kafkaProxy) loses(request []byte) (first bool) {
 	if isProduce := wire.BigEndian.Uint16(request[4:]) == 0; isProduce {
 		for topic, requests := range p.topics.Range {
 			if bytes.Contains(request, []byte(topic.(string))) {

@@ -168,7 +168,7 @@ func TestHTTPAppends(t *testing.T) {
 // TestIdempotentRetry loses the response to a stored batch. The client's retry must store nothing.
 func TestIdempotentRetry(t *testing.T) {
 	t.Parallel()
-	var proxy lossyProxy
+	var proxy kafkaProxy
 	front := freeAddress(t)
 	s := up(t, "--kafka-advertise", front)
 	proxy.serve(t, front, s.Address)

@@ -44,6 +44,14 @@ kafka:
   enabled: false # serve the Kafka protocol on port 9092 of each writer
   autoCreateTopics: true # create a topic when a client first uses it
 
+zones:
+  # Spread the writers over the zones, and give each its node's zone, which Kafka clients see as its rack.
+  enabled: false
+  # DoNotSchedule enforces the spread, but a writer stays pending if its existing volume is in the wrong zone.
+  whenUnsatisfiable: ScheduleAnyway
+  # Before Kubernetes 1.35, a pod cannot read its zone. List the zones of the writers' volumes, from writer 0 on.
+  byOrdinal: []
+
 # The Service strandline, in front of the writers.
 service:
   type: ClusterIP

@@ -14,6 +14,7 @@ A pod template. The argument has:
 {{- $values := .root.Values }}
 {{- $secrets := mergeOverwrite (deepCopy $values.secrets) (.role.secrets | default dict) }}
 {{- $writer := eq .name "writer" }}
+{{- $zones := and $writer $values.zones | default dict }}
 {{- $job := eq .name "mirror" }}
 {{- /* The auditor's volume keeps its released name, because adoption by Helm merges the lists by name. */}}
 {{- $tmp := eq .name "auditor" | ternary "spool" "tmp" -}}
@@ -26,6 +27,9 @@ metadata:
     {{- end }}
   annotations:
     strandline/settings: {{ include "strandline.settings" .root | sha256sum | quote }}
+    {{- with $zones.byOrdinal }}
+    strandline/zones: {{ join " " . | quote }}
+    {{- end }}
     {{- with .role.podAnnotations }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -61,6 +65,14 @@ spec:
             labelSelector:
               matchLabels: {{ include "strandline.labels" .name }}
   {{- end }}
+  {{- if $zones.enabled }}
+  topologySpreadConstraints:
+    - topologyKey: topology.kubernetes.io/zone
+      maxSkew: 1
+      whenUnsatisfiable: {{ $zones.whenUnsatisfiable | default "ScheduleAnyway" }}
+      labelSelector:
+        matchLabels: {{ include "strandline.labels" .name }}
+  {{- end }}
   containers:
     - name: {{ .name }}
       image: {{ required "set image.repository to an image built from the Dockerfile" $values.image.repository }}{{ with $values.image.tag }}:{{ . }}{{ end }}
@@ -75,6 +87,9 @@ spec:
         - {name: STRANDLINE_DIR, value: /var/lib/strandline}
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+        {{- end }}
+        {{- if and $zones.enabled (not $zones.byOrdinal) }}
+        - {name: STRANDLINE_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
         {{- end }}
         {{- with .role.env }}
         {{- toYaml . | nindent 8 }}
@@ -102,7 +117,7 @@ spec:
       livenessProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
       {{- end }}
       volumeMounts:
-        - {name: config, mountPath: /etc/strandline/strandline.yaml, subPath: strandline.yaml, readOnly: true}
+        - {name: config, mountPath: /etc/strandline/strandline.yaml, {{ if $zones.byOrdinal }}subPathExpr: $(POD_NAME).yaml{{ else }}subPath: strandline.yaml{{ end }}, readOnly: true}
         - {name: access, mountPath: /etc/strandline/access, readOnly: true}
         - {name: caller, mountPath: /etc/strandline/caller, readOnly: true}
         {{- if $secrets.databaseCA }}

@@ -23,7 +23,13 @@ ca: /etc/strandline/tls/ca.crt
 {{/* Refuses the settings that ports, mounts and probes depend on. */}}
 {{- define "strandline.checkSettings" -}}
 {{- $settings := .Values.settings | default dict }}
+{{- if and (.Values.zones).byOrdinal (not .Values.zones.enabled) }}
+{{- fail "zones.byOrdinal needs zones.enabled" }}
+{{- end }}
 {{- range $section := list $settings $settings.writer $settings.reader $settings.auditor }}
+{{- if and ($.Values.zones).enabled (hasKey ($section | default dict) "zone") }}
+{{- fail "remove zone from settings: zones.enabled sets it for each writer" }}
+{{- end }}
 {{- range list "store" "catalog" "http" "token-file" "tls-cert" "tls-key" "token-from" "ca" "dir" "shards" "advertise" "otlp-grpc" "kafka" "kafka-advertise" }}
 {{- if hasKey ($section | default dict) . }}
 {{- fail (printf "remove %s from settings: the chart sets it, from the other values" .) }}
