@@ -108,6 +108,9 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	} else if s.limits.prefix.Get().Has(stream) {
 		return 0, queued, errNewPrefix
 	}
+	if q.Ack == AckMirrored {
+		s.limits.mirror.budget.wanted.Add(size)
+	}
 	var previous segment.Seq
 	for i, rows := range frames {
 		if i > 0 && p.ID != "" { // only a Kafka batch has several; see cutBatch

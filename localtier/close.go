@@ -89,6 +89,7 @@ func (s *shardLog) leave(ctx context.Context, cause error) error {
 	s.hydrating.Wait()
 	s.running.Wait()
 	s.contact.close()
+	s.catchUpCheckpoint(context.WithoutCancel(ctx))
 	left, bytes := s.unpublished()
 	var err error
 	switch {

@@ -60,12 +60,13 @@ type Config struct {
 	// enabled in the catalog, and AckLocal otherwise.
 	Ack Ack
 	// SharedWindow is the minimum interval between a shard's early seals for shared
-	// acknowledgements (at most 10 s). An idle shard seals at once.
+	// acknowledgements (at most 10 s). An idle shard seals at once. If it is zero, it is 1 ms for
+	// a directory bucket, and blocked Kafka producers may use any spare PublishRate.
 	SharedWindow time.Duration
 	// PublishRate limits the early seals per second of all shards together. Seals by size,
-	// age, stream count and Flush are not counted.
+	// age, stream count and Flush are not counted. The default for a directory bucket is 500.
 	PublishRate int
-	// MirrorRate limits the bytes per second that the writer copies to the catalog, and MirrorMax
+	// MirrorRate limits the compressed bytes per second that the writer copies to the catalog, and MirrorMax
 	// the bytes it keeps there. Beyond either, AckMirrored waits as AckShared does.
 	MirrorRate, MirrorMax int64
 	// LeaseTime is the life of the lease (1 s to 1 h), renewed three times in it.
@@ -109,6 +110,7 @@ type Config struct {
 	WriterVersion string
 
 	outageBackoff time.Duration // replaces MaxBackoff where a retry is cheap
+	pacing        pacing
 }
 
 // minConsumerHold is a segment of the default size: with less, every consumer reads

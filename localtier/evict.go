@@ -148,6 +148,7 @@ func (s *shardLog) evict(ctx context.Context, row *catalog.ChainRow, deletedEnd 
 			last = seg.ID
 		}
 	}
+	s.catchUpCheckpoint(ctx)
 	rollErr := s.rollPast(ctx, last)
 	removed, err := s.wal.Housekeep(ctx, last+1)
 	if n := len(removed); n > 0 {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
+	"time"
 
 	"github.com/strandline/strandline/localtier/wal"
 )
@@ -15,7 +17,11 @@ func (s *shardLog) finish(ctx context.Context, seg wal.SealedSegment) error {
 		return err
 	}
 	// Acknowledgements come first: they rest on the catalog, not on CHECKPOINT.
+	s.blocked.uploaded(time.Now())
 	s.absorbedThrough(seg)
+	if s.window() <= shortWindow && s.checkpoints.postpone(seg.End(), time.Now()) {
+		return nil
+	}
 	// A crash here leaves CHECKPOINT behind the chain row: resume brings it up.
 	if err := s.wal.Checkpoint(ctx, seg.End()); err != nil {
 		if errors.Is(err, wal.ErrClosed) {
@@ -25,6 +31,36 @@ func (s *shardLog) finish(ctx context.Context, seg wal.SealedSegment) error {
 		s.note("write CHECKPOINT", err)
 	}
 	return s.at(StepCheckpointed)
+}
+
+// lazyCheckpoint limits the writes of CHECKPOINT, which take two fsyncs, on a shard with frequent uploads.
+type lazyCheckpoint struct {
+	second  time.Time // this and written belong to the publisher
+	written int
+	pending atomic.Pointer[wal.Offset]
+}
+
+const checkpointsPerSecond = 10
+
+func (c *lazyCheckpoint) postpone(end wal.Offset, now time.Time) bool {
+	if now.Sub(c.second) >= time.Second {
+		c.second, c.written = now, 0
+	}
+	if c.written++; c.written <= checkpointsPerSecond {
+		return false
+	}
+	c.pending.Store(&end)
+	return true
+}
+
+func (s *shardLog) catchUpCheckpoint(ctx context.Context) {
+	if end := s.checkpoints.pending.Load(); end != nil {
+		if err := s.wal.Checkpoint(ctx, *end); err == nil {
+			s.checkpoints.pending.CompareAndSwap(end, nil)
+		} else if ctx.Err() == nil {
+			s.note("write CHECKPOINT", err)
+		}
+	}
 }
 
 // absorbedThrough takes the segment off the queue and wakes who waits for it.

@@ -23,6 +23,8 @@ func (s *shardLog) housekeepLoop(ctx context.Context) {
 			s.housekeep(ctx)
 			last = s.now()
 		}
+		s.boundFiles()
+		s.catchUpCheckpoint(ctx)
 		s.saveEnds(ctx, quietTime)
 	}
 }

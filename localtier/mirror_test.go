@@ -111,7 +111,7 @@ func TestMirrorOverloadFallsBackToTheBucket(t *testing.T) {
 			t.Parallel()
 			withSlowBucket(t, 1, c.cfg, func(t *testing.T, b *slowBucket) {
 				b.enableMirror()
-				b.append(b.streams[0], c.size, AckMirrored)
+				b.appendMirrored(b.streams[0], incompressible(c.size))
 				if _, fallbacks, _ := b.mirrorCounts(); fallbacks != 1 || b.writer.Status()[0].Unabsorbed > 0 {
 					t.Errorf("got %d fallbacks and status %+v, want the row in the bucket", fallbacks, b.writer.Status()[0])
 				}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"time"
 
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
@@ -50,28 +52,34 @@ func (s *shardLog) unmirrored() (spans []mirrorSpan, size int64) {
 	return spans, size
 }
 
-func (s *shardLog) cutPieces(spans []mirrorSpan, key *mirror.Key) ([]mirrortable.Piece, error) {
+// cutPieces also reserves their bytes.
+func (m *mirrorSender) cutPieces(s *shardLog, spans []mirrorSpan, key *mirror.Key) ([]mirrortable.Piece, error) {
 	pieces := make([]mirrortable.Piece, len(spans))
+	var raw, stored int64
+	m.sealer.Smaller = m.budget.tight(time.Now())
 	for i, span := range spans {
-		raw, err := s.readSpan(span)
+		n := span.to - span.from
+		m.raw = slices.Grow(m.raw[:0], int(n))[:n]
+		err := s.readSpan(span, m.raw)
 		if err == nil {
-			pieces[i], err = key.Seal(span.Segment, span.from, span.first, raw)
+			pieces[i], err = m.sealer.Seal(key, span.Segment, span.from, span.first, m.raw)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read segment %d: %w", span.ID, err)
 		}
+		raw, stored = raw+n, stored+int64(len(pieces[i].Data))
 	}
-	return pieces, nil
+	m.budget.compressed(raw, stored)
+	return pieces, m.budget.reserve(time.Now(), stored)
 }
 
-func (s *shardLog) readSpan(span mirrorSpan) ([]byte, error) {
+func (s *shardLog) readSpan(span mirrorSpan, raw []byte) error {
 	file, err := s.wal.OpenSegment(span.ID)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	raw := make([]byte, span.to-span.from)
 	_, err = io.ReadFull(io.NewSectionReader(file, span.from, int64(len(raw))), raw)
-	return raw, errors.Join(err, file.Close())
+	return errors.Join(err, file.Close())
 }
 
 // mirrored records a piece that the catalog has.

@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
@@ -33,10 +31,10 @@ const (
 // mirrorSender copies the unpublished bytes of all of a writer's shards to the catalog. One commit
 // is in flight at a time, and whatever becomes durable meanwhile forms the next.
 type mirrorSender struct {
-	opts Options
-	rate *rate.Limiter
-	held atomic.Int64 // bytes of this writer's pieces
-	keys mirrorKeys
+	opts   Options
+	budget *mirrorBudget
+	held   atomic.Int64 // bytes of this writer's pieces
+	keys   mirrorKeys
 
 	vacuumErr lastError // mirrortable.ErrVacuumBlocked, while that lasts
 	pollErr   lastError // set while the witness's polls cannot reach the bucket
@@ -48,14 +46,15 @@ type mirrorSender struct {
 	// The fields below belong to run.
 	session catalog.Session // the witness was checked in it; empty if it has to be checked
 	warned  time.Time
+	raw     []byte
+	sealer  mirror.Sealer
 	all     func() []*shardLog // the writer's shards
 }
 
 func newMirrorSender(o Options) *mirrorSender {
-	perSecond := o.Config.MirrorRate
 	m := &mirrorSender{
 		opts: o, keys: mirrorKeys{opts: o}, wake: make(chan struct{}, 1),
-		rate: rate.NewLimiter(rate.Limit(perSecond), int(min(perSecond, 1<<30))),
+		budget: newMirrorBudget(o.Config),
 	}
 	if o.unchecked {
 		m.pollErr.set(witness.ErrUnchecked)
@@ -163,6 +162,9 @@ func (m *mirrorSender) send(ctx context.Context, shards []*shardLog) (busy bool,
 	if len(pieces) == 0 {
 		return true, nil // rows that are still wanted are in a segment that is being sealed
 	}
+	if delay := time.Until(m.budget.sendAt); delay > 0 && !pause(ctx, delay) {
+		return false, context.Cause(ctx)
+	}
 	outcomes, err := m.opts.mirror.Append(catalog.Within(ctx, m.session), pieces)
 	switch {
 	case errors.Is(err, catalog.ErrSessionEnded):
@@ -206,7 +208,7 @@ func (m *mirrorSender) collect(shards []*shardLog, key *mirror.Key) (pieces []mi
 		err := m.admit(total, size)
 		var cut []mirrortable.Piece
 		if err == nil {
-			cut, err = s.cutPieces(spans, key)
+			cut, err = m.cutPieces(s, spans, key)
 		}
 		if err != nil {
 			m.warn("a shard cannot mirror its rows; appends wait for the bucket until its current segment is published", "reason", fmt.Errorf("chain %s: %w", s.chain, err))
@@ -224,12 +226,13 @@ func (m *mirrorSender) admit(collected, size int64) error {
 	switch cfg := &m.opts.Config; {
 	case m.vacuumErr.get() != nil:
 		return m.vacuumErr.get()
+	case m.budget.overloaded(time.Now()):
+		return m.budget.errLimit
 	case size > mirror.MaxPieceBytes:
+		m.budget.refuse(time.Now())
 		return fmt.Errorf("it has %d bytes to send, and the limit is %d", size, mirror.MaxPieceBytes)
 	case m.held.Load()+collected+size > cfg.MirrorMax:
 		return fmt.Errorf("the writer's unpublished rows would exceed --mirror-max (%d bytes)", cfg.MirrorMax)
-	case !m.rate.AllowN(time.Now(), int(size)):
-		return fmt.Errorf("the writer exceeds --mirror-rate (%d bytes per second)", cfg.MirrorRate)
 	}
 	return nil
 }

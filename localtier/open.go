@@ -98,6 +98,10 @@ type shardLog struct {
 	sealSoon   chan struct{} // sealWanted grew; capacity 1
 	sealAtOnce chan struct{} // capacity 1
 
+	blocked      blockedBatches
+	tooManyFiles atomic.Bool
+	checkpoints  lazyCheckpoint
+
 	placed  *placed                     // the publisher's own
 	silent  bool                        // likewise: the bucket did not answer the last slot that was sent
 	early   []*earlyUpload              // likewise, in order
@@ -126,6 +130,8 @@ type limits struct {
 	closed  closedTables
 	mirror  *mirrorSender
 
+	blockedWarning rate.Sometimes
+
 	prefix    topicPrefix
 	evictions atomic.Int64 // from the producer tables
 }
@@ -133,6 +139,7 @@ type limits struct {
 func newLimits(o Options) *limits {
 	c := o.Config
 	l := &limits{uploads: newUploadBudget(c.Publishing), seals: newSealBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating), mirror: newMirrorSender(o)}
+	l.blockedWarning.Interval = reportFor
 	l.prefix.turn = make(chan struct{}, 1)
 	l.prefix.notice(o.witness)
 	return l

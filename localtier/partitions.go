@@ -96,6 +96,8 @@ type partitionAppend struct {
 	// Set under the number lock.
 	counter *counter
 	offset  int64 // of the first row
+
+	blocked string // topic.Batch.Blocked
 }
 
 // stored returns the rows to number and store. The caller's rows stay as they are, so that a retry

@@ -115,6 +115,9 @@ func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement,
 	if queued.last == (wal.Ticket{}) {
 		return placement{}, refused
 	}
+	if q.Ack == AckShared || q.Ack == AckMirrored && s.mirrorTable.Known() != mirrortable.Enabled {
+		s.batchQueued(q.partition.blocked)
+	}
 	p, ack, last := placement{offset: q.partition.offset, time: topic.NoTimestamp}, q.Ack, first-1
 	for _, rows := range frames[:len(queued.earlier)+1] {
 		last += segment.Seq(len(rows))

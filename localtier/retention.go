@@ -209,6 +209,7 @@ func (s *shardLog) adoptWatermark(ctx context.Context, row catalog.ChainRow) {
 // reclaimLocal unlinks the local segments at or below the committed watermark. Which
 // they are is found by seq: a slot's position may lie above its segment's local id.
 func (s *shardLog) reclaimLocal(ctx context.Context, row catalog.ChainRow) (int, error) {
+	s.catchUpCheckpoint(ctx)
 	checkpoint, _ := s.wal.LastCheckpoint()
 	r, ok := planReclaim(s.wal.Sealed(), min(checkpoint.Segment+1, s.wal.State().Segment), row.WatermarkSeq)
 	if !ok {

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -14,15 +12,6 @@ import (
 
 // The log seals by size and age. Two more reasons are known here only: a shared
 // acknowledgement that waits, and a segment with very many streams.
-
-// newSealBudget paces the early seals of a writer. Each shard holds at most one
-// reservation and they are served in order, so active shards get equal shares. A small
-// burst lets a few idle shards seal together. The refill is lower by one burst per five
-// seconds, so that the burst does not take the average above the limit.
-func newSealBudget(perSecond int) *rate.Limiter {
-	burst := max(1, perSecond/8)
-	return rate.NewLimiter(rate.Limit(float64(perSecond)-float64(burst)/5), burst)
-}
 
 // wantSeal requests an early seal of segment id.
 func (s *shardLog) wantSeal(id segment.ID) {
@@ -32,6 +21,10 @@ func (s *shardLog) wantSeal(id segment.ID) {
 		return
 	}
 	s.sealWanted = id
+	s.wakeSealLoop()
+}
+
+func (s *shardLog) wakeSealLoop() {
 	select {
 	case s.sealSoon <- struct{}{}:
 	default: // the loop is about to look anyway
@@ -50,12 +43,17 @@ func (s *shardLog) wantSealNow() {
 // has no slot queued, its last early seal is a shared window ago, and the writer's budget
 // allows it. Until then rows accumulate in the open segment.
 func (s *shardLog) sealLoop(ctx context.Context) {
-	var notBefore time.Time
+	var last, notBefore time.Time
 	reserved := false
 	for {
 		var due <-chan time.Time
 		wanted, queueChanged := s.sealState()
-		switch wait := time.Until(notBefore); {
+		now := time.Now()
+		wait := notBefore.Sub(now)
+		if !reserved {
+			wait = max(wait, s.untilSeal(now, last))
+		}
+		switch {
 		case !wanted || queueChanged != nil:
 			// A reservation is not saved for later: that would allow unbounded bursts.
 			reserved = reserved && wait > 0
@@ -65,13 +63,13 @@ func (s *shardLog) sealLoop(ctx context.Context) {
 		case wait > 0:
 			due = time.After(wait)
 		case !reserved:
-			now := time.Now()
 			notBefore, reserved = now.Add(s.limits.seals.ReserveN(now, 1).DelayFrom(now)), true
 			continue
 		default:
-			notBefore, reserved = time.Now().Add(s.cfg.SharedWindow), false
+			last, reserved = now, false
+			s.blocked.sealed(now)
 			if !s.seal(ctx) {
-				notBefore = notBefore.Add(stallPause)
+				notBefore = now.Add(s.window() + stallPause)
 				due = time.After(time.Until(notBefore))
 			}
 		}
@@ -86,6 +84,16 @@ func (s *shardLog) sealLoop(ctx context.Context) {
 		}
 		wakeup.Yield(ctx)
 	}
+}
+
+// untilSeal is the wait before the shard may reserve an early seal.
+func (s *shardLog) untilSeal(now, last time.Time) time.Duration {
+	wait := s.window() - now.Sub(last)
+	gather, blocked := s.blocked.gathering(now)
+	if blocked && s.cfg.pacing == paceBucket {
+		wait = min(wait, untilSpare(s.limits.seals, now))
+	}
+	return max(wait, gather)
 }
 
 // sealState reports whether a shared acknowledgement waits for the open segment. If it

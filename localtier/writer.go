@@ -146,7 +146,7 @@ func (o Options) complete() (Options, error) {
 		// A reshard pauses appends from when the first writer notices it until the last one has.
 		o.Config.TopologyEvery = assign.Heartbeat
 	}
-	o.Config = o.Config.withDefaults()
+	o.Config = o.Config.forBuckets(o.Classes[string(o.Topology.Class)], o.Topology.Settle).withDefaults()
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"sync"
 )
 
 // BundleOptions is what a slot says beyond its segment.
@@ -16,6 +17,13 @@ type BundleOptions struct {
 	Fence   bool
 	Closed  bool
 }
+
+// Small slots can be written hundreds of times per second, so their buffers are reused.
+const smallBundle = 1 << 20
+
+type bundleRoom struct{ raw, pack []byte }
+
+var smallRooms = sync.Pool{New: func() any { return new(bundleRoom) }}
 
 // WriteTo writes the slot's object, chunk by chunk: it holds one raw chunk, its
 // compressed form and at most 8 MiB of the segment. The same bundle may be
@@ -35,6 +43,14 @@ func (b *Bundle) WriteTo(w io.Writer, opt BundleOptions) (*Footer, error) {
 		return nil, err
 	}
 	c := bundleChunk{b: b, src: src, o: NewObjectWriter(w, f)}
+	if b.slot.Length <= smallBundle {
+		room := smallRooms.Get().(*bundleRoom)
+		c.raw, c.o.pack = room.raw[:0], room.pack
+		defer func() {
+			room.raw, room.pack, c.o.pack = c.raw, c.o.pack, nil
+			smallRooms.Put(room)
+		}()
+	}
 	// The file header leads the first reserved chunk.
 	c.raw = AppendHeader(c.raw, slot.UUID)
 	for i := 0; i < len(b.order); {

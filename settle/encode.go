@@ -33,13 +33,16 @@ type piece struct {
 	copy   *objstore.CopySource // instead of stored
 }
 
+// minItemBytes of rows are joined even if Config.WorkBytes is less, so that chunks compress well.
+const minItemBytes = 8 << 20
+
 // units cuts a job into units, in the order of the output.
 func (m *mover) units(j *job) []unit {
 	var out []unit
 	for _, mem := range j.members {
 		var items []item
 		for _, r := range mem.runs {
-			items = appendItems(items, r)
+			items = appendItems(items, r, min(max(m.cfg.WorkBytes, minItemBytes), segment.ChunkRawMax))
 		}
 		if j.kind == segment.ObjPack {
 			out = append(out, unit{mem, items, j.smallestChunk()})
@@ -55,7 +58,7 @@ func (m *mover) units(j *job) []unit {
 // appendItems cuts a run into chunks: what the store copies moves as it is, small ones
 // are joined up to the targets of 02. What they took in their sources stands for what
 // they will take.
-func appendItems(out []item, r *run) []item {
+func appendItems(out []item, r *run, maxRaw int64) []item {
 	var stored, raw int64
 	open := false
 	for i := range r.chunks {
@@ -65,7 +68,7 @@ func appendItems(out []item, r *run) []item {
 			open = false
 			continue
 		}
-		if !open || stored+ref.Stored > segment.ChunkStoredTarget || raw+ref.Raw > segment.ChunkRawMax {
+		if !open || stored+ref.Stored > segment.ChunkStoredTarget || raw+ref.Raw > maxRaw {
 			out = append(out, item{r, i, i, false})
 			stored, raw, open = 0, 0, true
 		}

@@ -15,6 +15,10 @@ const (
 	IdleLease = "another settler holds the lease of this duty"
 )
 
+// manySlots make a chain due unless SettleAge was raised. A shard that uploads four times per second
+// reaches the default age first.
+const manySlots = 2500
+
 // batch is what one pass settles.
 type batch struct {
 	slots []catalog.StandingSlot
@@ -36,7 +40,8 @@ func plan(w *catalog.Window, cfg Config, holder catalog.Holder) (batch, string) 
 		cfg.SettleAge = min(cfg.SettleAge, cfg.ExpressMaxAge)
 	}
 	age := w.Now.Sub(slots[0].Sealed)
-	if age < cfg.SettleAge && w.Chain.TransitBytes < cfg.SettleBytes {
+	many := w.Chain.AbsorbedEnd >= slots[0].ID+manySlots && cfg.SettleAge <= DefaultSettleAge
+	if age < cfg.SettleAge && w.Chain.TransitBytes < cfg.SettleBytes && !many {
 		return batch{}, IdleYoung
 	}
 	b := batch{slots: slots}

@@ -21,6 +21,19 @@ func slotRef(stream string, id int64, first, last, prev segment.Seq, bytes int64
 	return r
 }
 
+func TestPlanIsDueByTheNumberOfSlots(t *testing.T) {
+	for _, c := range []struct {
+		slots segment.ID
+		age   time.Duration
+		idle  string
+	}{{manySlots - 1, 0, IdleYoung}, {manySlots, 0, ""}, {manySlots, time.Hour, IdleYoung}} {
+		w := catalog.Window{Slots: []catalog.StandingSlot{standing(7, time.Time{})}, Chain: catalog.ChainRow{AbsorbedEnd: 7 + c.slots}}
+		if _, idle := plan(&w, Config{SettleAge: c.age}.withDefaults(), catalog.Holder{}); idle != c.idle {
+			t.Errorf("%+v: got %q", c, idle)
+		}
+	}
+}
+
 func TestPlanIsDueByAgeOrBytes(t *testing.T) {
 	now := time.Unix(10_000, 0)
 	cfg := Config{}.withDefaults()

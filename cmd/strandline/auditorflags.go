@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"time"
 
 	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/settings"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -20,6 +23,8 @@ import (
 
 // auditorFlags are the knobs of the duties.
 type auditorFlags struct {
+	withWriter bool // as in up
+
 	once        bool
 	readGrace   time.Duration
 	orphanGrace time.Duration
@@ -173,6 +178,9 @@ func (f *auditorFlags) build(t *tier) (*auditor.Auditor, error) {
 	cfg := node.AuditorConfig{
 		Duties: f.config, Settle: f.settling(), Once: f.once, Room: f.room, Trace: t.watch.Jobs(),
 		Limits: auditor.Limits{Bytes: int64(f.budgetBytes), Requests: f.budgetReqs},
+	}
+	if f.withWriter && unix.Access(os.TempDir(), unix.W_OK) == nil { // what does not fit memory goes there
+		cfg.Settle = memlimit.Current().SettlerWithWriter(cfg.Settle)
 	}
 	if t.watch != nil {
 		cfg.Around = t.watch.Duty

@@ -47,10 +47,10 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	f.IntVar(&o.writer.WAL.SpareFiles, "spare-files", wal.DefaultSpareFiles, "old segment files kept for reuse by each of the two most recently busy shards, 1 to 64")
 	f.BoolVar(&o.writer.WAL.FullFsync, "full-fsync", false, "on macOS, flush the drive's cache on every fsync")
 	f.DurationVar(&o.writer.Housekeeping, "housekeeping", localtier.DefaultHousekeeping, "interval between cleanups of local segments that are already uploaded, 1s to 1h")
-	f.DurationVar(&o.writer.SharedWindow, "shared-window", localtier.DefaultSharedWindow, "minimum interval between a shard's uploads for ack=shared; an idle shard uploads at once")
-	f.IntVar(&o.writer.PublishRate, "publish-rate", localtier.DefaultPublishRate, "maximum uploads per second for ack=shared, over all shards of this writer")
+	f.DurationVar(&o.writer.SharedWindow, "shared-window", localtier.DefaultSharedWindow, "minimum interval between a shard's uploads for ack=shared; if unset, 1ms for a directory bucket, and blocked Kafka producers may shorten it")
+	f.IntVar(&o.writer.PublishRate, "publish-rate", localtier.DefaultPublishRate, "maximum uploads per second for ack=shared, over all shards of this writer; if unset, 500 for a directory bucket")
 	o.writer.MirrorRate, o.writer.MirrorMax = localtier.DefaultMirrorRate, localtier.DefaultMirrorMax
-	f.Var((*sizeFlag)(&o.writer.MirrorRate), "mirror-rate", "maximum bytes per second that this writer copies to the catalog; beyond it, ack=mirrored waits for the bucket")
+	f.Var((*sizeFlag)(&o.writer.MirrorRate), "mirror-rate", "maximum compressed bytes per second that this writer copies to the catalog; beyond it, ack=mirrored waits for the bucket")
 	f.Var((*sizeFlag)(&o.writer.MirrorMax), "mirror-max", "maximum bytes that this writer keeps in the catalog; beyond it, ack=mirrored waits for the bucket")
 	f.DurationVar(&o.writer.LeaseTime, "lease-time", localtier.DefaultLeaseTime, "shard lease duration, which is how long appends continue while the catalog is unreachable, 1s to 1h")
 	f.Var((*sizeFlag)(&o.writer.MinFreeDisk), "min-free-disk", "reject appends when free disk space is below this size")
@@ -60,6 +60,18 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	f.DurationVar(&o.writer.RetentionEvery, "retention-every", localtier.DefaultRetentionEvery, "interval between retention runs")
 	f.BoolVar(&o.writer.HydrateAll, "hydrate-all", false, "download all published segments of owned shards, not only those that consumers need")
 	f.BoolVar(&o.writer.AckAfterLease, "ack-after-lease", false, "keep acknowledging locally after the lease expires; such rows may never become part of the log")
+}
+
+// writerConfig leaves the pace of uploads to the writer, unless the user has set it.
+func (o *ownerFlags) writerConfig() localtier.Config {
+	c := o.writer
+	if !o.given("shared-window") {
+		c.SharedWindow = 0
+	}
+	if !o.given("publish-rate") {
+		c.PublishRate = 0
+	}
+	return c
 }
 
 // validate joins every fault.

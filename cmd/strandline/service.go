@@ -245,7 +245,7 @@ func (s *service) openWriter(ctx context.Context, top catalog.Topology, address 
 	}
 	o := s.tier.WriterOptions(top)
 	o.Auto, o.Shards, o.Address, o.Steal = s.auto, shards, s.advertised(address), s.flags.steal
-	o.Config, o.Trace, o.OnRetry = memlimit.Current().Writer(s.flags.writer, top.Shards), s.tier.watch.Appends(), s.onRetry
+	o.Config, o.Trace, o.OnRetry = memlimit.Current().Writer(s.flags.writerConfig(), top.Shards), s.tier.watch.Appends(), s.onRetry
 	if s.auto {
 		ctx = assign.WithNetwork(ctx, assign.Network{Run: s.runID, Identify: s.remote.Identify})
 	}

@@ -62,6 +62,13 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 			fmt.Fprintln(a.out, noStandbyWarning)
 		}
 	}
+	warned := map[string]bool{"": true}
+	for i := range st.Shards {
+		if text := st.Shards[i].Blocked; !warned[text] {
+			warned[text] = true
+			fmt.Fprintf(a.out, "Warning: %s.\n", printable.Text(text))
+		}
+	}
 	if st.MinAck != "" && st.MinAck != minack.Local {
 		fmt.Fprintln(a.out, minAckText(st.MinAck))
 	}

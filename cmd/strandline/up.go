@@ -23,7 +23,7 @@ type upFlags struct {
 }
 
 func (a *app) upCommand() *cobra.Command {
-	u := &upFlags{}
+	u := &upFlags{auditor: auditorFlags{withWriter: true}}
 	cmd := &cobra.Command{
 		Use:   "up",
 		Short: "Run a writer, auditor and HTTP server in one process",

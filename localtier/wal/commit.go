@@ -60,12 +60,28 @@ func (l *Log) take() ([]*run, bool) {
 		l.linger()
 		l.mu.Lock()
 	}
+	if r := l.queue[0]; r.opening != nil && len(r.marks) > 0 && !r.seal && l.cfg.BatchWindow == 0 && l.sealsOften() {
+		// More frames and the Seal can join the run while its file is being created.
+		l.inflight, r.opening = &run{opening: r.opening, done: make(chan struct{})}, nil
+		return []*run{l.inflight}, true
+	}
 	l.calm()
 	runs := l.queue
 	l.queue = nil
 	l.queued.Store(0)
 	l.inflight = runs[len(runs)-1]
 	return runs, true
+}
+
+// sealsOften reports whether the last segments were sealed at more than ten per second. The caller holds mu.
+func (l *Log) sealsOften() bool {
+	const segments = 20
+	n := len(l.sealed)
+	if n <= segments {
+		return false
+	}
+	took := l.sealed[n-1].SealedAt.Sub(l.sealed[n-1-segments].SealedAt)
+	return 0 < took && took < 2*time.Second
 }
 
 // linger waits for the batch window, or until somebody needs the disk now.
@@ -236,6 +252,7 @@ func (l *Log) finishSegment(r *run, seal segment.Seal) error {
 		SealedAt: l.cfg.Now(), Path: segmentPath(l.dir, d.start.ID),
 	}
 	l.sealed = append(l.sealed, s)
+	frequent := l.sealsOften()
 	l.mu.Unlock()
 	l.metrics.seals.Add(1)
 	// Before the waiters: who goes on from a seal finds that OnSealed knew of it.
@@ -243,8 +260,8 @@ func (l *Log) finishSegment(r *run, seal segment.Seal) error {
 		l.cfg.OnSealed(s)
 	}
 	l.done(r)
-	// With a large producer table, that is left to the timer.
-	if d.start.ProducersFrom == 0 {
+	// With a large producer table or frequent seals, that is left to the timer.
+	if d.start.ProducersFrom == 0 && !frequent {
 		l.writeIndex()
 	}
 	if cerr != nil {

@@ -57,6 +57,9 @@ func (l *Log) writeIndex() {
 // writeIndexHeld holds index.
 func (l *Log) writeIndexHeld() {
 	l.mu.Lock()
+	if l.indexTimer != nil {
+		l.indexTimer.Stop()
+	}
 	l.indexTimer = nil
 	final := l.poison != nil
 	x := l.durableIndex()

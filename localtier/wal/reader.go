@@ -1,9 +1,11 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/strandline/strandline/segment"
 )
@@ -74,10 +76,8 @@ func findSegment(sealed []SealedSegment, durable position, id segment.ID) (segme
 	if durable.start.ID == id {
 		return durable.uuid, durable.end
 	}
-	for _, s := range sealed {
-		if s.ID == id {
-			return s.UUID, s.Bytes
-		}
+	if i, ok := slices.BinarySearchFunc(sealed, id, func(s SealedSegment, id segment.ID) int { return cmp.Compare(s.ID, id) }); ok {
+		return sealed[i].UUID, sealed[i].Bytes
 	}
 	return segment.UUID{}, 0
 }

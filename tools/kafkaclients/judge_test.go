@@ -93,7 +93,7 @@ func TestAgainstApacheKafka(t *testing.T) {
 	token, tokens := tokenFile(t, "append,read,admin")
 	theirs := connect(t, startApache(t, token), token)
 	theirs.barriers = 2
-	ours := connect(t, up(t, "--token-file", tokens, "--shared-window", "5ms", "--publish-rate", "1000").Address, token)
+	ours := connect(t, up(t, "--token-file", tokens).Address, token)
 	scripts := slices.Clone(cases)
 	for i := range *seeds {
 		scripts = append(scripts, randomScript(*firstSeed+i))

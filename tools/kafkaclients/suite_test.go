@@ -42,7 +42,7 @@ func TestFranzGoSuite(t *testing.T) {
 	}
 
 	// Some tests wait for thousands of acknowledgements in turn, which would each take 250 ms.
-	s := up(t, "--shared-window", "5ms", "--publish-rate", "1000")
+	s := up(t)
 	// Many tests allow only seconds for a response, so they run while nothing else does. These two
 	// have no deadlines and cause most of the load.
 	heavy := []string{"TestClient_Produce", "TestGroupETL"}

@@ -247,7 +247,7 @@ func (p *process) writerOptions(t catalog.Topology) localtier.Options {
 				SegmentBytes: segment.MinSegmentBytes, SegmentAge: s.cfg.SegmentAge, BatchWindow: time.Millisecond,
 				Preallocate: s.preallocate(), FS: &processDisk{FS: fsys, p: p}, NewUUID: p.newUUID,
 			},
-			SharedWindow: 250 * time.Millisecond, LeaseTime: s.cfg.Lease, MinFreeDisk: -1,
+			LeaseTime: s.cfg.Lease, MinFreeDisk: -1,
 			Housekeeping: 7 * time.Second, RetentionEvery: 11 * time.Second, TopologyEvery: 3 * time.Second,
 			Backoff: 100 * time.Millisecond, MaxBackoff: 5 * time.Second, Jitter: p.jitter, MaxStreams: 4 + s.cfg.extraStreams,
 			MirrorMax: s.cfg.mirrorMax,

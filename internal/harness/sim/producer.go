@@ -85,6 +85,9 @@ func (p *producer) addBatch(part topics.Partition, w *window) {
 	s := p.p.sim
 	b := &batch{life: w.life, records: s.model.attempt(p.p, streamOf(part), 1+p.rng.IntN(2), 20)}
 	b.Topic, b.Partition, b.AckAll, b.Producer = part.Topic, part.Index, p.acks == acksAll, new(w.next)
+	if len(b.records) > 1 {
+		b.Blocked = p.p.name
+	}
 	s.applying.Lock()
 	defer s.applying.Unlock()
 	for _, r := range b.records {

@@ -40,6 +40,7 @@ type conn struct {
 
 	tail        chan step // takes the next step; only the reader uses it
 	lastProduce int       // the size of that request; likewise
+	backlog     backlog
 	noted       sync.Once
 	anonymous   *time.Timer // closes the connection, unless the client authenticates first
 

@@ -33,6 +33,8 @@ type produceRequest struct {
 	timeout time.Duration
 	refusal error // applies to every partition
 	topics  []producedTopic
+	blocked string // topic.Batch.Blocked
+	largest int    // the uncompressed size of the largest batch
 }
 
 type producedTopic struct {
@@ -131,7 +133,9 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	if err != nil {
 		return h.malformed(err)
 	}
-	deadline := time.Now().Add(req.timeout)
+	now := time.Now()
+	deadline, prompt := now.Add(req.timeout), c.backlog.arrive(now)
+	req.blocked = c.backlog.client
 	ctx, cancel := context.WithDeadline(c.reading, deadline)
 	defer cancel()
 	session := c.server.stack.Topics.For(c.session())
@@ -152,6 +156,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 			}
 		}
 	}
+	c.backlog.judge(prompt && req.acks != 0, req.largest, h.clientID, c.host)
 	respond = func() { c.finishProduce(h, req, deadline) }
 	// Closing keeps the batches that the client has sent since from overtaking its retry. That matters
 	// after a timeout, and after a producer's first batch, because an unknown producer may start at any
@@ -161,7 +166,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 
 // enqueueBatch sets p.pending. Of several faults it returns the one that Kafka finds first.
 func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req *produceRequest, t *producedTopic, p *producedPartition) error {
-	batch := topics.Produce{Topic: t.name, TopicID: t.id, Partition: p.index, Batch: topic.Batch{AckAll: req.acks == -1}, Retries: req.acks != 0}
+	batch := topics.Produce{Topic: t.name, TopicID: t.id, Partition: p.index, Batch: topic.Batch{AckAll: req.acks == -1, Blocked: req.blocked}, Retries: req.acks != 0}
 	err := checkFraming(p.data)
 	if p.framed = err == nil; p.framed && (req.acks < -1 || req.acks > 1) {
 		err = errAcks
@@ -181,6 +186,7 @@ func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req 
 		return cmp.Or(session.CheckProduce(ctx, batch), err)
 	}
 	batch.Producer, batch.Records, p.records = b.producer, b.decode(), b.count
+	req.largest = max(req.largest, len(b.records))
 	p.pending, err = session.Produce(ctx, batch)
 	return err
 }
@@ -258,7 +264,7 @@ func (c *conn) finishProduce(h header, req *produceRequest, deadline time.Time) 
 			resp.Topics = append(resp.Topics, out)
 		}
 	}
-	if req.acks != 0 {
+	if c.backlog.respond(time.Now()); req.acks != 0 {
 		c.respond(h, resp, nil)
 	}
 }

@@ -82,3 +82,10 @@ func (h Heap) Settler(c settle.Config) settle.Config {
 	c.Outputs = cmp.Or(c.Outputs, h.tasks(384<<20, runtime.GOMAXPROCS(0)+1))
 	return c
 }
+
+// SettlerWithWriter bounds compaction further in a process that also serves appends.
+func (h Heap) SettlerWithWriter(c settle.Config) settle.Config {
+	limit := min(int64(runtime.GOMAXPROCS(0))*4<<20, settle.DefaultWorkBytes)
+	c.FetchBytes, c.WorkBytes = h.Share(16, limit), h.Share(24, limit)
+	return c
+}

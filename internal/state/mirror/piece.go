@@ -28,6 +28,18 @@ const (
 // Seal makes a piece of the whole frames that begin at an offset of a segment file. first is the
 // seq of the segment's next row at that offset. It verifies every frame.
 func (k *Key) Seal(s mirrortable.Segment, from int64, first segment.Seq, raw []byte) (mirrortable.Piece, error) {
+	return new(Sealer).Seal(k, s, from, first, raw)
+}
+
+// Sealer makes one piece at a time, and reuses its memory.
+type Sealer struct {
+	// Smaller takes about twice as long, to compress better.
+	Smaller bool
+	plain   []byte
+}
+
+// Seal is as Key.Seal.
+func (e *Sealer) Seal(k *Key, s mirrortable.Segment, from int64, first segment.Seq, raw []byte) (mirrortable.Piece, error) {
 	p := mirrortable.Piece{Segment: s, From: from, To: from + int64(len(raw)), First: first, Next: first, Key: k.ID}
 	for payload, err := range Batches(&p, raw) {
 		if err != nil {
@@ -43,8 +55,12 @@ func (k *Key) Seal(s mirrortable.Segment, from int64, first segment.Seq, raw []b
 	slices.Sort(p.Streams)
 	p.Streams = slices.Compact(p.Streams)
 
-	plain := make([]byte, 1+s2.MaxEncodedLen(len(raw)))
-	if n := len(s2.Encode(plain[1:], raw)); n < len(raw) {
+	e.plain = slices.Grow(e.plain, 1+s2.MaxEncodedLen(len(raw)))
+	plain, encode := e.plain[:cap(e.plain)], s2.Encode
+	if e.Smaller {
+		encode = s2.EncodeBetter
+	}
+	if n := len(encode(plain[1:], raw)); n < len(raw) {
 		plain[0], plain = codecS2, plain[:1+n]
 	} else {
 		plain = append(append(plain[:0], codecNone), raw...)

@@ -34,6 +34,8 @@ type Batch struct {
 	// Closed may be nil. If it is set before the stream's appends are paused, the batch precedes
 	// that pause or fails with ErrClosed.
 	Closed *atomic.Bool
+	// Blocked names the client if it has a backlog, and sends more as soon as batches are acknowledged.
+	Blocked string
 }
 
 // Producer identifies an idempotent producer's batch. No field is negative.

@@ -1,0 +1,54 @@
+package kafka
+
+import (
+	"fmt"
+	"sync/atomic"
+	"time"
+)
+
+// backlog detects a producer that has more records than its requests in flight can carry. Such a
+// client follows each response with another full batch. One that keeps up soon sends a small one.
+type backlog struct {
+	inFlight  atomic.Int32
+	responded atomic.Int64 // in Unix nanoseconds
+
+	// The fields below belong to the reader.
+	fullBytes int // the largest recent batch
+	score     int
+	client    string // names the producer while it is blocked
+}
+
+const (
+	// Clients allow five requests in flight, and batches of 16 KiB or more.
+	usualInFlight = 5
+	minFullBytes  = 8 << 10
+	// promptTime covers a round trip within a region, and the client's work.
+	promptTime = 50 * time.Millisecond
+	// blockedScore requests in a row make a producer blocked.
+	blockedScore = 8
+)
+
+// arrive counts a request, and reports whether it seems to have waited for a response.
+func (b *backlog) arrive(now time.Time) (prompt bool) {
+	return b.inFlight.Add(1) <= usualInFlight && now.UnixNano()-b.responded.Load() < int64(promptTime)
+}
+
+func (b *backlog) respond(now time.Time) {
+	b.responded.Store(now.UnixNano())
+	b.inFlight.Add(-1)
+}
+
+// judge takes the uncompressed size of a request's largest batch.
+func (b *backlog) judge(prompt bool, bytes int, clientID, host string) {
+	if prompt && bytes >= max(minFullBytes, b.fullBytes/2) {
+		b.score = min(b.score+1, 2*blockedScore)
+	} else {
+		b.score = max(b.score-blockedScore/2, 0)
+	}
+	b.fullBytes = max(bytes, b.fullBytes-b.fullBytes/64)
+	if b.score < blockedScore {
+		b.client = ""
+	} else if b.client == "" {
+		b.client = fmt.Sprintf("%.100q at %s", clientID, host)
+	}
+}

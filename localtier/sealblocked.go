@@ -1,0 +1,111 @@
+package localtier
+
+import (
+	"fmt"
+	"sync"
+	"time"
+)
+
+// A blocked Kafka producer sends its next batches as soon as the last ones are acknowledged, so its
+// rate is its bytes in flight per upload. The shard then skips its window, as far as the writer has
+// budget to spare. It waits briefly for all of those batches instead, because a batch that just
+// misses an upload takes twice as long.
+
+const (
+	// maxGather limits that wait, as does the duration of the last upload.
+	maxGather = 25 * time.Millisecond
+	// A producer is reported once it has been blocked for reportAfter, and until reportFor afterwards.
+	reportAfter = 3 * time.Second
+	reportFor   = time.Minute
+	// blockedPause without a batch ends a period in which producers were blocked.
+	blockedPause = time.Second
+)
+
+// blockedBatches counts a shard's batches from blocked producers.
+type blockedBatches struct {
+	mu                 sync.Mutex
+	waiting, uploading int
+	expected           int       // in flight when the last upload ended
+	gatherFrom         time.Time // that end, or the first batch after it
+	sealedAt           time.Time
+	patience           time.Duration
+
+	since, last time.Time // of the current period
+	client      string
+	reportedAt  time.Time
+}
+
+// add reports whether the seal loop has to check again.
+func (b *blockedBatches) add(now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.waiting++; b.waiting == 1 {
+		b.gatherFrom = now
+	}
+	return b.waiting == 1 || b.waiting == b.expected
+}
+
+func (b *blockedBatches) sealed(now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.waiting, b.uploading, b.sealedAt = 0, b.waiting, now
+}
+
+// uploaded precedes the acknowledgements.
+func (b *blockedBatches) uploaded(now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.expected, b.uploading = b.waiting+b.uploading, 0
+	b.gatherFrom, b.patience = now, min(now.Sub(b.sealedAt), maxGather)
+}
+
+// gathering returns how long to wait for further batches, and whether any are waiting.
+func (b *blockedBatches) gathering(now time.Time) (wait time.Duration, blocked bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.waiting > 0 && b.waiting < b.expected {
+		wait = b.patience - now.Sub(b.gatherFrom)
+	}
+	return wait, b.waiting > 0
+}
+
+// lasts records a blocked client, and reports whether it is worth a report.
+func (b *blockedBatches) lasts(client string, now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if now.Sub(b.last) > blockedPause {
+		b.since = now
+	}
+	if b.last = now; now.Sub(b.since) < reportAfter {
+		return false
+	}
+	b.client, b.reportedAt = client, now
+	return true
+}
+
+// report is ShardStatus.Blocked.
+func (b *blockedBatches) report(now time.Time) string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.client == "" || now.Sub(b.reportedAt) > reportFor {
+		return ""
+	}
+	return fmt.Sprintf("Kafka producer %s is limited by upload latency; %s", b.client, blockedRemedy)
+}
+
+const blockedRemedy = "turn mirroring on (strandline mirror enable), or raise the client's batch.size and linger.ms; docs/kafka.md lists the settings of each client"
+
+// batchQueued follows a Kafka batch that will wait for the bucket. client is topic.Batch.Blocked.
+func (s *shardLog) batchQueued(client string) {
+	now, short := time.Now(), s.window() <= shortWindow
+	if client != "" && s.blocked.add(now) {
+		s.wakeSealLoop()
+	}
+	if short {
+		s.wantSeal(s.wal.State().Segment) // so that the seal can share the batch's fsync
+	} else if client != "" && s.blocked.lasts(client, now) {
+		s.limits.blockedWarning.Do(func() {
+			s.log.Warn("a Kafka producer is limited by upload latency", "client", client, "fix", blockedRemedy)
+		})
+	}
+}
