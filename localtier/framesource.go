@@ -27,6 +27,8 @@ type frameSource struct {
 	buf   []byte
 	start int64 // of buf in the file
 	ahead int64
+
+	scratch *readScratch // if set, its buffer is reused instead
 }
 
 // batch reads the batch frame at off and holds it against the index: b.Stream and first.
@@ -78,11 +80,14 @@ func (s *frameSource) read(off, n, unit int64) ([]byte, error) {
 	} else {
 		s.ahead = min(unit, aheadBytes)
 	}
+	if s.scratch != nil {
+		s.ahead = min(s.ahead, scratchAheadBytes)
+	}
 	want := min(max(n, unit, s.ahead/unit*unit), s.file.Size()-off)
 	if want < n {
 		return nil, fmt.Errorf("read a frame of segment %d at %d: %w", s.id, off, io.ErrUnexpectedEOF)
 	}
-	buf := make([]byte, want)
+	buf := s.scratch.buffer(want)
 	if got, err := s.file.ReadAt(buf, off); int64(got) < want {
 		if err == nil || errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF

@@ -121,6 +121,10 @@ type rowReader struct {
 	from, to  segment.Seq
 	may       func() error // asked before each frame's rows are given out
 	watermark func() segment.Seq
+
+	// ReadFrames sets these, in place of a function that takes each row.
+	yieldFrame func([]segment.Row) bool
+	scratch    *readScratch
 }
 
 // span is what can be read: from first to before next.
@@ -185,8 +189,11 @@ func (r *rowReader) segment(ctx context.Context, v *view, yield func(string, seg
 		return false, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	src := frameSource{file: f, id: v.id}
-	var b segment.Batch
+	src := frameSource{file: f, id: v.id, scratch: r.scratch}
+	b := new(segment.Batch)
+	if r.scratch != nil {
+		b = &r.scratch.batch
+	}
 	for i := range numbers {
 		stream := v.stream(i)
 		if r.stream == "" && isReserved(stream) {
@@ -196,10 +203,10 @@ func (r *rowReader) segment(ctx context.Context, v *view, yield func(string, seg
 			return false, context.Cause(ctx)
 		}
 		b.Stream = stream
-		if err := src.batch(v.frames.at(i).off, v.maxBytes(i), &b, v.first(i)); err != nil {
+		if err := src.batch(v.frames.at(i).off, v.maxBytes(i), b, v.first(i)); err != nil {
 			return false, err
 		}
-		if more, err := r.rows(&b, yield); err != nil || !more {
+		if more, err := r.rows(b, yield); err != nil || !more {
 			return false, err
 		}
 	}
@@ -214,6 +221,9 @@ func (r *rowReader) rows(b *segment.Batch, yield func(string, segment.Row) bool)
 	// Retention overtook the reader: its next row was given up.
 	if max(r.from, b.First) <= r.watermark() {
 		return false, r.notLocal()
+	}
+	if r.yieldFrame != nil {
+		return r.yieldFrame(b.Rows[max(r.from, b.First)-b.First : min(r.to, b.Last())-b.First+1]), nil
 	}
 	for i := range b.Rows {
 		row := &b.Rows[i]

@@ -15,6 +15,8 @@ const onlyInKafka3 = "A config that only Kafka 3 or tiered storage allows"
 var cases = []script{
 	{"every config", everyConfig},
 	{"a change of protocol", changeProtocol},
+	onTopic("fetch sessions by name", fetchSessions(7, 13)),
+	onTopic("fetch sessions by ID", fetchSessions(18, 12)),
 	onTopic("acks=0", func(s *session) {
 		s.produceOne(12, 0, encode(single("unanswered")))
 		s.put(single("answered"))
@@ -121,7 +123,13 @@ var cases = []script{
 	{"A transactional ID", func(s *session) {
 		s.send(&kmsg.InitProducerIDRequest{TransactionalID: new(s.prefix), TransactionTimeoutMillis: 1000})
 	}},
-	onTopic("A new fetch session", func(s *session) { s.send(s.fetchFirst(0, -1)) }),
+	onTopic("A fetch session of another connection, or its earlier one", func(s *session) {
+		earlier, _ := s.fetchSession(12)
+		later, _ := s.fetchSession(12)
+		s.send(earlier)
+		s.reconnect()
+		s.send(later)
+	}),
 	onTopic("A wrong leader epoch", func(s *session) { s.send(s.fetchFirst(-1, 5)) }),
 
 	onTopic("A commit from before its topic was created again", func(s *session) {

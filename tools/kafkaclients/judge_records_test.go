@@ -206,6 +206,9 @@ func fetchedFrom(req *kmsg.FetchRequest, t kmsg.FetchResponseTopic) int64 {
 	i := slices.IndexFunc(req.Topics, func(a kmsg.FetchRequestTopic) bool {
 		return req.Version < 13 && a.Topic == t.Topic || req.Version >= 13 && a.TopicID == t.TopicID
 	})
+	if i < 0 { // its session has the offset
+		return 0
+	}
 	return req.Topics[i].Partitions[0].FetchOffset
 }
 

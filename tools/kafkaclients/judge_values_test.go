@@ -81,6 +81,8 @@ func (s *session) textOf(name string, v reflect.Value) string {
 		return "NONE"
 	case name == "ErrorCode":
 		return kerr.TypedErrorForCode(int16(v.Int())).Message
+	case name == "SessionID" && !v.IsZero():
+		return "an ID"
 	case name == "ApiKey":
 		return kmsg.NameForKey(int16(v.Int()))
 	case name == "RecordBatches":

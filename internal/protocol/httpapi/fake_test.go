@@ -165,6 +165,10 @@ func (b *bucket) Plan(context.Context, catalog.PlanRequest) (catalog.Plan, error
 	return catalog.Plan{LiveFrom: b.live}, nil
 }
 
+func (b *bucket) RefRows(context.Context, []*catalog.Ref) ([][]segment.Row, error) {
+	panic("only Kafka fetches read refs")
+}
+
 func (b *bucket) TailStart(context.Context, string, segment.Pos, coldload.Bounds, int) (segment.Pos, int, error) {
 	return segment.Pos{}, 0, fmt.Errorf("%w: tails are tested on a real bucket", broker.ErrInvalid)
 }

@@ -46,6 +46,7 @@ const (
 	codeNonEmptyGroup                      int16 = 68
 	codeGroupIDNotFound                    int16 = 69
 	codeFetchSessionIDNotFound             int16 = 70
+	codeInvalidFetchSessionEpoch           int16 = 71
 	codeUnsupportedCompressionType         int16 = 76
 	codeMemberIDRequired                   int16 = 79
 	codeGroupMaxSizeReached                int16 = 81
@@ -53,6 +54,7 @@ const (
 	codeGroupSubscribedToTopic             int16 = 86
 	codeInvalidRecord                      int16 = 87
 	codeUnknownTopicID                     int16 = 100
+	codeFetchSessionTopicIDError           int16 = 106
 	codeMismatchedEndpointType             int16 = 114
 	codeUnsupportedEndpointType            int16 = 115
 )

@@ -46,9 +46,10 @@ type conn struct {
 
 	// sasl is changed by handlers. The reader uses it only while none is running.
 	sasl saslState
-	// catchingUp means that the last Fetch was nearly full. Only handlers use it.
-	catchingUp bool
-	offsets    offsetQueue
+	// lastFetch is the size of the last Fetch response. Only handlers use these.
+	lastFetch    int
+	fetchSession fetchSession
+	offsets      offsetQueue
 }
 
 // step is the responder's work for one request. Steps form a list in request order, whose length
@@ -84,6 +85,7 @@ func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn) 
 	defer c.offsets.wait()
 	defer c.abort()
 	defer c.sasl.close()
+	defer c.fetchSession.close()
 	context.AfterFunc(c.open, func() {
 		c.stopReading(net.ErrClosed)
 		_ = socket.Close()

@@ -16,17 +16,52 @@ const (
 	fetchCopies = 3
 	// maxFetchWait bounds how long a request holds its memory.
 	maxFetchWait = time.Minute
+	// framingBytes covers a response's header, a topic without its name, or a partition without its records.
+	framingBytes = 48
 	// readCommitted is an isolation level.
 	readCommitted = 1
 )
 
 func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchResponse {
-	resp := kmsg.NewPtrFetchResponse() // session ID 0 declines a fetch session
-	if req.SessionID != 0 && req.SessionEpoch > 0 {
-		resp.ErrorCode = codeFetchSessionIDNotFound
-		return resp
-	}
+	resp, server := kmsg.NewPtrFetchResponse(), c.conn.server
 	q := topics.FetchRequest{MinBytes: int(req.MinBytes), MaxWait: min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxFetchWait)}
+	q.Session, resp.ErrorCode = c.conn.fetchSession.apply(req, server.memory.sessions)
+	switch {
+	case q.Session != nil:
+		resp.SessionID, q.MaxBytes = c.conn.fetchSession.id, q.Session.MaxBytes()
+	case resp.ErrorCode != codeNone || len(req.Topics) == 0 && req.SessionID != 0:
+		return resp
+	default:
+		listPartitions(&q, req)
+	}
+	q.MaxBytes = max(min(q.MaxBytes, int(req.MaxBytes), int(server.memory.responses.size/16)), 1)
+	ctx, cancel := context.WithTimeout(ctx, max(q.MaxWait, 0)+defaultTimeout)
+	defer cancel()
+	got := c.fetchOrWait(ctx, q)
+	c.conn.lastFetch = got.size()
+	size := c.conn.lastFetch + framingBytes
+	send := func(i int, key topics.FetchKey) {
+		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].Topic != key.Topic || resp.Topics[n-1].TopicID != key.ID {
+			resp.Topics, size = append(resp.Topics, kmsg.FetchResponseTopic{Topic: key.Topic, TopicID: key.ID}), size+framingBytes+len(key.Topic)
+		}
+		t := &resp.Topics[len(resp.Topics)-1]
+		t.Partitions, size = append(t.Partitions, server.fetchedPartition(req, key, got.results[i], &got.batches[i])), size+framingBytes
+	}
+	if q.Session != nil {
+		q.Session.Respond(got.results, send)
+	}
+	for i, p := range q.Partitions {
+		key := topics.FetchKey{Partition: p.Partition}
+		if q.IDs != nil {
+			key.ID = q.IDs[i]
+		}
+		send(i, key)
+	}
+	c.frame = server.buffers.get(size)
+	return resp
+}
+
+func listPartitions(q *topics.FetchRequest, req *kmsg.FetchRequest) {
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			limit := max(int(p.PartitionMaxBytes), 0)
@@ -36,30 +71,22 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 			}
 		}
 	}
-	q.MaxBytes = max(min(q.MaxBytes, int(req.MaxBytes), int(c.conn.server.memory.responses.size/16)), 1)
-	ctx, cancel := context.WithTimeout(ctx, max(q.MaxWait, 0)+defaultTimeout)
-	defer cancel()
-	got, i := c.fetchOrWait(ctx, q), 0
-	c.conn.catchingUp = got.size() > max(q.MaxBytes/2, smallResponseBytes)
-	for _, t := range req.Topics {
-		out := kmsg.FetchResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
-		if q.IDs != nil { // for the log
-			t.Topic, _ = c.conn.server.stack.Topics.LastDirectory().Name(t.TopicID)
+}
+
+func (s *Server) fetchedPartition(req *kmsg.FetchRequest, key topics.FetchKey, f topics.Fetched, batch *fetchedBatch) kmsg.FetchResponseTopicPartition {
+	part := kmsg.NewFetchResponseTopicPartition()
+	if f.Err != nil {
+		if req.Version >= 13 { // for the log
+			key.Topic, _ = s.stack.Topics.LastDirectory().Name(key.ID)
 		}
-		for _, p := range t.Partitions {
-			f := got.results[i]
-			part := kmsg.NewFetchResponseTopicPartition()
-			part.Partition, part.ErrorCode = p.Partition, c.conn.server.report(kmsg.Fetch, t.Topic, readCode(f.Err), f.Err)
-			describeLog(&part, f, req.IsolationLevel == readCommitted)
-			part.RecordBatches = got.batches[i].finish()
-			if !f.AtEnd {
-				c.conn.server.stats.fetched.Add(int64(got.batches[i].count))
-			}
-			out.Partitions, i = append(out.Partitions, part), i+1
-		}
-		resp.Topics = append(resp.Topics, out)
+		part.ErrorCode = s.report(kmsg.Fetch, key.Topic, readCode(f.Err), f.Err)
 	}
-	return resp
+	describeLog(&part, f, req.IsolationLevel == readCommitted)
+	part.Partition, part.RecordBatches = key.Index, batch.finish()
+	if !f.AtEnd {
+		s.stats.fetched.Add(int64(batch.count))
+	}
+	return part
 }
 
 // describeLog completes a partition that has its error code.
@@ -95,22 +122,19 @@ func (c *call) fetchReserved(ctx context.Context, q topics.FetchRequest) fetched
 	case q.MaxBytes <= smallResponseBytes:
 	case !c.held.tryGrow(budget, int64(q.MaxBytes)*fetchCopies):
 		q.MaxBytes = smallResponseBytes
-	case c.conn.catchingUp:
-		pool, size := &c.conn.server.buffers, q.MaxBytes+q.MaxBytes/64 // for the response's framing
-		c.batches, c.frame = pool.get(size), pool.get(size)
+	case c.conn.lastFetch >= smallResponseBytes/4:
+		c.batches = c.conn.server.buffers.get(min(q.MaxBytes+framingBytes, 16*c.conn.lastFetch))
 	}
 	q.MinBytes = min(q.MinBytes, q.MaxBytes)
 	got := c.readBatches(ctx, q)
 	size := got.size()
 	need := min(int64(size)*fetchCopies, budget.size)
 	if size <= max(q.MaxBytes, smallResponseBytes) {
-		if c.frame == nil {
-			c.held.shrink(need)
-		}
+		c.held.shrink(need + int64(cap(c.batches)))
 		return got
 	}
 	// The first record exceeds the limit. Without memory for it, drop it, wait, and read it again.
-	c.batches, c.frame = nil, nil // too small, and not free while the batches use them
+	c.batches = nil // too small, and not free while the batches use it
 	if c.held.release(); c.held.tryGrow(budget, need) {
 		return got
 	}
@@ -139,15 +163,23 @@ func (f fetched) size() (n int) {
 // readBatches encodes records straight from the broker's memory. Each new batch takes the space
 // that the one before has not used.
 func (c *call) readBatches(ctx context.Context, q topics.FetchRequest) fetched {
-	batches, last := make([]fetchedBatch, len(q.Partitions)), &fetchedBatch{data: c.batches}
+	var batches []fetchedBatch
+	last := -1
 	q.Emit = func(i int, r topic.Record) {
-		if b := &batches[i]; b.count == 0 {
-			b.data, last.data = last.data[len(last.data):], slices.Clip(last.data)
-			last = b
+		if i >= len(batches) {
+			batches = append(batches, make([]fetchedBatch, i+1-len(batches))...)
 		}
-		batches[i].add(&r)
+		b := &batches[i]
+		if last < 0 {
+			b.data, last = c.batches, i
+		} else if b.count == 0 {
+			used := batches[last].data
+			b.data, batches[last].data, last = used[len(used):], slices.Clip(used), i
+		}
+		b.add(&r)
 	}
 	results := c.topics().Fetch(ctx, q)
+	batches = append(batches, make([]fetchedBatch, len(results)-len(batches))...)
 	for i, f := range results {
 		if f.AtEnd {
 			batches[i] = gapMarker(f.End-1, time.Now())

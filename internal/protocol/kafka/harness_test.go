@@ -98,7 +98,7 @@ func startServer(t testing.TB, o testOptions) *testServer {
 		uploads.closed.Store(false)
 		running.Wait()
 		m := s.memory
-		for i, b := range []*budget{m.produce, m.decompressing, m.records, m.anonymous, m.arriving, m.decoded, m.responses} {
+		for i, b := range []*budget{m.produce, m.decompressing, m.records, m.anonymous, m.arriving, m.decoded, m.responses, m.sessions} {
 			if used := b.used.Load(); used != 0 {
 				t.Errorf("budget %d leaked %d bytes", i, used)
 			}

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"math/bits"
 	"sync"
 	"sync/atomic"
 
@@ -23,6 +24,7 @@ type memory struct {
 	anonymous     *budget // requests before authentication
 	decoded       *budget // other requests, until their response is written
 	responses     *budget // what responses have from stored data, until they are written
+	sessions      *budget // fetch sessions; nothing waits for it
 
 	maxProduceBytes, maxRequestBytes int
 }
@@ -49,6 +51,7 @@ func newMemory(pool *memlimit.Pool) memory {
 	return memory{
 		produce: newBudget(size/4, pool), decompressing: newBudget(size/4*3, nil), records: newBudget(size/4, pool),
 		anonymous: newBudget(size/64, nil), arriving: newBudget(size/8, nil), decoded: newBudget(size/2, nil), responses: newBudget(size/2, nil),
+		sessions:        newBudget(size/3, nil),
 		maxProduceBytes: int(min(max(size, segment.MaxFrameBytes+1<<20), kafkaRequestBytes)),
 		maxRequestBytes: int(max(size/256, 256<<10)),
 	}
@@ -144,5 +147,34 @@ func (p *bufferPool) get(n int) []byte {
 func (p *bufferPool) put(b []byte) {
 	if cap(b) >= minPooledBytes {
 		p.free.Put(new(b))
+	}
+}
+
+// responsePool reuses the buffers of Fetch responses, whose sizes vary. It has four sizes for each
+// power of two, so a buffer exceeds the request by at most a quarter.
+type responsePool struct{ bySize [4 * 32]sync.Pool }
+
+func (p *responsePool) poolFor(n int) (_ *sync.Pool, size int) {
+	shift := bits.Len(uint(n-1)) - 3
+	quarters := (n - 1) >> shift
+	return &p.bySize[4*shift+quarters-4], (quarters + 1) << shift
+}
+
+func (p *responsePool) get(n int) []byte {
+	if n < minPooledBytes {
+		return make([]byte, 0, n)
+	}
+	pool, size := p.poolFor(n)
+	if b, ok := pool.Get().(*[]byte); ok {
+		return (*b)[:0]
+	}
+	return make([]byte, 0, size)
+}
+
+// put takes a buffer from get, or nil.
+func (p *responsePool) put(b []byte) {
+	if cap(b) >= minPooledBytes {
+		pool, _ := p.poolFor(cap(b))
+		pool.Put(new(b))
 	}
 }

@@ -91,6 +91,8 @@ func (c *conn) readPrefix() (size int, key kmsg.Key, err error) {
 		}
 		if key = kmsg.Key(binary.BigEndian.Uint16(start)); key == kmsg.SyncGroup {
 			limit = min(limit, max(c.server.memory.maxRequestBytes, maxSyncBytes))
+		} else if key == kmsg.Fetch {
+			limit = min(limit, max(c.server.memory.maxRequestBytes, maxFetchBytes))
 		} else if key != kmsg.Produce {
 			limit = min(limit, c.server.memory.maxRequestBytes)
 		}
@@ -200,7 +202,9 @@ func (c *conn) dispatch(body []byte, held reservation) (done <-chan struct{}, er
 	h, req, err := c.readHeader(&r)
 	if h.key == kmsg.ApiVersions && errors.Is(err, errUnsupportedVersion) {
 		return c.queue(func() { defer held.release(); c.respond(h, c.server.unsupportedAPIVersions(), nil) }), nil
-	} else if err == nil && len(body) > c.server.memory.maxRequestBytes && !fewAssignments(r, h.version) {
+	} else if large := err == nil && len(body) > c.server.memory.maxRequestBytes; large && h.key == kmsg.Fetch && !plainFetch(r, h.version) {
+		err = errors.New("it is too large to have tagged fields or topics without partitions")
+	} else if large && h.key != kmsg.Fetch && !fewAssignments(r, h.version) {
 		err = errors.New("it has more assignments than a group has members, or tagged fields")
 	} else if err == nil {
 		elements, err = decode(req, r.rest)

@@ -97,6 +97,9 @@ func (c *conn) authenticate(message []byte) (err error) {
 		if err != nil {
 			return err
 		}
+		if c.sasl.token != token {
+			c.fetchSession.close()
+		}
 		c.sasl.token = token
 	}
 	c.sasl.authenticated = true

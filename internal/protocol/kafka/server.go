@@ -45,14 +45,15 @@ type Options struct {
 
 // Server is the Kafka listener of one writer.
 type Server struct {
-	stack           *stack.Stack
-	opts            Options
-	apis            map[kmsg.Key]api
-	memory          memory
-	bodies, buffers bufferPool // of Produce requests and Fetch responses
-	codecs          decompressor
-	stats           stats
-	warnings        *rate.Limiter // a client must not be able to fill the log
+	stack    *stack.Stack
+	opts     Options
+	apis     map[kmsg.Key]api
+	memory   memory
+	bodies   bufferPool // of Produce requests
+	buffers  responsePool
+	codecs   decompressor
+	stats    stats
+	warnings *rate.Limiter // a client must not be able to fill the log
 }
 
 // NewServer returns a server for a broker that has Kafka enabled.

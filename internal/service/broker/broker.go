@@ -91,6 +91,7 @@ type Broker struct {
 	deliveries  deliveries
 	readiness   cachedCheck
 	prefix      topic.PrefixCache
+	revocations atomic.Uint64 // see ReadLease
 }
 
 // maxReads is far below the limit on followers, because each read may fetch ahead from the bucket.

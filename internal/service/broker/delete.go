@@ -56,6 +56,7 @@ func (s *Session) Trim(ctx context.Context, stream string, below Position, o Del
 	if err := s.checkDelete(ctx, stream); err != nil {
 		return out, err
 	}
+	defer s.endStreamLeases(ctx, stream, &err)
 	if err := s.checkToken(ctx, stream, below); err != nil {
 		return out, err
 	}
@@ -90,6 +91,7 @@ func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o 
 	if err := s.checkDelete(ctx, stream); err != nil {
 		return out, err
 	}
+	defer s.endStreamLeases(ctx, stream, &err)
 	if s.streams == nil {
 		return out, ErrCannotDelete
 	}
@@ -110,6 +112,7 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 	if err := s.checkDelete(ctx, stream); err != nil {
 		return out, err
 	}
+	defer s.endStreamLeases(ctx, stream, &err)
 	if err := s.checkCurrent(ctx, stream); err != nil {
 		return out, err
 	}

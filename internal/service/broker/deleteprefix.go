@@ -52,6 +52,7 @@ func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDelet
 		var part PrefixDeleted
 		q.Prefix = prefixes[i]
 		part, err = s.deleteWholePrefix(ctx, q)
+		s.endPrefixLeases(ctx, q, err)
 		out.Add(part.Deletion)
 		out.Skipped = slices.Compact(slices.Sorted(slices.Values(append(out.Skipped, part.Skipped...))))
 		out.Owned = slices.DeleteFunc(part.Owned, func(c segment.Chain) bool { return i > 0 && !slices.Contains(out.Owned, c) })

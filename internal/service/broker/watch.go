@@ -39,6 +39,7 @@ type Subscription struct {
 	watcher *watcher
 	stream  string
 	wake    chan struct{}
+	signal  func()      // replaces wake for visible rows
 	from    segment.Seq // no announced row that wait has yet to return is before it; 0 if there is none
 }
 
@@ -48,22 +49,22 @@ func (ws *watchers) subscribe(ctx context.Context, log Log, stream string) (*Sub
 	if err != nil {
 		return nil, 0, err
 	}
-	sub, next := ws.join(ctx, watched{log: log}, next, stream, make(chan struct{}, 1))
+	sub, next := ws.join(ctx, watched{log: log}, next, &Subscription{stream: stream, wake: make(chan struct{}, 1)})
 	return sub, next, nil
 }
 
-// SubscribeVisible signals wake when a stream may have new visible rows, and when the subscription
-// has ended. Several subscriptions can share the channel. The caller must close the subscription.
-func (l Log) SubscribeVisible(ctx context.Context, stream string, wake chan struct{}) (*Subscription, error) {
+// SubscribeVisible calls signal when a stream may have new visible rows, and when the subscription
+// has ended. signal must not block. The caller must close the subscription.
+func (l Log) SubscribeVisible(ctx context.Context, stream string, signal func()) (*Subscription, error) {
 	next, err := l.Topics().AwaitVisible(ctx, l.chain.Shard, 0)
 	if err != nil {
 		return nil, err
 	}
-	sub, _ := l.epoch.watchers.join(ctx, watched{l, true}, next, stream, wake)
+	sub, _ := l.epoch.watchers.join(ctx, watched{l, true}, next, &Subscription{stream: stream, signal: signal})
 	return sub, nil
 }
 
-func (ws *watchers) join(ctx context.Context, rows watched, next segment.Seq, stream string, wake chan struct{}) (*Subscription, segment.Seq) {
+func (ws *watchers) join(ctx context.Context, rows watched, next segment.Seq, sub *Subscription) (*Subscription, segment.Seq) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := ws.byLog[rows]
@@ -71,26 +72,27 @@ func (ws *watchers) join(ctx context.Context, rows watched, next segment.Seq, st
 		w = &watcher{watched: rows, next: max(next, 1), done: make(chan struct{}), subs: map[string]map[*Subscription]struct{}{}}
 		ctx, w.stop = context.WithCancel(context.WithoutCancel(ctx))
 		ws.byLog[rows] = w
-		go ws.run(ctx, w)
+		go ws.run(ctx, w, w.next)
 	}
-	sub := &Subscription{all: ws, watcher: w, stream: stream, wake: wake}
-	if w.subs[stream] == nil {
-		w.subs[stream] = map[*Subscription]struct{}{}
+	sub.all, sub.watcher = ws, w
+	if w.subs[sub.stream] == nil {
+		w.subs[sub.stream] = map[*Subscription]struct{}{}
 	}
-	w.subs[stream][sub] = struct{}{}
+	w.subs[sub.stream][sub] = struct{}{}
 	return sub, w.next
 }
 
 // run ends at the first error. Subscribers then read the log themselves, and meet that error.
-func (ws *watchers) run(ctx context.Context, w *watcher) {
+func (ws *watchers) run(ctx context.Context, w *watcher, next segment.Seq) {
 	defer ws.forget(w)
-	for next := w.next; ; {
+	for {
 		ends, end, err := w.await(ctx, next)
 		if err != nil {
 			return
 		}
 		ws.announce(w, ends, end)
-		if next = end; wakeup.Sleep(ctx, followPause) != nil {
+		// Uploads and mirror writes already cover many commits each.
+		if next = end; ctx.Err() != nil || !w.visible && wakeup.Sleep(ctx, followPause) != nil {
 			return
 		}
 	}
@@ -125,7 +127,7 @@ func (ws *watchers) announce(w *watcher, ends map[string]segment.Seq, next segme
 			}
 		}
 	}
-	w.next = next
+	w.next = max(w.next, next)
 }
 
 func (ws *watchers) forget(w *watcher) {
@@ -144,11 +146,35 @@ func (ws *watchers) forget(w *watcher) {
 	}
 }
 
-func (s *Subscription) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
+// CatchUp signals all rows that are visible now to the subscriptions of s's watcher, without waiting
+// for its goroutine. It reports false if that watcher can no longer be relied on. s may be closed.
+func (s *Subscription) CatchUp(ctx context.Context) bool {
+	w, log := s.watcher, s.watcher.log
+	next, err := log.Topics().AwaitVisible(ctx, log.chain.Shard, 0)
+	if err != nil || s.Ended() || log.epoch.LogOf(log.chain) != log {
+		return false
 	}
+	s.all.mu.Lock()
+	from := w.next
+	s.all.mu.Unlock()
+	if next <= from {
+		return true
+	}
+	ends, _, err := log.epoch.writer.StreamEnds(ctx, log.chain.Shard, from)
+	if err == nil {
+		s.all.announce(w, ends, next)
+	}
+	return err == nil
+}
+
+// SameWatcher reports whether two subscriptions catch up and end together.
+func (s *Subscription) SameWatcher(other *Subscription) bool { return s.watcher == other.watcher }
+
+// Unused reports whether all subscriptions of s's watcher are closed.
+func (s *Subscription) Unused() bool {
+	s.all.mu.Lock()
+	defer s.all.mu.Unlock()
+	return len(s.watcher.subs) == 0
 }
 
 // Ended reports whether nothing more will be announced.

@@ -22,10 +22,12 @@ const slowFetch = 5 * time.Second
 type FetchRequest struct {
 	Partitions []FetchPartition
 	// IDs is nil, or has the topic of each partition in place of its name.
-	IDs                []UUID
+	IDs []UUID
+	// Session replaces Partitions and IDs, unless it is nil. Pass the results to its Respond method.
+	Session            *FetchSession
 	MinBytes, MaxBytes int
 	MaxWait            time.Duration
-	// Emit gets each record, with its partition's index in the request. The record's bytes are valid
+	// Emit gets each record, with the index of its partition's result. The record's bytes are valid
 	// only during the call, which may be in another goroutine.
 	Emit func(partition int, r topic.Record)
 }
@@ -56,12 +58,15 @@ type Fetched struct {
 type fetch struct {
 	*Session
 	req   *FetchRequest
-	parts []fetchPart
+	set   *FetchSession
+	parts []*fetchPart // one for each of set.active
 	bytes int
 
 	// These describe the last round.
-	hasty   bool // it detached a read
-	delayed bool // a partition waits for a detached read
+	hasty     bool // it detached a read
+	delayed   bool // a partition waits for a detached read
+	unchecked bool // a query for deleted rows failed or was slow
+	sharing   map[broker.Log]sharing
 }
 
 // fetchPart is one partition of a fetch.
@@ -69,7 +74,7 @@ type fetchPart struct {
 	progress
 	req   *FetchRequest
 	index int
-	open  *partition
+	*fetchEntry
 }
 
 func (p *fetchPart) add(rec topic.Record, size int) {
@@ -81,34 +86,44 @@ func (p *fetchPart) add(rec topic.Record, size int) {
 // first record may exceed a byte limit. The sizes include an allowance for the wire format.
 // A fetch at the end of its partitions makes no request to the catalog or the bucket.
 func (s *Session) Fetch(ctx context.Context, req FetchRequest) []Fetched {
-	f := &fetch{Session: s.For(s.caller), req: &req, parts: make([]fetchPart, len(req.Partitions))}
-	f.openAll(ctx)
+	f := &fetch{Session: s.For(s.caller), req: &req, set: req.Session}
+	if f.set == nil {
+		f.set = sessionOf(&req)
+		defer f.set.Close()
+	} else {
+		f.set.begin(ctx, s.changes.Load())
+	}
+	if f.openAll(ctx); req.Session != nil {
+		f.subscribe(ctx) // a partition without a subscription stays active
+	}
 	if !f.round(ctx) && (req.MaxWait > 0 || f.starved()) {
 		f.await(ctx)
 	}
 	f.refreshStarts(ctx)
 	out := make([]Fetched, len(f.parts))
-	for i := range f.parts {
-		if out[i] = f.parts[i].Fetched; out[i].End >= 0 {
-			out[i].Start = min(f.parts[i].open.knownFirst().offset, out[i].End)
+	for i, p := range f.parts {
+		if out[i] = p.Fetched; p.End >= 0 {
+			out[i].Start = min(p.open.knownFirst().offset, p.End)
 		}
 	}
 	return out
 }
 
-// openAll stops asking the catalog once that has not answered in time.
-func (f *fetch) openAll(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, catalogPatience)
-	defer cancel()
-	for i, asked := range f.req.Partitions {
-		p := &f.parts[i]
-		p.req, p.index, p.offset, p.Start, p.End = f.req, i, asked.Offset, -1, -1
-		if f.req.IDs == nil {
-			p.open, p.Err = f.openPartition(ctx, access.View, asked.Partition)
-		} else {
-			p.open, p.Err = f.openByID(ctx, access.View, f.req.IDs[i], asked.Index)
-		}
+// addActive adds and returns the parts of the session's newly active partitions.
+func (f *fetch) addActive() []*fetchPart {
+	first := len(f.parts)
+	added := make([]fetchPart, len(f.set.active)-first)
+	for i, e := range f.set.active[first:] {
+		p := &added[i]
+		p.fetchEntry, p.req, p.index, p.offset, p.Start, p.End = e, f.req, first+i, e.from, -1, -1
+		f.parts = append(f.parts, p)
 	}
+	return f.parts[first:]
+}
+
+// subscribe reports whether all open partitions are watched.
+func (f *fetch) subscribe(ctx context.Context) bool {
+	return !slices.ContainsFunc(f.parts, func(p *fetchPart) bool { return p.Err == nil && f.set.subscribe(ctx, p.fetchEntry) != nil })
 }
 
 func (f *fetch) starved() bool { return f.delayed && f.bytes == 0 }
@@ -116,12 +131,11 @@ func (f *fetch) starved() bool { return f.delayed && f.bytes == 0 }
 // round reads what is new in each partition, and reports whether the response is due.
 func (f *fetch) round(ctx context.Context) (due bool) {
 	began := time.Now()
-	f.hasty, f.delayed = false, false
-	for i := range f.parts {
-		p := &f.parts[i]
+	f.hasty, f.delayed, f.unchecked, f.sharing = false, false, false, nil
+	for _, p := range f.parts {
 		if p.Err == nil {
 			before := p.bytes
-			p.limit, p.exempt = min(f.req.Partitions[i].MaxBytes, before+f.req.MaxBytes-f.bytes), f.bytes == 0
+			p.limit, p.exempt = min(p.maxBytes, before+f.req.MaxBytes-f.bytes), f.bytes == 0
 			if time.Since(began) >= slowRound && (!p.exempt || f.hasty) {
 				p.limit, p.exempt = before, false
 			}
@@ -145,16 +159,18 @@ func (f Fetched) EndsWait() bool { return f.More || f.AtEnd || f.Err != nil && !
 // read adds the records that a partition yields soon.
 func (f *fetch) read(ctx context.Context, p *fetchPart) error {
 	var v partitionView
-	loaded := p.open.endLoaded()
+	loaded, inRange := p.open.endLoaded(), false
 	if loaded {
 		var err error
 		if v, err = p.open.view(ctx); err != nil {
 			return err
 		}
 		if p.End = v.end.Next; p.offset == p.End {
+			p.left = bookmarkAtEnd(v.end)
 			return nil
 		}
-		if p.More = max(p.open.knownFirst().offset, 0) <= p.offset && p.offset < p.End && !p.fits(1); p.More {
+		inRange = max(p.open.knownFirst().offset, 0) <= p.offset && p.offset < p.End
+		if p.More = inRange && !p.fits(1); p.More {
 			return nil
 		}
 	}
@@ -163,6 +179,10 @@ func (f *fetch) read(ctx context.Context, p *fetchPart) error {
 		if ok, err := b.collect(ctx, p); ok {
 			return err
 		}
+	}
+	// The view of a closed partition may show a later topic.
+	if inRange && !p.open.closed.Load() && (f.readLocal(ctx, p, v.end.Last) || !running && f.readShared(ctx, p, &v)) {
+		return nil
 	}
 	crowded, refused := f.detached.count() == maxDetached, p.open.refused.Load()
 	if running || crowded && (refused != nil && *refused == p.offset || loaded && !v.endsOnDisk(ctx, p.open.log)) {
@@ -175,11 +195,14 @@ func (f *fetch) read(ctx context.Context, p *fetchPart) error {
 	if p.More = f.hasty && !p.fits(1); p.More {
 		return nil
 	}
-	return f.readBriefly(ctx, p, crowded)
+	if p.left.offset == p.offset {
+		p.open.remember(p.offset, p.left)
+	}
+	return f.readBriefly(ctx, p, crowded, !loaded && len(f.parts) > 1 && !p.open.closed.Load())
 }
 
-func (f *fetch) readBriefly(ctx context.Context, p *fetchPart, crowded bool) error {
-	b, patience := f.startRead(ctx, p, crowded), readPatience
+func (f *fetch) readBriefly(ctx context.Context, p *fetchPart, crowded, endOnly bool) error {
+	b, patience := f.startRead(ctx, p, crowded, endOnly), readPatience
 	if f.hasty && !crowded {
 		patience = hastyPatience
 	} else if len(f.parts) == 1 && f.detached.count() == 0 { // it delays nothing else
@@ -188,6 +211,9 @@ func (f *fetch) readBriefly(ctx context.Context, p *fetchPart, crowded bool) err
 	awaitDone(ctx, b.done, patience)
 	switch f.detached.detach(b) {
 	case readFinished:
+		if endOnly && b.err == nil {
+			return f.read(ctx, p)
+		}
 		p.progress, f.delayed = b.progress, f.delayed || b.postponed
 		return b.err
 	case readCancelled:
@@ -200,25 +226,17 @@ func (f *fetch) readBriefly(ctx context.Context, p *fetchPart, crowded bool) err
 
 // await repeats rounds as rows become visible. It also ends when a shard moves or the process stops.
 func (f *fetch) await(ctx context.Context) {
-	began, wake, subs := time.Now(), make(chan struct{}, 1), make([]*broker.Subscription, 0, len(f.parts))
-	defer func() {
-		for _, sub := range subs {
-			sub.Close()
-		}
-	}()
-	for i := range f.parts {
-		if p := &f.parts[i]; p.Err == nil {
-			sub, err := p.open.log.SubscribeVisible(ctx, p.open.stream, wake)
-			if err != nil {
-				f.round(ctx) // it reports the error
-				return
-			}
-			subs = append(subs, sub)
-		}
+	if !f.subscribe(ctx) {
+		f.round(ctx) // it reports the error
+		return
 	}
-	for {
+	for began := time.Now(); ; {
+		f.set.activateWoken(len(f.parts))
+		for _, p := range f.addActive() {
+			p.Err = f.caller.AuthorizeStream(access.View, p.open.stream)
+		}
 		finished, wait := f.detached.nextFinish(), min(f.req.MaxWait, broker.MaxWait)
-		if f.round(ctx) || slices.ContainsFunc(subs, (*broker.Subscription).Ended) {
+		if f.round(ctx) || slices.ContainsFunc(f.parts, func(p *fetchPart) bool { return p.sub != nil && p.sub.Ended() }) {
 			return
 		}
 		if !f.delayed {
@@ -230,7 +248,7 @@ func (f *fetch) await(ctx context.Context) {
 			return
 		}
 		select {
-		case <-wake:
+		case <-f.set.wake:
 		case <-finished:
 		case <-time.After(wait - time.Since(began)):
 			return

@@ -57,6 +57,12 @@ func (p *readerPool) take(match func(*openRead) bool) *openRead {
 	return o
 }
 
+func (p *readerPool) has(at prefetchKey) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.parked, func(o *openRead) bool { return o.partition == at.open && o.offset == at.offset })
+}
+
 func (p *readerPool) park(o *openRead) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

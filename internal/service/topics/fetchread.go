@@ -35,6 +35,20 @@ type progress struct {
 	limit  int   // on bytes
 	exempt bool  // its first record may exceed the limit
 	bytes  int
+
+	appendTime int64 // of the last record; 0 if it has none
+}
+
+// sizeOf returns what the next row adds to the response.
+func (p *progress) sizeOf(row *segment.Row, hasAppendTime bool) int {
+	previous := p.appendTime
+	if p.appendTime = 0; hasAppendTime {
+		p.appendTime = row.Time
+	}
+	if p.Count > 0 && p.appendTime != previous { // it starts a batch
+		return fetchedBytes(row) + batchAllowance
+	}
+	return fetchedBytes(row)
 }
 
 func (p *progress) fits(size int) bool {
@@ -53,15 +67,15 @@ type partitionRead struct {
 	emit func(_ topic.Record, _ segment.Pos, size int) (taken bool)
 	// crowded means that no more reads can be detached. One that needs the bucket is then postponed.
 	crowded, postponed bool
+	endOnly            bool // it only loads the partition's end
 
 	partitionView
-	at         bookmark
-	appendTime int64 // of the last record; 0 if it has none
+	at bookmark
 }
 
 // run adds the visible rows that fit.
 func (r *partitionRead) run(ctx context.Context) (err error) {
-	if r.partitionView, err = r.open.view(ctx); err != nil {
+	if r.partitionView, err = r.open.view(ctx); err != nil || r.endOnly {
 		return err
 	}
 	if err := r.checkSameTopic(ctx); err != nil {
@@ -194,7 +208,7 @@ func (r *partitionRead) read(ctx context.Context) error {
 		err = r.readPage(ctx)
 	}
 	if r.at.offset > from || r.More {
-		r.at.left = time.Now()
+		r.at.left, r.at.behind = time.Now(), r.More
 		r.open.remember(r.offset, r.at)
 	}
 	return err
@@ -228,17 +242,10 @@ func (r *partitionRead) readPage(ctx context.Context) error {
 
 // add emits a row, or sets More.
 func (r *partitionRead) add(row *coldload.ShardRow) error {
-	size, n := fetchedBytes(&row.Row), r.Count
+	rec, numbered := topic.FromRow(row.Row)
+	size, n := r.sizeOf(&row.Row, rec.AppendTime), r.Count
 	if n == 0 {
 		r.at.rowBytes = size
-	}
-	rec, numbered := topic.FromRow(row.Row)
-	previous := r.appendTime
-	if r.appendTime = 0; rec.AppendTime {
-		r.appendTime = rec.Time
-	}
-	if n > 0 && r.appendTime != previous { // it starts a batch
-		size += batchAllowance
 	}
 	if r.More = !r.fits(size); r.More {
 		return nil

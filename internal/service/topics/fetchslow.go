@@ -52,9 +52,9 @@ type bufferedRecord struct {
 }
 
 // startRead reads on from where a part of a fetch is.
-func (f *fetch) startRead(ctx context.Context, p *fetchPart, crowded bool) *backgroundRead {
+func (f *fetch) startRead(ctx context.Context, p *fetchPart, crowded, endOnly bool) *backgroundRead {
 	b := &backgroundRead{done: make(chan struct{}), part: p}
-	b.partitionRead = partitionRead{Service: f.Service, open: p.open, progress: p.progress, emit: b.deliver, crowded: crowded}
+	b.partitionRead = partitionRead{Service: f.Service, open: p.open, progress: p.progress, emit: b.deliver, crowded: crowded, endOnly: endOnly}
 	ctx, b.cancel = context.WithTimeout(wakeup.Of(ctx).Start(context.WithoutCancel(ctx), p.open.stream), readTime)
 	go func() {
 		defer b.detached.finish(b)
@@ -154,7 +154,19 @@ func (d *detachedReads) finish(b *backgroundRead) {
 	if close(b.done); b.expiry == nil {
 		return
 	}
-	if d.running--; d.changed != nil {
+	d.running--
+	d.wakeFetches()
+}
+
+// announceFinish follows a sharedDownload.
+func (d *detachedReads) announceFinish() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.wakeFetches()
+}
+
+func (d *detachedReads) wakeFetches() {
+	if d.changed != nil {
 		close(d.changed)
 		d.changed = nil
 	}
@@ -186,7 +198,7 @@ func (d *detachedReads) count() int {
 	return d.running
 }
 
-// nextFinish is closed when a detached read finishes.
+// nextFinish is closed when a detached read or a download finishes.
 func (d *detachedReads) nextFinish() <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()

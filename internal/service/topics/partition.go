@@ -16,7 +16,8 @@ import (
 )
 
 // maxBookmarks bounds the consumers at different offsets of one partition that fetch without a seek.
-const maxBookmarks = 128
+// Once a writer has manyPartitions, each further one gets fewBookmarks.
+const maxBookmarks, manyPartitions, fewBookmarks = 128, 500, 8
 
 // partition is a partition that this writer leads, in one term. It is registered before its topic
 // is read, so a deletion either closes it or is seen by that read.
@@ -25,6 +26,10 @@ type partition struct {
 	log    broker.Log
 	record atomic.Pointer[Definition] // set once
 	closed atomic.Bool
+
+	wasEmpty      atomic.Bool // it was viewed before its stream's first row
+	live          atomic.Pointer[liveRows]
+	bookmarkLimit int
 
 	viewed, startChecked instant
 	refused              atomic.Pointer[int64] // the last offset whose read was slow and could not be detached
@@ -43,6 +48,7 @@ type bookmark struct {
 	pos      segment.Pos
 	rowBytes int       // the recent average, or 0
 	left     time.Time // when a fetch ended here, or zero
+	behind   bool      // later rows were visible then
 }
 
 // keptBookmark is where a fetch of an offset starts. That is at an earlier offset if this one is
@@ -117,7 +123,10 @@ func (s *Service) register(p Partition, stream string, log broker.Log) *partitio
 	} else if old != nil {
 		old.closed.Store(true)
 	}
-	s.partitions[p] = &partition{stream: stream, log: log, first: bookmark{offset: -1}, endSeen: -1}
+	s.partitions[p] = &partition{stream: stream, log: log, first: bookmark{offset: -1}, endSeen: -1, bookmarkLimit: maxBookmarks}
+	if len(s.partitions) > manyPartitions {
+		s.partitions[p].bookmarkLimit = fewBookmarks
+	}
 	return s.partitions[p]
 }
 
@@ -129,6 +138,7 @@ func (s *Service) close(match func(Partition, *partition) bool) {
 		if match(p, open) {
 			open.closed.Store(true)
 			delete(s.partitions, p)
+			s.changes.Add(1)
 		}
 	}
 }
@@ -146,6 +156,7 @@ func (p *partition) view(ctx context.Context) (partitionView, error) {
 	}
 	if p.viewed.set(); end.Next == 0 {
 		p.noteFirst(bookmark{})
+		p.wasEmpty.Store(end.Last == segment.Pos{})
 	}
 	p.mu.Lock()
 	moved := p.endSeen != end.Next
@@ -171,10 +182,11 @@ func (p *partition) remember(fetched int64, b bookmark) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.bookmarks = append(slices.DeleteFunc(p.bookmarks, func(old keptBookmark) bool { return old.fetched == fetched }), keptBookmark{fetched, b})
-	if len(p.bookmarks) > maxBookmarks {
+	p.bookmarks = slices.DeleteFunc(p.bookmarks, func(old keptBookmark) bool { return old.fetched == fetched })
+	if len(p.bookmarks) == p.bookmarkLimit {
 		p.bookmarks = slices.Delete(p.bookmarks, 0, 1)
 	}
+	p.bookmarks = append(p.bookmarks, keptBookmark{fetched, b})
 }
 
 func (p *partition) bookmarkFor(fetched int64) (bookmark, bool) {
@@ -189,7 +201,7 @@ func (p *partition) bookmarkFor(fetched int64) (bookmark, bool) {
 }
 
 // endLoaded reports whether view needs no request. The log keeps an unused end for much longer.
-func (p *partition) endLoaded() bool { return !p.viewed.olderThan(time.Minute) && !p.closed.Load() }
+func (p *partition) endLoaded() bool { return !p.viewed.olderThan(3*sessionSweep) && !p.closed.Load() }
 
 // endsOnDisk reports whether the writer has the partition's last row without the bucket.
 func (v *partitionView) endsOnDisk(ctx context.Context, log broker.Log) bool {

@@ -33,6 +33,7 @@ func (s *Service) start(ctx context.Context, p *partition, v *partitionView) (in
 		return -1, err
 	}
 	p.noteFirst(first)
+	s.changes.Add(1)
 	p.remember(first.offset, first)
 	return first.offset, nil
 }
@@ -42,9 +43,8 @@ func (s *Service) start(ctx context.Context, p *partition, v *partitionView) (in
 func (f *fetch) refreshStarts(ctx context.Context) {
 	var due []*partition
 	unknown := false
-	for i := range f.parts {
-		p := &f.parts[i]
-		if p.Err != nil || p.End < 0 {
+	for _, p := range f.parts {
+		if p.Err != nil || p.End < 0 || p.from == 0 && p.End > 0 && p.Count == 0 && !p.AtEnd { // its read will find the start
 			continue
 		}
 		if missing := p.open.knownFirst().offset < 0; (missing || p.Count > 0) && p.open.startChecked.olderThan(startAge) {

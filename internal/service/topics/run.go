@@ -103,6 +103,11 @@ func (s *Service) Run(ctx context.Context) {
 	running.Go(func() { s.repeat(ctx, leaderPoll, "announce this Kafka broker", s.oncePerLog(s.announceLeader)) })
 	running.Go(func() { s.repeat(ctx, topicsPoll, "find the ends of partitions", s.oncePerLog(s.loadEnds)) })
 	running.Go(func() { s.repeat(ctx, topicsPoll, "delete Kafka topics", s.continueDeletions) })
+	running.Go(func() {
+		for s.noteLogEnds(ctx); wakeup.Sleep(ctx, max(broker.ReadLeaseTime/8, s.broker.Options().MinPoll)) == nil; s.noteLogEnds(ctx) {
+			s.prefetches.expire()
+		}
+	})
 	sizes := &sizeRetention{Service: s, measured: map[string]measurement{}}
 	running.Go(func() { s.repeat(ctx, sizePoll, "apply retention.bytes", sizes.step) })
 	s.repeat(ctx, topicsPoll, "update Kafka topics", (&topicWatch{Service: s}).step)

@@ -23,6 +23,11 @@ type Service struct {
 	readers  readerPool
 	detached detachedReads
 
+	recent     recentRows
+	prefetches prefetches
+	liveChecks *semaphore.Weighted // see checkLive
+	changes    atomic.Uint64       // counts closed partitions and new first offsets, for fetch sessions
+
 	lookups, startRefreshes *semaphore.Weighted
 	running                 context.Context // ends with Run
 	stop                    context.CancelFunc
@@ -36,6 +41,7 @@ type Service struct {
 func New(b *broker.Broker) *Service {
 	s := &Service{broker: b, partitions: map[Partition]*partition{}, deleting: map[string]bool{}}
 	s.lookups, s.startRefreshes = semaphore.NewWeighted(maxLookups), semaphore.NewWeighted(maxStartRefreshes)
+	s.liveChecks, s.prefetches.byKey = semaphore.NewWeighted(1), map[prefetchKey]prefetch{}
 	s.running, s.stop = context.WithCancel(context.Background())
 	return s
 }

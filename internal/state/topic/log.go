@@ -74,6 +74,9 @@ type Log interface {
 	// AwaitVisible returns the seq after a shard's absorbed and mirrored rows, once they include seq.
 	// With seq 0 it does not wait. End then covers those rows.
 	AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error)
+	// ReadFrames yields the rows that the disk has between two seqs, inclusive, one frame at a time.
+	// They may have been trimmed, and are valid only during the call.
+	ReadFrames(ctx context.Context, stream string, from, to segment.Seq, yield func([]segment.Row) bool) error
 	// SaveEnd saves the end of the absorbed rows. Call it before deleting a partition's last row.
 	SaveEnd(ctx context.Context, stream string) error
 	// Reload makes the partition's next use read its End again. Call it while the stream is paused.

@@ -1,0 +1,207 @@
+package topics
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// Records on the leader's disk need no plan from the catalog. Their stored offsets show that none is
+// missing, and a broker.ReadLease that none is deleted. Anything unusual, such as a gap, a deleted
+// row or an error, is left to a partitionRead.
+
+// liveRows means that no row from a seq on had been deleted when a lease began.
+type liveRows struct {
+	from  segment.Seq
+	lease broker.ReadLease
+}
+
+// recentRows has recent ends of each log, the oldest first. The rows after them are too young for
+// an acknowledged delete.
+type recentRows struct {
+	mu    sync.Mutex
+	byLog map[broker.Log][]liveRows
+}
+
+// noteLogEnds makes no query.
+func (s *Service) noteLogEnds(ctx context.Context) {
+	e, r, next := s.broker.As(broker.Caller{}), &s.recent, map[broker.Log][]liveRows{}
+	for shard := range segment.Shard(e.Shards()) {
+		log, lease := s.broker.LogOf(segment.Chain{Epoch: e.Epoch(), Shard: shard}), s.broker.NewReadLease()
+		if !log.Exists() {
+			continue
+		}
+		if _, end, err := log.Span(ctx); err == nil {
+			next[log] = append(s.recentEnds(log), liveRows{max(end, 1), lease})
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.byLog = next
+}
+
+// recentEnds returns those whose lease is valid.
+func (s *Service) recentEnds(log broker.Log) []liveRows {
+	s.recent.mu.Lock()
+	ends := s.recent.byLog[log]
+	s.recent.mu.Unlock()
+	for len(ends) > 0 && !s.broker.LeaseValid(ends[0].lease) {
+		ends = ends[1:]
+	}
+	return ends
+}
+
+// checkedLive returns nil unless the catalog was asked about a partition under a lease that is valid.
+func (s *Service) checkedLive(p *partition) *liveRows {
+	if live := p.live.Load(); live != nil && s.broker.LeaseValid(live.lease) {
+		return live
+	}
+	return nil
+}
+
+// checkLive looks up the trims of a part, and of the later ones in its log that have unread rows.
+// Fetches take turns, so that consumers that wake together share the result.
+func (f *fetch) checkLive(ctx context.Context, p *fetchPart, disk segment.Pos) {
+	ctx, cancel := context.WithTimeout(ctx, readPatience)
+	defer cancel()
+	err := f.liveChecks.Acquire(ctx, 1)
+	if wakeup.Yield(ctx); err != nil {
+		f.unchecked = true
+		return
+	}
+	defer f.liveChecks.Release(1)
+	if f.checkedLive(p.open) != nil {
+		return
+	}
+	parts := slices.DeleteFunc(f.sameLog(p, p.index), func(q *fetchPart) bool { return f.checkedLive(q.open) != nil || q.atEnd(ctx) })
+	lease, trims, names := f.broker.NewReadLease(), catalog.Trims{}, make([]string, len(parts))
+	for i, q := range parts {
+		names[i] = q.open.stream
+	}
+	if f.unchecked = forgotten.LoadTrims(ctx, trims, f.broker.Catalog(), disk, names) != nil; f.unchecked {
+		return
+	}
+	for _, q := range parts {
+		q.open.live.Store(&liveRows{max(trims[q.open.stream], disk.Seq), lease})
+	}
+}
+
+// diskStart returns the first position on the leader's disk.
+func diskStart(ctx context.Context, log broker.Log) (segment.Pos, error) {
+	first, _, err := log.Span(ctx)
+	return segment.Pos{Epoch: log.Chain().Epoch, Seq: max(first, 1)}, err
+}
+
+// readLocal reports whether it found the part's next record on the disk. last ends the visible rows.
+func (f *fetch) readLocal(ctx context.Context, p *fetchPart, last segment.Pos) bool {
+	at, known := p.place()
+	disk, err := diskStart(ctx, p.open.log)
+	// A bookmark at the former end can be long before the partition's next row.
+	if err != nil || last.Less(disk) || at.behind && at.pos.Less(disk) || !known && (p.offset > 0 || !p.open.wasEmpty.Load()) {
+		return false
+	}
+	from := disk.Seq
+	if disk.Less(at.pos) {
+		from = at.pos.Seq
+	}
+	if f.checkedLive(p.open) == nil || !known {
+		if ends := f.recentEnds(p.open.log); len(ends) > 0 && p.readFrames(ctx, max(from, ends[0].from), last) {
+			return true
+		}
+		if !known || f.unchecked {
+			return false
+		}
+		f.checkLive(ctx, p, disk)
+	}
+	live := f.checkedLive(p.open)
+	return live != nil && p.readFrames(ctx, max(from, live.from), last)
+}
+
+func (p *fetchPart) readFrames(ctx context.Context, from segment.Seq, last segment.Pos) (found bool) {
+	if from > last.Seq {
+		return false
+	}
+	// After an error, a partitionRead continues at the first missing record, and reports it.
+	_ = p.open.log.Topics().ReadFrames(ctx, p.open.stream, from, last.Seq, func(rows []segment.Row) bool {
+		before := p.bytes
+		n, full := p.addRows(last.Epoch, rows)
+		found = found || n > 0 || full
+		// A frame is read whole, so one that is unlikely to fit is left to the next fetch.
+		return n == len(rows) && (p.bytes < minFrameStop || p.limit-p.bytes >= p.bytes-before)
+	})
+	if found {
+		p.leaveBookmark()
+	}
+	return found
+}
+
+// minFrameStop is the size up to which a partition's limit is filled exactly.
+const minFrameStop = 128 << 10
+
+// addRows emits live rows for as long as they fit and have the expected offsets.
+func (p *fetchPart) addRows(epoch segment.Epoch, rows []segment.Row) (n int, full bool) {
+	for ; n < len(rows) && p.offset < p.End; n++ {
+		rec, numbered := topic.FromRow(rows[n])
+		if !numbered || rec.Offset != p.offset {
+			break
+		}
+		size := p.sizeOf(&rows[n], rec.AppendTime)
+		if full = !p.fits(size); full {
+			break
+		}
+		if rec.Offset == 0 {
+			p.open.noteFirst(bookmark{pos: segment.Pos{Epoch: epoch, Seq: rows[n].Seq}})
+		}
+		p.req.Emit(p.index, rec)
+		p.advance(rec.Offset, size)
+	}
+	if n > 0 {
+		p.left = bookmark{offset: p.offset, pos: segment.Pos{Epoch: epoch, Seq: rows[n-1].Seq + 1}, rowBytes: p.bytes / p.Count}
+	}
+	return n, full
+}
+
+// leaveBookmark follows addRows.
+func (p *fetchPart) leaveBookmark() {
+	if p.More = p.offset < p.End; p.More && p.Count > 0 && p.left.offset == p.offset {
+		p.left.behind = true
+		p.open.remember(p.offset, p.left)
+	}
+}
+
+// place returns the bookmark of the part's offset, unless that is lost or in a gap.
+func (p *fetchPart) place() (_ bookmark, known bool) {
+	if p.left.offset == p.offset && p.left.pos != (segment.Pos{}) {
+		return p.left, true
+	}
+	if at, ok := p.open.bookmarkFor(p.offset); ok && at.offset == p.offset {
+		return at, true
+	}
+	return bookmark{}, false
+}
+
+// atEnd reports whether a part is known to have nothing to read. It makes no request.
+func (p *fetchPart) atEnd(ctx context.Context) bool {
+	if !p.open.endLoaded() {
+		return false
+	}
+	v, err := p.open.view(ctx)
+	return err != nil || p.offset >= v.end.Next
+}
+
+// sameLog returns the parts in p's log, from an index on.
+func (f *fetch) sameLog(p *fetchPart, from int) (parts []*fetchPart) {
+	for _, q := range f.parts[from:] {
+		if q.Err == nil && q.open.log == p.open.log {
+			parts = append(parts, q)
+		}
+	}
+	return parts
+}

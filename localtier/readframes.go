@@ -1,0 +1,49 @@
+package localtier
+
+import (
+	"context"
+	"sync"
+
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// scratchAheadBytes keeps a read within the processor's cache, and wastes little when it stops.
+	scratchAheadBytes = 64 << 10
+	// maxScratchBytes is the largest buffer that is reused.
+	maxScratchBytes = 2 << 20
+)
+
+// readScratch is the memory of a read whose caller keeps no rows.
+type readScratch struct {
+	bytes []byte
+	batch segment.Batch
+}
+
+var readScratches = sync.Pool{New: func() any { return new(readScratch) }}
+
+// buffer returns n bytes, which replace the previous ones. Without a scratch they are new.
+func (s *readScratch) buffer(n int64) []byte {
+	if s == nil {
+		return make([]byte, n)
+	}
+	if int64(cap(s.bytes)) < n {
+		s.bytes = make([]byte, n+n/8)
+	}
+	return s.bytes[:n]
+}
+
+func (l partitionLog) ReadFrames(ctx context.Context, stream string, from, to segment.Seq, yield func([]segment.Row) bool) error {
+	s, err := l.w.route(ctx, stream)
+	if err != nil {
+		return err
+	}
+	s.index.settle()
+	r := s.reader(stream, from, to)
+	r.yieldFrame, r.scratch = yield, readScratches.Get().(*readScratch) //nolint:errcheck // the pool has one type
+	err = r.run(ctx, nil)
+	if cap(r.scratch.bytes) <= maxScratchBytes {
+		readScratches.Put(r.scratch)
+	}
+	return err
+}
