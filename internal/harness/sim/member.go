@@ -174,7 +174,7 @@ func (c *topicClient) fetch(part topics.Partition, at *position, maxBytes int) (
 	f, err := send(c, "fetch", streamOf(part), func(ctx context.Context, t *topicServer) (f fetched, _ error) {
 		result := t.topics().Fetch(ctx, topics.FetchRequest{
 			Partitions: []topics.FetchPartition{{Partition: part, Offset: from, MaxBytes: maxBytes}}, MinBytes: 1, MaxBytes: maxBytes, MaxWait: wait,
-			Emit: func(_ int, r topic.Record) { f.records = append(f.records, numbered{r.Offset, string(r.Value)}) },
+			Emit: func(_ int, r *topic.Record) { f.records = append(f.records, numbered{r.Offset, string(r.Value)}) },
 		})
 		if f.Fetched, f.from = result[0], from; s.cfg.Hooks.Fetched != nil {
 			s.cfg.Hooks.Fetched(&f.Fetched)

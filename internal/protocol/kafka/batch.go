@@ -211,9 +211,12 @@ func (b *fetchedBatch) add(r *topic.Record) {
 	}
 	out = append(binary.AppendVarint(out, int64(size)), 0)
 	out = binary.AppendVarint(binary.AppendVarint(out, at-b.firstTime), delta)
-	out = binary.AppendVarint(appendNullable(appendNullable(out, r.Key), r.Value), int64(len(r.Headers)))
+	out = append(binary.AppendUvarint(out, nullableLength(r.Key)), r.Key...)
+	out = append(binary.AppendUvarint(out, nullableLength(r.Value)), r.Value...)
+	out = binary.AppendVarint(out, int64(len(r.Headers)))
 	for _, h := range r.Headers {
-		out = appendNullable(append(binary.AppendVarint(out, int64(len(h.Key))), h.Key...), h.Value)
+		out = append(binary.AppendVarint(out, int64(len(h.Key))), h.Key...)
+		out = append(binary.AppendUvarint(out, nullableLength(h.Value)), h.Value...)
 	}
 	b.data, b.count, b.maxTime = out, b.count+1, max(b.maxTime, at)
 }
@@ -234,13 +237,15 @@ func (b *fetchedBatch) finish() []byte {
 	return b.data
 }
 
-func millis(nanos int64) int64 { return time.Unix(0, nanos).UnixMilli() }
+// millis rounds down.
+func millis(nanos int64) int64 { return nanos/1e6 + (nanos%1e6)>>63 }
 
-func appendNullable(out, b []byte) []byte {
+// nullableLength returns a field's length, or -1 for null, in zigzag form.
+func nullableLength(b []byte) uint64 {
 	if b == nil {
-		return binary.AppendVarint(out, -1)
+		return 1
 	}
-	return append(binary.AppendVarint(out, int64(len(b))), b...)
+	return uint64(len(b)) << 1
 }
 
 // contentBytes is the encoded size of a record's key, value and headers. The lengths -1 and 0 both take one byte.
@@ -253,4 +258,4 @@ func contentBytes(r *topic.Record) int {
 	return n
 }
 
-func varintBytes(v int64) int { return (bits.Len64(uint64(v<<1^v>>63)|1) + 6) / 7 }
+func varintBytes(v int64) int { return (9*bits.Len64(uint64(v<<1^v>>63)|1) + 64) >> 6 } // 9/64 stands for 1/7

@@ -165,7 +165,7 @@ func (f fetched) size() (n int) {
 func (c *call) readBatches(ctx context.Context, q topics.FetchRequest) fetched {
 	var batches []fetchedBatch
 	last := -1
-	q.Emit = func(i int, r topic.Record) {
+	q.Emit = func(i int, r *topic.Record) {
 		if i >= len(batches) {
 			batches = append(batches, make([]fetchedBatch, i+1-len(batches))...)
 		}
@@ -176,7 +176,7 @@ func (c *call) readBatches(ctx context.Context, q topics.FetchRequest) fetched {
 			used := batches[last].data
 			b.data, batches[last].data, last = used[len(used):], slices.Clip(used), i
 		}
-		b.add(&r)
+		b.add(r)
 	}
 	results := c.topics().Fetch(ctx, q)
 	batches = append(batches, make([]fetchedBatch, len(results)-len(batches))...)

@@ -27,9 +27,11 @@ type FetchRequest struct {
 	Session            *FetchSession
 	MinBytes, MaxBytes int
 	MaxWait            time.Duration
-	// Emit gets each record, with the index of its partition's result. The record's bytes are valid
+	// Emit gets each record, with the index of its partition's result. The record and its bytes are valid
 	// only during the call, which may be in another goroutine.
-	Emit func(partition int, r topic.Record)
+	Emit func(partition int, r *topic.Record)
+
+	record topic.Record // what Emit gets
 }
 
 // FetchPartition is where to read one partition, and how much.
@@ -78,7 +80,8 @@ type fetchPart struct {
 }
 
 func (p *fetchPart) add(rec topic.Record, size int) {
-	p.req.Emit(p.index, rec)
+	p.req.record = rec
+	p.req.Emit(p.index, &p.req.record)
 	p.advance(rec.Offset, size)
 }
 

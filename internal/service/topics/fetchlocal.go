@@ -9,7 +9,6 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/forgotten"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -147,9 +146,8 @@ const minFrameStop = 128 << 10
 
 // addRows emits live rows for as long as they fit and have the expected offsets.
 func (p *fetchPart) addRows(epoch segment.Epoch, rows []segment.Row) (n int, full bool) {
-	for ; n < len(rows) && p.offset < p.End; n++ {
-		rec, numbered := topic.FromRow(rows[n])
-		if !numbered || rec.Offset != p.offset {
+	for rec := &p.req.record; n < len(rows) && p.offset < p.End; n++ {
+		if !rec.Decode(&rows[n]) || rec.Offset != p.offset {
 			break
 		}
 		size := p.sizeOf(&rows[n], rec.AppendTime)

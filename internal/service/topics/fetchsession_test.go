@@ -21,7 +21,7 @@ type sessionClient struct {
 func (w *topicWriter) follow(partitions int32) *sessionClient {
 	w.create("orders", partitions)
 	time.Sleep(2 * topicsPoll)
-	c := &sessionClient{topicWriter: w, req: FetchRequest{Session: NewFetchSession(false), MinBytes: 1, MaxBytes: 1 << 20, Emit: func(int, topic.Record) {}}}
+	c := &sessionClient{topicWriter: w, req: FetchRequest{Session: NewFetchSession(false), MinBytes: 1, MaxBytes: 1 << 20, Emit: func(int, *topic.Record) {}}}
 	w.x.T.Cleanup(c.req.Session.Close)
 	for i := range partitions {
 		c.req.Session.Set(FetchKey{Partition: Partition{"orders", i}}, 0, 1<<20)

@@ -84,8 +84,8 @@ type fetchedRecords struct {
 
 func fetchAll(ctx context.Context, s *Session, req FetchRequest) []fetchedRecords {
 	out := make([]fetchedRecords, len(req.Partitions))
-	req.Emit = func(i int, r topic.Record) {
-		r, _ = topic.FromRow(r.Row().Clone())
+	req.Emit = func(i int, lent *topic.Record) {
+		r, _ := topic.FromRow(lent.Row().Clone())
 		out[i].Records = append(out[i].Records, r)
 	}
 	for i, f := range s.Fetch(ctx, req) {

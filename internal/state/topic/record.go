@@ -146,12 +146,20 @@ func (r *Record) appendAttributes(dst []byte, link *Link) []byte {
 // FromRow returns the record that a row of a partition stores. It shares the row's bytes. For a row
 // without attributes, numbered is false and the record is Native(row).
 func FromRow(row segment.Row) (r Record, numbered bool) {
-	if !Marked(row.Txn) || row.Txn[flagsAt]&^knownFlags != 0 {
+	if !r.Decode(&row) {
 		return Native(row), false
 	}
+	return r, true
+}
+
+// Decode is FromRow without its copies. If it reports false, r is undefined.
+func (r *Record) Decode(row *segment.Row) (numbered bool) {
+	if !Marked(row.Txn) || row.Txn[flagsAt]&^knownFlags != 0 {
+		return false
+	}
 	flags, d := row.Txn[flagsAt], decoder{rest: row.Txn[linkAt:]}
-	r = Native(row)
 	r.Offset, r.AppendTime = int64(le.Uint64(row.Txn[offsetAt:])), flags&appendTime != 0
+	r.Time, r.Key, r.Value, r.Headers = row.Time, nil, row.Payload, nil
 	if flags&hasLink != 0 {
 		d.take(LinkBytes)
 	}
@@ -160,17 +168,16 @@ func FromRow(row segment.Row) (r Record, numbered bool) {
 	}
 	if flags&nullValue != 0 {
 		r.Value = nil
+	} else if r.Value == nil {
+		r.Value = []byte{}
 	}
 	if flags&hasHeaders != 0 {
 		r.Headers = d.headers()
 	}
-	if d.failed || r.Offset < 0 || r.Value == nil && len(row.Payload) > 0 {
-		return Native(row), false
-	}
 	if r.Txn = d.rest; len(r.Txn) == 0 {
 		r.Txn = nil
 	}
-	return r, true
+	return !d.failed && r.Offset >= 0 && (r.Value != nil || len(row.Payload) == 0)
 }
 
 // Native returns the record for a row whose Txn is not attributes, whatever it looks like. Its
