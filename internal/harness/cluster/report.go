@@ -14,6 +14,9 @@ import (
 // Limits on what a failed run prints.
 const maxFindings, maxEvents = 40, 60
 
+// slowAppend is how long an append must take to be listed among the events, next to its causes.
+const slowAppend = 20 * time.Second
+
 // report records what a run did and found. It is safe for concurrent use.
 type report struct {
 	mu               sync.Mutex
@@ -52,8 +55,12 @@ func (r *report) count(what string) int { return r.add(what, 0) }
 // appended records how long an append took, including its retries.
 func (r *report) appended(d time.Duration) {
 	r.mu.Lock()
-	defer r.mu.Unlock()
+	slowest := d > r.slowest
 	r.slowest = max(r.slowest, d)
+	r.mu.Unlock()
+	if slowest && d > slowAppend {
+		r.event("  an append took %.1fs", d.Seconds())
+	}
 }
 
 // paused attributes the slowest append since the previous call to a fault.

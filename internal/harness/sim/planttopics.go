@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"strings"
 	"time"
 
@@ -15,6 +16,9 @@ import (
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/verbs"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
 )
 
 // topicPlants are bugs in deletes, offsets and groups. Random runs find them all. Their tuning only
@@ -77,12 +81,60 @@ func topicPlants() []Plant {
 		plant("a partition moves before its revocation", ruleOwner, func(cfg *Config) { cfg.Hooks.Beat = func(b *group.Beat) { clear(b.Owned) } }, topicLoad{members: 3, newProtocol: 70}),
 		plant("the retry of deleted batches is refused", ruleRetry, above(func(c *verbs.Forwarder) catalog.Catalog { return hidesDeletedBatches{c} }), topicLoad{recordDeletes: 20, lostAcks: 80}, rebuilt),
 		plant("a retry after salvage is stored twice", "I1", writer(func(w broker.Writer) broker.Writer { return dropsCondition{w} }), topicLoad{lostAcks: 50}, rebuilt, uploadsLate),
+		plant("an append in two quarantines is stored twice", "I1", overlooksOtherQuarantines, topicLoad{ownerCrashes: 3, lostAcks: 100}, uploadsLate, uploadsFail, func(cfg *Config) {
+			cfg.Writers, cfg.Auditors, cfg.Lease, cfg.load.outage = 3, 0, 3*time.Second, time.Second
+		}),
 		plant("the minimum acknowledgement is ignored", "I8", dropping(statetable.RebuildMinAck), topicLoad{ownerCrashes: 3, minAck: minack.Shared}),
 		plant("an auditor overlooks a failover", "I4", above(func(c *verbs.Forwarder) catalog.Catalog { return oneSession{c} }), topicLoad{diesWithCatalog: true}, func(cfg *Config) {
 			cfg.Rollback, cfg.failoverAt, cfg.failoverSteps, cfg.ReadGrace = true, "CommitRewrite", 1, time.Hour
 			cfg.Steps, cfg.auditPause, cfg.OrphanGrace = 2000, 0, 15*time.Second
 		}),
 	}
+}
+
+// uploadsFail lets writers take shards over, but publish no rows until the faults end.
+func uploadsFail(cfg *Config) {
+	cfg.Hooks.Requests = func(name string, d objstore.Driver) objstore.Driver {
+		if name[0] == 'w' {
+			return refusesUploads{d}
+		}
+		return d
+	}
+}
+
+type refusesUploads struct{ objstore.Driver }
+
+func (d refusesUploads) Put(ctx context.Context, key string, body io.ReadSeeker, size int64, o objstore.PutOptions) (objstore.Info, error) {
+	if calledFrom(".publishLoop") {
+		return objstore.Info{}, objstore.ErrUnavailable
+	}
+	return d.Driver.Put(ctx, key, body, size, o)
+}
+
+func overlooksOtherQuarantines(cfg *Config) {
+	salvaged := map[string]bool{}
+	cfg.Hooks.Writer = func(w broker.Writer) broker.Writer { return dropsSecondOrigin{w, salvaged} }
+}
+
+// dropsSecondOrigin hides the origin of an append that was salvaged before. A client's retry still
+// finds the first copy.
+type dropsSecondOrigin struct {
+	broker.Writer
+	salvaged map[string]bool // by checksum, sequence and producer
+}
+
+func (w dropsSecondOrigin) AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error) {
+	condition, origin, ok := strings.Cut(o.IfLast, ";")
+	if !ok {
+		return w.Writer.AppendWith(ctx, stream, rows, o)
+	}
+	id := strings.SplitN(origin, ",", 3)[2]
+	if w.salvaged[id] {
+		o.IfLast = condition
+	}
+	res, err := w.Writer.AppendWith(ctx, stream, rows, o)
+	w.salvaged[id] = w.salvaged[id] || err == nil
+	return res, err
 }
 
 // trustsClaims lets a deletion rely on a stopped writer's claim alone.
