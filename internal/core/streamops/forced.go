@@ -98,7 +98,7 @@ func (m *Manager) checkForced(ctx context.Context, c *forcedChain, stored []stra
 	// Both clocks must agree, because a trim cannot be undone if one of them has jumped.
 	if !now.Before(row.LeaseEnd) && !ownNow.Before(row.LeaseEnd) {
 		c.LeaseEnd = row.LeaseEnd
-		if other, err := stranded.PreviousMayResume(ctx, state, &row); err != nil || !other {
+		if other, err := stranded.PreviousMayResume(ctx, m.cat, &row); err != nil || !other {
 			return true, err
 		}
 	}

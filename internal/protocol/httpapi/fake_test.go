@@ -299,3 +299,5 @@ func mustProblem(t testing.TB, w *httptest.ResponseRecorder) (p problem) {
 }
 
 func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
+
+func (*bucket) Session(context.Context) (catalog.Session, error) { return "", nil }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -60,8 +61,21 @@ func (s *Session) holderOf(ctx context.Context, row *catalog.ChainRow, now time.
 
 // mayResume finds the rows that a claim does not show, such as those of Kafka's acks=1.
 func (s *Session) mayResume(ctx context.Context, row *catalog.ChainRow) bool {
-	may, err := stranded.MayResume(ctx, catalog.StateOf(s.catalog), row)
+	may, err := stranded.MayResume(ctx, s.catalog, row)
 	return may || err != nil
+}
+
+// distrustCrashed counts an owner that did not stop cleanly as a holder, whatever the catalog shows.
+// It may have failed to record its local rows, or a database failover may have lost that record.
+func (s *Session) distrustCrashed(ctx context.Context, h *holder) error {
+	if h.state != heldByNobody || h.term == 0 {
+		return nil
+	}
+	clean, err := stranded.CleanTerms(ctx, s.State(), h.chain)
+	if !slices.Contains(clean, h.term) {
+		h.state = heldByStopped
+	}
+	return err
 }
 
 // Owner returns the address of a chain's running owner, or "" if there is none to call.
@@ -107,7 +121,8 @@ func OfferForce(err error) error {
 }
 
 // streamHolder returns who may have a stream's unpublished rows, in any epoch that is not closed.
-func (s *Session) streamHolder(ctx context.Context, stream string, paused bool) (h holder, _ error) {
+// For distrust, see distrustCrashed.
+func (s *Session) streamHolder(ctx context.Context, stream string, paused, distrust bool) (h holder, _ error) {
 	tops, err := s.catalog.Topologies(ctx)
 	if err != nil {
 		return h, err
@@ -127,8 +142,11 @@ func (s *Session) streamHolder(ctx context.Context, stream string, paused bool) 
 		if err != nil {
 			return h, err
 		}
-		if h = s.holderOf(ctx, &row, now, paused); h.state != heldByNobody {
-			return h, nil
+		if h = s.holderOf(ctx, &row, now, paused); distrust {
+			err = s.distrustCrashed(ctx, &h)
+		}
+		if err != nil || h.state != heldByNobody {
+			return h, err
 		}
 	}
 	return holder{}, nil
@@ -151,7 +169,7 @@ func (s *Session) pause(ctx context.Context, name string, prefix bool) (shards [
 // if the request should go elsewhere or be retried. Otherwise, unless the holder is unreachable,
 // the catalog has every row.
 func (s *Session) reachHolder(ctx context.Context, stream string, paused, force bool) (h holder, unreachable bool, err error) {
-	switch h, err = s.streamHolder(ctx, stream, paused); {
+	switch h, err = s.streamHolder(ctx, stream, paused, false); {
 	case err != nil, h.state == heldHere:
 		return h, false, err
 	case h.state == heldByPeer && !s.ownerTried(force):
@@ -179,6 +197,10 @@ func (s *Session) withAllRows(ctx context.Context, stream string, o DeleteOption
 	}
 	defer resume()
 	h, unreachable, err := s.reachHolder(ctx, stream, paused != nil, o.Force)
+	if err == nil && h.state == heldByNobody && o.Force && o.IfLast == "" {
+		h, err = s.streamHolder(ctx, stream, false, true)
+		unreachable = h.state != heldByNobody
+	}
 	switch {
 	case err != nil:
 		return nil, err
@@ -195,7 +217,7 @@ func (s *Session) withAllRows(ctx context.Context, stream string, o DeleteOption
 		return nil, err
 	}
 	// A writer that took the shard meanwhile may have acknowledged rows before the commit.
-	after, err := s.streamHolder(ctx, stream, paused != nil)
+	after, err := s.streamHolder(ctx, stream, paused != nil, false)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the published rows are deleted, but others may remain; repeat the request: %w", err)

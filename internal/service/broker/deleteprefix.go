@@ -166,11 +166,8 @@ func (d *prefixDeletion) holders(ctx context.Context, paused []segment.Shard) (h
 	now, err := d.catalog.Now(ctx)
 	for i := 0; i < len(rows) && err == nil; i++ {
 		h := d.holderOf(ctx, &rows[i], now, slices.Contains(paused, rows[i].Shard))
-		if d.unacknowledged && h.state == heldByNobody && h.term != 0 {
-			var clean []segment.Term
-			if clean, err = stranded.CleanTerms(ctx, d.State(), h.chain); !slices.Contains(clean, h.term) {
-				h.state = heldByStopped
-			}
+		if d.unacknowledged || d.q.Force && !d.q.DryRun {
+			err = d.distrustCrashed(ctx, &h)
 		}
 		if h.state != heldByNobody {
 			holders = append(holders, h)

@@ -67,6 +67,7 @@ type Catalog interface {
 	Terms(ctx context.Context, c segment.Chain) ([]catalog.TermRow, error)
 	Topologies(ctx context.Context) ([]catalog.Topology, error)
 	Now(ctx context.Context) (time.Time, error)
+	Session(ctx context.Context) (catalog.Session, error)
 }
 
 // Trimmer is the part of a catalog.Catalog that deletes rows.

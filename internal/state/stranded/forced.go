@@ -169,7 +169,7 @@ func (f *Forced) RecordForSalvage(ctx context.Context, state catalog.StateStore)
 }
 
 // PreviousMayResume reports whether an earlier owner with local rows can still take its chain back.
-func PreviousMayResume(ctx context.Context, state catalog.StateStore, row *catalog.ChainRow) (bool, error) {
-	marks, err := holders(ctx, state, statetable.Local+row.Chain.String())
+func PreviousMayResume(ctx context.Context, cat SessionCatalog, row *catalog.ChainRow) (bool, error) {
+	marks, err := soleHolders(ctx, cat, row)
 	return row.LastTerm < row.Term && slices.ContainsFunc(marks, func(h Holder) bool { return h.Writer != row.Owner }), err
 }

@@ -98,9 +98,34 @@ func (h Holder) isPublishing(row *catalog.ChainRow, now time.Time) bool {
 
 // MayResume reports whether a restart can still publish acknowledged rows in a chain: those of its
 // owner, or of the previous one if the takeover did not get as far as its first slot.
-func MayResume(ctx context.Context, state catalog.StateStore, row *catalog.ChainRow) (bool, error) {
-	marks, err := holders(ctx, state, statetable.Local+row.Chain.String())
+func MayResume(ctx context.Context, cat SessionCatalog, row *catalog.ChainRow) (bool, error) {
+	marks, err := soleHolders(ctx, cat, row)
 	return slices.ContainsFunc(marks, func(h Holder) bool { return h.Writer == row.Owner || row.LastTerm < row.Term }), err
+}
+
+// SessionCatalog is what MayResume needs, besides a state store.
+type SessionCatalog interface {
+	Session(ctx context.Context) (catalog.Session, error)
+}
+
+// soleHolders returns the disks that may have the only copy of some rows of a chain: local rows, or
+// mirrored ones from before the database restarted or failed over.
+func soleHolders(ctx context.Context, cat SessionCatalog, row *catalog.ChainRow) ([]Holder, error) {
+	sole, err := holders(ctx, statetable.Of(cat), statetable.Local+row.Chain.String())
+	if err != nil {
+		return nil, err
+	}
+	marks, err := MirrorMarks(ctx, statetable.Of(cat), row.Chain, row.Term+1)
+	if err != nil || len(marks) == 0 {
+		return sole, err
+	}
+	session, err := cat.Session(ctx)
+	for _, m := range marks {
+		if m.Session != session {
+			sole = append(sole, m.Holder)
+		}
+	}
+	return sole, err
 }
 
 func holders(ctx context.Context, state catalog.StateStore, prefix string) ([]Holder, error) {
