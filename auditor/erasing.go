@@ -129,7 +129,7 @@ func (f *finished) eraseKeyLists(ctx context.Context) error {
 var nameInEvent = regexp.MustCompile(`obj/[0-9a-f]{3}/[^/\s]+/|"(?:[^"\\]|\\.)*"`)
 
 // eventsOnStreams are the kinds of events whose subject can be a stream's name.
-var eventsOnStreams = []string{"cursor-create", "cursor-delete", "cursor-reset", "delete", "delete-prefix", "purge-versions", "trim"}
+var eventsOnStreams = []string{"cursor-create", "cursor-delete", "cursor-reset", "delete", "delete-kept", "delete-prefix", "purge-versions", "trim"}
 
 const purgedName = "(purged)"
 

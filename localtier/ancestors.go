@@ -162,7 +162,7 @@ func (s *shardLog) retryOfAncestor(ctx context.Context, q *request) (Result, err
 		return Result{}, err
 	case same:
 		return s.repeated(q, Result{Epoch: c.chain.Epoch, Shard: c.chain.Shard, Term: c.term, First: last.First, Last: last.Last}), nil
-	case known, p.Sequence == last.Sequence+1:
+	case known, p.Sequence == last.Sequence+1, p.Sequence > last.Sequence && s.followsAlias(p):
 		return Result{}, nil
 	}
 	return Result{}, &SequenceError{Chain: c.chain, Producer: p.ID, Sequence: p.Sequence, Expect: last.Sequence + 1, Others: p.Sequence == last.Sequence}

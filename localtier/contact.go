@@ -132,12 +132,17 @@ func (s *shardLog) loadContact() error {
 	if errors.Is(err, fs.ErrNotExist) || segment.IsStructural(err) {
 		return nil
 	}
-	if note := (contactNote{LostAt: 1}); json.Unmarshal(b, &note) == nil {
-		s.contact.note = note
-	}
+	s.contact.note = parseContact(b)
 	// A catalog that has lost commits can give out a term twice.
 	s.contact.claimed.Store(s.contact.note.Term >= s.term)
 	return err
+}
+
+func parseContact(b []byte) contactNote {
+	if note := (contactNote{LostAt: 1}); json.Unmarshal(b, &note) == nil {
+		return note
+	}
+	return contactNote{}
 }
 
 // cutFor returns the rows that are known to precede the return of a forced delete.

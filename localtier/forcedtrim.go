@@ -6,13 +6,59 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
+
+// trimming registers a slot together with trims.
+type trimming struct {
+	absorb.Catalog
+	trims []catalog.StreamCut
+}
+
+func (c trimming) AbsorbSlot(ctx context.Context, a catalog.Absorb) (catalog.Absorbed, error) {
+	a.Trims = c.trims
+	return c.Catalog.AbsorbSlot(ctx, a)
+}
+
+// forcedTrims returns what is deleted of a slot that was just uploaded. If the shard is in contact,
+// no forced delete has stopped waiting, and one that does will find the slot itself.
+func (s *shardLog) forcedTrims(ctx context.Context, slot *segment.Footer) (trims []catalog.StreamCut, _ error) {
+	if s.inContact() {
+		return nil, nil
+	}
+	p, err := pollForced(ctx, s.catalog, s.now())
+	if errors.Is(err, catalog.ErrNoState) {
+		return nil, nil
+	}
+	work := slices.DeleteFunc(p.found, func(f stranded.Forced) bool { return f.Chain() != s.chain || f.Term > s.term })
+	if err == nil {
+		err = s.storeCuts(ctx, work)
+	}
+	below := map[string]segment.Seq{}
+	for i := range work {
+		for j := 0; err == nil && j < len(slot.Chunks); j++ {
+			f, c := &work[i], &slot.Chunks[j]
+			if f.State != stranded.Committed || slot.Slot.Term > f.Cut.Term || c.First >= f.Cut.Before || c.Stream == "" || isReserved(c.Stream) || !f.Matches(c.Stream) {
+				continue
+			}
+			if below[c.Stream] = max(below[c.Stream], min(f.Cut.Before, c.Last+1)); f.Trimmed == nil {
+				f.Trimmed = []byte(f.Asked(c.Stream))
+				err = journal.Batch(ctx, func(ctx context.Context) error { return f.Store(ctx, statetable.Writable(s.catalog)) })
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(below)) {
+		trims = append(trims, catalog.StreamCut{Name: name, Below: segment.Pos{Epoch: s.chain.Epoch, Seq: below[name]}})
+	}
+	return trims, err
+}
 
 // completeForced applies a committed delete. After a crash, the next owner repeats it.
 func (s *shardLog) completeForced(ctx context.Context, f *stranded.Forced) error {
@@ -46,11 +92,19 @@ func (s *shardLog) trimForced(ctx context.Context, cat catalog.Catalog, f *stran
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return err
 	}
-	end, cut := seqAfterTerm(terms, f.Term), f.From
+	// An owner between the delete and this one may be of release 0.3.0, and have salvaged deleted rows.
+	last := max(f.Term, s.term-1)
+	if f.Chain() != s.chain {
+		last = ^segment.Term(0)
+	}
+	end, cut, kept := seqAfterTerm(terms, last), f.From, 0
 	if f.Cut != nil {
 		cut = min(f.Cut.Before, seqAfterTerm(terms, f.Cut.Term))
 	}
 	spans, err := forcedSpans(ctx, cat, f, end)
+	if err == nil && f.Trimmed != nil {
+		err = addTrimmed(ctx, cat, f, spans)
+	}
 	if err != nil {
 		return err
 	}
@@ -68,8 +122,41 @@ func (s *shardLog) trimForced(ctx context.Context, cat catalog.Catalog, f *stran
 		case err != nil:
 			return fmt.Errorf("stream %q: %w", name, err)
 		case stream.LiveFrom.Less(segment.Pos{Epoch: f.Epoch, Seq: span.next}):
-			s.log.Warn("kept rows that may have been appended after a forced delete; delete the stream again if they are unwanted",
-				"chain", f.Chain().String(), "stream", name, "from_seq", max(cut, span.first))
+			kept++
+			detail := fmt.Sprintf("a forced delete kept the rows before %s, which may be newer than it; to delete them, trim the stream to that position", segment.Pos{Epoch: f.Epoch, Seq: span.next})
+			if err := cat.Audit(ctx, stranded.KeptEvent, name, detail); err != nil {
+				return err
+			}
+		}
+	}
+	if kept == 0 {
+		return nil
+	}
+	s.log.Warn("kept rows that may be newer than a forced delete; see strandline status", "chain", f.Chain().String(), "streams", kept)
+	return cat.Audit(ctx, stranded.KeptAlarm, f.Chain().String(), fmt.Sprintf("a forced delete kept rows in shard %d, because they may be newer than it", f.Shard))
+}
+
+// addTrimmed adds the streams of forcedTrims whose refs are gone. They still need a journal entry and their purge.
+func addTrimmed(ctx context.Context, cat catalog.Catalog, f *stranded.Forced, spans map[string]seqSpan) error {
+	add := func(s catalog.Stream) {
+		if _, known := spans[s.Name]; !known && f.Matches(s.Name) && (segment.Pos{Epoch: f.Epoch, Seq: f.From}).Less(s.LiveFrom) {
+			spans[s.Name] = seqSpan{f.From, f.From + 1}
+		}
+	}
+	asked := string(f.Trimmed)
+	if s, err := cat.Stream(ctx, asked); err == nil {
+		add(s)
+	} else if !errors.Is(err, catalog.ErrNotFound) {
+		return err
+	}
+	for after := asked; f.Target.IsPrefix() && strings.HasPrefix(after, asked); {
+		page, err := cat.Streams(ctx, after, catalog.MaxPage)
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		for _, s := range page {
+			add(s)
+			after = s.Name
 		}
 	}
 	return nil

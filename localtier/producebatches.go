@@ -88,7 +88,7 @@ func (s *shardLog) nextBatch(q *request) (previous segment.Pos, next bool) {
 	switch last, known := s.lastBatchOf(q); {
 	case !known:
 		return previous, true
-	case s.aliases.continuesBatch(q, last.Sequence):
+	case s.batchFollowsAlias(q, last.Sequence):
 		return last.at, true
 	case uint64(p.Epoch) == last.epoch():
 		return last.at, p.Sequence == last.next()

@@ -51,7 +51,7 @@ func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
 			return Result{}, err
 		}
 		res, err := s.appendAsAlias(ctx, q)
-		if err == nil && res.Last == 0 && !s.aliases.continues(q.Producer) {
+		if err == nil && res.Last == 0 {
 			res, err = s.retryOfAncestor(ctx, q)
 		}
 		if err != nil || res.Last != 0 {
@@ -98,7 +98,7 @@ func (s *shardLog) confirmRefusal(ctx context.Context, stream string, err error)
 // while number is held.
 func (s *shardLog) nextOf(p Producer) bool {
 	last, known, _ := s.carried.producer(p.ID)
-	return !known || p.follows(last.Sequence) || p.Sequence > last.Sequence && s.aliases.continues(p)
+	return !known || p.follows(last.Sequence) || p.Sequence > last.Sequence && s.followsAlias(p)
 }
 
 // appendNext is the append; errTaken if another attempt was faster.

@@ -174,7 +174,7 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 		return SalvageResult{}, err
 	}
 	if o.Catalog != nil && len(v.Left) > 0 {
-		if job.filter, err = newSalvageFilter(ctx, o.Catalog, q.Chain, v.Left[0].Base); err != nil {
+		if job.filter, err = newSalvageFilter(ctx, o.Catalog, q.Chain, v.Left); err != nil {
 			return SalvageResult{}, err
 		}
 		job.finder = &resentFinder{job: &job}
@@ -182,7 +182,7 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	err = job.run(ctx)
 	job.result.Skipped, job.result.Resent = job.skipped.counts(), job.resent.counts()
 	if err == nil && job.filter != nil {
-		job.result.Uncertain, err = job.filter.uncertain(ctx, job.skipped, v.Left[len(v.Left)-1].Term)
+		job.result.Uncertain, err = job.filter.uncertain(ctx, job.skipped, v.Left)
 	}
 	return job.result, err
 }
@@ -298,7 +298,9 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver, visit func(context
 // sendNew sends a frame's live rows, unless an earlier run dealt with it.
 func (j *salvageJob) sendNew(ctx context.Context, f *leftFrame) error {
 	if j.frames++; j.frames <= j.progress.Frames {
-		j.filter.noteSent(f.Stream)
+		if j.skipped[f.Stream].Last < f.Last() {
+			j.filter.noteSent(f.Stream)
+		}
 		return nil
 	}
 	deleted, err := j.sendLive(ctx, f)

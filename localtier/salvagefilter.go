@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -21,10 +23,12 @@ type salvageFilter struct {
 	// before the row that now has this position.
 	fork segment.Pos
 	sent map[string]bool // streams
+	kept map[string]bool // streams with a live row so far, at which a trim by time stops
 }
 
-func newSalvageFilter(ctx context.Context, cat catalog.Catalog, chain segment.Chain, firstLeft segment.Seq) (*salvageFilter, error) {
-	f := &salvageFilter{cat: cat, fork: segment.Pos{Epoch: chain.Epoch, Seq: firstLeft}, sent: map[string]bool{}}
+func newSalvageFilter(ctx context.Context, cat catalog.Catalog, chain segment.Chain, left []leftOver) (*salvageFilter, error) {
+	firstLeft := left[0].Base
+	f := &salvageFilter{cat: cat, fork: segment.Pos{Epoch: chain.Epoch, Seq: firstLeft}, sent: map[string]bool{}, kept: map[string]bool{}}
 	row, err := cat.Chain(ctx, chain)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return f, nil
@@ -35,19 +39,19 @@ func newSalvageFilter(ctx context.Context, cat catalog.Catalog, chain segment.Ch
 	if !row.Rebuilt() {
 		return f, nil
 	}
-	// The rows of a slot that a rebuild could not read are still part of the chain's history.
+	// The rows of a slot that a rebuild could not read are still part of the chain's history, unless a later term wrote it.
 	lost, err := (&shardLog{chain: chain, catalog: cat}).lostSlotRows(ctx, row)
-	for i := range lost {
-		if lost[i].First <= firstLeft && firstLeft < lost[i].Next {
-			f.fork.Seq = row.NextSeq
-		}
+	if err != nil || !slices.ContainsFunc(lost, func(r catalog.SlotRow) bool { return r.First <= firstLeft && firstLeft < r.Next }) {
+		return f, err
 	}
+	terms, err := cat.Terms(ctx, chain)
+	f.fork.Seq = max(firstLeft, seqAfterTerm(terms, left[len(left)-1].Term))
 	return f, err
 }
 
 func (f *salvageFilter) noteSent(stream string) {
 	if f != nil {
-		f.sent[stream] = true
+		f.sent[stream], f.kept[stream] = true, true
 	}
 }
 
@@ -63,18 +67,38 @@ func (f *salvageFilter) check(ctx context.Context, frame *leftFrame) (_ catalog.
 	if s.LiveFrom.Epoch == f.fork.Epoch && s.LiveFrom.Seq > frame.First {
 		deleted = int(min(s.LiveFrom.Seq, frame.Last()+1) - frame.First)
 	}
-	return s, deleted, nil
+	if f.kept[frame.Stream] {
+		return s, deleted, nil
+	}
+	before, err := stranded.TrimmedBefore(ctx, statetable.Of(f.cat), frame.Stream, f.fork, frame.of.Term)
+	for _, row := range frame.Rows[deleted:] {
+		if !time.Unix(0, row.Time).Before(before) || row.Time == topic.NoTimestamp && topic.PrefixOf(frame.Stream) != "" {
+			f.kept[frame.Stream] = true
+			break
+		}
+		deleted++
+	}
+	return s, deleted, err
 }
 
 // uncertain returns the skipped streams for which no delete or trim is recorded by name or prefix.
-func (f *salvageFilter) uncertain(ctx context.Context, skipped skippedRows, term segment.Term) (streams []string, _ error) {
+func (f *salvageFilter) uncertain(ctx context.Context, skipped skippedRows, left []leftOver) (streams []string, _ error) {
 	for _, stream := range slices.Sorted(maps.Keys(skipped)) {
 		s, d, err := recordedDeletes(ctx, f.cat, stream)
 		if err != nil {
 			return nil, err
 		}
-		all := f.fork.Less(s.LiveFrom) || d.Covers(f.fork, term)
-		if last := (segment.Pos{Epoch: f.fork.Epoch, Seq: skipped[stream].Last}); !all && !last.Less(s.LiveFrom) {
+		all := f.fork.Less(s.LiveFrom) || d.Covers(f.fork, left[len(left)-1].Term)
+		last := segment.Pos{Epoch: f.fork.Epoch, Seq: skipped[stream].Last}
+		if all || last.Less(s.LiveFrom) {
+			continue
+		}
+		// What remains is a trim by time, or the horizon.
+		bound, possible, err := deletedSince(ctx, f.cat, stream, f.fork, left[0].Term)
+		if err != nil {
+			return nil, err
+		}
+		if possible || last.Less(bound.LiveFrom) {
 			streams = append(streams, stream)
 		}
 	}

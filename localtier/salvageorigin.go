@@ -4,8 +4,8 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/binary"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -58,7 +58,13 @@ func (o origin) alias() Producer {
 		return o.Producer
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d,%d,%s", o.sum, o.Sequence, o.ID))
-	return Producer{ID: aliasPrefix + base64.RawURLEncoding.EncodeToString(sum[:16]), Sequence: 1}
+	return Producer{ID: aliasPrefix + base64.RawURLEncoding.EncodeToString(sum[:16]), Sequence: aliasSequence(o.ID, o.Sequence)}
+}
+
+// aliasSequence does not depend on the rows, so any owner can tell that the client's next append leaves no gap.
+func aliasSequence(producer string, sequence uint64) uint64 {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d,%s", sequence, producer))
+	return binary.LittleEndian.Uint64(sum[:])>>2 + 1
 }
 
 // ownOrigin returns the origin that salvage would give a client's request.
@@ -91,18 +97,16 @@ type aliases struct {
 	added     atomic.Uint64
 	termStart segment.Seq
 
-	mu sync.Mutex
-	// repeated has the sequences that clients retried after a salvage, and continue from. Its
-	// size is bounded by the aliases.
-	repeated map[Producer]bool
+	mu        sync.Mutex
+	sequences map[uint64]bool // see aliasSequence
 }
 
 // findAliases runs before the shard serves.
 func (s *shardLog) findAliases() {
 	s.aliases.termStart = s.wal.State().Next
 	note := func(table []segment.Producer) {
-		if slices.ContainsFunc(table, func(p segment.Producer) bool { return isAlias(p.ID) }) {
-			s.aliases.added.Store(1)
+		for _, p := range table {
+			s.aliases.note(Producer{ID: p.ID, Sequence: p.Sequence})
 		}
 	}
 	for _, epoch := range s.ancestors {
@@ -115,23 +119,30 @@ func (s *shardLog) findAliases() {
 	note(s.carried.listProducers())
 }
 
-// continues reports whether p follows a retry that an alias answered.
-func (a *aliases) continues(p Producer) bool {
+// followsAlias reports whether p follows a salvaged append, and its client has not resumed under another name.
+func (s *shardLog) followsAlias(p Producer) bool {
+	a := &s.aliases
 	if a.added.Load() == 0 {
 		return false
 	}
+	_, renamed, _ := s.carried.producer(resumed.Name(p.ID, p.Sequence))
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.repeated[Producer{ID: p.ID, Sequence: p.Sequence - 1}]
+	return !renamed && a.sequences[aliasSequence(resumed.Original(p.ID, p.Sequence-1))]
 }
 
-func (a *aliases) noteRepeated(p Producer) {
+// note follows an append by any producer.
+func (a *aliases) note(p Producer) {
+	if !isAlias(p.ID) {
+		return
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.repeated == nil {
-		a.repeated = map[Producer]bool{}
+	if a.sequences == nil {
+		a.sequences = map[uint64]bool{}
 	}
-	a.repeated[p] = true
+	a.sequences[p.Sequence] = true
+	a.added.Add(1)
 }
 
 // appendAsAlias handles a request whose rows are stored under an alias, or are to be. The zero
@@ -156,11 +167,7 @@ func (s *shardLog) appendAsAlias(ctx context.Context, q *request) (Result, error
 	if earlier, _ := s.ancestorOf(&alias); !stored && earlier == nil && (q.origin == nil || !q.origin.aliased) {
 		return Result{}, nil
 	}
-	res, err := s.appendAs(ctx, &alias)
-	if err == nil && q.origin == nil {
-		s.aliases.noteRepeated(q.Producer)
-	}
-	return res, err
+	return s.appendAs(ctx, &alias)
 }
 
 // salvagedBatch responds to a Kafka batch that a salvage has stored. It returns zero for any other.
@@ -189,14 +196,13 @@ func (s *shardLog) salvagedBatch(ctx context.Context, q *request) (placement, er
 	if len(rows) > 0 {
 		first, _ = topic.FromRow(rows[0])
 	}
-	s.aliases.noteRepeated(q.Producer)
 	return s.repeatedBatch(q, storedBatch{stored.at, first.Offset, first.Time}), nil
 }
 
-// continuesBatch is continues for a Kafka batch. last is the producer's sequence in the table.
-func (a *aliases) continuesBatch(q *request, last uint64) bool {
+// batchFollowsAlias is followsAlias for a Kafka batch. last is the producer's sequence in the table.
+func (s *shardLog) batchFollowsAlias(q *request, last uint64) bool {
 	start := sequenceAfter(q.partition.producer, 0)
-	return a.continues(Producer{ID: q.Producer.ID, Sequence: start + 1}) && notAfter(q.Producer.ID, last, start)
+	return last != start && notAfter(q.Producer.ID, last, start) && s.followsAlias(Producer{ID: q.Producer.ID, Sequence: start + 1})
 }
 
 // errResent makes salvage search the log again.

@@ -2,6 +2,7 @@ package localtier
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"testing"
 	"time"
@@ -121,6 +122,38 @@ func TestKafkaRetryAroundASalvageIsStoredOnce(t *testing.T) {
 			f.wantRows(b, 5)
 		})
 	}
+}
+
+func TestProducerContinuesAtAnotherOwnerAfterRetryingSalvagedRows(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 1, func(f *fleet) {
+		createTopic(f.T, f.cat)
+		a := f.start("a")
+		producesAt(f.T, a.Writer, sequenced(0, 0, "0"), 0)
+		f.appendAll(a, AckShared, appendOf("p", 1))
+		a.noBucket.Store(true)
+		send := func(w *fleetWriter, i int32) {
+			producesAt(f.T, w.Writer, leaderOnly(sequenced(0, i, "x")), int64(i))
+			f.appendAll(w, AckLocal, appendOf("p", uint64(i)+1))
+		}
+		send(a, 1)
+		a.kill()
+		time.Sleep(fleetLease)
+		b := f.start("b", stealing)
+		a = f.start("a")
+		f.salvage(a, b, SalvageOptions{})
+		a.kill()
+		send(b, 1)
+		b.kill()
+		time.Sleep(fleetLease)
+		c := f.start("c", stealing)
+		if _, err := c.AppendAs(f.Context(), Producer{"p", 4}, "s", []segment.Row{{}}, AckLocal); !errors.Is(err, ErrSequence) {
+			f.Errorf("an append after a gap: %v", err)
+		}
+		send(c, 2)
+		send(c, 2)
+		f.wantRows(c, 6)
+	})
 }
 
 func FuzzParseOrigin(f *testing.F) {

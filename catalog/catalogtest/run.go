@@ -32,6 +32,7 @@ func Run(t *testing.T, open Open) {
 		{"AbsorbNewConsumer", testAbsorbNewConsumer},
 		{"AckClosed", testAckClosed},
 		{"AbsorbDead", testAbsorbDead},
+		{"AbsorbTrims", testAbsorbTrims},
 		{"AbsorbRace", testAbsorbRace},
 		{"AbsorbPlain", testAbsorbPlain},
 		{"Markers", testMarkers},

@@ -13,28 +13,32 @@ func (c *Catalog) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (ou
 		if err := catalog.CheckCutConsumers(cuts, t.row); err != nil && !t.skip[Consumer] {
 			return err
 		}
-		stored := make(map[string]*catalog.Stream, len(cuts))
-		for _, cut := range cuts {
-			if s, ok := t.streamName.get(cut.Name); ok {
-				stored[cut.Name] = &s.Stream
-			}
-		}
-		rows, _, err := column.ApplyCuts(cuts, stored)
-		if err != nil {
-			return err
-		}
-		for _, row := range rows {
-			have, _ := t.streamName.get(row.Name)
-			s := *have
-			s.Stream = row
-			t.putStream(&s)
-			t.arm(catalog.DutyTeardown, catalog.StreamID(s.ID), "", 0)
-		}
-		out = rows
-		return nil
+		out, err = t.applyCuts(cuts)
+		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	return out, nil
+}
+
+func (t *tx) applyCuts(cuts []catalog.StreamCut) ([]catalog.Stream, error) {
+	stored := make(map[string]*catalog.Stream, len(cuts))
+	for _, cut := range cuts {
+		if s, ok := t.streamName.get(cut.Name); ok {
+			stored[cut.Name] = &s.Stream
+		}
+	}
+	rows, _, err := column.ApplyCuts(cuts, stored)
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range rows {
+		have, _ := t.streamName.get(row.Name)
+		s := *have
+		s.Stream = row
+		t.putStream(&s)
+		t.arm(catalog.DutyTeardown, catalog.StreamID(s.ID), "", 0)
+	}
+	return rows, nil
 }

@@ -72,6 +72,9 @@ func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 	}
 	a.warnSkipped(done.SkippedShards)
 	text := fmt.Sprintf("Deleted %s with prefix %q.", countOf(done.Streams, "stream"), f.prefix)
+	if len(done.SkippedShards) > 0 && done.Streams == 0 {
+		text = fmt.Sprintf("Recorded the delete of prefix %q. It matches no uploaded rows, and applies to those that are not uploaded yet.", f.prefix)
+	}
 	if done.Purging && done.Streams > 0 {
 		text += " The purge is scheduled; see strandline status."
 	}

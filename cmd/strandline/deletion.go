@@ -109,6 +109,7 @@ func explainMissing(stream string, err error) error {
 func (a *app) warnSkipped(shards []segment.Shard) {
 	if len(shards) > 0 {
 		fmt.Fprintf(a.err, "strandline: warning: no writer could be reached for shards %v. The delete also covers unpublished rows there, "+
-			"but those may return if their writer accepted them while cut off from the catalog, or runs release 0.3.0 or older\n", shards)
+			"but those may return if their writer accepted them while cut off from the catalog, or runs release 0.3.0 or older. "+
+			"Once those shards have a writer, run strandline status, which reports any rows that remain\n", shards)
 	}
 }

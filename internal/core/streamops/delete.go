@@ -1,6 +1,7 @@
 package streamops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -145,7 +146,7 @@ func (m *Manager) RepeatTrim(ctx context.Context, stream string) error {
 	return err
 }
 
-// TrimBefore deletes a stream's uploaded rows up to the first whose timestamp is t or later.
+// TrimBefore deletes a stream's uploaded and stranded rows up to the first whose timestamp is t or later.
 // unchanged reports that there was no such row to delete.
 func (m *Manager) TrimBefore(ctx context.Context, stream string, t time.Time) (s catalog.Stream, unchanged bool, err error) {
 	return m.trimBefore(ctx, stream, t, true)
@@ -165,11 +166,17 @@ func (m *Manager) trimBefore(ctx context.Context, stream string, t time.Time, to
 	if err == nil && !toEnd && s.Last.Less(s.LiveFrom) {
 		err = catalog.ErrBeyondTip
 	}
+	if toEnd && errors.Is(err, catalog.ErrNotFound) {
+		_, recordErr := m.trimStranded(ctx, &catalog.Stream{Name: stream}, t, End)
+		err = cmp.Or(recordErr, err)
+	}
 	if err != nil {
 		return s, false, err
 	}
 	if s.Last.Less(s.LiveFrom) {
-		err = m.RepeatTrim(ctx, stream)
+		if _, err = m.trimStranded(ctx, &s, t, End); err == nil {
+			err = m.RepeatTrim(ctx, stream)
+		}
 		return s, err == nil, err
 	}
 	below := s.Last.Next()
@@ -191,6 +198,46 @@ func (m *Manager) trimBefore(ctx context.Context, stream string, t time.Time, to
 	for row, err := range m.reader.RowsWithin(ctx, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Limit: 1}) {
 		unchanged = err == nil && !row.Pos().Less(below)
 	}
+	if below, err = m.trimStranded(ctx, &s, t, below); err != nil || below == (segment.Pos{}) {
+		return s, err == nil, err
+	}
 	s, err = m.cat.TrimStream(ctx, stream, below)
 	return s, unchanged, err
+}
+
+// trimStranded records a trim by time if rows may await salvage. It then lowers the trim's position
+// to just after its last row, or to zero, because salvage skips all rows of a stream that is trimmed past them.
+func (m *Manager) trimStranded(ctx context.Context, s *catalog.Stream, t time.Time, below segment.Pos) (segment.Pos, error) {
+	if disks, err := stranded.OutstandingDisks(ctx, m.cat); err != nil || !disks.Any() {
+		return below, err
+	}
+	kept := below
+	if s.Last.Less(below) {
+		kept = End
+	}
+	err := journal.Batch(ctx, func(ctx context.Context) error { return stranded.RecordTimeTrim(ctx, m.cat, s, t, kept) })
+	if err != nil || kept == End {
+		return below, err
+	}
+	plan, err := m.cat.Plan(ctx, catalog.PlanRequest{Stream: s.Name, From: kept, To: kept, Limit: 1})
+	if err != nil || len(plan.Refs) == 0 {
+		return below, err
+	}
+	ref, below := &plan.Refs[0], plan.Stream.LiveFrom
+	if ref.PrevLast != (segment.Pos{}) && !ref.PrevLast.Less(below) {
+		below = ref.PrevLast.Next()
+	}
+	from := ref.FirstPos()
+	if plan.Dead(from) {
+		from = segment.Pos{} // the first live row
+	}
+	for row, err := range m.reader.RowsWithin(ctx, s.Name, from, coldload.Bounds{To: kept}) {
+		if err != nil {
+			return below, fmt.Errorf("find the last row to delete: %w", err)
+		}
+		if row.Pos().Less(kept) {
+			below = row.Pos().Next()
+		}
+	}
+	return below, nil
 }

@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -19,6 +20,10 @@ type forcedDelete struct {
 	// judged means that an owner has found it, with a disk that was in contact for these rows.
 	judged    bool
 	inContact stranded.Cut
+	// version is the record's. The other fields are from its last change, after which the owner lists the rows.
+	version  int64
+	examined segment.Seq // the chain's next seq
+	era      int
 }
 
 func (f *forcedDelete) concerns(r *record) bool {
@@ -34,6 +39,9 @@ func (k *checker) readForced(p *process) {
 	for _, f := range k.forced {
 		if f.pending {
 			f.pending, f.attempted = false, len(k.model.records)
+			if p != nil && !slices.ContainsFunc(stored, func(now stranded.Forced) bool { return now.Key == f.Key }) {
+				k.keptReported(f)
+			}
 		}
 	}
 	for _, now := range stored {
@@ -46,13 +54,47 @@ func (k *checker) readForced(p *process) {
 			k.sim.cover.hitLocked(k.sim, "forced delete stopped waiting")
 		}
 		f := k.forced[i]
+		if r, _ := k.sim.cat.GetState(context.Background(), f.Key); p == nil {
+			f.version, f.era = r.Version, -1
+		} else if r.Version != f.version {
+			f.version, f.examined, f.era = r.Version, k.rows[f.Chain()].NextSeq, k.era()
+		}
 		switch f.pending = true; {
 		case now.Cut == nil:
 			f.judged, f.inContact = false, stranded.Cut{}
 		case f.Cut != nil: // the owner responded during the wait
 			f.inContact = stranded.Cut{Term: f.Term}
-		case !f.judged && p != nil && p.machine != nil:
+		case p == nil: // a restored cut is not the next process's
+			f.judged = true
+		case !f.judged && p.machine != nil:
 			f.judged, f.inContact = true, p.machine.inContact(f.Chain())
+		}
+	}
+}
+
+// keptReported checks that each stream in which a completed delete leaves rows of its terms has an event and an alarm.
+func (k *checker) keptReported(f *forcedDelete) {
+	if k.sim.back.stale || f.era < 0 || f.era != k.era() { // the events may be lost
+		return
+	}
+	ctx, events := context.Background(), map[string]bool{}
+	for after, more := int64(0), true; more; {
+		page, _ := k.sim.cat.AuditRows(ctx, after, 0)
+		for _, e := range page {
+			after, events[e.Kind+e.Subject] = e.Seq, true
+		}
+		more = len(page) > 0
+	}
+	terms, _ := k.sim.cat.Terms(ctx, f.Chain())
+	refs, _ := k.sim.cat.ChainRefs(ctx, f.Chain(), f.From, 0)
+	for _, ref := range refs {
+		late := slices.ContainsFunc(terms, func(t catalog.TermRow) bool { return t.Term <= f.Term && t.First != 0 && ref.Last <= t.LastSeq })
+		if s, err := k.sim.cat.Stream(ctx, ref.Stream); err != nil || !late || ref.Last >= f.examined || !f.Matches(s.Name) || ref.LastPos().Less(s.LiveFrom) {
+			continue
+		}
+		named := events[stranded.KeptEvent+ref.Stream] || events[stranded.KeptEvent+"(purged)"] // an earlier purge can finish meanwhile
+		if !named || !events[stranded.KeptAlarm+f.Chain().String()] {
+			k.violated(ruleFinal, "the forced delete %s kept %s of %q, and did not report it", f.Key, ref.LastPos(), ref.Stream)
 		}
 	}
 }
@@ -70,7 +112,8 @@ func (m *machine) inContact(chain segment.Chain) stranded.Cut {
 }
 
 // outlivesForced reports whether a row that was published after a forced delete may be live: until an
-// owner has completed that, and afterwards if its disk did not accept the row in contact.
+// owner has completed that, and afterwards if its disk did not accept the row in contact. Status
+// reports both; see keptReported.
 func (k *checker) outlivesForced(r *record) bool {
 	inPlace := r.at == r.seq || r.batch != nil && !r.entry.salvaged // a Kafka producer learns no seq
 	return r.removedEarly && r.in == r.chain && inPlace && slices.ContainsFunc(k.forced, func(f *forcedDelete) bool {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/assign"
@@ -33,16 +34,23 @@ func TestDeleteCoversLateRowsAndNoOthers(t *testing.T) {
 		"restart after the purge":      {before: expire, after: func(s *script) { finishPurges(s); restart(s) }},
 		"restart dies after uploading": {before: expire, after: dieBefore("cat AbsorbSlot")},
 		"restart dies before its trim": {after: dieBefore("cat TrimStream")},
-		"restart during the lease":     {after: restart},
-		"restart with newer rows":      {running: true, after: restart},
-		"takeover":                     {after: replace},
-		"takeover after the purge":     {after: func(s *script) { finishPurges(s); replace(s) }},
-		"takeover with newer rows":     {running: true, after: replace},
-		"reshard":                      {after: reshard},
-		"rebuild":                      {after: rebuild},
-		"after a takeover":             {before: replace, after: finishPurges},
-		"after a reshard":              {before: reshard, after: finishPurges},
-		"after a rebuild":              {before: rebuild, after: finishPurges},
+		"trimmed, retired and rebuilt": {after: func(s *script) {
+			p := s.spawn("w1")
+			s.dieBefore(p, "cat ChainRefs", func() error { return s.open(p) })
+			s.must(s.audit(s.spawn("a1"), catalog.DutyTeardown))
+			replace(s)
+			rebuild(s)
+		}},
+		"restart during the lease": {after: restart},
+		"restart with newer rows":  {running: true, after: restart},
+		"takeover":                 {after: replace},
+		"takeover after the purge": {after: func(s *script) { finishPurges(s); replace(s) }},
+		"takeover with newer rows": {running: true, after: replace},
+		"reshard":                  {after: reshard},
+		"rebuild":                  {after: rebuild},
+		"after a takeover":         {before: replace, after: finishPurges},
+		"after a reshard":          {before: reshard, after: finishPurges},
+		"after a rebuild":          {before: rebuild, after: finishPurges},
 	} {
 		for variant := range 4 {
 			c := c

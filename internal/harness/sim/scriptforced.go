@@ -3,6 +3,7 @@ package sim
 import (
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/localtier"
@@ -21,11 +22,13 @@ type silence struct {
 	owner *process
 	// resume lets them through.
 	resume func()
+	// pollsHang limits that to the uploads.
+	pollsHang atomic.Bool
 }
 
 func (c silentOwner) play(s *script) {
 	owner, resumed := s.spawn("w1"), make(chan struct{})
-	x := &silence{s, owner, sync.OnceFunc(func() { close(resumed) })}
+	x := &silence{script: s, owner: owner, resume: sync.OnceFunc(func() { close(resumed) })}
 	defer x.resume()
 	owner.intercept = func(c *call) {
 		poll := strings.HasPrefix(c.key, statetable.RebuildForced) && calledFrom(".forcedPollLoop")
@@ -34,6 +37,9 @@ func (c silentOwner) play(s *script) {
 			case <-resumed:
 			case <-owner.ctx.Done():
 			}
+		}
+		if poll && x.pollsHang.Load() {
+			<-owner.ctx.Done()
 		}
 	}
 	s.must(s.open(owner))

@@ -4,7 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -54,4 +56,71 @@ func TestForcedDeleteCoversTheLastUpload(t *testing.T) {
 			s.must(s.absorbNext())
 		})
 	})
+}
+
+func TestForcedDeleteTrimsAnUploadAsItIsRegistered(t *testing.T) {
+	t.Parallel()
+	interrupted := func(x *silence) {
+		x.write()
+		x.crash(x.owner)
+		p := x.spawn("w1")
+		x.dieBefore(p, "cat TrimStream", func() error { return x.open(p) })
+	}
+	for name, after := range map[string]func(*silence){
+		"restart": interrupted,
+		"before the next poll": func(x *silence) {
+			x.pollsHang.Store(true)
+			x.resume()
+			x.must(x.owner.writer.Load().Flush(x.owner.ctx))
+		},
+		"before a rebuild": func(x *silence) {
+			x.pollsHang.Store(true)
+			x.resume()
+			x.must(x.owner.writer.Load().Flush(x.owner.ctx))
+			x.crash(x.owner)
+			x.dropAndRebuild()
+			replace(x.script)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			playScript(t, silentOwner{after: after, liveFrom: 4}.play)
+		})
+	}
+}
+
+func (x *silence) expectStatus(pending, alarms int) {
+	p := x.spawn("op4")
+	st, err := health.Read(p.ctx, p.node(), new(health.AlarmLog), false)
+	if x.must(err); err == nil {
+		x.expect(len(st.ForcedDeletes) == pending && len(st.Alarms) == alarms, ruleDelete, "pending in %v, alarms %v", st.ForcedDeletes, st.Alarms)
+	}
+}
+
+func TestStatusReportsWhatAForcedDeleteLeaves(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		silentOwner
+		alarms int
+	}{
+		"nothing":        {silentOwner{nil, (*silence).restart, 4}, 0},
+		"out of contact": {silentOwner{func(x *silence) { time.Sleep(stranded.ContactTime); x.write() }, (*silence).restart, 4}, 1},
+		"uploaded late, then replaced": {silentOwner{nil, func(x *silence) {
+			x.crash(x.owner)
+			p := x.spawn("w1")
+			p.catalog = hidesState{verbs.Forward(p.catalog), ".pollForced"} // like release 0.3.0
+			x.crash(x.publish(p))
+			x.expectStatus(1, 0)
+			replace(x.script)
+		}, 1}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			playScript(t, silentOwner{c.before, func(x *silence) {
+				x.expectStatus(1, 0)
+				c.after(x)
+				x.expectStatus(0, c.alarms)
+			}, c.liveFrom}.play)
+		})
+	}
 }

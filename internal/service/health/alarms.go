@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/stranded"
 )
 
 // Alarm is something that the system found and an operator should hear of.
@@ -19,7 +20,7 @@ type Alarm struct {
 
 // alarming are the kinds of audit rows that are no news of usual work.
 func alarming() []string {
-	return []string{"clock", "bucket", "rolled-back", "lost", "damage", "corruption", "versioning"}
+	return []string{"clock", "bucket", "rolled-back", "lost", "damage", "corruption", "versioning", stranded.KeptAlarm}
 }
 
 const (

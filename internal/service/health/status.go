@@ -2,6 +2,8 @@ package health
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -52,6 +54,8 @@ type Status struct {
 	Volumes []Volume `json:"volumes,omitempty"`
 	// Stranded are the failovers that may have left acknowledged rows on the old disk.
 	Stranded []stranded.Failover `json:"stranded,omitempty"`
+	// ForcedDeletes are the shards in which a writer has yet to complete a forced delete.
+	ForcedDeletes []segment.Shard `json:"forced_deletes,omitempty"`
 	// Stalls are the shards and background jobs that are making no progress.
 	Stalls []Stall `json:"stalls,omitempty"`
 	// Shards as their writers see them, each asked over HTTP: those that answered.
@@ -160,6 +164,15 @@ func Read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*S
 	}
 	if out.Stranded, err = stranded.List(ctx, catalog.StateOf(n.Catalog)); err != nil {
 		return nil, err
+	}
+	forced, err := stranded.ListForced(ctx, catalog.StateOf(n.Catalog))
+	if err != nil && !errors.Is(err, catalog.ErrNoState) {
+		return nil, err
+	}
+	for _, f := range forced {
+		if f.State == stranded.Committed && !slices.Contains(out.ForcedDeletes, f.Shard) {
+			out.ForcedDeletes = append(out.ForcedDeletes, f.Shard)
+		}
 	}
 	records, err := volumes.List(ctx, catalog.StateOf(n.Catalog))
 	if err != nil {

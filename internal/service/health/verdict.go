@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -33,7 +34,7 @@ type Problem struct {
 }
 
 func (st *Status) problems() []Problem {
-	return slices.Concat(st.strandedProblems(), st.alarmProblems(), st.recoveryProblems(), st.mirrorProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.stallProblems(), st.auditorProblems())
+	return slices.Concat(st.strandedProblems(), st.forcedProblems(), st.alarmProblems(), st.recoveryProblems(), st.mirrorProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.stallProblems(), st.auditorProblems())
 }
 
 // Verdict is the first paragraph of status.
@@ -117,6 +118,16 @@ func (st *Status) strandedProblems() (out []Problem) {
 	return out
 }
 
+func (st *Status) forcedProblems() []Problem {
+	if len(st.ForcedDeletes) == 0 {
+		return nil
+	}
+	return []Problem{{
+		fmt.Sprintf("A forced delete is pending in shards %v. Rows that were not uploaded before it may be readable until a writer completes it.", st.ForcedDeletes),
+		"Start or replace the writers of those shards, and upgrade any that run release 0.3.0 or older. Then run strandline status again.",
+	}}
+}
+
 // alarmProblems reports the latest recent alarm of each kind.
 func (st *Status) alarmProblems() (out []Problem) {
 	latest := map[string]Alarm{}
@@ -129,6 +140,9 @@ func (st *Status) alarmProblems() (out []Problem) {
 		next := "Run: strandline fsck"
 		if kind == "clock" || kind == "bucket" || kind == "versioning" {
 			next = "Run: strandline doctor"
+		}
+		if kind == stranded.KeptAlarm {
+			next = "Run strandline events, and trim or delete each stream that has a " + stranded.KeptEvent + " event, unless you want those rows."
 		}
 		al := latest[kind]
 		out = append(out, Problem{fmt.Sprintf("A %q alarm was raised %v ago: %s", kind, st.Time.Sub(al.Time).Round(time.Second), al.Detail), next})

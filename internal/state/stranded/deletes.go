@@ -14,7 +14,7 @@ import (
 
 // RecordDeletes follows the deletion of up to catalog.MaxPage streams. Last is zero for one that the
 // catalog does not have. It stores nothing for a stream whose trim already covers all stranded rows,
-// because its shard has kept its owner since the last row. It makes at most three queries per shard.
+// because its shard has kept its owner since the last row. It makes at most four queries per shard.
 func RecordDeletes(ctx context.Context, cat catalog.Catalog, deleted []catalog.Stream) error {
 	if len(deleted) == 0 {
 		return nil
@@ -91,7 +91,7 @@ func notRecorded(err error) error {
 // ownership is the present state of a shard.
 type ownership struct {
 	Deletion
-	since  segment.Pos // the first position after the last change of owner
+	since  segment.Pos // a trim past this position covers all stranded rows
 	closed bool
 }
 
@@ -148,6 +148,15 @@ func (l *ownerLookup) read(ctx context.Context, chain segment.Chain) (ownership,
 				o.since.Seq = max(o.since.Seq, earlier.LastSeq+1)
 			}
 			break
+		}
+	}
+	if o.since.Seq > 0 { // a rebuild that finds slots missing cannot tell where the owner changed
+		failovers, err := catalog.AllState(ctx, statetable.Of(l.cat), statetable.Stranded+chain.String())
+		if err != nil {
+			return o, err
+		}
+		if len(failovers) > 0 {
+			o.since = segment.Pos{Epoch: chain.Epoch + 1}
 		}
 	}
 	if l.now.Before(row.LeaseEnd) {

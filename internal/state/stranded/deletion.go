@@ -55,6 +55,8 @@ type Record struct {
 	// removed. The name then belongs to Shard of that many in the deletion's epoch.
 	Shard  segment.Shard `json:"shard,omitempty"`
 	Shards uint32        `json:"shards,omitempty"`
+	// Trims are the trims by time that ran while a disk was outstanding, at most one per Deletion.
+	Trims []timeTrim `json:"trims,omitempty"`
 
 	Hash    string    `json:"-"` // of the name
 	Version int64     `json:"-"` // 0 if it is not stored

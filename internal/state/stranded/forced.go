@@ -25,6 +25,12 @@ const (
 	ForcedWait = ContactTime + time.Second
 )
 
+// The kinds of the events about rows that a forced delete kept, because they may be newer.
+const (
+	KeptEvent = "delete-kept"       // for each stream
+	KeptAlarm = "delete-incomplete" // for the chain
+)
+
 // Target is what a delete asked for, as the key of its record. It does not reveal the name.
 type Target string
 
@@ -34,7 +40,8 @@ func Name(stream string) Target { return Target(statetable.Deleted + Hash(stream
 // Prefix is the target of all streams with a prefix.
 func Prefix(prefix string) Target { return Target(prefixKey(prefix)) }
 
-func (t Target) isPrefix() bool { return strings.HasPrefix(string(t), prefixKeys) }
+// IsPrefix reports whether Prefix made the target.
+func (t Target) IsPrefix() bool { return strings.HasPrefix(string(t), prefixKeys) }
 
 // ForcedState is the progress of a forced delete. It changes once, by compare-and-set.
 type ForcedState string
@@ -69,6 +76,8 @@ type Forced struct {
 	LeaseEnd time.Time `json:"lease_end,omitzero"`
 	// Cut is the rows whose appends began before the delete returned. An owner sets it once.
 	Cut *Cut `json:"cut,omitempty"`
+	// Trimmed is the name or prefix itself, once an upload may have been trimmed as it was registered.
+	Trimmed []byte `json:"trimmed,omitempty"`
 
 	Key     string        `json:"-"`
 	Age     time.Duration `json:"-"` // of the last change, when it was listed
@@ -80,7 +89,15 @@ func (f *Forced) Chain() segment.Chain { return segment.Chain{Epoch: f.Epoch, Sh
 
 // Matches reports whether the delete asked for a stream, and that belongs to its chain.
 func (f *Forced) Matches(stream string) bool {
-	return segment.ShardOf(stream, f.Shards) == f.Shard && (f.Target == Name(stream) || f.Target.isPrefix() && matchesKey(stream, string(f.Target)))
+	return segment.ShardOf(stream, f.Shards) == f.Shard && (f.Target == Name(stream) || f.Target.IsPrefix() && matchesKey(stream, string(f.Target)))
+}
+
+// Asked returns the name or prefix, given a stream that matches.
+func (f *Forced) Asked(stream string) string {
+	if !f.Target.IsPrefix() {
+		return stream
+	}
+	return prefixFor(stream, string(f.Target))
 }
 
 // Request stores f under a new key, for the chain's present term.
@@ -121,18 +138,32 @@ func ListForced(ctx context.Context, state catalog.StateStore) (all []Forced, _ 
 			return nil, fmt.Errorf("list the forced deletes: %w", err)
 		}
 		for _, r := range page.Records {
-			f := Forced{Key: r.Key, Age: page.Now.Sub(r.Updated), version: r.Version}
-			if err := json.Unmarshal(r.Value, &f); err != nil {
-				return nil, unreadable(r.Key, err)
+			f, err := decodeForced(&r)
+			if err != nil {
+				return nil, err
 			}
-			if uint32(f.Shard) >= f.Shards {
-				return nil, unreadable(r.Key, errors.New("its shard is out of range"))
-			}
+			f.Age = page.Now.Sub(r.Updated)
 			all, after = append(all, f), r.Key
 		}
 		more = page.More
 	}
 	return all, nil
+}
+
+func decodeForced(r *catalog.StateRecord) (Forced, error) {
+	f := Forced{Key: r.Key, version: r.Version}
+	switch err := json.Unmarshal(r.Value, &f); {
+	case err != nil:
+		return f, unreadable(r.Key, err)
+	case uint32(f.Shard) >= f.Shards || f.Shards > catalog.MaxShards:
+		return f, unreadable(r.Key, errors.New("its shard is out of range"))
+	case f.State != Requested && f.State != Uploaded && f.State != Committed:
+		return f, unreadable(r.Key, fmt.Errorf("unknown state %q", f.State))
+	}
+	if _, err := f.LeaseEnd.MarshalJSON(); err != nil { // parsing is less strict
+		return f, unreadable(r.Key, err)
+	}
+	return f, nil
 }
 
 // deletion covers the whole term. Its owner has not completed the delete, so each of its rows is
@@ -154,7 +185,7 @@ func forcedDeletion(ctx context.Context, state catalog.StateStore, stream string
 
 // RecordForSalvage adds a committed delete to its target's record, once its term is over.
 func (f *Forced) RecordForSalvage(ctx context.Context, state catalog.StateStore) error {
-	if f.Target.isPrefix() {
+	if f.Target.IsPrefix() {
 		b := slices.Repeat(byShard{{Epoch: f.Epoch}}, int(f.Shards))
 		b[f.Shard] = f.deletion()
 		return b.addTo(ctx, state, string(f.Target))

@@ -27,10 +27,13 @@ func prefixKey(prefix string) string {
 	return prefixKeys + strconv.Itoa(len(prefix)) + "-" + Hash(prefix)
 }
 
-func matchesKey(stream, key string) bool {
+func matchesKey(stream, key string) bool { return key == prefixKey(prefixFor(stream, key)) }
+
+// prefixFor shortens a name to the length that a prefix's key has.
+func prefixFor(stream, key string) string {
 	length, _, _ := strings.Cut(key[len(prefixKeys):], "-")
-	n, err := strconv.Atoi(length)
-	return err == nil && n <= len(stream) && key == prefixKey(stream[:n])
+	n, _ := strconv.Atoi(length) // an invalid key then matches nothing
+	return stream[:min(max(n, 0), len(stream))]
 }
 
 // byShard is the record of a prefix: one Deletion for each shard of an epoch.

@@ -45,6 +45,8 @@ const EVENTS = {
   "sweep": ["warn", "Found untracked objects, starting with %."],
   "gone": ["warn", "Something else deleted the unreferenced object %."],
   "loss": ["warn", "An operator accepted the loss of %."],
+  "delete-kept": ["bad", "A forced delete kept rows of % that may be newer."],
+  "delete-incomplete": ["bad", "A forced delete kept rows in %."],
   "lost": ["bad", "The object % has live rows but is missing."],
   "damage": ["bad", "Found damage in %."],
   "corruption": ["bad", "Found corrupt data in %."],

@@ -1,0 +1,119 @@
+package rebuild_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/harness/powercut"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// appendAt appends one row of stream "s" for each time.
+func (s *site) appendAt(p localtier.Producer, ack localtier.Ack, times ...int64) {
+	var rows []segment.Row
+	for _, at := range times {
+		rows = append(rows, segment.Row{Time: at, Payload: []byte("row")})
+	}
+	if len(rows) > 0 {
+		must(s.open().AppendAs(s.ctx, p, "s", rows, ack))
+	}
+}
+
+// failOver replaces the writer. The returned function restarts it, and salvages its disk.
+func (s *site) failOver() (salvage func() localtier.SalvageResult) {
+	o := s.WriterOptions(must(s.Catalog.Topologies(s.ctx))[0])
+	o.Config.WAL.FS, o.Config.MinFreeDisk, o.Steal = powercut.New(), -1, true
+	next := must(localtier.Open(s.ctx, o))
+	s.abandon()
+	s.writer = next
+	return func() localtier.SalvageResult {
+		s.stop()
+		s.quarantined()
+		w := s.open()
+		return must(localtier.SalvageWith(s.ctx, must(localtier.ListQuarantineOn(s.ctx, s.disk, s.Dir+"/writer"))[0], localtier.SalvageOptions{
+			Catalog: s.Catalog, Classes: s.Classes, FS: s.disk, Shards: 1, Send: w.AppendWith,
+			Flush: func(ctx context.Context, _ segment.Shard) error { return w.Flush(ctx) },
+		}))
+	}
+}
+
+// Slot 2 is the next owner's fence, and slot 3 has its first row.
+func TestSalvageAfterTheNextOwnersSlotIsLost(t *testing.T) {
+	p := localtier.Producer{ID: "p", Sequence: 1}
+	retry := func(s *site) { s.appendAt(p, localtier.AckShared, 1, 2, 3, 4) }
+	for name, c := range map[string]struct {
+		then func(*site)
+		lost []segment.ID
+	}{
+		"resent":            {retry, []segment.ID{3}},
+		"resent, no fence":  {retry, []segment.ID{2, 3}},
+		"trimmed":           {func(s *site) { s.slot("s"); s.trim("s", 1) }, []segment.ID{3}},
+		"deleted":           {func(s *site) { s.slot("s"); s.remove("s") }, []segment.ID{3}},
+		"deleted, no fence": {func(s *site) { s.remove("s") }, []segment.ID{2, 3}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				s.slot("other")
+				s.appendAt(p, localtier.AckLocal, 1, 2, 3, 4)
+				salvage := s.failOver()
+				s.slot("s", "other")
+				c.then(s)
+				s.slot("other")
+				s.stop()
+				for _, id := range c.lost {
+					s.delete(segment.SlotKey(firstChain, id))
+				}
+				s.rebuild()
+				if got := salvage(); got.Rows != 0 || got.Skipped["s"]+got.Resent["s"] != 4 {
+					s.Errorf("%+v, want all 4 rows left out", got)
+				}
+			})
+		})
+	}
+}
+
+func TestTrimByTimeAppliesToSalvage(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after []int64 // published around the failover
+		skipped       uint64
+		live          int // after the trim
+	}{
+		"unknown stream":            {nil, nil, 2, 0},
+		"all rows are older":        {[]int64{1}, nil, 2, 0},
+		"only newer rows":           {nil, []int64{20}, 2, 1},
+		"older and newer rows":      {[]int64{1}, []int64{20}, 2, 1},
+		"stops before the failover": {[]int64{1, 20}, nil, 0, 1},
+		"passes the failover":       {[]int64{1}, []int64{5, 20}, 4, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				var none localtier.Producer
+				s.appendAt(none, localtier.AckShared, c.before...)
+				for _, times := range [][]int64{{2}, {3, 10}, {4}} {
+					s.appendAt(none, localtier.AckLocal, times...)
+				}
+				salvage := s.failOver()
+				s.slot("other")
+				s.appendAt(none, localtier.AckShared, c.after...)
+				for _, at := range []int64{3, 10, 2} {
+					if _, _, err := streamops.New(s.Catalog, s.Classes, s.reader()).TrimBefore(s.ctx, "s", time.Unix(0, at)); !errors.Is(err, catalog.ErrNotFound) {
+						s.ok(err)
+					}
+				}
+				if rows, err := s.read("s", segment.Pos{}); len(rows) != c.live {
+					s.Errorf("%d rows are live, want %d: %v", len(rows), c.live, err)
+				}
+				s.stop()
+				s.rebuild()
+				if got := salvage(); got.Skipped["s"] != c.skipped || got.Rows != 4-c.skipped || len(got.Uncertain) > 0 {
+					s.Errorf("%+v, want %d rows skipped", got, c.skipped)
+				}
+			})
+		})
+	}
+}
