@@ -111,7 +111,7 @@ func (s *shardLog) requestMirror(id segment.ID, row segment.Seq) mirrorState {
 	}
 	m.wanted = max(m.wanted, row)
 	open := s.gateOpen()
-	if open && !m.queued {
+	if open && !m.queued && row >= p.row.NextSeq { // the chain row advances just before p.absorbed
 		m.queued = true
 		s.limits.mirror.enqueue(s)
 	}
