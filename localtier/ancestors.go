@@ -110,18 +110,18 @@ func (s *shardLog) loadClosed(ctx context.Context, b absorb.Bucket, c *closedPro
 	if err != nil {
 		return err
 	}
-	table, err := slotread.Producers(ctx, b, row)
-	if isUnchecked(err) {
-		if cached := s.cachedProducers(row); cached != nil {
-			table, err = cached, nil
-		}
+	// A closed chain never changes, and its slots take several requests to read.
+	if c.term, c.table = row.LastTerm, s.cachedProducers(row); c.table != nil {
+		return nil
 	}
-	if segment.IsStructural(err) {
+	table, err := slotread.Producers(ctx, b, row)
+	if segment.IsStructural(err) { // not cached, because the slot may be repaired
 		err = s.catalog.Audit(ctx, "damage", c.chain.String(), "producer state was lost: "+err.Error())
+	} else if err == nil {
+		s.cacheProducers(row, table)
 	}
 	if err == nil {
-		c.term, c.table = row.LastTerm, table
-		s.cacheProducers(row, table)
+		c.table = table
 	}
 	return err
 }

@@ -111,9 +111,9 @@ func (s *shardLog) cachedProducers(row catalog.ChainRow) *segment.Producers {
 	return table
 }
 
-// cacheProducers keeps a closed chain's producers for a start without the bucket.
+// cacheProducers keeps a closed chain's producers for later starts, also without the bucket.
 func (s *shardLog) cacheProducers(row catalog.ChainRow, table *segment.Producers) {
-	if s.producerCache == "" || row.NextSeq <= 1 || s.cachedProducers(row) != nil {
+	if s.producerCache == "" || row.NextSeq <= 1 {
 		return
 	}
 	body, err := segment.EncodeProducerRecord(segment.ProducerRecord{

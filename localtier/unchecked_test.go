@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -144,5 +145,30 @@ func TestRetryAcrossAReshardWithAnUncheckedBucket(t *testing.T) {
 	again, err := appendAs(t.Context(), wr, "p", 0, "s", "x", AckLocal)
 	if err != nil || again.Epoch != first.Epoch || again.First != first.First {
 		t.Errorf("the retry returned %+v, %v; want %+v", again, err, first)
+	}
+}
+
+func TestEarlierProducersAreDownloadedOnce(t *testing.T) {
+	t.Parallel()
+	var reads atomic.Int64
+	w := newWorldOn(t, 1, func(d objstore.Driver) objstore.Driver {
+		return faultstore.Wrap(d, func(c faultstore.Call) faultstore.Fault {
+			if strings.HasPrefix(c.Key, segment.SegPrefix+segment.Chain{Epoch: 1}.String()) {
+				reads.Add(1)
+			}
+			return faultstore.Fault{}
+		})
+	})
+	wr := w.open("a")
+	_, err := appendAs(t.Context(), wr, "p", 0, "s", "x", AckShared)
+	noError(t, err)
+	w.mustClose(wr)
+	for start := range 2 {
+		w.reshard(uint32(2 + start))
+		reads.Store(0)
+		w.mustClose(w.open("b", func(o *Options) { o.ProducerCache = filepath.Join(w.root, "producers") }))
+		if n := reads.Load(); (n > 0) != (start == 0) {
+			t.Errorf("start %d read the first epoch's slots %d times", start, n)
+		}
 	}
 }
