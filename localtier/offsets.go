@@ -121,25 +121,44 @@ func (s *shardLog) loadCounter(ctx context.Context, stream string) (*counter, er
 			return nil, err
 		}
 	}
-	c := &counter{loading: make(chan struct{})}
+	c := cs.begin(stream)
+	cs.mu.Unlock()
+	end, err := s.readEnd(ctx, stream)
+	if err != nil {
+		cs.abandon(stream, c)
+		return nil, err
+	}
+	cs.finish(c, end, s.now())
+	return c, nil
+}
+
+// begin adds a counter that is loading, which the caller must finish or abandon. The lock is held.
+func (cs *counters) begin(stream string) *counter {
 	if cs.byStream == nil {
 		cs.byStream = map[string]*counter{}
 	}
-	cs.byStream[stream] = c
-	cs.mu.Unlock()
+	cs.byStream[stream] = &counter{loading: make(chan struct{})}
+	return cs.byStream[stream]
+}
 
-	end, err := s.readEnd(ctx, stream)
+func (cs *counters) finish(c *counter, end topic.End, now time.Time) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	close(c.loading)
-	if err != nil {
-		if cs.byStream[stream] == c {
-			delete(cs.byStream, stream)
-		}
-		return nil, err
+	*c = counter{absorbed: end, used: now}
+}
+
+// abandon leaves a counter to its next user, unless it is finished.
+func (cs *counters) abandon(stream string, c *counter) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if c.loading == nil {
+		return
 	}
-	*c = counter{absorbed: end, used: s.now()}
-	return c, nil
+	close(c.loading)
+	if cs.byStream[stream] == c {
+		delete(cs.byStream, stream)
+	}
 }
 
 // readEnd first publishes the rows that no counter has seen: those of an earlier run, and those
@@ -154,16 +173,23 @@ func (s *shardLog) readEnd(ctx context.Context, stream string) (topic.End, error
 	if err := s.publishPaused(ctx, &streamPause{name: stream}); err != nil {
 		return topic.End{}, err
 	}
-	cat, err := catalogWith[topic.Catalog](ctx, s.catalog, "Plan")
+	finder, err := s.finder(ctx)
 	if err != nil {
 		return topic.End{}, err
 	}
-	end, err := topic.Finder{Catalog: cat, Classes: s.classes, Prefix: s.limits.prefix.Get()}.End(ctx, stream)
-	if err == nil && end.Next > 0 && end.Skipped.To == end.Next && !end.Journaled {
+	end, err := finder.End(ctx, stream)
+	if err == nil && hasUnsavedGap(end) {
 		err = s.saveGap(ctx, stream, end)
 	}
 	return end, err
 }
+
+func (s *shardLog) finder(ctx context.Context) (topic.Finder, error) {
+	cat, err := catalogWith[topic.Catalog](ctx, s.catalog, "Plan")
+	return topic.Finder{Catalog: cat, Classes: s.classes, Prefix: s.limits.prefix.Get()}, err
+}
+
+func hasUnsavedGap(e topic.End) bool { return e.Next > 0 && e.Skipped.To == e.Next && !e.Journaled }
 
 // saveGap stores an end that follows a gap, also in the journal. Once a row follows the gap, nothing
 // else shows where it began. After a crash in here, the next owner starts again.
@@ -235,15 +261,21 @@ func (s *shardLog) saveEnds(ctx context.Context, quiet time.Duration) {
 	}
 	cs.mu.Unlock()
 	slices.SortFunc(due, func(a, b unsaved) int { return cmp.Compare(a.stream, b.stream) })
-	ctx, cancel := context.WithTimeout(ctx, markTimeout)
-	defer cancel()
-	for _, u := range due {
-		if err := topic.SaveEnd(ctx, statetable.Writable(s.catalog), u.stream, u.end); err != nil {
+	for page := range slices.Chunk(due, topic.Page) {
+		ends := make(map[string]topic.End, len(page))
+		for _, u := range page {
+			ends[u.stream] = u.end
+		}
+		ctx, cancel := context.WithTimeout(ctx, markTimeout+time.Duration(len(page)-1)*time.Millisecond)
+		err := topic.SaveEnds(ctx, statetable.Writable(s.catalog), ends)
+		if cancel(); err != nil {
 			s.log.Debug("cannot save the ends of all partitions", "chain", s.chain.String(), "error", err)
 			return
 		}
 		cs.mu.Lock()
-		u.c.saved = u.end.Last
+		for _, u := range page {
+			u.c.saved = u.end.Last
+		}
 		cs.mu.Unlock()
 	}
 }

@@ -103,6 +103,8 @@ func Run(t *testing.T, open Open) {
 		{"LostTrim", testLostTrim},
 		{"LostRetention", testLostRetention},
 		{"Plan", testPlan},
+		{"PlanStreams", testPlanStreams},
+		{"AuditAll", testAuditAll},
 		{"PlanEpochs", testPlanEpochs},
 		{"PlanMiddle", testPlanMiddle},
 		{"PlanOlderKeeps", testPlanOlderKeeps},

@@ -91,3 +91,45 @@ func testTeardownBatches(t *testing.T, open Open) {
 		t.Errorf("markers %+v remain and %+v are due, want only that of the stream that was deleted meanwhile", left, due)
 	}
 }
+
+// testPlanStreams compares the batch with Plan.
+func testPlanStreams(t *testing.T, open Open) {
+	w := NewWorld(t, open)
+	w.Absorb("expired:2 a:1")
+	for range 3 {
+		w.Absorb("a:2 trimmed:2 deleted:1")
+	}
+	_, err := catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{{Name: "deleted", Delete: true}, {Name: "trimmed", Below: w.Refs("trimmed")[1].LastPos()}})
+	w.OK(err)
+	_, err = w.raise(3, 1, w.Term)
+	w.OK(err)
+	var requests []catalog.PlanRequest
+	for _, name := range []string{"a", "missing", "expired", "trimmed", "deleted"} {
+		for _, at := range []segment.Pos{{}, {Epoch: 1, Seq: 2}, {Epoch: 1, Seq: 10}, {Epoch: 2, Seq: 1}} {
+			requests = append(requests, catalog.PlanRequest{Stream: name, From: at, Limit: 1}, catalog.PlanRequest{Stream: name, To: at})
+		}
+	}
+	got, err := streambatch.PlanStreams(w.Ctx, w.C, requests)
+	w.OK(err)
+	want, err := streambatch.PlanStreams(w.Ctx, struct{ streambatch.Planner }{w.C}, requests)
+	w.OK(err)
+	for i, r := range requests {
+		if !reflect.DeepEqual(got[i], want[i]) {
+			t.Errorf("%+v: got %+v, want %+v", r, got[i], want[i])
+		}
+	}
+}
+
+func testAuditAll(t *testing.T, open Open) {
+	w := NewWorld(t, open)
+	w.OK(streambatch.AuditAll(w.Ctx, w.C, []catalog.AuditRow{{Kind: "batch", Subject: "a", Detail: "1"}, {Kind: "batch", Subject: "b"}, {Kind: "batch", Subject: "c"}}))
+	events, err := w.C.AuditLog(w.Ctx, 0, 0)
+	w.OK(err)
+	var got []string
+	for _, e := range events {
+		if e.Kind == "batch" {
+			got = append(got, e.Subject+e.Detail)
+		}
+	}
+	Equal(t, "events", strings.Join(got, " "), "a1 b c")
+}

@@ -28,20 +28,35 @@ func (d *DB) ListState(ctx context.Context, prefix, after string, limit int) (ca
 	return page, err
 }
 
-// stateRange also reports whether the table exists.
+// GetStates returns the records that exist, by key, with one query.
+func (d *DB) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
+	page, _, err := d.queryState(ctx, "GetStates", "key = ANY($1::bytea[])", bytesOf(keys))
+	found := make(map[string]catalog.StateRecord, len(page.Records))
+	for _, r := range page.Records {
+		found[r.Key] = r
+	}
+	return found, err
+}
+
 func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (_ catalog.StatePage, exists bool, err error) {
+	page, exists, err := d.queryState(ctx, verb, "key BETWEEN $1::bytea AND $2::bytea ORDER BY key LIMIT $3::int8", []byte(first), []byte(last), int64(catalog.PageSize(limit)+1))
+	return staterules.Page(page.Records, limit, page.Now), exists, err
+}
+
+// queryState also reports whether the table exists.
+func (d *DB) queryState(ctx context.Context, verb, where string, args ...any) (_ catalog.StatePage, exists bool, err error) {
 	var records []catalog.StateRecord
 	var done *tx // its clock is read in the round trip that commits
 	read := func(t *tx) (err error) {
-		records, done, t.clockless = nil, t, verb == "GetState"
+		records, done, t.clockless = nil, t, verb != "ListState"
 		if exists, err = d.stateExists(t); err != nil || !exists {
 			return err
 		}
-		t.ask("SELECT "+column.States+" FROM state WHERE key BETWEEN $1::bytea AND $2::bytea ORDER BY key LIMIT $3::int8", func(scan column.Scan) error {
+		t.ask("SELECT "+column.States+" FROM state WHERE "+where, func(scan column.Scan) error {
 			r, err := column.State(scan)
 			records = append(records, r)
 			return err
-		}, []byte(first), []byte(last), int64(catalog.PageSize(limit)+1))
+		}, args...)
 		return nil
 	}
 	err = d.read(ctx, verb, read)
@@ -51,7 +66,7 @@ func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int
 	if err != nil {
 		return catalog.StatePage{}, false, err
 	}
-	return staterules.Page(records, limit, done.now), exists, nil
+	return catalog.StatePage{Records: records, Now: done.now}, exists, nil
 }
 
 // UpdateState implements catalog.StateStore.
@@ -111,15 +126,22 @@ func (d *DB) swapState(ctx context.Context, c catalog.StateChange, out *catalog.
 // updateState locks the rows that exist. A concurrent insert of a missing key violates the
 // primary key, and the transaction is then run again.
 func (t *tx) updateState(changes []catalog.StateChange) (version int64, err error) {
-	stored := make([]int64, len(changes))
+	keys, stored, highest := make([][]byte, len(changes)), map[string]int64{}, int64(0)
 	for i, c := range changes {
-		t.askOne("SELECT version FROM state WHERE key = $1::bytea FOR UPDATE", []any{[]byte(c.Key)}, nil, &stored[i])
+		keys[i] = []byte(c.Key)
 	}
+	t.ask("SELECT key, version FROM state WHERE key = ANY($1::bytea[]) ORDER BY key FOR UPDATE", func(scan column.Scan) error {
+		var key []byte
+		var v int64
+		err := scan(&key, &v)
+		stored[string(key)], highest = v, max(highest, v)
+		return err
+	}, keys)
 	// Every role that writes already has the right to use this sequence.
 	if _, err := t.one("SELECT nextval('marker_version')", nil, &version); err != nil {
 		return 0, err
 	}
-	if slices.ContainsFunc(stored, func(v int64) bool { return v >= version }) { // the catalog moved while this process ran
+	if highest >= version { // the catalog moved while this process ran
 		if err := t.raiseSequences(true, 0); err != nil {
 			return 0, err
 		}
@@ -127,19 +149,34 @@ func (t *tx) updateState(changes []catalog.StateChange) (version int64, err erro
 			return 0, err
 		}
 	}
-	for i, c := range changes {
-		if err := staterules.Compare(c, stored[i]); err != nil {
-			return 0, err
+	return version, t.writeState(changes, stored, version)
+}
+
+// writeState applies sorted changes with at most three statements.
+func (t *tx) writeState(changes []catalog.StateChange, stored map[string]int64, version int64) error {
+	var inserted, insertedValues, updated, updatedValues, deleted [][]byte
+	for _, c := range changes {
+		if err := staterules.Compare(c, stored[c.Key]); err != nil {
+			return err
 		}
-		row := []any{[]byte(c.Key), c.Value, version, column.Nanos(t.now)}
-		if stored[i] == 0 { // also before a delete, to lock the missing key
-			t.exec("INSERT INTO state VALUES ($1::bytea, $2::bytea, $3::int8, $4::int8)", row...)
+		if stored[c.Key] == 0 { // also before a delete, to lock the missing key
+			inserted, insertedValues = append(inserted, []byte(c.Key)), append(insertedValues, c.Value)
 		}
 		if c.Delete {
-			t.exec("DELETE FROM state WHERE key = $1::bytea", []byte(c.Key))
-		} else if stored[i] != 0 {
-			t.exec("UPDATE state SET value = $2::bytea, version = $3::int8, updated = $4::int8 WHERE key = $1::bytea", row...)
+			deleted = append(deleted, []byte(c.Key))
+		} else if stored[c.Key] != 0 {
+			updated, updatedValues = append(updated, []byte(c.Key)), append(updatedValues, c.Value)
 		}
 	}
-	return version, nil
+	const given = " FROM unnest($1::bytea[], $2::bytea[]) j(key, value)"
+	if len(inserted) > 0 {
+		t.exec("INSERT INTO state SELECT j.key, j.value, $3::int8, $4::int8"+given, inserted, insertedValues, version, column.Nanos(t.now))
+	}
+	if len(updated) > 0 {
+		t.exec("UPDATE state s SET value = j.value, version = $3::int8, updated = $4::int8"+given+" WHERE s.key = j.key", updated, updatedValues, version, column.Nanos(t.now))
+	}
+	if len(deleted) > 0 {
+		t.exec("DELETE FROM state WHERE key = ANY($1::bytea[])", deleted)
+	}
+	return nil
 }

@@ -76,3 +76,20 @@ func (d *DB) ResolveTeardowns(ctx context.Context, markers []catalog.MarkerRef) 
 		return nil
 	})
 }
+
+// AuditAll is Audit for many events in one transaction.
+func (d *DB) AuditAll(ctx context.Context, events []catalog.AuditRow) error {
+	if len(events) == 0 {
+		return nil
+	}
+	var kinds, subjects, details []string
+	for _, e := range events[:len(events)-1] {
+		kinds, subjects, details = append(kinds, plain(e.Kind)), append(subjects, plain(e.Subject)), append(details, plain(e.Detail))
+	}
+	return d.write(ctx, "AuditAll", func(t *tx) error {
+		last, err := events[len(events)-1], t.know()
+		t.exec("INSERT INTO audit (at, kind, subject, detail) SELECT $1::int8, * FROM unnest($2::text[], $3::text[], $4::text[])", column.Nanos(t.now), kinds, subjects, details)
+		t.audit(last.Kind, last.Subject, last.Detail) // it also deletes the oldest events
+		return err
+	})
+}

@@ -3,6 +3,7 @@ package streamops
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -73,8 +74,12 @@ func (m *Manager) ExpireCuts(ctx context.Context, cuts []catalog.StreamCut) erro
 		return err
 	}
 	return journal.BatchRepeatable(ctx, func(ctx context.Context) error {
-		_, err := catalog.TrimStreams(ctx, m.cat, cuts)
-		return err
+		for page := range slices.Chunk(cuts, batchSize) {
+			if _, err := catalog.TrimStreams(ctx, m.cat, page); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 

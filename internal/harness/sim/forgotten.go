@@ -197,6 +197,13 @@ func (c hidesState) GetState(ctx context.Context, key string) (catalog.StateReco
 	return c.Forwarder.GetState(ctx, c.key(key))
 }
 
+func (c hidesState) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
+	if calledFrom(c.from) {
+		keys = nil
+	}
+	return c.Forwarder.GetStates(ctx, keys)
+}
+
 func (c hidesState) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	return c.Forwarder.ListState(ctx, c.key(prefix), after, limit)
 }

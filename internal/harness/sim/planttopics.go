@@ -73,7 +73,7 @@ func topicPlants() []Plant {
 		plant("DeleteRecords overlooks acks=1", ruleFinal, writer(func(w broker.Writer) broker.Writer { return pausesNothing{w} }), topicLoad{hastyDeletes: 50}),
 		plant("a failover leaves no gap", ruleOffset, hiding(".skipDoubtfulOffsets"), topicLoad{members: 2, diesWithCatalog: true}, failover),
 		plant("a failover is not reported", ruleUnreported, hiding(".retireMirrorMarks"), topicLoad{diesWithCatalog: true}, failover),
-		plant("a rebuild leaves no gap", ruleOffset, hiding(".readEnd"), topicLoad{members: 1}, rebuilt, uploadsLate),
+		plant("a rebuild leaves no gap", ruleOffset, above(hidesEnds), topicLoad{members: 1}, rebuilt, uploadsLate),
 		plant("a rebuild's gap resets a group", ruleOffset, hiding(".skipLeadingGap"), topicLoad{members: 1, recordDeletes: 20, expiries: 3}, rebuilt),
 		plant("the gap after an expiry resets a group", ruleOffset, writer(func(w broker.Writer) broker.Writer { return forgetsGap{w} }), topicLoad{members: 1, ownerCrashes: 3, expiries: 4}),
 		plant("a gap at the end is not crossed", ruleOffset, func(cfg *Config) { cfg.Hooks.Fetched = func(f *topics.Fetched) { f.AtEnd = false } }, topicLoad{members: 1}, rebuilt, uploadsSoon),
@@ -137,6 +137,11 @@ func (w dropsSecondOrigin) AppendWith(ctx context.Context, stream string, rows [
 	return res, err
 }
 
+// hidesEnds shows a writer no saved end and no loss.
+func hidesEnds(c *verbs.Forwarder) catalog.Catalog {
+	return hidesState{verbs.Forward(hidesState{c, ".readEnds"}), ".readEnd"}
+}
+
 // trustsClaims lets a deletion rely on a stopped writer's claim alone.
 type trustsClaims struct{ hidesState }
 
@@ -169,6 +174,10 @@ func (c oneTopicID) GetState(ctx context.Context, key string) (catalog.StateReco
 		r.Value, err = json.Marshal(def)
 	}
 	return r, err
+}
+
+func (c oneTopicID) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
+	return statetable.GetStates(ctx, struct{ catalog.StateStore }{c}, keys)
 }
 
 type hidesDeletedBatches struct{ *verbs.Forwarder }

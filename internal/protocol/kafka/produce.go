@@ -138,7 +138,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	req.blocked = c.backlog.client
 	ctx, cancel := context.WithDeadline(c.reading, deadline)
 	defer cancel()
-	session := c.server.stack.Topics.For(c.session())
+	session := req.preload(ctx, c.server.stack.Topics.For(c.session()))
 	var stalled error
 	for i := range req.topics {
 		t, refusal := &req.topics[i], req.refusal
@@ -162,6 +162,22 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	// after a timeout, and after a producer's first batch, because an unknown producer may start at any
 	// sequence. With acks=0, closing is the only way to make the client refresh its metadata.
 	return stalled
+}
+
+func (r *produceRequest) preload(ctx context.Context, session *topics.Session) *topics.Session {
+	if r.refusal != nil {
+		return session
+	}
+	partitions := make([]topics.Partition, 0, 16) // on the stack for most requests
+	for _, t := range r.topics {
+		if r.version >= produceByID {
+			t.name, _ = session.NameOf(ctx, t.id) // its batches report the error
+		}
+		for i := range t.partitions {
+			partitions = append(partitions, topics.Partition{Topic: t.name, Index: t.partitions[i].index})
+		}
+	}
+	return session.Preload(ctx, access.Append, partitions)
 }
 
 // enqueueBatch sets p.pending. Of several faults it returns the one that Kafka finds first.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/streambatch"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -32,26 +33,45 @@ const recordTime = 5 * time.Second
 // event is a change that a caller requested.
 type event struct{ kind, subject, detail string }
 
-// record stores the event of a change that succeeded or may have, and returns the change's error.
-// It also runs after the caller has disconnected. An event that the catalog refuses is logged.
+// Outcome is a change that a caller requested, and its error.
+type Outcome struct {
+	Kind, Subject, Detail string
+	Err                   error
+}
+
+// record is RecordEvents for one change, and returns its error.
 func (s *Session) record(ctx context.Context, e event, changeErr error) error {
-	uncertain := IsAny(changeErr, catalog.ErrAmbiguous, objstore.ErrAmbiguous, objstore.ErrUnavailable, context.Canceled, context.DeadlineExceeded)
-	if s.events == nil || changeErr != nil && !uncertain {
-		return changeErr
-	}
-	detail := e.detail + " without a token"
+	s.RecordEvents(ctx, []Outcome{{e.kind, e.subject, e.detail, changeErr}})
+	return changeErr
+}
+
+// RecordEvents stores the events of the changes that succeeded or may have. It also runs after the
+// caller has disconnected. Events that the catalog refuses are logged.
+func (s *Session) RecordEvents(ctx context.Context, changes []Outcome) {
+	caller := " without a token"
 	if name := s.tokenName.Load(); name != nil {
-		detail = e.detail + " by token " + *name
+		caller = " by token " + *name
 	}
-	if uncertain {
-		detail += "; the request failed, and may not have been applied"
+	var events []catalog.AuditRow
+	for _, c := range changes {
+		e := catalog.AuditRow{Kind: c.Kind, Subject: c.Subject, Detail: c.Detail + caller}
+		if IsAny(c.Err, catalog.ErrAmbiguous, objstore.ErrAmbiguous, objstore.ErrUnavailable, context.Canceled, context.DeadlineExceeded) {
+			e.Detail += "; the request failed, and may not have been applied"
+		} else if c.Err != nil {
+			continue
+		}
+		events = append(events, e)
+	}
+	if s.events == nil {
+		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTime)
 	defer cancel()
-	if err := s.events.Audit(ctx, e.kind, e.subject, detail); err != nil {
-		s.opts.Logger.ErrorContext(ctx, "could not store the event of a change", "kind", e.kind, "subject", e.subject, "detail", detail, "err", err)
+	if err := streambatch.AuditAll(ctx, s.events, events); err != nil {
+		for _, e := range events {
+			s.opts.Logger.ErrorContext(ctx, "could not store the event of a change", "kind", e.Kind, "subject", e.Subject, "detail", e.Detail, "err", err)
+		}
 	}
-	return changeErr
 }
 
 // RecordEvent stores the event of a change that succeeded or may have, and returns changeErr.

@@ -83,7 +83,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	}
 	// These are checks, or route a request that an operation then checks.
 	helpers := []string{
-		"CheckChange", "CheckStream", "RecordEvent", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
+		"CheckChange", "CheckStream", "RecordEvent", "RecordEvents", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
 		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights",
 		"CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "Owner", "ShardOrigin",
 	}

@@ -2,7 +2,6 @@ package topics
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"sync"
@@ -46,6 +45,14 @@ func (s *Session) ListOffsets(ctx context.Context, lookups []*OffsetLookup) {
 	defer cancel(nil)
 	stalled := time.AfterFunc(math.MaxInt64, func() { cancel(context.DeadlineExceeded) })
 	defer stalled.Stop()
+	partitions := make([]Partition, len(lookups))
+	for i, l := range lookups {
+		partitions[i] = l.Partition
+	}
+	s = s.preload(ctx, access.View, partitions, lookupTime)
+	if lookups = s.listStarts(ctx, lookups); len(lookups) < len(partitions) {
+		stalled.Reset(lookupStall)
+	}
 	var next atomic.Int64
 	var workers sync.WaitGroup
 	for range min(len(lookups), maxLookups) {
@@ -58,6 +65,27 @@ func (s *Session) ListOffsets(ctx context.Context, lookups []*OffsetLookup) {
 		})
 	}
 	workers.Wait()
+}
+
+// listStarts fills in the first offsets that can be found together, and returns the other lookups.
+func (s *Session) listStarts(ctx context.Context, lookups []*OffsetLookup) (left []*OffsetLookup) {
+	r, err := s.caller.Rights(access.View)
+	opened := make([]*partition, len(lookups))
+	for i, l := range lookups {
+		s.mu.Lock()
+		p := s.partitions[l.Partition]
+		s.mu.Unlock()
+		if err == nil && l.Timestamp == Earliest && p != nil && r.Streams.Has(p.stream) && p.log == s.broker.StreamLog(p.stream) {
+			opened[i] = p
+		}
+	}
+	for i, offset := range s.starts(ctx, opened) {
+		l := lookups[i]
+		if l.Offset, l.RecordTime, l.Err = offset, -1, nil; offset < 0 {
+			left = append(left, l)
+		}
+	}
+	return left
 }
 
 func (l *OffsetLookup) run(ctx context.Context, s *Session) {
@@ -153,19 +181,10 @@ func (s *Service) largestTime(ctx context.Context, v *partitionView) (timedOffse
 
 // largestPublishedTime considers the refs of which every row is in the view.
 func (s *Service) largestPublishedTime(ctx context.Context, v *partitionView) (millis int64, _ error) {
-	for req := (catalog.PlanRequest{Stream: v.stream, To: v.end.Last, Limit: catalog.MaxPage}); ; {
-		plan, err := s.broker.Catalog().Plan(ctx, req)
-		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-			return 0, err
+	err := s.eachRef(ctx, []catalog.Stream{{Name: v.stream, Last: v.end.Last}}, func(r *catalog.Ref, first segment.Seq) {
+		if first == r.First && !v.end.Last.Less(r.LastPos()) {
+			millis = max(millis, millisOf(r.MaxTime))
 		}
-		for i := range plan.Refs {
-			ref := &plan.Refs[i]
-			if req.From = ref.LastPos().Next(); !plan.Dead(ref.FirstPos()) && !v.end.Last.Less(ref.LastPos()) {
-				millis = max(millis, millisOf(ref.MaxTime))
-			}
-		}
-		if !plan.More || len(plan.Refs) == 0 {
-			return millis, nil
-		}
-	}
+	})
+	return millis, err
 }

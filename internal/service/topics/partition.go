@@ -31,8 +31,8 @@ type partition struct {
 	live          atomic.Pointer[liveRows]
 	bookmarkLimit int
 
-	viewed, startChecked instant
-	refused              atomic.Pointer[int64] // the last offset whose read was slow and could not be detached
+	viewed, startChecked, loadStarted instant
+	refused                           atomic.Pointer[int64] // the last offset whose read was slow and could not be detached
 
 	mu        sync.Mutex
 	bookmarks []keptBookmark // the newest is last
@@ -76,9 +76,13 @@ func (s *Session) openPartition(ctx context.Context, scope string, p Partition) 
 	if !prefix.Has(stream) {
 		return nil, noTopic(p.Topic)
 	}
+	rec, preloaded := s.preloaded[p.Topic]
+	if preloaded && rec.CheckPartition(p) != nil {
+		return nil, rec.CheckPartition(p)
+	}
 	log := s.broker.StreamLog(stream)
 	if !log.Exists() {
-		if s.Cached(p.Topic).CheckPartition(p) != nil {
+		if !preloaded && s.Cached(p.Topic).CheckPartition(p) != nil {
 			rec, err := s.Definition(ctx, p.Topic)
 			if err = cmp.Or(err, rec.CheckPartition(p)); err != nil {
 				return nil, err

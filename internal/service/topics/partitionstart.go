@@ -64,21 +64,24 @@ func (f *fetch) refreshStarts(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, startAge)
 		defer cancel()
 		defer context.AfterFunc(s.running, cancel)()
-		for _, p := range due {
-			wakeup.Yield(ctx)
-			_ = s.refreshStart(ctx, p) // fetches keep the last offset; ListOffset reports the error
-		}
+		_ = s.refreshAll(ctx, due) // fetches keep the last offset; ListOffset reports the error
 	}(wakeup.Of(ctx).Start(context.WithoutCancel(ctx), "starts"), f.Service)
 	if unknown {
 		awaitDone(ctx, done, readPatience)
 	}
 }
 
-func (s *Service) refreshStart(ctx context.Context, p *partition) (err error) {
+func (s *Service) refreshAll(ctx context.Context, due []*partition) (err error) {
 	defer confinePanic(&err)
-	v, err := p.view(ctx)
-	if err == nil {
-		_, err = s.start(ctx, p, &v)
+	wakeup.Yield(ctx)
+	for i, offset := range s.starts(ctx, due) {
+		if offset < 0 {
+			wakeup.Yield(ctx)
+			var v partitionView
+			if v, err = due[i].view(ctx); err == nil {
+				_, err = s.start(ctx, due[i], &v)
+			}
+		}
 	}
 	return err
 }

@@ -157,15 +157,22 @@ func (s *Service) loadEnds(ctx context.Context, log broker.Log) error {
 	if all == nil {
 		return errNotYet
 	}
+	var streams []string
 	for _, name := range slices.Sorted(maps.Keys(all.ByName)) {
 		rec := all.ByName[name]
 		for i := range rec.Partitions {
 			if stream := s.broker.PrefixCache().Get().Stream(name, i); !rec.Deleting && log.Takes(stream) {
-				// Any other error is reported to the partition's next user.
-				if _, err := log.Topics().End(ctx, stream); broker.IsOutage(err) || ctx.Err() != nil {
-					return err
-				}
+				streams = append(streams, stream)
 			}
+		}
+	}
+	// Any other error than an outage is reported to the partition's next user.
+	if err := log.Topics().Load(ctx, streams); broker.IsOutage(err) {
+		return err
+	}
+	for _, stream := range streams {
+		if _, err := log.Topics().End(ctx, stream); broker.IsOutage(err) || ctx.Err() != nil {
+			return cmp.Or(err, ctx.Err())
 		}
 	}
 	return nil

@@ -59,7 +59,8 @@ type Session struct {
 
 	directory    *Directory // see directoryOnce
 	directoryErr error
-	endMissed    bool // see awaitEnd
+	preloaded    map[string]Definition // see Preload
+	endMissed    bool                  // see awaitEnd
 }
 
 // For returns a session with the caller and epoch of a broker session.

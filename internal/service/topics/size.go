@@ -9,19 +9,19 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/streambatch"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
 const (
 	// sizePoll is how often retention.bytes is applied. A round that deletes costs one journal entry.
 	sizePoll = 30 * time.Second
-	// sizePage is how many partitions a round measures, and how many streams or refs one query reads.
-	sizePage = 1000
+	// sizePage is how many partitions are measured together.
+	sizePage = 250
 )
 
 // storedRun is a partition's live rows in one object.
@@ -31,31 +31,52 @@ type storedRun struct {
 	prorated bool  // some of the object's rows are not included
 }
 
-// storedRuns lists a partition's published rows in order. Lost rows have no size.
-func (s *Service) storedRuns(ctx context.Context, stream string) (runs []storedRun, _ error) {
-	for page := (catalog.PlanRequest{Stream: stream, Limit: sizePage}); ; {
-		plan, err := s.broker.Catalog().Plan(ctx, page)
-		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-			return nil, fmt.Errorf("measure stream %q: %w", stream, err)
-		}
-		for i := range plan.Refs {
-			r := &plan.Refs[i]
-			first := r.First
-			for _, from := range []segment.Pos{page.From, plan.LiveIn(r.Epoch)} {
-				if from.Epoch == r.Epoch {
-					first = max(first, from.Seq)
-				}
-			}
-			run := storedRun{last: r.LastPos(), prorated: first > r.First}
-			if r.Kind != catalog.RefLost {
-				run.bytes = int64(float64(r.Last-first+1) / float64(r.Last-r.First+1) * float64(r.Bytes))
-			}
-			runs, page.From = append(runs, run), run.last.Next()
-		}
-		if !plan.More {
-			return runs, nil
-		}
+// eachRef visits the refs of each stream in order, through its Last. first is the first seq that
+// is live and was not visited before. One query reads about catalog.MaxPage refs of all streams.
+func (s *Service) eachRef(ctx context.Context, streams []catalog.Stream, visit func(r *catalog.Ref, first segment.Seq)) error {
+	var pending []catalog.PlanRequest
+	for _, st := range streams {
+		pending = append(pending, catalog.PlanRequest{Stream: st.Name, To: st.Last})
 	}
+	for len(pending) > 0 {
+		for i := range pending {
+			pending[i].Limit = max(catalog.MaxPage/len(pending), 1)
+		}
+		plans, err := streambatch.PlanStreams(ctx, s.broker.Catalog(), pending)
+		if err != nil {
+			return fmt.Errorf("list the objects of stream %q: %w", pending[0].Stream, err)
+		}
+		var more []catalog.PlanRequest
+		for i, page := range pending {
+			for _, r := range plans[i].Refs {
+				first := r.First
+				for _, from := range []segment.Pos{page.From, plans[i].LiveIn(r.Epoch)} {
+					if from.Epoch == r.Epoch {
+						first = max(first, from.Seq)
+					}
+				}
+				visit(&r, first)
+				page.From = r.LastPos().Next()
+			}
+			if plans[i].More {
+				more = append(more, page)
+			}
+		}
+		pending = more
+	}
+	return nil
+}
+
+// storedRuns lists each stream's published rows in order. Lost rows have no size.
+func (s *Service) storedRuns(ctx context.Context, streams []catalog.Stream) (map[string][]storedRun, error) {
+	runs := map[string][]storedRun{}
+	return runs, s.eachRef(ctx, streams, func(r *catalog.Ref, first segment.Seq) {
+		run := storedRun{last: r.LastPos(), prorated: first > r.First}
+		if r.Kind != catalog.RefLost {
+			run.bytes = int64(float64(r.Last-first+1) / float64(r.Last-r.First+1) * float64(r.Bytes))
+		}
+		runs[r.Stream] = append(runs[r.Stream], run)
+	})
 }
 
 // sizeCut returns the position before which rows can be deleted while at least limit bytes remain,
@@ -75,7 +96,7 @@ func sizeCut(runs []storedRun, limit int64) segment.Pos {
 
 // findStreams omits the streams without live rows.
 func (s *Service) findStreams(ctx context.Context, names []string) (all []catalog.Stream, _ error) {
-	for page := range slices.Chunk(names, sizePage) {
+	for page := range slices.Chunk(names, topic.Page) {
 		found, err := catalog.FindStreams(ctx, s.broker.Catalog(), page)
 		if err != nil {
 			return nil, err
@@ -111,18 +132,18 @@ func (s *Session) Sizes(ctx context.Context, wanted func(Partition) bool) (out [
 		}
 	}
 	streams, err := s.findStreams(ctx, slices.Sorted(maps.Keys(index)))
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(describeAtOnce)
-	for _, st := range streams {
-		g.Go(func() error {
-			runs, err := s.storedRuns(ctx, st.Name)
+	for page := range slices.Chunk(streams, sizePage) {
+		measured, err := s.storedRuns(ctx, page)
+		if err != nil {
+			return out, err
+		}
+		for stream, runs := range measured {
 			for _, run := range runs {
-				out[index[st.Name]].Bytes += run.bytes
+				out[index[stream]].Bytes += run.bytes
 			}
-			return err
-		})
+		}
 	}
-	return out, cmp.Or(g.Wait(), err)
+	return out, err
 }
 
 // sizeRetention applies retention.bytes. It needs only the catalog, so a writer also covers the
@@ -175,15 +196,20 @@ func (r *sizeRetention) step(ctx context.Context) error {
 	})
 	r.round++
 	var cuts []catalog.StreamCut
-	for i := 0; err == nil && i < min(len(due), sizePage) && time.Since(began) < topicsStepTime/2; i++ {
-		stream, limit := due[i].Name, limited[due[i].Name].Configs.sizeLimit()
-		var runs []storedRun
-		runs, err = r.storedRuns(ctx, stream)
-		r.measured[stream] = measurement{round: r.round} // due again, unless it needs no cut
-		if below := sizeCut(runs, limit); below != (segment.Pos{}) {
-			cuts = append(cuts, catalog.StreamCut{Name: stream, Below: below})
-		} else if err == nil {
-			r.measured[stream] = measurement{due[i].Last, limit, r.round}
+	for page := range slices.Chunk(due, sizePage) {
+		var runs map[string][]storedRun
+		runs, err = r.storedRuns(ctx, page)
+		for _, st := range page {
+			limit := limited[st.Name].Configs.sizeLimit()
+			r.measured[st.Name] = measurement{round: r.round} // due again, unless it needs no cut
+			if below := sizeCut(runs[st.Name], limit); below != (segment.Pos{}) {
+				cuts = append(cuts, catalog.StreamCut{Name: st.Name, Below: below})
+			} else if err == nil {
+				r.measured[st.Name] = measurement{st.Last, limit, r.round}
+			}
+		}
+		if err != nil || time.Since(began) >= topicsStepTime/2 {
+			break
 		}
 	}
 	return errors.Join(err, r.trim(ctx, cuts, limited))

@@ -74,6 +74,27 @@ func (s *Service) Definition(ctx context.Context, name string) (rec Definition, 
 	return rec, nil
 }
 
+// DefinitionsOf is Definition for many names, with one query.
+func (s *Service) DefinitionsOf(ctx context.Context, names []string) (map[string]Definition, error) {
+	var keys []string
+	defined := map[string]Definition{}
+	for _, name := range names {
+		if _, seen := defined[name]; !seen && len(name) <= topic.MaxName {
+			keys, defined[name] = append(keys, topic.TopicKeys+name), Definition{}
+		}
+	}
+	stored, err := statetable.GetStates(ctx, s.broker.State(), keys)
+	for _, key := range keys {
+		if r, ok := stored[key]; ok && err == nil {
+			defined[key[len(topic.TopicKeys):]], err = decodeTopic(&r)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("look up topics: %w", err)
+	}
+	return defined, nil
+}
+
 // Definitions returns every topic by name, including those that are being deleted.
 func (s *Service) Definitions(ctx context.Context) (map[string]Definition, error) {
 	stored, err := catalog.AllState(ctx, s.broker.State(), topic.TopicKeys)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
@@ -138,14 +137,15 @@ func change[T any](ctx context.Context, j *Journal, commit func() (T, error), no
 				return err
 			}
 		}
-		if result, err = commit(); err != nil {
+		if result, err = commit(); err != nil && !errors.Is(err, catalog.ErrConflict) {
 			return err
 		}
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.journal = j
-		note(b, result)
-		return nil
+		if b.journal = j; err == nil { // the retry after a conflict does not read the bucket again
+			note(b, result)
+		}
+		return err
 	})
 	return result, err
 }
@@ -183,11 +183,19 @@ func (b *batch) addTrims(ctx context.Context, e *entry) error {
 		if len(streams) < len(names) {
 			return ErrUndone
 		}
+		ends, err := e.endsOfEmptied(ctx, streams)
+		if err != nil {
+			return err
+		}
 		for i := range streams {
 			if streams[i].LiveFrom.Less(b.trims[streams[i].Name]) {
 				return ErrUndone
 			}
-			if err := cmp.Or(e.addStream(&streams[i]), e.addEnd(ctx, &streams[i])); err != nil {
+			err := e.addStream(&streams[i])
+			if r, ok := ends[topic.EndKey(streams[i].Name)]; ok && err == nil {
+				err = e.addState(State{Key: []byte(r.Key), Value: r.Value})
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -195,20 +203,16 @@ func (b *batch) addTrims(ctx context.Context, e *entry) error {
 	return nil
 }
 
-// addEnd adds the saved end of a partition that has no rows left, so that its offsets continue
-// without a gap after a rebuild.
-func (e *entry) addEnd(ctx context.Context, s *catalog.Stream) error {
-	if !s.Last.Less(s.LiveFrom) || topic.PrefixOf(s.Name) == "" {
-		return nil
+// endsOfEmptied reads the saved ends of the partitions that have no rows left, so that their offsets
+// continue without a gap after a rebuild.
+func (e *entry) endsOfEmptied(ctx context.Context, streams []catalog.Stream) (map[string]catalog.StateRecord, error) {
+	var keys []string
+	for _, s := range streams {
+		if s.Last.Less(s.LiveFrom) && topic.PrefixOf(s.Name) != "" {
+			keys = append(keys, topic.EndKey(s.Name))
+		}
 	}
-	r, err := catalog.StateOf(e.cat).GetState(ctx, topic.EndKey(s.Name))
-	if errors.Is(err, catalog.ErrNotFound) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	return e.addState(State{Key: []byte(r.Key), Value: r.Value})
+	return statetable.GetStates(ctx, catalog.StateOf(e.cat), keys)
 }
 
 func (b *batch) addLosses(ctx context.Context, e *entry) error {
@@ -225,45 +229,20 @@ func (b *batch) addLosses(ctx context.Context, e *entry) error {
 	return e.addSpans(b.lost)
 }
 
-// listDeletes reads the records of many deletes with one query. It may leave some out.
-func (b *batch) listDeletes(ctx context.Context, e *entry) (map[string]catalog.StateRecord, error) {
-	const worthListing = 16
-	listed, deletes := map[string]catalog.StateRecord{}, 0
-	for key := range b.state {
-		if strings.HasPrefix(key, statetable.Deleted) {
-			deletes++
-		}
-	}
-	if deletes < worthListing {
-		return listed, nil
-	}
-	page, err := catalog.StateOf(e.cat).ListState(ctx, statetable.Deleted, "", catalog.MaxPage)
-	for _, r := range page.Records {
-		listed[r.Key] = r
-	}
-	return listed, err
-}
-
 func (b *batch) addState(ctx context.Context, e *entry) error {
-	listed, err := b.listDeletes(ctx, e)
-	if err != nil {
-		return err
-	}
-	for _, key := range slices.Sorted(maps.Keys(b.state)) {
-		var err error
-		r, ok := listed[key]
-		if !ok {
-			r, err = catalog.StateOf(e.cat).GetState(ctx, key)
-		}
-		deleted := errors.Is(err, catalog.ErrNotFound)
-		if err != nil && !deleted {
+	for keys := range slices.Chunk(slices.Sorted(maps.Keys(b.state)), pageSize) {
+		stored, err := statetable.GetStates(ctx, catalog.StateOf(e.cat), keys)
+		if err != nil {
 			return err
 		}
-		if r.Version < b.state[key] || b.state[key] == 0 && !deleted {
-			return ErrUndone
-		}
-		if err := e.addState(State{Key: []byte(key), Value: r.Value, Deleted: deleted}); err != nil {
-			return err
+		for _, key := range keys {
+			r, exists := stored[key]
+			if r.Version < b.state[key] || b.state[key] == 0 && exists {
+				return ErrUndone
+			}
+			if err := e.addState(State{Key: []byte(key), Value: r.Value, Deleted: !exists}); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

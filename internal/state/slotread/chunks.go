@@ -21,11 +21,12 @@ type Chunks struct {
 	footer *segment.Footer
 	from   int64 // of window in the object
 	window []byte
+	most   int64 // bytes of a window with several chunks
 }
 
 // NewChunks reads the chunks that footer lists.
 func NewChunks(ctx context.Context, store *objstore.Store, key string, footer *segment.Footer) *Chunks {
-	return &Chunks{ctx: ctx, store: store, key: key, footer: footer}
+	return &Chunks{ctx: ctx, store: store, key: key, footer: footer, most: chunkWindow}
 }
 
 // Raw is the raw bytes of chunk i, the caller's to keep.
@@ -48,7 +49,7 @@ func (c *Chunks) Raw(i int) ([]byte, error) {
 func (c *Chunks) read(i int) error {
 	first, end := &c.footer.Chunks[i], c.footer.Chunks[i].End()
 	for _, next := range c.footer.Chunks[i+1:] {
-		if next.End()-first.Offset > chunkWindow {
+		if next.End()-first.Offset > c.most {
 			break
 		}
 		end = next.End()

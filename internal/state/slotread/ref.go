@@ -11,7 +11,11 @@ import (
 
 // EachRow visits a ref's rows in [from, to]. A row's bytes are valid only during its visit.
 func EachRow(ctx context.Context, classes objstore.Classes, ref *catalog.Ref, from, to segment.Seq, visit func(segment.Row) (more bool)) error {
-	return EachFrame(ctx, classes, ref, from, to, func(f *segment.Frame) (more bool, _ error) {
+	return EachFrame(ctx, classes, ref, from, to, rowsIn(from, to, visit))
+}
+
+func rowsIn(from, to segment.Seq, visit func(segment.Row) (more bool)) func(*segment.Frame) (more bool, _ error) {
+	return func(f *segment.Frame) (more bool, _ error) {
 		rows := f.Rows()
 		for row := (segment.Row{}); rows.Next(&row); {
 			if from <= row.Seq && row.Seq <= to && !visit(row) {
@@ -19,7 +23,7 @@ func EachRow(ctx context.Context, classes objstore.Classes, ref *catalog.Ref, fr
 			}
 		}
 		return true, rows.Err()
-	})
+	}
 }
 
 // EachFrame visits the frames of those chunks of a ref that have rows in [from, to]. If a copy of the
@@ -44,10 +48,7 @@ func EachFrame(ctx context.Context, classes objstore.Classes, ref *catalog.Ref, 
 
 // eachFrameIn advances from past each chunk that it has visited.
 func eachFrameIn(ctx context.Context, store *objstore.Store, ref *catalog.Ref, from *segment.Seq, to segment.Seq, visit func(*segment.Frame) (more bool, _ error)) error {
-	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := store.ReadSuffix(ctx, ref.Key, n)
-		return tail, info.Size, err
-	})
+	footer, err := readFooter(ctx, store, ref.Key)
 	if err != nil {
 		return err
 	}
@@ -63,17 +64,31 @@ func eachFrameIn(ctx context.Context, store *objstore.Store, ref *catalog.Ref, f
 		if err != nil {
 			return err
 		}
-		for len(raw) > 0 {
-			f, n, err := segment.ParseChunkFrame(raw)
-			if err != nil {
-				return err
-			}
-			if more, err := visit(&f); err != nil || !more {
-				return err
-			}
-			raw = raw[n:]
+		if more, err := eachFrameOf(raw, visit); err != nil || !more {
+			return err
 		}
 		*from = wanted.Chunks[i].Last + 1
 	}
 	return nil
+}
+
+func eachFrameOf(chunk []byte, visit func(*segment.Frame) (more bool, _ error)) (more bool, _ error) {
+	for len(chunk) > 0 {
+		f, n, err := segment.ParseChunkFrame(chunk)
+		if err != nil {
+			return false, err
+		}
+		if more, err := visit(&f); err != nil || !more {
+			return false, err
+		}
+		chunk = chunk[n:]
+	}
+	return true, nil
+}
+
+func readFooter(ctx context.Context, store *objstore.Store, key string) (*segment.Footer, error) {
+	return segment.ReadFooter(func(n int64) ([]byte, int64, error) {
+		tail, info, err := store.ReadSuffix(ctx, key, n)
+		return tail, info.Size, err
+	})
 }

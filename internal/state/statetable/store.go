@@ -3,6 +3,7 @@ package statetable
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/unwrap"
@@ -70,4 +71,26 @@ func Missing[C any](ctx context.Context, c C) (bool, error) {
 		return errors.Is(err, catalog.ErrNoState), nil
 	}
 	return false, err
+}
+
+// batchGetter is a state store that reads many records with one query.
+type batchGetter interface {
+	GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error)
+}
+
+// GetStates returns the records that exist, by key. Keys may repeat.
+func GetStates(ctx context.Context, s catalog.StateStore, keys []string) (map[string]catalog.StateRecord, error) {
+	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
+	if b, ok := s.(batchGetter); ok && len(keys) > 1 {
+		return b.GetStates(ctx, keys)
+	}
+	found := map[string]catalog.StateRecord{}
+	for _, key := range keys {
+		if r, err := s.GetState(ctx, key); err == nil {
+			found[key] = r
+		} else if !errors.Is(err, catalog.ErrNotFound) {
+			return nil, err
+		}
+	}
+	return found, nil
 }

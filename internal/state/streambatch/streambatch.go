@@ -96,3 +96,50 @@ func ResolveTeardowns(ctx context.Context, c Walker, markers []catalog.MarkerRef
 	}
 	return nil
 }
+
+// Planner is the part of a catalog.Catalog that PlanStreams needs.
+type Planner interface {
+	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
+}
+
+type batchPlanner interface {
+	PlanStreams(ctx context.Context, requests []catalog.PlanRequest) ([]catalog.Plan, error)
+}
+
+// PlanStreams returns a plan for each request. That of a stream that does not exist is zero.
+func PlanStreams(ctx context.Context, c Planner, requests []catalog.PlanRequest) ([]catalog.Plan, error) {
+	if b, ok := c.(batchPlanner); ok && len(requests) > 1 {
+		return b.PlanStreams(ctx, requests)
+	}
+	plans := make([]catalog.Plan, len(requests))
+	for i, r := range requests {
+		if plan, err := c.Plan(ctx, r); err == nil {
+			plans[i] = plan
+		} else if !errors.Is(err, catalog.ErrNotFound) {
+			return nil, err
+		}
+	}
+	return plans, nil
+}
+
+// EventLog is the part of a catalog.Catalog that AuditAll needs.
+type EventLog interface {
+	Audit(ctx context.Context, kind, subject, detail string) error
+}
+
+type batchEventLog interface {
+	AuditAll(ctx context.Context, events []catalog.AuditRow) error
+}
+
+// AuditAll is Audit for each event's kind, subject and detail. An error can leave some of them stored.
+func AuditAll(ctx context.Context, c EventLog, events []catalog.AuditRow) error {
+	if b, ok := c.(batchEventLog); ok && len(events) > 1 {
+		return b.AuditAll(ctx, events)
+	}
+	for _, e := range events {
+		if err := c.Audit(ctx, e.Kind, e.Subject, e.Detail); err != nil {
+			return err
+		}
+	}
+	return nil
+}

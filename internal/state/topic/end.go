@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -61,23 +63,39 @@ func LoadEnd(ctx context.Context, state catalog.StateStore, stream string) (e En
 
 // SaveEnd saves e, unless the saved End is at the same or a later row.
 func SaveEnd(ctx context.Context, state catalog.StateStore, stream string, e End) error {
-	return e.saveOver(ctx, state, stream, func(saved End) bool { return saved.Last.Less(e.Last) })
+	return SaveEnds(ctx, state, map[string]End{stream: e})
+}
+
+// SaveEnds is SaveEnd for up to Page streams in one transaction.
+func SaveEnds(ctx context.Context, state catalog.StateStore, ends map[string]End) error {
+	return saveOver(ctx, state, ends, func(saved, e End) bool { return saved.Last.Less(e.Last) })
 }
 
 // SaveGap is SaveEnd, but also writes if the saved End is after the same gap.
 func SaveGap(ctx context.Context, state catalog.StateStore, stream string, e End) error {
-	return e.saveOver(ctx, state, stream, func(saved End) bool {
+	return saveOver(ctx, state, map[string]End{stream: e}, func(saved, e End) bool {
 		return saved.Last.Less(e.Last) || saved.Last == e.Last && saved.Skipped == e.Skipped
 	})
 }
 
-func (e End) saveOver(ctx context.Context, state catalog.StateStore, stream string, replaces func(saved End) bool) error {
+func saveOver(ctx context.Context, state catalog.StateStore, ends map[string]End, replaces func(saved, e End) bool) error {
+	streams, keys := slices.Sorted(maps.Keys(ends)), make([]string, len(ends))
+	for i, stream := range streams {
+		keys[i] = EndKey(stream)
+	}
 	for {
-		saved, version, err := LoadEnd(ctx, state, stream)
-		if err != nil || !replaces(saved) {
+		stored, err := statetable.GetStates(ctx, state, keys)
+		var changes []catalog.StateChange
+		for i := 0; err == nil && i < len(keys); i++ {
+			var saved End
+			if err = decode(stored[keys[i]], &saved); replaces(saved, ends[streams[i]]) {
+				changes = append(changes, ends[streams[i]].Put(streams[i], stored[keys[i]].Version))
+			}
+		}
+		if err != nil || len(changes) == 0 {
 			return err
 		}
-		if _, err = state.UpdateState(ctx, e.Put(stream, version)); !errors.Is(err, catalog.ErrConflict) {
+		if _, err = state.UpdateState(ctx, changes...); !errors.Is(err, catalog.ErrConflict) {
 			return err
 		}
 	}
@@ -85,15 +103,18 @@ func (e End) saveOver(ctx context.Context, state catalog.StateStore, stream stri
 
 func load[T any](ctx context.Context, state catalog.StateStore, key string, into *T) (version int64, _ error) {
 	r, err := state.GetState(ctx, key)
-	switch {
-	case errors.Is(err, catalog.ErrNotFound):
-		return 0, nil
-	case err != nil:
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return 0, fmt.Errorf("read the state record %q: %w", key, err)
-	case json.Unmarshal(r.Value, into) != nil:
-		return 0, unreadable(key)
 	}
-	return r.Version, nil
+	return r.Version, decode(r, into)
+}
+
+// decode ignores the zero record.
+func decode[T any](r catalog.StateRecord, into *T) error {
+	if r.Version != 0 && json.Unmarshal(r.Value, into) != nil {
+		return unreadable(r.Key)
+	}
+	return nil
 }
 
 func unreadable(key string) error {

@@ -71,6 +71,11 @@ type Log interface {
 	// End returns the end of the rows that consumers may see, which are the absorbed and the
 	// mirrored ones. Only a partition's first use makes requests.
 	End(ctx context.Context, stream string) (End, error)
+	// Load shares the requests of the first use among some partitions of one shard. Those that it
+	// leaves out are loaded singly.
+	Load(ctx context.Context, streams []string) error
+	// Loaded reports whether End needs no request.
+	Loaded(stream string) bool
 	// AwaitVisible returns the seq after a shard's absorbed and mirrored rows, once they include seq.
 	// With seq 0 it does not wait. End then covers those rows.
 	AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error)

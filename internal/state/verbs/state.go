@@ -5,12 +5,24 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // GetState forwards to the catalog's state store.
 func (x *around) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
 	return one(ctx, x, Verb{Name: "GetState", About: []any{withoutID(key)}}, func(ctx context.Context) (catalog.StateRecord, error) {
 		return catalog.StateOf(x.catalog).GetState(ctx, key)
+	})
+}
+
+// GetStates forwards the optional batch read.
+func (x *around) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
+	v := Verb{Name: "GetStates"}
+	if len(keys) > 0 {
+		v.About = []any{withoutID(keys[0]), len(keys)}
+	}
+	return one(ctx, x, v, func(ctx context.Context) (map[string]catalog.StateRecord, error) {
+		return statetable.GetStates(ctx, catalog.StateOf(x.catalog), keys)
 	})
 }
 

@@ -28,3 +28,17 @@ func (x *around) ResolveTeardowns(ctx context.Context, markers []catalog.MarkerR
 	})
 	return err
 }
+
+// PlanStreams forwards the optional batch plan.
+func (x *around) PlanStreams(ctx context.Context, requests []catalog.PlanRequest) ([]catalog.Plan, error) {
+	return one(ctx, x, Verb{Name: "PlanStreams", About: []any{requests}}, func(ctx context.Context) ([]catalog.Plan, error) {
+		return streambatch.PlanStreams(ctx, x.catalog, requests)
+	})
+}
+
+// AuditAll forwards the optional batch of events.
+func (x *around) AuditAll(ctx context.Context, events []catalog.AuditRow) error {
+	return x.call(ctx, Verb{Name: "AuditAll", Mutates: true, About: []any{len(events)}}, func(ctx context.Context) error {
+		return streambatch.AuditAll(ctx, x.catalog, events)
+	})
+}

@@ -122,6 +122,13 @@ func (g *Guard) Catalog() catalog.Catalog {
 			case segment.Chain:
 				read.chain = about
 			}
+		case "PlanStreams":
+			requests, _ := v.About[0].([]catalog.PlanRequest)
+			reads := make([]subject, len(requests))
+			for i, r := range requests {
+				reads[i] = subject{stream: r.Stream, to: r.To}
+			}
+			return g.guarded(ctx, do, true, reads...)
 		case "Streams", "FindStreams":
 			read.chain, _ = ctx.Value(readingKey{}).(segment.Chain)
 		case "Chain", "Terms": // a stale catalog would hide new rows, or call a valid token invalid
@@ -133,11 +140,18 @@ func (g *Guard) Catalog() catalog.Catalog {
 		default:
 			return do(ctx)
 		}
+		// Status must work in any state. FindStreams of all chains serves only to look up trims.
+		return g.guarded(ctx, do, v.Name != "Status" && (v.Name != "FindStreams" || read != subject{}), read)
+	})
+}
+
+// guarded makes a catalog call that depends on some subjects.
+func (g *Guard) guarded(ctx context.Context, do func(context.Context) error, needsRows bool, reads ...subject) error {
+	needsRows = needsRows && ctx.Value(registeredKey{}) == nil
+	for _, read := range reads {
 		if err := g.admit(ctx, read); err != nil {
 			return err
 		}
-		// Status must work in any state. FindStreams of all chains serves only to look up trims.
-		needsRows := v.Name != "Status" && (v.Name != "FindStreams" || read != subject{}) && ctx.Value(registeredKey{}) == nil
 		if needsRows {
 			if err := g.probeEnds(ctx, read); err != nil {
 				return err
@@ -146,19 +160,21 @@ func (g *Guard) Catalog() catalog.Catalog {
 				return err
 			}
 		}
-		err := g.timed(func() error { return do(ctx) })
-		if !g.interrupted.Load() || errors.Is(err, catalog.ErrUnavailable) {
-			return err
-		}
-		// The driver may have waited out a restore and read the restored catalog.
+	}
+	err := g.timed(func() error { return do(ctx) })
+	if !g.interrupted.Load() || errors.Is(err, catalog.ErrUnavailable) {
+		return err
+	}
+	// The driver may have waited out a restore and read the restored catalog.
+	for _, read := range reads {
 		if err := g.admit(ctx, read); err != nil {
 			return err
 		}
 		if pending := g.pendingFor(read); needsRows && len(pending) > 0 {
 			return pending[0].err()
 		}
-		return err
-	})
+	}
+	return err
 }
 
 // timed makes a catalog call and notes whether the catalog was interrupted.

@@ -1,0 +1,113 @@
+package topics
+
+import (
+	"context"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/slotread"
+	"github.com/strandline/strandline/internal/state/streambatch"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// startSearch is one partition of starts.
+type startSearch struct {
+	*partition
+	end    topic.End
+	known  bookmark
+	offset *int64
+}
+
+func (s startSearch) found(first bookmark) {
+	s.noteFirst(first)
+	s.remember(first.offset, first)
+	*s.offset = first.offset
+}
+
+// starts is start for many partitions, with two queries per topic.Page, and shared reads of the
+// bucket. It returns -1 for those that it leaves to start, and for nil.
+func (s *Service) starts(ctx context.Context, partitions []*partition) []int64 {
+	offsets := slices.Repeat([]int64{-1}, len(partitions))
+	var searches []startSearch
+	for i, p := range partitions {
+		if len(partitions) > 1 && p != nil && p.endLoaded() {
+			if v, err := p.view(ctx); err == nil && v.end.Last != (segment.Pos{}) {
+				searches = append(searches, startSearch{p, v.end, p.knownFirst(), &offsets[i]})
+			}
+		}
+	}
+	for page := range slices.Chunk(searches, topic.Page) {
+		ctx, cancel := context.WithTimeout(ctx, lookupTime)
+		left, err := s.confirmStarts(ctx, page)
+		if err == nil && len(left) > 0 {
+			err = s.readStarts(ctx, left)
+			s.changes.Add(1)
+		}
+		if cancel(); err != nil {
+			break
+		}
+	}
+	return offsets
+}
+
+// confirmStarts returns the searches whose first row is unknown or has been deleted.
+func (s *Service) confirmStarts(ctx context.Context, searches []startSearch) (left []startSearch, _ error) {
+	var known []startSearch
+	var requests []catalog.PlanRequest
+	for _, p := range searches {
+		if at := p.known.pos; at == (segment.Pos{}) {
+			left = append(left, p)
+		} else {
+			known, requests = append(known, p), append(requests, catalog.PlanRequest{Stream: p.stream, From: at, To: at, Limit: 1})
+		}
+	}
+	plans, err := streambatch.PlanStreams(ctx, s.broker.Catalog(), requests)
+	for i := range plans {
+		if p := known[i]; plans[i].Dead(p.known.pos) {
+			left = append(left, p)
+		} else {
+			*p.offset = p.known.offset
+		}
+	}
+	return left, err
+}
+
+func (s *Service) readStarts(ctx context.Context, searches []startSearch) error {
+	requests := make([]catalog.PlanRequest, len(searches))
+	for i, p := range searches {
+		requests[i] = catalog.PlanRequest{Stream: p.stream, Limit: 1}
+	}
+	plans, err := streambatch.PlanStreams(ctx, s.broker.Catalog(), requests)
+	var picks []slotread.Pick
+	for i := range plans {
+		switch p, plan := searches[i], &plans[i]; {
+		case len(plan.Refs) == 0:
+			if plan.Stream.Last == p.end.Last && plan.Dead(p.end.Last) {
+				p.found(bookmark{offset: p.end.Next})
+			}
+		case plan.Linked(&plan.Refs[0], plan.LiveFrom, true):
+			picks = append(picks, p.firstRowIn(plan))
+		}
+	}
+	if len(picks) == 0 || !s.lookups.TryAcquire(slotread.PickAtOnce) {
+		return err
+	}
+	defer s.lookups.Release(slotread.PickAtOnce)
+	slotread.PickRows(ctx, s.broker.Parts().Classes, picks)
+	return ctx.Err()
+}
+
+func (s startSearch) firstRowIn(plan *catalog.Plan) slotread.Pick {
+	ref := &plan.Refs[0]
+	from := ref.First
+	if live := plan.LiveIn(ref.Epoch); live.Epoch == ref.Epoch {
+		from = max(from, live.Seq)
+	}
+	return slotread.Pick{Ref: ref, From: from, Found: func(row segment.Row) {
+		at := segment.Pos{Epoch: ref.Epoch, Seq: row.Seq}
+		if r, numbered := topic.FromRow(row); numbered && !s.end.Last.Less(at) {
+			s.found(bookmark{offset: r.Offset, pos: at, rowBytes: fetchedBytes(&row)})
+		}
+	}}
+}
