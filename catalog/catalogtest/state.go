@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // testState checks the optional state store.
@@ -22,6 +23,7 @@ func testState(t *testing.T, open Open) {
 	}
 	stateVersions(t, w, s)
 	stateListing(t, w, s)
+	stateBatches(t, w, s)
 	stateRace(t, w, s)
 	for _, bad := range [][]catalog.StateChange{
 		{{}},
@@ -101,5 +103,21 @@ func stateRace(t *testing.T, w *World, s catalog.StateStore) {
 		r, err := s.GetState(w.Ctx, "race")
 		w.OK(err)
 		version = r.Version
+	}
+}
+
+func stateBatches(t *testing.T, w *World, s catalog.StateStore) {
+	old, err := s.UpdateState(w.Ctx, catalog.StateChange{Key: "m1"}, catalog.StateChange{Key: "m2"}, catalog.StateChange{Key: "m3"})
+	w.OK(err)
+	put, err := s.UpdateState(w.Ctx, catalog.StateChange{Key: "m\xff", Value: []byte("new")}, catalog.StateChange{Key: "m0", Delete: true},
+		catalog.StateChange{Key: "m1", Value: []byte("changed"), Expect: old[0].Version}, catalog.StateChange{Key: "m2", Delete: true, Expect: catalog.AnyVersion})
+	w.OK(err)
+	got, err := statetable.GetStates(w.Ctx, s, []string{"m3", "m0", "m1", "m2", "m3", "m\xff"})
+	w.OK(err)
+	Equal(t, "records", len(got), 3)
+	for _, want := range []catalog.StateRecord{put[0], put[2], old[2]} {
+		if r := got[want.Key]; r.Version != want.Version || string(r.Value) != string(want.Value) {
+			t.Errorf("got %+v, want %+v", r, want)
+		}
 	}
 }

@@ -95,9 +95,9 @@ func testTeardownBatches(t *testing.T, open Open) {
 // testPlanStreams compares the batch with Plan.
 func testPlanStreams(t *testing.T, open Open) {
 	w := NewWorld(t, open)
-	w.Absorb("expired:2 a:1")
+	w.Absorb("a:1 expired:2")
 	for range 3 {
-		w.Absorb("a:2 trimmed:2 deleted:1")
+		w.Absorb("a:2 deleted:1 trimmed:2")
 	}
 	_, err := catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{{Name: "deleted", Delete: true}, {Name: "trimmed", Below: w.Refs("trimmed")[1].LastPos()}})
 	w.OK(err)
@@ -123,7 +123,7 @@ func testPlanStreams(t *testing.T, open Open) {
 func testAuditAll(t *testing.T, open Open) {
 	w := NewWorld(t, open)
 	w.OK(streambatch.AuditAll(w.Ctx, w.C, []catalog.AuditRow{{Kind: "batch", Subject: "a", Detail: "1"}, {Kind: "batch", Subject: "b"}, {Kind: "batch", Subject: "c"}}))
-	events, err := w.C.AuditLog(w.Ctx, 0, 0)
+	events, err := w.C.AuditRows(w.Ctx, 0, 0)
 	w.OK(err)
 	var got []string
 	for _, e := range events {

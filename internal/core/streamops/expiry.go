@@ -84,9 +84,9 @@ func (m *Manager) expire(ctx context.Context, allow func(context.Context) error)
 		if err := allow(ctx); err != nil {
 			return err
 		}
-		if _, current, err := catalog.ReadPrefixRules(ctx, m.state); err != nil {
+		if current, err := m.state.GetState(ctx, catalog.PrefixRulesKey); err != nil && !errors.Is(err, catalog.ErrNotFound) {
 			return err
-		} else if current != version {
+		} else if current.Version != version {
 			return errRulesChanged
 		}
 		trimmed, err := catalog.TrimStreams(ctx, m.cat, cutsOf(spans))

@@ -6,20 +6,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/timetext"
-	"github.com/strandline/strandline/segment"
 )
 
 // Forever is the age of a rule that exempts its streams from expiry.
 const Forever time.Duration = math.MaxInt64
-
-// maxRules bounds the record that every retention run reads.
-const maxRules = 1000
 
 // ErrNoRule means that no rule has exactly the given prefix.
 var ErrNoRule = errors.New("no such retention rule")
@@ -76,23 +71,9 @@ type RuleChange struct {
 
 // applyTo returns a changed copy of rules.
 func (c RuleChange) applyTo(rules catalog.PrefixRules) (catalog.PrefixRules, error) {
-	if err := segment.CheckStream(c.Prefix); err != nil && c.Prefix != "" {
-		return nil, fmt.Errorf("prefix: %w", err)
-	}
-	rules = maps.Clone(rules)
-	switch _, exists := rules[c.Prefix]; {
-	case c.Remove && !exists:
-		return nil, fmt.Errorf("%w: %q; see strandline retention ls", ErrNoRule, c.Prefix)
-	case c.Remove:
-		delete(rules, c.Prefix)
-	case c.Age <= 0:
-		return nil, fmt.Errorf("%w: age %v: must be positive", ErrInvalid, c.Age)
-	case !exists && len(rules) >= maxRules:
-		return nil, fmt.Errorf("%w: there are already %d retention rules; remove one, or use shorter prefixes", ErrInvalid, maxRules)
-	default:
-		rules[c.Prefix] = c.Age
-	}
-	return rules, nil
+	e := newRuleEdit(rules)
+	_, err := e.Apply(c)
+	return e.stored(), err
 }
 
 // ChangeRule stores a change. It takes effect at the next run of Expire.
@@ -117,41 +98,6 @@ func (m *Manager) updateRules(ctx context.Context, update func(catalog.PrefixRul
 // PrepareRule returns ChangeRule's conditional update, for a caller that commits it with others.
 func (m *Manager) PrepareRule(ctx context.Context, c RuleChange) (catalog.StateChange, error) {
 	return m.prepareRules(ctx, c.applyTo)
-}
-
-// RuleEdit is the rules with changes that a caller commits together with its own. It is immutable.
-type RuleEdit struct {
-	Rules         catalog.PrefixRules // without the hold
-	version       int64
-	held, changed bool
-}
-
-// EditRules reads the rules.
-func (m *Manager) EditRules(ctx context.Context) (e RuleEdit, err error) {
-	e.Rules, e.version, err = catalog.ReadPrefixRules(ctx, m.state)
-	e.held = e.Rules.Held()
-	delete(e.Rules, catalog.ExpiryHold)
-	return e, err
-}
-
-// With adds a change.
-func (e RuleEdit) With(c RuleChange) (_ RuleEdit, err error) {
-	e.Rules, err = c.applyTo(e.Rules)
-	e.changed = true
-	return e, err
-}
-
-// Changes returns the conditional update, or nothing if no change was added.
-func (e RuleEdit) Changes() []catalog.StateChange {
-	if !e.changed {
-		return nil
-	}
-	rules := maps.Clone(e.Rules)
-	if e.held {
-		rules[catalog.ExpiryHold] = 0
-	}
-	value, _ := json.Marshal(rules) // a map of numbers cannot fail to encode
-	return []catalog.StateChange{{Key: catalog.PrefixRulesKey, Value: value, Expect: e.version}}
 }
 
 func (m *Manager) prepareRules(ctx context.Context, update func(catalog.PrefixRules) (catalog.PrefixRules, error)) (catalog.StateChange, error) {

@@ -44,6 +44,8 @@ type Site struct {
 	started int
 	// Queries counts the catalog calls that are made with a context from Counted.
 	Queries atomic.Int64
+	// Gets counts the reads of the bucket with such a context.
+	Gets atomic.Int64
 	// GetDelay slows each GET, and QueryDelay each counted query, by a time.Duration.
 	GetDelay, QueryDelay atomic.Int64
 }
@@ -51,10 +53,13 @@ type Site struct {
 // slowGets is the bucket with Site.GetDelay.
 type slowGets struct {
 	*memstore.Driver
-	delay *atomic.Int64
+	delay, count *atomic.Int64
 }
 
 func (d slowGets) Get(ctx context.Context, key string, r objstore.Range, ifMatch string) (io.ReadCloser, objstore.Info, error) {
+	if ctx.Value(countedKey{}) != nil {
+		d.count.Add(1)
+	}
 	if err := wakeup.Sleep(ctx, time.Duration(d.delay.Load())); err != nil {
 		return nil, objstore.Info{}, err
 	}
@@ -72,8 +77,8 @@ func Run(t *testing.T, shards uint32, test func(*testing.T, *Site)) {
 	segment.KeepCoders(16)
 	synctest.Test(t, func(t *testing.T) {
 		x := &Site{T: t, Cat: memory.New(memory.Options{}), Bucket: memstore.New(memstore.Options{})}
-		x.Reads = Must(objstore.New(slowGets{x.Bucket, &x.GetDelay}, objstore.Config{}))(t)
-		x.Classes = objstore.Classes{string(segment.ClassStandard): {Must(objstore.New(slowGets{x.Bucket, &x.GetDelay}, objstore.Config{}))(t)}}
+		x.Reads = Must(objstore.New(slowGets{x.Bucket, &x.GetDelay, &x.Gets}, objstore.Config{}))(t)
+		x.Classes = objstore.Classes{string(segment.ClassStandard): {Must(objstore.New(slowGets{x.Bucket, &x.GetDelay, &x.Gets}, objstore.Config{}))(t)}}
 		Must(check.Ensure(t.Context(), x.Cat, x.Classes))(t)
 		Must(x.Cat.SeedReadGrace(t.Context(), time.Minute))(t)
 		Must(x.Cat.SeedOrphanGrace(t.Context(), time.Hour))(t)

@@ -37,6 +37,7 @@ const (
 	codeInvalidReplicaAssignment           int16 = 39
 	codeInvalidConfig                      int16 = 40
 	codeInvalidRequest                     int16 = 42
+	codePolicyViolation                    int16 = 44
 	codeOutOfOrderSequenceNumber           int16 = 45
 	codeInvalidProducerEpoch               int16 = 47
 	codeTransactionalIDAuthorizationFailed int16 = 53

@@ -29,11 +29,16 @@ func knownResource(t kmsg.ConfigResourceType) bool {
 func (c *call) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	valid := !slices.ContainsFunc(req.Resources, func(r kmsg.DescribeConfigsRequestResource) bool { return !knownResource(r.ResourceType) })
+	var names []string
+	for _, r := range req.Resources {
+		names = append(names, r.ResourceName)
+	}
+	describe := c.topics().Describer(ctx, names)
 	for _, r := range req.Resources {
 		var all, wanted []describedConfig
 		contents, err := 0, errResourceType
 		if valid {
-			all, err = c.configsOf(ctx, r.ResourceType, r.ResourceName)
+			all, err = c.configsOf(ctx, r.ResourceType, r.ResourceName, describe)
 		}
 		for _, config := range all {
 			if !req.IncludeSynonyms {
@@ -55,9 +60,9 @@ func (c *call) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsReq
 	return resp
 }
 
-func (c *call) configsOf(ctx context.Context, kind kmsg.ConfigResourceType, name string) (out []describedConfig, _ error) {
+func (c *call) configsOf(ctx context.Context, kind kmsg.ConfigResourceType, name string, describe func(string) (topics.Topic, error)) (out []describedConfig, _ error) {
 	if kind == kmsg.ConfigResourceTypeTopic {
-		t, err := c.topics().Topic(ctx, name)
+		t, err := describe(name)
 		for _, config := range t.Configs {
 			out = append(out, topicConfig(config))
 		}

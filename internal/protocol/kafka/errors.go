@@ -65,6 +65,8 @@ func errorCode(err error) int16 {
 		return codeInvalidTopic
 	case is(topics.ErrTopicExists):
 		return codeTopicAlreadyExists
+	case is(topics.ErrPartitionLimit, topics.ErrRuleLimit):
+		return codePolicyViolation
 	case is(topics.ErrPartitions):
 		return codeInvalidPartitions
 	case is(topics.ErrTopicConfig):
@@ -129,7 +131,7 @@ func readCode(err error) int16 {
 
 func metadataCode(err error) int16 {
 	switch code := errorCode(err); code {
-	case codeNone, codeUnknownTopicOrPartition, codeUnknownTopicID, codeInvalidTopic, codeTopicAuthorizationFailed:
+	case codeNone, codeUnknownTopicOrPartition, codeUnknownTopicID, codeInvalidTopic, codeTopicAuthorizationFailed, codePolicyViolation:
 		return code
 	}
 	return codeLeaderNotAvailable

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -53,6 +54,9 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 	resp.AuthorizedOperations = c.authorized(req.IncludeClusterAuthorizedOperations, clusterOperations, nil)
 	for _, t := range m.Topics {
 		out := describeLeaders(t)
+		if out.ErrorCode == codePolicyViolation { // the response has no field for the reason
+			c.conn.server.warn("refused to create a Kafka topic", "from", c.conn.host, "error", t.Err)
+		}
 		if out.ErrorCode != codeTopicAuthorizationFailed { // rights apply to a name, also without a topic
 			t.Err = nil
 		}
@@ -66,6 +70,7 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 // never refreshes its metadata again.
 func describeLeaders(t topics.TopicLeaders) kmsg.MetadataResponseTopic {
 	out := kmsg.MetadataResponseTopic{Topic: &t.Name, TopicID: t.ID, ErrorCode: metadataCode(t.Err)}
+	out.Partitions = slices.Grow(out.Partitions, len(t.Leaders))
 	for i, leader := range t.Leaders {
 		p := kmsg.MetadataResponseTopicPartition{Partition: int32(i), Leader: leader, LeaderEpoch: -1, ErrorCode: codeLeaderNotAvailable}
 		if leader != topics.NoLeader {

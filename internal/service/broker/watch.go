@@ -179,12 +179,7 @@ func (s *Subscription) Unused() bool {
 
 // Ended reports whether nothing more will be announced.
 func (s *Subscription) Ended() bool {
-	select {
-	case <-s.watcher.done:
-		return true
-	default:
-		return false
-	}
+	return wakeup.Closed(s.watcher.done)
 }
 
 // wait returns the seqs between which the new rows are: from up to, but excluding, next. If the

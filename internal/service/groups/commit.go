@@ -84,6 +84,7 @@ func (c *Coordinator) storeCommit(ctx, batch context.Context, g *loadedGroup, co
 	if err != nil {
 		return err
 	}
+	c.startPaging(ctx, g, t, stored)
 	changed, urgent := applyCommit(stored, commit, t.results)
 	if urgent {
 		return c.writeJournaled(batch, g, t, changed)
@@ -110,11 +111,11 @@ func (c *Coordinator) resumeJournal(batch context.Context, g *loadedGroup, t *of
 	if g.journaled {
 		return nil
 	}
-	found, own := false, offsetsKey(g.name, "")
+	found, own := false, topic.CommitKey(g.name, "")
 	err := journal.Resume(batch, c.broker.State(), func(key string) bool {
 		name, ok := strings.CutPrefix(key, topic.TopicKeys)
 		if strings.HasPrefix(key, own) {
-			_, name = splitOffsetsKey(key)
+			_, name = topic.SplitCommitKey(key)
 			found, ok = true, true
 		}
 		return ok && slices.Contains(t.names, name)
@@ -151,7 +152,8 @@ func applyCommit(stored map[string]groupOffsets, c *Commit, results []error) (ch
 			continue
 		}
 		journalNow = journalNow || !known || c.Generation < 0 && o.Offset < was.Offset
-		stored[o.Topic].Partitions[o.Index], changed[o.Topic] = o.CommittedOffset, stored[o.Topic]
+		stored[o.Topic].set(o.Index, o.CommittedOffset)
+		changed[o.Topic] = stored[o.Topic]
 	}
 	return changed, journalNow
 }

@@ -71,12 +71,13 @@ type loadedGroup struct {
 	name string
 	log  broker.Log
 
-	// turn is held for catalog access, and guards the next three. Heartbeats do not wait for it.
-	turn        chan struct{}
-	head        groupHead
-	usedChanged bool // since a commit has stored used
-	journaled   bool // no change of its offsets awaits journal.Resume
-	saving      atomic.Bool
+	// turn is held for catalog access, and guards the next four. Heartbeats do not wait for it.
+	turn         chan struct{}
+	head         groupHead
+	usedChanged  bool      // since a commit has stored used
+	journaled    bool      // no change of its offsets awaits journal.Resume
+	excludeTried time.Time // see startPaging
+	saving       atomic.Bool
 
 	mu       sync.Mutex
 	members  *group.Group // nil before it is loaded, and once it is unloaded

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -290,9 +289,9 @@ func (s *Session) ListGroups(ctx context.Context) (out []ListedGroup, _ error) {
 // groupsWithOffsets returns the groups that have an offset in a topic of a token's streams.
 func (c *Coordinator) groupsWithOffsets(ctx context.Context, r access.Rights) (map[string]bool, error) {
 	names := map[string]bool{}
-	return names, c.eachOffsetsRecord(ctx, groupOffsetsPrefix, "", func(rec *catalog.StateRecord) (bool, error) {
-		if name, own := splitOffsetsKey(rec.Key); c.topics.VisibleTo(r, own) {
-			names[name] = true
+	return names, c.eachOffsets(ctx, topic.CommitKeys, "", func(l listedOffsets) (bool, error) {
+		if c.topics.VisibleTo(r, l.topic) {
+			names[l.group] = true
 		}
 		return true, nil
 	})

@@ -421,7 +421,7 @@ func TestGroupOnRealWriters(t *testing.T) {
 		c.wantOffset("t", 9)
 
 		x.Must(w.topics.For(w.caller).DeleteTopic(c.w.ctx, "t"))
-		if left := sitetest.Must(w.readOffsets(c.w.ctx, "g", nil))(x.T); len(left) > 0 {
+		if left := sitetest.Must(w.readOffsets(c.w.ctx, "g"))(x.T); len(left) > 0 {
 			x.T.Errorf("offsets outlived their topic: %v", left)
 		}
 		w.create("t")
@@ -505,7 +505,7 @@ func TestGroupDeletes(t *testing.T) {
 		w.want(c.DeleteGroup(w.ctx, "g"), nil)
 		w.want(c.beat(member), group.ErrUnknownMember)
 		w.want(c.commit(member, "t", 2), group.ErrGeneration)
-		if left := slices.Concat(w.records(groupHeadsPrefix), w.records(groupOffsetsPrefix), w.records(groupMembersPrefix)); len(left) > 0 {
+		if left := slices.Concat(w.records(groupHeadsPrefix), w.records(topic.CommitKeys), w.records(groupMembersPrefix)); len(left) > 0 {
 			t.Errorf("%s remains", left[0].Key)
 		}
 	})

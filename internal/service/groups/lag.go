@@ -63,14 +63,14 @@ func (s *Session) GroupLags(ctx context.Context, q LagQuery) (out []Lag, next st
 		return nil, "", err
 	}
 	last := ""
-	err = s.eachOffsetsRecord(ctx, groupOffsetsPrefix, groupOffsetsPrefix+q.After, func(rec *catalog.StateRecord) (bool, error) {
-		o, err := decodeOffsets(rec)
-		if !r.Cursors.Has(o.group) || err == nil && !o.appliesTo(defined[o.topic]) {
+	err = s.eachOffsets(ctx, topic.CommitKeys, topic.AfterCommitPages(topic.CommitKeys+q.After), func(l listedOffsets) (bool, error) {
+		if !r.Cursors.Has(l.group) {
 			return true, nil
 		}
-		lag := Lag{Group: o.group, Topic: o.topic, Updated: o.updated.UTC()}
+		o, err := l.in(defined[l.topic])
+		lag := Lag{Group: l.group, Topic: l.topic, Updated: o.updated.UTC()}
 		for _, index := range slices.Sorted(maps.Keys(o.Partitions)) {
-			if stream := prefix.Stream(o.topic, index); r.Streams.Has(stream) && (q.Stream == "" || q.Stream == stream) {
+			if stream := prefix.Stream(l.topic, index); r.Streams.Has(stream) && (q.Stream == "" || q.Stream == stream) {
 				lag.Partitions = append(lag.Partitions, PartitionLag{Partition: index, Stream: stream, Offset: o.Partitions[index].Offset})
 			}
 		}
@@ -79,7 +79,7 @@ func (s *Session) GroupLags(ctx context.Context, q LagQuery) (out []Lag, next st
 		case len(out) == catalog.PageSize(q.Limit):
 			next = last
 		default:
-			out, last = append(out, lag), strings.TrimPrefix(rec.Key, groupOffsetsPrefix)
+			out, last = append(out, lag), strings.TrimPrefix(o.key, topic.CommitKeys)
 		}
 		return next == "", err
 	})

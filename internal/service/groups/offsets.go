@@ -3,7 +3,6 @@ package groups
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -25,17 +24,10 @@ const (
 	maxCommitBytes = 16 << 20
 	// commitRefresh is how often repeating the same offsets renews a group without members.
 	commitRefresh = time.Hour
-	// maxTopicLookups is how many topics are read one by one, instead of listing all.
-	maxTopicLookups = 8
 )
 
-// CommittedOffset is where a group continues in a partition. Only clients interpret its fields.
-// The JSON names are short, so that a topic of topics.MaxPartitions fits one record.
-type CommittedOffset struct {
-	Offset      int64  `json:"o"`
-	LeaderEpoch int32  `json:"e"`
-	Metadata    []byte `json:"m,omitempty"`
-}
+// CommittedOffset is where a group continues in a partition.
+type CommittedOffset = topic.CommittedOffset
 
 // noOffset describes a partition without a committed offset.
 var noOffset = CommittedOffset{Offset: -1, LeaderEpoch: -1}
@@ -50,21 +42,13 @@ type PartitionOffset struct {
 type offsetTargets struct {
 	results []error // for each partition
 	topics  map[string]topics.Definition
-	names   []string // of the topics with a partition that passed
+	names   []string           // of the topics with a partition that passed
+	indexes map[string][]int32 // of those partitions
 }
 
 // liveTopics reads the catalog, because a cached topic may have been deleted and created again.
-func (c *Coordinator) liveTopics(ctx context.Context, names []string) (out map[string]topics.Definition, err error) {
-	if len(names) > maxTopicLookups {
-		return c.topics.Definitions(ctx)
-	}
-	out = map[string]topics.Definition{}
-	for i := 0; err == nil && i < len(names); i++ {
-		if len(names[i]) <= topic.MaxName {
-			out[names[i]], err = c.topics.Definition(ctx, names[i])
-		}
-	}
-	return out, err
+func (c *Coordinator) liveTopics(ctx context.Context, names []string) (map[string]topics.Definition, error) {
+	return c.topics.DefinitionsOf(ctx, names)
 }
 
 func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope string, partitions []topics.Partition, ids map[string]topics.UUID) (t offsetTargets, _ error) {
@@ -88,34 +72,20 @@ func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope strin
 	if t.topics, err = s.liveTopics(ctx, slices.Sorted(maps.Keys(names))); err != nil {
 		return t, err
 	}
-	clear(names)
+	t.indexes = map[string][]int32{}
 	for i, p := range partitions {
 		if id, ok := ids[p.Topic]; ok && (p.Topic == "" || t.results[i] == nil && (t.topics[p.Topic].Deleting || t.topics[p.Topic].UUID() != id)) {
 			t.results[i] = topics.ErrNoTopicID
 		}
 		if t.results[i] = cmp.Or(t.results[i], t.topics[p.Topic].CheckPartition(p)); t.results[i] == nil {
-			names[p.Topic] = true
+			t.indexes[p.Topic] = append(t.indexes[p.Topic], p.Index)
 		}
 	}
-	t.names = slices.Sorted(maps.Keys(names))
+	t.names = slices.Sorted(maps.Keys(t.indexes))
 	return t, nil
 }
 
-// liveOffsets returns a record for each of the topics. Offsets of an earlier topic of that name are dropped.
-func (c *Coordinator) liveOffsets(ctx context.Context, name string, t *offsetTargets) (map[string]groupOffsets, error) {
-	if len(t.names) == 0 {
-		return nil, nil
-	}
-	stored, err := c.readOffsets(ctx, name, t.names)
-	for _, own := range t.names {
-		if id := t.topics[own].ID; stored[own].TopicID != id {
-			stored[own] = groupOffsets{TopicID: id, Partitions: map[int32]CommittedOffset{}}
-		}
-	}
-	return stored, err
-}
-
-// writeOffsets replaces a group's records of some topics. The turn is held.
+// writeOffsets stores the changed records of some topics. The turn is held.
 func (c *Coordinator) writeOffsets(ctx context.Context, g *loadedGroup, records map[string]groupOffsets) error {
 	memberless := !g.head.EmptySince.IsZero()
 	if len(records) == 0 && (!memberless || time.Since(g.head.EmptySince) < commitRefresh) {
@@ -130,15 +100,13 @@ func (c *Coordinator) writeOffsets(ctx context.Context, g *loadedGroup, records 
 	var changes []catalog.StateChange
 	total := 0
 	for _, name := range slices.Sorted(maps.Keys(records)) {
-		value, _ := json.Marshal(records[name]) // no field can fail to encode
-		if total += len(value); len(value) > catalog.MaxStateValue || total > maxCommitBytes || len(records)+2 > journal.MaxResumable {
-			return fmt.Errorf("group %q, topic %q: %w", g.name, name, ErrCommitSize)
+		for _, key := range slices.Sorted(maps.Keys(records[name].changed)) {
+			change := records[name].records[key].Put(key)
+			changes, total = append(changes, change), total+len(change.Value)
+			if len(change.Value) > catalog.MaxStateValue || total > maxCommitBytes || len(changes)+2 > journal.MaxResumable {
+				return fmt.Errorf("group %q, topic %q: %w", g.name, name, ErrCommitSize)
+			}
 		}
-		change := deleteRecord(offsetsKey(g.name, name))
-		if len(records[name].Partitions) > 0 {
-			change.Value, change.Delete = value, false
-		}
-		changes = append(changes, change)
 	}
 	before := g.head
 	if g.head.Committed = true; memberless {
@@ -205,23 +173,23 @@ func (c *Coordinator) allOffsets(ctx context.Context, name string) (out []Partit
 	if err != nil {
 		return nil, "", err
 	}
-	stored, err := c.readOffsets(ctx, name, nil)
+	stored, err := c.readOffsets(ctx, name)
 	if err != nil {
 		return nil, "", err
 	}
 	names := slices.Sorted(maps.Keys(stored))
 	defined, err := c.liveTopics(ctx, names)
 	for _, own := range names {
-		if o := stored[own]; o.appliesTo(defined[own]) {
-			for _, index := range slices.Sorted(maps.Keys(o.Partitions)) {
-				out = append(out, PartitionOffset{topics.Partition{Topic: own, Index: index}, o.Partitions[index]})
-			}
+		o, err := stored[own].in(defined[own])
+		if err != nil {
+			return nil, "", err
+		}
+		for _, index := range slices.Sorted(maps.Keys(o.Partitions)) {
+			out = append(out, PartitionOffset{topics.Partition{Topic: own, Index: index}, o.Partitions[index]})
 		}
 	}
 	return out, prefix, err
 }
-
-func (o *groupOffsets) appliesTo(t topics.Definition) bool { return o.TopicID == t.ID && !t.Deleting }
 
 // checkAllOffsets refuses a caller whose limits exclude a partition in which the group has an offset.
 func (s *Session) checkAllOffsets(ctx context.Context, r access.Rights, name string) error {
@@ -269,7 +237,7 @@ func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []t
 				t.results[i] = ErrGroupSubscribed
 			}
 			if _, ok := stored[p.Topic].Partitions[p.Index]; ok && t.results[i] == nil {
-				delete(stored[p.Topic].Partitions, p.Index)
+				stored[p.Topic].remove(p.Index)
 				changed[p.Topic] = stored[p.Topic]
 			}
 		}

@@ -54,7 +54,7 @@ var retriedRequests = map[string]retriedRequest{
 // requestedState prints all that retriedRequests change.
 func requestedState(x *sitetest.Site) string {
 	var lines []string
-	for _, prefix := range []string{topic.TopicKeys, groupOffsetsPrefix, statetable.Cursors} {
+	for _, prefix := range []string{topic.TopicKeys, topic.CommitKeys, statetable.Cursors} {
 		for _, r := range sitetest.Must(catalog.AllState(x.T.Context(), catalog.StateOf(x.Cat), prefix))(x.T) {
 			lines = append(lines, r.Key+" "+string(r.Value))
 		}

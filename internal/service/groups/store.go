@@ -14,13 +14,12 @@ import (
 	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // Each prefix is followed by a group's name in hex.
 const (
 	groupHeadsPrefix = statetable.Kafka + "groups/"
-	// The keys of offsets continue with a slash and the topic's name.
-	groupOffsetsPrefix = statetable.Kafka + "offsets/"
 	// Members are not journaled: they can be large, and would be out of date after a rebuild.
 	groupMembersPrefix = statetable.Members
 )
@@ -33,14 +32,6 @@ const (
 )
 
 func groupKey(prefix, name string) string { return prefix + hex.EncodeToString([]byte(name)) }
-
-func offsetsKey(name, topic string) string { return groupKey(groupOffsetsPrefix, name) + "/" + topic }
-
-func splitOffsetsKey(key string) (name, topic string) {
-	encoded, topic, _ := strings.Cut(strings.TrimPrefix(key, groupOffsetsPrefix), "/")
-	decoded, _ := hex.DecodeString(encoded) // only offsetsKey forms these keys
-	return string(decoded), topic
-}
 
 // groupHead is the record that every write of a group replaces conditionally. A new coordinator
 // rewrites it first, which fences the previous one.
@@ -66,16 +57,6 @@ func (h *groupHead) expired(now time.Time) bool {
 	return !h.EmptySince.IsZero() && now.Sub(h.EmptySince) >= keep
 }
 
-// groupOffsets is a group's committed offsets in one topic.
-type groupOffsets struct {
-	// TopicID keeps them from applying to a later topic of the same name.
-	TopicID    string                    `json:"topic_id"`
-	Partitions map[int32]CommittedOffset `json:"partitions"`
-
-	group, topic string
-	updated      time.Time
-}
-
 // decodeHead takes an unreadable head for that of a group that may have members and offsets.
 func decodeHead(r *catalog.StateRecord) groupHead {
 	var h groupHead
@@ -85,14 +66,6 @@ func decodeHead(r *catalog.StateRecord) groupHead {
 	name, _ := hex.DecodeString(strings.TrimPrefix(r.Key, groupHeadsPrefix))
 	h.name, h.version = string(name), r.Version
 	return h
-}
-
-func decodeOffsets(r *catalog.StateRecord) (o groupOffsets, _ error) {
-	o.group, o.topic = splitOffsetsKey(r.Key)
-	if o.updated = r.Updated; json.Unmarshal(r.Value, &o) != nil || o.Partitions == nil {
-		return groupOffsets{group: o.group}, fmt.Errorf("%w: state record %q; upgrade this process, or delete the group", ErrGroupUnreadable, r.Key)
-	}
-	return o, nil
 }
 
 func (c *Coordinator) readHead(ctx context.Context, name string) (groupHead, error) {
@@ -223,7 +196,7 @@ func (c *Coordinator) removeGroup(ctx context.Context, g *loadedGroup, mayRemove
 	}
 	defer c.unload(g)
 	for {
-		page, err := c.broker.State().ListState(ctx, offsetsKey(g.name, ""), "", offsetsPage)
+		page, err := c.broker.State().ListState(ctx, topic.CommitKey(g.name, ""), "", offsetsPage)
 		if err != nil {
 			return err
 		}
@@ -238,44 +211,4 @@ func (c *Coordinator) removeGroup(ctx context.Context, g *loadedGroup, mayRemove
 			return err
 		}
 	}
-}
-
-// eachOffsetsRecord visits the records with a prefix and a key above after, while visit returns true.
-func (c *Coordinator) eachOffsetsRecord(ctx context.Context, prefix, after string, visit func(*catalog.StateRecord) (bool, error)) error {
-	for {
-		page, err := c.broker.State().ListState(ctx, prefix, after, offsetsPage)
-		for i := range page.Records {
-			after = page.Records[i].Key
-			if more, err := visit(&page.Records[i]); err != nil || !more {
-				return err
-			}
-		}
-		if err != nil || !page.More {
-			return err
-		}
-	}
-}
-
-// readOffsets returns a group's offsets by topic: in at least the given topics, or in all for none.
-func (c *Coordinator) readOffsets(ctx context.Context, name string, topics []string) (map[string]groupOffsets, error) {
-	prefix, out := offsetsKey(name, ""), map[string]groupOffsets{}
-	if len(topics) == 1 {
-		prefix += topics[0] // its record is the first with this prefix
-	}
-	return out, c.eachOffsetsRecord(ctx, prefix, "", func(r *catalog.StateRecord) (bool, error) {
-		o, err := decodeOffsets(r)
-		out[o.topic] = o
-		return len(topics) != 1, err
-	})
-}
-
-// dropOffsets deletes every group's committed offsets in a topic. Call it inside the
-// journal.Batch that deletes the topic. It can be repeated.
-func (c *Coordinator) dropOffsets(ctx context.Context, topic string) error {
-	return c.eachOffsetsRecord(ctx, groupOffsetsPrefix, "", func(r *catalog.StateRecord) (_ bool, err error) {
-		if _, own := splitOffsetsKey(r.Key); own == topic {
-			_, err = c.broker.State().UpdateState(ctx, deleteRecord(r.Key))
-		}
-		return true, err
-	})
 }

@@ -2,11 +2,9 @@ package rebuild
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
@@ -15,14 +13,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// jsonObject keeps the fields that a rebuild does not change.
-type jsonObject map[string]json.RawMessage
-
-// commits is a group's record of one topic, as package groups stores it.
+// commits is a record of a group's offsets in one topic.
 type commits struct {
 	key, topic string
-	fields     jsonObject
-	partitions map[int32]jsonObject
+	topic.Commits
 }
 
 // advanceCommits moves restored offsets past deleted records. The journal's commits can be older
@@ -31,7 +25,7 @@ func (r *run) advanceCommits(ctx context.Context, cat catalog.Catalog) error {
 	finder := topic.Finder{Catalog: cat, Classes: r.Classes, Prefix: topic.Prefix(r.state[topic.PrefixKey])}
 	records, starts := r.restoredCommits(), map[string]*int64{}
 	for _, c := range records {
-		for i := range c.partitions {
+		for i := range c.Partitions {
 			starts[finder.Prefix.Stream(c.topic, i)] = new(int64)
 		}
 	}
@@ -45,11 +39,12 @@ func (r *run) advanceCommits(ctx context.Context, cat catalog.Catalog) error {
 		return err
 	}
 	return each(ctx, r.Concurrency, records, func(ctx context.Context, c commits) error {
-		value := c.advanced(func(i int32) int64 { return *starts[finder.Prefix.Stream(c.topic, i)] })
-		if value == nil || len(value) > catalog.MaxStateValue {
+		changed := c.advance(func(i int32) int64 { return *starts[finder.Prefix.Stream(c.topic, i)] })
+		change := c.Put(c.key)
+		if !changed || len(change.Value) > catalog.MaxStateValue {
 			return nil
 		}
-		_, err := catalog.StateOf(cat).UpdateState(ctx, catalog.StateChange{Key: c.key, Value: value, Expect: catalog.AnyVersion})
+		_, err := catalog.StateOf(cat).UpdateState(ctx, change)
 		return err
 	})
 }
@@ -57,25 +52,23 @@ func (r *run) advanceCommits(ctx context.Context, cat catalog.Catalog) error {
 // restoredCommits leaves unreadable records for their coordinator to report.
 func (r *run) restoredCommits() (records []commits) {
 	for _, key := range slices.Sorted(maps.Keys(r.state)) {
-		c := commits{key: key, topic: key[strings.LastIndexByte(key, '/')+1:]}
-		if strings.HasPrefix(key, topic.CommitKeys) && json.Unmarshal(r.state[key], &c.fields) == nil && json.Unmarshal(c.fields["partitions"], &c.partitions) == nil {
-			records = append(records, c)
+		if !strings.HasPrefix(key, topic.CommitKeys) {
+			continue
+		}
+		if c, ok := topic.DecodeCommits(r.state[key]); ok {
+			_, name := topic.SplitCommitKey(key)
+			records = append(records, commits{key, name, c})
 		}
 	}
 	return records
 }
 
-// advanced returns the record with no offset before its partition's start, or nil if it has none.
-func (c commits) advanced(start func(partition int32) int64) (value []byte) {
-	changed := false
-	for i, p := range c.partitions {
-		if offset, err := strconv.ParseInt(string(p["o"]), 10, 64); err == nil && offset >= 0 && offset < start(i) {
-			p["o"], p["e"], changed = strconv.AppendInt(nil, start(i), 10), json.RawMessage("-1"), true
+// advance leaves no offset before its partition's start.
+func (c commits) advance(start func(partition int32) int64) (changed bool) {
+	for i, p := range c.Partitions {
+		if p.Offset >= 0 && p.Offset < start(i) {
+			c.Partitions[i], changed = topic.CommittedOffset{Offset: start(i), LeaderEpoch: -1, Metadata: p.Metadata}, true
 		}
 	}
-	if changed { // what was decoded cannot fail to encode
-		c.fields["partitions"], _ = json.Marshal(c.partitions)
-		value, _ = json.Marshal(c.fields)
-	}
-	return value
+	return changed
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -55,7 +56,14 @@ func (r *run) load(ctx context.Context) error {
 }
 
 func (r *run) loadMinAck(ctx context.Context, cat catalog.Catalog) error {
-	if _, excluded := r.state[statetable.RebuildAfter03]; excluded {
+	_, excluded := r.state[statetable.RebuildAfter03]
+	if !excluded && slices.ContainsFunc(slices.Collect(maps.Keys(r.state)), topic.IsCommitPage) { // a page can be journaled first
+		excluded = true
+		if _, err := catalog.StateOf(cat).UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildAfter03, Value: []byte("true"), Expect: catalog.AnyVersion}); err != nil {
+			return err
+		}
+	}
+	if excluded {
 		if _, err := forgotten.Apply(ctx, cat, forgotten.Batch{Force: true, Exclude03: true}); err != nil {
 			return err
 		}

@@ -21,15 +21,6 @@ func awaitDone(ctx context.Context, done <-chan struct{}, patience time.Duration
 	wakeup.Yield(ctx)
 }
 
-func isClosed(done <-chan struct{}) bool {
-	select {
-	case <-done:
-		return true
-	default:
-		return false
-	}
-}
-
 // confinePanic makes a panic in such a goroutine fail its request, and not the writer. Defer it.
 func confinePanic(err *error) {
 	if p := recover(); p != nil {

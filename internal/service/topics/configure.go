@@ -10,18 +10,16 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
 )
 
-const (
-	// editPage is how many topics one transaction creates or configures.
-	editPage = 500
-	// worthListing is how many topics are looked up by listing all.
-	worthListing = 8
-)
+// editPage is how many topics one transaction creates or configures.
+const editPage = 500
 
 // NewTopic describes a topic to create.
 type NewTopic struct {
@@ -121,9 +119,7 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 		for page := range slices.Chunk(allowed, editPage) {
 			err := s.tryEdits(ctx, page)
 			for errors.Is(err, catalog.ErrConflict) {
-				if err = context.Cause(ctx); err == nil {
-					err = s.tryEdits(ctx, page)
-				}
+				err = s.retryEdits(ctx, page)
 			}
 			for _, e := range page {
 				e.result.Err = cmp.Or(e.result.Err, err)
@@ -131,13 +127,16 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 		}
 		return nil
 	})
+	var outcomes []broker.Outcome
 	for _, e := range allowed {
 		if kind, detail := e.event(); !e.DryRun && e.result.rec.exists() { // it was part of a transaction
-			e.result.Err = s.caller.RecordEvent(ctx, kind, e.Name, detail, cmp.Or(e.result.Err, journalErr))
+			e.result.Err = cmp.Or(e.result.Err, journalErr)
+			outcomes = append(outcomes, broker.Outcome{Kind: kind, Subject: e.Name, Detail: detail, Err: e.result.Err})
 		} else if !e.DryRun && errors.Is(e.result.Err, ErrTopicExists) { // after a failed attempt, a client takes this for success
 			e.result.Err = cmp.Or(journalErr, e.result.Err)
 		}
 	}
+	s.caller.RecordEvents(ctx, outcomes)
 	return results
 }
 
@@ -207,13 +206,14 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 
 // tryEdits sets each edit's result, and commits those that are valid.
 func (s *Service) tryEdits(ctx context.Context, page []*topicEdit) error {
-	var names []string
+	var all, names []string
 	for _, e := range page {
+		all = append(all, e.Name)
 		if *e.result = (Result{}); !e.DryRun {
 			names = append(names, e.Name)
 		}
 	}
-	defined, err := s.definitionsFor(ctx, page)
+	defined, err := s.DefinitionsOf(ctx, all)
 	if err == nil {
 		err = s.resumeJournal(ctx, names...)
 	}
@@ -231,46 +231,56 @@ func (s *Service) tryEdits(ctx context.Context, page []*topicEdit) error {
 		return nil
 	}
 	defer s.close(func(p Partition, _ *partition) bool { return tx.names[p.Topic] })
-	_, err = s.broker.State().UpdateState(ctx, append(append(tx.changes, announceChange()), tx.rules.Changes()...)...)
+	_, err = s.broker.State().UpdateState(ctx, append(append(tx.changes, tx.count.announce()), tx.rules.Changes()...)...)
 	return err
 }
 
-func (s *Service) definitionsFor(ctx context.Context, page []*topicEdit) (defined map[string]Definition, err error) {
-	if len(page) >= worthListing {
-		return s.Definitions(ctx)
+// retryEdits follows a conflict. All creations conflict with each other, so their retries take turns.
+func (s *Service) retryEdits(ctx context.Context, page []*topicEdit) error {
+	if s.retrying.Acquire(ctx, 1) != nil {
+		return context.Cause(ctx)
 	}
-	defined = map[string]Definition{}
-	for i := 0; err == nil && i < len(page); i++ {
-		defined[page[i].Name], err = s.Definition(ctx, page[i].Name)
-	}
-	return defined, err
+	defer s.retrying.Release(1)
+	wakeup.Yield(ctx)
+	return s.tryEdits(ctx, page)
 }
 
 // editTransaction collects the changes of one page.
 type editTransaction struct {
 	*Service
-	rules    streamops.RuleEdit
+	rules    *streamops.RuleEdit
+	count    partitionCount
 	changes  []catalog.StateChange
 	names    map[string]bool
 	excluded bool
 }
 
 func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition) Result {
-	rules := tx.rules
-	rule, err := e.apply(&rec, rules.Rules)
-	if err == nil && rule != nil {
-		rules, err = rules.With(*rule)
+	before, undo := rec.Partitions, func() {}
+	rule, err := e.apply(&rec, tx.rules.Rules)
+	added := int(rec.Partitions - before)
+	if err == nil && added > 0 {
+		err = tx.count.check(ctx, tx.Service, e.Name, added)
 	}
-	if err == nil && !e.DryRun && !tx.excluded && rec.Configs.excludes03() {
-		err = tx.exclude03(ctx, e.Name)
+	if err == nil && rule != nil {
+		undo, err = tx.rules.Apply(*rule)
 	}
 	if err != nil {
 		return Result{Err: err}
 	}
-	if !e.DryRun {
-		tx.rules, tx.changes, tx.names[e.Name] = rules, append(tx.changes, rec.changes(e.Name, rec.version)...), true
+	if !e.DryRun && !tx.excluded && rec.Configs.excludes03() {
+		if err := tx.exclude03(ctx, e.Name); err != nil {
+			undo()
+			return Result{Err: err}
+		}
 	}
-	matched, age := rules.Rules.Match(e.streams)
+	matched, age := tx.rules.Rules.Match(e.streams)
+	if e.DryRun {
+		undo()
+	} else {
+		tx.changes, tx.names[e.Name] = append(tx.changes, rec.changes(e.Name, rec.version)...), true
+		tx.count.added += added
+	}
 	return Result{name: e.Name, streams: e.streams, rec: rec, rules: catalog.PrefixRules{matched: age}}
 }
 

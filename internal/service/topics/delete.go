@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -61,9 +62,11 @@ func (s *Session) deleteTopics(ctx context.Context, names []string, listed map[s
 		}
 	}
 	s.markAll(marking, allowed)
+	var outcomes []broker.Outcome
 	for _, d := range allowed {
-		*d.result = s.caller.RecordEvent(marking, "topic-delete", d.name, "deleted", *d.result)
+		outcomes = append(outcomes, broker.Outcome{Kind: "topic-delete", Subject: d.name, Detail: "deleted", Err: *d.result})
 	}
+	s.caller.RecordEvents(marking, outcomes)
 	s.awaitDeletions(ctx, slices.DeleteFunc(allowed, func(d *requestedDeletion) bool { return *d.result != nil }))
 	return results
 }

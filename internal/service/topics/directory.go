@@ -41,9 +41,10 @@ func (r Definition) UUID() UUID {
 // Directory is a listing of all topics. It never changes.
 type Directory struct {
 	// ByName includes the topics that are being deleted.
-	ByName  map[string]Definition
-	byID    map[UUID]string
-	changed string // the value of topicsChangedKey before the listing
+	ByName     map[string]Definition
+	byID       map[UUID]string
+	partitions int    // of the live topics
+	changed    string // the value of topicsChangedKey before the listing
 }
 
 // Name returns the live topic with an ID, or ErrNoTopicID.
@@ -75,6 +76,7 @@ func (s *Service) Directory(ctx context.Context) (*Directory, error) {
 	for name, rec := range d.ByName {
 		if !rec.Deleting {
 			d.byID[rec.UUID()] = name
+			d.partitions += int(rec.Partitions)
 		}
 	}
 	s.listed.CompareAndSwap(last, d) // a slow listing must not replace a later one

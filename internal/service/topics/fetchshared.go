@@ -208,7 +208,7 @@ func (f *fetch) download(ctx context.Context, p *fetchPart) sharing {
 		patience = hastyPatience
 	}
 	awaitDone(ctx, done, patience)
-	f.hasty = f.hasty || !isClosed(done)
+	f.hasty = f.hasty || !wakeup.Closed(done)
 	return shareLater
 }
 

@@ -65,7 +65,7 @@ func (f *fetch) startRead(ctx context.Context, p *fetchPart, crowded, endOnly bo
 	return b
 }
 
-func (b *backgroundRead) finished() bool { return isClosed(b.done) }
+func (b *backgroundRead) finished() bool { return wakeup.Closed(b.done) }
 
 // deliver reports whether it took the record.
 func (b *backgroundRead) deliver(rec topic.Record, pos segment.Pos, size int) bool {

@@ -18,7 +18,8 @@ func (s *Service) announceLeader(ctx context.Context, log broker.Log) error {
 	if !s.Enabled() {
 		return errNotYet
 	}
-	return topic.Announce(ctx, s.broker.State(), log.Chain(), log.Term(), s.options().Advertise, s.options().Zone)
+	o := s.options()
+	return topic.Announce(ctx, s.broker.State(), log.Chain(), log.Term(), topic.Leader{Address: o.Advertise, Zone: o.Zone, PartitionLimit: o.PartitionLimit})
 }
 
 // leaders caches the listeners of other writers.

@@ -53,15 +53,19 @@ func (s *Session) Metadata(ctx context.Context, q MetadataQuery) (out Metadata, 
 	} else if q.All {
 		q.Topics = slices.DeleteFunc(slices.Sorted(maps.Keys(d.ByName)), func(name string) bool { return !s.VisibleTo(r, name) || d.ByName[name].Deleting })
 	}
+	var created map[string]Result
+	if q.Create && outage == nil {
+		created = s.createOnFirstUse(ctx, slices.DeleteFunc(slices.Clone(q.Topics), func(name string) bool {
+			return d.ByName[name].exists() || !s.VisibleTo(r, name) || prefix.CheckName(name) != nil || !s.createsOnFirstUse(name)
+		}))
+	}
 	describe := func(name string) TopicLeaders {
 		if !s.VisibleTo(r, name) {
 			return TopicLeaders{Name: name, Err: s.caller.CheckStream(r, scope, prefix.Streams(name))}
 		}
 		rec, err := d.ByName[name], prefix.CheckName(name)
 		if err == nil && !rec.exists() {
-			if err = outage; err == nil && q.Create && s.createsOnFirstUse(name) {
-				rec, err = s.createOnFirstUse(ctx, name)
-			}
+			rec, err = created[name].rec, cmp.Or(outage, created[name].Err)
 		}
 		if err = cmp.Or(err, rec.checkLive(name)); err != nil {
 			return TopicLeaders{Name: name, Err: err}
@@ -131,10 +135,20 @@ func (s *Service) directoryFor(ctx context.Context, q MetadataQuery) (d *Directo
 }
 
 // createOnFirstUse returns no topic to a consumer that may not create it, as if it had not asked.
-func (s *Session) createOnFirstUse(ctx context.Context, name string) (Definition, error) {
-	_, err := s.CreateTopic(ctx, NewTopic{Name: name, Partitions: -1})
-	if err != nil && !broker.IsAny(err, ErrTopicExists, ErrTopicDeleting, access.ErrForbidden) {
-		return Definition{}, err
+func (s *Session) createOnFirstUse(ctx context.Context, names []string) map[string]Result {
+	slices.Sort(names)
+	var wanted []NewTopic
+	names = slices.Compact(names)
+	for _, name := range names {
+		wanted = append(wanted, NewTopic{Name: name, Partitions: -1})
 	}
-	return s.Definition(ctx, name)
+	results, out := s.CreateTopics(ctx, wanted), map[string]Result{}
+	defined, err := s.DefinitionsOf(ctx, names)
+	for i, name := range names {
+		if broker.IsAny(results[i].Err, ErrTopicExists, ErrTopicDeleting, access.ErrForbidden) {
+			results[i].Err = nil
+		}
+		out[name] = Result{rec: defined[name], Err: cmp.Or(results[i].Err, err)}
+	}
+	return out
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
 )
 
@@ -32,7 +33,7 @@ func (s *Session) awaitEnd(ctx context.Context, p *partition) error {
 	if s.endMissed {
 		patience = min(patience, hastyPatience)
 	}
-	if awaitDone(ctx, search.done, patience); isClosed(search.done) {
+	if awaitDone(ctx, search.done, patience); wakeup.Closed(search.done) {
 		return search.err
 	}
 	s.endMissed = true
@@ -42,7 +43,7 @@ func (s *Session) awaitEnd(ctx context.Context, p *partition) error {
 func (s *Service) searchEnd(p *partition) *endSearch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.search != nil && !isClosed(p.search.done) {
+	if p.search != nil && !wakeup.Closed(p.search.done) {
 		return p.search
 	}
 	search := &endSearch{began: time.Now(), done: make(chan struct{})}

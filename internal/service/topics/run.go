@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
@@ -38,6 +39,8 @@ type Options struct {
 	Partitions int32
 	// NoAutoCreate keeps clients from creating a topic by asking for its metadata.
 	NoAutoCreate bool
+	// PartitionLimit bounds the partitions of all topics. The default follows from the memory limit.
+	PartitionLimit int
 }
 
 type topicListener struct {
@@ -72,7 +75,7 @@ func (s *Service) Enable(ctx context.Context, o Options) error {
 	if err != nil {
 		return fmt.Errorf("enable Kafka topics: %w", err)
 	}
-	self.Rack = o.Zone
+	self.Rack, o.PartitionLimit = o.Zone, cmp.Or(o.PartitionLimit, partitionLimit(memlimit.Current()))
 	s.listener.Store(&topicListener{o, self})
 	if log := s.broker.TopicLog(); log != nil {
 		log.Prefix().Set(s.broker.PrefixCache().Get())

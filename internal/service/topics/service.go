@@ -29,7 +29,8 @@ type Service struct {
 	changes    atomic.Uint64       // counts closed partitions and new first offsets, for fetch sessions
 
 	lookups, startRefreshes *semaphore.Weighted
-	running                 context.Context // ends with Run
+	retrying                *semaphore.Weighted // see retryEdits
+	running                 context.Context     // ends with Run
 	stop                    context.CancelFunc
 
 	mu         sync.Mutex
@@ -42,6 +43,7 @@ func New(b *broker.Broker) *Service {
 	s := &Service{broker: b, partitions: map[Partition]*partition{}, deleting: map[string]bool{}}
 	s.lookups, s.startRefreshes = semaphore.NewWeighted(maxLookups), semaphore.NewWeighted(maxStartRefreshes)
 	s.liveChecks, s.prefetches.byKey = semaphore.NewWeighted(1), map[prefetchKey]prefetch{}
+	s.retrying = semaphore.NewWeighted(1)
 	s.running, s.stop = context.WithCancel(context.Background())
 	return s
 }

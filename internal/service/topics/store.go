@@ -131,11 +131,18 @@ func (s *Service) tryUpdateTopic(ctx context.Context, name string, u topicUpdate
 	if err != nil {
 		return err
 	}
-	version := rec.version
+	version, before := rec.version, rec.Partitions
 	if err := u.apply(&rec); err != nil {
 		return err
 	}
-	changes := append(rec.changes(name, version), announceChange())
+	var count partitionCount
+	if n := int(rec.Partitions - before); n > 0 {
+		if err := count.check(ctx, s, name, n); err != nil {
+			return err
+		}
+		count.added = n
+	}
+	changes := append(rec.changes(name, version), count.announce())
 	if u.rule != nil {
 		change, err := s.broker.Parts().Streams.PrepareRule(ctx, *u.rule)
 		if err == nil {

@@ -7,7 +7,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -22,6 +25,7 @@ var (
 	ErrTopicDeleting = errors.New("the topic is being deleted")
 	ErrPartitions    = errors.New("invalid partition count")
 	ErrTopicConfig   = errors.New("invalid topic config")
+	ErrRuleLimit     = streamops.ErrRuleLimit
 	ErrOffsetRange   = errors.New("offset out of range")
 	ErrNoLeader      = errors.New("no writer with a Kafka listener serves the shard")
 )
@@ -107,16 +111,25 @@ func (s *Session) Defaults(ctx context.Context) (Defaults, error) {
 
 // Topic returns one topic.
 func (s *Session) Topic(ctx context.Context, name string) (Topic, error) {
-	prefix, err := s.authorizeTopic(ctx, name, anyScope...)
-	if err != nil {
-		return Topic{}, err
+	return s.Describer(ctx, []string{name})(name)
+}
+
+// Describer returns Topic for some names. All its calls share two queries.
+func (s *Session) Describer(ctx context.Context, names []string) func(name string) (Topic, error) {
+	readTopics := sync.OnceValues(func() (map[string]Definition, error) { return s.DefinitionsOf(ctx, names) })
+	readRules := sync.OnceValues(func() (catalog.PrefixRules, error) { return s.broker.Parts().Streams.Rules(ctx) })
+	return func(name string) (Topic, error) {
+		prefix, err := s.authorizeTopic(ctx, name, anyScope...)
+		if err != nil {
+			return Topic{}, err
+		}
+		defined, err := readTopics()
+		if err = cmp.Or(err, defined[name].checkLive(name)); err != nil {
+			return Topic{}, err
+		}
+		rules, err := readRules()
+		return defined[name].describe(name, prefix.Streams(name), rules), err
 	}
-	rec, err := s.Definition(ctx, name)
-	if err = cmp.Or(err, rec.checkLive(name)); err != nil {
-		return Topic{}, err
-	}
-	rules, err := s.broker.Parts().Streams.Rules(ctx)
-	return rec.describe(name, prefix.Streams(name), rules), err
 }
 
 // Topics lists by name the topics of which the caller may use a partition.

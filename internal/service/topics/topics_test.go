@@ -283,6 +283,10 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"DeleteRecords": {admin, func(s *Session) error { return sitetest.ErrOf(s.DeleteRecords(ctx, p, 0)) }},
 		"Partitions":    {view, func(s *Session) error { return sitetest.ErrOf(s.Partitions(ctx, p.Topic)) }},
 		"Fetch":         {view, func(s *Session) error { return fetchOne(ctx, s, p, 0, 1, 0).Err }},
+		"Describer":     {anyScope, func(s *Session) error { return sitetest.ErrOf(s.Describer(ctx, []string{p.Topic})(p.Topic)) }},
+		"Preload": {view, func(s *Session) error {
+			return sitetest.ErrOf(s.Preload(ctx, access.View, []Partition{p, p}).openPartition(ctx, access.View, p))
+		}},
 		"ListOffsets": {view, func(s *Session) error {
 			l := &OffsetLookup{Partition: p}
 			s.ListOffsets(ctx, []*OffsetLookup{l})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -116,7 +117,7 @@ func Encode(r *Record) ([]byte, error) {
 		r.Version = horizonVersion
 	}
 	if slices.ContainsFunc(r.State, func(s State) bool {
-		return string(s.Key) == statetable.RebuildMinAck && !s.Deleted || string(s.Key) == statetable.RebuildAfter03
+		return string(s.Key) == statetable.RebuildMinAck && !s.Deleted || string(s.Key) == statetable.RebuildAfter03 || topic.IsCommitPage(string(s.Key))
 	}) {
 		r.Version = after03Version
 	}

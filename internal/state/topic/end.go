@@ -16,9 +16,6 @@ import (
 // endKeys is followed by a stream's name.
 const endKeys = statetable.Kafka + "ends/"
 
-// CommitKeys is followed by a group and a topic. The record has that group's committed offsets.
-const CommitKeys = statetable.Kafka + "offsets/"
-
 // End is where a partition ends. Numbering falls back on the saved one when no row remains, and
 // ignores the rows up to its Last. Only the end of absorbed rows may be saved, because a takeover
 // can reuse other positions.

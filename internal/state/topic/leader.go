@@ -41,16 +41,22 @@ func EndpointAt(address string) (_ Endpoint, ok bool) {
 }
 
 type leaderRecord struct {
-	Epoch   segment.Epoch `json:"epoch"`
-	Term    segment.Term  `json:"term"`
-	Address string        `json:"address"`
-	Zone    string        `json:"zone,omitempty"`
+	Epoch segment.Epoch `json:"epoch"`
+	Term  segment.Term  `json:"term"`
+	Leader
+}
+
+// Leader is what a writer announces about itself.
+type Leader struct {
+	Address        string `json:"address"`
+	Zone           string `json:"zone,omitempty"`
+	PartitionLimit int    `json:"partition_limit,omitempty"`
 }
 
 func leaderKey(shard segment.Shard) string { return fmt.Sprintf("%s%d", leaderPrefix, shard) }
 
-// Announce stores the address and zone of a chain's owner, unless a successor has stored its own.
-func Announce(ctx context.Context, state catalog.StateStore, c segment.Chain, term segment.Term, address, zone string) error {
+// Announce stores the listener of a chain's owner, unless a successor has stored its own.
+func Announce(ctx context.Context, state catalog.StateStore, c segment.Chain, term segment.Term, l Leader) error {
 	key := leaderKey(c.Shard)
 	stored, err := state.GetState(ctx, key)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
@@ -60,7 +66,7 @@ func Announce(ctx context.Context, state catalog.StateStore, c segment.Chain, te
 	if json.Unmarshal(stored.Value, &was) == nil && cmp.Or(cmp.Compare(was.Epoch, c.Epoch), cmp.Compare(was.Term, term)) > 0 {
 		return nil
 	}
-	value, _ := json.Marshal(leaderRecord{c.Epoch, term, address, zone}) // no field can fail to encode
+	value, _ := json.Marshal(leaderRecord{c.Epoch, term, l}) // no field can fail to encode
 	_, err = state.UpdateState(ctx, catalog.StateChange{Key: key, Value: value, Expect: stored.Version})
 	return err
 }
@@ -87,4 +93,18 @@ func (a Announcements) Listener(c segment.Chain, term segment.Term) (Endpoint, b
 	at, ok := EndpointAt(rec.Address)
 	at.Rack = rec.Zone
 	return at, ok && rec.Epoch == c.Epoch && rec.Term == term
+}
+
+// PartitionLimit lowers a limit to that of each shard's latest leader.
+func (a Announcements) PartitionLimit(limit int) int {
+	var newest segment.Epoch
+	for _, rec := range a {
+		newest = max(newest, rec.Epoch)
+	}
+	for _, rec := range a {
+		if rec.Epoch == newest && rec.PartitionLimit > 0 {
+			limit = min(limit, rec.PartitionLimit)
+		}
+	}
+	return limit
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/state/streambatch"
 	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore/faultstore"
@@ -66,7 +67,7 @@ func TestRunningReaderNoticesARestore(t *testing.T) {
 
 // The reader never saw the lost commit, and the driver hides the outage by waiting.
 func TestFirstReadAfterARestore(t *testing.T) {
-	for _, waiting := range []string{"Topologies", "Plan"} {
+	for _, waiting := range []string{"Topologies", "Plan", "PlanStreams"} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSite(t)
 			s.guard(1)
@@ -85,7 +86,11 @@ func TestFirstReadAfterARestore(t *testing.T) {
 			s.must(err)
 			time.Sleep(time.Second)
 			restoreAt = waiting
-			_, err = cat.Plan(t.Context(), catalog.PlanRequest{Stream: "s"})
+			requests := []catalog.PlanRequest{{Stream: "s"}}
+			if waiting == "PlanStreams" {
+				requests = append(requests, catalog.PlanRequest{Stream: "t"})
+			}
+			_, err = streambatch.PlanStreams(t.Context(), cat, requests)
 			s.stale(err)
 		})
 	}
