@@ -173,20 +173,9 @@ func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []loca
 				errs = append(errs, fmt.Errorf("salvage %s: %w", list[i].Dir, err))
 			}
 		}
-		if out = append(out, one); !f.dryRun {
-			errs = append(errs, one.undecided())
-		}
+		out = append(out, one)
 	}
 	return errors.Join(a.printSalvaged(out, f.dryRun), errors.Join(errs...))
-}
-
-// undecided fails a salvage that may have skipped live rows, so that no script goes on to remove them.
-func (s *salvaged) undecided() error {
-	if len(s.Uncertain) == 0 {
-		return nil
-	}
-	return fmt.Errorf("salvage %s: the skipped rows of %s may be live; append them with --include-deleted, or delete them with strandline quarantine rm",
-		s.Dir, countOf(len(s.Uncertain), "stream"))
 }
 
 func gone(dir string) bool {

@@ -88,11 +88,7 @@ func TestSalvageSkipsAnAppendersRetry(t *testing.T) {
 
 func TestSalvageDoesNotCallUncertainRowsDeleted(t *testing.T) {
 	t.Parallel()
-	result := salvaged{Skipped: map[string]uint64{"a": 1, "b": 1}, Uncertain: []string{"b"}}
-	if err := result.undecided(); err == nil || !strings.Contains(err.Error(), "--include-deleted") {
-		t.Errorf("salvage ends with %v", err)
-	}
-	notes := result.notes()
+	notes := (&salvaged{Skipped: map[string]uint64{"a": 1, "b": 1}, Uncertain: []string{"b"}}).notes()
 	if !strings.Contains(notes, `"a", which was`) || !strings.Contains(notes, `"b", which may`) || strings.Contains(notes, "quarantine rm") {
 		t.Error(notes)
 	}

@@ -258,4 +258,4 @@ func contentBytes(r *topic.Record) int {
 	return n
 }
 
-func varintBytes(v int64) int { return (9*bits.Len64(uint64(v<<1^v>>63)|1) + 64) >> 6 } // 9/64 stands for 1/7
+func varintBytes(v int64) int { return (9*bits.Len64(uint64(v<<1^v>>63)|1) + 64) >> 6 } // 9/64 approximates 1/7
