@@ -73,7 +73,9 @@ func (c lateRows) play(s *script) {
 }
 
 // removeAsCommand is rm --force --purge.
-func (s *script) removeAsCommand(byPrefix bool) {
+func (s *script) removeAsCommand(byPrefix bool) { s.purgeAsCommand(byPrefix, true) }
+
+func (s *script) purgeAsCommand(byPrefix, force bool) {
 	p := s.spawn("op1")
 	b, err := broker.New(p.node(), broker.RoleCommand, broker.Options{})
 	if s.must(err); s.check.broken() {
@@ -81,9 +83,9 @@ func (s *script) removeAsCommand(byPrefix bool) {
 	}
 	b.Serve(nil, node.Newest(s.epochs()))
 	if session := b.As(broker.Caller{}); byPrefix {
-		_, err = session.DeletePrefix(p.ctx, broker.PrefixDelete{Prefix: scriptStream, Force: true, Purge: true})
+		_, err = session.DeletePrefix(p.ctx, broker.PrefixDelete{Prefix: scriptStream, Force: force, Purge: true})
 	} else {
-		_, err = session.Delete(p.ctx, scriptStream, broker.DeleteOptions{Force: true, Purge: true})
+		_, err = session.Delete(p.ctx, scriptStream, broker.DeleteOptions{Force: force, Purge: true})
 	}
 	s.expect(err == nil || errors.Is(err, catalog.ErrNotFound), ruleScript, "%v", err)
 }

@@ -53,3 +53,17 @@ func TestDeleteWaitsForRowsThatTheMirrorLost(t *testing.T) {
 	})(&cfg)
 	runClean(t, cfg)
 }
+
+func TestPlainDeleteCoversLocalRowsWhoseRecordWasLost(t *testing.T) {
+	t.Parallel()
+	for _, byPrefix := range []bool{false, true} {
+		cfg := Default(1)
+		mirrorScript(func(s *script) {
+			s.hideRows(localtier.AckLocal)
+			s.purgeAsCommand(byPrefix, false)
+			s.expectTrim(7, func() { restart(s) })
+		})(&cfg)
+		cfg.mirror = false
+		runClean(t, cfg)
+	}
+}

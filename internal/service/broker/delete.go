@@ -131,7 +131,19 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 		}
 		return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, asNoStream(stream, err))
 	})
-	out.Skipped, err = s.withAllRows(ctx, stream, o, deletePublished, func(c segment.Chain) error {
+	deleteAll := func() error {
+		if !o.Force && o.IfLast == "" && !s.StreamLog(stream).Exists() {
+			h, err := s.streamHolder(ctx, stream, false, true)
+			if err == nil {
+				err = s.bindCrashed(ctx, stranded.Name(stream), o.Purge, h)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return deletePublished()
+	}
+	out.Skipped, err = s.withAllRows(ctx, stream, o, deleteAll, func(c segment.Chain) error {
 		if s.streams == nil {
 			return ErrCannotDelete
 		}

@@ -28,6 +28,8 @@ type holder struct {
 	term  segment.Term
 	state holderState
 	owner string // the last known address
+
+	distrusted bool // see distrustCrashed
 }
 
 type holderState int
@@ -72,10 +74,28 @@ func (s *Session) distrustCrashed(ctx context.Context, h *holder) error {
 		return nil
 	}
 	clean, err := stranded.CleanTerms(ctx, s.State(), h.chain)
+	if errors.Is(err, catalog.ErrNoState) {
+		return nil
+	}
 	if !slices.Contains(clean, h.term) {
-		h.state = heldByStopped
+		h.state, h.distrusted = heldByStopped, true
 	}
 	return err
+}
+
+// bindCrashed precedes an unforced delete. Such an owner is not a reason to refuse it, but must apply
+// it if it restarts with rows after all. Its lease has ended, so this does not wait.
+func (s *Session) bindCrashed(ctx context.Context, target stranded.Target, purge bool, holders ...holder) error {
+	var chains []segment.Chain
+	for _, h := range holders {
+		if h.distrusted {
+			chains = append(chains, h.chain)
+		}
+	}
+	if len(chains) == 0 || s.streams == nil {
+		return nil
+	}
+	return s.streams.Force(ctx, target, purge, chains...)
 }
 
 // Owner returns the address of a chain's running owner, or "" if there is none to call.

@@ -97,6 +97,7 @@ type prefixDeletion struct {
 	q           PrefixDelete
 	out         PrefixDeleted
 	unreachable []holder
+	crashed     []holder // those that the last call of holders left out; see bindCrashed
 }
 
 // count divides the work as a delete does, so it needs no other scope at the peers.
@@ -164,12 +165,15 @@ func (d *prefixDeletion) holders(ctx context.Context, paused []segment.Shard) (h
 		return nil, err
 	}
 	now, err := d.catalog.Now(ctx)
+	d.crashed = nil
 	for i := 0; i < len(rows) && err == nil; i++ {
 		h := d.holderOf(ctx, &rows[i], now, slices.Contains(paused, rows[i].Shard))
-		if d.unacknowledged || d.q.Force && !d.q.DryRun {
+		if d.unacknowledged || !d.q.DryRun && (d.q.Force || !d.q.OwnedOnly) {
 			err = d.distrustCrashed(ctx, &h)
 		}
-		if h.state != heldByNobody {
+		if h.distrusted && !d.unacknowledged && !d.q.Force {
+			d.crashed = append(d.crashed, h)
+		} else if h.state != heldByNobody {
 			holders = append(holders, h)
 		}
 	}
@@ -209,7 +213,9 @@ func (d *prefixDeletion) attempt(ctx context.Context) error {
 	if d.q.OwnedOnly {
 		err = d.deleteIn(ctx, d.out.Owned, true)
 	} else if err = d.checkPrefixAbsorbed(ctx, slices.Concat(delegated, d.out.Owned)); err == nil {
-		err = d.deleteIn(ctx, delegated, false)
+		if err = d.bindCrashed(ctx, stranded.Prefix(d.q.Prefix), d.q.Purge, d.crashed...); err == nil {
+			err = d.deleteIn(ctx, delegated, false)
+		}
 	}
 	if err != nil {
 		return err
