@@ -118,7 +118,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 		}
 		b := segment.Batch{Stream: stream, Rows: rows, Producer: p.ID, Sequence: p.Sequence}
 		// The end of ctx is not looked at again: between two frames it would be too late.
-		ticket, err := s.wal.AppendDigested(context.Background(), &b, digest)
+		ticket, err := s.wal.AppendDeferred(context.Background(), &b, digest, s.writeDelay(q))
 		if err != nil {
 			return first, queued, s.refusedInLine(err)
 		}

@@ -33,20 +33,18 @@ func (s *shardLog) finish(ctx context.Context, seg wal.SealedSegment) error {
 	return s.at(StepCheckpointed)
 }
 
-// lazyCheckpoint limits the writes of CHECKPOINT, which take two fsyncs, on a shard with frequent uploads.
+// lazyCheckpoint leaves CHECKPOINT, which takes two fsyncs, to housekeeping while uploads are frequent.
 type lazyCheckpoint struct {
-	second  time.Time // this and written belong to the publisher
-	written int
+	last    time.Time // this and streak belong to the publisher
+	streak  int
 	pending atomic.Pointer[wal.Offset]
 }
 
-const checkpointsPerSecond = 10
-
 func (c *lazyCheckpoint) postpone(end wal.Offset, now time.Time) bool {
-	if now.Sub(c.second) >= time.Second {
-		c.second, c.written = now, 0
+	if now.Sub(c.last) >= DefaultSharedWindow {
+		c.streak = 0
 	}
-	if c.written++; c.written <= checkpointsPerSecond {
+	if c.last, c.streak = now, c.streak+1; c.streak <= busySeals {
 		return false
 	}
 	c.pending.Store(&end)

@@ -139,6 +139,9 @@ type limits struct {
 func newLimits(o Options) *limits {
 	c := o.Config
 	l := &limits{uploads: newUploadBudget(c.Publishing), seals: newSealBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating), mirror: newMirrorSender(o)}
+	if c.SharedWindow <= shortWindow {
+		l.uploads.queuedFrom = smallSlot // appends wait for the compression of these
+	}
 	l.blockedWarning.Interval = reportFor
 	l.prefix.turn = make(chan struct{}, 1)
 	l.prefix.notice(o.witness)

@@ -98,6 +98,7 @@ type partitionAppend struct {
 	offset  int64 // of the first row
 
 	blocked string // topic.Batch.Blocked
+	more    bool   // topic.Batch.More
 }
 
 // stored returns the rows to number and store. The caller's rows stay as they are, so that a retry

@@ -115,7 +115,7 @@ func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement,
 	if queued.last == (wal.Ticket{}) {
 		return placement{}, refused
 	}
-	if q.Ack == AckShared || q.Ack == AckMirrored && s.mirrorTable.Known() != mirrortable.Enabled {
+	if s.needsUpload(q.Ack) {
 		s.batchQueued(q.partition.blocked)
 	}
 	p, ack, last := placement{offset: q.partition.offset, time: topic.NoTimestamp}, q.Ack, first-1

@@ -23,7 +23,7 @@ func cutBatch(q request, b topic.Batch) (parts []*request) {
 	for first := 0; first < len(rows) || parts == nil; {
 		part, n := q, rowsInFrame(rows[first:], first > 0)
 		part.rows = rows[first : first+n]
-		part.partition = &partitionAppend{produced: true, closed: b.Closed, blocked: b.Blocked, appendTime: n > 0 && b.Records[0].AppendTime}
+		part.partition = &partitionAppend{produced: true, closed: b.Closed, blocked: b.Blocked, more: b.More, appendTime: n > 0 && b.Records[0].AppendTime}
 		if b.Producer != nil {
 			p := *b.Producer
 			p.Sequence = (p.Sequence + int32(first)) & sequenceMask

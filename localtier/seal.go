@@ -17,7 +17,8 @@ import (
 func (s *shardLog) wantSeal(id segment.ID) {
 	s.sealMu.Lock()
 	defer s.sealMu.Unlock()
-	if s.sealWanted >= id {
+	// With a short window, the first request may have found the segment empty; see batchQueued.
+	if s.sealWanted > id || s.sealWanted == id && s.cfg.SharedWindow > shortWindow {
 		return
 	}
 	s.sealWanted = id
@@ -44,7 +45,7 @@ func (s *shardLog) wantSealNow() {
 // allows it. Until then rows accumulate in the open segment.
 func (s *shardLog) sealLoop(ctx context.Context) {
 	var last, notBefore time.Time
-	reserved := false
+	reserved, streak := false, 0
 	for {
 		var due <-chan time.Time
 		wanted, queueChanged := s.sealState()
@@ -66,11 +67,17 @@ func (s *shardLog) sealLoop(ctx context.Context) {
 			notBefore, reserved = now.Add(s.limits.seals.ReserveN(now, 1).DelayFrom(now)), true
 			continue
 		default:
+			frequent := s.window() <= shortWindow && now.Sub(last) < 10*shortWindow
 			last, reserved = now, false
 			s.blocked.sealed(now)
 			if !s.seal(ctx) {
 				notBefore = now.Add(s.window() + stallPause)
 				due = time.After(time.Until(notBefore))
+			}
+			if streak++; !frequent {
+				streak = 0
+			} else if streak > busySeals {
+				s.openAhead(ctx)
 			}
 		}
 		select {
@@ -83,6 +90,20 @@ func (s *shardLog) sealLoop(ctx context.Context) {
 		case <-due:
 		}
 		wakeup.Yield(ctx)
+	}
+}
+
+// busySeals in quick succession make it likely that another follows.
+const busySeals = 20
+
+// openAhead creates the next segment during an upload, so that the next append need not wait for
+// that. Such a segment repeats the whole producer table, so that must be small.
+func (s *shardLog) openAhead(ctx context.Context) {
+	const fewProducers = 100
+	if st := s.wal.State(); !st.Open && st.Start.ProducersFrom == 0 && len(st.Start.Producers) <= fewProducers {
+		if _, err := s.roll(ctx, st.Segment); err != nil && ctx.Err() == nil {
+			s.note("create a segment", err)
+		}
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/strandline/strandline/internal/state/mirrortable"
 )
 
 // A blocked Kafka producer sends its next batches as soon as the last ones are acknowledged, so its
@@ -94,6 +96,22 @@ func (b *blockedBatches) report(now time.Time) string {
 }
 
 const blockedRemedy = "turn mirroring on (strandline mirror enable), or raise the client's batch.size and linger.ms; docs/kafka.md lists the settings of each client"
+
+func (s *shardLog) needsUpload(ack Ack) bool {
+	return ack == AckShared || ack == AckMirrored && s.mirrorTable.Known() != mirrortable.Enabled
+}
+
+// writeDelay is how long a Kafka batch may wait to share its fsync, with the seal or with its client's next batches.
+func (s *shardLog) writeDelay(q *request) time.Duration {
+	switch {
+	case q.partition == nil || !q.partition.produced:
+	case s.needsUpload(q.Ack) && s.window() <= shortWindow:
+		return maxGather
+	case q.partition.more:
+		return 2 * time.Millisecond
+	}
+	return 0
+}
 
 // batchQueued follows a Kafka batch that will wait for the bucket. client is topic.Batch.Blocked.
 func (s *shardLog) batchQueued(client string) {

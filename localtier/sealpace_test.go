@@ -125,7 +125,7 @@ func TestAPostponedCheckpointIsWritten(t *testing.T) {
 	withSlowBucket(t, 1, Config{SharedWindow: directoryWindow}, func(t *testing.T, b *slowBucket) {
 		s := b.writer.shards[0]
 		for _, finish := range []func(){func() { time.Sleep(2 * pressureLook) }, func() { noError(t, b.writer.Close(t.Context())) }} {
-			for range checkpointsPerSecond + 3 {
+			for range busySeals + 3 {
 				b.append("s", 1, AckShared)
 			}
 			before, _ := s.wal.LastCheckpoint()

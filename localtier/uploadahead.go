@@ -36,13 +36,17 @@ const (
 )
 
 // uploadBudget bounds the segment bytes that a writer's shards upload at once.
-type uploadBudget struct{ small, large, encoders *semaphore.Weighted }
+type uploadBudget struct {
+	small, large, encoders *semaphore.Weighted
+	queuedFrom             int64
+}
 
 func newUploadBudget(publishing int) uploadBudget {
 	return uploadBudget{
-		small:    semaphore.NewWeighted(smallBudget),
-		large:    semaphore.NewWeighted(int64(min(publishing, 1<<20)) * publishingUnit),
-		encoders: semaphore.NewWeighted(int64(max(1, runtime.GOMAXPROCS(0)/2))),
+		queuedFrom: minQueuedEncode,
+		small:      semaphore.NewWeighted(smallBudget),
+		large:      semaphore.NewWeighted(int64(min(publishing, 1<<20)) * publishingUnit),
+		encoders:   semaphore.NewWeighted(int64(max(1, runtime.GOMAXPROCS(0)/2))),
 	}
 }
 
@@ -50,7 +54,7 @@ func newUploadBudget(publishing int) uploadBudget {
 // would wait for seconds if all of them were compressed at once, so half of the cores stay free.
 // A slot that fits one part waits for no request here.
 func (b uploadBudget) encode(ctx context.Context, bundle *segment.Bundle, w *objstore.Writer, o segment.BundleOptions) (*segment.Footer, error) {
-	if n := bundle.Identity().Length; n >= minQueuedEncode && n <= min(maxQueuedEncode, w.PartSize()/2) {
+	if n := bundle.Identity().Length; n >= b.queuedFrom && n <= min(maxQueuedEncode, w.PartSize()/2) {
 		if err := b.encoders.Acquire(ctx, 1); err != nil {
 			return nil, err
 		}

@@ -65,6 +65,9 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 // writerConfig leaves the pace of uploads to the writer, unless the user has set it.
 func (o *ownerFlags) writerConfig() localtier.Config {
 	c := o.writer
+	if o.given == nil {
+		return c
+	}
 	if !o.given("shared-window") {
 		c.SharedWindow = 0
 	}

@@ -109,11 +109,10 @@ func (l *Log) AppendBatch(ctx context.Context, b *segment.Batch) (Ticket, error)
 // is not nil, and sets d.First. The digest frame comes first, in the same segment and
 // write, so a batch that survives a crash has its digest.
 func (l *Log) AppendDigested(ctx context.Context, b *segment.Batch, d *segment.RowsDigest) (Ticket, error) {
-	if err := ctx.Err(); err != nil {
-		return Ticket{}, context.Cause(ctx)
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	return l.AppendDeferred(ctx, b, d, 0)
+}
+
+func (l *Log) appendDigested(b *segment.Batch, d *segment.RowsDigest) (Ticket, error) {
 	b.First = l.head.next
 	n := segment.BatchBytes(b)
 	extra := 0

@@ -65,6 +65,7 @@ func (l *Log) take() ([]*run, bool) {
 		l.inflight, r.opening = &run{opening: r.opening, done: make(chan struct{})}, nil
 		return []*run{l.inflight}, true
 	}
+	l.awaitDeferred()
 	l.calm()
 	runs := l.queue
 	l.queue = nil
@@ -98,6 +99,7 @@ func (l *Log) linger() {
 // Under mu.
 func (l *Log) hurryUp() {
 	l.urgent = true
+	l.work.Signal()
 	select {
 	case l.hurry <- struct{}{}:
 	default:

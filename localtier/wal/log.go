@@ -86,6 +86,7 @@ type Log struct {
 	poisoned   atomic.Bool  // poison is set; read without mu
 	closing    bool
 	urgent     bool // somebody waits for the disk now: no batch window
+	deferral   deferral
 	sealed     []SealedSegment
 	carried    carried      // as of durable, for index.json
 	prefix     prefixDigest // of the newest segment's bytes as of durable

@@ -28,6 +28,7 @@ type siblings struct {
 	released int   // frames of the last group
 	bytes    int64 // of the last group
 	last     *run  // of the last group
+	deferred bool  // the last group had deferred frames, whose callers choose their groups
 	lastSync time.Duration
 	penalty  int // groups to skip after the next wait in vain
 	skip     int // groups still to skip
@@ -68,7 +69,7 @@ func (s *siblings) learn(filled bool) {
 
 // gather waits for the released producers. mu is held, and let go meanwhile.
 func (l *Log) gather() {
-	if l.cfg.BatchWindow > 0 || l.urgent || l.closing {
+	if l.cfg.BatchWindow > 0 || l.urgent || l.closing || l.siblings.deferred {
 		return
 	}
 	n := l.siblings.target(int(l.queued.Load()))

@@ -15,6 +15,7 @@ type backlog struct {
 	// The fields below belong to the reader.
 	fullBytes int // the largest recent batch
 	score     int
+	most      int32  // requests that were ever in flight
 	client    string // names the producer while it is blocked
 }
 
@@ -28,9 +29,12 @@ const (
 	blockedScore = 8
 )
 
-// arrive counts a request, and reports whether it seems to have waited for a response.
-func (b *backlog) arrive(now time.Time) (prompt bool) {
-	return b.inFlight.Add(1) <= usualInFlight && now.UnixNano()-b.responded.Load() < int64(promptTime)
+// arrive counts a request, and reports whether it seems to have waited for a response. more is topic.Batch.More.
+func (b *backlog) arrive(now time.Time) (prompt, more bool) {
+	n := b.inFlight.Add(1)
+	b.most = max(b.most, n)
+	prompt = n <= usualInFlight && now.UnixNano()-b.responded.Load() < int64(promptTime)
+	return prompt, b.client != "" && n < b.most && b.most <= usualInFlight
 }
 
 func (b *backlog) respond(now time.Time) {

@@ -26,7 +26,8 @@ func TestOnlyAProducerWithABacklogIsBlocked(t *testing.T) {
 		for round := range 30 {
 			for _, bytes := range c.round {
 				now = now.Add(c.apart)
-				if b.judge(b.arrive(now), bytes, "app\n", "host"); round > blockedScore && (b.client == `"app\n" at host`) != c.blocked {
+				prompt, _ := b.arrive(now)
+				if b.judge(prompt, bytes, "app\n", "host"); round > blockedScore && (b.client == `"app\n" at host`) != c.blocked {
 					t.Fatalf("%s: the blocked client is %q in round %d", name, b.client, round)
 				}
 			}

@@ -34,6 +34,7 @@ type produceRequest struct {
 	refusal error // applies to every partition
 	topics  []producedTopic
 	blocked string // topic.Batch.Blocked
+	more    bool   // topic.Batch.More
 	largest int    // the uncompressed size of the largest batch
 }
 
@@ -134,8 +135,9 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 		return h.malformed(err)
 	}
 	now := time.Now()
-	deadline, prompt := now.Add(req.timeout), c.backlog.arrive(now)
-	req.blocked = c.backlog.client
+	deadline := now.Add(req.timeout)
+	prompt, more := c.backlog.arrive(now)
+	req.blocked, req.more = c.backlog.client, more
 	ctx, cancel := context.WithDeadline(c.reading, deadline)
 	defer cancel()
 	session := req.preload(ctx, c.server.stack.Topics.For(c.session()))
@@ -182,7 +184,7 @@ func (r *produceRequest) preload(ctx context.Context, session *topics.Session) *
 
 // enqueueBatch sets p.pending. Of several faults it returns the one that Kafka finds first.
 func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req *produceRequest, t *producedTopic, p *producedPartition) error {
-	batch := topics.Produce{Topic: t.name, TopicID: t.id, Partition: p.index, Batch: topic.Batch{AckAll: req.acks == -1, Blocked: req.blocked}, Retries: req.acks != 0}
+	batch := topics.Produce{Topic: t.name, TopicID: t.id, Partition: p.index, Batch: topic.Batch{AckAll: req.acks == -1, Blocked: req.blocked, More: req.more}, Retries: req.acks != 0}
 	err := checkFraming(p.data)
 	if p.framed = err == nil; p.framed && (req.acks < -1 || req.acks > 1) {
 		err = errAcks

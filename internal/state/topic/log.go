@@ -36,6 +36,8 @@ type Batch struct {
 	Closed *atomic.Bool
 	// Blocked names the client if it has a backlog, and sends more as soon as batches are acknowledged.
 	Blocked string
+	// More means that such a client is about to send further batches, which can share an fsync with this one.
+	More bool
 }
 
 // Producer identifies an idempotent producer's batch. No field is negative.

@@ -1,0 +1,59 @@
+package wal
+
+import (
+	"context"
+	"time"
+
+	"github.com/strandline/strandline/segment"
+)
+
+// maxDeferredBytes take long enough to write that sharing their fsync gains little.
+const maxDeferredBytes = 1 << 20
+
+// deferral delays a group while all of its frames allow that. It is under Log.mu.
+type deferral struct {
+	frames int64
+	wait   time.Duration // that of the first
+}
+
+// AppendDeferred is AppendDigested for a caller that expects more frames or a Seal. The write may
+// be delayed by wait, so that they share an fsync. Any other append, a Sync or a Seal ends that delay.
+func (l *Log) AppendDeferred(ctx context.Context, b *segment.Batch, d *segment.RowsDigest, wait time.Duration) (Ticket, error) {
+	if err := ctx.Err(); err != nil {
+		return Ticket{}, context.Cause(ctx)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	before := int64(l.queued.Load())
+	if before == 0 {
+		l.deferral = deferral{wait: wait}
+	}
+	t, err := l.appendDigested(b, d)
+	if wait > 0 && wait >= l.deferral.wait {
+		l.deferral.frames += int64(l.queued.Load()) - before
+	}
+	return t, err
+}
+
+func (l *Log) deferring() bool {
+	n := l.deferral.frames
+	return n > 0 && n == int64(l.queued.Load()) && !l.urgent && !l.closing && l.unflushed < maxDeferredBytes
+}
+
+// awaitDeferred releases mu while it waits.
+func (l *Log) awaitDeferred() {
+	if l.deferring() {
+		expired := false
+		timer := time.AfterFunc(l.deferral.wait, func() {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			expired = true
+			l.work.Signal()
+		})
+		for !expired && l.deferring() {
+			l.work.Wait()
+		}
+		timer.Stop()
+	}
+	l.siblings.deferred, l.deferral = l.deferral.frames > 0, deferral{}
+}
