@@ -67,7 +67,7 @@ func (s *shardLog) sealLoop(ctx context.Context) {
 			notBefore, reserved = now.Add(s.limits.seals.ReserveN(now, 1).DelayFrom(now)), true
 			continue
 		default:
-			frequent := s.window() <= shortWindow && now.Sub(last) < 10*shortWindow
+			frequent := s.window() <= shortWindow && now.Sub(last) < DefaultSharedWindow/2
 			last, reserved = now, false
 			s.blocked.sealed(now)
 			if !s.seal(ctx) {

@@ -142,3 +142,19 @@ func incompressible(n int) []byte {
 	_, _ = rand.Read(b) // it never fails
 	return b
 }
+
+func TestAShortWindowTakesTwoFsyncsPerUpload(t *testing.T) {
+	t.Parallel()
+	withSlowBucket(t, 1, Config{SharedWindow: directoryWindow}, func(t *testing.T, b *slowBucket) {
+		const rounds = 100
+		b.produceBlocked(4, rounds, "app")
+		noError(t, b.writer.Flush(t.Context()))
+		st := b.writer.Status()[0]
+		if st.Log.Syncs > 2*(rounds+5) || st.Row.NextSeq != 1+4*5*rounds || st.Blocked != "" {
+			t.Errorf("%d fsyncs, %d rows published, and the warning %q", st.Log.Syncs, st.Row.NextSeq-1, st.Blocked)
+		}
+		if log := b.writer.shards[0].wal.State(); !log.Open || st.UnpublishedSegments != 0 {
+			t.Errorf("the next segment was not created ahead: %+v", log)
+		}
+	})
+}

@@ -87,5 +87,6 @@ func (h Heap) Settler(c settle.Config) settle.Config {
 func (h Heap) SettlerWithWriter(c settle.Config) settle.Config {
 	limit := min(int64(runtime.GOMAXPROCS(0))*4<<20, settle.DefaultWorkBytes)
 	c.FetchBytes, c.WorkBytes = h.Share(16, limit), h.Share(24, limit)
+	c.Outputs = h.tasks(384<<20, max(runtime.GOMAXPROCS(0)/2, 1))
 	return c
 }

@@ -1,0 +1,35 @@
+package wal_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/strandline/strandline/internal/harness/powercut"
+	"github.com/strandline/strandline/localtier/wal"
+)
+
+func TestDeferredAppendsShareAnFsync(t *testing.T) {
+	for name, end := range map[string]func(*testing.T, *wal.Log){
+		"another append": func(t *testing.T, l *wal.Log) { mustPut(t, l, "now") },
+		"a seal":         func(t *testing.T, l *wal.Log) { mustSeal(t, l) },
+		"their wait":     func(*testing.T, *wal.Log) { time.Sleep(time.Second) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := fresh(t, powercut.New())
+			defer mustClose(t, l)
+			before, start := l.Metrics().Syncs, time.Now()
+			for range 3 {
+				if _, err := l.AppendDeferred(t.Context(), batch("later"), nil, time.Second); err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+			}
+			end(t, l)
+			synctest.Wait()
+			if syncs, waited := l.Metrics().Syncs-before, time.Since(start) > 0; syncs != 1 || l.Unflushed() != 0 || waited != (name == "their wait") {
+				t.Errorf("after %s: %d fsyncs, %d bytes unwritten, waited: %t", name, syncs, l.Unflushed(), waited)
+			}
+		})
+	}
+}
