@@ -134,7 +134,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 			s.carried.queue(carriedChange{ticket: ticket, kind: segment.KindBatch, digest: digest, producer: segment.Producer{
 				ID: p.ID, Sequence: p.Sequence, First: b.First, Last: b.Last(),
 			}})
-			s.aliases.note(p)
+			s.aliases.note(p, false)
 		}
 	}
 	return first, queued, nil

@@ -97,8 +97,10 @@ type aliases struct {
 	added     atomic.Uint64
 	termStart segment.Seq
 
-	mu        sync.Mutex
-	sequences map[uint64]bool // see aliasSequence
+	mu sync.Mutex
+	// sequences has each aliasSequence, and whether its client may have retried the append. One that
+	// has not still holds the old position, and learns from ErrSequence that its rows have moved.
+	sequences map[uint64]bool
 }
 
 // findAliases runs before the shard serves.
@@ -106,7 +108,7 @@ func (s *shardLog) findAliases() {
 	s.aliases.termStart = s.wal.State().Next
 	note := func(table []segment.Producer) {
 		for _, p := range table {
-			s.aliases.note(Producer{ID: p.ID, Sequence: p.Sequence})
+			s.aliases.note(Producer{ID: p.ID, Sequence: p.Sequence}, true)
 		}
 	}
 	for _, epoch := range s.ancestors {
@@ -128,11 +130,12 @@ func (s *shardLog) followsAlias(p Producer) bool {
 	_, renamed, _ := s.carried.producer(resumed.Name(p.ID, p.Sequence))
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return !renamed && a.sequences[aliasSequence(resumed.Original(p.ID, p.Sequence-1))]
+	retried, salvaged := a.sequences[aliasSequence(resumed.Original(p.ID, p.Sequence-1))]
+	return !renamed && (retried || salvaged && isBatchProducer(p.ID))
 }
 
 // note follows an append by any producer.
-func (a *aliases) note(p Producer) {
+func (a *aliases) note(p Producer, retried bool) {
 	if !isAlias(p.ID) {
 		return
 	}
@@ -141,7 +144,7 @@ func (a *aliases) note(p Producer) {
 	if a.sequences == nil {
 		a.sequences = map[uint64]bool{}
 	}
-	a.sequences[p.Sequence] = true
+	a.sequences[p.Sequence] = a.sequences[p.Sequence] || retried
 	a.added.Add(1)
 }
 
@@ -167,7 +170,11 @@ func (s *shardLog) appendAsAlias(ctx context.Context, q *request) (Result, error
 	if earlier, _ := s.ancestorOf(&alias); !stored && earlier == nil && (q.origin == nil || !q.origin.aliased) {
 		return Result{}, nil
 	}
-	return s.appendAs(ctx, &alias)
+	res, err := s.appendAs(ctx, &alias)
+	if err == nil && q.origin == nil {
+		s.aliases.note(alias.Producer, true)
+	}
+	return res, err
 }
 
 // salvagedBatch responds to a Kafka batch that a salvage has stored. It returns zero for any other.

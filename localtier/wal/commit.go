@@ -99,7 +99,9 @@ func (l *Log) linger() {
 // Under mu.
 func (l *Log) hurryUp() {
 	l.urgent = true
-	l.work.Signal()
+	if l.deferral.frames > 0 {
+		l.work.Signal()
+	}
 	select {
 	case l.hurry <- struct{}{}:
 	default:
