@@ -170,6 +170,6 @@ type ShardStatus struct {
 	// Stalled describes why pending rows have made no progress towards the bucket for a minute, or
 	// is empty. A disk that hangs is noticed only if Status is called regularly.
 	Stalled string
-	// Blocked names a Kafka producer that upload latency has limited within the last minute, and the remedies.
+	// Blocked names a Kafka producer that upload latency or MirrorRate has limited within the last minute, and the remedies.
 	Blocked string
 }

@@ -13,9 +13,11 @@ import (
 // are delayed while that is faster than the bucket. Above it, the writer uses only the bucket until its
 // load has fallen, because alternating would cost both the uploads and the commits.
 type mirrorBudget struct {
-	// wanted counts the uncompressed bytes of mirrored appends. The other fields belong to the sender.
-	wanted atomic.Int64
+	// wanted counts the uncompressed bytes of mirrored appends.
+	wanted    atomic.Int64
+	limitedAt atomic.Int64 // the last delay or refusal, in Unix nanoseconds
 
+	// The fields below belong to the sender.
 	limiter  *rate.Limiter
 	maxDelay time.Duration
 	sendAt   time.Time // of the bytes reserved so far
@@ -37,13 +39,18 @@ func newMirrorBudget(c Config) *mirrorBudget {
 	return &mirrorBudget{
 		limiter:  rate.NewLimiter(rate.Limit(c.MirrorRate), int(min(c.MirrorRate, 1<<30))),
 		maxDelay: min(c.SharedWindow, DefaultSharedWindow),
-		errLimit: fmt.Errorf("the writer exceeds --mirror-rate (%d bytes per second)", c.MirrorRate),
+		errLimit: fmt.Errorf("the writer exceeds --mirror-rate (%d bytes per second); raise it if the database can take more", c.MirrorRate),
 	}
 }
 
 // overloaded saves the compression of pieces that reserve would refuse.
 func (b *mirrorBudget) overloaded(now time.Time) bool {
 	return !b.measured.IsZero() && now.Sub(b.measured) < loadPeriod
+}
+
+// limits reports whether appends are being slowed down.
+func (b *mirrorBudget) limits(now time.Time) bool {
+	return now.UnixNano()-b.limitedAt.Load() < int64(loadPeriod)
 }
 
 // tight reports whether fewer bytes are worth a slower compression.
@@ -62,12 +69,17 @@ func (b *mirrorBudget) reserve(now time.Time, bytes int64) error {
 	if !b.measured.IsZero() {
 		if float64(b.wanted.Swap(0))*b.ratio > resumeShare*float64(b.limiter.Limit())*now.Sub(b.measured).Seconds() {
 			b.measured = now
+			b.limitedAt.Store(now.UnixNano())
 			return b.errLimit
 		}
 		b.measured = time.Time{}
 	}
 	r := b.limiter.ReserveN(now, int(bytes))
-	if delay := r.DelayFrom(now); delay <= b.maxDelay {
+	delay := r.DelayFrom(now)
+	if delay > 0 {
+		b.limitedAt.Store(now.UnixNano())
+	}
+	if delay <= b.maxDelay {
 		b.sendAt = now.Add(delay)
 		return nil
 	}

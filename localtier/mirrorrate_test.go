@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -59,6 +60,21 @@ func TestAClientThatWaitsIsHeldToTheMirrorRate(t *testing.T) {
 		}
 		if _, fallbacks, bytes := b.mirrorCounts(); fallbacks > 0 || bytes > 5*testMirrorRate+4<<10 || bytes < 4*testMirrorRate {
 			t.Errorf("%d fallbacks, and %d bytes were mirrored", fallbacks, bytes)
+		}
+	})
+}
+
+func TestStatusNamesAProducerThatTheMirrorRateLimits(t *testing.T) {
+	t.Parallel()
+	withSlowBucket(t, 1, Config{MirrorRate: 8 << 10}, func(t *testing.T, b *slowBucket) {
+		b.produceBlocked(1, 70, "app")
+		b.enableMirror()
+		if b.produceBlocked(1, 1, "app"); b.writer.Status()[0].Blocked != "" {
+			t.Error("the status still advises turning the mirror on")
+		}
+		b.produceBlocked(1, 300, "app")
+		if got := b.writer.Status()[0].Blocked; !strings.Contains(got, "app") || !strings.Contains(got, "--mirror-rate") {
+			t.Errorf("the status is %q", got)
 		}
 	})
 }

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
@@ -46,6 +48,7 @@ type mirrorSender struct {
 	// The fields below belong to run.
 	session catalog.Session // the witness was checked in it; empty if it has to be checked
 	warned  time.Time
+	delayed rate.Sometimes
 	raw     []byte
 	sealer  mirror.Sealer
 	all     func() []*shardLog // the writer's shards
@@ -54,7 +57,7 @@ type mirrorSender struct {
 func newMirrorSender(o Options) *mirrorSender {
 	m := &mirrorSender{
 		opts: o, keys: mirrorKeys{opts: o}, wake: make(chan struct{}, 1),
-		budget: newMirrorBudget(o.Config),
+		budget: newMirrorBudget(o.Config), delayed: rate.Sometimes{Interval: mirrorWarnEvery},
 	}
 	if o.unchecked {
 		m.pollErr.set(witness.ErrUnchecked)
@@ -162,8 +165,11 @@ func (m *mirrorSender) send(ctx context.Context, shards []*shardLog) (busy bool,
 	if len(pieces) == 0 {
 		return true, nil // rows that are still wanted are in a segment that is being sealed
 	}
-	if delay := time.Until(m.budget.sendAt); delay > 0 && !pause(ctx, delay) {
-		return false, context.Cause(ctx)
+	if delay := time.Until(m.budget.sendAt); delay > 0 {
+		m.delayed.Do(func() { m.opts.Logger.Warn("delaying mirrored appends", "reason", m.budget.errLimit) })
+		if !pause(ctx, delay) {
+			return false, context.Cause(ctx)
+		}
 	}
 	outcomes, err := m.opts.mirror.Append(catalog.Within(ctx, m.session), pieces)
 	switch {
@@ -211,7 +217,7 @@ func (m *mirrorSender) collect(shards []*shardLog, key *mirror.Key) (pieces []mi
 			cut, err = m.cutPieces(s, spans, key)
 		}
 		if err != nil {
-			m.warn("a shard cannot mirror its rows; appends wait for the bucket until its current segment is published", "reason", fmt.Errorf("chain %s: %w", s.chain, err))
+			m.warn("a shard cannot mirror its rows; appends wait for the bucket", "reason", fmt.Errorf("chain %s: %w", s.chain, err))
 			s.suspendMirror(spans[len(spans)-1].ID)
 			continue
 		}

@@ -115,9 +115,7 @@ func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement,
 	if queued.last == (wal.Ticket{}) {
 		return placement{}, refused
 	}
-	if s.needsUpload(q.Ack) {
-		s.batchQueued(q.partition.blocked)
-	}
+	s.batchQueued(q.Ack, q.partition.blocked)
 	p, ack, last := placement{offset: q.partition.offset, time: topic.NoTimestamp}, q.Ack, first-1
 	for _, rows := range frames[:len(queued.earlier)+1] {
 		last += segment.Seq(len(rows))

@@ -34,6 +34,7 @@ type blockedBatches struct {
 
 	since, last time.Time // of the current period
 	client      string
+	mirrored    bool // the limit is the mirror's
 	reportedAt  time.Time
 }
 
@@ -72,7 +73,7 @@ func (b *blockedBatches) gathering(now time.Time) (wait time.Duration, blocked b
 }
 
 // lasts records a blocked client, and reports whether it is worth a report.
-func (b *blockedBatches) lasts(client string, now time.Time) bool {
+func (b *blockedBatches) lasts(client string, mirrored bool, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if now.Sub(b.last) > blockedPause {
@@ -81,8 +82,17 @@ func (b *blockedBatches) lasts(client string, now time.Time) bool {
 	if b.last = now; now.Sub(b.since) < reportAfter {
 		return false
 	}
-	b.client, b.reportedAt = client, now
+	b.client, b.mirrored, b.reportedAt = client, mirrored, now
 	return true
+}
+
+// usesMirror ends a report that advises turning the mirror on.
+func (b *blockedBatches) usesMirror(yes bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if yes && !b.mirrored {
+		b.client = ""
+	}
 }
 
 // report is ShardStatus.Blocked.
@@ -92,10 +102,17 @@ func (b *blockedBatches) report(now time.Time) string {
 	if b.client == "" || now.Sub(b.reportedAt) > reportFor {
 		return ""
 	}
-	return fmt.Sprintf("Kafka producer %s is limited by upload latency; %s", b.client, blockedRemedy)
+	return fmt.Sprintf("Kafka producer %s is limited by %s", b.client, blockedBy(b.mirrored))
 }
 
-const blockedRemedy = "turn mirroring on (strandline mirror enable), or raise the client's batch.size and linger.ms; docs/kafka.md lists the settings of each client"
+// blockedBy returns the cause and its remedies.
+func blockedBy(mirrored bool) string {
+	const batches = "raise the client's batch.size and linger.ms; docs/kafka.md lists the settings of each client"
+	if mirrored {
+		return "--mirror-rate; raise that if the database can take more, or " + batches
+	}
+	return "upload latency; turn mirroring on (strandline mirror enable), or " + batches
+}
 
 func (s *shardLog) needsUpload(ack Ack) bool {
 	return ack == AckShared || ack == AckMirrored && s.mirrorTable.Known() != mirrortable.Enabled
@@ -113,17 +130,20 @@ func (s *shardLog) writeDelay(q *request) time.Duration {
 	return 0
 }
 
-// batchQueued follows a Kafka batch that will wait for the bucket. client is topic.Batch.Blocked.
-func (s *shardLog) batchQueued(client string) {
-	now, short := time.Now(), s.window() <= shortWindow
-	if client != "" && s.blocked.add(now) {
+// batchQueued follows a Kafka batch. client is topic.Batch.Blocked.
+func (s *shardLog) batchQueued(ack Ack, client string) {
+	now, uploads := time.Now(), s.needsUpload(ack)
+	if uploads && client != "" && s.blocked.add(now) {
 		s.wakeSealLoop()
 	}
-	if short {
+	switch {
+	case uploads && s.window() <= shortWindow:
 		s.wantSeal(s.wal.State().Segment) // so that the seal can share the batch's fsync
-	} else if client != "" && s.blocked.lasts(client, now) {
+	case client == "" || !uploads && !s.limits.mirror.budget.limits(now):
+		s.blocked.usesMirror(!uploads && ack == AckMirrored)
+	case s.blocked.lasts(client, !uploads, now):
 		s.limits.blockedWarning.Do(func() {
-			s.log.Warn("a Kafka producer is limited by upload latency", "client", client, "fix", blockedRemedy)
+			s.log.Warn("a Kafka producer is blocked", "client", client, "limited_by", blockedBy(!uploads))
 		})
 	}
 }

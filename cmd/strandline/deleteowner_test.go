@@ -63,6 +63,7 @@ func wantDeletesRefused(t *testing.T, dir, cause string) {
 	direct("cursors reset s c").want(t, exitOK)
 	direct("rm unpublished").want(t, exitFailed, "--force")
 	direct("rm unpublished --force").want(t, exitOK, "no uploaded rows", "may return")
+	direct("events").want(t, exitOK, "unpublished")
 	direct("rm s --force").want(t, exitOK, "may return")
 	direct("rm --prefix s --yes --force").want(t, exitOK, "may return", "Recorded the delete", "strandline status")
 }

@@ -153,7 +153,7 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 		return deletePublished()
 	})
 	if o.Force && errors.Is(err, catalog.ErrNotFound) && (out.Skipped != nil || s.deleteRecorded(ctx, stream)) {
-		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, nil
+		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, nil)
 	}
 	if o.IfLast == "" && !o.Force { // a condition cannot be forced
 		err = OfferForce(err)

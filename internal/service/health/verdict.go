@@ -123,7 +123,7 @@ func (st *Status) forcedProblems() []Problem {
 		return nil
 	}
 	return []Problem{{
-		fmt.Sprintf("A forced delete is pending in shards %v. Rows that were not uploaded before it may be readable until a writer completes it.", st.ForcedDeletes),
+		fmt.Sprintf("A delete is pending in shards %v. Rows that were not uploaded before it may be readable until a writer completes it.", st.ForcedDeletes),
 		"Start or replace the writers of those shards, and upgrade any that run release 0.3.0 or older. Then run strandline status again.",
 	}}
 }
