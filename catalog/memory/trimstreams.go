@@ -29,7 +29,7 @@ func (t *tx) applyCuts(cuts []catalog.StreamCut) ([]catalog.Stream, error) {
 			stored[cut.Name] = &s.Stream
 		}
 	}
-	rows, _, err := column.ApplyCuts(cuts, stored)
+	rows, teardowns, err := column.ApplyCuts(cuts, stored)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func (t *tx) applyCuts(cuts []catalog.StreamCut) ([]catalog.Stream, error) {
 		s := *have
 		s.Stream = row
 		t.putStream(&s)
-		t.arm(catalog.DutyTeardown, catalog.StreamID(s.ID), "", 0)
 	}
+	t.armAll(catalog.DutyTeardown, teardowns, 0)
 	return rows, nil
 }
