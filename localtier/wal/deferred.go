@@ -24,20 +24,20 @@ func (l *Log) AppendDeferred(ctx context.Context, b *segment.Batch, d *segment.R
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before := int64(l.queued.Load())
+	before := l.queued.Load()
 	if before == 0 {
 		l.deferral = deferral{wait: wait}
 	}
 	t, err := l.appendDigested(b, d)
 	if wait > 0 && wait >= l.deferral.wait {
-		l.deferral.frames += int64(l.queued.Load()) - before
+		l.deferral.frames += l.queued.Load() - before
 	}
 	return t, err
 }
 
 func (l *Log) deferring() bool {
 	n := l.deferral.frames
-	return n > 0 && n == int64(l.queued.Load()) && !l.urgent && !l.closing && l.unflushed < maxDeferredBytes
+	return n > 0 && n == l.queued.Load() && !l.urgent && !l.closing && l.unflushed < maxDeferredBytes
 }
 
 // awaitDeferred releases mu while it waits.

@@ -223,6 +223,9 @@ func (p *process) cut(step localtier.Step) error {
 
 // rarity makes up for crash points that are seldom passed.
 func rarity(step localtier.Step) int {
+	if step == "reshard closed" { // only a reshard that survives its other steps gets here
+		return 24
+	}
 	if strings.HasPrefix(string(step), "reshard ") {
 		return 4
 	}
