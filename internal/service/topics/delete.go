@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/witness"
 )
 
 // A topic is deleted in three steps, each of which any process can repeat:
@@ -196,8 +197,8 @@ func (d *topicDeletion) advance(ctx context.Context) error {
 		_, now := d.load(ctx)
 		err = cmp.Or(now, err)
 	}
-	if errors.Is(err, errDeletionOver) {
-		return nil
+	if errors.Is(err, errDeletionOver) { // a catalog that has lost the mark looks the same
+		return witness.New(d.broker.State(), d.broker.Parts().Classes).Check(ctx)
 	}
 	return err
 }

@@ -81,3 +81,23 @@ func TestLossOfTheFirstMirroredRowsIsNoticed(t *testing.T) {
 		x.Want(witness.New(x.Cat, x.Node(nil).Classes).Check(t.Context()), catalog.ErrRolledBack)
 	})
 }
+
+func TestADeletionWhoseMarkIsLostDoesNotSucceed(t *testing.T) {
+	for _, topicLost := range []bool{false, true} {
+		inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+			db, ok := x.Cat.(*memory.Catalog)
+			if !ok {
+				t.Fatal("the catalog is wrapped")
+			}
+			w := x.start()
+			standby := db.Snapshot()
+			if w.create("orders", 1); !topicLost {
+				standby = db.Snapshot()
+			}
+			w.produce(3)
+			w.Kill() // so the deletion waits
+			time.AfterFunc(deletePoll/2, func() { db.Restore(standby) })
+			x.Want(x.command().DeleteTopic(t.Context(), "orders"), ErrTopicDeleting)
+		})
+	}
+}
