@@ -55,6 +55,9 @@ func (s *Sim) drawTopicEvents() {
 	draw(load.recordDeletes, s.deleteRecords)
 	draw(load.removals, s.removeStreams)
 	draw(load.purgedJobs, s.purgeJob)
+	for range load.earlyPurges {
+		s.in(s.between(10*time.Second, 30*time.Second), s.purgeJob)
+	}
 	for range load.expiries {
 		s.in(s.between(0, s.cfg.Span/2), s.expireTopic)
 	}

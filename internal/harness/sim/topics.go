@@ -40,7 +40,7 @@ func partitionsOf(name string) []topics.Partition {
 // topicLoad is what a run with topics does besides producing and consuming.
 type topicLoad struct {
 	// These are numbers of events.
-	ownerCrashes, topicDeletes, recordDeletes, expiries, removals, purgedJobs int
+	ownerCrashes, topicDeletes, recordDeletes, expiries, removals, purgedJobs, earlyPurges int
 
 	members      int
 	newProtocol  int           // the percentage of them that use the consumer protocol
@@ -74,6 +74,9 @@ func (c Config) WithTopics() Config {
 	c.Span, c.Steps, c.Events, c.Reshards, c.finishes = 150*time.Second, 3500, 8, rng.IntN(4)/3, 0
 	c.Auditors, c.Readers, c.Followers, c.SegmentAge, c.extraStreams = 1, 0, 0, 8*time.Second, len(streamNames)
 	c.auditPause = 8 * time.Second
+	if c.forgets && c.Seed%8 == 0 { // a purge takes many rounds, and must end while the group still consumes
+		c.load.earlyPurges, c.auditPause, c.Span, c.Steps = 3, 0, 2*c.Span, 3*c.Steps
+	}
 	c.Rates.Wait, c.Rates.Crash, c.Rates.CutStep = 12, c.Rates.Crash/3, c.Rates.CutStep/3
 	c.Rates.AwayCatalogMax, c.Rates.AwayStoreMax = 20*time.Second, 20*time.Second
 	return c
