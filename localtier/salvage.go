@@ -113,7 +113,7 @@ type SalvageResult struct {
 	// Skipped counts, by stream, the deleted rows that this and earlier runs left out.
 	Skipped map[string]uint64
 	// Uncertain lists, in order, the streams in Skipped that may never have been deleted: a
-	// forgotten stream was, and it may have had another name.
+	// forgotten stream was, and it may have had another name, or lost slots hide which rows a trim meant.
 	Uncertain []string
 	// Resent counts, like Skipped, the rows left out because a client's retry or another
 	// salvage has stored them.

@@ -22,13 +22,16 @@ type salvageFilter struct {
 	// fork is where the log continued without the directory's rows. They were all acknowledged
 	// before the row that now has this position.
 	fork segment.Pos
-	sent map[string]bool // streams
-	kept map[string]bool // streams with a live row so far, at which a trim by time stops
+	// earliest is before fork if lost slots hide where the next owner began.
+	earliest segment.Pos
+	sent     map[string]bool // streams
+	kept     map[string]bool // streams with a live row so far, at which a trim by time stops
 }
 
 func newSalvageFilter(ctx context.Context, cat catalog.Catalog, chain segment.Chain, left []leftOver) (*salvageFilter, error) {
 	firstLeft := left[0].Base
 	f := &salvageFilter{cat: cat, fork: segment.Pos{Epoch: chain.Epoch, Seq: firstLeft}, sent: map[string]bool{}, kept: map[string]bool{}}
+	f.earliest = f.fork
 	row, err := cat.Chain(ctx, chain)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return f, nil
@@ -41,11 +44,27 @@ func newSalvageFilter(ctx context.Context, cat catalog.Catalog, chain segment.Ch
 	}
 	// The rows of a slot that a rebuild could not read are still part of the chain's history, unless a later term wrote it.
 	lost, err := (&shardLog{chain: chain, catalog: cat}).lostSlotRows(ctx, row)
-	if err != nil || !slices.ContainsFunc(lost, func(r catalog.SlotRow) bool { return r.First <= firstLeft && firstLeft < r.Next }) {
+	hole := slices.IndexFunc(lost, func(r catalog.SlotRow) bool { return r.First <= firstLeft && firstLeft < r.Next })
+	if err != nil || hole < 0 {
 		return f, err
 	}
 	terms, err := cat.Terms(ctx, chain)
-	f.fork.Seq = max(firstLeft, seqAfterTerm(terms, left[len(left)-1].Term))
+	if err != nil {
+		return nil, err
+	}
+	term := left[len(left)-1].Term
+	f.fork.Seq = max(firstLeft, seqAfterTerm(terms, term))
+	// The fork is certain if the term has a later slot, or the next term's fence exists.
+	i := slices.IndexFunc(terms, func(t catalog.TermRow) bool { return t.Term == term+1 && t.First != 0 })
+	certain := slices.ContainsFunc(terms, func(t catalog.TermRow) bool { return t.Term == term && t.Last > lost[hole].ID })
+	if !certain && i >= 0 {
+		var first []catalog.SlotRow
+		first, err = cat.Slots(ctx, chain, terms[i].First, 1)
+		certain = len(first) > 0 && first[0].ID == terms[i].First && first[0].First == first[0].Next
+	}
+	if certain {
+		f.earliest = f.fork
+	}
 	return f, err
 }
 
@@ -61,7 +80,7 @@ func (f *salvageFilter) check(ctx context.Context, frame *leftFrame) (_ catalog.
 	if err != nil {
 		return s, 0, err
 	}
-	if all {
+	if all || f.earliest.Less(s.LiveFrom) {
 		return s, len(frame.Rows), nil
 	}
 	if s.LiveFrom.Epoch == f.fork.Epoch && s.LiveFrom.Seq > frame.First {
@@ -93,12 +112,12 @@ func (f *salvageFilter) uncertain(ctx context.Context, skipped skippedRows, left
 		if all || last.Less(s.LiveFrom) {
 			continue
 		}
-		// What remains is a trim by time, or the horizon.
+		// What remains is a trim by time, a trim within lost slots, or the horizon.
 		bound, possible, err := deletedSince(ctx, f.cat, stream, f.fork, left[0].Term)
 		if err != nil {
 			return nil, err
 		}
-		if possible || last.Less(bound.LiveFrom) {
+		if possible || f.earliest.Less(bound.LiveFrom) || last.Less(bound.LiveFrom) {
 			streams = append(streams, stream)
 		}
 	}

@@ -219,12 +219,12 @@ func (s *salvaged) notes() string {
 	for _, stream := range slices.Sorted(maps.Keys(s.Skipped)) {
 		why := "was deleted or trimmed since"
 		if _, uncertain := slices.BinarySearch(s.Uncertain, stream); uncertain {
-			why = "may have been deleted and forgotten since"
+			why = "may have been deleted or trimmed since"
 		}
 		fmt.Fprintf(&b, "  skipped: %s of stream %q, which %s\n", countOf(s.Skipped[stream], "row"), stream, why)
 	}
 	if len(s.Uncertain) > 0 {
-		b.WriteString("  The names of forgotten streams are not kept, so some of these rows may never have been deleted. Check before you remove them.\n" +
+		b.WriteString("  Some of these rows may never have been deleted: the names of forgotten streams are not kept, and lost slots can hide which rows a trim meant. Check before you remove them.\n" +
 			"  To keep any, run salvage with --include-deleted, which appends all skipped rows, then delete the other streams again.\n")
 	} else if len(s.Skipped) > 0 {
 		b.WriteString("  The deleted rows stay on this disk. Remove them with strandline quarantine rm, or append them with --include-deleted.\n")

@@ -117,3 +117,21 @@ func TestTrimByTimeAppliesToSalvage(t *testing.T) {
 		})
 	}
 }
+
+func TestSalvageListsATrimWithinLostSlots(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.slot("other")
+		s.appendAt(localtier.Producer{}, localtier.AckLocal, 1, 2, 3, 4)
+		salvage := s.failOver()
+		s.slot("other", "s", "other")
+		s.slot("s")
+		s.trim("s", 1)
+		s.stop()
+		s.delete(segment.SlotKey(firstChain, 2))
+		s.delete(segment.SlotKey(firstChain, 3))
+		s.rebuild()
+		if got := salvage(); got.Rows != 0 || got.Skipped["s"] != 4 || len(got.Uncertain) != 1 {
+			s.Errorf("%+v, want all 4 rows left out and listed", got)
+		}
+	})
+}
