@@ -151,8 +151,9 @@ func (x *index) add(f *pendingFrame, end wal.Offset) {
 	n := len(x.segs)
 	if n == 0 || x.segs[n-1].id != end.Segment {
 		x.segs = append(x.segs, &segmentIndex{id: end.Segment, base: f.first, next: f.first, table: newFrameTable()})
-		n++
-		x.relink()
+		if n++; f.first != x.end { // otherwise it follows the local rows
+			x.relink()
+		}
 		x.makeRoom(nil)
 	}
 	seg := x.segs[n-1]

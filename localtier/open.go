@@ -101,6 +101,7 @@ type shardLog struct {
 	blocked      blockedBatches
 	tooManyFiles atomic.Bool
 	checkpoints  lazyCheckpoint
+	encoded      atomic.Pointer[encodedSlot]
 
 	placed  *placed                     // the publisher's own
 	silent  bool                        // likewise: the bucket did not answer the last slot that was sent
@@ -229,7 +230,7 @@ func (s *shardLog) recover(ctx context.Context) error {
 	cfg := s.cfg.WAL
 	cfg.Logger, cfg.Now = s.log, s.now
 	cfg.NextStart = func(start *segment.Start) error { s.fillStart(start); return nil }
-	cfg.OnSealed, cfg.SnapshotUsable = s.sealedNow, s.snapshots.usable
+	cfg.OnSealed, cfg.OnSealWritten, cfg.SnapshotUsable = s.sealedNow, s.encodeAhead, s.snapshots.usable
 	log, err := wal.Open(ctx, s.dir, cfg, nil)
 	if err != nil {
 		return err

@@ -25,6 +25,8 @@ type parcel struct {
 	fence  bool
 	closed bool // the fence that ends the chain
 	turn   uploadTurn
+
+	encoded *encodedSlot // nil unless it was encoded ahead
 }
 
 // pack verifies a sealed segment file frame by frame and plans its slot.
@@ -83,10 +85,7 @@ func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.
 			return s.at(StepSent)
 		},
 	})
-	footer, err := s.limits.uploads.encode(ctx, p.bundle, w, segment.BundleOptions{
-		Object: uuid.New(), Created: s.now().UnixNano(), Writer: s.cfg.WriterVersion,
-		Sealed: p.sealed.UnixNano(), ID: p.id, Fence: p.fence, Closed: p.closed,
-	})
+	footer, err := s.encode(ctx, &p, w)
 	if err != nil {
 		return objstore.Info{}, nil, errors.Join(err, w.Abort())
 	}
@@ -97,6 +96,14 @@ func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.
 	s.lastSent.Store(&slotSummary{p.meta.UUID, footer.Summary()})
 	info.Key, info.Size, info.Meta = p.key, w.Size(), p.meta.Map()
 	return info, footer, nil
+}
+
+func (s *shardLog) encode(ctx context.Context, p *parcel, w *objstore.Writer) (*segment.Footer, error) {
+	if p.encoded == nil {
+		return s.limits.uploads.encode(ctx, p.bundle, w, s.bundleOptions(p))
+	}
+	_, err := w.Write(p.encoded.object.Bytes())
+	return p.encoded.footer, err
 }
 
 // readBack asks what stands after a 412 or a lost answer (K31, K13). The HEAD's

@@ -264,7 +264,10 @@ func (s *shardLog) build(ctx context.Context, seg wal.SealedSegment, at segment.
 		return absorb.Standing{}, fmt.Errorf("open a sealed segment: %w", err)
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	p, err := s.pack(f, f.Size(), at, seg.SealedAt)
+	p, ok := s.takeEncoded(seg, at)
+	if !ok {
+		p, err = s.pack(f, f.Size(), at, seg.SealedAt)
+	}
 	if err != nil {
 		return absorb.Standing{}, s.unreadable(ctx, seg, err)
 	}

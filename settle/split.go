@@ -10,6 +10,8 @@ const (
 	chunkMax = 5 << 18
 	// interleavedMin is the smallest stored size that chunks of interleaved streams are cut to.
 	interleavedMin = 12 << 10
+	// freeSplitBytes is the stored size from which chunks compress too well for a trial to be worth its time.
+	freeSplitBytes = 128 << 10
 	// splitLossPercent is how much larger cutting an interleaved chunk may make it.
 	splitLossPercent = 3
 	// entryBytes is about what one chunk adds to a footer.
@@ -26,9 +28,13 @@ func (j *job) smallestChunk() int64 { return max(interleavedMin, 2*entryBytes*in
 // split encodes the frames in raw, which whole describes, as chunks of about
 // segment.ChunkReadTarget. ratio is the expected compression.
 func (m *mover) split(whole segment.Chunk, raw []byte, ratio float64, smallest int64) (out []piece, err error) {
+	target := interleavedTarget(&whole, smallest)
+	if target < freeSplitBytes || target*3/2 >= segment.ChunkReadTarget {
+		target = segment.ChunkReadTarget
+	}
 	for len(raw) > 0 {
 		var head []byte
-		rawTarget := int64(min(ratio*segment.ChunkReadTarget, segment.ChunkStoredTarget))
+		rawTarget := int64(min(ratio*float64(target), segment.ChunkStoredTarget))
 		if head, raw, err = cutHead(raw, rawTarget); err != nil {
 			return nil, err
 		}
@@ -55,13 +61,17 @@ func (m *mover) split(whole segment.Chunk, raw []byte, ratio float64, smallest i
 // starts there downloads one chunk of each such stream, so together they should be no larger
 // than a few ordinary chunks. The chunk stays whole if cutting it costs too much compression.
 func (m *mover) splitInterleaved(p piece, raw []byte, smallest int64) ([]piece, error) {
-	density := float64(p.meta.Rows) / float64(p.meta.Last-p.meta.First+1)
-	for target := max(smallest, int64(chunkMax*density)); target*3/2 < p.meta.Stored && p.meta.Rows > 1; target *= 3 {
+	for target := interleavedTarget(&p.meta, smallest); target*3/2 < p.meta.Stored && p.meta.Rows > 1; target *= 3 {
 		if parts, err := m.trySplit(p.meta, raw, target); err != nil || parts != nil {
 			return parts, err
 		}
 	}
 	return []piece{p}, nil
+}
+
+func interleavedTarget(c *segment.Chunk, smallest int64) int64 {
+	density := float64(c.Rows) / float64(c.Last-c.First+1)
+	return max(smallest, int64(chunkMax*density))
 }
 
 // trySplit cuts a chunk at frame boundaries into parts of about target stored bytes. It returns

@@ -74,9 +74,13 @@ func (w *committer) do(ctx context.Context, fn func(*tx) error) error {
 func (w *committer) run() {
 	defer close(w.ended)
 	group := make([]*request, 0, groupMax)
+	commits := 0
 	for r := range w.queue {
 		group = w.collect(append(group[:0], r))
 		w.serve(group)
+		if commits++; commits%resizeEvery == 0 {
+			_ = w.sizeLog(context.Background()) // the previous limit stays
+		}
 	}
 }
 
@@ -253,7 +257,7 @@ func (w *committer) prepare(ctx context.Context, path string) (err error) {
 	if mode != "wal" {
 		return fmt.Errorf("%w: journal mode is %q, this file system does not support WAL: put the catalog on a local disk", catalog.ErrInvalid, mode)
 	}
-	if err := w.c.pragma(ctx, fmt.Sprintf("wal_autocheckpoint = %d", checkpointPages)); err != nil {
+	if err := w.sizeLog(ctx); err != nil {
 		return err
 	}
 	return migrate(ctx, w.c, v)

@@ -48,7 +48,7 @@ const (
 	defaultCacheBytes = 128 << 20
 	defaultReaders    = 2
 	pageBytes         = 4096
-	// checkpointPages is how long the log grows before it is carried over: 128 MiB. A
+	// checkpointPages is the most that the log grows before it is carried over: 128 MiB. A
 	// scattered batch dirties one to two pages a row, and pages that are dirtied again
 	// before the checkpoint are carried over once: a fifth to a quarter less is written
 	// than with 32 MiB. Twice as long saves a tenth more, and the commit that carries the

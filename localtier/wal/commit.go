@@ -60,7 +60,7 @@ func (l *Log) take() ([]*run, bool) {
 		l.linger()
 		l.mu.Lock()
 	}
-	if r := l.queue[0]; r.opening != nil && len(r.marks) > 0 && !r.seal && l.cfg.BatchWindow == 0 && l.sealsOften() {
+	if r := l.queue[0]; r.opening != nil && len(r.marks) > 0 && !r.seal && l.cfg.BatchWindow == 0 && l.frequent {
 		// More frames and the Seal can join the run while its file is being created.
 		l.inflight, r.opening = &run{opening: r.opening, done: make(chan struct{})}, nil
 		return []*run{l.inflight}, true
@@ -137,6 +137,9 @@ func (l *Log) commit(r *run) error {
 	aside := l.digestRun(r)
 	end, seal, err := l.writeRun(r)
 	if err == nil {
+		if r.seal && l.frequent && l.cfg.OnSealWritten != nil {
+			l.cfg.OnSealWritten(segmentPath(l.dir, l.durable.start.ID), end)
+		}
 		// A crash before this line loses the run, which nobody was told of.
 		err = l.syncRun()
 	}
@@ -256,7 +259,7 @@ func (l *Log) finishSegment(r *run, seal segment.Seal) error {
 		SealedAt: l.cfg.Now(), Path: segmentPath(l.dir, d.start.ID),
 	}
 	l.sealed = append(l.sealed, s)
-	frequent := l.sealsOften()
+	l.frequent = l.sealsOften()
 	l.mu.Unlock()
 	l.metrics.seals.Add(1)
 	// Before the waiters: who goes on from a seal finds that OnSealed knew of it.
@@ -265,7 +268,7 @@ func (l *Log) finishSegment(r *run, seal segment.Seal) error {
 	}
 	l.done(r)
 	// With a large producer table or frequent seals, that is left to the timer.
-	if d.start.ProducersFrom == 0 && !frequent {
+	if d.start.ProducersFrom == 0 && !l.frequent {
 		l.writeIndex()
 	}
 	if cerr != nil {

@@ -112,6 +112,7 @@ type Log struct {
 	digest   xxhash.Digest
 	next     xxhash.Digest // with the run that is being made durable
 	filled   int64         // where the file's written blocks end, if behind the frames
+	frequent bool          // sealsOften at the last seal
 	zeros    []byte        // what fillAhead writes
 	siblings siblings
 	// vouched is the digest that index.json gave of a prefix that Open did not

@@ -43,6 +43,7 @@ type Driver struct {
 	stripes [stripeCount]chan struct{} // held by the goroutine that holds the flock
 
 	firstWrite sync.Once
+	spare      spare
 
 	mu      sync.Mutex
 	durable map[string]identity // directories whose entry in their parent is durable; mu
@@ -209,5 +210,8 @@ func (d *Driver) Capabilities() objstore.Capabilities {
 // Name is the directory as a URL.
 func (d *Driver) Name() string { return "file://" + filepath.ToSlash(d.root) }
 
-// Close has nothing to release: files and locks are held within calls only.
-func (d *Driver) Close() error { return nil }
+// Close releases the spare file. Other files and locks are held only within calls.
+func (d *Driver) Close() error {
+	d.spare.close()
+	return nil
+}

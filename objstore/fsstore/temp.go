@@ -25,6 +25,9 @@ const droppedPrefix = "dropped-"
 func (d *Driver) createTemp(op objstore.Op) (*os.File, error) {
 	for {
 		path := filepath.Join(d.root, tmpDir, string(op)+"-"+uuid.NewString()+lockedSuffix)
+		if f := d.spare.take(filepath.Dir(path), path); f != nil {
+			return f, nil
+		}
 		f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 		if err != nil {
 			return nil, err

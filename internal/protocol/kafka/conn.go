@@ -185,12 +185,12 @@ func (c *conn) linger() {
 }
 
 // write sends one response, which starts with its size.
-func (c *conn) write(frame []byte, limit time.Duration) {
+func (c *conn) write(parts net.Buffers, limit time.Duration) {
 	if c.open.Err() != nil {
 		return
 	}
 	_ = c.socket.SetWriteDeadline(time.Now().Add(limit))
-	if _, err := c.stream.Write(frame); errors.Is(err, os.ErrDeadlineExceeded) {
+	if _, err := parts.WriteTo(c.stream); errors.Is(err, os.ErrDeadlineExceeded) {
 		c.closeNow(errNotRead)
 	} else if err != nil {
 		c.closeNow(err)

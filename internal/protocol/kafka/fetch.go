@@ -39,13 +39,15 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 	defer cancel()
 	got := c.fetchOrWait(ctx, q)
 	c.conn.lastFetch = got.size()
-	size := c.conn.lastFetch + framingBytes
+	size := framingBytes
 	send := func(i int, key topics.FetchKey) {
 		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].Topic != key.Topic || resp.Topics[n-1].TopicID != key.ID {
 			resp.Topics, size = append(resp.Topics, kmsg.FetchResponseTopic{Topic: key.Topic, TopicID: key.ID}), size+framingBytes+len(key.Topic)
 		}
 		t := &resp.Topics[len(resp.Topics)-1]
-		t.Partitions, size = append(t.Partitions, server.fetchedPartition(req, key, got.results[i], &got.batches[i])), size+framingBytes
+		part := server.fetchedPartition(req, key, got.results[i], &got.batches[i])
+		part.RecordBatches = c.splices.standIn(part.RecordBatches)
+		t.Partitions, size = append(t.Partitions, part), size+framingBytes+len(part.RecordBatches)
 	}
 	if q.Session != nil {
 		q.Session.Respond(got.results, send)

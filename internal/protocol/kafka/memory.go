@@ -128,39 +128,19 @@ func (c *call) charge(elements, contents int) error {
 	return nil
 }
 
-// bufferPool reuses large buffers, which saves the time of clearing memory and of collecting it.
-type bufferPool struct{ free sync.Pool }
+const minPooledBytes = 4 << 10
 
-const minPooledBytes = 64 << 10
+// bufferPool reuses buffers, which saves the time of clearing memory and of collecting it. It has four
+// sizes for each power of two, so a buffer exceeds the request by at most a quarter.
+type bufferPool struct{ bySize [4 * 32]sync.Pool }
 
-// get returns an empty buffer for n bytes, which exceeds them by at most a quarter.
-func (p *bufferPool) get(n int) []byte {
-	if n < minPooledBytes {
-		return make([]byte, 0, n)
-	}
-	if b, ok := p.free.Get().(*[]byte); ok && n <= cap(*b) && cap(*b) <= n+n/4 {
-		return (*b)[:0]
-	}
-	return make([]byte, 0, n+n/16)
-}
-
-func (p *bufferPool) put(b []byte) {
-	if cap(b) >= minPooledBytes {
-		p.free.Put(new(b))
-	}
-}
-
-// responsePool reuses the buffers of Fetch responses, whose sizes vary. It has four sizes for each
-// power of two, so a buffer exceeds the request by at most a quarter.
-type responsePool struct{ bySize [4 * 32]sync.Pool }
-
-func (p *responsePool) poolFor(n int) (_ *sync.Pool, size int) {
+func (p *bufferPool) poolFor(n int) (_ *sync.Pool, size int) {
 	shift := bits.Len(uint(n-1)) - 3
 	quarters := (n - 1) >> shift
 	return &p.bySize[4*shift+quarters-4], (quarters + 1) << shift
 }
 
-func (p *responsePool) get(n int) []byte {
+func (p *bufferPool) get(n int) []byte {
 	if n < minPooledBytes {
 		return make([]byte, 0, n)
 	}
@@ -172,7 +152,7 @@ func (p *responsePool) get(n int) []byte {
 }
 
 // put takes a buffer from get, or nil.
-func (p *responsePool) put(b []byte) {
+func (p *bufferPool) put(b []byte) {
 	if cap(b) >= minPooledBytes {
 		pool, _ := p.poolFor(cap(b))
 		pool.Put(new(b))

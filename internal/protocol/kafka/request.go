@@ -66,7 +66,7 @@ func (c *conn) readRequest() (done <-chan struct{}, _ error) {
 	case c.sasl.expectsBareToken():
 		return c.queue(func() { defer held.release(); c.authenticateBare(body) }), nil
 	case key == kmsg.Produce:
-		defer c.server.bodies.put(body) // an enqueued batch keeps none of its bytes
+		defer c.server.buffers.put(body) // an enqueued batch keeps none of its bytes
 		c.lastProduce = size
 		return nil, c.enqueueProduce(body, held)
 	}
@@ -141,7 +141,7 @@ func (c *conn) fill(body []byte, n int) ([]byte, error) {
 	stall, deadline := c.server.opts.StallTimeout, time.Now().Add(transferTime(n))
 	slow := time.AfterFunc(stall, func() { c.closeAfterResponses(errSending) })
 	defer slow.Stop()
-	for body = append(c.server.bodies.get(n), body...); len(body) < n; slow.Reset(min(stall, time.Until(deadline))) {
+	for body = append(c.server.buffers.get(n), body...); len(body) < n; slow.Reset(min(stall, time.Until(deadline))) {
 		read, err := c.in.Read(body[len(body):n])
 		if body = body[:len(body)+read]; err != nil && len(body) < n {
 			return nil, err
@@ -221,7 +221,7 @@ func (c *conn) dispatch(body []byte, held reservation) (done <-chan struct{}, er
 		defer cancel()
 		resp := c.server.apis[h.key].handle(call, ctx, req)
 		resp.SetVersion(h.version)
-		c.respond(h, resp, call.frame)
+		c.respond(h, resp, call)
 	}), nil
 }
 
@@ -272,13 +272,16 @@ func countElements(v reflect.Value) (n int) {
 	return n
 }
 
-// respond encodes the response in frame, which is empty or nil.
-func (c *conn) respond(h header, resp kmsg.Response, frame []byte) {
+// respond encodes and writes a response. of is nil unless a handler made it.
+func (c *conn) respond(h header, resp kmsg.Response, of *call) {
+	if of == nil {
+		of = new(call)
+	}
 	if c.sasl.revoked.Load() && h.key != kmsg.Produce {
 		c.closeNow(errRevoked)
 		return
 	}
-	frame = binary.BigEndian.AppendUint32(slices.Grow(frame, 128)[:4], uint32(h.correlationID))
+	frame := binary.BigEndian.AppendUint32(slices.Grow(of.frame, 128)[:4], uint32(h.correlationID))
 	if resp.IsFlexible() && h.key != kmsg.ApiVersions { // whose header never has tagged fields
 		frame = append(frame, 0)
 	}
@@ -286,10 +289,11 @@ func (c *conn) respond(h header, resp kmsg.Response, frame []byte) {
 		c.closeNow(&closeError{closedInternal, fmt.Errorf("a field of the %s response is too long for version %d", h.key.Name(), h.version)})
 		return
 	}
-	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
-	limit := transferTime(len(frame))
+	parts, size := of.splices.into(frame, resp.IsFlexible())
+	binary.BigEndian.PutUint32(frame, uint32(size-4))
+	limit := transferTime(size)
 	if h.key == kmsg.Produce { // the requests after it hold memory that other producers need
 		limit = c.server.opts.StallTimeout
 	}
-	c.write(frame, limit)
+	c.write(parts, limit)
 }

@@ -76,7 +76,7 @@ func (c *conn) authenticateBare(message []byte) {
 		c.failAuthentication(err)
 		return
 	}
-	c.write(make([]byte, 4), transferTime(0))
+	c.write([][]byte{make([]byte, 4)}, transferTime(0))
 }
 
 // authenticate checks a message of RFC 4616. The password alone decides the rights.

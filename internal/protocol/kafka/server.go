@@ -49,8 +49,7 @@ type Server struct {
 	opts     Options
 	apis     map[kmsg.Key]api
 	memory   memory
-	bodies   bufferPool // of Produce requests
-	buffers  responsePool
+	buffers  bufferPool
 	codecs   decompressor
 	stats    stats
 	warnings *rate.Limiter // a client must not be able to fill the log

@@ -20,6 +20,7 @@ type call struct {
 	charged  int64       // see charge
 	// batches and frame are the pooled buffers of a large fetch, or nil.
 	batches, frame []byte
+	splices        splices
 }
 
 func (c *call) release() {
