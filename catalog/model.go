@@ -145,7 +145,7 @@ type Ref struct {
 
 	// Offset and Stored span the stream's chunks in the object. For a single chunk
 	// Codec, CRC, Sum and Raw are its own, and no footer is needed to read it; with
-	// Chunks > 1 the object's footer has the chunks.
+	// Chunks > 1 the object's footer has the chunks, and Codec is their highest packed one, or 0.
 	Chunks         uint32
 	Offset, Stored int64
 	Raw            int64

@@ -217,6 +217,9 @@ func (sw *Swap) leave(run *Run, total, last *Ref) error {
 	rem.First, rem.PrevLast = run.New.Last+1, run.New.LastPos()
 	rem.Rows, rem.RowSum, rem.Bytes = total.Rows, total.RowSum, total.Bytes
 	subSums(&rem, c)
+	if last.Codec >= segment.CodecPacked { // the output may have dropped the producers' bytes
+		rem.Bytes = min(rem.Bytes, last.Raw-1)
+	}
 	sw.Remainder = &rem
 	return nil
 }

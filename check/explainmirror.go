@@ -51,12 +51,10 @@ func (x *Explainer) findMirrored(ctx context.Context, q *RowQuestion) (found *mi
 			if q.Word == "" && !q.mayBeIn(p) {
 				continue
 			}
-			batches, err := source.Decode(ctx, p, q.Stream)
-			if err != nil {
-				return nil, 0, err
-			}
-			for _, b := range batches {
+			for b, err := range source.Decode(ctx, p, q.Stream) {
 				switch {
+				case err != nil:
+					return nil, 0, err
 				case q.Word == FirstRow:
 					return p, b.First, nil
 				case q.Word == LastRow:

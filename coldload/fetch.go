@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -108,6 +109,9 @@ const (
 func (r *Reader) start(ctx context.Context, lender *buffers, pieces []piece, ahead int64) *pipeline {
 	ctx, cancel := context.WithCancelCause(ctx)
 	room := r.share()
+	if records.WatcherOf(ctx) != nil {
+		room = min(room, max(fetchAheadBytes/max(r.reads.Load(), 1), leastShare))
+	}
 	ahead = min(max(ahead, firstAheadBytes), room)
 	lender.begin()
 	p := &pipeline{

@@ -142,25 +142,19 @@ func (w *mirrorWalk) deliver(ctx context.Context, p *mirrortable.Piece) error {
 	if w.over = w.beyond(later(first, w.next)); w.over {
 		return nil
 	}
-	batches, err := w.reader.mirror.Decode(ctx, p, w.query.Stream)
-	if errors.Is(err, mirror.ErrDamaged) {
-		if w.damage == nil {
-			w.damage = &mirrorDamage{later(first, w.next), ErrCorrupt, err}
+	for batch, err := range w.reader.mirror.Decode(ctx, p, w.query.Stream) {
+		if errors.Is(err, mirror.ErrDamaged) {
+			w.damage = cmp.Or(w.damage, &mirrorDamage{later(first, w.next), ErrCorrupt, err})
+			return nil
 		}
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	w.damage = nil
-	for i := 0; i < len(batches) && !w.over; i++ {
-		if err := w.deliverBatch(ctx, p, &batches[i]); err != nil {
+		if err == nil {
+			w.damage, err = nil, w.deliverBatch(ctx, p, &batch)
+		}
+		if err != nil || w.over {
 			return err
 		}
 	}
-	if !w.over {
-		w.next = end
-	}
+	w.damage, w.next = nil, end
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -91,7 +92,7 @@ func (r *Reader) RowsWithin(ctx context.Context, stream string, from segment.Pos
 	return func(yield func(Row, error) bool) {
 		defer r.begin()()
 		rd := &reading{reader: r, stream: stream, next: from, to: b.To, left: b.rows(), times: b.times(), yield: yield}
-		rd.fromStart = from == segment.Pos{}
+		rd.fromStart, rd.watcher = from == segment.Pos{}, records.WatcherOf(ctx)
 		if b.paged() {
 			if p := r.pages.take(pageKey{stream: stream}, from); p != nil {
 				rd.kept = p.chunks
@@ -120,7 +121,8 @@ type reading struct {
 	plan    planned // the rows of its refs are being delivered
 	stuck   replans
 	buffers buffers
-	kept    *chunkSet // from the previous page; may be nil
+	watcher *records.Watcher // may be nil
+	kept    *chunkSet        // from the previous page; may be nil
 
 	ahead        int64 // see pipeline.ahead
 	footersAhead int
@@ -306,11 +308,11 @@ func (rd *reading) deliver(ctx context.Context, sp *span, pc *piece, raw []byte)
 	}
 	var stale error
 	rows := 0
-	n, on, err := sp.deliver(raw, next, to, func(r Row) bool {
+	n, on, err := sp.deliverWatched(rd.watcher, raw, next, to, func(r Row) bool {
 		if !rd.times.contains(r.Time) {
 			return true
 		}
-		if rows++; rows%clockEvery == 1 {
+		if rows++; rows%clockEvery == 1 || rd.takesWhole() && rd.watcher.Data != nil {
 			if stale = rd.revalidate(ctx, r.Pos()); stale != nil {
 				return false
 			}

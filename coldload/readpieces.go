@@ -33,6 +33,9 @@ func (rd *reading) collect(ctx context.Context, refs []catalog.Ref) ([]piece, er
 		if err != nil {
 			return out, err
 		}
+		for i := 0; i < len(ps) && rd.takesWhole(); i++ {
+			ps[i].leavePacked()
+		}
 		out = append(out, ps...)
 	}
 	return out, nil

@@ -67,8 +67,9 @@ func (r Result) Token(seq segment.Seq) segment.Token {
 func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
 	p, stream := q.Producer, q.stream
 	var digest *segment.RowsDigest
+	var packed *segment.Packed
 	if q.partition != nil && q.partition.produced {
-		digest = q.partition.digest
+		digest, packed = q.partition.digest, q.partition.packed
 	} else if p.ID != "" && !q.Keyed {
 		digest = &segment.RowsDigest{Sum: segment.SumRows(stream, q.rows), Assigned: q.assigned}
 	}
@@ -118,7 +119,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 		}
 		b := segment.Batch{Stream: stream, Rows: rows, Producer: p.ID, Sequence: p.Sequence}
 		// The end of ctx is not looked at again: between two frames it would be too late.
-		ticket, err := s.wal.AppendDeferred(context.Background(), &b, digest, s.writeDelay(q))
+		ticket, err := s.wal.AppendWith(context.Background(), &b, wal.AppendOptions{Digest: digest, Packed: packed, Delay: s.writeDelay(q)})
 		if err != nil {
 			return first, queued, s.refusedInLine(err)
 		}
@@ -126,7 +127,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 		if previous = b.First; i == 0 {
 			first = b.First
 		}
-		s.index.queue(pendingFrame{ticket: ticket, stream: stream, first: b.First, rows: uint32(len(rows)), bytes: int64(segment.BatchBytes(&b))})
+		s.index.queue(pendingFrame{ticket: ticket, stream: stream, first: b.First, rows: uint32(len(rows)), bytes: int64(segment.PackedBytes(&b, packed))})
 		if a := q.partition; a != nil {
 			s.counters.add(a.counter, offsetMark{last: b.Last(), next: a.offset + int64(b.Last()-first) + 1})
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -28,14 +29,15 @@ type frameSource struct {
 	start int64 // of buf in the file
 	ahead int64
 
+	frame   segment.Frame
+	origin  records.Origin
 	scratch *readScratch // if set, its buffer is reused instead
 }
 
-// batch reads the batch frame at off and holds it against the index: b.Stream and first.
-// It is verified as recovery does it. b's rows are used again. maxBytes bounds the frame's
-// length, or is 0.
-func (s *frameSource) batch(off uint32, maxBytes int64, b *segment.Batch, first segment.Seq) error {
-	at, stream := int64(off), b.Stream
+// load reads the batch frame at off into s.frame, and compares it with the index: stream and first.
+// It is verified as recovery does it. maxBytes bounds the frame's length, or is 0.
+func (s *frameSource) load(off uint32, maxBytes int64, stream string, first segment.Seq) error {
+	at := int64(off)
 	if maxBytes == 0 || maxBytes > aheadBytes {
 		maxBytes = nearBytes
 	}
@@ -58,11 +60,12 @@ func (s *frameSource) batch(off uint32, maxBytes int64, b *segment.Batch, first 
 	if frame.Kind != segment.KindBatch {
 		return misread(s.file, s.id, at, "found a %s instead of rows of stream %q", frame.Kind, stream)
 	}
-	if err := decodeRows(&frame, b); err != nil {
+	s.frame = frame
+	if s.origin, err = frame.Origin(); err != nil {
 		return segment.InFile(err, segment.FileName(s.id), s.id)
 	}
-	if name := streamOfBatch(&frame); string(name) != stream || b.First != first {
-		return misread(s.file, s.id, at, "it holds stream %q from seq %d, not %q from %d", name, b.First, stream, first)
+	if name := streamOfBatch(&frame); string(name) != stream || s.origin.First != uint64(first) {
+		return misread(s.file, s.id, at, "it holds stream %q from seq %d, not %q from %d", name, s.origin.First, stream, first)
 	}
 	return nil
 }

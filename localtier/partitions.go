@@ -91,14 +91,16 @@ type partitionAppend struct {
 
 	appendTime bool                // see topic.Record
 	digest     *segment.RowsDigest // set with producer
+	packed     *segment.Packed     // stored in place of the rows, unless it is nil
 	rest       []*request          // the batch's later parts
 
 	// Set under the number lock.
 	counter *counter
 	offset  int64 // of the first row
 
-	blocked string // topic.Batch.Blocked
-	more    bool   // topic.Batch.More
+	blocked string          // topic.Batch.Blocked
+	more    bool            // topic.Batch.More
+	burst   <-chan struct{} // topic.Batch.Burst
 }
 
 // stored returns the rows to number and store. The caller's rows stay as they are, so that a retry

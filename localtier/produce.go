@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/mirrortable"
@@ -16,6 +17,10 @@ import (
 // ackLeader is Kafka's acks=1. It waits as AckLocal does and requests an upload, but does not keep
 // other writers from taking the shard over.
 const ackLeader Ack = "leader"
+
+const maxReusedRows = 1 << 15
+
+var rowBuffers sync.Pool
 
 func (w *Writer) batchAck(all bool) Ack {
 	switch {
@@ -41,7 +46,14 @@ func (l partitionLog) Enqueue(ctx context.Context, stream, namespace string, b t
 		}
 		q.Producer.ID = batchProducerName(namespace, p.ID, stream)
 	}
-	parts := cutBatch(q, b)
+	buffer, ok := rowBuffers.Get().(*topic.RowBuffer)
+	if !ok {
+		buffer = new(topic.RowBuffer)
+	}
+	if len(b.Records) <= maxReusedRows {
+		defer rowBuffers.Put(buffer)
+	}
+	parts := cutBatch(q, b, buffer)
 	for {
 		pending, err := l.w.enqueueBatch(ctx, parts[0])
 		if err == nil {
@@ -111,11 +123,17 @@ func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement,
 	if err != nil {
 		return placement{}, err
 	}
+	if !s.needsUpload(q.Ack) || s.window() > shortWindow { // only frequent uploads gain from waiting
+		q.partition.burst = nil
+	}
 	first, queued, refused := s.enqueueIf(ctx, q, frames, size)
 	if queued.last == (wal.Ticket{}) {
 		return placement{}, refused
 	}
-	s.batchQueued(q.Ack, q.partition.blocked)
+	burst := q.partition.burst
+	if burst == nil {
+		s.batchQueued(q.Ack, q.partition.blocked)
+	}
 	p, ack, last := placement{offset: q.partition.offset, time: topic.NoTimestamp}, q.Ack, first-1
 	for _, rows := range frames[:len(queued.earlier)+1] {
 		last += segment.Seq(len(rows))
@@ -124,6 +142,9 @@ func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement,
 		p.time = q.rows[0].Time
 	}
 	p.wait = func(ctx context.Context) error {
+		if burst != nil && awaitClosed(ctx, burst) == nil && !isDone(queued.last) {
+			s.batchQueued(ack, "")
+		}
 		end, err := s.awaitDurable(context.WithoutCancel(ctx), queued.last, last)
 		if _, takenBack := errors.AsType[*BackpressureError](err); takenBack && len(queued.earlier) == 0 {
 			return err

@@ -14,16 +14,16 @@ import (
 // records, so it finds the stored parts and appends the others.
 
 // cutBatch returns a request for each part. It completes copies of q.
-func cutBatch(q request, b topic.Batch) (parts []*request) {
+func cutBatch(q request, b topic.Batch, buffer *topic.RowBuffer) (parts []*request) {
 	var link *topic.Link
 	if b.Producer != nil {
 		link = &topic.Link{Sequence: b.Producer.Sequence, Records: int32(len(b.Records))}
 	}
-	rows := topic.Rows(b.Records, link)
+	rows := buffer.Rows(b.Records, link)
 	for first := 0; first < len(rows) || parts == nil; {
 		part, n := q, rowsInFrame(rows[first:], first > 0)
 		part.rows = rows[first : first+n]
-		part.partition = &partitionAppend{produced: true, closed: b.Closed, blocked: b.Blocked, more: b.More, appendTime: n > 0 && b.Records[0].AppendTime}
+		part.partition = &partitionAppend{produced: true, closed: b.Closed, blocked: b.Blocked, more: b.More, burst: b.Burst, appendTime: n > 0 && b.Records[0].AppendTime}
 		if b.Producer != nil {
 			p := *b.Producer
 			p.Sequence = (p.Sequence + int32(first)) & sequenceMask
@@ -37,6 +37,9 @@ func cutBatch(q request, b topic.Batch) (parts []*request) {
 	}
 	for i, part := range parts {
 		part.partition.rest = parts[i+1:]
+	}
+	if len(parts) == 1 {
+		parts[0].partition.packed = b.Packed
 	}
 	return parts
 }
@@ -58,7 +61,16 @@ func rowsInFrame(rows []segment.Row, addsLink bool) int {
 
 // admitParts admits a part and those after it.
 func (s *shardLog) admitParts(q *request) (frames [][]segment.Row, size int64, err error) {
-	if frames, size, err = s.admitFrame(nil, q); err != nil || len(q.partition.rest) == 0 {
+	frames, size, err = s.admitFrame(nil, q)
+	if p := q.partition.packed; p != nil {
+		const frameBytes = 2 * (headBytes + producerBytes) // an upper bound, without the records
+		if packed := int64(frameBytes + len(p.Data)); size+packed <= segment.MaxFrameBytes && p.Size <= segment.MaxFrameBytes {
+			size = min(size, packed)
+		} else { // an expanded frame must hold both
+			q.partition.packed = nil
+		}
+	}
+	if err != nil || len(q.partition.rest) == 0 {
 		return frames, size, err
 	}
 	for _, part := range q.partition.rest {

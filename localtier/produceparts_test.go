@@ -66,7 +66,7 @@ func TestPartitionRetryMayHaveNewTimestamps(t *testing.T) {
 		t.Error("salvage must recognise the retry, and no other records")
 	}
 	released := segment.RowsDigest{Sum: segment.SumRows(partition0, frame(batchOf("v")).Rows)}
-	if !cutBatch(request{stream: partition0}, sequenced(0, 0, "v"))[0].matches03(released) {
+	if !cutBatch(request{stream: partition0}, sequenced(0, 0, "v"), new(topic.RowBuffer))[0].matches03(released) {
 		t.Error("a digest of release 0.3.0 does not match")
 	}
 }

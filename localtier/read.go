@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -123,7 +124,7 @@ type rowReader struct {
 	watermark func() segment.Seq
 
 	// ReadFrames sets these, in place of a function that takes each row.
-	yieldFrame func([]segment.Row) bool
+	yieldFrame func(*segment.Frame) bool
 	scratch    *readScratch
 }
 
@@ -190,9 +191,9 @@ func (r *rowReader) segment(ctx context.Context, v *view, yield func(string, seg
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	src := frameSource{file: f, id: v.id, scratch: r.scratch}
-	b := new(segment.Batch)
-	if r.scratch != nil {
-		b = &r.scratch.batch
+	b, watcher := new(segment.Batch), records.WatcherOf(ctx)
+	if watcher != nil {
+		defer func() { watcher.Origin = records.Origin{} }()
 	}
 	for i := range numbers {
 		stream := v.stream(i)
@@ -203,27 +204,46 @@ func (r *rowReader) segment(ctx context.Context, v *view, yield func(string, seg
 			return false, context.Cause(ctx)
 		}
 		b.Stream = stream
-		if err := src.batch(v.frames.at(i).off, v.maxBytes(i), b, v.first(i)); err != nil {
+		if err := src.load(v.frames.at(i).off, v.maxBytes(i), stream, v.first(i)); err != nil {
 			return false, err
 		}
-		if more, err := r.rows(b, yield); err != nil || !more {
+		if watcher != nil {
+			watcher.Origin = src.origin
+		}
+		if more, err := r.frame(&src, b, yield); err != nil || !more {
 			return false, err
 		}
 	}
 	return true, nil
 }
 
-// rows yields a frame's rows in [from, to].
-func (r *rowReader) rows(b *segment.Batch, yield func(string, segment.Row) bool) (more bool, err error) {
+// frame yields the frame that src has loaded. b is for its rows.
+func (r *rowReader) frame(src *frameSource, b *segment.Batch, yield func(string, segment.Row) bool) (more bool, err error) {
+	if r.yieldFrame != nil {
+		err := r.mayYield(segment.Seq(src.origin.First))
+		return err == nil && r.yieldFrame(&src.frame), err
+	}
+	if err := decodeRows(&src.frame, b); err != nil {
+		return false, segment.InFile(err, segment.FileName(src.id), src.id)
+	}
+	return r.rows(b, yield)
+}
+
+func (r *rowReader) mayYield(first segment.Seq) error {
 	if err := r.may(); err != nil {
-		return false, err
+		return err
 	}
 	// Retention overtook the reader: its next row was given up.
-	if max(r.from, b.First) <= r.watermark() {
-		return false, r.notLocal()
+	if max(r.from, first) <= r.watermark() {
+		return r.notLocal()
 	}
-	if r.yieldFrame != nil {
-		return r.yieldFrame(b.Rows[max(r.from, b.First)-b.First : min(r.to, b.Last())-b.First+1]), nil
+	return nil
+}
+
+// rows yields a frame's rows in [from, to].
+func (r *rowReader) rows(b *segment.Batch, yield func(string, segment.Row) bool) (more bool, err error) {
+	if err := r.mayYield(b.First); err != nil {
+		return false, err
 	}
 	for i := range b.Rows {
 		row := &b.Rows[i]

@@ -17,10 +17,9 @@ const (
 // readScratch is the memory of a read whose caller keeps no rows.
 type readScratch struct {
 	bytes []byte
-	batch segment.Batch
 }
 
-var readScratches = sync.Pool{New: func() any { return new(readScratch) }}
+var readScratches sync.Pool
 
 // buffer returns n bytes, which replace the previous ones. Without a scratch they are new.
 func (s *readScratch) buffer(n int64) []byte {
@@ -33,14 +32,18 @@ func (s *readScratch) buffer(n int64) []byte {
 	return s.bytes[:n]
 }
 
-func (l partitionLog) ReadFrames(ctx context.Context, stream string, from, to segment.Seq, yield func([]segment.Row) bool) error {
+func (l partitionLog) ReadFrames(ctx context.Context, stream string, from, to segment.Seq, yield func(*segment.Frame) bool) error {
 	s, err := l.w.route(ctx, stream)
 	if err != nil {
 		return err
 	}
 	s.index.settle()
 	r := s.reader(stream, from, to)
-	r.yieldFrame, r.scratch = yield, readScratches.Get().(*readScratch) //nolint:errcheck // the pool has one type
+	scratch, ok := readScratches.Get().(*readScratch)
+	if !ok {
+		scratch = new(readScratch)
+	}
+	r.yieldFrame, r.scratch = yield, scratch
 	err = r.run(ctx, nil)
 	if cap(r.scratch.bytes) <= maxScratchBytes {
 		readScratches.Put(r.scratch)

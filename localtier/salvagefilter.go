@@ -44,7 +44,7 @@ func newSalvageFilter(ctx context.Context, cat catalog.Catalog, chain segment.Ch
 	}
 	// The rows of a slot that a rebuild could not read are still part of the chain's history, unless a later term wrote it.
 	lost, err := (&shardLog{chain: chain, catalog: cat}).lostSlotRows(ctx, row)
-	hole := slices.IndexFunc(lost, func(r catalog.SlotRow) bool { return r.First <= firstLeft && firstLeft < r.Next })
+	hole := slices.IndexFunc(lost, func(r catalog.SlotRow) bool { return firstLeft < r.Next })
 	if err != nil || hole < 0 {
 		return f, err
 	}

@@ -122,6 +122,8 @@ func (s *shardLog) needsUpload(ack Ack) bool {
 func (s *shardLog) writeDelay(q *request) time.Duration {
 	switch {
 	case q.partition == nil || !q.partition.produced:
+	case q.partition.burst != nil:
+		return DefaultSharedWindow / 2
 	case s.needsUpload(q.Ack) && s.window() <= shortWindow:
 		return maxGather
 	case q.partition.more:

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"unicode/utf8"
+
+	"github.com/strandline/strandline/internal/base/records"
 )
 
 // Batch is the rows of one append call (or of a part of it): one stream,
@@ -22,17 +24,13 @@ func (b *Batch) Last() Seq { return b.First + Seq(len(b.Rows)) - 1 }
 
 const (
 	batchHasProducer = 1 << 0
-	batchFlagsKnown  = batchHasProducer
+	batchFlagsKnown  = batchHasProducer | batchPacked | batchExpanded | batchCodecMask
 	minRowBytes      = 3 // time delta, txn length, payload length
 )
 
 // BatchBytes is the exact length of AppendBatch's output.
 func BatchBytes(b *Batch) int {
-	n := 1 + uvarintLen(uint64(len(b.Stream))) + len(b.Stream) +
-		uvarintLen(uint64(b.First)) + uvarintLen(uint64(len(b.Rows)))
-	if b.Producer != "" {
-		n += uvarintLen(uint64(len(b.Producer))) + len(b.Producer) + uvarintLen(b.Sequence)
-	}
+	n := headBytes(b)
 	var prev int64
 	for i := range b.Rows {
 		r := &b.Rows[i]
@@ -50,18 +48,7 @@ func AppendBatch(dst []byte, b *Batch) ([]byte, error) {
 	if err := checkBatch(b); err != nil {
 		return dst, err
 	}
-	var flags byte
-	if b.Producer != "" {
-		flags |= batchHasProducer
-	}
-	dst = append(dst, flags)
-	dst = appendText(dst, b.Stream)
-	dst = binary.AppendUvarint(dst, uint64(b.First))
-	dst = binary.AppendUvarint(dst, uint64(len(b.Rows)))
-	if b.Producer != "" {
-		dst = appendText(dst, b.Producer)
-		dst = binary.AppendUvarint(dst, b.Sequence)
-	}
+	dst = appendHead(dst, b, 0)
 	// The first delta is from 0, the others from the row before. The difference
 	// wraps, and so holds any two times.
 	var prev int64
@@ -73,6 +60,30 @@ func AppendBatch(dst []byte, b *Batch) ([]byte, error) {
 		prev = r.Time
 	}
 	return dst, nil
+}
+
+func headBytes(b *Batch) int {
+	n := 1 + uvarintLen(uint64(len(b.Stream))) + len(b.Stream) +
+		uvarintLen(uint64(b.First)) + uvarintLen(uint64(len(b.Rows)))
+	if b.Producer != "" {
+		n += uvarintLen(uint64(len(b.Producer))) + len(b.Producer) + uvarintLen(b.Sequence)
+	}
+	return n
+}
+
+func appendHead(dst []byte, b *Batch, flags byte) []byte {
+	if b.Producer != "" {
+		flags |= batchHasProducer
+	}
+	dst = append(dst, flags)
+	dst = appendText(dst, b.Stream)
+	dst = binary.AppendUvarint(dst, uint64(b.First))
+	dst = binary.AppendUvarint(dst, uint64(len(b.Rows)))
+	if b.Producer != "" {
+		dst = appendText(dst, b.Producer)
+		dst = binary.AppendUvarint(dst, b.Sequence)
+	}
+	return dst
 }
 
 func checkBatch(b *Batch) error {
@@ -99,21 +110,39 @@ type batchHead struct {
 	first            Seq
 	rows             int
 	sequence         uint64
+	flags            byte
+	bytes            int    // of the fields above, as stored
+	original         []byte // the packed frame in an expanded one
+}
+
+func (h *batchHead) packed() bool { return h.flags&batchPacked != 0 }
+
+func (h *batchHead) codec() records.Codec {
+	return records.Codec(h.flags & batchCodecMask >> batchCodecShift)
 }
 
 func (h *batchHead) last() Seq { return h.first + Seq(h.rows) - 1 }
 
 func readBatchHead(r *reader) (h batchHead) {
 	flags := r.u8()
-	if flags&^batchFlagsKnown != 0 {
+	if h.flags = flags; flags&^batchFlagsKnown != 0 || h.codec() > records.Zstd || h.packed() && (h.codec() == records.Uncompressed || flags&batchExpanded != 0) {
 		r.fail("unknown flags %#x", flags)
 	}
 	h.stream = r.text(MaxStreamName, "stream name")
 	h.first = Seq(r.uvarint())
-	h.rows = r.count(minRowBytes, "rows")
+	if h.packed() {
+		h.rows = int(r.upTo(MaxFrameBytes/minRowBytes, "rows"))
+	} else {
+		h.rows = r.count(minRowBytes, "rows")
+	}
 	if flags&batchHasProducer != 0 {
 		h.producer = r.text(MaxProducerName, "producer id")
 		h.sequence = r.uvarint()
+	}
+	if h.bytes = r.off; flags&batchExpanded != 0 {
+		if h.original = r.text(MaxFrameBytes, "packed frame"); len(h.original) <= FrameHeaderBytes {
+			r.fail("packed frame of %d bytes", len(h.original))
+		}
 	}
 	if r.err != nil {
 		return h
@@ -171,10 +200,14 @@ func (rr *RowReader) Err() error { return rr.r.done() }
 func openBatch(p []byte) (batchHead, RowReader) {
 	r := newReader(p, "batch")
 	h := readBatchHead(&r)
+	if h.packed() {
+		expandRows(&r, &h)
+	}
 	return h, RowReader{r: r, seq: h.first, left: h.rows}
 }
 
-// DecodeBatch reads a batch frame's payload. The rows' Txn and Payload alias p.
+// DecodeBatch reads a batch frame's payload. The rows' Txn and Payload alias p, unless
+// it is packed.
 func DecodeBatch(p []byte) (Batch, error) {
 	var b Batch
 	err := DecodeBatchInto(p, &b)

@@ -86,6 +86,7 @@ type bundleChunk struct {
 	stream   uint32
 	ordinals Ordinals
 	tally    tallier
+	growth   int64 // of its packed frames
 }
 
 // fill takes frames of one stream off the front of order, up to the chunk's
@@ -94,7 +95,7 @@ func (c *bundleChunk) fill(order []uint32) (n int, err error) {
 	c.stream = c.b.places[order[0]].stream
 	name := c.b.streams[c.stream]
 	n, err = c.fillTo(order, 0, c.o.RawTarget(name))
-	if err != nil || n == len(order) || c.b.places[order[n]].stream != c.stream || c.o.continues(name) {
+	if err != nil || n == len(order) || c.b.places[order[n]].stream != c.stream || c.o.continues(name) || c.growth > 0 {
 		return n, err
 	}
 	// A stream's first chunk is full at a compression ratio of 1. Measure the real one.
@@ -138,10 +139,11 @@ func (c *bundleChunk) endsWithin(order []uint32, limit int64) bool {
 // run counts how many frames at the front of order lie side by side and fit
 // what is left of the chunk. The first frame of a chunk always fits.
 func (c *bundleChunk) run(order []uint32, target int64, first bool) (n int, bytes int64) {
-	next := c.b.places[order[0]].off
+	next, grown := c.b.places[order[0]].off, c.growth
 	for _, ord := range order {
 		p := c.b.places[ord]
-		fits := int64(len(c.raw))+bytes+int64(p.bytes) <= target || first && n == 0
+		grown += c.b.growth[ord]
+		fits := int64(len(c.raw))+bytes+int64(p.bytes) <= target && grown <= maxGrowth || first && n == 0
 		if p.stream != c.stream || p.off != next || !fits {
 			break
 		}
@@ -171,7 +173,7 @@ func (c *bundleChunk) read(run []uint32, bytes int64) error {
 				return placed(err, c.b.slot.UUID, c.b.slot.ID, off)
 			}
 		}
-		c.ordinals = c.ordinals.Add(ord)
+		c.ordinals, c.growth = c.ordinals.Add(ord), c.growth+c.b.growth[ord]
 		at, off = at+n, off+int64(n)
 	}
 	return nil
@@ -184,7 +186,7 @@ func (c *bundleChunk) flush(order []uint32) (int, error) {
 	meta := Chunk{Stream: c.b.streams[c.stream], Epoch: s.Chain.Epoch, Shard: s.Chain.Shard, Ordinals: c.ordinals}
 	meta.SetTally(c.tally.Tally)
 	stored, err := c.o.encode(&meta, c.raw)
-	c.raw, c.ordinals, c.tally = c.raw[:0], nil, tallier{}
+	c.raw, c.ordinals, c.tally, c.growth = c.raw[:0], nil, tallier{}, 0
 	if err == nil && meta.Stored > ChunkReadTarget*7/4 && len(order) > 1 && c.stream != 0 {
 		n, err := c.fillTo(order[:len(order)-1], 0, rawTarget(c.o.ratio))
 		if err != nil {

@@ -21,9 +21,10 @@ type place struct {
 type Bundle struct {
 	src     io.ReaderAt
 	slot    Slot
-	places  []place  // by ordinal
-	order   []uint32 // ordinals by stream, then by ordinal
-	streams []string // by rank
+	places  []place          // by ordinal
+	order   []uint32         // ordinals by stream, then by ordinal
+	streams []string         // by rank
+	growth  map[uint32]int64 // of the packed frames, by ordinal
 }
 
 // PlanBundle reads a sealed segment file of size bytes once, verifies every
@@ -34,7 +35,7 @@ func PlanBundle(r io.ReaderAt, size int64) (*Bundle, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Bundle{src: r}
+	b := &Bundle{src: r, growth: map[uint32]int64{}}
 	ranks := map[string]uint32{"": 0}
 	names := []string{""}
 	consumers := map[string]Seq{}
@@ -49,6 +50,10 @@ func PlanBundle(r io.ReaderAt, size int64) (*Bundle, error) {
 		p := place{off: uint32(f.Offset), bytes: uint32(f.Bytes())}
 		if p.stream, err = planFrame(f, s, ranks, &names, consumers); err != nil {
 			return nil, placed(err, s.uuid, s.start.ID, f.Offset)
+		}
+		if f.Kind == KindBatch && f.Payload[0]&batchPacked != 0 {
+			r := newReader(f.Payload, "batch")
+			b.growth[uint32(len(b.places))] = int64(growth(&r, new(readBatchHead(&r))))
 		}
 		b.places = append(b.places, p)
 	}
@@ -74,9 +79,10 @@ func unsealed(err error, s *Scanner) error {
 func planFrame(f Frame, s *Scanner, ranks map[string]uint32, names *[]string, consumers map[string]Seq) (uint32, error) {
 	switch f.Kind {
 	case KindBatch:
-		h, rows := openBatch(f.Payload)
-		if rows.r.err != nil {
-			return 0, rows.r.err
+		r := newReader(f.Payload, "batch")
+		h := readBatchHead(&r)
+		if r.err != nil {
+			return 0, r.err
 		}
 		rank, ok := ranks[string(h.stream)] // no allocation in a look-up
 		if !ok {

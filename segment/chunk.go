@@ -20,6 +20,9 @@ func EncodeChunk(room *[]byte, meta *Chunk, raw []byte) (stored []byte, err erro
 	if len(raw) == 0 || len(raw) > ChunkRawMax {
 		return nil, fmt.Errorf("%w: chunk of %d raw bytes, 1 to %d", ErrTooLarge, len(raw), ChunkRawMax)
 	}
+	if hasPacked(raw) {
+		return encodePacked(room, meta, raw)
+	}
 	stored, meta.Codec = raw, CodecNone
 	if len(raw) >= minCompressed {
 		if *room = compress(*room, raw); saves(len(*room), len(raw)) {
@@ -64,6 +67,11 @@ func DecodeChunkInto(dst []byte, c *Chunk, stored []byte) (raw []byte, err error
 			return nil, c.corrupt(nil, "%d bytes stored, not compressed, of %d raw", c.Stored, c.Raw)
 		}
 		return stored, nil
+	case CodecPacked, CodecPackedZstd:
+		if raw, err = decodePacked(dst, c, stored); err != nil {
+			return nil, c.corrupt(err, "packed frames do not expand")
+		}
+		return raw, nil
 	case CodecZstd:
 		if raw, err = decompress(dst, stored, c.Raw); err != nil {
 			return nil, c.corrupt(err, "stored bytes do not decompress")
@@ -180,9 +188,10 @@ type tallier struct {
 }
 
 func (t *tallier) add(payload []byte) error {
-	h, rows := openBatch(payload)
-	if rows.r.err != nil {
-		return rows.r.err
+	r := newReader(payload, "batch")
+	h := readBatchHead(&r)
+	if r.err != nil {
+		return r.err
 	}
 	if t.Rows > 0 {
 		if string(h.stream) != string(t.stream) {
@@ -193,6 +202,12 @@ func (t *tallier) add(payload []byte) error {
 		}
 	}
 	t.stream = h.stream
+	if h.packed() {
+		p := readPacked(&r, &h)
+		t.Add(p.tally(&h))
+		return r.err
+	}
+	rows := RowReader{r: r, seq: h.first, left: h.rows}
 	for rows.Next(&t.row) {
 		t.addRow(&t.row)
 	}

@@ -39,10 +39,11 @@ type cutter struct {
 
 // take looks at the frame of n bytes at off.
 func (c *cutter) take(payload []byte, off, n int) error {
-	h, rows := openBatch(payload)
+	r := newReader(payload, "batch")
+	h := readBatchHead(&r)
 	switch {
-	case rows.r.err != nil:
-		return rows.r.err
+	case r.err != nil:
+		return r.err
 	case h.last() < c.from || h.first > c.to:
 		return nil
 	case h.first >= c.from && h.last() <= c.to:
@@ -88,6 +89,7 @@ func cutFrame(out, payload []byte, from, to Seq, sum *tallier) ([]byte, error) {
 	if out, err = AppendBatch(out, &b); err != nil {
 		return nil, err
 	}
+	out[mark+FrameHeaderBytes] |= payload[0] & batchCodecMask
 	if err := sum.add(out[mark+FrameHeaderBytes:]); err != nil {
 		return nil, err
 	}

@@ -24,6 +24,7 @@
 //	ids and names    id.go, token.go, affinity.go (stream -> shard), name.go, key.go and
 //	                 keyparse.go (names in the bucket)
 //	a segment        header.go, frame.go, batch.go, start.go, control.go, producers.go
+//	Kafka batches    packed.go, packedchunk.go
 //	reading it back  scan.go, recover.go, headless.go
 //	a slot           bundle.go, bundleplan.go, restore.go: a permutation of its segment
 //	the container    object.go, chunk.go, cut.go, ordinals.go, tally.go, footer.go,

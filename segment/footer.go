@@ -36,6 +36,9 @@ type Codec uint8
 const (
 	CodecNone Codec = 0
 	CodecZstd Codec = 1
+	// These have frames with the compressed records of Kafka producers, which DecodeChunk expands.
+	CodecPacked     Codec = 2
+	CodecPackedZstd Codec = 3
 )
 
 func (c Codec) String() string {
@@ -44,6 +47,10 @@ func (c Codec) String() string {
 		return "none"
 	case CodecZstd:
 		return "zstd"
+	case CodecPacked:
+		return "packed"
+	case CodecPackedZstd:
+		return "packed+zstd"
 	}
 	return fmt.Sprintf("codec(%d)", uint8(c))
 }
@@ -167,12 +174,27 @@ func (f *Footer) checkWhole(raw int64) error {
 		return fmt.Errorf("a stream object with streams %q and %q", f.Chunks[0].Stream, f.Chunks[n-1].Stream)
 	case f.Slot != nil && f.Chunks[0].Stream != "":
 		return errors.New("a slot without its reserved chunk")
-	case f.Slot != nil && raw != f.Slot.Length:
+	case f.Slot != nil && !f.makesSegment(raw):
 		return fmt.Errorf("chunks of %d raw bytes for a segment of %d", raw, f.Slot.Length)
 	case f.Slot != nil && f.Slot.Fence && f.Chunks[n-1].Stream != "":
 		return errors.New("a fence with rows")
 	}
 	return nil
+}
+
+// makesSegment reports whether chunks of so many raw bytes can be those of the slot's segment.
+func (f *Footer) makesSegment(raw int64) bool {
+	least, most := raw, raw
+	for i := range f.Chunks {
+		switch c := &f.Chunks[i]; c.Codec {
+		case CodecPacked:
+			least, most = least-c.Raw+c.Stored, most-c.Raw+c.Stored
+		case CodecPackedZstd:
+			least += c.Stored - c.Raw
+		default:
+		}
+	}
+	return least <= f.Slot.Length && f.Slot.Length <= most
 }
 
 func (s *Slot) check() error {
@@ -193,9 +215,9 @@ func (f *Footer) checkChunk(c *Chunk) error {
 	switch {
 	case c.Raw <= 0 || c.Raw > ChunkRawMax:
 		return fmt.Errorf("raw length %d, 1 to %d", c.Raw, ChunkRawMax)
-	case c.Stored <= 0 || c.Codec == CodecNone && c.Stored != c.Raw || c.Codec == CodecZstd && c.Stored >= c.Raw:
+	case c.Stored <= 0 || c.Codec == CodecNone && c.Stored != c.Raw || c.Codec != CodecNone && c.Codec <= CodecPackedZstd && c.Stored >= c.Raw:
 		return fmt.Errorf("%d bytes stored of %d raw with codec %s", c.Stored, c.Raw, c.Codec)
-	case c.Codec > CodecZstd:
+	case c.Codec > CodecPackedZstd:
 		return fmt.Errorf("unknown %s", c.Codec)
 	}
 	if f.Slot != nil {

@@ -68,6 +68,9 @@ func FuzzBatch(f *testing.F) {
 		mustDo(AppendBatch(nil, &Batch{Stream: AuditStream(1), First: 1 << 60, Producer: "p", Sequence: 9, Rows: []Row{{Txn: []byte("t")}}}))(f),
 		[]byte{0, 1, 'a', 1, 0x80, 0x80, 0x80, 0x01, 0, 0, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
+		if len(b) > 0 && b[0]&(batchPacked|batchExpanded|batchCodecMask) != 0 {
+			return // see FuzzPacked
+		}
 		canonical(t, b, DecodeBatch, func(v *Batch) ([]byte, error) { return AppendBatch(nil, v) })
 		v, err := DecodeBatch(b)
 		if err != nil {

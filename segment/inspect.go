@@ -123,6 +123,9 @@ func frameDetail(f Frame) string {
 		if b.Producer != "" {
 			s += fmt.Sprintf(", producer %q at %d", b.Producer, b.Sequence)
 		}
+		if o, _ := f.Origin(); o.Data != nil {
+			s += fmt.Sprintf(", packed with %s from %d bytes", o.Codec, o.Size)
+		}
 		return s
 	case KindStart:
 		st, err := DecodeStart(f.Payload)

@@ -54,6 +54,13 @@ func (r *restorer) raw(i int) ([]byte, error) {
 	if int64(len(b)) != c.Raw {
 		return nil, fmt.Errorf("chunk %d (stream %q): %d raw bytes given of %d", i, c.Stream, len(b), c.Raw)
 	}
+	if c.Codec >= CodecPacked {
+		s, err := collapse(nil, b)
+		if err != nil {
+			return nil, err
+		}
+		b = s.frames
+	}
 	if r.f.Slot.Length <= restoreKeep {
 		r.kept[i] = b
 	}

@@ -191,6 +191,13 @@ func (s *Scanner) accept(f *Frame) error {
 			return corrupt(0, "batch begins at seq %d, %d follows", h.first, s.next)
 		}
 		s.next = h.last() + 1
+		if h.original != nil {
+			return corrupt(0, "an expanded batch in a segment")
+		}
+		if h.packed() {
+			readPacked(&r, &h)
+			return r.err
+		}
 		f.rows = rowsAt{h.first, uint32(h.rows), uint32(r.off)}
 	case KindDigest:
 		_, err := DecodeDigest(f.Payload)

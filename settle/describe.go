@@ -203,6 +203,9 @@ func (a *announced) ref(r *run, chunks []segment.Chunk, rows *segment.Tally) cat
 	n.Codec, n.CRC, n.Sum, n.Raw = 0, 0, 0, 0
 	for i := range chunks {
 		n.Raw += chunks[i].Raw
+		if chunks[i].Codec >= segment.CodecPacked {
+			n.Codec = max(n.Codec, chunks[i].Codec)
+		}
 	}
 	if len(chunks) == 1 {
 		n.Codec, n.CRC, n.Sum = first.Codec, first.CRC, first.Sum

@@ -63,7 +63,7 @@ func appendItems(out []item, r *run, maxRaw int64) []item {
 	open := false
 	for i := range r.chunks {
 		ref := &r.chunks[i]
-		if ref.copied || ref.Stored >= segment.ChunkReadTarget*3/4 {
+		if ref.copied || ref.Stored >= segment.ChunkReadTarget*3/4 && !ref.uncompared() {
 			out = append(out, item{r, i, i + 1, ref.copied})
 			open = false
 			continue
@@ -177,6 +177,7 @@ func (m *mover) encodeItem(ctx context.Context, u *unit, it *item) ([]piece, err
 	defer m.spare.Put(room)
 	raw := (*room)[:0]
 	var sum segment.Tally
+	split := m.split
 	for i := it.from; i < it.to; i++ {
 		ref := &it.run.chunks[i]
 		p, err := m.live(ctx, ref, mem.liveFrom, raw[len(raw):])
@@ -187,15 +188,18 @@ func (m *mover) encodeItem(ctx context.Context, u *unit, it *item) ([]piece, err
 		if p.below != 0 {
 			ref.below = p.below
 		}
-		if it.to-it.from == 1 && p.stored != nil && !ref.oversized() { // nothing to join, nothing cut: as it is
+		if it.to-it.from == 1 && p.stored != nil && !ref.oversized() && !ref.uncompared() { // nothing to join, nothing cut: as it is
 			return m.splitInterleaved(piece{meta: chunkOf(&ref.Ref), stored: p.stored}, p.raw, u.smallest)
+		}
+		if ref.packed() {
+			split = m.splitPacked
 		}
 		sum.Add(p.tally)
 		raw = join(raw, p.raw)
 	}
 	meta := segment.Chunk{Stream: mem.stream, Epoch: first.Epoch, Shard: first.Shard}
 	meta.SetTally(sum)
-	return m.split(meta, raw, float64(first.Raw)/float64(first.Stored), u.smallest)
+	return split(meta, raw, float64(first.Raw)/float64(first.Stored), u.smallest)
 }
 
 // room is a buffer for n raw bytes, used again when its item is encoded.

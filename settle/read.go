@@ -14,7 +14,7 @@ import (
 // in their source for at least copyMin bytes. An oversized chunk of a slot is split instead.
 func (m *mover) markCopied(chunks []source, liveFrom segment.Pos) {
 	eligible := func(s *source) bool {
-		return m.copyable(&s.Ref, liveFrom) && (s.Kind != catalog.RefSlot || !s.oversized())
+		return m.copyable(&s.Ref, liveFrom) && (s.Kind != catalog.RefSlot || !s.oversized()) && !s.uncompared()
 	}
 	for len(chunks) > 0 {
 		n, stored := 0, int64(0)

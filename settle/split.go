@@ -1,6 +1,7 @@
 package settle
 
 import (
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -112,12 +113,12 @@ func (m *mover) compressPart(meta segment.Chunk, raw []byte, all bool) (piece, e
 }
 
 // cutHead cuts about target bytes of frames from the front of raw, or all if little would
-// remain. A much larger frame is first divided between its rows.
+// remain. A much larger frame is first divided between its rows, unless its producer compressed it.
 func cutHead(raw []byte, target int64) (head, rest []byte, err error) {
 	if int64(len(raw)) <= target*3/2 {
 		return raw, nil, nil
 	}
-	if head, rest, err = segment.SplitFrames(raw, target); err != nil || int64(len(head)) <= target*3/2 {
+	if head, rest, err = segment.SplitFrames(raw, target); err != nil || int64(len(head)) <= target*3/2 || originOf(head).Codec != records.Uncompressed {
 		return head, rest, err
 	}
 	b, err := segment.DecodeBatch(head[segment.FrameHeaderBytes:])

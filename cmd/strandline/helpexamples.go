@@ -123,6 +123,7 @@ func examples() map[string][]string {
 		"mirror enable":  {"strandline mirror enable --config strandline.yaml --yes"},
 		"mirror disable": {"strandline mirror disable --config strandline.yaml --yes"},
 		"mirror status":  {"strandline mirror status --config strandline.yaml"},
+		"upgrade":        {"strandline upgrade --config strandline.yaml --yes"},
 		"min-ack": {
 			"strandline min-ack",
 			"strandline min-ack mirrored --config strandline.yaml --yes",

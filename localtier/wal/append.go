@@ -109,12 +109,12 @@ func (l *Log) AppendBatch(ctx context.Context, b *segment.Batch) (Ticket, error)
 // is not nil, and sets d.First. The digest frame comes first, in the same segment and
 // write, so a batch that survives a crash has its digest.
 func (l *Log) AppendDigested(ctx context.Context, b *segment.Batch, d *segment.RowsDigest) (Ticket, error) {
-	return l.AppendDeferred(ctx, b, d, 0)
+	return l.AppendWith(ctx, b, AppendOptions{Digest: d})
 }
 
-func (l *Log) appendDigested(b *segment.Batch, d *segment.RowsDigest) (Ticket, error) {
+func (l *Log) appendDigested(b *segment.Batch, d *segment.RowsDigest, packed *segment.Packed) (Ticket, error) {
 	b.First = l.head.next
-	n := segment.BatchBytes(b)
+	n := segment.PackedBytes(b, packed)
 	extra := 0
 	if d != nil {
 		extra = maxDigestFrameBytes
@@ -128,7 +128,7 @@ func (l *Log) appendDigested(b *segment.Batch, d *segment.RowsDigest) (Ticket, e
 		return Ticket{}, err
 	}
 	buf, mark := segment.BeginFrame(r.buf)
-	if buf, err = segment.AppendBatch(buf, b); err != nil {
+	if buf, err = segment.AppendPacked(buf, b, packed); err != nil {
 		r.buf = buf[:mark]
 		return Ticket{}, err
 	}

@@ -16,9 +16,17 @@ type deferral struct {
 	wait   time.Duration // that of the first
 }
 
-// AppendDeferred is AppendDigested for a caller that expects more frames or a Seal. The write may
-// be delayed by wait, so that they share an fsync. Any other append, a Sync or a Seal ends that delay.
-func (l *Log) AppendDeferred(ctx context.Context, b *segment.Batch, d *segment.RowsDigest, wait time.Duration) (Ticket, error) {
+// AppendOptions are those of AppendWith.
+type AppendOptions struct {
+	Digest *segment.RowsDigest // as for AppendDigested
+	Packed *segment.Packed     // as for segment.AppendPacked
+	// Delay is for a caller that expects more frames or a Seal. The write may wait that long, so that
+	// they share an fsync. Any other append, a Sync or a Seal ends the delay.
+	Delay time.Duration
+}
+
+// AppendWith is AppendBatch with options.
+func (l *Log) AppendWith(ctx context.Context, b *segment.Batch, o AppendOptions) (Ticket, error) {
 	if err := ctx.Err(); err != nil {
 		return Ticket{}, context.Cause(ctx)
 	}
@@ -26,10 +34,10 @@ func (l *Log) AppendDeferred(ctx context.Context, b *segment.Batch, d *segment.R
 	defer l.mu.Unlock()
 	before := l.queued.Load()
 	if before == 0 {
-		l.deferral = deferral{wait: wait}
+		l.deferral = deferral{wait: o.Delay}
 	}
-	t, err := l.appendDigested(b, d)
-	if wait > 0 && wait >= l.deferral.wait {
+	t, err := l.appendDigested(b, o.Digest, o.Packed)
+	if o.Delay > 0 && o.Delay >= l.deferral.wait {
 		l.deferral.frames += l.queued.Load() - before
 	}
 	return t, err

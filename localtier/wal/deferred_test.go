@@ -20,7 +20,7 @@ func TestDeferredAppendsShareAnFsync(t *testing.T) {
 			defer mustClose(t, l)
 			before, start := l.Metrics().Syncs, time.Now()
 			for range 3 {
-				if _, err := l.AppendDeferred(t.Context(), batch("later"), nil, time.Second); err != nil {
+				if _, err := l.AppendWith(t.Context(), batch("later"), wal.AppendOptions{Delay: time.Second}); err != nil {
 					t.Fatal(err)
 				}
 				synctest.Wait()

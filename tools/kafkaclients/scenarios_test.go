@@ -125,6 +125,8 @@ func TestCodecs(t *testing.T) {
 				must(t, franz{}.createTopic(deadline(t), j))
 				must(t, c.produce(deadline(t), j))
 				startConsumer(t, franz{}, j).expect(t, j.Records)
+				j.Offset = 20 // the leader compresses the rest of that batch
+				startConsumer(t, c, j).expect(t, j.Records[20:])
 			}, codec)
 		})
 	}

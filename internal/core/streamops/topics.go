@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/packing"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -91,6 +92,15 @@ func (m *Manager) Exclude03(ctx context.Context) error {
 		_, err = m.state.UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildAfter03, Value: []byte("true"), Expect: catalog.AnyVersion})
 	}
 	return err
+}
+
+// UpgradeIfAllowed returns packing.Done or packing.Needed.
+func (m *Manager) UpgradeIfAllowed(ctx context.Context) (packing.Stage, error) {
+	stage, err := packing.Read(ctx, m.cat)
+	if err == nil && stage == packing.Allowed {
+		return packing.Done, packing.Apply(ctx, m.cat)
+	}
+	return stage, err
 }
 
 // DeleteStranded keeps salvage from restoring a stream's rows. It returns the position of its last

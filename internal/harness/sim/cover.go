@@ -135,6 +135,7 @@ func WantedWithTopics() []string {
 		"consumed in a recreated topic", "consumed after a stream was forgotten", "consumed from the mirror",
 		"consumed with automatic writers", "consumed with static writers", "rollback replayed", "rebuilt after a rollback", "rebuilt after a drop",
 		"produce acks=0", "produce acks=1", "produce acks=all", "retry of a deleted batch", "append under min-ack",
+		"packed batch fetched", "packed batch fetched as rows",
 		"group commit", "group rebalance", "group member fenced", "group reset", "group resumed at its commit", "gap crossed", "gap crossed to the end",
 		"group revocation", "partition moved between protocols", "topic deleted", "operator delete records fine", "record expired", "deleted row not salvaged",
 		"forced delete of a name", "forced delete of a prefix", "forced delete of a topic", "forced delete stopped waiting",

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/base/records/recordstest"
 	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/topics"
@@ -167,6 +169,16 @@ type numbered struct {
 	payload string
 }
 
+// take adds every record that a consumer finds in what a fetch emits, whichever offset it asked for.
+func (f *fetched) take(p *process, r *topic.Record) {
+	if r.Packed != nil {
+		p.hit("packed batch fetched")
+	} else if r.Codec != records.Uncompressed {
+		p.hit("packed batch fetched as rows")
+	}
+	recordstest.Each((*records.Record)(r), func(r *records.Record) { f.records = append(f.records, numbered{r.Offset, string(r.Value)}) })
+}
+
 // fetch advances a position, and reports whether it is at the partition's end.
 func (c *topicClient) fetch(part topics.Partition, at *position, maxBytes int) (atEnd bool, _ error) {
 	s := c.p.sim
@@ -174,7 +186,7 @@ func (c *topicClient) fetch(part topics.Partition, at *position, maxBytes int) (
 	f, err := send(c, "fetch", streamOf(part), func(ctx context.Context, t *topicServer) (f fetched, _ error) {
 		result := t.topics().Fetch(ctx, topics.FetchRequest{
 			Partitions: []topics.FetchPartition{{Partition: part, Offset: from, MaxBytes: maxBytes}}, MinBytes: 1, MaxBytes: maxBytes, MaxWait: wait,
-			Emit: func(_ int, r *topic.Record) { f.records = append(f.records, numbered{r.Offset, string(r.Value)}) },
+			Emit: func(_ int, r *topic.Record) { f.take(t.p, r) },
 		})
 		if f.Fetched, f.from = result[0], from; s.cfg.Hooks.Fetched != nil {
 			s.cfg.Hooks.Fetched(&f.Fetched)

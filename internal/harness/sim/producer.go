@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/base/records/recordstest"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -83,7 +85,7 @@ func (p *producer) turn() {
 
 func (p *producer) addBatch(part topics.Partition, w *window) {
 	s := p.p.sim
-	b := &batch{life: w.life, records: s.model.attempt(p.p, streamOf(part), 1+p.rng.IntN(2), 20)}
+	b := &batch{life: w.life, records: s.model.attempt(p.p, streamOf(part), 1+p.rng.IntN(3), 20)}
 	b.Topic, b.Partition, b.AckAll, b.Producer = part.Topic, part.Index, p.acks == acksAll, new(w.next)
 	if len(b.records) > 1 {
 		b.Blocked = p.p.name
@@ -91,7 +93,10 @@ func (p *producer) addBatch(part topics.Partition, w *window) {
 	s.applying.Lock()
 	defer s.applying.Unlock()
 	for _, r := range b.records {
-		r.batch, b.Records = b, append(b.Records, topic.Record{Time: time.Now().UnixNano(), Value: []byte(r.payload)})
+		r.batch, b.Records = b, append(b.Records, topic.Record{Time: time.Now().Truncate(time.Millisecond).UnixNano(), Value: []byte(r.payload)})
+	}
+	if p.rng.IntN(3) > 0 {
+		b.Packed = recordstest.Pack(records.Snappy, len(b.Records), func(i int) records.Record { return records.Record(b.Records[i]) })
 	}
 	w.batches, w.next.Sequence = append(w.batches, b), w.next.Sequence+int32(len(b.records))
 }

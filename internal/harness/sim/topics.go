@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/service/stack"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/packing"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier"
@@ -85,6 +86,9 @@ func (c Config) WithTopics() Config {
 // foundTopics creates the topics before the faults begin.
 func (p *process) foundTopics() error {
 	st, err := p.commandStack()
+	if err == nil {
+		err = packing.Allow(p.ctx, p.catalog)
+	}
 	if err == nil {
 		err = st.Topics.Enable(p.ctx, topics.Options{Advertise: p.name + ":9092"})
 	}

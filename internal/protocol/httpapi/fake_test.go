@@ -165,7 +165,7 @@ func (b *bucket) Plan(context.Context, catalog.PlanRequest) (catalog.Plan, error
 	return catalog.Plan{LiveFrom: b.live}, nil
 }
 
-func (b *bucket) RefRows(context.Context, []*catalog.Ref) ([][]segment.Row, error) {
+func (b *bucket) RefFrames(context.Context, []*catalog.Ref) ([][]byte, error) {
 	panic("only Kafka fetches read refs")
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/pierrec/lz4/v4"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -30,7 +31,7 @@ func sampleRecords() []kmsg.Record {
 
 // compressors edit a batch into each codec and framing.
 func compressors() map[string]func(*kmsg.RecordBatch) {
-	stream := func(c codec, open func(io.Writer) io.WriteCloser) func(*kmsg.RecordBatch) {
+	stream := func(c records.Codec, open func(io.Writer) io.WriteCloser) func(*kmsg.RecordBatch) {
 		return func(b *kmsg.RecordBatch) {
 			var out bytes.Buffer
 			w := open(&out)
@@ -40,21 +41,25 @@ func compressors() map[string]func(*kmsg.RecordBatch) {
 		}
 	}
 	return map[string]func(*kmsg.RecordBatch){
-		"gzip":   stream(codecGzip, func(w io.Writer) io.WriteCloser { return must(gzip.NewWriterLevel(w, gzip.BestSpeed)) }),
-		"lz4":    stream(codecLZ4, func(w io.Writer) io.WriteCloser { return lz4.NewWriter(w) }),
-		"zstd":   stream(codecZstd, func(w io.Writer) io.WriteCloser { return must(zstd.NewWriter(w)) }),
-		"snappy": func(b *kmsg.RecordBatch) { b.Attributes, b.Records = int16(codecSnappy), snappy.Encode(nil, b.Records) },
-		"xerial": func(b *kmsg.RecordBatch) { b.Attributes, b.Records = int16(codecSnappy), xerial.Encode(nil, b.Records) },
+		"gzip": stream(records.Gzip, func(w io.Writer) io.WriteCloser { return must(gzip.NewWriterLevel(w, gzip.BestSpeed)) }),
+		"lz4":  stream(records.LZ4, func(w io.Writer) io.WriteCloser { return lz4.NewWriter(w) }),
+		"zstd": stream(records.Zstd, func(w io.Writer) io.WriteCloser { return must(zstd.NewWriter(w)) }),
+		"snappy": func(b *kmsg.RecordBatch) {
+			b.Attributes, b.Records = int16(records.Snappy), snappy.Encode(nil, b.Records)
+		},
+		"xerial": func(b *kmsg.RecordBatch) {
+			b.Attributes, b.Records = int16(records.Snappy), xerial.Encode(nil, b.Records)
+		},
 	}
 }
 
-func decodeBatch(d *decompressor, data []byte) ([]topic.Record, error) {
+func decodeBatch(d *records.Decompressor, data []byte) ([]topic.Record, error) {
 	if err := checkFraming(data); err != nil {
 		return nil, err
 	}
 	b, err := parseBatch(data, true)
-	if err == nil && b.codec != codecNone {
-		b.records, err = d.decompress(b.codec, b.records)
+	if err == nil && b.codec != records.Uncompressed {
+		err = b.decompress(d, nil)
 	}
 	if err == nil {
 		_, err = b.measure(maxDecodedBytes)
@@ -62,13 +67,13 @@ func decodeBatch(d *decompressor, data []byte) ([]topic.Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	return b.decode(), nil
+	return b.decode(new(batchMemory)), nil
 }
 
-func encodeBatch(records []topic.Record) []byte {
+func encodeBatch(decoded []topic.Record) []byte {
 	var b fetchedBatch
-	for i := range records {
-		b.add(&records[i])
+	for i := range decoded {
+		b.add(&decoded[i])
 	}
 	return b.finish()
 }
@@ -89,7 +94,7 @@ func wantRecords(t testing.TB, got, want []kmsg.Record, firstOffset int) {
 
 func TestBatchCodecs(t *testing.T) {
 	t.Parallel()
-	d := decompressor{limit: usualBatchBytes}
+	d := records.Decompressor{Limit: usualBatchBytes}
 	for name, compress := range compressors() {
 		// The failures come first, because the next batch reuses their decoder.
 		bomb := batchOf(compress, kmsg.Record{Value: make([]byte, usualBatchBytes)})
@@ -100,14 +105,14 @@ func TestBatchCodecs(t *testing.T) {
 		if _, err := decodeBatch(&d, truncated); errorCode(err) != codeInvalidRecord {
 			t.Errorf("%s: truncated data: %v", name, err)
 		}
-		records, err := decodeBatch(&d, batchOf(compress, sampleRecords()...))
+		decoded, err := decodeBatch(&d, batchOf(compress, sampleRecords()...))
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		for i := range records {
-			records[i].Offset = int64(7 + i)
+		for i := range decoded {
+			decoded[i].Offset = int64(7 + i)
 		}
-		wantRecords(t, recordsOf(t, encodeBatch(records)), sampleRecords(), 7)
+		wantRecords(t, recordsOf(t, encodeBatch(decoded)), sampleRecords(), 7)
 	}
 }
 
@@ -134,7 +139,7 @@ func TestBatchRefusals(t *testing.T) {
 		"base offset":    {edited(func(b *kmsg.RecordBatch) { b.FirstOffset = 7 }), codeInvalidRecord},
 		"many headers":   {batchOf(nil, kmsg.Record{Headers: make([]kmsg.Header, maxDecodedBytes/headerBytes)}), codeMessageTooLarge},
 	} {
-		if _, err := decodeBatch(&decompressor{}, c.data); errorCode(err) != c.code {
+		if _, err := decodeBatch(&records.Decompressor{}, c.data); errorCode(err) != c.code {
 			t.Errorf("%s: got code %d (%v), want %d", name, errorCode(err), err, c.code)
 		}
 	}
@@ -143,10 +148,10 @@ func TestBatchRefusals(t *testing.T) {
 func TestZstdWindowOfLevel22(t *testing.T) {
 	t.Parallel()
 	batch := batchOf(func(b *kmsg.RecordBatch) { // a window of 128 MiB, and one raw block
-		b.Attributes, b.Records = int16(codecZstd), slices.Concat([]byte(zstdMagic), []byte{0, 17 << 3, byte(len(b.Records))<<3 | 1, 0, 0}, b.Records)
+		b.Attributes, b.Records = int16(records.Zstd), slices.Concat([]byte("\x28\xb5\x2f\xfd"), []byte{0, 17 << 3, byte(len(b.Records))<<3 | 1, 0, 0}, b.Records)
 	}, kmsg.Record{Value: []byte("v")})
-	if records, err := decodeBatch(&decompressor{limit: 1 << 20}, batch); err != nil || string(records[0].Value) != "v" {
-		t.Errorf("%+v, %v", records, err)
+	if decoded, err := decodeBatch(&records.Decompressor{Limit: 1 << 20}, batch); err != nil || string(decoded[0].Value) != "v" {
+		t.Errorf("%+v, %v", decoded, err)
 	}
 }
 
@@ -158,23 +163,23 @@ func FuzzBatch(f *testing.F) {
 	for _, compress := range compressors() {
 		f.Add(batchOf(compress, small...))
 	}
-	d := decompressor{limit: usualBatchBytes}
+	d := records.Decompressor{Limit: usualBatchBytes}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if _, err := decodeBatch(&d, data); err != nil && len(data) >= batchHeaderBytes {
 			data = sealBatch(slices.Clone(data))
 		}
-		records, err := decodeBatch(&d, data)
+		decoded, err := decodeBatch(&d, data)
 		if err != nil {
 			if errorCode(err) == codeUnknownServerError {
 				t.Fatalf("an error without a code: %v", err)
 			}
 			return
 		}
-		for i := range records {
-			records[i].Offset, records[i].Time = int64(i), min(records[i].Time, maxMillis*1e6)
+		for i := range decoded {
+			decoded[i].Offset, decoded[i].Time = int64(i), min(decoded[i].Time, records.MaxMillis*1e6)
 		}
-		again, err := decodeBatch(&d, encodeBatch(records))
-		if err != nil || !slices.EqualFunc(records, again, func(a, b topic.Record) bool { return a.SameContent(&b) && a.Time == b.Time }) {
+		again, err := decodeBatch(&d, encodeBatch(decoded))
+		if err != nil || !slices.EqualFunc(decoded, again, func(a, b topic.Record) bool { return a.SameContent(&b) && a.Time == b.Time }) {
 			t.Fatalf("the records changed in a round trip: %v", err)
 		}
 	})

@@ -41,6 +41,7 @@ type conn struct {
 	tail        chan step // takes the next step; only the reader uses it
 	lastProduce int       // the size of that request; likewise
 	backlog     backlog
+	burst       burst
 	noted       sync.Once
 	anonymous   *time.Timer // closes the connection, unless the client authenticates first
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -24,7 +25,7 @@ const (
 
 func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchResponse {
 	resp, server := kmsg.NewPtrFetchResponse(), c.conn.server
-	q := topics.FetchRequest{MinBytes: int(req.MinBytes), MaxWait: min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxFetchWait)}
+	q := topics.FetchRequest{NoZstd: req.Version < fetchZstd, MinBytes: int(req.MinBytes), MaxWait: min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxFetchWait)}
 	q.Session, resp.ErrorCode = c.conn.fetchSession.apply(req, server.memory.sessions)
 	switch {
 	case q.Session != nil:
@@ -172,9 +173,15 @@ func (c *call) readBatches(ctx context.Context, q topics.FetchRequest) fetched {
 			batches = append(batches, make([]fetchedBatch, i+1-len(batches))...)
 		}
 		b := &batches[i]
+		if b.count == 0 {
+			b.server, b.noZstd = c.conn.server, q.NoZstd
+		}
 		if last < 0 {
 			b.data, last = c.batches, i
 		} else if b.count == 0 {
+			if len(batches[last].data) >= minSplicedBytes && q.MaxWait == 0 && batches[last].codec == records.Uncompressed {
+				batches[last].close() // its bytes are still in the processor's cache
+			}
 			used := batches[last].data
 			b.data, batches[last].data, last = used[len(used):], slices.Clip(used), i
 		}
@@ -183,6 +190,9 @@ func (c *call) readBatches(ctx context.Context, q topics.FetchRequest) fetched {
 	results := c.topics().Fetch(ctx, q)
 	batches = append(batches, make([]fetchedBatch, len(results)-len(batches))...)
 	for i, f := range results {
+		if err := batches[i].err; err != nil {
+			results[i], batches[i] = topics.Fetched{Err: err}, fetchedBatch{}
+		}
 		if f.AtEnd {
 			batches[i] = gapMarker(f.End-1, time.Now())
 		}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/klauspost/crc32"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/service/access"
@@ -281,6 +282,7 @@ func recordsOf(t testing.TB, data []byte) (out []kmsg.Record) {
 			t.Fatal("wrong checksum")
 		}
 		data = data[12+b.Length:]
+		b.Records = must(kgo.DefaultDecompressor().Decompress(b.Records, kgo.CompressionCodecType(b.Attributes&codecMask)))
 		for range b.NumRecords {
 			size, n := binary.Varint(b.Records)
 			var r kmsg.Record

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -33,9 +34,11 @@ type produceRequest struct {
 	timeout time.Duration
 	refusal error // applies to every partition
 	topics  []producedTopic
-	blocked string // topic.Batch.Blocked
-	more    bool   // topic.Batch.More
-	largest int    // the uncompressed size of the largest batch
+	blocked string          // topic.Batch.Blocked
+	more    bool            // topic.Batch.More
+	burst   <-chan struct{} // topic.Batch.Burst
+
+	largest, total int // the uncompressed size of the largest batch, and of all
 }
 
 type producedTopic struct {
@@ -137,7 +140,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	now := time.Now()
 	deadline := now.Add(req.timeout)
 	prompt, more := c.backlog.arrive(now)
-	req.blocked, req.more = c.backlog.client, more
+	req.blocked, req.more, req.burst = c.backlog.client, more, c.burst.join(&c.backlog, now)
 	ctx, cancel := context.WithDeadline(c.reading, deadline)
 	defer cancel()
 	session := req.preload(ctx, c.server.stack.Topics.For(c.session()))
@@ -159,6 +162,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 		}
 	}
 	c.backlog.judge(prompt && req.acks != 0, req.largest, h.clientID, c.host)
+	c.burst.leave(&c.backlog, req.total, time.Now())
 	respond = func() { c.finishProduce(h, req, deadline) }
 	// Closing keeps the batches that the client has sent since from overtaking its retry. That matters
 	// after a timeout, and after a producer's first batch, because an unknown producer may start at any
@@ -184,13 +188,13 @@ func (r *produceRequest) preload(ctx context.Context, session *topics.Session) *
 
 // enqueueBatch sets p.pending. Of several faults it returns the one that Kafka finds first.
 func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req *produceRequest, t *producedTopic, p *producedPartition) error {
-	batch := topics.Produce{Topic: t.name, TopicID: t.id, Partition: p.index, Batch: topic.Batch{AckAll: req.acks == -1, Blocked: req.blocked, More: req.more}, Retries: req.acks != 0}
+	batch := topics.Produce{Topic: t.name, TopicID: t.id, Partition: p.index, Batch: topic.Batch{AckAll: req.acks == -1, Blocked: req.blocked, More: req.more, Burst: req.burst}, Retries: req.acks != 0}
 	err := checkFraming(p.data)
 	if p.framed = err == nil; p.framed && (req.acks < -1 || req.acks > 1) {
 		err = errAcks
 	}
-	var b decodedBatch
-	defer b.release()
+	b := s.newBatch()
+	defer s.releaseBatch(&b)
 	if err == nil {
 		batch.WireBytes = len(p.data)
 		b.batch, err = parseBatch(p.data, req.version >= strictProduce)
@@ -203,63 +207,9 @@ func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req 
 	} else if err != nil {
 		return cmp.Or(session.CheckProduce(ctx, batch), err)
 	}
-	batch.Producer, batch.Records, p.records = b.producer, b.decode(), b.count
-	req.largest = max(req.largest, len(b.records))
+	batch.Producer, batch.Records, batch.Packed, p.records = b.producer, b.decode(b.memory), b.packed, b.count
+	req.largest, req.total = max(req.largest, len(b.records)), req.total+len(b.records)
 	p.pending, err = session.Produce(ctx, batch)
-	return err
-}
-
-// decodedBatch is a batch with the memory to decode it.
-type decodedBatch struct {
-	batch
-	scratch, held reservation
-}
-
-func (b *decodedBatch) release() {
-	b.held.release()
-	b.scratch.release()
-}
-
-// expand decompresses and measures a batch. A large one can exceed the budget for records, so it
-// also keeps that for decompression.
-func (s *Server) expand(ctx context.Context, b *decodedBatch) error {
-	err := s.decompress(ctx, b, &s.codecs)
-	limit, decoded := int(min(s.memory.records.size, maxBatchBytes)), int64(maxDecodedBytes)
-	large := errors.Is(err, errDecompressedSize) && limit > usualBatchBytes
-	if large {
-		err, decoded = s.decompress(ctx, b, &decompressor{limit: limit}), max(decoded, int64(limit)*(decompressCopies-1))
-	}
-	if err != nil {
-		return err
-	}
-	size, err := b.measure(decoded)
-	if err != nil {
-		return err
-	}
-	if b.codec != codecNone {
-		size += int64(cap(b.records))
-	}
-	if b.held, err = s.memory.records.reserve(ctx, size); !large {
-		b.scratch.release()
-	}
-	return err
-}
-
-func (s *Server) decompress(ctx context.Context, b *decodedBatch, d *decompressor) (err error) {
-	if b.codec == codecNone && len(b.records) <= usualBatchBytes {
-		return nil
-	}
-	if b.codec == codecNone && len(b.records) > d.limit {
-		return errDecompressedSize
-	}
-	b.scratch.release()
-	if b.scratch, err = s.memory.decompressing.reserve(ctx, decompressCopies*int64(d.limit)); err != nil || b.codec == codecNone {
-		return err
-	}
-	records, err := d.decompress(b.codec, b.records)
-	if err == nil {
-		b.records = records
-	}
 	return err
 }
 
@@ -295,7 +245,7 @@ func (s *Server) awaitBatch(ctx context.Context, topicName string, p *producedPa
 		part.BaseOffset, p.err = p.pending.Wait(ctx)
 	}
 	if p.err == nil {
-		part.LogAppendTime = millis(p.pending.Time())
+		part.LogAppendTime = records.Millis(p.pending.Time())
 		s.stats.produced.Add(int64(p.records))
 	} else {
 		part.BaseOffset, part.ErrorMessage = -1, errorMessage(p.err)

@@ -38,9 +38,9 @@ func TestProduceAndFetch(t *testing.T) {
 	if p := c.fetch(fetchOf("t", int64(offset)+100, patience)); p.ErrorCode != codeOffsetOutOfRange {
 		t.Errorf("after the end: %+v", p)
 	}
-	tiny := fetchOf("t", 0, patience)
+	tiny := fetchOf("t", 1, patience) // a whole batch would be sent as it is
 	tiny.MaxBytes = 1
-	wantRecords(t, recordsOf(t, c.fetch(tiny).RecordBatches), sampleRecords()[:1], 0)
+	wantRecords(t, recordsOf(t, c.fetch(tiny).RecordBatches), sampleRecords()[1:2], 1)
 	for timestamp, want := range map[int64]int64{-1: int64(offset), -2: 0, testMillis + 1: 1, testMillis + 6: -1} {
 		req := &kmsg.ListOffsetsRequest{Version: 6, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: timestamp}}}}}
 		if p := roundTrip[*kmsg.ListOffsetsResponse](c, req).Topics[0].Partitions[0]; p.ErrorCode != codeNone || p.Offset != want {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/stack"
@@ -45,14 +46,17 @@ type Options struct {
 
 // Server is the Kafka listener of one writer.
 type Server struct {
-	stack    *stack.Stack
-	opts     Options
-	apis     map[kmsg.Key]api
-	memory   memory
-	buffers  bufferPool
-	codecs   decompressor
-	stats    stats
-	warnings *rate.Limiter // a client must not be able to fill the log
+	stack   *stack.Stack
+	opts    Options
+	apis    map[kmsg.Key]api
+	memory  memory
+	buffers bufferPool
+
+	batchMemory sync.Pool
+	compressor  records.Compressor
+	codecs      records.Decompressor
+	stats       stats
+	warnings    *rate.Limiter // a client must not be able to fill the log
 }
 
 // NewServer returns a server for a broker that has Kafka enabled.
@@ -63,7 +67,7 @@ func NewServer(services *stack.Stack, o Options) *Server {
 	o.StallTimeout = cmp.Or(o.StallTimeout, 10*time.Second)
 	o.MaxConnections = cmp.Or(o.MaxConnections, int(o.Memory.Size>>14))
 	s := &Server{stack: services, opts: o, apis: map[kmsg.Key]api{}, memory: newMemory(o.Memory), warnings: rate.NewLimiter(1, 10)}
-	s.codecs.limit = usualBatchBytes
+	s.codecs.Limit = usualBatchBytes
 	for _, a := range table() {
 		s.apis[a.key] = a
 	}

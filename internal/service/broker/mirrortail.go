@@ -107,31 +107,37 @@ func (m *mirrorTails) advance(ctx context.Context, t *mirrorTail, u *tailUpdate)
 		t.dropBefore(u.absorbed)
 	}
 	for i := range u.pieces {
-		m.add(ctx, t, &u.pieces[i])
+		m.add(ctx, t, &u.pieces[i], u.maxBytes)
 	}
-	keep, bytes := t.first, t.bytes
-	for i := 0; bytes > u.maxBytes; i++ {
-		keep, bytes = t.batches[i].Last()+1, bytes-batchBytes(&t.batches[i])
-	}
-	t.dropBefore(keep)
+	t.keepLast(u.maxBytes)
 	return true
 }
 
-func (m *mirrorTails) add(ctx context.Context, t *mirrorTail, p *mirrortable.Piece) {
+func (m *mirrorTails) add(ctx context.Context, t *mirrorTail, p *mirrortable.Piece, maxBytes int) {
 	if t.cursor = p.Cursor(); p.Next <= t.next {
 		return
 	}
-	batches, err := m.source.Decode(ctx, p, "")
-	if err != nil {
-		t.dropBefore(p.Next)
-	} else if p.First > t.next {
+	if p.First > t.next {
 		t.dropBefore(p.First)
 	}
-	for _, b := range batches {
-		if b.First >= t.next {
+	for b, err := range m.source.Decode(ctx, p, "") {
+		if err != nil {
+			t.dropBefore(p.Next)
+		} else if b.First >= t.next {
 			t.batches, t.bytes, t.next = append(t.batches, b), t.bytes+batchBytes(&b), b.Last()+1
 		}
+		if t.bytes > 2*maxBytes { // packed frames can expand to many times a piece
+			t.keepLast(maxBytes)
+		}
 	}
+}
+
+func (t *mirrorTail) keepLast(maxBytes int) {
+	keep, bytes := t.first, t.bytes
+	for i := 0; bytes > maxBytes; i++ {
+		keep, bytes = t.batches[i].Last()+1, bytes-batchBytes(&t.batches[i])
+	}
+	t.dropBefore(keep)
 }
 
 func (t *mirrorTail) dropBefore(seq segment.Seq) {

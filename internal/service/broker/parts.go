@@ -51,7 +51,7 @@ type Writer interface {
 type Reader interface {
 	RowsWithin(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.Row, error]
 	TailStart(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds, n int) (segment.Pos, int, error)
-	RefRows(ctx context.Context, refs []*catalog.Ref) ([][]segment.Row, error)
+	RefFrames(ctx context.Context, refs []*catalog.Ref) ([][]byte, error)
 	ShardScanner
 	Check(ctx context.Context, stream string, tok segment.Token) error
 	CheckShard(ctx context.Context, shard segment.Shard, tok segment.Token) error

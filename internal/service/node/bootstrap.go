@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/packing"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -85,7 +86,14 @@ func (n *Node) ensureEpoch(ctx context.Context, shards uint32) (catalog.Topology
 	if shards != 0 {
 		top.Shards = shards
 	}
-	return check.EnsureEpoch(ctx, n.Catalog, here, top)
+	return n.createFirstEpoch(ctx, here, top)
+}
+
+func (n *Node) createFirstEpoch(ctx context.Context, classes objstore.Classes, top catalog.Topology) (catalog.Topology, error) {
+	if err := packing.Allow(ctx, n.Catalog); err != nil {
+		return top, err
+	}
+	return check.EnsureEpoch(ctx, n.Catalog, classes, top)
 }
 
 // FirstTopology is what a deployment begins with if nobody says otherwise.

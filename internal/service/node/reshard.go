@@ -112,7 +112,7 @@ func sameEpoch(a, b catalog.Topology) bool {
 func (r *Reshard) Apply(ctx context.Context, p Plan) (err error) {
 	switch {
 	case p.First:
-		_, err = check.EnsureEpoch(ctx, r.Node.Catalog, r.Node.Classes, *p.Next)
+		_, err = r.Node.createFirstEpoch(ctx, r.Node.Classes, *p.Next)
 	case p.Next != nil:
 		err = r.change(ctx, p.Close, *p.Next)
 	}

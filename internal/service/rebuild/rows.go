@@ -199,7 +199,9 @@ func extend(ref *catalog.Ref, p *piece) bool {
 	ref.Last, ref.MinTime, ref.MaxTime = p.Last, min(ref.MinTime, p.MinTime), max(ref.MaxTime, p.MaxTime)
 	ref.Rows, ref.RowSum, ref.Bytes = ref.Rows+p.Rows, ref.RowSum+p.RowSum, ref.Bytes+p.Raw
 	ref.Chunks, ref.Stored, ref.Raw = ref.Chunks+1, ref.Stored+p.stored, ref.Raw+p.raw
-	ref.Codec, ref.CRC, ref.Sum = 0, 0, 0
+	if ref.Codec, ref.CRC, ref.Sum = max(ref.Codec, p.codec), 0, 0; ref.Codec < segment.CodecPacked {
+		ref.Codec = 0
+	}
 	return true
 }
 

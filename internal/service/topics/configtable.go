@@ -61,7 +61,7 @@ var configs = map[string]configSpec{
 
 	"compression.gzip.level":                  {configValues{Int, "1 to 9, or -1", parseGzipLevel}, "-1", "compression.gzip.level"},
 	"compression.lz4.level":                   {ints(1, 17), "9", "compression.lz4.level"},
-	"compression.type":                        {oneOf("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"), "producer", "compression.type"},
+	compressionConfig:                         {oneOf("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"), "producer", "compression.type"},
 	"compression.zstd.level":                  {ints(-1<<17, 22), "3", "compression.zstd.level"},
 	"delete.retention.ms":                     {longs(0), "86400000", "log.cleaner.delete.retention.ms"},
 	"file.delete.delay.ms":                    {longs(0), "60000", "log.segment.delete.delay.ms"},

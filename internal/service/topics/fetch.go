@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
 )
 
 // slowRound is when a fetch that has records stops reading further partitions. Clients abandon a
@@ -27,7 +28,9 @@ type FetchRequest struct {
 	Session            *FetchSession
 	MinBytes, MaxBytes int
 	MaxWait            time.Duration
-	// Emit gets each record, with the index of its partition's result. The record and its bytes are valid
+	// NoZstd counts zstd batches with their decompressed size.
+	NoZstd bool
+	// Emit gets each record or packed batch, with the index of its partition's result. The record and its bytes are valid
 	// only during the call, which may be in another goroutine.
 	Emit func(partition int, r *topic.Record)
 
@@ -77,16 +80,17 @@ type fetchPart struct {
 	req   *FetchRequest
 	index int
 	*fetchEntry
+	onDisk segment.Pos // the last visible row, if the part ends with uncompressed records from the disk
 }
 
 func (p *fetchPart) add(rec topic.Record, size int) {
 	p.req.record = rec
 	p.req.Emit(p.index, &p.req.record)
-	p.advance(rec.Offset, size)
+	p.advance(&rec, size)
 }
 
 // Fetch returns a result for each partition of the request, in its order. Only the response's
-// first record may exceed a byte limit. The sizes include an allowance for the wire format.
+// first record or packed batch may exceed a byte limit. The sizes include an allowance for the wire format.
 // A fetch at the end of its partitions makes no request to the catalog or the bucket.
 func (s *Session) Fetch(ctx context.Context, req FetchRequest) []Fetched {
 	f := &fetch{Session: s.For(s.caller), req: &req, set: req.Session}
@@ -102,6 +106,7 @@ func (s *Session) Fetch(ctx context.Context, req FetchRequest) []Fetched {
 	if !f.round(ctx) && (req.MaxWait > 0 || f.starved()) {
 		f.await(ctx)
 	}
+	f.prepareNext()
 	f.refreshStarts(ctx)
 	out := make([]Fetched, len(f.parts))
 	for i, p := range f.parts {
@@ -119,7 +124,7 @@ func (f *fetch) addActive() []*fetchPart {
 	for i, e := range f.set.active[first:] {
 		p := &added[i]
 		p.fetchEntry, p.req, p.index, p.offset, p.Start, p.End = e, f.req, first+i, e.from, -1, -1
-		f.parts = append(f.parts, p)
+		p.noZstd, f.parts = f.req.NoZstd, append(f.parts, p)
 	}
 	return f.parts[first:]
 }
@@ -133,13 +138,13 @@ func (f *fetch) starved() bool { return f.delayed && f.bytes == 0 }
 
 // round reads what is new in each partition, and reports whether the response is due.
 func (f *fetch) round(ctx context.Context) (due bool) {
-	began := time.Now()
+	began, full := time.Now(), false
 	f.hasty, f.delayed, f.unchecked, f.sharing = false, false, false, nil
 	for _, p := range f.parts {
 		if p.Err == nil {
 			before := p.bytes
 			p.limit, p.exempt = min(p.maxBytes, before+f.req.MaxBytes-f.bytes), f.bytes == 0
-			if time.Since(began) >= slowRound && (!p.exempt || f.hasty) {
+			if full || time.Since(began) >= slowRound && (!p.exempt || f.hasty) {
 				p.limit, p.exempt = before, false
 			}
 			// After some records, an error is left to the next fetch.
@@ -149,6 +154,8 @@ func (f *fetch) round(ctx context.Context) (due bool) {
 				p.More = true
 			}
 			f.bytes += p.bytes - before
+			// Each further partition would read a frame for the little space that is left.
+			full = full || p.More && p.limit < p.maxBytes && f.bytes >= max(minFrameStop, f.req.MaxBytes/2)
 		}
 		due = due || p.EndsWait()
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/segment"
 )
@@ -35,6 +36,7 @@ type openRead struct {
 	stop      func()
 	cancel    context.CancelFunc
 	idle      *time.Timer
+	watcher   records.Watcher
 }
 
 // readerPool has the open reads of a process.
@@ -135,8 +137,8 @@ func (r *partitionRead) openAhead(ctx context.Context) *openRead {
 	if err != nil || r.at.pos == (segment.Pos{}) || to.Less(r.at.pos) || !r.readers.reserve() {
 		return nil
 	}
-	o := &openRead{partition: r.open}
-	ctx, o.cancel = context.WithCancel(mirror.Omit(context.WithoutCancel(ctx)))
+	o := &openRead{partition: r.open, watcher: records.Watcher{Whole: true}}
+	ctx, o.cancel = context.WithCancel(records.Watch(mirror.Omit(context.WithoutCancel(ctx)), &o.watcher))
 	// With a limit, the read starts from the chunk that the previous page left.
 	b := coldload.Bounds{To: to, Limit: int(min(r.end.Next-r.at.offset, 1<<31-2))}
 	o.next, o.stop = iter.Pull(o.fill(r.BucketRows(ctx, r.at.pos, b)))
@@ -149,7 +151,7 @@ func (o *openRead) fill(rows iter.Seq2[coldload.ShardRow, error]) iter.Seq[error
 		for row, err := range rows {
 			for {
 				if err == nil {
-					err = o.into.add(&row)
+					err = o.into.add(&row, &o.watcher.Origin)
 				}
 				if err == nil && !o.into.More {
 					break

@@ -242,11 +242,11 @@ func TestSharedDownloadReportsALostUpload(t *testing.T) {
 }
 
 func TestDownloadServesAPartitionThatIsFarAhead(t *testing.T) {
-	d := &sharedDownload{bytes: 100}
+	d := &sharedDownload{bytes: 1000}
 	for _, first := range []segment.Seq{1000, 1} {
 		s := &sharedStream{}
 		for seq := first; seq < first+20; seq++ {
-			s.planned = append(s.planned, catalog.Ref{First: seq, Key: fmt.Sprint(seq), Raw: 10})
+			s.planned = append(s.planned, catalog.Ref{First: seq, Key: fmt.Sprint(seq), Raw: 100 - chunkBytes})
 		}
 		d.streams = append(d.streams, s)
 	}

@@ -15,8 +15,8 @@ import (
 const (
 	// maxSharedChunk is the size above which a chunk is worth a GET of its own.
 	maxSharedChunk = 512 << 10
-	// rowBytes and refBytes are the memory of a row without its contents, and of a planned ref.
-	rowBytes, refBytes = 64, 384
+	// chunkBytes and refBytes are the memory of a chunk without its contents, and of a planned ref.
+	chunkBytes, refBytes = 64, 384
 	// firstPlanRefs sizes a partition's first plan. Later ones follow what it has used.
 	firstPlanRefs = 32
 	plansAtOnce   = 4
@@ -46,7 +46,14 @@ type sharedRef struct {
 	object segment.Pos // the first planned position in its object
 }
 
-func (r sharedRef) bytes() int64 { return r.Raw + int64(r.Rows)*rowBytes }
+func (r sharedRef) bytes() int64 { return frameBytes(r.Ref) + chunkBytes }
+
+func frameBytes(r *catalog.Ref) int64 {
+	if r.Codec == segment.CodecPacked {
+		return r.Stored
+	}
+	return r.Raw
+}
 
 func (d *sharedDownload) run(ctx context.Context, done chan<- struct{}) {
 	ctx, cancel := context.WithTimeout(ctx, readTime)
@@ -81,13 +88,11 @@ func (d *sharedDownload) read(ctx context.Context) (err error) {
 	for i, r := range chosen {
 		refs[i] = r.Ref
 	}
-	rows, _ := d.broker.Parts().Reader.RefRows(ctx, refs) // a partitionRead reports the refs without rows
+	frames, _ := d.broker.Parts().Reader.RefFrames(ctx, refs) // a partitionRead reports the refs without frames
 	for i, r := range chosen {
-		if s := r.of; len(s.chunks) == r.index {
-			wanted := slices.IndexFunc(rows[i], func(row segment.Row) bool { return !segment.Pos{Epoch: r.Epoch, Seq: row.Seq}.Less(s.pos) })
-			if wanted >= 0 {
-				s.chunks, s.refs = append(s.chunks, prefetchedChunk{r.Epoch, rows[i][wanted:], r.bytes()}), s.taken+s.taken/2+2
-			}
+		if s := r.of; len(s.chunks) == r.index && len(frames[i]) > 0 && !r.LastPos().Less(s.pos) {
+			from := slices.MaxFunc([]segment.Pos{s.pos, r.FirstPos()}, segment.Pos.Compare)
+			s.chunks, s.refs = append(s.chunks, prefetchedChunk{from, frames[i], r.bytes()}), s.taken+s.taken/2+2
 		}
 	}
 	return nil
@@ -132,7 +137,7 @@ func (d *sharedDownload) plan(ctx context.Context, s *sharedStream, limit int) {
 		s.pos = live
 	}
 	n := slices.IndexFunc(p.Refs, func(r catalog.Ref) bool {
-		return r.Kind != catalog.RefSlot && r.Kind != catalog.RefPack || r.Chunks != 1 || r.Raw > maxSharedChunk ||
+		return r.Kind != catalog.RefSlot && r.Kind != catalog.RefPack || r.Chunks != 1 || frameBytes(&r) > maxSharedChunk ||
 			r.Epoch != epoch || v.end.Last.Less(r.FirstPos()) || !r.FirstPos().Less(disk)
 	})
 	if s.planned, s.more = p.Refs, p.More; n >= 0 {

@@ -111,7 +111,7 @@ func (f *fetch) readLocal(ctx context.Context, p *fetchPart, last segment.Pos) b
 		from = at.pos.Seq
 	}
 	if f.checkedLive(p.open) == nil || !known {
-		if ends := f.recentEnds(p.open.log); len(ends) > 0 && p.readFrames(ctx, max(from, ends[0].from), last) {
+		if ends := f.recentEnds(p.open.log); len(ends) > 0 && f.readDisk(ctx, p, max(from, ends[0].from), last) {
 			return true
 		}
 		if !known || f.unchecked {
@@ -120,7 +120,7 @@ func (f *fetch) readLocal(ctx context.Context, p *fetchPart, last segment.Pos) b
 		f.checkLive(ctx, p, disk)
 	}
 	live := f.checkedLive(p.open)
-	return live != nil && p.readFrames(ctx, max(from, live.from), last)
+	return live != nil && f.readDisk(ctx, p, max(from, live.from), last)
 }
 
 func (p *fetchPart) readFrames(ctx context.Context, from segment.Seq, last segment.Pos) (found bool) {
@@ -128,12 +128,12 @@ func (p *fetchPart) readFrames(ctx context.Context, from segment.Seq, last segme
 		return false
 	}
 	// After an error, a partitionRead continues at the first missing record, and reports it.
-	_ = p.open.log.Topics().ReadFrames(ctx, p.open.stream, from, last.Seq, func(rows []segment.Row) bool {
+	_ = p.open.log.Topics().ReadFrames(ctx, p.open.stream, from, last.Seq, func(f *segment.Frame) bool {
 		before := p.bytes
-		n, full := p.addRows(last.Epoch, rows)
-		found = found || n > 0 || full
+		here, ended := p.addFrame(f, segment.Pos{Epoch: last.Epoch, Seq: from})
+		found = found || here
 		// A frame is read whole, so one that is unlikely to fit is left to the next fetch.
-		return n == len(rows) && (p.bytes < minFrameStop || p.limit-p.bytes >= p.bytes-before)
+		return ended && (p.bytes < minFrameStop || p.limit-p.bytes >= p.bytes-before)
 	})
 	if found {
 		p.leaveBookmark()
@@ -144,29 +144,7 @@ func (p *fetchPart) readFrames(ctx context.Context, from segment.Seq, last segme
 // minFrameStop is the size up to which a partition's limit is filled exactly.
 const minFrameStop = 128 << 10
 
-// addRows emits live rows for as long as they fit and have the expected offsets.
-func (p *fetchPart) addRows(epoch segment.Epoch, rows []segment.Row) (n int, full bool) {
-	for rec := &p.req.record; n < len(rows) && p.offset < p.End; n++ {
-		if !rec.Decode(&rows[n]) || rec.Offset != p.offset {
-			break
-		}
-		size := p.sizeOf(&rows[n], rec.AppendTime)
-		if full = !p.fits(size); full {
-			break
-		}
-		if rec.Offset == 0 {
-			p.open.noteFirst(bookmark{pos: segment.Pos{Epoch: epoch, Seq: rows[n].Seq}})
-		}
-		p.req.Emit(p.index, rec)
-		p.advance(rec.Offset, size)
-	}
-	if n > 0 {
-		p.left = bookmark{offset: p.offset, pos: segment.Pos{Epoch: epoch, Seq: rows[n-1].Seq + 1}, rowBytes: p.bytes / p.Count}
-	}
-	return n, full
-}
-
-// leaveBookmark follows addRows.
+// leaveBookmark follows addFrame.
 func (p *fetchPart) leaveBookmark() {
 	if p.More = p.offset < p.End; p.More && p.Count > 0 && p.left.offset == p.offset {
 		p.left.behind = true

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -36,16 +37,24 @@ type progress struct {
 	exempt bool  // its first record may exceed the limit
 	bytes  int
 
-	appendTime int64 // of the last record; 0 if it has none
+	noZstd bool      // see FetchRequest
+	batch  batchKind // of the last record
+}
+
+// batchKind is what the records of one batch in a response share.
+type batchKind struct {
+	appendTime int64 // 0 if they have none
+	codec      records.Codec
+	packed     bool
 }
 
 // sizeOf returns what the next row adds to the response.
-func (p *progress) sizeOf(row *segment.Row, hasAppendTime bool) int {
-	previous := p.appendTime
-	if p.appendTime = 0; hasAppendTime {
-		p.appendTime = row.Time
+func (p *progress) sizeOf(row *segment.Row, rec *topic.Record) int {
+	previous := p.batch
+	if p.batch = (batchKind{codec: rec.Codec}); rec.AppendTime {
+		p.batch.appendTime = row.Time
 	}
-	if p.Count > 0 && p.appendTime != previous { // it starts a batch
+	if p.Count > 0 && p.batch != previous { // it starts a batch
 		return fetchedBytes(row) + batchAllowance
 	}
 	return fetchedBytes(row)
@@ -55,8 +64,9 @@ func (p *progress) fits(size int) bool {
 	return p.Count == 0 && p.exempt || max(p.bytes, batchAllowance)+size <= p.limit
 }
 
-func (p *progress) advance(offset int64, size int) {
-	p.Count, p.bytes, p.offset = p.Count+1, max(p.bytes, batchAllowance)+size, offset+1
+func (p *progress) advance(rec *topic.Record, size int) {
+	n := recordsIn(rec)
+	p.Count, p.bytes, p.offset = p.Count+n, max(p.bytes, batchAllowance)+size, rec.Offset+int64(n)
 }
 
 // partitionRead is one round of a fetch in one partition.
@@ -219,10 +229,10 @@ func (r *partitionRead) read(ctx context.Context) error {
 func (r *partitionRead) readPage(ctx context.Context) error {
 	room := r.limit - r.bytes
 	rows := int(min(max(int64(room-room/8)/int64(cmp.Or(r.at.rowBytes, guessedRowBytes)), 1), r.end.Next-r.at.offset))
-	seen, surplus := 0, 0
-	for row, err := range r.Rows(ctx, r.at.pos, coldload.Bounds{Limit: rows}) {
+	seen, surplus, watcher := 0, 0, new(records.Watcher)
+	for row, err := range r.Rows(records.Watch(ctx, watcher), r.at.pos, coldload.Bounds{Limit: rows}) {
 		if err == nil && !r.More {
-			err = r.add(&row)
+			err = r.add(&row, &watcher.Origin)
 		}
 		if err != nil {
 			return err
@@ -240,12 +250,27 @@ func (r *partitionRead) readPage(ctx context.Context) error {
 	return nil
 }
 
+// recordAt returns a row's record, or the packed batch that it starts. o may describe an earlier frame.
+func (r *partitionRead) recordAt(row *segment.Row, o *records.Origin) (rec topic.Record, numbered bool, size int) {
+	seq := uint64(row.Seq)
+	if o.Data != nil && seq == o.First {
+		return wholeBatch(&o.Packed), true, r.sizeOfBatch(&o.Packed)
+	}
+	if rec, numbered = topic.FromRow(*row); o.First <= seq && seq <= o.Last {
+		rec.Codec = o.Codec
+	}
+	return rec, numbered, r.sizeOf(row, &rec)
+}
+
 // add emits a row, or sets More.
-func (r *partitionRead) add(row *coldload.ShardRow) error {
-	rec, numbered := topic.FromRow(row.Row)
-	size, n := r.sizeOf(&row.Row, rec.AppendTime), r.Count
+func (r *partitionRead) add(row *coldload.ShardRow, o *records.Origin) error {
+	if r.Count > 0 && posOf(row).Less(r.at.pos) { // it went with its batch
+		return nil
+	}
+	rec, numbered, size := r.recordAt(&row.Row, o)
+	n := r.Count
 	if n == 0 {
-		r.at.rowBytes = size
+		r.at.rowBytes = max(size/recordsIn(&rec), 1)
 	}
 	if r.More = !r.fits(size); r.More {
 		return nil
@@ -267,7 +292,7 @@ func (r *partitionRead) add(row *coldload.ShardRow) error {
 	if r.More = !r.emit(rec, posOf(row), size); r.More {
 		return nil
 	}
-	r.advance(rec.Offset, size)
-	r.at.offset, r.at.pos, r.at.rowBytes = r.offset, posOf(row).Next(), (r.bytes-batchAllowance)/(n+1)
+	r.advance(&rec, size)
+	r.at.offset, r.at.pos, r.at.rowBytes = r.offset, segment.Pos{Epoch: row.Epoch, Seq: row.Seq + segment.Seq(r.Count-n)}, max((r.bytes-batchAllowance)/r.Count, 1)
 	return nil
 }

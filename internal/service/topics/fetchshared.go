@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -39,16 +38,37 @@ type prefetch struct {
 	pos    segment.Pos      // where the offset is expected, or zero
 	refs   int              // how many to plan next time
 	stored time.Time
+
+	prepared *preparedBatch // in place of a download
 }
 
 type prefetchedChunk struct {
-	epoch segment.Epoch
-	rows  []segment.Row
-	bytes int64
+	from   segment.Pos // no row before it is wanted
+	frames []byte
+	bytes  int64
+}
+
+// addTo removes the rows that a part takes, and reports whether the chunk had its next record.
+func (c *prefetchedChunk) addTo(p *fetchPart) (found bool) {
+	for len(c.frames) > 0 {
+		n, before := segment.FrameLen(c.frames), p.Count
+		here, ended := p.addFrame(&segment.Frame{Payload: c.frames[segment.FrameHeaderBytes:n]}, c.from)
+		if found = found || here; p.Count > before {
+			c.from = p.left.pos
+		}
+		if !ended {
+			break
+		}
+		c.frames = c.frames[n:]
+	}
+	return found
 }
 
 func (p *prefetch) bytes() int64 {
 	n := int64(prefetchBytes)
+	if p.prepared != nil {
+		n += preparedBytes
+	}
 	for _, c := range p.chunks {
 		n += c.bytes
 	}
@@ -72,6 +92,10 @@ func (ps *prefetches) get(key prefetchKey) prefetch {
 func (ps *prefetches) put(key prefetchKey, p *prefetch) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
+	ps.replace(key, p)
+}
+
+func (ps *prefetches) replace(key prefetchKey, p *prefetch) {
 	if old, ok := ps.byKey[key]; ok {
 		ps.bytes -= old.bytes()
 		delete(ps.byKey, key)
@@ -110,6 +134,10 @@ func (ps *prefetches) release(n int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	ps.bytes -= n
+}
+
+func (s *Service) prefetchLimit() int64 {
+	return min(s.broker.Options().Reads.WithDefaults().TotalBytes/2, maxPrefetched)
 }
 
 func (p *fetchPart) prefetchKey() prefetchKey { return prefetchKey{p.open, p.offset} }
@@ -169,12 +197,12 @@ func (s *Service) wantsDownload(ctx context.Context, at prefetchKey, v *partitio
 	case known && (b.behind || !b.pos.Less(disk)):
 		return b.pos.Less(disk)
 	}
-	var first topic.Record
-	err = at.open.log.Topics().ReadFrames(ctx, v.stream, disk.Seq, v.end.Last.Seq, func(rows []segment.Row) bool {
-		first, _ = topic.FromRow(rows[0])
+	var first int64
+	err = at.open.log.Topics().ReadFrames(ctx, v.stream, disk.Seq, v.end.Last.Seq, func(f *segment.Frame) bool {
+		first = firstOffset(f, disk.Seq)
 		return false
 	})
-	return err == nil && at.offset < first.Offset
+	return err == nil && at.offset < first
 }
 
 // download starts one for the parts in p's log, if that is due and useful, and waits briefly for it.
@@ -191,12 +219,13 @@ func (f *fetch) download(ctx context.Context, p *fetchPart) sharing {
 		if at, known := q.place(); known {
 			got.pos = at.pos
 		}
+		got.prepared = nil // its rows have left the disk
 		d.streams = append(d.streams, &sharedStream{key: q.prefetchKey(), prefetch: got})
 	}
 	if len(d.streams) < 2 {
 		return shareNothing
 	}
-	if d.bytes = f.prefetches.reserve(min(f.broker.Options().Reads.WithDefaults().TotalBytes/2, maxPrefetched)); d.bytes == 0 {
+	if d.bytes = f.prefetches.reserve(f.prefetchLimit()); d.bytes == 0 {
 		return shareNothing
 	}
 	for _, s := range d.streams {
@@ -219,16 +248,15 @@ func (f *fetch) readPrefetched(ctx context.Context, p *fetchPart, v *partitionVi
 		defer cancel()
 		var err error
 		got.lease = f.broker.NewReadLease()
-		live, err = v.IsLive(checking, segment.Pos{Epoch: got.chunks[0].epoch, Seq: got.chunks[0].rows[0].Seq})
+		live, err = v.IsLive(checking, got.chunks[0].from)
 		f.unchecked = err != nil
 	}
 	for got.chunks = slices.Clone(got.chunks); live && len(got.chunks) > 0; got.chunks = got.chunks[1:] {
 		c := &got.chunks[0]
-		n, full := p.addRows(c.epoch, c.rows)
-		if found, c.rows = found || n > 0 || full, c.rows[n:]; len(c.rows) > 0 {
+		if found = c.addTo(p) || found; len(c.frames) > 0 {
 			break
 		}
-		c.rows = nil
+		c.frames = nil
 	}
 	if !found {
 		f.prefetches.put(key, &prefetch{alone: true})

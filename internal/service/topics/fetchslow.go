@@ -78,11 +78,21 @@ func (b *backgroundRead) deliver(rec topic.Record, pos segment.Pos, size int) bo
 	case b.expiry == nil, len(b.buffer) > 0 && b.detached.buffered.Load()+int64(size) > maxBuffered:
 		return false
 	default:
-		rec, _ = topic.FromRow(rec.Row().Clone())
-		b.buffer, b.buffered = append(b.buffer, bufferedRecord{rec, pos, size}), b.buffered+int64(size+bufferedBytes)
+		b.buffer, b.buffered = append(b.buffer, bufferedRecord{cloneRecord(&rec), pos, size}), b.buffered+int64(size+bufferedBytes)
 		b.detached.buffered.Add(int64(size + bufferedBytes))
 	}
 	return true
+}
+
+func cloneRecord(r *topic.Record) (clone topic.Record) {
+	if r.Packed != nil {
+		clone = wholeBatch(new(*r.Packed))
+		clone.Packed.Data = slices.Clone(r.Packed.Data)
+		return clone
+	}
+	clone, _ = topic.FromRow(r.Row().Clone())
+	clone.Codec = r.Codec
+	return clone
 }
 
 // bufferedBytes is what a bufferedRecord takes besides its contents.
@@ -99,6 +109,9 @@ func (b *backgroundRead) collect(ctx context.Context, p *fetchPart) (ok bool, _ 
 	}
 	p.End, p.More = max(p.End, b.End), true
 	for _, rec := range b.buffer {
+		if rec.Packed != nil {
+			rec.size = p.sizeOfBatch(rec.Packed)
+		}
 		if !p.fits(rec.size) || p.Count > 0 && rec.Offset != p.offset {
 			p.open.remember(rec.Offset, bookmark{offset: rec.Offset, pos: rec.pos})
 			break

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -144,14 +145,12 @@ func (s *Service) lookUp(ctx context.Context, p *partition, timestamp int64, sea
 // timedOffset is a record's offset and time. Both are -1 for none.
 type timedOffset struct{ offset, millis int64 }
 
-func millisOf(nanos int64) int64 { return time.Unix(0, nanos).UnixMilli() }
-
 func (v *partitionView) firstSince(ctx context.Context, millis int64) (timedOffset, error) {
 	at, rowTime, found, err := v.firstRow(ctx, segment.Pos{}, coldload.Bounds{Since: time.UnixMilli(millis)})
 	if err != nil || !found {
 		return timedOffset{-1, -1}, err
 	}
-	return timedOffset{at.offset, millisOf(rowTime)}, nil
+	return timedOffset{at.offset, records.Millis(rowTime)}, nil
 }
 
 // largestTime starts from the largest time in the catalog, so it downloads few chunks.
@@ -171,7 +170,7 @@ func (s *Service) largestTime(ctx context.Context, v *partitionView) (timedOffse
 		} else if err != nil {
 			return timedOffset{-1, -1}, err
 		}
-		largest = max(largest, millisOf(row.Time))
+		largest = max(largest, records.Millis(row.Time))
 	}
 	if largest == best.millis {
 		return best, nil
@@ -183,7 +182,7 @@ func (s *Service) largestTime(ctx context.Context, v *partitionView) (timedOffse
 func (s *Service) largestPublishedTime(ctx context.Context, v *partitionView) (millis int64, _ error) {
 	err := s.eachRef(ctx, []catalog.Stream{{Name: v.stream, Last: v.end.Last}}, func(r *catalog.Ref, first segment.Seq) {
 		if first == r.First && !v.end.Last.Less(r.LastPos()) {
-			millis = max(millis, millisOf(r.MaxTime))
+			millis = max(millis, records.Millis(r.MaxTime))
 		}
 	})
 	return millis, err

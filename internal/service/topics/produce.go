@@ -50,6 +50,9 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 		if err := rec.Configs.applyTimes(p.Topic, b.Records, time.Now()); err != nil {
 			return nil, err
 		}
+		if b.Packed != nil && !s.keepsCompression(ctx, rec.Configs, b.Packed.Codec) {
+			b.Packed = nil
+		}
 		if b.Closed = &open.closed; b.Producer != nil {
 			b.Producer = new(*b.Producer)
 			b.Producer.ID ^= topicSalt(rec.ID)

@@ -22,6 +22,7 @@ type Service struct {
 	leaders  atomic.Pointer[leaders]
 	readers  readerPool
 	detached detachedReads
+	upgrade  upgradeState
 
 	recent     recentRows
 	prefetches prefetches

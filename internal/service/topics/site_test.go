@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/base/records/recordstest"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
@@ -85,8 +87,7 @@ type fetchedRecords struct {
 func fetchAll(ctx context.Context, s *Session, req FetchRequest) []fetchedRecords {
 	out := make([]fetchedRecords, len(req.Partitions))
 	req.Emit = func(i int, lent *topic.Record) {
-		r, _ := topic.FromRow(lent.Row().Clone())
-		out[i].Records = append(out[i].Records, r)
+		recordstest.Each((*records.Record)(lent), func(r *records.Record) { out[i].Records = append(out[i].Records, cloneRecord((*topic.Record)(r))) })
 	}
 	for i, f := range s.Fetch(ctx, req) {
 		out[i].Fetched = f

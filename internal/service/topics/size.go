@@ -73,10 +73,23 @@ func (s *Service) storedRuns(ctx context.Context, streams []catalog.Stream) (map
 	return runs, s.eachRef(ctx, streams, func(r *catalog.Ref, first segment.Seq) {
 		run := storedRun{last: r.LastPos(), prorated: first > r.First}
 		if r.Kind != catalog.RefLost {
-			run.bytes = int64(float64(r.Last-first+1) / float64(r.Last-r.First+1) * float64(r.Bytes))
+			run.bytes = int64(float64(r.Last-first+1) / float64(r.Last-r.First+1) * float64(rowBytesOf(r)))
 		}
 		runs[r.Stream] = append(runs[r.Stream], run)
 	})
+}
+
+// rowBytesOf leaves out the compressed copy that the raw bytes of packed frames include. Where its size
+// is unknown, the result is too low, so that retention keeps more.
+func rowBytesOf(r *catalog.Ref) int64 {
+	switch r.Codec {
+	case segment.CodecPacked:
+		return max(r.Bytes-r.Stored, r.Bytes/2)
+	case segment.CodecPackedZstd:
+		return r.Bytes / 2
+	default:
+		return r.Bytes
+	}
 }
 
 // sizeCut returns the position before which rows can be deleted while at least limit bytes remain,

@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"fmt"
+	"iter"
 	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/base/unwrap"
@@ -50,25 +51,30 @@ func (s *Source) Table(ctx context.Context) (mirrortable.Store, error) {
 	return *table, nil
 }
 
-// Decode returns the batches of a piece, or only those of a stream if that is set. Its errors are
-// those of Keyring.Open.
-func (s *Source) Decode(ctx context.Context, p *mirrortable.Piece, stream string) (batches []segment.Batch, _ error) {
-	raw, err := s.keys.Open(ctx, p)
-	if err != nil {
-		return nil, err
-	}
-	for payload, err := range Batches(p, raw) {
+// Decode yields the batches of a piece, or only those of a stream if that is set. It decodes one at a
+// time, because they can be packed. Its errors are those of Keyring.Open, and end the sequence.
+func (s *Source) Decode(ctx context.Context, p *mirrortable.Piece, stream string) iter.Seq2[segment.Batch, error] {
+	return func(yield func(segment.Batch, error) bool) {
+		raw, err := s.keys.Open(ctx, p)
 		if err != nil {
-			return nil, err
+			yield(segment.Batch{}, err)
+			return
 		}
-		if name, _, _, err := segment.BatchSpan(payload); err == nil && stream != "" && name != stream {
-			continue
+		for payload, err := range Batches(p, raw) {
+			if err != nil {
+				yield(segment.Batch{}, err)
+				return
+			}
+			if name, _, _, err := segment.BatchSpan(payload); err == nil && stream != "" && name != stream {
+				continue
+			}
+			batch, err := segment.DecodeBatch(payload)
+			if err != nil {
+				err = damaged(p, err)
+			}
+			if !yield(batch, err) || err != nil {
+				return
+			}
 		}
-		batch, err := segment.DecodeBatch(payload)
-		if err != nil {
-			return nil, damaged(p, err)
-		}
-		batches = append(batches, batch)
 	}
-	return batches, nil
 }

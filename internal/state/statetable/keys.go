@@ -56,6 +56,8 @@ const (
 	RebuildDismissed = Rebuild + "dismissed"
 	// RebuildAfter03 keeps release 0.3.0 excluded across a rebuild.
 	RebuildAfter03 = Rebuild + "after-0.3"
+	// RebuildPacked has the packing.Stage.
+	RebuildPacked = Rebuild + "packed"
 )
 
 // Durability says what a rebuild does with the records of a family.

@@ -3,6 +3,7 @@ package topic
 import (
 	"fmt"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -19,7 +20,7 @@ func IsExplicit(txn []byte) bool {
 
 // Explicit returns the Txn with which r is appended natively, or printed.
 func (r *Record) Explicit() []byte {
-	return r.appendAttributes(append(make([]byte, 0, len(explicitMark)+r.attributeBytes()), explicitMark...), nil)
+	return (*records.Record)(r).AppendAttributes(append(make([]byte, 0, len(explicitMark)+(*records.Record)(r).AttributeBytes()), explicitMark...), nil)
 }
 
 // FromExplicit is FromRow for a Txn that may be explicit.

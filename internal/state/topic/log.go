@@ -26,6 +26,8 @@ var (
 type Batch struct {
 	// Records must each fit a frame, and agree in AppendTime. Their offsets are ignored.
 	Records []Record
+	// Packed is nil, or the same records as their producer compressed them.
+	Packed *segment.Packed
 	// AckAll waits for the bucket instead of the leader's disk. It makes no difference with
 	// mirroring, or on a writer whose default acknowledgement is shared.
 	AckAll bool
@@ -38,6 +40,8 @@ type Batch struct {
 	Blocked string
 	// More means that such a client is about to send further batches, which can share an fsync with this one.
 	More bool
+	// Burst is nil, or is soon closed. Until then the client sends more without waiting for this batch.
+	Burst <-chan struct{}
 }
 
 // Producer identifies an idempotent producer's batch. No field is negative.
@@ -81,9 +85,9 @@ type Log interface {
 	// AwaitVisible returns the seq after a shard's absorbed and mirrored rows, once they include seq.
 	// With seq 0 it does not wait. End then covers those rows.
 	AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error)
-	// ReadFrames yields the rows that the disk has between two seqs, inclusive, one frame at a time.
-	// They may have been trimmed, and are valid only during the call.
-	ReadFrames(ctx context.Context, stream string, from, to segment.Seq, yield func([]segment.Row) bool) error
+	// ReadFrames yields the frames that the disk has between two seqs, inclusive. The first can start
+	// earlier. Rows may have been trimmed, and are valid only during the call.
+	ReadFrames(ctx context.Context, stream string, from, to segment.Seq, yield func(*segment.Frame) bool) error
 	// SaveEnd saves the end of the absorbed rows. Call it before deleting a partition's last row.
 	SaveEnd(ctx context.Context, stream string) error
 	// Reload makes the partition's next use read its End again. Call it while the stream is paused.

@@ -3,13 +3,12 @@ package topic
 import (
 	"bytes"
 	"encoding/binary"
-	"math"
-	"math/bits"
 	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -18,27 +17,14 @@ const (
 	// NoTimestamp is Kafka's -1. It is stored like any other time.
 	NoTimestamp = -int64(time.Millisecond)
 	// InvalidTime stands for a produced timestamp that no row can hold.
-	InvalidTime = math.MaxInt64
+	InvalidTime = records.InvalidTime
 )
 
-// Record is a row of a partition. A nil Key or Value is null, which differs from empty.
-type Record struct {
-	Offset  int64
-	Time    int64 // Unix nanoseconds
-	Key     []byte
-	Value   []byte
-	Headers []Header
-	// Txn is the transaction ID of a native append. Kafka clients do not see it.
-	Txn []byte
-	// AppendTime means that the writer sets Time, as for Kafka's LogAppendTime.
-	AppendTime bool
-}
+// Record is a row of a partition.
+type Record records.Record
 
-// Header is one of a record's ordered headers. Keys may repeat, and a nil Value is null.
-type Header struct {
-	Key   string
-	Value []byte
-}
+// Header is one of a record's headers.
+type Header = records.Header
 
 // Link is stored in the first row of an idempotent producer's batch, so that an owner can find the
 // producer's earlier batches.
@@ -50,26 +36,11 @@ type Link struct {
 	Continues bool
 }
 
-// The attributes of a record are stored in its row's Txn. docs/kafka-internals.md has the layout. The
-// offset and the link have fixed places, so that a writer can set them while it holds its lock.
 const (
-	marker     = "\xffKR\x01" // the last byte is the version
-	flagsAt    = len(marker)
-	offsetAt   = flagsAt + 1
-	linkAt     = offsetAt + 8
-	previousAt = linkAt + 8
 	// LinkBytes is what a link adds to a row.
-	LinkBytes    = 20
+	LinkBytes    = records.LinkBytes
+	previousAt   = records.LinkAt + 8
 	continuesBit = 1 << 31 // in a link's count of records
-)
-
-const (
-	hasKey = 1 << iota
-	nullValue
-	hasHeaders
-	hasLink
-	appendTime
-	knownFlags = appendTime<<1 - 1
 )
 
 var le = binary.LittleEndian
@@ -79,68 +50,41 @@ func (r *Record) Row() segment.Row { return Rows([]Record{*r}, nil)[0] }
 
 // Rows returns the rows that store records. They share the values. The first row gets the link, if
 // there is one.
-func Rows(records []Record, link *Link) []segment.Row {
+func Rows(batch []Record, link *Link) []segment.Row { return new(RowBuffer).Rows(batch, link) }
+
+// RowBuffer reuses the memory of rows.
+type RowBuffer struct {
+	rows       []segment.Row
+	attributes []byte
+}
+
+// Rows is the function of that name. Its result replaces the previous one.
+func (b *RowBuffer) Rows(batch []Record, link *Link) []segment.Row {
 	size := LinkBytes
-	for i := range records {
-		size += records[i].attributeBytes()
+	for i := range batch {
+		size += (*records.Record)(&batch[i]).AttributeBytes()
 	}
-	rows, buf := make([]segment.Row, len(records)), make([]byte, 0, size)
-	for i := range records {
-		r, start := &records[i], len(buf)
-		buf, link = r.appendAttributes(buf, link), nil
+	rows, buf := slices.Grow(b.rows[:0], len(batch))[:len(batch)], slices.Grow(b.attributes[:0], size)
+	encoded := link.appendTo(make([]byte, 0, LinkBytes))
+	for i := range batch {
+		r, start := (*records.Record)(&batch[i]), len(buf)
+		buf, encoded = r.AppendAttributes(buf, encoded), nil
 		rows[i] = segment.Row{Time: r.Time, Txn: buf[start:len(buf):len(buf)], Payload: r.Value}
 	}
+	b.rows, b.attributes = rows, buf
 	return rows
 }
 
-// attributeBytes is an upper bound, without a link.
-func (r *Record) attributeBytes() int {
-	n := linkAt + textBytes(len(r.Key)) + textBytes(len(r.Headers)) + len(r.Txn)
-	for _, h := range r.Headers {
-		n += textBytes(len(h.Key)) + textBytes(len(h.Value)+1)
+func (l *Link) appendTo(dst []byte) []byte {
+	if l == nil {
+		return nil
 	}
-	return n
-}
-
-func textBytes(n int) int { return n + bits.Len(uint(n))/7 + 1 }
-
-func (r *Record) appendAttributes(dst []byte, link *Link) []byte {
-	start := len(dst)
-	dst = le.AppendUint64(append(append(dst, marker...), 0), uint64(r.Offset))
-	var flags byte
-	if link != nil {
-		flags |= hasLink
-		count := uint32(link.Records)
-		if link.Continues {
-			count |= continuesBit
-		}
-		dst = le.AppendUint32(le.AppendUint32(dst, uint32(link.Sequence)), count)
-		dst = le.AppendUint64(le.AppendUint32(dst, uint32(link.Previous.Epoch)), uint64(link.Previous.Seq))
+	count := uint32(l.Records)
+	if l.Continues {
+		count |= continuesBit
 	}
-	if r.AppendTime {
-		flags |= appendTime
-	}
-	if r.Key != nil {
-		flags |= hasKey
-		dst = append(binary.AppendUvarint(dst, uint64(len(r.Key))), r.Key...)
-	}
-	if r.Value == nil {
-		flags |= nullValue
-	}
-	if len(r.Headers) > 0 {
-		flags |= hasHeaders
-		dst = binary.AppendUvarint(dst, uint64(len(r.Headers)))
-	}
-	for _, h := range r.Headers {
-		dst = append(binary.AppendUvarint(dst, uint64(len(h.Key))), h.Key...)
-		if h.Value == nil {
-			dst = append(dst, 0)
-		} else {
-			dst = append(binary.AppendUvarint(dst, uint64(len(h.Value))+1), h.Value...)
-		}
-	}
-	dst[start+flagsAt] = flags
-	return append(dst, r.Txn...)
+	dst = le.AppendUint32(le.AppendUint32(dst, uint32(l.Sequence)), count)
+	return le.AppendUint64(le.AppendUint32(dst, uint32(l.Previous.Epoch)), uint64(l.Previous.Seq))
 }
 
 // FromRow returns the record that a row of a partition stores. It shares the row's bytes. For a row
@@ -154,24 +98,24 @@ func FromRow(row segment.Row) (r Record, numbered bool) {
 
 // Decode is FromRow without its copies. If it reports false, r is undefined.
 func (r *Record) Decode(row *segment.Row) (numbered bool) {
-	if !Marked(row.Txn) || row.Txn[flagsAt]&^knownFlags != 0 {
+	if !Marked(row.Txn) || row.Txn[records.FlagsAt]&^records.KnownFlags != 0 {
 		return false
 	}
-	flags, d := row.Txn[flagsAt], decoder{rest: row.Txn[linkAt:]}
-	r.Offset, r.AppendTime = int64(le.Uint64(row.Txn[offsetAt:])), flags&appendTime != 0
+	flags, d := row.Txn[records.FlagsAt], decoder{rest: row.Txn[records.LinkAt:]}
+	r.Offset, r.AppendTime = int64(le.Uint64(row.Txn[records.OffsetAt:])), flags&records.HasAppendTime != 0
 	r.Time, r.Key, r.Value, r.Headers = row.Time, nil, row.Payload, nil
-	if flags&hasLink != 0 {
+	if flags&records.HasLink != 0 {
 		d.take(LinkBytes)
 	}
-	if flags&hasKey != 0 {
+	if flags&records.HasKey != 0 {
 		r.Key = d.take(d.number())
 	}
-	if flags&nullValue != 0 {
+	if flags&records.NullValue != 0 {
 		r.Value = nil
 	} else if r.Value == nil {
 		r.Value = []byte{}
 	}
-	if flags&hasHeaders != 0 {
+	if flags&records.HasHeaders != 0 {
 		r.Headers = d.headers()
 	}
 	if r.Txn = d.rest; len(r.Txn) == 0 {
@@ -191,22 +135,22 @@ func Native(row segment.Row) Record {
 }
 
 // Marked reports whether txn starts as attributes do.
-func Marked(txn []byte) bool { return len(txn) >= linkAt && string(txn[:flagsAt]) == marker }
+func Marked(txn []byte) bool { return records.Marked(txn) }
 
 // LinkOf returns the link in a row's attributes, if it has one.
 func LinkOf(txn []byte) (Link, bool) {
-	if !Marked(txn) || txn[flagsAt]&hasLink == 0 || len(txn) < linkAt+LinkBytes {
+	if records.LinkIn(txn) == nil {
 		return Link{}, false
 	}
-	count := le.Uint32(txn[linkAt+4:])
+	count := le.Uint32(txn[records.LinkAt+4:])
 	return Link{
-		Sequence: int32(le.Uint32(txn[linkAt:])), Records: int32(count &^ continuesBit), Continues: count&continuesBit != 0,
+		Sequence: int32(le.Uint32(txn[records.LinkAt:])), Records: int32(count &^ continuesBit), Continues: count&continuesBit != 0,
 		Previous: segment.Pos{Epoch: segment.Epoch(le.Uint32(txn[previousAt:])), Seq: segment.Seq(le.Uint64(txn[previousAt+4:]))},
 	}, true
 }
 
 // SetOffset changes attributes that Rows made.
-func SetOffset(txn []byte, offset int64) { le.PutUint64(txn[offsetAt:], uint64(offset)) }
+func SetOffset(txn []byte, offset int64) { le.PutUint64(txn[records.OffsetAt:], uint64(offset)) }
 
 // SetPrevious changes attributes that Rows made with a link.
 func SetPrevious(txn []byte, at segment.Pos) {
@@ -224,19 +168,25 @@ func (r *Record) SameContent(o *Record) bool {
 func SumContents(rows []segment.Row) uint64 {
 	var d xxhash.Digest
 	d.Reset()
-	var head [9]byte
+	// Few large writes are faster than three for each row.
+	buf := make([]byte, 0, 8<<10)
+	write := func(b []byte) { _, _ = d.Write(b) } // it cannot fail
 	for i := range rows {
-		flags, rest := rows[i].Txn[flagsAt], rows[i].Txn[linkAt:]
-		if flags&hasLink != 0 {
+		flags, rest, value := rows[i].Txn[records.FlagsAt], rows[i].Txn[records.LinkAt:], rows[i].Payload
+		if flags&records.HasLink != 0 {
 			rest = rest[LinkBytes:]
 		}
-		head[0] = flags &^ (hasLink | appendTime)
-		le.PutUint32(head[1:], uint32(len(rest)))
-		le.PutUint32(head[5:], uint32(len(rows[i].Payload)))
-		for _, b := range [...][]byte{head[:], rest, rows[i].Payload} {
-			_, _ = d.Write(b) // it cannot fail
+		buf = le.AppendUint32(le.AppendUint32(append(buf, flags&^(records.HasLink|records.HasAppendTime)), uint32(len(rest))), uint32(len(value)))
+		if len(buf)+len(rest)+len(value) < cap(buf)/2 {
+			buf = append(append(buf, rest...), value...)
+			continue
 		}
+		write(buf)
+		write(rest)
+		write(value)
+		buf = buf[:0]
 	}
+	write(buf)
 	return d.Sum64()
 }
 

@@ -3,6 +3,7 @@ import java.io.*;
 import java.net.*;
 import java.time.Duration;
 import java.util.*;
+import java.util.concurrent.locks.LockSupport;
 import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
@@ -11,7 +12,7 @@ import org.apache.kafka.common.serialization.*;
 
 /** Runs one job per connection, so that the JVM stays warm. See kafkajava.go. */
 public class KafkaBench {
-    public record Job(String operation, String address, String topic, int partitions, double seconds, long records, Map<String, String> settings) {
+    public record Job(String operation, String address, String topic, int partitions, double seconds, double rate, long records, Map<String, String> settings) {
         Map<String, Object> client() {
             var all = new HashMap<String, Object>(settings);
             all.put("bootstrap.servers", address);
@@ -125,10 +126,13 @@ public class KafkaBench {
 
     static void produce(Job job, Result result) {
         try (var sender = new Sender(job, result)) {
-            double start = now();
+            double start = now(), due = start;
             for (int i = 1; i <= INTERVALS; i++) {
                 double from = now(), before = result.bytes;
-                do sender.send(64); while (now() < start + job.seconds * i / INTERVALS || result.records == 0);
+                do {
+                    sender.send(64);
+                    if (job.rate > 0) LockSupport.parkNanos((long) (((due += 64 / job.rate) - now()) * 1e9));
+                } while (now() < start + job.seconds * i / INTERVALS || result.records == 0);
                 result.samples.add((result.bytes - before) / 1e6 / (now() - from));
             }
             if (job.operation.equals("fill")) sender.producer.flush();

@@ -37,6 +37,7 @@ type javaJob struct {
 	Topic      string            `json:"topic"`
 	Partitions int               `json:"partitions"`
 	Seconds    float64           `json:"seconds"`
+	Rate       float64           `json:"rate"` // records per second; 0 is no limit
 	Records    int64             `json:"records"`
 	Settings   map[string]string `json:"settings"`
 }

@@ -62,6 +62,8 @@ func workloads() []workload {
 	add("batches-lz4", both, largeBatches{title: "large lz4 batches", codec: "lz4"})
 	add("history-plain", s3, largeBatches{title: "plain history", codec: "none", cold: true})
 	add("history-zstd", s3, largeBatches{title: "zstd history", codec: "zstd", cold: true, expansion: 1.1})
+	add("history-lz4", s3, largeBatches{title: "lz4 history", codec: "lz4", cold: true})
+	all = append(all, workload{name: "paced", partitions: 16, setups: []setup{mirroredS3}, run: pacedLoad, long: true})
 	all = append(all, workload{name: "drain", partitions: 1, setups: s3, run: drainBuffer, long: true})
 	for _, s := range both {
 		for _, w := range []*workload{&narrow, &wide} {
@@ -110,10 +112,24 @@ type largeBatches struct {
 	expansion                                float64
 }
 
+func tunedProducer(codec string) map[string]string {
+	return map[string]string{"batch.size": "500000", "linger.ms": "20", "max.request.size": "8000000", "buffer.memory": "134217728", "compression.type": codec}
+}
+
+// pacedLoad sends 30 MB/s before compression.
+func pacedLoad(ctx context.Context, t *trial) error {
+	r, err := t.java(ctx, javaJob{Operation: opFill, Seconds: 20, Rate: 137_000, Settings: tunedProducer("zstd")})
+	if err != nil {
+		return err
+	}
+	fallbacks, err := t.site.metric(ctx, t.server, "strandline_mirror_fallbacks_total")
+	t.note(figure{name: "paced zstd batches: MB/s"}, r.rate())
+	t.note(figure{name: "paced zstd batches: fallbacks to the bucket"}, fallbacks)
+	return err
+}
+
 func (l largeBatches) run(ctx context.Context, t *trial) error {
-	sent, cpu, err := t.metered(ctx, javaJob{Operation: opFill, Seconds: 3, Settings: map[string]string{
-		"batch.size": "500000", "linger.ms": "20", "max.request.size": "8000000", "buffer.memory": "134217728", "compression.type": l.codec,
-	}})
+	sent, cpu, err := t.metered(ctx, javaJob{Operation: opFill, Seconds: 3, Settings: tunedProducer(l.codec)})
 	if err != nil {
 		return err
 	}

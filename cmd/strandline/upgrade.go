@@ -1,0 +1,64 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/packing"
+)
+
+const upgradeEffects = `The upgrade has these effects:
+  - Kafka batches are stored and fetched as their producer compressed them, so consumers need that codec.
+  - Versions up to 0.3.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.
+`
+
+// upgradeReport is what upgrade prints with --json.
+type upgradeReport struct {
+	Upgraded bool `json:"upgraded"`
+}
+
+func (a *app) upgradeCommand() *cobra.Command {
+	var backend backendFlags
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "upgrade",
+		Short: "Let a deployment from version 0.3.0 or earlier keep the compression of Kafka batches",
+		Long: "Run it once, after all processes and all programs that read the bucket have this version. It rewrites no data, needs no restart, and cannot be undone. " +
+			"A deployment that this version created does not need it.",
+		Args: cobra.NoArgs,
+	}
+	backend.register(cmd.Flags())
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
+		t, err := backend.open(cmd.Context(), node.ModeWrite)
+		if err != nil {
+			return err
+		}
+		defer func() { err = closing(err, t) }()
+		if err := a.upgrade(cmd.Context(), t, yes); err != nil {
+			return err
+		}
+		return printResult(a, upgradeReport{true}, "The deployment is upgraded. Within a second, new Kafka batches keep their compression.")
+	}
+	return cmd
+}
+
+func (a *app) upgrade(ctx context.Context, t *tier, yes bool) error {
+	if stage, err := packing.Read(ctx, t.Catalog); err != nil || stage == packing.Done {
+		return err
+	}
+	fmt.Fprint(a.err, upgradeEffects)
+	if !yes && !a.confirmed(ctx, "Upgrade the deployment?") {
+		return usage("nothing was changed: pass --yes to confirm")
+	}
+	err := packing.Apply(ctx, t.Catalog)
+	if errors.Is(err, forgotten.ErrOlderProcess) {
+		return errors.New("a process of an older release uses the catalog; upgrade or stop it first")
+	}
+	return err
+}

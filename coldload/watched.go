@@ -1,0 +1,65 @@
+package coldload
+
+import (
+	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/segment"
+)
+
+// A Kafka fetch reads with a records.Watcher, so that it can send packed frames as they are.
+
+// fetchAheadBytes bounds the read-ahead of all fetches, which pause between a consumer's requests.
+const fetchAheadBytes = 48 << 20
+
+func (rd *reading) takesWhole() bool { return rd.watcher != nil && rd.watcher.Whole }
+
+// leavePacked makes a chunk of packed frames decode to its stored bytes.
+func (p *piece) leavePacked() {
+	if c := &p.chunk; c.Codec == segment.CodecPacked {
+		c.Codec, c.Raw = segment.CodecNone, c.Stored
+	}
+}
+
+// deliverWatched is deliver for a watcher, which may be nil.
+func (s *span) deliverWatched(w *records.Watcher, raw []byte, next, to segment.Seq, yield func(Row) bool) (_ segment.Seq, more bool, _ error) {
+	if w == nil {
+		return s.deliver(raw, next, to, yield)
+	}
+	defer func() { w.Origin = records.Origin{} }()
+	for more = true; more && len(raw) > 0; {
+		f, n, err := segment.ParseChunkFrame(raw)
+		if err == nil {
+			w.Origin, err = f.Origin()
+		}
+		if err != nil {
+			return next, false, s.corrupt(next, err.Error())
+		}
+		first, last := segment.Seq(w.First), segment.Seq(w.Last)
+		if first < s.ref.First || last > min(s.ref.Last, to) {
+			w.Data = nil
+		}
+		if w.Data != nil && (last < next || w.Whole && first >= next) {
+			next, more, err = s.deliverWhole(raw[:n], next, yield)
+		} else {
+			next, more, err = s.deliver(raw[:n], next, to, yield)
+		}
+		if raw = raw[n:]; err != nil {
+			return next, false, err
+		}
+	}
+	return next, more, nil
+}
+
+// deliverWhole counts a packed frame, and yields one row for it unless it is before next.
+func (s *span) deliverWhole(frame []byte, next segment.Seq, yield func(Row) bool) (_ segment.Seq, more bool, _ error) {
+	t, err := segment.TallyFrames(frame)
+	if stream, _, _, _ := segment.BatchSpan(frame[segment.FrameHeaderBytes:]); err != nil || stream != s.ref.Stream || t.First <= s.last {
+		return next, false, s.corrupt(next, "its chunk contains a packed frame that does not belong there")
+	}
+	if s.last, s.rows, s.sum = t.Last, s.rows+t.Rows, s.sum+t.RowSum; t.Last < next {
+		return next, true, nil
+	}
+	if !yield(Row{Epoch: s.ref.Epoch, Row: segment.Row{Seq: t.First}}) {
+		return next, false, nil
+	}
+	return t.Last + 1, true, nil
+}

@@ -1,0 +1,110 @@
+package records
+
+import (
+	"encoding/binary"
+	"math/bits"
+)
+
+// Record is a row of a partition. A nil Key or Value is null, which differs from empty.
+type Record struct {
+	Offset  int64
+	Time    int64 // Unix nanoseconds
+	Key     []byte
+	Value   []byte
+	Headers []Header
+	// Txn is the transaction ID of a native append. Kafka clients do not see it.
+	Txn []byte
+	// AppendTime means that the writer sets Time, as for Kafka's LogAppendTime.
+	AppendTime bool
+
+	// Only a fetch sets these. Codec is the producer's, if it is known. With Packed, the record
+	// stands for that whole batch, and has only its Offset.
+	Codec  Codec
+	Packed *Packed
+}
+
+// Header is one of a record's ordered headers. Keys may repeat, and a nil Value is null.
+type Header struct {
+	Key   string
+	Value []byte
+}
+
+// The attributes of a record are stored in its row's Txn. docs/kafka-internals.md has the layout. The
+// offset and the link have fixed places, so that a writer can set them while it holds its lock.
+const (
+	marker   = "\xffKR\x01" // the last byte is the version
+	FlagsAt  = len(marker)
+	OffsetAt = FlagsAt + 1
+	LinkAt   = OffsetAt + 8
+	// LinkBytes is what a link adds to a row.
+	LinkBytes = 20
+)
+
+// The flags of the attributes.
+const (
+	HasKey = 1 << iota
+	NullValue
+	HasHeaders
+	HasLink
+	HasAppendTime
+	KnownFlags = HasAppendTime<<1 - 1
+)
+
+var le = binary.LittleEndian
+
+// AttributeBytes is an upper bound, without a link.
+func (r *Record) AttributeBytes() int {
+	n := LinkAt + textBytes(len(r.Key)) + textBytes(len(r.Headers)) + len(r.Txn)
+	for _, h := range r.Headers {
+		n += textBytes(len(h.Key)) + textBytes(len(h.Value)+1)
+	}
+	return n
+}
+
+func textBytes(n int) int { return n + bits.Len(uint(n))/7 + 1 }
+
+// AppendAttributes appends the Txn of the row that stores r. link is nil, or has LinkBytes.
+func (r *Record) AppendAttributes(dst, link []byte) []byte {
+	start := len(dst)
+	dst = le.AppendUint64(append(append(dst, marker...), 0), uint64(r.Offset))
+	var flags byte
+	if link != nil {
+		flags |= HasLink
+		dst = append(dst, link...)
+	}
+	if r.AppendTime {
+		flags |= HasAppendTime
+	}
+	if r.Key != nil {
+		flags |= HasKey
+		dst = append(binary.AppendUvarint(dst, uint64(len(r.Key))), r.Key...)
+	}
+	if r.Value == nil {
+		flags |= NullValue
+	}
+	if len(r.Headers) > 0 {
+		flags |= HasHeaders
+		dst = binary.AppendUvarint(dst, uint64(len(r.Headers)))
+	}
+	for _, h := range r.Headers {
+		dst = append(binary.AppendUvarint(dst, uint64(len(h.Key))), h.Key...)
+		if h.Value == nil {
+			dst = append(dst, 0)
+		} else {
+			dst = append(binary.AppendUvarint(dst, uint64(len(h.Value))+1), h.Value...)
+		}
+	}
+	dst[start+FlagsAt] = flags
+	return append(dst, r.Txn...)
+}
+
+// Marked reports whether txn starts as attributes do.
+func Marked(txn []byte) bool { return len(txn) >= LinkAt && string(txn[:FlagsAt]) == marker }
+
+// LinkIn returns the link in a row's attributes, or nil.
+func LinkIn(txn []byte) []byte {
+	if !Marked(txn) || txn[FlagsAt]&HasLink == 0 || len(txn) < LinkAt+LinkBytes {
+		return nil
+	}
+	return txn[LinkAt:][:LinkBytes]
+}

@@ -1,0 +1,54 @@
+package records
+
+import (
+	"bytes"
+	"io"
+	"sync"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/snappy/xerial"
+	"github.com/klauspost/compress/zstd"
+	"github.com/pierrec/lz4/v4"
+)
+
+// Compressor uses each codec's fastest level, and the Java client's framing. The zero value is ready.
+type Compressor struct{ writers [Zstd + 1]sync.Pool }
+
+type resettable interface {
+	io.WriteCloser
+	Reset(io.Writer)
+}
+
+// Compress overwrites dst, if it is large enough.
+func (c *Compressor) Compress(dst []byte, codec Codec, plain []byte) (_ []byte, err error) {
+	if codec == Snappy {
+		return xerial.Encode(dst[:0], plain), nil
+	}
+	w, ok := c.writers[codec].Get().(resettable)
+	if !ok {
+		if w, err = newWriter(codec); err != nil {
+			return nil, err
+		}
+	}
+	out := bytes.NewBuffer(dst[:0])
+	w.Reset(out)
+	if _, err = w.Write(plain); err == nil {
+		err = w.Close()
+	}
+	c.writers[codec].Put(w)
+	return out.Bytes(), err
+}
+
+func newWriter(codec Codec) (resettable, error) {
+	switch codec {
+	case Gzip:
+		return gzip.NewWriterLevel(nil, gzip.BestSpeed)
+	case LZ4:
+		w := lz4.NewWriter(nil)
+		return w, w.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false))
+	case Zstd:
+		return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(512<<10), zstd.WithEncoderCRC(false))
+	default:
+		return nil, ErrCodec
+	}
+}

@@ -1,0 +1,72 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"slices"
+)
+
+// Packed is the records of a batch as their producer compressed them.
+type Packed struct {
+	Codec    Codec
+	Data     []byte
+	Size     int   // after decompression
+	BaseTime int64 // in milliseconds
+
+	// A stored batch also has these.
+	Count      int
+	Offset     int64 // of the first record
+	MaxTime    int64 // in nanoseconds
+	AppendTime bool  // every record has MaxTime
+}
+
+var errRecords = errors.New("the compressed records differ from their description")
+
+// Each visits the records of a stored batch, given its decompressed bytes. A record is valid only during its visit.
+func (p *Packed) Each(plain []byte, visit func(*Record)) error {
+	r, rec := NewReader(plain, p.BaseTime), &Record{AppendTime: p.AppendTime}
+	for i := range p.Count {
+		previous, n := rec.Headers, r.Next(rec)
+		rec.Headers = slices.Grow(previous[:0], n)[:n]
+		if r.Headers(rec.Headers, previous); !r.End() {
+			return errRecords
+		}
+		if rec.Offset = p.Offset + int64(i); p.AppendTime {
+			rec.Time = p.MaxTime
+		}
+		visit(rec)
+	}
+	if len(plain) != p.Size || r.Left() > 0 || r.Irregular {
+		return errRecords
+	}
+	return nil
+}
+
+// Origin describes a frame of rows, and how they were produced.
+type Origin struct {
+	First, Last uint64 // seqs
+	// Packed has no Data unless the frame has the producer's bytes. Its Codec can be set anyway.
+	Packed
+}
+
+// Watcher receives the origin of the rows that a read of one stream yields. The read sets it before
+// a frame's first row, and it is valid for as long as the rows are.
+type Watcher struct {
+	Origin
+	// Whole lets a read of the bucket yield a packed frame as one row, which has only the first seq.
+	// The caller must take the batch instead. It is not for reads with a time bound.
+	Whole bool
+}
+
+type watcherKey struct{}
+
+// Watch returns a context whose reads report to w.
+func Watch(ctx context.Context, w *Watcher) context.Context {
+	return context.WithValue(ctx, watcherKey{}, w)
+}
+
+// WatcherOf returns nil for an ordinary read.
+func WatcherOf(ctx context.Context) *Watcher {
+	w, _ := ctx.Value(watcherKey{}).(*Watcher)
+	return w
+}

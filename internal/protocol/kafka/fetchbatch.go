@@ -1,0 +1,118 @@
+package kafka
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/klauspost/crc32"
+
+	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+// fetchZstd is the first version of Fetch whose clients read zstd.
+const fetchZstd = 10
+
+// fetchedBatch builds the batches of one partition from records with consecutive offsets. Records need
+// a batch for each codec and each log append time.
+type fetchedBatch struct {
+	server *Server // may be nil if no record has a codec
+	noZstd bool
+	err    error
+
+	data  []byte
+	count int
+
+	// These describe the last batch, which has no header yet unless open is 0.
+	start, open                     int
+	firstOffset, firstTime, maxTime int64
+	attributes                      uint16
+	codec                           records.Codec // to compress it with
+}
+
+// gapMarker returns a transaction's commit marker, which moves a consumer past an offset without a
+// record. An empty batch would make KafkaJS spin and kafka-go rewind.
+func gapMarker(offset int64, now time.Time) (b fetchedBatch) {
+	// The key is a version and the type "commit"; the value is a version and a coordinator epoch.
+	b.add(&topic.Record{Offset: offset, Time: now.UnixNano(), Key: []byte{0, 0, 0, 1}, Value: make([]byte, 6)})
+	b.attributes = transactionalBit | controlBit
+	return b
+}
+
+func (b *fetchedBatch) add(r *topic.Record) {
+	if r.Packed != nil {
+		b.addPacked(r.Packed)
+		return
+	}
+	at := records.Millis(r.Time)
+	if b.open == 0 || r.Codec != b.codec || r.AppendTime != (b.attributes&appendTimeBit != 0) || r.AppendTime && at != b.firstTime {
+		b.begin(r.Offset, at, r.AppendTime)
+		b.codec = r.Codec
+	}
+	b.data = records.AppendWire(b.data, (*records.Record)(r), at-b.firstTime, int64(b.open))
+	b.open, b.count, b.maxTime = b.open+1, b.count+1, max(b.maxTime, at)
+}
+
+func (b *fetchedBatch) begin(offset, baseTime int64, appendTime bool) {
+	b.close()
+	b.start, b.data = len(b.data), append(b.data, make([]byte, batchHeaderBytes)...)
+	b.firstOffset, b.firstTime, b.maxTime, b.attributes, b.codec = offset, baseTime, baseTime, 0, records.Uncompressed
+	if appendTime {
+		b.attributes = appendTimeBit
+	}
+}
+
+func (b *fetchedBatch) readable(c records.Codec) bool { return c != records.Zstd || !b.noZstd }
+
+func (b *fetchedBatch) addPacked(p *records.Packed) {
+	b.begin(p.Offset, p.BaseTime, p.AppendTime)
+	if b.readable(p.Codec) {
+		b.data, b.attributes = append(b.data, p.Data...), b.attributes|uint16(p.Codec)
+	} else {
+		plain, _, err := b.server.codecs.Decompress(b.data[len(b.data):], p.Codec, p.Data)
+		if b.data = append(b.data, plain...); err != nil {
+			b.err = fmt.Errorf("decompress the batch at offset %d: %w", p.Offset, err)
+		}
+	}
+	b.open, b.count, b.maxTime = p.Count, b.count+p.Count, records.Millis(p.MaxTime)
+	b.close()
+}
+
+// compress gives rows their producer's codec again, if that makes them smaller.
+func (b *fetchedBatch) compress() {
+	at := b.start + batchHeaderBytes
+	plain := b.data[at:]
+	if b.codec == records.Uncompressed || !b.readable(b.codec) || len(plain) < minPackedBytes {
+		return
+	}
+	buf := b.server.buffers.get(len(plain))
+	defer b.server.buffers.put(buf)
+	if out, err := b.server.compressor.Compress(buf, b.codec, plain); err == nil && len(out) < len(plain) {
+		b.data, b.attributes = append(b.data[:at], out...), b.attributes|uint16(b.codec)
+	}
+}
+
+// close fills in the last header.
+func (b *fetchedBatch) close() {
+	if b.open == 0 {
+		return
+	}
+	b.compress()
+	be, data := binary.BigEndian, b.data[b.start:]
+	h := be.AppendUint32(be.AppendUint64(data[:0], uint64(b.firstOffset)), uint32(len(data)-batchLengthAt-4))
+	h = append(h, "\xff\xff\xff\xff\x02\x00\x00\x00\x00"...) // leader epoch -1, magic, checksum
+	h = be.AppendUint32(be.AppendUint16(h, b.attributes), uint32(b.open-1))
+	h = be.AppendUint64(be.AppendUint64(h, uint64(b.firstTime)), uint64(b.maxTime))
+	h = append(h, "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"...) // no producer ID, epoch or sequence
+	be.PutUint32(data[len(h):], uint32(b.open))
+	be.PutUint32(data[batchChecksumAt:], crc32.Checksum(data[batchAttributesAt:], castagnoli))
+	b.open = 0
+}
+
+func (b *fetchedBatch) finish() []byte {
+	if b.close(); b.count == 0 {
+		return []byte{} // some clients reject null
+	}
+	return b.data
+}

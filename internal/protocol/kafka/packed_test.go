@@ -1,0 +1,128 @@
+package kafka
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/base/wakeup"
+)
+
+func codecOf(batch []byte) records.Codec {
+	return records.Codec(batch[batchAttributesAt+1] & codecMask)
+}
+
+// startPacking returns a client of a server that has completed its upgrade.
+func startPacking(t *testing.T) *testClient {
+	c := startServer(t, testOptions{}).dial(t)
+	c.createTopic("first")
+	eventually(t, "a batch to keep its compression", func() bool {
+		offset := c.produce(produceOf("first", -1, batchOf(compressors()["snappy"], sampleRecords()...))).BaseOffset
+		return codecOf(c.fetch(fetchOf("first", offset, patience)).RecordBatches) == records.Snappy
+	})
+	return c
+}
+
+func TestConsumersGetTheProducersBytes(t *testing.T) {
+	t.Parallel()
+	c, want := startPacking(t), slices.Repeat(sampleRecords(), 2)
+	for name, compress := range compressors() {
+		c.createTopic(name)
+		sent := batchOf(func(b *kmsg.RecordBatch) { compress(b); b.ProducerID, b.ProducerEpoch, b.FirstSequence = 1, 0, 0 }, want...)
+		for _, lie := range []int32{-1, 1} {
+			batch := batchOf(func(b *kmsg.RecordBatch) { compress(b); b.NumRecords += lie; b.LastOffsetDelta += lie }, want...)
+			wantGroupCode(t, name+" with a wrong count", c.produce(produceOf(name, -1, batch)).ErrorCode, codeInvalidRecord)
+		}
+		for range 2 { // the second is a retry
+			if got := c.produce(produceOf(name, -1, sent)); got.ErrorCode != codeNone || got.BaseOffset != 0 {
+				t.Fatalf("%s: %+v", name, got)
+			}
+		}
+		for _, version := range []int16{fetchZstd - 1, fetchZstd} {
+			for from := range 2 {
+				req, codec := fetchOf(name, int64(from), patience), codecOf(sent)
+				if req.Version = version; version < fetchZstd && codec == records.Zstd {
+					codec = records.Uncompressed
+				}
+				got := c.fetch(req).RecordBatches
+				wantRecords(t, recordsOf(t, got), want[from:], from)
+				if codecOf(got) != codec || from == 0 && codec != records.Uncompressed && !bytes.Equal(got[batchHeaderBytes:], sent[batchHeaderBytes:]) {
+					t.Errorf("%s, version %d, from %d: %d bytes of %s for %d", name, version, from, len(got), codecOf(got), len(sent))
+				}
+			}
+		}
+	}
+}
+
+func TestBatchesThatConsumersCouldMisreadBecomeRows(t *testing.T) {
+	t.Parallel()
+	c, compress := startPacking(t), compressors()
+	twoParts := func(name string) func(*kmsg.RecordBatch) {
+		return func(b *kmsg.RecordBatch) {
+			rest := kmsg.RecordBatch{Records: b.Records[5000:]}
+			b.Records = b.Records[:5000]
+			compress[name](b)
+			compress[name](&rest)
+			b.Records = append(b.Records, rest.Records...)
+		}
+	}
+	for name, edit := range map[string]func(*kmsg.RecordBatch){
+		"offsets":      func(b *kmsg.RecordBatch) { b.Records[len(b.Records)-4] = 0; compress["zstd"](b) },
+		"s2":           func(b *kmsg.RecordBatch) { b.Attributes, b.Records = int16(records.Snappy), s2.Encode(nil, b.Records) },
+		"gzip-members": twoParts("gzip"),
+		"lz4-frames":   twoParts("lz4"),
+	} {
+		c.createTopic(name)
+		wantGroupCode(t, name, c.produce(produceOf(name, -1, batchOf(edit, sampleRecords()...))).ErrorCode, codeNone)
+		got := c.fetch(fetchOf(name, 0, time.Second)).RecordBatches
+		if wantRecords(t, recordsOf(t, got), sampleRecords(), 0); codecOf(got) != records.Uncompressed {
+			t.Errorf("%s was sent on", name)
+		}
+	}
+}
+
+func TestABurstEndsWhenItsClientWaits(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var b burst
+		var flow backlog
+		send := func(bytes int) <-chan struct{} {
+			time.Sleep(10 * time.Millisecond)
+			flow.arrive(time.Now())
+			defer b.leave(&flow, bytes, time.Now())
+			return b.join(&flow, time.Now())
+		}
+		respond := func() {
+			for flow.inFlight.Load() > 0 {
+				flow.respond(time.Now())
+			}
+		}
+		for range 3 {
+			if send(minBurstBytes) != nil {
+				t.Fatal("a client that waits for each response is delayed")
+			}
+			respond()
+		}
+		send(minBurstBytes)
+		first := send(minBurstBytes)
+		for range usualInFlight - 2 {
+			if first == nil || wakeup.Closed(first) || send(minBurstBytes) != first {
+				t.Fatal("overlapping requests are not in one burst")
+			}
+		}
+		if !wakeup.Closed(first) {
+			t.Fatal("the burst continues although the client can send no more")
+		}
+		respond()
+		<-send(100) // the pause ends it
+		if send(100) != nil {
+			t.Fatal("small requests are delayed")
+		}
+	})
+}

@@ -1,0 +1,101 @@
+package topics
+
+import (
+	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// A packed frame is sent as it is if the consumer needs its first record. Rows are deleted from the
+// start of a stream, so the others are then live too. Otherwise its remaining rows are sent.
+
+// wholeBatch returns the record that stands for a packed frame.
+func wholeBatch(p *records.Packed) topic.Record { return topic.Record{Offset: p.Offset, Packed: p} }
+
+func recordsIn(r *topic.Record) int {
+	if r.Packed != nil {
+		return r.Packed.Count
+	}
+	return 1
+}
+
+// sizeOfBatch is sizeOf for a packed frame.
+func (p *progress) sizeOfBatch(b *records.Packed) int {
+	size := len(b.Data)
+	if b.Codec == records.Zstd && p.noZstd {
+		size = b.Size
+	}
+	if p.batch = (batchKind{packed: true}); p.Count > 0 {
+		size += batchAllowance
+	}
+	return size
+}
+
+// addFrame emits a frame's rows from a live position on, for as long as they fit and have the expected
+// offsets. found means that it has the part's next record, and ended that none of its rows is left.
+func (p *fetchPart) addFrame(f *segment.Frame, from segment.Pos) (found, ended bool) {
+	o, err := f.Origin()
+	first, end := segment.Seq(o.First), segment.Seq(o.Last+1)
+	if err != nil || end <= from.Seq {
+		return false, err == nil
+	}
+	from.Seq = max(from.Seq, first)
+	before := p.Count
+	switch {
+	case o.Data != nil && o.Offset+int64(from.Seq-first) != p.offset:
+	case o.Data != nil && from.Seq == first && o.Offset+int64(o.Count) <= p.End:
+		if size := p.sizeOfBatch(&o.Packed); p.fits(size) {
+			p.add(wholeBatch(new(o.Packed)), size)
+		}
+		found = true
+	default:
+		found = p.addRows(f.Rows(), from.Seq, o.Codec)
+	}
+	n := p.Count - before
+	if n == 0 {
+		return found, false
+	}
+	if p.offset == int64(n) {
+		p.open.noteFirst(bookmark{pos: from})
+	}
+	from.Seq += segment.Seq(n)
+	p.left = bookmark{offset: p.offset, pos: from, rowBytes: max(p.bytes/p.Count, 1)}
+	return true, from.Seq == end
+}
+
+// addRows reports whether it stopped at the part's limit.
+func (p *fetchPart) addRows(rows segment.RowReader, from segment.Seq, codec records.Codec) (full bool) {
+	rec := &p.req.record
+	*rec = topic.Record{Codec: codec}
+	for row := (segment.Row{}); p.offset < p.End && rows.Next(&row); {
+		if row.Seq < from {
+			continue
+		}
+		if !rec.Decode(&row) || rec.Offset != p.offset {
+			break
+		}
+		size := p.sizeOf(&row, rec)
+		if !p.fits(size) {
+			return true
+		}
+		p.req.Emit(p.index, rec)
+		p.advance(rec, size)
+	}
+	return false
+}
+
+// firstOffset returns that of a frame's first row from a seq on, or 0 if it is unknown.
+func firstOffset(f *segment.Frame, from segment.Seq) int64 {
+	o, err := f.Origin()
+	if err != nil {
+		return 0
+	}
+	if o.Data == nil {
+		var row segment.Row
+		rows := f.Rows()
+		rows.Next(&row)
+		rec, _ := topic.FromRow(row)
+		o.Offset = rec.Offset
+	}
+	return o.Offset + int64(max(uint64(from), o.First)-o.First)
+}

@@ -1,0 +1,122 @@
+package topics
+
+import (
+	"context"
+	"sync"
+
+	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// A consumer processes one response before it asks for the next. So while it catches up on
+// uncompressed records from the disk, the leader encodes its next ones in that time.
+
+// preparedBytes is the size of a prepared batch: the default limit of clients for one partition.
+const preparedBytes = 1 << 20
+
+var preparedBuffers sync.Pool // of *[preparedBytes]byte
+
+// preparedBatch is the records after those that a fetch has returned.
+type preparedBatch struct {
+	from   segment.Seq
+	encode func() // runs once, and sets the fields below
+	part   fetchPart
+	batch  records.Packed
+	buffer *[preparedBytes]byte
+	mixed  bool // the records need several batches
+}
+
+// prepareNext follows a fetch's last round.
+func (f *fetch) prepareNext() {
+	var started []*preparedBatch
+	for _, p := range f.parts {
+		if !p.More || p.onDisk.Seq == 0 || p.bytes < minFrameStop || p.left.offset != p.offset {
+			continue
+		}
+		b := newPrepared(f.running, p)
+		if f.prefetches.putPrepared(p.prefetchKey(), b, f.prefetchLimit()/2) {
+			started = append(started, b)
+		}
+	}
+	if len(started) > 0 {
+		go func() {
+			for _, b := range started {
+				b.encode()
+			}
+		}()
+	}
+}
+
+func newPrepared(ctx context.Context, after *fetchPart) *preparedBatch {
+	b, last := &preparedBatch{from: after.left.pos.Seq}, after.onDisk
+	b.part = fetchPart{req: &FetchRequest{Emit: b.add}, fetchEntry: &fetchEntry{open: after.open}}
+	b.part.offset, b.part.End, b.part.limit = after.offset, after.End, min(after.maxBytes, after.req.MaxBytes, preparedBytes)
+	b.encode = sync.OnceFunc(func() {
+		if b.buffer, _ = preparedBuffers.Get().(*[preparedBytes]byte); b.buffer == nil {
+			b.buffer = new([preparedBytes]byte)
+		}
+		b.part.readFrames(ctx, b.from, last)
+	})
+	return b
+}
+
+func (b *preparedBatch) add(_ int, r *topic.Record) {
+	out, at := &b.batch, records.Millis(r.Time)
+	if out.Count == 0 {
+		*out = records.Packed{Data: b.buffer[:0], Offset: r.Offset, BaseTime: at, MaxTime: r.Time}
+	}
+	out.Data = records.AppendWire(out.Data, (*records.Record)(r), at-out.BaseTime, int64(out.Count))
+	out.Count, out.Size, out.MaxTime = out.Count+1, len(out.Data), max(out.MaxTime, r.Time)
+	b.mixed = b.mixed || r.Packed != nil || r.Codec != records.Uncompressed || r.AppendTime
+}
+
+// readDisk is readFrames, unless the records are prepared. The rows from a seq on must be live.
+func (f *fetch) readDisk(ctx context.Context, p *fetchPart, from segment.Seq, last segment.Pos) (found bool) {
+	if b := f.prefetches.get(p.prefetchKey()).prepared; b != nil && b.from >= from && p.Count == 0 {
+		if p.More = !p.exempt && p.limit < b.part.limit && p.limit < p.maxBytes; p.More {
+			return true // the next response has space for it
+		}
+		if f.prefetches.takePrepared(p.prefetchKey(), b) && p.addPrepared(b) {
+			p.onDisk = last
+			return true
+		}
+	}
+	if found = p.readFrames(ctx, from, last); found && p.batch == (batchKind{}) {
+		p.onDisk = last
+	}
+	return found
+}
+
+func (p *fetchPart) addPrepared(b *preparedBatch) bool {
+	b.encode()
+	defer preparedBuffers.Put(b.buffer)
+	if b.mixed || b.batch.Count == 0 || b.part.bytes > p.limit || b.part.offset > p.End {
+		return false
+	}
+	p.add(wholeBatch(&b.batch), p.sizeOfBatch(&b.batch))
+	p.left, p.More = b.part.left, p.offset < p.End
+	return true
+}
+
+// putPrepared reports whether the offset had no prefetch, and there was memory for one.
+func (ps *prefetches) putPrepared(key prefetchKey, b *preparedBatch, limit int64) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if _, exists := ps.byKey[key]; exists || ps.bytes+preparedBytes > limit {
+		return false
+	}
+	ps.replace(key, &prefetch{prepared: b})
+	return true
+}
+
+// takePrepared reports whether no other fetch has taken b.
+func (ps *prefetches) takePrepared(key prefetchKey, b *preparedBatch) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.byKey[key].prepared != b {
+		return false
+	}
+	ps.replace(key, nil)
+	return true
+}

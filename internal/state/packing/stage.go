@@ -1,0 +1,59 @@
+package packing
+
+import (
+	"context"
+	"errors"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
+)
+
+// Stage is the value of statetable.RebuildPacked.
+type Stage string
+
+// The stages, in order.
+const (
+	Needed  Stage = "needed" // there is no record
+	Allowed Stage = "allowed"
+	Done    Stage = "done" // older releases refuse the catalog
+)
+
+// Read returns the deployment's stage.
+func Read(ctx context.Context, cat catalog.Catalog) (Stage, error) {
+	r, err := catalog.StateOf(cat).GetState(ctx, statetable.RebuildPacked)
+	if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, catalog.ErrNoState) {
+		return Needed, nil
+	}
+	return Stage(r.Value), err
+}
+
+// Allow precedes the creation of a deployment's first epoch.
+func Allow(ctx context.Context, cat catalog.Catalog) error {
+	_, err := catalog.StateOf(cat).UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildPacked, Value: []byte(Allowed)})
+	if errors.Is(err, catalog.ErrConflict) || errors.Is(err, catalog.ErrNoState) {
+		return nil
+	}
+	return err
+}
+
+// Apply upgrades a journaled catalog. It can be repeated. The error may be forgotten.ErrOlderProcess.
+func Apply(ctx context.Context, cat catalog.Catalog) error {
+	if _, err := forgotten.Apply(ctx, cat, forgotten.Batch{Exclude03: true}); err != nil {
+		return err
+	}
+	state := catalog.StateOf(cat)
+	set := func(key string, value Stage) catalog.StateChange {
+		return catalog.StateChange{Key: key, Value: []byte(value), Expect: catalog.AnyVersion}
+	}
+	// The exclusion must survive a rebuild before any writer finds Done.
+	err := journal.Batch(ctx, func(ctx context.Context) error {
+		_, err := state.UpdateState(ctx, set(statetable.RebuildAfter03, "true"), set(statetable.RebuildPacked, Allowed))
+		return err
+	})
+	if err == nil {
+		_, err = state.UpdateState(ctx, set(statetable.RebuildPacked, Done))
+	}
+	return err
+}
