@@ -103,7 +103,13 @@ func (f *fetch) readLocal(ctx context.Context, p *fetchPart, last segment.Pos) b
 	at, known := p.place()
 	disk, err := diskStart(ctx, p.open.log)
 	// A bookmark at the former end can be long before the partition's next row.
-	if err != nil || last.Less(disk) || at.behind && at.pos.Less(disk) || !known && (p.offset > 0 || !p.open.wasEmpty.Load()) {
+	if err != nil || last.Less(disk) || at.behind && at.pos.Less(disk) {
+		return false
+	}
+	if !known {
+		at.pos, known = p.seekOnDisk(ctx, disk, last)
+	}
+	if !known && (p.offset > 0 || !p.open.wasEmpty.Load()) {
 		return false
 	}
 	from := disk.Seq
@@ -121,6 +127,32 @@ func (f *fetch) readLocal(ctx context.Context, p *fetchPart, last segment.Pos) b
 	}
 	live := f.checkedLive(p.open)
 	return live != nil && f.readDisk(ctx, p, max(from, live.from), last)
+}
+
+// seekOnDisk bisects the frames between two positions for the part's offset. The row that it finds
+// can be a deleted one, also of an earlier topic.
+func (p *fetchPart) seekOnDisk(ctx context.Context, first, last segment.Pos) (at segment.Pos, found bool) {
+	for lo, hi, mid := first.Seq, last.Seq, first.Seq; lo <= hi && !found; mid = lo + (hi-lo)/2 {
+		later := false
+		err := p.open.log.Topics().ReadFrames(ctx, p.open.stream, mid, hi, func(f *segment.Frame) bool {
+			o, _ := f.Origin() // ReadFrames has checked it
+			if ahead := p.offset - firstOffset(f, 0); ahead >= 0 {
+				at = segment.Pos{Epoch: last.Epoch, Seq: segment.Seq(o.First) + segment.Seq(ahead)}
+				later, found, lo = true, at.Seq <= segment.Seq(o.Last), segment.Seq(o.Last+1)
+			}
+			return false
+		})
+		if err != nil {
+			break
+		}
+		if !later {
+			hi = mid - 1
+		}
+	}
+	if !found {
+		return segment.Pos{}, false
+	}
+	return at, true
 }
 
 func (p *fetchPart) readFrames(ctx context.Context, from segment.Seq, last segment.Pos) (found bool) {

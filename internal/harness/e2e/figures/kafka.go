@@ -22,10 +22,11 @@ import (
 // kafkaBench is one run of the comparison with Apache Kafka.
 type kafkaBench struct {
 	*s3Bench
-	rounds int
-	setups []setup
-	apache *apachekafka.Broker
-	client *net.TCPAddr
+	scratch string // a directory on a disk
+	rounds  int
+	setups  []setup
+	apache  *apachekafka.Broker
+	client  *net.TCPAddr
 
 	topics  int           // how many were created
 	warmed  time.Duration // how long the JVMs have run unmeasured loads

@@ -60,6 +60,7 @@ func (b *kafkaBench) withJVMs(ctx context.Context, work func() error) (err error
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	b.scratch = dir
 	source := filepath.Join(dir, "KafkaBench.java")
 	if err := os.WriteFile(source, javaSource, 0o600); err != nil {
 		return err

@@ -116,16 +116,21 @@ func tunedProducer(codec string) map[string]string {
 	return map[string]string{"batch.size": "500000", "linger.ms": "20", "max.request.size": "8000000", "buffer.memory": "134217728", "compression.type": codec}
 }
 
-// pacedLoad sends 30 MB/s before compression.
-func pacedLoad(ctx context.Context, t *trial) error {
-	r, err := t.java(ctx, javaJob{Operation: opFill, Seconds: 20, Rate: 137_000, Settings: tunedProducer("zstd")})
-	if err != nil {
-		return err
+// pacedLoad sends 30 MB/s before compression. It starts after each shard's first upload, which precedes mirroring.
+func pacedLoad(ctx context.Context, t *trial) (err error) {
+	var r javaResult
+	var fallbacks [2]float64
+	for i, seconds := range []float64{0.1, 20} {
+		if r, err = t.java(ctx, javaJob{Operation: opFill, Seconds: seconds, Rate: 137_000, Settings: tunedProducer("zstd")}); err != nil {
+			return err
+		}
+		if fallbacks[i], err = t.site.metric(ctx, t.server, "strandline_mirror_fallbacks_total"); err != nil {
+			return err
+		}
 	}
-	fallbacks, err := t.site.metric(ctx, t.server, "strandline_mirror_fallbacks_total")
 	t.note(figure{name: "paced zstd batches: MB/s"}, r.rate())
-	t.note(figure{name: "paced zstd batches: fallbacks to the bucket"}, fallbacks)
-	return err
+	t.note(figure{name: "paced zstd batches: fallbacks to the bucket"}, fallbacks[1]-fallbacks[0])
+	return nil
 }
 
 func (l largeBatches) run(ctx context.Context, t *trial) error {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -73,7 +74,9 @@ func (t *trial) run(ctx context.Context, group []workload) error {
 	}
 	if t.setup == plainUp {
 		return t.deploy(ctx, defaultShards, func(ctx context.Context, d *deployment) (err error) {
-			if d.disks, err = tempDirOnDisk(); err != nil {
+			// They are deleted at the end, because ext4 creates files slowly after many were deleted.
+			defer func() { d.disks = "" }()
+			if d.disks, err = os.MkdirTemp(t.scratch, "up-*"); err != nil {
 				return err
 			}
 			d.catalog = ""
