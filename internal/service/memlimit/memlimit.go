@@ -3,6 +3,7 @@ package memlimit
 import (
 	"cmp"
 	"math"
+	"os"
 	"runtime"
 	"runtime/debug"
 
@@ -38,10 +39,16 @@ func (h Heap) Share(n, most int64) int64 {
 	return min(max(int64(h)/n, 1<<20), most)
 }
 
-// Ballast returns memory for a server to keep alive and never touch, so that it is not resident.
-// The collector runs whenever the heap has doubled. Without ballast that is every 4 MiB, or every
-// thousand requests.
-func (h Heap) Ballast() []byte { return make([]byte, h.Share(64, 16<<20)) }
+// PaceCollector returns ballast for a server to keep alive and never touch, so that it is not resident.
+// Without it the collector runs every 4 MiB, or every thousand requests. If nothing else bounds
+// the heap, it may grow by half between collections, instead of doubling.
+func (h Heap) PaceCollector() (ballast []byte) {
+	if h != 0 || os.Getenv("GOGC") != "" {
+		return make([]byte, h.Share(64, 16<<20))
+	}
+	debug.SetGCPercent(50)
+	return make([]byte, 48<<20)
+}
 
 // tasks returns a concurrency of one per so many bytes of heap, from 1 to most.
 func (h Heap) tasks(per Heap, most int) int {

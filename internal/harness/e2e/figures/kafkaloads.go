@@ -206,8 +206,8 @@ func steadyLoad(ctx context.Context, t *trial) error {
 		t.note(figure{name: fmt.Sprintf("%s: minute %d, MB/s", t.topic, i+1), peer: short.name, ratios: short.ratios}, rate)
 	}
 	t.note(figure{name: t.topic + ": CPU s/GB"}, cpu)
-	t.note(figure{name: t.topic + ": uncompacted slots, at most"}, slices.Max(slots))
-	t.note(figure{name: t.topic + ": uncompacted slots, at the end"}, slots[len(slots)-1])
+	t.note(figure{name: t.topic + ": oldest uncompacted slot, at most, s"}, slices.Max(slots))
+	t.note(figure{name: t.topic + ": oldest uncompacted slot, at the end, s"}, slots[len(slots)-1])
 	objects, err := t.countObjects(ctx)
 	if err == nil {
 		t.note(figure{name: t.topic + ": objects in the bucket"}, objects)
@@ -215,9 +215,9 @@ func steadyLoad(ctx context.Context, t *trial) error {
 	return err
 }
 
-// watchSlots counts the uncompacted slots every second, and once more when loading ends.
+// watchSlots takes the age of the oldest uncompacted slot every second, and once more when loading ends.
 // It reads the catalog, because the metric is cached for 15 seconds.
-func (t *trial) watchSlots(ctx, loading context.Context) (counts []float64, err error) {
+func (t *trial) watchSlots(ctx, loading context.Context) (ages []float64, err error) {
 	var cat catalog.Catalog
 	if t.setup == plainUp {
 		cat, err = sqlite.Open(ctx, sqlite.Options{Path: filepath.Join(t.site.writerDir(0), "catalog.db"), ReadOnly: true})
@@ -234,13 +234,15 @@ func (t *trial) watchSlots(ctx, loading context.Context) (counts []float64, err 
 		if err != nil {
 			return nil, err
 		}
-		var sum float64
+		var oldest float64
 		for _, c := range chains {
-			sum += float64(c.AbsorbedEnd - c.Rewritten)
+			if !c.TransitSince.IsZero() {
+				oldest = max(oldest, time.Since(c.TransitSince).Seconds())
+			}
 		}
-		counts = append(counts, sum)
+		ages = append(ages, oldest)
 	}
-	return counts, nil
+	return ages, nil
 }
 
 func (t *trial) countObjects(ctx context.Context) (n float64, err error) {
