@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/packing"
@@ -27,7 +29,7 @@ func (a *app) upgradeCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "upgrade",
-		Short: "Let a deployment from version 0.3.0 or earlier keep the compression of Kafka batches",
+		Short: "Let an older deployment keep the compression of Kafka batches",
 		Long: "Run it once, after all processes and all programs that read the bucket have this version. It rewrites no data, needs no restart, and cannot be undone. " +
 			"A deployment that this version created does not need it.",
 		Args: cobra.NoArgs,
@@ -56,9 +58,13 @@ func (a *app) upgrade(ctx context.Context, t *tier, yes bool) error {
 	if !yes && !a.confirmed(ctx, "Upgrade the deployment?") {
 		return usage("nothing was changed: pass --yes to confirm")
 	}
+	// PostgreSQL shows the release of a session only once that is a second old.
+	if err := wakeup.Wait(ctx, time.Second); err != nil {
+		return err
+	}
 	err := packing.Apply(ctx, t.Catalog)
 	if errors.Is(err, forgotten.ErrOlderProcess) {
-		return errors.New("a process of an older release uses the catalog; upgrade or stop it first")
+		return fmt.Errorf("nothing was changed: %w; upgrade or stop it first", err)
 	}
 	return err
 }
