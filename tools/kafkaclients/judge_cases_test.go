@@ -62,9 +62,6 @@ var cases = []script{
 		s.ask(&kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "77"}}})
 	}},
 	{"A null config in a new topic", func(s *session) { s.create("a", 1, kmsg.CreateTopicsRequestTopicConfig{Name: "retention.ms"}) }},
-	{"cleanup.policy=compact", func(s *session) {
-		s.create("a", 1, kmsg.CreateTopicsRequestTopicConfig{Name: "cleanup.policy", Value: new("compact")})
-	}},
 	{onlyInKafka3, func(s *session) {
 		s.create("a", 1, kmsg.CreateTopicsRequestTopicConfig{Name: "message.format.version", Value: new("3.0-IV1")})
 		s.create("b", 1, kmsg.CreateTopicsRequestTopicConfig{Name: "remote.storage.enable", Value: new("true")})

@@ -232,16 +232,16 @@ func TestTransactionsAreRefused(t *testing.T) {
 	}, transactions)
 }
 
-func TestCompactionIsRefused(t *testing.T) {
+func TestCleanupPolicyIsChecked(t *testing.T) {
 	t.Parallel()
 	eachClient(t, up(t), func(t *testing.T, c entry, j job) {
-		j.Configs = map[string]string{"cleanup.policy": "compact"}
+		j.Configs = map[string]string{"cleanup.policy": "never"}
 		want := `cleanup\.policy`
 		if !c.has(errorTexts) {
 			want = "INVALID_CONFIG"
 		}
 		refused(t, c.createTopic(deadline(t), j), want)
-		j.Configs["cleanup.policy"] = "delete"
+		j.Configs["cleanup.policy"] = "compact"
 		must(t, c.createTopic(deadline(t), j))
 	}, admin)
 }

@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/timetext"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // Forever is the age of a rule that exempts its streams from expiry.
@@ -76,9 +78,22 @@ func (c RuleChange) applyTo(rules catalog.PrefixRules) (catalog.PrefixRules, err
 	return e.stored(), err
 }
 
+// applyChecked is applyTo, but refuses a change that would let a compacted topic expire. A topic that
+// gets that policy meanwhile also writes the rules, so the caller's update then conflicts.
+func (m *Manager) applyChecked(ctx context.Context, c RuleChange, rules catalog.PrefixRules) (catalog.PrefixRules, error) {
+	name, err := topic.ExemptedAt(ctx, m.state, rules, c.Prefix)
+	if err != nil {
+		return nil, err
+	}
+	if name != "" && (c.Remove && strings.HasSuffix(c.Prefix, "/") || !c.Remove && c.Age != Forever) {
+		return nil, fmt.Errorf("%w: topic %q is compacted and never expires; to allow that, run strandline topics alter %s --set cleanup.policy=compact,delete", ErrInvalid, name, name)
+	}
+	return c.applyTo(rules)
+}
+
 // ChangeRule stores a change. It takes effect at the next run of Expire.
 func (m *Manager) ChangeRule(ctx context.Context, c RuleChange) error {
-	err := m.updateRules(ctx, c.applyTo)
+	err := m.updateRules(ctx, func(rules catalog.PrefixRules) (catalog.PrefixRules, error) { return m.applyChecked(ctx, c, rules) })
 	if errors.Is(err, ErrNoRule) {
 		return cmp.Or(m.resumeDelete(ctx, catalog.PrefixRulesKey), err)
 	}
@@ -125,7 +140,7 @@ func (m *Manager) PreviewRule(ctx context.Context, c RuleChange) (Expiring, erro
 	if err != nil {
 		return Expiring{}, err
 	}
-	after, err := c.applyTo(before)
+	after, err := m.applyChecked(ctx, c, before)
 	if err != nil {
 		return Expiring{}, err
 	}

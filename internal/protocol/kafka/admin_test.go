@@ -44,7 +44,7 @@ func TestAdministration(t *testing.T) {
 			{Topic: "t", NumPartitions: 2, ReplicationFactor: 3, Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: config, Value: &value}}},
 		}}).Topics[0]
 	}
-	for config, value := range map[string]string{"cleanup.policy": "compact", "segment.bytes": "big"} {
+	for config, value := range map[string]string{"cleanup.policy": "never", "segment.bytes": "big"} {
 		if got := create(config, value); got.ErrorCode != codeInvalidConfig || !strings.Contains(*got.ErrorMessage, config) {
 			t.Errorf("%s: %+v", config, got)
 		}

@@ -44,9 +44,6 @@ func errorCode(err error) int16 {
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return r.code
 	}
-	if _, ok := errors.AsType[*topics.TimestampError](err); ok {
-		return codeInvalidTimestamp
-	}
 	is := func(kinds ...error) bool {
 		return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 	}
@@ -65,12 +62,16 @@ func errorCode(err error) int16 {
 		return codeInvalidTopic
 	case is(topics.ErrTopicExists):
 		return codeTopicAlreadyExists
-	case is(topics.ErrPartitionLimit, topics.ErrRuleLimit):
+	case is(topics.ErrPartitionLimit, topics.ErrRuleLimit, topics.ErrCompacted):
 		return codePolicyViolation
 	case is(topics.ErrPartitions):
 		return codeInvalidPartitions
 	case is(topics.ErrTopicConfig):
 		return codeInvalidConfig
+	case is(topics.ErrTimestamp):
+		return codeInvalidTimestamp
+	case is(topic.ErrNoKey):
+		return codeInvalidRecord
 	case is(topics.ErrOffsetRange):
 		return codeOffsetOutOfRange
 	case is(topic.ErrSequence):

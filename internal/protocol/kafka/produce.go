@@ -251,10 +251,9 @@ func (s *Server) awaitBatch(ctx context.Context, topicName string, p *producedPa
 		part.BaseOffset, part.ErrorMessage = -1, errorMessage(p.err)
 		part.ErrorCode = s.report(kmsg.Produce, topicName, produceCode(p.err), p.err)
 	}
-	if refused, ok := errors.AsType[*topics.TimestampError](p.err); ok {
-		reason := new("the timestamp is out of range")
-		for _, i := range refused.Records {
-			part.ErrorRecords = append(part.ErrorRecords, kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: i, ErrorMessage: reason})
+	if refused, ok := errors.AsType[*topics.RecordError](p.err); ok {
+		for n, i := range refused.Records {
+			part.ErrorRecords = append(part.ErrorRecords, kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: i, ErrorMessage: new(refused.Causes[n].Error())})
 		}
 	}
 	switch part.ErrorCode {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -65,6 +66,7 @@ func (r *run) checkGaps(ctx context.Context) error {
 	if gap {
 		r.caveat(lostRecordNote)
 	}
+	topic.RestoreExemptions(r.state)
 	return r.holdExpiry(gap)
 }
 

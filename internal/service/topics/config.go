@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // TopicConfig is one setting of a topic.
@@ -66,8 +67,8 @@ func (o overrides) apply(changes []ConfigChange) error {
 			return fmt.Errorf("%w: %.64s=%.64s: %s", ErrTopicConfig, c.Name, c.Value, advice)
 		}
 	}
-	if o.number("min.compaction.lag.ms", 0) > o.number("max.compaction.lag.ms", math.MaxInt64) {
-		return fmt.Errorf("%w: min.compaction.lag.ms exceeds max.compaction.lag.ms; lower it", ErrTopicConfig)
+	if least, most := o.number(topic.MinLagConfig, 0), o.number(topic.MaxLagConfig, math.MaxInt64); least > most {
+		return fmt.Errorf("%w: %s=%d: use a whole number from 0 to %d, or raise %s", ErrTopicConfig, topic.MinLagConfig, least, most, topic.MaxLagConfig)
 	}
 	return nil
 }
@@ -122,8 +123,13 @@ func (c ConfigChange) editList(list string) string {
 	return strings.Join(items, ",")
 }
 
-// keepsAll reports an empty cleanup policy, which suspends both limits of retention.
-func (o overrides) keepsAll() bool { return o.value(cleanupConfig) == "" }
+// keepsAll reports a cleanup policy without delete, which suspends both limits of retention.
+func (o overrides) keepsAll() bool { return !topic.Expires(o) }
+
+func (o overrides) compacts() bool { return topic.Compacts(o) }
+
+// onlyCompacts reports the policy that nothing may override.
+func (o overrides) onlyCompacts() bool { return o.compacts() && o.keepsAll() }
 
 // age is that of the topic's retention rule, or 0 if it needs none.
 func (o overrides) age() time.Duration {
@@ -154,7 +160,7 @@ func (o overrides) timeLimits() (before, after int64) {
 // excludes03 reports whether release 0.3.0 would ignore a config that has an effect.
 func (o overrides) excludes03() bool {
 	before, after := o.timeLimits()
-	return min(before, after) < math.MaxInt64 || o.sizeLimit() >= 0 || o.keepsAll() || o[timeTypeConfig] == logAppendTime || o[maxMessageConfig] == "0"
+	return min(before, after) < math.MaxInt64 || o.sizeLimit() >= 0 || o.keepsAll() || o.compacts() || o[timeTypeConfig] == logAppendTime || o[maxMessageConfig] == "0"
 }
 
 func (r Definition) maxMessageBytes() int {
@@ -169,7 +175,7 @@ func (r Definition) overrides(age time.Duration) overrides {
 	if r.MaxMessageBytes != 0 {
 		o[maxMessageConfig] = strconv.Itoa(r.MaxMessageBytes)
 	}
-	if o.age() == age {
+	if o.age() == age || o.onlyCompacts() {
 		return o
 	}
 	if o.keepsAll() {

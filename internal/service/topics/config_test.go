@@ -94,7 +94,7 @@ func TestConfigsWithAnEffectWaitForOlderProcesses(t *testing.T) {
 		x.start().create("orders", 1)
 		x.Cat = withOlderProcess{verbs.Forward(x.Cat)}
 		s := x.command()
-		for name, value := range (overrides{retentionBytesConfig: "0", timeTypeConfig: logAppendTime, timeAfterConfig: "1", timeDifferenceConfig: "1", maxMessageConfig: "0"}) {
+		for name, value := range (overrides{cleanupConfig: "compact,delete", retentionBytesConfig: "0", timeTypeConfig: logAppendTime, timeAfterConfig: "1", timeDifferenceConfig: "1", maxMessageConfig: "0"}) {
 			x.Want(setConfig(t, s, name, value), ErrTopicConfig)
 		}
 		harmless := overrides{retentionBytesConfig: "-1", retentionConfig: "1", maxMessageConfig: "99", "segment.ms": "1"}
@@ -205,8 +205,8 @@ func TestTimestampLimits(t *testing.T) {
 	for _, ms := range []int64{989, 990, -1, 1020, 1021} {
 		records = append(records, topic.Record{Time: ms * 1e6})
 	}
-	err := overrides{timeBeforeConfig: "10", timeDifferenceConfig: "20"}.applyTimes("t", records, time.UnixMilli(1000))
-	if refused, ok := errors.AsType[*TimestampError](err); !ok || !slices.Equal(refused.Records, []int32{0, 4}) {
+	err := overrides{timeBeforeConfig: "10", timeDifferenceConfig: "20"}.checkRecords("t", records, time.UnixMilli(1000))
+	if refused, ok := errors.AsType[*RecordError](err); !ok || !slices.Equal(refused.Records, []int32{0, 4}) {
 		t.Errorf("%#v", err)
 	}
 }

@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // The configs that have an effect.
 const (
-	cleanupConfig        = "cleanup.policy"
+	cleanupConfig        = topic.PolicyConfig
 	maxMessageConfig     = "max.message.bytes"
 	retentionConfig      = "retention.ms"
 	retentionBytesConfig = "retention.bytes"
@@ -51,7 +53,7 @@ type configSpec struct {
 // configs are those that Kafka 4.3 describes. Two defaults differ from Kafka's, which would delete
 // or refuse records: retention.ms and message.timestamp.after.max.ms.
 var configs = map[string]configSpec{
-	cleanupConfig:        {configValues{List, "delete; compacted topics are not supported", parsePolicy}, "delete", "log.cleanup.policy"},
+	cleanupConfig:        {configValues{List, "delete, compact or compact,delete", parsePolicy}, "delete", "log.cleanup.policy"},
 	maxMessageConfig:     {ints(0, math.MaxInt32), strconv.Itoa(defaultMaxMessageBytes), "message.max.bytes"},
 	retentionConfig:      {longs(-1), "-1", ""},
 	retentionBytesConfig: {byteLimits(), "-1", "log.retention.bytes"},
@@ -59,11 +61,15 @@ var configs = map[string]configSpec{
 	timeAfterConfig:      {longs(0), unlimited, "log.message.timestamp.after.max.ms"},
 	timeBeforeConfig:     {longs(0), unlimited, "log.message.timestamp.before.max.ms"},
 
+	topic.DeleteRetentionConfig: {longs(0), "86400000", "log.cleaner.delete.retention.ms"},
+	topic.MinLagConfig:          {longs(0), "0", "log.cleaner.min.compaction.lag.ms"},
+	topic.MaxLagConfig:          {longs(1), unlimited, "log.cleaner.max.compaction.lag.ms"},
+	topic.DirtyRatioConfig:      {configValues{Double, "0 to 1", parseRatio}, "0.5", "log.cleaner.min.cleanable.ratio"},
+
 	"compression.gzip.level":                  {configValues{Int, "1 to 9, or -1", parseGzipLevel}, "-1", "compression.gzip.level"},
 	"compression.lz4.level":                   {ints(1, 17), "9", "compression.lz4.level"},
 	compressionConfig:                         {oneOf("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"), "producer", "compression.type"},
 	"compression.zstd.level":                  {ints(-1<<17, 22), "3", "compression.zstd.level"},
-	"delete.retention.ms":                     {longs(0), "86400000", "log.cleaner.delete.retention.ms"},
 	"file.delete.delay.ms":                    {longs(0), "60000", "log.segment.delete.delay.ms"},
 	"flush.messages":                          {longs(1), unlimited, "log.flush.interval.messages"},
 	"flush.ms":                                {longs(0), unlimited, ""},
@@ -72,9 +78,6 @@ var configs = map[string]configSpec{
 	"leader.replication.throttled.replicas":   {replicas, "", ""},
 	"local.retention.bytes":                   {longs(-2), "-2", "log.local.retention.bytes"},
 	"local.retention.ms":                      {longs(-2), "-2", "log.local.retention.ms"},
-	"max.compaction.lag.ms":                   {longs(1), unlimited, "log.cleaner.max.compaction.lag.ms"},
-	"min.cleanable.dirty.ratio":               {configValues{Double, "0 to 1", parseRatio}, "0.5", "log.cleaner.min.cleanable.ratio"},
-	"min.compaction.lag.ms":                   {longs(0), "0", "log.cleaner.min.compaction.lag.ms"},
 	"min.insync.replicas":                     {ints(1, math.MaxInt32), "1", "min.insync.replicas"},
 	"preallocate":                             {booleans, "false", "log.preallocate"},
 	"remote.log.copy.disable":                 {booleans, "false", ""},
@@ -157,8 +160,15 @@ func splitList(text string) (items []string) {
 }
 
 func parsePolicy(text string) (string, bool) {
-	policy := strings.Join(slices.Compact(splitList(text)), ",")
-	return policy, text == "" || policy == "delete"
+	var policies []string
+	for _, p := range splitList(text) {
+		if p != "delete" && p != "compact" {
+			return "", text == ""
+		} else if !slices.Contains(policies, p) {
+			policies = append(policies, p)
+		}
+	}
+	return strings.Join(policies, ","), true
 }
 
 func parseGzipLevel(text string) (string, bool) {

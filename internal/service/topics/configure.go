@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // editPage is how many topics one transaction creates or configures.
@@ -146,7 +147,7 @@ func (e *topicEdit) scopes() []string {
 	for _, c := range e.Changes {
 		o.change(c) // an invalid one is reported later
 	}
-	if e.create == nil || o.age() != 0 || o.sizeLimit() >= 0 {
+	if e.create == nil || o.age() != 0 || o.sizeLimit() >= 0 || o.compacts() {
 		return []string{access.Admin}
 	}
 	return []string{access.Admin, access.Append}
@@ -195,6 +196,11 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 	}
 	if err := cmp.Or(o.apply(e.Changes), refusal); err != nil {
 		return nil, err
+	}
+	if o.onlyCompacts() {
+		if found := topic.PartitionRules(rules, e.streams); found != nil {
+			return nil, fmt.Errorf("%w: %s=compact: a retention rule would expire records of topic %q; first run strandline retention rm %s", ErrTopicConfig, cleanupConfig, e.Name, found[0])
+		}
 	}
 	rec.setOverrides(o)
 	// An unchanged rule is written too, because its journal entry may have failed the last time.

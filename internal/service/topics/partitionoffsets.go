@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"golang.org/x/sync/errgroup"
 
@@ -24,6 +25,12 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 	open, err := s.openPartition(ctx, access.Admin, p)
 	if err != nil {
 		return -1, err
+	}
+	// The partition's copy of the policy can be a second old.
+	if rec, err := s.Definition(ctx, p.Topic); err != nil {
+		return -1, err
+	} else if rec.Configs.onlyCompacts() {
+		return -1, fmt.Errorf("%w: to delete records of %q, produce tombstones, or set %s=compact,delete", ErrCompacted, p.Topic, cleanupConfig)
 	}
 	v, err := open.view(ctx)
 	if err == nil && (before == Latest || before > v.end.Next) {

@@ -30,7 +30,7 @@ type Produce struct {
 // without waiting for the disk. Under backpressure it blocks until ctx ends, and during a reshard
 // until the next epoch is served. It keeps none of the records' bytes.
 //
-// After an error, nothing was stored. Its kinds are ErrNoTopic, ErrNoTopicID, *TimestampError, access.ErrForbidden,
+// After an error, nothing was stored. Its kinds are ErrNoTopic, ErrNoTopicID, *RecordError, access.ErrForbidden,
 // topic.ErrSequence, topic.ErrProducerEpoch, localtier.ErrTooLarge, localtier.ErrInvalid,
 // localtier.ErrBackpressure, those of broker.Moved and broker.LogStopped, and those of the catalog and the bucket.
 func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error) {
@@ -47,7 +47,7 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 			return nil, err
 		}
 		rec, b := open.record.Load(), p.Batch
-		if err := rec.Configs.applyTimes(p.Topic, b.Records, time.Now()); err != nil {
+		if err := rec.Configs.checkRecords(p.Topic, b.Records, time.Now()); err != nil {
 			return nil, err
 		}
 		if b.Packed != nil && !s.keepsCompression(ctx, rec.Configs, b.Packed.Codec) {

@@ -16,8 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
-// topicsChangedKey gets a new value with every change of a topic, so that writers poll one record.
-const topicsChangedKey = statetable.Kafka + "changed"
+const topicsChangedKey = topic.ChangedKey
 
 // Definition is a topic in the state table. The zero value is none.
 type Definition struct {

@@ -25,6 +25,7 @@ var (
 	ErrTopicDeleting = errors.New("the topic is being deleted")
 	ErrPartitions    = errors.New("invalid partition count")
 	ErrTopicConfig   = errors.New("invalid topic config")
+	ErrCompacted     = errors.New("the topic is compacted")
 	ErrRuleLimit     = streamops.ErrRuleLimit
 	ErrOffsetRange   = errors.New("offset out of range")
 	ErrNoLeader      = errors.New("no writer with a Kafka listener serves the shard")

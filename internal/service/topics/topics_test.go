@@ -68,7 +68,7 @@ func TestTopicIsUsableAtOnceOnEveryWriter(t *testing.T) {
 func TestTopicConfigs(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		ctx, w := t.Context(), x.start()
-		for name, value := range map[string]string{"cleanup.policy": "compact", "retention.bytes": "1k", "retention.ms": "soon", "max.message.bytes": "-1", "colour": "red"} {
+		for name, value := range map[string]string{"cleanup.policy": "compact,never", "retention.bytes": "1k", "retention.ms": "soon", "max.message.bytes": "-1", "colour": "red"} {
 			x.Want(sitetest.ErrOf(w.CreateTopic(ctx, NewTopic{Name: "orders", Partitions: 1, Configs: map[string]string{name: value}})), ErrTopicConfig)
 		}
 		x.Want(sitetest.ErrOf(w.CreateTopic(ctx, NewTopic{Name: "orders"})), ErrPartitions)
