@@ -11,6 +11,7 @@ import (
 const (
 	Arrivals   = "arrivals/"
 	Clean      = "clean/"
+	Cleaned    = "cleaned/"
 	Cursors    = "cursors/"
 	Deleted    = "deleted/"
 	Drain      = "drain/"
@@ -82,6 +83,7 @@ type Family struct {
 var Families = []Family{
 	{Arrivals, Journaled},
 	{Clean, Transient},
+	{Cleaned, Transient},
 	{Cursors, Journaled},
 	{Deleted, Journaled},
 	{Drain, Transient},
