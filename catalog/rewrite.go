@@ -63,6 +63,9 @@ type Run struct {
 	// Bytes, those of First to Last. Its PrevLast counts where it begins inside its first ref:
 	// the row before First, which live_from cut off.
 	New Ref
+	// Cleaned means that New has new or merged gaps. Those cannot be divided exactly, so the commit
+	// fails with ErrConflict if a trim has reached New meanwhile.
+	Cleaned bool
 }
 
 // Rewrite is a commit of the one mover.

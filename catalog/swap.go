@@ -145,6 +145,9 @@ func PlanSwap(run *Run, liveFrom segment.Pos, standing func(segment.Pos) *Ref) (
 	if len(live) == 0 {
 		return sw, nil
 	}
+	if run.Cleaned && run.New.FirstPos().Less(liveFrom) {
+		return Swap{}, Conflict(verb, "no trim during a cleaning", run.New.FirstPos(), liveFrom)
+	}
 	sw.Replaced = &live[0]
 	sw.Retired = append(sw.Retired, live[1:]...)
 	err := sw.commit(run, live, &left, liveFrom)

@@ -21,6 +21,7 @@ func isCorrupt(err error) bool {
 type span struct {
 	ref   *catalog.Ref
 	whole bool // the read began at or before the ref's first row
+	gaps  bool // the current chunk has cleaned rows
 	rows  uint64
 	sum   uint64
 	last  segment.Seq

@@ -300,7 +300,7 @@ func (rd *reading) deliver(ctx context.Context, sp *span, pc *piece, raw []byte)
 	if sp.ref != pc.ref {
 		sp.begin(pc.ref, next)
 	}
-	if pc.alone {
+	if sp.gaps = pc.chunk.Codec.HasGaps(); pc.alone {
 		sp.whole = false
 		if err := pc.verify(raw); err != nil {
 			return sp.corrupt(next, err.Error())

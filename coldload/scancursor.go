@@ -76,11 +76,14 @@ func (m *merge) parseFrame(ctx context.Context, c *cursor) error {
 	if err != nil {
 		return err
 	}
-	_, first, rows, err := segment.BatchSpan(payload)
+	o, err := (&segment.Frame{Payload: payload}).Origin()
 	if err != nil {
 		return m.corrupt(&c.piece, err.Error())
 	}
-	c.held.frameLen, c.held.first, c.held.last = n, first, first+segment.Seq(rows)-1
+	if o.Gap { // seek passes it as a frame that ends with the previous one
+		o.Last = uint64(c.held.passed)
+	}
+	c.held.frameLen, c.held.first, c.held.last = n, segment.Seq(o.First), segment.Seq(o.Last)
 	return nil
 }
 

@@ -235,7 +235,7 @@ func (p *piece) verify(raw []byte) error {
 		return err
 	}
 	if t.Rows > 0 { // TallyFrames has checked that all frames are of one stream
-		stream, _, _, err := segment.BatchSpan(raw[segment.FrameHeaderBytes:segment.FrameLen(raw)])
+		stream, err := streamOf(raw)
 		if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -19,6 +20,9 @@ import (
 func (r *Reader) TailStart(ctx context.Context, stream string, from segment.Pos, b Bounds, n int) (start segment.Pos, rows int, err error) {
 	for range r.cfg.Replans {
 		s := tailSearch{reader: r, stream: stream, from: from, bounds: b, want: n}
+		if w := records.WatcherOf(ctx); w != nil && w.Gaps {
+			s.gaps = w
+		}
 		if err = s.run(ctx); !errors.Is(err, mirror.ErrAbsorbed) && (!s.started || !isGone(err) && !isTrimmed(err)) {
 			return s.start, s.found, err
 		}
@@ -39,6 +43,7 @@ type tailSearch struct {
 	from   segment.Pos
 	bounds Bounds
 	want   int
+	gaps   *records.Watcher // nil unless cleaned rows count
 
 	started bool
 	last    segment.Pos // the highest position not searched yet
@@ -143,6 +148,8 @@ func (s *tailSearch) countUnread(c *segment.Chunk, floor segment.Seq) bool {
 	switch {
 	case missing == 0 || first > last || !times.overlaps(c.MinTime, c.MaxTime):
 		return true
+	case c.Codec.HasGaps() && s.gaps == nil:
+		return false
 	case uint64(c.Last-c.First)+1 == c.Rows && times.covers(c.MinTime, c.MaxTime): // consecutive seqs
 		rows = min(missing, uint64(last-first)+1)
 		first = last + 1 - segment.Seq(rows)
@@ -158,14 +165,22 @@ func (s *tailSearch) countByReading(ctx context.Context, c *segment.Chunk, floor
 	// A read that reaches its limit keeps the chunk, so the caller does not download it again.
 	b.To, b.Limit = segment.Pos{Epoch: c.Epoch, Seq: min(c.Last, s.last.Seq)}, int(c.Rows) //nolint:gosec // a chunk has at most 64 MiB
 	var seqs []segment.Seq
+	gaps := map[segment.Seq]segment.Gap{}
 	for row, err := range s.reader.RowsWithin(ctx, s.stream, segment.Pos{Epoch: c.Epoch, Seq: max(c.First, floor)}, b) {
 		if err != nil {
 			return err
 		}
-		seqs = append(seqs, row.Seq)
+		if seqs = append(seqs, row.Seq); s.gaps != nil && s.gaps.Gap {
+			gaps[row.Seq] = segment.Gap{Tally: segment.Tally{First: row.Seq, Last: segment.Seq(s.gaps.Last), Rows: uint64(s.gaps.Count)}}
+		}
 	}
-	if rows := min(len(seqs), s.want-s.found); rows > 0 {
-		s.start, s.found = segment.Pos{Epoch: c.Epoch, Seq: seqs[len(seqs)-rows]}, s.found+rows
+	for i := len(seqs) - 1; i >= 0 && s.found < s.want; i-- {
+		first, rows := seqs[i], 1
+		if g, ok := gaps[first]; ok {
+			rows = min(int(g.Rows), s.want-s.found)
+			first = g.Seq(g.Rows - uint64(rows))
+		}
+		s.start, s.found = segment.Pos{Epoch: c.Epoch, Seq: first}, s.found+rows
 	}
 	return nil
 }

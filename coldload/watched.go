@@ -22,7 +22,10 @@ func (p *piece) leavePacked() {
 // deliverWatched is deliver for a watcher, which may be nil.
 func (s *span) deliverWatched(w *records.Watcher, raw []byte, next, to segment.Seq, yield func(Row) bool) (_ segment.Seq, more bool, _ error) {
 	if w == nil {
-		return s.deliver(raw, next, to, yield)
+		if !s.gaps {
+			return s.deliver(raw, next, to, yield)
+		}
+		w = new(records.Watcher)
 	}
 	defer func() { w.Origin = records.Origin{} }()
 	for more = true; more && len(raw) > 0; {
@@ -37,9 +40,12 @@ func (s *span) deliverWatched(w *records.Watcher, raw []byte, next, to segment.S
 		if first < s.ref.First || last > min(s.ref.Last, to) {
 			w.Data = nil
 		}
-		if w.Data != nil && (last < next || w.Whole && first >= next) {
+		switch {
+		case w.Gap:
+			next, more, err = s.deliverGap(w, &f, next, to, yield)
+		case w.Data != nil && (last < next || w.Whole && first >= next):
 			next, more, err = s.deliverWhole(raw[:n], next, yield)
-		} else {
+		default:
 			next, more, err = s.deliver(raw[:n], next, to, yield)
 		}
 		if raw = raw[n:]; err != nil {

@@ -20,6 +20,9 @@ func EncodeChunk(room *[]byte, meta *Chunk, raw []byte) (stored []byte, err erro
 	if len(raw) == 0 || len(raw) > ChunkRawMax {
 		return nil, fmt.Errorf("%w: chunk of %d raw bytes, 1 to %d", ErrTooLarge, len(raw), ChunkRawMax)
 	}
+	if hasGap(raw) {
+		return encodeCleaned(room, meta, raw)
+	}
 	if hasPacked(raw) {
 		return encodePacked(room, meta, raw)
 	}
@@ -72,6 +75,11 @@ func DecodeChunkInto(dst []byte, c *Chunk, stored []byte) (raw []byte, err error
 			return nil, c.corrupt(err, "packed frames do not expand")
 		}
 		return raw, nil
+	case CodecCleaned, CodecCleanedZstd:
+		if raw, err = decodeCleaned(dst, c, stored); err != nil {
+			return nil, c.corrupt(err, "cleaned frames do not decode")
+		}
+		return raw, nil
 	case CodecZstd:
 		if raw, err = decompress(dst, stored, c.Raw); err != nil {
 			return nil, c.corrupt(err, "stored bytes do not decompress")
@@ -106,7 +114,7 @@ func (c *Chunk) corrupt(cause error, format string, args ...any) error {
 
 // Frames yields the batches in a chunk's raw bytes, in order. It verifies each
 // frame's payload CRC, that nothing is left over, and that seqs ascend. Rows
-// alias raw. An error ends the sequence and comes with an empty batch.
+// alias raw. An error ends the sequence and comes with an empty batch. Gaps are skipped.
 func Frames(raw []byte) iter.Seq2[Batch, error] { return FramesInto(raw, nil) }
 
 // FramesInto is Frames that decodes each batch into scratch, if that is not nil. A batch's
@@ -119,6 +127,18 @@ func FramesInto(raw []byte, scratch *Batch) iter.Seq2[Batch, error] {
 			if err != nil {
 				yield(Batch{}, err)
 				return
+			}
+			if f.Kind == KindGap {
+				_, g, err := f.Gap()
+				if err == nil && g.First <= last {
+					err = corrupt(0, "gap begins at seq %d after seq %d", g.First, last)
+				}
+				if err != nil {
+					yield(Batch{}, placed(err, UUID{}, 0, int64(off)))
+					return
+				}
+				last, off = g.Last, off+n
+				continue
 			}
 			b := scratch
 			if b == nil {
@@ -140,13 +160,13 @@ func FramesInto(raw []byte, scratch *Batch) iter.Seq2[Batch, error] {
 	}
 }
 
-// nextBatch parses the batch frame at off in a chunk's raw bytes.
+// nextBatch parses the batch or gap frame at off in a chunk's raw bytes.
 func nextBatch(raw []byte, off int) (Frame, int, error) {
 	f, n, err := parseChunkFrame(raw[off:], int64(off))
 	if err != nil {
 		return f, 0, chunkFault(err)
 	}
-	if f.Kind != KindBatch {
+	if gap := isGap(f.Payload); gap && f.Kind != KindGap || !gap && f.Kind != KindBatch {
 		return f, 0, corrupt(int64(off), "a %s frame in a chunk of rows", f.Kind)
 	}
 	return f, n, nil
@@ -163,7 +183,7 @@ func chunkFault(err error) error {
 }
 
 // TallyFrames counts a chunk's raw bytes and verifies them as Frames does; that
-// all rows are of one stream, too.
+// all rows are of one stream, too. Cleaned rows count.
 func TallyFrames(raw []byte) (Tally, error) {
 	var t tallier
 	for off := 0; off < len(raw); {
@@ -187,21 +207,37 @@ type tallier struct {
 	row    Row
 }
 
+// follow checks the stream and the first seq of the next frame.
+func (t *tallier) follow(stream []byte, first Seq) error {
+	if t.Rows > 0 {
+		if string(stream) != string(t.stream) {
+			return corrupt(0, "rows of stream %q in a chunk of %q", stream, t.stream)
+		}
+		if first <= t.Last {
+			return corrupt(0, "batch begins at seq %d after seq %d", first, t.Last)
+		}
+	}
+	t.stream = stream
+	return nil
+}
+
 func (t *tallier) add(payload []byte) error {
+	if isGap(payload) {
+		stream, g, err := decodeGap(payload)
+		if err == nil {
+			err = t.follow(stream, g.First)
+		}
+		t.Add(g.Tally)
+		return err
+	}
 	r := newReader(payload, "batch")
 	h := readBatchHead(&r)
 	if r.err != nil {
 		return r.err
 	}
-	if t.Rows > 0 {
-		if string(h.stream) != string(t.stream) {
-			return corrupt(0, "rows of stream %q in a chunk of %q", h.stream, t.stream)
-		}
-		if h.first <= t.Last {
-			return corrupt(0, "batch begins at seq %d after seq %d", h.first, t.Last)
-		}
+	if err := t.follow(h.stream, h.first); err != nil {
+		return err
 	}
-	t.stream = h.stream
 	if h.packed() {
 		p := readPacked(&r, &h)
 		t.Add(p.tally(&h))

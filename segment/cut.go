@@ -4,7 +4,7 @@ package segment
 // chunk's raw bytes. Frames wholly inside move verbatim; one that straddles an
 // end is encoded again with the rows inside only. out aliases raw if nothing
 // had to be encoded. Everything that is taken is verified; a span without rows
-// gives no bytes and an empty tally.
+// gives no bytes and an empty tally. A gap is divided as by Gap.Cut.
 func CutRows(raw []byte, from, to Seq) (out []byte, t Tally, err error) {
 	if from > to {
 		return nil, Tally{}, nil
@@ -39,21 +39,28 @@ type cutter struct {
 
 // take looks at the frame of n bytes at off.
 func (c *cutter) take(payload []byte, off, n int) error {
-	r := newReader(payload, "batch")
-	h := readBatchHead(&r)
+	_, first, last, err := spanOf(payload)
 	switch {
-	case r.err != nil:
-		return r.err
-	case h.last() < c.from || h.first > c.to:
+	case err != nil:
+		return err
+	case last < c.from || first > c.to:
 		return nil
-	case h.first >= c.from && h.last() <= c.to:
+	case first >= c.from && last <= c.to:
 		return c.verbatim(payload, off, n)
 	}
 	if c.out == nil {
 		c.out = make([]byte, 0, len(c.raw)+FrameHeaderBytes)
 		c.out = append(c.out, c.raw[c.begin:c.end]...)
 	}
-	var err error
+	if isGap(payload) {
+		stream, g, _ := decodeGap(payload) // spanOf has checked it
+		if g = g.Cut(c.from, c.to); g.Rows == 0 {
+			return nil
+		}
+		mark := len(c.out)
+		c.out = g.appendFrame(c.out, stream)
+		return c.sum.add(c.out[mark+FrameHeaderBytes:])
+	}
 	c.out, err = cutFrame(c.out, payload, c.from, c.to, &c.sum)
 	return err
 }

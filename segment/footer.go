@@ -39,6 +39,9 @@ const (
 	// These have frames with the compressed records of Kafka producers, which DecodeChunk expands.
 	CodecPacked     Codec = 2
 	CodecPackedZstd Codec = 3
+	// These have gaps, and may have packed frames too.
+	CodecCleaned     Codec = 4
+	CodecCleanedZstd Codec = 5
 )
 
 func (c Codec) String() string {
@@ -51,6 +54,10 @@ func (c Codec) String() string {
 		return "packed"
 	case CodecPackedZstd:
 		return "packed+zstd"
+	case CodecCleaned:
+		return "cleaned"
+	case CodecCleanedZstd:
+		return "cleaned+zstd"
 	}
 	return fmt.Sprintf("codec(%d)", uint8(c))
 }
@@ -215,9 +222,9 @@ func (f *Footer) checkChunk(c *Chunk) error {
 	switch {
 	case c.Raw <= 0 || c.Raw > ChunkRawMax:
 		return fmt.Errorf("raw length %d, 1 to %d", c.Raw, ChunkRawMax)
-	case c.Stored <= 0 || c.Codec == CodecNone && c.Stored != c.Raw || c.Codec != CodecNone && c.Codec <= CodecPackedZstd && c.Stored >= c.Raw:
+	case c.Stored <= 0 || c.Codec == CodecNone && c.Stored != c.Raw || c.Codec != CodecNone && c.Codec <= CodecCleanedZstd && c.Stored >= c.Raw:
 		return fmt.Errorf("%d bytes stored of %d raw with codec %s", c.Stored, c.Raw, c.Codec)
-	case c.Codec > CodecPackedZstd:
+	case c.Codec > CodecCleanedZstd, c.Codec.HasGaps() && f.Slot != nil:
 		return fmt.Errorf("unknown %s", c.Codec)
 	}
 	if f.Slot != nil {

@@ -18,6 +18,8 @@ const (
 	KindSeal           Kind = 0x06
 	KindConsumerRemove Kind = 0x07
 	KindDigest         Kind = 0x08
+	// KindGap occurs only in chunks, never in a segment file. See Gap.
+	KindGap Kind = 0x09
 )
 
 func (k Kind) known() bool { return k == KindBatch || (k >= KindStart && k <= KindDigest) }
@@ -38,6 +40,8 @@ func (k Kind) String() string {
 		return "consumer-remove"
 	case KindDigest:
 		return "digest"
+	case KindGap:
+		return "gap"
 	}
 	return fmt.Sprintf("kind(%#02x)", uint8(k))
 }
@@ -63,6 +67,9 @@ type rowsAt struct {
 // Rows reads the rows of a batch frame. A Scanner has read what stands before them.
 func (f *Frame) Rows() RowReader {
 	if f.rows.body == 0 {
+		if f.Kind == KindGap {
+			return RowReader{}
+		}
 		_, rows := openBatch(f.Payload)
 		return rows
 	}
@@ -217,6 +224,9 @@ func parsePlaced(f *Frame, b []byte, off int64) *InvalidFrameError {
 	if s := le.Uint32(b[12:]); int64(s) > off {
 		return &InvalidFrameError{Offset: off, Fault: FaultSynced, Detail: fmt.Sprint(s)}
 	}
+	if Kind(b[4]) == KindGap {
+		return &InvalidFrameError{Offset: off, Fault: FaultKind, Detail: KindGap.String()}
+	}
 	return parseBody(f, b, off)
 }
 
@@ -254,7 +264,7 @@ func parseBody(f *Frame, b []byte, off int64) *InvalidFrameError {
 
 // checkFields looks at the header's fields, whatever CRC vouches for them.
 func checkFields(b []byte, off int64) *InvalidFrameError {
-	if k := Kind(b[4]); !k.known() {
+	if k := Kind(b[4]); !k.known() && k != KindGap {
 		return &InvalidFrameError{Offset: off, Fault: FaultKind, Detail: k.String()}
 	}
 	if b[5]|b[6]|b[7] != 0 {

@@ -153,8 +153,12 @@ func expandRows(r *reader, h *batchHead) {
 	}
 }
 
-// Origin describes a batch frame to the Kafka listener. It decodes no row.
+// Origin describes a batch or gap frame to the Kafka listener. It decodes no row.
 func (f *Frame) Origin() (records.Origin, error) {
+	if isGap(f.Payload) {
+		_, g, err := f.Gap()
+		return records.Origin{First: uint64(g.First), Last: uint64(g.Last), Gap: true, Packed: Packed{Offset: g.Offset, Count: int(g.Rows)}}, err
+	}
 	r := newReader(f.Payload, "batch")
 	h := readBatchHead(&r)
 	if r.err == nil && h.original != nil {

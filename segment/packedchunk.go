@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"github.com/klauspost/compress/zstd"
 )
 
 const (
@@ -27,6 +25,7 @@ func hasPacked(raw []byte) bool {
 }
 
 // eachBatch verifies the frames of a chunk, and visits each with a reader that is after its head.
+// A gap's head has only the flags and the stream, and its reader is at the start.
 func eachBatch(raw []byte, visit func(frame []byte, h *batchHead, r *reader)) error {
 	var r reader
 	var h batchHead
@@ -36,7 +35,13 @@ func eachBatch(raw []byte, visit func(frame []byte, h *batchHead, r *reader)) er
 			return err
 		}
 		r = newReader(f.Payload, "batch")
-		if h = readBatchHead(&r); r.err == nil {
+		if f.Kind == KindGap {
+			h = batchHead{flags: gapFlags}
+			h.stream, _, r.err = f.Gap()
+		} else {
+			h = readBatchHead(&r)
+		}
+		if r.err == nil {
 			visit(raw[off:off+n], &h, &r)
 		}
 		if r.err != nil {
@@ -99,11 +104,7 @@ var errExpandedSize = errors.New("their size differs from the chunk table")
 // decodePacked writes at most c.Raw bytes to dst.
 func decodePacked(dst []byte, c *Chunk, stored []byte) (_ []byte, err error) {
 	if c.Codec == CodecPackedZstd {
-		var h zstd.Header
-		if h.Decode(stored) != nil || h.FrameContentSize > uint64(c.Raw) {
-			return nil, errExpandedSize
-		}
-		if stored, err = decompress(nil, stored, int64(h.FrameContentSize)); err != nil {
+		if stored, err = decompressUpTo(stored, c.Raw); err != nil {
 			return nil, err
 		}
 	}
@@ -139,7 +140,7 @@ func Unpack(dst, raw []byte) ([]byte, error) {
 		mark := len(dst)
 		dst = append(append(dst, frame[:FrameHeaderBytes+h.bytes]...), r.b[r.off:]...)
 		dst[mark+FrameHeaderBytes] &^= batchPacked | batchExpanded
-		sealFrame(dst[mark:], KindBatch)
+		sealFrame(dst[mark:], Kind(frame[4]))
 	})
 	return dst, err
 }

@@ -36,6 +36,11 @@ func (m *mover) describe(ctx context.Context, a *announced, d *durable, mem *mem
 	if !d.ours && chunks[0].First > r.chunks[0].live.First {
 		return catalog.Run{}, errUncovered // written after a trim that the catalog has lost
 	}
+	// Another job's output may have rows that were cleaned since, or lack rows by a cleaning that was never committed.
+	if !d.ours && (slices.ContainsFunc(chunks, func(c segment.Chunk) bool { return c.Codec.HasGaps() }) ||
+		slices.ContainsFunc(r.refs, func(ref catalog.Ref) bool { return ref.Codec.HasGaps() })) {
+		return catalog.Run{}, errUncovered
+	}
 	c, err := m.covered(ctx, mem, r, chunks[len(chunks)-1].Last)
 	if err != nil {
 		return catalog.Run{}, err

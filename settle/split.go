@@ -118,7 +118,7 @@ func cutHead(raw []byte, target int64) (head, rest []byte, err error) {
 	if int64(len(raw)) <= target*3/2 {
 		return raw, nil, nil
 	}
-	if head, rest, err = segment.SplitFrames(raw, target); err != nil || int64(len(head)) <= target*3/2 || originOf(head).Codec != records.Uncompressed {
+	if head, rest, err = segment.SplitFrames(raw, target); err != nil || int64(len(head)) <= target*3/2 || originOf(head).Codec != records.Uncompressed || originOf(head).Gap {
 		return head, rest, err
 	}
 	b, err := segment.DecodeBatch(head[segment.FrameHeaderBytes:])

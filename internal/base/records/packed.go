@@ -45,6 +45,8 @@ func (p *Packed) Each(plain []byte, visit func(*Record)) error {
 // Origin describes a frame of rows, and how they were produced.
 type Origin struct {
 	First, Last uint64 // seqs
+	// Gap means that the rows were cleaned. Packed then has only their Count and first Offset, or -1.
+	Gap bool
 	// Packed has no Data unless the frame has the producer's bytes. Its Codec can be set anyway.
 	Packed
 }
@@ -56,6 +58,9 @@ type Watcher struct {
 	// Whole lets a read of the bucket yield a packed frame as one row, which has only the first seq.
 	// The caller must take the batch instead. It is not for reads with a time bound.
 	Whole bool
+	// Gaps makes a read yield one row for each run of cleaned rows, with only their first seq and
+	// greatest time. A search for the last N rows then counts cleaned rows too.
+	Gaps bool
 }
 
 type watcherKey struct{}

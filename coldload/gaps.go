@@ -1,0 +1,42 @@
+package coldload
+
+import (
+	"fmt"
+
+	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/segment"
+)
+
+// deliverGap counts the cleaned rows of a gap frame. If the watcher wants gaps, it yields one row for
+// those in [next, to].
+func (s *span) deliverGap(w *records.Watcher, f *segment.Frame, next, to segment.Seq, yield func(Row) bool) (_ segment.Seq, more bool, _ error) {
+	stream, g, err := f.Gap()
+	if err != nil {
+		return next, false, s.corrupt(next, err.Error())
+	}
+	if g = g.Cut(s.ref.First, s.ref.Last); g.Rows == 0 {
+		return next, true, nil
+	}
+	if string(stream) != s.ref.Stream || g.First <= s.last {
+		return next, false, s.corrupt(next, fmt.Sprintf("cleaned row %d of stream %q follows row %d", g.First, stream, s.last))
+	}
+	s.last, s.rows, s.sum = g.Last, s.rows+g.Rows, s.sum+g.RowSum
+	if part := g.Cut(next, to); w.Gaps && part.Rows > 0 {
+		w.First, w.Last, w.Offset, w.Count = uint64(part.First), uint64(part.Last), part.Offset, int(part.Rows)
+		if !yield(Row{Epoch: s.ref.Epoch, Row: segment.Row{Seq: part.First, Time: part.MaxTime}}) {
+			return next, false, nil
+		}
+	}
+	return max(next, min(g.Last, to)+1), g.Last <= to, nil
+}
+
+// streamOf returns the stream of the first of some verified frames.
+func streamOf(raw []byte) (string, error) {
+	f := segment.Frame{Payload: raw[segment.FrameHeaderBytes:segment.FrameLen(raw)]}
+	if o, _ := f.Origin(); o.Gap {
+		stream, _, err := f.Gap()
+		return string(stream), err
+	}
+	stream, _, _, err := segment.BatchSpan(f.Payload)
+	return stream, err
+}
