@@ -174,7 +174,7 @@ func (d *digging) decode(chunk int, stored []byte) (err error) {
 		if batch.Stream != c.Stream {
 			return fmt.Errorf("it contains a frame of stream %q", batch.Stream)
 		}
-		for i := range batch.Rows {
+		for i := 0; i < len(batch.Rows) && !c.Codec.HasGaps(); i++ {
 			row := &batch.Rows[i]
 			all.AddRow(*row)
 			for _, ref := range needs {
@@ -184,11 +184,28 @@ func (d *digging) decode(chunk int, stored []byte) (err error) {
 			}
 		}
 	}
+	if c.Codec.HasGaps() {
+		if all, err = d.countCleaned(raw, needs); err != nil {
+			return err
+		}
+	}
 	if all.Raw = int64(len(raw)); !all.Matches(c) {
 		return fmt.Errorf("it holds %d rows, %d to %d, of sum %016x, its footer records %d, %d to %d, of %016x",
 			all.Rows, all.First, all.Last, all.RowSum, c.Rows, c.First, c.Last, c.RowSum)
 	}
 	return nil
+}
+
+// countCleaned counts the rows of a chunk with gaps, for the chunk and for the refs that need them.
+func (d *digging) countCleaned(raw []byte, needs []int) (segment.Tally, error) {
+	for _, ref := range needs {
+		_, t, err := segment.CutRows(raw, d.refs[ref].First, d.refs[ref].Last)
+		if err != nil {
+			return t, err
+		}
+		d.seen[ref].Add(t)
+	}
+	return segment.TallyFrames(raw)
 }
 
 // fail reports the rows of a chunk, to each ref that needs some.

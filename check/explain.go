@@ -61,6 +61,7 @@ const (
 	IsLost       Situation = "lost"           // accepted as lost by an operator
 	IsDeleted    Situation = "stream-deleted" // a row of a deleted stream
 	BeyondTip    Situation = "beyond-tip"     // no such row yet
+	IsReplaced   Situation = "replaced"       // a row that was cleaned from a compacted topic
 	NoRow        Situation = "no-row"         // the seq is another stream's
 	IsForked     Situation = "forked"         // the token's history did not go on
 )

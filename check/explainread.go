@@ -35,7 +35,7 @@ func (x *Explainer) rowObject(ctx context.Context, f *RowFacts, q *RowQuestion) 
 		}
 		break
 	}
-	if f.Chunk == nil || !q.Read {
+	if f.Chunk == nil || !q.Read && !f.Chunk.chunk.Codec.HasGaps() { // only the chunk shows which rows were cleaned
 		return nil
 	}
 	return x.readRow(ctx, f)
@@ -105,6 +105,12 @@ func findRow(c *segment.Chunk, stored []byte, seq segment.Seq) (*ReadFact, error
 			if row := &batch.Rows[i]; row.Seq == seq {
 				read.Found, read.Time, read.Txn, read.Payload = true, time.Unix(0, row.Time).UTC(), string(row.Txn), len(row.Payload)
 			}
+		}
+	}
+	for ; len(raw) > 0; raw = raw[segment.FrameLen(raw):] { // Frames has verified them
+		f := segment.Frame{Payload: raw[segment.FrameHeaderBytes:segment.FrameLen(raw)]}
+		if o, _ := f.Origin(); o.Gap && o.First <= uint64(seq) && uint64(seq) <= o.Last {
+			read.Replaced = &SoundRows{segment.Seq(o.First), segment.Seq(o.Last), uint64(o.Count)}
 		}
 	}
 	return read, nil

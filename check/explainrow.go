@@ -96,6 +96,8 @@ type ReadFact struct {
 	Broken string `json:"broken,omitempty"`
 	// Unread: a bucket may have it, and its read did not complete.
 	Unread bool `json:"unread,omitempty"`
+	// Replaced is the run of cleaned rows around the seq, if there is one.
+	Replaced *SoundRows `json:"replaced,omitempty"`
 }
 
 // Row explains a row. A stream that the catalog does not know is ErrNothing.

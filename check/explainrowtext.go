@@ -144,6 +144,13 @@ func (f *RowFacts) servedIs(e *Explanation) {
 		e.next("restore %s from a replica or backup; strandline fsck --deep lists the affected rows", r.Key)
 		e.next("if there is no backup: strandline accept-loss %s %q marks them as lost", r.Key, f.Stream)
 		return
+	case f.Read.Replaced != nil:
+		g := f.Read.Replaced
+		e.is(IsReplaced, "its topic is compacted, and it was replaced by a later record of its key, or was an expired tombstone; readers skip it")
+		e.why("the chunk records %s cleaned rows in seqs %d to %d", humanize.Comma(int64(g.Rows)), g.First, g.Last)
+		if g.Rows <= uint64(g.Last-g.First) && g.First < f.Seq && f.Seq < g.Last {
+			e.why("other streams have the remaining seqs of that range, which may include this one")
+		}
 	case !f.Read.Found:
 		e.is(NoRow, "the stream has no row there: the chunk was read, and the seq is another stream's")
 	default:

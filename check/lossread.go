@@ -131,6 +131,10 @@ func (r *readable) rows(c *segment.Chunk, stored []byte) (t segment.Tally, err e
 	if err != nil {
 		return t, err
 	}
+	if c.Codec.HasGaps() {
+		_, t, err = segment.CutRows(raw, r.from, r.ref.Last)
+		return t, err
+	}
 	for batch, err := range segment.Frames(raw) {
 		if err != nil {
 			return segment.Tally{}, err

@@ -93,7 +93,7 @@ func (r *Reader) RowsWithin(ctx context.Context, stream string, from segment.Pos
 		defer r.begin()()
 		rd := &reading{reader: r, stream: stream, next: from, to: b.To, left: b.rows(), times: b.times(), yield: yield}
 		rd.fromStart, rd.watcher = from == segment.Pos{}, records.WatcherOf(ctx)
-		if b.paged() {
+		if rd.paged = b.paged(); rd.paged {
 			if p := r.pages.take(pageKey{stream: stream}, from); p != nil {
 				rd.kept = p.chunks
 			}
@@ -113,7 +113,8 @@ type reading struct {
 	yield  func(Row, error) bool
 	over   bool // the caller's loop ended, or to was reached
 
-	left      int       // rows to the limit
+	left      int // rows to the limit
+	paged     bool
 	times     timeRange // other rows are omitted
 	fromStart bool      // it reads from the first live row, and has yielded none yet
 	trimmed   bool      // revalidate found that a trim has overtaken it
@@ -211,6 +212,9 @@ func (rd *reading) revalidate(ctx context.Context, next segment.Pos) error {
 	}
 	if err != nil {
 		return err
+	}
+	if cleanedSince(rd.plan.Refs, p.Refs) {
+		return errRefsChanged
 	}
 	for epoch, cut := range p.Cuts {
 		if epoch > next.Epoch && epoch <= rd.plan.Refs[len(rd.plan.Refs)-1].Epoch && rd.plan.LiveIn(epoch).Less(cut) {
@@ -324,7 +328,8 @@ func (rd *reading) deliver(ctx context.Context, sp *span, pc *piece, raw []byte)
 	if err := cmp.Or(err, stale); err != nil {
 		return err
 	}
-	if rd.left == 0 {
+	// A limit that was derived from a count of rows is not reached if some are cleaned.
+	if rd.left == 0 || rd.paged && sp.gaps && (!on || pc.last() >= to) {
 		rd.keepPage(pc, raw)
 	}
 	if rd.over = !on; rd.over || !pc.ends {

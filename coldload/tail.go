@@ -177,7 +177,10 @@ func (s *tailSearch) countByReading(ctx context.Context, c *segment.Chunk, floor
 	for i := len(seqs) - 1; i >= 0 && s.found < s.want; i-- {
 		first, rows := seqs[i], 1
 		if g, ok := gaps[first]; ok {
-			rows = min(int(g.Rows), s.want-s.found)
+			g = g.Cut(first, b.To.Seq)
+			if rows = min(int(g.Rows), s.want-s.found); rows == 0 {
+				continue
+			}
 			first = g.Seq(g.Rows - uint64(rows))
 		}
 		s.start, s.found = segment.Pos{Epoch: c.Epoch, Seq: first}, s.found+rows

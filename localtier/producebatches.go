@@ -220,7 +220,7 @@ func (s *shardLog) findBatch(ctx context.Context, q *request, last *lastBatch) (
 
 // findDeletedBatch continues findBatch at a batch that cannot be read and ends before the sequence
 // next. The last batch still has its digest. Earlier ones are recognised by their sequences, as in
-// Kafka, but not if their rows are lost.
+// Kafka, if their rows are deleted or cleaned, but not if they are lost.
 func (s *shardLog) findDeletedBatch(ctx context.Context, q *request, last *lastBatch, at segment.Pos, next int32) (storedBatch, error) {
 	if at == last.at {
 		d, found, _ := s.carried.digest(last.Producer)
@@ -239,8 +239,10 @@ func (s *shardLog) findDeletedBatch(ctx context.Context, q *request, last *lastB
 	if err != nil {
 		return storedBatch{}, err
 	}
-	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: q.stream, From: at, To: at, Limit: 1})
-	if errors.Is(err, catalog.ErrNotFound) || err == nil && !plan.Dead(at) {
+	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: q.stream, From: at, To: segment.Pos{Epoch: at.Epoch, Seq: at.Seq + segment.Seq(len(q.rows)) - 1}, Limit: catalog.MaxPage})
+	cleaned := slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool { return r.Codec.HasGaps() }) &&
+		!slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool { return r.Kind == catalog.RefLost })
+	if errors.Is(err, catalog.ErrNotFound) || err == nil && !plan.Dead(at) && !cleaned {
 		return storedBatch{}, nil
 	}
 	return storedBatch{at, -1, topic.NoTimestamp}, err
@@ -261,7 +263,7 @@ func sameRecords(sent, stored []segment.Row) bool {
 }
 
 // readRows returns n consecutive rows of a stream from the disk or the bucket, or fewer if some
-// are deleted or lost.
+// are deleted, cleaned or lost.
 func (s *shardLog) readRows(ctx context.Context, stream string, from segment.Pos, n int) (rows []segment.Row, _ error) {
 	to := segment.Pos{Epoch: from.Epoch, Seq: from.Seq + segment.Seq(n) - 1}
 	if from.Epoch == s.chain.Epoch {

@@ -207,6 +207,9 @@ func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from seg
 		first = max(first, from.Seq)
 	}
 	return slotread.EachFrame(ctx, r.job.Classes, ref, first, ref.Last, func(f *segment.Frame) (more bool, _ error) {
+		if f.Kind == segment.KindGap {
+			return true, nil
+		}
 		p, ok, err := segment.BatchProducer(f.Payload)
 		if err != nil || !ok || p.First < first || p.First > ref.Last {
 			return true, err
@@ -221,7 +224,7 @@ func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from seg
 		// Once the log has a sequence, the owner refuses it and those before it.
 		left := wanted[p.ID]
 		for ; len(left) > 0 && notAfter(p.ID, left[0].sequence, p.Sequence); left = left[1:] {
-			if left[0].sequence == p.Sequence && left[0].sameRows(&b) {
+			if left[0].sequence == p.Sequence && (left[0].sameRows(&b) || ref.Codec.HasGaps() && len(b.Rows) < len(left[0].stamped)) {
 				r.found[left[0].first] = true
 			}
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -180,7 +181,9 @@ func (m *Manager) trimBefore(ctx context.Context, stream string, t time.Time, to
 		return s, err == nil, err
 	}
 	below := s.Last.Next()
-	for row, err := range m.reader.RowsWithin(ctx, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Since: t, Limit: 1}) {
+	// A gap with a row to keep is kept whole, so the first offset passes no row that is too young.
+	withGaps := records.Watch(ctx, &records.Watcher{Gaps: true})
+	for row, err := range m.reader.RowsWithin(withGaps, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Since: t, Limit: 1}) {
 		if err != nil {
 			return s, false, fmt.Errorf("find the first row to keep: %w", err)
 		}
@@ -195,7 +198,7 @@ func (m *Manager) trimBefore(ctx context.Context, stream string, t time.Time, to
 	// LiveFrom can advance without passing a row of this stream, so only the first row shows whether
 	// any is deleted. If it is unreadable, it counts as deleted: that must not prevent the trim.
 	unchanged = true
-	for row, err := range m.reader.RowsWithin(ctx, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Limit: 1}) {
+	for row, err := range m.reader.RowsWithin(withGaps, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Limit: 1}) {
 		unchanged = err == nil && !row.Pos().Less(below)
 	}
 	if below, err = m.trimStranded(ctx, &s, t, below); err != nil || below == (segment.Pos{}) {

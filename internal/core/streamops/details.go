@@ -13,7 +13,7 @@ import (
 type Size struct {
 	Rows  int64 `json:"rows"`
 	Bytes int64 `json:"bytes"`
-	// Estimated means that Rows includes a prorated part of a ref.
+	// Estimated means that Rows includes a prorated part of a ref, or cleaned rows.
 	Estimated bool `json:"estimated,omitempty"`
 }
 
@@ -26,7 +26,7 @@ func (s *Size) add(r *catalog.Ref, first, last segment.Seq) {
 	share := float64(last-first+1) / float64(width)
 	s.Rows += max(1, int64(math.Round(share*float64(r.Rows))))
 	s.Bytes += int64(math.Ceil(share * float64(r.Stored)))
-	s.Estimated = s.Estimated || share < 1 && r.Rows < width
+	s.Estimated = s.Estimated || share < 1 && r.Rows < width || r.Codec.HasGaps()
 }
 
 // addPlan counts the live rows of a plan from a position on.

@@ -208,11 +208,13 @@ func runsOf(c *segment.Chunk, stored []byte) (runs []seqRun) {
 	if err != nil {
 		return nil
 	}
-	for b, err := range segment.FramesInto(raw, new(segment.Batch)) {
-		if err != nil {
+	for len(raw) > 0 {
+		f, n, err := segment.ParseChunkFrame(raw)
+		o, invalid := f.Origin() // cleaned rows expire too, which moves a partition's first offset
+		if err != nil || invalid != nil {
 			return nil
 		}
-		runs = append(runs, seqRun{b.First, b.Last()})
+		runs, raw = append(runs, seqRun{segment.Seq(o.First), segment.Seq(o.Last)}), raw[n:]
 	}
 	return runs
 }

@@ -31,7 +31,9 @@ func (m *Manager) resumeAt(ctx context.Context, stream string, next segment.Pos,
 	if len(p.Refs) > 0 {
 		r := &p.Refs[0]
 		if lastDeleted, live = r.PrevLast, later(live, p.LiveIn(r.Epoch)); r.Straddles(live) {
-			lastDeleted, straddling = r.FirstPos(), r
+			if straddling = r; !r.Codec.HasGaps() || !readBucket { // otherwise its first row may be cleaned
+				lastDeleted = r.FirstPos()
+			}
 		}
 	}
 	if !next.Less(live) {
@@ -40,7 +42,7 @@ func (m *Manager) resumeAt(ctx context.Context, stream string, next segment.Pos,
 	missed := lastDeleted != segment.Pos{} && !lastDeleted.Less(next)
 	if r := straddling; r != nil && !missed {
 		// Only the object shows which seqs within a sparse ref are this stream's.
-		if missed = r.Rows == uint64(r.Last-r.First+1); !missed && readBucket {
+		if missed = r.Rows == uint64(r.Last-r.First+1) && !r.Codec.HasGaps(); !missed && readBucket {
 			if missed, err = m.hasRow(ctx, refPlan{m.cat, p}, next, segment.Pos{Epoch: live.Epoch, Seq: live.Seq - 1}); err != nil {
 				return next, err
 			}

@@ -3,6 +3,7 @@ package kafka
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/klauspost/crc32"
@@ -14,7 +15,7 @@ import (
 // fetchZstd is the first version of Fetch whose clients read zstd.
 const fetchZstd = 10
 
-// fetchedBatch builds the batches of one partition from records with consecutive offsets. Records need
+// fetchedBatch builds the batches of one partition from records with ascending offsets. Records need
 // a batch for each codec and each log append time.
 type fetchedBatch struct {
 	server *Server // may be nil if no record has a codec
@@ -27,6 +28,7 @@ type fetchedBatch struct {
 	// These describe the last batch, which has no header yet unless open is 0.
 	start, open                     int
 	firstOffset, firstTime, maxTime int64
+	lastDelta                       int64
 	attributes                      uint16
 	codec                           records.Codec // to compress it with
 }
@@ -46,11 +48,12 @@ func (b *fetchedBatch) add(r *topic.Record) {
 		return
 	}
 	at := records.Millis(r.Time)
-	if b.open == 0 || r.Codec != b.codec || r.AppendTime != (b.attributes&appendTimeBit != 0) || r.AppendTime && at != b.firstTime {
+	if b.open == 0 || r.Offset-b.firstOffset > math.MaxInt32 || r.Codec != b.codec || r.AppendTime != (b.attributes&appendTimeBit != 0) || r.AppendTime && at != b.firstTime {
 		b.begin(r.Offset, at, r.AppendTime)
 		b.codec = r.Codec
 	}
-	b.data = records.AppendWire(b.data, (*records.Record)(r), at-b.firstTime, int64(b.open))
+	b.lastDelta = r.Offset - b.firstOffset
+	b.data = records.AppendWire(b.data, (*records.Record)(r), at-b.firstTime, b.lastDelta)
 	b.open, b.count, b.maxTime = b.open+1, b.count+1, max(b.maxTime, at)
 }
 
@@ -75,6 +78,7 @@ func (b *fetchedBatch) addPacked(p *records.Packed) {
 			b.err = fmt.Errorf("decompress the batch at offset %d: %w", p.Offset, err)
 		}
 	}
+	b.lastDelta = int64(p.Count - 1)
 	b.open, b.count, b.maxTime = p.Count, b.count+p.Count, records.Millis(p.MaxTime)
 	b.close()
 }
@@ -102,7 +106,7 @@ func (b *fetchedBatch) close() {
 	be, data := binary.BigEndian, b.data[b.start:]
 	h := be.AppendUint32(be.AppendUint64(data[:0], uint64(b.firstOffset)), uint32(len(data)-batchLengthAt-4))
 	h = append(h, "\xff\xff\xff\xff\x02\x00\x00\x00\x00"...) // leader epoch -1, magic, checksum
-	h = be.AppendUint32(be.AppendUint16(h, b.attributes), uint32(b.open-1))
+	h = be.AppendUint32(be.AppendUint16(h, b.attributes), uint32(b.lastDelta))
 	h = be.AppendUint64(be.AppendUint64(h, uint64(b.firstTime)), uint64(b.maxTime))
 	h = append(h, "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"...) // no producer ID, epoch or sequence
 	be.PutUint32(data[len(h):], uint32(b.open))

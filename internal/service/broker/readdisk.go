@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
@@ -22,6 +23,9 @@ func (r *streamRead) readPublished(ctx context.Context) error {
 		case ref == nil:
 			return r.readMirrored(ctx)
 		case onDisk && (atDisk || !start.Less(disk)):
+			if r.cleanedFrom(ctx, ref) {
+				return r.readBucket(ctx, r.bounds)
+			}
 			r.next, r.exists, r.skipped = later(start, disk), true, true
 			return nil
 		case r.shared && !atDisk && ref.Raw <= maxSharedRef && ref.Chunks == 1:
@@ -38,6 +42,17 @@ func (r *streamRead) readPublished(ctx context.Context) error {
 		}
 	}
 	return r.readBucket(ctx, r.bounds)
+}
+
+// cleanedFrom reports whether a ref or a later one may have cleaned rows, which the disk would still
+// return. The disk rarely has settled rows, and only those cost a query.
+func (r *streamRead) cleanedFrom(ctx context.Context, ref *catalog.Ref) bool {
+	hasGaps := func(ref catalog.Ref) bool { return ref.Codec.HasGaps() }
+	if hasGaps(*ref) || !ref.Kind.Settled() || !r.PrefixCache().Get().Has(r.stream) {
+		return hasGaps(*ref)
+	}
+	p, err := r.catalog.Plan(ctx, catalog.PlanRequest{Stream: r.stream, From: ref.LastPos(), Limit: catalog.MaxPage})
+	return err != nil || slices.ContainsFunc(p.Refs, hasGaps)
 }
 
 // readMirrored delivers the rows after the published ones, unless the writer's disk has them.

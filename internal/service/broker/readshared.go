@@ -40,7 +40,7 @@ type sharedRef struct {
 // readShared delivers a small ref from the cache, and then the published rows after it.
 func (r *streamRead) readShared(ctx context.Context, ref *catalog.Ref, start segment.Pos) error {
 	key := sharedKey{ref.Key, r.stream, start, ref.LastPos()}
-	entry, fill := r.sharedRefs.entry(key, ref.Raw+int64(ref.Rows)*pageRowOverhead+pageOverhead)
+	entry, fill := r.sharedRefs.entry(key, ref.Raw+min(int64(ref.Rows), ref.Raw)*pageRowOverhead+pageOverhead)
 	if fill {
 		entry.rows = r.download(ctx, key)
 		close(entry.ready)

@@ -30,7 +30,17 @@ func (p *piece) rowsFrom(from segment.Seq, stored []byte) (segment.Tally, error)
 		return segment.Tally{}, err
 	}
 	_, rest, err := segment.CutRows(raw, from, p.Last)
-	return rest, err
+	if err != nil || !p.codec.HasGaps() {
+		return rest, err
+	}
+	for ; len(raw) > 0; raw = raw[segment.FrameLen(raw):] { // CutRows has verified them
+		f := segment.Frame{Payload: raw[segment.FrameHeaderBytes:segment.FrameLen(raw)]}
+		if o, _ := f.Origin(); o.Gap && o.First < uint64(from) && uint64(from) <= o.Last {
+			// Any seq of a gap can be a row. Its frame does not shrink, but the ref is not the whole chunk.
+			rest.First, rest.Raw = from, min(rest.Raw, p.raw-1)
+		}
+	}
+	return rest, nil
 }
 
 // coverStreams chooses the pieces of every track. A track that needs chunks decoded is
@@ -88,6 +98,9 @@ func (r *run) dropConflicts(t *track) {
 		if winner.First != loser.First || winner.Last != loser.Last || winner.RowSum == loser.RowSum || loser.Last < t.live() {
 			continue
 		}
+		if winner.codec.HasGaps() || loser.codec.HasGaps() { // cleaning moves sums between chunks
+			continue
+		}
 		if loser.object.slot != nil {
 			winner, loser = loser, winner
 		}
@@ -105,17 +118,21 @@ func (r *run) dropConflicts(t *track) {
 func (t *track) cover(decoded map[cut]segment.Tally) (needed []cut) {
 	t.chosen = nil
 	next, rest := t.live(), t.pieces
-	var best *piece
+	var best, cleaned *piece
+	hasGaps := t.cleanedObjects()
 	usable := func(p *piece) bool { return !p.corrupt && p.Last >= next }
 	consider := func(start segment.Seq) {
 		for ; len(rest) > 0 && rest[0].First <= start; rest = rest[1:] {
 			if usable(rest[0]) && (best == nil || prefer(rest[0], best) > 0) {
 				best = rest[0]
 			}
+			if p := rest[0]; hasGaps[p.object] && usable(p) && p.First >= next && (cleaned == nil || p.object.created > cleaned.object.created) {
+				cleaned = p
+			}
 		}
 	}
 	for len(rest) > 0 {
-		best = nil
+		best, cleaned = nil, nil
 		if consider(max(next, rest[0].First)); best == nil {
 			continue
 		}
@@ -129,14 +146,36 @@ func (t *track) cover(decoded map[cut]segment.Tally) (needed []cut) {
 					needed = append(needed, cut{best, next})
 				}
 			}
-			if consider(tally.First); overlaps && best.First < next {
+			if consider(tally.First); overlaps && best.First < next && !replaces(cleaned, best) {
 				part := *best
 				part.Tally, part.deadRows, best = tally, 0, &part
 			}
 		}
+		if replaces(cleaned, best) {
+			rest, best = append([]*piece{best}, rest...), cleaned
+		}
 		t.chosen, next = append(t.chosen, best), best.Last+1
 	}
 	return needed
+}
+
+// cleanedObjects returns the objects in which the track has gaps.
+func (t *track) cleanedObjects() (objects map[*object]bool) {
+	for _, p := range t.pieces {
+		if p.codec.HasGaps() {
+			if objects == nil {
+				objects = map[*object]bool{}
+			}
+			objects[p.object] = true
+		}
+	}
+	return objects
+}
+
+// replaces reports whether a piece of the newest cleaned copy is used although another may reach further.
+// The other could end inside a gap, whose rows cannot be counted from there.
+func replaces(cleaned, best *piece) bool {
+	return cleaned != nil && best.object != nil && best.object != cleaned.object && (!best.codec.HasGaps() || best.object.created < cleaned.object.created)
 }
 
 func hasRival(p *piece, rest []*piece) bool {

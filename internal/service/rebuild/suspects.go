@@ -96,6 +96,9 @@ func (c *chain) accounted() intervals {
 	var pieces []*piece
 	for _, t := range c.tracks {
 		pieces = append(pieces, t.chosen...)
+		if n := len(t.chosen); n > 0 && t.chosen[0].codec.HasGaps() && t.live() > 1 { // after a trim inside a gap, only its end is exact
+			pieces[len(pieces)-n] = &piece{Tally: segment.Tally{First: t.chosen[0].Last, Last: t.chosen[0].Last, Rows: 1}}
+		}
 	}
 	pieces = slices.DeleteFunc(pieces, func(p *piece) bool { return p.Rows == 0 })
 	slices.SortFunc(pieces, func(a, b *piece) int { return cmp.Compare(a.First, b.First) })

@@ -44,8 +44,8 @@ type FetchPartition struct {
 	MaxBytes int
 }
 
-// Fetched is the result for one partition. Its records have consecutive offsets. The first is the
-// requested one, unless that is in a gap.
+// Fetched is the result for one partition. Its records have consecutive offsets, apart from cleaned
+// ones. The first is the requested one, unless that is cleaned or in a gap.
 type Fetched struct {
 	Count int // of the emitted records
 	// End is the high watermark, and Start the first offset when it was last looked up. Either is

@@ -31,6 +31,7 @@ type openRead struct {
 	partition *partition
 	offset    int64                // of the row at which it pauses
 	pos       segment.Pos          // likewise
+	cleaned   int64                // as in a bookmark
 	into      *partitionRead       // takes the rows during next
 	next      func() (error, bool) // returns when into is full, or the read ends
 	stop      func()
@@ -112,11 +113,13 @@ func (r *partitionRead) readAhead(ctx context.Context) (err error) {
 		more, err = r.IsLive(ctx, o.pos) // the read itself checks only now and then
 	}
 	if more && err == nil {
-		o.into = r
+		if o.into = r; resumed && max(o.cleaned, r.at.cleaned) > 0 {
+			r.at.pos, r.at.cleaned = o.pos, o.cleaned
+		}
 		err, more = o.next()
 		o.into = nil
 	}
-	if o.offset = r.at.offset; unwatch() && more && err == nil && r.running.Err() == nil {
+	if o.offset, o.cleaned = r.at.offset, r.at.cleaned; unwatch() && more && err == nil && r.running.Err() == nil {
 		pool.park(o)
 	} else {
 		pool.close(o)
@@ -137,7 +140,7 @@ func (r *partitionRead) openAhead(ctx context.Context) *openRead {
 	if err != nil || r.at.pos == (segment.Pos{}) || to.Less(r.at.pos) || !r.readers.reserve() {
 		return nil
 	}
-	o := &openRead{partition: r.open, watcher: records.Watcher{Whole: true}}
+	o := &openRead{partition: r.open, watcher: records.Watcher{Whole: true, Gaps: true}}
 	ctx, o.cancel = context.WithCancel(records.Watch(mirror.Omit(context.WithoutCancel(ctx)), &o.watcher))
 	// With a limit, the read starts from the chunk that the previous page left.
 	b := coldload.Bounds{To: to, Limit: int(min(r.end.Next-r.at.offset, 1<<31-2))}

@@ -92,7 +92,7 @@ func (d *sharedDownload) read(ctx context.Context) (err error) {
 	for i, r := range chosen {
 		if s := r.of; len(s.chunks) == r.index && len(frames[i]) > 0 && !r.LastPos().Less(s.pos) {
 			from := slices.MaxFunc([]segment.Pos{s.pos, r.FirstPos()}, segment.Pos.Compare)
-			s.chunks, s.refs = append(s.chunks, prefetchedChunk{from, frames[i], r.bytes()}), s.taken+s.taken/2+2
+			s.chunks, s.refs = append(s.chunks, prefetchedChunk{from, frames[i], r.bytes(), r.Key}), s.taken+s.taken/2+2
 		}
 	}
 	return nil

@@ -39,10 +39,12 @@ func (p *fetchPart) addFrame(f *segment.Frame, from segment.Pos) (found, ended b
 	if err != nil || end <= from.Seq {
 		return false, err == nil
 	}
-	from.Seq = max(from.Seq, first)
+	if from.Seq = max(from.Seq, first); o.Gap {
+		return false, p.passCleaned(f, from)
+	}
 	before := p.Count
 	switch {
-	case o.Data != nil && o.Offset+int64(from.Seq-first) != p.offset:
+	case o.Data != nil && o.Offset+int64(from.Seq-first) != p.rowOffset():
 	case o.Data != nil && from.Seq == first && o.Offset+int64(o.Count) <= p.End:
 		if size := p.sizeOfBatch(&o.Packed); p.fits(size) {
 			p.add(wholeBatch(new(o.Packed)), size)
@@ -67,11 +69,11 @@ func (p *fetchPart) addFrame(f *segment.Frame, from segment.Pos) (found, ended b
 func (p *fetchPart) addRows(rows segment.RowReader, from segment.Seq, codec records.Codec) (full bool) {
 	rec := &p.req.record
 	*rec = topic.Record{Codec: codec}
-	for row := (segment.Row{}); p.offset < p.End && rows.Next(&row); {
+	for row, want := (segment.Row{}), p.rowOffset(); want < p.End && rows.Next(&row); {
 		if row.Seq < from {
 			continue
 		}
-		if !rec.Decode(&row) || rec.Offset != p.offset {
+		if !rec.Decode(&row) || rec.Offset != want {
 			break
 		}
 		size := p.sizeOf(&row, rec)
@@ -80,6 +82,7 @@ func (p *fetchPart) addRows(rows segment.RowReader, from segment.Seq, codec reco
 		}
 		p.req.Emit(p.index, rec)
 		p.advance(rec, size)
+		want++
 	}
 	return false
 }

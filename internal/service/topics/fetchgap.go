@@ -34,7 +34,7 @@ func (r *partitionRead) skipLeadingGap(ctx context.Context) error {
 
 // skipTrailingGap follows a read that began before the end and found no row.
 func (r *partitionRead) skipTrailingGap() error {
-	if r.offset < r.end.Next && !r.end.OnlyGaps(r.at.offset, r.end.Next) {
+	if r.offset < r.end.Next && !r.end.OnlyGaps(min(r.at.rowOffset(), r.end.Next), r.end.Next) {
 		return r.missingBefore(r.end.Next, r.at.pos)
 	}
 	if r.More = !r.exempt && r.limit < markerAllowance; !r.More {
@@ -45,7 +45,7 @@ func (r *partitionRead) skipTrailingGap() error {
 
 // missingBefore is the error for offsets that have no rows and are in no gap.
 func (r *partitionRead) missingBefore(offset int64, at segment.Pos) error {
-	return &coldload.ReadError{Stream: r.stream, At: at, Kind: coldload.ErrLost, Detail: fmt.Sprintf("offsets %d to %d are missing", r.at.offset, offset-1)}
+	return &coldload.ReadError{Stream: r.stream, At: at, Kind: coldload.ErrLost, Detail: fmt.Sprintf("offsets %d to %d are missing", r.at.rowOffset(), offset-1)}
 }
 
 // seekInGap is seek for a consumer that has seen lost rows. It starts from the recorded losses,

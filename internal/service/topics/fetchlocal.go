@@ -84,7 +84,7 @@ func (f *fetch) checkLive(ctx context.Context, p *fetchPart, disk segment.Pos) {
 	for i, q := range parts {
 		names[i] = q.open.stream
 	}
-	if f.unchecked = forgotten.LoadTrims(ctx, trims, f.broker.Catalog(), disk, names) != nil; f.unchecked {
+	if f.unchecked = forgotten.LoadTrims(ctx, trims, f.broker.Catalog(), disk, names) != nil || f.hideCleaned(ctx, trims, parts) != nil; f.unchecked {
 		return
 	}
 	for _, q := range parts {
@@ -108,6 +108,8 @@ func (f *fetch) readLocal(ctx context.Context, p *fetchPart, last segment.Pos) b
 	}
 	if !known {
 		at.pos, known = p.seekOnDisk(ctx, disk, last)
+	} else if at.cleaned > 0 {
+		p.left = at
 	}
 	if !known && (p.offset > 0 || !p.open.wasEmpty.Load()) {
 		return false

@@ -212,12 +212,12 @@ func (r *partitionRead) seekAndRead(ctx context.Context) (err error) {
 
 // read continues at r.at, and leaves a bookmark where it ends.
 func (r *partitionRead) read(ctx context.Context) error {
-	from := r.at.offset
+	from := r.at.rowOffset()
 	err := r.readAhead(ctx)
 	for err == nil && !r.More && !r.end.Last.Less(r.at.pos) {
 		err = r.readPage(ctx)
 	}
-	if r.at.offset > from || r.More {
+	if r.at.rowOffset() > from || r.More {
 		r.at.left, r.at.behind = time.Now(), r.More
 		r.open.remember(r.offset, r.at)
 	}
@@ -229,7 +229,7 @@ func (r *partitionRead) read(ctx context.Context) error {
 func (r *partitionRead) readPage(ctx context.Context) error {
 	room := r.limit - r.bytes
 	rows := int(min(max(int64(room-room/8)/int64(cmp.Or(r.at.rowBytes, guessedRowBytes)), 1), r.end.Next-r.at.offset))
-	seen, surplus, watcher := 0, 0, new(records.Watcher)
+	seen, surplus, watcher := 0, 0, &records.Watcher{Gaps: true}
 	for row, err := range r.Rows(records.Watch(ctx, watcher), r.at.pos, coldload.Bounds{Limit: rows}) {
 		if err == nil && !r.More {
 			err = r.add(&row, &watcher.Origin)
@@ -264,7 +264,10 @@ func (r *partitionRead) recordAt(row *segment.Row, o *records.Origin) (rec topic
 
 // add emits a row, or sets More.
 func (r *partitionRead) add(row *coldload.ShardRow, o *records.Origin) error {
-	if r.Count > 0 && posOf(row).Less(r.at.pos) { // it went with its batch
+	if o.Gap {
+		return r.passCleaned(row, o)
+	}
+	if (r.Count > 0 || r.at.cleaned > 0) && posOf(row).Less(r.at.pos) { // it went with its batch or gap
 		return nil
 	}
 	rec, numbered, size := r.recordAt(&row.Row, o)
@@ -275,14 +278,14 @@ func (r *partitionRead) add(row *coldload.ShardRow, o *records.Origin) error {
 	if r.More = !r.fits(size); r.More {
 		return nil
 	}
-	switch skipped := rec.Offset - r.at.offset; {
+	switch skipped := rec.Offset - r.at.rowOffset(); {
 	case !numbered:
-		rec.Offset = r.at.offset
+		rec.Offset = r.at.rowOffset()
 	case rec.Offset < r.offset:
 		return &coldload.ReadError{Stream: r.stream, At: posOf(row), Kind: coldload.ErrCorrupt, Detail: fmt.Sprintf("the row has offset %d, expected %d", rec.Offset, r.offset)}
-	case !r.end.OnlyGaps(r.at.offset, rec.Offset):
+	case !r.end.OnlyGaps(r.at.rowOffset(), rec.Offset):
 		return r.missingBefore(rec.Offset, posOf(row))
-	case skipped > 0 && n > 0: // a response has consecutive offsets
+	case skipped > 0 && n > 0: // a response does not cross a loss
 		r.More = true
 		return nil
 	}
@@ -293,6 +296,7 @@ func (r *partitionRead) add(row *coldload.ShardRow, o *records.Origin) error {
 		return nil
 	}
 	r.advance(&rec, size)
+	r.at.cleaned = 0
 	r.at.offset, r.at.pos, r.at.rowBytes = r.offset, segment.Pos{Epoch: row.Epoch, Seq: row.Seq + segment.Seq(r.Count-n)}, max((r.bytes-batchAllowance)/r.Count, 1)
 	return nil
 }

@@ -33,11 +33,12 @@ type prefetch struct {
 	pending bool // the download is running
 	alone   bool // a partitionRead must read this offset
 
-	chunks []prefetchedChunk
-	lease  broker.ReadLease // under which the rows were live
-	pos    segment.Pos      // where the offset is expected, or zero
-	refs   int              // how many to plan next time
-	stored time.Time
+	chunks  []prefetchedChunk
+	lease   broker.ReadLease // under which the rows were live
+	pos     segment.Pos      // where the offset is expected, or zero
+	cleaned int64            // as in a bookmark, before pos or the first frame
+	refs    int              // how many to plan next time
+	stored  time.Time
 
 	prepared *preparedBatch // in place of a download
 }
@@ -46,6 +47,7 @@ type prefetchedChunk struct {
 	from   segment.Pos // no row before it is wanted
 	frames []byte
 	bytes  int64
+	object string
 }
 
 // addTo removes the rows that a part takes, and reports whether the chunk had its next record.
@@ -217,7 +219,7 @@ func (f *fetch) download(ctx context.Context, p *fetchPart) sharing {
 			continue
 		}
 		if at, known := q.place(); known {
-			got.pos = at.pos
+			got.pos, got.cleaned = at.pos, at.cleaned
 		}
 		got.prepared = nil // its rows have left the disk
 		d.streams = append(d.streams, &sharedStream{key: q.prefetchKey(), prefetch: got})
@@ -248,8 +250,11 @@ func (f *fetch) readPrefetched(ctx context.Context, p *fetchPart, v *partitionVi
 		defer cancel()
 		var err error
 		got.lease = f.broker.NewReadLease()
-		live, err = v.IsLive(checking, got.chunks[0].from)
+		live, err = f.isCurrent(checking, v, p.open, got.chunks)
 		f.unchecked = err != nil
+	}
+	if p.offset+got.cleaned > p.rowOffset() {
+		p.left = bookmark{offset: p.offset, cleaned: got.cleaned} // its position is found with the next frame
 	}
 	for got.chunks = slices.Clone(got.chunks); live && len(got.chunks) > 0; got.chunks = got.chunks[1:] {
 		c := &got.chunks[0]
@@ -264,7 +269,7 @@ func (f *fetch) readPrefetched(ctx context.Context, p *fetchPart, v *partitionVi
 	}
 	f.prefetches.put(key, nil)
 	if p.leaveBookmark(); p.More {
-		got.pos = segment.Pos{}
+		got.pos, got.cleaned = segment.Pos{}, p.rowOffset()-p.offset
 		f.prefetches.put(p.prefetchKey(), &got)
 	}
 	return true

@@ -47,8 +47,9 @@ type backgroundRead struct {
 
 type bufferedRecord struct {
 	topic.Record
-	pos  segment.Pos
-	size int
+	pos     segment.Pos
+	size    int
+	cleaned int64 // offsets directly before it
 }
 
 // startRead reads on from where a part of a fetch is.
@@ -78,7 +79,7 @@ func (b *backgroundRead) deliver(rec topic.Record, pos segment.Pos, size int) bo
 	case b.expiry == nil, len(b.buffer) > 0 && b.detached.buffered.Load()+int64(size) > maxBuffered:
 		return false
 	default:
-		b.buffer, b.buffered = append(b.buffer, bufferedRecord{cloneRecord(&rec), pos, size}), b.buffered+int64(size+bufferedBytes)
+		b.buffer, b.buffered = append(b.buffer, bufferedRecord{cloneRecord(&rec), pos, size, b.at.cleaned}), b.buffered+int64(size+bufferedBytes)
 		b.detached.buffered.Add(int64(size + bufferedBytes))
 	}
 	return true
@@ -112,8 +113,9 @@ func (b *backgroundRead) collect(ctx context.Context, p *fetchPart) (ok bool, _ 
 		if rec.Packed != nil {
 			rec.size = p.sizeOfBatch(rec.Packed)
 		}
-		if !p.fits(rec.size) || p.Count > 0 && rec.Offset != p.offset {
-			p.open.remember(rec.Offset, bookmark{offset: rec.Offset, pos: rec.pos})
+		if !p.fits(rec.size) || p.Count > 0 && rec.Offset-rec.cleaned != p.offset {
+			at := bookmark{offset: rec.Offset - rec.cleaned, cleaned: rec.cleaned, pos: rec.pos}
+			p.open.remember(at.offset, at)
 			break
 		}
 		p.add(rec.Record, rec.size)

@@ -45,11 +45,15 @@ type partition struct {
 // bookmark means that the first row from pos on has the offset, unless it was deleted or follows a gap.
 type bookmark struct {
 	offset   int64
+	cleaned  int64 // so many offsets from that one on were cleaned, and pos is after them
 	pos      segment.Pos
 	rowBytes int       // the recent average, or 0
 	left     time.Time // when a fetch ended here, or zero
 	behind   bool      // later rows were visible then
 }
+
+// rowOffset is the offset of the first row from pos on.
+func (b *bookmark) rowOffset() int64 { return b.offset + b.cleaned }
 
 // keptBookmark is where a fetch of an offset starts. That is at an earlier offset if this one is
 // lost or in a gap.

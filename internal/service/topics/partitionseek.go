@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
@@ -28,10 +29,17 @@ func (v *partitionView) outOfRange(offset int64) error {
 	return fmt.Errorf("%w: stream %q has no offset %d; its next offset is %d", ErrOffsetRange, v.stream, offset, v.end.Next)
 }
 
+// CountBack includes cleaned rows, because they keep their offsets.
+func (v *partitionView) CountBack(ctx context.Context, from segment.Pos, n int64) (segment.Pos, int64, error) {
+	return v.StreamView.CountBack(records.Watch(ctx, &records.Watcher{Gaps: true}), from, n)
+}
+
 // firstRow returns the first row from a position on, and its time. If there is none, found is false.
+// Without a time bound, that can be a cleaned row.
 func (v *partitionView) firstRow(ctx context.Context, from segment.Pos, b coldload.Bounds) (at bookmark, rowTime int64, found bool, _ error) {
 	b.Limit = 1
-	for row, err := range v.Rows(ctx, from, b) {
+	watcher := &records.Watcher{Gaps: b.Since.IsZero()}
+	for row, err := range v.Rows(records.Watch(ctx, watcher), from, b) {
 		if from == (segment.Pos{}) && broker.IsAbsent(err) {
 			break
 		}
@@ -40,6 +48,9 @@ func (v *partitionView) firstRow(ctx context.Context, from segment.Pos, b coldlo
 		}
 		rec, _ := topic.FromRow(row.Row)
 		at, rowTime, found = bookmark{offset: rec.Offset, pos: posOf(&row), rowBytes: fetchedBytes(&row.Row)}, row.Time, true
+		if watcher.Gap {
+			at.offset, at.rowBytes = watcher.Offset, 0
+		}
 	}
 	if !found || at.offset >= 0 {
 		return at, rowTime, found, nil

@@ -80,12 +80,15 @@ func (s *Service) readStarts(ctx context.Context, searches []startSearch) error 
 	}
 	plans, err := streambatch.PlanStreams(ctx, s.broker.Catalog(), requests)
 	var picks []slotread.Pick
+	rows := s.countCleaned(ctx, searches, plans)
 	for i := range plans {
 		switch p, plan := searches[i], &plans[i]; {
 		case len(plan.Refs) == 0:
 			if plan.Stream.Last == p.end.Last && plan.Dead(p.end.Last) {
 				p.found(bookmark{offset: p.end.Next})
 			}
+		case p.end.Next > 0 && rows[p.stream] == p.end.Next:
+			p.found(bookmark{pos: plan.Refs[0].FirstPos()})
 		case plan.Linked(&plan.Refs[0], plan.LiveFrom, true):
 			picks = append(picks, p.firstRowIn(plan))
 		}
@@ -98,6 +101,28 @@ func (s *Service) readStarts(ctx context.Context, searches []startSearch) error 
 	return ctx.Err()
 }
 
+// countCleaned counts the rows of the cleaned partitions that were never trimmed. If one has a row
+// for every offset, it starts at 0. Reading its first chunk could double the download of a restore.
+func (s *Service) countCleaned(ctx context.Context, searches []startSearch, plans []catalog.Plan) map[string]int64 {
+	var streams []catalog.Stream
+	for i := range plans {
+		if p := &plans[i]; len(p.Refs) > 0 && p.Refs[0].Codec.HasGaps() && p.Refs[0].PrevLast == (segment.Pos{}) &&
+			!p.Dead(p.Refs[0].FirstPos()) && p.Stream.Last == searches[i].end.Last {
+			streams = append(streams, p.Stream)
+		}
+	}
+	rows, ends := map[string]int64{}, map[string]segment.Pos{}
+	err := s.eachRef(ctx, streams, func(r *catalog.Ref, _ segment.Seq) {
+		rows[r.Stream], ends[r.Stream] = rows[r.Stream]+int64(r.Rows), r.LastPos()
+	})
+	for _, st := range streams {
+		if err != nil || ends[st.Name] != st.Last {
+			delete(rows, st.Name)
+		}
+	}
+	return rows
+}
+
 func (s startSearch) firstRowIn(plan *catalog.Plan) slotread.Pick {
 	ref := &plan.Refs[0]
 	from := ref.First
@@ -108,6 +133,10 @@ func (s startSearch) firstRowIn(plan *catalog.Plan) slotread.Pick {
 		at := segment.Pos{Epoch: ref.Epoch, Seq: row.Seq}
 		if r, numbered := topic.FromRow(row); numbered && !s.end.Last.Less(at) {
 			s.found(bookmark{offset: r.Offset, pos: at, rowBytes: fetchedBytes(&row)})
+		}
+	}, Cleaned: func(g segment.Gap) {
+		if at := (segment.Pos{Epoch: ref.Epoch, Seq: g.First}); g.Offset >= 0 && !s.end.Last.Less(at) {
+			s.found(bookmark{offset: g.Offset, pos: at})
 		}
 	}}
 }

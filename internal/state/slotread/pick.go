@@ -23,6 +23,8 @@ type Pick struct {
 	From segment.Seq
 	// Found may run in another goroutine. The row's bytes are valid only during the call.
 	Found func(segment.Row)
+	// Cleaned is called instead if that row was cleaned. It may be nil.
+	Cleaned func(segment.Gap)
 }
 
 // PickRows reads single rows of many streams, and shares the requests for each object. It skips the
@@ -65,8 +67,13 @@ func pickFrom(ctx context.Context, store *objstore.Store, key string, byStream m
 	for i, p := range picks {
 		raw, err := chunks.Raw(i)
 		if err == nil {
-			_, err = eachFrameOf(raw, rowsIn(p.From, p.Ref.Last, func(row segment.Row) bool {
+			_, err = eachFrameOf(raw, RowsIn(p.From, p.Ref.Last, func(row segment.Row) bool {
 				p.Found(row)
+				return false
+			}, func(g segment.Gap) bool {
+				if p.Cleaned != nil {
+					p.Cleaned(g)
+				}
 				return false
 			}))
 		}

@@ -11,11 +11,17 @@ import (
 
 // EachRow visits a ref's rows in [from, to]. A row's bytes are valid only during its visit.
 func EachRow(ctx context.Context, classes objstore.Classes, ref *catalog.Ref, from, to segment.Seq, visit func(segment.Row) (more bool)) error {
-	return EachFrame(ctx, classes, ref, from, to, rowsIn(from, to, visit))
+	return EachFrame(ctx, classes, ref, from, to, RowsIn(from, to, visit, nil))
 }
 
-func rowsIn(from, to segment.Seq, visit func(segment.Row) (more bool)) func(*segment.Frame) (more bool, _ error) {
+// RowsIn returns a visitor for EachFrame that passes on the rows and the gaps in [from, to]. cleaned may be nil.
+func RowsIn(from, to segment.Seq, visit func(segment.Row) (more bool), cleaned func(segment.Gap) (more bool)) func(*segment.Frame) (more bool, _ error) {
 	return func(f *segment.Frame) (more bool, _ error) {
+		if f.Kind == segment.KindGap && cleaned != nil {
+			_, g, err := f.Gap()
+			g = g.Cut(from, to)
+			return err == nil && (g.Rows == 0 || cleaned(g)), err
+		}
 		rows := f.Rows()
 		for row := (segment.Row{}); rows.Next(&row); {
 			if from <= row.Seq && row.Seq <= to && !visit(row) {

@@ -80,15 +80,19 @@ func (f Finder) DeletedBefore(ctx context.Context, stream string) (offset int64,
 	if ref.Kind == catalog.RefLost || ref.PrevLast == (segment.Pos{}) && plan.Stream.LiveFrom == (segment.Pos{}) && !plan.Dead(ref.FirstPos()) {
 		return 0, nil
 	}
-	err = slotread.EachRow(ctx, f.Classes, ref, ref.First, ref.Last, func(row segment.Row) bool {
-		if plan.Dead(segment.Pos{Epoch: ref.Epoch, Seq: row.Seq}) {
-			return true
-		}
+	from := ref.First
+	if live := plan.LiveIn(ref.Epoch); live.Epoch == ref.Epoch {
+		from = max(from, live.Seq)
+	}
+	err = slotread.EachFrame(ctx, f.Classes, ref, from, ref.Last, slotread.RowsIn(from, ref.Last, func(row segment.Row) bool {
 		if r, numbered := FromRow(row); numbered {
 			offset = r.Offset
 		}
 		return false
-	})
+	}, func(g segment.Gap) bool {
+		offset = max(g.Offset, 0)
+		return false
+	}))
 	return offset, err
 }
 
@@ -129,13 +133,18 @@ func (f Finder) read(ctx context.Context, ref *catalog.Ref, after, last segment.
 	}
 	for _, from := range []segment.Seq{to, first} { // the last row nearly always has an offset
 		rows = 0
-		err = slotread.EachRow(ctx, f.Classes, ref, from, to, func(row segment.Row) bool {
+		err = slotread.EachFrame(ctx, f.Classes, ref, from, to, slotread.RowsIn(from, to, func(row segment.Row) bool {
 			rows++
 			if r, numbered := FromRow(row); numbered {
 				end, rows = End{Last: segment.Pos{Epoch: ref.Epoch, Seq: row.Seq}, Next: r.Offset + 1}, 0
 			}
 			return true
-		})
+		}, func(g segment.Gap) bool {
+			if rows += int64(g.Rows); g.Offset >= 0 {
+				end, rows = End{Last: segment.Pos{Epoch: ref.Epoch, Seq: g.Last}, Next: g.Offset + int64(g.Rows)}, 0
+			}
+			return true
+		}))
 		if err != nil || end != (End{}) {
 			break
 		}
