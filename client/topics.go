@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 )
 
 // Topic is a Kafka topic. Each partition is a stream.
@@ -28,6 +29,9 @@ type TopicPartition struct {
 	// Start is the first offset, or -1 if that record is lost. End follows the last one that consumers can see.
 	Start int64 `json:"start"`
 	End   int64 `json:"end"`
+	// In a compacted topic, no key occurs twice before the offset Cleaned. Both are zero before the first cleaning.
+	Cleaned   int64     `json:"cleaned,omitempty"`
+	CleanedAt time.Time `json:"cleaned_at,omitzero"`
 }
 
 // TopicOptions configure a new topic. Zero values select the server's defaults.
@@ -70,6 +74,31 @@ func (c *Client) CreateTopic(ctx context.Context, name string, o TopicOptions) (
 		q.Set("configs", o.Configs)
 	}
 	return document[Topic](ctx, c, &call{op: "create topic " + strconv.Quote(name), method: http.MethodPut, path: topicPath(name), query: q, place: anywhere})
+}
+
+// TopicChange changes a topic. Zero values change nothing.
+type TopicChange struct {
+	// Partitions is the new total, which cannot be lower than the current one.
+	Partitions int
+	// Configs are set, as in TopicOptions.
+	Configs string
+	// Reset names the configs that return to their defaults, separated by commas.
+	Reset string
+}
+
+// AlterTopic returns the changed topic. It needs the admin scope, and can be repeated after an error.
+func (c *Client) AlterTopic(ctx context.Context, name string, change TopicChange) (Topic, error) {
+	q := url.Values{}
+	if change.Partitions != 0 {
+		q.Set("partitions", strconv.Itoa(change.Partitions))
+	}
+	if change.Configs != "" {
+		q.Set("configs", change.Configs)
+	}
+	if change.Reset != "" {
+		q.Set("reset", change.Reset)
+	}
+	return document[Topic](ctx, c, &call{op: "alter topic " + strconv.Quote(name), method: http.MethodPost, path: topicPath(name), query: q, place: anywhere})
 }
 
 // DeleteTopic permanently deletes a topic, its records and its committed offsets. The problem code

@@ -26,7 +26,8 @@ type counter struct {
 	loading chan struct{} // nil once it is loaded
 
 	absorbed topic.End
-	marks    []offsetMark // one for each append after absorbed
+	marks    []offsetMark  // one for each append after absorbed
+	order    *salvageOrder // of the last append, if it had one; the number lock guards it
 
 	seen           segment.Seq // consumers may have seen the rows before it
 	saved          segment.Pos // the Last of the saved End, if known

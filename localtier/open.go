@@ -134,6 +134,7 @@ type limits struct {
 	blockedWarning rate.Sometimes
 
 	prefix    topicPrefix
+	policies  topicPolicies
 	evictions atomic.Int64 // from the producer tables
 }
 
@@ -146,6 +147,7 @@ func newLimits(o Options) *limits {
 	l.blockedWarning.Interval = reportFor
 	l.prefix.turn = make(chan struct{}, 1)
 	l.prefix.notice(o.witness)
+	l.policies.witness = o.witness
 	return l
 }
 

@@ -75,7 +75,8 @@ func (s *shardLog) classify(ctx context.Context, q *request) (err error) {
 	switch {
 	case err != nil:
 	case possible != "" && possible == prefix.Get():
-		q.partition = &partitionAppend{salvaged: isSalvage(q.Producer)}
+		q.partition = &partitionAppend{salvaged: isSalvage(q.Producer), order: q.order}
+		err = s.checkCompacted(ctx, q)
 	case explicit:
 		err = fmt.Errorf("%w: %w", ErrInvalid, topic.NoAttributes(q.stream))
 	}
@@ -85,6 +86,7 @@ func (s *shardLog) classify(ctx context.Context, q *request) (err error) {
 // partitionAppend is the part of a request that only an append to a partition has.
 type partitionAppend struct {
 	salvaged bool            // the request's rows may have stored attributes
+	order    *salvageOrder   // see request
 	produced bool            // they are new rows of this package, and all have attributes
 	producer *topic.Producer // of a produced batch, if it is idempotent
 	closed   *atomic.Bool    // see topic.Batch
@@ -128,6 +130,9 @@ func (s *shardLog) setOffsets(stream string, a *partitionAppend, frames [][]segm
 	}
 	now := s.now()
 	if a.counter, a.offset, err = s.counters.peek(stream, now); err != nil {
+		return err
+	}
+	if err := s.counters.admitInOrder(a.counter, s.chain.Epoch, a.order); err != nil {
 		return err
 	}
 	next := a.offset

@@ -27,7 +27,7 @@ func createTopic(t *testing.T, cat topic.StreamLister) {
 	t.Helper()
 	_, err := topic.RecordPrefix(t.Context(), cat, "")
 	noError(t, err)
-	_, err = catalog.StateOf(cat).UpdateState(t.Context(), catalog.StateChange{Key: topic.TopicKeys + "t"})
+	_, err = catalog.StateOf(cat).UpdateState(t.Context(), catalog.StateChange{Key: topic.TopicKeys + "t", Value: []byte("{}")})
 	noError(t, err)
 }
 

@@ -49,6 +49,7 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 	ctx, done := s.traced(ctx, Traced{Step: TraceAppend, Stream: stream, Rows: len(rows)})
 	q := request{AppendOptions: o, stream: stream, rows: rows}
 	err = s.checkSalvageTerm(&q)
+	q.takeOrder()
 	q.takeOrigin()
 	for again := err == nil; again; again = err != nil && errors.Is(err, errNewPrefix) {
 		switch err = s.classify(ctx, &q); {
@@ -75,7 +76,8 @@ type request struct {
 
 	partition *partitionAppend // nil unless the stream is a partition of a topic
 
-	origin *origin // of salvaged rows that had a producer
+	order  *salvageOrder // of salvaged rows for a compacted topic
+	origin *origin       // of salvaged rows that had a producer
 	// aliasesSeen is one more than aliases.added when the request looked for its alias, or 0.
 	aliasesSeen uint64
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -68,7 +70,7 @@ type Salvager func(ctx context.Context, p Producer, stream string, rows []segmen
 // in beside them.
 //
 // Salvage has no catalog, so it also appends rows that were deleted or resent since, and the
-// failover stays in strandline status. Use SalvageWith instead.
+// failover stays in strandline status. It fails at a row of a compacted topic. Use SalvageWith instead.
 //
 // ErrUnjudged: start a writer on the directory first. wal.ErrLocked: another salvage runs.
 func Salvage(ctx context.Context, q Quarantine, shards uint32, send Salvager) (rows uint64, err error) {
@@ -118,6 +120,9 @@ type SalvageResult struct {
 	// Resent counts, like Skipped, the rows left out because a client's retry or another
 	// salvage has stored them.
 	Resent map[string]uint64
+	// Outdated counts, like Skipped, the rows left out of a compacted topic because they have no key or
+	// their partition has changed since. IncludeDeleted does not append them.
+	Outdated map[string]uint64
 	// Unchecked lists the streams whose search for resent rows met a missing or corrupt object.
 	// Their rows are appended, and may be stored twice.
 	Unchecked []string
@@ -160,7 +165,7 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	if v == nil {
 		return SalvageResult{}, fmt.Errorf("salvage %s: %w: start a writer on %s to determine which rows are missing from the log", q.Dir, ErrUnjudged, filepath.Dir(filepath.Dir(q.Dir)))
 	}
-	job := salvageJob{SalvageOptions: o, dir: q.Dir, left: v.Left}
+	job := salvageJob{SalvageOptions: o, dir: q.Dir, left: v.Left, targets: map[string]*compactedTarget{}, stillDeleted: map[string]bool{}}
 	if job.progress, err = readProgress(o.FS, q.Dir); err != nil {
 		return SalvageResult{}, err
 	}
@@ -173,14 +178,20 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	if job.resent, err = readSkipped(o.FS, filepath.Join(q.Dir, resentFile)); err != nil {
 		return SalvageResult{}, err
 	}
+	if job.outdated, err = readSkipped(o.FS, filepath.Join(q.Dir, outdatedFile)); err != nil {
+		return SalvageResult{}, err
+	}
 	if o.Catalog != nil && len(v.Left) > 0 {
 		if job.filter, err = newSalvageFilter(ctx, o.Catalog, q.Chain, v.Left); err != nil {
 			return SalvageResult{}, err
 		}
-		job.finder = &resentFinder{job: &job}
+		job.finder = &resentFinder{job: &job, flushed: map[segment.Shard]bool{}}
 	}
 	err = job.run(ctx)
 	job.result.Skipped, job.result.Resent = job.skipped.counts(), job.resent.counts()
+	if len(job.outdated) > 0 {
+		job.result.Outdated = job.outdated.counts()
+	}
 	if err == nil && job.filter != nil {
 		job.result.Uncertain, err = job.filter.uncertain(ctx, job.skipped, v.Left)
 	}
@@ -199,7 +210,14 @@ type salvageJob struct {
 	progress salvageProgress
 	skipped  skippedRows
 	resent   skippedRows
+	outdated skippedRows
 	result   SalvageResult
+
+	// For compacted topics.
+	prefix       topic.PrefixCache
+	targets      map[string]*compactedTarget // by stream
+	own          map[ownAppend]segment.Seq   // the last row of each frame; nil until it is needed
+	stillDeleted map[string]bool             // streams whose skipped rows IncludeDeleted could not append
 }
 
 // leftFrame is the part of a frame that the chain does not have.
@@ -212,12 +230,22 @@ type leftFrame struct {
 	digest segment.RowsDigest
 }
 
+// asLive is the producer that sends the frame.
+func (f *leftFrame) asLive() Producer {
+	return Producer{ID: salvagePrefix + f.of.UUID.String(), Sequence: f.ordinal}
+}
+
+// asDeleted is the producer that sends the rows that an earlier run skipped.
+func (f *leftFrame) asDeleted() Producer {
+	return Producer{ID: salvagePrefix + uuid.NewSHA1(f.of.UUID, []byte("deleted")).String(), Sequence: f.ordinal}
+}
+
 func (j *salvageJob) run(ctx context.Context) error {
 	if j.IncludeDeleted && len(j.skipped) > 0 {
 		if err := j.eachFrame(ctx, j.sendSkipped); err != nil {
 			return err
 		}
-		clear(j.skipped)
+		maps.DeleteFunc(j.skipped, func(stream string, _ skippedSpan) bool { return !j.stillDeleted[stream] })
 		if err := j.record(ctx); err != nil {
 			return err
 		}
@@ -327,14 +355,14 @@ func (j *salvageJob) sendLive(ctx context.Context, f *leftFrame) (deleted int, e
 	if resent, err := j.skipIfResent(ctx, f); err != nil || resent {
 		return 0, err
 	}
-	o := AppendOptions{Producer: Producer{ID: salvagePrefix + f.of.UUID.String(), Sequence: f.ordinal}}
+	o := AppendOptions{Producer: f.asLive()}
 	if guarded {
 		if err := j.filter.warn(ctx, f.Stream, &stream, &j.result); err != nil {
 			return 0, err
 		}
 		o.IfLast = j.filter.condition(f.of.Term)
 	}
-	if err = j.sendOnce(ctx, f, f.Rows[deleted:], o); errors.Is(err, ErrCondition) {
+	if err = j.sendInOrder(ctx, f, f.Rows[deleted:], o); errors.Is(err, ErrCondition) {
 		return len(f.Rows), nil
 	}
 	return deleted, err
@@ -358,8 +386,7 @@ func (j *salvageJob) sendSkipped(ctx context.Context, f *leftFrame) error {
 	if resent, err := j.skipIfResent(ctx, f); err != nil || resent {
 		return err
 	}
-	id := salvagePrefix + uuid.NewSHA1(f.of.UUID, []byte("deleted")).String()
-	return j.sendOnce(ctx, f, f.Rows[first-f.First:last-f.First+1], AppendOptions{Producer: Producer{ID: id, Sequence: f.ordinal}})
+	return j.sendInOrder(ctx, f, f.Rows[first-f.First:last-f.First+1], AppendOptions{Producer: f.asDeleted()})
 }
 
 // sendOnce adds the origin of a whole append, so that the owner recognises other copies of it.
@@ -422,6 +449,11 @@ func (j *salvageJob) record(ctx context.Context) error {
 	}
 	if err := j.resent.store(j.FS, filepath.Join(j.dir, resentFile)); err != nil {
 		return err
+	}
+	if len(j.outdated) > 0 {
+		if err := j.outdated.store(j.FS, filepath.Join(j.dir, outdatedFile)); err != nil {
+			return err
+		}
 	}
 	b, err := json.Marshal(j.progress)
 	if err != nil {

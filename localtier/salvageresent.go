@@ -85,7 +85,7 @@ func (r *resentFinder) has(ctx context.Context, f *leftFrame) (bool, error) {
 		return false, nil
 	}
 	if r.pending == nil {
-		r.pending, r.flushed, r.found = map[string]candidates{}, map[segment.Shard]bool{}, map[segment.Seq]bool{}
+		r.pending, r.found = map[string]candidates{}, map[segment.Seq]bool{}
 		// Damage to the directory does not hold up the frames before it. The salvage fails when it gets there.
 		if err := r.job.eachFrame(ctx, r.collect); err != nil && !segment.IsStructural(err) && !errors.Is(err, fs.ErrNotExist) {
 			return false, err

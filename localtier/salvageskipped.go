@@ -11,8 +11,9 @@ import (
 
 // These files list the rows of a quarantined directory that salvage left out.
 const (
-	skippedFile = "skipped.json" // deleted since
-	resentFile  = "resent.json"  // already in the log
+	skippedFile  = "skipped.json"  // deleted since
+	resentFile   = "resent.json"   // already in the log
+	outdatedFile = "outdated.json" // see SalvageResult.Outdated
 )
 
 // skippedRows is the content of such a file, by stream.

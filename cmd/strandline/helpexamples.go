@@ -65,6 +65,7 @@ func examples() map[string][]string {
 		"topics create":   {"strandline topics create orders", "strandline topics create clicks --partitions 16 --age 7d"},
 		"topics list":     {"strandline topics list"},
 		"topics describe": {"strandline topics describe orders"},
+		"topics alter":    {"strandline topics alter prices --set cleanup.policy=compact", "strandline topics alter orders --partitions 16 --reset retention.ms"},
 		"topics delete":   {"strandline topics delete orders"},
 
 		"retention": {"strandline retention set logs/ --age 7d", "strandline retention ls"},

@@ -24,6 +24,8 @@ func TestTokenLimitFlags(t *testing.T) {
 	}
 	newToken("--streams", "b/,a/", "--streams", "a/x", "--cursors", "c", "--expires", "2999-01-02T03:04:05+01:00").
 		want(t, exitOK, "\n#!v2 t read streams=a/,b/ cursors=c expires=2999-01-02T02:04:05Z sha256:")
+	newToken("--streams", "a/", "--read-streams", "b/").want(t, exitOK, "\n#!v3 t read streams=a/ read-streams=b/ sha256:")
+	newToken("--read-streams", "b/").want(t, exitUsage, "--streams")
 	newToken("--expires", "90d").want(t, exitOK, "\n#!v2 t read expires=")
 	newToken().want(t, exitOK, "\nt read sha256:")
 	for flag, values := range map[string][]string{

@@ -42,7 +42,7 @@ func (a *app) salvageCommand() *cobra.Command {
 		Long: whatQuarantineIs + "\n\nSalvaged rows get new positions and keep their timestamp, transaction and payload. Running salvage again after an " +
 			"error is safe. It can duplicate rows that a client has resent without their original producer or key. The manual's recovery page lists all cases.\n\n" +
 			"Salvage skips and lists rows of a stream that was deleted, or trimmed past them, after they were written, and " +
-			"appends that a retry with the same producer or key has already stored.\n\n" +
+			"appends that a retry with the same producer or key has already stored. It also skips the rows of a compacted partition that has newer records.\n\n" +
 			"DIRECTORY is a path or a name from quarantine ls. It is kept until you run quarantine rm.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -106,6 +106,7 @@ type salvaged struct {
 	Skipped   map[string]uint64 `json:"skipped,omitempty"`
 	Uncertain []string          `json:"uncertain,omitempty"`
 	Resent    map[string]uint64 `json:"resent,omitempty"`
+	Outdated  map[string]uint64 `json:"outdated,omitempty"`
 	Unchecked []string          `json:"unchecked,omitempty"`
 	Recreated []string          `json:"recreated,omitempty"`
 	Undeleted []string          `json:"undeleted,omitempty"`
@@ -158,7 +159,7 @@ func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []loca
 		if !f.dryRun || list[i].Judged && list[i].Damage == "" {
 			result, err := s.once(ctx, list[i], f)
 			one.Skipped, one.Recreated, one.Undeleted = result.Skipped, result.Recreated, result.Undeleted
-			one.Resent, one.Unchecked, one.Uncertain = result.Resent, result.Unchecked, result.Uncertain
+			one.Resent, one.Unchecked, one.Uncertain, one.Outdated = result.Resent, result.Unchecked, result.Uncertain, result.Outdated
 			if f.dryRun {
 				one.WouldSend = &result.Rows
 			} else {
@@ -196,7 +197,7 @@ func (a *app) printSalvaged(out []salvaged, dryRun bool) error {
 			said += ", then it failed"
 		case s.State == "gone":
 			said = "nothing to salvage: the writer found all its rows in the log and removed it, unless you removed it yourself"
-		case s.Sent == 0 && (s.State == "salvaged" || len(s.Skipped)+len(s.Resent) == 0):
+		case s.Sent == 0 && (s.State == "salvaged" || len(s.Skipped)+len(s.Resent)+len(s.Outdated) == 0):
 			said = "already salvaged"
 		}
 		if _, err := fmt.Fprintf(a.out, "%s: %s\n%s", s.Dir, said, s.notes()); err != nil {
@@ -228,6 +229,9 @@ func (s *salvaged) notes() string {
 			"  To keep any, run salvage with --include-deleted, which appends all skipped rows, then delete the other streams again.\n")
 	} else if len(s.Skipped) > 0 {
 		b.WriteString("  The deleted rows stay on this disk. Remove them with strandline quarantine rm, or append them with --include-deleted.\n")
+	}
+	for _, stream := range slices.Sorted(maps.Keys(s.Outdated)) {
+		fmt.Fprintf(&b, "  skipped: %s of stream %q, because its topic is compacted and they could replace newer values or have no key; they stay on this disk\n", countOf(s.Outdated[stream], "row"), stream)
 	}
 	for _, stream := range s.Unchecked {
 		fmt.Fprintf(&b, "  warning: stream %q has a missing or corrupt object, so rows that a client has resent may be stored twice; run strandline fsck\n", stream)

@@ -36,12 +36,14 @@ type tokenFlags struct {
 	set              *pflag.FlagSet
 	scopes, expires  string
 	streams, cursors []string
+	readStreams      []string
 }
 
 func (f *tokenFlags) register(fs *pflag.FlagSet) {
 	f.set = fs
 	fs.StringVar(&f.scopes, "scopes", "", "comma-separated scopes: append, view, read, admin")
 	fs.StringSliceVar(&f.streams, "streams", nil, "allow only the streams that start with one of these comma-separated `prefixes`")
+	fs.StringSliceVar(&f.readStreams, "read-streams", nil, "besides --streams, allow only reading of the streams that start with one of these comma-separated `prefixes`")
 	fs.StringSliceVar(&f.cursors, "cursors", nil, "allow only the stream cursors that start with one of these comma-separated `prefixes`")
 	fs.StringVar(&f.expires, "expires", "", "how long the token is valid, such as 90d, or the time at which it expires (default never)")
 }
@@ -53,6 +55,11 @@ func (f *tokenFlags) entry(name, token string) (access.Entry, error) {
 	}
 	if e.Streams, err = f.prefixes("streams", f.streams); err != nil {
 		return e, err
+	}
+	if e.ReadStreams, err = f.prefixes("read-streams", f.readStreams); err != nil {
+		return e, err
+	} else if e.ReadStreams != nil && e.Streams == nil {
+		return e, errors.New("--read-streams needs --streams, because the token could otherwise change every stream")
 	}
 	if e.Cursors, err = f.prefixes("cursors", f.cursors); err != nil || f.expires == "" && !f.set.Changed("expires") {
 		return e, err
@@ -72,13 +79,13 @@ func (f *tokenFlags) prefixes(flag string, list []string) (access.Prefixes, erro
 		return nil, nil
 	}
 	for _, prefix := range list {
-		if strings.HasSuffix(prefix, "*") || strings.HasPrefix(prefix, " ") || flag == "streams" && strings.HasPrefix(prefix, "~") {
+		if strings.HasSuffix(prefix, "*") || strings.HasPrefix(prefix, " ") || flag != "cursors" && strings.HasPrefix(prefix, "~") {
 			return nil, fmt.Errorf("--%s %q: give the start of the names, such as team-a/, without * and without a leading space or ~", flag, prefix)
 		}
 	}
 	p, err := access.NewPrefixes(list)
 	if err != nil {
-		return nil, fmt.Errorf("--%s: %w, or omit the flag to allow all", flag, err)
+		return nil, fmt.Errorf("--%s: %w, or omit the flag", flag, err)
 	}
 	return p, nil
 }
@@ -90,7 +97,7 @@ func (a *app) tokenNewCommand() *cobra.Command {
 		Short: "Generate a token and its token file entry",
 		Long: "The first line is the token: save it in the client's --token-from file. Add the second line to each server's " +
 			"--token-file. The token is not stored and cannot be shown again.\n\n" +
-			"With limits, an expiry or the view scope, the second line starts with #!v2. Keep that mark: it makes older servers ignore the token.",
+			"With limits, an expiry or the view scope, the second line starts with #!v2 or #!v3. Keep that mark: it makes older servers ignore the token.",
 		Example: "  strandline token new dashboard --scopes view\n" +
 			"  strandline token new billing --scopes append,read --streams billing/ --cursors billing- --expires 90d",
 		Args: cobra.ExactArgs(1),

@@ -17,15 +17,16 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 func (a *app) topicsCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "topics",
-		Short: "Create, list, describe and delete Kafka topics",
+		Short: "Create, alter, list, describe and delete Kafka topics",
 		Long: "Partition N of topic T is the stream topics/T/N, unless --kafka-prefix chose another prefix. " +
 			"A writer must have been started with --kafka once before topics can be created.",
-	}, a.topicsCreate(), a.topicsList(), a.topicsDescribe(), a.topicsDelete())
+	}, a.topicsCreate(), a.topicsAlter(), a.topicsList(), a.topicsDescribe(), a.topicsDelete())
 }
 
 func (a *app) topicsCreate() *cobra.Command {
@@ -58,7 +59,36 @@ func (a *app) topicsCreate() *cobra.Command {
 	return cmd
 }
 
-// topicRetention words the configs retention.ms and retention.bytes.
+func (a *app) topicsAlter() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "alter TOPIC", Short: "Change a topic's configs or add partitions",
+		Long: "A new cleanup policy or a lower retention also applies to existing records, and can permanently delete them. " +
+			"Adding partitions moves keys to other partitions, where they no longer replace their old values.",
+		Args: cobra.ExactArgs(1),
+	}
+	tg, f := newTarget(cmd.Flags()), cmd.Flags()
+	partitions := f.Int("partitions", 0, "new number of partitions; it cannot be lowered")
+	set := f.StringArray("set", nil, "a Kafka topic config as NAME=VALUE, such as cleanup.policy=compact; can be repeated")
+	reset := f.StringArray("reset", nil, "the name of a config that returns to its default; can be repeated")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		change := client.TopicChange{Partitions: *partitions, Configs: strings.Join(*set, ","), Reset: strings.Join(*reset, ",")}
+		if f.Changed("partitions") && (*partitions < 1 || *partitions > topics.MaxPartitions) {
+			return usage("--partitions %d: use 1 to %d", *partitions, topics.MaxPartitions)
+		} else if change == (client.TopicChange{}) {
+			return usage("nothing to change; use --set, --reset or --partitions")
+		}
+		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
+			t, err := c.AlterTopic(cmd.Context(), args[0], change)
+			if err != nil {
+				return err
+			}
+			return printResult(a, t, fmt.Sprintf("Changed topic %s: %s, %s", t.Name, countOf(t.Partitions, "partition"), topicConfigs(&t)))
+		})
+	}
+	return cmd
+}
+
+// topicRetention words the cleanup policy, retention.ms and retention.bytes.
 func topicRetention(t *client.Topic) string {
 	var limits []string
 	if ms, err := strconv.ParseInt(t.Configs["retention.ms"], 10, 64); err == nil && 0 <= ms && ms < streamops.Forever.Milliseconds() {
@@ -67,10 +97,13 @@ func topicRetention(t *client.Topic) string {
 	if size, err := strconv.ParseInt(t.Configs["retention.bytes"], 10, 64); err == nil && size >= 0 {
 		limits = append(limits, printable.Bytes(size))
 	}
-	if len(limits) == 0 || t.Configs["cleanup.policy"] == "" {
-		return "-"
+	if !topic.Expires(t.Configs) {
+		limits = nil
 	}
-	return strings.Join(limits, ", ")
+	if topic.Compacts(t.Configs) {
+		limits = append(limits, "compacted")
+	}
+	return cmp.Or(strings.Join(limits, ", "), "-")
 }
 
 // topicConfigs lists retention.ms, max.message.bytes and the other configs that are set.
@@ -114,7 +147,8 @@ func (a *app) topicsList() *cobra.Command {
 func (a *app) topicsDescribe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "describe TOPIC", Short: "Show a topic's partitions, leaders and offsets",
-		Long: "START is a partition's first offset. END is the offset after the last record that consumers can see.",
+		Long: "START is a partition's first offset. END is the offset after the last record that consumers can see. " +
+			"In a compacted topic, no key occurs twice before the offset CLEANED.",
 		Args: cobra.ExactArgs(1),
 	}
 	tg := newTarget(cmd.Flags())
@@ -128,15 +162,7 @@ func (a *app) topicsDescribe() *cobra.Command {
 				return a.printJSON(t)
 			}
 			fmt.Fprintf(a.out, "Topic %s: %s, %s\n\n", t.Name, countOf(t.Partitions, "partition"), topicConfigs(&t))
-			rows := [][]string{{"PARTITION", "STREAM", "SHARD", "LEADER", "START", "END"}}
-			for i, p := range t.Details {
-				start := strconv.FormatInt(p.Start, 10)
-				if p.Start < 0 {
-					start = "lost"
-				}
-				rows = append(rows, []string{strconv.Itoa(i), p.Stream, fmt.Sprint(p.Shard), cmp.Or(p.Leader, "none"), start, strconv.FormatInt(p.End, 10)})
-			}
-			if err := table(a.out, rows); err != nil {
+			if err := table(a.out, partitionRows(&t)); err != nil {
 				return err
 			}
 			if slices.ContainsFunc(t.Details, func(p client.TopicPartition) bool { return p.Leader == "" }) {
@@ -146,6 +172,28 @@ func (a *app) topicsDescribe() *cobra.Command {
 		})
 	}
 	return cmd
+}
+
+func partitionRows(t *client.Topic) [][]string {
+	rows := [][]string{{"PARTITION", "STREAM", "SHARD", "LEADER", "START", "END"}}
+	for i, p := range t.Details {
+		start := strconv.FormatInt(p.Start, 10)
+		if p.Start < 0 {
+			start = "lost"
+		}
+		rows = append(rows, []string{strconv.Itoa(i), p.Stream, fmt.Sprint(p.Shard), cmp.Or(p.Leader, "none"), start, strconv.FormatInt(p.End, 10)})
+	}
+	if topic.Compacts(t.Configs) {
+		rows[0] = append(rows[0], "CLEANED", "LAST CLEANING")
+		for i, p := range t.Details {
+			at := "never"
+			if !p.CleanedAt.IsZero() {
+				at = p.CleanedAt.UTC().Format(time.RFC3339)
+			}
+			rows[i+1] = append(rows[i+1], strconv.FormatInt(p.Cleaned, 10), at)
+		}
+	}
+	return rows
 }
 
 func (a *app) topicsDelete() *cobra.Command {

@@ -26,12 +26,22 @@ func TestTopicsCommand(t *testing.T) {
 		if described.want(t, exitOK, "topics/orders/1", "1048588, leader.replication.throttled.replicas=0:1,1:1, segment.ms=5\n"); !strings.HasSuffix(strings.Join(strings.Fields(described.out), " "), " 0 3") {
 			t.Errorf("partition 1 should have the offsets 0 to 2:\n%s", described.out)
 		}
+		topics("alter orders").want(t, exitUsage, "--set")
+		topics("alter orders --reset retention").want(t, exitUsage, "retention")
+		topics("alter orders --partitions 1 --reset retention.ms").want(t, exitUsage, "2 partitions")
+		topics("alter orders --partitions 4 --set min.compaction.lag.ms=9 --set max.compaction.lag.ms=8").want(t, exitUsage, "min.compaction.lag.ms", "0 to 8")
+		topics("alter orders --partitions 3 --set cleanup.policy=compact,delete").want(t, exitOK)
+		topics("list").wantOut(t, "TOPIC PARTITIONS RETENTION STATE orders 3 7d, compacted active")
+		topics("alter orders --partitions 3 --reset retention.ms").want(t, exitOK, "retention.ms=-1")
+		topics("describe orders").want(t, exitOK, "CLEANED", "never")
 		topics("delete orders").want(t, exitOK)
 		topics("describe orders").want(t, exitFailed, "no such topic")
 		topics("list --json").wantOut(t, "[]")
 	}
 	cli(t, "", "topics", "create", "idle", "--set", "retention.bytes=2048", "--server", up.url).want(t, exitOK)
 	cli(t, "", "topics", "list", "--server", up.url).want(t, exitOK, "2.0 KiB")
+	cli(t, "", "topics", "alter", "idle", "--set", "cleanup.policy=compact", "--server", up.url).want(t, exitOK)
+	cli(t, "a\n", "append", "topics/idle/0", "--server", up.url).want(t, exitUsage, "with a key")
 	up.end(t)
 	cli(t, "", "topics", "describe", "idle", "--dir", dir).want(t, exitOK, "none", "--kafka")
 }

@@ -1,6 +1,7 @@
 package sitetest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,8 @@ type Site struct {
 	Classes objstore.Classes
 	Reads   *objstore.Store // the same bucket; only brokers read through it
 	started int
+	// NextDir, if set, is the Dir of a stopped writer, on which the next one starts.
+	NextDir string
 	// Queries counts the catalog calls that are made with a context from Counted.
 	Queries atomic.Int64
 	// Gets counts the reads of the bucket with such a context.
@@ -139,6 +142,7 @@ func (x *Site) Newest() catalog.Topology {
 type Writer struct {
 	x      *Site
 	shards uint32
+	Dir    string
 	Log    *localtier.Writer
 	dead   atomic.Bool
 	Stop   func()
@@ -154,6 +158,8 @@ func (x *Site) Start(serve func(*node.Node, *localtier.Writer, catalog.Topology)
 	w, top := &Writer{x: x}, x.Newest()
 	w.shards = top.Shards
 	n := x.Node(&w.dead)
+	n.Dir = cmp.Or(x.NextDir, n.Dir)
+	w.Dir, x.NextDir = n.Dir, ""
 	o := n.WriterOptions(top)
 	o.Shards, o.Steal, o.Address, o.Config.MinFreeDisk = shards, true, fmt.Sprintf("http://writer-%d.invalid", x.started), 1
 	o.Cut = func(localtier.Step) error {

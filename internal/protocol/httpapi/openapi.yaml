@@ -358,11 +358,37 @@ paths:
           schema: {type: integer, minimum: 0, maximum: 2147483647, default: 1048588}
         - name: configs
           in: query
-          description: Further Kafka topic configs, as NAME=VALUE pairs separated by commas. Those of retention also need the admin scope.
+          description: Further Kafka topic configs, as NAME=VALUE pairs separated by commas. Those of retention and compaction also need the admin scope.
           schema: {type: string}
       responses:
         "200":
           description: The new topic.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Topic"}}
+        default: {$ref: "#/components/responses/problem"}
+    post:
+      operationId: alterTopic
+      x-scope: admin
+      x-kind: named
+      summary: Change a topic's configs or add partitions
+      description: An invalid request changes nothing. After any other error, repeat the request.
+      parameters:
+        - name: partitions
+          in: query
+          description: The new total, which cannot be lower than the current one.
+          schema: {type: integer, minimum: 1, maximum: 10000}
+        - name: configs
+          in: query
+          description: The configs to set, as NAME=VALUE pairs separated by commas.
+          schema: {type: string}
+        - name: reset
+          in: query
+          description: The names of the configs that return to their defaults, separated by commas.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The changed topic.
           headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Topic"}}
@@ -1207,6 +1233,8 @@ components:
               leader: {type: string, description: "The Kafka address of the shard's owner."}
               start: {type: integer, format: int64, description: "The first offset, or -1 if that record is lost."}
               end: {type: integer, format: int64, description: The offset after the last record that consumers can see.}
+              cleaned: {type: integer, format: int64, description: "In a compacted topic, the offset before which no key occurs twice."}
+              cleaned_at: {type: string, format: date-time, description: When the partition was last cleaned.}
     RetentionRule:
       type: object
       required: [prefix]

@@ -106,6 +106,7 @@ func (s *server) table() []route {
 		filtered(managed(unary("GET", "/v1/topics", ScopeRead, replying(s, s.listTopics)))),
 		named(managed(unary("GET", topicPattern, ScopeRead, replying(s, s.describeTopic)))),
 		named(managed(unary("PUT", topicPattern, ScopeAppend, replying(s, s.createTopic), "partitions", "retention", "max_message_bytes", "configs"))),
+		named(managed(unary("POST", topicPattern, ScopeAdmin, replying(s, s.alterTopic), "partitions", "configs", "reset"))),
 		named(managed(unary("DELETE", topicPattern, ScopeAdmin, replying(s, s.deleteTopic)))),
 		global(unary("GET", "/v1/shards", ScopeRead, replying(s, s.served))),
 		global(rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "until", "format", "limit", "follow", "epoch")),

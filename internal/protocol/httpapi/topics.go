@@ -1,9 +1,11 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,7 +49,7 @@ func (s *server) describeTopic(w http.ResponseWriter, r *http.Request) (sdk.Topi
 	out := topicOut(t)
 	partitions, err := session.Partitions(r.Context(), t.Name)
 	for _, p := range partitions {
-		details := sdk.TopicPartition{Stream: p.Stream, Shard: uint32(p.Shard), Start: p.Start, End: p.End}
+		details := sdk.TopicPartition{Stream: p.Stream, Shard: uint32(p.Shard), Start: p.Start, End: p.End, Cleaned: p.Cleaned, CleanedAt: p.CleanedAt}
 		if p.Leader.ID != topics.NoLeader {
 			details.Leader = net.JoinHostPort(p.Leader.Host, strconv.Itoa(int(p.Leader.Port)))
 		}
@@ -56,13 +58,22 @@ func (s *server) describeTopic(w http.ResponseWriter, r *http.Request) (sdk.Topi
 	return out, err
 }
 
-func (s *server) createTopic(w http.ResponseWriter, r *http.Request) (sdk.Topic, error) {
-	q, t := r.URL.Query(), topics.NewTopic{Name: r.PathValue("topic"), Partitions: -1, Configs: map[string]string{}}
-	if q.Has("partitions") {
-		n, err := strconv.ParseUint(q.Get("partitions"), 10, 31)
-		if t.Partitions = int32(n); err != nil {
-			return sdk.Topic{}, fmt.Errorf("%w: partitions=%.64q: use 1 to %d", broker.ErrInvalid, q.Get("partitions"), topics.MaxPartitions)
-		}
+// partitionsOf returns -1 if the parameter is missing.
+func partitionsOf(q url.Values) (int32, error) {
+	if !q.Has("partitions") {
+		return -1, nil
+	}
+	n, err := strconv.ParseUint(q.Get("partitions"), 10, 31)
+	if err != nil {
+		return 0, fmt.Errorf("%w: partitions=%.64q: use 1 to %d", broker.ErrInvalid, q.Get("partitions"), topics.MaxPartitions)
+	}
+	return int32(n), nil
+}
+
+func (s *server) createTopic(w http.ResponseWriter, r *http.Request) (_ sdk.Topic, err error) {
+	q, t := r.URL.Query(), topics.NewTopic{Name: r.PathValue("topic"), Configs: map[string]string{}}
+	if t.Partitions, err = partitionsOf(q); err != nil {
+		return sdk.Topic{}, err
 	}
 	if q.Has("retention") {
 		age, err := streamops.ParseAge(q.Get("retention"))
@@ -82,6 +93,25 @@ func (s *server) createTopic(w http.ResponseWriter, r *http.Request) (sdk.Topic,
 	}
 	created, err := s.Stack.Topics.For(s.session(w, r)).CreateTopic(r.Context(), t)
 	return topicOut(created), err
+}
+
+func (s *server) alterTopic(w http.ResponseWriter, r *http.Request) (sdk.Topic, error) {
+	q, set, configs := r.URL.Query(), map[string]string{}, map[string]*string{}
+	partitions, err := partitionsOf(q)
+	if err = cmp.Or(err, addConfigs(set, q.Get("configs"))); err != nil {
+		return sdk.Topic{}, err
+	}
+	for name, value := range set {
+		configs[name] = &value
+	}
+	for name := range strings.FieldsFuncSeq(q.Get("reset"), func(r rune) bool { return r == ',' }) {
+		if configs[name] != nil {
+			return sdk.Topic{}, fmt.Errorf("%w: config %.64q: either set or reset it", broker.ErrInvalid, name)
+		}
+		configs[name] = nil
+	}
+	t, err := s.Stack.Topics.For(s.session(w, r)).Reconfigure(r.Context(), r.PathValue("topic"), configs, partitions)
+	return topicOut(t), err
 }
 
 // addConfigs parses NAME=VALUE pairs. An item without a name continues the list before it.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -60,7 +61,8 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 		if out.ErrorCode != codeTopicAuthorizationFailed { // rights apply to a name, also without a topic
 			t.Err = nil
 		}
-		out.AuthorizedOperations = c.authorized(req.IncludeTopicAuthorizedOperations && out.ErrorCode != codeUnknownTopicID, topicOperations, t.Err)
+		out.AuthorizedOperations = c.authorizedIf(req.IncludeTopicAuthorizedOperations && out.ErrorCode != codeUnknownTopicID, topicOperations, t.Err,
+			func(r access.Rights) bool { return c.topics().VisibleTo(r, t.Name) })
 		resp.Topics = append(resp.Topics, out)
 	}
 	return resp

@@ -30,6 +30,11 @@ const (
 // authorized returns which of a resource's operations the caller's scopes allow, or none if
 // describing it failed. A client that asked may fail on the value that means "not requested".
 func (c *call) authorized(requested bool, of operations, describeErr error) int32 {
+	return c.authorizedIf(requested, of, describeErr, func(access.Rights) bool { return true })
+}
+
+// authorizedIf counts only the scopes whose limits cover the resource.
+func (c *call) authorizedIf(requested bool, of operations, describeErr error, covers func(access.Rights) bool) int32 {
 	if !requested {
 		return math.MinInt32
 	}
@@ -42,7 +47,7 @@ func (c *call) authorized(requested bool, of operations, describeErr error) int3
 		access.Read:   opRead,
 		access.Admin:  opCreate | opDelete | opAlter | opAlterConfigs,
 	} {
-		if _, err := c.session.Rights(scope); err == nil {
+		if r, err := c.session.Rights(scope); err == nil && covers(r) {
 			allowed |= granted
 		}
 	}

@@ -32,7 +32,7 @@ func (t *Tokens) Authorize(token, scope string) (Rights, error) {
 	}
 	switch v {
 	case granted:
-		return Rights{e.Name, e.Limits}, nil
+		return Rights{e.Name, e.forScope(scope)}, nil
 	case lacking:
 		kind = ErrForbidden
 	}

@@ -21,6 +21,8 @@ const (
 	// newFormat starts the line of a token with limits, an expiry or the view scope. To an older
 	// server the line is a comment: it refuses that token, and still accepts the rest of the file.
 	newFormat = "#!v2"
+	// readStreamsFormat does the same for a token with ReadStreams.
+	readStreamsFormat = "#!v3"
 )
 
 // Entry is one line of the file.
@@ -36,6 +38,9 @@ type Entry struct {
 func (e Entry) Line() string {
 	// The hash comes last, so that a truncated line is invalid instead of unlimited.
 	line := strings.Join(slices.Concat([]string{e.Name, strings.Join(e.Scopes, ",")}, e.restrictions(), []string{e.Hash.String()}), " ")
+	if e.ReadStreams != nil {
+		return readStreamsFormat + " " + line
+	}
 	if e.Limited() || !e.Expires.IsZero() || slices.Contains(e.Scopes, View) {
 		return newFormat + " " + line
 	}
@@ -92,6 +97,7 @@ func readFile(path string) (text []byte, err error) {
 //
 //	NAME SCOPE[,SCOPE…] sha256:HEX   # and comments
 //	#!v2 NAME SCOPE[,SCOPE…] [streams=PREFIX,…] [cursors=PREFIX,…] [expires=TIME] sha256:HEX
+//	#!v3 the same, with read-streams=PREFIX,… after streams=
 //
 // A file without a token is a fault: it is what a file looks like that is just being written.
 func parse(text []byte) ([]Entry, error) {
@@ -132,8 +138,8 @@ func parse(text []byte) ([]Entry, error) {
 
 func parseLine(line string) (e Entry, empty bool, err error) {
 	line = strings.TrimPrefix(line, byteOrderMark)
-	if words := strings.Fields(line); len(words) > 1 && words[0] == newFormat {
-		_, line, _ = strings.Cut(line, newFormat)
+	if words := strings.Fields(line); len(words) > 1 && (words[0] == newFormat || words[0] == readStreamsFormat) {
+		_, line, _ = strings.Cut(line, words[0])
 	}
 	if at := strings.IndexByte(line, '#'); at >= 0 {
 		line = line[:at]

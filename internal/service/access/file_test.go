@@ -148,6 +148,7 @@ func FuzzParse(f *testing.F) {
 	_, e := entryOf(f, "one", "append,read,admin")
 	f.Add([]byte(e.Line()))
 	f.Add([]byte("# x\n\n" + e.Line() + " # y\r\n" + e.Line()))
+	f.Add([]byte("#!v3 a read streams=a/ read-streams=b/ " + e.Hash.String()))
 	f.Add([]byte("#!v2 a view streams=a/,%20b cursors=c expires=2030-01-01T00:00:00+01:00 " + e.Hash.String()))
 	f.Add([]byte("a read sha256:" + strings.Repeat("0", 64)))
 	f.Fuzz(func(t *testing.T, text []byte) {

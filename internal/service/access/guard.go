@@ -139,6 +139,8 @@ func (s *session) good(entries []Entry) bool {
 	}
 	e := &entries[i]
 	s.expires = e.Expires
-	lostScope := slices.ContainsFunc(s.scopes, func(scope string) bool { return !e.has(scope) })
-	return !lostScope && !e.expired() && e.Streams.covers(s.limits.Streams) && e.Cursors.covers(s.limits.Cursors)
+	lostScope := slices.ContainsFunc(s.scopes, func(scope string) bool {
+		return !e.has(scope) || !e.forScope(scope).Streams.covers(s.limits.forScope(scope).Streams)
+	})
+	return !lostScope && !e.expired() && e.Cursors.covers(s.limits.Cursors)
 }

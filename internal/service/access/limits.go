@@ -24,16 +24,21 @@ func NewPrefixes(list []string) (Prefixes, error) {
 	if len(list) == 0 || len(list) > maxPrefixes {
 		return nil, fmt.Errorf("give 1 to %d prefixes", maxPrefixes)
 	}
-	var out Prefixes
-	for _, prefix := range slices.Sorted(slices.Values(list)) {
+	for _, prefix := range list {
 		if segment.CheckConsumer(prefix) != nil {
 			return nil, fmt.Errorf("each prefix must be 1 to %d bytes of UTF-8", segment.MaxStreamName)
 		}
+	}
+	return shortest(list), nil
+}
+
+func shortest(list []string) (out Prefixes) {
+	for _, prefix := range slices.Sorted(slices.Values(list)) {
 		if out == nil || !out.Has(prefix) {
 			out = append(out, prefix)
 		}
 	}
-	return out, nil
+	return out
 }
 
 // Has reports whether a name is selected. For a prefix, it reports whether all its names are.
@@ -84,6 +89,16 @@ func parsePrefixes(text string) (_ Prefixes, err error) {
 // Limits confine a token to some streams and stream cursors. The zero value allows all.
 type Limits struct {
 	Streams, Cursors Prefixes
+	// ReadStreams adds to Streams for the scopes Read and View. Nil adds none.
+	ReadStreams Prefixes
+}
+
+// forScope returns the limits with all streams of a scope in Streams.
+func (l Limits) forScope(scope string) Limits {
+	if l.Streams != nil && l.ReadStreams != nil && (scope == Read || scope == View) {
+		l.Streams = shortest(slices.Concat(l.Streams, l.ReadStreams))
+	}
+	return l
 }
 
 // Limited reports whether there is a limit.
@@ -100,6 +115,9 @@ func (e Entry) restrictions() (fields []string) {
 	if e.Streams != nil {
 		fields = append(fields, "streams="+e.Streams.String())
 	}
+	if e.ReadStreams != nil {
+		fields = append(fields, "read-streams="+e.ReadStreams.String())
+	}
 	if e.Cursors != nil {
 		fields = append(fields, "cursors="+e.Cursors.String())
 	}
@@ -114,6 +132,10 @@ func (e *Entry) parseRestriction(field string) (err error) {
 	switch key, value, _ := strings.Cut(field, "="); {
 	case key == "streams" && e.Streams == nil:
 		e.Streams, err = parsePrefixes(value)
+	case key == "read-streams" && e.ReadStreams == nil:
+		if e.ReadStreams, err = parsePrefixes(value); e.Streams == nil {
+			err = errors.New("read-streams= must follow streams=")
+		}
 	case key == "cursors" && e.Cursors == nil:
 		e.Cursors, err = parsePrefixes(value)
 	case key == "expires" && e.Expires.IsZero():
@@ -121,7 +143,7 @@ func (e *Entry) parseRestriction(field string) (err error) {
 			err = errors.New("expires= must be a time such as 2030-01-31T00:00:00Z")
 		}
 	default:
-		err = errors.New("the only fields between the scopes and the hash are streams=, cursors= and expires=, each at most once")
+		err = errors.New("the only fields between the scopes and the hash are streams=, read-streams=, cursors= and expires=, each at most once")
 	}
 	return err
 }

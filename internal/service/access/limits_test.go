@@ -46,6 +46,7 @@ func TestOnlyNewRightsUseTheNewFormat(t *testing.T) {
 	for _, change := range []func(*Entry){
 		func(e *Entry) { e.Streams = Prefixes{"a b#,%+\n", "é/\u00a0"} },
 		func(e *Entry) { e.Cursors = Prefixes{"c"} },
+		func(e *Entry) { e.Streams, e.ReadStreams = Prefixes{"a"}, Prefixes{"b"} },
 		func(e *Entry) { e.Expires = time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC) },
 		func(e *Entry) { e.Scopes = []string{Append, View} },
 	} {
@@ -64,7 +65,7 @@ func TestOnlyNewRightsUseTheNewFormat(t *testing.T) {
 			t.Errorf("commented out, %q grants %+v", line, got)
 		}
 	}
-	for _, bad := range []string{"streams=", "streams=a,", "streams=%zz", "stream=a", "streams=a streams=b", "cursors=", "expires=90d", "expires=0001-01-01T00:00:00Z", "a"} {
+	for _, bad := range []string{"streams=", "streams=a,", "streams=%zz", "stream=a", "read-streams=a", "streams=a streams=b", "cursors=", "expires=90d", "expires=0001-01-01T00:00:00Z", "a"} {
 		if _, err := parse([]byte("#!v2 t read " + bad + " " + plain.Hash.String())); !errors.As(err, new(*LineError)) {
 			t.Errorf("%s: %v", bad, err)
 		}
@@ -115,6 +116,22 @@ func TestGuardsAndNewRights(t *testing.T) {
 	}
 	if _, err := tokens.Authorize(old, View); !errors.Is(err, ErrUnauthenticated) {
 		t.Errorf("an expired token: %v", err)
+	}
+}
+
+func TestReadStreamsAllowOnlyReading(t *testing.T) {
+	t.Parallel()
+	token, e := entryOf(t, "app", "append,read,admin")
+	e.Streams, e.ReadStreams = Prefixes{"own/"}, Prefixes{"input/"}
+	tokens, narrowed := unwatched(t, e), e
+	narrowed.ReadStreams = nil
+	for scope, reads := range map[string]bool{View: true, Read: true, Append: false, Admin: false} {
+		if r, err := tokens.Authorize(token, scope); err != nil || !r.Streams.Has("own/a") || r.Streams.Has("other") || r.Streams.Has("input/a") != reads {
+			t.Errorf("%s: %+v, %v", scope, r, err)
+		}
+		if s := (&session{hash: e.Hash, scopes: []string{scope}, limits: e.Limits}); !s.good([]Entry{e}) || s.good([]Entry{narrowed}) == reads {
+			t.Errorf("%s: only a reading session must end when the token loses the streams", scope)
+		}
 	}
 }
 

@@ -83,6 +83,8 @@ func checkOperations(changes []ConfigChange) error {
 	return nil
 }
 
+const unknownConfig = "Kafka has no such topic config; check its spelling, or remove it"
+
 // change returns what to do instead if c is not acceptable.
 func (o overrides) change(c ConfigChange) (advice string) {
 	spec, known := specOf(c.Name)
@@ -91,7 +93,7 @@ func (o overrides) change(c ConfigChange) (advice string) {
 		delete(o, c.Name)
 		return ""
 	case !known:
-		return "Kafka has no such topic config; check its spelling, or remove it"
+		return unknownConfig
 	case c.Op == SetConfig:
 	case spec.values.kind == List && (c.Op == AppendConfig || c.Op == SubtractConfig):
 		c.Value = c.editList(o.value(c.Name))

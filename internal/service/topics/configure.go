@@ -3,6 +3,7 @@ package topics
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,6 +18,7 @@ import (
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/witness"
 )
 
 // editPage is how many topics one transaction creates or configures.
@@ -236,6 +238,9 @@ func (s *Service) tryEdits(ctx context.Context, page []*topicEdit) error {
 	if len(tx.changes) == 0 {
 		return nil
 	}
+	if tx.compacts {
+		tx.changes = append(tx.changes, catalog.StateChange{Key: witness.CompactedKey, Value: []byte(rand.Text()), Expect: catalog.AnyVersion})
+	}
 	defer s.close(func(p Partition, _ *partition) bool { return tx.names[p.Topic] })
 	_, err = s.broker.State().UpdateState(ctx, append(append(tx.changes, tx.count.announce()), tx.rules.Changes()...)...)
 	return err
@@ -259,10 +264,11 @@ type editTransaction struct {
 	changes  []catalog.StateChange
 	names    map[string]bool
 	excluded bool
+	compacts bool // a topic becomes compacted
 }
 
 func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition) Result {
-	before, undo := rec.Partitions, func() {}
+	before, compacted, undo := rec.Partitions, rec.Configs.compacts(), func() {}
 	rule, err := e.apply(&rec, tx.rules.Rules)
 	added := int(rec.Partitions - before)
 	if err == nil && added > 0 {
@@ -286,6 +292,7 @@ func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition
 	} else {
 		tx.changes, tx.names[e.Name] = append(tx.changes, rec.changes(e.Name, rec.version)...), true
 		tx.count.added += added
+		tx.compacts = tx.compacts || !compacted && rec.Configs.compacts()
 	}
 	return Result{name: e.Name, streams: e.streams, rec: rec, rules: catalog.PrefixRules{matched: age}}
 }

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -77,6 +79,9 @@ type PartitionStatus struct {
 	Shard      segment.Shard
 	Leader     topic.Endpoint // its ID is NoLeader if there is none
 	Start, End int64
+	// No key occurs twice before the offset Cleaned, as of CleanedAt. Both are zero before the first cleaning.
+	Cleaned   int64
+	CleanedAt time.Time
 }
 
 // Partitions describes each partition of a topic, on any process.
@@ -87,6 +92,10 @@ func (s *Session) Partitions(ctx context.Context, name string) ([]PartitionStatu
 	}
 	rec, err := s.Definition(ctx, name)
 	if err = cmp.Or(err, rec.checkLive(name)); err != nil {
+		return nil, err
+	}
+	progress, err := s.cleaningProgress(ctx, rec)
+	if err != nil {
 		return nil, err
 	}
 	out := make([]PartitionStatus, rec.Partitions)
@@ -104,11 +113,22 @@ func (s *Session) Partitions(ctx context.Context, name string) ([]PartitionStatu
 				first.offset, err = -1, nil
 			}
 			leader, _ := s.LeaderOf(ctx, s.caller.ChainOf(v.stream))
-			out[i] = PartitionStatus{v.stream, s.caller.ChainOf(v.stream).Shard, leader, first.offset, v.end.Next}
+			out[i] = PartitionStatus{v.stream, s.caller.ChainOf(v.stream).Shard, leader, first.offset, v.end.Next, progress[i].Offset, progress[i].At}
 			return err
 		})
 	}
 	return out, g.Wait()
+}
+
+func (s *Service) cleaningProgress(ctx context.Context, rec Definition) ([]cleaned.Progress, error) {
+	if !rec.Configs.compacts() {
+		return make([]cleaned.Progress, rec.Partitions), nil
+	}
+	keys := make([]string, rec.Partitions)
+	for i := range rec.Partitions {
+		keys[i] = cleaned.Key(rec.ID, i)
+	}
+	return cleaned.Load(ctx, s.broker.State(), keys)
 }
 
 // PartitionEnd returns the end of a partition's absorbed and mirrored rows.

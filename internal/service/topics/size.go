@@ -129,7 +129,7 @@ type PartitionSize struct {
 
 // Sizes measures, in order, the wanted partitions that this writer leads and the caller may view.
 func (s *Session) Sizes(ctx context.Context, wanted func(Partition) bool) (out []PartitionSize, _ error) {
-	r, _, err := s.rightsOfAny(access.Admin, access.View)
+	r, _, err := s.rightsOfAny(access.View, access.Admin)
 	if err != nil {
 		return nil, err
 	}

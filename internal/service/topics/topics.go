@@ -170,6 +170,34 @@ func (s *Session) AddPartitions(ctx context.Context, name string, total int32, d
 	}})
 }
 
+// Reconfigure is AlterTopic, and then AddPartitions unless the count is -1 or the current one. It
+// changes nothing if either is invalid, and refuses to reset an unknown config.
+func (s *Session) Reconfigure(ctx context.Context, name string, configs map[string]*string, partitions int32) (Topic, error) {
+	if _, err := s.authorizeTopic(ctx, name, access.Admin); err != nil {
+		return Topic{}, err
+	}
+	for _, config := range slices.Sorted(maps.Keys(configs)) {
+		if _, known := specOf(config); !known {
+			return Topic{}, fmt.Errorf("%w: %.64s: %s", ErrTopicConfig, config, unknownConfig)
+		}
+	}
+	t, err := s.Topic(ctx, name)
+	grows := partitions != -1 && partitions != t.Partitions
+	if err == nil && grows {
+		err = s.AddPartitions(ctx, name, partitions, true)
+	}
+	if err == nil && (len(configs) > 0 || !grows) { // this also journals an earlier attempt
+		err = s.AlterTopic(ctx, name, configs, false)
+	}
+	if err == nil && grows {
+		err = s.AddPartitions(ctx, name, partitions, false)
+	}
+	if err != nil {
+		return Topic{}, err
+	}
+	return s.Topic(ctx, name)
+}
+
 // changeTopic is updateTopic for a topic that must exist, and records the event.
 func (s *Session) changeTopic(ctx context.Context, name, detail string, u topicUpdate) error {
 	if err := s.caller.CheckChange(); err != nil {

@@ -279,6 +279,7 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"DeleteTopics":  {admin, func(s *Session) error { return s.DeleteTopics(ctx, []string{p.Topic})[0] }},
 		"DeleteListed":  {admin, func(s *Session) error { return s.DeleteListed(ctx, &Directory{}, []string{p.Topic})[0] }},
 		"AddPartitions": {admin, func(s *Session) error { return s.AddPartitions(ctx, p.Topic, 2, false) }},
+		"Reconfigure":   {admin, func(s *Session) error { return sitetest.ErrOf(s.Reconfigure(ctx, p.Topic, nil, 2)) }},
 		"AlterTopic":    {admin, func(s *Session) error { return s.AlterTopic(ctx, p.Topic, nil, false) }},
 		"DeleteRecords": {admin, func(s *Session) error { return sitetest.ErrOf(s.DeleteRecords(ctx, p, 0)) }},
 		"Partitions":    {view, func(s *Session) error { return sitetest.ErrOf(s.Partitions(ctx, p.Topic)) }},

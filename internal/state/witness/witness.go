@@ -24,9 +24,10 @@ type Witness struct {
 	store *objstore.Store
 	turn  turn // held while advancing
 
-	hasState atomic.Bool // a state store has responded
-	topics   atomic.Pointer[string]
-	minAck   atomic.Pointer[string]
+	hasState  atomic.Bool // a state store has responded
+	topics    atomic.Pointer[string]
+	minAck    atomic.Pointer[string]
+	compacted atomic.Pointer[string]
 
 	mu          sync.Mutex
 	published   object    // the newest version seen in the bucket
@@ -67,7 +68,7 @@ type record struct {
 
 // readRecord reads the catalog's mark and compares it with one that was published earlier.
 func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err error) {
-	page, err := w.state.ListState(ctx, StateKey, "", 3)
+	page, err := w.state.ListState(ctx, StateKey, "", 4)
 	if !page.Now.IsZero() {
 		w.hasState.Store(true)
 	}
@@ -76,6 +77,8 @@ func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err
 		switch stored.Key {
 		case statetable.WitnessTopics:
 			w.topics.Store(new(string(stored.Value)))
+		case CompactedKey:
+			w.compacted.Store(new(string(stored.Value)))
 		case statetable.WitnessMinAck:
 			minAck = new(string(stored.Value))
 		}
@@ -96,6 +99,17 @@ func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err
 		}
 	}
 	return r, compare(published, r.Mark)
+}
+
+// CompactedKey gets a new value whenever a topic becomes compacted. A rebuild drops it.
+const CompactedKey = statetable.WitnessTopics + "-compacted"
+
+// Compacted returns the value of CompactedKey as of the last read of the catalog's mark, or "".
+func (w *Witness) Compacted() string {
+	if value := w.compacted.Load(); value != nil {
+		return *value
+	}
+	return ""
 }
 
 // MinAck returns the minimum acknowledgement level as of the last read of the catalog's mark, or "".
