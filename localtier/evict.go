@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/unwrap"
@@ -72,6 +74,9 @@ func (w *Writer) evict(ctx context.Context, done map[segment.Shard]evictState) e
 		state.hydrated, _ = s.hydrated.read()
 		if s.cfg.HydrateAll {
 			state.deletedEnd = max(deletedEnd[row.Shard], row.WatermarkSeq+1)
+			if s.mayBeCleaned(ctx) {
+				state.deletedEnd = math.MaxUint64
+			}
 		}
 		if state == done[row.Shard] {
 			continue
@@ -84,6 +89,27 @@ func (w *Writer) evict(ctx context.Context, done map[segment.Shard]evictState) e
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// mayBeCleaned reports whether the bucket may lack rows of compacted topics that the disk still has.
+func (s *shardLog) mayBeCleaned(ctx context.Context) bool {
+	if s.limits.prefix.Get() == "" {
+		return false
+	}
+	page, err := statetable.Of(s.catalog).ListState(ctx, statetable.Cleaned, "", 1)
+	return err != nil || len(page.Records) > 0
+}
+
+// evictCleaned runs before a directory is read again. Its segments of deleted slots can have old values
+// whose tombstones are gone from the bucket, where a reader would continue after the next eviction.
+func (s *shardLog) evictCleaned(ctx context.Context) {
+	row := s.chainRow()
+	deleted := func(seg wal.SealedSegment) bool { return seg.ID < row.Trimmed && seg.Base < seg.Next }
+	if slices.ContainsFunc(s.wal.Sealed(), deleted) && s.mayBeCleaned(ctx) {
+		if _, err := s.evict(ctx, &row, math.MaxUint64); err != nil {
+			s.log.Warn("cannot remove local copies of deleted slots; retrying", "error", err)
+		}
+	}
 }
 
 // chainRows returns at least the rows of this writer's chains, in one query.

@@ -202,6 +202,7 @@ func (s *shardLog) own(ctx context.Context) error {
 		failed := &ShardError{Chain: s.chain, Dir: s.dir, Doing: "complete a forced delete", Err: err, Next: "check the bucket and the catalog, and start again"}
 		return errors.Join(failed, s.giveBack(ctx))
 	}
+	s.evictCleaned(ctx)
 	return nil
 }
 

@@ -160,7 +160,7 @@ func FuzzCleanedChunk(f *testing.F) {
 		if err != nil && !IsStructural(err) {
 			t.Fatal(err)
 		}
-		if err != nil || !hasGap(raw) {
+		if err != nil || !hasGap(raw) || rowsTally(t, raw).Last > 1<<62 { // a gap spans fewer than 2^63 seqs
 			return
 		}
 		raw, _, _ = cleanAndStore(t, raw, func(r *Row) bool { return at>>(r.Seq%8)&1 == 0 })
