@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
@@ -69,6 +70,7 @@ type Auditor struct {
 	keys     keySchedule
 
 	versioning versioning
+	cleaning   cleaningMemory
 
 	appliedGrace atomic.Int64 // the read grace that applyShorterGrace last ran for
 	deadChanged  atomic.Bool  // a dead-bytes record changed since Summary.Dead was read
@@ -84,6 +86,8 @@ type Auditor struct {
 	reviewed time.Time // of the dead-bytes records
 	met      map[catalog.MarkerRef]int
 	told     map[string]bool // keys, and what else was told of; true: an object that is lost
+
+	cleanedAt time.Time // of the last check of compacted topics; mu
 
 	sessionRecorded atomic.Bool
 }
@@ -125,6 +129,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		failures: map[string]error{}, chains: map[segment.Chain]pause{}, met: map[catalog.MarkerRef]int{}, told: map[string]bool{},
 	}
 	a.versioning.enabled = map[string]time.Time{}
+	a.cleaning = cleaningMemory{partitions: map[string]*partitionMemory{}, drained: map[segment.Chain]time.Time{}}
 	a.judge = orphan.NewJudge(delayingCatalog{d.Catalog, a}, d.Classes, del)
 	a.witness = a.deleteWitness()
 	if !cfg.DryRun {
@@ -175,6 +180,7 @@ func (a *Auditor) wire() []duty {
 		{catalog.DutySettle, false, a.runSettle},
 		{catalog.DutyPackMerge, false, a.runRewrites(catalog.DutyPackMerge)},
 		{catalog.DutyTailFill, false, a.runRewrites(catalog.DutyTailFill)},
+		{cleaned.Duty, false, a.runClean},
 		{catalog.DutyGC, false, a.runGC},
 		{catalog.DutyTeardown, false, a.runTeardown},
 		{catalog.DutyReclaim, false, a.runReclaim},
@@ -198,7 +204,7 @@ func DutyNames() []string { return dutyNames() }
 func dutyNames() []string {
 	return []string{
 		string(catalog.DutyAbsorbCheck), string(catalog.DutySettle), string(catalog.DutyPackMerge), string(catalog.DutyTailFill),
-		string(catalog.DutyGC), string(catalog.DutyTeardown), string(catalog.DutyReclaim),
+		cleanDuty, string(catalog.DutyGC), string(catalog.DutyTeardown), string(catalog.DutyReclaim),
 		string(catalog.DutyTrimCheck), string(catalog.DutyReapCheck), string(catalog.DutyOrphan), string(catalog.DutySweep),
 	}
 }

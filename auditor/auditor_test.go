@@ -303,7 +303,7 @@ func TestDryRunChangesNothingAndTellsWhy(t *testing.T) {
 	x.Must(err)
 	for _, c := range f.Calls() {
 		name, _, _ := strings.Cut(strings.TrimPrefix(c, "store "), " ")
-		if !slices.Contains([]string{"Now", "ListState", "Settings", "Topologies", "Chains", "Chain", "MarkersOf", "Liveness", "Intent", "DueSlots", "get", "head", "list", "list-uploads"}, name) {
+		if !slices.Contains([]string{"Now", "ListState", "GetStates", "Settings", "Topologies", "Chains", "Chain", "MarkersOf", "Liveness", "Intent", "DueSlots", "get", "head", "list", "list-uploads"}, name) {
 			calls = append(calls, c)
 		}
 	}

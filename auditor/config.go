@@ -36,6 +36,8 @@ const (
 	DefaultConsumerHoldMax = 64 << 30
 	// DefaultGCMaxAge lets a week of deletions share one rewrite of an object.
 	DefaultGCMaxAge = 7 * 24 * time.Hour
+	// DefaultCleanKeyBytes holds 4.4 million keys.
+	DefaultCleanKeyBytes = 128 << 20
 	// maxGCMaxAge keeps deadlines within the range of the catalog's timestamps.
 	maxGCMaxAge = 100 * 365 * 24 * time.Hour
 	// MaxLinger is the most that Once waits by default for what is due soon.
@@ -65,6 +67,10 @@ type Config struct {
 	Duties []string
 	// AcceptVersioned lets purges complete although a bucket keeps old versions, and raises no alarm.
 	AcceptVersioned bool
+	// CleanEvery is the pause between checks of compacted topics; the default is five Intervals.
+	CleanEvery time.Duration
+	// CleanKeyBytes bounds the memory for their keys, 30 bytes each. More keys take more passes.
+	CleanKeyBytes int64
 }
 
 func (c Config) withDefaults() Config {
@@ -80,6 +86,8 @@ func (c Config) withDefaults() Config {
 	c.ConsumerHoldMax = cmp.Or(c.ConsumerHoldMax, DefaultConsumerHoldMax)
 	c.GCLeast = cmp.Or(c.GCLeast, probe.DefaultGCLeast)
 	c.GCMaxAge = cmp.Or(c.GCMaxAge, DefaultGCMaxAge)
+	c.CleanEvery = cmp.Or(c.CleanEvery, 5*c.Interval)
+	c.CleanKeyBytes = cmp.Or(c.CleanKeyBytes, DefaultCleanKeyBytes)
 	return c
 }
 
@@ -103,6 +111,7 @@ func (c Config) Validate() error {
 	refuse(c.GCMaxAge < 0 || c.GCMaxAge > maxGCMaxAge, "gc-max-age %v: use a duration from 0 to 100 years", c.GCMaxAge)
 	refuse(c.GCLeast < 0, "gc-least %d: must be a positive number of bytes", c.GCLeast)
 	refuse(c.ConsumerHoldMax < 0, "consumer-hold-max %d: must be a positive number of bytes", c.ConsumerHoldMax)
+	refuse(c.CleanEvery < 0 || c.CleanKeyBytes < 0, "CleanEvery %v and CleanKeyBytes %d: must be positive", c.CleanEvery, c.CleanKeyBytes)
 	for _, d := range c.Duties {
 		refuse(!known(d), "duty %q: must be one of %v", d, dutyNames())
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/cleaned"
 )
 
 // dryRun tells what the duties that delete or rewrite objects would do with what is
@@ -21,6 +22,9 @@ func (a *Auditor) dryRun(ctx context.Context) error {
 	var errs []error
 	for _, d := range a.duties {
 		switch d.name {
+		case cleaned.Duty:
+			_, err := a.runClean(ctx)
+			errs = append(errs, err)
 		case catalog.DutyPackMerge, catalog.DutyTailFill, catalog.DutyGC,
 			catalog.DutyReclaim, catalog.DutyTrimCheck, catalog.DutyReapCheck, catalog.DutyOrphan, catalog.DutySweep:
 			errs = append(errs, a.dryDuty(ctx, d.name, now))

@@ -22,7 +22,7 @@ func TestPartitionIsForgottenOnlyAfterItsTopic(t *testing.T) {
 	e.Must(err)
 	e.Must(topic.SaveEnd(e.Ctx(), state, partition, topic.End{Last: deleted.Last, Next: 2}))
 	for _, exists := range []bool{true, false} {
-		_, err = state.UpdateState(e.Ctx(), catalog.StateChange{Key: topic.TopicKeys + "t", Expect: catalog.AnyVersion, Delete: !exists})
+		_, err = state.UpdateState(e.Ctx(), catalog.StateChange{Key: topic.TopicKeys + "t", Value: []byte("{}"), Expect: catalog.AnyVersion, Delete: !exists})
 		e.Must(err)
 		e.audit(forgetSoon)
 		e.audit(forgetSoon)

@@ -45,6 +45,7 @@ func (a *Auditor) Once(ctx context.Context, o OnceOptions) (Summary, error) {
 		}
 	}
 	a.forget()
+	a.lookAgain(&a.cleanedAt)
 	for last := a.Clock(); ctx.Err() == nil; {
 		worked := a.round(ctx)
 		if worked > 0 {

@@ -23,12 +23,12 @@ import (
 // is found.
 type purge struct {
 	*Auditor
-	liveFrom   map[string]segment.Pos
-	streams    map[string]catalog.Stream
-	prefixes   map[string][]string // key prefix -> streams that may have rows under it
-	spans      map[segment.Chain][]deadSpan
-	firstSlots map[segment.Chain]segment.Seq // where each chain's stored slots begin
-	keyLists   bool                          // the streams have purgeKeys records
+	liveFrom map[string]segment.Pos
+	streams  map[string]catalog.Stream
+	prefixes map[string][]string // key prefix -> streams that may have rows under it
+	spans    map[segment.Chain][]deadSpan
+	firstSlots
+	keyLists bool // the streams have purgeKeys records
 
 	mu      sync.Mutex
 	pending map[string]bool // streams whose rows may still be stored
@@ -46,7 +46,7 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	p := &purge{Auditor: a, liveFrom: map[string]segment.Pos{}, streams: map[string]catalog.Stream{}, prefixes: map[string][]string{}, pending: map[string]bool{}, failed: map[string]error{}}
-	p.spans, p.firstSlots = map[segment.Chain][]deadSpan{}, map[segment.Chain]segment.Seq{}
+	p.spans, p.firstSlots = map[segment.Chain][]deadSpan{}, a.newFirstSlots()
 	names, errs, l := make([]string, len(markers)), make([]error, len(markers)), a.newLocator()
 	for i, m := range markers {
 		a.unmeet(m.MarkerRef) // it is polled until the rows are deleted
@@ -167,23 +167,31 @@ func (p *purge) add(ctx context.Context, l *locator, m catalog.Marker) (name str
 	return s.Name, nil
 }
 
+// firstSlots caches where each chain's stored slots begin.
+type firstSlots struct {
+	auditor *Auditor
+	known   map[segment.Chain]segment.Seq
+}
+
+func (a *Auditor) newFirstSlots() firstSlots { return firstSlots{a, map[segment.Chain]segment.Seq{}} }
+
 // firstSlot returns the first seq of a chain's stored slots, or its next seq if it has none.
-func (p *purge) firstSlot(ctx context.Context, c segment.Chain) (segment.Seq, error) {
-	if first, ok := p.firstSlots[c]; ok {
+func (f firstSlots) firstSlot(ctx context.Context, c segment.Chain) (segment.Seq, error) {
+	if first, ok := f.known[c]; ok {
 		return first, nil
 	}
-	row, err := p.Catalog.Chain(ctx, c)
+	row, err := f.auditor.Catalog.Chain(ctx, c)
 	if err != nil {
 		return 0, err
 	}
-	slot, ok, err := p.slotFrom(ctx, c, row.Trimmed)
+	slot, ok, err := f.auditor.slotFrom(ctx, c, row.Trimmed)
 	if err != nil {
 		return 0, err
 	}
 	if !ok {
 		slot.First = row.NextSeq
 	}
-	p.firstSlots[c] = slot.First
+	f.known[c] = slot.First
 	return slot.First, nil
 }
 

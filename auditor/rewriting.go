@@ -38,6 +38,13 @@ func (a *Auditor) runRewrites(d catalog.Duty) func(context.Context) (int, error)
 // commit; after an error, or with members left out, it stands and is put back.
 func (a *Auditor) rewriteOne(ctx context.Context, m catalog.Marker) error {
 	name := string(m.Duty)
+	if m.Duty == catalog.DutyTailFill {
+		if compacted, err := a.isCompacted(ctx, m.ID); err != nil {
+			return err
+		} else if compacted {
+			return a.Catalog.Resolve(ctx, m.MarkerRef)
+		}
+	}
 	r, err := a.tryRewrite(ctx, m)
 	if err != nil {
 		return err

@@ -62,6 +62,9 @@ func (a *Auditor) runSettle(ctx context.Context) (int, error) {
 	if err = cmp.Or(small.Wait(), err); err == nil {
 		a.forgetSettledChains(ctx, rows)
 	}
+	if worked.Load() > 0 {
+		a.lookAgain(&a.cleanedAt)
+	}
 	return int(worked.Load()), err
 }
 

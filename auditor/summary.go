@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
 )
@@ -50,6 +51,8 @@ type Summary struct {
 	Budget   *BudgetSummary   `json:"budget,omitempty"`
 	// Dead covers the whole deployment, as last read by the gc duty.
 	Dead catalog.DeadTotals `json:"dead"`
+	// Cleaning covers all compacted topics, as last read by the clean duty.
+	Cleaning cleaned.Totals `json:"cleaning,omitzero"`
 	// Versioned counts the buckets that keep deleted objects, unless Config.AcceptVersioned is set.
 	Versioned int `json:"versioned_buckets,omitempty"`
 }
@@ -65,6 +68,9 @@ type ledger struct {
 
 	deadTotals catalog.DeadTotals
 	deadRead   time.Time
+
+	cleaning     cleaned.Totals
+	cleaningRead time.Time
 }
 
 func newLedger() *ledger {
@@ -165,6 +171,9 @@ func (l *ledger) snapshot(now time.Time, holdLife time.Duration) Summary {
 	}
 	if s.Dead = l.deadTotals; s.Dead.Objects > 0 {
 		s.Dead.OldestAgeSeconds += now.Sub(l.deadRead).Seconds()
+	}
+	if s.Cleaning = l.cleaning; s.Cleaning.Due > 0 {
+		s.Cleaning.BehindSeconds += now.Sub(l.cleaningRead).Seconds()
 	}
 	l.show(&s, now, holdLife)
 	return s

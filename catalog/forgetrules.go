@@ -41,10 +41,13 @@ func StreamKeyDerivable(k segment.Key, at *Ref, liveFrom segment.Pos) bool {
 	return at != nil && at.Kind != RefLost && !at.Dead(liveFrom) && at.Revision < int32(k.Revision)
 }
 
+// CleanedPackIDs is above every slot. The key of a cleaned pack has this plus a time in place of its slots.
+const CleanedPackIDs segment.ID = 1 << 60
+
 // PackKeyDerivable says the same of a pack key. others are the packs that refs name
 // and that begin in the key's range: a merge of any of them may derive it.
 func PackKeyDerivable(k segment.Key, row *ChainRow, others []segment.Key) bool {
-	if row.Trimmed <= k.LastID {
+	if row.Trimmed <= k.LastID && k.ID < CleanedPackIDs {
 		return true
 	}
 	for _, o := range others {

@@ -37,7 +37,7 @@ func (m *mover) describe(ctx context.Context, a *announced, d *durable, mem *mem
 		return catalog.Run{}, errUncovered // written after a trim that the catalog has lost
 	}
 	// Another job's output may have rows that were cleaned since, or lack rows by a cleaning that was never committed.
-	if !d.ours && (slices.ContainsFunc(chunks, func(c segment.Chunk) bool { return c.Codec.HasGaps() }) ||
+	if !d.ours && (mem.dead != nil || slices.ContainsFunc(chunks, func(c segment.Chunk) bool { return c.Codec.HasGaps() }) ||
 		slices.ContainsFunc(r.refs, func(ref catalog.Ref) bool { return ref.Codec.HasGaps() })) {
 		return catalog.Run{}, errUncovered
 	}
@@ -63,7 +63,7 @@ func (m *mover) describe(ctx context.Context, a *announced, d *durable, mem *mem
 	if d.ours && c.last != r.refs[len(r.refs)-1].Last {
 		return catalog.Run{}, fmt.Errorf("%s: own output ends at seq %d of %q, the run at %d", a.key, c.last, mem.stream, r.refs[len(r.refs)-1].Last)
 	}
-	return catalog.Run{Expect: r.refs[:c.refs], New: a.ref(r, chunks, &has)}, nil
+	return catalog.Run{Expect: r.refs[:c.refs], New: a.ref(r, chunks, &has), Cleaned: mem.dead != nil}, nil
 }
 
 // chunksOf are the chunks of an object with rows of a stream from first to last. The

@@ -42,6 +42,10 @@ func (m *mover) units(j *job) []unit {
 	for _, mem := range j.members {
 		var items []item
 		for _, r := range mem.runs {
+			if mem.dead != nil {
+				items = appendCleanedItems(items, r)
+				continue
+			}
 			items = appendItems(items, r, min(max(m.cfg.WorkBytes, minItemBytes), segment.ChunkRawMax))
 		}
 		if j.kind == segment.ObjPack {
@@ -78,6 +82,19 @@ func appendItems(out []item, r *run, maxRaw int64) []item {
 	return out
 }
 
+// appendCleanedItems also joins large chunks, since little of them may be left and gaps merge only
+// within an item.
+func appendCleanedItems(out []item, r *run) []item {
+	var raw int64
+	for i := range r.chunks {
+		if raw += r.chunks[i].Raw; i == 0 || raw > minItemBytes {
+			out, raw = append(out, item{run: r, from: i}), r.chunks[i].Raw
+		}
+		out[len(out)-1].to = i + 1
+	}
+	return out
+}
+
 // weight is the raw bytes that a unit keeps in memory while it is encoded.
 func (u *unit) weight() (n int64) {
 	for _, it := range u.items {
@@ -87,6 +104,9 @@ func (u *unit) weight() (n int64) {
 		for i := it.from; i < it.to; i++ {
 			n += it.run.chunks[i].Raw
 		}
+	}
+	if u.member.dead != nil {
+		return 2 * n // with the cleaned copy
 	}
 	return n
 }
@@ -188,7 +208,7 @@ func (m *mover) encodeItem(ctx context.Context, u *unit, it *item) ([]piece, err
 		if p.below != 0 {
 			ref.below = p.below
 		}
-		if it.to-it.from == 1 && p.stored != nil && !ref.oversized() && !ref.uncompared() { // nothing to join, nothing cut: as it is
+		if mem.dead == nil && it.to-it.from == 1 && p.stored != nil && !ref.oversized() && !ref.uncompared() { // nothing to join, nothing cut: as it is
 			return m.splitInterleaved(piece{meta: chunkOf(&ref.Ref), stored: p.stored}, p.raw, u.smallest)
 		}
 		if ref.packed() {
@@ -199,6 +219,15 @@ func (m *mover) encodeItem(ctx context.Context, u *unit, it *item) ([]piece, err
 	}
 	meta := segment.Chunk{Stream: mem.stream, Epoch: first.Epoch, Shard: first.Shard}
 	meta.SetTally(sum)
+	if mem.dead != nil {
+		kept := m.room(int64(len(raw)))
+		defer m.spare.Put(kept)
+		var err error
+		if raw, _, err = segment.CleanFrames((*kept)[:0], raw, func(row *segment.Row) bool { return mem.dead(first.Epoch, row) }); err != nil {
+			return nil, segment.InFile(err, first.Key, 0)
+		}
+		meta.Raw = int64(len(raw))
+	}
 	return split(meta, raw, float64(first.Raw)/float64(first.Stored), u.smallest)
 }
 

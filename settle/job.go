@@ -1,6 +1,8 @@
 package settle
 
 import (
+	"context"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
@@ -15,6 +17,8 @@ type job struct {
 	key        func(revision uint32) string
 	members    []*member // by stream name
 	unread     []failure // members that step 2 left out
+
+	allow func(context.Context) error // see cleaned.Batch; may be nil
 }
 
 // each calls f with every ref.
@@ -29,6 +33,8 @@ type member struct {
 	stream   string
 	liveFrom segment.Pos // effective; nothing below it is copied
 	runs     []*run      // by first
+
+	dead func(segment.Epoch, *segment.Row) bool // rows that become gaps; may be nil
 }
 
 // run is refs of one stream, each linked to the one before by prev_last.

@@ -78,9 +78,10 @@ func (s *Settler) pay(ctx context.Context, m catalog.Marker, lease *lease) (Repo
 	}
 	var idle string
 	b, done, err := s.admission.admit(ctx, lease, func() (batch, error) {
+		planned := s.Clock()
 		d, err := s.owed(ctx, m, order{lease.holder, s.bound(deadline), &s.cfg})
 		idle = d.idle
-		return batch{jobs: d.jobs}, err
+		return batch{jobs: d.jobs, planned: planned}, err
 	})
 	if err != nil {
 		return Report{}, err

@@ -28,6 +28,7 @@ type mover struct {
 	sources  *sources
 	work     *semaphore.Weighted // raw bytes being encoded, over all jobs
 	deadline time.Duration       // a job's, from its announce
+	planned  time.Time           // the batch's
 
 	spare  sync.Pool // *[]byte: room for raw bytes
 	packed sync.Pool // *[]byte: room for compressed ones
@@ -60,6 +61,7 @@ func (s *Settler) move(ctx context.Context, b batch, deadline time.Duration, lea
 	if err != nil {
 		return nil, err
 	}
+	m.planned = b.planned
 	generation, err := catalog.Generation(ctx, statetable.Of(s.Catalog))
 	if err != nil {
 		return nil, err
@@ -146,10 +148,19 @@ func (m *mover) try(ctx context.Context, j *job, revision uint32, o *outcome) er
 	if err != nil {
 		return err
 	}
+	if err := m.recheck(ctx, j); err != nil {
+		return err
+	}
+	if err := j.allowed(ctx); err != nil {
+		return err
+	}
 	// The clock of the hooks decides; this one ends waits, and retries of the store.
 	jctx, cancel := context.WithTimeoutCause(ctx, m.deadline, errDeadline)
 	defer cancel()
 	d, err := m.publish(jctx, a, o) // 3, assemble, and 4
+	if err == nil {
+		err = j.allowed(jctx)
+	}
 	if err == nil {
 		err = m.commit(jctx, a, d, o) // 5
 	}

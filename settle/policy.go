@@ -3,6 +3,7 @@ package settle
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
@@ -23,6 +24,8 @@ const manySlots = 2500
 type batch struct {
 	slots []catalog.StandingSlot
 	jobs  []*job
+
+	planned time.Time // before the refs were read
 }
 
 // plan is the settle policy: pure, so that a test can read every decision.

@@ -73,7 +73,9 @@ func (m *mover) readMember(ctx context.Context, mem *member, footers map[string]
 		}
 	}
 	for _, r := range mem.runs {
-		m.markCopied(r.chunks, mem.liveFrom)
+		if mem.dead == nil {
+			m.markCopied(r.chunks, mem.liveFrom)
+		}
 		for i := range r.chunks {
 			ref := &r.chunks[i].Ref
 			if err := m.sources.add(ref, !r.chunks[i].copied); err != nil {

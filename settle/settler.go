@@ -164,7 +164,9 @@ func (s *Settler) batch(ctx context.Context, chain segment.Chain, lease *lease) 
 	}
 	var idle string
 	b, done, err := s.admission.admit(ctx, lease, func() (b batch, err error) {
+		planned := s.Clock()
 		b, idle, err = s.look(ctx, chain, s.bound(deadline), lease.holder)
+		b.planned = planned
 		return b, err
 	})
 	if err != nil {

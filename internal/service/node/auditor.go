@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/google/uuid"
@@ -49,6 +50,7 @@ func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
 	if cfg.Room != nil {
 		cfg.Around = cfg.Room.around(cfg.Around)
 	}
+	cfg.Duties.CleanKeyBytes = cmp.Or(cfg.Duties.CleanKeyBytes, n.heap.Share(6, auditor.DefaultCleanKeyBytes))
 	cat := base
 	if !cfg.Duties.DryRun {
 		cat, cfg.Around = recording, n.maintainingJournal(cfg.Around, cfg.Once)

@@ -54,7 +54,7 @@ func TestRewriteRoom(t *testing.T) {
 	}{
 		{1000, nil},
 		{999, []string{"settle", "pack-merge", "tail-fill"}},
-		{499, []string{"settle", "pack-merge", "tail-fill", "gc"}},
+		{499, []string{"settle", "pack-merge", "tail-fill", "clean", "gc"}},
 		{1000, nil},
 	} {
 		free = c.free

@@ -56,13 +56,16 @@ func (p pack) replacedBy(o pack) bool {
 	if o.from == p.from && o.to == p.to {
 		return !o.corrupt && o.revision > p.revision
 	}
-	return !o.corrupt && o.from <= p.from && p.to <= o.to && o.generation > 0
+	return !o.corrupt && o.from <= p.from && p.to <= o.to && o.generation > 0 && (p.to < catalog.CleanedPackIDs || o.revision > p.revision)
 }
 
 // bounds returns the seqs between the rows of the slots before a pack and those after it.
 func (c *chain) bounds(p pack, packs []pack) interval {
 	in := interval{c.row.WatermarkSeq + 1, c.row.NextSeq}
 	for _, o := range packs {
+		if max(o.to, p.to) >= catalog.CleanedPackIDs { // such a pack can have rows of any slot
+			continue
+		}
 		for i := range o.pieces {
 			if o.to < p.from {
 				in.first = max(in.first, o.pieces[i].Last+1)

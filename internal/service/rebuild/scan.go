@@ -195,7 +195,9 @@ func (r *run) addFooter(o *object, k segment.Key, t *tail) {
 		if o.slot == nil { // a slot counts once it is known to be part of its chain
 			chain := p.track.chain
 			p.track.pieces = append(p.track.pieces, p)
-			chain.highestSeq, chain.packedSlot = max(chain.highestSeq, c.Last), max(chain.packedSlot, k.LastID)
+			if chain.highestSeq = max(chain.highestSeq, c.Last); k.LastID < catalog.CleanedPackIDs {
+				chain.packedSlot = max(chain.packedSlot, k.LastID)
+			}
 		}
 	}
 }

@@ -20,7 +20,7 @@ const partition = "topics/t/0"
 
 func (s *site) createTopic() {
 	must(topic.RecordPrefix(s.ctx, s.Catalog, ""))
-	must(catalog.StateOf(s.Catalog).UpdateState(s.ctx, catalog.StateChange{Key: topic.TopicKeys + "t"}))
+	must(catalog.StateOf(s.Catalog).UpdateState(s.ctx, catalog.StateChange{Key: topic.TopicKeys + "t", Value: []byte("{}")}))
 	s.ok(journal.New(s.Direct, s.Classes).Checkpoint(s.ctx))
 }
 

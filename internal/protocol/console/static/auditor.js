@@ -5,6 +5,7 @@ const DUTIES = {
   "settle": "Compact uploaded slots",
   "pack-merge": "Merge small packs",
   "tail-fill": "Merge the ends of streams",
+  clean: "Clean compacted topics",
   "teardown": "Release rows of trimmed and deleted streams",
   "reclaim": "Release rows expired by retention",
   "gc": "Rewrite objects that hold deleted rows",

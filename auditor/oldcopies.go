@@ -1,0 +1,152 @@
+package auditor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// listedPerPartition is how many of all stream objects are worth listing to save one partition's request.
+const listedPerPartition = 250
+
+// copySearch looks for uncleaned copies of the rows before tombstones. It lists the bucket, as a
+// rebuild does, because a catalog that has lost commits does not know every object.
+type copySearch struct {
+	*cleanShard
+	byName map[string]*expiring
+}
+
+// expiring is a partition whose first groups of tombstones have no known older copy.
+type expiring struct {
+	*partition
+	groups int
+}
+
+func (s *copySearch) run(ctx context.Context) error {
+	if len(s.byName) == 0 {
+		return nil
+	}
+	streams, packs := map[string]bool{}, map[string]bool{}
+	var newest time.Time
+	for name, e := range s.byName {
+		g := e.Tombstones[e.groups-1]
+		if streams[segment.StreamPrefix(name)] = true; g.Cleaned.After(newest) {
+			newest = g.Cleaned
+		}
+		for r := range e.refsThrough(g.Through) {
+			packs[segment.PackChainPrefix(r.Chain)] = true
+		}
+	}
+	objects, err := s.list(ctx, streams, slices.Sorted(maps.Keys(packs)))
+	slices.SortFunc(objects, func(a, b objstore.Info) int { return strings.Compare(a.Key, b.Key) })
+	for i := 0; i < len(objects) && err == nil; i++ {
+		if objects[i].Modified.Sub(newest) <= s.copyWindow() {
+			err = s.check(ctx, &objects[i])
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("tombstones are kept, because the search for older values failed: %w", err)
+	}
+	return nil
+}
+
+// list returns the objects under the prefixes of some streams and packs.
+func (s *copySearch) list(ctx context.Context, streams map[string]bool, prefixes []string) (objects []objstore.Info, _ error) {
+	set, err := s.Classes.Set(string(segment.ClassStandard))
+	if err != nil {
+		return nil, err
+	}
+	left := listedPerPartition * len(streams)
+	for o, err := range set.First().List(ctx, segment.ObjPrefix, "") {
+		if err != nil {
+			return nil, err
+		}
+		if left--; left < 0 {
+			objects, prefixes = nil, append(prefixes, slices.Sorted(maps.Keys(streams))...)
+			break
+		}
+		if parts := strings.SplitAfterN(o.Key, "/", 4); len(parts) == 4 && streams[strings.TrimSuffix(o.Key, parts[3])] {
+			objects = append(objects, o)
+		}
+	}
+	for _, prefix := range prefixes {
+		for o, err := range set.First().List(ctx, prefix, "") {
+			if err != nil {
+				return nil, err
+			}
+			objects = append(objects, o)
+		}
+	}
+	return slices.DeleteFunc(objects, func(o objstore.Info) bool {
+		_, err := segment.ParseKey(o.Key) // a rebuild ignores other keys
+		return err != nil
+	}), nil
+}
+
+// check keeps the tombstones that follow an unreferenced chunk of an object.
+func (s *copySearch) check(ctx context.Context, o *objstore.Info) error {
+	store, err := s.footerStore(ctx, segment.ClassStandard)
+	if err != nil {
+		return err
+	}
+	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
+		tail, info, err := store.ReadSuffix(ctx, o.Key, n)
+		return tail, info.Size, err
+	})
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("read the footer of %s: %w", o.Key, err)
+	}
+	var bytes int64
+	for i := range footer.Chunks {
+		c := &footer.Chunks[i]
+		e := s.byName[c.Stream]
+		if e == nil || e.isCurrent(o.Key, c) {
+			continue
+		}
+		for n, g := range e.Tombstones[:s.retained(e.partition)] {
+			if !g.Through.Less(segment.Pos{Epoch: c.Epoch, Seq: c.First}) && o.Modified.Sub(g.Cleaned) <= s.copyWindow() {
+				e.groups, bytes = min(e.groups, n), bytes+c.Stored
+				break
+			}
+		}
+	}
+	if bytes == 0 {
+		return nil
+	}
+	return s.expedite(ctx, o.Key, bytes)
+}
+
+// isCurrent reports whether the catalog serves all live rows of a chunk from it.
+func (p *partition) isCurrent(key string, c *segment.Chunk) bool {
+	first := slices.MaxFunc([]segment.Pos{{Epoch: c.Epoch, Seq: c.First}, p.Plan.LiveFrom, p.Plan.LiveIn(c.Epoch)}, segment.Pos.Compare)
+	last := segment.Pos{Epoch: c.Epoch, Seq: c.Last}
+	i, _ := slices.BinarySearchFunc(p.Plan.Refs, last, func(r catalog.Ref, at segment.Pos) int { return r.LastPos().Compare(at) })
+	return last.Less(first) || i < len(p.Plan.Refs) && p.Plan.Refs[i].Key == key && !first.Less(p.Plan.Refs[i].FirstPos())
+}
+
+// expedite has an object rewritten now if other rows keep it alive.
+func (s *copySearch) expedite(ctx context.Context, key string, bytes int64) error {
+	if refs, err := s.Catalog.Liveness(ctx, key); err != nil {
+		return err
+	} else if len(refs) > 0 {
+		s.worked++
+		return s.recordDead(ctx, key, deadFinding{atLeast: bytes, purge: true})
+	}
+	for _, duty := range []catalog.Duty{catalog.DutyReapCheck, catalog.DutyOrphan} {
+		if tracked, err := s.hasMarker(ctx, duty, key); tracked || err != nil {
+			return err
+		}
+	}
+	s.Logger.Warn("an untracked object may hold old values of a compacted topic, so tombstones are kept; run strandline auditor --once --sweep", "key", key)
+	return nil
+}

@@ -1,0 +1,111 @@
+package settle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/cleaned"
+	"github.com/strandline/strandline/segment"
+)
+
+// cleanedGeneration is the first generation of cleaned packs. No other pack reaches it, so rows that
+// are rewritten often are not merged with those of other streams.
+const cleanedGeneration = 64
+
+// Clean is how the auditor replaces the dead rows of compacted topics with gaps. Unless it fails or
+// is idle, every rewrite is committed whose stream is not in Report.Failures.
+func (s *Settler) Clean(ctx context.Context, b cleaned.Batch) (Report, error) {
+	lease := &lease{cat: s.Catalog, holder: b.Holder, length: s.cfg.Lease, clock: s.Clock}
+	if err := lease.take(ctx); errors.Is(err, errLeaseLost) {
+		return Report{Idle: IdleLease}, nil
+	} else if err != nil {
+		return Report{}, fmt.Errorf("take the lease: %w", err)
+	}
+	rep, err := s.clean(ctx, b, lease)
+	return rep, errors.Join(err, lease.release(ctx))
+}
+
+func (s *Settler) clean(ctx context.Context, b cleaned.Batch, lease *lease) (rep Report, _ error) {
+	rewrites, err := s.decide(ctx, b, lease)
+	if err != nil || len(rewrites) == 0 {
+		return rep, err
+	}
+	deadline, err := s.jobDeadline(ctx)
+	if err != nil {
+		return rep, err
+	}
+	now, err := s.Catalog.Now(ctx)
+	if err != nil {
+		return rep, err
+	}
+	bound := s.bound(deadline)
+	jobs := planClean(rewrites, now, order{b.Holder, min(bound, s.cfg.TailTarget), &s.cfg})
+	for len(jobs) > 0 && err == nil {
+		var next batch // without a time, because the refs are as old as the decision
+		for sum := int64(0); len(jobs) > 0; jobs = jobs[1:] {
+			if jobs[0].each(func(r *catalog.Ref) { sum += r.Stored }); sum > bound && len(next.jobs) > 0 {
+				break
+			}
+			jobs[0].allow, next.jobs = b.Allow, append(next.jobs, jobs[0])
+		}
+		var outs []*outcome
+		outs, err = s.move(ctx, next, deadline, lease)
+		for _, o := range outs {
+			rep.add(o)
+		}
+	}
+	return rep, err
+}
+
+// decide keeps the lease while the caller scans.
+func (s *Settler) decide(ctx context.Context, b cleaned.Batch, lease *lease) ([]cleaned.Rewrite, error) {
+	m, err := s.newMover(0, lease)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	var holding sync.WaitGroup
+	holding.Go(func() { lease.hold(ctx, cancel) })
+	defer holding.Wait()
+	defer cancel(nil)
+	return b.Decide(ctx, (&scanner{mover: m, footers: map[string]*tail{}}).run)
+}
+
+// planClean gives each stream objects of its own, or a place in its chain's pack if little of it is
+// kept. A job reads at most o.bound bytes, or one ref.
+func planClean(rewrites []cleaned.Rewrite, now time.Time, o order) (jobs []*job) {
+	slices.SortFunc(rewrites, func(a, b cleaned.Rewrite) int { return strings.Compare(a.Plan.Stream.Name, b.Plan.Stream.Name) })
+	packs, packed := map[segment.Chain]*job{}, map[segment.Chain]int64{}
+	for i := range rewrites {
+		w := &rewrites[i]
+		for refs := w.Plan.Refs; len(refs) > 0; {
+			chain, n, stored := refs[0].Chain, 1, refs[0].Stored
+			for ; n < len(refs) && refs[n].Chain == chain && stored+refs[n].Stored <= o.bound; n++ {
+				stored += refs[n].Stored
+			}
+			mem := &member{stream: w.Plan.Stream.Name, liveFrom: w.Plan.LiveIn(chain.Epoch), dead: w.Dead}
+			mem.runs, refs = runsOf(refs[:n], mem.liveFrom), refs[n:]
+			if w.Dead == nil || w.KeptBytes >= o.cfg.StreamObjectMin {
+				jobs = append(jobs, streamJob(mem))
+				continue
+			}
+			// Two parts of one stream exceed the bound, so they never share a pack.
+			if packed[chain] += stored; packs[chain] == nil || packed[chain] > o.bound {
+				id := catalog.CleanedPackIDs + segment.ID(now.UnixMicro()) + segment.ID(len(jobs))
+				packs[chain], packed[chain] = chainPack(chain, id, id), stored
+				packs[chain].generation, jobs = cleanedGeneration, append(jobs, packs[chain])
+			}
+			packs[chain].members = append(packs[chain].members, mem)
+		}
+	}
+	for _, j := range jobs {
+		j.holder, j.revision = o.holder, nextRevision(j.members)
+	}
+	return jobs
+}
