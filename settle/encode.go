@@ -36,6 +36,9 @@ type piece struct {
 // minItemBytes of rows are joined even if Config.WorkBytes is less, so that chunks compress well.
 const minItemBytes = 8 << 20
 
+// cleanedGrowth is about how much the frames around small surviving rows add to their raw size. They are not stored.
+const cleanedGrowth = 2
+
 // units cuts a job into units, in the order of the output.
 func (m *mover) units(j *job) []unit {
 	var out []unit
@@ -219,6 +222,7 @@ func (m *mover) encodeItem(ctx context.Context, u *unit, it *item) ([]piece, err
 	}
 	meta := segment.Chunk{Stream: mem.stream, Epoch: first.Epoch, Shard: first.Shard}
 	meta.SetTally(sum)
+	ratio := float64(first.Raw) / float64(first.Stored)
 	if mem.dead != nil {
 		kept := m.room(int64(len(raw)))
 		defer m.spare.Put(kept)
@@ -226,9 +230,14 @@ func (m *mover) encodeItem(ctx context.Context, u *unit, it *item) ([]piece, err
 		if raw, _, err = segment.CleanFrames((*kept)[:0], raw, func(row *segment.Row) bool { return mem.dead(first.Epoch, row) }); err != nil {
 			return nil, segment.InFile(err, first.Key, 0)
 		}
-		meta.Raw = int64(len(raw))
+		if meta.Raw = int64(len(raw)); !first.Codec.HasGaps() {
+			ratio *= cleanedGrowth
+		}
 	}
-	return split(meta, raw, float64(first.Raw)/float64(first.Stored), u.smallest)
+	if mem.dead != nil || first.Codec.HasGaps() { // see splitInterleaved
+		return split(meta, raw, ratio, segment.ChunkReadTarget)
+	}
+	return split(meta, raw, ratio, u.smallest)
 }
 
 // room is a buffer for n raw bytes, used again when its item is encoded.

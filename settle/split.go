@@ -61,8 +61,9 @@ func (m *mover) split(whole segment.Chunk, raw []byte, ratio float64, smallest i
 // splitInterleaved cuts a chunk further if other streams' rows lie between its own. A scan that
 // starts there downloads one chunk of each such stream, so together they should be no larger
 // than a few ordinary chunks. The chunk stays whole if cutting it costs too much compression.
+// So does a cleaned one: its partition is restored in full, and one chunk needs no footer.
 func (m *mover) splitInterleaved(p piece, raw []byte, smallest int64) ([]piece, error) {
-	for target := interleavedTarget(&p.meta, smallest); target*3/2 < p.meta.Stored && p.meta.Rows > 1; target *= 3 {
+	for target := interleavedTarget(&p.meta, smallest); target*3/2 < p.meta.Stored && p.meta.Rows > 1 && !p.meta.Codec.HasGaps(); target *= 3 {
 		if parts, err := m.trySplit(p.meta, raw, target); err != nil || parts != nil {
 			return parts, err
 		}

@@ -2,7 +2,9 @@ package topics
 
 import (
 	"encoding/json"
+	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -261,5 +263,39 @@ func TestPrefetchedRowsAreCheckedForCleaning(t *testing.T) {
 		x.keepOnly(2, 1<<20, []int64{29})
 		time.Sleep(2 * broker.ReadLeaseTime)
 		w.wantSurvivors(req, 1, 30, []int64{29})
+	})
+}
+
+// A partition of several chunks would also need its object's footer.
+func TestRestoreOfASmallInterleavedPartition(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		const batches, perBatch = 20, 600
+		w, random := x.start(), rand.NewChaCha8([32]byte{})
+		w.create("orders", 1)
+		x.Must(setConfig(t, w.Session, cleanupConfig, "compact"))
+		var left []int64
+		for range batches {
+			var batch topic.Batch
+			for range perBatch / 2 {
+				for range 2 {
+					r := topic.Record{Key: strconv.AppendInt(nil, int64(len(left)), 10), Value: make([]byte, 16)}
+					_, _ = random.Read(r.Value)
+					batch.Records = append(batch.Records, r)
+				}
+				left = append(left, int64(2*len(left)+1))
+			}
+			sitetest.Must(sitetest.Must(w.Produce(t.Context(), Produce{Topic: "orders", Batch: batch}))(t).Wait(t.Context()))(t)
+			w.Write("other", localtier.AckShared, 15*perBatch, 0)
+		}
+		w.Stop()
+		x.Audit()
+		w = x.start()
+		ref := sitetest.Must(x.Cat.Plan(t.Context(), catalog.PlanRequest{Stream: orders0Stream, Limit: 1}))(t).Refs[0]
+		before := x.Reads.Counters().BytesIn
+		w.wantEarliest(1, 0)
+		w.wantSurvivors(fetchOfAll(1), 0, batches*perBatch, left)
+		if read := x.Reads.Counters().BytesIn - before; read > ref.Stored*13/10 {
+			t.Fatalf("read %d bytes of %d in %d chunks", read, ref.Stored, ref.Chunks)
+		}
 	})
 }
