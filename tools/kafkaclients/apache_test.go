@@ -13,7 +13,7 @@ import (
 var javaProbe = []string{"sh", "-c", "command -v mvn && command -v javac"}
 
 var compileJava = sync.OnceValues(func() (apachekafka.Java, error) {
-	return apachekafka.Compile(filepath.Dir(binary), "drivers/Driver.java", "drivers/Tools.java", "drivers/ZonePartitioner.java")
+	return apachekafka.Compile(filepath.Dir(binary), "drivers/Clicks.java", "drivers/Driver.java", "drivers/Tools.java", "drivers/ZonePartitioner.java")
 })
 
 func requireJava(t *testing.T) apachekafka.Java {
@@ -43,7 +43,7 @@ func startApache(t *testing.T, password string) string {
 		"inter.broker.listener.name": "SASL_PLAINTEXT", "sasl.enabled.mechanisms": "PLAIN", "sasl.mechanism.inter.broker.protocol": "PLAIN",
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config": fmt.Sprintf("%s user_%s=%q;", plainLogin(password), user, password),
 
-		"offsets.topic.num.partitions": "1", "log.cleaner.dedupe.buffer.size": "8388608",
+		"offsets.topic.num.partitions": "1", "log.cleaner.dedupe.buffer.size": "8388608", "log.cleaner.backoff.ms": "1000",
 		// These remove delays and background work, so that the replies depend only on the requests.
 		"controller.quorum.append.linger.ms": "0", "group.coordinator.append.linger.ms": "0", "group.initial.rebalance.delay.ms": "0",
 		"group.consumer.assignment.interval.ms": "0", "group.consumer.assignor.offload.enable": "false",

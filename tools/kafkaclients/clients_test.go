@@ -47,7 +47,7 @@ type job struct {
 	Configs map[string]string
 }
 
-// endpoint is a bootstrap broker. With a CA, clients use TLS and SASL/PLAIN.
+// endpoint is a bootstrap broker. With a CA, clients use TLS and SASL/PLAIN. Java and franz-go can also log in without one.
 type endpoint struct{ Address, CA, Password string }
 
 const user = "app"

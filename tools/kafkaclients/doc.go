@@ -14,6 +14,9 @@
 //	zones_test.go      the traffic between three zones
 //	apache_test.go     Apache Kafka's jars and broker
 //	judge*_test.go     the comparison with that broker
+//	streams_test.go, connect_test.go
+//	                   Kafka Streams, Kafka Connect and Debezium
+//	compacted_test.go  their server, and the replay of a compacted topic
 //	tools_test.go      Apache Kafka's command-line tools
 //	suite_test.go      franz-go's tests, as listed in testdata/franz-go.txt
 //

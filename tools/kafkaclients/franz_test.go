@@ -19,7 +19,10 @@ func (franz) open(j job, options ...kgo.Opt) (*kgo.Client, error) {
 		if err != nil {
 			return nil, err
 		}
-		options = append(options, kgo.DialTLSConfig(config), kgo.SASL(plain.Auth{User: user, Pass: j.Password}.AsMechanism()))
+		options = append(options, kgo.DialTLSConfig(config))
+	}
+	if j.Password != "" {
+		options = append(options, kgo.SASL(plain.Auth{User: user, Pass: j.Password}.AsMechanism()))
 	}
 	return kgo.NewClient(append(options, kgo.SeedBrokers(j.Address))...)
 }

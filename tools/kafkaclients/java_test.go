@@ -42,9 +42,12 @@ func plainLogin(password string) string {
 
 func (j job) javaSettings() map[string]string {
 	s := map[string]string{"bootstrap.servers": j.Address}
+	if j.Password != "" {
+		s["security.protocol"] = "SASL_PLAINTEXT"
+		s["sasl.mechanism"], s["sasl.jaas.config"] = "PLAIN", plainLogin(j.Password)+";"
+	}
 	if j.CA != "" {
 		s["security.protocol"], s["ssl.truststore.type"], s["ssl.truststore.location"] = "SASL_SSL", "PEM", j.CA
-		s["sasl.mechanism"], s["sasl.jaas.config"] = "PLAIN", plainLogin(j.Password)+";"
 	}
 	if j.Group != "" {
 		s["group.id"], s["auto.offset.reset"], s["group.protocol"] = j.Group, "earliest", cmp.Or(j.GroupProtocol, "classic")

@@ -17,6 +17,7 @@ var cases = []script{
 	{"a change of protocol", changeProtocol},
 	onTopic("fetch sessions by name", fetchSessions(7, 13)),
 	onTopic("fetch sessions by ID", fetchSessions(18, 12)),
+	onTopic("cleanup policies", changePolicies),
 	onTopic("acks=0", func(s *session) {
 		s.produceOne(12, 0, encode(single("unanswered")))
 		s.put(single("answered"))

@@ -71,7 +71,7 @@ func (sc script) judge(t *testing.T, index int, theirs, ours *judged, intended d
 	got, want := <-sc.play(t, ours, ours.versions, fmt.Sprint("s", index, "-")), <-first
 	equal, problem := intended.compare(want, got)
 	if problem != "" {
-		t.Logf("%s: asking Kafka again after %d equal replies", sc.name, equal)
+		t.Logf("%s: asking Kafka again after %d equal replies: %s", sc.name, equal, problem)
 		want = <-sc.play(t, theirs, ours.versions, fmt.Sprint("r", index, "-"))
 		equal, problem = intended.compare(want, got)
 	}
@@ -101,6 +101,8 @@ func TestAgainstApacheKafka(t *testing.T) {
 
 	results := make([][]exchange, len(scripts))
 	var running sync.WaitGroup
+	cleaning := connect(t, upCleaning(t, "--token-file", tokens).Address, token)
+	running.Go(func() { onTopic("a cleaned partition", readCleaned).judge(t, len(scripts), theirs, cleaning, intended) })
 	room := make(chan struct{}, scriptsAtOnce)
 	for i, sc := range scripts {
 		room <- struct{}{}

@@ -56,6 +56,10 @@ func run(m *testing.M) (err error) {
 type server struct {
 	endpoint
 	url string
+
+	args, ready []string
+	process     *child.Process
+	killed      *bool
 }
 
 func freeAddress(t *testing.T) string {
@@ -107,14 +111,30 @@ func serve(t *testing.T, ca string, args ...string) server {
 	t.Helper()
 	address := freeAddress(t)
 	s := server{endpoint: endpoint{Address: freeAddress(t), CA: ca}, url: "http://" + address}
-	ready := []string{"ready", "--server", s.url}
+	s.args, s.ready = append(args, "--http", address, "--kafka", s.Address), []string{"ready", "--server", s.url}
 	if ca != "" {
-		ready = []string{"ready", "--server", "https://" + address, "--ca", ca}
+		s.ready = []string{"ready", "--server", "https://" + address, "--ca", ca}
 	}
-	p, err := child.Launch(args[0], filepath.Join(t.TempDir(), "log"), command(append(args, "--http", address, "--kafka", s.Address)...))
+	s.launch(t)
+	return s
+}
+
+// crash kills the server with SIGKILL, and starts it again.
+func (s *server) crash(t *testing.T) {
+	t.Helper()
+	must(t, s.process.Kill())
+	*s.killed = true
+	s.launch(t)
+}
+
+func (s *server) launch(t *testing.T) {
+	t.Helper()
+	p, err := child.Launch(s.args[0], filepath.Join(t.TempDir(), "log"), command(s.args...))
 	must(t, err)
+	killed := false
+	s.process, s.killed = p, &killed
 	t.Cleanup(func() {
-		if code, err := p.Stop(); code != 0 || err != nil {
+		if code, err := p.Stop(); !killed && (code != 0 || err != nil) {
 			t.Errorf("%s exited with code %d: %v", p.Name, code, err)
 		}
 		if t.Failed() {
@@ -125,10 +145,9 @@ func serve(t *testing.T, ca string, args ...string) server {
 		if p.Ended() {
 			return false, child.FatalError{Cause: &child.EndedError{Process: p}}
 		}
-		err := command(ready...).Run()
+		err := command(s.ready...).Run()
 		return err == nil, err
 	}))
-	return s
 }
 
 // command ignores the caller's environment, which could name another deployment.

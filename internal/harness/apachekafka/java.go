@@ -21,7 +21,7 @@ type Java struct{ jars, dir string }
 
 // Compile builds Java sources into dir, which also holds the JVMs' temporary files.
 func Compile(dir string, sources ...string) (Java, error) {
-	jars, err := downloadJars(dir)
+	jars, err := DownloadJars(pom, dir)
 	if err != nil {
 		return Java{}, err
 	}
@@ -29,7 +29,8 @@ func Compile(dir string, sources ...string) (Java, error) {
 	return j, Run(append([]string{"javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", j.jars, "-d", dir}, sources...)...)
 }
 
-func downloadJars(scratch string) (dir string, _ error) {
+// DownloadJars returns the directory with the dependencies of a Maven project.
+func DownloadJars(pom []byte, scratch string) (dir string, _ error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err

@@ -155,6 +155,13 @@ func TestSalvageReplacesNoNewerValue(t *testing.T) {
 	}{
 		"nothing newer": {outdated: 1, want: "a=1 b=1 a="},
 		"a newer value": {before: func(w *topicWriter) { w.publishPairs("a=2") }, outdated: 4, want: "a=2"},
+		"a dropped tombstone": {outdated: 4, want: "c=1", before: func(w *topicWriter) {
+			w.publishPairs("b", "c=1")
+			for range 3 {
+				w.x.Audit()
+				time.Sleep(time.Hour)
+			}
+		}},
 		"a racing producer": {outdated: 3, want: "a=1 b=2", midway: func(w *topicWriter) error {
 			return w.appendPair("b=2", localtier.AppendOptions{Ack: localtier.AckLocal})
 		}},
