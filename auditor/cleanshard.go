@@ -171,7 +171,7 @@ func (s *cleanShard) needsPlan(p *partition) bool {
 	switch {
 	case s.rest(p.failed.until) > 0:
 		return false
-	case p.Reason != cleaner.NotDue, !p.DueSince.IsZero(), s.mayExpire(p):
+	case p.Reason != cleaner.NotDue, !p.DueSince.IsZero(), s.mayExpire(p), p.failed.fails > 0:
 		return true
 	}
 	return p.Through.Less(p.Eligible.Last) && p.notDue != s.inputsOf(p)

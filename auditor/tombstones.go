@@ -52,6 +52,7 @@ func (s *cleanShard) mayExpire(p *partition) bool {
 // expireTombstones takes the steps that are possible now. The next cleaning removes what has expired.
 func (s *cleanShard) expireTombstones(ctx context.Context, planned []*partition) error {
 	slots, search := s.newFirstSlots(), &copySearch{cleanShard: s, byName: map[string]*expiring{}}
+	var nowHidden []*cleaned.Tombstones
 	for _, p := range planned {
 		if p.Err != nil || s.cfg.DryRun || !s.mayExpire(p) {
 			continue
@@ -67,7 +68,7 @@ func (s *cleanShard) expireTombstones(ctx context.Context, planned []*partition)
 				hidden = hidden && last < first
 			}
 			if hidden {
-				p.Tombstones[i].Hidden = s.timing.Now
+				nowHidden = append(nowHidden, &p.Tombstones[i])
 			}
 		}
 		if s.retained(p) == 0 {
@@ -76,6 +77,15 @@ func (s *cleanShard) expireTombstones(ctx context.Context, planned []*partition)
 			s.ledger.keep(cleanDuty, keptLostRows, 1)
 		} else {
 			search.byName[p.Stream.Name] = &expiring{partition: p, groups: s.retained(p)}
+		}
+	}
+	if len(nowHidden) > 0 {
+		now, err := s.trustedNow(ctx) // earlier batches may have taken long
+		if err != nil {
+			return err
+		}
+		for _, g := range nowHidden {
+			g.Hidden = now
 		}
 	}
 	if err := search.run(ctx); err != nil {

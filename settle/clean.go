@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/cleaned"
+	"github.com/strandline/strandline/internal/state/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -54,6 +55,9 @@ func (s *Settler) clean(ctx context.Context, b cleaned.Batch, lease *lease) (rep
 			}
 			jobs[0].allow, next.jobs = b.Allow, append(next.jobs, jobs[0])
 		}
+		if err := s.applyTrims(ctx, next.jobs); err != nil {
+			return rep, err
+		}
 		var outs []*outcome
 		outs, err = s.move(ctx, next, deadline, lease)
 		for _, o := range outs {
@@ -61,6 +65,32 @@ func (s *Settler) clean(ctx context.Context, b cleaned.Batch, lease *lease) (rep
 		}
 	}
 	return rep, err
+}
+
+// applyTrims drops the rows that were trimmed since the jobs were planned. A cleaned output cannot be
+// committed across a trim, so a long decision would otherwise never get past a periodic expiry.
+func (s *Settler) applyTrims(ctx context.Context, jobs []*job) error {
+	for _, j := range jobs {
+		for members := range slices.Chunk(j.members, recheckRuns) {
+			requests := make([]catalog.PlanRequest, len(members))
+			for i, mem := range members {
+				requests[i] = catalog.PlanRequest{Stream: mem.stream, From: mem.runs[0].refs[0].FirstPos(), Limit: 1}
+			}
+			plans, err := streambatch.PlanStreams(ctx, s.Catalog, requests)
+			if err != nil {
+				return err
+			}
+			for i, mem := range members {
+				if live := plans[i].LiveFrom; mem.liveFrom.Less(live) {
+					var refs []catalog.Ref
+					mem.each(func(r *catalog.Ref) { refs = append(refs, *r) })
+					mem.liveFrom, mem.runs = live, runsOf(refs, live)
+				}
+			}
+		}
+		j.members = slices.DeleteFunc(j.members, func(mem *member) bool { return len(mem.runs) == 0 })
+	}
+	return nil
 }
 
 // decide keeps the lease while the caller scans.

@@ -20,9 +20,14 @@ func (a *app) printDead(d catalog.DeadTotals, now time.Time) {
 	}
 }
 
-// printDeletions is the part of status about dead bytes and purges.
+// printDeletions is the part of status about dead bytes, cleaning and purges.
 func (a *app) printDeletions(st *health.Status) {
 	a.printDead(st.Dead, st.Time)
+	if c := st.Cleaning; c.Due > 0 {
+		fmt.Fprintf(a.out, "Compacted topics: %d of %s due for cleaning, for up to %s.\n", c.Due, countOf(c.Partitions, "partition"), time.Duration(c.BehindSeconds)*time.Second)
+	} else if c.Partitions > 0 {
+		fmt.Fprintf(a.out, "Compacted topics: %s, none due for cleaning.\n", countOf(c.Partitions, "partition"))
+	}
 	if n := st.Markers[string(catalog.DutyPurge)].Standing; n > 0 {
 		fmt.Fprintf(a.out, "Purge in progress for %s.\n", countOf(n, "stream"))
 	}

@@ -266,6 +266,15 @@ groups:
         annotations:
           summary: 'No auditor is running, so compaction and garbage collection have stopped.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinenoauditor
+      - alert: StrandlineCleaningBehind
+        expr: >-
+          max(strandline_cleaning_behind_seconds) > 3600
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A partition of a compacted topic has been due for cleaning for over an hour.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinecleaningbehind
       - alert: StrandlineDeletesHeld
         expr: >-
           max by (reason) (strandline_deletes_held{reason!="clock"}) == 1

@@ -95,6 +95,10 @@ var stories = map[string]story{
 	"StrandlineOldDebt":     {[]string{`strandline_duty_oldest_debt_seconds{instance="a",duty="gc"} 7200` + constant}, []string{`strandline_duty_oldest_debt_seconds{instance="a",duty="gc"} 10` + constant}},
 	"StrandlineDutyFailing": {[]string{`strandline_duty_last_success_timestamp_seconds{instance="a",duty="gc"} 60` + constant}, []string{`strandline_duty_last_success_timestamp_seconds{instance="a",duty="gc"} 0+30` + constant, `strandline_duty_last_success_timestamp_seconds{instance="b",duty="gc"} 0` + constant}},
 	"StrandlineNoAuditor":   {[]string{`up{job="strandline",instance="w"} 1` + constant}, []string{`strandline_auditors_live{instance="a"} 2` + constant}},
+	"StrandlineCleaningBehind": {
+		[]string{`strandline_cleaning_behind_seconds{instance="a"} 4000` + constant},
+		[]string{`strandline_cleaning_behind_seconds{instance="a"} 600` + constant},
+	},
 	"StrandlineDeletesHeld": {[]string{`strandline_deletes_held{instance="a",reason="rolled-back"} 1` + constant}, []string{`strandline_deletes_held{instance="a",reason="rolled-back"} 0` + constant, `strandline_deletes_held{instance="a",reason="clock"} 1` + constant}},
 	"StrandlineClockSkew":   {[]string{`strandline_deletes_held{instance="a",reason="clock"} 1` + constant}, []string{`strandline_deletes_held{instance="a",reason="clock"} 0` + constant}},
 	"StrandlineBudgetStarved": {

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/volumes"
+	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
@@ -42,6 +43,8 @@ type Status struct {
 	Unregistered []string `json:"unregistered,omitempty"`
 	// Dead are the deleted rows that are still stored.
 	Dead catalog.DeadTotals `json:"dead"`
+	// Cleaning covers the partitions of compacted topics in which an auditor has seen rows.
+	Cleaning cleaned.Totals `json:"cleaning,omitzero"`
 	// MinAck is the level to which writers raise every append.
 	MinAck minack.Level `json:"min_ack,omitempty"`
 	// Mirror is nil unless mirroring is on, or a rebuild has kept its keys.
@@ -155,6 +158,9 @@ func Read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*S
 		return nil, err
 	}
 	if out.MinAck, err = minack.Read(ctx, n.Catalog); err != nil {
+		return nil, err
+	}
+	if out.Cleaning, err = cleaned.Sum(ctx, catalog.StateOf(n.Catalog), st.Now); err != nil {
 		return nil, err
 	}
 	out.Dead = catalog.SumDead(dead, st.Now)

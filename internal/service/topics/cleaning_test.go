@@ -387,3 +387,15 @@ func TestDryRunCleansNothing(t *testing.T) {
 		x.wantPairs("a=1 a=2 a=3")
 	})
 }
+
+func TestTrimDuringTheScansCostsNoRetry(t *testing.T) {
+	inCleanSite(t, "cleanup.policy=compact,delete", func(t *testing.T, x *cleanSite) {
+		x.w.publishPairs("b=1", "a=1", "a=2")
+		x.audit("settle")
+		x.before("LeaseDuty", func() { sitetest.Must(x.w.DeleteRecords(t.Context(), orders0, 1))(t) })
+		if did := x.audit("clean").Duties["clean"]; len(did.Kept) > 0 {
+			t.Errorf("%+v", did)
+		}
+		x.wantPairs("a=2")
+	})
+}

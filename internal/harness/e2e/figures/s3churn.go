@@ -239,7 +239,14 @@ func (d *deployment) catalogBytes(ctx context.Context) (int64, error) {
 }
 
 // metadataBytes is the size of all objects that hold no rows.
-func (d *deployment) metadataBytes(ctx context.Context) (total int64, err error) {
+func (d *deployment) metadataBytes(ctx context.Context) (int64, error) {
+	return d.bucketBytes(ctx, func(family string) bool {
+		return family != segment.SegPrefix && family != segment.RWPrefix && family != segment.ObjPrefix && family != segment.PackPrefix
+	})
+}
+
+// bucketBytes is the size of the objects under some top-level prefixes.
+func (d *deployment) bucketBytes(ctx context.Context, counts func(family string) bool) (total int64, err error) {
 	driver, err := miniostore.Open(ctx, miniostore.Config{
 		Endpoint: d.proxy.Endpoint(), Bucket: d.bucket, PathStyle: true, AccessKey: d.minio.AccessKey, SecretKey: d.minio.SecretKey,
 	})
@@ -255,9 +262,7 @@ func (d *deployment) metadataBytes(ctx context.Context) (total int64, err error)
 		if err != nil {
 			return 0, err
 		}
-		switch family, _, _ := strings.Cut(info.Key, "/"); family + "/" {
-		case segment.SegPrefix, segment.RWPrefix, segment.ObjPrefix, segment.PackPrefix:
-		default:
+		if family, _, _ := strings.Cut(info.Key, "/"); counts(family + "/") {
 			total += info.Size
 		}
 	}
