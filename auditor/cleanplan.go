@@ -73,8 +73,9 @@ func (s *cleanShard) drainChain(ctx context.Context, c segment.Chain) error {
 		return nil
 	}
 	s.cleaning.drained[c] = s.Clock()
-	// Nothing else deletes the slots of such an epoch.
-	return s.recordDead(ctx, segment.SlotKey(c, row.AbsorbedEnd-1), deadFinding{atLeast: unmeasured, purge: true})
+	// Nothing else deletes the slots of such an epoch. The last one may be a rebuild's fence, which stays.
+	_, err = s.recordSlots(ctx, map[segment.Chain][]deadSpan{c: {{last: row.NextSeq - 1}}}, true)
+	return err
 }
 
 // plan reads each partition's refs up to the first one in a slot.

@@ -133,6 +133,9 @@ func (j *salvageJob) compactedTarget(ctx context.Context, stream string) (*compa
 	compacted := false
 	if err == nil && recorded == prefix {
 		_, compacted, err = prefix.LoadCompacted(ctx, statetable.Of(j.Catalog), name)
+		if err == nil && !compacted {
+			compacted, err = j.cleanedSinceFork(ctx, stream)
+		}
 	}
 	if compacted {
 		t = &compactedTarget{from: segment.Token{Epoch: j.filter.fork.Epoch, Term: j.left[0].Term, Seq: j.left[0].Base}, stored: map[Producer]bool{}}
@@ -140,6 +143,23 @@ func (j *salvageJob) compactedTarget(ctx context.Context, stream string) (*compa
 	}
 	j.targets[stream] = t
 	return t, err
+}
+
+// cleanedSinceFork finds the gaps of a topic that is no longer compacted. They can hide a resent copy
+// of a quarantined row, which must not come back after the row that replaced it.
+func (j *salvageJob) cleanedSinceFork(ctx context.Context, stream string) (bool, error) {
+	page := catalog.PlanRequest{Stream: stream, From: segment.Pos{Epoch: j.filter.fork.Epoch, Seq: j.left[0].Base}, Limit: catalog.MaxPage}
+	for {
+		plan, err := j.Catalog.Plan(ctx, page)
+		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+			return false, err
+		}
+		found := slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool { return r.Codec.HasGaps() })
+		if found || !plan.More || len(plan.Refs) == 0 {
+			return found, nil
+		}
+		page.From = plan.Refs[len(plan.Refs)-1].LastPos().Next()
+	}
 }
 
 // ownAppend identifies a frame of the quarantine in the log.
