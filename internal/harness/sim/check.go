@@ -181,13 +181,16 @@ func (k *checker) written(p *process, key string) {
 			return // another bucket of the set has what readers believe
 		}
 	}
-	o, err := decode(body)
+	o, err := k.decode(body)
 	if err != nil {
 		k.violated("I2", "object %s does not decode: %v", key, err)
 		return
 	}
 	o.etag, o.size, o.digest = etag, int64(len(body)), digest(body)
 	k.objects[key] = o
+	if len(o.cleaned) > 0 {
+		k.sim.cleanedUploaded()
+	}
 }
 
 // acknowledged takes in that a client was told yes.

@@ -53,6 +53,7 @@ func (k *checker) monotonic(old, row *catalog.ChainRow) {
 	}
 	if row.WatermarkSeq > old.WatermarkSeq {
 		k.raised(old, row)
+		k.expiredBelow(old, row)
 	}
 	k.cursors(old, row)
 }

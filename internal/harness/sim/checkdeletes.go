@@ -91,9 +91,14 @@ func (k *checker) trimAsked(s *catalog.Stream, from segment.Pos, c *call) {
 		if e.pos.Less(from) || !e.pos.Less(s.LiveFrom) || e.wasDead || !k.model.stream(s.Name).has(got{e.pos, e.sum}) || e.pos.Less(k.forgottenEnd(s.Name)) {
 			continue
 		}
+		if e.cleaned && k.wasCleaned(s.Name, s.LiveFrom) {
+			k.sim.cover.hitLocked(k.sim, "trim inside a gap")
+		}
 		switch {
-		case slices.ContainsFunc(k.topics.deletions, func(d *deletion) bool { return d.mayDelete(e) }):
+		case slices.ContainsFunc(k.topics.deletions, func(d *deletion) bool { return d.mayDelete(k.startOfGap(e)) }):
 		case e.batch != nil && e.life < k.topics.marked[e.batch.Topic]:
+		case e.batch != nil && !e.mayExpire:
+			k.expiredWrongly(e)
 		case c.p.audits && e.batch != nil && k.topics.expiring[e.batch.Topic]:
 			k.sim.cover.hitLocked(k.sim, "record expired")
 		case c.what == "cat TrimStreams" && k.sim.retained: // with rules, a shard's retention trims

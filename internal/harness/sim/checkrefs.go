@@ -39,6 +39,7 @@ func (k *checker) refs(v memory.View) {
 		delete(k.died, key)
 	}
 	k.named = named
+	k.checkCleaned(v)
 }
 
 func (k *checker) follows(last, r *catalog.Ref) {
@@ -51,7 +52,8 @@ func (k *checker) follows(last, r *catalog.Ref) {
 func (k *checker) ref(v memory.View, r *catalog.Ref) int {
 	t := k.model.stream(r.Stream)
 	live, _ := t.span(later(r.FirstPos(), v.LiveFrom(r)), r.LastPos())
-	if r.Kind == catalog.RefLost {
+	rest, trimmedGap := k.restOfGap(v, r)
+	if live += uint64(rest); r.Kind == catalog.RefLost {
 		k.givenUp(r)
 		return int(live)
 	}
@@ -71,10 +73,15 @@ func (k *checker) ref(v memory.View, r *catalog.Ref) int {
 	if rows != want || sum != wantSum {
 		k.violated("I2", "stream %q: ref %s to %s: %s holds %d rows (sum %x), the history %d (sum %x)", r.Stream, r.FirstPos(), r.LastPos(), r.Key, rows, sum, want, wantSum)
 	}
+	if k.countsCutGaps(v, r) {
+		want, wantSum = o.counted[r.Stream].span(r.FirstPos(), r.LastPos())
+	}
 	if r.Rows != want || r.RowSum != wantSum {
 		k.violated("I2", "stream %q: ref %s to %s in %s says %d rows (sum %x), the history has %d (sum %x)", r.Stream, r.FirstPos(), r.LastPos(), r.Key, r.Rows, r.RowSum, want, wantSum)
 	}
-	k.linked(v, t, r)
+	if !trimmedGap {
+		k.linked(v, t, r)
+	}
 	return int(live)
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/coldload"
@@ -51,6 +52,9 @@ func (k *checker) produced(b *batch, got receipt) {
 	defer k.sim.applying.Unlock()
 	for i, r := range b.records {
 		r.acked, r.chain, r.term, r.machine, r.life = got.ack, got.log.Chain(), got.log.Term(), got.from.p.machine, got.from.life
+		if r.ackedAt = time.Now(); r.entry != nil && r.entry.cleaned {
+			k.sim.cover.hitLocked(k.sim, "retry of a cleaned batch")
+		}
 		switch {
 		case got.offset < 0:
 			k.sim.cover.hitLocked(k.sim, "retry of a deleted batch")
@@ -95,10 +99,10 @@ func (k *checker) findEntry(part topics.Partition, life int, match func(memory.V
 	return found
 }
 
-// passes checks that the group has seen every live record in a range of offsets.
+// passes checks that the group has seen every live record in a range of offsets, unless it was cleaned.
 func (k *checker) passes(part topics.Partition, life int, from, to int64) {
 	if e := k.findEntry(part, life, func(v memory.View, e *entry) bool {
-		return from <= e.offset && e.offset < to && !e.seen && !e.wasDead && k.isReadable(v, e)
+		return from <= e.offset && e.offset < to && !e.seen && !e.wasCleaned && !e.wasDead && k.isReadable(v, e)
 	}); e != nil {
 		k.violated(ruleGroup, "the group continues at offset %d of %q, and has not seen %q at %d", to, e.stream, short(e.payload), e.offset)
 	}
@@ -113,15 +117,24 @@ func (k *checker) startsAt(part topics.Partition, before topicState, offset int6
 	return at
 }
 
+// delivered returns the entry of the record that a consumer at an offset got next, or nil after a finding.
+func (k *checker) delivered(part topics.Partition, at int64, r numbered) *entry {
+	e := k.entryOf(streamOf(part), r)
+	if e == nil || r.offset < at {
+		k.violated(ruleOffset, "a fetch of %q at %d returned %q at %d, which is out of order or was never published or mirrored", streamOf(part), at, short(r.payload), r.offset)
+		return nil
+	}
+	return e
+}
+
 // fetched checks a response, and returns the consumer's next position.
 func (k *checker) fetched(part topics.Partition, before topicState, at position, f *fetched) position {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	stream, life := streamOf(part), k.lifeSince(part, before)
+	life := k.lifeSince(part, before)
 	for _, r := range f.records {
-		e := k.entryOf(stream, r)
-		if e == nil || r.offset < at.offset {
-			k.violated(ruleOffset, "a fetch of %q at %d returned %q at %d, which is out of order or was never published or mirrored", stream, at.offset, short(r.payload), r.offset)
+		e := k.delivered(part, at.offset, r)
+		if e == nil {
 			return at
 		}
 		k.countConsumed(e)

@@ -65,6 +65,7 @@ type Config struct {
 	// topics: writers serve topics and a group.
 	topics bool
 	load   topicLoad
+	clean  cleanLoad
 	// deletes: their clients are deleteCallers.
 	deletes bool
 	forgets bool // GCMaxAge is short in every seed
@@ -123,6 +124,8 @@ type Hooks struct {
 	Writer func(broker.Writer) broker.Writer
 	// Fetched changes the result of a fetch.
 	Fetched func(*topics.Fetched)
+	// Key changes the key by which the product knows a record.
+	Key func([]byte) []byte
 	// Beat changes a heartbeat of the consumer protocol.
 	Beat func(*group.Beat)
 	// NoJournal leaves changes out of the recovery journal.

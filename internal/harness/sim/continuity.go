@@ -20,6 +20,12 @@ const (
 // emptyMachine names the last writer of a run, and its process.
 const emptyMachine = "empty"
 
+func newEmptyMachine() *machine {
+	m := &machine{name: emptyMachine, disk: powercut.New()}
+	m.disk.Quiet()
+	return m
+}
+
 // lastAppend is a producer's newest append.
 type lastAppend struct {
 	producer localtier.Producer
@@ -39,10 +45,8 @@ func (s *Sim) checkContinuity() {
 		return
 	}
 	s.note("", "end", "retry on an empty disk")
-	m := &machine{name: emptyMachine, disk: powercut.New()}
-	m.disk.Quiet()
 	err := s.calmly(func() error {
-		return s.withWriter(m, func(p *process, w *localtier.Writer) error {
+		return s.withWriter(newEmptyMachine(), func(p *process, w *localtier.Writer) error {
 			s.retryLastAppends(p.ctx, w)
 			rows, err := p.catalog.Chains(p.ctx)
 			if err == nil {

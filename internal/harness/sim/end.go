@@ -18,15 +18,18 @@ import (
 // what it has, what was set aside is salvaged, the duties run dry; then the tier has to be
 // clean (I5), and every acknowledged row is read back once, in order, byte-equal (I1).
 func (s *Sim) settleAll() {
+	s.faultsOver = true
 	for _, step := range []struct {
 		name string
 		do   func() error
 	}{
+		{"deliver slow uploads", s.deliverSlow},
 		{"recover the catalog", s.recoverCatalog},
 		{"look at what is watched", func() error { s.check.watched(); return nil }},
 		{"finish the topology", s.finishTopology},
 		{"reopen", s.reopen},
 		{"check the clients", s.checkCallers},
+		{"clean", s.cleanBeforeSalvage},
 		{"salvage", s.salvageDespiteLosses},
 		{"accept losses", s.acceptLosses},
 		{"finish the topics", s.finishTopics},
@@ -48,8 +51,12 @@ func (s *Sim) settleAll() {
 	s.check.kept()
 	s.check.mirrorDrained()
 	s.check.erased()
+	s.cat.View(s.check.replacedErased)
 	s.check.cost()
 	s.checkContinuity()
+	if err := s.calmly(s.replayAll); err != nil {
+		s.check.violated(ruleLastValue, "replay the cleaned topics: %v", err)
+	}
 }
 
 // endProcess is one that nothing befalls.
@@ -140,6 +147,9 @@ func (s *Sim) salvage() error {
 				}
 				if len(result.Resent) > 0 {
 					s.cover.hitLocked(s, "resent rows not salvaged")
+				}
+				for stream := range result.Outdated {
+					s.check.topics.outdated[stream] = true
 				}
 				for stream := range result.Skipped {
 					s.check.unsalvaged[stream] = true

@@ -79,6 +79,8 @@ func (k *checker) kept() {
 			k.sim.cover.hitLocked(k.sim, "row lost with its disk")
 		case k.maySkip(i):
 			k.sim.cover.hitLocked(k.sim, "deleted row not salvaged")
+		case k.isOutdated(r):
+			k.sim.cover.hitLocked(k.sim, "outdated record not salvaged")
 		default:
 			k.violated("I1", "%q of %q, acknowledged as %s at %s seq %d by %s, is nowhere", short(r.payload), r.stream, r.acked, r.chain, r.seq, r.machine.name)
 		}

@@ -11,7 +11,7 @@ import (
 // gcMaxAge makes deadlines pass during the faults in two seeds of five. The others, and
 // runs that count requests, use the default.
 func (c *Config) gcMaxAge() time.Duration {
-	if !c.forgets && (c.calm || c.Seed%5 < 3) {
+	if !c.forgets && !c.cleans() && (c.calm || c.Seed%5 < 3) {
 		return 0
 	}
 	return 25 * time.Second

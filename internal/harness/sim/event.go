@@ -250,6 +250,7 @@ func (s *Sim) eventDatabaseClock() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stepped += d
+	s.clockStepped = true
 }
 
 func (s *Sim) eventProcessClock() {

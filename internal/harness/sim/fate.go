@@ -50,6 +50,8 @@ type fate struct {
 	ask  time.Duration
 	// shared means that other calls have this fate in the same step.
 	shared bool
+	// slow means that a late call does not arrive before the faults end.
+	slow bool
 }
 
 // Rates are chances in a thousand steps.
@@ -96,6 +98,9 @@ func (s *Sim) fateOf(c *call) fate {
 	f := s.draw(c, s.rng)
 	if f.kind == FaultNone && s.away(c) {
 		f.kind = FaultAway
+	}
+	if f.kind == FaultNone && s.isSlowUpload(c) {
+		f.kind, f.slow = FaultLate, true
 	}
 	return f
 }

@@ -264,7 +264,11 @@ func (k *checker) passedOver(p *process, stream string, at segment.Pos, from, to
 	if at == (segment.Pos{}) {
 		return // the first live row, whichever that is
 	}
-	if t := k.model.stream(stream); from < to {
+	t := k.model.stream(stream)
+	for from < to && k.wasCleaned(stream, t.at[from]) {
+		from++
+	}
+	if from < to {
 		k.violated("I7", "%s stood at %s of %q and was given %s next, without a word of the row at %s", p.name, at, stream, t.at[to], t.at[from])
 	}
 }

@@ -146,6 +146,9 @@ func (k *checker) atLoss(v memory.View, p *process, stream string, at segment.Po
 	}
 	t := k.model.stream(stream)
 	for i := t.find(at); i < len(t.at); i++ {
+		if k.wasCleaned(stream, t.at[i]) && !k.isLost(stream, t.at[i]) {
+			continue
+		}
 		if k.isLive(v, stream, t.chain[i], t.at[i]) {
 			return k.isLost(stream, t.at[i])
 		}

@@ -146,14 +146,23 @@ func (c *topicClient) resume(part topics.Partition) (*position, error) {
 func (c *topicClient) earliest(part topics.Partition) (*position, error) {
 	k := c.p.sim.check
 	before := k.topicNow(part.Topic)
-	offset, err := send(c, "earliest", streamOf(part), func(ctx context.Context, t *topicServer) (int64, error) {
-		offset, _, err := t.topics().ListOffset(ctx, part, topics.Earliest)
-		return offset, err
-	})
+	offset, err := c.listEarliest(part)
 	if err != nil {
 		return nil, err
 	}
 	return k.startsAt(part, before, offset), nil
+}
+
+func (c *topicClient) listEarliest(part topics.Partition) (int64, error) {
+	before := c.p.sim.check.topicNow(part.Topic)
+	offset, err := send(c, "earliest", streamOf(part), func(ctx context.Context, t *topicServer) (int64, error) {
+		offset, _, err := t.topics().ListOffset(ctx, part, topics.Earliest)
+		return offset, err
+	})
+	if err == nil {
+		c.p.sim.check.earliestKept(part, before, offset)
+	}
+	return offset, err
 }
 
 // fetched is the response for one partition.
@@ -176,14 +185,14 @@ func (f *fetched) take(p *process, r *topic.Record) {
 	} else if r.Codec != records.Uncompressed {
 		p.hit("packed batch fetched as rows")
 	}
-	recordstest.Each((*records.Record)(r), func(r *records.Record) { f.records = append(f.records, numbered{r.Offset, string(r.Value)}) })
+	recordstest.Each((*records.Record)(r), func(r *records.Record) {
+		f.records = append(f.records, numbered{r.Offset, payloadIn((*topic.Record)(r))})
+	})
 }
 
-// fetch advances a position, and reports whether it is at the partition's end.
-func (c *topicClient) fetch(part topics.Partition, at *position, maxBytes int) (atEnd bool, _ error) {
-	s := c.p.sim
-	before, from, wait := s.check.topicNow(part.Topic), at.offset, c.upTo(500*time.Millisecond)
-	f, err := send(c, "fetch", streamOf(part), func(ctx context.Context, t *topicServer) (f fetched, _ error) {
+func (c *topicClient) sendFetch(part topics.Partition, from int64, maxBytes int) (fetched, error) {
+	s, wait := c.p.sim, c.upTo(500*time.Millisecond)
+	return send(c, "fetch", streamOf(part), func(ctx context.Context, t *topicServer) (f fetched, _ error) {
 		result := t.topics().Fetch(ctx, topics.FetchRequest{
 			Partitions: []topics.FetchPartition{{Partition: part, Offset: from, MaxBytes: maxBytes}}, MinBytes: 1, MaxBytes: maxBytes, MaxWait: wait,
 			Emit: func(_ int, r *topic.Record) { f.take(t.p, r) },
@@ -193,6 +202,13 @@ func (c *topicClient) fetch(part topics.Partition, at *position, maxBytes int) (
 		}
 		return f, f.Err
 	})
+}
+
+// fetch advances a position, and reports whether it is at the partition's end.
+func (c *topicClient) fetch(part topics.Partition, at *position, maxBytes int) (atEnd bool, _ error) {
+	s := c.p.sim
+	before := s.check.topicNow(part.Topic)
+	f, err := c.sendFetch(part, at.offset, maxBytes)
 	if err == nil {
 		*at = s.check.fetched(part, before, *at, &f)
 		return at.offset == f.End, nil

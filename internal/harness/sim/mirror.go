@@ -152,7 +152,7 @@ func (k *checker) rowsOf(p *mirrortable.Piece) []slotRow {
 		for i, r := range batch.Rows {
 			r.Seq = batch.First + segment.Seq(i)
 			rows = append(rows, slotRowOf(batch.Stream, r))
-			if rec := k.model.byPayload[string(r.Payload)]; rec != nil {
+			if rec := k.model.byPayload[rows[len(rows)-1].payload]; rec != nil {
 				rec.mirrored = true
 			}
 		}

@@ -29,10 +29,15 @@ type record struct {
 
 	follows segment.Pos // its condition, if that is a position
 
+	// Only a run with cleaning sets these.
+	key       string
+	tombstone bool
+
 	attempted time.Time
-	batch     *batch // nil unless it was produced to a topic
-	entry     *entry // its latest, in a run with topics
-	removed   bool   // an acknowledged delete covers it
+	ackedAt   time.Time // of a batch
+	batch     *batch    // nil unless it was produced to a topic
+	entry     *entry    // its latest, in a run with topics
+	removed   bool      // an acknowledged delete covers it
 	// removedEarly means that it was unpublished when the last such delete began.
 	removedEarly bool
 

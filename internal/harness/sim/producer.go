@@ -92,8 +92,11 @@ func (p *producer) addBatch(part topics.Partition, w *window) {
 	}
 	s.applying.Lock()
 	defer s.applying.Unlock()
-	for _, r := range b.records {
+	for i, r := range b.records {
 		r.batch, b.Records = b, append(b.Records, topic.Record{Time: time.Now().Truncate(time.Millisecond).UnixNano(), Value: []byte(r.payload)})
+		if s.cfg.cleans() {
+			p.addKey(r, &b.Records[i])
+		}
 	}
 	if p.rng.IntN(3) > 0 {
 		b.Packed = recordstest.Pack(records.Snappy, len(b.Records), func(i int) records.Record { return records.Record(b.Records[i]) })

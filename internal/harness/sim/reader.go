@@ -114,11 +114,11 @@ func (k *checker) read(p *process, stream string, from segment.Pos, tip int, row
 	})
 }
 
-// skipped: rows that a read left out have to be dead.
+// skipped: rows that a read left out have to be dead or cleaned.
 func (k *checker) skipped(v memory.View, p *process, stream string, from, to int) {
 	t := k.model.stream(stream)
 	for i := from; i < to; i++ {
-		if k.isLive(v, stream, t.chain[i], t.at[i]) {
+		if k.isLive(v, stream, t.chain[i], t.at[i]) && !k.wasCleaned(stream, t.at[i]) {
 			k.violated("I7", "%s read %q and was not given the live row at %s: between rows %d and %d", p.name, stream, t.at[i], from, to)
 			return
 		}

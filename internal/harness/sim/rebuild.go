@@ -20,6 +20,7 @@ import (
 type recovery struct {
 	requested, scheduled, started bool
 	dropped                       bool // the old catalog cannot be read
+	dropStep                      int  // when the catalog will be dropped, if that is not a time
 	waited                        bool // the rebuild has just waited for old auditors
 	// loading is set when the rebuild creates its catalog. Old processes may run until then.
 	loading, halted bool
@@ -47,6 +48,9 @@ func (s *Sim) recover() bool {
 	switch r := &s.recovery; {
 	case s.back.dueStep > 0 && s.steps >= s.back.dueStep:
 		s.rollBack()
+	case r.dropStep > 0 && s.steps >= r.dropStep:
+		r.dropStep = 0
+		s.dropCatalog()
 	case r.waited:
 		s.endWait()
 	case r.loading && !r.halted:

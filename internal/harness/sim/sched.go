@@ -212,6 +212,8 @@ func (s *Sim) settle(c *call, f fate) {
 		if f.kind == FaultCrashAfter {
 			s.kill(c.p, "after "+c.what)
 		}
+	case f.slow:
+		s.slow = append(s.slow, c)
 	case (f.kind == FaultLate || f.kind == FaultTimeout) && c.mutates:
 		s.mu.Lock()
 		s.late = append(s.late, c)

@@ -52,6 +52,7 @@ type Sim struct {
 
 	// The scheduler's own.
 	events    []event
+	slow      []*call
 	lives     map[string]int
 	processes map[string]*process // by role
 	back      rollback
@@ -66,6 +67,10 @@ type Sim struct {
 	producers []*producer
 	minAckSet bool // Sim.applying
 	retained  bool // a policy that gives up was ever set
+
+	cleanedUploads int // Sim.applying
+	clockStepped   bool
+	faultsOver     bool
 }
 
 // Result of a run.
@@ -256,6 +261,9 @@ func (s *Sim) start() {
 	s.startCallers()
 	if s.cfg.topics {
 		s.startTopics()
+	}
+	if s.cfg.cleans() {
+		s.startCleaning()
 	}
 }
 

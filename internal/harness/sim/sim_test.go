@@ -23,6 +23,7 @@ var (
 	mirrored   = flag.Bool("mirror", false, "enable mirroring in every seed of TestSim, not in every fifth")
 	forgets    = flag.Bool("forget", false, "forget streams in every seed of TestSim, not in every fourth")
 	onlyTopics = flag.Bool("topics", false, "skip the seeds of TestSim that have no topics")
+	onlyClean  = flag.Bool("cleaning", false, "skip the seeds of TestSim that have no compacted topic")
 	logs       = flag.Bool("logs", false, "print what the processes log")
 )
 
@@ -84,7 +85,7 @@ func (s *totals) run(t *testing.T, first uint64, n int) {
 	}
 	t.Run(fmt.Sprint("from", first), func(t *testing.T) {
 		for i := range uint64(n) {
-			if *onlyTopics && !hasTopics(first+i) {
+			if *onlyTopics && !hasTopics(first+i) || *onlyClean && !hasCleaning(first+i) {
 				continue
 			}
 			t.Run(fmt.Sprint(first+i), func(t *testing.T) {
@@ -97,6 +98,9 @@ func (s *totals) run(t *testing.T, first uint64, n int) {
 
 // hasTopics uses a modulus that no other choice does, so topics meet all of those.
 func hasTopics(n uint64) bool { return n%13%3 == 1 }
+
+// hasCleaning selects half of those.
+func hasCleaning(n uint64) bool { return n%13%6 == 4 }
 
 // ordinary returns the run of a seed in TestSim.
 func ordinary(n uint64) sim.Config {
@@ -112,6 +116,9 @@ func ordinary(n uint64) sim.Config {
 	}
 	if hasTopics(n) {
 		cfg = cfg.WithTopics()
+	}
+	if hasCleaning(n) {
+		cfg = cfg.WithCleaning()
 	}
 	return cfg
 }
@@ -148,7 +155,7 @@ func (s *totals) add(r sim.Result) {
 
 // print says what was run, if it was many.
 func (s *totals) print() {
-	if s.seeds < round {
+	if s.seeds < round && !*onlyClean {
 		return
 	}
 	took := time.Since(s.began)
@@ -171,7 +178,7 @@ func (s *totals) enough(t *testing.T) {
 	if err := r.Err(); err != nil || r.Coverage[rare] == 0 {
 		t.Errorf("the script for %q reached it %d times: %v", rare, r.Coverage[rare], err)
 	}
-	if s.seeds < coverSeeds || *onlyTopics {
+	if s.seeds < coverSeeds || *onlyTopics || *onlyClean {
 		return
 	}
 	s.coverage[rare] += r.Coverage[rare]

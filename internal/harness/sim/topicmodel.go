@@ -18,9 +18,11 @@ type topicModel struct {
 	states   map[string]topicState // by name
 	lives    map[string]int        // by ID
 	names    map[group.TopicID]string
-	created  map[string]int  // by name: how many lives have begun
-	marked   map[string]int  // by name: how many of its lives were marked for deletion
-	expiring map[string]bool // by name
+	created  map[string]int               // by name: how many lives have begun
+	marked   map[string]int               // by name: how many of its lives were marked for deletion
+	expiring map[string]bool              // by name
+	outdated map[string]bool              // streams that salvage listed so
+	configs  map[string]map[string]string // by name
 
 	entries     map[string][]*entry // by stream, including those that the catalog has lost
 	deletions   []*deletion
@@ -34,7 +36,7 @@ func newTopicModel() topicModel {
 	return topicModel{
 		states: map[string]topicState{}, lives: map[string]int{}, marked: map[string]int{}, expiring: map[string]bool{},
 		created: map[string]int{}, names: map[group.TopicID]string{}, entries: map[string][]*entry{}, reached: map[topics.Partition]position{}, owners: map[topics.Partition]grant{},
-		recorded: map[string]stranded.Deletion{},
+		recorded: map[string]stranded.Deletion{}, outdated: map[string]bool{}, configs: map[string]map[string]string{},
 	}
 }
 
@@ -63,6 +65,7 @@ type entry struct {
 	salvaged bool
 	seen     bool // by the group
 	wasDead  bool // in a catalog that has been replaced
+	cleanState
 }
 
 func (k *checker) topicNow(name string) topicState {
@@ -89,6 +92,12 @@ func (k *checker) readTopics() {
 		var def topics.Definition
 		if r, err := k.sim.cat.GetState(context.Background(), topic.TopicKeys+name); err == nil && json.Unmarshal(r.Value, &def) != nil {
 			k.violated("format", "topic %q is stored as %q", name, r.Value)
+		}
+		m.configs[name] = def.Configs
+		for _, p := range partitionsOf(name) {
+			for _, e := range m.entries[streamOf(p)] {
+				m.allow(e)
+			}
 		}
 		was := m.states[name]
 		now := topicState{def.ID, def.Deleting, was.life}
@@ -153,6 +162,10 @@ func (k *checker) entered(c segment.Chain, row slotRow, r *record) {
 			e.life = max(b.life, k.topics.states[b.Topic].life)
 		}
 		k.offsetIsNew(e)
+		e.enteredIn = k.rows[c].Term
+		if k.topics.allow(e); e.salvaged && e.mayClean {
+			k.salvagedInOrder(e)
+		}
 	}
 	r.entry, k.topics.entries[r.stream] = e, append(k.topics.entries[r.stream], e)
 }

@@ -204,13 +204,10 @@ func (s *Sim) salvageDespiteLosses() error {
 	return err
 }
 
-// finishTopics follows the salvage. Producers retry what is unacknowledged, marked topics must
-// disappear, and every consumer must reach the end of its partitions.
-func (s *Sim) finishTopics() error {
-	if !s.cfg.topics {
-		return nil
-	}
-	return s.withWriter(s.machines["w1"], func(p *process, w *localtier.Writer) error {
+// withTopicServer runs a client of a writer that leads every partition.
+func (s *Sim) withTopicServer(m *machine, do func(*topicClient) error) error {
+	return s.withWriter(m, func(p *process, w *localtier.Writer) error {
+		p.writer.Store(w)
 		serve, stop, err := p.listenForTopics(p.ctx)
 		if err != nil {
 			return err
@@ -218,15 +215,25 @@ func (s *Sim) finishTopics() error {
 		defer stop()
 		serve(w, node.Newest(s.epochs()))
 		time.Sleep(3 * servicePoll)
+		return do(p.topicClient())
+	})
+}
+
+// finishTopics follows the salvage. Producers retry what is unacknowledged, marked topics must
+// disappear, and every consumer must reach the end of its partitions.
+func (s *Sim) finishTopics() error {
+	if !s.cfg.topics {
+		return nil
+	}
+	return s.withTopicServer(s.machines["w1"], func(c *topicClient) error {
 		s.check.deletionsFinished()
-		c := p.topicClient()
 		for _, producer := range s.producers {
 			producer.topicClient, producer.lostAcks = c, 0
 			for _, part := range partitions {
 				producer.send(part)
 			}
 		}
-		if err := w.Flush(p.ctx); err != nil {
+		if err := c.p.writer.Load().Flush(c.p.ctx); err != nil {
 			return err
 		}
 		return c.drain()

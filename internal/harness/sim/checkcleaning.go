@@ -1,0 +1,249 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// The parts of I13.
+const (
+	ruleLastValue Rule = "I13 last value" // a replay gives each key its last value
+	ruleTombstone Rule = "I13 tombstone"  // no value outlives its tombstone
+	rulePolicy    Rule = "I13 policy"     // records are cleaned and expire only as their topic allows
+	ruleErased    Rule = "I13 erased"     // replaced values leave the bucket
+)
+
+// cleanState is what cleaning may do to an entry, and what it has done.
+type cleanState struct {
+	// Its topic has had a policy that allows these, at some time since it entered the log.
+	mayClean, mayExpire bool
+	// cleaned means that its ref now has a gap for it, and wasCleaned that some ref has had one.
+	cleaned, wasCleaned bool
+	enteredIn           segment.Term
+}
+
+// allow applies the current policy of an entry's topic.
+func (m *topicModel) allow(e *entry) {
+	configs := m.configs[e.batch.Topic]
+	e.mayClean, e.mayExpire = e.mayClean || topic.Compacts(configs), e.mayExpire || topic.Expires(configs)
+}
+
+// historyOf returns a stream's entries that are in the history, in order.
+func (k *checker) historyOf(stream string) []*entry {
+	t := k.model.streams[stream]
+	if t == nil {
+		return nil
+	}
+	entries := slices.DeleteFunc(slices.Clone(k.topics.entries[stream]), func(e *entry) bool { return !t.has(got{e.pos, e.sum}) })
+	slices.SortFunc(entries, func(a, b *entry) int { return a.pos.Compare(b.pos) })
+	return entries
+}
+
+func lastOfKeys(entries []*entry) map[string]*entry {
+	last := map[string]*entry{}
+	for _, e := range entries {
+		last[e.key] = e
+	}
+	return last
+}
+
+// wasCleaned reports whether a read may omit a row.
+func (k *checker) wasCleaned(stream string, at segment.Pos) bool {
+	return slices.ContainsFunc(k.topics.entries[stream], func(e *entry) bool { return e.wasCleaned && e.pos == at })
+}
+
+// countsCutGaps reports whether a trim or rebuild may have divided a ref's gaps. Its tally is then that
+// of its object, and no longer that of the history.
+func (k *checker) countsCutGaps(v memory.View, r *catalog.Ref) bool {
+	return r.Codec.HasGaps() && (k.sim.rebuilt || !k.isLive(v, r.Stream, k.model.stream(r.Stream).chain[0], k.model.stream(r.Stream).at[0]))
+}
+
+// startOfGap returns the first entry of a cleaned entry's gap, or else e. A trim at an offset inside
+// a gap can pass the positions of its later rows, which keep their offsets.
+func (k *checker) startOfGap(e *entry) *entry {
+	if !e.wasCleaned {
+		return e
+	}
+	history := k.historyOf(e.stream)
+	for i := slices.Index(history, e); i > 0 && history[i-1].wasCleaned && history[i-1].life == e.life; i-- {
+		e = history[i-1]
+	}
+	return e
+}
+
+// restOfGap counts the live rows before a ref that starts with the rest of a trimmed gap. The gap
+// numbers them with its last seqs, so the ref can start after their own.
+func (k *checker) restOfGap(v memory.View, r *catalog.Ref) (rows int, ok bool) {
+	t, from := k.model.stream(r.Stream), v.LiveFrom(r)
+	if !k.countsCutGaps(v, r) || !r.PrevLast.Less(from) || !r.PrevLast.Less(r.FirstPos()) || r.PrevLast.Epoch != r.Epoch {
+		return 0, false
+	}
+	for i := t.find(from); i < t.find(r.FirstPos()); i++ {
+		if rows++; !k.wasCleaned(r.Stream, t.at[i]) {
+			return 0, false
+		}
+	}
+	return rows, true
+}
+
+// checkCleaned follows every change of the refs. It checks what a replay would return at that moment.
+func (k *checker) checkCleaned(v memory.View) {
+	if !k.sim.cfg.cleans() {
+		return
+	}
+	for _, part := range partitions {
+		history := k.historyOf(streamOf(part))
+		served := map[string]*entry{} // the last of each key so far
+		for _, e := range history {
+			if !k.isLive(v, e.stream, e.shard, e.pos) {
+				continue
+			}
+			r := refFrom(v, e.stream, e.pos)
+			if r == nil || r.Kind == catalog.RefLost || k.objects[r.Key] == nil {
+				delete(served, e.key) // it is only mirrored, or a read fails here
+				continue
+			}
+			was := e.cleaned
+			if e.cleaned = e.wasCleaned && e.pos.Less(r.FirstPos()) || k.objects[r.Key].cleaned[streamPos{e.stream, e.pos}]; e.cleaned {
+				k.gapJustified(e, served[e.key])
+			} else if served[e.key] = e; was {
+				k.sim.cover.hitLocked(k.sim, "cleaned record came back")
+			}
+		}
+	}
+}
+
+// gapJustified checks a cleaned entry. older is the last one of its key that a read returns before it.
+func (k *checker) gapJustified(e, older *entry) {
+	replaced := k.isReplaced(e)
+	switch {
+	case !e.mayClean:
+		k.violated(rulePolicy, "%q at %s of %q is cleaned, but its topic was not compacted", short(e.payload), e.pos, e.stream)
+	case !e.wasCleaned && time.Since(e.attempted) < k.sim.cfg.clean.minLag-time.Millisecond && !k.sim.clockStepped:
+		k.violated(rulePolicy, "%q at %s of %q is cleaned after %v, before min.compaction.lag.ms", short(e.payload), e.pos, e.stream, time.Since(e.attempted))
+	case replaced:
+	case !e.tombstone:
+		k.violated(ruleLastValue, "%q at %s of %q is cleaned, but is the last published value of %q", short(e.payload), e.pos, e.stream, e.key)
+	case older != nil && !older.tombstone:
+		k.violated(ruleTombstone, "%q at %s of %q outlives the tombstone of %q at %s", short(older.payload), older.pos, e.stream, e.key, e.pos)
+	}
+	if !e.wasCleaned {
+		k.countCleaned(e, replaced)
+	}
+	e.wasCleaned = true
+}
+
+// isReplaced reports whether a later record of an entry's key is absorbed, or was destroyed with its object.
+func (k *checker) isReplaced(e *entry) bool {
+	return slices.ContainsFunc(k.topics.entries[e.stream], func(n *entry) bool {
+		if n.key != e.key || !e.pos.Less(n.pos) {
+			return false
+		}
+		return n.destroyed || n.pos.Seq < k.rows[n.shard].NextSeq && k.model.stream(n.stream).has(got{n.pos, n.sum})
+	})
+}
+
+func (k *checker) countCleaned(e *entry, replaced bool) {
+	s := k.sim
+	count := func(what string, is bool) {
+		if is && !s.faultsOver {
+			s.cover.hitLocked(s, "cleaned "+what)
+		}
+	}
+	count("a last tombstone", !replaced)
+	count("a packed batch", e.batch.Packed != nil)
+	count("a plain batch", e.batch.Packed == nil)
+	count("a mirrored record", e.mirrored)
+	count("after a rollback", s.cfg.Rollback && s.back.commitsLost)
+	count("after a rebuild", s.rebuilt)
+	count("after a reshard", k.rows[e.shard].Closed && !s.rebuilt)
+	count("after a trim", k.live[e.stream] != segment.Pos{} && e.life == 0)
+	count("in a recreated topic", e.life > 0)
+	count("after a change of policy", e.life == 0 && e.batch.Topic != topicNames[0])
+	if e.salvaged {
+		s.cover.hitLocked(s, "cleaned a salvaged record")
+	}
+}
+
+func (k *checker) expiredWrongly(e *entry) {
+	k.violated(rulePolicy, "%q at %s of %q has expired, but its topic's only policy is compact", short(e.payload), e.pos, e.stream)
+}
+
+// expiredBelow checks the records that a shard's watermark has passed.
+func (k *checker) expiredBelow(old, row *catalog.ChainRow) {
+	for _, part := range partitions {
+		for _, e := range k.historyOf(streamOf(part)) {
+			deleted := e.pos.Less(later(k.live[e.stream], k.forgottenEnd(e.stream)))
+			if e.shard == row.Chain && old.WatermarkSeq < e.pos.Seq && e.pos.Seq <= row.WatermarkSeq && !deleted && !e.mayExpire {
+				k.expiredWrongly(e)
+			}
+		}
+	}
+}
+
+// salvagedInOrder checks that a salvaged record replaces none that was sent after its acknowledgement.
+func (k *checker) salvagedInOrder(e *entry) {
+	for _, n := range k.historyOf(e.stream) {
+		if n.key == e.key && n.life == e.life && e.acked != "" && n.attempted.After(e.ackedAt) {
+			k.violated(ruleLastValue, "salvage appended %q to %q after the newer record %q of %q", short(e.payload), e.stream, short(n.payload), e.key)
+			return
+		}
+	}
+}
+
+// isOutdated reports whether salvage listed a record's compacted partition, and that has a record which
+// was stored without it.
+func (k *checker) isOutdated(r *record) bool {
+	return k.topics.outdated[r.stream] && slices.ContainsFunc(k.topics.entries[r.stream], func(e *entry) bool {
+		return e.mayClean && (e.shard.Epoch > r.chain.Epoch || e.shard == r.chain && e.enteredIn > r.term || e.destroyed)
+	})
+}
+
+// replacedErased checks, once all deadlines have passed, that the buckets hold only the last value of
+// each key, and no tombstone but a partition's last record.
+func (k *checker) replacedErased(v memory.View) {
+	for _, part := range partitions {
+		if !topic.Compacts(k.topics.configs[part.Topic]) {
+			continue
+		}
+		history := slices.DeleteFunc(k.historyOf(streamOf(part)), func(e *entry) bool {
+			return !k.isLive(v, e.stream, e.shard, e.pos) || refFrom(v, e.stream, e.pos).Kind == catalog.RefLost
+		})
+		last := lastOfKeys(history)
+		for i, e := range history {
+			if last[e.key] == e && (!e.tombstone || i == len(history)-1 || hasLoss(v, e.stream)) {
+				continue
+			}
+			if key := k.storedIn(e); key != "" {
+				k.violated(ruleErased, "%s stores %q at %s of %q past its deadline; the last record of its key is at %s", key, short(e.payload), e.pos, e.stream, last[e.key].pos)
+				break
+			}
+		}
+	}
+}
+
+// hasLoss reports whether a stream has lost rows. They may be restored, so its tombstones may stay.
+func hasLoss(v memory.View, stream string) bool {
+	for r := range v.StreamRefs(v.Stream(stream).ID) {
+		if r.Kind == catalog.RefLost {
+			return true
+		}
+	}
+	return false
+}
+
+// storedIn returns an object that has an entry's bytes, or "".
+func (k *checker) storedIn(e *entry) string {
+	for _, key := range sortedKeys(k.objects) {
+		o := k.objects[key]
+		if t := o.streams[e.stream]; t != nil && t.has(got{e.pos, e.sum}) && !o.cleaned[streamPos{e.stream, e.pos}] && k.sim.stands(key) {
+			return key
+		}
+	}
+	return ""
+}
