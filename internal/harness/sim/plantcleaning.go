@@ -54,7 +54,7 @@ func cleaningPlants() []Plant {
 			cfg.clean.deleteRetention, cfg.clean.replayers, cfg.Span = 300*time.Second, 40, 200*time.Second
 		}),
 		plant("salvage replaces newer values", ruleLastValue, misreading(".LoadCompacted", `"compact"`, `"delete"`), func(cfg *Config) {
-			cfg.load.ownerCrashes, cfg.Span = 2, 90*time.Second
+			cfg.load.ownerCrashes, cfg.Span, cfg.Auditors = 2, 90*time.Second, 0
 		}),
 	}
 }

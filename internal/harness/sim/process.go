@@ -227,12 +227,13 @@ func rarity(step localtier.Step) int {
 		return 24
 	}
 	if strings.HasPrefix(string(step), "reshard ") {
-		return 4
+		return 10
 	}
 	switch step {
 	case localtier.StepTakenBack, localtier.StepLetGo, localtier.StepPlanned, localtier.StepWatermark, localtier.StepReclaimed:
 		return 12
-	case localtier.StepSetAside, localtier.StepJudged, localtier.StepAcquired, localtier.StepFencePlaced, localtier.StepFenced:
+	case localtier.StepSetAside, localtier.StepJudged, localtier.StepAcquired, localtier.StepFencePlaced, localtier.StepFenced,
+		localtier.StepFetched, localtier.StepHydrated:
 		return 2
 	}
 	return 1

@@ -162,7 +162,7 @@ func (s *totals) print() {
 	fmt.Printf("%d seeds in %v (%.1f a second): %d steps, %d rows acknowledged, %v of virtual time\n",
 		s.seeds, took.Round(time.Second), float64(s.seeds)/took.Seconds(), s.steps, s.rows, s.virtual.Round(time.Hour))
 	for _, what := range s.coverage.Names() {
-		fmt.Printf("  %9d  %s\n", s.coverage[what], what)
+		fmt.Printf("  %9d  %s (%d with topics)\n", s.coverage[what], what, s.withTopics[what])
 	}
 }
 
