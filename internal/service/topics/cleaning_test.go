@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/strandline/strandline/auditor"
@@ -47,6 +48,7 @@ func inCleanSite(t *testing.T, configs string, test func(*testing.T, *cleanSite)
 
 // tryAudit runs a new auditor until nothing is due.
 func (x *cleanSite) tryAudit(duties ...string) (auditor.Summary, error) {
+	synctest.Wait() // so that the requests of the writer are not counted
 	n, cfg := x.Node(nil), x.cfg
 	if cfg.Duties.Duties = duties; x.around != nil {
 		n.Catalog = verbs.Around(n.Catalog, x.around)
