@@ -235,6 +235,7 @@ func TestMetadataFollowsLiveStreams(t *testing.T) {
 func TestRebuildDoesNotReviveAForgottenStream(t *testing.T) {
 	t.Parallel()
 	for name, restored := range map[string][]segment.KeyKind{
+		"other loss":  {segment.KeyPack},
 		"late upload": {segment.KeySlot, segment.KeyPack},
 		"backup":      {segment.KeySlot, segment.KeyPack, segment.KeyJournal},
 	} {
@@ -249,6 +250,10 @@ func TestRebuildDoesNotReviveAForgottenStream(t *testing.T) {
 				body, _, err := e.Store.ReadAll(e.Ctx(), key, 1<<24)
 				e.Must(err)
 				saved[key] = body
+			}
+			if name == "other loss" {
+				_, err := e.DB.AcceptLoss(e.Ctx(), e.Keys(segment.KeyPack)[0], "kept")
+				e.Must(err)
 			}
 			e.remove()
 			e.audit(forgetSoon)
@@ -282,7 +287,7 @@ func TestRebuildDoesNotReviveAForgottenStream(t *testing.T) {
 			if !slices.ContainsFunc(e.Keys(segment.KeyJournal), func(key string) bool { return e.journalVersion(key) > 1 }) {
 				t.Error("an older release could rebuild from this journal")
 			}
-			if rows, err := e.read(fresh, "kept", segment.Pos{}); rows != 6 || err != nil {
+			if rows, err := e.read(fresh, "kept", segment.Pos{}); name != "other loss" && (rows != 6 || err != nil) {
 				t.Errorf("the live stream has %d rows: %v", rows, err)
 			}
 		})

@@ -55,7 +55,7 @@ func (r *run) unlisted(c *chain) intervals {
 	open := c.listed.merged().gaps(all)
 	for _, t := range c.tracks {
 		for _, s := range t.spans[t.outdated:] {
-			if s.key == "" {
+			if s.key == "" && s.accepted == nil {
 				open = append(open, interval{s.first, s.last + 1})
 			}
 		}
