@@ -72,6 +72,10 @@ func (r *reader) uvarint() uint64 {
 		r.off++
 		return uint64(b[0])
 	}
+	if len(b) > 1 && b[1]-1 < 0x7f {
+		r.off += 2
+		return uint64(b[0]&0x7f) | uint64(b[1])<<7
+	}
 	v, n := binary.Uvarint(b)
 	switch {
 	case n == 0:

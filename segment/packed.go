@@ -134,10 +134,18 @@ func (p *packedBody) appendRows(dst []byte) (_ []byte, err error) {
 	link, end := p.link, len(dst)+p.rowBytes
 	dst = slices.Grow(dst, p.rowBytes)
 	err = p.Each(*plain, func(r *records.Record) {
-		attributes, link = r.AppendAttributes(attributes[:0], link), nil
-		if len(dst) <= end {
-			dst, previous = appendText(appendText(appendVarint(dst, r.Time-previous), attributes), r.Value), r.Time
+		if len(dst) > end {
+			return
 		}
+		out := append(appendVarint(dst, r.Time-previous), 0) // the length of the attributes usually takes one byte
+		at := len(out)
+		if out = r.AppendAttributes(out, link); len(out)-at < 0x80 {
+			out[at-1] = byte(len(out) - at)
+		} else {
+			attributes = append(attributes[:0], out[at:]...)
+			out = appendText(out[:at-1], attributes)
+		}
+		dst, previous, link = appendText(out, r.Value), r.Time, nil
 	})
 	if err != nil || len(dst) != end {
 		return nil, corrupt(0, "packed batch: its records are not the %d rows of %d bytes that it describes", p.Count, p.rowBytes)

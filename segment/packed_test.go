@@ -118,6 +118,15 @@ func TestACutLeavesNothingOfAPackedBatch(t *testing.T) {
 	}
 }
 
+func TestPackedKeysOfAnyLength(t *testing.T) {
+	b, record := &Batch{Stream: "s", First: 1}, func(i int) records.Record { return records.Record{Offset: int64(i), Key: make([]byte, i)} }
+	for i := range 300 {
+		b.Rows = append(b.Rows, Row{Seq: Seq(1 + i), Txn: new(record(i)).AppendAttributes(nil, nil)})
+	}
+	payload := mustDo(AppendPacked(nil, b, recordstest.Pack(records.Snappy, len(b.Rows), record)))(t)
+	wantChunkRows(t, mustDo(AppendFrame(nil, UUID{}, 0, KindBatch, 0, payload))(t), b.Rows)
+}
+
 func FuzzPacked(f *testing.F) {
 	for _, codec := range kafkaCodecs {
 		b, p := kafkaBatch(codec, 5, 40)
