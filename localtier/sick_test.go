@@ -57,7 +57,7 @@ func (f *sickFile) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (f *sickFile) Sync() error {
-	if f.fs.stall.Load() && !strings.Contains(filepath.Base(f.name), ".json") { // those are written in the background
+	if f.fs.stall.Load() && strings.HasSuffix(filepath.Base(f.name), ".seg") { // other files are written in the background
 		f.fs.syncing <- struct{}{}
 		<-f.fs.goOn
 	}
