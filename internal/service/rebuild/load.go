@@ -28,7 +28,7 @@ const statePage = 500
 func (r *run) load(ctx context.Context) error {
 	r.progress("Creating the catalog", 0, 0)
 	for _, c := range r.ordered {
-		c.finish(r.Now())
+		c.finish(r.Now(), r.generation)
 	}
 	if err := r.checkCurrent(ctx); err != nil {
 		return err

@@ -75,3 +75,16 @@ func TestSlotsDeletedDuringAQuarantineCheck(t *testing.T) {
 		}
 	})
 }
+
+func TestTrimRecordsKeepTheirKeysAcrossARebuild(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.slot("a")
+		for n := range uint64(3) { // as if these records were written and erased
+			s.ok(s.Direct.AdvanceJournal(s.ctx, firstChain, 1+n))
+		}
+		s.recovers()
+		if next := must(s.Catalog.Chain(s.ctx, firstChain)).TrimJournal; next < 4 {
+			s.Errorf("the next trim record reuses number %d", next)
+		}
+	})
+}

@@ -18,7 +18,7 @@ const (
 )
 
 // finish derives a chain's cursors from the pieces that were chosen.
-func (c *chain) finish(now time.Time) {
+func (c *chain) finish(now time.Time, generation uint32) {
 	row := &c.row
 	for _, t := range c.tracks {
 		for _, p := range t.chosen {
@@ -31,7 +31,9 @@ func (c *chain) finish(now time.Time) {
 			}
 		}
 	}
-	row.Rewritten, row.CondemnedAt, row.TrimJournal = row.Condemned, now, c.trimRecords+1
+	row.Rewritten, row.CondemnedAt = row.Condemned, now
+	// The last trim records may have been deleted, and a late delete must not remove a new one.
+	row.TrimJournal = max(c.trimRecords+1, uint64(generation)<<32)
 	row.Address, row.LeaseEnd, row.TransitBytes, row.TransitSince = "", time.Time{}, 0, time.Time{}
 	row.Consumers = catalog.MergeConsumers(nil, row.Consumers, row.WatermarkSeq)
 	for i := range c.history {
