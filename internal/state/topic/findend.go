@@ -49,7 +49,7 @@ func (f Finder) End(ctx context.Context, stream string) (End, error) {
 	if !end.Last.Less(last) {
 		return end.skipLosses(stream, losses), nil
 	}
-	known, rows, err := f.lastKnown(ctx, stream, end, last)
+	known, rows, deleted, err := f.lastKnown(ctx, stream, end, last)
 	if errors.Is(err, objstore.ErrNotFound) {
 		err = fmt.Errorf("%w; restore the object, or run strandline fsck and accept-loss", err)
 	}
@@ -59,7 +59,7 @@ func (f Finder) End(ctx context.Context, stream string) (End, error) {
 	known.Skipped, known.Journaled = end.Skipped, false
 	end = known.skipLosses(stream, losses)
 	end.Last, end.Next = last, end.Next+rows
-	if rows > 0 && len(plan.Refs) == 0 {
+	if rows > 0 && (deleted || len(plan.Refs) == 0) {
 		end.Skipped = Gap{From: known.Next + 1, To: end.Next}
 	}
 	return end, nil
@@ -98,15 +98,15 @@ func (f Finder) DeletedBefore(ctx context.Context, stream string) (offset int64,
 
 // lastKnown searches backwards for a row with an offset, and falls back on the saved End. It also
 // returns how many rows follow, or an upper bound if some are deleted or lost.
-func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segment.Pos) (_ End, rows int64, _ error) {
+func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segment.Pos) (_ End, rows int64, allDeleted bool, _ error) {
 	for failed := ""; saved.Last.Less(at); {
 		plan, err := f.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, From: at, To: at, Limit: 1})
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-			return End{}, 0, err
+			return End{}, 0, false, err
 		}
 		if len(plan.Refs) == 0 || plan.Dead(at) {
 			n, err := f.seqsBetween(ctx, stream, saved.Last, at)
-			return saved, rows + n, err
+			return saved, rows + n, rows == 0, err
 		}
 		ref := &plan.Refs[0]
 		end, n, err := f.read(ctx, ref, saved.Last, at)
@@ -114,12 +114,12 @@ func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segm
 		case errors.Is(err, objstore.ErrNotFound) && ref.Key != failed:
 			failed = ref.Key // plan again: compaction may have replaced it
 		case err != nil || end != End{}:
-			return end, rows + n, err
+			return end, rows + n, false, err
 		default:
 			at, rows = ref.PrevLast, rows+n
 		}
 	}
-	return saved, rows, nil
+	return saved, rows, false, nil
 }
 
 // read is lastKnown for a ref's rows in (after, last]. The End is zero if none has an offset.
