@@ -61,8 +61,7 @@ func TestReadingNeedsOnlyReadAccess(t *testing.T) {
 	for _, u.Host = range []string{first, second, second + "," + first} {
 		d := openWith(t, Options{DSN: u.String(), ReadOnly: true})
 		wantStreams(t, d, 3)
-		var onStandby bool
-		if err := d.pool.QueryRow(t.Context(), "SELECT pg_is_in_recovery()").Scan(&onStandby); err != nil || onStandby != (u.Host == second) {
+		if onStandby, err := d.IsStandby(t.Context()); err != nil || onStandby != (u.Host == second) {
 			t.Errorf("%s: on the standby: %t, %v", u.Host, onStandby, err)
 		}
 	}

@@ -44,3 +44,11 @@ func (d *DB) Session(ctx context.Context) (s catalog.Session, err error) {
 	})
 	return s, err
 }
+
+// IsStandby reports whether the server is replaying another server's log.
+func (d *DB) IsStandby(ctx context.Context) (standby bool, err error) {
+	err = d.read(ctx, "IsStandby", func(t *tx) error {
+		return t.c.QueryRow(t.ctx, "SELECT pg_is_in_recovery()").Scan(&standby)
+	})
+	return standby, err
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/segment"
 )
@@ -18,6 +19,12 @@ func (n *Node) guard(ctx context.Context, mayBeStandby bool) error {
 	n.Witness = witness.NewGuard(n.Catalog, n.Classes, n.log())
 	if mayBeStandby {
 		n.Witness.Lag = standbyLag
+	}
+	if db, ok := n.Direct.(*postgres.DB); ok {
+		n.Witness.Standby = func(ctx context.Context) bool {
+			standby, err := db.IsStandby(ctx)
+			return err == nil && standby
+		}
 	}
 	if isDeferred(n.Classes[string(segment.ClassStandard)]) {
 		n.Witness.Expect(n.lastUsed.mark())

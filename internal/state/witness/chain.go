@@ -48,6 +48,7 @@ type Tail struct {
 	Unregistered int
 
 	first *segment.Footer // of the first of them
+	moved bool            // another process registered a slot during the check, which therefore stopped
 }
 
 // HasRows reports whether the first unregistered slot holds rows.
@@ -88,11 +89,40 @@ func CheckChain(ctx context.Context, cat ChainReader, store *objstore.Store, c s
 			return t, Stale("slot %d of chain %s was written in term %d, but the catalog's last term is %d", slot.ID, c, slot.Term, t.Row.Term)
 		}
 		if t.Row.AbsorbedEnd != row.AbsorbedEnd {
-			return Tail{Row: t.Row}, nil // another process is registering them
+			return Tail{Row: t.Row, moved: true}, nil
 		}
 		t.Unregistered, t.first = t.Unregistered+1, cmp.Or(t.first, footer)
 	}
 	return t, nil
+}
+
+// checkForReads is CheckChain for a reader. A chain that advances during the check may be replaying
+// lost slots, so it is checked again until it rests, or reaches a position that was found empty.
+func checkForReads(ctx context.Context, cat ChainReader, set objstore.Set, c segment.Chain) (Tail, error) {
+	var empty segment.ID
+	for ahead := segment.ID(0); ; ahead = 2*ahead + 1 {
+		t, err := CheckChain(ctx, cat, set.First(), c, 2, set[1:]...)
+		if err != nil || !t.moved {
+			return t, err
+		}
+		if id := t.Row.AbsorbedEnd + ahead; empty == 0 {
+			slot, err := readSlot(ctx, set.First(), c, id)
+			if err == nil {
+				t.Row, err = cat.Chain(ctx, c)
+			}
+			switch {
+			case err != nil:
+				return t, err
+			case slot == nil:
+				empty = id
+			case t.Row.AbsorbedEnd < id:
+				return Tail{Row: t.Row, Unregistered: 2}, nil
+			}
+		}
+		if empty != 0 && t.Row.AbsorbedEnd >= empty {
+			return t, nil
+		}
+	}
 }
 
 // replicaPatience bounds how long an unreachable replica delays a check.

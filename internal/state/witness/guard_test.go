@@ -193,3 +193,42 @@ func TestMain(m *testing.M) {
 	segment.KeepCoders(4) // encoders created in one synctest bubble cannot be used in another
 	m.Run()
 }
+
+// The catalog replays one lost slot after each lookup of the chain, and then stops.
+func TestReadsDuringAReplay(t *testing.T) {
+	const lost = 8
+	for _, c := range []struct {
+		lag     time.Duration
+		standby bool
+	}{{}, {lag: 3 * time.Second}, {3 * time.Second, true}} {
+		for replayed := 1; replayed <= lost; replayed++ {
+			synctest.Test(t, func(t *testing.T) {
+				x := audittest.New(t, memstore.Options{})
+				db := x.DB.(*memory.Catalog)
+				var steps []func()
+				for range 1 + lost {
+					x.Slot(audittest.Write{Stream: "s", Rows: 1})
+					state := db.Snapshot()
+					steps = append(steps, func() { db.Restore(state) })
+				}
+				defer steps[lost]()
+				steps[0]()
+				steps, from := steps[1:1+replayed], time.Now().Add(c.lag/3)
+				g := witness.NewGuard(verbs.Around(db, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+					err := do(ctx)
+					if v.Name == "Chain" && len(steps) > 0 && !time.Now().Before(from) {
+						steps[0]()
+						steps = steps[1:]
+					}
+					return err
+				}), x.Classes, slog.New(slog.DiscardHandler))
+				g.Lag, g.Standby = c.lag, func(context.Context) bool { return c.standby }
+				s, err := g.Catalog().Stream(x.Ctx(), "s")
+				complete := err == nil && s.Last.Seq == 1+lost
+				if c.standby && err != nil || !c.standby && !complete && !errors.Is(err, catalog.ErrRolledBack) {
+					t.Errorf("%+v, %d slots replayed: the stream ends at %v: %v", c, replayed, s.Last, err)
+				}
+			})
+		}
+	}
+}

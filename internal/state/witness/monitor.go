@@ -34,6 +34,9 @@ type Monitor struct {
 	// Lag is how long the catalog gets to catch up before it is called stale, if it may be a
 	// standby. It also makes a Guard probe the chains that are read. Set it before the first check.
 	Lag time.Duration
+	// Standby is nil, or reports whether the catalog is known to be a standby. A primary that
+	// advances behind the bucket is replaying lost slots, and must not be read yet.
+	Standby func(context.Context) bool
 
 	scanning turn
 	verified map[segment.Chain]segment.Head // the cursors last seen; guarded by scanning
@@ -181,23 +184,27 @@ func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c s
 	if err != nil {
 		return Tail{}, err
 	}
-	tail, err := CheckChain(ctx, m.cat, set.First(), c, 2, set[1:]...)
-	if !IsStale(err) && tail.Incomplete() == nil {
-		return tail, err
+	for end := time.Now().Add(m.Lag); ; {
+		tail, err := checkForReads(ctx, m.cat, set, c)
+		if !IsStale(err) && tail.Incomplete() == nil {
+			return tail, err
+		}
+		if !m.await(ctx, time.Until(end), func() bool {
+			row, err := m.cat.Chain(ctx, c)
+			return err == nil && catalog.CheckHead(cursors(&row), tail.Row) != nil
+		}) {
+			return tail, err
+		}
+		if m.Standby != nil && m.Standby(ctx) {
+			tail, err = CheckChain(ctx, m.cat, set.First(), c, 2, set[1:]...)
+			return Tail{Row: tail.Row}, err // a standby that advances may stay a few slots behind
+		}
 	}
-	if !m.await(ctx, func() bool {
-		row, err := m.cat.Chain(ctx, c)
-		return err == nil && catalog.CheckHead(cursors(&row), tail.Row) != nil
-	}) {
-		return tail, err
-	}
-	tail, err = CheckChain(ctx, m.cat, set.First(), c, 2, set[1:]...)
-	return Tail{Row: tail.Row}, err // a standby that advances may stay a few slots behind
 }
 
 func (m *Monitor) pollWitness(ctx context.Context, now time.Time) error {
 	err := m.Poll(ctx, now)
-	if IsStale(err) && m.await(ctx, func() bool {
+	if IsStale(err) && m.await(ctx, m.Lag, func() bool {
 		_, err := m.readRecord(ctx, m.lastPublished().Mark)
 		return err == nil
 	}) {
@@ -206,9 +213,9 @@ func (m *Monitor) pollWitness(ctx context.Context, now time.Time) error {
 	return err
 }
 
-// await reports whether a catalog that was healthy so far catches up within Lag.
-func (m *Monitor) await(ctx context.Context, caughtUp func() bool) bool {
-	for end := time.Now().Add(m.Lag); m.Err() == nil && time.Now().Before(end) && wakeup.Wait(ctx, m.Lag/30) == nil; {
+// await reports whether a catalog that was healthy so far catches up in time.
+func (m *Monitor) await(ctx context.Context, limit time.Duration, caughtUp func() bool) bool {
+	for end := time.Now().Add(limit); m.Err() == nil && time.Now().Before(end) && wakeup.Wait(ctx, m.Lag/30) == nil; {
 		if caughtUp() {
 			return true
 		}
