@@ -25,7 +25,7 @@ const (
 
 func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchResponse {
 	resp, server := kmsg.NewPtrFetchResponse(), c.conn.server
-	q := topics.FetchRequest{NoZstd: req.Version < fetchZstd, MinBytes: int(req.MinBytes), MaxWait: min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxFetchWait)}
+	q := topics.FetchRequest{Lacks: firstLackingCodec(req.Version, c.clientID), MinBytes: int(req.MinBytes), MaxWait: min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxFetchWait)}
 	q.Session, resp.ErrorCode = c.conn.fetchSession.apply(req, server.memory.sessions)
 	switch {
 	case q.Session != nil:
@@ -174,7 +174,7 @@ func (c *call) readBatches(ctx context.Context, q topics.FetchRequest) fetched {
 		}
 		b := &batches[i]
 		if b.count == 0 {
-			b.server, b.noZstd = c.conn.server, q.NoZstd
+			b.server, b.lacks = c.conn.server, q.Lacks
 		}
 		if last < 0 {
 			b.data, last = c.batches, i

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/klauspost/crc32"
@@ -15,11 +16,23 @@ import (
 // fetchZstd is the first version of Fetch whose clients read zstd.
 const fetchZstd = 10
 
+// firstLackingCodec returns the Lacks of a client's fetch. KafkaJS includes only gzip, and no
+// request says whether codecs were added.
+func firstLackingCodec(version int16, clientID string) records.Codec {
+	switch {
+	case strings.Contains(clientID, "kafkajs"):
+		return records.Snappy
+	case version < fetchZstd:
+		return records.Zstd
+	}
+	return 0
+}
+
 // fetchedBatch builds the batches of one partition from records with ascending offsets. Records need
 // a batch for each codec and each log append time.
 type fetchedBatch struct {
-	server *Server // may be nil if no record has a codec
-	noZstd bool
+	server *Server       // may be nil if no record has a codec
+	lacks  records.Codec // see topics.FetchRequest
 	err    error
 
 	data  []byte
@@ -66,7 +79,7 @@ func (b *fetchedBatch) begin(offset, baseTime int64, appendTime bool) {
 	}
 }
 
-func (b *fetchedBatch) readable(c records.Codec) bool { return c != records.Zstd || !b.noZstd }
+func (b *fetchedBatch) readable(c records.Codec) bool { return b.lacks == 0 || c < b.lacks }
 
 func (b *fetchedBatch) addPacked(p *records.Packed) {
 	b.begin(p.Offset, p.BaseTime, p.AppendTime)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -28,8 +29,9 @@ type FetchRequest struct {
 	Session            *FetchSession
 	MinBytes, MaxBytes int
 	MaxWait            time.Duration
-	// NoZstd counts zstd batches with their decompressed size.
-	NoZstd bool
+	// Lacks is 0, or the first codec that the client cannot read. Batches with it or a later one
+	// count with their decompressed size.
+	Lacks records.Codec
 	// Emit gets each record or packed batch, with the index of its partition's result. The record and its bytes are valid
 	// only during the call, which may be in another goroutine.
 	Emit func(partition int, r *topic.Record)
@@ -124,7 +126,7 @@ func (f *fetch) addActive() []*fetchPart {
 	for i, e := range f.set.active[first:] {
 		p := &added[i]
 		p.fetchEntry, p.req, p.index, p.offset, p.Start, p.End = e, f.req, first+i, e.from, -1, -1
-		p.noZstd, f.parts = f.req.NoZstd, append(f.parts, p)
+		p.lacks, f.parts = f.req.Lacks, append(f.parts, p)
 	}
 	return f.parts[first:]
 }

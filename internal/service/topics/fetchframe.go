@@ -22,7 +22,7 @@ func recordsIn(r *topic.Record) int {
 // sizeOfBatch is sizeOf for a packed frame.
 func (p *progress) sizeOfBatch(b *records.Packed) int {
 	size := len(b.Data)
-	if b.Codec == records.Zstd && p.noZstd {
+	if p.lacks != 0 && b.Codec >= p.lacks {
 		size = b.Size
 	}
 	if p.batch = (batchKind{packed: true}); p.Count > 0 {

@@ -37,8 +37,8 @@ type progress struct {
 	exempt bool  // its first record may exceed the limit
 	bytes  int
 
-	noZstd bool      // see FetchRequest
-	batch  batchKind // of the last record
+	lacks records.Codec // see FetchRequest
+	batch batchKind     // of the last record
 }
 
 // batchKind is what the records of one batch in a response share.
