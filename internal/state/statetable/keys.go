@@ -9,28 +9,29 @@ import (
 
 // The prefixes of the key families. To add one, list it in Families and in docs/formats.md.
 const (
-	Arrivals   = "arrivals/"
-	Clean      = "clean/"
-	Cleaned    = "cleaned/"
-	Cursors    = "cursors/"
-	Deleted    = "deleted/"
-	Drain      = "drain/"
-	Expiry     = "expiry/"
-	Forgotten  = "forgotten/"
-	Generation = catalog.GenerationKey
-	Journal    = "journal/"
-	Kafka      = "kafka/"
-	Local      = "local/"
-	Members    = "members/"
-	Purge      = "purge/"
-	Rebuild    = "rebuild/"
-	Retention  = "retention/" // includes catalog.PrefixRulesKey
-	Session    = "session"
-	Stalls     = "stalls/"
-	Stranded   = "stranded/"
-	Volumes    = "volumes/"
-	Witness    = "witness"
-	Writers    = "writers/"
+	Arrivals     = "arrivals/"
+	Clean        = "clean/"
+	Cleaned      = "cleaned/"
+	Cursors      = "cursors/"
+	Deleted      = "deleted/"
+	Drain        = "drain/"
+	Expiry       = "expiry/"
+	Forgotten    = "forgotten/"
+	Generation   = catalog.GenerationKey
+	Journal      = "journal/"
+	Kafka        = "kafka/"
+	Local        = "local/"
+	Members      = "members/"
+	Purge        = "purge/"
+	Rebuild      = "rebuild/"
+	Retention    = "retention/" // includes catalog.PrefixRulesKey
+	Session      = "session"
+	Stalls       = "stalls/"
+	Stranded     = "stranded/"
+	Transactions = "txn/"
+	Volumes      = "volumes/"
+	Witness      = "witness"
+	Writers      = "writers/"
 )
 
 // These records are created with the first of the family Kafka. They are in families that are read
@@ -57,6 +58,8 @@ const (
 	RebuildDismissed = Rebuild + "dismissed"
 	// RebuildAfter03 keeps release 0.3.0 excluded across a rebuild.
 	RebuildAfter03 = Rebuild + "after-0.3"
+	// RebuildTransactions is stored before the first record of the family Transactions.
+	RebuildTransactions = Rebuild + "transactions"
 	// RebuildPacked has the packing.Stage.
 	RebuildPacked = Rebuild + "packed"
 )
@@ -100,6 +103,7 @@ var Families = []Family{
 	{Session, Transient},
 	{Stalls, Transient},
 	{Stranded, Journaled},
+	{Transactions, Recreated},
 	{Volumes, Transient},
 	{Witness, Recreated},
 	{Writers, Transient},

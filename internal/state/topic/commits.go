@@ -29,12 +29,19 @@ type Commits struct {
 	Partitions map[int32]CommittedOffset `json:"partitions"`
 }
 
-// CommittedOffset is where a group continues in a partition. Only clients interpret its fields.
+// CommittedOffset is where a group continues in a partition.
 // The JSON names are short, so that 10,000 partitions fit one record.
 type CommittedOffset struct {
 	Offset      int64  `json:"o"`
 	LeaderEpoch int32  `json:"e"`
 	Metadata    []byte `json:"m,omitempty"`
+	// Order is zero unless the group has used transactions. Of two commits, the one with the higher
+	// Order was requested later, and wins.
+	Order int64 `json:"s,omitempty"`
+	// Transaction is the txn.Number that committed the offset, or zero.
+	Transaction uint64 `json:"t,omitempty"`
+	// Plain is the last offset that was committed outside a transaction, if a transaction has replaced it.
+	Plain *int64 `json:"p,omitempty"`
 }
 
 // CommitKey returns the key of a main record. Without a name, it is the prefix of all of a group's keys.

@@ -1,0 +1,232 @@
+package txn
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/statetable"
+)
+
+const (
+	// PollEvery is how often the heads are read while somebody waits.
+	PollEvery = 20 * time.Millisecond
+	// trustFor limits how long an outcome is used that the database may have lost.
+	trustFor = time.Second
+	// keepForgotten is how often forgotten aborts are dropped from memory.
+	keepForgotten = time.Hour
+)
+
+// Outcome says what a reader of committed records does with a row.
+type Outcome uint8
+
+// The outcomes.
+const (
+	Open      Outcome = iota // stop before the row
+	Committed                // return it
+	Aborted                  // skip it; it may be cleaned
+	Void                     // skip it, and keep it
+)
+
+// Hidden reports whether the row is skipped.
+func (o Outcome) Hidden() bool { return o == Aborted || o == Void }
+
+func (o Outcome) String() string { return [...]string{"open", "committed", "aborted", "void"}[o] }
+
+// View is all outcomes at one moment. It is immutable. Later transactions are Open in it.
+type View struct {
+	Heads
+	Ranges [Lanes][]Range // in order
+
+	read, listed time.Time // when reading it began, and when all ranges were last read
+	round        uint64
+}
+
+// Of returns an outcome. Zero is Committed.
+func (v *View) Of(n Number) Outcome {
+	if n == 0 {
+		return Committed
+	}
+	if !v.Lanes[n.Lane()].Ended(n) {
+		return Open
+	}
+	ranges := v.Ranges[n.Lane()]
+	switch i := rangeAt(ranges, n); {
+	case i == len(ranges) || n < ranges[i].First:
+		return Committed
+	case ranges[i].Void:
+		return Void
+	}
+	return Aborted
+}
+
+func rangeAt(ranges []Range, n Number) int {
+	i, _ := slices.BinarySearchFunc(ranges, n, func(r Range, n Number) int { return cmp.Compare(r.Last, n) })
+	return i
+}
+
+// next makes one query, unless there are new aborts.
+func (v *View) next(ctx context.Context, state catalog.StateStore) (*View, error) {
+	next := &View{Ranges: v.Ranges, read: time.Now(), listed: v.listed}
+	heads, err := ReadHeads(ctx, state)
+	if err != nil {
+		return nil, err
+	}
+	next.Heads = *heads
+	if time.Since(v.listed) >= keepForgotten {
+		v, next.Ranges, next.listed = &View{}, [Lanes][]Range{}, next.read
+	}
+	var changed []Lane
+	for l := range Lane(Lanes) {
+		was, now, from := &v.Lanes[l], &heads.Lanes[l], Number(0)
+		if now.Continues(was) {
+			if from = was.Oldest(); now.Aborts == was.Aborts {
+				continue
+			}
+		}
+		added, err := ReadRanges(ctx, state, l, from)
+		if err != nil {
+			return nil, err
+		}
+		next.Ranges[l], changed = slices.Concat(v.Ranges[l][:rangeAt(v.Ranges[l], from)], added), append(changed, l)
+	}
+	if changed != nil { // a failover between the queries could make an abort look like a commit
+		if heads, err = ReadHeads(ctx, state); err == nil && slices.ContainsFunc(changed, func(l Lane) bool { return !heads.Lanes[l].Continues(&next.Lanes[l]) }) {
+			err = fmt.Errorf("%w: %w while the outcomes of transactions were read; retry", catalog.ErrUnavailable, catalog.ErrSessionEnded)
+		}
+	}
+	return next, err
+}
+
+// Outcomes caches a View. It is safe for concurrent use, starts no goroutine, and makes no query until it is asked.
+type Outcomes struct {
+	// Poll replaces PollEvery if it is longer. Set it before the first call.
+	Poll time.Duration
+
+	state catalog.StateStore
+	turn  chan struct{} // held while reading
+
+	mu      sync.Mutex
+	view    *View
+	rounds  uint64        // reads begun
+	woken   uint64        // the first round that began after the last Wake
+	changed chan struct{} // closed by Wake, and by a view with news
+}
+
+// NewOutcomes takes a catalog as any of its interfaces.
+func NewOutcomes[C any](cat C) *Outcomes {
+	return &Outcomes{state: statetable.Of(cat), turn: make(chan struct{}, 1), view: &View{}, changed: make(chan struct{})}
+}
+
+// Cached returns the last view, however old. It is never nil.
+func (o *Outcomes) Cached() *View {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.view
+}
+
+// Refresh returns a view whose reading began after the call. Concurrent callers share it.
+func (o *Outcomes) Refresh(ctx context.Context) (*View, error) {
+	o.mu.Lock()
+	round := o.rounds + 1
+	o.mu.Unlock()
+	return o.reach(ctx, round)
+}
+
+// Recent returns a view that is younger than age, and than the last Wake.
+func (o *Outcomes) Recent(ctx context.Context, age time.Duration) (*View, error) {
+	o.mu.Lock()
+	v, woken := o.view, o.woken
+	o.mu.Unlock()
+	if v.round >= woken && time.Since(v.read) < age {
+		return v, nil
+	}
+	return o.reach(ctx, max(woken, v.round+1))
+}
+
+func (o *Outcomes) reach(ctx context.Context, round uint64) (*View, error) {
+	select {
+	case o.turn <- struct{}{}:
+		defer func() { <-o.turn }()
+		wakeup.Yield(ctx)
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	was := o.Cached()
+	if was.round >= round {
+		return was, nil
+	}
+	o.mu.Lock()
+	o.rounds++
+	o.mu.Unlock()
+	v, err := was.next(ctx, o.state)
+	for try := 0; Outdated(err) && try < Lanes; try++ {
+		v, err = was.next(ctx, o.state)
+	}
+	if err != nil {
+		return nil, err
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	v.round, o.view = o.rounds, v
+	if !slices.EqualFunc(v.Lanes[:], was.Lanes[:], func(a, b Head) bool { return a.Serial == b.Serial }) {
+		o.signal()
+	}
+	return v, nil
+}
+
+func (o *Outcomes) signal() {
+	close(o.changed)
+	o.changed = make(chan struct{})
+}
+
+// Wake reports that this process has ended a transaction.
+func (o *Outcomes) Wake() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.woken = o.rounds + 1
+	o.signal()
+}
+
+// Of returns the outcome of a row that the caller has read. It returns Open only after a new query,
+// so a reader sees every commit that was acknowledged before the call.
+func (o *Outcomes) Of(ctx context.Context, n Number) (Outcome, error) {
+	if n == 0 {
+		return Committed, nil
+	}
+	v := o.Cached()
+	if outcome := v.Of(n); outcome != Open && time.Since(v.read) < trustFor {
+		return outcome, nil
+	}
+	v, err := o.Refresh(ctx)
+	if err != nil {
+		return Open, err
+	}
+	return v.Of(n), nil
+}
+
+// Wait returns nil once any of the transactions has ended. All waiters share one poll.
+func (o *Outcomes) Wait(ctx context.Context, numbers ...Number) error {
+	every := max(o.Poll, PollEvery)
+	for {
+		o.mu.Lock()
+		changed := o.changed
+		o.mu.Unlock()
+		v, err := o.Recent(ctx, every)
+		if err != nil || slices.ContainsFunc(numbers, func(n Number) bool { return v.Of(n) != Open }) {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-time.After(max(every-time.Since(v.read), every/4)):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		wakeup.Yield(ctx)
+	}
+}

@@ -1,0 +1,178 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
+)
+
+const (
+	// minJump exceeds the Numbers that a database can lose, in case its clock has gone back.
+	minJump = Lanes << 24
+	// perMicrosecond is how fast the target of a jump rises. No lane issues Numbers that fast.
+	perMicrosecond = Lanes << 6
+	// MaxConflicts is how often an update is tried while others change its records.
+	MaxConflicts = 64
+)
+
+// Catalog is a catalog that also has a state store.
+type Catalog interface {
+	Session(ctx context.Context) (catalog.Session, error)
+}
+
+// Update collects changes of one lane for one conditional write. The head guards the lane's other
+// records, so read them after the head.
+type Update struct {
+	Head Head
+	Now  time.Time // by the catalog's clock
+
+	state   catalog.StateStore
+	changes map[string]catalog.StateChange
+}
+
+// NewUpdate starts from a head, which it does not modify.
+func NewUpdate(state catalog.StateStore, h Head, now time.Time) *Update {
+	h.Open = slices.Clone(h.Open)
+	h.Serial++
+	return &Update{Head: h, Now: now.UTC(), state: state, changes: map[string]catalog.StateChange{}}
+}
+
+// ReadUpdate starts from the stored head. It jumps if the database may have lost commits since that was written.
+func ReadUpdate(ctx context.Context, cat Catalog, l Lane) (*Update, error) {
+	session, err := cat.Session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	state := statetable.Writable(cat)
+	heads, err := ReadHeads(catalog.Within(ctx, session), state)
+	if err != nil {
+		return nil, err
+	}
+	u := NewUpdate(state, heads.Lanes[l], heads.Now)
+	if u.Head.Next == 0 || u.Head.Session != session {
+		u.Head.Session = session
+		u.Jump(0)
+		for i := range u.Head.Open {
+			u.Head.Open[i].Incomplete = true
+		}
+	}
+	return u, nil
+}
+
+// Change reads a lane, calls edit and writes the result. It starts again after a conflict.
+func Change(ctx context.Context, cat Catalog, l Lane, edit func(context.Context, *Update) error) error {
+	for try := 1; ; try++ {
+		u, err := ReadUpdate(ctx, cat, l)
+		if err == nil {
+			err = edit(ctx, u)
+		}
+		if err == nil && u.Len() > 0 {
+			err = u.Write(ctx)
+		}
+		if !Outdated(err) || try == MaxConflicts {
+			return err
+		}
+	}
+}
+
+// Outdated reports whether an update stored nothing, and can be made again from the stored head.
+func Outdated(err error) bool {
+	return errors.Is(err, catalog.ErrConflict) || errors.Is(err, catalog.ErrSessionEnded)
+}
+
+// Add includes changes in the write. Each replaces an earlier one of its key.
+func (u *Update) Add(changes ...catalog.StateChange) {
+	for _, c := range changes {
+		u.changes[c.Key] = c
+	}
+}
+
+// Len counts the changes, without the head.
+func (u *Update) Len() int { return len(u.changes) }
+
+// Changes returns the head's change, and then the others in order.
+func (u *Update) Changes() []catalog.StateChange {
+	all := []catalog.StateChange{u.Head.Put()}
+	for _, key := range slices.Sorted(maps.Keys(u.changes)) {
+		all = append(all, u.changes[key])
+	}
+	return all
+}
+
+// Write stores the update in the head's database session, and sets Head.Version and Now.
+func (u *Update) Write(ctx context.Context) error {
+	records, err := u.state.UpdateState(catalog.Within(ctx, u.Head.Session), u.Changes()...)
+	if err == nil {
+		u.Head.Version, u.Now = records[0].Version, records[0].Updated
+	}
+	return err
+}
+
+// Hide adds a range.
+func (u *Update) Hide(r Range) {
+	u.Head.Aborts++
+	u.Add(r.Put())
+}
+
+// Jump voids every Number that the lane may have issued and then lost, and at least those up to seen.
+func (u *Update) Jump(seen Number) {
+	h := &u.Head
+	first := max(h.Next, Number(h.Lane))
+	h.Next = max(max(first, seen)+minJump, Number(max(u.Now.UnixMicro(), 0))*perMicrosecond)/Lanes*Lanes + Number(h.Lane)
+	h.Jumped = h.Next
+	u.Hide(Range{First: first, Last: h.Next - Lanes, Void: true})
+}
+
+// Forget deletes the records of an abort. Any row of it that is still stored then reads as committed.
+func (u *Update) Forget(n Number) {
+	u.Head.Forgotten = max(u.Head.Forgotten, n)
+	u.Add(remove(n.key(RangeKeys)), remove(n.key(AbortKeys)))
+}
+
+// Put stores a transactional ID's record as it is now.
+func (u *Update) Put(p *Producer) {
+	if p.Serial == 0 {
+		u.Head.IDs++
+	}
+	p.Serial, p.Updated = u.Head.Serial, u.Now
+	u.Add(put(ProducerKey(p.ID), p, catalog.AnyVersion))
+}
+
+// Begin opens a transaction. The caller then puts p.
+func (u *Update) Begin(p *Producer) {
+	p.State, p.Number, p.Started = Ongoing, u.Head.Next, u.Now
+	u.Head.Next += Lanes
+	u.Head.Open = append(u.Head.Open, Running{Number: p.Number, ID: p.ID, Started: u.Now, Deadline: u.Now.Add(p.Timeout)})
+}
+
+// Abort hides the rows of p's open transaction, and drops its offsets. The caller then puts p.
+func (u *Update) Abort(p *Producer) {
+	if r, _ := u.Head.Find(p.Number); r.Incomplete {
+		u.Hide(Range{First: p.Number, Last: p.Number, Void: true})
+	} else if len(p.Topics) > 0 {
+		u.Hide(Range{First: p.Number, Last: p.Number})
+		u.Add(AbortRecord{p.Number, u.Now, p.Topics}.Put())
+	}
+	u.end(p, CompleteAbort)
+}
+
+func (u *Update) end(p *Producer, s State) {
+	u.Head.Open = slices.DeleteFunc(u.Head.Open, func(r Running) bool { return r.Number == p.Number })
+	p.State, p.Topics, p.Groups = s, nil, nil
+}
+
+// TimeOut aborts p's open transaction, and raises the epoch so that its producer cannot continue
+// unawares. No producer is given the highest epoch, so there is always a next one.
+func (u *Update) TimeOut(p Producer) Producer {
+	u.Abort(&p)
+	previous := p.Identity
+	p.Previous = &previous
+	p.Epoch++
+	u.Put(&p)
+	return p
+}
