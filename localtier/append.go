@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -129,6 +130,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 		}
 		s.index.queue(pendingFrame{ticket: ticket, stream: stream, first: b.First, rows: uint32(len(rows)), bytes: int64(segment.PackedBytes(&b, packed))})
 		if a := q.partition; a != nil {
+			s.counters.noteBegin(a.counter, topic.Begin{Transaction: a.transaction, Offset: a.offset, Pos: segment.Pos{Epoch: s.chain.Epoch, Seq: first}})
 			s.counters.add(a.counter, offsetMark{last: b.Last(), next: a.offset + int64(b.Last()-first) + 1})
 		}
 		if p.ID != "" {

@@ -29,6 +29,9 @@ type counter struct {
 	marks    []offsetMark  // one for each append after absorbed
 	order    *salvageOrder // of the last append, if it had one; the number lock guards it
 
+	since  topic.End     // see topic.Begins
+	begins []topic.Begin // only appended to, or replaced
+
 	seen           segment.Seq // consumers may have seen the rows before it
 	saved          segment.Pos // the Last of the saved End, if known
 	appended, used time.Time
@@ -75,6 +78,7 @@ func (cs *counters) rollBack(from segment.Seq) {
 	defer cs.mu.Unlock()
 	for _, c := range cs.byStream {
 		c.marks = c.marks[:c.before(from)]
+		c.dropBegins(func(b topic.Begin) bool { return b.Pos.Seq >= from })
 	}
 }
 
@@ -146,7 +150,7 @@ func (cs *counters) finish(c *counter, end topic.End, now time.Time) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	close(c.loading)
-	*c = counter{absorbed: end, used: now}
+	*c = counter{absorbed: end, since: end, used: now}
 }
 
 // abandon leaves a counter to its next user, unless it is finished.
@@ -224,12 +228,17 @@ func (s *shardLog) partitionEnd(ctx context.Context, stream string, mirrored boo
 	unabsorbed, unseen := s.frontier()
 	s.counters.mu.Lock()
 	defer s.counters.mu.Unlock()
+	return c.end(unabsorbed, unseen, mirrored), nil
+}
+
+// end takes the shard's frontier. The lock is held.
+func (c *counter) end(unabsorbed segment.Pos, unseen segment.Seq, mirrored bool) topic.End {
 	c.advance(unabsorbed)
 	c.seen = max(c.seen, unseen) // the mirror starts again after a database failover
 	if n := c.before(c.seen); mirrored && n > 0 {
-		return c.endAt(c.marks[n-1], s.chain.Epoch), nil
+		return c.endAt(c.marks[n-1], unabsorbed.Epoch)
 	}
-	return c.absorbed, nil
+	return c.absorbed
 }
 
 const (

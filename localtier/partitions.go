@@ -91,10 +91,11 @@ type partitionAppend struct {
 	producer *topic.Producer // of a produced batch, if it is idempotent
 	closed   *atomic.Bool    // see topic.Batch
 
-	appendTime bool                // see topic.Record
-	digest     *segment.RowsDigest // set with producer
-	packed     *segment.Packed     // stored in place of the rows, unless it is nil
-	rest       []*request          // the batch's later parts
+	transaction uint64              // see topic.Batch
+	appendTime  bool                // see topic.Record
+	digest      *segment.RowsDigest // set with producer
+	packed      *segment.Packed     // stored in place of the rows, unless it is nil
+	rest        []*request          // the batch's later parts
 
 	// Set under the number lock.
 	counter *counter

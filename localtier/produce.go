@@ -39,7 +39,7 @@ func (l partitionLog) Enqueue(ctx context.Context, stream, namespace string, b t
 		return nil, err
 	}
 	q := request{stream: stream}
-	q.Ack, q.ExactTimes = l.w.atLeastMinimum(l.w.batchAck(b.AckAll)), true
+	q.Ack, q.ExactTimes = l.w.atLeastMinimum(l.w.batchAck(b.AckAll || b.Transaction != 0)), true
 	if p := b.Producer; p != nil {
 		if p.ID < 0 || p.Epoch < 0 || p.Sequence < 0 {
 			return nil, fmt.Errorf("%w: a producer's ID, epoch and sequence cannot be negative", ErrInvalid)

@@ -240,7 +240,8 @@ func (s *shardLog) findDeletedBatch(ctx context.Context, q *request, last *lastB
 		return storedBatch{}, err
 	}
 	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: q.stream, From: at, To: segment.Pos{Epoch: at.Epoch, Seq: at.Seq + segment.Seq(len(q.rows)) - 1}, Limit: catalog.MaxPage})
-	cleaned := slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool { return r.Codec.HasGaps() }) &&
+	// The rows of an open transaction are not cleaned, so such a gap is from another one.
+	cleaned := q.partition.transaction == 0 && slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool { return r.Codec.HasGaps() }) &&
 		!slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool { return r.Kind == catalog.RefLost })
 	if errors.Is(err, catalog.ErrNotFound) || err == nil && !plan.Dead(at) && !cleaned {
 		return storedBatch{}, nil

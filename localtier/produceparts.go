@@ -19,12 +19,15 @@ func cutBatch(q request, b topic.Batch, buffer *topic.RowBuffer) (parts []*reque
 	if b.Producer != nil {
 		link = &topic.Link{Sequence: b.Producer.Sequence, Records: int32(len(b.Records))}
 	}
+	for i := range b.Records {
+		b.Records[i].Transaction = b.Transaction
+	}
 	rows := buffer.Rows(b.Records, link)
 	for first := 0; first < len(rows) || parts == nil; {
 		part, n := q, rowsInFrame(rows[first:], first > 0)
 		part.rows = rows[first : first+n]
 		part.partition = &partitionAppend{produced: true, closed: b.Closed, blocked: b.Blocked, more: b.More, burst: b.Burst, appendTime: n > 0 && b.Records[0].AppendTime}
-		if b.Producer != nil {
+		if part.partition.transaction = b.Transaction; b.Producer != nil {
 			p := *b.Producer
 			p.Sequence = (p.Sequence + int32(first)) & sequenceMask
 			if n < len(rows) {

@@ -26,6 +26,7 @@ const (
 	batchCodecMask  = 7 << batchCodecShift
 
 	descriptionBytes = 1 + 5*8 + 2*4
+	descriptionFlags = records.HasLink | records.HasAppendTime | records.HasTransaction
 )
 
 // Packed is a Kafka producer's compressed batch. Only the Kafka listener makes one.
@@ -45,7 +46,16 @@ func PackedBytes(b *Batch, p *Packed) int {
 	if p == nil || len(b.Rows) == 0 {
 		return BatchBytes(b)
 	}
-	return headBytes(b) + descriptionBytes + len(records.LinkIn(b.Rows[0].Txn)) + len(p.Data)
+	return headBytes(b) + descriptionBytes + len(linkAndTransaction(b.Rows[0].Txn)) + len(p.Data)
+}
+
+// linkAndTransaction returns the fields of the first row's attributes that follow a description.
+func linkAndTransaction(attributes []byte) []byte {
+	link := records.LinkIn(attributes)
+	if records.TransactionIn(attributes) == 0 {
+		return link
+	}
+	return attributes[records.LinkAt:][:len(link)+records.TransactionBytes]
 }
 
 // AppendPacked is AppendBatch for the rows that store p's records, with consecutive offsets. p may be nil.
@@ -66,12 +76,12 @@ func AppendPacked(dst []byte, b *Batch, p *Packed) ([]byte, error) {
 		t.addRow(&row)
 	}
 	dst = appendHead(dst, b, batchPacked|byte(p.Codec)<<batchCodecShift)
-	dst = append(dst, attributes[records.FlagsAt]&(records.HasLink|records.HasAppendTime))
+	dst = append(dst, attributes[records.FlagsAt]&descriptionFlags)
 	for _, n := range [...]uint64{le.Uint64(attributes[records.OffsetAt:]), uint64(p.BaseTime), uint64(t.MinTime), uint64(t.MaxTime), t.RowSum} {
 		dst = le.AppendUint64(dst, n)
 	}
 	dst = le.AppendUint32(le.AppendUint32(dst, uint32(p.Size)), uint32(rowBytes))
-	return append(append(dst, records.LinkIn(attributes)...), p.Data...), nil
+	return append(append(dst, linkAndTransaction(attributes)...), p.Data...), nil
 }
 
 // expandedBytes is the length of an expanded payload.
@@ -88,8 +98,13 @@ func readPacked(r *reader, h *batchHead) (p packedBody) {
 	if p.Size, p.rowBytes = int(size), int(rowBytes); flags&records.HasLink != 0 {
 		p.link = r.take(records.LinkBytes)
 	}
+	if flags&records.HasTransaction != 0 {
+		if p.Transaction = r.u64(); p.Transaction == 0 {
+			r.fail("packed batch of transaction 0")
+		}
+	}
 	switch p.Data = r.take(uint64(r.left())); {
-	case flags&^(records.HasLink|records.HasAppendTime) != 0:
+	case flags&^descriptionFlags != 0:
 		r.fail("unknown flags %#x of a packed batch", flags)
 	case max(size, rowBytes) > MaxFrameBytes || expandedBytes(h.bytes, len(r.b), p.rowBytes) > MaxFrameBytes || len(p.Data) == 0:
 		r.fail("%d packed bytes for %d of records and %d of rows", len(p.Data), size, rowBytes)

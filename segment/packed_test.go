@@ -71,6 +71,32 @@ func TestGoldenPacked(t *testing.T) {
 	wantPackedSlot(t, seg, obj, want)
 }
 
+// transactionFrame returns a packed payload whose rows belong to transaction 258.
+func transactionFrame(t testing.TB, link []byte) ([]byte, []Row) {
+	b, record := &Batch{Stream: "s", First: 1}, func(i int) records.Record {
+		return records.Record{Offset: int64(i), Key: []byte("k"), Transaction: 258}
+	}
+	for i := range 2 {
+		b.Rows, link = append(b.Rows, Row{Seq: Seq(1 + i), Txn: new(record(i)).AppendAttributes(nil, link)}), nil
+	}
+	p := recordstest.Pack(records.Snappy, len(b.Rows), record)
+	payload := mustDo(AppendPacked(nil, b, p))(t)
+	if len(payload) != PackedBytes(b, p) {
+		t.Errorf("%d bytes, but PackedBytes is %d", len(payload), PackedBytes(b, p))
+	}
+	return payload, b.Rows
+}
+
+func TestGoldenPackedTransaction(t *testing.T) {
+	made, want := transactionFrame(t, bytes.Repeat([]byte{7}, records.LinkBytes))
+	payload := fromDump(t, "packed-transaction", func() []byte { return made })
+	wantChunkRows(t, mustDo(AppendFrame(nil, UUID{}, 0, KindBatch, 0, payload))(t), want)
+	o := mustDo((&Frame{Payload: payload}).Origin())(t)
+	if o.Transaction != 258 || !bytes.Equal(payload, mustDo(AppendPacked(nil, new(mustDo(DecodeBatch(payload))(t)), &o.Packed))(t)) {
+		t.Errorf("the frame of transaction %d is encoded differently now", o.Transaction)
+	}
+}
+
 func wantPackedSlot(t *testing.T, seg, obj []byte, want []Row) *Footer {
 	t.Helper()
 	f := reopen(t, obj)
@@ -132,6 +158,8 @@ func FuzzPacked(f *testing.F) {
 		b, p := kafkaBatch(codec, 5, 40)
 		f.Add(mustDo(AppendPacked(nil, b, p))(f))
 	}
+	payload, _ := transactionFrame(f, nil)
+	f.Add(payload)
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		b, err := DecodeBatch(payload)
 		_, originErr := (&Frame{Payload: payload}).Origin()

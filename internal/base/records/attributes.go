@@ -16,9 +16,11 @@ type Record struct {
 	Txn []byte
 	// AppendTime means that the writer sets Time, as for Kafka's LogAppendTime.
 	AppendTime bool
+	// Transaction is the txn.Number of the Kafka transaction that wrote the record, or zero.
+	Transaction uint64
 
 	// Only a fetch sets these. Codec is the producer's, if it is known. With Packed, the record
-	// stands for that whole batch, and has only its Offset.
+	// stands for that whole batch, and has only its Offset and Transaction.
 	Codec  Codec
 	Packed *Packed
 }
@@ -38,6 +40,8 @@ const (
 	LinkAt   = OffsetAt + 8
 	// LinkBytes is what a link adds to a row.
 	LinkBytes = 20
+	// TransactionBytes is what a transaction adds to each of its rows, after any link.
+	TransactionBytes = 8
 )
 
 // The flags of the attributes.
@@ -47,14 +51,15 @@ const (
 	HasHeaders
 	HasLink
 	HasAppendTime
-	KnownFlags = HasAppendTime<<1 - 1
+	HasTransaction
+	KnownFlags = HasTransaction<<1 - 1
 )
 
 var le = binary.LittleEndian
 
 // AttributeBytes is an upper bound, without a link.
 func (r *Record) AttributeBytes() int {
-	n := LinkAt + textBytes(len(r.Key)) + textBytes(len(r.Headers)) + len(r.Txn)
+	n := LinkAt + TransactionBytes + textBytes(len(r.Key)) + textBytes(len(r.Headers)) + len(r.Txn)
 	for _, h := range r.Headers {
 		n += textBytes(len(h.Key)) + textBytes(len(h.Value)+1)
 	}
@@ -71,6 +76,10 @@ func (r *Record) AppendAttributes(dst, link []byte) []byte {
 	if link != nil {
 		flags |= HasLink
 		dst = append(dst, link...)
+	}
+	if r.Transaction != 0 {
+		flags |= HasTransaction
+		dst = le.AppendUint64(dst, r.Transaction)
 	}
 	if r.AppendTime {
 		flags |= HasAppendTime
@@ -107,4 +116,20 @@ func LinkIn(txn []byte) []byte {
 		return nil
 	}
 	return txn[LinkAt:][:LinkBytes]
+}
+
+// TransactionIn returns the transaction in a row's attributes, or zero. Only the rows of a partition
+// have attributes: in other streams, a client can store any bytes in their place.
+func TransactionIn(attributes []byte) uint64 {
+	if !Marked(attributes) || attributes[FlagsAt]&HasTransaction == 0 {
+		return 0
+	}
+	at := LinkAt
+	if attributes[FlagsAt]&HasLink != 0 {
+		at += LinkBytes
+	}
+	if len(attributes) < at+TransactionBytes {
+		return 0
+	}
+	return le.Uint64(attributes[at:])
 }

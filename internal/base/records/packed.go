@@ -14,17 +14,18 @@ type Packed struct {
 	BaseTime int64 // in milliseconds
 
 	// A stored batch also has these.
-	Count      int
-	Offset     int64 // of the first record
-	MaxTime    int64 // in nanoseconds
-	AppendTime bool  // every record has MaxTime
+	Count       int
+	Offset      int64  // of the first record
+	MaxTime     int64  // in nanoseconds
+	AppendTime  bool   // every record has MaxTime
+	Transaction uint64 // of every record
 }
 
 var errRecords = errors.New("the compressed records differ from their description")
 
 // Each visits the records of a stored batch, given its decompressed bytes. A record is valid only during its visit.
 func (p *Packed) Each(plain []byte, visit func(*Record)) error {
-	r, rec := NewReader(plain, p.BaseTime), &Record{AppendTime: p.AppendTime}
+	r, rec := NewReader(plain, p.BaseTime), &Record{AppendTime: p.AppendTime, Transaction: p.Transaction}
 	for i := range p.Count {
 		previous, n := rec.Headers, r.Next(rec)
 		rec.Headers = slices.Grow(previous[:0], n)[:n]

@@ -18,9 +18,11 @@ func IsExplicit(txn []byte) bool {
 	return len(txn) >= len(explicitMark) && string(txn[:len(explicitMark)]) == explicitMark
 }
 
-// Explicit returns the Txn with which r is appended natively, or printed.
+// Explicit returns the Txn with which r is appended natively, or printed. It has no Transaction.
 func (r *Record) Explicit() []byte {
-	return (*records.Record)(r).AppendAttributes(append(make([]byte, 0, len(explicitMark)+(*records.Record)(r).AttributeBytes()), explicitMark...), nil)
+	plain := records.Record(*r)
+	plain.Transaction = 0
+	return plain.AppendAttributes(append(make([]byte, 0, len(explicitMark)+plain.AttributeBytes()), explicitMark...), nil)
 }
 
 // FromExplicit is FromRow for a Txn that may be explicit.
@@ -29,6 +31,7 @@ func FromExplicit(row segment.Row) (Record, bool) {
 		inner := row
 		inner.Txn = row.Txn[len(explicitMark):]
 		if r, ok := FromRow(inner); ok {
+			r.Transaction = 0 // only a verified Kafka batch joins a transaction
 			return r, true
 		}
 	}

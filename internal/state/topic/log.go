@@ -33,6 +33,8 @@ type Batch struct {
 	AckAll bool
 	// Producer is nil unless the producer is idempotent.
 	Producer *Producer
+	// Transaction is zero, or the txn.Number that Enqueue sets in Records. It implies AckAll.
+	Transaction uint64
 	// Closed may be nil. If it is set before the stream's appends are paused, the batch precedes
 	// that pause or fails with ErrClosed.
 	Closed *atomic.Bool
@@ -62,6 +64,23 @@ type Pending interface {
 	Time() int64
 }
 
+// Begin is a transaction's first row in a partition.
+type Begin struct {
+	Transaction uint64
+	Offset      int64
+	Pos         segment.Pos
+}
+
+// Begins is what a writer knows about the transactions in a partition.
+type Begins struct {
+	// End is as Log.End returns it.
+	End End
+	// Since is where the partition ended when the writer loaded it.
+	Since End
+	// Rows has each transaction's first row after Since, by offset, even if it is after End. It is immutable.
+	Rows []Begin
+}
+
 // Log is a writer's access to the partitions that it owns. Methods that take a stream fail with
 // localtier.ErrNotOwner for others.
 //
@@ -77,6 +96,9 @@ type Log interface {
 	// End returns the end of the rows that consumers may see, which are the absorbed and the
 	// mirrored ones. Only a partition's first use makes requests.
 	End(ctx context.Context, stream string) (End, error)
+	// Begins is End with the transactions that the writer has appended to. It first forgets those
+	// for which ended, which must not block, reports true.
+	Begins(ctx context.Context, stream string, ended func(transaction uint64) bool) (Begins, error)
 	// Load shares the requests of the first use among some partitions of one shard. Those that it
 	// leaves out are loaded singly.
 	Load(ctx context.Context, streams []string) error

@@ -107,6 +107,12 @@ func (r *Record) Decode(row *segment.Row) (numbered bool) {
 	if flags&records.HasLink != 0 {
 		d.take(LinkBytes)
 	}
+	if r.Transaction = 0; flags&records.HasTransaction != 0 {
+		if r.Transaction = records.TransactionIn(row.Txn); r.Transaction == 0 {
+			return false
+		}
+		d.take(records.TransactionBytes)
+	}
 	if flags&records.HasKey != 0 {
 		r.Key = d.take(d.number())
 	}
@@ -158,9 +164,10 @@ func SetPrevious(txn []byte, at segment.Pos) {
 	le.PutUint64(txn[previousAt+4:], uint64(at.Seq))
 }
 
-// SameContent compares everything but the offset and the time.
+// SameContent compares everything but the offset and the time. The same record in another transaction
+// is not a retry: it would be acknowledged although only an aborted copy is stored.
 func (r *Record) SameContent(o *Record) bool {
-	return sameBytes(r.Key, o.Key) && sameBytes(r.Value, o.Value) && bytes.Equal(r.Txn, o.Txn) &&
+	return sameBytes(r.Key, o.Key) && sameBytes(r.Value, o.Value) && bytes.Equal(r.Txn, o.Txn) && r.Transaction == o.Transaction &&
 		slices.EqualFunc(r.Headers, o.Headers, func(a, b Header) bool { return a.Key == b.Key && sameBytes(a.Value, b.Value) })
 }
 

@@ -23,6 +23,8 @@ var golden = []struct {
 	{Record{Offset: 258, Key: []byte{}}, nil, "ff4b5201 03 0201000000000000 00"},
 	{Record{Offset: 1, Value: []byte{}, Txn: []byte("\xffKR\x01")}, nil, "ff4b5201 00 0100000000000000 ff4b5201"},
 	{Record{AppendTime: true}, &Link{Records: 2, Continues: true}, "ff4b5201 1a 0000000000000000 00000000 02000080 00000000 0000000000000000"},
+	{Record{Transaction: 258}, nil, "ff4b5201 22 0000000000000000 0201000000000000"},
+	{Record{Transaction: 1 << 61, Key: []byte("k")}, &Link{Records: 1}, "ff4b5201 2b 0000000000000000 00000000 01000000 00000000 0000000000000000 0000000000000020 016b"},
 	{
 		Record{Offset: 7, Key: []byte("k"), Value: []byte("v"), Headers: []Header{{"a", []byte("b")}, {"a", nil}, {"", []byte{}}}, Txn: []byte("t")},
 		&Link{Sequence: 5, Records: 2, Previous: segment.Pos{Epoch: 3, Seq: 9}},
@@ -77,12 +79,16 @@ func FuzzAttributes(f *testing.F) {
 		if !numbered && (!bytes.Equal(r.Txn, txn) || r.Value == nil || r.Key != nil || r.Offset != -1) {
 			t.Fatalf("a row without attributes became %+v", r)
 		}
+		if forged, _ := FromExplicit(segment.Row{Txn: append([]byte(explicitMark), txn...)}); forged.Transaction != 0 {
+			t.Fatalf("a native append joined transaction %d", forged.Transaction)
+		}
 		// Whatever a Txn looks like, it survives as a native one.
 		for _, want := range []Record{r, Native(row)} {
 			want.Offset = max(want.Offset, 0)
 			stored, ok := FromRow(want.Row())
 			explicit, isExplicit := FromExplicit(segment.Row{Txn: want.Explicit(), Payload: want.Value})
-			if !ok || !isExplicit || stored.Offset != want.Offset || !stored.SameContent(&want) || !explicit.SameContent(&want) {
+			plain := want
+			if plain.Transaction = 0; !ok || !isExplicit || stored.Offset != want.Offset || !stored.SameContent(&want) || !explicit.SameContent(&plain) {
 				t.Fatalf("%+v became %+v and %+v", want, stored, explicit)
 			}
 		}

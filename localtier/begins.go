@@ -1,0 +1,47 @@
+package localtier
+
+import (
+	"context"
+	"slices"
+
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+// noteBegin records a frame that was queued, if it is the first of its transaction. It precedes the
+// frame's mark, so no End includes a transaction that is not listed. The number lock is held.
+func (cs *counters) noteBegin(c *counter, b topic.Begin) {
+	if b.Transaction == 0 {
+		return
+	}
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if !slices.ContainsFunc(c.begins, func(known topic.Begin) bool { return known.Transaction == b.Transaction }) {
+		c.begins = append(c.begins, b)
+	}
+}
+
+// dropBegins leaves the old slice to its readers. The lock is held.
+func (c *counter) dropBegins(drop func(topic.Begin) bool) {
+	if slices.ContainsFunc(c.begins, drop) {
+		c.begins = slices.DeleteFunc(slices.Clone(c.begins), drop)
+	}
+}
+
+func (l partitionLog) Begins(ctx context.Context, stream string, ended func(uint64) bool) (topic.Begins, error) {
+	s, err := l.route(ctx, stream)
+	if err == nil {
+		err = s.unreadableNow()
+	}
+	if err != nil {
+		return topic.Begins{}, err
+	}
+	c, err := s.loadCounter(ctx, stream)
+	if err != nil {
+		return topic.Begins{}, err
+	}
+	unabsorbed, unseen := s.frontier()
+	s.counters.mu.Lock()
+	defer s.counters.mu.Unlock()
+	c.dropBegins(func(b topic.Begin) bool { return ended(b.Transaction) })
+	return topic.Begins{End: c.end(unabsorbed, unseen, true), Since: c.since, Rows: slices.Clip(c.begins)}, nil
+}
