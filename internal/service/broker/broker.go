@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -90,6 +91,7 @@ type Broker struct {
 	reads       chan struct{} // see AdmitRead
 	deliveries  deliveries
 	readiness   cachedCheck
+	outcomes    *txn.Outcomes
 	prefix      topic.PrefixCache
 	revocations atomic.Uint64 // see ReadLease
 }
@@ -130,6 +132,8 @@ func (p Parts) New(role Role, o Options) *Broker {
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
 	b.mirrorTails = mirrorTails{source: b.mirror, catalog: p.Catalog, polls: &b.tips.polls, byChain: map[segment.Chain]*polledChain{}}
 	b.feeds.catchUps.slots, b.feeds.tipLoads.slots = make(chan struct{}, MaxCatchUps), make(chan struct{}, maxTipLoads)
+	b.outcomes = txn.NewOutcomes(p.Catalog)
+	b.outcomes.Poll = o.MinPoll
 	if o.Remote != nil {
 		b.peers = newPeers(b)
 	}
@@ -148,6 +152,9 @@ func (b *Broker) Catalog() Catalog { return b.catalog }
 
 // State returns the catalog's state table.
 func (b *Broker) State() catalog.StateStore { return statetable.Writable(b.catalog) }
+
+// Outcomes returns the process's cache of how Kafka transactions ended.
+func (b *Broker) Outcomes() *txn.Outcomes { return b.outcomes }
 
 // Parts returns what the broker is built on.
 func (b *Broker) Parts() *Parts { return &b.parts }
