@@ -68,3 +68,15 @@ const (
 	codeStaleMemberEpoch         int16 = 113
 	codeInvalidRegularExpression int16 = 128
 )
+
+// The codes of transactions.
+const (
+	codeInvalidTxnState           int16 = 48
+	codeInvalidProducerIDMapping  int16 = 49
+	codeInvalidTransactionTimeout int16 = 50
+	codeOperationNotAttempted     int16 = 55
+	codeUnstableOffsetCommit      int16 = 88
+	codeProducerFenced            int16 = 90
+	codeTransactionalIDNotFound   int16 = 105
+	codeTransactionAbortable      int16 = 120
+)

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -76,8 +77,12 @@ func errorCode(err error) int16 {
 		return codeOffsetOutOfRange
 	case is(topic.ErrSequence):
 		return codeOutOfOrderSequenceNumber
-	case is(topic.ErrProducerEpoch):
+	case is(topic.ErrProducerEpoch, txn.ErrFenced):
 		return codeInvalidProducerEpoch
+	case is(txn.ErrProducerID):
+		return codeInvalidProducerIDMapping
+	case is(txn.ErrState):
+		return codeInvalidTxnState
 	case is(localtier.ErrTooLarge, segment.ErrTooLarge):
 		return codeMessageTooLarge
 	case is(broker.ErrInvalid, localtier.ErrInvalid):
