@@ -48,11 +48,6 @@ func (r *reader) uvarint() uint64 {
 	return v
 }
 
-func (r *reader) varint() int64 {
-	v := r.uvarint()
-	return int64(v>>1) ^ -int64(v&1)
-}
-
 func (r *reader) skipTags() {
 	for n := r.uvarint(); n > 0 && !r.failed; n-- {
 		r.uvarint()

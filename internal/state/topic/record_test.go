@@ -26,7 +26,7 @@ var golden = []struct {
 	{Record{Transaction: 258}, nil, "ff4b5201 22 0000000000000000 0201000000000000"},
 	{Record{Transaction: 1 << 61, Key: []byte("k")}, &Link{Records: 1}, "ff4b5201 2b 0000000000000000 00000000 01000000 00000000 0000000000000000 0000000000000020 016b"},
 	{
-		Record{Offset: 7, Key: []byte("k"), Value: []byte("v"), Headers: []Header{{"a", []byte("b")}, {"a", nil}, {"", []byte{}}}, Txn: []byte("t")},
+		Record{Offset: 7, Key: []byte("k"), Value: []byte("v"), Headers: []Header{{Key: "a", Value: []byte("b")}, {Key: "a"}, {Value: []byte{}}}, Txn: []byte("t")},
 		&Link{Sequence: 5, Records: 2, Previous: segment.Pos{Epoch: 3, Seq: 9}},
 		"ff4b5201 0d 0700000000000000 05000000 02000000 03000000 0900000000000000 016b 03 01610262 016100 0001 74",
 	},
