@@ -78,6 +78,27 @@ func (m *Manager) Ack(ctx context.Context, id CursorID, last, localEnd segment.T
 	return next, err
 }
 
+// Skip advances a cursor past rows that the caller has just read and will never deliver. It does
+// nothing if the cursor has changed since it was opened.
+func (m *Manager) Skip(ctx context.Context, id CursorID, from Opened, last segment.Token) error {
+	c, err := m.loadCursor(ctx, id)
+	if err != nil || c.Next != from.stored || last.Term == 0 {
+		return err
+	}
+	s, err := m.cat.Stream(ctx, id.Stream) // before the history, as in Ack
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return err
+	}
+	moved, err := c.movedPast(&s, last, last)
+	if err = cmp.Or(err, m.historyOf(id.Stream).check(ctx, last)); err == nil {
+		err = m.saveCursor(ctx, &moved)
+	}
+	if errors.Is(err, catalog.ErrConflict) {
+		return nil
+	}
+	return err
+}
+
 // movedPast returns the cursor after last. s is zero if the stream has no uploaded rows.
 func (c *cursor) movedPast(s *catalog.Stream, last, localEnd segment.Token) (cursor, error) {
 	moved := cursor{id: c.id, version: c.version, Pulled: c.Pulled, Next: last.Pos().Next()}

@@ -172,6 +172,8 @@ type Opened struct {
 	Token *segment.Token
 	// Created means that the cursor did not exist. After an error, it may still not.
 	Created bool
+
+	stored segment.Pos // the cursor's Next
 }
 
 // OpenCursor returns where to read the rows after a cursor, and creates the cursor at the first
@@ -184,6 +186,7 @@ func (m *Manager) OpenCursor(ctx context.Context, id CursorID, exists func() err
 		c, err := m.loadCursor(ctx, id)
 		if out.Created = errors.Is(err, ErrNoCursor); out.Created {
 			out.From, err = m.createCursor(ctx, id, exists)
+			out.stored = out.From
 			return err
 		}
 		if err == nil && c.rewound.Term != 0 {
@@ -193,7 +196,7 @@ func (m *Manager) OpenCursor(ctx context.Context, id CursorID, exists func() err
 		if err != nil {
 			return err
 		}
-		out.Token = c.token()
+		out.Token, out.stored = c.token(), c.Next
 		out.From, err = m.resumeAt(ctx, id.Stream, c.Next, true)
 		if isDeletion(err) {
 			err = fmt.Errorf("rows were deleted before cursor %q acknowledged them: %w; to skip them, run strandline cursors reset", id.Name, err)

@@ -78,19 +78,20 @@ func (s *Session) checkCursor(ctx context.Context, scope string, id streamops.Cu
 }
 
 // PullCursor yields up to r.Limit rows after a cursor, which is created if necessary and does not
-// move. With r.From, it yields the rest of an interrupted pull instead. If there is no row, or no
-// stream yet, it waits for one up to wait.
+// move, unless only aborted rows follow it. With r.From, it yields the rest of an interrupted pull
+// instead. If there is no row, or no stream yet, it waits for one up to wait.
 func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range, wait time.Duration) iter.Seq2[Row, error] {
 	if err := s.checkCursor(ctx, access.Read, id); err != nil {
 		return failed(err)
 	}
 	likelyIdle := wait > 0 && r.From == segment.Pos{}
-	return waitingPull{Session: s, src: &streamSource{s.epoch, id.Stream}, pull: func() iter.Seq2[Row, error] {
+	commits := &commitFilter{broker: s.Broker}
+	return waitingPull{Session: s, commits: commits, src: &streamSource{s.epoch, id.Stream}, pull: func() iter.Seq2[Row, error] {
 		idle := likelyIdle && s.isIdle(ctx, id)
 		if likelyIdle = false; idle {
 			return func(func(Row, error) bool) {}
 		}
-		return s.pullCursor(ctx, id, r)
+		return s.pullCursor(ctx, id, r, commits)
 	}}.rows(ctx, wait)
 }
 
@@ -116,10 +117,11 @@ func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID) bool {
 	return true
 }
 
-func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range) iter.Seq2[Row, error] {
+func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range, commits *commitFilter) iter.Seq2[Row, error] {
+	var opened streamops.Opened
 	err := s.AuthorizeCursor(access.Read, id) // the token may have been revoked during the wait
-	if err == nil && r.From == (segment.Pos{}) {
-		var opened streamops.Opened
+	fromCursor := r.From == segment.Pos{}
+	if err == nil && fromCursor {
 		opened, err = s.streams.OpenCursor(ctx, id, func() error { return s.checkExists(ctx, id.Stream) })
 		if r.From, r.Token = opened.From, opened.Token; opened.Created {
 			err = s.record(ctx, event{eventCursorCreate, id.Stream, fmt.Sprintf("cursor %q created", id.Name)}, err)
@@ -128,15 +130,32 @@ func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range
 	if err != nil {
 		return failed(err)
 	}
-	unread := func(yield func(coldload.ShardRow, error) bool) {
-		for row, err := range s.checkedRows(ctx, id.Stream, &r, streamOptions{shared: true}) {
-			// The cursor can be at the end of a stream that has no uploaded row yet.
-			if errors.Is(err, catalog.ErrNotFound) || !yield(row.ShardRow, err) {
+	terms := s.termsOf(ctx, id.Stream)
+	unread := func(r Range) iter.Seq2[Row, error] {
+		return withTerms(func(yield func(coldload.ShardRow, error) bool) {
+			for row, err := range s.checkedRows(ctx, id.Stream, &r, streamOptions{shared: true}) {
+				// The cursor can be at the end of a stream that has no uploaded row yet.
+				if errors.Is(err, catalog.ErrNotFound) || !yield(row.ShardRow, err) {
+					return
+				}
+			}
+		}, terms)
+	}
+	return s.recordPull(ctx, id, func(yield func(Row, error) bool) {
+		empty := true
+		for row, err := range commits.rows(ctx, r, unread) {
+			if empty = false; !yield(row, err) {
 				return
 			}
 		}
-	}
-	return s.recordPull(ctx, id, withTerms(unread, s.termsOf(ctx, id.Stream)))
+		if !empty || !fromCursor || commits.skipped.Seq == 0 {
+			return
+		}
+		// The consumer has no row to acknowledge them with. The response is correct without this.
+		if err := s.streams.Skip(ctx, id, opened, commits.skipped); err != nil {
+			s.opts.Logger.WarnContext(ctx, "could not move a cursor past aborted rows", "stream", id.Stream, "cursor", id.Name, "err", err)
+		}
+	})
 }
 
 // recordPull stores the term of the rows before they are delivered, so that AckCursor can tell
@@ -250,6 +269,9 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 			err = fmt.Errorf("%w: the end of stream %q in shard %d is unknown, so the cursor was not moved: %s, or reset the cursor to a position",
 				ErrUnpublished, id.Stream, h.chain.Shard, h.obstacle())
 		}
+		if err == nil {
+			to.Pos, err = s.publishedStableEnd(ctx, id.Stream)
+		}
 		if err != nil {
 			return next, err
 		}
@@ -266,6 +288,21 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 		err = fmt.Errorf("%w; check the name with strandline streams, or append a row first", noStream(id.Stream))
 	}
 	return next, err
+}
+
+// publishedStableEnd returns streamops.End, unless that could pass a row of an open transaction.
+func (e *epoch) publishedStableEnd(ctx context.Context, stream string) (segment.Pos, error) {
+	if !mayBePartition(stream) {
+		return streamops.End, nil
+	}
+	st, err := e.catalog.Stream(ctx, stream)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return streamops.End, nil // the reset reports it
+	} else if err != nil {
+		return segment.Pos{}, err
+	}
+	open, _, err := e.firstOpenRow(ctx, stream, segment.Pos{}, st.Last)
+	return cmp.Or(open, st.Last.Next()), err
 }
 
 func (b *Broker) checkToken(ctx context.Context, stream string, p Position) error {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -20,6 +21,7 @@ const (
 	// pageOverhead and pageRowOverhead approximate the memory used in addition to the encoded rows.
 	pageOverhead    = 512
 	pageRowOverhead = 48
+	pageTagBytes    = 16
 	// PageCacheBytes and pageAge bound how far followers can drift apart and still share a read.
 	PageCacheBytes = 64 << 20
 	pageAge        = time.Minute
@@ -79,6 +81,7 @@ type page struct {
 	chain segment.Chain
 	term  segment.Term
 	rows  []pageRow
+	tags  []rowTag // of rows, up to the last that has one
 	data  []byte
 	err   error
 
@@ -100,13 +103,18 @@ func (p *page) token(seq segment.Seq) segment.Token {
 	return segment.Token{Epoch: p.chain.Epoch, Term: p.term, Seq: seq}
 }
 
-func (p *page) add(format Format, row *Row) {
+func (p *page) add(format Format, row *Row, before *txn.View) {
+	if tag := tagOf(&row.ShardRow, before); tag.number != 0 {
+		p.tags = append(append(p.tags, make([]rowTag, len(p.rows)-len(p.tags))...), tag)
+	}
 	start := len(p.data)
 	p.data = format.Append(p.data, row)
 	p.rows = append(p.rows, pageRow{stream: row.Stream, seq: row.Seq, time: row.Time, start: start, end: len(p.data)})
 }
 
-func (p *page) size() int { return pageOverhead + cap(p.data) + pageRowOverhead*cap(p.rows) }
+func (p *page) size() int {
+	return pageOverhead + cap(p.data) + pageRowOverhead*cap(p.rows) + pageTagBytes*cap(p.tags)
+}
 
 // covers reports whether a read that starts at k can start in this loaded page.
 func (p *page) covers(k pageKey) bool {

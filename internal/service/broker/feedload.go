@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -39,6 +40,8 @@ type load struct {
 	before segment.Pos
 	since  time.Time
 	stop   context.CancelFunc
+
+	outcomes *txn.View // from before the read
 
 	wanted atomic.Int64 // the highest page offset that a follower has requested
 	wake   chan struct{}
@@ -127,7 +130,7 @@ func (l *load) add(ctx context.Context, row *coldload.ShardRow) error {
 	}
 	p.chain, p.term = l.chain, l.term
 	l.row = Row{ShardRow: *row, Term: l.term}
-	p.add(l.feed.format, &l.row)
+	p.add(l.feed.format, &l.row, l.outcomes)
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -78,6 +79,9 @@ type follower struct {
 	out  Sink
 	feed *feed
 
+	commits commitFilter
+	before  *txn.View // the outcomes when the round began
+
 	mirrored *mirrorWatch
 	tipAfter int64 // it needs a tip from a later poll; see mirrorTail.absorbPoll
 
@@ -114,7 +118,7 @@ func (s *Session) follow(ctx context.Context, src source, r *Range, out Sink, re
 	f := &follower{
 		Session: s, src: src, out: out, feed: feed, began: now, flushed: now,
 		since: r.Since, minTime: r.bounds().MinTime(), left: cmp.Or(r.Limit, math.MaxInt), pos: r.From, claim: r.Start,
-		resumed: r.From != segment.Pos{},
+		resumed: r.From != segment.Pos{}, commits: commitFilter{broker: s.Broker},
 	}
 	f.mirrored = s.mirrorTails.watch(src.stream())
 	defer f.mirrored.close()
@@ -156,11 +160,18 @@ func (f *feed) untilStop(ctx context.Context) (_ context.Context, end func()) {
 
 func (f *follower) run(ctx context.Context) error {
 	for {
-		f.round = time.Now()
+		f.round, f.before = time.Now(), f.Outcomes().Cached()
 		fromOwner, err := f.sendRound(ctx)
+		held := errors.Is(err, ErrOpenTransaction)
+		if held {
+			err = f.awaitOutcome(ctx)
+			f.round, f.failing = time.Now(), time.Time{}
+		}
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
+		case held && err == nil, errors.Is(err, errReread):
+			continue
 		case err == nil, awaitsRegistration(err):
 			f.failing = time.Time{}
 		case !f.accepted || !IsOutage(err):
@@ -204,7 +215,7 @@ func (f *follower) sendRound(ctx context.Context) (fromOwner bool, err error) {
 	return false, f.sendWithoutOwner(ctx)
 }
 
-func (f *follower) sendRow(row *Row) error {
+func (f *follower) sendRow(ctx context.Context, row *Row) error {
 	pos := segment.Pos{Epoch: row.Epoch, Seq: row.Seq}
 	if pos.Less(f.pos) {
 		return nil
@@ -212,6 +223,9 @@ func (f *follower) sendRow(row *Row) error {
 	if row.Time < f.minTime {
 		f.pos = pos.Next()
 		return nil
+	}
+	if ok, err := f.admit(ctx, row.Stream, tagOf(&row.ShardRow, f.before), row.Token(), false); !ok {
+		return err
 	}
 	f.accepted, f.buffered = true, true
 	if err := f.out.Row(row); err != nil {

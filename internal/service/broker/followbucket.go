@@ -33,7 +33,7 @@ func (f *follower) sendPublished(ctx context.Context, fresh bool) error {
 		if err != nil {
 			err = f.skipTrim(ctx, err)
 		} else {
-			err = f.sendPage(p)
+			err = f.sendPage(ctx, p)
 		}
 		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 			return err
@@ -78,7 +78,7 @@ func (f *follower) nextPage(ctx context.Context, before segment.Pos) (*page, err
 func (f *follower) newLoad(before segment.Pos) *load {
 	l := &load{
 		feed: f.feed, src: f.src, before: before, since: f.since, wake: make(chan struct{}, 1),
-		lane: &f.feeds.catchUps,
+		lane: &f.feeds.catchUps, outcomes: f.Outcomes().Cached(),
 	}
 	if f.current {
 		l.lane = &f.feeds.tipLoads
@@ -87,9 +87,16 @@ func (f *follower) newLoad(before segment.Pos) *load {
 }
 
 // sendPage sends the rows of a page that the follower wants, in runs of consecutive rows.
-func (f *follower) sendPage(p *page) error {
-	wanted := func(i int) bool { return f.left > 0 && !p.pos(i).Less(f.pos) && p.rows[i].time >= f.minTime }
-	for i := 0; i < len(p.rows); i++ {
+func (f *follower) sendPage(ctx context.Context, p *page) error {
+	var stop error
+	wanted := func(i int) bool {
+		ok := f.left > 0 && !p.pos(i).Less(f.pos) && p.rows[i].time >= f.minTime
+		if ok && i < len(p.tags) {
+			ok, stop = f.admit(ctx, p.rows[i].stream, p.tags[i], p.token(p.rows[i].seq), p.live == nil)
+		}
+		return ok
+	}
+	for i := 0; i < len(p.rows) && stop == nil; i++ {
 		first := i
 		for ; i < len(p.rows) && wanted(i); i++ {
 			f.sent = p.pos(i)
@@ -103,7 +110,15 @@ func (f *follower) sendPage(p *page) error {
 			return err
 		}
 	}
-	f.pos = p.next
+	if stop != nil {
+		if p.load != nil && errors.Is(stop, errReread) {
+			f.feed.discard(p.load)
+		}
+		return stop
+	}
+	if f.pos = p.next; p.live != nil {
+		f.claim = new(p.token(p.next.Seq - 1))
+	}
 	switch {
 	case f.left == 0:
 		return errLimit

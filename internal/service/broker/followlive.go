@@ -20,8 +20,7 @@ func (f *follower) sendLive(ctx context.Context, l *live) error {
 		case step.page != nil:
 			var current bool
 			if current, err = f.feed.isLive(ctx, step.page, f.liveAt()); current {
-				f.claim = new(step.page.token(step.page.next.Seq - 1))
-				err = f.sendPage(step.page)
+				err = f.sendPage(ctx, step.page)
 			} else if err == nil {
 				err = f.catchUp(ctx, l, step.page.next)
 			}
@@ -83,7 +82,7 @@ func (f *follower) readFromOwner(ctx context.Context, l *live, before segment.Po
 		}
 		row.Term = l.term
 		f.claim = new(row.Token())
-		if f.sinkErr = f.sendRow(&row); f.sinkErr != nil {
+		if f.sinkErr = f.sendRow(ctx, &row); f.sinkErr != nil {
 			return false
 		}
 	}

@@ -52,7 +52,7 @@ func (f *follower) sendBefore(ctx context.Context, log Log, next segment.Seq) er
 		}
 	}()
 	trims := trimFilter{catalog: f.catalog, strict: f.src.failsOnTrim(), fromStart: !f.hasPosition()}
-	return f.sendIn(log.term, trims.apply(ctx, f.src.local(ctx, log, f.pos.Seq, next-1)))
+	return f.sendIn(ctx, log.term, trims.apply(ctx, f.src.local(ctx, log, f.pos.Seq, next-1)))
 }
 
 // enterLog moves the follower to a log, after sending what the bucket has. It leaves f.log

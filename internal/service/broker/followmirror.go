@@ -53,7 +53,7 @@ func (f *follower) sendMirrored(ctx context.Context, tail *mirrorTail) error {
 		if err != nil {
 			return err
 		}
-		err = f.sendIn(tail.term, f.src.published(ctx, f.pos, first, f.since))
+		err = f.sendIn(ctx, tail.term, f.src.published(ctx, f.pos, first, f.since))
 		if release(); err != nil && !errors.Is(err, catalog.ErrNotFound) {
 			return err
 		}
@@ -63,7 +63,7 @@ func (f *follower) sendMirrored(ctx context.Context, tail *mirrorTail) error {
 	if tail.liveAt.After(f.began) {
 		trims.liveAt = tail.liveAt
 	}
-	if err := f.sendIn(tail.term, trims.apply(ctx, tail.rows(f.src.stream(), f.pos.Seq))); err != nil {
+	if err := f.sendIn(ctx, tail.term, trims.apply(ctx, tail.rows(f.src.stream(), f.pos.Seq))); err != nil {
 		return err
 	}
 	f.pos = tail.pos(tail.next)
@@ -71,13 +71,13 @@ func (f *follower) sendMirrored(ctx context.Context, tail *mirrorTail) error {
 }
 
 // sendIn sends rows with the tokens of a term.
-func (f *follower) sendIn(term segment.Term, rows iter.Seq2[coldload.ShardRow, error]) (err error) {
+func (f *follower) sendIn(ctx context.Context, term segment.Term, rows iter.Seq2[coldload.ShardRow, error]) (err error) {
 	row := Row{Term: term}
 	for row.ShardRow, err = range rows {
 		if err != nil {
 			return err
 		}
-		if err := f.sendRow(&row); err != nil {
+		if err := f.sendRow(ctx, &row); err != nil {
 			return err
 		}
 	}

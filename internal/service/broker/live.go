@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -104,12 +105,12 @@ func (l *live) start(term segment.Term, from segment.Pos) {
 }
 
 // add encodes a row that had not been trimmed at liveAt.
-func (l *live) add(row *coldload.ShardRow, liveAt time.Time) {
+func (l *live) add(row *coldload.ShardRow, liveAt time.Time, before *txn.View) {
 	if l.filling == nil {
 		l.filling = &page{live: l, chain: l.chain, term: l.term, liveAt: liveAt}
 	}
 	l.row = Row{ShardRow: *row, Term: l.term}
-	if l.filling.add(l.feed.format, &l.row); len(l.filling.data) >= PageBytes {
+	if l.filling.add(l.feed.format, &l.row, before); len(l.filling.data) >= PageBytes {
 		l.publish(0)
 	}
 	l.row = Row{}
@@ -189,11 +190,12 @@ func (b *Broker) fillFromLog(ctx context.Context, l *live, src source) {
 		if atTip = time.Now(); keptUp {
 			liveAt = atTip
 		}
+		before := b.Outcomes().Cached()
 		for row, err := range src.local(ctx, l.log, from, next-1) {
 			if err != nil {
 				return
 			}
-			l.add(&row, liveAt)
+			l.add(&row, liveAt, before)
 		}
 		l.publish(next)
 	}
@@ -221,7 +223,7 @@ func (s *Session) fillFromOwner(ctx context.Context, l *live, src source) {
 		if err != nil || row.Epoch != l.chain.Epoch || row.Term > l.term {
 			return
 		}
-		if l.add(&row.ShardRow, time.Now()); !up.Buffered() {
+		if l.add(&row.ShardRow, time.Now(), s.Outcomes().Cached()); !up.Buffered() {
 			l.publish(0)
 		}
 	}

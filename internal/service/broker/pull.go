@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/backlog"
 	"github.com/strandline/strandline/localtier"
@@ -15,27 +17,27 @@ import (
 )
 
 // PullConsumer yields up to limit rows after a consumer's cursor, and creates the consumer if
-// necessary. The cursor does not move, unless only deleted rows follow it. If there is no row, it
+// necessary. The cursor does not move, unless only deleted or aborted rows follow it. If there is no row, it
 // waits for one up to wait.
 func (s *Session) PullConsumer(ctx context.Context, ref ShardRef, name string, limit int, wait time.Duration) iter.Seq2[Row, error] {
 	if err := s.Authorize(access.Read); err != nil {
 		return failed(err)
 	}
-	c := s.Chain(ref)
+	c, commits := s.Chain(ref), &commitFilter{broker: s.Broker}
 	return waitingPull{
-		Session: s, src: &chainSource{s.epoch, c},
-		pull: func() iter.Seq2[Row, error] { return s.pullConsumer(ctx, ref, name, limit) },
+		Session: s, src: &chainSource{s.epoch, c}, commits: commits,
+		pull: func() iter.Seq2[Row, error] { return s.pullConsumer(ctx, ref, name, limit, commits) },
 		// Another shard is delivering an earlier epoch.
 		pollsCatalog: func() bool { return s.spansEpochs(ref) && !s.caughtUp(c, name) },
 	}.rows(ctx, wait)
 }
 
-func (s *Session) pullConsumer(ctx context.Context, ref ShardRef, name string, limit int) iter.Seq2[Row, error] {
+func (s *Session) pullConsumer(ctx context.Context, ref ShardRef, name string, limit int, commits *commitFilter) iter.Seq2[Row, error] {
 	if err := s.Authorize(access.Read); err != nil {
 		return failed(err)
 	}
 	return func(yield func(Row, error) bool) {
-		p := &consumerPull{epoch: s.epoch, ref: ref, chain: s.Chain(ref), name: name, limit: limit, yield: yield}
+		p := &consumerPull{epoch: s.epoch, ref: ref, chain: s.Chain(ref), name: name, limit: limit, yield: yield, commits: commits}
 		if s.lacksConsumer(ctx, p.chain, name) {
 			defer s.recordIfCreated(ctx, p.chain, name)
 		}
@@ -71,6 +73,8 @@ type consumerPull struct {
 	limit int
 	yield func(Row, error) bool
 	sent  int
+
+	commits *commitFilter
 }
 
 func (p *consumerPull) run(ctx context.Context) error {
@@ -90,7 +94,8 @@ func (p *consumerPull) run(ctx context.Context) error {
 		return p.send(p.coldPull(ctx, c, k), term)
 	}
 	rows, err := p.writer.Pull(ctx, c.Shard, p.name, p.limit)
-	if _, notLocal := errors.AsType[*localtier.NotLocalError](err); notLocal {
+	inTransaction := func(row localtier.ShardRow) bool { return records.TransactionIn(row.Txn) != 0 }
+	if _, notLocal := errors.AsType[*localtier.NotLocalError](err); notLocal || slices.ContainsFunc(rows, inTransaction) {
 		// Pull has created the consumer. The rows before the local ones are in the bucket.
 		k, err := p.consumer(ctx, c, p.name)
 		if err != nil {
@@ -166,21 +171,27 @@ func (p *consumerPull) pullClosed(ctx context.Context, closed *catalog.ChainRow)
 	if closed.Shard != p.chain.Shard {
 		term = term.WithShard(closed.Shard)
 	}
-	if err := p.send(p.deliveries.track(p.chain, closed.Chain, k.Name, p.coldPull(ctx, closed.Chain, k)), term); err != nil || p.sent > 0 {
+	if err := p.send(p.deliveries.track(p.chain, closed.Chain, k.Name, p.coldPull(ctx, closed.Chain, k)), term); err != nil || p.sent > 0 || p.commits.open != 0 {
 		return false, err
 	}
 	p.releaseDrain(ctx, closed.Chain, k.Name)
 	return true, nil
 }
 
-// coldPull yields a page that starts in the bucket.
+// coldPull yields a page that starts in the bucket, or has rows of Kafka transactions.
 func (p *consumerPull) coldPull(ctx context.Context, c segment.Chain, k localtier.ConsumerStatus) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
 		empty := true
-		for row, err := range p.shardSource(c).RowsWithin(ctx, c, k.Cursor+1, coldload.Bounds{Limit: p.limit}) {
-			if empty = false; !yield(row, err) {
+		unread := Range{From: segment.Pos{Epoch: c.Epoch, Seq: k.Cursor + 1}, Limit: p.limit}
+		for row, err := range p.commits.rows(ctx, unread, func(r Range) iter.Seq2[Row, error] {
+			return withTerms(p.shardSource(c).RowsWithin(ctx, c, r.From.Seq, r.bounds()), Origin{}.termIn)
+		}) {
+			if empty = false; !yield(row.ShardRow, err) {
 				return
 			}
+		}
+		if p.commits.open != 0 {
+			k.Lag = min(k.Lag, uint64(p.commits.openAt.Seq-1-k.Cursor))
 		}
 		if !empty || k.Lag == 0 {
 			return
@@ -192,7 +203,7 @@ func (p *consumerPull) coldPull(ctx context.Context, c segment.Chain, k localtie
 	}
 }
 
-// skipDeleted acknowledges the rows that k was lagging by, all of which are deleted. The
+// skipDeleted acknowledges the rows that k was lagging by, all of which are deleted or aborted. The
 // consumer has no row to acknowledge them with, and would block retention.
 func (e *epoch) skipDeleted(ctx context.Context, c segment.Chain, k localtier.ConsumerStatus) error {
 	now, err := e.consumer(ctx, c, k.Name)

@@ -33,6 +33,7 @@ func CheckReadable(stream string) error {
 
 // Read yields a stream's rows in order, each once, or ends with an error. It includes mirrored
 // rows, and all other unpublished ones if this process owns the stream's shard, which the Origin reports.
+// Like every read of a session, it omits aborted Kafka transactions and ends before an open one.
 func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, iter.Seq2[Row, error]) {
 	if err := cmp.Or(s.AuthorizeStream(access.View, stream), CheckReadable(stream)); err != nil {
 		return Origin{}, failed(err)
@@ -48,7 +49,13 @@ func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, ite
 		}
 		r.Limit = min(cmp.Or(r.Limit, rows), rows)
 	}
-	return origin, s.checkedRows(ctx, stream, &r, streamOptions{origin: origin})
+	read := func(r Range) iter.Seq2[Row, error] {
+		return s.checkedRows(ctx, stream, &r, streamOptions{origin: origin})
+	}
+	if !mayBePartition(stream) {
+		return origin, read(r)
+	}
+	return origin, (&commitFilter{broker: s.Broker}).completeRows(ctx, r, read)
 }
 
 func failed(err error) iter.Seq2[Row, error] {

@@ -30,7 +30,7 @@ func (e *epoch) seekEnd(ctx context.Context, stream string, r *Range, follow boo
 			return 0, err
 		}
 	}
-	end, err := e.findEnd(ctx, stream, r, follow)
+	end, err := e.findCommittedEnd(ctx, stream, r, follow)
 	switch {
 	case err == nil, follow && IsAbsent(err):
 	case errors.Is(err, catalog.ErrNotFound) && e.writer != nil && end.claim == nil:

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -15,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/selection"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -32,7 +34,8 @@ type PrefixRead struct {
 // error. If that is ErrUnpublished, only rows of owners that could not be asked are missing.
 //
 // A stream that is trimmed or deleted before its first row is yielded starts later or is omitted.
-// After that row, a trim of rows that are still to come is an error.
+// After that row, a trim of rows that are still to come is an error. An open Kafka transaction
+// ends only its own streams.
 func (s *Session) ReadPrefix(ctx context.Context, q PrefixRead) iter.Seq2[Row, error] {
 	return s.prefixRows(q, func(r *prefixRead) error { return r.run(ctx) })
 }
@@ -49,6 +52,7 @@ func (s *Session) prefixRows(q PrefixRead, run func(*prefixRead) error) iter.Seq
 	}
 	return func(yield func(Row, error) bool) {
 		r := &prefixRead{Session: s, q: q, allowed: rights.Streams, yield: yield, begun: map[string]streamProgress{}}
+		r.commits, r.held = commitFilter{broker: s.Broker}, map[string]bool{}
 		r.times = coldload.Bounds{Since: q.Since, Until: q.Until}
 		if err := run(r); err != nil && !r.done {
 			yield(Row{}, err)
@@ -70,6 +74,11 @@ type prefixRead struct {
 	begun       map[string]streamProgress
 	skipped     []segment.Shard // whose owner could not be asked
 	unreachable []string        // those owners
+
+	commits commitFilter
+	held    map[string]bool // the streams that have ended at an open transaction
+	// relayed has each stream's last row from the chain's owner; see readOwner.
+	relayed map[string]segment.Seq
 
 	chain segment.Chain
 	next  segment.Seq    // the first seq of chain that has not been yielded or passed
@@ -171,6 +180,7 @@ func (r *prefixRead) readChain(ctx context.Context, start *catalog.ChainRow, top
 		return err
 	}
 	r.chain, r.next, r.token = start.Chain, now.WatermarkSeq+1, nil
+	r.relayed = map[string]segment.Seq{}
 	if len(r.begunIn(top)) > 0 {
 		r.next = start.WatermarkSeq + 1 // if rows have expired since, the scan fails
 	}
@@ -229,22 +239,47 @@ func (r *prefixRead) checkTrims(ctx context.Context, top *catalog.Topology) erro
 func (r *prefixRead) readBucket(ctx context.Context, to segment.Seq) error {
 	b := r.times
 	b.To.Seq = to
-	return r.deliver(ctx, withTerms(r.reader.ScanWithin(selection.With(ctx, r), r.chain, r.next, b), Origin{}.termIn))
+	return r.deliverStored(ctx, Origin{}, func() iter.Seq2[coldload.ShardRow, error] {
+		return r.reader.ScanWithin(selection.With(ctx, r), r.chain, r.next, b)
+	})
+}
+
+// deliverStored delivers a scan from r.next, and restarts it if the filter requires that.
+func (r *prefixRead) deliverStored(ctx context.Context, origin Origin, scan func() iter.Seq2[coldload.ShardRow, error]) error {
+	for {
+		if err := r.deliver(ctx, withTerms(scan(), origin.termIn)); !errors.Is(err, errReread) {
+			return err
+		}
+	}
 }
 
 // deliver yields the selected rows. It fails if they do not continue the history of the last one.
 func (r *prefixRead) deliver(ctx context.Context, rows iter.Seq2[Row, error]) error {
 	minTime, maxTime, shard := r.times.MinTime(), r.times.MaxTime(), r.chain.Shard
 	var last segment.Token
+	before := r.Outcomes().Cached()
 	for row, err := range coldload.Checked(rows, r.token, func(tok segment.Token) error { return r.reader.CheckShard(ctx, shard, tok) }) {
 		if err != nil {
 			return err
 		}
-		if r.next = row.Seq + 1; !r.Has(row.Stream) || row.Time < minTime || row.Time > maxTime {
+		if r.next = row.Seq + 1; !r.Has(row.Stream) || row.Time < minTime || row.Time > maxTime || r.held[row.Stream] || row.Seq <= r.relayed[row.Stream] {
 			continue
+		}
+		outcome, err := r.commits.outcome(ctx, row.Stream, tagOf(&row.ShardRow, before))
+		if err != nil {
+			r.next = row.Seq
+			return err
 		}
 		if row.Term != 0 {
 			last, r.token = row.Token(), &last
+		}
+		if outcome == txn.Open {
+			r.held[row.Stream] = true
+		}
+		if outcome != txn.Committed {
+			continue
+		}
+		if row.Term != 0 {
 			if _, begun := r.begun[row.Stream]; !begun {
 				r.begun[row.Stream] = streamProgress{at: last.Pos()}
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/selection"
 	"github.com/strandline/strandline/localtier"
@@ -66,9 +67,11 @@ func (r *prefixRead) skipOwner(ctx context.Context) error {
 
 func (r *prefixRead) readDisk(ctx context.Context, log Log) error {
 	if log.Exists() {
-		rows := log.epoch.shardSource(r.chain).RowsWithin(selection.With(ctx, r), r.chain, r.next, r.times)
+		scan := func() iter.Seq2[coldload.ShardRow, error] {
+			return log.epoch.shardSource(r.chain).RowsWithin(selection.With(ctx, r), r.chain, r.next, r.times)
+		}
 		// A source that no longer has the shard ends with the published rows, without an error.
-		if err := r.deliver(ctx, withTerms(rows, Origin{Chain: r.chain, Term: log.term}.termIn)); err != nil || r.done || r.LogOf(r.chain) == log {
+		if err := r.deliverStored(ctx, Origin{Chain: r.chain, Term: log.term}, scan); err != nil || r.done || r.LogOf(r.chain) == log {
 			return err
 		}
 	}
@@ -85,12 +88,16 @@ func (r *prefixRead) readOwner(ctx context.Context, owner string) error {
 		return err
 	}
 	defer up.Close()
+	// The owner does not say which streams it ended at an open transaction. So if it fails, the next
+	// source starts where it did, and omits the rows that were relayed.
+	defer func() { r.next = from.From.Seq }()
 	return r.deliver(ctx, func(yield func(Row, error) bool) {
 		for {
 			row, err := up.Next()
 			if row.Term = up.Start().Term; errors.Is(err, io.EOF) || !yield(row, err) {
 				return
 			}
+			r.relayed[row.Stream] = max(r.relayed[row.Stream], row.Seq)
 		}
 	})
 }

@@ -33,10 +33,12 @@ func (s *Session) ReadShard(ctx context.Context, ref ShardRef, r Range) (Origin,
 		return Origin{}, failed(err)
 	}
 	origin, _ := s.chainOrigin(ctx, c, r.To)
-	rows := coldload.Checked(s.shardSource(c).RowsWithin(ctx, c, r.From.Seq, r.bounds()), r.Token, func(tok segment.Token) error {
-		return s.reader.CheckShard(ctx, c.Shard, tok)
+	return origin, (&commitFilter{broker: s.Broker}).completeRows(ctx, r, func(r Range) iter.Seq2[Row, error] {
+		rows := coldload.Checked(s.shardSource(c).RowsWithin(ctx, c, r.From.Seq, r.bounds()), r.Token, func(tok segment.Token) error {
+			return s.reader.CheckShard(ctx, c.Shard, tok)
+		})
+		return withTerms(rows, origin.termIn)
 	})
-	return origin, withTerms(rows, origin.termIn)
 }
 
 func (r *Range) checkWithin(c segment.Chain) error {

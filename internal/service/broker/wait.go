@@ -19,6 +19,8 @@ type waitingPull struct {
 	*Session
 	src  source
 	pull func() iter.Seq2[Row, error]
+	// commits is the filter that pull uses.
+	commits *commitFilter
 	// pollsCatalog reports whether rows can become available without a new commit. It may be nil.
 	pollsCatalog func() bool
 }
@@ -35,7 +37,8 @@ func (w waitingPull) rows(ctx context.Context, wait time.Duration) iter.Seq2[Row
 		await, release := w.watch(waiting)
 		defer release()
 		for !w.pullOnce(ctx, yield) {
-			if !await() {
+			open := w.commits.open
+			if w.commits.open = 0; open == 0 && !await() || open != 0 && w.Outcomes().Wait(waiting, open) != nil {
 				if ctx.Err() != nil {
 					yield(Row{}, context.Cause(ctx))
 				}

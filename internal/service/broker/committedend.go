@@ -1,0 +1,128 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"iter"
+
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// findCommittedEnd is findEnd for a reader of committed rows. To it, a partition ends before its
+// first open row, so that a follower from there gets whole transactions.
+func (e *epoch) findCommittedEnd(ctx context.Context, stream string, r *Range, follow bool) (streamEnd, error) {
+	raw, err := e.findEnd(ctx, stream, r, follow)
+	if err != nil {
+		return raw, err
+	}
+	open, used, err := e.firstOpenRow(ctx, stream, r.From, r.To)
+	if err != nil || !used {
+		return raw, err
+	}
+	end, window := streamEnd{start: raw.start}, Range{From: r.From, To: r.To, Since: r.Since, Until: r.Until, Tail: r.Tail}
+	if open != (segment.Pos{}) {
+		if window.To = (segment.Pos{Epoch: open.Epoch, Seq: open.Seq - 1}); open.Less(end.start) {
+			end.start = open
+		}
+	}
+	for more := raw.rows > 0 && (open == segment.Pos{} || r.From.Less(open)); more; window.Tail *= 4 {
+		found, err := e.findEnd(ctx, stream, &window, follow)
+		if err == nil && found.rows > 0 {
+			rows := window
+			rows.From, rows.Limit = found.start, found.rows
+			err = e.keepLast(ctx, stream, rows, r.Tail, &end)
+		}
+		if err != nil {
+			return raw, err
+		}
+		more = end.rows < r.Tail && found.rows == window.Tail
+	}
+	if c := raw.claim; c != nil && c.Epoch == end.start.Epoch {
+		end.claim = &segment.Token{Epoch: c.Epoch, Term: c.Term, Seq: end.start.Seq - 1}
+	}
+	return end, nil
+}
+
+// keepLast moves end to the last n committed rows of a range, if it has any.
+func (e *epoch) keepLast(ctx context.Context, stream string, r Range, n int, end *streamEnd) error {
+	all, err := e.scanCommitted(ctx, stream, r)
+	if err != nil || all.rows == 0 {
+		return err
+	}
+	if end.start, end.rows = all.first, min(all.rows, n); all.rows > n {
+		r.Limit = all.rows - n + 1
+		all, err = e.scanCommitted(ctx, stream, r)
+		end.start = later(end.start, all.last)
+	}
+	return err
+}
+
+// committedSpan describes the committed rows of a range, up to its first open row.
+type committedSpan struct {
+	rows              int
+	first, last, open segment.Pos
+}
+
+func (e *epoch) scanCommitted(ctx context.Context, stream string, r Range) (span committedSpan, _ error) {
+	filter := commitFilter{broker: e.Broker}
+	for row, err := range filter.rows(ctx, r, func(r Range) iter.Seq2[Row, error] { return e.checkedRows(ctx, stream, &r, streamOptions{}) }) {
+		if err != nil {
+			return span, err
+		}
+		if span.last = row.Token().Pos(); span.rows == 0 {
+			span.first = span.last
+		}
+		span.rows++
+	}
+	span.open = filter.openAt
+	return span, nil
+}
+
+// firstOpenRow returns zero if no row between two positions is open. used is false if the stream
+// cannot have rows of transactions.
+func (e *epoch) firstOpenRow(ctx context.Context, stream string, from, to segment.Pos) (at segment.Pos, used bool, _ error) {
+	if partition, err := e.isPartition(ctx, stream); !partition {
+		return at, false, err
+	}
+	view, err := e.Outcomes().Refresh(ctx)
+	if err != nil || !view.Used() {
+		return at, false, err
+	}
+	open, err := txn.ReadOpen(ctx, e.State(), view.Running())
+	name, partition, _ := e.prefix.Get().Parse(stream)
+	bound, included := lowestBound(open, name, partition)
+	if err != nil || !included {
+		return at, true, err
+	}
+	if bound.Epoch != 0 {
+		from = later(from, bound.Next())
+	}
+	span, err := e.scanCommitted(ctx, stream, Range{From: from, To: to})
+	for range MaxTurns { // deleted and lost rows are in no reader's way
+		gone, ok := errors.AsType[*coldload.ReadError](err)
+		if !ok || !from.Less(gone.First) {
+			break
+		}
+		from = gone.First
+		span, err = e.scanCommitted(ctx, stream, Range{From: from, To: to})
+	}
+	if IsAbsent(err) || errors.Is(err, localtier.ErrNotOwner) { // this process sees no row there
+		err = nil
+	}
+	return span.open, true, err
+}
+
+// lowestBound returns a position before the rows that transactions have in a partition.
+func lowestBound(open []txn.Producer, name string, partition int32) (bound segment.Pos, included bool) {
+	for i := range open {
+		for _, t := range open[i].Topics {
+			if after, ok := t.After[partition]; ok && t.Name == name && (!included || after.Less(bound)) {
+				bound, included = after, true
+			}
+		}
+	}
+	return bound, included
+}
