@@ -64,6 +64,9 @@ const (
 	IsReplaced   Situation = "replaced"       // a row that was cleaned from a compacted topic
 	NoRow        Situation = "no-row"         // the seq is another stream's
 	IsForked     Situation = "forked"         // the token's history did not go on
+
+	IsAborted     Situation = "aborted"     // a row of an aborted Kafka transaction
+	IsUncommitted Situation = "uncommitted" // a row of an open one
 )
 
 // Bad says whether the situation is one that fsck calls damage.

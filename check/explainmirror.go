@@ -12,14 +12,14 @@ import (
 // mirroredRow explains a row that the mirror has and the bucket lacks. It returns nil if the
 // mirror has no such row.
 func (x *Explainer) mirroredRow(ctx context.Context, f *RowFacts, q *RowQuestion) (*Explanation, error) {
-	piece, seq, err := x.findMirrored(ctx, q)
+	piece, row, err := x.findMirrored(ctx, q)
 	if err != nil {
 		return nil, fmt.Errorf("look up the mirrored rows of stream %q: %w", q.Stream, err)
 	}
 	if piece == nil {
 		return nil, nil
 	}
-	f.Epoch, f.Seq, f.Term = piece.Chain.Epoch, seq, piece.Term
+	f.Epoch, f.Seq, f.Term = piece.Chain.Epoch, row.Seq, piece.Term
 	if f.Now, err = x.Catalog.Now(ctx); err != nil {
 		return nil, err
 	}
@@ -30,20 +30,21 @@ func (x *Explainer) mirroredRow(ctx context.Context, f *RowFacts, q *RowQuestion
 	e.is(IsLive, "mirrored in the catalog, and not in the bucket yet")
 	e.why("its copy in the catalog was read and verified, and is encrypted with %s", mirror.KeyObject(piece.Key))
 	e.next("the current or next owner of shard %d uploads it at this position; see strandline mirror status", piece.Chain.Shard)
+	f.explainTransaction(e, row.Txn)
 	return e, nil
 }
 
 // findMirrored returns the piece that has the row, or nil. A word selects among the stream's mirrored rows.
-func (x *Explainer) findMirrored(ctx context.Context, q *RowQuestion) (found *mirrortable.Piece, seq segment.Seq, _ error) {
+func (x *Explainer) findMirrored(ctx context.Context, q *RowQuestion) (found *mirrortable.Piece, row segment.Row, _ error) {
 	source := mirror.NewSource(x.Catalog, x.Classes)
 	table, err := source.Table(ctx)
 	if table == nil {
-		return nil, 0, err
+		return nil, row, err
 	}
 	for query := (mirrortable.Query{Stream: q.Stream}); ; {
 		page, err := table.Read(ctx, query)
 		if err != nil {
-			return nil, 0, err
+			return nil, row, err
 		}
 		for i := range page.Pieces {
 			p := &page.Pieces[i]
@@ -54,18 +55,18 @@ func (x *Explainer) findMirrored(ctx context.Context, q *RowQuestion) (found *mi
 			for b, err := range source.Decode(ctx, p, q.Stream) {
 				switch {
 				case err != nil:
-					return nil, 0, err
+					return nil, row, err
 				case q.Word == FirstRow:
-					return p, b.First, nil
+					return p, b.Rows[0].Clone(), nil
 				case q.Word == LastRow:
-					found, seq = p, b.Last()
+					found, row = p, b.Rows[len(b.Rows)-1].Clone()
 				case b.First <= q.Pos.Seq && q.Pos.Seq <= b.Last():
-					return p, q.Pos.Seq, nil
+					return p, b.Rows[q.Pos.Seq-b.First].Clone(), nil
 				}
 			}
 		}
 		if !page.More {
-			return found, seq, nil
+			return found, row, nil
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -69,6 +70,7 @@ type RowFacts struct {
 	Remains []Remains `json:"remains,omitempty"`
 
 	readGrace time.Duration
+	outcomes  *txn.View // see transactionsOf
 }
 
 // ChunkFact is where in its object the row lies.
@@ -102,7 +104,12 @@ type ReadFact struct {
 
 // Row explains a row. A stream that the catalog does not know is ErrNothing.
 func (x *Explainer) Row(ctx context.Context, q RowQuestion) (*Explanation, error) {
-	f := &RowFacts{Stream: q.Stream, Way: []string{}}
+	outcomes, err := x.transactionsOf(ctx, q.Stream)
+	if err != nil {
+		return nil, err
+	}
+	f := &RowFacts{Stream: q.Stream, Way: []string{}, outcomes: outcomes}
+	q.Read = q.Read || outcomes != nil // only the row names its transaction
 	s, err := x.Catalog.Stream(ctx, q.Stream)
 	if errors.Is(err, catalog.ErrNotFound) {
 		if e, err := x.mirroredRow(ctx, f, &q); e != nil || err != nil {

@@ -26,7 +26,9 @@ func explainRow(f *RowFacts) *Explanation {
 		e.is(IsLost, "accepted as lost by an operator or a rebuild: readers get a clear error for rows %d to %d", f.Ref.First, f.Ref.Last)
 		e.next("this is permanent; the audit table records the loss and its reason")
 	default:
-		f.servedIs(e)
+		if f.servedIs(e); f.Read != nil {
+			f.explainTransaction(e, []byte(f.Read.Txn))
+		}
 	}
 	if e.Situation != BeyondTip && e.Situation != NoRow && e.Situation != IsForked {
 		for _, step := range f.Way {
@@ -161,7 +163,7 @@ func (f *RowFacts) servedIs(e *Explanation) {
 }
 
 func (f *RowFacts) txnText() string {
-	if f.Read.Txn == "" {
+	if f.Read.Txn == "" || f.outcomes != nil {
 		return ""
 	}
 	return fmt.Sprintf(", transaction %q", f.Read.Txn)

@@ -74,6 +74,7 @@ var byKind = []struct {
 	{catalog.ErrNoSpace, exitUnavailable},
 	{localtier.ErrLeaseLost, exitUnavailable},
 	{localtier.ErrUnpublished, exitUnavailable},
+	{broker.ErrOpenTransaction, exitUnavailable},
 	{broker.ErrMirroredRows, exitUnavailable},
 	{objstore.ErrUnavailable, exitUnavailable},
 	{objstore.ErrAmbiguous, exitUnavailable},

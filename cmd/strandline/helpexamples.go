@@ -68,6 +68,11 @@ func examples() map[string][]string {
 		"topics alter":    {"strandline topics alter prices --set cleanup.policy=compact", "strandline topics alter orders --partitions 16 --reset retention.ms"},
 		"topics delete":   {"strandline topics delete orders"},
 
+		"transactions":          {"strandline transactions list"},
+		"transactions list":     {"strandline transactions list"},
+		"transactions describe": {"strandline transactions describe payments-1"},
+		"transactions abort":    {"strandline transactions abort payments-1"},
+
 		"retention": {"strandline retention set logs/ --age 7d", "strandline retention ls"},
 		"retention set": {
 			"strandline retention set logs/ --age 7d --dry-run",

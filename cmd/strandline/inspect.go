@@ -25,7 +25,8 @@ func (a *app) inspectCommand() *cobra.Command {
 		Use:   "inspect FILE|KEY",
 		Short: "Show the structure of a segment file or object",
 		Long: "FILE is a local segment file or a downloaded object. Any other argument is treated as a key in the bucket selected by " +
-			"--dir or --store. Needs no catalog and changes nothing.",
+			"--dir or --store. Needs no catalog and changes nothing.\n\n" +
+			"--rows marks each row of a Kafka transaction as committed, open, aborted or void, or as unknown without a catalog.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := os.Stat(args[0]); err == nil {
@@ -123,7 +124,7 @@ func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string
 	switch k.Kind {
 	case segment.KeySlot, segment.KeyStream, segment.KeyPack:
 		if rows {
-			return a.printObjectRows(ctx, store, key)
+			return a.printObjectRows(ctx, b, store, key)
 		}
 		return a.showObject(info.Size, list, func(n int64) ([]byte, error) {
 			tail, _, err := store.ReadSuffix(ctx, key, n)

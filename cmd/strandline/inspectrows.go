@@ -3,14 +3,21 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"sync"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
 // printObjectRows prints the rows of every valid chunk, and then reports the corrupt ones.
-func (a *app) printObjectRows(ctx context.Context, store *objstore.Store, key string) error {
+func (a *app) printObjectRows(ctx context.Context, b *backendFlags, store *objstore.Store, key string) error {
 	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
 		tail, info, err := store.ReadSuffix(ctx, key, n)
 		return tail, info.Size, err
@@ -19,6 +26,13 @@ func (a *app) printObjectRows(ctx context.Context, store *objstore.Store, key st
 		return segment.InFile(err, key, 0)
 	}
 	p := newRowPrinter(a, true)
+	outcomes := sync.OnceValue(func() *txn.View {
+		view, err := readOutcomes(ctx, b)
+		if err != nil {
+			fmt.Fprintf(a.err, "strandline: the outcomes of Kafka transactions are unknown: %v\n", err)
+		}
+		return view
+	})
 	var failed error
 	for i := range footer.Chunks {
 		c := &footer.Chunks[i]
@@ -27,7 +41,7 @@ func (a *app) printObjectRows(ctx context.Context, store *objstore.Store, key st
 		}
 		stored, _, err := store.ReadRange(ctx, key, c.Offset, c.Stored)
 		if err == nil {
-			err = printChunk(p, c, stored)
+			err = printChunk(p, c, stored, outcomes)
 		}
 		if failed = errors.Join(failed, err); err != nil && !segment.IsStructural(err) {
 			break
@@ -36,7 +50,34 @@ func (a *app) printObjectRows(ctx context.Context, store *objstore.Store, key st
 	return firstOf(p.flush(), failed)
 }
 
-func printChunk(p *rowPrinter, c *segment.Chunk, stored []byte) error {
+func readOutcomes(ctx context.Context, b *backendFlags) (_ *txn.View, err error) {
+	t, err := b.open(ctx, node.ModeRead)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = closing(err, t) }()
+	return txn.NewOutcomes(t.Catalog).Refresh(ctx)
+}
+
+// inspectedRow is a row with its Kafka transaction, if it has one.
+type inspectedRow struct {
+	httpapi.Line
+	Transaction txn.Number `json:"transaction,omitempty,string"`
+	Outcome     string     `json:"outcome,omitempty"`
+}
+
+func inspectRow(c *segment.Chunk, row segment.Row, outcomes func() *txn.View) inspectedRow {
+	out := inspectedRow{Line: httpapi.LineOf(c.Stream, &coldload.Row{Epoch: c.Epoch, Row: row})}
+	if n := txn.Number(records.TransactionIn(row.Txn)); n != 0 && topic.PrefixOf(c.Stream) != "" {
+		out.Transaction, out.Outcome = n, "unknown"
+		if v := outcomes(); v != nil {
+			out.Outcome = v.Of(n).String()
+		}
+	}
+	return out
+}
+
+func printChunk(p *rowPrinter, c *segment.Chunk, stored []byte, outcomes func() *txn.View) error {
 	raw, err := segment.DecodeChunk(c, stored)
 	if err != nil {
 		return err
@@ -46,7 +87,7 @@ func printChunk(p *rowPrinter, c *segment.Chunk, stored []byte) error {
 			return err
 		}
 		for _, row := range batch.Rows {
-			if err := p.row(c.Stream, &coldload.Row{Epoch: c.Epoch, Row: row}); err != nil {
+			if err := written(p.enc.Encode(inspectRow(c, row, outcomes))); err != nil {
 				return err
 			}
 		}

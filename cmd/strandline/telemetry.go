@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/protocol/telemetry"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -74,6 +75,7 @@ func (t *tier) watched() telemetry.Sources {
 // audited adds what an auditor has.
 func (t *tier) audited(src telemetry.Sources, aud *auditor.Auditor) telemetry.Sources {
 	src.Auditor, src.Chains = aud.Summary, t.Catalog.Chains
+	src.Transactions = func(ctx context.Context) (*txn.Heads, error) { return txn.ReadHeads(ctx, catalog.StateOf(t.Catalog)) }
 	src.Stranded = func(ctx context.Context) ([]stranded.Failover, error) {
 		return stranded.List(ctx, catalog.StateOf(t.Catalog))
 	}

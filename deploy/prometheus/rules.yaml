@@ -176,6 +176,15 @@ groups:
         annotations:
           summary: 'Mirrored appends on {{ $labels.instance }} keep waiting for the bucket, which is slower and costs more.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinemirrorfallback
+      - alert: StrandlineTransactionOpen
+        expr: >-
+          max(strandline_kafka_transaction_oldest_age_seconds) > 600
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A Kafka transaction has been open for {{ $value | humanizeDuration }}, and readers of committed records wait for it.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinetransactionopen
       - alert: StrandlineQuarantine
         expr: >-
           strandline_quarantine_bytes > 0

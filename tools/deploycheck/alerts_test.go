@@ -79,6 +79,10 @@ var stories = map[string]story{
 		mirroring("w", "1", "0+300", "0+300"),
 		slices.Concat(mirroring("disabled", "0", "0+0", "0+300"), mirroring("busy", "1", "0+30000", "0+300"), mirroring("quiet", "1", "0+0", "0+1")),
 	},
+	"StrandlineTransactionOpen": {
+		[]string{`strandline_kafka_transaction_oldest_age_seconds{instance="a"} 900` + constant},
+		[]string{`strandline_kafka_transaction_oldest_age_seconds{instance="a"} 60` + constant},
+	},
 	"StrandlineRowsStranded": {
 		[]string{`strandline_stranded_last_safe_seq{instance="a",epoch="1",shard="0",writer="w"} 0` + constant},
 		[]string{`strandline_stranded_shards{instance="a"} 0` + constant},

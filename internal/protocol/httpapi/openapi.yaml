@@ -486,6 +486,44 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/CursorPage"}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/transactions:
+    get:
+      operationId: listTransactions
+      x-scope: view
+      x-kind: global
+      summary: List the open Kafka transactions
+      parameters:
+        - name: id
+          in: query
+          description: Only this transactional ID. If it has no open transaction, the error is no-such-transaction.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The transactions, oldest first.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Transaction"}}}
+        default: {$ref: "#/components/responses/problem"}
+    delete:
+      operationId: abortTransaction
+      x-scope: admin
+      x-kind: global
+      summary: Abort an open Kafka transaction
+      description: Permanently discards its records and offsets. The error no-such-transaction means that it has already ended.
+      parameters:
+        - name: id
+          in: query
+          required: true
+          description: The transactional ID.
+          schema: {type: string}
+        - name: number
+          in: query
+          required: true
+          description: The number from the listing.
+          schema: {type: string}
+      responses:
+        "200": {$ref: "#/components/responses/done"}
+        default: {$ref: "#/components/responses/problem"}
   /v1/groups:
     get:
       operationId: listGroups
@@ -1270,6 +1308,20 @@ components:
       properties:
         cursors: {type: array, items: {$ref: "#/components/schemas/Cursor"}}
         next: {type: string}
+    Transaction:
+      type: object
+      required: [id, number, producer_id, epoch, started, age_seconds, timeout_seconds, partitions]
+      additionalProperties: false
+      properties:
+        id: {type: string, description: The transactional ID.}
+        number: {type: string, description: A 64-bit decimal number that no other transaction has.}
+        producer_id: {type: string}
+        epoch: {type: integer}
+        started: {type: string, format: date-time}
+        age_seconds: {type: number}
+        timeout_seconds: {type: number}
+        partitions: {type: object, description: By topic., additionalProperties: {type: array, items: {type: integer}}}
+        groups: {type: array, items: {type: string}}
     GroupPage:
       type: object
       required: [groups]
@@ -1395,6 +1447,8 @@ components:
             - no-such-rule
             - no-such-stream
             - no-such-topic
+            - no-such-transaction
+            - open-transaction
             - not-acceptable
             - not-owner
             - not-ready

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -79,6 +80,8 @@ var kinds = []struct {
 	{broker.ErrReadOnly, http.StatusNotImplemented, "read-only"},
 	{broker.ErrKeyReused, http.StatusConflict, "idempotency-key-reused"},
 	{broker.ErrChainEnded, http.StatusGone, "chain-ended"},
+	{broker.ErrOpenTransaction, http.StatusConflict, "open-transaction"},
+	{txn.ErrNotOpen, http.StatusNotFound, "no-such-transaction"},
 	{topics.ErrNoTopic, http.StatusNotFound, "no-such-topic"},
 	{topics.ErrTopicExists, http.StatusConflict, "topic-exists"},
 	{topics.ErrTopicDeleting, http.StatusConflict, "topic-deleting"},

@@ -108,6 +108,8 @@ func (s *server) table() []route {
 		named(managed(unary("PUT", topicPattern, ScopeAppend, replying(s, s.createTopic), "partitions", "retention", "max_message_bytes", "configs"))),
 		named(managed(unary("POST", topicPattern, ScopeAdmin, replying(s, s.alterTopic), "partitions", "configs", "reset"))),
 		named(managed(unary("DELETE", topicPattern, ScopeAdmin, replying(s, s.deleteTopic)))),
+		global(managed(unary("GET", "/v1/transactions", ScopeRead, replying(s, s.listTransactions), "id"))),
+		global(managed(unary("DELETE", "/v1/transactions", ScopeAdmin, replying(s, s.abortTransaction), "id", "number"))),
 		global(unary("GET", "/v1/shards", ScopeRead, replying(s, s.served))),
 		global(rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "until", "format", "limit", "follow", "epoch")),
 		global(onShard("GET", shardPattern+"/consumers", ScopeRead, s.listConsumers)),

@@ -44,11 +44,13 @@ type Provider struct {
 	stranded catalogLook[stranded.Failover]
 
 	mirrorAges catalogLook[float64] // in seconds
-	ins        instruments
-	push       pushState
-	labels     labelSets
-	began      time.Time // from when on counters count
-	closing    sync.Once
+
+	transactionAges catalogLook[float64] // in seconds, oldest first
+	ins             instruments
+	push            pushState
+	labels          labelSets
+	began           time.Time // from when on counters count
+	closing         sync.Once
 }
 
 // Start makes the meters, and begins to push if there is somewhere to push to: whether
@@ -69,7 +71,7 @@ func Start(ctx context.Context, cfg Config) (*Provider, error) {
 	p := &Provider{cfg: cfg, reg: prometheus.NewRegistry(), began: time.Now()}
 	p.sources.Store(&Sources{})
 	p.SetAddress("")
-	p.chains.now, p.stranded.now, p.mirrorAges.now = cfg.Now, cfg.Now, cfg.Now
+	p.chains.now, p.stranded.now, p.mirrorAges.now, p.transactionAges.now = cfg.Now, cfg.Now, cfg.Now, cfg.Now
 	where := cfg.endpoints()
 	res := p.resource(ctx)
 	readers, err := p.readers(ctx, where)
@@ -164,6 +166,7 @@ func (p *Provider) Close(ctx context.Context) error {
 		p.chains.close()
 		p.stranded.close()
 		p.mirrorAges.close()
+		p.transactionAges.close()
 	})
 	return nil
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/strandline/strandline/internal/service/objcache/instance"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -158,6 +159,10 @@ func everything(t *testing.T, now time.Time) Sources {
 		Auditor: func() auditor.Summary { return sum }, Chains: func(context.Context) ([]catalog.ChainRow, error) { return rows, nil },
 		Stranded: func(context.Context) ([]stranded.Failover, error) {
 			return []stranded.Failover{{Holder: stranded.Holder{Epoch: 1, Shard: 2, Address: "w1:8420"}, LastSafe: 41}}, nil
+		},
+		Transactions: func(context.Context) (*txn.Heads, error) {
+			since := func(age time.Duration) txn.Head { return txn.Head{Open: []txn.Running{{Started: now.Add(-age)}}} }
+			return &txn.Heads{Now: now, Lanes: [txn.Lanes]txn.Head{since(time.Second), since(time.Minute)}}, nil
 		},
 		Kafka: func() kafka.Stats {
 			return kafka.Stats{Requests: map[string]int64{"Produce": 2}, Closed: map[string]int64{"idle": 1}, Errors: map[kafka.PartitionError]int64{{Request: "Fetch", Code: 1}: 1}}

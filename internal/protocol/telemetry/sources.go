@@ -11,13 +11,14 @@ import (
 	"github.com/strandline/strandline/internal/service/objcache/instance"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 )
 
 // Sources are what a process gives to be looked at. A nil one is not there, and its
 // metrics are not served. Each may be called at any time, by several at once, and asks
-// neither the bucket nor the catalog, but for Chains, Stranded and Mirror.
+// neither the bucket nor the catalog, but for Chains, Stranded, Transactions and Mirror.
 type Sources struct {
 	// Ready is what /readyz says.
 	Ready func() error
@@ -37,6 +38,8 @@ type Sources struct {
 	// Chains and Stranded read the catalog; each is called at most every 15 seconds.
 	Chains   func(ctx context.Context) ([]catalog.ChainRow, error)
 	Stranded func(ctx context.Context) ([]stranded.Failover, error)
+	// Transactions is called as often.
+	Transactions func(ctx context.Context) (*txn.Heads, error)
 	// Mirror is asked for its status as often, and only if Chains is set and mirroring is enabled.
 	Mirror mirrortable.Store
 	// Pool of the catalog's connections.

@@ -42,6 +42,7 @@ func dutyTable() []Group {
 			{Name: "strandline_stranded_shards", Kind: Gauge, Unit: None, Help: "Shard failovers that may have left acknowledged local rows on the old disk, and are neither salvaged nor dismissed."},
 			{Name: "strandline_stranded_last_safe_seq", Kind: Gauge, Unit: None, Labels: chainAnd("writer"), Help: "For each such failover, the last seq that the old writer published.", eventual: true},
 			{Name: "strandline_mirror_oldest_age_seconds", Kind: Gauge, Unit: Seconds, Help: "Age of the oldest mirrored row that is not published yet, or 0. It normally stays near --segment-age."},
+			{Name: "strandline_kafka_transaction_oldest_age_seconds", Kind: Gauge, Unit: Seconds, Help: "Age of the oldest open Kafka transaction, or 0."},
 			{Name: "strandline_chains_read_timestamp_seconds", Kind: Gauge, Unit: Seconds, Help: "When the chain metrics were last read from the catalog."},
 		}},
 	}

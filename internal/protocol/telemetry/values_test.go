@@ -45,6 +45,7 @@ func TestValues(t *testing.T) {
 		{"strandline_mirror_fallbacks_total", chain, 22},
 		{"strandline_mirror_bytes", chain, 23},
 		{"strandline_mirror_oldest_age_seconds", nil, 45},
+		{"strandline_kafka_transaction_oldest_age_seconds", nil, 60},
 		{"strandline_wal_sync_seconds", chain, 3},
 		{"strandline_wal_checkpoint_segment", chain, 6},
 		{"strandline_shard_state", append([]string{"state=lease-lost"}, chain...), 1},

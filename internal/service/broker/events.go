@@ -25,6 +25,8 @@ const (
 	eventCursorDelete   = "cursor-delete"
 	eventConsumerCreate = "consumer-create"
 	eventConsumerDelete = "consumer-delete"
+
+	eventTransactionAbort = "transaction-abort"
 )
 
 // recordTime limits how long an event can delay a response.

@@ -37,6 +37,7 @@ const EVENTS = {
   "topic-create": ["", "Topic % was created."],
   "topic-change": ["", "Topic % was changed."],
   "topic-delete": ["", "Topic % was deleted."],
+  "transaction-abort": ["warn", "An operator aborted the Kafka transaction of %."],
   "stranded": ["bad", "A failover may have left acknowledged rows of % on its old writer's disk."],
   "dismissed": ["warn", "An operator dismissed the report of rows left behind in %."],
   "fenced": ["warn", "The writer of % was replaced and stopped."],

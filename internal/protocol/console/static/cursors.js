@@ -1,6 +1,6 @@
 import { Series } from "./chart.js";
 import { badge, card, code, filterField, h, link, note, pager, patch, table, tile, tiles } from "./dom.js";
-import { contains, count, number, position, sum, timestamp } from "./format.js";
+import { contains, count, duration, number, position, sum, timestamp } from "./format.js";
 
 const PAGE = 500;
 
@@ -56,6 +56,20 @@ function groupTable(found, params) {
     note("Reload the page to update these figures, which can take reads from the bucket."), pager("cursors", params, "groupsAfter", found.next));
 }
 
+// Lists the oldest open transactions, if there are any.
+function transactionTable(open) {
+  const names = (all) => h("span", { class: "name" }, all.join(", ") || "–");
+  const rows = open.slice(0, PAGE).map((t) => [
+    names([t.id]), names(Object.keys(t.partitions)), names(t.groups ?? []), number(sum(Object.values(t.partitions), (p) => p.length)),
+    [t.age_seconds > t.timeout_seconds && [badge("overdue", "warn"), " "], duration(t.age_seconds)], duration(t.timeout_seconds),
+  ]);
+  return rows.length > 0 && card("Open Kafka transactions", table(["Transactional ID", "Topics", "Groups", ">Partitions", ">Age", ">Timeout"], rows),
+    note(`${number(open.length)} open, oldest first. Readers of committed records wait for them. See `, code("strandline transactions"), "."));
+}
+
+// A server of an older release, behind the same load balancer, lacks the route.
+const openTransactions = (api) => api.json("v1/transactions").catch((error) => (error.body?.code === "no-such-route" ? [] : Promise.reject(error)));
+
 export function cursors(page) {
   const { params } = page;
   const [lags, total, box] = [new LagHistory(), new Series(), h("div")];
@@ -79,5 +93,6 @@ export function cursors(page) {
   return [h("h1", {}, "Cursors"), state,
     card(null, h("div", { class: "toolbar" }, filterField("Filter by cursor or stream", page, "cursors", draw)), box),
     page.once(async () => groupTable(await page.api.json("v1/groups", { limit: PAGE, after: params.groupsAfter }), params), []),
-    !page.limited && page.poll(async () => shardConsumers(await page.api.status()), [])];
+    !page.limited && page.poll(async () => shardConsumers(await page.api.status()), []),
+    !page.limited && page.poll(async () => transactionTable(await openTransactions(page.api)), [])];
 }

@@ -1,0 +1,53 @@
+package check
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
+)
+
+// transactionsOf returns nil if a stream cannot have rows of Kafka transactions.
+func (x *Explainer) transactionsOf(ctx context.Context, stream string) (*txn.View, error) {
+	if topic.PrefixOf(stream) == "" {
+		return nil, nil
+	}
+	if prefix, err := topic.LoadPrefix(ctx, statetable.Of(x.Catalog)); !prefix.Has(stream) {
+		return nil, err
+	}
+	view, err := txn.NewOutcomes(x.Catalog).Refresh(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("look up the Kafka transactions of stream %q: %w", stream, err)
+	}
+	if !view.Used() {
+		return nil, nil
+	}
+	return view, nil
+}
+
+// explainTransaction amends the explanation of a live row, given its attributes.
+func (f *RowFacts) explainTransaction(e *Explanation, attributes []byte) {
+	n := txn.Number(records.TransactionIn(attributes))
+	if n == 0 || f.outcomes == nil || e.Situation != IsLive {
+		return
+	}
+	switch outcome := f.outcomes.Of(n); outcome {
+	case txn.Committed:
+		e.why("its Kafka transaction %d has committed", n)
+	case txn.Open:
+		e.is(IsUncommitted, "its Kafka transaction %d is open, so readers of committed records stop before it", n)
+		if r, ok := f.outcomes.Lanes[n.Lane()].Find(n); ok {
+			e.why("the transactional ID is %q, and it times out at %s", r.ID, r.Deadline.Format(time.RFC3339))
+		}
+		e.next("wait for the transaction to end, or see strandline transactions list")
+	case txn.Aborted, txn.Void:
+		e.is(IsAborted, "its Kafka transaction %d was aborted, so only read_uncommitted consumers see it", n)
+		if outcome == txn.Void {
+			e.why("a database restart, failover or rebuild interrupted the transaction, so the row is not cleaned")
+		}
+	}
+}

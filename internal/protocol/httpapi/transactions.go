@@ -1,0 +1,42 @@
+package httpapi
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/txn"
+)
+
+func (s *server) listTransactions(w http.ResponseWriter, r *http.Request) ([]client.Transaction, error) {
+	open, now, err := s.session(w, r).OpenTransactions(r.Context(), r.URL.Query().Get("id"))
+	out := make([]client.Transaction, len(open))
+	for i := range open {
+		p := &open[i]
+		out[i] = client.Transaction{
+			ID: p.ID, Number: uint64(p.Number), ProducerID: p.ProducerID, Epoch: p.Epoch, Started: p.Started,
+			AgeSeconds: max(now.Sub(p.Started), 0).Seconds(), TimeoutSeconds: p.Timeout.Seconds(), Partitions: map[string][]int32{},
+		}
+		for _, t := range p.Topics {
+			out[i].Partitions[t.Name] = slices.Sorted(maps.Keys(t.After))
+		}
+		for _, group := range p.Groups {
+			out[i].Groups = append(out[i].Groups, string(group))
+		}
+	}
+	return out, err
+}
+
+// abortTransaction requires the number, so that a repeated request cannot abort the ID's next transaction.
+func (s *server) abortTransaction(w http.ResponseWriter, r *http.Request) (done struct{}, _ error) {
+	q := r.URL.Query()
+	n, err := strconv.ParseUint(q.Get("number"), 10, 64)
+	if err != nil || n == 0 || q.Get("id") == "" {
+		return done, fmt.Errorf("%w: set id and number as GET /v1/transactions lists them", broker.ErrInvalid)
+	}
+	return done, s.session(w, r).AbortTransaction(r.Context(), q.Get("id"), txn.Number(n))
+}
