@@ -97,6 +97,7 @@ func (a *app) newClientWith(servers string, caller *callerFlags, patience time.D
 var exitOfCode = map[string]int{
 	"invalid-name": exitUsage, "invalid-request": exitUsage, "not-owner": exitNotOwner,
 	"fenced": exitFenced, "corrupt": exitDamage, "lost": exitDamage, "halted": exitDamage,
+	"open-transaction": exitUnavailable,
 }
 
 // exitOfClient is the exit code of what a client said; false: it did not.

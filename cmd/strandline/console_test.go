@@ -74,6 +74,11 @@ func TestConsoleInBrowser(t *testing.T) {
 	tab.See(name)
 	tab.Until(noMarkup)
 
+	beginTransaction(t, dir, markup)
+	tab.Click("Cursors")
+	tab.See("Open Kafka transactions", markup, "orders")
+	tab.Until(noMarkup)
+
 	mayRead.Store(true)
 	tab.Click("Storage")
 	tab.Click("pack/")

@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -68,7 +67,8 @@ type inspectedRow struct {
 
 func inspectRow(c *segment.Chunk, row segment.Row, outcomes func() *txn.View) inspectedRow {
 	out := inspectedRow{Line: httpapi.LineOf(c.Stream, &coldload.Row{Epoch: c.Epoch, Row: row})}
-	if n := txn.Number(records.TransactionIn(row.Txn)); n != 0 && topic.PrefixOf(c.Stream) != "" {
+	record, _ := topic.FromRow(row)
+	if n := txn.Number(record.Transaction); n != 0 && topic.PrefixOf(c.Stream) != "" {
 		out.Transaction, out.Outcome = n, "unknown"
 		if v := outcomes(); v != nil {
 			out.Outcome = v.Of(n).String()

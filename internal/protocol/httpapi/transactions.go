@@ -7,17 +7,17 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/strandline/strandline/client"
+	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
-func (s *server) listTransactions(w http.ResponseWriter, r *http.Request) ([]client.Transaction, error) {
+func (s *server) listTransactions(w http.ResponseWriter, r *http.Request) ([]sdk.Transaction, error) {
 	open, now, err := s.session(w, r).OpenTransactions(r.Context(), r.URL.Query().Get("id"))
-	out := make([]client.Transaction, len(open))
+	out := make([]sdk.Transaction, len(open))
 	for i := range open {
 		p := &open[i]
-		out[i] = client.Transaction{
+		out[i] = sdk.Transaction{
 			ID: p.ID, Number: uint64(p.Number), ProducerID: p.ProducerID, Epoch: p.Epoch, Started: p.Started,
 			AgeSeconds: max(now.Sub(p.Started), 0).Seconds(), TimeoutSeconds: p.Timeout.Seconds(), Partitions: map[string][]int32{},
 		}
