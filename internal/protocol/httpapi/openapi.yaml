@@ -1448,11 +1448,11 @@ components:
             - no-such-stream
             - no-such-topic
             - no-such-transaction
-            - open-transaction
             - not-acceptable
             - not-owner
             - not-ready
             - nothing-to-explain
+            - open-transaction
             - path-changed
             - poisoned
             - read-only

@@ -80,6 +80,12 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"Status":         {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Status(ctx, StatusQuery{})) }},
 		"OwnShards":      {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.OwnShards()) }},
 		"Explain":        {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Explain(ctx, Question{})) }},
+
+		"AbortTransaction": {SpansStreams, access.Admin, func(s *Session) error { return s.AbortTransaction(ctx, "id", 1) }},
+		"OpenTransactions": {SpansStreams, access.View, func(s *Session) error {
+			_, _, err := s.OpenTransactions(ctx, "")
+			return err
+		}},
 	}
 	// These are checks, or route a request that an operation then checks.
 	helpers := []string{
