@@ -90,6 +90,7 @@ type Auditor struct {
 	cleanedAt time.Time // of the last check of compacted topics; mu
 
 	sessionRecorded atomic.Bool
+	hasTransactions atomic.Bool
 }
 
 // pause is a chain whose settle failed: it is left alone until then.

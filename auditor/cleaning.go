@@ -64,6 +64,9 @@ func (a *Auditor) runClean(ctx context.Context) (int, error) {
 
 func (c *cleanPass) run(ctx context.Context) error {
 	topics, err := c.cleaning.list.Load(ctx, c.state)
+	if c.hasTransactions.Store(c.cleaning.list.Transactions); err == nil {
+		err = c.timeOutTransactions(ctx)
+	}
 	if err == nil {
 		err = c.forgetOtherTopics(ctx, topics)
 	}

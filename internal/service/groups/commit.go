@@ -9,11 +9,13 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 )
 
 // Commit is a request to store offsets. A caller that is not a member has a negative Generation.
@@ -25,6 +27,10 @@ type Commit struct {
 	TopicIDs map[string]topics.UUID
 	// ClassicOnly means that the response cannot report the errors of the consumer protocol.
 	ClassicOnly bool
+	// Transaction is nil for a commit that takes effect at once.
+	Transaction *Transaction
+
+	pending txn.Pending
 }
 
 // CommitOffsets stores offsets in one transaction, and returns an error or nil for each. If the
@@ -46,6 +52,11 @@ func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]e
 	if err != nil || len(t.names) == 0 {
 		return t.results, err
 	}
+	if c.Transaction != nil {
+		if c.pending, err = s.readPending(ctx, name, c.Transaction.Identity); err != nil {
+			return t.results, err
+		}
+	}
 	g, err := s.openGroup(ctx, name, c.Generation < 0)
 	if errors.Is(err, ErrNoGroup) {
 		err = fmt.Errorf("%w: %w", err, group.ErrGeneration)
@@ -56,7 +67,9 @@ func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]e
 	if c.Generation < 0 {
 		s.positions.refuseContinued(name, c.Offsets, &t)
 	}
-	err = journal.BatchUnderLock(ctx, func(batch context.Context) error { return s.storeCommit(ctx, batch, g, &c, &t) })
+	err = journal.BatchUnderLock(ctx, func(batch context.Context) error {
+		return retryRaces(func() error { return s.storeCommit(ctx, batch, g, &c, &t) })
+	})
 	if err == nil && c.Generation < 0 {
 		s.positions.note(name, c.Offsets, &t)
 	}
@@ -84,8 +97,16 @@ func (c *Coordinator) storeCommit(ctx, batch context.Context, g *loadedGroup, co
 	if err != nil {
 		return err
 	}
+	for i, o := range commit.Offsets {
+		if t.results[i] == nil && utf8.RuneCount(o.Metadata) > maxOffsetMetadata {
+			t.results[i] = ErrOffsetMetadata
+		}
+	}
+	if commit.Transaction != nil {
+		return c.storePending(ctx, batch, g, commit, t, stored)
+	}
 	c.startPaging(ctx, g, t, stored)
-	changed, urgent := applyCommit(stored, commit, t.results)
+	changed, urgent := applyCommit(stored, commit, t.results, g.head.Order)
 	if urgent {
 		return c.writeJournaled(batch, g, t, changed)
 	}
@@ -96,13 +117,13 @@ func (c *Coordinator) storeCommit(ctx, batch context.Context, g *loadedGroup, co
 }
 
 // writeJournaled is writeOffsets in the journal's batch.
-func (c *Coordinator) writeJournaled(batch context.Context, g *loadedGroup, t *offsetTargets, changed map[string]groupOffsets) error {
+func (c *Coordinator) writeJournaled(batch context.Context, g *loadedGroup, t *offsetTargets, changed map[string]groupOffsets, more ...catalog.StateChange) error {
 	g.journaled = false // the topics may be new to the group
 	err := c.resumeJournal(batch, g, t)
 	if g.journaled = false; err != nil {
 		return err
 	}
-	return c.writeOffsets(journal.Resumable(batch), g, changed)
+	return c.writeOffsets(journal.Resumable(batch), g, changed, more...)
 }
 
 // resumeJournal completes the failed requests that this one may repeat. That includes the creation
@@ -113,6 +134,10 @@ func (c *Coordinator) resumeJournal(batch context.Context, g *loadedGroup, t *of
 	}
 	found, own := false, topic.CommitKey(g.name, "")
 	err := journal.Resume(batch, c.broker.State(), func(key string) bool {
+		if g.head.Order != 0 && key == groupKey(groupHeadsPrefix, g.name) {
+			found = true
+			return true
+		}
 		name, ok := strings.CutPrefix(key, topic.TopicKeys)
 		if strings.HasPrefix(key, own) {
 			_, name = topic.SplitCommitKey(key)
@@ -125,6 +150,20 @@ func (c *Coordinator) resumeJournal(batch context.Context, g *loadedGroup, t *of
 }
 
 func (c *Commit) check(m *group.Group, now time.Time, t *offsetTargets) error {
+	if c.Transaction != nil && c.Generation < 0 && c.Identity == (group.Identity{}) {
+		return nil // producers before KIP-447 do not name the member
+	}
+	switch err := c.checkMember(m, now, t); {
+	case c.Transaction != nil && errors.Is(err, group.ErrRebalancing):
+		return nil // the partition's next consumer waits for a stable offset
+	case c.Transaction != nil && errors.Is(err, group.ErrStaleEpoch):
+		return group.ErrGeneration
+	default:
+		return err
+	}
+}
+
+func (c *Commit) checkMember(m *group.Group, now time.Time, t *offsetTargets) error {
 	if m.Classic() {
 		return m.CheckCommit(now, c.Identity, c.Generation)
 	}
@@ -141,14 +180,14 @@ func (c *Commit) check(m *group.Group, now time.Time, t *offsetTargets) error {
 }
 
 // applyCommit returns the records that a commit changes, and whether it must be journaled at once.
-func applyCommit(stored map[string]groupOffsets, c *Commit, results []error) (changed map[string]groupOffsets, journalNow bool) {
+func applyCommit(stored map[string]groupOffsets, c *Commit, results []error, lastPending int64) (changed map[string]groupOffsets, journalNow bool) {
 	changed = map[string]groupOffsets{}
 	for i, o := range c.Offsets {
-		if results[i] == nil && utf8.RuneCount(o.Metadata) > maxOffsetMetadata {
-			results[i] = ErrOffsetMetadata
-		}
 		was, known := stored[o.Topic].Partitions[o.Index]
-		if results[i] != nil || known && was.Offset == o.Offset && was.LeaderEpoch == o.LeaderEpoch && slices.Equal(was.Metadata, o.Metadata) {
+		if o.Order, o.Transaction, o.Plain = was.Order, 0, nil; was.Transaction != 0 || lastPending > was.Order {
+			o.Order = max(lastPending, was.Order) + 1
+		}
+		if results[i] != nil || known && was.Order == o.Order && was.Offset == o.Offset && was.LeaderEpoch == o.LeaderEpoch && slices.Equal(was.Metadata, o.Metadata) {
 			continue
 		}
 		journalNow = journalNow || !known || c.Generation < 0 && o.Offset < was.Offset

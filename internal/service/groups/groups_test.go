@@ -646,6 +646,8 @@ type groupOperation struct {
 
 func groupOperations(ctx context.Context, name string) map[string]groupOperation {
 	return map[string]groupOperation{
+		"AuthorizeCommit": {access.Read, func(s *Session) error { return s.AuthorizeCommit(name) }},
+		"Unstable":        {access.View, func(s *Session) error { return sitetest.ErrOf(s.Unstable(ctx, name)) }},
 		"FindCoordinator": {access.View, func(s *Session) error { return sitetest.ErrOf(s.FindCoordinator(ctx, name)) }},
 		"DescribeGroup":   {access.View, func(s *Session) error { return sitetest.ErrOf(s.DescribeGroup(ctx, name)) }},
 		"AllOffsets":      {access.View, func(s *Session) error { return sitetest.ErrOf(s.AllOffsets(ctx, name)) }},

@@ -86,9 +86,9 @@ func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope strin
 }
 
 // writeOffsets stores the changed records of some topics. The turn is held.
-func (c *Coordinator) writeOffsets(ctx context.Context, g *loadedGroup, records map[string]groupOffsets) error {
+func (c *Coordinator) writeOffsets(ctx context.Context, g *loadedGroup, records map[string]groupOffsets, changes ...catalog.StateChange) error {
 	memberless := !g.head.EmptySince.IsZero()
-	if len(records) == 0 && (!memberless || time.Since(g.head.EmptySince) < commitRefresh) {
+	if len(records)+len(changes) == 0 && (!memberless || time.Since(g.head.EmptySince) < commitRefresh) {
 		// Idle consumers repeat their offsets. A write would make the auditor update the journal forever.
 		head, err := c.readHead(ctx, g.name)
 		if errors.Is(err, ErrNoGroup) || err == nil && head.version != g.head.version {
@@ -97,19 +97,22 @@ func (c *Coordinator) writeOffsets(ctx context.Context, g *loadedGroup, records 
 		}
 		return err
 	}
-	var changes []catalog.StateChange
 	total := 0
 	for _, name := range slices.Sorted(maps.Keys(records)) {
-		for _, key := range slices.Sorted(maps.Keys(records[name].changed)) {
-			change := records[name].records[key].Put(key)
+		for _, change := range records[name].changes(g.head.Order != 0) {
 			changes, total = append(changes, change), total+len(change.Value)
 			if len(change.Value) > catalog.MaxStateValue || total > maxCommitBytes || len(changes)+2 > journal.MaxResumable {
 				return fmt.Errorf("group %q, topic %q: %w", g.name, name, ErrCommitSize)
 			}
 		}
 	}
-	before := g.head
-	if g.head.Committed = true; memberless {
+	return c.writeCommit(ctx, g, g.head.Order, changes...)
+}
+
+// writeCommit is writeGroup for offsets, which renew a group without members.
+func (c *Coordinator) writeCommit(ctx context.Context, g *loadedGroup, order int64, changes ...catalog.StateChange) error {
+	before, memberless := g.head, !g.head.EmptySince.IsZero()
+	if g.head.Committed, g.head.Order = true, order; memberless {
 		if g.head.EmptySince = time.Now(); g.usedChanged {
 			changes = append(changes, g.putMembers(group.Snapshot{}))
 		}
@@ -216,7 +219,7 @@ func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []t
 		return nil, err
 	}
 	changed := map[string]groupOffsets{}
-	err = journal.BatchUnderLock(ctx, func(ctx context.Context) error {
+	remove := func(ctx context.Context) error {
 		clear(changed)
 		release, err := g.takeTurn(ctx)
 		if err != nil {
@@ -227,6 +230,14 @@ func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []t
 		consumed, known := members.Subscriptions()
 		if err != nil || !known {
 			return cmp.Or(err, ErrGroupNotEmpty)
+		}
+		deleted := map[topics.Partition]bool{}
+		for i, p := range partitions {
+			deleted[p] = t.results[i] == nil && !consumed[p.Topic]
+		}
+		pending, err := s.dropPending(ctx, g, func(p topics.Partition) bool { return deleted[p] })
+		if err != nil {
+			return err
 		}
 		stored, err := s.liveOffsets(ctx, name, &t)
 		if err != nil {
@@ -241,8 +252,9 @@ func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []t
 				changed[p.Topic] = stored[p.Topic]
 			}
 		}
-		return s.writeJournaled(ctx, g, &t, changed)
-	})
+		return s.writeJournaled(ctx, g, &t, changed, pending...)
+	}
+	err = journal.BatchUnderLock(ctx, func(ctx context.Context) error { return retryRaces(func() error { return remove(ctx) }) })
 	if len(changed) > 0 {
 		err = s.caller.RecordEvent(ctx, "group-offsets-delete", name, fmt.Sprintf("offsets in %d topics deleted", len(changed)), err)
 	}

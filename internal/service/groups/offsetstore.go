@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 )
 
 const (
@@ -24,23 +25,24 @@ const (
 type groupOffsets struct {
 	topic.Commits // of all records together
 
-	key     string // of the main record
-	records map[string]topic.Commits
-	changed map[string]bool // keys of records
-	paged   bool            // commits go to pages
-	updated time.Time
+	key      string // of the main record
+	records  map[string]topic.Commits
+	changed  map[string]bool  // keys of records
+	versions map[string]int64 // also of an earlier topic's records
+	paged    bool             // commits go to pages
+	updated  time.Time
 }
 
 // mergeOffsets takes the main record first. It ignores the records of an earlier topic of that name.
 func mergeOffsets(key, topicID string, stored []catalog.StateRecord) (groupOffsets, error) {
-	o := groupOffsets{key: key, records: map[string]topic.Commits{}, changed: map[string]bool{}}
+	o := groupOffsets{key: key, records: map[string]topic.Commits{}, changed: map[string]bool{}, versions: map[string]int64{}}
 	o.TopicID, o.Partitions = topicID, map[int32]CommittedOffset{}
 	for _, r := range stored {
 		c, ok := topic.DecodeCommits(r.Value)
 		if !ok {
 			return groupOffsets{}, fmt.Errorf("%w: state record %q; upgrade this process, or delete the group", ErrGroupUnreadable, r.Key)
 		}
-		if c.TopicID != topicID {
+		if o.versions[r.Key] = r.Version; c.TopicID != topicID {
 			continue
 		}
 		maps.Copy(o.Partitions, c.Partitions)
@@ -70,6 +72,21 @@ func (o groupOffsets) remove(index int32) {
 			o.changed[key] = true
 		}
 	}
+}
+
+// changes stores the changed records. In a group with transactions, other processes write them too,
+// so the changes are conditional.
+func (o groupOffsets) changes(transactional bool) (all []catalog.StateChange) {
+	for _, key := range slices.Sorted(maps.Keys(o.changed)) {
+		change := o.records[key].Put(key)
+		if transactional {
+			forCuts := change
+			forCuts.Key, change.Expect = txn.OffsetKey(key), o.versions[key]
+			all = append(all, forCuts)
+		}
+		all = append(all, change)
+	}
+	return all
 }
 
 // liveOffsets returns a group's offsets by topic, with one query. Only those of the targets are valid.
@@ -179,7 +196,7 @@ func (c *Coordinator) dropOffsets(ctx context.Context, name string) error {
 		}
 		var changes []catalog.StateChange
 		for _, r := range l.records {
-			changes = append(changes, deleteRecord(r.Key))
+			changes = append(changes, deleteRecord(r.Key), deleteRecord(txn.OffsetKey(r.Key)))
 		}
 		_, err := c.broker.State().UpdateState(ctx, changes...)
 		return true, err

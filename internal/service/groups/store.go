@@ -7,14 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 )
 
 // Each prefix is followed by a group's name in hex.
@@ -44,6 +47,8 @@ type groupHead struct {
 	// EmptySince is when the last member left, or a later commit. It is zero if there are members.
 	EmptySince time.Time `json:"empty_since,omitzero"`
 	Committed  bool      `json:"committed,omitempty"`
+	// Order is that of the last offsets that a transaction sent, or zero if none has.
+	Order int64 `json:"order,omitempty"`
 
 	name    string
 	version int64 // 0 if the group does not exist
@@ -165,6 +170,11 @@ func (c *Coordinator) writeFenced(ctx context.Context, g *loadedGroup, head cata
 	if errors.Is(err, journal.ErrUnchecked) { // nothing was sent
 		return err
 	}
+	if errors.Is(err, catalog.ErrConflict) && slices.ContainsFunc(changes, func(c catalog.StateChange) bool { return c.Expect != catalog.AnyVersion }) {
+		if stored, err := c.readHead(ctx, g.name); err == nil && stored.version == g.head.version {
+			return errRaced
+		}
+	}
 	c.unload(g)
 	if errors.Is(err, catalog.ErrConflict) {
 		return ErrNotCoordinator
@@ -195,6 +205,16 @@ func (c *Coordinator) removeGroup(ctx context.Context, g *loadedGroup, mayRemove
 		return err
 	}
 	defer c.unload(g)
+	err = retryRaces(func() error { // first, so that no transaction adds offsets afterwards
+		changes, err := c.dropPending(ctx, g, func(topics.Partition) bool { return true })
+		if err != nil || changes == nil {
+			return err
+		}
+		return c.writeGroup(ctx, g, changes...)
+	})
+	if err != nil {
+		return err
+	}
 	for {
 		page, err := c.broker.State().ListState(ctx, topic.CommitKey(g.name, ""), "", offsetsPage)
 		if err != nil {
@@ -202,7 +222,7 @@ func (c *Coordinator) removeGroup(ctx context.Context, g *loadedGroup, mayRemove
 		}
 		changes := []catalog.StateChange{deleteRecord(groupKey(groupMembersPrefix, g.name))}
 		for i := range page.Records {
-			changes = append(changes, deleteRecord(page.Records[i].Key))
+			changes = append(changes, deleteRecord(page.Records[i].Key), deleteRecord(txn.OffsetKey(page.Records[i].Key)))
 		}
 		if !page.More {
 			return c.writeFenced(ctx, g, catalog.StateChange{Delete: true}, changes)

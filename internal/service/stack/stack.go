@@ -9,19 +9,22 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/service/transactions"
 )
 
 // Stack is the services of one process.
 type Stack struct {
-	Broker *broker.Broker
-	Topics *topics.Service
-	Groups *groups.Coordinator
+	Broker       *broker.Broker
+	Topics       *topics.Service
+	Groups       *groups.Coordinator
+	Transactions *transactions.Coordinator
 }
 
 // New builds the services on a broker. It starts nothing.
 func New(b *broker.Broker) *Stack {
 	t := topics.New(b)
-	return &Stack{b, t, groups.New(b, t)}
+	g := groups.New(b, t)
+	return &Stack{b, t, g, transactions.New(b, t, g)}
 }
 
 // Run does a writer's background work until ctx ends, and returns nil.
@@ -32,6 +35,7 @@ func (s *Stack) Run(ctx context.Context) error {
 	for ctx.Err() == nil && !s.Topics.Enabled() { // only a writer with a listener coordinates groups
 		_ = wakeup.Sleep(ctx, time.Second) // the loop checks ctx
 	}
+	running.Go(func() { s.Transactions.Run(wakeup.Of(ctx).Start(ctx, "transactions")) })
 	s.Groups.Run(ctx)
 	return nil
 }

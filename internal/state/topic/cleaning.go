@@ -109,6 +109,10 @@ func (p Prefix) LoadCompacted(ctx context.Context, state catalog.StateStore, nam
 
 // CompactedList remembers the compacted topics between calls. The zero value is ready for one goroutine.
 type CompactedList struct {
+	Prefix Prefix
+	// Transactions is whether the deployment has ever had one.
+	Transactions bool
+
 	listed  bool
 	changed string
 	topics  []Compacted
@@ -117,11 +121,13 @@ type CompactedList struct {
 // Load returns the compacted topics by name, as of every earlier change. It makes one query, unless
 // a topic has changed. The caller must not change the result.
 func (l *CompactedList) Load(ctx context.Context, state catalog.StateStore) ([]Compacted, error) {
-	found, err := statetable.GetStates(ctx, state, []string{PrefixKey, ChangedKey})
+	found, err := statetable.GetStates(ctx, state, []string{PrefixKey, ChangedKey, statetable.RebuildTransactions})
 	if err != nil {
 		return nil, fmt.Errorf("list compacted topics: %w", err)
 	}
-	prefix, now := Prefix(found[PrefixKey].Value), CompactedList{listed: true, changed: string(found[ChangedKey].Value)}
+	prefix := Prefix(found[PrefixKey].Value)
+	l.Prefix, l.Transactions = prefix, prefix != "" && found[statetable.RebuildTransactions].Version != 0
+	now := CompactedList{Prefix: prefix, Transactions: l.Transactions, listed: true, changed: string(found[ChangedKey].Value)}
 	if prefix == "" {
 		return nil, nil
 	} else if l.listed && l.changed == now.changed {

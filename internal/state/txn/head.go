@@ -70,6 +70,8 @@ type Head struct {
 	// IDs counts the lane's Producer records.
 	IDs     int             `json:"ids,omitempty"`
 	Session catalog.Session `json:"session,omitempty"`
+	// SessionSince is when the lane first saw that session.
+	SessionSince time.Time `json:"session_since,omitzero"`
 
 	Version int64 `json:"-"` // 0 if it is not stored
 }

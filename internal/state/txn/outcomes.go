@@ -44,6 +44,7 @@ type View struct {
 	Ranges [Lanes][]Range // in order
 
 	read, listed time.Time // when reading it began, and when all ranges were last read
+	expires      time.Time
 	round        uint64
 }
 
@@ -95,12 +96,19 @@ func (v *View) next(ctx context.Context, state catalog.StateStore) (*View, error
 		}
 		next.Ranges[l], changed = slices.Concat(v.Ranges[l][:rangeAt(v.Ranges[l], from)], added), append(changed, l)
 	}
-	if changed != nil { // a failover between the queries could make an abort look like a commit
-		if heads, err = ReadHeads(ctx, state); err == nil && slices.ContainsFunc(changed, func(l Lane) bool { return !heads.Lanes[l].Continues(&next.Lanes[l]) }) {
-			err = fmt.Errorf("%w: %w while the outcomes of transactions were read; retry", catalog.ErrUnavailable, catalog.ErrSessionEnded)
+	if changed != nil {
+		if heads, err = ReadHeads(ctx, state); err != nil {
+			return nil, err
 		}
 	}
-	return next, err
+	for _, l := range changed { // between the queries, an abort may have been lost in a failover, or forgotten
+		if !heads.Lanes[l].Continues(&next.Lanes[l]) {
+			return nil, fmt.Errorf("%w: %w while the outcomes of transactions were read; retry", catalog.ErrUnavailable, catalog.ErrSessionEnded)
+		}
+		next.Lanes[l].Forgotten = heads.Lanes[l].Forgotten
+	}
+	next.expires = time.Now().Add(trustFor)
+	return next, nil
 }
 
 // Outcomes caches a View. It is safe for concurrent use, starts no goroutine, and makes no query until it is asked.
@@ -200,7 +208,7 @@ func (o *Outcomes) Of(ctx context.Context, n Number) (Outcome, error) {
 		return Committed, nil
 	}
 	v := o.Cached()
-	if outcome := v.Of(n); outcome != Open && time.Since(v.read) < trustFor {
+	if outcome := v.Of(n); outcome != Open && time.Now().Before(v.expires) {
 		return outcome, nil
 	}
 	v, err := o.Refresh(ctx)

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -67,6 +68,10 @@ type Producer struct {
 	// Topics and Groups are empty unless the state is Ongoing.
 	Topics []Topic  `json:"topics,omitempty"`
 	Groups [][]byte `json:"groups,omitempty"`
+	// Consumes means that a transaction of this ID has had a group.
+	Consumes bool `json:"consumes,omitempty"`
+	// Session is the one in which the producer last changed the record.
+	Session catalog.Session `json:"session,omitempty"`
 	// Serial and Updated are those of the Update that stored the record.
 	Serial  uint64    `json:"serial"`
 	Updated time.Time `json:"updated"`
@@ -85,7 +90,7 @@ func (p Producer) Check(sender Identity) error {
 	switch {
 	case !p.Exists() || p.ProducerID != sender.ProducerID:
 		return fmt.Errorf("transactional ID %.200q: %w", sender.ID, ErrProducerID)
-	case p.Epoch != sender.Epoch:
+	case p.Epoch != sender.Epoch, p.Epoch == math.MaxInt16:
 		return fmt.Errorf("transactional ID %q: %w", sender.ID, ErrFenced)
 	}
 	return nil

@@ -55,7 +55,7 @@ func ReadUpdate(ctx context.Context, cat Catalog, l Lane) (*Update, error) {
 	}
 	u := NewUpdate(state, heads.Lanes[l], heads.Now)
 	if u.Head.Next == 0 || u.Head.Session != session {
-		u.Head.Session = session
+		u.Head.Session, u.Head.SessionSince = session, u.Now
 		u.Jump(0)
 		for i := range u.Head.Open {
 			u.Head.Open[i].Incomplete = true
@@ -94,6 +94,16 @@ func (u *Update) Add(changes ...catalog.StateChange) {
 
 // Len counts the changes, without the head.
 func (u *Update) Len() int { return len(u.changes) }
+
+// Fits reports whether the catalog accepts a write of this size.
+func (u *Update) Fits() bool {
+	for _, c := range u.changes {
+		if len(c.Value) > catalog.MaxStateValue {
+			return false
+		}
+	}
+	return u.Len() < catalog.MaxPage
+}
 
 // Changes returns the head's change, and then the others in order.
 func (u *Update) Changes() []catalog.StateChange {
@@ -136,11 +146,23 @@ func (u *Update) Forget(n Number) {
 
 // Put stores a transactional ID's record as it is now.
 func (u *Update) Put(p *Producer) {
+	p.Session = u.Head.Session
+	u.putProducer(p)
+}
+
+func (u *Update) putProducer(p *Producer) {
 	if p.Serial == 0 {
 		u.Head.IDs++
 	}
 	p.Serial, p.Updated = u.Head.Serial, u.Now
 	u.Add(put(ProducerKey(p.ID), p, catalog.AnyVersion))
+}
+
+// Delete removes the record of an ID without an open transaction, and zeroes p.
+func (u *Update) Delete(p *Producer) {
+	u.Head.IDs--
+	u.Add(remove(ProducerKey(p.ID)))
+	*p = Producer{}
 }
 
 // Begin opens a transaction. The caller then puts p.
@@ -161,7 +183,19 @@ func (u *Update) Abort(p *Producer) {
 	u.end(p, CompleteAbort)
 }
 
+// Commit ends p's open transaction, unless its offsets have changed since they were read. The caller
+// then puts p, and adds the groups' records.
+func (u *Update) Commit(p *Producer, offsets ...Pending) {
+	u.end(p, CompleteCommit)
+	for _, o := range offsets {
+		u.Add(catalog.StateChange{Key: PendingKey(o.Group, o.ProducerID), Delete: true, Expect: o.Version})
+	}
+}
+
 func (u *Update) end(p *Producer, s State) {
+	for _, key := range p.PendingKeys() {
+		u.Add(remove(key))
+	}
 	u.Head.Open = slices.DeleteFunc(u.Head.Open, func(r Running) bool { return r.Number == p.Number })
 	p.State, p.Topics, p.Groups = s, nil, nil
 }
@@ -169,10 +203,11 @@ func (u *Update) end(p *Producer, s State) {
 // TimeOut aborts p's open transaction, and raises the epoch so that its producer cannot continue
 // unawares. No producer is given the highest epoch, so there is always a next one.
 func (u *Update) TimeOut(p Producer) Producer {
-	u.Abort(&p)
-	previous := p.Identity
-	p.Previous = &previous
+	if p.State == Ongoing {
+		u.Abort(&p)
+	}
+	p.Previous = new(p.Identity)
 	p.Epoch++
-	u.Put(&p)
+	u.putProducer(&p) // keeps Session: a request that a failover lost may have been given this epoch
 	return p
 }

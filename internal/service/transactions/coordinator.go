@@ -1,0 +1,142 @@
+package transactions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unicode/utf8"
+
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/segment"
+)
+
+// The error kinds of the coordinator, in addition to those of package txn.
+var (
+	ErrNotCoordinator = errors.New("this writer does not coordinate the transactional ID; find its coordinator again")
+	ErrID             = errors.New("invalid transactional ID")
+	ErrIDForbidden    = errors.New("the token cannot use the transactional ID")
+	ErrNoID           = errors.New("no such transactional ID")
+	ErrTimeout        = errors.New("transaction.timeout.ms must be positive and at most one hour")
+	ErrNotAttempted   = errors.New("the partition was not added, because another one was refused")
+	ErrOldConnection  = errors.New("the request may belong to an earlier transaction; repeat it on a new connection")
+	ErrTooLarge       = errors.New("the transaction has too many partitions, groups or offsets; abort it, and use smaller ones")
+)
+
+const (
+	// MaxTimeout is the default of Flink's sink.
+	MaxTimeout = time.Hour
+	// IDRetention is how long an unused transactional ID is kept, as in Kafka.
+	IDRetention = 7 * 24 * time.Hour
+
+	// maxIDs is per lane. Flink can use an ID per checkpoint and task.
+	maxIDs = 50_000
+	// These keep a lane's head within catalog.MaxStateValue.
+	maxOpen, maxOpenIDBytes = 1000, 128 << 10
+	// maxGroups is per transaction. Clients use one.
+	maxGroups = 16
+)
+
+// Coordinator serves the lanes of this process's shards. It is safe for concurrent use.
+type Coordinator struct {
+	broker *broker.Broker
+	topics *topics.Service
+	groups *groups.Coordinator
+
+	lanes       [txn.Lanes]lane
+	connections atomic.Uint64
+	used        atomic.Bool // the deployment is known to have transactions
+	enabled     atomic.Bool // see enable
+	enabling    turn
+
+	mu         sync.Mutex
+	bounds     map[boundKey]segment.Pos
+	boundsRead time.Time
+	senders    map[senderKey]sender
+}
+
+// New returns a coordinator. Package stack calls it.
+func New(b *broker.Broker, t *topics.Service, g *groups.Coordinator) *Coordinator {
+	c := &Coordinator{broker: b, topics: t, groups: g, enabling: make(turn, 1), senders: map[senderKey]sender{}}
+	for l := range txn.Lane(txn.Lanes) {
+		c.lanes[l] = lane{id: l, turn: make(turn, 1), known: map[string]*knownID{}}
+	}
+	return c
+}
+
+// Connection is the age of a client's connection.
+type Connection struct {
+	serial   uint64
+	accepted time.Time
+}
+
+// Connect must be called in the order in which connections are accepted.
+func (c *Coordinator) Connect() Connection { return Connection{c.connections.Add(1), time.Now()} }
+
+// Session is one request's view of the transactions.
+type Session struct {
+	*Coordinator
+	caller *broker.Session
+	conn   Connection
+}
+
+// For returns a session with the caller and epoch of a broker session. Only producers need a connection.
+func (c *Coordinator) For(caller *broker.Session, conn Connection) *Session {
+	return &Session{c, caller, conn}
+}
+
+// rights returns those of the first scope that the caller has.
+func (s *Session) rights(scopes ...string) (r access.Rights, err error) {
+	for _, scope := range scopes {
+		if r, err = s.caller.Rights(scope); !errors.Is(err, access.ErrForbidden) {
+			break
+		}
+	}
+	return r, err
+}
+
+// checkID applies the limits for cursor names to a transactional ID.
+func (s *Session) checkID(id string, scopes ...string) (access.Rights, error) {
+	r, err := s.rights(scopes...)
+	if err == nil && !r.Cursors.Has(id) {
+		err = s.caller.RefuseLimited(r, scopes[0], fmt.Sprintf("it is limited to transactional IDs that start with %q; use such an ID, or another token", []string(r.Cursors)))
+	}
+	if err != nil {
+		return r, fmt.Errorf("%w: %w", ErrIDForbidden, err)
+	}
+	if id == "" || len(id) > txn.MaxID || !utf8.ValidString(id) {
+		return r, fmt.Errorf("%w: use 1 to %d bytes of UTF-8", ErrID, txn.MaxID)
+	}
+	return r, nil
+}
+
+// chainOf spreads the lanes evenly over the shards.
+func (c *Coordinator) chainOf(l txn.Lane) segment.Chain {
+	e := c.broker.As(broker.Caller{})
+	return segment.Chain{Epoch: e.Epoch(), Shard: segment.Shard(uint32(l) % max(e.Shards(), 1))}
+}
+
+// coordinates returns the log of the lane's shard, if this process serves it.
+func (c *Coordinator) coordinates(ctx context.Context, l txn.Lane) (log broker.Log, err error) {
+	if log = c.broker.LogOf(c.chainOf(l)); !log.Exists() {
+		err = ErrNotCoordinator
+	} else if _, _, err = log.Span(ctx); broker.Moved(err) || broker.LogStopped(err) {
+		err = ErrNotCoordinator
+	}
+	return log, err
+}
+
+// FindCoordinator returns the listener that serves a transactional ID. InitProducer reports an invalid one.
+func (s *Session) FindCoordinator(ctx context.Context, id string) (topic.Endpoint, error) {
+	if _, err := s.checkID(id, access.Append, access.View); err != nil && !errors.Is(err, ErrID) {
+		return topic.Endpoint{}, err
+	}
+	return s.topics.LeaderOf(ctx, s.chainOf(txn.LaneOf(id)))
+}

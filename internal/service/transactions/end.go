@@ -1,0 +1,65 @@
+package transactions
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/txn"
+)
+
+// End commits or aborts the producer's transaction. Repeating it succeeds until the next one begins.
+func (s *Session) End(ctx context.Context, from txn.Identity, commit bool) error {
+	rights, err := s.checkID(from.ID, access.Append)
+	if err != nil {
+		return err
+	}
+	r := &request{id: from.ID, commits: commit, apply: func(b *batch, p *txn.Producer) error {
+		switch err := p.Check(from); {
+		case err != nil:
+			return err
+		case commit && p.Consumes && b.inDoubt(p): // without offsets it must succeed, because Flink relies on that
+			return b.fence(p)
+		case p.State == txn.CompleteCommit && commit, p.State == txn.CompleteAbort && !commit:
+			return nil
+		case p.State != txn.Ongoing:
+			return fmt.Errorf("%w: transactional ID %q is in state %s", txn.ErrState, p.ID, p.State)
+		case b.lane.predates(s.conn, p):
+			return ErrOldConnection
+		}
+		if err := s.checkCovers(rights, *p); err != nil {
+			return err
+		}
+		if commit {
+			return b.commit(p)
+		}
+		b.Abort(p)
+		b.Put(p)
+		return nil
+	}}
+	return s.submit(ctx, r)
+}
+
+// predates reports whether a connection could deliver the delayed end of an earlier transaction (KAFKA-17754).
+func (l *lane) predates(conn Connection, p *txn.Producer) bool {
+	if k := l.known[p.ID]; k != nil && k.number == p.Number {
+		return conn.serial < k.newest
+	}
+	return l.clock(conn.accepted).Before(p.Started) // another coordinator began it
+}
+
+func (b *batch) commit(p *txn.Producer) error {
+	running, _ := b.Head.Find(p.Number)
+	var offsets []txn.Pending
+	for _, key := range p.PendingKeys() {
+		pending, ok := b.pending[key]
+		if !ok || running.Incomplete && pending.Topics == nil {
+			return b.fence(p)
+		}
+		offsets = append(offsets, pending)
+	}
+	b.Commit(p, offsets...)
+	b.Put(p)
+	b.committed = append(b.committed, offsets...)
+	return nil
+}

@@ -1,0 +1,113 @@
+package transactions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/txn"
+)
+
+// InitProducer aborts an ID's open transaction, fences its producer, and returns the next identity. A new
+// producer sends -1 as its producer ID and epoch. One that sends its own (KIP-360) must not be fenced.
+func (s *Session) InitProducer(ctx context.Context, from txn.Identity, timeout time.Duration) (txn.Identity, error) {
+	rights, err := s.checkID(from.ID, access.Append)
+	switch {
+	case err != nil:
+	case (from.ProducerID == -1) != (from.Epoch == -1):
+		err = fmt.Errorf("%w: send both a producer ID and an epoch, or neither", ErrID)
+	case timeout <= 0 || timeout > MaxTimeout:
+		err = ErrTimeout
+	default:
+		err = s.enable(ctx, txn.LaneOf(from.ID))
+	}
+	if err != nil {
+		return txn.Identity{}, err
+	}
+	var next txn.Identity
+	err = s.submit(ctx, &request{id: from.ID, apply: func(b *batch, p *txn.Producer) error {
+		switch previous := p.Previous != nil && *p.Previous == from; {
+		case !p.Exists() && b.Head.IDs >= maxIDs:
+			return fmt.Errorf("%w: about %d transactional IDs were used in the last 7 days; reuse them", broker.ErrBusy, maxIDs*txn.Lanes)
+		case previous && p.Epoch < math.MaxInt16:
+			if next = p.Identity; p.State == txn.CompleteAbort || p.State != txn.Ongoing && p.Session != b.Head.Session {
+				p.State, p.Started, p.Timeout = txn.Empty, time.Time{}, timeout
+				b.Put(p)
+			}
+			return nil
+		case p.Exists() && !previous && from.Epoch != -1 && from != p.Identity:
+			return fmt.Errorf("transactional ID %q: %w", from.ID, txn.ErrFenced)
+		}
+		if err := s.checkCovers(rights, *p); err != nil {
+			return err
+		}
+		s.nextEpoch(b, p, from)
+		p.Timeout, next = timeout, p.Identity
+		b.Put(p)
+		return nil
+	}})
+	if err != nil {
+		return txn.Identity{}, err
+	}
+	return next, nil
+}
+
+func (c *Coordinator) nextEpoch(b *batch, p *txn.Producer, from txn.Identity) {
+	if p.State == txn.Ongoing {
+		if b.Abort(p); from.Epoch == -1 {
+			p.Epoch++ // as in Kafka
+		}
+	}
+	if p.Exists() && p.Epoch < math.MaxInt16-1 {
+		p.Epoch++
+	} else {
+		p.Identity = txn.Identity{ID: from.ID, ProducerID: int64(xxhash.Sum64String(c.broker.Options().NewID()) >> 1)}
+	}
+	p.State, p.Started, p.Previous = txn.Empty, time.Time{}, nil
+	if from.Epoch != -1 {
+		p.Previous = &from
+	}
+}
+
+// enable excludes release 0.3.0, which would return aborted rows, and records that in the bucket.
+func (c *Coordinator) enable(ctx context.Context, l txn.Lane) error {
+	if _, err := c.coordinates(ctx, l); err != nil || c.enabled.Load() {
+		return err
+	}
+	return c.enabling.with(ctx, func() error {
+		if c.enabled.Load() {
+			return nil
+		}
+		if err := journal.Batch(ctx, c.markUsed); err != nil {
+			return fmt.Errorf("enable transactions: %w", err)
+		}
+		c.enabled.Store(true)
+		return nil
+	})
+}
+
+func (c *Coordinator) markUsed(ctx context.Context) error {
+	state := c.broker.State()
+	if _, err := state.GetState(ctx, statetable.RebuildTransactions); err == nil {
+		return journal.Resume(ctx, state, func(key string) bool {
+			return key == statetable.RebuildTransactions || key == statetable.RebuildAfter03
+		})
+	} else if !errors.Is(err, catalog.ErrNotFound) {
+		return err
+	}
+	ctx = journal.Resumable(ctx)
+	if err := c.broker.Parts().Streams.Exclude03(ctx); err != nil {
+		return err
+	}
+	_, err := state.UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildTransactions, Value: []byte("true"), Expect: catalog.AnyVersion})
+	return err
+}

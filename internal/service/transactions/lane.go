@@ -1,0 +1,294 @@
+package transactions
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/state/txn"
+)
+
+const (
+	// maxBatch is how many requests share a write.
+	maxBatch = 100
+	// writeTime limits a write, which continues for the others if the client that began it disconnects.
+	writeTime = 15 * time.Second
+)
+
+// turn is a lock that is held during I/O.
+type turn chan struct{}
+
+func (t turn) with(ctx context.Context, f func() error) error {
+	select {
+	case t <- struct{}{}:
+		defer func() { <-t }()
+		wakeup.Yield(ctx)
+		return f()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// lane caches a lane's records. No response rests on the cache unless a conditional write confirms it.
+type lane struct {
+	id txn.Lane
+
+	mu    sync.Mutex
+	queue []*request
+
+	turn    turn // guards the rest
+	log     broker.Log
+	head    txn.Head
+	now, at time.Time // the catalog's clock, and ours at that moment
+	known   map[string]*knownID
+}
+
+// knownID is what this process has last seen of a transactional ID.
+type knownID struct {
+	txn.Producer
+	current bool // as of lane.head
+	vouched bool // the record was not in doubt
+	// newest is the newest connection that has added to the transaction with that number.
+	newest uint64
+	number txn.Number
+}
+
+// request is a change of one transactional ID. If apply fails, it has left the batch consistent. It may
+// be called again, and must not modify the slices and maps that p came with.
+type request struct {
+	id      string
+	commits bool
+	apply   func(b *batch, p *txn.Producer) error
+
+	done chan struct{} // closed once the results are set
+	head txn.Head
+	err  error
+}
+
+// batch is one attempt to write requests.
+type batch struct {
+	*txn.Update
+	lane      *lane
+	producers map[string]*txn.Producer
+	pending   map[string]txn.Pending // by key, for the requests that commit
+	committed []txn.Pending
+	timedOut  []txn.Producer
+}
+
+// submit returns once the request has been written, by this goroutine or another.
+func (c *Coordinator) submit(ctx context.Context, r *request) error {
+	l := &c.lanes[txn.LaneOf(r.id)]
+	r.done = make(chan struct{})
+	l.mu.Lock()
+	l.queue = append(l.queue, r)
+	l.mu.Unlock()
+	for !wakeup.Closed(r.done) {
+		select {
+		case <-r.done:
+			wakeup.Yield(ctx)
+		case l.turn <- struct{}{}:
+			wakeup.Yield(ctx)
+			if !wakeup.Closed(r.done) {
+				c.serve(ctx, l, l.take())
+			}
+			<-l.turn
+		case <-ctx.Done():
+			l.mu.Lock()
+			l.queue = slices.DeleteFunc(l.queue, func(other *request) bool { return other == r })
+			l.mu.Unlock()
+			return context.Cause(ctx)
+		}
+	}
+	return r.err
+}
+
+// take dequeues at most one request of each ID.
+func (l *lane) take() (taken []*request) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var rest []*request
+	for _, r := range l.queue {
+		if len(taken) == maxBatch || slices.ContainsFunc(taken, func(other *request) bool { return other.id == r.id }) {
+			rest = append(rest, r)
+		} else {
+			taken = append(taken, r)
+		}
+	}
+	l.queue = rest
+	return taken
+}
+
+// serve sets the results of requests. The turn is held.
+func (c *Coordinator) serve(ctx context.Context, l *lane, requests []*request) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTime)
+	defer cancel()
+	err := c.write(ctx, l, requests)
+	oneAtFault := len(requests) > 1 && broker.IsAny(err, ErrTooLarge, txn.ErrUnreadable, groups.ErrGroupUnreadable)
+	for _, r := range requests {
+		if oneAtFault {
+			err = c.write(ctx, l, []*request{r})
+		}
+		if r.head = l.head; err != nil {
+			r.err = err
+		}
+		close(r.done)
+	}
+}
+
+// write applies requests until the catalog confirms the result. After an error with an unknown outcome, the
+// next write expects the same version of the head, so only one of the two takes effect. The turn is held.
+func (c *Coordinator) write(ctx context.Context, l *lane, requests []*request) error {
+	log, err := c.coordinates(ctx, l.id)
+	if err != nil {
+		return err
+	}
+	cached := l.log == log
+	for try := range txn.MaxConflicts {
+		b := &batch{Update: txn.NewUpdate(c.broker.State(), l.head, l.clock(time.Now())), lane: l}
+		if !cached {
+			if b.Update, err = c.load(ctx, l, log); txn.Outdated(err) {
+				continue
+			} else if err != nil {
+				return err
+			}
+		}
+		if err = c.apply(ctx, b, requests); err == nil && b.Len() > 0 {
+			err = b.Write(ctx)
+		} else if err == nil && cached {
+			cached = false
+			continue
+		} else {
+			b.Head.Serial-- // nothing was written
+		}
+		if err == nil {
+			c.remember(ctx, b, log)
+		}
+		if !txn.Outdated(err) {
+			return err
+		}
+		// With offsets, the conflict is more likely with another lane's commit for the same group.
+		cached = l.log == log && b.committed != nil && try%4 != 3
+	}
+	return fmt.Errorf("%w: other processes keep changing the same transactions or offsets; retry", broker.ErrBusy)
+}
+
+// clock converts a time to the catalog's clock.
+func (l *lane) clock(t time.Time) time.Time { return l.now.Add(t.Sub(l.at)) }
+
+// load starts an update from the stored head.
+func (c *Coordinator) load(ctx context.Context, l *lane, log broker.Log) (*txn.Update, error) {
+	u, err := txn.ReadUpdate(ctx, c.broker.Catalog(), l.id)
+	if err != nil {
+		return nil, err
+	}
+	l.now, l.at = u.Now, time.Now()
+	// A replaced owner must not apply a delayed request to a transaction that its successor has begun.
+	row, err := c.broker.Catalog().Chain(ctx, log.Chain())
+	switch {
+	case err != nil:
+		return nil, err
+	case row.Closed || row.Term != log.Term():
+		return nil, ErrNotCoordinator
+	case u.Head.Version == 0 && !c.enabled.Load():
+		return nil, txn.ErrProducerID
+	}
+	if u.Head.Version != l.head.Version || !u.Head.Continues(&l.head) {
+		l.log = broker.Log{}
+		for _, k := range l.known {
+			k.current = false
+		}
+	}
+	// SQLite's session does not show that a backup was restored while this process was stopped.
+	if l.head.Next == 0 && u.Len() == 0 && u.Head.IDs > 0 && !c.broker.Mirrors(ctx) {
+		u.Jump(0)
+	}
+	return u, nil
+}
+
+func (c *Coordinator) apply(ctx context.Context, b *batch, requests []*request) (err error) {
+	var ids, keys []string
+	for _, r := range requests {
+		ids = append(ids, r.id)
+	}
+	late := b.Head.Overdue(b.Now) // a sweep could keep losing against the writes of a busy lane
+	for _, r := range late {
+		ids = append(ids, r.ID)
+	}
+	if err := b.readProducers(ctx, c.broker.State(), ids); err != nil {
+		return err
+	}
+	for _, r := range late {
+		if p := b.producers[r.ID]; p.State == txn.Ongoing {
+			b.timedOut = append(b.timedOut, *p)
+			*p = b.TimeOut(*p)
+		}
+	}
+	for _, r := range requests {
+		if r.commits {
+			keys = append(keys, b.producers[r.id].PendingKeys()...)
+		}
+	}
+	if b.pending, err = txn.ReadPending(ctx, c.broker.State(), keys...); err != nil {
+		return err
+	}
+	for _, r := range requests {
+		r.err = r.apply(b, b.producers[r.id])
+	}
+	offsets, err := groups.ApplyPending(ctx, c.broker.State(), b.committed)
+	if b.Add(offsets...); !b.Fits() {
+		return ErrTooLarge
+	}
+	return err
+}
+
+func (b *batch) readProducers(ctx context.Context, state catalog.StateStore, ids []string) error {
+	known := b.lane.known
+	missing := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return known[id] != nil && known[id].current })
+	stored, err := txn.ReadProducers(ctx, state, missing...)
+	if err != nil {
+		return err
+	}
+	b.producers = map[string]*txn.Producer{}
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		p, k := stored[id], known[id]
+		switch b.producers[id] = &p; {
+		case k != nil && k.current:
+			p = k.Producer
+		case k != nil && p.Exists() && p.Serial < k.Serial:
+			b.fenceLost(&p, k.Identity)
+		}
+	}
+	return nil
+}
+
+func (l *lane) entry(id string) *knownID {
+	if l.known[id] == nil {
+		l.known[id] = &knownID{}
+	}
+	return l.known[id]
+}
+
+// remember caches a batch that the catalog has confirmed.
+func (c *Coordinator) remember(ctx context.Context, b *batch, log broker.Log) {
+	l := b.lane
+	if !b.Head.Continues(&l.head) || slices.ContainsFunc(l.head.Open, func(r txn.Running) bool { return b.Head.Ended(r.Number) }) {
+		c.broker.Outcomes().Wake()
+	}
+	l.log, l.head, l.now, l.at = log, b.Head, b.Now, time.Now()
+	for id, p := range b.producers {
+		if k := l.entry(id); p.Exists() {
+			k.vouched = !b.inDoubt(p)
+			k.Producer, k.current = *p, true
+		} else {
+			delete(l.known, id)
+		}
+	}
+	c.used.Store(true)
+	txn.LogTimeouts(ctx, c.broker.Options().Logger, b.timedOut)
+}

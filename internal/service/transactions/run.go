@@ -1,0 +1,122 @@
+package transactions
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/txn"
+)
+
+const (
+	// sweepEvery is the precision of timeouts.
+	sweepEvery = time.Second
+	// expireEvery is how often idle IDs are dropped from memory and expired ones from the catalog.
+	expireEvery = time.Hour
+)
+
+// Run applies timeouts in all lanes and deletes expired IDs in its own, until ctx ends. In a deployment
+// without transactions it makes one query whenever this process has taken shards.
+func (c *Coordinator) Run(ctx context.Context) {
+	var resumed [txn.Lanes]broker.Log
+	expireAt, failing := time.Now().Add(expireEvery/6), false
+	for wakeup.Sleep(ctx, max(sweepEvery, c.broker.Options().MinPoll)) == nil {
+		err := c.resume(ctx, &resumed)
+		if c.used.Load() || c.broker.Outcomes().Cached().Used() {
+			aborted, failed := txn.Sweep(ctx, c.broker.Catalog())
+			txn.LogTimeouts(ctx, c.broker.Options().Logger, aborted)
+			err = errors.Join(err, failed)
+		}
+		if time.Now().After(expireAt) {
+			err, expireAt = errors.Join(err, c.expire(ctx)), time.Now().Add(expireEvery)
+		}
+		if err != nil && !failing && ctx.Err() == nil {
+			c.broker.Options().Logger.WarnContext(ctx, "could not check for expired transactions; retrying", "err", err)
+		}
+		failing = err != nil
+	}
+}
+
+// resume loads the lanes that this process has taken, if they are in use.
+func (c *Coordinator) resume(ctx context.Context, resumed *[txn.Lanes]broker.Log) (err error) {
+	var heads *txn.Heads
+	for i := range c.lanes {
+		l := &c.lanes[i]
+		log := c.broker.LogOf(c.chainOf(l.id))
+		if !log.Exists() || log == resumed[i] {
+			continue
+		}
+		if heads == nil {
+			if heads, err = txn.ReadHeads(ctx, c.broker.State()); err != nil {
+				return err
+			}
+			c.used.CompareAndSwap(false, heads.Used())
+		}
+		if heads.Lanes[i].IDs > 0 {
+			if err := c.writeOwn(ctx, l, nil); err != nil {
+				return err
+			}
+		}
+		resumed[i] = log
+	}
+	return nil
+}
+
+// writeOwn leaves the work to the next coordinator if the lane has moved.
+func (c *Coordinator) writeOwn(ctx context.Context, l *lane, requests []*request) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTime)
+	defer cancel()
+	if err := l.turn.with(ctx, func() error { return c.write(ctx, l, requests) }); !errors.Is(err, ErrNotCoordinator) {
+		return err
+	}
+	return nil
+}
+
+func (c *Coordinator) expire(ctx context.Context) (failures error) {
+	c.mu.Lock()
+	maps.DeleteFunc(c.senders, func(_ senderKey, s sender) bool { return time.Since(s.at) > MaxTimeout })
+	c.mu.Unlock()
+	for i := 0; i < txn.Lanes && c.used.Load(); i++ {
+		failures = errors.Join(failures, c.expireLane(ctx, &c.lanes[i]))
+	}
+	return failures
+}
+
+func (c *Coordinator) expireLane(ctx context.Context, l *lane) error {
+	var now time.Time
+	var ids int
+	err := l.turn.with(ctx, func() error {
+		now, ids = l.clock(time.Now()), l.head.IDs
+		maps.DeleteFunc(l.known, func(_ string, k *knownID) bool { return now.Sub(k.Updated) > MaxTimeout })
+		return nil
+	})
+	if err != nil || ids == 0 || !c.broker.Owns(c.chainOf(l.id)) {
+		return err
+	}
+	expired := func(p *txn.Producer) bool {
+		return p.Exists() && p.State != txn.Ongoing && now.Sub(p.Updated) > IDRetention
+	}
+	remove := func(b *batch, p *txn.Producer) error {
+		if expired(p) {
+			b.Delete(p)
+		}
+		return nil
+	}
+	var requests []*request
+	err = txn.EachProducer(ctx, c.broker.State(), l.id, func(p txn.Producer) error {
+		if expired(&p) {
+			requests = append(requests, &request{id: p.ID, apply: remove})
+		}
+		return nil
+	})
+	for page := range slices.Chunk(requests, maxBatch) {
+		if err == nil {
+			err = c.writeOwn(ctx, l, page)
+		}
+	}
+	return err
+}
