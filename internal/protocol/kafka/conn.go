@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/transactions"
 )
 
 // lingerTime is how long a closing connection discards input. Closing a socket with unread input
@@ -30,6 +31,7 @@ type conn struct {
 	stream net.Conn // the socket, or TLS over it
 	in     *bufio.Reader
 	host   string // the client's IP address
+	age    transactions.Connection
 
 	// reading ends when no more requests will be read. Handlers that are only waiting end with it.
 	reading     context.Context
@@ -77,8 +79,8 @@ func malformed(format string, args ...any) error {
 	return &closeError{closedMalformed, fmt.Errorf(format, args...)}
 }
 
-func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn) {
-	c := &conn{server: s, socket: socket, stream: socket, tail: make(chan step, 1)}
+func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn, age transactions.Connection) {
+	c := &conn{server: s, socket: socket, stream: socket, age: age, tail: make(chan step, 1)}
 	c.host, _, _ = net.SplitHostPort(socket.RemoteAddr().String())
 	c.sasl.authenticated = s.opts.Tokens == nil
 	c.reading, c.stopReading = context.WithCancelCause(stopping)

@@ -38,7 +38,7 @@ func TestMalformedRequests(t *testing.T) {
 		"large Produce":   []byte("\x7f\x00\x00\x00\x00\x00"),
 		"large Metadata":  []byte("\x00\x20\x00\x00\x00\x03"),
 		"short header":    sized("\x00\x03\x00"),
-		"unknown key":     frameOf(&kmsg.EndTxnRequest{}, 1),
+		"unknown key":     frameOf(&kmsg.WriteTxnMarkersRequest{}, 1),
 		"newer version":   frameOf(&kmsg.MetadataRequest{Version: 14}, 1),
 		"array length":    sized("\x00\x03\x00\x01\x00\x00\x00\x01\x00\x00\x7f\xff\xff\xff"),
 		"many elements":   frameOf(&kmsg.DeleteTopicsRequest{TopicNames: make([]string, maxElements+1)}, 1),

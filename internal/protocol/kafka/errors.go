@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/service/transactions"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/localtier"
@@ -143,10 +144,12 @@ func metadataCode(err error) int16 {
 	return codeLeaderNotAvailable
 }
 
-var groupCodes = []struct {
+type kindCode struct {
 	kind error
 	code int16
-}{
+}
+
+var groupCodes = []kindCode{
 	{group.ErrRebalancing, codeRebalanceInProgress},
 	{group.ErrMemberIDRequired, codeMemberIDRequired},
 	{group.ErrUnknownMember, codeUnknownMemberID},
@@ -197,12 +200,19 @@ func groupCode(err error) int16 {
 	return codeCoordinatorNotAvailable
 }
 
-// offsetCode returns the code for the partition at an index of a request, given the error of the
-// whole request and those of its partitions.
+// offsetCode is partitionCode for a group request.
 func offsetCode(err error, results []error, i int) int16 {
+	return partitionCode(groupCode(err), results, i)
+}
+
+// partitionCode returns the code for the partition at an index of a request, given the code of the
+// whole request and the errors of its partitions.
+func partitionCode(whole int16, results []error, i int) int16 {
 	switch {
 	case i >= len(results) || results[i] == nil:
-		return groupCode(err)
+		return whole
+	case errors.Is(results[i], transactions.ErrNotAttempted):
+		return codeOperationNotAttempted
 	case errors.Is(results[i], access.ErrForbidden):
 		return codeTopicAuthorizationFailed
 	}

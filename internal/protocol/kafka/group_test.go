@@ -126,11 +126,3 @@ func TestGroupRequests(t *testing.T) {
 		})
 	}
 }
-
-func TestTransactionsHaveNoCoordinator(t *testing.T) {
-	t.Parallel()
-	resp := roundTrip[*kmsg.FindCoordinatorResponse](startServer(t, testOptions{}).dial(t), &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorType: 1})
-	if resp.ErrorCode != codeTransactionalIDAuthorizationFailed || !strings.Contains(*resp.ErrorMessage, "transactional.id") {
-		t.Errorf("%+v", resp)
-	}
-}

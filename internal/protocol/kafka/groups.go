@@ -38,9 +38,12 @@ func (c *call) coordinatorOf(ctx context.Context, keyType int8, key string) kmsg
 			out.NodeID, out.Host, out.Port = at.ID, at.Host, at.Port
 		}
 	case transactionKey:
-		out.ErrorCode, out.ErrorMessage = c.refuseTransactions(), errorMessage(errTransactions)
+		at, err := c.transactions().FindCoordinator(ctx, key)
+		if out.ErrorCode, out.ErrorMessage = transactionCode(err), errorMessage(err); err == nil {
+			out.NodeID, out.Host, out.Port = at.ID, at.Host, at.Port
+		}
 	default:
-		out.ErrorCode, out.ErrorMessage = codeInvalidRequest, new("only consumer groups have a coordinator; share groups are not supported")
+		out.ErrorCode, out.ErrorMessage = codeInvalidRequest, new("only consumer groups and transactions have a coordinator; share groups are not supported")
 	}
 	return out
 }

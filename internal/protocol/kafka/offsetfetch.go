@@ -24,7 +24,7 @@ func (c *call) offsetFetch(ctx context.Context, req *kmsg.OffsetFetchRequest) *k
 		if req.Version < 9 {
 			g.MemberEpoch = -1
 		}
-		fetched, err := c.fetchGroupOffsets(ctx, &g, req.Version >= 10)
+		fetched, err := c.fetchGroupOffsets(ctx, &g, req)
 		resp.Groups = append(resp.Groups, kmsg.OffsetFetchResponseGroup{Group: g.Group, Topics: fetched, ErrorCode: groupCode(err)})
 	}
 	return resp
@@ -39,7 +39,7 @@ func (c *call) offsetFetchSingle(ctx context.Context, req *kmsg.OffsetFetchReque
 	for _, t := range req.Topics {
 		g.Topics = append(g.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
 	}
-	fetched, err := c.fetchGroupOffsets(ctx, &g, false)
+	fetched, err := c.fetchGroupOffsets(ctx, &g, req)
 	// Some clients read only the partitions' codes, and would take a missing partition for one
 	// without an offset. Version 1 has no other code.
 	for i := 0; err != nil && i < len(g.Topics); i++ {
@@ -60,20 +60,27 @@ func (c *call) offsetFetchSingle(ctx context.Context, req *kmsg.OffsetFetchReque
 	return resp
 }
 
-func (c *call) fetchGroupOffsets(ctx context.Context, g *kmsg.OffsetFetchRequestGroup, byID bool) ([]fetchedTopic, error) {
+func (c *call) fetchGroupOffsets(ctx context.Context, g *kmsg.OffsetFetchRequestGroup, req *kmsg.OffsetFetchRequest) ([]fetchedTopic, error) {
+	byID := req.Version >= 10
 	for i := range g.Topics {
 		g.Topics[i].Partitions = distinct(g.Topics[i].Partitions, itself)
 	}
-	fetched, err := withOffsets(ctx, c, func(ctx context.Context, s offsetSession) ([]fetchedTopic, error) {
+	fetched, err := withOffsets(ctx, c, func(ctx context.Context, s offsetSession) (_ []fetchedTopic, err error) {
 		if g.MemberID != nil || g.MemberEpoch >= 0 {
 			if err := s.groups.CheckMember(ctx, g.Group, nullAsEmpty(g.MemberID), g.MemberEpoch); err != nil {
 				return nil, err
 			}
 		}
-		if g.Topics == nil {
-			return s.fetchAll(ctx, g.Group, byID)
+		var unstable pendingOffsets
+		if req.RequireStable {
+			if unstable, err = s.groups.Unstable(ctx, g.Group); err != nil {
+				return nil, err
+			}
 		}
-		return s.fetchNamed(ctx, g, byID)
+		if g.Topics == nil {
+			return s.fetchAll(ctx, g.Group, byID, unstable)
+		}
+		return s.fetchNamed(ctx, g, byID, unstable)
 	})
 	elements, contents := 0, 0
 	for _, t := range fetched {
@@ -87,11 +94,17 @@ func (c *call) fetchGroupOffsets(ctx context.Context, g *kmsg.OffsetFetchRequest
 	return fetched, nil
 }
 
-func offsetOf(o *groups.PartitionOffset, code int16) fetchedOffset {
+// pendingOffsets has the partitions whose offset an open transaction may still change.
+type pendingOffsets map[topics.Partition]bool
+
+func offsetOf(o *groups.PartitionOffset, code int16, unstable pendingOffsets) fetchedOffset {
+	if code == codeNone && unstable[o.Partition] {
+		return fetchedOffset{Partition: o.Index, Offset: -1, LeaderEpoch: -1, Metadata: new(""), ErrorCode: codeUnstableOffsetCommit}
+	}
 	return fetchedOffset{Partition: o.Index, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: new(string(o.Metadata)), ErrorCode: code}
 }
 
-func (s offsetSession) fetchAll(ctx context.Context, name string, byID bool) (out []fetchedTopic, err error) {
+func (s offsetSession) fetchAll(ctx context.Context, name string, byID bool, unstable pendingOffsets) (out []fetchedTopic, err error) {
 	// The IDs are read first, so that no offset of a deleted topic gets the ID of its successor.
 	directory := &topics.Directory{}
 	if byID {
@@ -105,12 +118,12 @@ func (s offsetSession) fetchAll(ctx context.Context, name string, byID bool) (ou
 			out = append(out, fetchedTopic{Topic: o.Topic, TopicID: directory.ByName[o.Topic].UUID()})
 		}
 		t := &out[len(out)-1]
-		t.Partitions = append(t.Partitions, offsetOf(&o, codeNone))
+		t.Partitions = append(t.Partitions, offsetOf(&o, codeNone, unstable))
 	}
 	return out, err
 }
 
-func (s offsetSession) fetchNamed(ctx context.Context, g *kmsg.OffsetFetchRequestGroup, byID bool) (out []fetchedTopic, err error) {
+func (s offsetSession) fetchNamed(ctx context.Context, g *kmsg.OffsetFetchRequestGroup, byID bool, unstable pendingOffsets) (out []fetchedTopic, err error) {
 	var wanted []topics.Partition
 	ids := map[string]topics.UUID{}
 	for _, t := range g.Topics {
@@ -132,7 +145,7 @@ func (s offsetSession) fetchNamed(ctx context.Context, g *kmsg.OffsetFetchReques
 		fetched := fetchedTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for range t.Partitions {
 			if _, ok := encoded[wanted[i]]; !ok {
-				encoded[wanted[i]] = offsetOf(&offsets[i], offsetCode(nil, results, i))
+				encoded[wanted[i]] = offsetOf(&offsets[i], offsetCode(nil, results, i), unstable)
 			}
 			fetched.Partitions = append(fetched.Partitions, encoded[wanted[i]])
 			i++

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -267,25 +266,3 @@ func (s *Server) awaitBatch(ctx context.Context, topicName string, p *producedPa
 
 // errTransactions has the one code that every client treats as a fatal error of its transactional ID.
 var errTransactions = refuse(codeTransactionalIDAuthorizationFailed, "transactions are not supported; remove transactional.id from the producer's settings")
-
-// refuseTransactions logs the reason, because most clients show only the code.
-func (c *call) refuseTransactions() int16 {
-	c.conn.server.warn("refused a Kafka producer", "from", c.conn.host, "error", errTransactions)
-	return errorCode(errTransactions)
-}
-
-// initProducerID stores nothing. A producer that asks for a higher epoch gets a new ID, as in Kafka.
-func (c *call) initProducerID(_ context.Context, req *kmsg.InitProducerIDRequest) *kmsg.InitProducerIDResponse {
-	resp := kmsg.NewPtrInitProducerIDResponse()
-	resp.ProducerID, resp.ProducerEpoch = -1, -1
-	if req.TransactionalID != nil && *req.TransactionalID != "" {
-		resp.ErrorCode = c.refuseTransactions()
-	} else if _, err := c.session.Rights(access.Append); err != nil {
-		resp.ErrorCode = codeClusterAuthorizationFailed
-	} else if req.Version >= 5 && (req.TransactionalID != nil || (req.ProducerID == -1) != (req.ProducerEpoch == -1)) {
-		resp.ErrorCode = codeInvalidRequest // release 0.3.0 accepted these in the earlier versions
-	} else {
-		resp.ProducerID, resp.ProducerEpoch = rand.Int64(), 0
-	}
-	return resp
-}

@@ -209,9 +209,6 @@ func TestProduceRefusals(t *testing.T) {
 			t.Errorf("got %+v, want code %d", p, code)
 		}
 	}
-	if id := roundTrip[*kmsg.InitProducerIDResponse](c, &kmsg.InitProducerIDRequest{TransactionalID: new("tx")}); id.ErrorCode != codeTransactionalIDAuthorizationFailed {
-		t.Errorf("%+v", id)
-	}
 	if p := c.produce(produceOf("t", 1, valueBatch("v"))); p.BaseOffset != 0 {
 		t.Errorf("a refused batch was stored: %+v", p)
 	}

@@ -98,9 +98,10 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, drain time.Duration)
 			_ = socket.Close()
 		case err == nil:
 			s.stats.connections.Add(1)
+			age := s.stack.Transactions.Connect()
 			conns.Go(func() {
 				defer s.stats.connections.Add(-1)
-				s.serveConn(stopping, aborting, socket)
+				s.serveConn(stopping, aborting, socket, age)
 			})
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the listener was closed for shutdown

@@ -15,6 +15,7 @@ const (
 	closedSlow      closeReason = "slow"
 	closedMalformed closeReason = "malformed"
 	closedAuth      closeReason = "authentication"
+	closedStale     closeReason = "stale"
 	closedProduce   closeReason = "produce-failed"
 	closedInternal  closeReason = "internal"
 )

@@ -84,6 +84,14 @@ func table() []api {
 		serve(0, 0, (*call).offsetDelete),
 		serve(0, 1, (*call).consumerGroupHeartbeat),
 		serve(0, 1, (*call).consumerGroupDescribe),
+
+		// Transactions. Later versions are for brokers, or need transaction version 2 (KIP-890).
+		serve(0, 3, (*call).addPartitionsToTxn),
+		serve(0, 4, (*call).addOffsetsToTxn),
+		serve(0, 4, (*call).txnOffsetCommit),
+		serve(0, 4, (*call).endTxn),
+		serve(0, 0, (*call).describeTransactions),
+		serve(0, 2, (*call).listTransactions),
 	}
 }
 

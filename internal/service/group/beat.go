@@ -56,7 +56,7 @@ func (b *Beat) Check() (err error) {
 	case b.Assignor != "" && b.Assignor != Uniform && b.Assignor != Range:
 		return ErrAssignor
 	case b.Epoch == JoinEpoch && b.Pattern != nil:
-		_, err = compilePattern(*b.Pattern)
+		_, err = CompilePattern(*b.Pattern)
 	}
 	return err
 }

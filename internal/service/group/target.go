@@ -58,7 +58,8 @@ func (g *Group) UsesRacks() bool {
 	return slices.ContainsFunc(g.members, func(m *member) bool { return m.Rack != "" })
 }
 
-func compilePattern(pattern string) (*regexp.Regexp, error) {
+// CompilePattern compiles a client's pattern. A name matches if FindString returns all of it.
+func CompilePattern(pattern string) (*regexp.Regexp, error) {
 	if len(pattern) > maxPattern {
 		return nil, fmt.Errorf("%w: it is longer than %d bytes", ErrPattern, maxPattern)
 	}
@@ -75,7 +76,7 @@ func (s *Subscription) match(c *Cluster) (names []string, _ error) {
 	if s.Pattern == "" {
 		return nil, nil
 	}
-	re, err := compilePattern(s.Pattern)
+	re, err := CompilePattern(s.Pattern)
 	if err != nil {
 		return nil, err
 	}
