@@ -79,7 +79,7 @@ func Fsck(ctx context.Context, cat Catalog, classes objstore.Classes, cfg Config
 		passed: map[string]bool{},
 		held:   semaphore.NewWeighted(refsAtOnce), decoding: semaphore.NewWeighted(deepBytes),
 	}
-	steps := []func(context.Context) error{w.begin, w.heads, w.chainRows, w.mirrored, w.buckets, w.uploads, w.streams, w.reclaims}
+	steps := []func(context.Context) error{w.begin, w.heads, w.chainRows, w.mirrored, w.transactions, w.buckets, w.uploads, w.streams, w.reclaims}
 	if cfg.Settled {
 		steps = append(steps, w.settled)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -70,7 +71,7 @@ type Salvager func(ctx context.Context, p Producer, stream string, rows []segmen
 // in beside them.
 //
 // Salvage has no catalog, so it also appends rows that were deleted or resent since, and the
-// failover stays in strandline status. It fails at a row of a compacted topic. Use SalvageWith instead.
+// failover stays in strandline status. It fails at a row of a compacted topic or a Kafka transaction. Use SalvageWith instead.
 //
 // ErrUnjudged: start a writer on the directory first. wal.ErrLocked: another salvage runs.
 func Salvage(ctx context.Context, q Quarantine, shards uint32, send Salvager) (rows uint64, err error) {
@@ -123,6 +124,9 @@ type SalvageResult struct {
 	// Outdated counts, like Skipped, the rows left out of a compacted topic because they have no key or
 	// their partition has changed since. IncludeDeleted does not append them.
 	Outdated map[string]uint64
+	// Uncommitted counts, like Skipped, the rows of Kafka transactions whose commit is not proven.
+	// IncludeDeleted does not append them.
+	Uncommitted map[string]uint64
 	// Unchecked lists the streams whose search for resent rows met a missing or corrupt object.
 	// Their rows are appended, and may be stored twice.
 	Unchecked []string
@@ -181,6 +185,9 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	if job.outdated, err = readSkipped(o.FS, filepath.Join(q.Dir, outdatedFile)); err != nil {
 		return SalvageResult{}, err
 	}
+	if job.uncommitted, err = readSkipped(o.FS, filepath.Join(q.Dir, uncommittedFile)); err != nil {
+		return SalvageResult{}, err
+	}
 	if o.Catalog != nil && len(v.Left) > 0 {
 		if job.filter, err = newSalvageFilter(ctx, o.Catalog, q.Chain, v.Left); err != nil {
 			return SalvageResult{}, err
@@ -191,6 +198,9 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	job.result.Skipped, job.result.Resent = job.skipped.counts(), job.resent.counts()
 	if len(job.outdated) > 0 {
 		job.result.Outdated = job.outdated.counts()
+	}
+	if len(job.uncommitted) > 0 {
+		job.result.Uncommitted = job.uncommitted.counts()
 	}
 	if err == nil && job.filter != nil {
 		job.result.Uncertain, err = job.filter.uncertain(ctx, job.skipped, v.Left)
@@ -212,6 +222,9 @@ type salvageJob struct {
 	resent   skippedRows
 	outdated skippedRows
 	result   SalvageResult
+
+	outcomes    *txn.Outcomes // nil until it is needed
+	uncommitted skippedRows
 
 	// For compacted topics.
 	prefix       topic.PrefixCache
@@ -452,6 +465,11 @@ func (j *salvageJob) record(ctx context.Context) error {
 	}
 	if len(j.outdated) > 0 {
 		if err := j.outdated.store(j.FS, filepath.Join(j.dir, outdatedFile)); err != nil {
+			return err
+		}
+	}
+	if len(j.uncommitted) > 0 {
+		if err := j.uncommitted.store(j.FS, filepath.Join(j.dir, uncommittedFile)); err != nil {
 			return err
 		}
 	}

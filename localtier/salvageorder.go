@@ -78,8 +78,17 @@ type compactedTarget struct {
 	changed bool              // it has other rows, or may have had some
 }
 
-// sendInOrder is sendOnce, except that it skips what a compacted partition must not get.
+// sendInOrder is sendOnce, except that it skips what a compacted partition must not get, and uncommitted rows.
 func (j *salvageJob) sendInOrder(ctx context.Context, f *leftFrame, rows []segment.Row, o AppendOptions) error {
+	if ok, err := j.committed(ctx, f); err != nil {
+		return err
+	} else if !ok && o.Producer == f.asDeleted() {
+		j.stillDeleted[f.Stream] = true
+		return nil
+	} else if !ok {
+		j.uncommitted.add(f.Stream, f.First, len(rows))
+		return nil
+	}
 	t, err := j.compactedTarget(ctx, f.Stream)
 	if err != nil {
 		return fmt.Errorf("check for newer records: %w", err)

@@ -11,9 +11,10 @@ import (
 
 // These files list the rows of a quarantined directory that salvage left out.
 const (
-	skippedFile  = "skipped.json"  // deleted since
-	resentFile   = "resent.json"   // already in the log
-	outdatedFile = "outdated.json" // see SalvageResult.Outdated
+	skippedFile     = "skipped.json"     // deleted since
+	resentFile      = "resent.json"      // already in the log
+	outdatedFile    = "outdated.json"    // see SalvageResult.Outdated
+	uncommittedFile = "uncommitted.json" // see SalvageResult.Uncommitted
 )
 
 // skippedRows is the content of such a file, by stream.

@@ -35,7 +35,7 @@ func (a *app) rebuildCommand() *cobra.Command {
 		Short: "Recreate a lost, corrupt or stale catalog from the bucket",
 		Long: "Stop all Strandline processes first. Rows keep their positions, and new rows go to a new epoch. An existing catalog is " +
 			"kept under another name and can no longer be used with this bucket. No object is deleted.\n\n" +
-			"If the command is interrupted, run it again. Exit code 3 means that the catalog was rebuilt but the listed rows are missing, or deletes and settings may have been undone.",
+			"If the command is interrupted, run it again. Exit code 3 means that the catalog was rebuilt but the listed rows are missing, the listed Kafka transactions were undone, or deletes and settings may have been undone.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.rebuild(cmd.Context(), &f, a.inheritedFrom(cmd, "catalog"))
@@ -90,7 +90,7 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags, catalogSource string
 		}
 		return err
 	}
-	if err := a.printText(rebuildOutput{out}); err != nil || !out.Incomplete() && !out.ExpiryHeld {
+	if err := a.printText(rebuildOutput{out}); err != nil || !out.Incomplete() && !out.ExpiryHeld && len(out.InDoubt) == 0 {
 		return err
 	}
 	return &exitError{code: exitDamage}
@@ -166,6 +166,7 @@ func (o rebuildOutput) Text() string {
 	}
 	fmt.Fprintf(&b, "%s %s in %s from %s.\n", verb, countOf(o.Rows, "row"), countOf(o.Streams, "stream"), countOf(o.Objects, "object"))
 	o.writeFindings(&b)
+	o.writeInDoubt(&b)
 	if o.KeptUnfinished {
 		fmt.Fprintf(&b, "The incomplete catalog of an interrupted rebuild is kept as %s. If that rebuild replaced a catalog, it has the same name with an earlier time.\n", o.KeptAs)
 	} else if o.KeptAs != "" {
@@ -211,6 +212,24 @@ func (o rebuildOutput) writeFindings(b *strings.Builder) {
 	}
 	for _, note := range o.Notes {
 		fmt.Fprintf(b, "Note: %s\n", note)
+	}
+}
+
+// writeInDoubt lists them all, because a later run cannot.
+func (o rebuildOutput) writeInDoubt(b *strings.Builder) {
+	for _, t := range o.InDoubt {
+		fmt.Fprintf(b, "In doubt: transaction %d", t.Number)
+		if t.ID != "" {
+			fmt.Fprintf(b, " of %q", t.ID)
+		}
+		if len(t.Partitions) > 0 {
+			fmt.Fprintf(b, " in %s", printable.Text(strings.Join(t.Partitions, ", ")))
+		}
+		b.WriteByte('\n')
+	}
+	if len(o.InDoubt) > 0 {
+		b.WriteString("A rebuild undoes the transactions in doubt, with their group offsets, even if their commits were acknowledged. Save this list.\n" +
+			"Applications that commit their input offsets in transactions repeat that work after a restart. Others must send the records again.\n")
 	}
 }
 

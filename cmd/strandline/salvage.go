@@ -42,7 +42,7 @@ func (a *app) salvageCommand() *cobra.Command {
 		Long: whatQuarantineIs + "\n\nSalvaged rows get new positions and keep their timestamp, transaction and payload. Running salvage again after an " +
 			"error is safe. It can duplicate rows that a client has resent without their original producer or key. The manual's recovery page lists all cases.\n\n" +
 			"Salvage skips and lists rows of a stream that was deleted, or trimmed past them, after they were written, and " +
-			"appends that a retry with the same producer or key has already stored. It also skips the rows of a compacted partition that has newer records.\n\n" +
+			"appends that a retry with the same producer or key has already stored. It also skips the rows of a compacted partition that has newer records, and those of Kafka transactions whose commit is not proven.\n\n" +
 			"DIRECTORY is a path or a name from quarantine ls. It is kept until you run quarantine rm.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -110,6 +110,8 @@ type salvaged struct {
 	Unchecked []string          `json:"unchecked,omitempty"`
 	Recreated []string          `json:"recreated,omitempty"`
 	Undeleted []string          `json:"undeleted,omitempty"`
+
+	Uncommitted map[string]uint64 `json:"uncommitted,omitempty"`
 }
 
 // A directory is judged in milliseconds, on a busy machine in a second or two.
@@ -158,7 +160,7 @@ func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []loca
 		}
 		if !f.dryRun || list[i].Judged && list[i].Damage == "" {
 			result, err := s.once(ctx, list[i], f)
-			one.Skipped, one.Recreated, one.Undeleted = result.Skipped, result.Recreated, result.Undeleted
+			one.Skipped, one.Recreated, one.Undeleted, one.Uncommitted = result.Skipped, result.Recreated, result.Undeleted, result.Uncommitted
 			one.Resent, one.Unchecked, one.Uncertain, one.Outdated = result.Resent, result.Unchecked, result.Uncertain, result.Outdated
 			if f.dryRun {
 				one.WouldSend = &result.Rows
@@ -197,7 +199,7 @@ func (a *app) printSalvaged(out []salvaged, dryRun bool) error {
 			said += ", then it failed"
 		case s.State == "gone":
 			said = "nothing to salvage: the writer found all its rows in the log and removed it, unless you removed it yourself"
-		case s.Sent == 0 && (s.State == "salvaged" || len(s.Skipped)+len(s.Resent)+len(s.Outdated) == 0):
+		case s.Sent == 0 && (s.State == "salvaged" || len(s.Skipped)+len(s.Resent)+len(s.Outdated)+len(s.Uncommitted) == 0):
 			said = "already salvaged"
 		}
 		if _, err := fmt.Fprintf(a.out, "%s: %s\n%s", s.Dir, said, s.notes()); err != nil {
@@ -232,6 +234,9 @@ func (s *salvaged) notes() string {
 	}
 	for _, stream := range slices.Sorted(maps.Keys(s.Outdated)) {
 		fmt.Fprintf(&b, "  skipped: %s of stream %q, because its topic is compacted and they could replace newer values or have no key; they stay on this disk\n", countOf(s.Outdated[stream], "row"), stream)
+	}
+	for _, stream := range slices.Sorted(maps.Keys(s.Uncommitted)) {
+		fmt.Fprintf(&b, "  skipped: %s of stream %q, whose transactions were aborted, were undone or cannot be shown to have committed; they stay on this disk\n", countOf(s.Uncommitted[stream], "row"), stream)
 	}
 	for _, stream := range s.Unchecked {
 		fmt.Fprintf(&b, "  warning: stream %q has a missing or corrupt object, so rows that a client has resent may be stored twice; run strandline fsck\n", stream)

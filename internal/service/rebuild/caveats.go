@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
 )
 
@@ -17,6 +18,9 @@ type caveats struct {
 	Generation uint32   `json:"generation"`
 	Notes      []string `json:"notes"`
 	Promoted   bool     `json:"promoted,omitempty"` // a replica replaced a primary bucket
+
+	InDoubt  []InDoubt `json:"in_doubt,omitempty"`
+	Unlisted int       `json:"unlisted,omitempty"` // further transactions in doubt, which did not fit the record
 }
 
 func (r *run) caveat(note string) {
@@ -50,12 +54,24 @@ func (r *run) gatherCaveats() {
 		notes = append(notes, note)
 	}
 	slices.Sort(notes)
-	r.caveats = caveats{Generation: r.generation, Notes: slices.Compact(notes), Promoted: saved.Promoted || len(r.promoted) > 0}
+	r.caveats = caveats{Generation: r.generation, Notes: slices.Compact(notes), Promoted: saved.Promoted || len(r.promoted) > 0, InDoubt: saved.InDoubt, Unlisted: saved.Unlisted}
 }
 
 func (r *run) saveCaveats() (err error) {
-	if delete(r.state, caveatsKey); len(r.caveats.Notes) > 0 {
-		r.state[caveatsKey], err = json.Marshal(&r.caveats)
+	if delete(r.state, caveatsKey); len(r.caveats.Notes)+len(r.caveats.InDoubt) == 0 {
+		return nil
 	}
-	return err
+	for c := r.caveats; ; {
+		if r.state[caveatsKey], err = json.Marshal(&c); len(r.state[caveatsKey]) <= catalog.MaxStateValue {
+			return err
+		}
+		switch n := len(c.InDoubt); {
+		case n > 1:
+			c.InDoubt, c.Unlisted = c.InDoubt[:n/2], c.Unlisted+n-n/2
+		case n == 1 && c.InDoubt[0].Partitions != nil:
+			c.InDoubt = []InDoubt{{Number: c.InDoubt[0].Number, ID: c.InDoubt[0].ID}}
+		default:
+			return nil
+		}
+	}
 }

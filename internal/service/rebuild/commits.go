@@ -39,7 +39,10 @@ func (r *run) advanceCommits(ctx context.Context, cat catalog.Catalog) error {
 		return err
 	}
 	return each(ctx, r.Concurrency, records, func(ctx context.Context, c commits) error {
-		changed := c.advance(func(i int32) int64 { return *starts[finder.Prefix.Stream(c.topic, i)] })
+		changed, transactional := c.advance(func(i int32) int64 { return *starts[finder.Prefix.Stream(c.topic, i)] })
+		if group, _ := topic.SplitCommitKey(c.key); transactional {
+			r.note("Group %q skips deleted records of topic %q. If an undone transaction had processed them, its results are lost.", group, c.topic)
+		}
 		change := c.Put(c.key)
 		if !changed || len(change.Value) > catalog.MaxStateValue {
 			return nil
@@ -63,12 +66,13 @@ func (r *run) restoredCommits() (records []commits) {
 	return records
 }
 
-// advance leaves no offset before its partition's start.
-func (c commits) advance(start func(partition int32) int64) (changed bool) {
+// advance leaves no offset before its partition's start. It also reports whether it moved one of a transaction.
+func (c commits) advance(start func(partition int32) int64) (changed, transactional bool) {
 	for i, p := range c.Partitions {
 		if p.Offset >= 0 && p.Offset < start(i) {
-			c.Partitions[i], changed = topic.CommittedOffset{Offset: start(i), LeaderEpoch: -1, Metadata: p.Metadata}, true
+			c.Partitions[i], changed = topic.CommittedOffset{Offset: start(i), LeaderEpoch: -1, Metadata: p.Metadata, Order: p.Order}, true
+			transactional = transactional || p.Transaction != 0
 		}
 	}
-	return changed
+	return changed, transactional
 }

@@ -14,6 +14,8 @@
 //	verify.go    find the rows that no object holds
 //	count.go     the same where the journal does not describe the rows
 //	suspects.go  mark the streams that such rows may belong to
+//	transactions.go, txnoffsets.go, doubts.go
+//	             restore Kafka transactions and their offsets, and list those that are undone
 //	rows.go      turn the result into catalog rows
 //	load.go      fill the catalog and open a new epoch
 //

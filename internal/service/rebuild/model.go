@@ -33,6 +33,7 @@ type contents struct {
 	sorted    []*stream // by name
 
 	checkpointed bool // the bucket has a complete checkpoint of the journal
+	hasCut       bool // an entry has a cut of the transactions
 	links        journalLinks
 
 	mirrorKeys []string // the key objects in the buckets

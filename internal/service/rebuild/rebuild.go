@@ -110,6 +110,7 @@ func (r *run) reconstruct(ctx context.Context) error {
 		}
 		if err == nil {
 			r.verify()
+			err = r.restoreTransactions(ctx)
 		}
 		changed := errors.Is(err, errVanished) || err == nil && r.vanished && r.report.Incomplete()
 		if !changed || attempt == scanAttempts {

@@ -273,7 +273,7 @@ func (r *run) applyEntry(e journalEntry) error {
 		}
 		r.applyState(decoded)
 		r.applyChains(decoded)
-		if rec.body = nil; rec.bucket == nil {
+		if r.hasCut = r.hasCut || decoded.Cut != nil; rec.bucket == nil {
 			r.unsaved = append(r.unsaved, rec.name)
 		}
 		r.journaled = r.journaled || rec.N > 0

@@ -33,6 +33,8 @@ type Report struct {
 	// ExpiryHeld means that deletes or settings may have been undone, so nothing expires until an
 	// operator confirms the retention rules.
 	ExpiryHeld bool `json:"expiry_held,omitempty"`
+	// InDoubt lists the Kafka transactions that were undone.
+	InDoubt []InDoubt `json:"in_doubt,omitempty"`
 }
 
 // Missing is a range of a shard in which rows could not be recovered.
@@ -125,6 +127,9 @@ func (r *run) finishReport() *Report {
 		}
 	}
 	rep.Notes = append(append(rep.Notes, r.notes...), r.caveats.Notes...)
+	if rep.InDoubt = r.caveats.InDoubt; r.caveats.Unlisted > 0 {
+		rep.Notes = append(rep.Notes, fmt.Sprintf("An interrupted rebuild undid %d more transactions than it could list.", r.caveats.Unlisted))
+	}
 	slices.Sort(rep.Notes)
 	slices.SortFunc(rep.Damaged, func(a, b Damaged) int { return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Reason, b.Reason)) })
 	rep.Notes, rep.Damaged = slices.Compact(rep.Notes), slices.Compact(rep.Damaged)

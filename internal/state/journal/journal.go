@@ -130,6 +130,9 @@ func Export(ctx context.Context, cat catalog.Catalog, current bool) (map[string]
 	if err := e.addEverything(ctx); err != nil {
 		return nil, err
 	}
+	if _, err := e.addFullCut(ctx); err != nil {
+		return nil, err
+	}
 	return records, e.finish(e.parts)
 }
 

@@ -112,6 +112,9 @@ func (j *Journal) catchUp(ctx context.Context, p progress, now time.Time) (progr
 			return p, err
 		}
 	}
+	if err := j.maintainCut(ctx, slots); err != nil {
+		return p, err
+	}
 	due := p.Checkpointed.IsZero() || slots != p.Slots && now.Sub(p.Checkpointed) >= checkpointAge
 	if !due && last != p.Listed {
 		if due, err = j.tooLong(ctx); err != nil {
@@ -212,7 +215,17 @@ func (j *Journal) tooLong(ctx context.Context) (bool, error) {
 
 // WriteCheckpoint writes an entry that holds everything, and deletes nothing.
 func (j *Journal) WriteCheckpoint(ctx context.Context) error {
-	return j.write(ctx, true, func(e *entry) error { return e.addEverything(ctx) })
+	var cut *cutSummary
+	err := j.write(ctx, true, func(e *entry) (err error) {
+		if err = e.addEverything(ctx); err == nil {
+			cut, err = j.addCheckpointCut(ctx, e)
+		}
+		return err
+	})
+	if err != nil || cut == nil {
+		return err
+	}
+	return j.logCut(ctx, cut)
 }
 
 // Checkpoint writes a checkpoint and deletes the entries before the previous one. What
@@ -222,7 +235,12 @@ func (j *Journal) Checkpoint(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := j.WriteCheckpoint(ctx); err != nil {
+	log, err := readCutLog(ctx, witness.RegisteredOnly(j.cat))
+	if err != nil {
+		return err
+	}
+	// While mirrored rows are unpublished, a rebuild may have to go back to an older cut.
+	if err := j.WriteCheckpoint(ctx); err != nil || log.Last.Entry != 0 && log.Proven.Entry < previous.N {
 		return err
 	}
 	first := segment.JournalKey(previous.Revision, previous.N, 0)

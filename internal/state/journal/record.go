@@ -49,6 +49,10 @@ type Record struct {
 	State    []State            `json:"state,omitempty"`
 	Purges   []string           `json:"purges,omitempty"` // the streams whose purge may be pending
 
+	// Cut is set in the last record of an entry that has one.
+	Cut *Cut `json:"cut,omitempty"`
+	CutItems
+
 	// Parts and Covers are set in an entry's last record: the number of its records, and the
 	// ranges in which their spans list every live row.
 	Parts  int     `json:"parts,omitempty"`
@@ -116,7 +120,7 @@ func Encode(r *Record) ([]byte, error) {
 	}) {
 		r.Version = horizonVersion
 	}
-	if slices.ContainsFunc(r.State, func(s State) bool {
+	if r.Cut != nil || slices.ContainsFunc(r.State, func(s State) bool {
 		return string(s.Key) == statetable.RebuildMinAck && !s.Deleted || string(s.Key) == statetable.RebuildAfter03 || topic.IsCommitPage(string(s.Key))
 	}) {
 		r.Version = after03Version

@@ -67,6 +67,8 @@ type Head struct {
 	Forgotten Number `json:"forgotten,omitempty"`
 	// Jumped is what the last jump set Next to. Outcomes that were read before it may be wrong.
 	Jumped Number `json:"jumped"`
+	// Rebuilt is when a rebuild last dropped the lane's Producer records.
+	Rebuilt time.Time `json:"rebuilt,omitzero"`
 	// IDs counts the lane's Producer records.
 	IDs     int             `json:"ids,omitempty"`
 	Session catalog.Session `json:"session,omitempty"`

@@ -1,0 +1,194 @@
+package rebuild
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/txn"
+)
+
+// storedCut is a complete entry with a cut of the transactions. There can be thousands, so their
+// larger parts stay compressed.
+type storedCut struct {
+	*journal.Cut
+	entry  journalEntry
+	hidden []journal.Hidden
+	// history is the same for cuts that cannot contradict each other, and higher for later ones.
+	history uint64
+}
+
+// outcomes is what the journal knows about transactions.
+type outcomes struct {
+	chosen *storedCut   // empty if no cut can be used
+	later  []*storedCut // oldest first
+	newest *storedCut   // the last cut whose ranges are known
+	hidden map[txn.Number]journal.Hidden
+}
+
+// restoreTransactions returns the transactions and their group offsets to the newest cut whose rows
+// are all in the rebuilt log, and hides every other transaction.
+func (r *run) restoreTransactions(ctx context.Context) error {
+	_, used := r.state[statetable.RebuildTransactions]
+	// Without a journal, only the rows can tell whether there were any.
+	if used = used || r.hasCut; !used && (r.checkpointed || r.previousCurrent && r.exported != nil) {
+		return nil
+	}
+	entries := r.journalEntries()
+	cuts, err := r.readCuts(ctx, entries)
+	if err != nil {
+		return err
+	}
+	o := r.chooseCut(cuts)
+	doubts, err := r.findDoubts(ctx, o)
+	if err != nil || !used && len(doubts) == 0 {
+		return err
+	}
+	if len(doubts) > 0 { // otherwise those of an interrupted rebuild remain
+		r.caveats.InDoubt, r.caveats.Unlisted = doubts, 0
+	}
+	if !r.mirror.current && (r.mirror.status.Enabled || len(r.mirrorKeys) > 0) {
+		r.caveat("Transactions of the last seconds that left nothing in the bucket are undone too, and cannot be listed. Salvage reports their rows.")
+	}
+	r.restoreLanes(o, doubts)
+	return r.restoreOffsets(entries, o)
+}
+
+// readCuts also reads the entries before the newest checkpoint, whose own cut may lack rows.
+func (r *run) readCuts(ctx context.Context, entries []journalEntry) (cuts []*storedCut, _ error) {
+	decoding := make(chan struct{}, 4)
+	err := each(ctx, r.Concurrency, slices.Concat(entries...), func(ctx context.Context, rec *record) error {
+		if rec.body != nil {
+			return nil
+		}
+		return r.unlessDamaged(rec, r.readJournalRecord(ctx, rec, decoding))
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		c := &storedCut{entry: e, history: 2*uint64(e[0].Revision) + 1}
+		if err := e.decode(func(rec *journal.Record) { c.Cut, c.hidden = rec.Cut, append(c.hidden, rec.Hidden...) }); err != nil {
+			return nil, err
+		}
+		if c.Cut == nil || !e.complete() {
+			continue
+		}
+		if e[0].N == 0 { // from a stale catalog
+			c.history, c.Seen = c.history-1, 0
+		}
+		cuts = append(cuts, c)
+	}
+	slices.SortStableFunc(cuts, func(a, b *storedCut) int {
+		return cmp.Or(cmp.Compare(a.history, b.history), cmp.Compare(a.Serial(), b.Serial()), cmp.Compare(a.Seen, b.Seen))
+	})
+	return cuts, nil
+}
+
+// decode visits the valid records.
+func (e journalEntry) decode(visit func(*journal.Record)) error {
+	for _, rec := range e {
+		if rec.body != nil {
+			decoded, err := journal.Decode(rec.body)
+			if err != nil {
+				return err
+			}
+			visit(decoded)
+		}
+	}
+	return nil
+}
+
+func (r *run) chooseCut(cuts []*storedCut) *outcomes {
+	for end := len(cuts); end > 0; {
+		start := slices.IndexFunc(cuts, func(c *storedCut) bool { return c.history == cuts[end-1].history })
+		hidden, known := joinRanges(cuts[start:end])
+		var proven uint64
+		for i := end - 1; i >= start; i-- {
+			c := cuts[i]
+			if proven = max(proven, c.Proven); i < start+known && (c.Serial() <= proven || !slices.ContainsFunc(c.Mirrored, r.lacksRows)) {
+				return &outcomes{chosen: c, later: cuts[i+1:], newest: cuts[start+known-1], hidden: hidden}
+			}
+		}
+		end = start
+	}
+	none := &storedCut{Cut: &journal.Cut{}}
+	return &outcomes{chosen: none, later: cuts, newest: none}
+}
+
+// joinRanges returns the ranges of one history by their last Numbers, and for how many of its cuts
+// they are complete. After lost entries, an abort could otherwise pass for a commit.
+func joinRanges(cuts []*storedCut) (hidden map[txn.Number]journal.Hidden, known int) {
+	var none, counts [txn.Lanes]uint64
+	for i, c := range cuts {
+		connected := true
+		for l := range counts {
+			connected = connected && c.Base[l] <= counts[l]
+		}
+		if !connected {
+			continue
+		}
+		if known = i + 1; c.Base == none {
+			hidden = map[txn.Number]journal.Hidden{} // drops the forgotten aborts
+		}
+		for _, h := range c.hidden {
+			hidden[h.Last] = h
+		}
+		for l := range counts {
+			counts[l] = c.Heads[l].Aborts
+		}
+	}
+	return hidden, known
+}
+
+func (r *run) lacksRows(e journal.ChainEnd) bool {
+	if r.DryRun && r.mirror.current { // a rebuild would publish them
+		return false
+	}
+	c := r.chains[e.Chain]
+	return c == nil || len(c.unpublished([]mirrortable.Extent{{Segment: mirrortable.Segment{Term: e.Term}, Next: e.Next}})) > 0
+}
+
+// view returns the outcomes as of a cut whose ranges are known.
+func (o *outcomes) view(c *storedCut) *txn.View {
+	v := &txn.View{Heads: txn.Heads{Lanes: c.Heads}}
+	for _, n := range slices.Sorted(maps.Keys(o.hidden)) {
+		if c.Heads[n.Lane()].Ended(n) {
+			v.Ranges[n.Lane()] = append(v.Ranges[n.Lane()], o.hidden[n].Range)
+		}
+	}
+	return v
+}
+
+// restoreLanes restores no transactional ID, which fences every producer.
+func (r *run) restoreLanes(o *outcomes, doubts []InDoubt) {
+	var seen txn.Number
+	if len(doubts) > 0 {
+		seen = doubts[len(doubts)-1].Number
+	}
+	view := o.view(o.chosen)
+	for l, head := range view.Lanes {
+		u := txn.NewUpdate(nil, txn.Head{Lane: txn.Lane(l), Serial: head.Serial, Next: head.Next, Aborts: head.Aborts, Forgotten: head.Forgotten}, r.Now())
+		for _, kept := range view.Ranges[l] {
+			if u.Add(kept.Put()); !kept.Void {
+				r.state[o.hidden[kept.Last].AbortKey()] = o.hidden[kept.Last].Abort
+			}
+		}
+		for _, open := range head.Open {
+			u.Hide(txn.Range{First: open.Number, Last: open.Number, Void: true})
+		}
+		for _, c := range o.later {
+			seen, u.Head.Forgotten = max(seen, c.Heads[l].Next), max(u.Head.Forgotten, c.Heads[l].Forgotten)
+		}
+		u.Jump(seen)
+		u.Head.Rebuilt = u.Now
+		for _, change := range u.Changes() {
+			r.state[change.Key] = change.Value
+		}
+	}
+	r.state[statetable.RebuildTransactions], r.state[statetable.RebuildAfter03] = []byte("true"), []byte("true")
+}

@@ -1,0 +1,156 @@
+package journal
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// CutEvery is how often a deployment writes a cut that no commit waits for.
+	CutEvery = 10 * time.Second
+	// cutWindow separates the cuts that one process writes for waiting commits. Each costs two PUTs and a GET.
+	cutWindow = 200 * time.Millisecond
+	// directoryCutWindow replaces it where requests are free, and only bounds the number of files.
+	directoryCutWindow = 10 * time.Millisecond
+)
+
+// Cuts writes the outcomes of transactions to the journal for one process. It is safe for concurrent use.
+type Cuts struct {
+	journal *Journal
+	window  time.Duration
+	stored  atomic.Pointer[cutSummary] // nil until a cut is known to exist
+
+	turn    chan struct{} // held while writing; guards started
+	started time.Time
+}
+
+// NewCuts makes no request.
+func NewCuts(cat catalog.Catalog, classes objstore.Classes) *Cuts {
+	c := &Cuts{journal: New(cat, classes), window: cutWindow, turn: make(chan struct{}, 1)}
+	if store := c.journal.store; store != nil && strings.HasPrefix(store.Name(), "file://") {
+		c.window = directoryCutWindow
+	}
+	return c
+}
+
+// Start returns once the journal has a cut. Call it after a lane was written, before a transaction can begin.
+func (c *Cuts) Start(ctx context.Context) error {
+	return c.await(ctx, func(s *cutSummary) bool { return s.Entry != 0 })
+}
+
+// Await returns once the commits of a stored head are as durable as their rows: at once with
+// mirroring, and otherwise when the bucket has them. Concurrent callers share a cut.
+func (c *Cuts) Await(ctx context.Context, head txn.Head) error {
+	table, err := mirrortable.Of(ctx, c.journal.cat)
+	if err != nil || table.Known() == mirrortable.Enabled {
+		return err
+	}
+	return c.await(ctx, func(s *cutSummary) bool { return s.has(head) })
+}
+
+func (c *Cuts) await(ctx context.Context, enough func(*cutSummary) bool) error {
+	done := func() bool { s := c.stored.Load(); return s != nil && enough(s) }
+	if c.journal.store == nil || done() {
+		return nil
+	}
+	select {
+	case c.turn <- struct{}{}:
+		defer func() { <-c.turn }()
+		wakeup.Yield(ctx)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if done() {
+		return nil
+	}
+	if wait := c.window - time.Since(c.started); wait > 0 {
+		if err := wakeup.Sleep(ctx, wait); err != nil {
+			return err
+		}
+	}
+	c.started = time.Now()
+	last, err := c.journal.writeCut(ctx, func(log *cutLog) bool { return enough(&log.Last) })
+	if err != nil {
+		return fmt.Errorf("record transactions in the bucket: %w", err)
+	}
+	if c.stored.Store(last); !enough(last) {
+		return ErrUndone
+	}
+	return nil
+}
+
+// Flush writes a cut if the last one lacks a change, and is at least this old.
+func (c *Cuts) Flush(ctx context.Context, age time.Duration) error {
+	return c.journal.refreshCut(ctx, func(log *cutLog, current bool) bool { return current || log.version != 0 && log.age < age })
+}
+
+// maintainCut also writes a cut after other rows, because a rebuild reads the partitions from the last cut on.
+func (j *Journal) maintainCut(ctx context.Context, slots segment.ID) error {
+	return j.refreshCut(ctx, func(log *cutLog, current bool) bool { return current && log.Last.Slots >= slots })
+}
+
+func (j *Journal) refreshCut(ctx context.Context, skip func(log *cutLog, current bool) bool) error {
+	heads, err := txn.ReadHeads(ctx, catalog.StateOf(j.cat))
+	if err != nil || !heads.Used() || j.store == nil {
+		return err
+	}
+	_, err = j.writeCut(ctx, func(log *cutLog) bool { return skip(log, log.Last.has(heads.Lanes[:]...)) })
+	return err
+}
+
+// writeCut returns the cut that it wrote, or the last one. The cut is read before the witness advances,
+// and in the same database session. So a catalog that loses any of it is stale, and cuts never diverge.
+func (j *Journal) writeCut(ctx context.Context, skip func(*cutLog) bool) (*cutSummary, error) {
+	session, err := j.cat.Session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cat := catalog.Within(ctx, session), witness.RegisteredOnly(j.cat)
+	log, err := readCutLog(ctx, cat)
+	if err != nil {
+		return nil, err
+	}
+	if skip(log) {
+		return &log.Last, nil
+	}
+	s, err := readCut(ctx, cat, &log.Before)
+	if err != nil {
+		return nil, err
+	}
+	s.Proven = log.Proven.Serial
+	var sum cutSummary
+	err = j.write(ctx, false, func(e *entry) error {
+		sum = s.summary(e.id.Number)
+		return e.addCut(s)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &sum, j.logCut(ctx, &sum)
+}
+
+// addCheckpointCut ends a checkpoint with a full cut, under the rule of writeCut. It returns nil if
+// the deployment has no transactions.
+func (j *Journal) addCheckpointCut(ctx context.Context, e *entry) (*cutSummary, error) {
+	session, err := j.cat.Session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ctx = catalog.Within(ctx, session)
+	s, err := e.addFullCut(ctx)
+	if err != nil || s == nil {
+		return nil, err
+	}
+	return new(s.summary(e.id.Number)), j.witness.Advance(ctx)
+}
