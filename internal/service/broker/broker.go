@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -112,6 +113,9 @@ func New(n *node.Node, role Role, o Options) (*Broker, error) {
 	if role == RoleWriter || role == RoleCommand {
 		parts.Trimmer = n.Catalog
 	}
+	if role == RoleWriter {
+		parts.Cuts = n.NewCuts()
+	}
 	o.Logger = cmp.Or(o.Logger, n.Logger)
 	b := parts.New(role, o)
 	b.deployment = n.Deployment
@@ -125,6 +129,9 @@ func (p Parts) New(role Role, o Options) *Broker {
 	o.Hold = cmp.Or(o.Hold, HoldTime)
 	if o.NewID == nil {
 		o.NewID = rand.Text
+	}
+	if cat, ok := p.Catalog.(catalog.Catalog); ok && p.Cuts == nil {
+		p.Cuts = journal.NewCuts(cat, p.Classes)
 	}
 	b := &Broker{role: role, opts: o, parts: p, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
 	b.watchers.byLog, b.feeds.catalog = map[watched]*watcher{}, p.Catalog

@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
@@ -22,7 +23,8 @@ type Parts struct {
 	Trimmer   Trimmer          // nil if the process changes nothing
 	Streams   *streamops.Manager
 	Inspector Inspector
-	Events    EventLog // nil records no change
+	Events    EventLog      // nil records no change
+	Cuts      *journal.Cuts // nil: made from Catalog and Classes
 }
 
 // Writer is the part of a *localtier.Writer that the broker uses.

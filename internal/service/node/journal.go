@@ -15,6 +15,23 @@ const journalEvery = 5 * time.Minute
 // journalAtClose is how long the journal may delay a shutdown.
 const journalAtClose = time.Second
 
+// cutAtClose is longer, because a rebuild without that cut undoes commits.
+const cutAtClose = 5 * time.Second
+
+// NewCuts returns a writer of transactions' outcomes, which Close flushes.
+func (n *Node) NewCuts() *journal.Cuts {
+	cuts := journal.NewCuts(n.monitored(n.Catalog), n.Classes)
+	n.OnClose(func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), cutAtClose)
+		defer cancel()
+		if err := cuts.Close(ctx); err != nil {
+			n.log().Warn("could not record the last transactions in the bucket; run strandline auditor --once before a backup", "error", err)
+		}
+		return nil
+	})
+	return cuts
+}
+
 // MaintainJournal brings the bucket's recovery journal up to date.
 func (n *Node) MaintainJournal(ctx context.Context) error {
 	if err := journal.New(n.monitored(n.Catalog), n.Classes).Maintain(ctx); err != nil {

@@ -97,14 +97,13 @@ func (s *txnSite) aborted() txn.Number {
 
 // reset deletes the offset if it is negative.
 func (s *txnSite) reset(offset int64) {
-	changes := []catalog.StateChange{s.offsets(offset, 0).Put(offsetsKey)}
-	if offset < 0 {
-		changes = append(changes, topic.Commits{}.Put(txn.OffsetKey(offsetsKey)))
-	}
-	s.ok(journal.Batch(s.ctx, func(ctx context.Context) error {
-		_, err := catalog.StateOf(s.Catalog).UpdateState(ctx, changes...)
-		return err
-	}))
+	s.ok(journal.Batch(s.ctx, func(ctx context.Context) error { return s.plain(ctx, offset) }))
+}
+
+func (s *txnSite) plain(ctx context.Context, offset int64) error {
+	c := s.offsets(offset, 0)
+	_, err := catalog.StateOf(s.Catalog).UpdateState(ctx, c.Put(offsetsKey), c.Put(txn.OffsetKey(offsetsKey)))
+	return err
 }
 
 func (s *txnSite) cut()        { s.ok(s.cuts.Flush(s.ctx, 0)) }
@@ -212,6 +211,7 @@ func TestRebuildOrdersResetsAndTransactionalOffsets(t *testing.T) {
 	t.Parallel()
 	for script, want := range map[string]int64{
 		"lost":                       -1,
+		"commit plain cut":           8,
 		"reset lost":                 3,
 		"reset commit cut lost":      7,
 		"commit reset cut lost":      3,
@@ -232,6 +232,7 @@ func TestRebuildOrdersResetsAndTransactionalOffsets(t *testing.T) {
 					"reset":  func() { s.reset(3) },
 					"delete": func() { s.reset(-1) },
 					"prune":  func() { s.checkpoint(); s.checkpoint() },
+					"plain":  func() { s.ok(s.plain(s.ctx, 8)) },
 					"cut":    s.cut,
 				}
 				for step := range strings.FieldsSeq(script) {
@@ -397,12 +398,13 @@ func TestRebuildReportsDeletedInputOfUndoneTransactions(t *testing.T) {
 	onTxnSite(t, true, func(s *txnSite) {
 		s.producesAt("topics/in/0", 0)
 		s.producesAt("topics/in/0", 1)
+		s.producesAt("topics/in/0", 2)
 		s.committed(1)
 		s.cut()
 		s.publish()
 		undone := s.committed(2)
 		s.cut()
-		s.remove("topics/in/0")
+		must(s.Catalog.TrimStream(s.ctx, "topics/in/0", must(s.Catalog.Stream(s.ctx, "topics/in/0")).Last))
 		r := s.rebuild()
 		if s.restores(r, 2, undone); !hasNote(r, `Group "g"`) {
 			s.Errorf("notes: %q", r.Notes)

@@ -95,7 +95,7 @@ func (g groupOffsets) commit(s journal.State) {
 		return
 	}
 	for i, was := range g.held(string(s.Key), c.TopicID) {
-		if o, committed := c.Partitions[i]; !committed || was.Transaction == 0 && was.Order > o.Order {
+		if o, committed := c.Partitions[i]; !committed || was.Transaction == 0 && was.Order >= o.Order {
 			c.Partitions[i] = was
 		}
 	}

@@ -16,6 +16,8 @@ func (s *Session) End(ctx context.Context, from txn.Identity, commit bool) error
 	}
 	r := &request{id: from.ID, commits: commit, apply: func(b *batch, p *txn.Producer) error {
 		switch err := p.Check(from); {
+		case err != nil && b.Now.Sub(b.Head.Rebuilt) < IDRetention: // Flink would restart forever on ErrProducerID
+			return fmt.Errorf("transactional ID %q was replaced, or dropped by a rebuild: %w", from.ID, txn.ErrFenced)
 		case err != nil:
 			return err
 		case commit && p.Consumes && b.inDoubt(p): // without offsets it must succeed, because Flink relies on that
@@ -37,7 +39,10 @@ func (s *Session) End(ctx context.Context, from txn.Identity, commit bool) error
 		b.Put(p)
 		return nil
 	}}
-	return s.submit(ctx, r)
+	if err := s.submit(ctx, r); err != nil || !commit {
+		return err
+	}
+	return s.broker.Parts().Cuts.Await(ctx, r.head)
 }
 
 // predates reports whether a connection could deliver the delayed end of an earlier transaction (KAFKA-17754).

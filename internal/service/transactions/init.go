@@ -55,6 +55,9 @@ func (s *Session) InitProducer(ctx context.Context, from txn.Identity, timeout t
 		b.Put(p)
 		return nil
 	}})
+	if err == nil {
+		err = s.broker.Parts().Cuts.Start(ctx)
+	}
 	if err != nil {
 		return txn.Identity{}, err
 	}

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
@@ -22,6 +24,9 @@ const (
 // Run applies timeouts in all lanes and deletes expired IDs in its own, until ctx ends. In a deployment
 // without transactions it makes one query whenever this process has taken shards.
 func (c *Coordinator) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { c.writeCuts(wakeup.Of(ctx).Start(ctx, "cuts")) })
 	var resumed [txn.Lanes]broker.Log
 	expireAt, failing := time.Now().Add(expireEvery/6), false
 	for wakeup.Sleep(ctx, max(sweepEvery, c.broker.Options().MinPoll)) == nil {
@@ -36,6 +41,20 @@ func (c *Coordinator) Run(ctx context.Context) {
 		}
 		if err != nil && !failing && ctx.Err() == nil {
 			c.broker.Options().Logger.WarnContext(ctx, "could not check for expired transactions; retrying", "err", err)
+		}
+		failing = err != nil
+	}
+}
+
+// writeCuts has its own goroutine, so that timeouts do not wait for the bucket.
+func (c *Coordinator) writeCuts(ctx context.Context) {
+	for failing := false; wakeup.Sleep(ctx, max(journal.CutEvery/5, c.broker.Options().MinPoll)) == nil; {
+		if !c.used.Load() {
+			continue
+		}
+		err := c.broker.Parts().Cuts.Flush(ctx, journal.CutEvery)
+		if err != nil && !failing && ctx.Err() == nil {
+			c.broker.Options().Logger.WarnContext(ctx, "could not record transactions in the bucket; retrying", "err", err)
 		}
 		failing = err != nil
 	}

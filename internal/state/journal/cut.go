@@ -53,7 +53,7 @@ type ChainEnd struct {
 // CutItems is the part of a cut that can take several records.
 type CutItems struct {
 	Hidden []Hidden `json:"hidden,omitempty"`
-	// Offsets has every offset that a transaction committed, under the keys of the groups' records.
+	// Offsets has the records of the groups that use transactions.
 	Offsets []State           `json:"transactional_offsets,omitempty"`
 	Open    []OpenTransaction `json:"open,omitempty"`
 }
@@ -167,9 +167,9 @@ func (s *snapshot) readOutcomes(ctx context.Context, state catalog.StateStore) (
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(offsets)) {
-		maps.DeleteFunc(offsets[key].Partitions, func(i int32, o topic.CommittedOffset) bool {
+		maps.DeleteFunc(offsets[key].Partitions, func(i int32, _ topic.CommittedOffset) bool {
 			_, exists := remaining[key].Partitions[i]
-			return !exists || o.Transaction == 0
+			return !exists
 		})
 		if change := offsets[key].Put(key); !change.Delete {
 			s.Offsets = append(s.Offsets, State{Key: []byte(key), Value: change.Value})

@@ -30,6 +30,7 @@ type Cuts struct {
 	journal *Journal
 	window  time.Duration
 	stored  atomic.Pointer[cutSummary] // nil until a cut is known to exist
+	used    atomic.Bool
 
 	turn    chan struct{} // held while writing; guards started
 	started time.Time
@@ -46,12 +47,14 @@ func NewCuts(cat catalog.Catalog, classes objstore.Classes) *Cuts {
 
 // Start returns once the journal has a cut. Call it after a lane was written, before a transaction can begin.
 func (c *Cuts) Start(ctx context.Context) error {
+	c.used.Store(true)
 	return c.await(ctx, func(s *cutSummary) bool { return s.Entry != 0 })
 }
 
 // Await returns once the commits of a stored head are as durable as their rows: at once with
 // mirroring, and otherwise when the bucket has them. Concurrent callers share a cut.
 func (c *Cuts) Await(ctx context.Context, head txn.Head) error {
+	c.used.Store(true)
 	table, err := mirrortable.Of(ctx, c.journal.cat)
 	if err != nil || table.Known() == mirrortable.Enabled {
 		return err
@@ -92,7 +95,16 @@ func (c *Cuts) await(ctx context.Context, enough func(*cutSummary) bool) error {
 
 // Flush writes a cut if the last one lacks a change, and is at least this old.
 func (c *Cuts) Flush(ctx context.Context, age time.Duration) error {
+	c.used.Store(true)
 	return c.journal.refreshCut(ctx, func(log *cutLog, current bool) bool { return current || log.version != 0 && log.age < age })
+}
+
+// Close writes a last cut, unless this process has seen no transaction.
+func (c *Cuts) Close(ctx context.Context) error {
+	if !c.used.Load() {
+		return nil
+	}
+	return c.Flush(ctx, 0)
 }
 
 // maintainCut also writes a cut after other rows, because a rebuild reads the partitions from the last cut on.
