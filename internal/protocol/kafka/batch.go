@@ -78,6 +78,9 @@ func checkFraming(data []byte) error {
 	return nil
 }
 
+// isTransactional follows checkFraming.
+func isTransactional(data []byte) bool { return data[batchAttributesAt+1]&transactionalBit != 0 }
+
 // startsEpoch reports whether data claims to be the first batch of an idempotent producer's epoch.
 func startsEpoch(data []byte) bool {
 	r := reader{rest: data}
@@ -98,8 +101,6 @@ func parseBatch(data []byte, strict bool) (b batch, _ error) {
 	switch {
 	case attributes&controlBit != 0:
 		return b, refuse(codeInvalidRecord, "clients cannot produce control batches")
-	case attributes&transactionalBit != 0:
-		return b, errTransactions
 	case b.count < 1 || int(lastDelta) != b.count-1:
 		return b, refuse(codeInvalidRecord, "the batch declares %d records and the last offset delta %d", b.count, lastDelta)
 	case strict && binary.BigEndian.Uint64(data) != 0:

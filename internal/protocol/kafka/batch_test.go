@@ -130,7 +130,6 @@ func TestBatchRefusals(t *testing.T) {
 		"two batches":    {slices.Concat(valid, valid), codeInvalidRecord},
 		"old format":     {edited(func(b *kmsg.RecordBatch) { b.Magic = 1 }), codeInvalidRecord},
 		"control":        {edited(func(b *kmsg.RecordBatch) { b.Attributes = controlBit | transactionalBit }), codeInvalidRecord},
-		"transactional":  {edited(func(b *kmsg.RecordBatch) { b.Attributes = transactionalBit }), codeTransactionalIDAuthorizationFailed},
 		"codec":          {edited(func(b *kmsg.RecordBatch) { b.Attributes = 5 }), codeUnsupportedCompressionType},
 		"empty":          {batchOf(nil), codeInvalidRecord},
 		"record count":   {edited(func(b *kmsg.RecordBatch) { b.NumRecords, b.LastOffsetDelta = math.MaxInt32, math.MaxInt32-1 }), codeInvalidRecord},
@@ -187,7 +186,8 @@ func FuzzBatch(f *testing.F) {
 
 func TestGapMarkerIsACommitMarker(t *testing.T) {
 	t.Parallel()
-	marker := gapMarker(topic.LossGap, time.UnixMilli(7))
+	var marker fetchedBatch
+	marker.addMarker(topic.LossGap, time.UnixMilli(7))
 	var b kmsg.RecordBatch
 	var r kmsg.Record
 	var key kmsg.ControlRecordKey

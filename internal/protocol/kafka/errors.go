@@ -54,6 +54,10 @@ func errorCode(err error) int16 {
 		return codeRequestTimedOut
 	case is(access.ErrUnauthenticated): // the token has just expired; the client retries on a new connection
 		return codeNotLeaderOrFollower
+	case is(topics.ErrOldConnection):
+		return codeNotLeaderOrFollower
+	case is(topics.ErrTransactionalID):
+		return codeTransactionalIDAuthorizationFailed
 	case is(access.ErrForbidden):
 		return codeTopicAuthorizationFailed
 	case is(topics.ErrNoTopicID):

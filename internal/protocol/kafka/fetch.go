@@ -26,6 +26,7 @@ const (
 func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchResponse {
 	resp, server := kmsg.NewPtrFetchResponse(), c.conn.server
 	q := topics.FetchRequest{Lacks: firstLackingCodec(req.Version, c.clientID), MinBytes: int(req.MinBytes), MaxWait: min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxFetchWait)}
+	q.Committed = req.IsolationLevel == readCommitted
 	q.Session, resp.ErrorCode = c.conn.fetchSession.apply(req, server.memory.sessions)
 	switch {
 	case q.Session != nil:
@@ -86,18 +87,16 @@ func (s *Server) fetchedPartition(req *kmsg.FetchRequest, key topics.FetchKey, f
 	}
 	describeLog(&part, f, req.IsolationLevel == readCommitted)
 	part.Partition, part.RecordBatches = key.Index, batch.finish()
-	if !f.AtEnd {
-		s.stats.fetched.Add(int64(batch.count))
-	}
+	s.stats.fetched.Add(int64(min(batch.count, f.Count))) // without a marker
 	return part
 }
 
 // describeLog completes a partition that has its error code.
 func describeLog(part *kmsg.FetchResponseTopicPartition, f topics.Fetched, committedOnly bool) {
 	if f.Err != nil {
-		f.Start, f.End = -1, -1
+		f.Start, f.End, f.Stable = -1, -1, -1
 	}
-	part.HighWatermark, part.LastStableOffset, part.LogStartOffset = f.End, f.End, f.Start
+	part.HighWatermark, part.LastStableOffset, part.LogStartOffset = f.End, f.Stable, f.Start
 	if f.Err == nil && committedOnly || part.ErrorCode == codeUnknownTopicOrPartition || part.ErrorCode == codeUnknownTopicID {
 		part.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{} // not null, as in Kafka
 	}
@@ -192,9 +191,10 @@ func (c *call) readBatches(ctx context.Context, q topics.FetchRequest) fetched {
 	for i, f := range results {
 		if err := batches[i].err; err != nil {
 			results[i], batches[i] = topics.Fetched{Err: err}, fetchedBatch{}
-		}
-		if f.AtEnd {
-			batches[i] = gapMarker(f.End-1, time.Now())
+		} else if f.AtEnd {
+			batches[i].addMarker(f.End-1, time.Now())
+		} else if f.Resume > 0 {
+			batches[i].addMarker(f.Resume-1, time.Now())
 		}
 	}
 	return fetched{results, batches}

@@ -46,13 +46,13 @@ type fetchedBatch struct {
 	codec                           records.Codec // to compress it with
 }
 
-// gapMarker returns a transaction's commit marker, which moves a consumer past an offset without a
+// addMarker ends the batches with a transaction's commit marker, which moves a consumer past an offset without a
 // record. An empty batch would make KafkaJS spin and kafka-go rewind.
-func gapMarker(offset int64, now time.Time) (b fetchedBatch) {
+func (b *fetchedBatch) addMarker(offset int64, now time.Time) {
+	b.close()
 	// The key is a version and the type "commit"; the value is a version and a coordinator epoch.
 	b.add(&topic.Record{Offset: offset, Time: now.UnixNano(), Key: []byte{0, 0, 0, 1}, Value: make([]byte, 6)})
 	b.attributes = transactionalBit | controlBit
-	return b
 }
 
 func (b *fetchedBatch) add(r *topic.Record) {

@@ -22,7 +22,7 @@ func (c *call) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) *k
 	var all, valid []*topics.OffsetLookup
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			l := &topics.OffsetLookup{Partition: topics.Partition{Topic: t.Topic, Index: p.Partition}, Timestamp: p.Timestamp}
+			l := &topics.OffsetLookup{Partition: topics.Partition{Topic: t.Topic, Index: p.Partition}, Timestamp: p.Timestamp, Committed: req.IsolationLevel == readCommitted}
 			all = append(all, l)
 			switch since, known := timestampVersions[p.Timestamp]; {
 			case p.Timestamp < 0 && (!known || req.Version < since):

@@ -18,7 +18,9 @@ import (
 const (
 	// strictProduce is the first version that release 0.3.0 did not serve; see parseBatch.
 	strictProduce = 10
-	produceByID   = 13
+	// abortableProduce is the first version with TRANSACTION_ABORTABLE.
+	abortableProduce = 11
+	produceByID      = 13
 	// maxBatchBytes limits a batch's records after decompression, if there is enough memory.
 	maxBatchBytes = 64 << 20
 )
@@ -37,6 +39,9 @@ type produceRequest struct {
 	more    bool            // topic.Batch.More
 	burst   <-chan struct{} // topic.Batch.Burst
 
+	transactionalID string
+	connected       time.Time // topics.Produce.Connected
+
 	largest, total int // the uncompressed size of the largest batch, and of all
 }
 
@@ -52,6 +57,7 @@ type producedPartition struct {
 	records int
 	framed  bool // the data is one batch
 	first   bool // the first batch of an idempotent producer's epoch
+	inTxn   bool // the batch is transactional
 	pending topic.Pending
 	err     error
 }
@@ -86,8 +92,11 @@ func decodeProduce(r *reader, version int16) (*produceRequest, error) {
 		}
 		return n
 	}
-	transactional := version >= 3 && len(r.nullable(length(2))) > 0
-	req := &produceRequest{version: version, acks: r.int16(), timeout: requestTimeout(r.int32())}
+	req := &produceRequest{version: version}
+	if version >= 3 {
+		req.transactionalID = string(r.nullable(length(2)))
+	}
+	req.acks, req.timeout = r.int16(), requestTimeout(r.int32())
 	req.topics = make([]producedTopic, count())
 	for i := range req.topics {
 		t := &req.topics[i]
@@ -109,8 +118,6 @@ func decodeProduce(r *reader, version int16) (*produceRequest, error) {
 		return nil, errors.New("it is truncated, or has too many partitions for its size")
 	case version < 3:
 		req.refusal = refuse(codeUnsupportedVersion, "Produce version %d is not supported; configure the client for Kafka 0.11 or later", version)
-	case transactional:
-		req.refusal = errTransactions
 	}
 	return req, nil
 }
@@ -143,6 +150,9 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	ctx, cancel := context.WithDeadline(c.reading, deadline)
 	defer cancel()
 	session := req.preload(ctx, c.server.stack.Topics.For(c.session()))
+	if req.transactionalID != "" {
+		session, req.connected = session.ForProduce(), c.age.Accepted()
+	}
 	var stalled error
 	for i := range req.topics {
 		t, refusal := &req.topics[i], req.refusal
@@ -155,7 +165,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 				p.err = c.server.enqueueBatch(ctx, session, req, t, p)
 			}
 			p.data = nil
-			if p.err != nil && (ctx.Err() != nil || req.acks == 0 || p.first && retriable(produceCode(p.err))) {
+			if p.err != nil && (ctx.Err() != nil || req.acks == 0 || errors.Is(p.err, topics.ErrOldConnection) || p.first && retriable(produceCode(p.err))) {
 				stalled = p.closeError(t.name)
 			}
 		}
@@ -192,6 +202,11 @@ func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req 
 	if p.framed = err == nil; p.framed && (req.acks < -1 || req.acks > 1) {
 		err = errAcks
 	}
+	if p.inTxn = p.framed && isTransactional(p.data); p.inTxn {
+		if batch.TransactionalID, batch.Connected = req.transactionalID, req.connected; req.transactionalID == "" {
+			return errTransactions
+		}
+	}
 	b := s.newBatch()
 	defer s.releaseBatch(&b)
 	if err == nil {
@@ -201,7 +216,7 @@ func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req 
 	if err == nil {
 		err = s.expand(ctx, &b)
 	}
-	if errors.Is(err, errTransactions) || !p.framed && errorCode(err) == codeCorruptMessage {
+	if !p.framed && errorCode(err) == codeCorruptMessage {
 		return err
 	} else if err != nil {
 		return cmp.Or(session.CheckProduce(ctx, batch), err)
@@ -222,6 +237,9 @@ func (c *conn) finishProduce(h header, req *produceRequest, deadline time.Time) 
 		out := kmsg.ProduceResponseTopic{Topic: t.name, TopicID: t.id}
 		for _, p := range t.partitions {
 			part := c.server.awaitBatch(ctx, t.name, &p)
+			if part.ErrorCode == codeInvalidTxnState && p.inTxn && h.version >= abortableProduce {
+				part.ErrorCode = codeTransactionAbortable
+			}
 			if p.err != nil && req.acks == 0 {
 				c.closeAfterResponses(p.closeError(t.name))
 			}

@@ -196,16 +196,15 @@ func TestProduceRefusals(t *testing.T) {
 	c := startServer(t, testOptions{}).dial(t)
 	c.createTopic("t")
 	for code, edit := range map[int16]func(*kmsg.ProduceRequest){
-		codeUnsupportedVersion:                 func(r *kmsg.ProduceRequest) { r.Version = 2 },
-		codeInvalidRequiredAcks:                func(r *kmsg.ProduceRequest) { r.Acks = 2 },
-		codeTransactionalIDAuthorizationFailed: func(r *kmsg.ProduceRequest) { r.TransactionID = new("tx") },
-		codeUnknownTopicOrPartition:            func(r *kmsg.ProduceRequest) { r.Topics[0].Partitions[0].Partition = 1 },
-		codeMessageTooLarge:                    func(r *kmsg.ProduceRequest) { *r = *produceOf("t", 1, valueBatch(strings.Repeat("v", 17<<20))) },
+		codeUnsupportedVersion:      func(r *kmsg.ProduceRequest) { r.Version = 2 },
+		codeInvalidRequiredAcks:     func(r *kmsg.ProduceRequest) { r.Acks = 2 },
+		codeUnknownTopicOrPartition: func(r *kmsg.ProduceRequest) { r.Topics[0].Partitions[0].Partition = 1 },
+		codeMessageTooLarge:         func(r *kmsg.ProduceRequest) { *r = *produceOf("t", 1, valueBatch(strings.Repeat("v", 17<<20))) },
 	} {
 		req := produceOf("t", 1, valueBatch("v"))
 		edit(req)
 		p := c.produce(req)
-		if p.ErrorCode != code || p.BaseOffset != -1 || req.TransactionID != nil && !strings.Contains(*p.ErrorMessage, "transactional.id") {
+		if p.ErrorCode != code || p.BaseOffset != -1 {
 			t.Errorf("got %+v, want code %d", p, code)
 		}
 	}

@@ -55,6 +55,7 @@ func table() []api {
 		serve(0, 5, (*call).initProducerID),
 		serve(0, 2, (*call).saslAuthenticate),
 		serve(0, 3, (*call).createPartitions),
+		serve(0, 0, (*call).describeProducers),
 
 		// Always refused.
 		serve(0, 3, (*call).describeACLs),

@@ -29,6 +29,8 @@ type FetchRequest struct {
 	Session            *FetchSession
 	MinBytes, MaxBytes int
 	MaxWait            time.Duration
+	// Committed leaves out aborted records, and stops at the last stable offset.
+	Committed bool
 	// Lacks is 0, or the first codec that the client cannot read. Batches with it or a later one
 	// count with their decompressed size.
 	Lacks records.Codec
@@ -47,12 +49,18 @@ type FetchPartition struct {
 }
 
 // Fetched is the result for one partition. Its records have consecutive offsets, apart from cleaned
-// ones. The first is the requested one, unless that is cleaned or in a gap.
+// and aborted ones. The first is the requested one, unless that is such a record or in a gap.
 type Fetched struct {
 	Count int // of the emitted records
 	// End is the high watermark, and Start the first offset when it was last looked up. Either is
 	// -1 if it is unknown.
 	Start, End int64
+	// Stable is the last stable offset, or -1. Unless the fetch is committed, it does not wait to find
+	// the transactions that an earlier leader appended to.
+	Stable int64
+	// Resume is 0, or the offset at which the consumer must continue after the records, if there are any.
+	// Nothing in between is committed.
+	Resume int64
 	// AtEnd means that only a gap is between the requested offset and End. Count is 0, and the
 	// consumer must continue at End.
 	AtEnd bool
@@ -74,11 +82,15 @@ type fetch struct {
 	delayed   bool // a partition waits for a detached read
 	unchecked bool // a query for deleted rows failed or was slow
 	sharing   map[broker.Log]sharing
+
+	outcomesAge time.Duration // what the round has asked of recentOutcomes, or 0
+	outcomesErr error
 }
 
 // fetchPart is one partition of a fetch.
 type fetchPart struct {
 	progress
+	isolation
 	req   *FetchRequest
 	index int
 	*fetchEntry
@@ -87,13 +99,13 @@ type fetchPart struct {
 
 func (p *fetchPart) add(rec topic.Record, size int) {
 	p.req.record = rec
-	p.req.Emit(p.index, &p.req.record)
-	p.advance(&rec, size)
+	p.take(&p.req.record, size)
 }
 
 // Fetch returns a result for each partition of the request, in its order. Only the response's
 // first record or packed batch may exceed a byte limit. The sizes include an allowance for the wire format.
-// A fetch at the end of its partitions makes no request to the catalog or the bucket.
+// A fetch at the end of its partitions makes no request to the catalog or the bucket, unless a
+// transaction is open in them.
 func (s *Session) Fetch(ctx context.Context, req FetchRequest) []Fetched {
 	f := &fetch{Session: s.For(s.caller), req: &req, set: req.Session}
 	if f.set == nil {
@@ -112,9 +124,7 @@ func (s *Session) Fetch(ctx context.Context, req FetchRequest) []Fetched {
 	f.refreshStarts(ctx)
 	out := make([]Fetched, len(f.parts))
 	for i, p := range f.parts {
-		if out[i] = p.Fetched; p.End >= 0 {
-			out[i].Start = min(p.open.knownFirst().offset, p.End)
-		}
+		out[i] = p.result()
 	}
 	return out
 }
@@ -126,7 +136,7 @@ func (f *fetch) addActive() []*fetchPart {
 	for i, e := range f.set.active[first:] {
 		p := &added[i]
 		p.fetchEntry, p.req, p.index, p.offset, p.Start, p.End = e, f.req, first+i, e.from, -1, -1
-		p.lacks, f.parts = f.req.Lacks, append(f.parts, p)
+		p.lacks, p.stable, f.parts = f.req.Lacks, -1, append(f.parts, p)
 	}
 	return f.parts[first:]
 }
@@ -141,7 +151,7 @@ func (f *fetch) starved() bool { return f.delayed && f.bytes == 0 }
 // round reads what is new in each partition, and reports whether the response is due.
 func (f *fetch) round(ctx context.Context) (due bool) {
 	began, full := time.Now(), false
-	f.hasty, f.delayed, f.unchecked, f.sharing = false, false, false, nil
+	f.hasty, f.delayed, f.unchecked, f.sharing, f.outcomesAge = false, false, false, nil, 0
 	for _, p := range f.parts {
 		if p.Err == nil {
 			before := p.bytes
@@ -150,7 +160,7 @@ func (f *fetch) round(ctx context.Context) (due bool) {
 				p.limit, p.exempt = before, false
 			}
 			// After some records, an error is left to the next fetch.
-			if err := f.read(ctx, p); p.Count == 0 {
+			if err := f.readIsolated(ctx, p); p.Count == 0 {
 				p.Err = err
 			} else if err != nil {
 				p.More = true
@@ -159,14 +169,16 @@ func (f *fetch) round(ctx context.Context) (due bool) {
 			// Each further partition would read a frame for the little space that is left.
 			full = full || p.More && p.limit < p.maxBytes && f.bytes >= max(minFrameStop, f.req.MaxBytes/2)
 		}
-		due = due || p.EndsWait()
+		due = due || p.EndsWait() || p.resume > 0
 	}
 	return due || f.bytes >= f.req.MinBytes && !f.starved()
 }
 
 // EndsWait reports whether the response is due whatever its size. Lost records do not end the wait,
 // which slows the retries of their consumer.
-func (f Fetched) EndsWait() bool { return f.More || f.AtEnd || f.Err != nil && !Unreadable(f.Err) }
+func (f Fetched) EndsWait() bool {
+	return f.More || f.AtEnd || f.Resume > 0 || f.Err != nil && !Unreadable(f.Err)
+}
 
 // read adds the records that a partition yields soon.
 func (f *fetch) read(ctx context.Context, p *fetchPart) error {
@@ -177,7 +189,11 @@ func (f *fetch) read(ctx context.Context, p *fetchPart) error {
 		if v, err = p.open.view(ctx); err != nil {
 			return err
 		}
-		if p.End = v.end.Next; p.offset == p.End {
+		p.End = v.end.Next
+		if readable, err := f.isolate(ctx, p, &v); !readable {
+			return err
+		}
+		if p.offset == p.End {
 			p.left = bookmarkAtEnd(v.end)
 			return nil
 		}
@@ -187,7 +203,7 @@ func (f *fetch) read(ctx context.Context, p *fetchPart) error {
 		}
 	}
 	b, running := f.detached.take(func(b *backgroundRead) bool { return b.open == p.open && b.from == p.offset })
-	if b != nil {
+	if b != nil && !f.outdated(p, b.mark) {
 		if ok, err := b.collect(ctx, p); ok {
 			return err
 		}
@@ -210,7 +226,8 @@ func (f *fetch) read(ctx context.Context, p *fetchPart) error {
 	if p.left.offset == p.offset {
 		p.open.remember(p.offset, p.left)
 	}
-	return f.readBriefly(ctx, p, crowded, !loaded && len(f.parts) > 1 && !p.open.closed.Load())
+	endOnly := !loaded && !p.open.closed.Load() && (len(f.parts) > 1 || f.req.Committed || f.broker.Outcomes().Cached().Used())
+	return f.readBriefly(ctx, p, crowded, endOnly)
 }
 
 func (f *fetch) readBriefly(ctx context.Context, p *fetchPart, crowded, endOnly bool) error {
@@ -256,19 +273,35 @@ func (f *fetch) await(ctx context.Context) {
 		} else if f.starved() {
 			wait = max(wait, slowFetch)
 		}
-		if time.Since(began) >= wait {
+		if time.Since(began) >= wait || !f.awaitChange(ctx, finished, wait-time.Since(began)) {
 			return
+		}
+	}
+}
+
+// awaitChange reports whether another round is due. It polls only while a part is held up by an open transaction.
+func (f *fetch) awaitChange(ctx context.Context, finished <-chan struct{}, wait time.Duration) bool {
+	for awaited, deadline := f.awaited(), time.Now().Add(wait); time.Now().Before(deadline); wakeup.Yield(ctx) {
+		var changed <-chan struct{}
+		if len(awaited) > 0 {
+			if changed, wait = f.broker.Outcomes().Changed(), f.outcomePoll(); f.anyEnded(ctx, awaited) {
+				return true
+			}
 		}
 		select {
 		case <-f.set.wake:
 		case <-finished:
-		case <-time.After(wait - time.Since(began)):
-			return
+		case <-changed:
+			continue
+		case <-time.After(min(wait, time.Until(deadline))):
+			continue
 		case <-f.broker.Options().Stopping:
-			return
+			return false
 		case <-ctx.Done():
-			return
+			return false
 		}
 		wakeup.Yield(ctx)
+		return true
 	}
+	return false
 }

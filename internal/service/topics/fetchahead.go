@@ -38,6 +38,7 @@ type openRead struct {
 	cancel    context.CancelFunc
 	idle      *time.Timer
 	watcher   records.Watcher
+	mark      forgetMark
 }
 
 // readerPool has the open reads of a process.
@@ -101,6 +102,10 @@ func (p *readerPool) close(o *openRead) {
 func (r *partitionRead) readAhead(ctx context.Context) (err error) {
 	pool := &r.readers
 	o := pool.take(func(o *openRead) bool { return o.partition == r.open && o.offset == r.at.offset })
+	if o != nil && o.mark != r.mark {
+		pool.close(o)
+		o = nil
+	}
 	resumed := o != nil
 	if !resumed {
 		if o = r.openAhead(ctx); o == nil {
@@ -140,7 +145,7 @@ func (r *partitionRead) openAhead(ctx context.Context) *openRead {
 	if err != nil || r.at.pos == (segment.Pos{}) || to.Less(r.at.pos) || !r.readers.reserve() {
 		return nil
 	}
-	o := &openRead{partition: r.open, watcher: records.Watcher{Whole: true, Gaps: true}}
+	o := &openRead{partition: r.open, mark: r.mark, watcher: records.Watcher{Whole: true, Gaps: true}}
 	ctx, o.cancel = context.WithCancel(records.Watch(mirror.Omit(context.WithoutCancel(ctx)), &o.watcher))
 	// With a limit, the read starts from the chunk that the previous page left.
 	b := coldload.Bounds{To: to, Limit: int(min(r.end.Next-r.at.offset, 1<<31-2))}

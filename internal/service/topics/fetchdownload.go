@@ -126,7 +126,7 @@ func (d *sharedDownload) plan(ctx context.Context, s *sharedStream, limit int) {
 			return
 		}
 	}
-	s.lease = d.broker.NewReadLease()
+	s.lease, s.mark = d.broker.NewReadLease(), d.forgetMark()
 	p, err := d.broker.Catalog().Plan(ctx, catalog.PlanRequest{Stream: v.stream, From: s.pos, Limit: limit})
 	disk, stopped := diskStart(ctx, s.key.open.log)
 	if err != nil || stopped != nil || len(p.Refs) == 0 {

@@ -10,7 +10,9 @@ import (
 // start of a stream, so the others are then live too. Otherwise its remaining rows are sent.
 
 // wholeBatch returns the record that stands for a packed frame.
-func wholeBatch(p *records.Packed) topic.Record { return topic.Record{Offset: p.Offset, Packed: p} }
+func wholeBatch(p *records.Packed) topic.Record {
+	return topic.Record{Offset: p.Offset, Transaction: p.Transaction, Packed: p}
+}
 
 func recordsIn(r *topic.Record) int {
 	if r.Packed != nil {
@@ -46,8 +48,8 @@ func (p *fetchPart) addFrame(f *segment.Frame, from segment.Pos) (found, ended b
 	switch {
 	case o.Data != nil && o.Offset+int64(from.Seq-first) != p.rowOffset():
 	case o.Data != nil && from.Seq == first && o.Offset+int64(o.Count) <= p.End:
-		if size := p.sizeOfBatch(&o.Packed); p.fits(size) {
-			p.add(wholeBatch(new(o.Packed)), size)
+		if rec, size := wholeBatch(new(o.Packed)), p.sizeOfBatch(&o.Packed); p.fits(size) && p.admits(&rec) {
+			p.add(rec, size)
 		}
 		found = true
 	default:
@@ -65,7 +67,7 @@ func (p *fetchPart) addFrame(f *segment.Frame, from segment.Pos) (found, ended b
 	return true, from.Seq == end
 }
 
-// addRows reports whether it stopped at the part's limit.
+// addRows reports whether it stopped at the part's limit, or at a record that it does not admit.
 func (p *fetchPart) addRows(rows segment.RowReader, from segment.Seq, codec records.Codec) (full bool) {
 	rec := &p.req.record
 	*rec = topic.Record{Codec: codec}
@@ -77,11 +79,10 @@ func (p *fetchPart) addRows(rows segment.RowReader, from segment.Seq, codec reco
 			break
 		}
 		size := p.sizeOf(&row, rec)
-		if !p.fits(size) {
+		if !p.fits(size) || !p.admits(rec) {
 			return true
 		}
-		p.req.Emit(p.index, rec)
-		p.advance(rec, size)
+		p.take(rec, size)
 		want++
 	}
 	return false

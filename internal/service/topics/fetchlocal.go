@@ -167,7 +167,7 @@ func (p *fetchPart) readFrames(ctx context.Context, from segment.Seq, last segme
 		here, ended := p.addFrame(f, segment.Pos{Epoch: last.Epoch, Seq: from})
 		found = found || here
 		// A frame is read whole, so one that is unlikely to fit is left to the next fetch.
-		return ended && (p.bytes < minFrameStop || p.limit-p.bytes >= p.bytes-before)
+		return ended && p.offset < p.readable() && (p.bytes < minFrameStop || p.limit-p.bytes >= p.bytes-before)
 	})
 	if found {
 		p.leaveBookmark()

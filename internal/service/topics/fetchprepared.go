@@ -2,10 +2,12 @@ package topics
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -20,22 +22,25 @@ var preparedBuffers sync.Pool // of *[preparedBytes]byte
 // preparedBatch is the records after those that a fetch has returned.
 type preparedBatch struct {
 	from   segment.Seq
+	mark   forgetMark
 	encode func() // runs once, and sets the fields below
 	part   fetchPart
 	batch  records.Packed
 	buffer *[preparedBytes]byte
 	mixed  bool // the records need several batches
+
+	transactions []txn.Number // of the records
 }
 
 // prepareNext follows a fetch's last round.
 func (f *fetch) prepareNext() {
 	var started []*preparedBatch
 	for _, p := range f.parts {
-		if !p.More || p.onDisk.Seq == 0 || p.bytes < minFrameStop || p.left.offset != p.offset {
+		if !p.More || p.hidden > 0 || p.onDisk.Seq == 0 || p.bytes < minFrameStop || p.left.offset != p.offset {
 			continue
 		}
 		b := newPrepared(f.running, p)
-		if f.prefetches.putPrepared(p.prefetchKey(), b, f.prefetchLimit()/2) {
+		if b.mark = f.forgetMark(); f.prefetches.putPrepared(p.prefetchKey(), b, f.prefetchLimit()/2) {
 			started = append(started, b)
 		}
 	}
@@ -51,7 +56,7 @@ func (f *fetch) prepareNext() {
 func newPrepared(ctx context.Context, after *fetchPart) *preparedBatch {
 	b, last := &preparedBatch{from: after.left.pos.Seq}, after.onDisk
 	b.part = fetchPart{req: &FetchRequest{Emit: b.add}, fetchEntry: &fetchEntry{open: after.open}}
-	b.part.offset, b.part.End, b.part.limit = after.offset, after.End, min(after.maxBytes, after.req.MaxBytes, preparedBytes)
+	b.part.offset, b.part.End, b.part.limit = after.offset, after.readable(), min(after.maxBytes, after.req.MaxBytes, preparedBytes)
 	b.encode = sync.OnceFunc(func() {
 		if b.buffer, _ = preparedBuffers.Get().(*[preparedBytes]byte); b.buffer == nil {
 			b.buffer = new([preparedBytes]byte)
@@ -69,6 +74,9 @@ func (b *preparedBatch) add(_ int, r *topic.Record) {
 	out.Data = records.AppendWire(out.Data, (*records.Record)(r), at-out.BaseTime, int64(out.Count))
 	out.Count, out.Size, out.MaxTime = out.Count+1, len(out.Data), max(out.MaxTime, r.Time)
 	b.mixed = b.mixed || r.Packed != nil || r.Codec != records.Uncompressed || r.AppendTime
+	if n, all := txn.Number(r.Transaction), b.transactions; n != 0 && (len(all) == 0 || all[len(all)-1] != n) {
+		b.transactions = append(all, n)
+	}
 }
 
 // readDisk is readFrames, unless the records are prepared. The rows from a seq on must be live.
@@ -77,7 +85,7 @@ func (f *fetch) readDisk(ctx context.Context, p *fetchPart, from segment.Seq, la
 		if p.More = !p.exempt && p.limit < b.part.limit && p.limit < p.maxBytes; p.More {
 			return true // the next response has space for it
 		}
-		if f.prefetches.takePrepared(p.prefetchKey(), b) && p.addPrepared(b) {
+		if f.prefetches.takePrepared(p.prefetchKey(), b) && !f.outdated(p, b.mark) && p.addPrepared(b) {
 			p.onDisk = last
 			return true
 		}
@@ -91,10 +99,15 @@ func (f *fetch) readDisk(ctx context.Context, p *fetchPart, from segment.Seq, la
 func (p *fetchPart) addPrepared(b *preparedBatch) bool {
 	b.encode()
 	defer preparedBuffers.Put(b.buffer)
-	if b.mixed || b.batch.Count == 0 || b.part.bytes > p.limit || b.part.offset > p.End {
+	if b.mixed || b.batch.Count == 0 || b.part.bytes > p.limit || b.part.offset > p.readable() {
 		return false
 	}
-	p.add(wholeBatch(&b.batch), p.sizeOfBatch(&b.batch))
+	rec := wholeBatch(&b.batch)
+	uncommitted := func(n txn.Number) bool { return p.outcomes == nil || p.outcomes.Of(n) != txn.Committed }
+	if p.req.Committed && slices.ContainsFunc(b.transactions, uncommitted) || !p.admits(&rec) {
+		return false
+	}
+	p.add(rec, p.sizeOfBatch(&b.batch))
 	p.left, p.More = b.part.left, p.offset < p.End
 	return true
 }

@@ -77,7 +77,8 @@ type partitionRead struct {
 	emit func(_ topic.Record, _ segment.Pos, size int) (taken bool)
 	// crowded means that no more reads can be detached. One that needs the bucket is then postponed.
 	crowded, postponed bool
-	endOnly            bool // it only loads the partition's end
+	endOnly            bool       // it only loads the partition's end
+	mark               forgetMark // from before it began
 
 	partitionView
 	at bookmark

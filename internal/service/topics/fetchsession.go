@@ -48,9 +48,9 @@ type fetchEntry struct {
 	sub  *broker.Subscription
 	left bookmark // where its last read ended; other consumers cannot evict it
 
-	sentStart, sentEnd      int64
-	sent, active, forgotten bool
-	woken                   bool // guarded by FetchSession.mu
+	sentStart, sentEnd, sentStable int64
+	sent, active, forgotten        bool
+	woken                          bool // guarded by FetchSession.mu
 }
 
 // NewFetchSession returns an empty session, which the caller must close.
@@ -118,16 +118,16 @@ func (s *FetchSession) Close() {
 func (s *FetchSession) Respond(results []Fetched, send func(i int, key FetchKey)) {
 	for i, f := range results {
 		e := s.active[i]
-		moves := f.Count > 0 || f.AtEnd
-		if moves || f.Err != nil || !e.sent || e.sentStart != f.Start || e.sentEnd != f.End {
+		moves := f.Count > 0 || f.AtEnd || f.Resume > 0
+		if moves || f.Err != nil || !e.sent || e.sentStart != f.Start || e.sentEnd != f.End || e.sentStable != f.Stable {
 			send(i, e.key)
 		}
 		if moves {
 			s.turns++
 			e.turn = s.turns
 		}
-		e.sent, e.sentStart, e.sentEnd = f.Err == nil, f.Start, f.End
-		e.active = f.Err != nil || e.from != f.End || f.End < 0 || e.sub == nil
+		e.sent, e.sentStart, e.sentEnd, e.sentStable = f.Err == nil, f.Start, f.End, f.Stable
+		e.active = f.Err != nil || e.from != f.End || f.End < 0 || f.Stable != f.End || e.sub == nil
 	}
 	s.active = slices.DeleteFunc(s.active, func(e *fetchEntry) bool { return !e.active })
 }

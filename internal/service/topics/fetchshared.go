@@ -39,6 +39,7 @@ type prefetch struct {
 	cleaned int64            // as in a bookmark, before pos or the first frame
 	refs    int              // how many to plan next time
 	stored  time.Time
+	mark    forgetMark
 
 	prepared *preparedBatch // in place of a download
 }
@@ -212,10 +213,10 @@ func (f *fetch) download(ctx context.Context, p *fetchPart) sharing {
 	d := &sharedDownload{Service: f.Service}
 	for _, q := range f.sameLog(p, 0) {
 		got := f.prefetches.get(q.prefetchKey())
-		if len(got.chunks) > 0 && q.index > p.index {
+		if len(got.chunks) > 0 && q.index > p.index && !f.blocked(ctx, q) {
 			return shareLater
 		}
-		if len(got.chunks) > 0 || got.pending || got.alone || q.atEnd(ctx) {
+		if len(got.chunks) > 0 || got.pending || got.alone || q.atEnd(ctx) || f.blocked(ctx, q) {
 			continue
 		}
 		if at, known := q.place(); known {
@@ -245,7 +246,9 @@ func (f *fetch) download(ctx context.Context, p *fetchPart) sharing {
 
 func (f *fetch) readPrefetched(ctx context.Context, p *fetchPart, v *partitionView, got prefetch) (found bool) {
 	key, live := p.prefetchKey(), f.broker.LeaseValid(got.lease)
-	if !live && !f.unchecked {
+	if f.outdated(p, got.mark) {
+		live = false
+	} else if !live && !f.unchecked {
 		checking, cancel := context.WithTimeout(ctx, readPatience)
 		defer cancel()
 		var err error

@@ -55,7 +55,7 @@ type bufferedRecord struct {
 // startRead reads on from where a part of a fetch is.
 func (f *fetch) startRead(ctx context.Context, p *fetchPart, crowded, endOnly bool) *backgroundRead {
 	b := &backgroundRead{done: make(chan struct{}), part: p}
-	b.partitionRead = partitionRead{Service: f.Service, open: p.open, progress: p.progress, emit: b.deliver, crowded: crowded, endOnly: endOnly}
+	b.partitionRead = partitionRead{Service: f.Service, open: p.open, progress: p.progress, emit: b.deliver, crowded: crowded, endOnly: endOnly, mark: f.forgetMark()}
 	ctx, b.cancel = context.WithTimeout(wakeup.Of(ctx).Start(context.WithoutCancel(ctx), p.open.stream), readTime)
 	go func() {
 		defer b.detached.finish(b)
@@ -74,7 +74,9 @@ func (b *backgroundRead) deliver(rec topic.Record, pos segment.Pos, size int) bo
 	defer b.mu.Unlock()
 	switch {
 	case b.part != nil:
-		b.part.End = b.End
+		if b.part.End = b.End; !b.part.admits(&rec) {
+			return false
+		}
 		b.part.add(rec, size)
 	case b.expiry == nil, len(b.buffer) > 0 && b.detached.buffered.Load()+int64(size) > maxBuffered:
 		return false
@@ -113,7 +115,7 @@ func (b *backgroundRead) collect(ctx context.Context, p *fetchPart) (ok bool, _ 
 		if rec.Packed != nil {
 			rec.size = p.sizeOfBatch(rec.Packed)
 		}
-		if !p.fits(rec.size) || p.Count > 0 && rec.Offset-rec.cleaned != p.offset {
+		if !p.fits(rec.size) || p.Count > 0 && rec.Offset-rec.cleaned != p.offset || !p.admits(&rec.Record) {
 			at := bookmark{offset: rec.Offset - rec.cleaned, cleaned: rec.cleaned, pos: rec.pos}
 			p.open.remember(at.offset, at)
 			break

@@ -35,6 +35,7 @@ const (
 type OffsetLookup struct {
 	Partition
 	Timestamp          int64
+	Committed          bool // the partition ends at its last stable offset
 	Offset, RecordTime int64
 	Err                error
 }
@@ -54,12 +55,13 @@ func (s *Session) ListOffsets(ctx context.Context, lookups []*OffsetLookup) {
 	if lookups = s.listStarts(ctx, lookups); len(lookups) < len(partitions) {
 		stalled.Reset(lookupStall)
 	}
+	outcomes := &freshOutcomes{Service: s.Service}
 	var next atomic.Int64
 	var workers sync.WaitGroup
 	for range min(len(lookups), maxLookups) {
 		workers.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(lookups)); i = next.Add(1) - 1 {
-				if lookups[i].run(ctx, s); lookups[i].Err == nil {
+				if lookups[i].run(ctx, s, outcomes); lookups[i].Err == nil {
 					stalled.Reset(lookupStall)
 				}
 			}
@@ -89,9 +91,23 @@ func (s *Session) listStarts(ctx context.Context, lookups []*OffsetLookup) (left
 	return left
 }
 
-func (l *OffsetLookup) run(ctx context.Context, s *Session) {
+func (l *OffsetLookup) run(ctx context.Context, s *Session, outcomes *freshOutcomes) {
 	defer confinePanic(&l.Err)
 	l.Offset, l.RecordTime, l.Err = s.ListOffset(ctx, l.Partition, l.Timestamp)
+	if l.Err != nil || !l.Committed || l.Timestamp == Earliest {
+		return
+	}
+	var st stability
+	open, err := s.openPartition(ctx, access.View, l.Partition)
+	if err == nil {
+		st, err = outcomes.awaitStability(ctx, open)
+	}
+	// As in Kafka, a time can find an aborted record.
+	if l.Err = err; err == nil && l.Timestamp == Latest {
+		l.Offset = st.offset
+	} else if err != nil || l.Offset >= st.offset {
+		l.Offset, l.RecordTime = -1, -1
+	}
 }
 
 // ListOffset returns the first record whose time is at least timestamp, in Unix milliseconds. Both

@@ -23,11 +23,14 @@ const maxBookmarks, manyPartitions, fewBookmarks = 128, 500, 8
 // is read, so a deletion either closes it or is seen by that read.
 type partition struct {
 	stream string
+	index  int32
 	log    broker.Log
+	ended  func(transaction uint64) bool
 	record atomic.Pointer[Definition] // set once
 	closed atomic.Bool
 
 	wasEmpty      atomic.Bool // it was viewed before its stream's first row
+	transactional atomic.Bool // it is known to have rows of transactions
 	live          atomic.Pointer[liveRows]
 	bookmarkLimit int
 
@@ -40,6 +43,8 @@ type partition struct {
 	endSeen   int64          // the offset of the newest bookmark at the end, or -1
 	failed    []failedRead
 	search    *endSearch
+	earlier   earlierBegins
+	producers []ProducerState // the most recent is last
 }
 
 // bookmark means that the first row from pos on has the offset, unless it was deleted or follows a gap.
@@ -131,7 +136,7 @@ func (s *Service) register(p Partition, stream string, log broker.Log) *partitio
 	} else if old != nil {
 		old.closed.Store(true)
 	}
-	s.partitions[p] = &partition{stream: stream, log: log, first: bookmark{offset: -1}, endSeen: -1, bookmarkLimit: maxBookmarks}
+	s.partitions[p] = &partition{stream: stream, index: p.Index, log: log, ended: s.ended, first: bookmark{offset: -1}, endSeen: -1, bookmarkLimit: maxBookmarks}
 	if len(s.partitions) > manyPartitions {
 		s.partitions[p].bookmarkLimit = fewBookmarks
 	}
@@ -154,14 +159,15 @@ func (s *Service) close(match func(Partition, *partition) bool) {
 // view returns the rows that consumers may see. It leaves a bookmark at their end, so that a
 // consumer that waits there needs no seek.
 func (p *partition) view(ctx context.Context) (partitionView, error) {
-	var end topic.End
+	var got topic.Begins
 	err := p.unlessLost(readKey{lookup: true, at: Latest}, func() (err error) {
-		end, err = p.log.Topics().End(ctx, p.stream)
+		got, err = p.log.Topics().Begins(ctx, p.stream, p.ended)
 		return err
 	})
 	if err != nil {
 		return partitionView{}, err
 	}
+	end := got.End
 	if p.viewed.set(); end.Next == 0 {
 		p.noteFirst(bookmark{})
 		p.wasEmpty.Store(end.Last == segment.Pos{})
@@ -173,7 +179,7 @@ func (p *partition) view(ctx context.Context) (partitionView, error) {
 	if moved {
 		p.remember(end.Next, bookmarkAtEnd(end))
 	}
-	return partitionView{p.log.View(p.stream, end.Last), p.stream, end}, nil
+	return partitionView{p.log.View(p.stream, end.Last), p.stream, end, got.Since.Last, got.Rows}, nil
 }
 
 func bookmarkAtEnd(end topic.End) bookmark {

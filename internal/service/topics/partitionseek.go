@@ -18,6 +18,9 @@ type partitionView struct {
 	broker.StreamView
 	stream string
 	end    topic.End
+	// Only the leader has these; see topic.Begins.
+	since  segment.Pos
+	begins []topic.Begin
 }
 
 func posOf(row *coldload.ShardRow) segment.Pos { return segment.Pos{Epoch: row.Epoch, Seq: row.Seq} }

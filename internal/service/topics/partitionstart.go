@@ -44,7 +44,7 @@ func (f *fetch) refreshStarts(ctx context.Context) {
 	var due []*partition
 	unknown := false
 	for _, p := range f.parts {
-		if p.Err != nil || p.End < 0 || p.from == 0 && p.End > 0 && p.Count == 0 && !p.AtEnd { // its read will find the start
+		if p.Err != nil || p.End < 0 || p.from == 0 && p.readable() > 0 && p.Count == 0 && !p.AtEnd { // its read will find the start
 			continue
 		}
 		if missing := p.open.knownFirst().offset < 0; (missing || p.Count > 0) && p.open.startChecked.olderThan(startAge) {

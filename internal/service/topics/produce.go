@@ -24,6 +24,10 @@ type Produce struct {
 	WireBytes int
 	// Retries means that the client sends a refused batch again, so a slow partition may refuse it.
 	Retries bool
+	// TransactionalID is set for a batch of a transaction, which needs a Producer.
+	TransactionalID string
+	// Connected is zero, or when the client's connection was accepted.
+	Connected time.Time
 }
 
 // Produce enqueues a batch at its partition's leader, after those of earlier calls, and returns
@@ -32,9 +36,10 @@ type Produce struct {
 //
 // After an error, nothing was stored. Its kinds are ErrNoTopic, ErrNoTopicID, *RecordError, access.ErrForbidden,
 // topic.ErrSequence, topic.ErrProducerEpoch, localtier.ErrTooLarge, localtier.ErrInvalid,
+// txn.ErrFenced, txn.ErrProducerID, txn.ErrState, ErrOldConnection, ErrTransactionalID,
 // localtier.ErrBackpressure, those of broker.Moved and broker.LogStopped, and those of the catalog and the bucket.
 func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error) {
-	r, err := s.caller.Rights(access.Append)
+	r, err := s.produceRights(p.TransactionalID)
 	if err != nil {
 		return nil, err
 	}
@@ -53,11 +58,22 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 		if b.Packed != nil && !s.keepsCompression(ctx, rec.Configs, b.Packed.Codec) {
 			b.Packed = nil
 		}
+		if p.TransactionalID != "" {
+			b.Transaction, err = s.verify(ctx, open, &p)
+		} else if p.Producer != nil {
+			err = s.checkNoTransaction(ctx, open, p.Producer)
+		}
+		if err != nil {
+			return nil, err
+		}
 		if b.Closed = &open.closed; b.Producer != nil {
 			b.Producer = new(*b.Producer)
 			b.Producer.ID ^= topicSalt(rec.ID)
 		}
 		pending, err := open.enqueue(ctx, namespace.ForPrefixes(r.Streams), b)
+		if err == nil && p.Producer != nil {
+			open.noteProducer(*p.Producer, &b, pending.Time())
+		}
 		replaced := err != nil && ctx.Err() == nil && open.log.Served().Err() != nil
 		if !replaced && !errors.Is(err, topic.ErrClosed) {
 			return pending, err

@@ -170,6 +170,9 @@ func (s *Service) loadEnds(ctx context.Context, log broker.Log) error {
 		}
 	}
 	// Any other error than an outage is reported to the partition's next user.
+	if err := s.listOpen(ctx, log); broker.IsOutage(err) {
+		return err
+	}
 	if err := log.Topics().Load(ctx, streams); broker.IsOutage(err) {
 		return err
 	}

@@ -24,6 +24,9 @@ type Service struct {
 	detached detachedReads
 	upgrade  upgradeState
 
+	transactions  *openTransactions
+	beginSearches *semaphore.Weighted
+
 	recent     recentRows
 	prefetches prefetches
 	liveChecks *semaphore.Weighted // see checkLive
@@ -45,6 +48,7 @@ func New(b *broker.Broker) *Service {
 	s.lookups, s.startRefreshes = semaphore.NewWeighted(maxLookups), semaphore.NewWeighted(maxStartRefreshes)
 	s.liveChecks, s.prefetches.byKey = semaphore.NewWeighted(1), map[prefetchKey]prefetch{}
 	s.retrying = semaphore.NewWeighted(1)
+	s.transactions, s.beginSearches = newOpenTransactions(), semaphore.NewWeighted(maxLookups)
 	s.running, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -64,6 +68,7 @@ type Session struct {
 	directoryErr error
 	preloaded    map[string]Definition // see Preload
 	endMissed    bool                  // see awaitEnd
+	verified     *verification         // see ForProduce
 }
 
 // For returns a session with the caller and epoch of a broker session.

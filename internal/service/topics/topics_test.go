@@ -288,6 +288,13 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"Preload": {view, func(s *Session) error {
 			return sitetest.ErrOf(s.Preload(ctx, access.View, []Partition{p, p}).openPartition(ctx, access.View, p))
 		}},
+		"ForProduce": {[]string{access.Append}, func(s *Session) error {
+			return sitetest.ErrOf(s.ForProduce().Produce(ctx, Produce{Topic: p.Topic, TransactionalID: "a"}))
+		}},
+		"Producers": {view, func(s *Session) error {
+			_, errs := s.Producers(ctx, []Partition{p})
+			return errs[0]
+		}},
 		"ListOffsets": {view, func(s *Session) error {
 			l := &OffsetLookup{Partition: p}
 			s.ListOffsets(ctx, []*OffsetLookup{l})

@@ -22,11 +22,11 @@ import (
 var (
 	ErrNotCoordinator = errors.New("this writer does not coordinate the transactional ID; find its coordinator again")
 	ErrID             = errors.New("invalid transactional ID")
-	ErrIDForbidden    = errors.New("the token cannot use the transactional ID")
+	ErrIDForbidden    = topics.ErrTransactionalID
 	ErrNoID           = errors.New("no such transactional ID")
 	ErrTimeout        = errors.New("transaction.timeout.ms must be positive and at most one hour")
 	ErrNotAttempted   = errors.New("the partition was not added, because another one was refused")
-	ErrOldConnection  = errors.New("the request may belong to an earlier transaction; repeat it on a new connection")
+	ErrOldConnection  = topics.ErrOldConnection
 	ErrTooLarge       = errors.New("the transaction has too many partitions, groups or offsets; abort it, and use smaller ones")
 )
 
@@ -76,6 +76,9 @@ type Connection struct {
 	serial   uint64
 	accepted time.Time
 }
+
+// Accepted is for topics.Produce.
+func (c Connection) Accepted() time.Time { return c.accepted }
 
 // Connect must be called in the order in which connections are accepted.
 func (c *Coordinator) Connect() Connection { return Connection{c.connections.Add(1), time.Now()} }

@@ -218,13 +218,18 @@ func (o *Outcomes) Of(ctx context.Context, n Number) (Outcome, error) {
 	return v.Of(n), nil
 }
 
+// Changed is closed by the next Wake, or the next view that differs.
+func (o *Outcomes) Changed() <-chan struct{} {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.changed
+}
+
 // Wait returns nil once any of the transactions has ended. All waiters share one poll.
 func (o *Outcomes) Wait(ctx context.Context, numbers ...Number) error {
 	every := max(o.Poll, PollEvery)
 	for {
-		o.mu.Lock()
-		changed := o.changed
-		o.mu.Unlock()
+		changed := o.Changed()
 		v, err := o.Recent(ctx, every)
 		if err != nil || slices.ContainsFunc(numbers, func(n Number) bool { return v.Of(n) != Open }) {
 			return err

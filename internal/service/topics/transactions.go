@@ -1,0 +1,148 @@
+package topics
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/segment"
+)
+
+// outcomeAge limits how long an outcome is used that the database may have lost.
+const outcomeAge = time.Second
+
+// openTransactions has every open transaction with rows in this writer's partitions. The writer has
+// either verified its batches, or listed it after taking the shard. Ended ones remain for a while.
+type openTransactions struct {
+	listing chan struct{} // held during listOpen's queries
+
+	mu         sync.Mutex
+	listed     map[segment.Shard]broker.Log
+	byNumber   map[txn.Number]openTransaction
+	byProducer map[int64]txn.Number
+	swept      instant
+}
+
+type openTransaction struct {
+	txn.Producer
+	connected time.Time // Produce.Connected of its first batch here, or zero
+}
+
+func newOpenTransactions() *openTransactions {
+	return &openTransactions{listing: make(chan struct{}, 1), byNumber: map[txn.Number]openTransaction{}, byProducer: map[int64]txn.Number{}}
+}
+
+// put merges t with what is known about its transaction, and returns the result's connected.
+func (o *openTransactions) put(t openTransaction, outcomes *txn.View) time.Time {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.swept.olderThan(outcomeAge) {
+		o.swept.set()
+		maps.DeleteFunc(o.byNumber, func(n txn.Number, _ openTransaction) bool { return outcomes.Of(n) != txn.Open })
+		maps.DeleteFunc(o.byProducer, func(_ int64, n txn.Number) bool { return outcomes.Of(n) != txn.Open })
+	}
+	old := o.byNumber[t.Number]
+	if old.Serial > t.Serial {
+		t.Producer = old.Producer
+	}
+	if !old.connected.IsZero() {
+		t.connected = old.connected
+	}
+	o.byNumber[t.Number], o.byProducer[t.ProducerID] = t, t.Number
+	return t.connected
+}
+
+// ofProducer returns the zero value if the producer has none.
+func (o *openTransactions) ofProducer(id int64) txn.Producer {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.byNumber[o.byProducer[id]].Producer
+}
+
+func (o *openTransactions) get(n txn.Number) txn.Producer {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.byNumber[n].Producer
+}
+
+// before returns the transactions that may have rows in a partition up to a position, each with its lower bound.
+func (o *openTransactions) before(p *partition, last segment.Pos) (found map[uint64]segment.Pos) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for n, t := range o.byNumber {
+		if after, ok := t.Includes(p.record.Load().ID, p.index); ok && after.Less(last) {
+			if found == nil {
+				found = map[uint64]segment.Pos{}
+			}
+			found[uint64(n)] = after
+		}
+	}
+	return found
+}
+
+func (o *openTransactions) covers(log broker.Log) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.listed[log.Chain().Shard] == log
+}
+
+// listOpen finds the transactions that a log's earlier owners have verified. It does so once for all
+// the logs that the writer has, with one query if no transaction is open.
+func (s *Service) listOpen(ctx context.Context, log broker.Log) error {
+	o := s.transactions
+	if o.covers(log) {
+		return nil
+	}
+	select {
+	case o.listing <- struct{}{}:
+		defer func() { <-o.listing }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if wakeup.Yield(ctx); o.covers(log) {
+		return nil
+	}
+	e, owned := s.broker.As(broker.Caller{}), map[segment.Shard]broker.Log{}
+	for shard := range segment.Shard(e.Shards()) {
+		owned[shard] = s.broker.LogOf(segment.Chain{Epoch: e.Epoch(), Shard: shard})
+	}
+	owned[log.Chain().Shard] = log
+	outcomes, err := s.broker.Outcomes().Refresh(ctx)
+	if err != nil {
+		return err
+	}
+	if running := outcomes.Running(); len(running) > 0 {
+		open, err := txn.ReadOpen(ctx, s.broker.State(), running)
+		if err != nil {
+			return err
+		}
+		for _, p := range open {
+			o.put(openTransaction{Producer: p}, outcomes)
+		}
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.listed = owned
+	return nil
+}
+
+// ended makes no query.
+func (s *Service) ended(transaction uint64) bool {
+	return s.broker.Outcomes().Cached().Of(txn.Number(transaction)) != txn.Open
+}
+
+// forgetMark changes when aborts are forgotten. Their rows then read as committed, so rows that were
+// read under another mark must be read again.
+type forgetMark uint64
+
+func (s *Service) forgetMark() (m forgetMark) {
+	lanes := &s.broker.Outcomes().Cached().Lanes
+	for i := range lanes {
+		m += forgetMark(lanes[i].Forgotten)
+	}
+	return m
+}
