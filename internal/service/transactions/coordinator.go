@@ -51,6 +51,7 @@ type Coordinator struct {
 	groups *groups.Coordinator
 
 	lanes       [txn.Lanes]lane
+	groupTurns  [256]turn // see store
 	connections atomic.Uint64
 	used        atomic.Bool // the deployment is known to have transactions
 	enabled     atomic.Bool // see enable
@@ -67,6 +68,9 @@ func New(b *broker.Broker, t *topics.Service, g *groups.Coordinator) *Coordinato
 	c := &Coordinator{broker: b, topics: t, groups: g, enabling: make(turn, 1), senders: map[senderKey]sender{}}
 	for l := range txn.Lane(txn.Lanes) {
 		c.lanes[l] = lane{id: l, turn: make(turn, 1), known: map[string]*knownID{}}
+	}
+	for i := range c.groupTurns {
+		c.groupTurns[i] = make(turn, 1)
 	}
 	return c
 }

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -159,7 +161,7 @@ func (c *Coordinator) write(ctx context.Context, l *lane, requests []*request) e
 			}
 		}
 		if err = c.apply(ctx, b, requests); err == nil && b.Len() > 0 {
-			err = b.Write(ctx)
+			err = c.store(ctx, b, groupTurnsOf(b.committed))
 		} else if err == nil && cached {
 			cached = false
 			continue
@@ -172,7 +174,7 @@ func (c *Coordinator) write(ctx context.Context, l *lane, requests []*request) e
 		if !txn.Outdated(err) {
 			return err
 		}
-		// With offsets, the conflict is more likely with another lane's commit for the same group.
+		// With offsets, the conflict is more likely with another writer's commit for the same group.
 		cached = l.log == log && b.committed != nil && try%4 != 3
 	}
 	return fmt.Errorf("%w: other processes keep changing the same transactions or offsets; retry", broker.ErrBusy)
@@ -240,11 +242,31 @@ func (c *Coordinator) apply(ctx context.Context, b *batch, requests []*request) 
 	for _, r := range requests {
 		r.err = r.apply(b, b.producers[r.id])
 	}
+	return nil
+}
+
+// groupTurnsOf returns indexes of Coordinator.groupTurns, in the order in which they are taken.
+func groupTurnsOf(offsets []txn.Pending) (turns []uint8) {
+	for _, p := range offsets {
+		turns = append(turns, uint8(xxhash.Sum64(p.Group)))
+	}
+	slices.Sort(turns)
+	return slices.Compact(turns)
+}
+
+// store writes a batch with its offsets. Lanes take turns in a group, or most of their writes would conflict.
+func (c *Coordinator) store(ctx context.Context, b *batch, turns []uint8) error {
+	if len(turns) > 0 {
+		return c.groupTurns[turns[0]].with(ctx, func() error { return c.store(ctx, b, turns[1:]) })
+	}
 	offsets, err := groups.ApplyPending(ctx, c.broker.State(), b.committed)
+	if err != nil {
+		return err
+	}
 	if b.Add(offsets...); !b.Fits() {
 		return ErrTooLarge
 	}
-	return err
+	return b.Write(ctx)
 }
 
 func (b *batch) readProducers(ctx context.Context, state catalog.StateStore, ids []string) error {

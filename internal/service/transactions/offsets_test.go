@@ -57,7 +57,11 @@ func TestRacingCommitsLoseNothing(t *testing.T) {
 		c.wantOffsets("[2 2]", 0)
 
 		w.Must(errors.Join(c.send(p, offsetAt(0, 3)), c.send(q, offsetAt(1, 3))))
-		w.before(txn.HeadKeys, func() { w.Must(c.commit(q)) })
+		w.before(txn.HeadKeys, func() {
+			time.Sleep(time.Millisecond)
+			other := New(c.broker, c.topics, c.groups)
+			w.Must(other.For(c.caller, other.Connect()).End(w.T.Context(), q, true))
+		})
 		w.Must(c.commit(p))
 		c.wantOffsets("[3 3]", 0)
 	})

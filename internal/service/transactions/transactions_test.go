@@ -219,10 +219,16 @@ func TestRoundTrips(t *testing.T) {
 	})
 }
 
-func TestRequestsShareAWrite(t *testing.T) {
+func TestRequestsShareAWrite(t *testing.T) { commitAtOnce(t, neighbours(5), 2*3) }
+
+func TestLanesDoNotConflictInAGroup(t *testing.T) {
+	commitAtOnce(t, []string{"a", "b", "c", "d", "e"}, 5*3)
+}
+
+func commitAtOnce(t *testing.T, ids []string, queries int64) {
 	inWorld(t, func(w *world, c *writer) {
 		var producers []txn.Identity
-		for i, id := range neighbours(5) {
+		for i, id := range ids {
 			producers = append(producers, c.init(id))
 			w.Must(c.send(producers[i], offsetAt(int32(i), int64(i))))
 		}
@@ -236,7 +242,7 @@ func TestRequestsShareAWrite(t *testing.T) {
 		}
 		running.Wait()
 		w.Must(errors.Join(results...))
-		equal(w, w.Queries.Load(), 2*3)
+		equal(w, w.Queries.Load(), queries)
 		c.wantOffsets("[0 1 2 3 4]", 0)
 	})
 }
