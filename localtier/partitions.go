@@ -76,7 +76,9 @@ func (s *shardLog) classify(ctx context.Context, q *request) (err error) {
 	case err != nil:
 	case possible != "" && possible == prefix.Get():
 		q.partition = &partitionAppend{salvaged: isSalvage(q.Producer), order: q.order}
-		err = s.checkCompacted(ctx, q)
+		if err = s.checkCompacted(ctx, q); err == nil && q.partition.salvaged {
+			err = s.checkEnded(ctx, q)
+		}
 	case explicit:
 		err = fmt.Errorf("%w: %w", ErrInvalid, topic.NoAttributes(q.stream))
 	}

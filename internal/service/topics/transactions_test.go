@@ -191,6 +191,27 @@ func TestRefusedTransactionalBatchesStoreNothing(t *testing.T) {
 	})
 }
 
+func TestNativeAppendsCannotJoinATransaction(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w, c := x.start(), x.txnClient(1)
+		w.create("orders", 1)
+		c.begin(w, 1)
+		stored, empty := (&topic.Record{Transaction: uint64(c.Number)}).Row().Txn, new(topic.Record)
+		explicit := append(bytes.TrimSuffix(empty.Explicit(), empty.Row().Txn), stored...)
+		add := func(attributes []byte, p localtier.Producer) error {
+			return sitetest.ErrOf(w.Log.AppendWith(t.Context(), orders0Stream, []segment.Row{{Txn: attributes}}, localtier.AppendOptions{Ack: localtier.AckShared, Producer: p}))
+		}
+		salvage := localtier.Producer{ID: "salvage/00000000-0000-4000-8000-000000000000", Sequence: 1}
+		x.Must(add(stored, localtier.Producer{}))
+		x.Must(add(explicit, localtier.Producer{}))
+		x.Want(add(stored, salvage), localtier.ErrInvalid)
+		w.wantSpans(committedFetch(1, 0, 1<<20), 2, 0, 2)
+		c.commit()
+		x.Must(add(stored, salvage))
+		w.wantSpans(committedFetch(1, 0, 1<<20), 3, 0, 3)
+	})
+}
+
 type teamIDs struct{ sitetest.TeamToken }
 
 func (teamIDs) Authorize(_, _ string) (access.Rights, error) {
