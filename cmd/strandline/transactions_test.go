@@ -2,12 +2,16 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/strandline/strandline/catalog/sqlite"
+	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
@@ -36,7 +40,7 @@ func TestTransactionsCommand(t *testing.T) {
 	const id = "a/b &\x1b"
 	dir := t.TempDir()
 	cli(t, "", "topology", "set", "--shards", "1", "--dir", dir).want(t, exitOK)
-	check := func(target string) {
+	exercise := func(target string) {
 		run := func(args ...string) result {
 			return cli(t, "", append(append([]string{"transactions"}, args...), target)...)
 		}
@@ -51,6 +55,46 @@ func TestTransactionsCommand(t *testing.T) {
 		run("list", "--json").wantOut(t, "[]")
 		cli(t, "", "events", "--dir", dir).want(t, exitOK, "transaction-abort")
 	}
-	check("--dir=" + dir)
-	check("--server=" + startUp(t, dir).url)
+	exercise("--dir=" + dir)
+	exercise("--server=" + startUp(t, dir).url)
+}
+
+func TestCommandsReadCommittedRecords(t *testing.T) {
+	t.Parallel()
+	const stream = "topics/t/0"
+	dir, address := t.TempDir(), freeAddress(t)
+	up := startUp(t, dir, "--shards", "1", "--kafka", address)
+	run := func(args ...string) result { return cli(t, "", append(args, "--dir", dir)...) }
+	run("topics", "create", "t").want(t, exitOK)
+	c := newOrdersClient(t, []string{address}, kgo.TransactionalID("id"), kgo.TransactionTimeout(10*time.Minute))
+	begin := func(value string) {
+		stopOnError(t, c.BeginTransaction())
+		// The key makes the batch worth compressing.
+		stopOnError(t, c.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Key: make([]byte, 1000), Value: []byte(value)}).FirstErr())
+	}
+	begin("kept")
+	stopOnError(t, c.EndTransaction(t.Context(), kgo.TryCommit))
+	begin("dropped")
+	stopOnError(t, c.EndTransaction(t.Context(), kgo.TryAbort))
+	begin("pending")
+	cli(t, "plain\n", "append", stream, "--server", up.url, "--ack", "shared").want(t, exitOK)
+	for _, target := range []string{"--dir=" + dir, "--server=" + up.url} {
+		cli(t, "", "cat", stream, target).wantOut(t, "kept")
+		cli(t, "", "tail", stream, "-n", "1", target).wantOut(t, "kept")
+		cli(t, "", "cat", stream, "--to", "4", target).want(t, exitUnavailable, "transactions list")
+	}
+	run("consume", stream, "--name", "c").wantOut(t, "kept")
+	c.Close()
+	up.end(t)
+
+	for seq, outcome := range map[string]string{"1": "committed", "2": "aborted", "3": "open"} {
+		var e check.Explanation
+		run("explain", stream, seq).want(t, exitOK, "Kafka transaction", outcome)
+		stopOnError(t, json.Unmarshal([]byte(run("explain", stream, seq, "--json").out), &e))
+		run("inspect", e.Row.Ref.Key, "--rows").want(t, exitOK, `"outcome":"`+outcome)
+		cli(t, "", "inspect", e.Row.Ref.Key, "--rows", "--store", "standard=file://"+filepath.Join(dir, "bucket")).want(t, exitOK, `"outcome":"unknown"`)
+	}
+	run("transactions", "abort", "id").want(t, exitOK)
+	run("cat", stream, "--limit", "2").wantOut(t, "kept plain")
+	run("consume", stream, "--name", "c").wantOut(t, "plain")
 }
