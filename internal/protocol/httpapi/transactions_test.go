@@ -8,7 +8,6 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -71,11 +70,7 @@ func (x *transaction) write(values string) *transaction {
 
 func (x *transaction) abort() { x.change(func(u *txn.Update) { u.Abort(&x.Producer) }) }
 
-func (x *transaction) commit() {
-	x.change(func(u *txn.Update) {
-		x.State, u.Head.Open = txn.CompleteCommit, slices.DeleteFunc(u.Head.Open, func(r txn.Running) bool { return r.Number == x.Number })
-	})
-}
+func (x *transaction) commit() { x.change(func(u *txn.Update) { u.Commit(&x.Producer) }) }
 
 // rowsText joins the payloads and any error.
 func rowsText(rows iter.Seq2[broker.Row, error]) string {
