@@ -320,6 +320,12 @@ func (r *run) applyChains(rec *journal.Record) {
 		t.spans = append(t.spans, span{s.First, s.Last, s.Rows, s.Prev, unique.Make(s.Key).Value(), s.Accepted})
 		t.chain.highestSeq = max(t.chain.highestSeq, s.Last)
 	}
+	if rec.Cut != nil { // otherwise the loss of the newest slots could tear a transaction unnoticed
+		for _, s := range rec.Cut.Starts {
+			c := r.chain(s.Chain)
+			c.highestSeq = max(c.highestSeq, max(s.Next, 1)-1)
+		}
+	}
 	for _, covered := range rec.Covers {
 		c := r.chain(covered.Chain)
 		c.described = append(c.described, interval{covered.First, covered.Next})

@@ -104,7 +104,11 @@ func (e journalEntry) decode(visit func(*journal.Record)) error {
 }
 
 func (r *run) chooseCut(cuts []*storedCut) *outcomes {
-	for end := len(cuts); end > 0; {
+	end := len(cuts)
+	if end > 1 && r.outdatesBucket(cuts[end-1], cuts[end-2]) {
+		end--
+	}
+	for end > 0 {
 		start := slices.IndexFunc(cuts, func(c *storedCut) bool { return c.history == cuts[end-1].history })
 		hidden, known := joinRanges(cuts[start:end])
 		var proven uint64
@@ -120,6 +124,20 @@ func (r *run) chooseCut(cuts []*storedCut) *outcomes {
 	return &outcomes{chosen: none, later: cuts, newest: none}
 }
 
+// outdatesBucket reports whether a cut is from a catalog that ran on after the bucket was backed up, so
+// that its transactions lack rows, or it has forgotten aborts whose rows are back.
+func (r *run) outdatesBucket(c, before *storedCut) bool {
+	if !journal.IsExport(c.entry[0].Key) || c.history == before.history && c.Proven <= before.Serial() {
+		return false
+	}
+	for l := range c.Heads {
+		if n := c.Heads[l].Forgotten; n > before.Heads[l].Forgotten {
+			return true
+		}
+	}
+	return r.report.Incomplete()
+}
+
 // joinRanges returns the ranges of one history by their last Numbers, and for how many of its cuts
 // they are complete. After lost entries, an abort could otherwise pass for a commit.
 func joinRanges(cuts []*storedCut) (hidden map[txn.Number]journal.Hidden, known int) {
@@ -132,7 +150,7 @@ func joinRanges(cuts []*storedCut) (hidden map[txn.Number]journal.Hidden, known 
 		if !connected {
 			continue
 		}
-		if known = i + 1; c.Base == none {
+		if known = i + 1; hidden == nil || c.Base == none && !journal.IsExport(c.entry[0].Key) {
 			hidden = map[txn.Number]journal.Hidden{} // drops the forgotten aborts
 		}
 		for _, h := range c.hidden {

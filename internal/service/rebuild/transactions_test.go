@@ -411,3 +411,39 @@ func TestRebuildReportsDeletedInputOfUndoneTransactions(t *testing.T) {
 		}
 	})
 }
+
+func TestRebuildNoticesTheLostLastSlotOfACommit(t *testing.T) {
+	t.Parallel()
+	onTxnSite(t, false, func(s *txnSite) {
+		s.begin()
+		s.send()
+		slots := s.keys("seg/")
+		s.ok(s.cuts.Await(s.ctx, s.commit(1)))
+		s.stop()
+		s.delete(s.keys("seg/")[len(slots)-1:]...)
+		if r := s.rebuild(); !r.Incomplete() {
+			s.Errorf("report: %+v", r)
+		}
+		if rows, err := s.read(partition, segment.Pos{}); err == nil {
+			s.Errorf("read %d rows without an error", len(rows))
+		}
+	})
+}
+
+func TestRestoredBucketDoesNotRevealForgottenAborts(t *testing.T) {
+	t.Parallel()
+	onTxnSite(t, false, func(s *txnSite) {
+		kept, aborted, open := s.committed(1), s.aborted(), s.begin()
+		s.cut()
+		s.stop()
+		backup, mark := s.keys(segment.JournalPrefix), s.get(segment.WitnessKey())
+		s.change(func(u *txn.Update) { u.Abort(&s.producer) })
+		s.cut()
+		s.change(func(u *txn.Update) { u.Forget(aborted); u.Forget(open) })
+		s.delete(s.keys(segment.JournalPrefix)[len(backup):]...)
+		s.put(segment.WitnessKey(), mark)
+		s.restores(s.rebuild(s.withPrevious), 1, open)
+		s.expect(txn.Committed, kept)
+		s.expect(txn.Aborted, aborted)
+	})
+}
