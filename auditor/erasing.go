@@ -39,7 +39,7 @@ func (a *Auditor) eraseNames(ctx context.Context) (done bool, _ error) {
 	}
 	err = a.Catalog.LeaseDuty(ctx, catalog.Holder{Duty: catalog.DutyPurge, ID: "erase", Owner: a.uniqueOwner()}, eraseEvery(grace))
 	if err == nil {
-		err = a.rewriteRecords(ctx)
+		err = a.rewriteRecords(ctx, pending.Version)
 	}
 	if err == nil {
 		_, err = state.UpdateState(ctx, catalog.StateChange{Key: pending.Key, Expect: pending.Version, Delete: true})
@@ -54,16 +54,19 @@ func (a *Auditor) eraseNames(ctx context.Context) (done bool, _ error) {
 }
 
 // rewriteRecords starts with the journal, whose old entries list rows that only a trim explains.
-func (a *Auditor) rewriteRecords(ctx context.Context) error {
+func (a *Auditor) rewriteRecords(ctx context.Context, request int64) error {
 	horizon, err := forgotten.Load(ctx, catalog.StateOf(a.Catalog))
 	if err != nil {
 		return err
 	}
-	j := journal.New(a.Catalog, a.Classes)
-	for range 2 { // the journal keeps two checkpoints
-		if err := j.Checkpoint(ctx); err != nil {
-			return err
-		}
+	// An earlier call may have begun this request, so the horizon must not be newer than it.
+	if pending, err := catalog.StateOf(a.Catalog).GetState(ctx, forgotten.UnerasedKey); err == nil {
+		request = pending.Version
+	} else if !errors.Is(err, catalog.ErrNotFound) {
+		return err
+	}
+	if done, err := journal.New(a.Catalog, a.Classes).Replace(ctx, request); err != nil || !done {
+		return cmp.Or(err, errHeld)
 	}
 	rows, err := a.Catalog.Chains(ctx)
 	for i := 0; err == nil && i < len(rows); i++ {

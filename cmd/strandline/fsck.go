@@ -151,6 +151,8 @@ func (a *app) printReport(r *check.Report) error {
 func damagedText(d *check.DamageItem) string {
 	rows := fmt.Sprintf("epoch %d rows %d to %d", d.Epoch, d.First, d.Last)
 	switch {
+	case d.Epoch == 0 && d.Key == "" && d.Stream == "":
+		return "catalog"
 	case d.Last == 0:
 		rows = fmt.Sprintf("epoch %d", d.Epoch)
 	case d.Stream != "":

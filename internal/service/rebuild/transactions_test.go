@@ -447,3 +447,23 @@ func TestRestoredBucketDoesNotRevealForgottenAborts(t *testing.T) {
 		s.expect(txn.Aborted, aborted)
 	})
 }
+
+func TestReplacingTheJournalWaitsForMirroredRows(t *testing.T) {
+	t.Parallel()
+	onTxnSite(t, true, func(s *txnSite) {
+		s.committed(1)
+		j, old := journal.New(s.Direct, s.Classes), s.keys(segment.JournalPrefix)
+		for range 2 {
+			if must(j.Replace(s.ctx, 1)) {
+				s.Fatal("the only proven cut was replaced")
+			}
+		}
+		s.publish()
+		undone := s.committed(2) // the mirror is never empty
+		s.cut()
+		if !must(j.Replace(s.ctx, 1)) || slices.Contains(old, s.keys(segment.JournalPrefix)[0]) {
+			s.Errorf("the journal still has %v", s.keys(segment.JournalPrefix))
+		}
+		s.restores(s.rebuild(), 1, undone)
+	})
+}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -211,54 +210,4 @@ func (j *Journal) tooLong(ctx context.Context) (bool, error) {
 		}
 	}
 	return end == "" || later > maxRecords || laterBytes > max(baseBytes, minBytes), err
-}
-
-// WriteCheckpoint writes an entry that holds everything, and deletes nothing.
-func (j *Journal) WriteCheckpoint(ctx context.Context) error {
-	var cut *cutSummary
-	err := j.write(ctx, true, func(e *entry) (err error) {
-		if err = e.addEverything(ctx); err == nil {
-			cut, err = j.addCheckpointCut(ctx, e)
-		}
-		return err
-	})
-	if err != nil || cut == nil {
-		return err
-	}
-	return j.logCut(ctx, cut)
-}
-
-// Checkpoint writes a checkpoint and deletes the entries before the previous one. What
-// remains is enough for a rebuild even if one of the two checkpoints is lost.
-func (j *Journal) Checkpoint(ctx context.Context) error {
-	records, previous, err := j.list(ctx)
-	if err != nil {
-		return err
-	}
-	log, err := readCutLog(ctx, witness.RegisteredOnly(j.cat))
-	if err != nil {
-		return err
-	}
-	// While mirrored rows are unpublished, a rebuild may have to go back to an older cut.
-	if err := j.WriteCheckpoint(ctx); err != nil || log.Last.Entry != 0 && log.Proven.Entry < previous.N {
-		return err
-	}
-	first := segment.JournalKey(previous.Revision, previous.N, 0)
-	var replaced []string
-	for i := range records {
-		if records[i].Key < first {
-			replaced = append(replaced, records[i].Key)
-		}
-	}
-	if len(replaced) == 0 {
-		return nil
-	}
-	slices.Sort(replaced)
-	results, err := j.store.Delete(ctx, replaced)
-	for _, r := range results {
-		if r.Err != nil {
-			return fmt.Errorf("delete %s: %w", r.Key, r.Err)
-		}
-	}
-	return err
 }
