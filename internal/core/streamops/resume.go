@@ -58,6 +58,13 @@ func (m *Manager) resumeAt(ctx context.Context, stream string, next segment.Pos,
 	return live, &coldload.ReadError{Stream: stream, At: next, First: live, Kind: kind}
 }
 
+// SkipTrim returns the first live position after a trimmed one, and false unless it can verify that the
+// stream had no row between them.
+func (m *Manager) SkipTrim(ctx context.Context, stream string, next segment.Pos) (segment.Pos, bool) {
+	live, err := m.resumeAt(ctx, stream, next, true)
+	return live, err == nil && next.Less(live)
+}
+
 // hasRow reports whether a ref has a row, live or not, between two positions inclusive.
 func (m *Manager) hasRow(ctx context.Context, ref refPlan, from, to segment.Pos) (bool, error) {
 	reader, err := coldload.New(ref, m.classes, coldload.Config{})

@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -188,6 +190,19 @@ func TestFollowTrimmed(t *testing.T) {
 		f = mustFollow(t, s.other.URL, rows, url.Values{"after": {fmt.Sprint(res.Last)}})
 		mustNext(t, f, "one more")
 	}
+}
+
+func TestFollowPassesATrimThatSkippedNoRow(t *testing.T) {
+	s := newSite(t, 1)
+	seen := s.append("a", "a1").Last
+	s.append("b", "b1")
+	next := s.append("a", "a2").Last
+	s.flush()
+	_, err := s.cat.TrimStream(t.Context(), "a", segment.Pos{Epoch: 1, Seq: next})
+	s.must(err)
+	server := httptest.NewServer(handlerOf(setup{Reader: s.reader, Catalog: s.cat, Streams: streamops.New(s.cat, s.classes, s.reader), Epoch: 1, Shards: 1}))
+	t.Cleanup(server.Close)
+	mustNext(t, mustFollow(t, server.URL, "/v1/streams/a/rows", url.Values{"after": {fmt.Sprint(seen)}}), "a2")
 }
 
 // TestFollowDeleted: a follower of what is live in a deleted stream waits for rows that come

@@ -90,7 +90,7 @@ func (s *streamSource) liveIn(ctx context.Context, c segment.Chain) (segment.Pos
 }
 
 // skipTrim uses the next ref, which records the stream's row before its first. If the trim falls
-// within a ref, only the deleted rows themselves could show whether one was missed.
+// within a ref, only the deleted rows themselves show whether one was missed.
 func (s *streamSource) skipTrim(ctx context.Context, pos segment.Pos) (next segment.Pos, ok bool, err error) {
 	p, err := s.catalog.Plan(ctx, catalog.PlanRequest{Stream: s.name, From: pos, Limit: 1})
 	if err != nil || len(p.Refs) == 0 {
@@ -98,6 +98,10 @@ func (s *streamSource) skipTrim(ctx context.Context, pos segment.Pos) (next segm
 	}
 	first := &p.Refs[0]
 	live := later(p.LiveFrom, p.LiveIn(first.Epoch))
+	if first.Straddles(live) && s.streams != nil {
+		next, ok = s.streams.SkipTrim(ctx, s.name, pos)
+		return next, ok, nil
+	}
 	return first.FirstPos(), !first.FirstPos().Less(live) && first.PrevLast.Less(pos), nil
 }
 
