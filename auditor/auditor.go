@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/cleaned"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
@@ -130,7 +131,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		failures: map[string]error{}, chains: map[segment.Chain]pause{}, met: map[catalog.MarkerRef]int{}, told: map[string]bool{},
 	}
 	a.versioning.enabled = map[string]time.Time{}
-	a.cleaning = cleaningMemory{partitions: map[string]*partitionMemory{}, drained: map[segment.Chain]time.Time{}}
+	a.cleaning = cleaningMemory{partitions: map[string]*partitionMemory{}, drained: map[segment.Chain]time.Time{}, outcomes: txn.NewOutcomes(a.Catalog)}
 	a.judge = orphan.NewJudge(delayingCatalog{d.Catalog, a}, d.Classes, del)
 	a.witness = a.deleteWitness()
 	if !cfg.DryRun {

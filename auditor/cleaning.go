@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/cleaner"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"
 )
@@ -30,6 +32,8 @@ type cleaningMemory struct {
 	topicIDs   map[string]bool             // when the records of other topics were last deleted
 	partitions map[string]*partitionMemory // by the key of the record
 	drained    map[segment.Chain]time.Time // where settling is off
+	outcomes   *txn.Outcomes
+	aborts     abortMemory
 }
 
 // cleanPass is one pass of the duty.
@@ -42,11 +46,13 @@ type cleanPass struct {
 	epochs   []catalog.Topology
 	chains   map[segment.Chain]*catalog.ChainRow
 	drained  map[segment.Chain]bool
+	outcomes cleaner.Outcomes
 	totals   cleaned.Totals
 	worked   int
 }
 
 // runClean checks the partitions of compacted topics, shard by shard, and cleans those that are due.
+// It then continues the removal of aborted rows.
 func (a *Auditor) runClean(ctx context.Context) (int, error) {
 	settler, ok := a.Settler.(cleaningSettler)
 	if !ok || !a.cfg.DryRun && a.restsFrom(&a.cleanedAt, a.cfg.CleanEvery) {
@@ -71,7 +77,9 @@ func (c *cleanPass) run(ctx context.Context) error {
 		err = c.forgetOtherTopics(ctx, topics)
 	}
 	if err == nil && len(topics) > 0 {
-		err = c.load(ctx)
+		if err = c.load(ctx); err == nil && c.cleaning.list.Transactions {
+			_, err = c.loadOutcomes(ctx)
+		}
 	}
 	if err != nil {
 		return err
@@ -98,7 +106,7 @@ func (c *cleanPass) run(ctx context.Context) error {
 		}
 	}
 	c.showCleaning(c.totals)
-	return errors.Join(errs...)
+	return errors.Join(append(errs, c.removeAborts(ctx))...)
 }
 
 func (c *cleanPass) load(ctx context.Context) (err error) {

@@ -89,6 +89,8 @@ func (s *cleanShard) plan(ctx context.Context, partitions []*partition) error {
 			n := len(p.Plan.Refs)
 			if requests[i] = (catalog.PlanRequest{Stream: p.Stream.Name, To: p.PlanThrough(), Limit: planRefs + n}); n > 0 {
 				requests[i].From = p.Plan.Refs[n-1].LastPos().Next()
+			} else if p.After != (segment.Pos{}) {
+				requests[i].From = p.After.Next()
 			}
 		}
 		pages, err := streambatch.PlanStreams(ctx, s.Catalog, requests)
@@ -107,7 +109,7 @@ func (s *cleanShard) plan(ctx context.Context, partitions []*partition) error {
 }
 
 func (p *partition) addPage(page *catalog.Plan, from segment.Pos) (more bool) {
-	if len(page.Refs) > 0 && page.Refs[0].FirstPos().Less(from) {
+	if len(p.Plan.Refs) > 0 && len(page.Refs) > 0 && page.Refs[0].FirstPos().Less(from) {
 		p.Err = fmt.Errorf("%w: its objects were merged while they were listed", catalog.ErrConflict)
 		return false
 	}

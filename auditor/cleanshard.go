@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/core/cleaner"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -37,7 +38,8 @@ type partitionMemory struct {
 	notDue     planInputs // of the last plan that found nothing to do
 	nextExpiry time.Time  // when to check its tombstones again
 	failed     pause
-	races      int // lost in a row
+	races      int          // lost in a row
+	awaited    []txn.Number // by the last cleaning
 }
 
 // planInputs differ whenever a new plan could make a partition due by its dirty ratio.
@@ -61,7 +63,7 @@ func (c *cleanPass) newPartition(t *topic.Compacted, n int32) *partition {
 	if c.cleaning.partitions[p.key] == nil {
 		c.cleaning.partitions[p.key] = new(partitionMemory)
 	}
-	p.Topic, p.Stream.Name, p.partitionMemory = t, t.Stream(n), c.cleaning.partitions[p.key]
+	p.Topic, p.Stream.Name, p.partitionMemory, p.Outcomes = t, t.Stream(n), c.cleaning.partitions[p.key], c.outcomes
 	return p
 }
 
@@ -171,6 +173,8 @@ func (s *cleanShard) needsPlan(p *partition) bool {
 	switch {
 	case s.rest(p.failed.until) > 0:
 		return false
+	case slices.ContainsFunc(p.awaited, func(n txn.Number) bool { return s.outcomes.Of(n) == txn.Open }):
+		return false
 	case p.Reason != cleaner.NotDue, !p.DueSince.IsZero(), s.mayExpire(p), p.failed.fails > 0:
 		return true
 	}
@@ -216,7 +220,9 @@ func (s *cleanShard) runBatch(ctx context.Context, planned []*partition) error {
 		if p.Reason == cleaner.NotDue && p.Err == nil {
 			p.notDue = s.inputsOf(p)
 		}
-		s.noteResult(ctx, p)
+		if s.noteResult(ctx, p); p.Err == nil {
+			p.awaited = p.Awaited
+		}
 		p.Partition = cleaner.Partition{Progress: p.Progress} // frees the plan and the marks
 	}
 	return errors.Join(err, expiry)

@@ -45,8 +45,7 @@ func (s *copySearch) run(ctx context.Context) error {
 			packs[segment.PackChainPrefix(r.Chain)] = true
 		}
 	}
-	objects, err := s.list(ctx, streams, slices.Sorted(maps.Keys(packs)))
-	slices.SortFunc(objects, func(a, b objstore.Info) int { return strings.Compare(a.Key, b.Key) })
+	objects, err := s.listCopies(ctx, streams, packs)
 	for i := 0; i < len(objects) && err == nil; i++ {
 		if objects[i].Modified.Sub(newest) <= s.copyWindow() {
 			err = s.check(ctx, &objects[i])
@@ -58,13 +57,13 @@ func (s *copySearch) run(ctx context.Context) error {
 	return nil
 }
 
-// list returns the objects under the prefixes of some streams and packs.
-func (s *copySearch) list(ctx context.Context, streams map[string]bool, prefixes []string) (objects []objstore.Info, _ error) {
+// listCopies returns the objects under the prefixes of some streams and packs, in order.
+func (s *cleanShard) listCopies(ctx context.Context, streams, packs map[string]bool) (objects []objstore.Info, _ error) {
 	set, err := s.Classes.Set(string(segment.ClassStandard))
 	if err != nil {
 		return nil, err
 	}
-	left := listedPerPartition * len(streams)
+	left, prefixes := listedPerPartition*len(streams), slices.Sorted(maps.Keys(packs))
 	for o, err := range set.First().List(ctx, segment.ObjPrefix, "") {
 		if err != nil {
 			return nil, err
@@ -85,6 +84,7 @@ func (s *copySearch) list(ctx context.Context, streams map[string]bool, prefixes
 			objects = append(objects, o)
 		}
 	}
+	slices.SortFunc(objects, func(a, b objstore.Info) int { return strings.Compare(a.Key, b.Key) })
 	return slices.DeleteFunc(objects, func(o objstore.Info) bool {
 		_, err := segment.ParseKey(o.Key) // a rebuild ignores other keys
 		return err != nil
@@ -93,37 +93,46 @@ func (s *copySearch) list(ctx context.Context, streams map[string]bool, prefixes
 
 // check keeps the tombstones that follow an unreferenced chunk of an object.
 func (s *copySearch) check(ctx context.Context, o *objstore.Info) error {
+	return s.checkCopy(ctx, o.Key, func(c *segment.Chunk) bool {
+		e := s.byName[c.Stream]
+		if e == nil || e.isCurrent(o.Key, c) {
+			return false
+		}
+		for n, g := range e.Tombstones[:s.retained(e.partition)] {
+			if !g.Through.Less(segment.Pos{Epoch: c.Epoch, Seq: c.First}) && o.Modified.Sub(g.Cleaned) <= s.copyWindow() {
+				e.groups = min(e.groups, n)
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// checkCopy expedites the deletion of an object if any of its chunks is old.
+func (s *cleanShard) checkCopy(ctx context.Context, key string, isOld func(*segment.Chunk) bool) error {
 	store, err := s.footerStore(ctx, segment.ClassStandard)
 	if err != nil {
 		return err
 	}
 	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := store.ReadSuffix(ctx, o.Key, n)
+		tail, info, err := store.ReadSuffix(ctx, key, n)
 		return tail, info.Size, err
 	})
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil
 	} else if err != nil {
-		return fmt.Errorf("read the footer of %s: %w", o.Key, err)
+		return fmt.Errorf("read the footer of %s: %w", key, err)
 	}
 	var bytes int64
 	for i := range footer.Chunks {
-		c := &footer.Chunks[i]
-		e := s.byName[c.Stream]
-		if e == nil || e.isCurrent(o.Key, c) {
-			continue
-		}
-		for n, g := range e.Tombstones[:s.retained(e.partition)] {
-			if !g.Through.Less(segment.Pos{Epoch: c.Epoch, Seq: c.First}) && o.Modified.Sub(g.Cleaned) <= s.copyWindow() {
-				e.groups, bytes = min(e.groups, n), bytes+c.Stored
-				break
-			}
+		if c := &footer.Chunks[i]; isOld(c) {
+			bytes += c.Stored
 		}
 	}
 	if bytes == 0 {
 		return nil
 	}
-	return s.expedite(ctx, o.Key, bytes)
+	return s.expedite(ctx, key, bytes)
 }
 
 // isCurrent reports whether the catalog serves all live rows of a chunk from it.
@@ -135,7 +144,7 @@ func (p *partition) isCurrent(key string, c *segment.Chunk) bool {
 }
 
 // expedite has an object rewritten now if other rows keep it alive.
-func (s *copySearch) expedite(ctx context.Context, key string, bytes int64) error {
+func (s *cleanShard) expedite(ctx context.Context, key string, bytes int64) error {
 	if refs, err := s.Catalog.Liveness(ctx, key); err != nil {
 		return err
 	} else if len(refs) > 0 {
@@ -147,6 +156,6 @@ func (s *copySearch) expedite(ctx context.Context, key string, bytes int64) erro
 			return err
 		}
 	}
-	s.Logger.Warn("an untracked object may hold old values of a compacted topic, so tombstones are kept; run strandline auditor --once --sweep", "key", key)
+	s.Logger.Warn("an untracked object may hold replaced or aborted records, so their tombstones and aborts are kept; run strandline auditor --once --sweep", "key", key)
 	return nil
 }

@@ -118,7 +118,7 @@ func (p *partition) refsThrough(end segment.Pos) iter.Seq2[*catalog.Ref, segment
 
 // missesRows reports whether cleaning could not read every live row up to a position.
 func (p *partition) missesRows(end segment.Pos) bool {
-	last, first := p.Plan.LiveFrom, true
+	last, first := slices.MaxFunc([]segment.Pos{p.Plan.LiveFrom, p.After.Next()}, segment.Pos.Compare), true
 	for r := range p.refsThrough(end) {
 		if r.Kind == catalog.RefLost || !p.Plan.Linked(r, last, first) {
 			return true

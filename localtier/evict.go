@@ -43,7 +43,7 @@ func (w *Writer) evictLoop(ctx context.Context) {
 	}
 	done := map[segment.Shard]evictState{}
 	for failing := false; pause(ctx, every); {
-		err := w.evict(ctx, done)
+		err := errors.Join(w.evict(ctx, done), w.confirmFence(ctx))
 		if err != nil && !failing && ctx.Err() == nil {
 			w.opts.Logger.Warn("cannot remove local copies of deleted slots; retrying", "error", err)
 		}
@@ -102,10 +102,16 @@ func (s *shardLog) mayBeCleaned(ctx context.Context) bool {
 
 // evictCleaned runs before a directory is read again. Its segments of deleted slots can have old values
 // whose tombstones are gone from the bucket, where a reader would continue after the next eviction.
+// They can also have rows whose abort is forgotten.
 func (s *shardLog) evictCleaned(ctx context.Context) {
 	row := s.chainRow()
 	deleted := func(seg wal.SealedSegment) bool { return seg.ID < row.Trimmed && seg.Base < seg.Next }
 	if slices.ContainsFunc(s.wal.Sealed(), deleted) && s.mayBeCleaned(ctx) {
+		for _, seg := range s.wal.Sealed() {
+			if deleted(seg) {
+				s.hideBefore(seg.Next)
+			}
+		}
 		if _, err := s.evict(ctx, &row, math.MaxUint64); err != nil {
 			s.log.Warn("cannot remove local copies of deleted slots; retrying", "error", err)
 		}

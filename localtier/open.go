@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/witness"
@@ -92,6 +93,9 @@ type shardLog struct {
 	// cursors: held while a consumer is made, and while retention plans and commits. Taken
 	// before number.
 	cursors sync.Mutex
+
+	abortFence    atomic.Pointer[cleaned.Fence] // nil until it is needed
+	hiddenThrough segment.Seq                   // progress.mu; see hideBefore
 
 	sealMu     sync.Mutex
 	sealWanted segment.ID    // sealMu: the newest segment that a shared acknowledgement waits for

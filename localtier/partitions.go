@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/segment"
 )
@@ -130,6 +131,9 @@ func (a *partitionAppend) stored(rows []segment.Row) []segment.Row {
 func (s *shardLog) setOffsets(stream string, a *partitionAppend, frames [][]segment.Row) (err error) {
 	if a.closed != nil && a.closed.Load() {
 		return topic.ErrClosed
+	}
+	if err := s.checkFence(txn.Number(a.transaction)); err != nil {
+		return err
 	}
 	now := s.now()
 	if a.counter, a.offset, err = s.counters.peek(stream, now); err != nil {

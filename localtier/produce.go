@@ -78,6 +78,11 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 			return nil, err
 		}
 	}
+	if q.partition.transaction != 0 {
+		if err := s.loadFence(ctx); err != nil {
+			return nil, err
+		}
+	}
 	// The parts that are already stored come first. Only the last part needs a wait.
 	whole := placement{}
 	for before := int64(0); ; {

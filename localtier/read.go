@@ -106,11 +106,11 @@ func (s *shardLog) reader(stream string, from, to segment.Seq) rowReader {
 	}
 }
 
-// watermark is chainRow().WatermarkSeq without a copy of the row: readers check it per frame.
+// watermark is the last seq that must not be read from this disk. Readers check it per frame.
 func (s *shardLog) watermark() segment.Seq {
 	s.progress.mu.Lock()
 	defer s.progress.mu.Unlock()
-	return s.progress.row.WatermarkSeq
+	return max(s.progress.row.WatermarkSeq, s.hiddenThrough)
 }
 
 // rowReader yields rows in [from, to] from local segments: a stream's, or all but

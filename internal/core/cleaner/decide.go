@@ -7,6 +7,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -126,11 +127,15 @@ func index(ctx context.Context, scan cleaned.Scanner, partitions []*Partition, t
 	var r topic.Record
 	for i, p := range partitions {
 		scans[i] = &cleaned.Scan{Plan: p.Plan, After: p.reached, Visit: func(ref int, row *segment.Row) bool {
-			at := p.posOf(ref, row)
+			at, n := p.posOf(ref, row), transactionOf(row)
+			outcome := p.Outcomes.Of(n)
+			if outcome == txn.Open {
+				p.stopAt(at, n)
+			}
 			if p.target.Less(at) {
 				return true
 			}
-			if r.Decode(row) && r.Key != nil && !table.put(i, r.Key, p.order(at)) {
+			if outcome == txn.Committed && r.Decode(row) && r.Key != nil && !table.put(i, r.Key, p.order(at)) {
 				return false
 			}
 			p.reached = at
@@ -176,12 +181,15 @@ func (p *Partition) marking(lastOf func(key []byte) uint64) *cleaned.Scan {
 		at := p.posOf(ref, row)
 		order, numbered := p.order(at), !p.reached.Less(at) && r.Decode(row)
 		replaced := numbered && r.Key != nil && (lastOf(r.Key) > order || before.has(order))
+		if numbered {
+			p.offset, replaced = r.Offset+1, replaced || p.Outcomes.Of(transactionOf(row)) == txn.Aborted
+		}
 		if p.replaced.add(order, replaced); replaced || p.expired(at, row) {
 			p.refs[ref].dead++
 			return true
 		}
 		if p.refs[ref].keptBytes += int64(len(row.Txn) + len(row.Payload)); numbered {
-			p.offset, p.newTombstones = r.Offset+1, p.newTombstones || p.Through.Less(at) && isTombstone(row)
+			p.newTombstones = p.newTombstones || p.Through.Less(at) && isTombstone(row)
 		}
 		return true
 	}}

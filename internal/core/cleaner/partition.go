@@ -7,6 +7,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -22,6 +23,7 @@ const (
 	ByRatio  Reason = "dirty ratio"
 	ByLag    Reason = "maximum lag"
 	ByExpiry Reason = "expired tombstones"
+	ByAbort  Reason = "aborted rows"
 	// BySearch cleans only if the dirty rows include a tombstone.
 	BySearch Reason = "tombstone deadline"
 )
@@ -47,6 +49,11 @@ type Partition struct {
 	// Plan has the refs from the first live row up to Eligible, or up to the first one in a slot.
 	Plan   catalog.Plan
 	Reason Reason
+	// After limits Plan to later rows. It is zero unless the reason is ByAbort.
+	After    segment.Pos
+	Outcomes Outcomes
+	// Awaited are open transactions that stopped Decide. Another cleaning gains little until all have ended.
+	Awaited []txn.Number
 	// Err is why this cleaning failed.
 	Err error
 
@@ -147,6 +154,7 @@ func bytesAfter(r *catalog.Ref, at segment.Pos) int64 {
 // Complete updates Progress after the partition's rewrite is committed, and reports whether memory
 // ended the cleaning early. Tombstones stay for at least keep.
 func (p *Partition) Complete(now time.Time, keep time.Duration) (more bool) {
+	p.catchUp()
 	all := !p.reached.Less(p.Eligible.Last)
 	if more = !p.indexed; !more && (all || p.Reason != ByLag && p.Reason != BySearch) {
 		p.DueSince = time.Time{}

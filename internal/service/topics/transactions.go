@@ -142,7 +142,7 @@ type forgetMark uint64
 func (s *Service) forgetMark() (m forgetMark) {
 	lanes := &s.broker.Outcomes().Cached().Lanes
 	for i := range lanes {
-		m += forgetMark(lanes[i].Forgotten)
+		m += forgetMark(lanes[i].Forgets)
 	}
 	return m
 }

@@ -39,6 +39,8 @@ type Progress struct {
 	Seen []Sighting `json:"seen,omitempty"`
 	// Searched covers dirty rows that include no tombstone.
 	Searched Sighting `json:"searched,omitzero"`
+	// Stopped is where a cleaning should have ended that an open transaction stopped.
+	Stopped Sighting `json:"stopped,omitzero"`
 	// Tombstones are waiting to expire, oldest first.
 	Tombstones []Tombstones `json:"tombstones,omitempty"`
 	// Expired is the position up to which tombstones may be removed, and Removed how far they were.

@@ -64,6 +64,9 @@ const (
 	RebuildPacked = Rebuild + "packed"
 )
 
+// WitnessAborts has the cleaned.Fence, which writers receive with the record Witness. A rebuild drops it.
+const WitnessAborts = Witness + "/aborts"
+
 // Durability says what a rebuild does with the records of a family.
 type Durability string
 

@@ -35,9 +35,11 @@ func ReadRanges(ctx context.Context, state catalog.StateStore, l Lane, from Numb
 
 // AbortRecord says where the rows of an aborted transaction are. Readers need only its Range.
 type AbortRecord struct {
-	Number Number    `json:"number"`
-	At     time.Time `json:"at"` // by the catalog's clock
-	Topics []Topic   `json:"topics"`
+	Number Number `json:"number"`
+	// Started and At are when the transaction began and ended, by the catalog's clock.
+	Started time.Time `json:"started,omitzero"`
+	At      time.Time `json:"at"`
+	Topics  []Topic   `json:"topics"`
 }
 
 // Put returns the change that stores a.

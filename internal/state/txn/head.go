@@ -65,6 +65,8 @@ type Head struct {
 	Aborts uint64 `json:"aborts,omitempty"`
 	// Forgotten is the highest Number whose abort was forgotten.
 	Forgotten Number `json:"forgotten,omitempty"`
+	// Forgets counts the forgotten aborts, which do not go in order.
+	Forgets uint64 `json:"forgets,omitempty"`
 	// Jumped is what the last jump set Next to. Outcomes that were read before it may be wrong.
 	Jumped Number `json:"jumped"`
 	// Rebuilt is when a rebuild last dropped the lane's Producer records.

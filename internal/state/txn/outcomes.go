@@ -105,7 +105,7 @@ func (v *View) next(ctx context.Context, state catalog.StateStore) (*View, error
 		if !heads.Lanes[l].Continues(&next.Lanes[l]) {
 			return nil, fmt.Errorf("%w: %w while the outcomes of transactions were read; retry", catalog.ErrUnavailable, catalog.ErrSessionEnded)
 		}
-		next.Lanes[l].Forgotten = heads.Lanes[l].Forgotten
+		next.Lanes[l].Forgotten, next.Lanes[l].Forgets = heads.Lanes[l].Forgotten, heads.Lanes[l].Forgets
 	}
 	next.expires = time.Now().Add(trustFor)
 	return next, nil

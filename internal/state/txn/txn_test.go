@@ -103,7 +103,7 @@ func TestChangesBetweenQueries(t *testing.T) {
 		p = f.begin()
 		f.abort(p)
 		f.between = func() { f.change(func(u *Update) { u.Forget(p.Number) }) }
-		if v, err := f.outcomes.Refresh(f.Context()); err != nil || v.Lanes[p.Number.Lane()].Forgotten != p.Number {
+		if v, err := f.outcomes.Refresh(f.Context()); err != nil || v.Lanes[p.Number.Lane()].Forgotten != p.Number || v.Lanes[p.Number.Lane()].Forgets != 1 {
 			f.Fatalf("the view lacks an abort and does not report that: %v", err)
 		}
 	})

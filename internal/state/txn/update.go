@@ -140,8 +140,14 @@ func (u *Update) Jump(seen Number) {
 
 // Forget deletes the records of an abort. Any row of it that is still stored then reads as committed.
 func (u *Update) Forget(n Number) {
-	u.Head.Forgotten = max(u.Head.Forgotten, n)
+	u.Head.Forgotten, u.Head.Forgets = max(u.Head.Forgotten, n), u.Head.Forgets+1
 	u.Add(remove(n.key(RangeKeys)), remove(n.key(AbortKeys)))
+}
+
+// MakeVoid makes an abort permanent, because some of its rows cannot be removed.
+func (u *Update) MakeVoid(n Number) {
+	u.Hide(Range{First: n, Last: n, Void: true})
+	u.Add(remove(n.key(AbortKeys)))
 }
 
 // Put stores a transactional ID's record as it is now.
@@ -178,7 +184,7 @@ func (u *Update) Abort(p *Producer) {
 		u.Hide(Range{First: p.Number, Last: p.Number, Void: true})
 	} else if len(p.Topics) > 0 {
 		u.Hide(Range{First: p.Number, Last: p.Number})
-		u.Add(AbortRecord{p.Number, u.Now, p.Topics}.Put())
+		u.Add(AbortRecord{p.Number, p.Started, u.Now, p.Topics}.Put())
 	}
 	u.end(p, CompleteAbort)
 }

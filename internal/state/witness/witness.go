@@ -28,6 +28,7 @@ type Witness struct {
 	topics    atomic.Pointer[string]
 	minAck    atomic.Pointer[string]
 	compacted atomic.Pointer[string]
+	aborts    atomic.Pointer[[]byte]
 
 	mu          sync.Mutex
 	published   object    // the newest version seen in the bucket
@@ -68,7 +69,7 @@ type record struct {
 
 // readRecord reads the catalog's mark and compares it with one that was published earlier.
 func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err error) {
-	page, err := w.state.ListState(ctx, StateKey, "", 4)
+	page, err := w.state.ListState(ctx, StateKey, "", 5)
 	if !page.Now.IsZero() {
 		w.hasState.Store(true)
 	}
@@ -77,6 +78,8 @@ func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err
 		switch stored.Key {
 		case statetable.WitnessTopics:
 			w.topics.Store(new(string(stored.Value)))
+		case statetable.WitnessAborts:
+			w.aborts.Store(new(stored.Value))
 		case CompactedKey:
 			w.compacted.Store(new(string(stored.Value)))
 		case statetable.WitnessMinAck:
@@ -110,6 +113,14 @@ func (w *Witness) Compacted() string {
 		return *value
 	}
 	return ""
+}
+
+// AbortFence returns the value of statetable.WitnessAborts as of the last read of the catalog's mark, or nil.
+func (w *Witness) AbortFence() []byte {
+	if value := w.aborts.Load(); value != nil {
+		return *value
+	}
+	return nil
 }
 
 // MinAck returns the minimum acknowledgement level as of the last read of the catalog's mark, or "".

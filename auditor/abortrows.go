@@ -1,0 +1,170 @@
+package auditor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/cleaner"
+	"github.com/strandline/strandline/internal/state/cleaned"
+	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/segment"
+)
+
+// searchWindows is how many copy windows a round waits for a copy to go. The next round then takes
+// over its aborts, so that one untracked object does not hold up all others.
+const searchWindows = 20
+
+// eachBatch visits the partitions that can have aborted rows, by shard. Those rows are after
+// partition.After, and up to partition.Through.
+func (r *abortRound) eachBatch(ctx context.Context, skip map[string]bool, visit func(*cleanShard) error) error {
+	if err := r.loadAborts(ctx); err != nil {
+		return err
+	}
+	shards := map[segment.Shard][]*partition{}
+	for _, stream := range slices.Sorted(maps.Keys(r.after)) {
+		p, shard := &partition{partitionMemory: new(partitionMemory)}, segment.Shard(0)
+		p.Stream.Name, p.After, p.Reason = stream, r.after[stream], cleaner.ByAbort
+		for _, c := range r.chainsOf(stream) {
+			if shard = c.Shard; r.Ends[c.String()] > 1 {
+				p.Through = segment.Pos{Epoch: c.Epoch, Seq: r.Ends[c.String()] - 1}
+			}
+		}
+		if p.After.Less(p.Through) && !skip[stream] {
+			shards[shard] = append(shards[shard], p)
+		}
+	}
+	for _, shard := range slices.Sorted(maps.Keys(shards)) {
+		for page := range slices.Chunk(shards[shard], planPartitions) {
+			if err := visit(&cleanShard{cleanPass: r.cleanPass, id: fmt.Sprint("shard ", shard), partitions: page, timing: r.timing}); err != nil {
+				return err
+			}
+			clear(page) // frees the plans
+		}
+	}
+	return nil
+}
+
+// rewriteAborted reports whether no ref serves an aborted row any more.
+func (r *abortRound) rewriteAborted(ctx context.Context) (done bool, _ error) {
+	m := &r.cleaning.aborts
+	if !m.since.Equal(r.Since) || m.session != r.session {
+		m.rewritten, m.since, m.session = map[string]bool{}, r.Since, r.session
+	}
+	done = true
+	var failure error
+	err := r.eachBatch(ctx, m.rewritten, func(s *cleanShard) error {
+		if err := r.rewriteBatch(ctx, s); err != nil {
+			return err
+		}
+		for _, p := range s.partitions {
+			m.rewritten[p.Stream.Name], done = p.Err == nil, done && p.Err == nil
+			if p.Err != nil && !txn.Outdated(p.Err) && ctx.Err() == nil {
+				failure = fmt.Errorf("clean stream %q: %w", p.Stream.Name, p.Err)
+				r.alarm(ctx, cleaned.Duty, failure)
+			}
+		}
+		return nil
+	})
+	return done, cmp.Or(err, failure)
+}
+
+// rewriteBatch sets the Err of each partition that has to be tried again.
+func (r *abortRound) rewriteBatch(ctx context.Context, s *cleanShard) error {
+	if err := s.planSettled(ctx, s.partitions); err != nil {
+		return err
+	}
+	var planned []*cleaner.Partition
+	for _, p := range s.partitions {
+		if p.slot != nil {
+			p.Err = fmt.Errorf("%w: its slots are not settled yet", catalog.ErrConflict)
+		} else if p.Err == nil {
+			planned = append(planned, &p.Partition)
+		}
+	}
+	report, err := r.settler.Clean(ctx, cleaned.Batch{
+		Holder: catalog.Holder{Duty: cleaned.Duty, ID: s.id, Owner: r.ID},
+		Decide: func(ctx context.Context, scan cleaned.Scanner) ([]cleaned.Rewrite, error) {
+			return cleaner.FindAborted(ctx, scan, planned, r.numbers)
+		},
+		Allow: func(context.Context) error { return r.monitor.Stale() },
+	})
+	if r.moved(cleanDuty, &report); err != nil {
+		return err
+	} else if report.Idle != "" {
+		return fmt.Errorf("%w: another auditor is cleaning %s", catalog.ErrConflict, s.id)
+	}
+	failures, lost := map[string]error{}, map[string]bool{}
+	for _, f := range report.Failures {
+		failures[f.Stream] = f.Err
+	}
+	for _, p := range s.partitions {
+		if p.Err = cmp.Or(p.Err, failures[p.Stream.Name]); p.Err != nil {
+			continue
+		}
+		if r.ledger.count(cleanDuty, "aborted rows removed", p.DeadRows()); p.missesRows(p.Through) {
+			lost[p.Stream.Name] = true
+		}
+	}
+	if len(lost) > 0 { // those rows could be restored
+		_, err = r.changeAborts(ctx, lost, true, (*txn.Update).MakeVoid)
+	}
+	return err
+}
+
+// forgetAborts forgets those whose partitions have no older copy, and reports whether the round is over.
+func (r *abortRound) forgetAborts(ctx context.Context) (bool, error) {
+	copied := map[string]bool{}
+	if err := r.eachBatch(ctx, nil, func(s *cleanShard) error { return r.findCopies(ctx, s, copied) }); err != nil {
+		return false, err
+	}
+	n, err := r.changeAborts(ctx, copied, false, (*txn.Update).Forget)
+	r.ledger.count(cleanDuty, "aborts forgotten", n)
+	return len(copied) == 0 || r.timing.Now.Sub(r.Since).Abs() > searchWindows*r.copyWindow(), err
+}
+
+// findCopies adds the streams of which the bucket has rows that the rewrites did not see.
+func (r *abortRound) findCopies(ctx context.Context, s *cleanShard, copied map[string]bool) error {
+	if err := s.plan(ctx, s.partitions); err != nil {
+		return err
+	}
+	byName, streams, packs := map[string]*partition{}, map[string]bool{}, map[string]bool{}
+	for _, p := range s.partitions {
+		if p.Err != nil || p.slot != nil {
+			copied[p.Stream.Name] = true
+			continue
+		}
+		byName[p.Stream.Name], streams[segment.StreamPrefix(p.Stream.Name)] = p, true
+		for _, c := range r.chainsOf(p.Stream.Name) {
+			packs[segment.PackChainPrefix(c)] = true
+		}
+	}
+	objects, err := s.listCopies(ctx, streams, packs)
+	for i := 0; i < len(objects) && err == nil; i++ {
+		o := &objects[i]
+		if o.Modified.Sub(r.Cleaned) > r.copyWindow() || r.started.Sub(o.Modified) > r.copyWindow() {
+			continue
+		}
+		err = s.checkCopy(ctx, o.Key, func(c *segment.Chunk) bool {
+			p := byName[c.Stream]
+			if p == nil || !p.mayHaveAborted(o.Key, c) {
+				return false
+			}
+			copied[c.Stream] = true
+			return true
+		})
+	}
+	return err
+}
+
+// mayHaveAborted also counts trimmed rows, which a rebuild restores if the journal lacks their trim.
+func (p *partition) mayHaveAborted(key string, c *segment.Chunk) bool {
+	first := slices.MaxFunc([]segment.Pos{{Epoch: c.Epoch, Seq: c.First}, p.After.Next()}, segment.Pos.Compare)
+	if p.Through.Less(first) || (segment.Pos{Epoch: c.Epoch, Seq: c.Last}).Less(first) {
+		return false
+	}
+	return first.Less(p.Plan.LiveFrom) || first.Less(p.Plan.LiveIn(c.Epoch)) || !p.isCurrent(key, c)
+}

@@ -1,0 +1,52 @@
+package cleaned
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/segment"
+)
+
+// ConfirmationKeys starts the keys of the owners' responses to a Fence.
+const ConfirmationKeys = statetable.Cleaned + "confirmed/"
+
+// Fence is what an auditor needs from the owners of shards before it forgets aborts. It is stored
+// under statetable.WitnessAborts.
+type Fence struct {
+	// Ended has a Number for each lane up to which all transactions have ended. Owners refuse their rows.
+	Ended [txn.Lanes]txn.Number `json:"ended"`
+	// Request, unless it is 0, asks each owner to publish its rows, to stop reading its copies of
+	// deleted slots, and then to confirm.
+	Request int64 `json:"request,omitempty"`
+}
+
+// Covers reports whether n is one of the ended transactions.
+func (f *Fence) Covers(n txn.Number) bool { return n != 0 && n <= f.Ended[n.Lane()] }
+
+// ConfirmationKey names an owner's response, whose value is the seq after its published rows, in decimal.
+func (f *Fence) ConfirmationKey(c segment.Chain, term segment.Term) string {
+	return fmt.Sprintf("%s%d/%s/%d", ConfirmationKeys, f.Request, c, term)
+}
+
+// DecodeFence returns the zero Fence for an empty value.
+func DecodeFence(value []byte) (*Fence, error) {
+	f := new(Fence)
+	if len(value) > 0 && json.Unmarshal(value, f) != nil {
+		return nil, fmt.Errorf("%w: state record %q; upgrade this process, or rebuild the catalog", txn.ErrUnreadable, statetable.WitnessAborts)
+	}
+	return f, nil
+}
+
+// LoadFence makes one query.
+func LoadFence(ctx context.Context, state catalog.StateStore) (*Fence, error) {
+	r, err := state.GetState(ctx, statetable.WitnessAborts)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return nil, fmt.Errorf("look up the ended transactions: %w", err)
+	}
+	return DecodeFence(r.Value)
+}
