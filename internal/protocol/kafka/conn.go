@@ -44,6 +44,7 @@ type conn struct {
 	lastProduce int       // the size of that request; likewise
 	backlog     backlog
 	burst       burst
+	pipeline    pipeline
 	noted       sync.Once
 	anonymous   *time.Timer // closes the connection, unless the client authenticates first
 
@@ -80,7 +81,7 @@ func malformed(format string, args ...any) error {
 }
 
 func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn, age transactions.Connection) {
-	c := &conn{server: s, socket: socket, stream: socket, age: age, tail: make(chan step, 1)}
+	c := &conn{server: s, socket: socket, stream: socket, pipeline: pipeline{Conn: socket}, age: age, tail: make(chan step, 1)}
 	c.host, _, _ = net.SplitHostPort(socket.RemoteAddr().String())
 	c.sasl.authenticated = s.opts.Tokens == nil
 	c.reading, c.stopReading = context.WithCancelCause(stopping)
@@ -104,7 +105,7 @@ func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn, 
 		c.closeAfterResponses(err)
 		return
 	}
-	if c.in = bufio.NewReader(c.stream); c.sasl.authenticated {
+	if c.sasl.authenticated {
 		c.anonymous.Stop()
 	}
 	var responder sync.WaitGroup
@@ -119,10 +120,11 @@ func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn, 
 
 func (c *conn) handshake() error {
 	if c.server.opts.TLS == nil {
+		c.in = bufio.NewReader(&c.pipeline)
 		return nil
 	}
-	secured := tls.Server(c.socket, c.server.opts.TLS)
-	c.stream = secured
+	secured := tls.Server(&c.pipeline, c.server.opts.TLS)
+	c.stream, c.in = secured, bufio.NewReader(secured)
 	err := secured.HandshakeContext(c.reading)
 	if err == nil || errors.Is(err, io.EOF) { // a health check of the port
 		return err

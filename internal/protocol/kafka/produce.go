@@ -151,7 +151,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	defer cancel()
 	session := req.preload(ctx, c.server.stack.Topics.For(c.session()))
 	if req.transactionalID != "" {
-		session, req.connected = session.ForProduce(), c.age.Accepted()
+		session, req.connected = c.pipeline.forProduce(session, req.transactionalID), c.age.Accepted()
 	}
 	var stalled error
 	for i := range req.topics {

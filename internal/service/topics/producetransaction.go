@@ -35,6 +35,14 @@ func (s *Session) ForProduce() *Session {
 	return s
 }
 
+// ForProduceWith is ForProduce for a request that had arrived before ForProduce returned earlier, and has
+// the same transactional ID. The two must not be used concurrently.
+func (s *Session) ForProduceWith(earlier *Session) *Session {
+	s = new(*s)
+	s.verified = earlier.verified
+	return s
+}
+
 func (s *Session) produceRights(transactionalID string) (access.Rights, error) {
 	r, err := s.caller.Rights(access.Append)
 	if err == nil && transactionalID != "" && !r.Cursors.Has(transactionalID) {

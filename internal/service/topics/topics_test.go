@@ -291,6 +291,9 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"ForProduce": {[]string{access.Append}, func(s *Session) error {
 			return sitetest.ErrOf(s.ForProduce().Produce(ctx, Produce{Topic: p.Topic, TransactionalID: "a"}))
 		}},
+		"ForProduceWith": {[]string{access.Append}, func(s *Session) error {
+			return sitetest.ErrOf(s.ForProduceWith(s.ForProduce()).Produce(ctx, Produce{Topic: p.Topic, TransactionalID: "a"}))
+		}},
 		"Producers": {view, func(s *Session) error {
 			_, errs := s.Producers(ctx, []Partition{p})
 			return errs[0]
