@@ -44,6 +44,8 @@ func startApache(t *testing.T, password string) string {
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config": fmt.Sprintf("%s user_%s=%q;", plainLogin(password), user, password),
 
 		"offsets.topic.num.partitions": "1", "log.cleaner.dedupe.buffer.size": "8388608", "log.cleaner.backoff.ms": "1000",
+		"transaction.state.log.num.partitions": "1", "transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1",
+		"transaction.abort.timed.out.transaction.cleanup.interval.ms": "500",
 		// These remove delays and background work, so that the replies depend only on the requests.
 		"controller.quorum.append.linger.ms": "0", "group.coordinator.append.linger.ms": "0", "group.initial.rebalance.delay.ms": "0",
 		"group.consumer.assignment.interval.ms": "0", "group.consumer.assignor.offload.enable": "false",

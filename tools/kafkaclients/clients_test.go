@@ -19,6 +19,7 @@ import (
 // client is one Kafka client library or program. Each call uses new connections.
 type client interface {
 	// produce sends the job's records and waits for them, in a transaction if the job has an ID for one.
+	// With a group, that transaction also has the job's offset for partition 0.
 	produce(ctx context.Context, j job) error
 	// consume reports records until ctx ends, and then closes the consumer. Without a group it reads partition 0.
 	consume(ctx context.Context, j job, report func(record)) error
@@ -35,17 +36,32 @@ type job struct {
 	Codec           feature `json:",omitempty"`
 	Idempotent      bool
 	TransactionalID string `json:",omitempty"`
+	Ending          ending
 	AutoCreate      bool
 
 	Group         string `json:",omitempty"` // starts at the earliest offset if the group has committed none
 	GroupProtocol string // only for Java; the default is classic
 	Offset        int64
 	Since         int64 // Unix milliseconds; overrides Offset
+	ReadCommitted bool  // librdkafka and KafkaJS do so by default
 
 	ClientID, Rack string // only for Java, and for franz-go's producer
 
 	Configs map[string]string
 }
+
+// ending is how a producer ends its transaction.
+type ending string
+
+const (
+	commits   ending = ""
+	aborts    ending = "abort"
+	fenced    ending = "fenced" // it starts a second producer with the same ID, and then tries to commit
+	staysOpen ending = "open"   // only for franz-go
+)
+
+// successor is a job that only takes over the transactional ID.
+func (j job) successor() job { return job{endpoint: j.endpoint, TransactionalID: j.TransactionalID} }
 
 // endpoint is a bootstrap broker. With a CA, clients use TLS and SASL/PLAIN. Java and franz-go can also log in without one.
 type endpoint struct{ Address, CA, Password string }
@@ -106,6 +122,8 @@ const (
 	zstd         feature = "zstd"
 	idempotence  feature = "idempotence"
 	transactions feature = "transactions"
+	endings      feature = "aborting a transaction, or pausing in one"
+	sendOffsets  feature = "adding offsets to a transaction without consuming"
 	admin        feature = "creating topics with configs"
 	timestamps   feature = "setting a record's time"
 	nullHeaders  feature = "producing null header values"
@@ -127,10 +145,10 @@ func (e entry) has(f feature) bool { return !slices.Contains(e.lacks, f) }
 func clients() []entry {
 	all := []entry{
 		{name: "java", client: javaClient{}, probe: javaProbe},
-		{name: "franz-go", client: franz{}, lacks: []feature{fetchErrors}},
+		{name: "franz-go", client: franz{}, lacks: []feature{fetchErrors, sendOffsets}},
 		{name: "sarama", client: saramaClient{}, lacks: []feature{fetchErrors}},
 		{name: "kafka-go", client: kafkaGo{}, lacks: []feature{idempotence, transactions, emptyFields}},
-		{name: "kcat", client: kcat{}, probe: []string{"kcat", "-V"}, lacks: []feature{admin, timestamps}},
+		{name: "kcat", client: kcat{}, probe: []string{"kcat", "-V"}, lacks: []feature{admin, timestamps, endings, sendOffsets}},
 		{
 			name: "kafkajs", client: driver{"node", "drivers/kafkajs.js"}, lacks: []feature{snappy, lz4, zstd, nullHeaders, errorTexts},
 			probe: []string{"node", "-e", "require.resolve('./drivers/node_modules/kafkajs')"},

@@ -2,7 +2,7 @@
 // franz-go's own integration tests. It is a separate module, so that no client is a dependency
 // of the product. Run it with `make kafka-check`.
 //
-//	scenarios_test.go, group_test.go
+//	scenarios_test.go, group_test.go, transactions_test.go
 //	                   what every client must be able to do
 //	clients_test.go    the table of clients and their common interface
 //	franz_test.go, sarama_test.go, kafkago_test.go, kcat_test.go, java_test.go

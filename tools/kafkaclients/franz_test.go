@@ -43,6 +43,9 @@ func (f franz) produce(ctx context.Context, j job) error {
 	if j.TransactionalID != "" {
 		options = append(options, kgo.TransactionalID(j.TransactionalID))
 	}
+	if j.Ending == staysOpen {
+		options = append(options, kgo.TransactionTimeout(5*patience))
+	}
 	c, err := f.open(j, options...)
 	if err != nil {
 		return err
@@ -64,7 +67,15 @@ func (f franz) produce(ctx context.Context, j job) error {
 		}
 		records = append(records, out)
 	}
-	return c.ProduceSync(ctx, records...).FirstErr()
+	if err := c.ProduceSync(ctx, records...).FirstErr(); err != nil || j.TransactionalID == "" || j.Ending == staysOpen {
+		return err
+	}
+	if j.Ending == fenced {
+		if err := f.produce(ctx, j.successor()); err != nil {
+			return err
+		}
+	}
+	return c.EndTransaction(ctx, j.Ending != aborts)
 }
 
 func (f franz) consume(ctx context.Context, j job, report func(record)) error {
@@ -75,6 +86,9 @@ func (f franz) consume(ctx context.Context, j job, report func(record)) error {
 	options := []kgo.Opt{kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{j.Topic: {0: start}})}
 	if j.Group != "" {
 		options = []kgo.Opt{kgo.ConsumerGroup(j.Group), kgo.ConsumeTopics(j.Topic)}
+	}
+	if j.ReadCommitted {
+		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
 	c, err := f.open(j, options...)
 	if err != nil {
@@ -107,6 +121,20 @@ func (f franz) topicID(t *testing.T, j job) uuid {
 	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &j.Topic}}}).RequestWith(deadline(t), c)
 	must(t, err)
 	return resp.Topics[0].TopicID
+}
+
+// committed returns the stable offset of the job's group in partition 0.
+func (f franz) committed(t *testing.T, j job) int64 {
+	t.Helper()
+	c, err := f.open(j)
+	must(t, err)
+	defer c.Close()
+	req := &kmsg.OffsetFetchRequest{Group: j.Group, RequireStable: true, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: j.Topic, Partitions: []int32{0}}}}
+	resp, err := req.RequestWith(deadline(t), c)
+	must(t, err)
+	must(t, kerr.ErrorForCode(resp.ErrorCode))
+	must(t, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
+	return resp.Topics[0].Partitions[0].Offset
 }
 
 func (f franz) createTopic(ctx context.Context, j job) error {

@@ -64,6 +64,9 @@ func (j job) javaSettings() map[string]string {
 	if j.TransactionalID != "" {
 		s["transactional.id"] = j.TransactionalID
 	}
+	if j.ReadCommitted {
+		s["isolation.level"] = "read_committed"
+	}
 	return s
 }
 

@@ -118,9 +118,6 @@ var cases = []script{
 	}),
 	onTopic("A timestamp over an hour ahead", func(s *session) { s.put(newBatch(testBegan.AddDate(1, 0, 0).UnixMilli(), kmsg.Record{})) }),
 	onTopic("A record of over 16 MiB", func(s *session) { s.putCompressed(9, newBatch(firstMillis, kmsg.Record{Value: make([]byte, 17<<20)})) }),
-	{"A transactional ID", func(s *session) {
-		s.send(&kmsg.InitProducerIDRequest{TransactionalID: new(s.prefix), TransactionTimeoutMillis: 1000})
-	}},
 	onTopic("A fetch session of another connection, or its earlier one", func(s *session) {
 		earlier, _ := s.fetchSession(12)
 		later, _ := s.fetchSession(12)

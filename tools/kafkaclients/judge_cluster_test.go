@@ -13,7 +13,7 @@ func describeCluster(s *session) {
 }
 
 func findCoordinator(s *session) {
-	s.ask(&kmsg.FindCoordinatorRequest{CoordinatorKey: s.group(), CoordinatorKeys: some(s.group)})
+	s.ask(&kmsg.FindCoordinatorRequest{CoordinatorType: pick[int8](s, 0, 1), CoordinatorKey: s.group(), CoordinatorKeys: some(s.group)})
 }
 
 func listConfigResources(s *session) {

@@ -65,7 +65,7 @@ func readCleaned(s *session) {
 		req.Topics[0].Partitions[0].FetchOffset = offset
 		s.until("the cleaning", func() bool {
 			resp := peek[*kmsg.FetchResponse](s, req)
-			decodeRecords(&resp.Topics[0].Partitions[0], offset)
+			s.decodeRecords(req, resp.Topics[0])
 			_, text, _ := strings.Cut(string(resp.Topics[0].Partitions[0].RecordBatches), ",")
 			if text, _, _ = strings.Cut(text, `; 0@15 "last"`); strings.Contains(text, "old") || !strings.Contains(text, "0@14") {
 				return false

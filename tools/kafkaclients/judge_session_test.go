@@ -10,9 +10,11 @@ import (
 	"os"
 	"reflect"
 	"runtime"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -31,6 +33,7 @@ type judged struct {
 	versions          versions
 	barriers          int               // see settle
 	own               map[string]string // by field, the value that names this broker
+	verifying         sync.Mutex        // see verified
 }
 
 // connect waits until a broker serves groups and producers.
@@ -43,6 +46,8 @@ func connect(t *testing.T, address, password string) *judged {
 	}
 	s.until("the coordinators", func() bool {
 		return peek[*kmsg.FindCoordinatorResponse](s, &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}).ErrorCode == 0 &&
+			peek[*kmsg.FindCoordinatorResponse](s, &kmsg.FindCoordinatorRequest{Version: 1, CoordinatorKey: "t", CoordinatorType: 1}).ErrorCode == 0 &&
+			s.transaction("t").ErrorCode == kerr.TransactionalIDNotFound.Code &&
 			s.classicGroup().ErrorCode == 0 && peek[*kmsg.InitProducerIDResponse](s, kmsg.NewPtrInitProducerIDRequest()).ErrorCode == 0
 	})
 	m := peek[*kmsg.MetadataResponse](s, &kmsg.MetadataRequest{Version: 9})
@@ -70,6 +75,9 @@ type session struct {
 	producer  *producerState
 	classic   [2]classicMember
 	consumers [2]consumerMember
+
+	transactors [2]transactor
+	stored      map[int32][]int64 // see withoutMarkers
 }
 
 // starved ends a transcript in place of replies that may depend on the time.
@@ -202,6 +210,7 @@ func (s *session) send(original kmsg.Request) kmsg.Response {
 
 func (s *session) record(req kmsg.Request, resp kmsg.Response) {
 	s.prepare(req, resp)
+	s.discountMarkers(resp)
 	s.transcript = append(s.transcript, exchange{requestName(req.Key(), req.GetVersion()), s.when, s.valueOf("", reflect.ValueOf(req)), s.valueOf("", reflect.ValueOf(resp))})
 }
 

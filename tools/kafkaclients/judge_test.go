@@ -1,6 +1,7 @@
 package kafkaclients
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -36,15 +37,20 @@ func randomScript(seed int) script {
 	steps := slices.Concat(slices.Repeat(themes[seed%len(themes)], 4), topicSteps, recordSteps, offsetSteps, clusterSteps)
 	return script{fmt.Sprint("seed ", seed), func(s *session) {
 		s.create("a", 2)
-		for i := range uint64(stepsPerSeed) {
-			s.Rand, s.when = rand.New(rand.NewPCG(uint64(seed), i)), ""
-			before := len(s.transcript)
-			if pick(s, steps...)(s); slices.ContainsFunc(s.consumers[:], consumerMember.mayHaveExpired) {
-				s.transcript = append(s.transcript[:before], exchange{name: starved})
-				return
-			}
-		}
+		s.walk(seed, steps)
 	}}
+}
+
+// walk takes random steps.
+func (s *session) walk(seed int, steps []step) {
+	for i := range uint64(stepsPerSeed) {
+		s.Rand, s.when = rand.New(rand.NewPCG(uint64(seed), i)), ""
+		before := len(s.transcript)
+		if pick(s, steps...)(s); slices.ContainsFunc(s.consumers[:], consumerMember.mayHaveExpired) {
+			s.transcript = append(s.transcript[:before], exchange{name: starved})
+			return
+		}
+	}
 }
 
 // play returns a channel for the script's transcript.
@@ -94,9 +100,12 @@ func TestAgainstApacheKafka(t *testing.T) {
 	theirs := connect(t, startApache(t, token), token)
 	theirs.barriers = 2
 	ours := connect(t, up(t, "--token-file", tokens).Address, token)
-	scripts := slices.Clone(cases)
+	scripts := slices.Concat(cases, transactionCases)
 	for i := range *seeds {
 		scripts = append(scripts, randomScript(*firstSeed+i))
+		if i%4 == 0 {
+			scripts = append(scripts, transactionScript(*firstSeed+i))
+		}
 	}
 
 	results := make([][]exchange, len(scripts))
@@ -125,7 +134,7 @@ func TestAgainstApacheKafka(t *testing.T) {
 	requireDocumented(t, ours.versions)
 	for _, key := range slices.Sorted(maps.Keys(ours.versions)) {
 		served := ours.versions[key]
-		if newest := theirs.versions[key].MaxVersion; served.MaxVersion != newest {
+		if newest := theirs.versions[key].MaxVersion; served.MaxVersion != cmp.Or(beforeTransactionsV2[kmsg.Key(key)], newest) {
 			t.Errorf("%s stops at version %d, and in Kafka at %d", kmsg.NameForKey(key), served.MaxVersion, newest)
 		}
 		for v := served.MinVersion; v <= served.MaxVersion; v++ {

@@ -33,7 +33,7 @@ func (v *value) String() string {
 }
 
 // keyFields name the elements of lists. The first that is set counts.
-var keyFields = []string{".Group", ".ResourceName", ".Name", ".Topic", ".TopicID", ".Partition", ".MemberID", ".Key", ".ApiKey"}
+var keyFields = []string{".Group", ".ResourceName", ".Name", ".Topic", ".TopicID", ".Partition", ".MemberID", ".Key", ".ApiKey", ".TransactionalID", ".ProducerID"}
 
 func (v *value) key() string {
 	for _, name := range keyFields {
@@ -83,11 +83,13 @@ func (s *session) textOf(name string, v reflect.Value) string {
 		return kerr.TypedErrorForCode(int16(v.Int())).Message
 	case name == "SessionID" && !v.IsZero():
 		return "an ID"
+	case name == "ProducerID" && v.Int() >= 0:
+		return cmp.Or(s.aliases["producer "+text], "an ID")
 	case name == "ApiKey":
 		return kmsg.NameForKey(int16(v.Int()))
 	case name == "RecordBatches":
 		return string(v.Bytes())
-	case name == "LogAppendTime" || name == "Timestamp":
+	case name == "LogAppendTime" || name == "Timestamp" || name == "StartTimestamp" || name == "LastTimestamp":
 		return timeText(v.Int())
 	case v.Kind() == reflect.Slice:
 		return strings.Trim(strconv.Quote(strings.ReplaceAll(string(v.Bytes()), s.prefix, "")), `"`)
@@ -106,13 +108,22 @@ func timeText(millis int64) string {
 }
 
 // decodeRecords replaces a partition's batches with a description of what a client gets from them.
-func decodeRecords(p *kmsg.FetchResponseTopicPartition, from int64) {
+func (s *session) decodeRecords(req *kmsg.FetchRequest, t kmsg.FetchResponseTopic) {
+	p, options := &t.Partitions[0], kgo.ProcessFetchPartitionOpts{Offset: fetchedFrom(req, t)}
+	if req.IsolationLevel == 1 {
+		options.IsolationLevel = kgo.ReadCommitted()
+	}
 	if len(p.RecordBatches) == 0 {
 		return
 	}
-	decoded, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from}, p, kgo.DefaultDecompressor(), nil)
+	decoded, next := kgo.ProcessFetchPartition(options, p, kgo.DefaultDecompressor(), nil)
+	if next = s.withoutMarkers(p.Partition, next); next == 0 && s.stored != nil { // there were only markers
+		p.RecordBatches = []byte{}
+		return
+	}
 	text := fmt.Appendf(nil, "next %d, error %v", next, decoded.Err)
 	for _, r := range decoded.Records {
+		r.Offset = s.withoutMarkers(p.Partition, r.Offset)
 		text = fmt.Appendf(text, "; %s at %s of type %d", fromFranz(r), timeText(r.Timestamp.UnixMilli()), r.Attrs.TimestampType())
 	}
 	p.RecordBatches = text
@@ -124,7 +135,7 @@ func (s *session) prepare(req kmsg.Request, resp kmsg.Response) {
 	switch resp := resp.(type) {
 	case *kmsg.FetchResponse:
 		for _, t := range resp.Topics {
-			decodeRecords(&t.Partitions[0], fetchedFrom(req.(*kmsg.FetchRequest), t))
+			s.decodeRecords(req.(*kmsg.FetchRequest), t)
 		}
 	case *kmsg.MetadataResponse:
 		if len(req.(*kmsg.MetadataRequest).Topics) == 0 {
@@ -141,7 +152,9 @@ func (s *session) prepare(req kmsg.Request, resp kmsg.Response) {
 			s.alias(fmt.Sprint(t.TopicID), t.TopicID != uuid{}, "id")
 		}
 	case *kmsg.InitProducerIDResponse:
-		resp.ProducerID = min(resp.ProducerID, 0)
+		s.alias(fmt.Sprint("producer ", resp.ProducerID), resp.ErrorCode == 0, "producer")
+	case *kmsg.ListTransactionsResponse:
+		resp.TransactionStates = without(resp.TransactionStates, func(t kmsg.ListTransactionsResponseTransactionState) bool { return foreign(t.TransactionalID) })
 	case *kmsg.JoinGroupResponse:
 		s.alias(resp.MemberID, resp.MemberID != "", "member")
 	}

@@ -31,10 +31,13 @@ func (saramaClient) open(j job) (_ sarama.Client, err error) {
 		config.Producer.Idempotent, config.Producer.RequiredAcks, config.Net.MaxOpenRequests = true, sarama.WaitForAll, 1
 		config.Producer.Transaction.ID = j.TransactionalID
 	}
+	if j.ReadCommitted {
+		config.Consumer.IsolationLevel = sarama.ReadCommitted
+	}
 	return sarama.NewClient([]string{j.Address}, config)
 }
 
-func (s saramaClient) produce(_ context.Context, j job) (err error) {
+func (s saramaClient) produce(ctx context.Context, j job) (err error) {
 	c, err := s.open(j)
 	if err != nil {
 		return err
@@ -45,6 +48,11 @@ func (s saramaClient) produce(_ context.Context, j job) (err error) {
 		return err
 	}
 	defer closeInto(&err, producer)
+	if j.TransactionalID != "" {
+		if err := producer.BeginTxn(); err != nil {
+			return err
+		}
+	}
 	var messages []*sarama.ProducerMessage
 	for _, r := range j.Records {
 		m := &sarama.ProducerMessage{Topic: j.Topic, Key: sarama.ByteEncoder(r.Key), Value: sarama.ByteEncoder(r.Value), Timestamp: r.time()}
@@ -57,7 +65,27 @@ func (s saramaClient) produce(_ context.Context, j job) (err error) {
 	if each, ok := errors.AsType[sarama.ProducerErrors](err); ok {
 		return each[0]
 	}
-	return err
+	if err != nil || j.TransactionalID == "" {
+		return err
+	}
+	return s.endTransaction(ctx, producer, j)
+}
+
+func (s saramaClient) endTransaction(ctx context.Context, producer sarama.SyncProducer, j job) error {
+	if j.Group != "" {
+		if err := producer.AddOffsetsToTxn(map[string][]*sarama.PartitionOffsetMetadata{j.Topic: {{Offset: j.Offset}}}, j.Group); err != nil {
+			return err
+		}
+	}
+	if j.Ending == fenced {
+		if err := s.produce(ctx, j.successor()); err != nil {
+			return err
+		}
+	}
+	if j.Ending == aborts {
+		return producer.AbortTxn()
+	}
+	return producer.CommitTxn()
 }
 
 func (s saramaClient) consume(ctx context.Context, j job, report func(record)) (err error) {

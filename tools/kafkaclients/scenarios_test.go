@@ -222,16 +222,6 @@ func TestLostRecords(t *testing.T) {
 	}, fetchErrors)
 }
 
-func TestTransactionsAreRefused(t *testing.T) {
-	t.Parallel()
-	s := up(t)
-	eachClient(t, s, func(t *testing.T, c entry, j job) {
-		s.newTopic(t, j.Topic, 1)
-		j.Records, j.TransactionalID = numbered(1), j.Topic
-		refused(t, c.produce(deadline(t), j), `transactional.?id.?authorization|does not support transactions`)
-	}, transactions)
-}
-
 func TestCleanupPolicyIsChecked(t *testing.T) {
 	t.Parallel()
 	eachClient(t, up(t), func(t *testing.T, c entry, j job) {

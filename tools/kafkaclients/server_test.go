@@ -78,8 +78,14 @@ func up(t *testing.T, flags ...string) server {
 // twoWriters starts two brokers that share four shards, and returns the first.
 func twoWriters(t *testing.T) server {
 	t.Helper()
-	dir := t.TempDir()
-	deployment := []string{"--catalog", "sqlite://" + dir + "/catalog.db", "--store", "standard=file://" + dir + "/bucket"}
+	return twoWritersOn(t, sqliteCatalog(t))
+}
+
+func sqliteCatalog(t testing.TB) string { return "sqlite://" + t.TempDir() + "/catalog.db" }
+
+func twoWritersOn(t *testing.T, catalog string) server {
+	t.Helper()
+	deployment := []string{"--catalog", catalog, "--store", "standard=file://" + t.TempDir() + "/bucket"}
 	writer := func(shards string) server {
 		return serve(t, "", append([]string{"writer", "--dir", t.TempDir(), "--shards", shards}, deployment...)...)
 	}

@@ -43,9 +43,9 @@ func TestFranzGoSuite(t *testing.T) {
 
 	// Some tests wait for thousands of acknowledgements in turn, which would each take 250 ms.
 	s := up(t)
-	// Many tests allow only seconds for a response, so they run while nothing else does. These two
+	// Many tests allow only seconds for a response, so they run while nothing else does. These three
 	// have no deadlines and cause most of the load.
-	heavy := []string{"TestClient_Produce", "TestGroupETL"}
+	heavy := []string{"TestClient_Produce", "TestGroupETL", "TestTxnEtl"}
 	output := runSuite(t, s, tests, slices.DeleteFunc(selected, func(name string) bool { return slices.Contains(heavy, name) }))
 	t.Parallel()
 	output += runSuite(t, s, tests, heavy)

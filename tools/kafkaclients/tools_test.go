@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -16,11 +17,11 @@ var toolClasses = map[string]string{
 	"configs": "kafka.admin.ConfigCommand", "console-consumer": toolsPackage + "consumer.ConsoleConsumer",
 	"consumer-groups": toolsPackage + "consumer.group.ConsumerGroupCommand", "delete-records": toolsPackage + "DeleteRecordsCommand",
 	"get-offsets": toolsPackage + "GetOffsetShell", "groups": toolsPackage + "GroupsCommand", "log-dirs": toolsPackage + "LogDirsCommand",
-	"producer-perf-test": toolsPackage + "ProducerPerformance", "topics": toolsPackage + "TopicCommand",
+	"producer-perf-test": toolsPackage + "ProducerPerformance", "topics": toolsPackage + "TopicCommand", "transactions": toolsPackage + "TransactionsCommand",
 }
 
 // toolRuns have a pattern for the output, because several tools exit with 0 after an error.
-// The topic history starts with ten records.
+// The topic history starts with ten records, and payments with an open transaction of the ID till.
 var toolRuns = []struct {
 	command, output string
 	fails           bool
@@ -47,7 +48,13 @@ var toolRuns = []struct {
 	{command: "broker-api-versions", output: `ConsumerGroupHeartbeat\(68\): 0 to 1`},
 	{command: "acls --list", output: "ACLs are not supported", fails: true},
 	{command: "configs --entity-type clients --describe", output: "quotas are not supported", fails: true},
-	{command: "topics --delete --topic sales"},
+	{command: "transactions list", output: `till\s+\d+\s+\d+\s+Ongoing`},
+	{command: "transactions describe --transactional-id till", output: `Ongoing\s+900000\s.*payments-0`},
+	{command: "transactions describe-producers --topic payments --partition 0", output: `StartOffset\s+\d+\s+0\s+-?\d+\s+1\s+\d+\s+0\s+exit`},
+	{command: "transactions find-hanging --topic payments --max-transaction-timeout 0", output: `Duration\(min\)\s+exit`},
+	{command: "transactions forceTerminateTransaction --transactionalId till"},
+	{command: "transactions list --transactional-id-pattern t.ll", output: `till\s+\d+\s+\d+\s+Empty`},
+	{command: "topics --delete --topic sales,payments"},
 	{command: "topics --list", output: "^history\nexit"},
 }
 
@@ -59,11 +66,16 @@ func TestKafkaTools(t *testing.T) {
 			t.Parallel()
 			j, offsets := job{endpoint: s.endpoint, Topic: "history", AutoCreate: true, Records: numbered(10)}, filepath.Join(t.TempDir(), "offsets")
 			must(t, franz{}.produce(deadline(t), j))
+			must(t, franz{}.produce(deadline(t), job{endpoint: s.endpoint, Topic: "payments", AutoCreate: true, Records: numbered(2), TransactionalID: "till", Ending: staysOpen}))
 			must(t, os.WriteFile(offsets, []byte(`{"partitions":[{"topic":"history","partition":0,"offset":6}]}`), 0o600))
-			script, connect := "", " --bootstrap-server "+s.Address+" --command-config "+writeProperties(t, j.javaSettings())+"\n"
+			script, connect := "", "--bootstrap-server "+s.Address+" --command-config "+writeProperties(t, j.javaSettings())
 			for _, run := range toolRuns {
-				tool, args, _ := strings.Cut(strings.Replace(run.command, "OFFSETS", offsets, 1)+connect, " ")
-				script += toolClasses[tool] + " " + args
+				tool, args, _ := strings.Cut(strings.Replace(run.command, "OFFSETS", offsets, 1), " ")
+				words := []string{toolClasses[tool], args, connect}
+				if tool == "transactions" { // its subcommand comes last
+					slices.Reverse(words[1:])
+				}
+				script += strings.Join(words, " ") + "\n"
 			}
 			var printed []byte
 			command := java(t, "Tools")

@@ -66,7 +66,25 @@ public class Driver {
                 sent.add(producer.send(record));
             }
             for (var result : sent) result.get();
+            if (job.has("TransactionalID")) endTransaction(job, producer);
         }
+    }
+
+    static void endTransaction(JsonNode job, Producer<byte[], byte[]> producer) {
+        if (job.has("Group")) {
+            try (var consumer = new KafkaConsumer<>(settings(job), new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+                var offsets = Map.of(new TopicPartition(job.get("Topic").asText(), 0), new OffsetAndMetadata(job.get("Offset").asLong()));
+                producer.sendOffsetsToTransaction(offsets, consumer.groupMetadata());
+            }
+        }
+        String ending = job.get("Ending").asText();
+        if (ending.equals("fenced")) {
+            try (var successor = new KafkaProducer<>(settings(job), new ByteArraySerializer(), new ByteArraySerializer())) {
+                successor.initTransactions();
+            }
+        }
+        if (ending.equals("abort")) producer.abortTransaction();
+        else producer.commitTransaction();
     }
 
     static void create(JsonNode job) throws Exception {

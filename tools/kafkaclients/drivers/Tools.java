@@ -12,7 +12,7 @@ public class Tools {
     public static void main(String[] args) throws Exception {
         System.setErr(System.out);
         for (String line : new BufferedReader(new InputStreamReader(System.in)).lines().toList()) {
-            String[] command = line.split(" ", 2);
+            String[] command = line.split(" +", 2);
             var main = Class.forName(command[0]).getMethod("main", String[].class);
             var status = new CompletableFuture<Integer>();
             Exit.setExitProcedure((code, message) -> {

@@ -34,6 +34,21 @@ def produce():
         producer.produce(topic, key=key, value=value, headers=headers, timestamp=millis, on_delivery=check)
     while producer.flush(0.1) and not stopping.is_set():
         pass
+    if "TransactionalID" in job:
+        end_transaction(producer)
+
+
+def end_transaction(producer):
+    if "Group" in job:
+        consumer = Consumer(config | {"group.id": job["Group"]})
+        producer.send_offsets_to_transaction([TopicPartition(topic, 0, job["Offset"])], consumer.consumer_group_metadata())
+        consumer.close()
+    if job["Ending"] == "fenced":
+        Producer(config | {"transactional.id": job["TransactionalID"]}).init_transactions()
+    if job["Ending"] == "abort":
+        producer.abort_transaction()
+    else:
+        producer.commit_transaction()
 
 
 def consume():

@@ -28,7 +28,21 @@ async function produce() {
   })
   const sender = job.TransactionalID ? await producer.transaction() : producer
   await sender.send({ topic: job.Topic, messages, compression: { gzip: CompressionTypes.GZIP }[job.Codec] })
+  if (job.TransactionalID) await endTransaction(sender)
   await producer.disconnect()
+}
+
+async function endTransaction(transaction) {
+  if (job.Group) {
+    await transaction.sendOffsets({ consumerGroupId: job.Group, topics: [{ topic: job.Topic, partitions: [{ partition: 0, offset: String(job.Offset) }] }] })
+  }
+  if (job.Ending === 'fenced') {
+    const successor = kafka.producer({ transactionalId: job.TransactionalID })
+    await successor.connect()
+    await successor.transaction()
+    await successor.disconnect()
+  }
+  await (job.Ending === 'abort' ? transaction.abort() : transaction.commit())
 }
 
 async function withAdmin(use) {

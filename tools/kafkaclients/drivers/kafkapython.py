@@ -2,7 +2,7 @@
 import logging
 import sys
 
-from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
+from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 from kafka.admin import NewTopic
 
 from driver import job, records, report, stopping
@@ -22,11 +22,27 @@ def produce():
         producer.begin_transaction()
     for sent in [producer.send(topic, key=key, value=value, headers=headers, timestamp_ms=millis or None) for key, value, headers, millis in records()]:
         sent.get()
+    if "TransactionalID" in job:
+        end_transaction(producer)
     producer.close()
 
 
+def end_transaction(producer):
+    if "Group" in job:
+        producer.send_offsets_to_transaction({TopicPartition(topic, 0): OffsetAndMetadata(job["Offset"], "", -1)}, job["Group"])
+    if job["Ending"] == "fenced":
+        successor = KafkaProducer(**config, transactional_id=job["TransactionalID"])
+        successor.init_transactions()
+        successor.close()
+    if job["Ending"] == "abort":
+        producer.abort_transaction()
+    else:
+        producer.commit_transaction()
+
+
 def consume():
-    consumer = KafkaConsumer(**config, group_id=job.get("Group"), auto_offset_reset="earliest")
+    isolation = "read_committed" if job["ReadCommitted"] else "read_uncommitted"
+    consumer = KafkaConsumer(**config, isolation_level=isolation, group_id=job.get("Group"), auto_offset_reset="earliest")
     if "Group" in job:
         consumer.subscribe([topic])
     else:
