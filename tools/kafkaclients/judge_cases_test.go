@@ -33,7 +33,7 @@ var cases = []script{
 	}},
 	{"A topic name of over 180 characters, or an internal one", func(s *session) {
 		s.create(strings.Repeat("n", 200), 1)
-		s.validate(kmsg.CreateTopicsRequestTopic{Topic: "__transaction_state", NumPartitions: 1, ReplicationFactor: 1})
+		s.validate(kmsg.CreateTopicsRequestTopic{Topic: "__share_group_state", NumPartitions: 1, ReplicationFactor: 1})
 	}},
 	{"Kafka's internal topics", func(s *session) {
 		const name = "__consumer_offsets"

@@ -31,6 +31,28 @@ var transactionCases = []script{
 		s.stored = nil
 		s.end(p, true)
 		s.send(listOne(6, s.prefix+"a", 0, -1))
+		s.send(producersOf(s.prefix+"a", 0))
+	}),
+	inTransaction("a transaction without records", func(s *session, p transactor) {
+		s.addPartitions(p, "a", 1)
+		s.end(p, false)
+		s.addPartitions(p, "a", 1)
+		s.produceIn(p, 11, 1)
+		s.send(producersOf(s.prefix+"a", 1))
+	}),
+	inTransaction("A batch is sent again in a later transaction", func(s *session, p transactor) {
+		s.end(p, false)
+		s.addPartitions(p, "a", 0)
+		clear(p.next)
+		s.produceIn(p, 11, 0)
+	}),
+	inTransaction("odd batches in a transaction", func(s *session, p transactor) {
+		clear(p.next)
+		s.produceIn(p, 11, 0) // a retry
+		b := sequenced(p.id, 1, "without the transactional ID")
+		s.put(b)
+		b.Attributes = transactionalBit
+		s.put(b)
 	}),
 	inTransaction("EndTxn on a connection older than the transaction's", func(s *session, p transactor) {
 		s.end(p, true)

@@ -13,6 +13,8 @@ import (
 // transactionMillis is the longest timeout that Kafka allows by default.
 const transactionMillis = 900_000
 
+const transactionalBit = 0x10
+
 // beforeTransactionsV2 has the last versions that clients use without transaction version 2.
 var beforeTransactionsV2 = map[kmsg.Key]int16{kmsg.AddPartitionsToTxn: 3, kmsg.EndTxn: 4, kmsg.TxnOffsetCommit: 4}
 
@@ -119,8 +121,8 @@ func (s *session) addOffsets(p transactor) {
 func addOffsets(s *session) { s.addOffsets(s.transactor()) }
 
 func (s *session) produceIn(p transactor, version int16, partition int32) {
-	b := newBatch(s.millis(), kmsg.Record{Value: fmt.Append(nil, len(s.transcript))})
-	b.Attributes, b.ProducerID, b.ProducerEpoch, b.FirstSequence = 0x10, p.id, p.epoch, p.next[partition]
+	b := newBatch(s.millis(), kmsg.Record{Value: fmt.Append(nil, p.epoch, p.next[partition])})
+	b.Attributes, b.ProducerID, b.ProducerEpoch, b.FirstSequence = transactionalBit, p.id, p.epoch, p.next[partition]
 	resp := s.verified(&kmsg.ProduceRequest{Version: version, TransactionID: &p.name, Acks: -1, TimeoutMillis: waitMillis, Topics: []kmsg.ProduceRequestTopic{
 		{Topic: s.prefix + "a", Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: encode(b)}}},
 	}})
@@ -180,6 +182,17 @@ func listTransactions(s *session) {
 	})
 }
 
+func producersOf(topic string, partition int32) *kmsg.DescribeProducersRequest {
+	return &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: []int32{partition}}}}
+}
+
+// describeProducers compares those with an open transaction. Kafka describes the others by their markers.
 func describeProducers(s *session) {
-	s.ask(&kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: s.topic(), Partitions: []int32{s.partition()}}}})
+	req := producersOf(s.topic(), s.partition())
+	resp := peek[*kmsg.DescribeProducersResponse](s, req)
+	p := &resp.Topics[0].Partitions[0]
+	p.ActiveProducers = without(p.ActiveProducers, func(a kmsg.DescribeProducersResponseTopicPartitionActiveProducer) bool {
+		return a.CurrentTxnStartOffset < 0
+	})
+	s.record(req, resp)
 }

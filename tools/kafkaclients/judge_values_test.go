@@ -153,6 +153,10 @@ func (s *session) prepare(req kmsg.Request, resp kmsg.Response) {
 		}
 	case *kmsg.InitProducerIDResponse:
 		s.alias(fmt.Sprint("producer ", resp.ProducerID), resp.ErrorCode == 0, "producer")
+	case *kmsg.DescribeTransactionsResponse:
+		for i, t := range resp.TransactionStates { // kmsg decodes an empty list as nil
+			resp.TransactionStates[i].Topics = append([]kmsg.DescribeTransactionsResponseTransactionStateTopic{}, t.Topics...)
+		}
 	case *kmsg.ListTransactionsResponse:
 		resp.TransactionStates = without(resp.TransactionStates, func(t kmsg.ListTransactionsResponseTransactionState) bool { return foreign(t.TransactionalID) })
 	case *kmsg.JoinGroupResponse:

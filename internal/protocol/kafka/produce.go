@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 )
 
 const (
@@ -275,7 +276,7 @@ func (s *Server) awaitBatch(ctx context.Context, topicName string, p *producedPa
 	}
 	switch part.ErrorCode {
 	case codeNone, codeInvalidRecord, codeInvalidTimestamp, codeOutOfOrderSequenceNumber, codeInvalidProducerEpoch:
-		if p.framed {
+		if p.framed && !errors.Is(p.err, txn.ErrFenced) {
 			part.LogStartOffset = s.stack.Topics.KnownStart(topics.Partition{Topic: topicName, Index: p.index}, part.BaseOffset)
 		}
 	}
@@ -283,4 +284,4 @@ func (s *Server) awaitBatch(ctx context.Context, topicName string, p *producedPa
 }
 
 // errTransactions has the one code that every client treats as a fatal error of its transactional ID.
-var errTransactions = refuse(codeTransactionalIDAuthorizationFailed, "transactions are not supported; remove transactional.id from the producer's settings")
+var errTransactions = refuse(codeTransactionalIDAuthorizationFailed, "the batch is transactional, but the request has no transactional ID; set transactional.id")
