@@ -33,12 +33,14 @@ var transactionCases = []script{
 		s.send(listOne(6, s.prefix+"a", 0, -1))
 		s.send(producersOf(s.prefix+"a", 0))
 	}),
-	inTransaction("a transaction without records", func(s *session, p transactor) {
-		s.addPartitions(p, "a", 1)
+	onTopic("a transaction without records", func(s *session) {
+		s.ignoreMarkers()
+		p := s.newTransactor("t", transactionMillis)
+		s.addPartitions(p, "a", 0)
 		s.end(p, false)
-		s.addPartitions(p, "a", 1)
-		s.produceIn(p, 11, 1)
-		s.send(producersOf(s.prefix+"a", 1))
+		s.addPartitions(p, "a", 0)
+		s.produceIn(p, 11, 0)
+		s.send(producersOf(s.prefix+"a", 0))
 	}),
 	inTransaction("A batch is sent again in a later transaction", func(s *session, p transactor) {
 		s.end(p, false)

@@ -28,7 +28,8 @@ var transactionSteps = []step{
 func transactionScript(seed int) script {
 	members := [][]step{nil, {joinGroup, syncGroup}, {consumerHeartbeat, consumerHeartbeat}}
 	return script{fmt.Sprint("transactions, seed ", seed), func(s *session) {
-		s.create("a", 2)
+		// Otherwise Kafka starts a segment for the time of the first marker, and ends its replies there.
+		s.create("a", 2, kmsg.CreateTopicsRequestTopicConfig{Name: "segment.ms", Value: new("9000000000000")})
 		s.ignoreMarkers()
 		s.commit("g", identity{generation: -1})
 		s.transactors = [2]transactor{s.newTransactor("t", transactionMillis), s.newTransactor("u", transactionMillis)}

@@ -78,14 +78,18 @@ func up(t *testing.T, flags ...string) server {
 // twoWriters starts two brokers that share four shards, and returns the first.
 func twoWriters(t *testing.T) server {
 	t.Helper()
-	return twoWritersOn(t, sqliteCatalog(t))
+	return twoWritersOf(t, deploymentOn(t, sqliteCatalog(t)))
 }
 
 func sqliteCatalog(t testing.TB) string { return "sqlite://" + t.TempDir() + "/catalog.db" }
 
-func twoWritersOn(t *testing.T, catalog string) server {
+// deploymentOn returns the flags for a catalog and a new bucket.
+func deploymentOn(t *testing.T, catalog string) []string {
+	return []string{"--catalog", catalog, "--store", "standard=file://" + t.TempDir() + "/bucket"}
+}
+
+func twoWritersOf(t *testing.T, deployment []string) server {
 	t.Helper()
-	deployment := []string{"--catalog", catalog, "--store", "standard=file://" + t.TempDir() + "/bucket"}
 	writer := func(shards string) server {
 		return serve(t, "", append([]string{"writer", "--dir", t.TempDir(), "--shards", shards}, deployment...)...)
 	}

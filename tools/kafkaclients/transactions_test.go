@@ -13,10 +13,10 @@ func TestTransactions(t *testing.T) {
 	for name, newCatalog := range map[string]func(testing.TB) string{"sqlite": sqliteCatalog, "postgres": postgres} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			catalog := newCatalog(t)
-			s := twoWritersOn(t, catalog)
+			deployment := deploymentOn(t, newCatalog(t))
+			s := twoWritersOf(t, deployment)
 			t.Run("bucket", func(t *testing.T) { eachClient(t, s, s.endEachWay, transactions) })
-			strandline(t, "mirror", "enable", "--catalog", catalog)
+			strandline(t, append([]string{"mirror", "enable"}, deployment...)...)
 			t.Run("mirrored", func(t *testing.T) { eachClient(t, s, s.endEachWay, transactions) })
 		})
 	}
@@ -36,7 +36,7 @@ func (s server) endEachWay(t *testing.T, c entry, j job) {
 			producer = franz{}
 		}
 		if err := producer.produce(deadline(t), j); end == fenced {
-			refused(t, err, "fenced|old epoch")
+			refused(t, err, "fence[ds]|old epoch")
 		} else {
 			must(t, err)
 		}

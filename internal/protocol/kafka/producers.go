@@ -33,6 +33,8 @@ func (c *call) describeProducers(ctx context.Context, req *kmsg.DescribeProducer
 				part.ActiveProducers = activeProducers(producers[i])
 			} else if part.ErrorMessage = errorMessage(err); part.ErrorCode == codeKafkaStorageError {
 				part.ErrorCode = codeNotLeaderOrFollower // the only code that admin clients retry
+			} else if errorCode(err) == codeInvalidTopic {
+				part.ErrorCode = codeInvalidTopic
 			}
 			out.Partitions = append(out.Partitions, part)
 		}

@@ -3,6 +3,7 @@ package topics
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 
@@ -66,6 +67,8 @@ func (s *Session) Producers(ctx context.Context, partitions []Partition) ([][]Pr
 		var v partitionView
 		if opened[i], errs[i] = s.openPartition(ctx, access.View, p); errs[i] == nil {
 			v, errs[i] = opened[i].view(ctx)
+		} else if errors.Is(errs[i], ErrNoTopic) {
+			errs[i] = cmp.Or(s.broker.PrefixCache().Get().CheckName(p.Topic), errs[i])
 		}
 		if errs[i] == nil { // so that the searches run in parallel
 			_, errs[i] = s.stabilityOf(ctx, opened[i], &v, outcomes)
