@@ -74,6 +74,13 @@ var transactionCases = []script{
 		s.initialise(5, p, transactionMillis)
 		s.send(&kmsg.ListTransactionsRequest{})
 	}),
+	inTransaction("A delayed InitProducerId follows a commit", func(s *session, p transactor) {
+		next, _ := s.initialise(5, p, transactionMillis)
+		s.addPartitions(next, "a", 0)
+		s.end(next, true)
+		s.initialise(5, p, transactionMillis)
+		s.send(&kmsg.ListTransactionsRequest{})
+	}),
 	{"A transaction timeout of over 15 minutes", func(s *session) { s.newTransactor("t", 4*transactionMillis) }},
 }
 

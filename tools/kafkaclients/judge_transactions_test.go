@@ -97,7 +97,7 @@ func (s *session) initialise(version int16, p transactor, millis int32) (_ trans
 func initTransactor(s *session) {
 	p := &s.transactors[s.IntN(2)]
 	sent := pick(s, *p, transactor{name: p.name, id: -1, epoch: -1})
-	if s.transaction(p.name).State != "Ongoing" { // see the case of a fenced producer that asks for a new epoch
+	if state := s.transaction(p.name).State; state == "Empty" || state == "CompleteAbort" { // the other states have fixed cases
 		sent.epoch = max(sent.epoch+pick[int16](s, 0, 0, -1, 1), -1)
 	}
 	if next, ok := s.initialise(s.version(kmsg.InitProducerID, 0), sent, mostly[int32](s, transactionMillis, 0, 1<<31-1)); ok && next.epoch != p.epoch {

@@ -78,10 +78,8 @@ func up(t *testing.T, flags ...string) server {
 // twoWriters starts two brokers that share four shards, and returns the first.
 func twoWriters(t *testing.T) server {
 	t.Helper()
-	return twoWritersOf(t, deploymentOn(t, sqliteCatalog(t)))
+	return twoWritersOf(t, deploymentOn(t, "sqlite://"+t.TempDir()+"/catalog.db"))
 }
-
-func sqliteCatalog(t testing.TB) string { return "sqlite://" + t.TempDir() + "/catalog.db" }
 
 // deploymentOn returns the flags for a catalog and a new bucket.
 func deploymentOn(t *testing.T, catalog string) []string {

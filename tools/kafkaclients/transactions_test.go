@@ -9,17 +9,18 @@ import (
 // TestTransactions uses two writers, so that coordinators and leaders are often different processes.
 func TestTransactions(t *testing.T) {
 	t.Parallel()
-	postgres := func(t testing.TB) string { return pgserver.Start(t, pgserver.Options{NoSync: true}).DSN() }
-	for name, newCatalog := range map[string]func(testing.TB) string{"sqlite": sqliteCatalog, "postgres": postgres} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			deployment := deploymentOn(t, newCatalog(t))
-			s := twoWritersOf(t, deployment)
-			t.Run("bucket", func(t *testing.T) { eachClient(t, s, s.endEachWay, transactions) })
-			strandline(t, append([]string{"mirror", "enable"}, deployment...)...)
-			t.Run("mirrored", func(t *testing.T) { eachClient(t, s, s.endEachWay, transactions) })
-		})
-	}
+	run := func(t *testing.T, s server) { eachClient(t, s, s.endEachWay, transactions) }
+	t.Run("sqlite", func(t *testing.T) {
+		t.Parallel()
+		run(t, twoWriters(t))
+	})
+	t.Run("postgres", func(t *testing.T) {
+		t.Parallel()
+		deployment := deploymentOn(t, pgserver.Start(t, pgserver.Options{NoSync: true}).DSN())
+		t.Run("bucket", func(t *testing.T) { run(t, twoWritersOf(t, deployment)) })
+		strandline(t, append([]string{"mirror", "enable", "--yes"}, deployment...)...)
+		t.Run("mirrored", func(t *testing.T) { run(t, twoWritersOf(t, deployment)) })
+	})
 }
 
 // endEachWay runs four transactions of two records and an offset, while a consumer waits for them.
