@@ -52,7 +52,7 @@ func (r *run) restoreTransactions(ctx context.Context) error {
 		r.caveats.InDoubt, r.caveats.Unlisted = doubts, 0
 	}
 	if !r.mirror.current && (r.mirror.status.Enabled || len(r.mirrorKeys) > 0) {
-		r.caveat("Transactions of the last seconds that left nothing in the bucket are undone too, and cannot be listed. Salvage reports their rows.")
+		r.caveat("Unless the writers stopped normally, their last transactions may have left nothing in the bucket. Those are undone, and cannot be listed. Salvage reports their rows.")
 	}
 	r.restoreLanes(o, doubts)
 	return r.restoreOffsets(entries, o)
@@ -190,7 +190,7 @@ func (r *run) restoreLanes(o *outcomes, doubts []InDoubt) {
 	}
 	view := o.view(o.chosen)
 	for l, head := range view.Lanes {
-		u := txn.NewUpdate(nil, txn.Head{Lane: txn.Lane(l), Serial: head.Serial, Next: head.Next, Aborts: head.Aborts, Forgotten: head.Forgotten}, r.Now())
+		u := txn.NewUpdate(nil, txn.Head{Lane: txn.Lane(l), Serial: head.Serial, Next: head.Next, Aborts: head.Aborts, Forgotten: head.Forgotten, Forgets: head.Forgets}, r.Now())
 		for _, kept := range view.Ranges[l] {
 			if u.Add(kept.Put()); !kept.Void {
 				r.state[o.hidden[kept.Last].AbortKey()] = o.hidden[kept.Last].Abort
