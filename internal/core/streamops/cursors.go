@@ -173,7 +173,8 @@ type Opened struct {
 	// Created means that the cursor did not exist. After an error, it may still not.
 	Created bool
 
-	stored segment.Pos // the cursor's Next
+	stored segment.Pos  // the cursor's Next
+	plan   catalog.Plan // with at most the first ref from there
 }
 
 // OpenCursor returns where to read the rows after a cursor, and creates the cursor at the first
@@ -197,7 +198,7 @@ func (m *Manager) OpenCursor(ctx context.Context, id CursorID, exists func() err
 			return err
 		}
 		out.Token, out.stored = c.token(), c.Next
-		out.From, err = m.resumeAt(ctx, id.Stream, c.Next, true)
+		out.From, out.plan, err = m.resumeAt(ctx, id.Stream, c.Next, true)
 		if isDeletion(err) {
 			err = fmt.Errorf("rows were deleted before cursor %q acknowledged them: %w; to skip them, run strandline cursors reset", id.Name, err)
 		}

@@ -107,7 +107,7 @@ func (q *CursorQuery) keyPrefixes() (keys []string) {
 }
 
 func (m *Manager) measureLag(ctx context.Context, c *CursorStatus, q *CursorQuery) error {
-	from, err := m.resumeAt(ctx, c.Stream, c.Next, !q.CatalogOnly)
+	from, _, err := m.resumeAt(ctx, c.Stream, c.Next, !q.CatalogOnly)
 	if c.Trimmed = isDeletion(err); err != nil && !c.Trimmed {
 		return err
 	}

@@ -18,14 +18,18 @@ func isDeletion(err error) bool {
 // seqs have gaps, so a trim above next need not have deleted an unseen row. If it has, the error
 // is a *coldload.ReadError. Without readBucket, only what the catalog shows is reported.
 // A stream with a cursor is not forgotten, so the consumer skips what the horizon covers.
-func (m *Manager) resumeAt(ctx context.Context, stream string, next segment.Pos, readBucket bool) (segment.Pos, error) {
+func (m *Manager) resumeAt(ctx context.Context, stream string, next segment.Pos, readBucket bool) (segment.Pos, catalog.Plan, error) {
 	p, err := m.cat.Plan(ctx, catalog.PlanRequest{Stream: stream, From: next, Limit: 1})
 	if errors.Is(err, catalog.ErrNotFound) {
-		return forgotten.SkipGap(ctx, m.state, stream, next, nil)
+		next, err = forgotten.SkipGap(ctx, m.state, stream, next, nil)
+	} else if err == nil {
+		next, err = m.resumeIn(ctx, stream, p, next, readBucket)
 	}
-	if err != nil {
-		return next, err
-	}
+	return next, p, err
+}
+
+// resumeIn is resumeAt for a stream that exists.
+func (m *Manager) resumeIn(ctx context.Context, stream string, p catalog.Plan, next segment.Pos, readBucket bool) (_ segment.Pos, err error) {
 	lastDeleted, live := p.Stream.Last, p.LiveFrom
 	var straddling *catalog.Ref
 	if len(p.Refs) > 0 {
@@ -61,8 +65,31 @@ func (m *Manager) resumeAt(ctx context.Context, stream string, next segment.Pos,
 // SkipTrim returns the first live position after a trimmed one, and false unless it can verify that the
 // stream had no row between them.
 func (m *Manager) SkipTrim(ctx context.Context, stream string, next segment.Pos) (segment.Pos, bool) {
-	live, err := m.resumeAt(ctx, stream, next, true)
+	live, _, err := m.resumeAt(ctx, stream, next, true)
 	return live, err == nil && next.Less(live)
+}
+
+// SkipCleaned advances a cursor past its ref if the rest of that is cleaned, so that the ref's expiry
+// does not count as missed rows. It does nothing if the cursor has changed since it was opened.
+func (m *Manager) SkipCleaned(ctx context.Context, id CursorID, from Opened) error {
+	if len(from.plan.Refs) == 0 || !from.plan.Refs[0].Codec.HasGaps() {
+		return nil
+	}
+	last := from.plan.Refs[0].LastPos()
+	if last.Less(from.From) {
+		return nil
+	}
+	if found, err := m.hasRow(ctx, refPlan{m.cat, from.plan}, later(from.From, from.plan.Refs[0].FirstPos()), last); found || err != nil {
+		return err
+	}
+	c, err := m.loadCursor(ctx, id)
+	if err == nil && c.Next == from.stored {
+		err = m.saveCursor(ctx, &cursor{id: id, version: c.version, Pulled: c.Pulled, Next: last.Next()})
+	}
+	if errors.Is(err, catalog.ErrConflict) {
+		return nil
+	}
+	return err
 }
 
 // hasRow reports whether a ref has a row, live or not, between two positions inclusive.

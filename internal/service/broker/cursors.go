@@ -148,11 +148,17 @@ func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range
 				return
 			}
 		}
-		if !empty || !fromCursor || commits.skipped.Seq == 0 {
+		if !empty || !fromCursor {
 			return
 		}
 		// The consumer has no row to acknowledge them with. The response is correct without this.
-		if err := s.streams.Skip(ctx, id, opened, commits.skipped); err != nil {
+		var err error
+		if commits.skipped.Seq != 0 {
+			err = s.streams.Skip(ctx, id, opened, commits.skipped)
+		} else {
+			err = s.streams.SkipCleaned(ctx, id, opened)
+		}
+		if err != nil {
 			s.opts.Logger.WarnContext(ctx, "could not move a cursor past aborted rows", "stream", id.Stream, "cursor", id.Name, "err", err)
 		}
 	})

@@ -10,7 +10,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -282,5 +284,26 @@ func TestAbortsShareOneRewrite(t *testing.T) {
 			t.Errorf("%+v", ranges)
 		}
 		x.wantPairs("a=1")
+	})
+}
+
+func TestCursorPassesCleanedLastRows(t *testing.T) {
+	inCleanSite(t, "cleanup.policy=delete", func(t *testing.T, x *cleanSite) {
+		x.begin("aborted", "a=secret").abort()
+		x.idle(8, time.Hour)
+		x.w = x.start()
+		pull := func() (rows int) {
+			id := streamops.CursorID{Stream: orders0Stream, Name: "billing"}
+			for _, err := range x.w.Service.broker.As(broker.Caller{}).PullCursor(t.Context(), id, broker.Range{}, 0) {
+				x.Must(err)
+				rows++
+			}
+			return rows
+		}
+		before := pull() + pull()
+		sitetest.Must(x.w.DeleteRecords(t.Context(), orders0, 1))(t)
+		if x.w.publishPairs("b=1"); before != 0 || pull() != 1 {
+			t.Errorf("%d rows before the trim, and %d after it", before, pull())
+		}
 	})
 }
