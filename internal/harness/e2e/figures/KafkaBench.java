@@ -8,11 +8,13 @@ import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.*;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.*;
 
 /** Runs one job per connection, so that the JVM stays warm. See kafkajava.go. */
 public class KafkaBench {
-    public record Job(String operation, String address, String topic, int partitions, double seconds, double rate, long records, Map<String, String> settings) {
+    public record Job(String operation, String address, String topic, int partitions, double seconds, double rate, long records, Map<String, String> settings,
+                      double commitSeconds, boolean remote) {
         Map<String, Object> client() {
             var all = new HashMap<String, Object>(settings);
             all.put("bootstrap.servers", address);
@@ -54,11 +56,13 @@ public class KafkaBench {
         var result = new Result();
         try {
             switch (job.operation) {
-                case "create", "delete" -> administer(job);
+                case "create", "configure", "delete" -> administer(job);
                 case "saturate", "fill" -> produce(job, result);
                 case "drain" -> drain(job, result);
                 case "consume" -> consume(job, result);
                 case "echo" -> echo(job, result);
+                case "commit" -> commit(job, result);
+                case "echo-commit" -> echoCommit(job, result);
                 default -> throw new IllegalArgumentException(job.operation);
             }
         } catch (Exception e) {
@@ -76,6 +80,8 @@ public class KafkaBench {
     static void administer(Job job) throws Exception {
         try (var admin = Admin.create(job.client())) {
             if (job.operation.equals("delete")) admin.deleteTopics(List.of(job.topic)).all().get();
+            else if (job.operation.equals("configure")) admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.TOPIC, job.topic),
+                job.settings.entrySet().stream().map(s -> new AlterConfigOp(new ConfigEntry(s.getKey(), s.getValue()), AlterConfigOp.OpType.SET)).toList())).all().get();
             else admin.createTopics(List.of(new NewTopic(job.topic, job.partitions, (short) 1).configs(job.settings))).all().get();
         }
     }
@@ -87,6 +93,7 @@ public class KafkaBench {
         final Result result;
         volatile Exception failure;
         volatile boolean closed;
+        volatile long lastOffset;
         int next;
 
         /** Sends one uncounted record to each partition, so that no load includes finding the leaders. */
@@ -94,9 +101,24 @@ public class KafkaBench {
             this.job = job;
             this.result = result;
             producer = new KafkaProducer<>(job.client(), new ByteArraySerializer(), new ByteArraySerializer());
+            boolean transactional = job.settings.containsKey("transactional.id");
+            if (transactional) {
+                producer.initTransactions();
+                producer.beginTransaction();
+            }
+            sendToEach();
+            if (transactional) commit();
+            result.records = result.bytes = 0;
+        }
+
+        void sendToEach() {
             for (int p = 0; p < job.partitions; p++) producer.send(new ProducerRecord<>(job.topic, p, KEYS[0], VALUES[0]), this);
             producer.flush();
-            result.records = result.bytes = 0;
+        }
+
+        void commit() {
+            producer.commitTransaction();
+            producer.beginTransaction();
         }
 
         void send(int records) {
@@ -112,6 +134,7 @@ public class KafkaBench {
                 failure = e;
                 return;
             }
+            lastOffset = stored.offset();
             result.records++;
             result.bytes += stored.serializedValueSize();
         }
@@ -126,15 +149,20 @@ public class KafkaBench {
 
     static void produce(Job job, Result result) {
         try (var sender = new Sender(job, result)) {
-            double start = now(), due = start;
+            double start = now(), due = start, begun = start;
             for (int i = 1; i <= INTERVALS; i++) {
                 double from = now(), before = result.bytes;
                 do {
                     sender.send(64);
+                    if (job.commitSeconds > 0 && now() >= begun + job.commitSeconds) {
+                        sender.commit();
+                        begun = now();
+                    }
                     if (job.rate > 0) LockSupport.parkNanos((long) (((due += 64 / job.rate) - now()) * 1e9));
                 } while (now() < start + job.seconds * i / INTERVALS || result.records == 0);
                 result.samples.add((result.bytes - before) / 1e6 / (now() - from));
             }
+            if (job.commitSeconds > 0) sender.commit();
             if (job.operation.equals("fill")) sender.producer.flush();
             result.seconds = now() - start;
         }
@@ -160,6 +188,7 @@ public class KafkaBench {
 
     static ConsumerRecords<byte[], byte[]> poll(Consumer<byte[], byte[]> consumer) {
         var records = consumer.poll(PATIENCE);
+        while (records.isEmpty() && !records.nextOffsets().isEmpty()) records = consumer.poll(PATIENCE); // only a commit marker
         if (records.isEmpty()) throw new IllegalStateException("an acknowledged record did not arrive within " + PATIENCE);
         return records;
     }
@@ -189,6 +218,49 @@ public class KafkaBench {
                 double start = now();
                 sender.send(1);
                 sender.producer.flush();
+                if (poll(consumer).count() != 1) throw new IllegalStateException("a record arrived twice");
+                result.samples.add((now() - start) * 1000);
+            }
+            result.samples.remove(0); // includes connecting
+        }
+    }
+
+    static void commit(Job job, Result result) {
+        try (var sender = new Sender(job, result)) {
+            for (double first = now(); result.seconds < job.seconds; result.seconds = now() - first) {
+                sender.sendToEach();
+                double start = now();
+                sender.commit();
+                result.samples.add((now() - start) * 1000);
+                LockSupport.parkNanos((long) ((first + result.samples.size() * job.commitSeconds - now()) * 1e9));
+            }
+        }
+    }
+
+    /** Returns a transactional ID whose coordinator does not lead the first partition. */
+    static String remoteId(Job job) throws Exception {
+        try (var admin = Admin.create(job.client())) {
+            int leader = admin.describeTopics(List.of(job.topic)).allTopicNames().get().get(job.topic).partitions().get(0).leader().id();
+            for (int i = 0; i < 100; i++) {
+                String id = job.topic + i;
+                admin.fenceProducers(List.of(id)).all().get(); // creates it
+                if (admin.describeTransactions(List.of(id)).description(id).get().coordinatorId() != leader) return id;
+            }
+            throw new IllegalStateException("broker " + leader + " coordinates every transaction");
+        }
+    }
+
+    static void echoCommit(Job job, Result result) throws Exception {
+        job.settings.put("transactional.id", job.remote ? remoteId(job) : job.topic);
+        var random = new Random(1);
+        try (var sender = new Sender(job, result); var consumer = consumer(job)) {
+            consumer.seek(new TopicPartition(job.topic, 0), sender.lastOffset + 1);
+            for (double end = now() + job.seconds; now() < end || result.samples.size() < 2;) {
+                sender.sendToEach();
+                // The random wait keeps commits out of step with the broker's polling.
+                if (!consumer.poll(Duration.ofMillis(random.nextInt(100))).isEmpty()) throw new IllegalStateException("a record arrived before its commit");
+                double start = now();
+                sender.commit();
                 if (poll(consumer).count() != 1) throw new IllegalStateException("a record arrived twice");
                 result.samples.add((now() - start) * 1000);
             }

@@ -40,6 +40,7 @@ type figure struct {
 	peer    string  // the name of Kafka's figure, if it differs
 	ratios  targets // to Kafka with an fsync per batch
 	ceiling float64 // a target for the value itself
+	floor   float64 // likewise
 }
 
 type targets map[setup]target
@@ -151,6 +152,9 @@ func (b *kafkaBench) printFigures() error {
 				if bound, verdict = b.judge(f.ratios[s], median(own)/median(synced)); bound != "" {
 					bound += " x"
 				}
+			}
+			if f.floor > 0 {
+				bound, verdict = b.judge(atLeast(f.floor), median(own))
 			}
 			if f.ceiling > 0 {
 				bound, verdict = b.judge(atMost(f.ceiling), median(own))

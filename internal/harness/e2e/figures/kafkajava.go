@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"encoding/json"
@@ -29,6 +30,10 @@ const (
 	opDrain    javaOperation = "drain"    // fills the producer's buffer, and times its flush
 	opConsume  javaOperation = "consume"
 	opEcho     javaOperation = "echo" // samples the milliseconds from send to receive
+
+	opConfigure  javaOperation = "configure"   // sets the topic's configs
+	opCommit     javaOperation = "commit"      // samples the milliseconds to commit one acknowledged record per partition
+	opEchoCommit javaOperation = "echo-commit" // samples the milliseconds from the start of a commit to receive
 )
 
 type javaJob struct {
@@ -40,6 +45,9 @@ type javaJob struct {
 	Rate       float64           `json:"rate"` // records per second; 0 is no limit
 	Records    int64             `json:"records"`
 	Settings   map[string]string `json:"settings"`
+
+	CommitSeconds float64 `json:"commitSeconds"` // the interval between commits
+	Remote        bool    `json:"remote"`        // the coordinator must not be the partition's leader
 }
 
 type javaResult struct {
@@ -80,7 +88,10 @@ func (b *kafkaBench) withJVMs(ctx context.Context, work func() error) (err error
 	defer func() { err = errors.Join(err, client.Kill()) }()
 	// The heap and collector are those of Kafka's start script. The settings free a deleted topic's disk at once.
 	b.apache, err = java.StartBroker(ctx, dir, []string{"-Xms1g", "-Xmx1g", "-XX:+UseG1GC"},
-		map[string]string{"log.segment.delete.delay.ms": "100", "log.initial.task.delay.ms": "0"})
+		map[string]string{
+			"log.segment.delete.delay.ms": "100", "log.initial.task.delay.ms": "0",
+			"transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1",
+		})
 	if err != nil {
 		return err
 	}
@@ -90,7 +101,7 @@ func (b *kafkaBench) withJVMs(ctx context.Context, work func() error) (err error
 
 // java runs a job on the trial's broker and topic.
 func (t *trial) java(ctx context.Context, job javaJob) (r javaResult, err error) {
-	job.Address, job.Topic, job.Partitions, job.Seconds = t.address, t.topic, t.partitions, job.Seconds*t.scale
+	job.Address, job.Topic, job.Partitions, job.Seconds = t.address, cmp.Or(job.Topic, t.topic), t.partitions, job.Seconds*t.scale
 	if job.Settings == nil {
 		job.Settings = map[string]string{}
 	}

@@ -63,6 +63,7 @@ func workloads() []workload {
 	add("history-plain", s3, largeBatches{title: "plain history", codec: "none", cold: true})
 	add("history-zstd", s3, largeBatches{title: "zstd history", codec: "zstd", cold: true, expansion: 1.1})
 	add("history-lz4", s3, largeBatches{title: "lz4 history", codec: "lz4", cold: true})
+	all = append(all, transactionWorkloads()...)
 	all = append(all, workload{name: "paced", partitions: 16, setups: []setup{mirroredS3}, run: pacedLoad, long: true})
 	all = append(all, workload{name: "drain", partitions: 1, setups: s3, run: drainBuffer, long: true})
 	for _, s := range both {
