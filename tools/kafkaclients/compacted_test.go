@@ -32,14 +32,17 @@ func upCleaning(t *testing.T, flags ...string) *cleaningServer {
 
 // startProgram runs a Java class with a properties file.
 func (s *cleaningServer) startProgram(class string, settings map[string]string) {
+	s.startCommand(class, java(s.t, class, writeProperties(s.t, settings)))
+}
+
+func (s *cleaningServer) startCommand(name string, args []string) {
 	t := s.t
-	args := java(t, class, writeProperties(t, settings))
-	p, err := child.Launch(class, filepath.Join(t.TempDir(), "log"), exec.Command(args[0], args[1:]...))
+	p, err := child.Launch(name, filepath.Join(t.TempDir(), "log"), exec.Command(args[0], args[1:]...))
 	must(t, err)
 	s.program = p
 	t.Cleanup(func() {
 		if must(t, p.Kill()); t.Failed() {
-			t.Logf("the log of %s ends with:\n%s", class, p.Said())
+			t.Logf("the log of %s ends with:\n%s", name, p.Said())
 		}
 	})
 }

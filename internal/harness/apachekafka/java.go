@@ -20,7 +20,10 @@ var pom []byte
 type Java struct{ jars, dir string }
 
 // Compile builds Java sources into dir, which also holds the JVMs' temporary files.
-func Compile(dir string, sources ...string) (Java, error) {
+func Compile(dir string, sources ...string) (Java, error) { return CompileWith(pom, dir, sources...) }
+
+// CompileWith is Compile with the jars of another Maven project.
+func CompileWith(pom []byte, dir string, sources ...string) (Java, error) {
 	jars, err := DownloadJars(pom, dir)
 	if err != nil {
 		return Java{}, err
