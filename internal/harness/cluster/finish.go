@@ -46,6 +46,9 @@ func (r *run) drain() {
 	if r.topic != nil {
 		r.topic.drain()
 	}
+	if r.bank != nil {
+		r.bank.drain()
+	}
 	for _, w := range running(r.writers) {
 		retry(r, w.name+" is ready", func(context.Context) ([]byte, error) {
 			return r.fetch(patience, http.MethodGet, w.url()+"/readyz", nil)
@@ -110,6 +113,9 @@ func (r *run) judgeAll() {
 	r.judgeBucket()
 	if r.topic != nil {
 		r.topic.judge()
+	}
+	if r.bank != nil {
+		r.bank.judge()
 	}
 	if r.mirrored || r.kafka {
 		r.judgeMirror()

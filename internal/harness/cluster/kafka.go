@@ -60,15 +60,18 @@ func (r *run) produceAndConsume() {
 	r.paused("start")
 }
 
-// connect returns a client that notices a moved leader quickly. Its context ends with the run.
-func (k *kafkaLoad) connect(name string, options ...kgo.Opt) (_ *kgo.Client, closeClient func()) {
-	var seeds []string
-	for _, w := range k.writers {
-		seeds = append(seeds, w.kafkaAddress)
+func (r *run) kafkaAddresses() (out []string) {
+	for _, w := range r.writers {
+		out = append(out, w.kafkaAddress)
 	}
-	log, err := os.Create(k.site.newLog(name) + ".txt")
-	k.must(err)
-	c, err := kgo.NewClient(append(options, kgo.SeedBrokers(seeds...), kgo.WithContext(k.ctx), kgo.DisableClientMetrics(),
+	return out
+}
+
+// kafkaClient returns a client that notices a moved leader quickly. Its context ends with the run.
+func (r *run) kafkaClient(name string, options ...kgo.Opt) (_ *kgo.Client, closeClient func()) {
+	log, err := os.Create(r.site.newLog(name) + ".txt")
+	r.must(err)
+	c, err := kgo.NewClient(append(options, kgo.SeedBrokers(r.kafkaAddresses()...), kgo.WithContext(r.ctx), kgo.DisableClientMetrics(),
 		kgo.WithLogger(kgo.BasicLogger(log, kgo.LogLevelInfo, func() string { return time.Now().Format("15:04:05.000 ") })),
 		kgo.MetadataMinAge(500*time.Millisecond), kgo.MetadataMaxAge(10*time.Second), kgo.RequestTimeoutOverhead(callTimeout),
 		// By default franz-go takes an EOF before a connection's first response for wrong credentials,
@@ -76,15 +79,15 @@ func (k *kafkaLoad) connect(name string, options ...kgo.Opt) (_ *kgo.Client, clo
 		// is no finding. Any other failed record still is, as is one that is never acknowledged.
 		kgo.AlwaysRetryEOF(),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 250 * time.Millisecond }))...)
-	k.must(err)
+	r.must(err)
 	closeClient = sync.OnceFunc(func() { c.Close(); _ = log.Close() }) // the log is only for diagnosis
-	k.following.Go(func() { <-k.ctx.Done(); closeClient() })
+	r.following.Go(func() { <-r.ctx.Done(); closeClient() })
 	return c, closeClient
 }
 
 // startProducer writes to the partitions in turn, with several batches in flight.
 func (k *kafkaLoad) startProducer(id int, codec kgo.CompressionCodec) {
-	c, _ := k.connect("producer", kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(codec),
+	c, _ := k.kafkaClient("producer", kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(codec),
 		kgo.ProducerLinger(2*time.Millisecond), kgo.ProduceRequestTimeout(callTimeout), kgo.UnknownTopicRetries(-1),
 		kgo.ProducerOnDataLossDetected(func(_ string, p int32) {
 			if k.add("sequences refused after a loss", 1); !k.mayLose.Load() {
@@ -145,7 +148,7 @@ func (k *kafkaLoad) join(group string) *groupMember {
 }
 
 func (k *kafkaLoad) consume(group string, options ...kgo.Opt) *groupMember {
-	c, closeClient := k.connect(group, append(options, kgo.ConsumeTopics(kafkaTopic), kgo.FetchMaxWait(time.Second),
+	c, closeClient := k.kafkaClient(group, append(options, kgo.ConsumeTopics(kafkaTopic), kgo.FetchMaxWait(time.Second),
 		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.ConsumeResetOffset(kgo.NoResetOffset()))...)
 	k.following.Go(func() {
 		for k.ctx.Err() == nil {

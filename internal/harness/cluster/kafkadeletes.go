@@ -66,7 +66,7 @@ func (c *churn) fill() {
 		return c.client(c.writers...).Append(ctx, c.streamName(), []segment.Row{{Payload: []byte("secret")}},
 			client.AppendOptions{Ack: client.AckShared, Producer: c.streamName(), Sequence: 1})
 	})
-	kafka, closeClient := c.connect(churnTopic, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1),
+	kafka, closeClient := c.kafkaClient(churnTopic, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1),
 		kgo.ConsumeTopics(churnTopic), kgo.ConsumerGroup(churnTopic), kgo.SessionTimeout(10*time.Second), kgo.RebalanceTimeout(10*time.Second),
 		kgo.FetchMaxWait(time.Second), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 	defer closeClient()

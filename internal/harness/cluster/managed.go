@@ -82,6 +82,9 @@ func (c *chaos) awaitRecovery() {
 			return c.fetch(callTimeout, http.MethodGet, m.url()+"/readyz", nil)
 		})
 	}
+	if c.bank != nil { // it has no follower, and its transfers were read
+		return
+	}
 	stream := c.followers[0].stream
 	tip := c.ledger.tip(stream)
 	c.until("the reader's follower catches up", func() (bool, error) { return c.followers[0].saw(stream, tip), nil })

@@ -49,6 +49,9 @@ func (r *run) awaitAppends() {
 	if r.topic != nil {
 		r.topic.awaitAcks()
 	}
+	if r.bank != nil {
+		r.bank.awaitTransfers()
+	}
 	before := make([]int64, len(r.producers))
 	for i, p := range r.producers {
 		before[i] = p.acked.Load()

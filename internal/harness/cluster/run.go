@@ -66,6 +66,7 @@ type run struct {
 	followers []*follower
 	windows   []window
 	topic     *kafkaLoad // nil without Kafka clients
+	bank      *bank      // nil without transactions
 
 	// catalogMu is locked, and catalogFaults is odd, from the loss of the catalog until its rebuild.
 	catalogMu     sync.RWMutex
