@@ -69,6 +69,9 @@ func (r *run) readPrevious(ctx context.Context) error {
 	if err == nil && s.Deployment == r.deployment {
 		r.exported, err = journal.Export(ctx, r.Previous, r.previousCurrent)
 	}
+	if r.mirror.table != nil && errors.Is(err, catalog.ErrUnavailable) { // with mirroring, only it has the last commits of transactions
+		return fmt.Errorf("read the previous catalog: %w; run the rebuild again, or drop that catalog to rebuild without it", err)
+	}
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		r.notes = append(r.notes, fmt.Sprintf("The previous catalog was not used: %s.", causeOf(err)))
 	}

@@ -44,6 +44,11 @@ func (r *run) restoreTransactions(ctx context.Context) error {
 		return err
 	}
 	o := r.chooseCut(cuts)
+	for _, rec := range o.chosen.entry {
+		if rec.bucket == nil && !slices.Contains(r.unsaved, rec.name) {
+			r.unsaved = append(r.unsaved, rec.name)
+		}
+	}
 	doubts, err := r.findDoubts(ctx, o)
 	if err != nil || !used && len(doubts) == 0 {
 		return err
@@ -75,18 +80,31 @@ func (r *run) readCuts(ctx context.Context, entries []journalEntry) (cuts []*sto
 		if err := e.decode(func(rec *journal.Record) { c.Cut, c.hidden = rec.Cut, append(c.hidden, rec.Hidden...) }); err != nil {
 			return nil, err
 		}
-		if c.Cut == nil || !e.complete() {
-			continue
+		if c.Cut != nil && e.complete() {
+			cuts = append(cuts, c)
 		}
-		if e[0].N == 0 { // from a stale catalog
+	}
+	for _, c := range cuts {
+		// To a repeated rebuild, even a healthy catalog is stale.
+		if c.entry[0].N == 0 && !c.continues(cuts) {
 			c.history, c.Seen = c.history-1, 0
 		}
-		cuts = append(cuts, c)
 	}
 	slices.SortStableFunc(cuts, func(a, b *storedCut) int {
 		return cmp.Or(cmp.Compare(a.history, b.history), cmp.Compare(a.Serial(), b.Serial()), cmp.Compare(a.Seen, b.Seen))
 	})
 	return cuts, nil
+}
+
+// continues reports whether a stale catalog's cut has every outcome of its generation's newest other cut.
+func (c *storedCut) continues(cuts []*storedCut) bool {
+	newest := &journal.Cut{}
+	for _, other := range cuts {
+		if other != c && other.history == c.history && other.Serial() > newest.Serial() {
+			newest = other.Cut
+		}
+	}
+	return !slices.ContainsFunc(newest.Heads[:], func(h txn.Head) bool { return h.Next != 0 && !c.Heads[h.Lane].Continues(&h) })
 }
 
 // decode visits the valid records.

@@ -171,6 +171,31 @@ func TestRebuildListsTransactionsInDoubt(t *testing.T) {
 	})
 }
 
+func TestRepeatedRebuildKeepsTheCommitsOfAHealthyCatalog(t *testing.T) {
+	t.Parallel()
+	onTxnSite(t, true, func(s *txnSite) {
+		s.committed(1)
+		s.checkpoint()
+		last := s.committed(2)
+		unreadable, interrupted := options(s.Classes, memory.New(memory.Options{})), options(s.Classes, nil)
+		unreadable.Previous = verbs.Around(s.Direct, func(ctx context.Context, v verbs.Verb, call func(context.Context) error) error {
+			if v.Name == "ListState" && v.About[0] == txn.CutKeys {
+				return catalog.ErrUnavailable
+			}
+			return call(ctx)
+		})
+		interrupted.Previous = s.Direct
+		interrupted.Create = func(context.Context) (catalog.Catalog, error) { return nil, catalog.ErrUnavailable }
+		for _, o := range []rebuild.Options{unreadable, interrupted} {
+			if _, err := rebuild.Run(s.ctx, o); !errors.Is(err, catalog.ErrUnavailable) {
+				s.Fatal(err)
+			}
+		}
+		s.restores(s.rebuild(), 2)
+		s.expect(txn.Committed, last)
+	})
+}
+
 type neverOpens struct{ *memory.Catalog }
 
 func (neverOpens) SetTopologyState(context.Context, segment.Epoch, catalog.TopologyState, catalog.TopologyState) (catalog.Topology, error) {
