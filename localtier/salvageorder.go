@@ -143,7 +143,7 @@ func (j *salvageJob) compactedTarget(ctx context.Context, stream string) (*compa
 	if err == nil && recorded == prefix {
 		_, compacted, err = prefix.LoadCompacted(ctx, statetable.Of(j.Catalog), name)
 		if err == nil && !compacted {
-			compacted, err = j.cleanedSinceFork(ctx, stream)
+			compacted, err = j.cleanedSinceFork(ctx, name, stream)
 		}
 	}
 	if compacted {
@@ -156,16 +156,18 @@ func (j *salvageJob) compactedTarget(ctx context.Context, stream string) (*compa
 
 // cleanedSinceFork finds the gaps of a topic that is no longer compacted. They can hide a resent copy
 // of a quarantined row, which must not come back after the row that replaced it.
-func (j *salvageJob) cleanedSinceFork(ctx context.Context, stream string) (bool, error) {
+func (j *salvageJob) cleanedSinceFork(ctx context.Context, name, stream string) (bool, error) {
 	page := catalog.PlanRequest{Stream: stream, From: segment.Pos{Epoch: j.filter.fork.Epoch, Seq: j.left[0].Base}, Limit: catalog.MaxPage}
 	for {
 		plan, err := j.Catalog.Plan(ctx, page)
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 			return false, err
 		}
-		found := slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool { return r.Codec.HasGaps() })
-		if found || !plan.More || len(plan.Refs) == 0 {
-			return found, nil
+		if slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool { return r.Codec.HasGaps() }) {
+			return topic.WasCompacted(ctx, statetable.Of(j.Catalog), name) // aborted rows leave gaps in any topic
+		}
+		if !plan.More || len(plan.Refs) == 0 {
+			return false, nil
 		}
 		page.From = plan.Refs[len(plan.Refs)-1].LastPos().Next()
 	}

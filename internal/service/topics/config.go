@@ -191,6 +191,7 @@ func (r Definition) overrides(age time.Duration) overrides {
 }
 
 func (r *Definition) setOverrides(o overrides) {
+	r.WasCompacted = r.WasCompacted || o.compacts()
 	r.Configs, r.MaxMessageBytes = o, int(o.number(maxMessageConfig, 0))
 }
 

@@ -29,6 +29,8 @@ type Definition struct {
 	Pending []int32 `json:"pending,omitempty"`
 	// Configs is dropped when release 0.3.0 changes the topic, so MaxMessageBytes repeats one of them.
 	Configs overrides `json:"configs,omitempty"`
+	// WasCompacted tells salvage that gaps may stand for replaced records, and not only for aborted ones.
+	WasCompacted bool `json:"was_compacted,omitempty"`
 
 	version int64
 }

@@ -107,6 +107,21 @@ func (p Prefix) LoadCompacted(ctx context.Context, state catalog.StateStore, nam
 	return p.decodeCompacted(r)
 }
 
+// WasCompacted reports false only for a topic that exists and has never been compacted.
+func WasCompacted(ctx context.Context, state catalog.StateStore, name string) (bool, error) {
+	r, err := state.GetState(ctx, TopicKeys+name)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return true, nil
+	} else if err != nil {
+		return false, fmt.Errorf("look up topic %q: %w", name, err)
+	}
+	var t struct {
+		Was bool `json:"was_compacted"`
+	}
+	err = decode(r, &t)
+	return t.Was, err
+}
+
 // CompactedList remembers the compacted topics between calls. The zero value is ready for one goroutine.
 type CompactedList struct {
 	Prefix Prefix
