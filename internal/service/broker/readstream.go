@@ -209,7 +209,10 @@ func (r *streamRead) enterEpoch(ctx context.Context) error {
 		// Rows were absorbed since the bucket was read, and may have expired already.
 		err = r.readBucket(ctx, r.bounds)
 	}
-	r.next = later(r.next, p.LiveFrom)
+	// In an earlier epoch, rows after p.LiveFrom may have expired, which must not fail a read from the start.
+	if r.next != (segment.Pos{}) || p.LiveFrom.Epoch >= r.number {
+		r.next = later(r.next, p.LiveFrom)
+	}
 	return err
 }
 
