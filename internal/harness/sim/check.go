@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -34,6 +35,7 @@ type checker struct {
 	promised promises
 	mirror   mirrorModel
 	topics   topicModel
+	txns     transactionModel
 	changes  uint64
 
 	lives map[string][]segment.Pos // by stream: the position after its last row, each time it was forgotten
@@ -60,7 +62,7 @@ type checker struct {
 
 func newChecker(s *Sim) *checker {
 	return &checker{
-		lives: map[string][]segment.Pos{}, ends: map[string]segment.Pos{}, topics: newTopicModel(),
+		lives: map[string][]segment.Pos{}, ends: map[string]segment.Pos{}, topics: newTopicModel(), txns: newTransactionModel(),
 		closing: map[segment.Epoch]time.Time{}, consumers: map[segment.Chain]consumerPromise{}, cuts: map[string][]cut{}, unsalvaged: map[string]bool{},
 		sim: s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
 		rows: map[segment.Chain]catalog.ChainRow{}, live: map[string]segment.Pos{}, trims: map[string]segment.Pos{},
@@ -121,6 +123,10 @@ func (k *checker) after(c *call) {
 		}
 	})
 	k.mirrored()
+	if strings.HasPrefix(c.key, txn.HeadKeys) {
+		k.readTransactions(false)
+		k.transactionsWhole()
+	}
 }
 
 func (k *checker) afterRequest(c *call) {

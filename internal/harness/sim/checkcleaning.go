@@ -7,6 +7,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -47,7 +48,9 @@ func (k *checker) historyOf(stream string) []*entry {
 func lastOfKeys(entries []*entry) map[string]*entry {
 	last := map[string]*entry{}
 	for _, e := range entries {
-		last[e.key] = e
+		if e.decision.visible() {
+			last[e.key] = e
+		}
 	}
 	return last
 }
@@ -93,7 +96,7 @@ func (k *checker) restOfGap(v memory.View, r *catalog.Ref) (rows int, ok bool) {
 
 // checkCleaned follows every change of the refs. It checks what a replay would return at that moment.
 func (k *checker) checkCleaned(v memory.View) {
-	if !k.sim.cfg.cleans() {
+	if !k.sim.cfg.cleans() && !k.sim.cfg.transacts() {
 		return
 	}
 	for _, part := range partitions {
@@ -104,6 +107,9 @@ func (k *checker) checkCleaned(v memory.View) {
 				continue
 			}
 			r := refFrom(v, e.stream, e.pos)
+			if r == nil {
+				k.staysHidden(e)
+			}
 			if r == nil || r.Kind == catalog.RefLost || k.objects[r.Key] == nil {
 				delete(served, e.key) // it is only mirrored, or a read fails here
 				continue
@@ -111,7 +117,12 @@ func (k *checker) checkCleaned(v memory.View) {
 			was := e.cleaned
 			if e.cleaned = e.wasCleaned && e.pos.Less(r.FirstPos()) || k.objects[r.Key].cleaned[streamPos{e.stream, e.pos}]; e.cleaned {
 				k.gapJustified(e, served[e.key])
-			} else if served[e.key] = e; was {
+				continue
+			}
+			if k.staysHidden(e); e.decision.visible() {
+				served[e.key] = e
+			}
+			if was {
 				k.sim.cover.hitLocked(k.sim, "cleaned record came back")
 			}
 		}
@@ -120,8 +131,17 @@ func (k *checker) checkCleaned(v memory.View) {
 
 // gapJustified checks a cleaned entry. older is the last one of its key that a read returns before it.
 func (k *checker) gapJustified(e, older *entry) {
+	if d := e.decision; d != nil && d.wasAborted && !d.visible() {
+		if !e.wasCleaned && !k.sim.faultsOver {
+			k.sim.cover.hitLocked(k.sim, "cleaned an aborted record")
+		}
+		e.wasCleaned = true
+		return
+	}
 	replaced := k.isReplaced(e)
 	switch {
+	case e.decision != nil && e.decision.outcome == txn.Open && !k.sim.back.stale:
+		k.violated(ruleStable, "%q at %s of %q is cleaned, and %v", short(e.payload), e.pos, e.stream, e.decision)
 	case !e.mayClean:
 		k.violated(rulePolicy, "%q at %s of %q is cleaned, but its topic was not compacted", short(e.payload), e.pos, e.stream)
 	case !e.wasCleaned && time.Since(e.attempted) < k.sim.cfg.clean.minLag-time.Millisecond && !k.sim.clockStepped:
@@ -129,7 +149,7 @@ func (k *checker) gapJustified(e, older *entry) {
 	case replaced:
 	case !e.tombstone:
 		k.violated(ruleLastValue, "%q at %s of %q is cleaned, but is the last published value of %q", short(e.payload), e.pos, e.stream, e.key)
-	case older != nil && !older.tombstone:
+	case older != nil && !older.tombstone && e.decision.visible():
 		k.violated(ruleTombstone, "%q at %s of %q outlives the tombstone of %q at %s", short(older.payload), older.pos, e.stream, e.key, e.pos)
 	}
 	if !e.wasCleaned {
@@ -138,10 +158,10 @@ func (k *checker) gapJustified(e, older *entry) {
 	e.wasCleaned = true
 }
 
-// isReplaced reports whether a later record of an entry's key is absorbed, or was destroyed with its object.
+// isReplaced reports whether a later committed record of an entry's key is absorbed, or was destroyed with its object.
 func (k *checker) isReplaced(e *entry) bool {
 	return slices.ContainsFunc(k.topics.entries[e.stream], func(n *entry) bool {
-		if n.key != e.key || !e.pos.Less(n.pos) {
+		if n.key != e.key || !e.pos.Less(n.pos) || !n.decision.visible() {
 			return false
 		}
 		return n.destroyed || n.pos.Seq < k.rows[n.shard].NextSeq && k.model.stream(n.stream).has(got{n.pos, n.sum})
@@ -212,7 +232,7 @@ func (k *checker) replacedErased(v memory.View) {
 			continue
 		}
 		history := slices.DeleteFunc(k.historyOf(streamOf(part)), func(e *entry) bool {
-			return !k.isLive(v, e.stream, e.shard, e.pos) || refFrom(v, e.stream, e.pos).Kind == catalog.RefLost
+			return !e.decision.visible() || !k.isLive(v, e.stream, e.shard, e.pos) || refFrom(v, e.stream, e.pos).Kind == catalog.RefLost
 		})
 		last := lastOfKeys(history)
 		for i, e := range history {

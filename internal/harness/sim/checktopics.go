@@ -102,7 +102,7 @@ func (k *checker) findEntry(part topics.Partition, life int, match func(memory.V
 // passes checks that the group has seen every live record in a range of offsets, unless it was cleaned.
 func (k *checker) passes(part topics.Partition, life int, from, to int64) {
 	if e := k.findEntry(part, life, func(v memory.View, e *entry) bool {
-		return from <= e.offset && e.offset < to && !e.seen && !e.wasCleaned && !e.wasDead && k.isReadable(v, e)
+		return from <= e.offset && e.offset < to && !e.seen && !e.decision.everHidden() && !e.wasCleaned && !e.wasDead && k.isReadable(v, e)
 	}); e != nil {
 		k.violated(ruleGroup, "the group continues at offset %d of %q, and has not seen %q at %d", to, e.stream, short(e.payload), e.offset)
 	}
@@ -145,9 +145,9 @@ func (k *checker) fetched(part topics.Partition, before topicState, at position,
 			at.life = unknownLife
 		}
 	}
-	if f.AtEnd {
+	if next, ok := f.skipsTo(); ok {
 		k.sim.cover.hitLocked(k.sim, "gap crossed to the end")
-		at.offset = f.End
+		at.offset = next
 	}
 	if at.life == life {
 		k.passes(part, life, f.from, at.offset)

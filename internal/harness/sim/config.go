@@ -66,6 +66,7 @@ type Config struct {
 	topics bool
 	load   topicLoad
 	clean  cleanLoad
+	txns   transactionLoad
 	// deletes: their clients are deleteCallers.
 	deletes bool
 	forgets bool // GCMaxAge is short in every seed
@@ -128,6 +129,10 @@ type Hooks struct {
 	Key func([]byte) []byte
 	// Beat changes a heartbeat of the consumer protocol.
 	Beat func(*group.Beat)
+	// NoConnectionAge gives each request of a transactional producer a new connection when it arrives.
+	NoConnectionAge bool
+	// NoGeneration leaves the member out of the offsets that a transaction sends.
+	NoGeneration bool
 	// NoJournal leaves changes out of the recovery journal.
 	NoJournal bool
 	// Skip names guards that the catalog does not ask.

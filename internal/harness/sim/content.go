@@ -7,6 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -36,11 +37,12 @@ type slotRow struct {
 	sum     uint64
 	payload string
 	offset  int64 // -1 outside a partition
+	number  txn.Number
 }
 
 func slotRowOf(stream string, r segment.Row) slotRow {
 	rec, _ := topic.FromRow(r)
-	return slotRow{r.Seq, stream, segment.RowSum(r), payloadIn(&rec), rec.Offset}
+	return slotRow{r.Seq, stream, segment.RowSum(r), payloadIn(&rec), rec.Offset, txn.Number(rec.Transaction)}
 }
 
 func digest(body []byte) uint64 { return xxhash.Sum64(body) }

@@ -144,5 +144,13 @@ func WantedWithTopics() []string {
 		"cleaned after a change of policy", "slow uploads before a rebuild", "outdated record not salvaged",
 		"replay skipped a cleaned record", "replay within delete.retention.ms", "kept clean: tombstones with an older copy",
 		"trim inside a gap", "retry of a cleaned batch", "duty clean: dirty ratio", "duty clean: maximum lag", "duty clean: expired tombstones",
+		"transaction committed with mirroring", "transaction committed without mirroring", "transaction committed with offsets",
+		"transaction committed across shards", "transaction committed across a takeover", "transaction committed across a delete",
+		"transaction committed after a rollback", "transaction committed after a rebuild", "transaction in doubt", "transaction undone by a rebuild",
+		"transaction fenced", "transaction resumed", "transaction timed out", "transaction outlived its coordinator", "transaction aborted by the operator",
+		"late produce refused", "late commit refused", "late abort refused", "late send offsets refused",
+		"group commit in a transaction", "group offset unstable", "stable offset at an open transaction", "cleaned an aborted record", "duty clean: aborts forgotten",
+		"fetch skipped an aborted record", "stream read skipped an aborted record", "shard read skipped an aborted record",
+		"prefix read skipped an aborted record", "follower skipped an aborted record", "cursor skipped an aborted record",
 	)
 }

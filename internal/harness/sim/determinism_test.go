@@ -47,7 +47,7 @@ func TestOneSeedOneRunWithTopics(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs seeds twice")
 	}
-	for n := *from; n < *from+uint64(max(*replays, 7)); n++ {
+	for n := *from; n < *from+uint64(max(*replays, 10)); n++ {
 		if hasTopics(n) {
 			replay(t, ordinary(n))
 		}

@@ -1,6 +1,6 @@
 // Package sim runs the real code of writers, auditors and readers against a bucket, a
 // catalog and disks in memory, in virtual time, from one seed; and holds the world to the
-// invariants I1 to I8 and I10 to I12 after every step, and, in the seeds of Calm, in which nothing goes
+// invariants I1 to I8 and I10 to I14 after every step, and, in the seeds of Calm, in which nothing goes
 // wrong, to I9 at the end.
 //
 //	seed ──> scheduler: which call of which process goes next, and what becomes of it
@@ -52,6 +52,8 @@
 //	producer.go      their producers; topicadmin.go their operator; member.go their consumers, with
 //	                 memberclassic.go and memberconsumer.go the two group protocols
 //	topicmodel.go    the lives of topics and their records; checkdeletes.go I10; checktopics.go I11 I12
+//	transactions.go  runs with transactions; transactor.go their producers; committedreader.go their readers;
+//	                 transactionmodel.go their outcomes; checktransactions.go and checkisolation.go I14
 //	event.go         what befalls the world; loss.go what is lost, and given up
 //	rollback.go      a catalog that lost its last commits; rebase.go what is known of it then;
 //	                 rebuild.go the real rebuild; promises.go what must survive both

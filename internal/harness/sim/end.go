@@ -29,6 +29,7 @@ func (s *Sim) settleAll() {
 		{"finish the topology", s.finishTopology},
 		{"reopen", s.reopen},
 		{"check the clients", s.checkCallers},
+		{"end the transactions", s.endTransactions},
 		{"clean", s.cleanBeforeSalvage},
 		{"salvage", s.salvageDespiteLosses},
 		{"accept losses", s.acceptLosses},
@@ -52,6 +53,7 @@ func (s *Sim) settleAll() {
 	s.check.mirrorDrained()
 	s.check.erased()
 	s.cat.View(s.check.replacedErased)
+	s.cat.View(s.check.abortsErased)
 	s.check.cost()
 	s.checkContinuity()
 	if err := s.calmly(s.replayAll); err != nil {
@@ -194,6 +196,9 @@ func (s *Sim) runDry() error {
 		if nerr != nil {
 			return nerr
 		}
+		if !owed && s.hasAborts() {
+			due, owed = s.databaseNow().Add(s.cfg.OrphanGrace+time.Hour), true
+		}
 		if !owed {
 			if quiet++; quiet > 2 || err != nil && quiet > 1 {
 				return err
@@ -210,6 +215,9 @@ func (s *Sim) runDry() error {
 			err = errors.Join(err, fmt.Errorf("marker %s %s is due %s (%d attempts: %s)", m.Duty, m.ID, m.Due, m.Attempts, m.LastError))
 		}
 	})
+	if s.hasAborts() {
+		s.check.violated(ruleEnds, "an abort is never forgotten: %v", err)
+	}
 	s.check.violated("I5", "the duties never ran dry: %v", err)
 	return nil
 }

@@ -77,6 +77,8 @@ func (k *checker) kept() {
 			k.sim.cover.hitLocked(k.sim, "row destroyed with its object and the catalog")
 		case !r.isSafe() && r.life != r.machine.life:
 			k.sim.cover.hitLocked(k.sim, "row lost with its disk")
+		case !r.isSafe() && k.unproven(r):
+			k.sim.cover.hitLocked(k.sim, "uncommitted record not salvaged")
 		case k.maySkip(i):
 			k.sim.cover.hitLocked(k.sim, "deleted row not salvaged")
 		case k.isOutdated(r):

@@ -34,6 +34,8 @@ type member struct {
 	*topicClient
 	protocol membership
 	owned    map[topics.Partition]*position // nil until the position is known
+
+	transactor *transactor // nil if it commits without transactions
 }
 
 // position is the next offset that a consumer needs.
@@ -110,6 +112,10 @@ func (m *member) commit() {
 	if len(c.Offsets) == 0 {
 		return
 	}
+	if m.transactor != nil {
+		m.transactor.commitFor(m, c)
+		return
+	}
 	accepted := m.p.sim.check.beginCommit(m)
 	results, err := send(m.topicClient, "commit", groupName, func(ctx context.Context, t *topicServer) ([]error, error) {
 		return t.groups().CommitOffsets(ctx, groupName, c)
@@ -122,17 +128,32 @@ func (m *member) commit() {
 	}
 }
 
-// resume returns the group's committed position, or else the partition's first.
-func (c *topicClient) resume(part topics.Partition) (*position, error) {
-	k := c.p.sim.check
-	before := k.topicNow(part.Topic)
-	offset, err := send(c, "committed", groupName, func(ctx context.Context, t *topicServer) (int64, error) {
-		offsets, results, err := t.groups().FetchOffsets(ctx, groupName, []topics.Partition{part})
+var errUnstable = errors.New("an open transaction has an offset in the partition")
+
+// committedOffset requires a stable offset in a run with transactions.
+func (c *topicClient) committedOffset(name string, part topics.Partition) (int64, error) {
+	return send(c, "committed", name, func(ctx context.Context, t *topicServer) (int64, error) {
+		if c.p.sim.cfg.transacts() {
+			if unstable, err := t.groups().Unstable(ctx, name); err != nil {
+				return 0, err
+			} else if unstable[part] {
+				t.p.hit("group offset unstable")
+				return 0, errUnstable
+			}
+		}
+		offsets, results, err := t.groups().FetchOffsets(ctx, name, []topics.Partition{part})
 		if err != nil {
 			return 0, err
 		}
 		return offsets[0].Offset, results[0]
 	})
+}
+
+// resume returns the group's committed position, or else the partition's first.
+func (c *topicClient) resume(part topics.Partition) (*position, error) {
+	k := c.p.sim.check
+	before := k.topicNow(part.Topic)
+	offset, err := c.committedOffset(groupName, part)
 	switch {
 	case err != nil:
 		return nil, err
@@ -190,15 +211,32 @@ func (f *fetched) take(p *process, r *topic.Record) {
 	})
 }
 
+// skipsTo returns where the consumer continues, if that is not after the last record.
+func (f *fetched) skipsTo() (int64, bool) {
+	if f.AtEnd {
+		return f.End, true
+	}
+	return f.Resume, f.Resume > 0
+}
+
+// sendFetch uses read_committed in a run with transactions.
 func (c *topicClient) sendFetch(part topics.Partition, from int64, maxBytes int) (fetched, error) {
+	return c.fetchIsolated(part, from, maxBytes, c.p.sim.cfg.transacts())
+}
+
+func (c *topicClient) fetchIsolated(part topics.Partition, from int64, maxBytes int, committed bool) (fetched, error) {
 	s, wait := c.p.sim, c.upTo(500*time.Millisecond)
 	return send(c, "fetch", streamOf(part), func(ctx context.Context, t *topicServer) (f fetched, _ error) {
+		check := s.check.beginIsolated(part)
 		result := t.topics().Fetch(ctx, topics.FetchRequest{
 			Partitions: []topics.FetchPartition{{Partition: part, Offset: from, MaxBytes: maxBytes}}, MinBytes: 1, MaxBytes: maxBytes, MaxWait: wait,
-			Emit: func(_ int, r *topic.Record) { f.take(t.p, r) },
+			Committed: committed, Emit: func(_ int, r *topic.Record) { f.take(t.p, r) },
 		})
 		if f.Fetched, f.from = result[0], from; s.cfg.Hooks.Fetched != nil {
 			s.cfg.Hooks.Fetched(&f.Fetched)
+		}
+		if f.Err == nil && s.cfg.transacts() && t.p.alive() {
+			check.fetch(&f, committed)
 		}
 		return f, f.Err
 	})
@@ -239,6 +277,7 @@ func (c *topicClient) drain() error {
 		}
 		if err == nil {
 			k.startsAt(part, state, math.MaxInt64)
+			err = c.readAllCommitted(part)
 		}
 		if consumed && err == nil && last.life == state.life {
 			err = c.readToEnd(part, last)

@@ -61,6 +61,8 @@ type batch struct {
 	// straddles means that the topic's life changed during such an attempt, which may therefore
 	// store the batch in the next topic too.
 	straddles bool
+
+	transaction *transaction // nil for none
 }
 
 func (p *producer) turn() {
@@ -112,7 +114,7 @@ func (p *producer) send(part topics.Partition) {
 	}
 	batches := w.batches[w.done:]
 	receipts, err := send(p.topicClient, "produce", streamOf(part), func(ctx context.Context, t *topicServer) ([]receipt, error) {
-		return t.produce(ctx, batches)
+		return t.produce(ctx, batches, time.Time{})
 	})
 	if p.rng.IntN(100) < p.lostAcks {
 		receipts, err = nil, errConnReset
@@ -141,13 +143,13 @@ type receipt struct {
 }
 
 // produce returns the receipts of the batches before the first that failed.
-func (t *topicServer) produce(ctx context.Context, batches []*batch) (receipts []receipt, failed error) {
+func (t *topicServer) produce(ctx context.Context, batches []*batch, connected time.Time) (receipts []receipt, failed error) {
 	var queued []topic.Pending
 	var refused error
 	for _, b := range batches {
 		r := receipt{from: t, ack: t.promisedFor(b)}
 		var pending topic.Pending
-		if pending, refused = t.enqueue(ctx, b); refused != nil {
+		if pending, refused = t.enqueue(ctx, b, connected); refused != nil {
 			break
 		}
 		r.log = t.stack.Broker.StreamLog(b.records[0].stream)
@@ -169,14 +171,14 @@ func (t *topicServer) promisedFor(b *batch) localtier.Ack {
 	switch {
 	case t.p.sim.cfg.mirror:
 		return t.p.promised(localtier.AckMirrored)
-	case b.AckAll:
+	case b.AckAll || b.transaction != nil:
 		return localtier.AckShared
 	}
 	return t.p.promised(ackLeader)
 }
 
 // enqueue drops a batch for an earlier topic, so that the checks know which topic a record is for.
-func (t *topicServer) enqueue(ctx context.Context, b *batch) (topic.Pending, error) {
+func (t *topicServer) enqueue(ctx context.Context, b *batch, connected time.Time) (topic.Pending, error) {
 	s := t.p.sim
 	if !s.check.isNewest(b.Topic, b.life) {
 		return nil, topics.ErrNoTopic
@@ -188,5 +190,7 @@ func (t *topicServer) enqueue(ctx context.Context, b *batch) (topic.Pending, err
 	}
 	serving(1)
 	defer serving(-1)
-	return t.topics().Produce(ctx, b.Produce)
+	req := b.Produce
+	req.Connected = connected
+	return t.topics().Produce(ctx, req)
 }

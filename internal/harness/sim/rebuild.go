@@ -173,6 +173,7 @@ func (s *Sim) adoptRebuilt() {
 		s.check.violated(ruleRebuild, "the rebuild found no epoch")
 	}
 	s.replaceCatalog(done.result, done.report.Missing)
+	s.check.doubtsListed(done.report)
 	if err := s.enableMirror(); err != nil {
 		s.check.violated(ruleStart, "enable mirroring: %v", err)
 	}

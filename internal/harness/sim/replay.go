@@ -68,9 +68,9 @@ func (k *checker) replayed(r *replay, f *fetched) (over bool) {
 		k.replaySkips(r, n.offset)
 		r.table[e.key], r.at.offset = e, n.offset+1
 	}
-	if f.AtEnd {
-		k.replaySkips(r, f.End)
-		r.at.offset = f.End
+	if next, ok := f.skipsTo(); ok {
+		k.replaySkips(r, next)
+		r.at.offset = next
 	}
 	if over = r.at.offset == f.End; over && time.Since(r.began) <= k.sim.cfg.clean.deleteRetention && !k.sim.clockStepped {
 		k.restored(r)
@@ -85,7 +85,7 @@ func (k *checker) replaySkips(r *replay, next int64) {
 		if skipped && e.wasCleaned {
 			k.sim.cover.hitLocked(k.sim, "replay skipped a cleaned record")
 		}
-		return skipped && !e.wasCleaned
+		return skipped && !e.wasCleaned && !e.decision.everHidden()
 	}); e != nil {
 		k.violated(ruleLastValue, "a replay of %q continues at offset %d without %q at %d, which was not cleaned", e.stream, next, short(e.payload), e.offset)
 	}
@@ -115,7 +115,7 @@ func (k *checker) earliestKept(part topics.Partition, before topicState, offset 
 
 // replayAll follows the last cleaning. It reads through a writer with its old disk, and one without.
 func (s *Sim) replayAll() error {
-	if !s.cfg.cleans() || s.check.broken() {
+	if !s.cfg.cleans() && !s.cfg.transacts() || s.check.broken() {
 		return nil
 	}
 	all := func(c *topicClient) error {

@@ -99,6 +99,7 @@ func (s *Sim) rollBack() {
 	b := &s.back
 	b.dueStep, b.behind, b.commitsLost = 0, true, true
 	s.replaceCatalog(b.backup, nil)
+	s.check.failedOver()
 	b.lastValid = b.former[len(b.former)-1]
 	s.applying.Unlock()
 	s.diagnose()
@@ -130,9 +131,11 @@ func (s *Sim) replaceCatalog(with *memory.Snapshot, missing []rebuild.Missing) {
 	s.compareMarks()
 	s.check.readTopics()
 	s.check.readForced(nil)
+	s.check.readTransactions(true)
 	s.check.rebase(missing)
 	s.cat.View(s.check.stayDeleted)
 	s.check.mirrored()
+	s.check.transactionsWhole()
 }
 
 // compareMarks updates back.stale from the real bucket and catalog.

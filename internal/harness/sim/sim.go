@@ -265,6 +265,7 @@ func (s *Sim) start() {
 	if s.cfg.cleans() {
 		s.startCleaning()
 	}
+	s.startTransactions()
 }
 
 // begin starts a process of a role.
@@ -276,6 +277,9 @@ func (s *Sim) begin(name string) {
 	}
 	s.processes[name] = p
 	run := p.runReader
+	if s.cfg.transacts() {
+		run = p.runCommittedReader
+	}
 	switch name[0] {
 	case 'w':
 		p.machine, p.knowsMinAck = s.machines[name], s.minAckSet && !s.back.behind

@@ -24,6 +24,7 @@ var (
 	forgets    = flag.Bool("forget", false, "forget streams in every seed of TestSim, not in every fourth")
 	onlyTopics = flag.Bool("topics", false, "skip the seeds of TestSim that have no topics")
 	onlyClean  = flag.Bool("cleaning", false, "skip the seeds of TestSim that have no compacted topic")
+	onlyTxns   = flag.Bool("transactions", false, "skip the seeds of TestSim that have no transactions")
 	logs       = flag.Bool("logs", false, "print what the processes log")
 )
 
@@ -85,7 +86,7 @@ func (s *totals) run(t *testing.T, first uint64, n int) {
 	}
 	t.Run(fmt.Sprint("from", first), func(t *testing.T) {
 		for i := range uint64(n) {
-			if *onlyTopics && !hasTopics(first+i) || *onlyClean && !hasCleaning(first+i) {
+			if *onlyTopics && !hasTopics(first+i) || *onlyClean && !hasCleaning(first+i) || *onlyTxns && !hasTransactions(first+i) {
 				continue
 			}
 			t.Run(fmt.Sprint(first+i), func(t *testing.T) {
@@ -101,6 +102,9 @@ func hasTopics(n uint64) bool { return n%13%3 == 1 }
 
 // hasCleaning selects half of those.
 func hasCleaning(n uint64) bool { return n%13%6 == 4 }
+
+// hasTransactions selects half of those with cleaning, and half of those without.
+func hasTransactions(n uint64) bool { return hasTopics(n) && n%13 > 6 }
 
 // ordinary returns the run of a seed in TestSim.
 func ordinary(n uint64) sim.Config {
@@ -119,6 +123,9 @@ func ordinary(n uint64) sim.Config {
 	}
 	if hasCleaning(n) {
 		cfg = cfg.WithCleaning()
+	}
+	if hasTransactions(n) {
+		cfg = cfg.WithTransactions()
 	}
 	return cfg
 }
@@ -155,7 +162,7 @@ func (s *totals) add(r sim.Result) {
 
 // print says what was run, if it was many.
 func (s *totals) print() {
-	if s.seeds < round && !*onlyClean {
+	if s.seeds < round && !*onlyClean && !*onlyTxns {
 		return
 	}
 	took := time.Since(s.began)
@@ -178,7 +185,7 @@ func (s *totals) enough(t *testing.T) {
 	if err := r.Err(); err != nil || r.Coverage[rare] == 0 {
 		t.Errorf("the script for %q reached it %d times: %v", rare, r.Coverage[rare], err)
 	}
-	if s.seeds < coverSeeds || *onlyTopics || *onlyClean {
+	if s.seeds < coverSeeds || *onlyTopics || *onlyClean || *onlyTxns {
 		return
 	}
 	s.coverage[rare] += r.Coverage[rare]

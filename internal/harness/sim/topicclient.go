@@ -48,7 +48,7 @@ func (c *topicClient) repeat(pace time.Duration, turn func()) {
 func (s *Sim) ownerOf(name string) (owner string) {
 	t := node.Newest(s.epochs())
 	s.cat.View(func(v memory.View) {
-		if row := v.Chain(segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(name, t.Shards)}); row != nil {
+		if row := v.Chain(segment.Chain{Epoch: t.Epoch, Shard: shardOf(name, t.Shards)}); row != nil {
 			owner = row.Address
 		}
 	})

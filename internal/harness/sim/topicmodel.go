@@ -56,11 +56,12 @@ func (t topicState) live() bool { return t.id != "" && !t.deleting }
 // entry is a record at one place in the log. Salvage gives a record another entry.
 type entry struct {
 	*record
-	shard  segment.Chain
-	pos    segment.Pos
-	sum    uint64
-	offset int64
-	life   int
+	shard    segment.Chain
+	pos      segment.Pos
+	sum      uint64
+	offset   int64
+	life     int
+	decision *decision
 
 	salvaged bool
 	seen     bool // by the group
@@ -162,6 +163,7 @@ func (k *checker) entered(c segment.Chain, row slotRow, r *record) {
 			e.life = max(b.life, k.topics.states[b.Topic].life)
 		}
 		k.offsetIsNew(e)
+		k.tagged(e, row.number)
 		e.enteredIn = k.rows[c].Term
 		if k.topics.allow(e); e.salvaged && e.mayClean {
 			k.salvagedInOrder(e)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -101,7 +102,7 @@ func (p *process) foundTopics() error {
 // guarded adds the check for a stale catalog that every real process has. It takes several steps
 // for each read, so only runs that can need it get it.
 func (p *process) guarded(c catalog.Catalog) catalog.Catalog {
-	if cfg := &p.sim.cfg; !cfg.topics || !cfg.Rollback || p.name[0] != 'w' && p.name[0] != 'o' {
+	if cfg := &p.sim.cfg; !cfg.topics || !cfg.Rollback || !strings.Contains("wor", p.name[:1]) {
 		return c
 	}
 	guard := witness.NewGuard(c, p.classes, p.log())
@@ -184,6 +185,9 @@ func (s *Sim) startTopics() {
 	}
 	for range load.members {
 		m := &member{topicClient: s.newTopicClient(), owned: map[topics.Partition]*position{}}
+		if share := s.cfg.txns.members; share > 0 && m.rng.IntN(100) < share {
+			m.transactor = newTransactor(m.topicClient)
+		}
 		m.restart()
 		m.repeat(4*time.Second, m.turn)
 	}

@@ -1,0 +1,191 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/state/verbs"
+)
+
+// transactionPlants are bugs in Kafka transactions. Random runs find them all.
+func transactionPlants() []Plant {
+	plant := func(name string, rule Rule, bug func(*Config), tunes ...func(*Config)) Plant {
+		return Plant{Name: "transactions: " + name, Rules: []Rule{rule}, plant: bug, tune: func(cfg *Config) {
+			*cfg = cfg.WithTopics()
+			cfg.load, cfg.txns = topicLoad{outage: time.Second}, transactionLoad{producers: 2, readers: 2, aborted: 30, pace: 2 * time.Second, think: 3 * time.Second}
+			cfg.Events, cfg.Reshards, cfg.Shards, cfg.Buckets, cfg.Auditors = 0, 0, 1, 1, 0
+			cfg.Span, cfg.Pace, cfg.Lease, cfg.Rates = 25*time.Second, time.Hour, 6*time.Second, Rates{Wait: 4, Refused: 2, Lost: 2}
+			cfg.auto, cfg.mirror, cfg.mirrorMax, cfg.Rollback, cfg.Drop = false, true, 0, false, false
+			for _, tune := range tunes {
+				tune(cfg)
+			}
+		}}
+	}
+	above := func(wrap func(*verbs.Forwarder) catalog.Catalog) func(*Config) {
+		return func(cfg *Config) {
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(verbs.Forward(c)) }
+		}
+	}
+	hiding := func(from string) func(*Config) {
+		return above(func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, from} })
+	}
+	misreading := func(from, text, as string) func(*Config) {
+		return above(func(c *verbs.Forwarder) catalog.Catalog { return misreadsState{c, from, text, as} })
+	}
+	remembering := func(always bool) func(*Config) {
+		return above(func(c *verbs.Forwarder) catalog.Catalog { return remembersOpen{c, new(sync.Map), always} })
+	}
+	const reader, noRange = "(*View).next", `"first":18446744073709551615`
+	withoutAborts := func(from string) func(*Config) { return misreading(from, `"last"`, noRange+`,"last"`) }
+	withoutVoids := func(from string) func(*Config) { return misreading(from, `"void":true`, noRange) }
+
+	delays := func(cfg *Config) { cfg.txns.delayed, cfg.txns.producers, cfg.txns.readers = 30, 4, 0 }
+	rebuilt := func(cfg *Config) { cfg.load.dropsLast, cfg.txns.readers = true, 0 }
+	unmirrored := func(cfg *Config) { cfg.mirror = false }
+	uploadsLate := func(cfg *Config) { cfg.SegmentAge = time.Minute }
+	slow := func(cfg *Config) {
+		cfg.txns.think, cfg.txns.producers, cfg.txns.readers, cfg.Span = time.Minute, 5, 4, 45*time.Second
+	}
+	return []Plant{
+		plant("a row gets the previous number", ruleAborted, remembering(true), func(cfg *Config) { cfg.txns.readers, cfg.txns.aborted = 0, 0 }),
+		plant("a batch is stored after the end", ruleFenced, remembering(false), func(cfg *Config) { cfg.txns.fenced = 70 }),
+		plant("a late request reaches the next transaction", ruleAtomic, func(cfg *Config) { cfg.Hooks.NoConnectionAge = true }, delays),
+		plant("a new owner has no lower bound", ruleStable, misreading(".listOpen", `"seq":`, `"epoch":99,"seq":`), slow, func(cfg *Config) { cfg.load.ownerCrashes = 1 }),
+		plant("a reshard loses the open transactions", ruleStable, misreading(".listOpen", `"topics"`, `"other"`), slow, func(cfg *Config) { cfg.Reshards = 2 }),
+		plant("a batch is acknowledged before it is durable", ruleAtomic, func(cfg *Config) {
+			cfg.Hooks.Writer = func(w broker.Writer) broker.Writer { return hastyWriter{w} }
+		}, unmirrored, func(cfg *Config) { cfg.load.ownerCrashes, cfg.load.outage = 4, 30*time.Second }),
+
+		plant("a reader overlooks aborts", ruleAborted, withoutAborts(reader)),
+		plant("a reader's outcomes are older than its rows", ruleAborted, misreading(reader, `"open"`, `"other"`)),
+		plant("a fetch passes an open transaction", ruleStable, func(cfg *Config) {
+			cfg.Hooks.Fetched = func(f *topics.Fetched) {
+				if f.Count == 0 && f.Stable >= 0 && f.Stable < f.End {
+					f.Resume = f.End
+				}
+			}
+		}),
+		plant("pending offsets are reported as stable", ruleStable, hiding(".Unstable")),
+		plant("a commit omits its offsets", ruleAtomic, hiding(".ApplyPending")),
+		plant("offsets are sent without a generation", ruleOwner, func(cfg *Config) { cfg.Hooks.NoGeneration = true }, func(cfg *Config) {
+			cfg.load.members, cfg.txns.members, cfg.txns.producers, cfg.txns.readers, cfg.Span = 10, 100, 0, 0, 2*time.Minute
+		}),
+		plant("only coordinators apply timeouts", ruleEnds, misreading(".timeOutTransactions", `"deadline":"2`, `"deadline":"3`)),
+		plant("a transaction times out before it is resumed", ruleEnds, misreading(".Sweep", `"deadline":"2`, `"deadline":"1`), func(cfg *Config) { cfg.txns.resumed = 70 }),
+
+		plant("a commit does not wait for the bucket", ruleDurable, inMirror(func(m mirrortable.Store) mirrortable.Store { return seemsEnabled{m} }), rebuilt, unmirrored),
+		plant("aborts are not journaled", ruleAborted, hiding(".readHidden"), rebuilt, unmirrored),
+		plant("offsets are not journaled", ruleAtomic, misreading(".listOutcomes", `"partitions":`, `"partitions":{},"other":`), rebuilt, unmirrored),
+		plant("a rebuild restores a commit without its rows", ruleAtomic, inMirror(func(m mirrortable.Store) mirrortable.Store { return seemsEmpty{m} }), rebuilt, uploadsLate),
+		plant("an unknown transaction has committed", ruleAborted, withoutVoids(reader), rebuilt, unmirrored),
+		plant("salvage appends uncommitted rows", ruleAborted, withoutVoids("(*salvageJob).committed"), rebuilt, uploadsLate),
+		plant("a failover reuses numbers", ruleAtomic, above(func(c *verbs.Forwarder) catalog.Catalog { return sameSession{c} }), uploadsLate, failsOver),
+
+		plant("an aborted row replaces a value", ruleLastValue, withoutAborts(".loadOutcomes"), func(cfg *Config) {
+			cfg.clean, cfg.txns.aborted = cleanLoad{keys: 3, maxLag: 20 * time.Second, keyBytes: 4 << 10}, 80
+		}),
+		plant("salvage takes aborted rows for compaction", "I1", misreading(".WasCompacted", `"id"`, `"was_compacted":true,"id"`), unmirrored, func(cfg *Config) {
+			cfg.load.ownerCrashes, cfg.load.outage, cfg.txns.readers, cfg.Span, cfg.clean.beforeSalvage = 1, 15*time.Second, 0, time.Minute, true
+		}),
+		plant("an abort is forgotten before its rows", ruleAborted, misreading(".eachAbort", `"topics"`, `"other"`)),
+	}
+}
+
+// failsOver loses about a transaction of each producer, and rarely anything that the witness shows.
+func failsOver(cfg *Config) {
+	cfg.Rollback, cfg.failoverAt, cfg.failoverSteps, cfg.Span, cfg.txns.readers = true, "AppendMirror", 60, 40*time.Second, 0
+}
+
+// remembersOpen shows a partition's owner an earlier open transaction of an ID: always, or while it has none.
+type remembersOpen struct {
+	*verbs.Forwarder
+	open   *sync.Map // of catalog.StateRecord, by key
+	always bool
+}
+
+func (c remembersOpen) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	r, err := c.Forwarder.GetState(ctx, key)
+	if err != nil || !strings.HasPrefix(key, txn.ProducerKeys) || !calledFrom(".readTransaction") {
+		return r, err
+	}
+	open := bytes.Contains(r.Value, []byte(txn.Ongoing))
+	if old, ok := c.open.Load(key); ok && (c.always || !open) {
+		r, _ = old.(catalog.StateRecord)
+	} else if open {
+		c.open.Store(key, r)
+	}
+	return r, nil
+}
+
+// sameSession shows every lane as written in the database's current session.
+type sameSession struct{ *verbs.Forwarder }
+
+func (c sameSession) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
+	if prefix != txn.HeadKeys || !calledFrom(".ReadUpdate") {
+		return c.Forwarder.ListState(ctx, prefix, after, limit)
+	}
+	now, err := c.Session(ctx)
+	if err != nil {
+		return catalog.StatePage{}, err
+	}
+	return misreadsState{c.Forwarder, "", `"session":`, fmt.Sprintf(`"session":%q,"other":`, now)}.ListState(ctx, prefix, after, limit)
+}
+
+// hastyWriter acknowledges the batches of transactions after a second, even if the bucket lacks them.
+type (
+	hastyWriter  struct{ broker.Writer }
+	hastyLog     struct{ topic.Log }
+	hastyPending struct{ topic.Pending }
+)
+
+func (w hastyWriter) Topics() topic.Log { return hastyLog{w.Writer.Topics()} }
+
+func (l hastyLog) Enqueue(ctx context.Context, stream, namespace string, b topic.Batch) (topic.Pending, error) {
+	pending, err := l.Log.Enqueue(ctx, stream, namespace, b)
+	if err == nil && b.Transaction != 0 {
+		pending = hastyPending{pending}
+	}
+	return pending, err
+}
+
+func (p hastyPending) Wait(ctx context.Context) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	offset, err := p.Pending.Wait(ctx)
+	if errors.Is(err, topic.ErrUncertain) {
+		return -1, nil
+	}
+	return offset, err
+}
+
+// seemsEnabled tells a commit that mirroring is enabled.
+type seemsEnabled struct{ mirrortable.Store }
+
+func (m seemsEnabled) Known() mirrortable.Mode {
+	if calledFrom("(*Cuts).Await") {
+		return mirrortable.Enabled
+	}
+	return m.Store.Known()
+}
+
+// seemsEmpty tells a cut that all rows are in the bucket.
+type seemsEmpty struct{ mirrortable.Store }
+
+func (m seemsEmpty) Status(ctx context.Context) (mirrortable.Status, error) {
+	status, err := m.Store.Status(ctx)
+	if calledFrom("(*snapshot).readMirrored") {
+		status.Extents = nil
+	}
+	return status, err
+}
