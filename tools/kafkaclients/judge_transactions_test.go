@@ -158,14 +158,18 @@ func (s *session) end(p transactor, commit bool) {
 
 func endTransaction(s *session) { s.end(s.transactor(), s.coin()) }
 
-// read lists a partition's end and fetches up to it.
+// read lists a partition's end at both isolation levels, and fetches at one. It repeats a fetch for
+// which a starved Strandline had not read the records or the outcomes in time.
 func (s *session) read(partition int32, isolation int8) {
+	var ends [2]int64
 	list, req := listOne(s.version(kmsg.ListOffsets, 2), s.prefix+"a", partition, -1), s.fetchFirst(-1, -1)
-	list.IsolationLevel, req.IsolationLevel, req.Topics[0].Partitions[0].Partition = isolation, isolation, partition
-	end := s.send(list).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset
+	for list.IsolationLevel = range int8(2) {
+		ends[list.IsolationLevel] = s.send(list).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset
+	}
+	req.IsolationLevel, req.Topics[0].Partitions[0].Partition = isolation, partition
 	s.repeat("a fetch that is not cut short", func() bool {
-		p := s.send(req).(*kmsg.FetchResponse).Topics[0].Partitions[0]
-		return p.ErrorCode != 0 || end == 0 || bytes.HasPrefix(p.RecordBatches, fmt.Appendf(nil, "next %d,", end))
+		p, end := s.send(req).(*kmsg.FetchResponse).Topics[0].Partitions[0], ends[isolation]
+		return p.LastStableOffset >= 0 && (end == 0 || bytes.HasPrefix(p.RecordBatches, fmt.Appendf(nil, "next %d,", end)))
 	})
 }
 
