@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"strings"
 	"testing"
 	"time"
 
@@ -47,5 +48,25 @@ func TestFollowTrimmedBehindAnOlderEpoch(t *testing.T) {
 	mustNext(t, f, "left")
 	if n := s.cat.plans.Load(); n > 50 {
 		t.Errorf("%d plans were asked for", n)
+	}
+}
+
+func TestReadFromTheStartAfterATrimAReshardAndExpiry(t *testing.T) {
+	s := newSite(t, 1)
+	last := s.append("a", "trimmed", "expired").Last
+	s.flush()
+	_, err := s.cat.TrimStream(t.Context(), "a", segment.Pos{Epoch: 1, Seq: last})
+	s.must(err)
+	row, err := s.cat.Chain(t.Context(), segment.Chain{Epoch: 1})
+	s.must(err)
+	_, err = s.cat.RaiseWatermark(t.Context(), catalog.Watermark{Chain: row.Chain, Term: row.Term, Seq: last, Segment: row.AbsorbedEnd - 1})
+	s.must(err)
+	s.reshard(1)
+	s.append("b", "not on the next owner's disk")
+	s.must(s.writer.Close(t.Context()))
+	s.open(false)
+	s.append("a", "live")
+	if w, p := ask(t, s, true, "GET", "/v1/streams/a/rows", ""); p.Code != "" || !strings.Contains(w.Body.String(), `"live"`) {
+		t.Errorf("%+v, %s", p, w.Body)
 	}
 }
