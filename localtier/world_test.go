@@ -195,9 +195,17 @@ func (w *world) crash(wr *Writer, from, to string) {
 		s.running.Wait()
 	}
 	// The open log may rename its index during the copy, which then has to start over.
+	indexes := func() (all string) {
+		for _, s := range wr.shards {
+			b, _ := os.ReadFile(filepath.Join(s.dir, "index.json")) // there may be none yet
+			all += string(b)
+		}
+		return all
+	}
 	for try := 1; ; try++ {
+		before := indexes()
 		err := os.CopyFS(filepath.Join(w.root, to), os.DirFS(filepath.Join(w.root, from)))
-		if !errors.Is(err, os.ErrNotExist) || try == 10 {
+		if !errors.Is(err, os.ErrNotExist) && indexes() == before || try == 10 {
 			noError(w.t, err)
 			break
 		}
