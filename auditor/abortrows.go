@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/cleaner"
@@ -17,6 +18,9 @@ import (
 // searchWindows is how many copy windows a round waits for a copy to go. The next round then takes
 // over its aborts, so that one untracked object does not hold up all others.
 const searchWindows = 20
+
+// clockCorrection is how far the catalog's clock may have been set back since a transaction began.
+const clockCorrection = time.Hour
 
 // eachBatch visits the partitions that can have aborted rows, by shard. Those rows are after
 // partition.After, and up to partition.Through.
@@ -69,6 +73,7 @@ func (r *abortRound) rewriteAborted(ctx context.Context) (done bool, _ error) {
 		}
 		return nil
 	})
+	r.Cleaned = r.Clock() // in case the catalog's clock is behind the bucket's
 	return done, cmp.Or(err, failure)
 }
 
@@ -142,10 +147,12 @@ func (r *abortRound) findCopies(ctx context.Context, s *cleanShard, copied map[s
 			packs[segment.PackChainPrefix(c)] = true
 		}
 	}
+	// Objects have the bucket's time, and the catalog's clock may be or have been ahead of that.
+	earliest := r.started.Add(-r.copyWindow() - max(r.timing.Now.Sub(r.Clock()), 0) - clockCorrection)
 	objects, err := s.listCopies(ctx, streams, packs)
 	for i := 0; i < len(objects) && err == nil; i++ {
 		o := &objects[i]
-		if o.Modified.Sub(r.Cleaned) > r.copyWindow() || r.started.Sub(o.Modified) > r.copyWindow() {
+		if o.Modified.Sub(r.Cleaned) > r.copyWindow() || o.Modified.Before(earliest) {
 			continue
 		}
 		err = s.checkCopy(ctx, o.Key, func(c *segment.Chunk) bool {

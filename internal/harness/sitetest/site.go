@@ -51,6 +51,8 @@ type Site struct {
 	Gets atomic.Int64
 	// GetDelay slows each GET, and QueryDelay each counted query, by a time.Duration.
 	GetDelay, QueryDelay atomic.Int64
+	// Skew is the time.Duration by which the first catalog's clock is ahead.
+	Skew atomic.Int64
 }
 
 // slowGets is the bucket with Site.GetDelay.
@@ -79,7 +81,8 @@ func (x *Site) Counted() context.Context {
 func Run(t *testing.T, shards uint32, test func(*testing.T, *Site)) {
 	segment.KeepCoders(16)
 	synctest.Test(t, func(t *testing.T) {
-		x := &Site{T: t, Cat: memory.New(memory.Options{}), Bucket: memstore.New(memstore.Options{})}
+		x := &Site{T: t, Bucket: memstore.New(memstore.Options{})}
+		x.Cat = memory.New(memory.Options{Clock: func() time.Time { return time.Now().Add(time.Duration(x.Skew.Load())) }})
 		x.Reads = Must(objstore.New(slowGets{x.Bucket, &x.GetDelay, &x.Gets}, objstore.Config{}))(t)
 		x.Classes = objstore.Classes{string(segment.ClassStandard): {Must(objstore.New(slowGets{x.Bucket, &x.GetDelay, &x.Gets}, objstore.Config{}))(t)}}
 		Must(check.Ensure(t.Context(), x.Cat, x.Classes))(t)

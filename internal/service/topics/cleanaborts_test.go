@@ -146,6 +146,14 @@ func TestAbortOutlivesEveryCopy(t *testing.T) {
 		"a job could still publish": func(x *cleanSite, _ string) { x.idle(11, 5*time.Minute) },
 		"slots":                     func(x *cleanSite, _ string) { x.idle(6, time.Hour, "clean", "reap-check") },
 		"a shared pack":             func(x *cleanSite, _ string) { x.idle(6, time.Hour, withoutDeletes...) },
+		"a catalog whose clock was behind": func(x *cleanSite, _ string) {
+			x.Skew.Store(int64(-8 * time.Hour))
+			x.idle(2, time.Hour, "clean")
+			if x.Skew.Store(0); x.round().Step != cleaned.AwaitSlots {
+				x.T.Fatalf("the round is %+v", x.round())
+			}
+			x.idle(6, time.Hour, withoutDeletes...)
+		},
 		"a stalled consumer": func(x *cleanSite, _ string) {
 			x.Must(sitetest.ErrOf(x.w.Log.CreateConsumer(x.T.Context(), 0, "stalled", 0)))
 		},

@@ -35,7 +35,7 @@ type Round struct {
 	Since time.Time `json:"since"` // when the step began
 	// Ends has, by the name of each chain that can have aborted rows, a seq after them.
 	Ends map[string]segment.Seq `json:"ends,omitempty"`
-	// Cleaned is when the last rewrite was committed.
+	// Cleaned is when the last rewrite was committed, by the later of the catalog's and the auditor's clocks.
 	Cleaned time.Time `json:"cleaned,omitzero"`
 
 	Version int64 `json:"-"`
@@ -60,7 +60,9 @@ func (r *Round) Enter(ctx context.Context, state catalog.StateStore, step Step, 
 	case AwaitUploads, AwaitDisks:
 		r.Request = now.UnixNano() + r.Version // a failover can repeat a version, and a clock a time
 	case AwaitSlots:
-		r.Cleaned = now
+		if now.After(r.Cleaned) {
+			r.Cleaned = now
+		}
 	case Idle:
 		r.Ends, r.Cleaned = nil, time.Time{}
 	}
