@@ -1,5 +1,6 @@
 version: "2"
 run:
+  build-tags: [flink]
   allow-serial-runners: true # another checkout's is waited for
 linters:
   default: none
