@@ -78,6 +78,9 @@ type Config struct {
 	// so that recently acknowledged rows may be missing. op names the call, as in its errors. It
 	// runs before that call ends, and must not block. See also ReadOptions.Owner.
 	OnIncomplete func(op string)
+	// OnOpenTransaction is called, like OnIncomplete, when a read stopped at an open Kafka transaction,
+	// so that later acknowledged rows may be missing.
+	OnOpenTransaction func(op string)
 	// Logger gets each attempt that failed, at level debug. Lost rows, and the first read that may
 	// be incomplete, are warnings. Default: none.
 	Logger *slog.Logger

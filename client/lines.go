@@ -57,6 +57,7 @@ type lines struct {
 	long   []byte // a line that is longer than in's room
 	guard  *time.Timer
 	silent time.Duration
+	open   bool // the end marker reported an open Kafka transaction
 }
 
 // newLines reads an answer. silence 0: it may take its time.
@@ -93,6 +94,7 @@ type wireLine struct {
 	Token   string          `json:"token"`
 	Error   json.RawMessage `json:"error"`
 	End     bool            `json:"end"`
+	Open    bool            `json:"open_transaction"`
 }
 
 // next is the next row, errAlive, errEnd, a *Problem that the server ended the body with,
@@ -113,6 +115,7 @@ func (l *lines) next() (Row, error) {
 		return Row{}, fmt.Errorf("%w: %s: invalid JSON line: %.100q", ErrAnswer, l.a.server, text)
 	}
 	if w.End {
+		l.open = w.Open
 		_, _ = l.in.Peek(1) // reading the end of the body lets the connection be reused
 		return Row{}, errEnd
 	}

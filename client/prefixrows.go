@@ -51,7 +51,9 @@ func (c *Client) readOnce(ctx context.Context, q *call, yield func(Row, error) b
 		return err
 	}
 	defer a.close()
-	for in := newLines(a, 0); ; {
+	in := newLines(a, 0)
+	defer c.reportOpenTransaction(q.op, in)
+	for {
 		switch row, err := in.next(); {
 		case errors.Is(err, errEnd):
 			return nil

@@ -27,14 +27,28 @@ type Transaction struct {
 // Transactions lists the open Kafka transactions, oldest first. Unless id is empty, it returns only
 // that transactional ID's, or fails with the problem code no-such-transaction.
 func (c *Client) Transactions(ctx context.Context, id string) (open []Transaction, err error) {
-	err = c.get(ctx, "list transactions", "/v1/transactions", url.Values{"id": {id}}, &open)
+	op := "list transactions"
+	if id != "" {
+		op = "find the transaction of " + strconv.Quote(id)
+	}
+	err = c.get(ctx, op, "/v1/transactions", url.Values{"id": {id}}, &open)
 	return open, err
 }
 
 // AbortTransaction permanently discards an open transaction's records and offsets. It needs the
 // admin scope. The problem code no-such-transaction means that it has already ended, either way.
+// Number 0 aborts whichever transaction the ID has open, so such a call is not safe to repeat.
 func (c *Client) AbortTransaction(ctx context.Context, id string, number uint64) error {
 	q := url.Values{"id": {id}, "number": {strconv.FormatUint(number, 10)}}
+	if number == 0 {
+		q.Set("number", "current")
+	}
 	_, err := c.do(ctx, &call{op: "abort the transaction of " + strconv.Quote(id), method: http.MethodDelete, path: "/v1/transactions", query: q, place: anywhere})
 	return err
+}
+
+func (c *Client) reportOpenTransaction(op string, in *lines) {
+	if c.cfg.OnOpenTransaction != nil && (in.open || in.a.header.Get("Strandline-Open-Transaction") == "true") {
+		c.cfg.OnOpenTransaction(op)
+	}
 }

@@ -65,5 +65,8 @@ func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err er
 		a.warnIncomplete(errors.New("a writer may have rows that are not uploaded yet; to include them, name it with --server"))
 		return nil
 	}
+	if via.Session.StoppedAtTransaction() {
+		a.warnIncomplete(errStoppedAtTransaction)
+	}
 	return err
 }

@@ -190,6 +190,9 @@ func (a *app) readDirect(ctx context.Context, via *route, r *readFlags, d direct
 	// The owner may have a stream that the bucket lacks, or that was deleted and appended to again.
 	absent := n == 0 && (errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted))
 	if r.backend.cold() || origin.Complete() || err != nil && !absent || n > 0 && n == r.limit {
+		if via.Session.StoppedAtTransaction() {
+			a.warnIncomplete(errStoppedAtTransaction)
+		}
 		return err
 	}
 	return a.copyRows(c, r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {

@@ -51,11 +51,14 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 		OnRetry: func(op string, err error) {
 			fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %s\n", clear, op, printable.Text(err.Error()))
 		},
-		OnIncomplete: func(string) { a.warnIncomplete(errServedCold) },
+		OnIncomplete:      func(string) { a.warnIncomplete(errServedCold) },
+		OnOpenTransaction: func(string) { a.warnIncomplete(errStoppedAtTransaction) },
 	}, nil
 }
 
 var errServedCold = errors.New("the server answered without the shard's owner, which may have rows that are not uploaded yet")
+
+var errStoppedAtTransaction = errors.New("the read stopped at an open Kafka transaction; retry when it has ended, or see strandline transactions list")
 
 // warnIncomplete prints its warning once per command.
 func (a *app) warnIncomplete(cause error) {

@@ -217,8 +217,12 @@ func (o rebuildOutput) writeFindings(b *strings.Builder) {
 
 // writeInDoubt lists them all, because a later run cannot.
 func (o rebuildOutput) writeInDoubt(b *strings.Builder) {
+	label := "In doubt"
+	if o.DryRun {
+		label = "Would be undone"
+	}
 	for _, t := range o.InDoubt {
-		fmt.Fprintf(b, "In doubt: transaction %d", t.Number)
+		fmt.Fprintf(b, "%s: transaction %d", label, t.Number)
 		if t.ID != "" {
 			fmt.Fprintf(b, " of %q", t.ID)
 		}
@@ -227,7 +231,10 @@ func (o rebuildOutput) writeInDoubt(b *strings.Builder) {
 		}
 		b.WriteByte('\n')
 	}
-	if len(o.InDoubt) > 0 {
+	if len(o.InDoubt) > 0 && o.DryRun {
+		b.WriteString("The bucket does not show that these transactions have ended, which is normal for open and recent ones while writers run.\n" +
+			"This dry run has undone none. A rebuild would undo them with their group offsets, even if their commits were acknowledged.\n")
+	} else if len(o.InDoubt) > 0 {
 		b.WriteString("A rebuild undoes the transactions in doubt, with their group offsets, even if their commits were acknowledged. Save this list.\n" +
 			"Applications that commit their input offsets in transactions repeat that work after a restart. Others must send the records again.\n")
 	}

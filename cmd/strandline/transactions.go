@@ -2,6 +2,8 @@ package main
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -40,12 +42,28 @@ func (a *app) transactionsList() *cobra.Command {
 			for i := range open {
 				t := &open[i]
 				topics := cmp.Or(strings.Join(slices.Sorted(maps.Keys(t.Partitions)), ", "), "-")
-				rows = append(rows, []string{t.ID, fmt.Sprint(t.Number), secondsText(t.AgeSeconds), secondsText(t.TimeoutSeconds), topics})
+				rows = append(rows, []string{t.ID, fmt.Sprint(t.Number), secondsText(t.AgeSeconds), timeoutText(t), topics})
 			}
+			defer a.warnOverdue(open...)
 			return table(a.out, rows)
 		})
 	}
 	return cmd
+}
+
+func overdue(t client.Transaction) bool { return t.AgeSeconds > t.TimeoutSeconds }
+
+func timeoutText(t *client.Transaction) string {
+	if overdue(*t) {
+		return secondsText(t.TimeoutSeconds) + " (overdue)"
+	}
+	return secondsText(t.TimeoutSeconds)
+}
+
+func (a *app) warnOverdue(open ...client.Transaction) {
+	if slices.ContainsFunc(open, overdue) {
+		fmt.Fprintln(a.err, "strandline: warning: an overdue transaction stays open until a writer or auditor aborts it; start one, or run strandline transactions abort ID")
+	}
 }
 
 func secondsText(seconds float64) string {
@@ -54,7 +72,12 @@ func secondsText(seconds float64) string {
 
 func (a *app) transactionsDescribe() *cobra.Command {
 	cmd := &cobra.Command{Use: "describe ID", Short: "Show the open transaction of a transactional ID"}
-	return a.onTransaction(cmd, node.ModeRead, func(_ *client.Client, t *client.Transaction) error {
+	return a.onTransaction(cmd, node.ModeRead, func(c *client.Client, id string) error {
+		t, err := findTransaction(cmd.Context(), c, id)
+		if err != nil {
+			return err
+		}
+		defer a.warnOverdue(*t)
 		if a.json {
 			return a.printJSON(t)
 		}
@@ -63,7 +86,7 @@ func (a *app) transactionsDescribe() *cobra.Command {
 			{"Number", fmt.Sprint(t.Number)},
 			{"Producer", fmt.Sprintf("%d, epoch %d", t.ProducerID, t.Epoch)},
 			{"Started", fmt.Sprintf("%s (%s ago)", t.Started.Format(time.RFC3339), secondsText(t.AgeSeconds))},
-			{"Timeout", secondsText(t.TimeoutSeconds)},
+			{"Timeout", timeoutText(t)},
 		}
 		for _, name := range slices.Sorted(maps.Keys(t.Partitions)) {
 			rows = append(rows, []string{"Topic", fmt.Sprintf("%s, partitions %v", name, t.Partitions[name])})
@@ -82,7 +105,13 @@ func (a *app) transactionsAbort() *cobra.Command {
 			"A stopped Flink job commits its open transactions when it recovers, so aborting one of those loses data.",
 	}
 	number := cmd.Flags().Uint64("number", 0, "abort only if the open transaction has this number, as shown by list")
-	return a.onTransaction(cmd, node.ModeWrite, func(c *client.Client, t *client.Transaction) error {
+	return a.onTransaction(cmd, node.ModeWrite, func(c *client.Client, id string) error {
+		t, err := findTransaction(cmd.Context(), c, id)
+		if errors.Is(err, client.ErrForbidden) { // the admin scope does not include view
+			return a.abortUnseen(cmd.Context(), c, id, *number)
+		} else if err != nil {
+			return err
+		}
 		if err := c.AbortTransaction(cmd.Context(), t.ID, cmp.Or(*number, t.Number)); err != nil {
 			return err
 		}
@@ -90,21 +119,37 @@ func (a *app) transactionsAbort() *cobra.Command {
 	})
 }
 
-// onTransaction makes a command run f with the open transaction of its argument.
-func (a *app) onTransaction(cmd *cobra.Command, mode node.Mode, f func(*client.Client, *client.Transaction) error) *cobra.Command {
+// abortUnseen aborts a transaction that the caller may not look up. number may be 0.
+func (a *app) abortUnseen(ctx context.Context, c *client.Client, id string, number uint64) error {
+	if err := c.AbortTransaction(ctx, id, number); err != nil {
+		return err
+	}
+	return printResult(a, struct {
+		ID     string `json:"id"`
+		Number uint64 `json:"number,omitempty,string"`
+	}{id, number}, fmt.Sprintf("Aborted the transaction of %q.", id))
+}
+
+func findTransaction(ctx context.Context, c *client.Client, id string) (*client.Transaction, error) {
+	open, err := c.Transactions(ctx, id)
+	if p, ok := errors.AsType[*client.Problem](err); err != nil && (!ok || p.Code != "no-such-transaction") {
+		return nil, err
+	}
+	if len(open) != 1 || open[0].ID != id {
+		return nil, fmt.Errorf("%w; see strandline transactions list", cmp.Or(err, txn.ErrNotOpen))
+	}
+	return &open[0], nil
+}
+
+// onTransaction makes a command run f with the transactional ID in its argument.
+func (a *app) onTransaction(cmd *cobra.Command, mode node.Mode, f func(*client.Client, string) error) *cobra.Command {
 	tg := newTarget(cmd.Flags())
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if args[0] == "" {
 			return usage("the transactional ID is empty; see strandline transactions list")
 		}
-		return a.withTarget(cmd.Context(), tg, mode, func(c *client.Client) error {
-			open, err := c.Transactions(cmd.Context(), args[0])
-			if err != nil || len(open) != 1 || open[0].ID != args[0] {
-				return fmt.Errorf("%w; see strandline transactions list", cmp.Or(err, txn.ErrNotOpen))
-			}
-			return f(c, &open[0])
-		})
+		return a.withTarget(cmd.Context(), tg, mode, func(c *client.Client) error { return f(c, args[0]) })
 	}
 	return cmd
 }

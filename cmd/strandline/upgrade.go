@@ -64,7 +64,7 @@ func (a *app) upgrade(ctx context.Context, t *tier, yes bool) error {
 	}
 	err := packing.Apply(ctx, t.Catalog)
 	if errors.Is(err, forgotten.ErrOlderProcess) {
-		return fmt.Errorf("nothing was changed: %w; upgrade or stop it first", err)
+		return fmt.Errorf("nothing was changed: %w", err)
 	}
 	return err
 }

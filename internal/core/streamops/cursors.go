@@ -173,6 +173,7 @@ type Opened struct {
 	// Created means that the cursor did not exist. After an error, it may still not.
 	Created bool
 
+	pulled epochTerm    // set by PeekCursor
 	stored segment.Pos  // the cursor's Next
 	plan   catalog.Plan // with at most the first ref from there
 }
@@ -206,6 +207,20 @@ func (m *Manager) OpenCursor(ctx context.Context, id CursorID, exists func() err
 	})
 	return out, err
 }
+
+// PeekCursor is OpenCursor for a read that delivers nothing. It neither creates nor changes the cursor.
+func (m *Manager) PeekCursor(ctx context.Context, id CursorID) (Opened, error) {
+	c, err := m.loadCursor(ctx, id)
+	if err != nil {
+		return Opened{}, err
+	}
+	out := Opened{Token: c.token(), stored: c.Next, pulled: c.Pulled}
+	out.From, out.plan, err = m.resumeAt(ctx, id.Stream, c.Next, true)
+	return out, err
+}
+
+// Pulled returns the epoch and term of the last rows that were delivered before PeekCursor.
+func (o *Opened) Pulled() (segment.Epoch, segment.Term) { return o.pulled.Epoch, o.pulled.Term }
 
 func (m *Manager) createCursor(ctx context.Context, id CursorID, exists func() error) (segment.Pos, error) {
 	plan, err := m.cat.Plan(ctx, catalog.PlanRequest{Stream: id.Stream, Limit: 1})

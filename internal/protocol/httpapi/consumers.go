@@ -96,7 +96,7 @@ func (s *server) pull(w http.ResponseWriter, r *http.Request, session *broker.Se
 	limit, err := limitOf(r.URL.Query().Get("limit"), defaultPull, MaxPull)
 	wait, waitErr := waitOf(r)
 	if err = cmp.Or(err, waitErr); err == nil {
-		s.stream(w, r, session.PullConsumer(r.Context(), ref, r.PathValue("name"), limit, wait), true)
+		s.stream(w, r, session, session.PullConsumer(r.Context(), ref, r.PathValue("name"), limit, wait), true)
 	}
 	return err
 }

@@ -76,7 +76,7 @@ func TestReadWritesAndAllocations(t *testing.T) {
 	var w countingWriter
 	n := leastAllocations(func() {
 		w = countingWriter{header: http.Header{}}
-		s.stream(&w, r, rows, false)
+		s.stream(&w, r, new(broker.Session), rows, false)
 	})
 	if w.all < 500<<10 || w.writes > 2+w.all/bulkBytes || n > most {
 		t.Errorf("%d bytes in %d writes, with %v allocations; want at most %d", w.all, w.writes, n, most)

@@ -52,7 +52,7 @@ func (s *server) pullCursor(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	setOrigin(w, session.Origin(r.Context(), r.PathValue("stream")))
-	s.stream(w, r, session.PullCursor(r.Context(), cursorOf(r), rows, wait), true)
+	s.stream(w, r, session, session.PullCursor(r.Context(), cursorOf(r), rows, wait), true)
 }
 
 func (s *server) ackCursor(w http.ResponseWriter, r *http.Request) (out cursorMoved, err error) {

@@ -3,6 +3,8 @@ package httpapi
 import (
 	"net/http"
 	"strconv"
+
+	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // A proxy that speaks HTTP/1.0 to its upstream, as nginx does by default, cannot tell a complete
@@ -13,6 +15,22 @@ const (
 	endMarkerHeader = "Strandline-End-Marker"
 	endLine         = `{"end":true}` + "\n"
 )
+
+// These mark a read that stopped at an open Kafka transaction. Withholding completeHeader instead
+// would make released clients fail, or look for another owner.
+const (
+	openTransactionHeader = "Strandline-Open-Transaction"
+	openEndLine           = `{"end":true,"open_transaction":true}` + "\n"
+)
+
+// markOpenTransaction sets a trailer too, because the headers of a long response are already sent.
+func markOpenTransaction(w http.ResponseWriter, session *broker.Session) (stopped bool) {
+	if stopped = session.StoppedAtTransaction(); stopped {
+		w.Header().Set(openTransactionHeader, "true")
+		w.Header().Set(http.TrailerPrefix+openTransactionHeader, "true")
+	}
+	return stopped
+}
 
 // negotiateEndMarker reports whether the client requested the marker, and confirms it if so.
 func negotiateEndMarker(w http.ResponseWriter, r *http.Request) bool {

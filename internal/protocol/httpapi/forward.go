@@ -173,7 +173,7 @@ func (f *forwarding) serve(session *broker.Session) error {
 	f.session, f.moved = session, nil
 	f.local.ServeHTTP(f.w, r)
 	if f.moved != nil {
-		for _, name := range []string{servedByHeader, termHeader, epochHeader, ownerHeader, completeHeader, endMarkerHeader} {
+		for _, name := range []string{servedByHeader, termHeader, epochHeader, ownerHeader, completeHeader, endMarkerHeader, openTransactionHeader, http.TrailerPrefix + openTransactionHeader} {
 			f.w.Header().Del(name)
 		}
 	}
@@ -226,6 +226,9 @@ func (f *forwarding) relay(whileOwner context.Context, owner string) error {
 	unwatch()
 	f.writeHeader(owner, resp)
 	f.copyRows(ctx, resp.Body, silent)
+	for name, values := range resp.Trailer {
+		f.w.Header()[http.TrailerPrefix+name] = values
+	}
 	return nil
 }
 

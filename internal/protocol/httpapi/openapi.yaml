@@ -491,7 +491,7 @@ paths:
       operationId: listTransactions
       x-scope: view
       x-kind: global
-      summary: List the open Kafka transactions
+      summary: List all open Kafka transactions, without paging
       parameters:
         - name: id
           in: query
@@ -519,7 +519,7 @@ paths:
         - name: number
           in: query
           required: true
-          description: The number from the listing.
+          description: The number from the listing, or "current" for whichever is open, which is not safe to repeat.
           schema: {type: string}
       responses:
         "200": {$ref: "#/components/responses/done"}
@@ -1093,6 +1093,9 @@ components:
           schema: {type: string, enum: [owner_resident, non_owner_cold_load]}
         Strandline-Complete:
           description: With non_owner_cold_load, every acknowledged row that was requested is published or mirrored. Without this header, recent rows may be missing.
+          schema: {type: string, enum: ["true"]}
+        Strandline-Open-Transaction:
+          description: The read stopped at an open Kafka transaction, so later rows are missing. A long response has it only as a trailer. The end marker then has "open_transaction":true.
           schema: {type: string, enum: ["true"]}
         Strandline-Term:
           description: the owner's term

@@ -67,12 +67,13 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 	s.reading(func(w http.ResponseWriter, r *http.Request) {
 		origin, rows := session.Read(r.Context(), stream, b.Range)
 		setOrigin(w, origin)
-		s.sendRows(w, r, b.format, rows)
+		markOpenTransaction(w, session) // a tail knows already, and its client may not read to the end
+		s.sendRows(w, r, session, b.format, rows)
 	}).ServeHTTP(w, r)
 }
 
 // stream writes lines until there are no more, or one is an error.
-func (s *server) stream(w http.ResponseWriter, r *http.Request, rows iter.Seq2[broker.Row, error], tokens bool) {
+func (s *server) stream(w http.ResponseWriter, r *http.Request, session *broker.Session, rows iter.Seq2[broker.Row, error], tokens bool) {
 	if err := mustAccept(r.Header, ndjsonType, jsonType); err != nil {
 		s.fail(w, r, err)
 		return
@@ -109,6 +110,9 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request, rows iter.Seq2[b
 			return // the client is gone
 		}
 		sent++
+	}
+	if markOpenTransaction(w, session) && out.marked {
+		out.buf, out.marked = append(out.buf, openEndLine...), false // instead of endLine
 	}
 	if sent == 0 {
 		w.Header().Set("Content-Type", ndjsonType)

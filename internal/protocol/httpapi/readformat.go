@@ -11,9 +11,9 @@ import (
 )
 
 // sendRows writes a read's rows in the requested format.
-func (s *server) sendRows(w http.ResponseWriter, r *http.Request, format rowformat.Format, rows iter.Seq2[broker.Row, error]) {
+func (s *server) sendRows(w http.ResponseWriter, r *http.Request, session *broker.Session, format rowformat.Format, rows iter.Seq2[broker.Row, error]) {
 	if format == rowformat.Envelope {
-		s.stream(w, r, rows, false)
+		s.stream(w, r, session, rows, false)
 		return
 	}
 	kind := "application/jsonl" // responses of ndjsonType are always envelopes
@@ -42,6 +42,7 @@ func (s *server) sendRows(w http.ResponseWriter, r *http.Request, format rowform
 			return
 		}
 	}
+	markOpenTransaction(w, session)
 	_ = out.write() // the client may be gone
 }
 

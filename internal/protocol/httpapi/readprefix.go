@@ -33,7 +33,7 @@ func (s *server) sendPrefix(w http.ResponseWriter, r *http.Request, session *bro
 		}
 	}
 	if !query.Has("shard") && !query.Has("from") {
-		s.sendRows(w, r, b.format, session.ReadPrefix(r.Context(), q))
+		s.sendRows(w, r, session, b.format, session.ReadPrefix(r.Context(), q))
 		return nil
 	}
 	shard, err := strconv.ParseUint(query.Get("shard"), 10, 32)
@@ -42,6 +42,6 @@ func (s *server) sendPrefix(w http.ResponseWriter, r *http.Request, session *bro
 	}
 	origin, rows := session.ReadPrefixOwned(r.Context(), q, segment.Chain{Epoch: b.From.Epoch, Shard: segment.Shard(shard)}, b.From.Seq)
 	setOrigin(w, origin)
-	s.sendRows(w, r, b.format, rows)
+	s.sendRows(w, r, session, b.format, rows)
 	return nil
 }

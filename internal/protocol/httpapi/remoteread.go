@@ -154,10 +154,13 @@ func decodeLine(text []byte) (row broker.Row, _ error) {
 		Line
 		Error *problem `json:"error"`
 		End   bool     `json:"end"`
+		Open  bool     `json:"open_transaction"`
 	}
 	switch err := json.Unmarshal(text, &l); {
 	case err != nil:
 		return row, fmt.Errorf("decode the owner's row: %w", err)
+	case l.End && l.Open:
+		return row, errors.Join(io.EOF, broker.ErrOpenTransaction)
 	case l.End:
 		return row, io.EOF
 	case l.Error != nil:

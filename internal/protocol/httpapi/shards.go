@@ -56,7 +56,7 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, session *brok
 	s.reading(func(w http.ResponseWriter, r *http.Request) {
 		origin, rows := session.ReadShard(r.Context(), ref, b.Range)
 		setOrigin(w, origin)
-		s.sendRows(w, r, b.format, rows)
+		s.sendRows(w, r, session, b.format, rows)
 	}).ServeHTTP(w, r)
 	return nil
 }

@@ -32,10 +32,11 @@ func (s *server) listTransactions(w http.ResponseWriter, r *http.Request) ([]sdk
 }
 
 // abortTransaction requires the number, so that a repeated request cannot abort the ID's next transaction.
+// A caller that may not list transactions can waive that with "current".
 func (s *server) abortTransaction(w http.ResponseWriter, r *http.Request) (done struct{}, _ error) {
 	q := r.URL.Query()
 	n, err := strconv.ParseUint(q.Get("number"), 10, 64)
-	if err != nil || n == 0 || q.Get("id") == "" {
+	if (err != nil || n == 0) && q.Get("number") != "current" || q.Get("id") == "" {
 		return done, fmt.Errorf("%w: set id and number as GET /v1/transactions lists them", broker.ErrInvalid)
 	}
 	return done, s.session(w, r).AbortTransaction(r.Context(), q.Get("id"), txn.Number(n))

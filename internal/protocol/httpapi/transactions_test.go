@@ -261,6 +261,35 @@ func TestCursorsAndTransactions(t *testing.T) {
 	})
 }
 
+func TestAckPassesTrailingAbortedRows(t *testing.T) {
+	fromEachSource(t, func(t *testing.T, s *committedSite) {
+		ctx, id := t.Context(), streamops.CursorID{Stream: partition, Name: "c"}
+		ack := func(seq segment.Seq, lag string) {
+			_, err := s.AckCursor(ctx, id, broker.Position{Pos: segment.Pos{Epoch: 1, Seq: seq}})
+			s.must(err)
+			s.expect("GET /v1/cursors", "", http.StatusOK, `"lag":`+lag)
+		}
+		s.begin("id", partition).write("a b").commit()
+		s.begin("id", partition).write("x x").abort()
+		open := s.begin("open", partition).write("c")
+		s.begin("id", partition).write("x").abort()
+		s.settle()
+		s.want(s.PullCursor(ctx, id, broker.Range{Limit: 9}, 0), "a b")
+		ack(2, "5")
+		ack(3, "2")
+		open.commit()
+		s.want(s.PullCursor(ctx, id, broker.Range{Limit: 1}, 0), "c")
+		ack(6, "0")
+
+		s.flush()
+		_, err := s.cat.TrimStream(ctx, partition, segment.Pos{Epoch: 1, Seq: 8})
+		s.must(err)
+		s.plain("d")
+		s.settle()
+		s.want(s.PullCursor(ctx, id, broker.Range{Limit: 9}, 0), "d")
+	})
+}
+
 func TestShardConsumersAndTransactions(t *testing.T) {
 	t.Parallel()
 	withMirroredSite(t, 1, func(t *testing.T, m *mirroredSite) {
@@ -335,7 +364,7 @@ func TestOnlyPartitionsHaveTransactions(t *testing.T) {
 	})
 }
 
-// cutResponses ends each response without its end marker.
+// cutResponses removes the end marker of a read that stopped at an open transaction.
 type cutResponses struct{ http.RoundTripper }
 
 func (c cutResponses) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -345,7 +374,7 @@ func (c cutResponses) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	body, err := io.ReadAll(resp.Body)
 	err = errors.Join(err, resp.Body.Close())
-	resp.Body = io.NopCloser(strings.NewReader(strings.TrimSuffix(string(body), endLine)))
+	resp.Body = io.NopCloser(strings.NewReader(strings.TrimSuffix(string(body), openEndLine)))
 	return resp, err
 }
 
@@ -398,5 +427,33 @@ func TestPrefixReadPassesNoTransactionWhenTheOwnerFails(t *testing.T) {
 	a.remote.Transport = cutResponses{a.remote.Transport}
 	if got, p := readPrefix(t, a.served, url.Values{"prefix": {"topics/"}}); p == nil || !got.equal(payloads{other: {"a"}}) {
 		t.Errorf("%v, %+v", got, p)
+	}
+}
+
+func TestReadsReportAnOpenTransaction(t *testing.T) {
+	t.Parallel()
+	a, stream := newTransactionPeers(t)
+	a.site.append(stream, strings.Repeat("a", 2*bulkBytes)) // sends the headers early
+	open := a.site.begin("open", stream).write("b")
+	path := streamPath(stream) + "/rows"
+	reads := []string{path, path + "?tail=1", path + "?from=2", "/v1/shards/1/rows", "/v1/rows?prefix=topics/"}
+	for _, read := range reads {
+		a.expect("GET "+read, "", http.StatusOK, openEndLine, endMarkerHeader, "true")
+	}
+	a.expect("GET "+path+"?limit=1", "", http.StatusOK, endLine, endMarkerHeader, "true")
+	for query, early := range map[string]bool{"": false, "?format=raw": false, "?tail=1": true, "?from=2": true} {
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, a.URL+path+query, nil)
+		a.site.must(err)
+		resp, err := a.Client().Do(r)
+		a.site.must(err)
+		_, err = io.Copy(io.Discard, resp.Body)
+		a.site.must(errors.Join(err, resp.Body.Close()))
+		if resp.Trailer.Get(openTransactionHeader) != "true" || early && resp.Header.Get(openTransactionHeader) != "true" {
+			t.Errorf("%q: headers %v, trailers %v", query, resp.Header, resp.Trailer)
+		}
+	}
+	open.commit()
+	for _, read := range reads {
+		a.expect("GET "+read, "", http.StatusOK, endLine, endMarkerHeader, "true")
 	}
 }

@@ -52,11 +52,12 @@ type Server struct {
 	memory  memory
 	buffers bufferPool
 
-	batchMemory sync.Pool
-	compressor  records.Compressor
-	codecs      records.Decompressor
-	stats       stats
-	warnings    *rate.Limiter // a client must not be able to fill the log
+	batchMemory  sync.Pool
+	compressor   records.Compressor
+	codecs       records.Decompressor
+	stats        stats
+	warnings     *rate.Limiter  // a client must not be able to fill the log
+	olderWarning rate.Sometimes // producers retry throughout an upgrade
 }
 
 // NewServer returns a server for a broker that has Kafka enabled.
@@ -67,6 +68,7 @@ func NewServer(services *stack.Stack, o Options) *Server {
 	o.StallTimeout = cmp.Or(o.StallTimeout, 10*time.Second)
 	o.MaxConnections = cmp.Or(o.MaxConnections, int(o.Memory.Size>>14))
 	s := &Server{stack: services, opts: o, apis: map[kmsg.Key]api{}, memory: newMemory(o.Memory), warnings: rate.NewLimiter(1, 10)}
+	s.olderWarning.Interval = time.Minute
 	s.codecs.Limit = usualBatchBytes
 	for _, a := range table() {
 		s.apis[a.key] = a

@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/transactions"
+	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
@@ -58,7 +59,14 @@ func (c *call) producerCode(req kmsg.Request, id string, err error) int16 {
 	key, code := kmsg.Key(req.Key()), transactionCode(err)
 	switch code {
 	case codeCoordinatorNotAvailable, codeCoordinatorLoadInProgress, codePolicyViolation, codeInvalidRequest, codeUnknownServerError:
-		c.conn.server.warn("a Kafka request failed", "request", key.Name(), "transactional_id", id[:min(len(id), txn.MaxID)], "error", err)
+		warn := func() {
+			c.conn.server.warn("a Kafka request failed", "request", key.Name(), "transactional_id", id[:min(len(id), txn.MaxID)], "error", err)
+		}
+		if errors.Is(err, forgotten.ErrOlderProcess) {
+			c.conn.server.olderWarning.Do(warn)
+		} else {
+			warn()
+		}
 	}
 	return versionedCode(code, key, req.GetVersion())
 }

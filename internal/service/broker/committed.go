@@ -102,12 +102,15 @@ func (f *commitFilter) rows(ctx context.Context, r Range, read rawRead) iter.Seq
 	}
 }
 
-// completeRows is rows, but fails if it stops before r.To, after which the caller might continue.
-func (f *commitFilter) completeRows(ctx context.Context, r Range, read rawRead) iter.Seq2[Row, error] {
+// completeRows is commitFilter.rows, but fails if it stops before r.To, after which the caller might continue.
+func (s *Session) completeRows(ctx context.Context, r Range, read rawRead) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
+		f := commitFilter{broker: s.Broker}
 		if f.rows(ctx, r, read)(yield); f.open != 0 && r.To != (segment.Pos{}) {
 			yield(Row{}, fmt.Errorf("%w at row %s of stream %q, so the read cannot reach %s; retry later, or see strandline transactions list",
 				ErrOpenTransaction, f.openAt, f.stream, r.To))
+		} else if f.open != 0 {
+			s.stoppedAtOpen.Store(true)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func (e *epoch) findCommittedEnd(ctx context.Context, stream string, r *Range, f
 		return raw, err
 	}
 	end, window := streamEnd{start: raw.start}, Range{From: r.From, To: r.To, Since: r.Since, Until: r.Until, Tail: r.Tail}
-	if open != (segment.Pos{}) {
+	if end.open = open != (segment.Pos{}); end.open {
 		if window.To = (segment.Pos{Epoch: open.Epoch, Seq: open.Seq - 1}); open.Less(end.start) {
 			end.start = open
 		}

@@ -130,8 +130,22 @@ func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range
 	if err != nil {
 		return failed(err)
 	}
-	terms := s.termsOf(ctx, id.Stream)
-	unread := func(r Range) iter.Seq2[Row, error] {
+	unread := s.unreadRows(ctx, id, s.termsOf(ctx, id.Stream))
+	return s.recordPull(ctx, id, func(yield func(Row, error) bool) {
+		empty := true
+		for row, err := range commits.rows(ctx, r, unread) {
+			if empty = false; !yield(row, err) {
+				return
+			}
+		}
+		if empty && fromCursor {
+			s.skipAborted(ctx, id, opened, commits.skipped)
+		}
+	})
+}
+
+func (s *Session) unreadRows(ctx context.Context, id streamops.CursorID, terms func(segment.Epoch) segment.Term) rawRead {
+	return func(r Range) iter.Seq2[Row, error] {
 		return withTerms(func(yield func(coldload.ShardRow, error) bool) {
 			for row, err := range s.checkedRows(ctx, id.Stream, &r, streamOptions{shared: true}) {
 				// The cursor can be at the end of a stream that has no uploaded row yet.
@@ -141,27 +155,6 @@ func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range
 			}
 		}, terms)
 	}
-	return s.recordPull(ctx, id, func(yield func(Row, error) bool) {
-		empty := true
-		for row, err := range commits.rows(ctx, r, unread) {
-			if empty = false; !yield(row, err) {
-				return
-			}
-		}
-		if !empty || !fromCursor {
-			return
-		}
-		// The consumer has no row to acknowledge them with. The response is correct without this.
-		var err error
-		if commits.skipped.Seq != 0 {
-			err = s.streams.Skip(ctx, id, opened, commits.skipped)
-		} else {
-			err = s.streams.SkipCleaned(ctx, id, opened)
-		}
-		if err != nil {
-			s.opts.Logger.WarnContext(ctx, "could not move a cursor past aborted rows", "stream", id.Stream, "cursor", id.Name, "err", err)
-		}
-	})
 }
 
 // recordPull stores the term of the rows before they are delivered, so that AckCursor can tell
@@ -211,8 +204,17 @@ func (e *epoch) termsOf(ctx context.Context, stream string) func(segment.Epoch) 
 	}
 }
 
-// AckCursor advances a cursor past a row, and returns the cursor's next position.
-func (s *Session) AckCursor(ctx context.Context, id streamops.CursorID, row Position) (next segment.Pos, err error) {
+// AckCursor advances a cursor past a row, and returns the cursor's next position. The cursor then
+// also passes any aborted rows that end the stream or precede an open transaction.
+func (s *Session) AckCursor(ctx context.Context, id streamops.CursorID, row Position) (segment.Pos, error) {
+	next, err := s.ackRow(ctx, id, row)
+	if err == nil && s.mayHaveTransactions(ctx, id.Stream) {
+		s.skipTrailing(ctx, id)
+	}
+	return next, err
+}
+
+func (s *Session) ackRow(ctx context.Context, id streamops.CursorID, row Position) (next segment.Pos, err error) {
 	if err := s.checkCursor(ctx, access.Read, id); err != nil {
 		return next, err
 	}

@@ -55,7 +55,7 @@ func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, ite
 	if !mayBePartition(stream) {
 		return origin, read(r)
 	}
-	return origin, (&commitFilter{broker: s.Broker}).completeRows(ctx, r, read)
+	return origin, s.completeRows(ctx, r, read)
 }
 
 func failed(err error) iter.Seq2[Row, error] {

@@ -21,25 +21,30 @@ type streamEnd struct {
 	rows  int
 	// claim is the position before start if a takeover can still invalidate it.
 	claim *segment.Token
+	// open means that a row of an open Kafka transaction follows.
+	open bool
 }
 
 // seekEnd replaces a range's tail with a position, and returns how many rows follow it.
-func (e *epoch) seekEnd(ctx context.Context, stream string, r *Range, follow bool) (rows int, _ error) {
+func (s *Session) seekEnd(ctx context.Context, stream string, r *Range, follow bool) (rows int, _ error) {
 	if r.Token != nil {
-		if err := e.reader.Check(ctx, stream, *r.Token); err != nil {
+		if err := s.reader.Check(ctx, stream, *r.Token); err != nil {
 			return 0, err
 		}
 	}
-	end, err := e.findCommittedEnd(ctx, stream, r, follow)
+	end, err := s.findCommittedEnd(ctx, stream, r, follow)
 	switch {
 	case err == nil, follow && IsAbsent(err):
-	case errors.Is(err, catalog.ErrNotFound) && e.writer != nil && end.claim == nil:
-		return 0, cmp.Or(e.servedElsewhere(ctx, stream), noStream(stream)) // its owner may have unpublished rows
+	case errors.Is(err, catalog.ErrNotFound) && s.writer != nil && end.claim == nil:
+		return 0, cmp.Or(s.servedElsewhere(ctx, stream), noStream(stream)) // its owner may have unpublished rows
 	default:
 		return 0, asNoStream(stream, err)
 	}
 	if r.From.Less(end.start) {
 		r.From, r.Token, r.Start = end.start, nil, end.claim
+	}
+	if end.open && !follow && r.Tail > 0 {
+		s.stoppedAtOpen.Store(true)
 	}
 	return end.rows, nil
 }

@@ -275,6 +275,7 @@ func (r *prefixRead) deliver(ctx context.Context, rows iter.Seq2[Row, error]) er
 		}
 		if outcome == txn.Open {
 			r.held[row.Stream] = true
+			r.stoppedAtOpen.Store(true)
 		}
 		if outcome != txn.Committed {
 			continue

@@ -94,6 +94,9 @@ func (r *prefixRead) readOwner(ctx context.Context, owner string) error {
 	return r.deliver(ctx, func(yield func(Row, error) bool) {
 		for {
 			row, err := up.Next()
+			if errors.Is(err, ErrOpenTransaction) {
+				r.stoppedAtOpen.Store(true)
+			}
 			if row.Term = up.Start().Term; errors.Is(err, io.EOF) || !yield(row, err) {
 				return
 			}

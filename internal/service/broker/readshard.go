@@ -33,7 +33,7 @@ func (s *Session) ReadShard(ctx context.Context, ref ShardRef, r Range) (Origin,
 		return Origin{}, failed(err)
 	}
 	origin, _ := s.chainOrigin(ctx, c, r.To)
-	return origin, (&commitFilter{broker: s.Broker}).completeRows(ctx, r, func(r Range) iter.Seq2[Row, error] {
+	return origin, s.completeRows(ctx, r, func(r Range) iter.Seq2[Row, error] {
 		rows := coldload.Checked(s.shardSource(c).RowsWithin(ctx, c, r.From.Seq, r.bounds()), r.Token, func(tok segment.Token) error {
 			return s.reader.CheckShard(ctx, c.Shard, tok)
 		})

@@ -39,7 +39,8 @@ type RemoteRead struct {
 // Upstream is an owner's response to a RemoteRead.
 type Upstream interface {
 	Start() Start
-	// Next waits for the next row. It returns io.EOF at the end of a complete read.
+	// Next waits for the next row. It returns io.EOF at the end of a complete read. That also
+	// matches ErrOpenTransaction if the read stopped at one.
 	Next() (Row, error)
 	// Buffered reports whether another row has begun to arrive.
 	Buffered() bool

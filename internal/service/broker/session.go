@@ -34,8 +34,13 @@ type Session struct {
 	// fallback means that the request runs here because its owner could not be reached.
 	fallback bool
 	// tokenName is set by the first check, so that an event has it even if the token is revoked meanwhile.
-	tokenName atomic.Pointer[string]
+	tokenName     atomic.Pointer[string]
+	stoppedAtOpen atomic.Bool
 }
+
+// StoppedAtTransaction reports whether a Read, ReadShard or ReadPrefix of this session has omitted
+// the rows from an open Kafka transaction on, without an error.
+func (s *Session) StoppedAtTransaction() bool { return s.stoppedAtOpen.Load() }
 
 // As begins a session.
 func (b *Broker) As(c Caller) *Session { return &Session{epoch: b.current.Load(), caller: c} }

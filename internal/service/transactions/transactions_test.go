@@ -91,7 +91,9 @@ func TestNothingChangesBeforeFirstUse(t *testing.T) {
 			w.Want(sitetest.ErrOf(c.InitProducer(w.T.Context(), newProducer("a"), timeout)), ErrTimeout)
 		}
 		w.faults.older.Store(true)
-		w.Want(sitetest.ErrOf(c.tryInit(newProducer("a"))), forgotten.ErrOlderProcess)
+		refusal := sitetest.ErrOf(c.tryInit(newProducer("a")))
+		w.Want(refusal, forgotten.ErrOlderProcess)
+		equal(w, strings.Contains(refusal.Error(), "0.3.0") && !strings.Contains(refusal.Error(), "streams"), true)
 		equal(w, w.records(statetable.Transactions)+w.records(statetable.RebuildAfter03), 0)
 		w.faults.older.Store(false)
 		c.init("a")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -18,6 +19,17 @@ const (
 
 // ErrOlderProcess means that no stream can be forgotten yet, because that would stop a running process.
 var ErrOlderProcess = errors.New("finished streams keep their names while a process of an older release uses the catalog; upgrade or stop it")
+
+// exclusionError rewords ErrOlderProcess for features that forget no stream. The original text must
+// not change, because status looks for it in stored markers.
+type exclusionError struct{ cause error }
+
+func (e exclusionError) Error() string {
+	_, processes, _ := strings.Cut(e.cause.Error(), ErrOlderProcess.Error())
+	return "a process of release 0.3.0 or older uses the catalog" + processes + "; upgrade or stop it first"
+}
+
+func (e exclusionError) Unwrap() error { return e.cause }
 
 // MarkUnerased is the change that creates UnerasedKey.
 func MarkUnerased() catalog.StateChange {
@@ -49,7 +61,11 @@ type Store interface {
 // Apply calls c's ForgetStreams. The error is errors.ErrUnsupported if it has none.
 func Apply(ctx context.Context, c catalog.Catalog, b Batch) (int, error) {
 	if s, ok := c.(Store); ok {
-		return s.ForgetStreams(ctx, b)
+		n, err := s.ForgetStreams(ctx, b)
+		if b.Exclude03 && errors.Is(err, ErrOlderProcess) {
+			err = exclusionError{err}
+		}
+		return n, err
 	}
 	return 0, fmt.Errorf("%w: this catalog cannot forget streams", errors.ErrUnsupported)
 }

@@ -60,8 +60,11 @@ func Abort(ctx context.Context, cat Catalog, id string, n Number) (was Producer,
 		if err != nil {
 			return err
 		}
-		if was = found[id]; was.State != Ongoing || n != 0 && was.Number != n {
+		if was = found[id]; was.State != Ongoing {
 			return fmt.Errorf("%w: transactional ID %.200q", ErrNotOpen, id)
+		}
+		if n != 0 && was.Number != n {
+			return fmt.Errorf("%w: transactional ID %.200q has transaction %d open, not %d; to abort that one, use its number", ErrNotOpen, id, was.Number, n)
 		}
 		n = was.Number // a retry must not abort the next one
 		u.TimeOut(was)
