@@ -217,10 +217,13 @@ func (k *checker) salvagedInOrder(e *entry) {
 }
 
 // isOutdated reports whether salvage listed a record's compacted partition, and that has a record which
-// was stored without it.
+// was stored without it. In a topic that was once compacted, the gap of an aborted record looks like compaction.
 func (k *checker) isOutdated(r *record) bool {
+	ambiguous := slices.ContainsFunc(k.topics.entries[r.stream], func(e *entry) bool {
+		return e.wasCleaned && e.decision.everHidden() && k.topics.wasCompacted[k.topics.states[e.batch.Topic].id]
+	})
 	return k.topics.outdated[r.stream] && slices.ContainsFunc(k.topics.entries[r.stream], func(e *entry) bool {
-		return e.mayClean && (e.shard.Epoch > r.chain.Epoch || e.shard == r.chain && e.enteredIn > r.term || e.destroyed)
+		return (e.mayClean || ambiguous) && (e.shard.Epoch > r.chain.Epoch || e.shard == r.chain && e.enteredIn > r.term || e.destroyed)
 	})
 }
 

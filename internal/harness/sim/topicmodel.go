@@ -24,6 +24,8 @@ type topicModel struct {
 	outdated map[string]bool              // streams that salvage listed so
 	configs  map[string]map[string]string // by name
 
+	wasCompacted map[string]bool // by ID
+
 	entries     map[string][]*entry // by stream, including those that the catalog has lost
 	deletions   []*deletion
 	recorded    map[string]stranded.Deletion  // by stream
@@ -36,7 +38,7 @@ func newTopicModel() topicModel {
 	return topicModel{
 		states: map[string]topicState{}, lives: map[string]int{}, marked: map[string]int{}, expiring: map[string]bool{},
 		created: map[string]int{}, names: map[group.TopicID]string{}, entries: map[string][]*entry{}, reached: map[topics.Partition]position{}, owners: map[topics.Partition]grant{},
-		recorded: map[string]stranded.Deletion{}, outdated: map[string]bool{}, configs: map[string]map[string]string{},
+		recorded: map[string]stranded.Deletion{}, outdated: map[string]bool{}, configs: map[string]map[string]string{}, wasCompacted: map[string]bool{},
 	}
 }
 
@@ -95,6 +97,7 @@ func (k *checker) readTopics() {
 			k.violated("format", "topic %q is stored as %q", name, r.Value)
 		}
 		m.configs[name] = def.Configs
+		m.wasCompacted[def.ID] = m.wasCompacted[def.ID] || topic.Compacts(def.Configs)
 		for _, p := range partitionsOf(name) {
 			for _, e := range m.entries[streamOf(p)] {
 				m.allow(e)
