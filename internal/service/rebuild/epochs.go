@@ -21,8 +21,10 @@ func (r *run) findEpochs(context.Context) error {
 			all[t.Epoch] = t
 		}
 	}
-	for id := range r.chains {
-		if _, ok := all[id.Epoch]; !ok && id.Epoch > 0 {
+	for id, c := range r.chains {
+		// The journal can have the unused chains of an epoch whose creation a failover lost.
+		used := c.class != "" || len(c.tracks) > 0 || c.known.Term > 0 || c.highestSeq > 0
+		if _, ok := all[id.Epoch]; !ok && id.Epoch > 0 && used {
 			all[id.Epoch] = r.inferEpoch(id.Epoch)
 		}
 	}
