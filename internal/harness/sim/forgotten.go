@@ -101,6 +101,9 @@ func (k *checker) forgot(v memory.View, c *call) {
 				k.violated(ruleForget, "stream %q was forgotten while %s holds its rows", name, key)
 			}
 		}
+		if k.live[name].Less(k.ends[name]) { // it has expired, and salvage now treats it as deleted
+			k.cuts[name] = append(k.cuts[name], cut{attempted: len(k.model.records)})
+		}
 		k.lives[name] = append(k.lives[name], k.ends[name])
 		delete(k.live, name)
 		k.sim.cover.hitLocked(k.sim, "stream forgotten")

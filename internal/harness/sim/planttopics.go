@@ -205,6 +205,12 @@ func (w forgetsGap) Topics() topic.Log { return logWithoutGap{w.Writer.Topics()}
 
 type logWithoutGap struct{ topic.Log }
 
+func (l logWithoutGap) Begins(ctx context.Context, stream string, ended func(uint64) bool) (topic.Begins, error) {
+	got, err := l.Log.Begins(ctx, stream, ended)
+	got.End.Skipped = topic.Gap{}
+	return got, err
+}
+
 func (l logWithoutGap) End(ctx context.Context, stream string) (topic.End, error) {
 	end, err := l.Log.End(ctx, stream)
 	end.Skipped = topic.Gap{}

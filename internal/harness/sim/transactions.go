@@ -21,7 +21,7 @@ type transactionLoad struct {
 	think              time.Duration // the longest pause before it ends one
 
 	// These are percentages of the transactions. The rest commit.
-	aborted, abandoned, fenced, resumed int
+	aborted, abandoned, fenced, resumed, trimmed int
 	// delayed is the percentage of requests that time out, and arrive among later ones.
 	delayed int
 	// members is the percentage of the group's members that commit in transactions.
@@ -35,10 +35,14 @@ func (c Config) WithTransactions() Config {
 	rng := rand.New(rand.NewPCG(c.Seed, 51))
 	c.txns = transactionLoad{
 		producers: 2 + rng.IntN(3)/2, readers: 1, operatorAborts: rng.IntN(3), pace: 6 * time.Second, think: 3 * time.Second,
-		aborted: 20, abandoned: 7, fenced: 7, resumed: 7, delayed: 5 * rng.IntN(4), members: 50 * rng.IntN(2),
+		aborted: 20, abandoned: 7, fenced: 7, resumed: 7, trimmed: 2, delayed: 5 * rng.IntN(4), members: 50 * rng.IntN(2),
 	}
 	if !c.mirror && rng.IntN(4) == 0 {
 		c = c.WithMirror()
+	}
+	// Most rollbacks end in a rebuild. Transactions continue after this one.
+	if c.mirror && !c.Drop && !c.cleans() && !c.gracesUnset && rng.IntN(2) == 0 {
+		c.Rollback, c.failoverAt, c.failoverSteps = true, "AppendMirror", 1<<rng.IntN(6)
 	}
 	c.Readers, c.Steps, c.Pace = 1, c.Steps+2000, 2*c.Pace
 	return c

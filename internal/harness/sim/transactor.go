@@ -181,6 +181,11 @@ func (p *transactor) finish(t *transaction) {
 			}
 		}
 		p.identity = newIdentity(t.ID)
+	case drawn(load.trimmed):
+		b := t.records[0].batch
+		part := topics.Partition{Topic: b.Topic, Index: b.Partition}
+		_ = p.do("delete records", streamOf(part), deleteAllBut(part, 0)) // a failure promises nothing
+		fallthrough
 	default:
 		p.ready = p.end(t, true)
 	}
