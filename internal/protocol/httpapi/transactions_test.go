@@ -39,7 +39,7 @@ func (s *site) enableTopics() {
 
 func (s *site) begin(id, stream string) *transaction {
 	x := &transaction{txn.Producer{Identity: txn.Identity{ID: id}, Timeout: time.Hour}, s, stream}
-	name, index, _ := topic.Prefix(topic.DefaultPrefix).Parse(stream)
+	name, index, _ := topic.DefaultPrefix.Parse(stream)
 	published, _ := s.cat.Stream(s.t.Context(), stream) // it may not exist yet
 	x.change(func(u *txn.Update) {
 		u.Begin(&x.Producer)

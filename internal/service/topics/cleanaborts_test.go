@@ -130,7 +130,7 @@ func TestOpenTransactionsDoNotKeepAPartitionDue(t *testing.T) {
 		cleanings := 0
 		for i := range 20 {
 			open := x.begin("streams", fmt.Sprint("a=", i))
-			cleanings += int(x.audit("clean").Duties["clean"].Outcomes["maximum lag"])
+			cleanings += x.audit("clean").Duties["clean"].Outcomes["maximum lag"]
 			open.end(commitRows)
 			time.Sleep(10 * time.Second)
 		}
