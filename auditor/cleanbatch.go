@@ -132,7 +132,7 @@ func (s *cleanShard) complete(ctx context.Context, done []*partition) error {
 		for _, r := range p.Rewrite().Plan.Refs {
 			replaced[r.Key] = append(replaced[r.Key], r)
 		}
-		if p.Complete(now, s.copyWindow()) {
+		if p.Complete(now, s.Clock(), s.copyWindow()) {
 			s.again()
 		} else {
 			s.ledger.outcome(cleanDuty, string(p.Reason), false)

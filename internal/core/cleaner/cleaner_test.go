@@ -63,7 +63,7 @@ func FuzzDecide(f *testing.F) {
 				for i, w := 0, p.Rewrite(); i < len(rows) && w.Dead != nil; i++ {
 					gone[p.Stream.Name][i] = gone[p.Stream.Name][i] || w.Dead(1, &rows[i])
 				}
-				if p.Complete(time.Unix(2, 0), 0) {
+				if p.Complete(time.Unix(2, 0), time.Time{}, 0) {
 					unfinished = append(unfinished, p)
 				}
 			}
@@ -82,7 +82,7 @@ func TestRecordStaysSmall(t *testing.T) {
 	for minute := range 1000 {
 		p.Stream.Last, p.At = segment.Pos{Epoch: 1, Seq: segment.Seq(minute + 1)}, time.Unix(int64(minute)*60, 0)
 		p.Observe(Timing{Now: p.At, TombstoneLag: topic.Never})
-		p.AddTombstones(time.Minute)
+		p.AddTombstones(time.Minute, time.Time{})
 		if lag := p.Stream.Last.Seq - p.Eligible.Last.Seq; minute >= 60 && (lag < 60 || lag > 64) || len(p.Seen) > sightingsPerLag+1 || len(p.Tombstones) > 8 {
 			t.Fatalf("minute %d: a lag of %d minutes; %+v", minute, lag, p.Progress)
 		}

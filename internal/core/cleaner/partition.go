@@ -153,7 +153,7 @@ func bytesAfter(r *catalog.Ref, at segment.Pos) int64 {
 
 // Complete updates Progress after the partition's rewrite is committed, and reports whether memory
 // ended the cleaning early. Tombstones stay for at least keep.
-func (p *Partition) Complete(now time.Time, keep time.Duration) (more bool) {
+func (p *Partition) Complete(now, localNow time.Time, keep time.Duration) (more bool) {
 	p.catchUp()
 	all := !p.reached.Less(p.Eligible.Last)
 	if more = !p.indexed; !more && (all || p.Reason != ByLag && p.Reason != BySearch) {
@@ -178,7 +178,7 @@ func (p *Partition) Complete(now time.Time, keep time.Duration) (more bool) {
 		p.DirtySince = p.Eligible.At
 	}
 	if p.newTombstones {
-		p.AddTombstones(max(keep, p.Topic.DeleteRetention))
+		p.AddTombstones(max(keep, p.Topic.DeleteRetention), localNow)
 	}
 	return more
 }

@@ -21,8 +21,11 @@ type Tombstones struct {
 
 // AddTombstones notes that the cleaning that just ended kept new tombstones, for about keep. Each
 // group costs a rewrite, so cleanings within a quarter of that time share one.
-func (p *Progress) AddTombstones(keep time.Duration) {
+func (p *Progress) AddTombstones(keep time.Duration, localNow time.Time) {
 	group := Tombstones{Through: p.Through, Opened: p.At, Cleaned: p.At}
+	if localNow.After(p.At) { // it is compared with the bucket's times, and the catalog's clock may be behind
+		group.Cleaned = localNow
+	}
 	if n := len(p.Tombstones); n >= maxGroups || n > 0 && p.At.Sub(p.Tombstones[n-1].Opened) < keep/4 {
 		group.Opened, p.Tombstones = p.Tombstones[n-1].Opened, p.Tombstones[:n-1]
 	}
