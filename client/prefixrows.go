@@ -52,7 +52,7 @@ func (c *Client) readOnce(ctx context.Context, q *call, yield func(Row, error) b
 	}
 	defer a.close()
 	in := newLines(a, 0)
-	defer c.reportOpenTransaction(q.op, in)
+	defer c.reportOpenTransaction(q, in)
 	for {
 		switch row, err := in.next(); {
 		case errors.Is(err, errEnd):

@@ -244,7 +244,7 @@ func (r *reading) deliver(ctx context.Context, a *answer) error {
 	}
 	in := newLines(a, silence)
 	defer in.stop()
-	defer r.reportOpenTransaction(r.q.op, in)
+	defer r.reportOpenTransaction(&r.q, in)
 	for {
 		row, err := in.next()
 		if errors.Is(err, errEnd) {

@@ -47,8 +47,8 @@ func (c *Client) AbortTransaction(ctx context.Context, id string, number uint64)
 	return err
 }
 
-func (c *Client) reportOpenTransaction(op string, in *lines) {
-	if c.cfg.OnOpenTransaction != nil && (in.open || in.a.header.Get("Strandline-Open-Transaction") == "true") {
-		c.cfg.OnOpenTransaction(op)
+func (c *Client) reportOpenTransaction(q *call, in *lines) {
+	if (in.open || in.a.header.Get("Strandline-Open-Transaction") == "true") && c.cfg.OnOpenTransaction != nil {
+		c.cfg.OnOpenTransaction(q.op)
 	}
 }

@@ -91,7 +91,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	helpers := []string{
 		"CheckChange", "CheckStream", "RecordEvent", "RecordEvents", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
 		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights",
-		"CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "Owner", "ShardOrigin",
+		"CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "Owner", "ShardOrigin", "StoppedAtTransaction",
 	}
 	for _, name := range sitetest.OwnMethods[*Session, *epoch]() {
 		if _, declared := operations[name]; !declared && !slices.Contains(helpers, name) {
