@@ -21,6 +21,7 @@ type localMark struct {
 	lock      chan struct{} // around updates of the record; capacity 1
 	attempted atomic.Bool   // the record may exist, and appends do not wait for it
 	failed    atomic.Bool   // the last attempt to store it failed
+	own       stranded.OwnMarks
 	mirror    mirrorMark
 	witnessed atomic.Bool // there is a mirror mark, and the database cannot lose it unnoticed
 }
@@ -89,7 +90,7 @@ func (s *shardLog) unmarkLocal(ctx context.Context) (err error) {
 }
 
 func (s *shardLog) updateMark(ctx context.Context, change catalog.StateChange) error {
-	if _, err := statetable.Writable(s.catalog).UpdateState(ctx, change); !errors.Is(err, catalog.ErrNoState) {
+	if err := s.mark.own.Update(ctx, statetable.Writable(s.catalog), change); !errors.Is(err, catalog.ErrNoState) {
 		return err
 	}
 	return nil

@@ -3,6 +3,7 @@ package stranded
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
@@ -53,10 +54,11 @@ func MirrorMarks(ctx context.Context, state catalog.StateStore, c segment.Chain,
 // a Failover takes its place.
 func (m MirrorMark) Retire(ctx context.Context, cat Catalog, current catalog.Session) error {
 	unmark := m.Delete()
-	if m.Session == current {
-		_, err := statetable.Writable(cat).UpdateState(ctx, unmark)
-		return err
+	if unmark.Expect = m.version; m.Session == current {
+		if _, err := statetable.Writable(cat).UpdateState(ctx, unmark); !errors.Is(err, catalog.ErrConflict) {
+			return err
+		}
+		return nil // it is gone, or a later owner judges its replacement
 	}
-	unmark.Expect = m.version
 	return report(ctx, cat, Failover{Holder: m.Holder, Mirrored: true}, unmark)
 }
