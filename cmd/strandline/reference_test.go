@@ -43,72 +43,142 @@ func TestReferenceDocs(t *testing.T) {
 	}
 }
 
-// cliReference lists each command with its common flags. The others are in settingsReference.
+// cliReference lists each command with its common flags. The servers' flags are in settingsReference.
 func cliReference() string {
-	var index, body strings.Builder
+	var index strings.Builder
+	page := commandPage{first: map[string]string{}}
 	for _, group := range commandGroups((&app{}).root()) {
-		fmt.Fprintf(&index, "\n| %s | |\n|---|---|\n", group.title)
-		fmt.Fprintf(&body, "\n## %s\n", group.title)
+		fmt.Fprintf(&page, "\n## %s\n", group.title)
+		var links []string
 		for _, top := range group.commands {
-			fmt.Fprintf(&index, "| [`%s`](#%[1]s) | %s |\n", top.Name(), top.Short)
+			links = append(links, commandLink(top))
 			for _, cmd := range commandTree(top) {
-				writeCommand(&body, cmd)
+				page.writeCommand(cmd)
+				if !slices.Contains(append(services(), "bench", "drive"), top.Name()) {
+					page.writeFlags(cmd)
+				}
 			}
 		}
+		fmt.Fprintf(&index, "| %s | %s |\n", group.title, strings.Join(links, ", "))
 	}
-	return "\n## Commands\n" + index.String() + body.String()
+	return "\n## Commands\n\n| Task | Commands |\n|---|---|\n" + index.String() + page.String()
 }
 
-func writeCommand(b *strings.Builder, cmd *cobra.Command) {
-	fmt.Fprintf(b, "\n### %s\n\n%s.\n\nUsage: `%s`\n\n```text\n%s\n```\n", pathOf(cmd), cmd.Short, usageLine(cmd), strings.Join(examples()[pathOf(cmd)], "\n"))
-	if cmd.Long != "" {
-		fmt.Fprintf(b, "\n%s\n", definition.ReplaceAllString(markdown(cmd.Long), "- `$1`: "))
+// commandPage prints text that several commands share once, and links to it from the others.
+type commandPage struct {
+	strings.Builder
+	first map[string]string // by text, a link to the first command that has it
+}
+
+// earlier returns a link to an earlier command with this text, or "" if cmd is the first.
+func (p *commandPage) earlier(cmd *cobra.Command, text string) string {
+	link := p.first[text]
+	if link == "" {
+		p.first[text] = commandLink(cmd)
 	}
-	if flags := flagsIn(cmd, groupCommon); flags.HasFlags() {
-		b.WriteString("\n| Flag | Default | Description |\n|---|---|---|\n")
-		flags.VisitAll(func(f *pflag.Flag) { fmt.Fprintln(b, flagCells(f)) })
-	}
-	var links []string
-	for _, group := range append([]flagGroup{groupLocation}, advancedGroups()...) {
-		if group != groupGlobal && flagsIn(cmd, group).HasFlags() {
-			links = append(links, fmt.Sprintf("[%s](settings.md#%s)", group, strings.ToLower(strings.ReplaceAll(string(group), " ", "-"))))
+	return link
+}
+
+func (p *commandPage) writeCommand(cmd *cobra.Command) {
+	fmt.Fprintf(p, "\n### %s\n\n%s.\n", pathOf(cmd), cmd.Short)
+	if !cmd.HasAvailableSubCommands() {
+		// An example without a flag or a redirection only repeats the usage line.
+		lines := slices.DeleteFunc(examples()[pathOf(cmd)], func(line string) bool {
+			return !strings.Contains(line, " -") && !strings.ContainsAny(line, "|<>")
+		})
+		if usage := strings.TrimSuffix(usageLine(cmd), " [flags]"); usage != cmd.CommandPath() {
+			lines = slices.Insert(lines, 0, usage)
+		}
+		if len(lines) > 0 {
+			fmt.Fprintf(p, "\n```text\n%s\n```\n", strings.Join(lines, "\n"))
 		}
 	}
-	if len(links) > 0 {
-		fmt.Fprintf(b, "\nSee also: %s.\n", strings.Join(links, ", "))
+	long := cmd.Long
+	if strings.Contains(long, whereRowsComeFrom) {
+		if link := p.earlier(cmd, whereRowsComeFrom); link != "" {
+			long = strings.Replace(long, strings.TrimSpace(whereRowsComeFrom), "It finds recent rows as "+link+" does.", 1)
+		}
+	}
+	if long != "" {
+		fmt.Fprintf(p, "\n%s\n", definition.ReplaceAllString(markdown(long), "- `$1`: "))
 	}
 }
 
+func (p *commandPage) writeFlags(cmd *cobra.Command) {
+	var items []string
+	shared := map[string][]string{}
+	flagsIn(cmd, groupCommon).VisitAll(func(f *pflag.Flag) {
+		name, value, text := flagParts(f)
+		item := "- " + name + ": " + text
+		if value != "" {
+			item += " (default: " + value + ")"
+		}
+		if link := p.earlier(cmd, item); link != "" {
+			shared[link] = append(shared[link], "`--"+f.Name+"`")
+		} else {
+			items = append(items, item)
+		}
+	})
+	for _, link := range sorted(shared) {
+		items = append(items, "- "+strings.Join(shared[link], ", ")+": see "+link)
+	}
+	if len(items) > 0 {
+		fmt.Fprintf(p, "\n%s\n", strings.Join(items, "\n"))
+	}
+}
+
+func commandLink(cmd *cobra.Command) string {
+	return fmt.Sprintf("[`%s`](#%s)", pathOf(cmd), strings.ReplaceAll(pathOf(cmd), " ", "-"))
+}
+
+// settingsReference has a section for each group of flags, with a table for each set of servers.
 func settingsReference() string {
 	var b strings.Builder
 	servers := slices.DeleteFunc(commandTree((&app{}).root()), func(c *cobra.Command) bool { return !slices.Contains(services(), pathOf(c)) })
 	for _, group := range append([]flagGroup{groupCommon, groupLocation}, advancedGroups()...) {
-		rows := map[string][]string{}
+		users := map[string][]string{}
 		for _, cmd := range servers {
 			flagsIn(cmd, group).VisitAll(func(f *pflag.Flag) {
-				k, _ := settings.Find(cmd.Name(), f.Name)
-				row := fmt.Sprintf("%s %s | %s |", flagCells(f), markdown(k.Text()), k.Class)
-				rows[row] = append(rows[row], cmd.Name())
+				row := settingRow(cmd, f)
+				users[row] = append(users[row], "`"+cmd.Name()+"`")
 			})
+		}
+		tables := map[string]string{}
+		for _, row := range sorted(users) {
+			tables[strings.Join(users[row], ", ")] += row
 		}
 		if group == groupCommon {
 			group = "Common flags"
 		}
-		fmt.Fprintf(&b, "\n## %s\n\n| Flag | Default | Description | Allowed values | Class | Servers |\n|---|---|---|---|---|---|\n", group)
-		for _, row := range sorted(rows) {
-			fmt.Fprintf(&b, "%s %s |\n", row, strings.Join(rows[row], ", "))
+		fmt.Fprintf(&b, "\n## %s\n", group)
+		for _, names := range sorted(tables) {
+			fmt.Fprintf(&b, "\n| For %s | Default | Description |\n|---|---|---|\n%s", names, tables[names])
 		}
 	}
 	return b.String()
 }
 
-func flagCells(f *pflag.Flag) string {
-	kind, text := pflag.UnquoteUsage(f)
-	value := "`" + f.DefValue + "`"
-	if slices.Contains([]string{"", "[]", "0", "0s", "false"}, f.DefValue) {
-		value = ""
+// settingRow adds to a flag's help the allowed values that it does not mention.
+func settingRow(cmd *cobra.Command, f *pflag.Flag) string {
+	name, value, text := flagParts(f)
+	k, _ := settings.Find(cmd.Name(), f.Name)
+	allowed := slices.DeleteFunc(strings.Split(markdown(k.Text()), "; "), func(part string) bool { return strings.Contains(text, part) })
+	if len(allowed) > 0 {
+		text += " [" + strings.Join(allowed, "; ") + "]"
 	}
-	return fmt.Sprintf("| `%s` | %s | %s |", strings.TrimSpace("--"+f.Name+" "+kind), value, strings.ReplaceAll(markdown(text), "|", `\|`))
+	if k.Class == settings.Invariant {
+		name += " (invariant)"
+	}
+	return fmt.Sprintf("| %s | %s | %s |\n", name, value, strings.ReplaceAll(text, "|", `\|`))
+}
+
+// flagParts returns a flag's name with its type, its default unless that is zero, and its help.
+func flagParts(f *pflag.Flag) (name, value, text string) {
+	kind, text := pflag.UnquoteUsage(f)
+	if !slices.Contains([]string{"", "[]", "0", "0s", "false"}, f.DefValue) {
+		value = "`" + f.DefValue + "`"
+	}
+	return "`" + strings.TrimSpace("--"+f.Name+" "+kind) + "`", value, markdown(text)
 }
 
 var (

@@ -16,15 +16,15 @@ type metric struct {
 	labels    []string
 }
 
-var tableRow = regexp.MustCompile("(?m)^\\| `(strandline_[a-z_]+)` \\| (\\w+) \\| [^|]* \\| ([^|]*) \\|")
+var tableRow = regexp.MustCompile("(?m)^\\| `(strandline_[a-z_]+)(?:\\{([^}]*)\\})?` \\| (\\w+) \\|")
 
 func metrics(t *testing.T) map[string]metric {
 	t.Helper()
 	out := map[string]metric{}
 	for _, m := range tableRow.FindAllStringSubmatch(read(t, metricsDoc), -1) {
-		x := metric{histogram: m[2] == "histogram"}
-		if labels := strings.TrimSpace(m[3]); labels != "–" {
-			x.labels = strings.Split(labels, ", ")
+		x := metric{histogram: m[3] == "histogram"}
+		if labels := m[2]; labels != "" {
+			x.labels = strings.Split(labels, ",")
 		}
 		if x.histogram {
 			for _, suffix := range []string{"_bucket", "_count", "_sum"} {

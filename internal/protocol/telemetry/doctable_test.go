@@ -7,9 +7,9 @@ import (
 
 // DocRow is a metric as docs/telemetry.md has it.
 func DocRow(m *Metric) string {
-	labels := "–"
+	labels := ""
 	if len(m.Labels) > 0 {
-		labels = strings.Join(m.Labels, ", ")
+		labels = "{" + strings.Join(m.Labels, ",") + "}"
 	}
 	meaning := m.Help
 	if m.optional {
@@ -18,12 +18,12 @@ func DocRow(m *Metric) string {
 	if m.eventual {
 		meaning += " After the first event."
 	}
-	return fmt.Sprintf("| `%s` | %s | %s | %s | %s |", m.Name, m.Kind, unitWord(m.Unit), labels, meaning)
+	return fmt.Sprintf("| `%s%s` | %s | %s |", m.Name, labels, m.Kind, meaning)
 }
 
 // docHeading returns the text before a group's rows, which names the commands that serve them.
 func docHeading(g *Group) string {
-	return fmt.Sprintf("### %s\n\nServed by: %s.\n\n| name | type | unit | labels | meaning |\n|---|---|---|---|---|\n", g.Title, strings.Join(g.From, ", "))
+	return fmt.Sprintf("### %s\n\nServed by: %s.\n\n| Metric | Type | Meaning |\n|---|---|---|\n", g.Title, strings.Join(g.From, ", "))
 }
 
 // DocTable is the whole of it.
@@ -38,15 +38,4 @@ func DocTable() string {
 		b.WriteByte('\n')
 	}
 	return b.String()
-}
-
-func unitWord(u Unit) string {
-	switch u {
-	case Bytes:
-		return "bytes"
-	case Seconds:
-		return "seconds"
-	default:
-		return "–"
-	}
 }

@@ -111,7 +111,7 @@ func TestPromlint(t *testing.T) {
 // document is the page of the metrics.
 const document = "../../../docs/telemetry.md"
 
-var tableRow = regexp.MustCompile("(?m)^\\| `(strandline_[a-z_]+)` \\|.*$")
+var tableRow = regexp.MustCompile("(?m)^\\| `(strandline_[a-z_]+)[^`]*` \\|.*$")
 
 // TestDocument holds the page against the table, both ways. -update is not needed: what is
 // missing is printed as it has to stand.
