@@ -97,3 +97,28 @@ func TestProtocolSections(t *testing.T) {
 		}
 	}
 }
+
+// TestReadmeFigures checks that the README quotes docs/performance.md: the numbers of each
+// table row, and of each bold phrase, must follow one another in a row of that page.
+func TestReadmeFigures(t *testing.T) {
+	number := regexp.MustCompile(`\b\d+(?:[.,]\d+)*k?`)
+	numbers := func(text string) string { return " " + strings.Join(number.FindAllString(text, -1), " ") + " " }
+	var rows []string
+	for line := range strings.Lines(string(read(t, "docs/performance.md"))) {
+		if cells := strings.SplitN(line, "|", 3); len(cells) == 3 {
+			rows = append(rows, numbers(cells[2]))
+		}
+	}
+	_, section, _ := strings.Cut(string(read(t, "README.md")), "\n## Compared with Apache Kafka\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	figures := regexp.MustCompile(`(?m)^\|[^|]*\|(.*\d.*)$|\*\*([^*]+)\*\*`).FindAllStringSubmatch(section, -1)
+	if len(figures) == 0 {
+		t.Fatal("README.md has no figures under Compared with Apache Kafka")
+	}
+	for _, m := range figures {
+		want := numbers(m[1] + m[2])
+		if !slices.ContainsFunc(rows, func(row string) bool { return strings.Contains(row, want) }) {
+			t.Errorf("README.md has %q, which is in no table of docs/performance.md", m[0])
+		}
+	}
+}
