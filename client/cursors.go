@@ -27,6 +27,8 @@ type Cursor struct {
 	// Trimmed means that unacknowledged rows were deleted, so pulls fail until ResetCursor.
 	Trimmed bool      `json:"trimmed,omitempty"`
 	Updated time.Time `json:"updated"`
+	// LagSeconds is the time since the oldest unread row arrived. It is nil if that is unknown.
+	LagSeconds *float64 `json:"lag_seconds,omitempty"`
 }
 
 func cursorCall(method, what, stream, name string) (*call, error) {

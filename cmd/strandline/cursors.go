@@ -112,7 +112,7 @@ func (a *app) printCursors(cursors []client.Cursor) error {
 	if a.json {
 		return a.printJSON(cursors)
 	}
-	rows := [][]string{{"STREAM", "CURSOR", "NEXT", "LAG", "UPDATED", "STATE"}}
+	rows := [][]string{{"STREAM", "CURSOR", "NEXT", "LAG", "UPDATED", "STATE", "OLDEST UNREAD"}}
 	for _, c := range cursors {
 		lag, state := countText(c.Lag), "ok"
 		if c.Estimated {
@@ -121,9 +121,16 @@ func (a *app) printCursors(cursors []client.Cursor) error {
 		if c.Trimmed {
 			state = "trimmed"
 		}
-		rows = append(rows, []string{c.Stream, c.Name, nextText(c.Next), lag, c.Updated.Format(time.RFC3339), state})
+		rows = append(rows, []string{c.Stream, c.Name, nextText(c.Next), lag, c.Updated.Format(time.RFC3339), state, unreadAgeText(c.LagSeconds)})
 	}
 	return table(a.out, rows)
+}
+
+func unreadAgeText(seconds *float64) string {
+	if seconds == nil {
+		return "unknown"
+	}
+	return (time.Duration(*seconds) * time.Second).String()
 }
 
 func nextText(p client.Position) string {

@@ -103,7 +103,7 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 	err = serveHTTP(ctx, &httpService{
 		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
 		handler: s.handler(),
-		parts:   append(parts, s.watchLeft, s.broker.WatchOwners, s.stack.Run, stalls.Run, epochs.Run),
+		parts:   append(parts, s.watchLeft, s.broker.WatchOwners, s.stack.Run, s.stack.Lag.Run, stalls.Run, epochs.Run),
 		leave:   func(ctx context.Context) { s.now.Load().writer.Leave(ctx) },
 		flush:   func(ctx context.Context) error { return s.now.Load().writer.Flush(ctx) },
 		finish:  func(ctx context.Context) error { return s.now.Load().writer.Close(ctx) },
@@ -153,7 +153,7 @@ func (s *service) show(in *logs) {
 	s.around.shown(s.tier)
 	if s.tier.watch != nil {
 		src := s.watched()
-		src.OTLP = in.Counts
+		src.OTLP, src.Lag = in.Counts, s.stack.Lag.Metrics
 		if s.kafka != nil {
 			src.Kafka = s.kafka.Stats
 		}

@@ -54,6 +54,9 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 	st := report.Status
 	fmt.Fprint(a.out, printable.Text(report.Verdict()))
 	a.printDeletions(st)
+	if st.Lag != nil {
+		fmt.Fprintln(a.out, sampledLagText(st))
+	}
 	if m := st.Mirror; m != nil && m.Draining {
 		fmt.Fprintln(a.out, "Mirroring is being turned off; see strandline mirror status.")
 	} else if m != nil && m.Enabled {
@@ -98,6 +101,21 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 	}
 	a.printAlarms(st.Alarms)
 	return nil
+}
+
+func sampledLagText(st *health.Status) string {
+	total := st.Lag.Total
+	text := countOf(total.Records, "record")
+	if total.Estimated {
+		text = "about " + text
+	}
+	if total.Records > 0 {
+		text += ", the oldest unread for " + unreadAgeText(&total.Seconds)
+	}
+	if total.Unknown > 0 {
+		text = fmt.Sprintf("unknown in %s, elsewhere %s", countOf(total.Unknown, "stream"), text)
+	}
+	return fmt.Sprintf("Lag of groups and cursors %s ago: %s; see strandline cursors ls.", max(st.Time.Sub(st.Lag.Time), 0).Round(time.Second), text)
 }
 
 // shardLines is the table of the shards that are not closed.

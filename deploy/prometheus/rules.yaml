@@ -176,6 +176,24 @@ groups:
         annotations:
           summary: 'Mirrored appends on {{ $labels.instance }} keep waiting for the bucket, which is slower and costs more.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinemirrorfallback
+      - alert: StrandlineLagHigh
+        expr: >-
+          max by (kind, name, topic) (last_over_time(strandline_lag_seconds[3m])) > 900
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The {{ $labels.kind }} {{ $labels.name }} has left a record unread for {{ $value | humanizeDuration }}.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinelaghigh
+      - alert: StrandlineLagUnknown
+        expr: >-
+          sum(strandline_lag_unknown_streams) > 0 or max(strandline_lag_sample_failed) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The lag of some groups or cursors cannot be measured, so a stalled consumer may raise no alert.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinelagunknown
       - alert: StrandlineTransactionOpen
         expr: >-
           max(strandline_kafka_transaction_oldest_age_seconds) > 600

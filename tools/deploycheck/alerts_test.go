@@ -79,6 +79,14 @@ var stories = map[string]story{
 		mirroring("w", "1", "0+300", "0+300"),
 		slices.Concat(mirroring("disabled", "0", "0+0", "0+300"), mirroring("busy", "1", "0+30000", "0+300"), mirroring("quiet", "1", "0+0", "0+1")),
 	},
+	"StrandlineLagHigh": {
+		[]string{`strandline_lag_seconds{instance="a",kind="group",name="g",topic="t"} 1000` + constant},
+		[]string{`strandline_lag_seconds{instance="a",kind="cursor",name="c"} 600` + constant, `strandline_lag_seconds{instance="b",kind="cursor",name="c"} 600` + constant},
+	},
+	"StrandlineLagUnknown": {
+		[]string{`strandline_lag_sample_failed{instance="a"} 1` + constant},
+		[]string{`strandline_lag_sample_failed{instance="a"} 0` + constant, `strandline_lag_unknown_streams{instance="a",kind="cursor",name="c"} 0` + constant},
+	},
 	"StrandlineTransactionOpen": {
 		[]string{`strandline_kafka_transaction_oldest_age_seconds{instance="a"} 900` + constant},
 		[]string{`strandline_kafka_transaction_oldest_age_seconds{instance="a"} 60` + constant},

@@ -67,7 +67,8 @@ func deploy(t *testing.T) *deployment {
 		d.take(scrape(t, up), "up")
 		d.take(scrape(t, cache), "cache")
 		d.scrapes++
-		settled = d.last(`strandline_duty_items_total{duty="settle",instance="up"}`) > 0 && d.last(`strandline_duty_items_total{duty="trim-check",instance="up"}`) > 0
+		settled = d.last(`strandline_duty_items_total{duty="settle",instance="up"}`) > 0 && d.last(`strandline_duty_items_total{duty="trim-check",instance="up"}`) > 0 &&
+			d.series[`strandline_lag_sample_failed{instance="up"}`] != nil
 	}
 	return d
 }

@@ -90,7 +90,7 @@ func (s server) committed(t *testing.T, group string) (sum int) {
 	for _, g := range page.Groups {
 		for _, p := range g.Partitions {
 			if g.Group == group && p.Lag == 0 {
-				sum += p.Offset
+				sum += max(p.Offset, 0)
 			}
 		}
 	}

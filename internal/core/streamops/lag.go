@@ -1,14 +1,15 @@
 package streamops
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"iter"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -18,8 +19,10 @@ type CursorStatus struct {
 	// Next is the first position that is not acknowledged. Zero is the start of the stream.
 	Next segment.Pos `json:"next"`
 	// Lag is the number of live rows from Next on.
-	Lag       int64 `json:"lag"`
-	Estimated bool  `json:"estimated,omitempty"`
+	Lag int64 `json:"lag"`
+	// LagSeconds is Lag.Seconds.
+	LagSeconds *float64 `json:"lag_seconds,omitempty"`
+	Estimated  bool     `json:"estimated,omitempty"`
 	// Trimmed means that unacknowledged rows were deleted, so pulls fail until a reset.
 	Trimmed bool      `json:"trimmed,omitempty"`
 	Updated time.Time `json:"updated"`
@@ -36,12 +39,19 @@ type CursorQuery struct {
 	NameFilter func(name string) bool
 	// CatalogOnly estimates what would need a read from the bucket.
 	CatalogOnly bool
-	// Local, if set, counts a stream's rows on the caller's disk from a position on.
-	Local func(stream string, from segment.Pos) int64
+	// Tails, if set, adds the unpublished rows that the caller can see.
+	Tails func(context.Context, []*Backlog) error
+	// Measurement defaults to one that knows no transactions.
+	Measurement *Measurement
 }
 
-// maxCountBytes is the size of the largest ref that is downloaded to count its rows exactly.
-const maxCountBytes = 4 << 20
+// Effort is what the query asks of its Measurement.
+func (q *CursorQuery) Effort() Effort {
+	if q.CatalogOnly {
+		return ReadNever
+	}
+	return ReadAlways
+}
 
 // Cursors returns a page of cursors by stream and name, and After for the next page, if any.
 func (m *Manager) Cursors(ctx context.Context, q CursorQuery) (_ []CursorStatus, next string, _ error) {
@@ -49,21 +59,32 @@ func (m *Manager) Cursors(ctx context.Context, q CursorQuery) (_ []CursorStatus,
 	if err != nil {
 		return nil, "", err
 	}
-	out := make([]CursorStatus, len(page.Records))
+	if q.Measurement == nil {
+		q.Measurement = m.NewMeasurement(q.Effort(), "", nil)
+	}
+	out, histories := make([]CursorStatus, len(page.Records)), map[segment.Chain]*history{}
 	for i, rec := range page.Records {
-		c, err := m.resolveCursor(ctx, &rec)
-		if err == nil {
-			out[i] = CursorStatus{CursorID: c.id, Next: c.Next, Updated: rec.Updated.UTC()}
-			err = m.measureLag(ctx, &out[i], &q)
+		c, err := decodeCursor(&rec)
+		if err == nil && c.Term != 0 {
+			var chain segment.Chain
+			if chain, err = m.chainOf(ctx, c.id.Stream, c.Next.Epoch); err == nil {
+				histories[chain] = cmp.Or(histories[chain], m.historyOf(c.id.Stream))
+				err = c.rewind(ctx, histories[chain])
+			}
 		}
 		if err != nil {
 			return nil, "", fmt.Errorf("cursor %q on stream %q: %w", c.id.Name, c.id.Stream, err)
 		}
-		if page.More {
+		if out[i] = (CursorStatus{CursorID: c.id, Next: c.Next, Updated: rec.Updated.UTC()}); page.More {
 			next = strings.TrimPrefix(rec.Key, cursorsPrefix)
 		}
 	}
-	return out, next, nil
+	for some := range slices.Chunk(out, batchSize) {
+		if err := m.markTrimmed(ctx, some, q.Measurement.effort == ReadAlways); err != nil {
+			return nil, "", err
+		}
+	}
+	return out, next, q.measure(ctx, out)
 }
 
 // cursorPage filters before it pages, so that neither a page's size nor its end reveals another cursor.
@@ -106,45 +127,38 @@ func (q *CursorQuery) keyPrefixes() (keys []string) {
 	return keys
 }
 
-func (m *Manager) measureLag(ctx context.Context, c *CursorStatus, q *CursorQuery) error {
-	from, _, err := m.resumeAt(ctx, c.Stream, c.Next, !q.CatalogOnly)
-	if c.Trimmed = isDeletion(err); err != nil && !c.Trimmed {
-		return err
+func (m *Manager) markTrimmed(ctx context.Context, cursors []CursorStatus, readBucket bool) error {
+	requests := make([]catalog.PlanRequest, len(cursors))
+	for i, c := range cursors {
+		requests[i] = catalog.PlanRequest{Stream: c.Stream, From: c.Next, Limit: 1}
 	}
-	for more := true; more; {
-		p, err := m.cat.Plan(ctx, catalog.PlanRequest{Stream: c.Stream, From: from, Limit: batchSize})
-		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-			return err
-		}
-		if len(p.Refs) == 0 {
-			break
-		}
-		end := p.Refs[len(p.Refs)-1].LastPos().Next()
-		var size Size
-		size.addPlan(&p, from)
-		if first := &p.Refs[0]; size.Estimated && !q.CatalogOnly && first.Stored <= maxCountBytes {
-			// An unreadable object leaves the estimate: it must not hide the other cursors.
-			if n, complete := Count(m.reader.Rows(ctx, c.Stream, from, first.LastPos())); complete {
-				size, p.Refs = Size{Rows: n}, p.Refs[1:]
-				size.addPlan(&p, from)
+	plans, err := streambatch.PlanStreams(ctx, m.cat, requests)
+	for i, p := range plans {
+		if c := &cursors[i]; c.Next.Less(p.LiveFrom) || len(p.Refs) > 0 && c.Next.Less(p.LiveIn(p.Refs[0].Epoch)) {
+			_, err := m.resumeIn(ctx, c.Stream, p, c.Next, readBucket)
+			if c.Trimmed = isDeletion(err); err != nil && !c.Trimmed {
+				return fmt.Errorf("cursor %q on stream %q: %w", c.Name, c.Stream, err)
 			}
 		}
-		c.Lag, c.Estimated = c.Lag+size.Rows, c.Estimated || size.Estimated
-		from, more = end, p.More
 	}
-	if q.Local != nil {
-		c.Lag += q.Local(c.Stream, from)
-	}
-	return nil
+	return err
 }
 
-// Count counts rows up to the first error.
-func Count[R any](rows iter.Seq2[R, error]) (n int64, complete bool) {
-	for _, err := range rows {
-		if err != nil {
-			return n, false
-		}
-		n++
+func (q *CursorQuery) measure(ctx context.Context, cursors []CursorStatus) error {
+	var all Backlogs
+	for _, c := range cursors {
+		all.Add(c.Stream, Place{Next: c.Next})
 	}
-	return n, true
+	if q.Tails != nil {
+		if err := q.Tails(ctx, all.List); err != nil {
+			return err
+		}
+	}
+	err := q.Measurement.Measure(ctx, all.List)
+	for i := range cursors {
+		c := &cursors[i]
+		lag := all.ByStream[c.Stream].Lags[Place{Next: c.Next}]
+		c.Lag, c.LagSeconds, c.Estimated = lag.Records, lag.Seconds, lag.Estimated
+	}
+	return err
 }

@@ -28,6 +28,7 @@ type Manager struct {
 	epochs atomic.Pointer[[]catalog.Topology] // cached for their shard counts, which never change
 	chunks listCache[refID, segment.Chunk]
 	runs   listCache[chunkID, seqRun]
+	lag    lagCache
 }
 
 // New returns a Manager. Rules and expiry work with a nil reader.

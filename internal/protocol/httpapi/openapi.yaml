@@ -524,6 +524,22 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/done"}
         default: {$ref: "#/components/responses/problem"}
+  /v1/lag:
+    get:
+      operationId: showLag
+      x-scope: view
+      x-kind: filtered
+      summary: Show the total lag of groups and cursors, and its history
+      parameters:
+        - {name: group, in: query, description: Only this group., schema: {type: string}}
+        - {name: topic, in: query, description: Only groups in this topic., schema: {type: string}}
+      responses:
+        "200":
+          description: The totals of what the token may view.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/LagSummary"}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/groups:
     get:
       operationId: listGroups
@@ -531,6 +547,9 @@ paths:
       x-kind: filtered
       summary: List the offsets of Kafka consumer groups with their lag
       parameters:
+        - {name: group, in: query, description: Only this group., schema: {type: string}}
+        - {name: topic, in: query, description: Only groups in this topic., schema: {type: string}}
+        - {name: estimate, in: query, description: Download objects to count records only for groups that have stalled. Use it for polling., schema: {type: boolean}}
         - name: stream
           in: query
           description: The stream of one partition. Defaults to all.
@@ -1301,9 +1320,29 @@ components:
         name: {type: string}
         next: {$ref: "#/components/schemas/Position"}
         lag: {type: integer, description: Live rows from next on. Only the stream's owner counts rows not uploaded yet.}
+        lag_seconds: {type: number, description: Since the oldest unread record arrived. Missing if unknown.}
         estimated: {type: boolean}
         trimmed: {type: boolean, description: Unacknowledged rows were deleted. Reset the cursor.}
         updated: {type: string, format: date-time}
+    LagTotal:
+      type: object
+      required: [records, seconds]
+      additionalProperties: false
+      properties:
+        time: {type: string, format: date-time, description: Only in a history.}
+        records: {type: integer}
+        seconds: {type: number, description: Since the oldest unread record arrived.}
+        unknown: {type: integer, description: Partitions or streams that could not be measured and are not included.}
+        estimated: {type: boolean}
+    LagSummary:
+      type: object
+      required: [total, groups, cursors, history]
+      additionalProperties: false
+      properties:
+        total: {$ref: "#/components/schemas/LagTotal"}
+        groups: {$ref: "#/components/schemas/LagTotal"}
+        cursors: {$ref: "#/components/schemas/LagTotal"}
+        history: {type: array, description: The known totals of the last 30 minutes in order., items: {$ref: "#/components/schemas/LagTotal"}}
     CursorPage:
       type: object
       required: [cursors]
@@ -1349,8 +1388,12 @@ components:
                   properties:
                     partition: {type: integer}
                     stream: {type: string}
-                    offset: {type: integer, description: The committed offset.}
-                    lag: {type: integer, description: Records from the offset on. Missing if the partition's end cannot be read.}
+                    offset: {type: integer, description: The committed offset. -1 before the first commit.}
+                    lag: {type: integer, description: Live records from the offset on. Missing if the partition's end cannot be read.}
+                    lag_seconds: {type: number, description: Since the oldest unread record arrived. Missing if unknown.}
+                    end: {type: integer, description: The next offset that consumers will see.}
+                    estimated: {type: boolean}
+              total: {$ref: "#/components/schemas/LagTotal"}
               updated: {type: string, format: date-time}
         next: {type: string}
     CursorAck:

@@ -275,8 +275,8 @@ func TestAckPassesTrailingAbortedRows(t *testing.T) {
 		s.begin("id", partition).write("x").abort()
 		s.settle()
 		s.want(s.PullCursor(ctx, id, broker.Range{Limit: 9}, 0), "a b")
-		ack(2, "5")
-		ack(3, "2")
+		ack(2, "2") // b and c
+		ack(3, "1")
 		open.commit()
 		s.want(s.PullCursor(ctx, id, broker.Range{Limit: 1}, 0), "c")
 		ack(6, "0")

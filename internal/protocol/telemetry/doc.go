@@ -23,8 +23,8 @@
 // hook of traces is nil unless there is somewhere to send them. A scrape asks the bucket
 // for nothing, and the catalog at most one cheap verb every fifteen seconds. An endpoint
 // that is away costs its queue, which is bounded, and two log lines. A label never holds
-// a stream, a key, a consumer or an id: what is unbounded stays in logs and traces.
-// Shards and epochs are labels; the topology bounds them.
+// a stream, a key or an id: what is unbounded stays in logs and traces.
+// Shards and epochs are labels; the topology bounds them. Package lag bounds the consumers.
 //
 // What this package does not do: logs (slog is passed in), decide anything.
 package telemetry

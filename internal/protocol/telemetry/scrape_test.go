@@ -16,8 +16,10 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/protocol/kafka"
 	"github.com/strandline/strandline/internal/protocol/otlp"
+	"github.com/strandline/strandline/internal/service/lag"
 	"github.com/strandline/strandline/internal/service/objcache"
 	"github.com/strandline/strandline/internal/service/objcache/instance"
 	"github.com/strandline/strandline/internal/state/mirrortable"
@@ -154,6 +156,12 @@ func everything(t *testing.T, now time.Time) Sources {
 		{Chain: segment.Chain{Epoch: 1, Shard: 4}, AbsorbedEnd: 2, Rewritten: 2, Condemned: 2, Trimmed: 2, Closed: true},
 	}
 	return Sources{
+		Lag: func() *lag.Metrics {
+			return &lag.Metrics{Series: []lag.Series{
+				{Consumer: lag.Consumer{Kind: lag.Group, Name: "g", Source: "t"}, LagTotal: streamops.LagTotal{Records: 7, Seconds: 8}},
+				{Consumer: lag.Consumer{Kind: lag.Group, Name: "unknown", Source: "t"}, LagTotal: streamops.LagTotal{Unknown: 2}},
+			}}
+		},
 		Stale: func() error { return nil }, Mirror: mirrorAt{now: now},
 		Ready: func() error { return nil }, Writer: func() Shards { return shards{status} }, Disk: &Disk{Dir: t.TempDir(), MinFree: 6, QuarantineMax: 8},
 		Auditor: func() auditor.Summary { return sum }, Chains: func(context.Context) ([]catalog.ChainRow, error) { return rows, nil },

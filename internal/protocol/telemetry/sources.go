@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/protocol/kafka"
 	"github.com/strandline/strandline/internal/protocol/otlp"
+	"github.com/strandline/strandline/internal/service/lag"
 	"github.com/strandline/strandline/internal/service/objcache/instance"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
@@ -31,6 +32,8 @@ type Sources struct {
 	OTLP func() otlp.Counts
 	// Kafka is the listener's counters.
 	Kafka func() kafka.Stats
+	// Lag is the latest sample, or nil.
+	Lag func() *lag.Metrics
 	// RewritingHeld is why the auditor rewrites nothing for want of room; "": it does.
 	RewritingHeld func() string
 	// Auditor is its summary so far.

@@ -33,6 +33,9 @@ func TestValues(t *testing.T) {
 		t.Errorf("the caller went away: %s", got)
 	}
 	got := scrape(t, p)
+	if len(got["strandline_lag_records"].Metric)+len(got["strandline_lag_seconds"].Metric) != 2 {
+		t.Error("an unknown lag has a value")
+	}
 	chain := []string{"epoch=1", "shard=2"}
 	for _, c := range []struct {
 		name   string
@@ -46,6 +49,9 @@ func TestValues(t *testing.T) {
 		{"strandline_mirror_bytes", chain, 23},
 		{"strandline_mirror_oldest_age_seconds", nil, 45},
 		{"strandline_kafka_transaction_oldest_age_seconds", nil, 60},
+		{"strandline_lag_records", []string{"name=g"}, 7},
+		{"strandline_lag_seconds", []string{"name=g"}, 8},
+		{"strandline_lag_unknown_streams", []string{"name=unknown"}, 2},
 		{"strandline_wal_sync_seconds", chain, 3},
 		{"strandline_wal_checkpoint_segment", chain, 6},
 		{"strandline_shard_state", append([]string{"state=lease-lost"}, chain...), 1},

@@ -31,31 +31,7 @@ func (s *Session) Cursors(ctx context.Context, q streamops.CursorQuery) (_ []str
 	if err := segment.CheckStream(q.Stream); err != nil && q.Stream != "" {
 		return nil, "", err
 	}
-	if !q.CatalogOnly {
-		q.Local = func(stream string, from segment.Pos) int64 { return s.countLocal(ctx, stream, from) }
-	}
-	return s.streams.Cursors(ctx, q)
-}
-
-// countLocal counts a stream's rows on this writer's disk from a position on, as far as it can read them.
-func (b *Broker) countLocal(ctx context.Context, stream string, from segment.Pos) int64 {
-	log := b.StreamLog(stream)
-	if !log.Exists() {
-		return b.countMirrored(ctx, stream, from)
-	}
-	first, next, err := log.Span(ctx)
-	if from = later(from, log.pos(first)); err != nil || from.Epoch != log.chain.Epoch || from.Seq >= next {
-		return 0
-	}
-	n, _ := streamops.Count(log.epoch.diskRows(ctx, stream, from.Seq, next-1))
-	return n
-}
-
-func (b *Broker) countMirrored(ctx context.Context, stream string, from segment.Pos) (n int64) {
-	if b.Mirrors(ctx) {
-		n, _ = streamops.Count(b.reader.RowsWithin(ctx, stream, from, coldload.Bounds{}))
-	}
-	return n
+	return s.CursorLags(ctx, q)
 }
 
 // preferOwner refers a request to the stream's owner, which has rows that are not uploaded yet.

@@ -73,3 +73,26 @@ func (s *Snapshot) Subscriptions() (topics map[string]bool, known bool) {
 	}
 	return topics, known
 }
+
+// Coverage returns the partitions that the members are assigned, by topic. Nil means all of them.
+func (s *Snapshot) Coverage() map[string]map[int32]bool {
+	topics := map[string]map[int32]bool{}
+	if s.Plan != nil {
+		for _, name := range s.Plan.Names {
+			topics[name] = nil
+		}
+		return topics
+	}
+	for i := 0; s.ProtocolType == ConsumerType && i < len(s.Members); i++ {
+		assigned, _ := decodeAssignment(s.Members[i].Assignment) // an assignor's own data does not matter here
+		for name, indexes := range assigned {
+			for _, index := range indexes {
+				if topics[name] == nil {
+					topics[name] = map[int32]bool{}
+				}
+				topics[name][index] = true
+			}
+		}
+	}
+	return topics
+}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/internal/service/access"
@@ -158,7 +159,7 @@ func (groupTokens) Authorize(token, _ string) (r access.Rights, _ error) {
 func (w *groupWorld) start() *testCoordinator {
 	c := &testCoordinator{w: w, writer: &termWriter{}, calls: &countedCatalog{Catalog: journal.New(w.Catalog, w.Classes).Catalog()}}
 	c.writer.term.Store(uint32(w.Term))
-	b := broker.Parts{Catalog: c.calls}.New(broker.RoleWriter, broker.Options{Tokens: groupTokens{}})
+	b := broker.Parts{Catalog: c.calls, Streams: streamops.New(c.calls, w.Classes, nil)}.New(broker.RoleWriter, broker.Options{Tokens: groupTokens{}})
 	b.Serve(c.writer, catalog.Topology{Epoch: w.Chain.Epoch, Shards: 1})
 	b.PrefixCache().Set(topic.DefaultPrefix)
 	c.Session = coordinatorOf(b).as(broker.Caller{})
@@ -381,8 +382,12 @@ func TestLagOmitsTheGapOfALoss(t *testing.T) {
 		wantLag(5, 0)
 		wantLag(7, 0)
 		w.Write("topics/t/0", localtier.AckShared, 3, 10)
+		wantLag(7, 3) // it had read two of the lost rows
 		wantLag(2, 6)
 		wantLag(5+topic.LossGap+1, 2)
+		x.Audit() // the gap is now inside one ref
+		wantLag(7, 3)
+		wantLag(2, 6)
 	})
 }
 
@@ -547,11 +552,11 @@ func TestGroupLagsAreFilteredBeforePaging(t *testing.T) {
 			page, next, err := c.as(broker.Caller{Token: "team"}).GroupLags(w.ctx, q)
 			w.want(err, nil)
 			p := page[0].Partitions[0]
-			if got, q.After = append(got, fmt.Sprintln(page[0].Group, p.Stream, p.Offset, *p.Lag)), next; next == "" {
+			if got, q.After = append(got, fmt.Sprintln(page[0].Group, p.Stream, p.Offset, *p.End, *p.Lag)), next; next == "" {
 				break
 			}
 		}
-		if want := []string{"g topics/t/1 2 5\n", "g2 topics/t/1 2 5\n"}; !slices.Equal(got, want) {
+		if want := []string{"g topics/t/1 2 7 0\n", "g2 topics/t/1 2 7 0\n"}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 		if page, _, err := c.GroupLags(w.ctx, LagQuery{Stream: "topics/u/0"}); err != nil || len(page) != 4 || page[0].Topic != "u" {

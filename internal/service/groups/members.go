@@ -82,6 +82,7 @@ func (c *Coordinator) writeMembers(ctx context.Context, g *loadedGroup, s *group
 	if g.head.Members = len(s.Members); len(s.Members) == 0 {
 		g.head.EmptySince = time.Now()
 	}
+	g.noteAssigned(s)
 	return c.writeGroup(ctx, g, g.putMembers(*s))
 }
 

@@ -252,7 +252,11 @@ func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []t
 				changed[p.Topic] = stored[p.Topic]
 			}
 		}
-		return s.writeJournaled(ctx, g, &t, changed, pending...)
+		forget, err := s.forgetAssigned(ctx, g, deleted)
+		if err != nil {
+			return err
+		}
+		return s.writeJournaled(ctx, g, &t, changed, append(pending, forget...)...)
 	}
 	err = journal.BatchUnderLock(ctx, func(ctx context.Context) error { return retryRaces(func() error { return remove(ctx) }) })
 	if len(changed) > 0 {

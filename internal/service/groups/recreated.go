@@ -27,6 +27,11 @@ type usedTopic struct {
 	ID string `json:"id"`
 	// Recreated means that the group has also used an earlier topic of this name.
 	Recreated bool `json:"recreated,omitempty"`
+	// Assigned means that members have had its partitions, except for Omitted, which is sorted.
+	Assigned bool    `json:"assigned,omitempty"`
+	Omitted  []int32 `json:"omitted,omitempty"`
+
+	partitions int32 // as of the last noteTopics
 }
 
 // noteTopics records the IDs of some topics. The turn is held.
@@ -46,6 +51,10 @@ func (g *loadedGroup) noteTopics(names []string, live map[string]topics.Definiti
 				if g.used[name] = (usedTopic{ID: live[name].ID, Recreated: known}); known {
 					m.Evict(now, name)
 				}
+			}
+			if used, known := g.used[name]; known {
+				used.partitions = live[name].Partitions
+				g.used[name] = used
 			}
 		}
 		return nil

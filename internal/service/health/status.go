@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/volumes"
 	"github.com/strandline/strandline/internal/state/cleaned"
@@ -45,6 +46,8 @@ type Status struct {
 	Dead catalog.DeadTotals `json:"dead"`
 	// Cleaning covers the partitions of compacted topics in which an auditor has seen rows.
 	Cleaning cleaned.Totals `json:"cleaning,omitzero"`
+	// Lag is the latest sample of all groups and cursors, without its series, or nil.
+	Lag *streamops.LagSample `json:"lag,omitempty"`
 	// MinAck is the level to which writers raise every append.
 	MinAck minack.Level `json:"min_ack,omitempty"`
 	// Mirror is nil unless mirroring is on, or a rebuild has kept its keys.
@@ -162,6 +165,11 @@ func Read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*S
 	}
 	if out.Cleaning, err = cleaned.Sum(ctx, catalog.StateOf(n.Catalog), st.Now); err != nil {
 		return nil, err
+	}
+	if samples, _, err := streamops.ReadLagHistory(ctx, catalog.StateOf(n.Catalog)); err != nil {
+		return nil, err
+	} else if last := len(samples) - 1; last >= 0 {
+		out.Lag = &streamops.LagSample{Time: samples[last].Time, Total: samples[last].Total}
 	}
 	out.Dead = catalog.SumDead(dead, st.Now)
 	out.Untaken = UntakenOf(tops, rows, st.Now)

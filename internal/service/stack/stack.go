@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/lag"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/service/transactions"
 )
@@ -18,13 +19,15 @@ type Stack struct {
 	Topics       *topics.Service
 	Groups       *groups.Coordinator
 	Transactions *transactions.Coordinator
+	// Lag takes samples only in a server, which runs it separately.
+	Lag *lag.Monitor
 }
 
 // New builds the services on a broker. It starts nothing.
 func New(b *broker.Broker) *Stack {
 	t := topics.New(b)
 	g := groups.New(b, t)
-	return &Stack{b, t, g, transactions.New(b, t, g)}
+	return &Stack{b, t, g, transactions.New(b, t, g), lag.New(b, g)}
 }
 
 // Run does a writer's background work until ctx ends, and returns nil.
