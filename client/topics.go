@@ -18,6 +18,8 @@ type Topic struct {
 	Deleting bool `json:"deleting,omitempty"`
 	// Details describes the partitions in order. Only DescribeTopic sets it.
 	Details []TopicPartition `json:"details,omitempty"`
+	// Defaults are the values of the configs that are not set. Only DescribeTopic sets it.
+	Defaults map[string]string `json:"defaults,omitzero"`
 }
 
 // TopicPartition is where a partition is stored, and its offsets.
@@ -32,6 +34,11 @@ type TopicPartition struct {
 	// In a compacted topic, no key occurs twice before the offset Cleaned. Both are zero before the first cleaning.
 	Cleaned   int64     `json:"cleaned,omitempty"`
 	CleanedAt time.Time `json:"cleaned_at,omitzero"`
+	// Records are those from Start to End, including any that were aborted or removed by compaction.
+	Records int64 `json:"records,omitempty"`
+	// Bytes is the size of the uploaded records before compression. Unpublished means that a writer may have more.
+	Bytes       int64 `json:"bytes,omitempty"`
+	Unpublished bool  `json:"unpublished,omitempty"`
 }
 
 // TopicOptions configure a new topic. Zero values select the server's defaults.

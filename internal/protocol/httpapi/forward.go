@@ -23,7 +23,7 @@ const readPatience = 20 * time.Second
 
 // ownerBound reports whether a route concerns one shard, and so belongs at its owner.
 func ownerBound(r Route) bool {
-	return strings.HasPrefix(r.Pattern, streamPattern) || strings.HasPrefix(r.Pattern, shardPattern)
+	return strings.HasPrefix(r.Pattern, streamPattern) || strings.HasPrefix(r.Pattern, shardPattern) || r.Pattern == groupPattern
 }
 
 // target is the chain that a request concerns. For an invalid request it is the zero Chain, which
@@ -31,6 +31,9 @@ func ownerBound(r Route) bool {
 func target(session *broker.Session, r *http.Request) segment.Chain {
 	if stream := r.PathValue("stream"); stream != "" && broker.CheckReadable(stream) == nil {
 		return session.ChainOf(stream)
+	}
+	if r.URL.Path == groupPattern {
+		return session.ChainOf(r.URL.Query().Get("name"))
 	}
 	if ref, err := shardOf(r); err == nil {
 		return session.Chain(ref)

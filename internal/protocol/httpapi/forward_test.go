@@ -83,7 +83,7 @@ func (p *peer) serve() {
 	}
 	p.served = serverOf(setup{
 		Writer: p.writer, Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Streams: streamops.New(s.cat, s.classes, s.reader),
-		Epoch: 1, Shards: 2, Remote: p.remote, Hold: p.hold, Tokens: p.tokens, Events: s.cat,
+		Classes: s.classes, Epoch: 1, Shards: 2, Remote: p.remote, Hold: p.hold, Tokens: p.tokens, Events: s.cat,
 	})
 	p.routes.Store(new(p.served.handler()))
 }

@@ -331,6 +331,15 @@ paths:
       x-scope: view
       x-kind: named
       summary: Describe a topic and its partitions
+      parameters:
+        - name: first
+          in: query
+          description: The first partition to describe.
+          schema: {type: integer, minimum: 0, default: 0}
+        - name: limit
+          in: query
+          description: Maximum number of partitions.
+          schema: {type: integer, minimum: 1, maximum: 10000, default: 10000}
       responses:
         "200":
           description: The topic, with details.
@@ -485,6 +494,97 @@ paths:
           headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/CursorPage"}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/groups/list:
+    get:
+      operationId: listAllGroups
+      x-scope: view
+      x-kind: filtered
+      summary: List the Kafka consumer groups with their state
+      parameters:
+        - name: after
+          in: query
+          description: The next field of the previous page.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum number of groups.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      responses:
+        "200":
+          description: The groups, by name.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/GroupList"}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/group:
+    get:
+      operationId: describeGroup
+      x-scope: view
+      x-kind: named
+      summary: Describe a Kafka consumer group and its members
+      parameters:
+        - name: name
+          in: query
+          required: true
+          description: The group's name.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The group.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Group"}}
+        default: {$ref: "#/components/responses/problem"}
+    post:
+      operationId: resetGroup
+      x-scope: admin
+      x-kind: named
+      summary: Move the offsets of a group that has no members
+      description: Changes all selected offsets or none. The error group-active means that the group has members.
+      parameters:
+        - name: name
+          in: query
+          required: true
+          description: The group's name.
+          schema: {type: string}
+        - name: to
+          in: query
+          required: true
+          description: One of earliest, latest, an offset or an RFC 3339 time. A place outside a partition selects its start or end.
+          schema: {type: string}
+        - name: topics
+          in: query
+          description: Items like orders or orders:0,1, separated by spaces. Defaults to all of the group's topics.
+          schema: {type: string}
+        - name: create
+          in: query
+          description: Create the group if it does not exist.
+          schema: {type: boolean}
+        - name: dry_run
+          in: query
+          description: Change no offset.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: The old and new offsets.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/OffsetChange"}}}
+        default: {$ref: "#/components/responses/problem"}
+    delete:
+      operationId: deleteGroup
+      x-scope: admin
+      x-kind: named
+      summary: Permanently delete a group that has no members, and its offsets
+      parameters:
+        - name: name
+          in: query
+          required: true
+          description: The group's name.
+          schema: {type: string}
+      responses:
+        "200": {$ref: "#/components/responses/done"}
         default: {$ref: "#/components/responses/problem"}
   /v1/transactions:
     get:
@@ -1280,6 +1380,7 @@ components:
         partitions: {type: integer}
         configs: {type: object, additionalProperties: {type: string}}
         deleting: {type: boolean}
+        defaults: {type: object, additionalProperties: {type: string}, description: The configs that are not set.}
         details:
           description: The partitions, in order.
           type: array
@@ -1295,6 +1396,50 @@ components:
               end: {type: integer, format: int64, description: The offset after the last record that consumers can see.}
               cleaned: {type: integer, format: int64, description: "In a compacted topic, the offset before which no key occurs twice."}
               cleaned_at: {type: string, format: date-time, description: When the partition was last cleaned.}
+              records: {type: integer, format: int64, description: "From start to end, including those that were aborted or removed by compaction."}
+              bytes: {type: integer, format: int64, description: The size of the uploaded records before compression.}
+              unpublished: {type: boolean, description: A writer may have records that are not uploaded yet.}
+    Group:
+      type: object
+      required: [group, state, protocol, members]
+      additionalProperties: false
+      properties:
+        group: {type: string}
+        state: {type: string, description: "As in Kafka, such as Empty or Stable."}
+        protocol: {type: string, enum: [classic, consumer]}
+        type: {type: string, description: "The protocol type, such as consumer or connect."}
+        members: {type: integer}
+        coordinator: {type: string, description: Its Kafka address. A list omits this and the following fields.}
+        assignor: {type: string}
+        generation: {type: integer}
+        member_details:
+          type: array
+          items:
+            type: object
+            required: [id, client, host, partitions]
+            additionalProperties: false
+            properties:
+              id: {type: string}
+              instance: {type: string}
+              client: {type: string}
+              host: {type: string}
+              partitions: {type: object, additionalProperties: {type: array, items: {type: integer}}}
+    GroupList:
+      type: object
+      required: [groups]
+      additionalProperties: false
+      properties:
+        groups: {type: array, items: {$ref: "#/components/schemas/Group"}}
+        next: {type: string}
+    OffsetChange:
+      type: object
+      required: [topic, partition, old, new]
+      additionalProperties: false
+      properties:
+        topic: {type: string}
+        partition: {type: integer}
+        old: {type: integer, format: int64, description: "The committed offset, or -1 if there was none."}
+        new: {type: integer, format: int64}
     RetentionRule:
       type: object
       required: [prefix]
@@ -1480,6 +1625,7 @@ components:
             - fenced
             - forbidden
             - forked
+            - group-active
             - halted
             - idempotency-key-reused
             - internal
@@ -1488,6 +1634,7 @@ components:
             - lease-lost
             - lost
             - no-such-consumer
+            - no-such-group
             - no-such-method
             - no-such-route
             - no-such-rule

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/localtier"
@@ -88,6 +89,11 @@ var kinds = []struct {
 	{topics.ErrTopicName, http.StatusBadRequest, "invalid-name"},
 	{topics.ErrPartitions, http.StatusBadRequest, "invalid-request"},
 	{topics.ErrTopicConfig, http.StatusBadRequest, "invalid-request"},
+	{groups.ErrNoGroup, http.StatusNotFound, "no-such-group"},
+	{groups.ErrGroupNotEmpty, http.StatusConflict, "group-active"},
+	{groups.ErrGroupName, http.StatusBadRequest, "invalid-name"},
+	{groups.ErrCommitSize, http.StatusRequestEntityTooLarge, "too-large"},
+	{groups.ErrTooManyGroups, http.StatusServiceUnavailable, "busy"},
 	{segment.ErrName, http.StatusBadRequest, "invalid-name"},
 	{broker.ErrInvalid, http.StatusBadRequest, "invalid-request"},
 	{localtier.ErrInvalid, http.StatusBadRequest, "invalid-request"},

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 const topicPattern = "/v1/topics/{topic}"
@@ -41,22 +42,39 @@ func (s *server) listTopics(w http.ResponseWriter, r *http.Request) ([]sdk.Topic
 }
 
 func (s *server) describeTopic(w http.ResponseWriter, r *http.Request) (sdk.Topic, error) {
-	session := s.Stack.Topics.For(s.session(w, r))
+	q, session := r.URL.Query(), s.Stack.Topics.For(s.session(w, r))
+	first, err := strconv.ParseUint(cmp.Or(q.Get("first"), "0"), 10, 31)
+	if err != nil {
+		return sdk.Topic{}, fmt.Errorf("%w: first=%.64q: use a partition's number", broker.ErrInvalid, q.Get("first"))
+	}
+	limit, err := limitOf(q.Get("limit"), topics.MaxPartitions, topics.MaxPartitions)
+	if err != nil {
+		return sdk.Topic{}, err
+	}
 	t, err := session.Topic(r.Context(), r.PathValue("topic"))
 	if err != nil {
 		return sdk.Topic{}, err
 	}
 	out := topicOut(t)
-	partitions, err := session.Partitions(r.Context(), t.Name)
+	out.Defaults = map[string]string{}
+	for _, c := range t.Configs {
+		if c.Default {
+			out.Defaults[c.Name] = c.Value
+		}
+	}
+	partitions, err := session.Partitions(r.Context(), t.Name, int(first), limit)
 	for _, p := range partitions {
 		details := sdk.TopicPartition{Stream: p.Stream, Shard: uint32(p.Shard), Start: p.Start, End: p.End, Cleaned: p.Cleaned, CleanedAt: p.CleanedAt}
+		details.Records, details.Bytes, details.Unpublished = p.Records, p.Bytes, p.Unpublished
 		if p.Leader.ID != topics.NoLeader {
-			details.Leader = net.JoinHostPort(p.Leader.Host, strconv.Itoa(int(p.Leader.Port)))
+			details.Leader = addressOf(p.Leader)
 		}
 		out.Details = append(out.Details, details)
 	}
 	return out, err
 }
+
+func addressOf(e topic.Endpoint) string { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) }
 
 // partitionsOf returns -1 if the parameter is missing.
 func partitionsOf(q url.Values) (int32, error) {
@@ -80,10 +98,7 @@ func (s *server) createTopic(w http.ResponseWriter, r *http.Request) (_ sdk.Topi
 		if err != nil {
 			return sdk.Topic{}, fmt.Errorf("%w: retention=%.64q: %w", broker.ErrInvalid, q.Get("retention"), err)
 		}
-		t.Configs["retention.ms"] = strconv.FormatInt(age.Milliseconds(), 10)
-		if age == streamops.Forever {
-			t.Configs["retention.ms"] = "-1"
-		}
+		t.Configs["retention.ms"] = topics.RetentionMillis(age)
 	}
 	if q.Has("max_message_bytes") {
 		t.Configs["max.message.bytes"] = q.Get("max_message_bytes")

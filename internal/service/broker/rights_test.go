@@ -81,6 +81,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"OwnShards":      {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.OwnShards()) }},
 		"Explain":        {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Explain(ctx, Question{})) }},
 
+		"PublishShards":    {TakesPrefix, access.Admin, func(s *Session) error { return s.PublishShards(ctx, nil) }},
 		"AbortTransaction": {SpansStreams, access.Admin, func(s *Session) error { return s.AbortTransaction(ctx, "id", 1) }},
 		"OpenTransactions": {SpansStreams, access.View, func(s *Session) error {
 			_, _, err := s.OpenTransactions(ctx, "")

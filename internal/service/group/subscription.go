@@ -96,3 +96,20 @@ func (s *Snapshot) Coverage() map[string]map[int32]bool {
 	}
 	return topics
 }
+
+// PartitionsOf returns a member's partitions by topic. It is empty if the assignment is opaque.
+func (s *Snapshot) PartitionsOf(m *Member) map[string][]int32 {
+	byName := map[string][]int32{}
+	if s.Plan != nil {
+		for _, t := range m.Held().ByTopic() {
+			byName[s.Plan.Names[t.Topic]] = t.Indexes
+		}
+	} else if _, ok := topicList(m.Assignment, true); ok && s.ProtocolType == ConsumerType {
+		byName, _ = decodeAssignment(m.Assignment) // the assignor's own data does not matter here
+	}
+	maps.DeleteFunc(byName, func(_ string, indexes []int32) bool { return len(indexes) == 0 })
+	for _, indexes := range byName {
+		slices.Sort(indexes)
+	}
+	return byName
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -317,9 +318,16 @@ func (c *Coordinator) tickGroup(ctx context.Context, g *loadedGroup) (unsaved bo
 // sweepGroups deletes this coordinator's expired groups. It also loads those that were stored with
 // members, so that members that never return time out.
 func (c *Coordinator) sweepGroups(ctx context.Context) error {
+	idle := slices.DeleteFunc(c.all(), func(g *loadedGroup) bool { return !g.is((*group.Group).Idle) })
 	heads, now, err := c.groupHeads(ctx)
 	if err != nil {
 		return err
+	}
+	for _, g := range idle {
+		_, stored := slices.BinarySearchFunc(heads, g.name, func(h groupHead, name string) int { return strings.Compare(h.name, name) })
+		if !stored { // another process has deleted it
+			c.unload(g)
+		}
 	}
 	if own := time.Now(); own.Before(now) { // one clock that is ahead deletes nothing
 		now = own

@@ -27,7 +27,7 @@ var (
 	ErrGroupSubscribed = errors.New("the group's members consume the topic; stop them first")
 	ErrOffsetMetadata  = errors.New("an offset's metadata is longer than 4096 characters")
 	ErrGroupUnreadable = errors.New("a group's offsets are unreadable")
-	ErrCommitSize      = errors.New("the group's offsets do not fit the catalog; commit less metadata")
+	ErrCommitSize      = errors.New("the group's offsets do not fit the catalog; commit fewer topics at once, or less metadata")
 	ErrCommitVersion   = errors.New("a member of the consumer protocol needs OffsetCommit 9 or later")
 	ErrTopicForbidden  = errors.New("the subscription has a topic that the token cannot read")
 )
@@ -217,6 +217,10 @@ func (s *Session) DescribeGroup(ctx context.Context, name string) (out group.Sna
 	if err != nil {
 		return out, err
 	}
+	return s.describe(ctx, r, name)
+}
+
+func (s *Session) describe(ctx context.Context, r access.Rights, name string) (out group.Snapshot, err error) {
 	out, loaded := s.loadedSnapshot(name)
 	if !loaded {
 		var h groupHead
@@ -251,12 +255,33 @@ type ListedGroup struct {
 	Name, ProtocolType string
 	State              group.State
 	Classic            bool // false under the consumer protocol
+	Members            int
+}
+
+// listed also returns the members, if the group is loaded.
+func (c *Coordinator) listed(h *groupHead) (ListedGroup, group.Snapshot) {
+	members, loaded := c.loadedSnapshot(h.name)
+	if loaded {
+		return ListedGroup{h.name, members.ProtocolType, members.State, members.Plan == nil, len(members.Members)}, members
+	}
+	stored := ListedGroup{h.name, h.ProtocolType, group.Empty, h.AssignmentEpoch == 0, h.Members}
+	if h.EmptySince.IsZero() {
+		stored.State = group.Stable
+	}
+	return stored, members
 }
 
 // ListGroups returns the groups that this process coordinates. Clients query every broker. A token
 // that is limited to some streams sees the groups that have an offset in them, or consume only them.
-func (s *Session) ListGroups(ctx context.Context) (out []ListedGroup, _ error) {
+func (s *Session) ListGroups(ctx context.Context) ([]ListedGroup, error) {
+	return s.listGroups(ctx, func(name string) bool { return s.broker.StreamLog(name).Exists() })
+}
+
+func (s *Session) listGroups(ctx context.Context, wanted func(name string) bool) (out []ListedGroup, _ error) {
 	r, err := s.caller.Rights(access.View)
+	if err == nil && r.Streams != nil {
+		_, err = s.broker.TopicPrefix(ctx) // for VisibleTo
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -269,15 +294,15 @@ func (s *Session) ListGroups(ctx context.Context) (out []ListedGroup, _ error) {
 		return nil, err
 	}
 	for _, h := range heads {
-		if !r.Cursors.Has(h.name) || !s.broker.StreamLog(h.name).Exists() {
+		if !r.Cursors.Has(h.name) || !wanted(h.name) {
 			continue
 		}
-		listed := ListedGroup{h.name, h.ProtocolType, group.Empty, h.AssignmentEpoch == 0}
-		members, loaded := s.loadedSnapshot(h.name)
-		if loaded {
-			listed.ProtocolType, listed.State, listed.Classic = members.ProtocolType, members.State, members.Plan == nil
-		} else if h.EmptySince.IsZero() {
-			listed.State = group.Stable
+		listed, members := s.listed(&h)
+		if r.Streams != nil && !committed[h.name] && len(members.Members) < listed.Members {
+			stored, err := s.readMembers(ctx, &h)
+			if members = stored.Snapshot; err != nil {
+				return nil, err
+			}
 		}
 		if r.Streams == nil || committed[h.name] || len(members.Members) > 0 && !s.hidesMembers(r, members, "") {
 			out = append(out, listed)
@@ -300,6 +325,10 @@ func (c *Coordinator) groupsWithOffsets(ctx context.Context, r access.Rights) (m
 // DeleteGroup permanently deletes an empty group and its offsets. A limited token must cover every
 // partition in which the group has one.
 func (s *Session) DeleteGroup(ctx context.Context, name string) error {
+	return s.deleteGroup(ctx, name, s.openGroup)
+}
+
+func (s *Session) deleteGroup(ctx context.Context, name string, open func(context.Context, string, bool) (*loadedGroup, error)) error {
 	r, err := s.checkGroup(access.Admin, name)
 	if err != nil {
 		return err
@@ -307,7 +336,7 @@ func (s *Session) DeleteGroup(ctx context.Context, name string) error {
 	resume := func(ctx context.Context) error {
 		return journal.Resume(ctx, s.broker.State(), func(key string) bool { return key == groupKey(groupHeadsPrefix, name) })
 	}
-	g, err := s.openGroup(ctx, name, false)
+	g, err := open(ctx, name, false)
 	if errors.Is(err, ErrNoGroup) { // after a failed attempt, a client takes this for success
 		return cmp.Or(resume(ctx), err)
 	}

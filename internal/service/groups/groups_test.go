@@ -523,7 +523,7 @@ func TestEmptyGroupsExpire(t *testing.T) {
 		c.writer.term.Store(0)
 		next := w.takeOver() // no member returns, so only the sweep loads the groups
 		time.Sleep(3*groupSweepEvery + time.Minute)
-		if listed, err := next.ListGroups(w.ctx); err != nil || len(listed) != 1 || listed[0] != (ListedGroup{"g", group.ConsumerType, group.Empty, true}) {
+		if listed, err := next.ListGroups(w.ctx); err != nil || len(listed) != 1 || listed[0] != (ListedGroup{"g", group.ConsumerType, group.Empty, true, 0}) {
 			t.Fatalf("%+v, %v", listed, err)
 		}
 		for _, step := range []struct {
@@ -629,7 +629,7 @@ func TestGroupOperationsCheckTheName(t *testing.T) {
 	ctx := t.Context()
 	for _, name := range sitetest.OwnMethods[*Session, *Coordinator]() {
 		// See TestListingsNeedTheViewScope for the listings.
-		if _, ok := groupOperations(ctx, "")[name]; !ok && name != "ListGroups" && name != "GroupLags" {
+		if _, ok := groupOperations(ctx, "")[name]; !ok && name != "ListGroups" && name != "AllGroups" && name != "GroupLags" {
 			t.Errorf("add Session.%s to groupOperations", name)
 		}
 	}
@@ -656,6 +656,12 @@ func groupOperations(ctx context.Context, name string) map[string]groupOperation
 		"FindCoordinator": {access.View, func(s *Session) error { return sitetest.ErrOf(s.FindCoordinator(ctx, name)) }},
 		"DescribeGroup":   {access.View, func(s *Session) error { return sitetest.ErrOf(s.DescribeGroup(ctx, name)) }},
 		"AllOffsets":      {access.View, func(s *Session) error { return sitetest.ErrOf(s.AllOffsets(ctx, name)) }},
+		"DropGroup":       {access.Admin, func(s *Session) error { return s.DropGroup(ctx, name) }},
+		"ResetOffsets":    {access.Admin, func(s *Session) error { return sitetest.ErrOf(s.ResetOffsets(ctx, name, Reset{})) }},
+		"InspectGroup": {access.View, func(s *Session) error {
+			_, _, err := s.InspectGroup(ctx, name)
+			return err
+		}},
 		"FetchOffsets": {access.View, func(s *Session) error {
 			_, _, err := s.FetchOffsets(ctx, name, nil)
 			return err
@@ -680,7 +686,7 @@ func TestListingsNeedTheViewScope(t *testing.T) {
 	t.Parallel()
 	s := coordinatorOf(broker.Parts{}.New(broker.RoleWriter, broker.Options{Tokens: sitetest.TeamToken("append read admin")})).as(broker.Caller{})
 	_, _, lagErr := s.GroupLags(t.Context(), LagQuery{})
-	for name, err := range map[string]error{"GroupLags": lagErr, "ListGroups": sitetest.ErrOf(s.ListGroups(t.Context()))} {
+	for name, err := range map[string]error{"GroupLags": lagErr, "AllGroups": sitetest.ErrOf(s.AllGroups(t.Context())), "ListGroups": sitetest.ErrOf(s.ListGroups(t.Context()))} {
 		if !errors.Is(err, access.ErrForbidden) || errors.Is(err, access.ErrLimited) {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -219,3 +219,11 @@ func (r Definition) describe(name, streams string, rules catalog.PrefixRules) To
 	}
 	return t
 }
+
+// RetentionMillis returns an age as the value of retention.ms.
+func RetentionMillis(age time.Duration) string {
+	if age == streamops.Forever {
+		return "-1"
+	}
+	return strconv.FormatInt(age.Milliseconds(), 10)
+}

@@ -168,7 +168,7 @@ func TestRetentionBySize(t *testing.T) {
 		startsAt := func(want int64) {
 			t.Helper()
 			time.Sleep(2 * sizePoll)
-			if got := sitetest.Must(x.command().Partitions(ctx, "orders"))(t)[0]; got.Start != want || got.End != 12 {
+			if got := sitetest.Must(x.command().Partitions(ctx, "orders", 0, 1))(t)[0]; got.Start != want || got.End != 12 {
 				t.Fatalf("got %+v, want the start %d", got, want)
 			}
 		}

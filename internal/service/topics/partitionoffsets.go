@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -79,13 +79,18 @@ type PartitionStatus struct {
 	Shard      segment.Shard
 	Leader     topic.Endpoint // its ID is NoLeader if there is none
 	Start, End int64
+	// Records is how many offsets in between were used, even by records that were compacted or aborted.
+	Records int64
+	// Bytes is as in PartitionSize. Unpublished means that it may lack acknowledged records.
+	Bytes       int64
+	Unpublished bool
 	// No key occurs twice before the offset Cleaned, as of CleanedAt. Both are zero before the first cleaning.
 	Cleaned   int64
 	CleanedAt time.Time
 }
 
-// Partitions describes each partition of a topic, on any process.
-func (s *Session) Partitions(ctx context.Context, name string) ([]PartitionStatus, error) {
+// Partitions describes up to limit partitions of a topic from first on, on any process.
+func (s *Session) Partitions(ctx context.Context, name string, first, limit int) ([]PartitionStatus, error) {
 	prefix, err := s.authorizeTopic(ctx, name, access.View)
 	if err != nil {
 		return nil, err
@@ -98,26 +103,68 @@ func (s *Session) Partitions(ctx context.Context, name string) ([]PartitionStatu
 	if err != nil {
 		return nil, err
 	}
-	out := make([]PartitionStatus, rec.Partitions)
-	var g errgroup.Group
-	g.SetLimit(describeAtOnce)
-	for i := range rec.Partitions {
-		g.Go(func() (err error) {
-			v := partitionView{stream: prefix.Stream(name, i)}
-			if v.end, err = s.PartitionEnd(ctx, prefix, v.stream); err != nil {
-				return err
-			}
-			v.StreamView = s.caller.View(v.stream, v.end.Last)
-			first, err := v.first(ctx)
-			if Unreadable(err) {
-				first.offset, err = -1, nil
-			}
-			leader, _ := s.LeaderOf(ctx, s.caller.ChainOf(v.stream))
-			out[i] = PartitionStatus{v.stream, s.caller.ChainOf(v.stream).Shard, leader, first.offset, v.end.Next, progress[i].Offset, progress[i].At}
-			return err
-		})
+	var streams []string
+	for i := first; i < int(rec.Partitions) && len(streams) < limit; i++ {
+		streams = append(streams, prefix.Stream(name, int32(i)))
 	}
-	return out, g.Wait()
+	all, err := s.findEnds(ctx, prefix, streams)
+	if err == nil {
+		err = s.findStarts(ctx, all)
+	}
+	if err != nil {
+		return nil, err
+	}
+	out := make([]PartitionStatus, len(all))
+	if err := eachExtent(all, func(i int, e *extent) (err error) {
+		chain, done := s.caller.ChainOf(e.stream), progress[first+i]
+		leader, _ := s.LeaderOf(ctx, chain)
+		out[i] = PartitionStatus{Stream: e.stream, Shard: chain.Shard, Leader: leader, Start: e.start, End: e.end.Next, Cleaned: done.Offset, CleanedAt: done.At}
+		if e.start >= 0 {
+			out[i].Records, err = topic.Lag(ctx, s.broker.State(), name, e.start, e.end)
+		}
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	return out, s.addSizes(ctx, prefix.Streams(name), out)
+}
+
+func (s *Session) addSizes(ctx context.Context, prefix string, partitions []PartitionStatus) error {
+	listed := map[string]*broker.Stream{}
+	unasked, err := s.caller.Streams(ctx, broker.StreamQuery{Prefix: prefix, Live: true}, func(st *broker.Stream) error {
+		listed[st.Name] = st
+		return nil
+	})
+	var incomplete []broker.Origin
+	if err == nil && !s.caller.Forwards() {
+		incomplete, err = s.caller.Incomplete(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	for _, o := range incomplete {
+		unasked = append(unasked, o.Chain.Shard)
+	}
+	for page := range slices.Chunk(partitions, sizePage) {
+		var stored []catalog.Stream
+		for i, p := range page {
+			st := cmp.Or(listed[p.Stream], &broker.Stream{})
+			page[i].Unpublished = st.Unpublished != (segment.Pos{}) || slices.Contains(unasked, p.Shard)
+			if st.Last != (segment.Pos{}) {
+				stored = append(stored, st.Stream)
+			}
+		}
+		runs, err := s.storedRuns(ctx, stored)
+		if err != nil {
+			return err
+		}
+		for i := range page {
+			for _, run := range runs[page[i].Stream] {
+				page[i].Bytes += run.bytes
+			}
+		}
+	}
+	return nil
 }
 
 func (s *Service) cleaningProgress(ctx context.Context, rec Definition) ([]cleaned.Progress, error) {

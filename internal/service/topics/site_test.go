@@ -131,7 +131,7 @@ func (w *topicWriter) wantUnpublished(start, end, next int64) {
 			t.Fatalf("offset at %d: %d, %v; want %d", timestamp, got, err, want)
 		}
 	}
-	if got := sitetest.Must(w.x.command().Partitions(t.Context(), "orders"))(t)[0]; got.Start != start || got.End != end {
+	if got := sitetest.Must(w.x.command().Partitions(t.Context(), "orders", 0, 1))(t)[0]; got.Start != start || got.End != end {
 		t.Fatalf("a command sees %+v, want [%d, %d)", got, start, end)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/txn"
 )
@@ -40,6 +41,16 @@ func TestLaterOffsetWins(t *testing.T) {
 		}
 		w.Must(errors.Join(c.send(p, offsetAt(0, 3)), c.send(q, offsetAt(0, 2)), c.commit(q), c.commit(p)))
 		c.wantOffsets("[2]", 0)
+	})
+}
+
+func TestResetWinsOverPendingOffsets(t *testing.T) {
+	inWorld(t, func(w *world, c *writer) {
+		p := c.init("a")
+		w.Must(c.send(p, offsetAt(0, 9)))
+		_, err := c.group().ResetOffsets(w.T.Context(), "g", groups.Reset{Topics: map[string][]int32{"t": {0}}})
+		w.Must(errors.Join(err, c.commit(p)))
+		c.wantOffsets("[0]", 0)
 	})
 }
 
