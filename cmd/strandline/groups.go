@@ -23,28 +23,35 @@ type groupOffset struct {
 	Updated time.Time `json:"updated"`
 }
 
-func listGroupOffsets(ctx context.Context, c *client.Client, stream string) (out []groupOffset, _ error) {
+type lagPage struct {
+	Groups []groups.Lag
+	Next   string
+}
+
+func readLags(read func(after string, page *lagPage) error) (all []groups.Lag, _ error) {
 	for after := ""; ; {
-		var page struct {
-			Groups []groups.Lag
-			Next   string
-		}
-		err := c.Groups(ctx, stream, after, &page)
-		if problem, ok := errors.AsType[*client.Problem](err); ok && problem.Status == http.StatusNotFound {
-			return nil, nil // an older server has no groups
-		}
-		for _, g := range page.Groups {
-			for _, p := range g.Partitions {
-				out = append(out, groupOffset{p, g.Group, true, g.Topic, g.Members, g.Updated})
-			}
-		}
-		if after = page.Next; err != nil || after == "" {
-			return out, err
+		var page lagPage
+		err := read(after, &page)
+		if all, after = append(all, page.Groups...), page.Next; err != nil || after == "" {
+			return all, err
 		}
 	}
 }
 
-const groupAdvice = "to reset or delete its offsets, stop its members and use a Kafka admin client"
+func listGroupOffsets(ctx context.Context, c *client.Client, stream string) (out []groupOffset, _ error) {
+	lags, err := readLags(func(after string, page *lagPage) error { return c.Groups(ctx, stream, after, page) })
+	if problem, ok := errors.AsType[*client.Problem](err); ok && problem.Status == http.StatusNotFound {
+		return nil, nil // an older server has no groups
+	}
+	for _, g := range lags {
+		for _, p := range g.Partitions {
+			out = append(out, groupOffset{p, g.Group, true, g.Topic, g.Members, g.Updated})
+		}
+	}
+	return out, err
+}
+
+const groupAdvice = "use strandline groups reset or strandline groups delete"
 
 // isGroup reports whether a Kafka group is known to have an offset in a stream. It only serves advice.
 func isGroup(ctx context.Context, c *client.Client, stream, name string) bool {
@@ -53,13 +60,12 @@ func isGroup(ctx context.Context, c *client.Client, stream, name string) bool {
 }
 
 func (a *app) printGroupOffsets(offsets []groupOffset) error {
-	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "OFFSET", "LAG", "UPDATED", "MEMBERS"}}
+	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "OFFSET", "LAG", "UPDATED", "MEMBERS", "OLDEST UNREAD"}}
 	for _, o := range offsets {
-		lag := "unknown"
-		if o.Lag != nil {
-			lag = countText(*o.Lag)
-		}
-		rows = append(rows, []string{o.Name, o.Topic, fmt.Sprint(o.Partition), fmt.Sprint(o.Offset), lag, o.Updated.Format(time.RFC3339), strconv.Itoa(o.Members)})
+		rows = append(rows, []string{
+			o.Name, o.Topic, fmt.Sprint(o.Partition), offsetText(o.Offset), orUnknown(o.Lag, countText),
+			o.Updated.Format(time.RFC3339), strconv.Itoa(o.Members), unreadAgeText(o.LagSeconds),
+		})
 	}
 	return table(a.out, rows)
 }

@@ -68,6 +68,12 @@ func examples() map[string][]string {
 		"topics alter":    {"strandline topics alter prices --set cleanup.policy=compact", "strandline topics alter orders --partitions 16 --reset retention.ms"},
 		"topics delete":   {"strandline topics delete orders"},
 
+		"groups":          {"strandline groups", "strandline groups describe billing"},
+		"groups list":     {"strandline groups list"},
+		"groups describe": {"strandline groups describe billing"},
+		"groups reset":    {"strandline groups reset billing --to-datetime 2h --dry-run", "strandline groups reset billing --topic orders:3 --to-offset 1042"},
+		"groups delete":   {"strandline groups delete billing"},
+
 		"transactions":          {"strandline transactions list"},
 		"transactions list":     {"strandline transactions list"},
 		"transactions describe": {"strandline transactions describe payments-1"},

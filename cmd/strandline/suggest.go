@@ -19,7 +19,7 @@ func unknownCommand(cmd *cobra.Command, word string) error {
 // It never returns a command that deletes data.
 func suggestions(cmd *cobra.Command, word string) []string {
 	synonyms := map[string]string{
-		"ls": "streams", "list": "streams", "topic": "topics",
+		"ls": "streams", "list": "streams", "topic": "topics", "group": "groups", "lag": "groups",
 		"follow": "cat --follow",
 		"read":   "cat", "get": "cat", "head": "cat --limit",
 		"write": "append", "put": "append", "produce": "append",

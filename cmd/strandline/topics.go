@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -70,12 +71,20 @@ func (a *app) topicsAlter() *cobra.Command {
 	partitions := f.Int("partitions", 0, "new number of partitions; it cannot be lowered")
 	set := f.StringArray("set", nil, "a Kafka topic config as NAME=VALUE, such as cleanup.policy=compact; can be repeated")
 	reset := f.StringArray("reset", nil, "the name of a config that returns to its default; can be repeated")
+	age := f.String("age", "", "set retention.ms to an age, such as 12h or 7d, or forever")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if a.typed(cmd, "age") {
+			d, err := streamops.ParseAge(*age)
+			if err != nil {
+				return usage("--age %q: %w", *age, err)
+			}
+			*set = append(*set, "retention.ms="+topics.RetentionMillis(d))
+		}
 		change := client.TopicChange{Partitions: *partitions, Configs: strings.Join(*set, ","), Reset: strings.Join(*reset, ",")}
 		if f.Changed("partitions") && (*partitions < 1 || *partitions > topics.MaxPartitions) {
 			return usage("--partitions %d: use 1 to %d", *partitions, topics.MaxPartitions)
 		} else if change == (client.TopicChange{}) {
-			return usage("nothing to change; use --set, --reset or --partitions")
+			return usage("nothing to change; use --set, --reset, --age or --partitions")
 		}
 		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
 			t, err := c.AlterTopic(cmd.Context(), args[0], change)
@@ -146,14 +155,15 @@ func (a *app) topicsList() *cobra.Command {
 
 func (a *app) topicsDescribe() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "describe TOPIC", Short: "Show a topic's partitions, leaders and offsets",
+		Use: "describe TOPIC", Short: "Show a topic's partitions, leaders, offsets and sizes",
 		Long: "START is a partition's first offset. END is the offset after the last record that consumers can see. " +
+			"RECORDS includes those that were aborted or removed by compaction. SIZE is what retention.bytes counts: uploaded records, before compression. " +
 			"In a compacted topic, no key occurs twice before the offset CLEANED.",
 		Args: cobra.ExactArgs(1),
 	}
 	tg := newTarget(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.withTarget(cmd.Context(), tg, node.ModeRead, func(c *client.Client) error {
+		return a.withReader(cmd.Context(), tg, node.ModeRead, direct.OfAllStreams, func(c *client.Client) error {
 			t, err := c.DescribeTopic(cmd.Context(), args[0])
 			if err != nil {
 				return err
@@ -164,6 +174,9 @@ func (a *app) topicsDescribe() *cobra.Command {
 			fmt.Fprintf(a.out, "Topic %s: %s, %s\n\n", t.Name, countOf(t.Partitions, "partition"), topicConfigs(&t))
 			if err := table(a.out, partitionRows(&t)); err != nil {
 				return err
+			}
+			if hasSizes(&t) {
+				a.printTopicTotal(&t)
 			}
 			if slices.ContainsFunc(t.Details, func(p client.TopicPartition) bool { return p.Leader == "" }) {
 				fmt.Fprintln(a.out, "\nKafka clients cannot use a partition without a leader. Its shard needs a running writer with --kafka; see strandline status.")
@@ -193,7 +206,41 @@ func partitionRows(t *client.Topic) [][]string {
 			rows[i+1] = append(rows[i+1], strconv.FormatInt(p.Cleaned, 10), at)
 		}
 	}
+	if hasSizes(t) {
+		rows[0] = append(rows[0], "RECORDS", "SIZE")
+		for i, p := range t.Details {
+			records, size := partitionSize(t, p)
+			rows[i+1] = append(rows[i+1], records, size)
+		}
+	}
 	return rows
+}
+
+// hasSizes is false for an older server, which reports no defaults either.
+func hasSizes(t *client.Topic) bool { return t.Defaults != nil }
+
+func partitionSize(t *client.Topic, p client.TopicPartition) (records, size string) {
+	if records, size = countText(p.Records), bytesText(p.Bytes); p.Unpublished {
+		size += " *"
+	}
+	if p.Start < 0 {
+		records = "unknown"
+	} else if topic.Compacts(t.Configs) && p.Records > 0 {
+		records = "at most " + records
+	}
+	return records, size
+}
+
+func (a *app) printTopicTotal(t *client.Topic) {
+	var total client.TopicPartition
+	for _, p := range t.Details {
+		total.Records, total.Bytes = total.Records+p.Records, total.Bytes+p.Bytes
+		total.Start, total.Unpublished = min(total.Start, p.Start), total.Unpublished || p.Unpublished
+	}
+	records, size := partitionSize(t, total)
+	if fmt.Fprintf(a.out, "\nTotal records: %s. Total size: %s\n", records, size); total.Unpublished {
+		fmt.Fprintln(a.out, "* A writer may have newer records. They count once they are uploaded.")
+	}
 }
 
 func (a *app) topicsDelete() *cobra.Command {

@@ -23,7 +23,7 @@ func TestTopicsCommand(t *testing.T) {
 		topics("list").wantOut(t, "TOPIC PARTITIONS RETENTION STATE orders 2 7d active")
 		cli(t, "a\nb\nc\n", "append", "topics/orders/1", "--server", up.url, "--ack", "shared").want(t, exitOK)
 		described := topics("describe orders")
-		if described.want(t, exitOK, "topics/orders/1", "1048588, leader.replication.throttled.replicas=0:1,1:1, segment.ms=5\n"); !strings.HasSuffix(strings.Join(strings.Fields(described.out), " "), " 0 3") {
+		if described.want(t, exitOK, "topics/orders/1", "Total records: 3.", "1048588, leader.replication.throttled.replicas=0:1,1:1, segment.ms=5\n"); !strings.Contains(strings.Join(strings.Fields(described.out), " "), " 0 3 3 ") {
 			t.Errorf("partition 1 should have the offsets 0 to 2:\n%s", described.out)
 		}
 		topics("alter orders").want(t, exitUsage, "--set")

@@ -81,7 +81,7 @@ func (c *Coordinator) topicsOf(ctx context.Context, h *groupHead) (map[string][]
 	live, err := c.liveTopics(ctx, slices.Sorted(maps.Keys(stored.Topics)))
 	all := map[string][]int32{}
 	for name, used := range stored.Topics {
-		if live[name].ID == used.ID && !live[name].Deleting {
+		if used.Assigned && live[name].ID == used.ID && !live[name].Deleting {
 			all[name] = nil
 		}
 	}
