@@ -61,6 +61,16 @@ func (o overrides) number(name string, fallback int64) int64 {
 	return fallback
 }
 
+// notIn returns the configs that other lacks or sets to another value.
+func (o overrides) notIn(other overrides) (names []string) {
+	for name, value := range o {
+		if theirs, set := other[name]; !set || theirs != value {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 func (o overrides) apply(changes []ConfigChange) error {
 	for _, c := range changes {
 		if advice := o.change(c); advice != "" {

@@ -89,6 +89,25 @@ func TestConfigsReadBackAsSet(t *testing.T) {
 	})
 }
 
+func TestEventsNameOnlyChangedConfigs(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		ctx, w := t.Context(), x.start()
+		sitetest.Must(w.CreateTopic(ctx, NewTopic{Name: "orders", Partitions: 1, Configs: map[string]string{retentionConfig: "1000"}}))(t)
+		for _, age := range []*string{new("1000"), new("2000"), new("2000"), nil, nil} {
+			x.Must(w.AlterTopic(ctx, "orders", map[string]*string{retentionConfig: age, cleanupConfig: nil}, false))
+		}
+		var got []string
+		for _, e := range sitetest.Must(x.Cat.AuditRows(ctx, 0, 100))(t) {
+			if e.Kind == "topic-change" {
+				got = append(got, e.Detail)
+			}
+		}
+		if want := slices.Repeat([]string{"configs [retention.ms] changed without a token"}, 2); !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
 func TestConfigsWithAnEffectWaitForOlderProcesses(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		x.start().create("orders", 1)

@@ -59,6 +59,7 @@ type topicEdit struct {
 	id      string    // of the new topic
 	streams string
 	result  *Result
+	changed []string // the configs that any attempt gave another value
 }
 
 // CreateTopic creates a topic, which every writer can use at once. Rows that were appended to its
@@ -134,7 +135,9 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 	for _, e := range allowed {
 		if kind, detail := e.event(); !e.DryRun && e.result.rec.exists() { // it was part of a transaction
 			e.result.Err = cmp.Or(e.result.Err, journalErr)
-			outcomes = append(outcomes, broker.Outcome{Kind: kind, Subject: e.Name, Detail: detail, Err: e.result.Err})
+			if e.create != nil || len(e.changed) > 0 { // MirrorMaker repeats every topic's configs periodically
+				outcomes = append(outcomes, broker.Outcome{Kind: kind, Subject: e.Name, Detail: detail, Err: e.result.Err})
+			}
 		} else if !e.DryRun && errors.Is(e.result.Err, ErrTopicExists) { // after a failed attempt, a client takes this for success
 			e.result.Err = cmp.Or(journalErr, e.result.Err)
 		}
@@ -172,7 +175,7 @@ func (e *topicEdit) event() (kind, detail string) {
 	case e.Replace:
 		return "topic-change", fmt.Sprintf("all configs replaced with %v", e.names())
 	}
-	return "topic-change", fmt.Sprintf("configs %v changed", e.names())
+	return "topic-change", fmt.Sprintf("configs %v changed", slices.Compact(slices.Sorted(slices.Values(e.changed))))
 }
 
 // apply changes rec, and returns the change of its retention rule, if any.
@@ -192,7 +195,7 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 		refusal = checkPartitions(rec.Partitions)
 	}
 	o := rec.overrides(rules[e.streams])
-	before := o.age()
+	before := maps.Clone(o)
 	if e.Replace {
 		clear(o)
 	}
@@ -205,8 +208,9 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 		}
 	}
 	rec.setOverrides(o)
+	e.changed = slices.Concat(e.changed, o.notIn(before), before.notIn(o))
 	// An unchanged rule is written too, because its journal entry may have failed the last time.
-	if age := o.age(); age != before || age != 0 && (o.keepsAll() || slices.Contains(e.names(), retentionConfig)) {
+	if age := o.age(); age != before.age() || age != 0 && (o.keepsAll() || slices.Contains(e.names(), retentionConfig)) {
 		rule = &streamops.RuleChange{Prefix: e.streams, Age: age, Remove: age == 0}
 	}
 	return rule, nil
