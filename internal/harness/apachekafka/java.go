@@ -55,6 +55,9 @@ func DownloadJars(pom []byte, scratch string) (dir string, _ error) {
 	return dir, err
 }
 
+// JarDirectory returns the directory of the downloaded jars.
+func (j Java) JarDirectory() string { return filepath.Dir(j.jars) }
+
 // QuickStart returns the options of a JVM that starts quickly, at the cost of peak speed.
 func QuickStart() []string {
 	return []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xms256m", "-Xmx1g"}

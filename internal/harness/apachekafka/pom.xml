@@ -1,4 +1,4 @@
-<!-- Apache Kafka's broker, client, tools, Streams and Connect, for the tests. -->
+<!-- Apache Kafka's broker, client, tools, Streams, Connect and MirrorMaker, for the tests. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>strandline</groupId>
@@ -12,6 +12,7 @@
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>${kafka.version}</version></dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>${kafka.version}</version></dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>connect-file</artifactId><version>${kafka.version}</version></dependency>
+    <dependency><groupId>org.apache.kafka</groupId><artifactId>connect-mirror</artifactId><version>${kafka.version}</version></dependency>
     <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>1.7.36</version></dependency>
   </dependencies>
 </project>
