@@ -112,7 +112,7 @@ func (a *app) printCursors(cursors []client.Cursor) error {
 	if a.json {
 		return a.printJSON(cursors)
 	}
-	rows := [][]string{{"STREAM", "CURSOR", "NEXT", "LAG", "UPDATED", "STATE", "OLDEST UNREAD"}}
+	rows := [][]string{{"STREAM", "CURSOR", "NEXT", "LAG", "UPDATED", "STATE", "TIME LAG"}}
 	for _, c := range cursors {
 		lag, state := countText(c.Lag), "ok"
 		if c.Estimated {

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// memoAge is how long an unused entry is kept, at least.
-	memoAge = 15 * time.Minute
+	// memoAge is how long an unused entry is kept at least, or fullMemoAge if others need its place.
+	memoAge, fullMemoAge = 15 * time.Minute, 2 * time.Minute
 	// maxMemoWeight is about 25 MiB of runs, and maxRefRuns is one ref's share.
 	maxMemoWeight, maxRefRuns = 1 << 18, 1 << 16
 	// fewRuns are always worth caching.
@@ -76,7 +76,7 @@ type memoEntry[V any] struct {
 func (m *memo[K, V]) get(key K) (value V, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if time.Since(m.swept) > memoAge {
+	if age := time.Since(m.swept); age > memoAge || age > fullMemoAge && m.weight >= maxMemoWeight {
 		for k, e := range m.entries {
 			if !e.used {
 				m.weight -= e.weight

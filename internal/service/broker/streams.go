@@ -150,10 +150,14 @@ func (b *Broker) describer(q StreamQuery, cursors access.Prefixes) func(context.
 		return func(context.Context, *Stream) error { return nil }
 	}
 	describer := b.streams.NewDescriber()
+	var lags *streamops.Measurement
 	return func(ctx context.Context, st *Stream) error {
 		details, err := describer.Describe(ctx, &st.Stream)
+		if err == nil && q.Cursors && lags == nil {
+			lags, err = b.NewMeasurement(ctx, streamops.ReadNever)
+		}
 		if st.Details = &details; err == nil && q.Cursors {
-			st.Cursors, _, err = b.streams.Cursors(ctx, streamops.CursorQuery{Stream: st.Name, NameFilter: cursors.Has, Limit: listedCursors, CatalogOnly: true})
+			st.Cursors, _, err = b.streams.Cursors(ctx, streamops.CursorQuery{Stream: st.Name, NameFilter: cursors.Has, Limit: listedCursors, Measurement: lags})
 		}
 		return err
 	}
