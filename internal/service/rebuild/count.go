@@ -27,18 +27,27 @@ func (r *run) checkCounts(c *chain) (decided bool) {
 			continue
 		}
 		c.unverified = true
-		if !slices.ContainsFunc(c.holes, func(h hole) bool { return h.first <= in.first && in.next <= h.next }) {
-			in.first, decided = max(in.first, intact), decided && intact == 1
+		lostFrom := in.next // deletions do not explain a slot that is missing
+		for _, h := range c.holes {
+			if in.next <= h.next {
+				lostFrom = min(lostFrom, h.first)
+			}
+		}
+		if in.first < lostFrom {
+			in.first, decided = max(in.first, min(intact, lostFrom)), decided && intact == 1
 		}
 		counted := in
 		if intact == 1 && len(unknown) == 1 {
 			counted = whole // no piece can cross it
 		}
 		rows, _ := c.count(counted)
-		if intact <= counted.first {
-			rows -= c.countedOutside(counted)
+		if min(intact, lostFrom) <= counted.first {
+			rows -= min(rows, c.countedOutside(counted))
 		}
 		r.reportShortfall(c, in, found.gaps(in), counted.size()-min(rows, counted.size()))
+		if lost := (interval{max(lostFrom, in.first), in.next}); counted != whole && c.crossesIntoDeletedSlots(lost) {
+			r.reportUncountable(c, lost)
+		}
 	}
 	return decided && len(c.lost) > 0 || !c.unverified
 }
@@ -91,6 +100,30 @@ func (c *chain) countedOutside(in interval) (rows uint64) {
 		}
 	}
 	return rows
+}
+
+// crossesIntoDeletedSlots reports whether a piece has an unknown number of its rows outside the interval.
+func (c *chain) crossesIntoDeletedSlots(in interval) bool {
+	known := slices.Concat(c.inSlots, intervals{in}).merged()
+	return slices.ContainsFunc(c.tracks, func(t *track) bool {
+		return slices.ContainsFunc(t.within(in), func(p *piece) bool {
+			return p.object != nil && len(known.gaps(interval{p.First, p.Last + 1})) > 0
+		})
+	})
+}
+
+// reportUncountable reports the seqs of missing slots that compacted objects may or may not hold.
+func (r *run) reportUncountable(c *chain, in interval) {
+	open := slices.Concat(c.lost, c.accounted()).merged().gaps(in)
+	if len(open) == 0 {
+		return
+	}
+	in = interval{open[0].first, open[len(open)-1].next}
+	c.lost, c.suspects = append(c.lost, in), append(c.suspects, suspect{interval: in})
+	r.missing(c, Missing{
+		First: in.first, Last: in.next - 1, Possible: true,
+		Reason: "a slot is missing, and nothing shows that all its rows were compacted",
+	})
 }
 
 // reportShortfall reports that an interval lacks at least so many rows. No piece spans its gaps.

@@ -86,7 +86,7 @@ func (r *run) traceHistory(c *chain) {
 	}
 	c.row.Trimmed = id + 1
 	if open.to != 0 {
-		first := c.seqAfter(id)
+		first := r.seqAfter(c, id)
 		c.closeHole(&open, first)
 		c.start = link{next: first}
 	}
@@ -159,8 +159,8 @@ func (r *run) describeHole(ctx context.Context, c *chain, h *hole) error {
 	return nil
 }
 
-// seqAfter estimates the first seq after a deleted slot.
-func (c *chain) seqAfter(id segment.ID) segment.Seq {
+// seqAfter estimates the first seq after a slot that is deleted or due for deletion.
+func (r *run) seqAfter(c *chain, id segment.ID) segment.Seq {
 	switch s, ok := c.oldSlots[id]; {
 	case id == 0:
 		return 1
@@ -169,7 +169,16 @@ func (c *chain) seqAfter(id segment.ID) segment.Seq {
 	case c.known.AbsorbedEnd == id+1:
 		return min(c.known.NextSeq, c.start.next)
 	}
-	return min(max(c.highestSeq, c.known.WatermarkSeq)+1, c.start.next)
+	// Compacted rows are only an upper bound, because they may come from later slots.
+	most := min(max(c.highestSeq, c.known.WatermarkSeq)+1, c.start.next)
+	if o := c.slots[id]; o != nil && o.slot != nil {
+		return min(o.slot.Next, most)
+	}
+	c.described = c.described.merged()
+	if unknown := c.described.gaps(interval{c.known.WatermarkSeq + 1, most}); r.journaled && len(unknown) > 0 {
+		return unknown[len(unknown)-1].first
+	}
+	return most
 }
 
 func (o *object) slotRow() catalog.SlotRow {

@@ -262,3 +262,39 @@ func TestLostSlotDirectlyAfterThoseDueForDeletion(t *testing.T) {
 		s.checkStream("a")
 	})
 }
+
+// Compacted rows of later slots say nothing about where a lost slot began.
+func TestLostSlotBetweenCompactedOnes(t *testing.T) {
+	for name, lose := range map[string]func(*site){
+		"alone":               func(s *site) { s.delete(segment.SlotKey(firstChain, 2)) },
+		"without its summary": func(s *site) { s.loseSlot(firstChain, 2) },
+		"with the one before": func(s *site) { s.loseSlot(firstChain, 2); s.delete(segment.SlotKey(firstChain, 1)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				s.compact() // the first checkpoint, which must not list these rows
+				s.slot("a")
+				s.slot("big")
+				s.slot("a", "a")
+				s.compact()
+				s.slot("big")
+				s.trim("a", 2)
+				s.stop()
+				row := must(s.Catalog.Chain(s.ctx, firstChain))
+				s.put(segment.HeadKey(firstChain), must(segment.EncodeHead(&segment.Head{
+					Epoch: 1, Term: row.Term, AbsorbedEnd: row.AbsorbedEnd, NextSeq: row.NextSeq, LastUUID: row.LastUUID,
+					Trimmed: 1, Condemned: 2,
+				})))
+				s.delete(s.keys(segment.ObjPrefix)...)
+				lose(s)
+				for range 2 {
+					if r := s.rebuild(); !r.Incomplete() {
+						s.Errorf("the loss was not reported: %+v", r)
+					}
+					s.expectLost("big")
+					s.checkStream("a")
+				}
+			})
+		})
+	}
+}
