@@ -10,6 +10,9 @@ const (
 	minCheckpointPages = 1024
 	// resizeEvery commits, the log's limit is compared with the catalog's size.
 	resizeEvery = 16
+	// emptyCacheEvery commits, the writer's page cache is emptied. Many small commits would otherwise
+	// fill it with pages that are never read again.
+	emptyCacheEvery = 2048
 )
 
 // sizeLog keeps the log no longer than the catalog. A commit that overwrites the log syncs no

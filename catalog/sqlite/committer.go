@@ -81,6 +81,9 @@ func (w *committer) run() {
 		if commits++; commits%resizeEvery == 0 {
 			_ = w.sizeLog(context.Background()) // the previous limit stays
 		}
+		if commits%emptyCacheEvery == 0 {
+			_ = w.c.pragma(context.Background(), "shrink_memory") // the pages stay cached
+		}
 	}
 }
 
