@@ -42,7 +42,7 @@ func (a *app) resetPlace(cmd *cobra.Command, p resetPlaces) (string, error) {
 func (a *app) groupsReset() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reset GROUP", Short: "Move the offsets of a group that has no members",
-		Long: "Changes all selected offsets or none, and prints the old and new ones. Unlike kafka-consumer-groups, it needs no --execute. " +
+		Long: "Changes all selected offsets or none, and prints the old and new ones. Unlike kafka-consumer-groups, it applies them by default. " +
 			"A time or offset outside a partition selects its start or end.",
 		Args: cobra.ExactArgs(1),
 	}
