@@ -3,6 +3,7 @@ package groups
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -106,20 +107,21 @@ func TestResetRefusals(t *testing.T) {
 
 // interrupting runs f before the nth catalog call of a reset by another process, for every n.
 func interrupting(t *testing.T, f func(*sitetest.Site, *realWriter), check func(x *sitetest.Site, w *realWriter, err error)) {
-	for n, left := 1, 0; left <= 0 && !t.Failed(); n++ {
+	var left atomic.Int64
+	for n := int64(1); left.Load() <= 0 && !t.Failed(); n++ {
 		sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
 			w := startWriter(x)
 			w.create("t")
 			w.Write("topics/t/0", localtier.AckShared, 20, 10)
 			x.Must(w.commit(outsider, "t", 3))
 			op := operator(x, func() {
-				if left--; left == 0 {
+				if left.Add(-1) == 0 {
 					f(x, &w)
 				}
 			})
-			left = n
+			left.Store(n)
 			_, err := op.ResetOffsets(t.Context(), "g", Reset{To: topics.Seek{Offset: 15}, Topics: map[string][]int32{"t": {0}}})
-			if left <= 0 {
+			if left.Load() <= 0 {
 				check(x, &w, err)
 			}
 		})
