@@ -20,6 +20,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/service/volumes"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -178,7 +179,17 @@ func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []loca
 		}
 		out = append(out, one)
 	}
-	return errors.Join(a.printSalvaged(out, f.dryRun), errors.Join(errs...))
+	if err := errors.Join(a.printSalvaged(out, f.dryRun), errors.Join(errs...)); err != nil || f.dryRun {
+		return err
+	}
+	dir := t.Dir
+	if len(list) > 0 {
+		dir = filepath.Join(list[0].Dir, "..", "..", "..") // it is DIR/writer/quarantine/NAME
+	}
+	if err := volumes.Salvaged(ctx, t.Catalog, top.Epoch, dir); err != nil {
+		fmt.Fprintf(a.err, "strandline: warning: the salvage is complete, but status may advise it until you run it again: %v\n", err)
+	}
+	return nil
 }
 
 func gone(dir string) bool {

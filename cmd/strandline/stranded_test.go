@@ -58,6 +58,19 @@ func TestSalvageSkipsAPurgedStream(t *testing.T) {
 	cli(t, "", "cat", "alice", "--server", d.newOwner).wantOut(t, "new secret")
 }
 
+func TestStatusForgetsTheSalvageOfARunningWriter(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a writer to count its quarantine")
+	}
+	t.Parallel()
+	d := failOver(t)
+	d.cli(t, "writer", "--dir", d.disk, "--http", "127.0.0.1:0").want(t, exitFenced)
+	startWriter(t, d.tier, d.disk, "--shards", "auto")
+	eventually(t, "the writer reports its rows", func() bool { return strings.Contains(d.cli(t, "status").out, "2 quarantined rows") })
+	d.cli(t, "salvage", "--all", "--dir", d.disk).want(t, exitOK)
+	d.cli(t, "status").wantNot(t, "strandline salvage")
+}
+
 func TestFailoverIsReportedUntilDismissed(t *testing.T) {
 	t.Parallel()
 	d := failOver(t)

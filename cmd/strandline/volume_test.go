@@ -86,11 +86,16 @@ func TestVolumeWithStrandedRowsIsKept(t *testing.T) {
 	restart() // quarantines them
 	wantVolume(t, d.tier, d.disk, volumes.Keep)
 
+	stopped := volumeOf(t, d.tier, d.disk).Stopped
 	d.cli(t, "salvage", "--all", "--dir", d.disk).want(t, exitOK, "skipped: 1 row")
+	if v := volumeOf(t, d.tier, d.disk); v.Verdict != volumes.Keep || strings.Contains(v.Reason, "strandline salvage") || !v.Stopped.Equal(stopped) {
+		t.Errorf("after the salvage of a writer that stopped at %v: %+v", stopped, v)
+	}
 	restart()
 	wantVolume(t, d.tier, d.disk, volumes.Keep)
 
 	d.cli(t, "salvage", "--all", "--include-deleted", "--dir", d.disk).want(t, exitOK)
+	wantVolume(t, d.tier, d.disk, volumes.Unknown)
 	restart()
 	wantVolume(t, d.tier, d.disk, volumes.Safe)
 

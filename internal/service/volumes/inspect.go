@@ -20,6 +20,12 @@ import (
 // skippedFile lists the rows of a quarantined directory that salvage took for deleted.
 const skippedFile = "skipped.json"
 
+// These reasons are stored, and Salvaged recognises them by their text.
+const (
+	holdsQuarantined = "It holds quarantined rows. Run with its --dir: strandline salvage --all, then start and stop a writer on it."
+	holdsSkipped     = "It holds rows that salvage skipped as deleted. Run with its --dir: strandline quarantine rm, then start and stop a writer on it."
+)
+
 var shardDirName = regexp.MustCompile(`^[0-9a-f]{8}\.[0-9a-f]{8}$`)
 
 // inspect judges a closed writer's directory by what is in it, whichever process wrote that.
@@ -35,9 +41,9 @@ func inspect(ctx context.Context, cat catalog.Catalog, dir string) (Verdict, str
 		case q.Damage != "":
 			return Keep, "It holds a damaged quarantine directory. Run with its --dir: strandline quarantine ls"
 		case !q.Salvaged:
-			return Keep, "It holds quarantined rows. Run with its --dir: strandline salvage --all, then start and stop a writer on it."
+			return Keep, holdsQuarantined
 		case hasSkippedRows(q.Dir):
-			return Keep, "It holds rows that salvage skipped as deleted. Run with its --dir: strandline quarantine rm, then start and stop a writer on it."
+			return Keep, holdsSkipped
 		}
 	}
 	if err = errors.Join(err, listErr); err != nil {

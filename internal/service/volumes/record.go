@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -28,9 +29,10 @@ const (
 
 // Record is the state record of a volume.
 type Record struct {
-	ID      string    `json:"-"`
-	Version int64     `json:"-"`
-	Updated time.Time `json:"-"` // the writer's start, or its stop if there is a verdict
+	ID      string `json:"-"`
+	Version int64  `json:"-"`
+	// Updated is the writer's start, or its stop if there is a verdict. It is stored only when another process changes the record.
+	Updated time.Time `json:"updated,omitzero"`
 
 	Address string `json:"address"`
 	Dir     string `json:"dir"`
@@ -61,7 +63,7 @@ func List(ctx context.Context, state catalog.StateStore) ([]Record, error) {
 		if json.Unmarshal(s.Value, &out[i]) != nil {
 			out[i] = Record{}
 		}
-		out[i].ID, out[i].Version, out[i].Updated = strings.TrimPrefix(s.Key, statetable.Volumes), s.Version, s.Updated
+		out[i].ID, out[i].Version, out[i].Updated = strings.TrimPrefix(s.Key, statetable.Volumes), s.Version, cmp.Or(out[i].Updated, s.Updated)
 	}
 	slices.SortStableFunc(out, func(a, b Record) int { return b.Updated.Compare(a.Updated) })
 	return out, nil
