@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/protocol/rowformat"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -26,6 +27,7 @@ type appendFlags struct {
 	keyField, ack string
 	ifLast        string
 	retryFor      time.Duration
+	formatGiven   bool
 	waitForWriter bool // --retry-for was given
 	producer      localtier.Producer
 	once          bool // the input is one append, under producer's number
@@ -42,8 +44,8 @@ func (a *app) appendCommand() *cobra.Command {
 			"appends the remaining input and exits 3.\n\n" +
 			"With --key-field or --time-field, each row must be a JSON object, and is stored whole. a.b names a nested field, " +
 			"unless the object has a key of that name.\n\n" +
-			"Standard input is not decoded. --file decodes gzip, zstd (with a window of up to 128 MiB) and UTF-16, except with --format raw. " +
-			"It refuses xz, bzip2, zip, tar, UTF-32 and doubly compressed files. " +
+			"Except with --format raw, UTF-16 and UTF-32 with a byte order mark become UTF-8, and --file decodes gzip and zstd (with a window of up to 128 MiB). " +
+			"It refuses xz, bzip2, zip, tar and doubly compressed files. " +
 			"A file can have any size, but each decoded row must be under 16 MiB.\n\n" +
 			"With --producer and --sequence, the whole input is one idempotent append: running the same command again returns the " +
 			"original result and reports that nothing new was stored. Increase the sequence by one for each append to the same shard, or use one producer name per stream.\n\n" +
@@ -59,6 +61,7 @@ func (a *app) appendCommand() *cobra.Command {
 				return usage("--file is empty; give a path, or - for standard input")
 			}
 			o.waitForWriter = cmd.Flags().Changed("retry-for")
+			o.formatGiven = cmd.Flags().Changed("format")
 			o.once = cmd.Flags().Changed("producer") || cmd.Flags().Changed("sequence")
 			if err := checkProducer(cmd, o.producer, o.keyField); o.once && err != nil {
 				return err
@@ -115,6 +118,7 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	if err != nil {
 		return err
 	}
+	in.checkIndent = !o.formatGiven && ap.decoder.Format == rowformat.Lines && o.keyField == "" && o.timeField == ""
 	if o.once {
 		ap.producer = o.producer
 	}

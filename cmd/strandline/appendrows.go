@@ -65,6 +65,7 @@ func (ap *appender) run(ctx context.Context, in *appendSource) error {
 	}()
 	for c := range chunks {
 		in.warnIfEncoded(c.head)
+		in.warnIfIndented(c.records)
 		if ap.producer.ID != "" && c.err == nil {
 			return tooMuch()
 		}

@@ -46,6 +46,9 @@ type appendSource struct {
 	bar      *progressbar.ProgressBar
 	sniff    bool // an encoding is probably a mistake
 	notedUTC bool
+
+	checkIndent bool   // indented JSON would be split into lines by mistake
+	firstLines  []byte // for that check
 }
 
 // countedInput is read by one goroutine while another draws the progress.
@@ -77,6 +80,8 @@ func (a *app) openAppendSource(path string, format rowformat.Format) (*appendSou
 	in.bar.StartWithoutRender() // or the first rate is measured from the first update
 	if path != "" && format != rowformat.Raw {
 		in.text = rowformat.DecodeFile(in.text)
+	} else if format != rowformat.Raw {
+		in.text = rowformat.DecodeText(in.text)
 	}
 	return in, nil
 }
@@ -102,6 +107,25 @@ func (in *appendSource) warnIfEncoded(head []byte) {
 		advice = fmt.Sprintf("pipe the output of %q into --file -, or use --format raw to store it as one row", command)
 	}
 	fmt.Fprintf(in.stderr, "strandline: warning: standard input looks like %s and is not decoded; %s\n", encoding, advice)
+}
+
+// warnIfIndented collects lines across chunks, because a pipe may deliver them one by one.
+func (in *appendSource) warnIfIndented(lines []rowformat.Record) {
+	if !in.checkIndent {
+		return
+	}
+	for _, line := range lines {
+		in.firstLines = append(append(in.firstLines, line.Data[:min(len(line.Data), rowformat.IndentedBytes)]...), '\n')
+		if in.checkIndent = len(in.firstLines) < rowformat.IndentedBytes; !in.checkIndent {
+			break
+		}
+	}
+	if rowformat.IsIndentedJSON(in.firstLines) {
+		in.checkIndent = false
+		_ = in.bar.Clear() // as in close
+		fmt.Fprintln(in.stderr, "strandline: warning: the input looks like indented JSON, but each line becomes a row; "+
+			"use --format json to store each value or array element whole, or --format lines to silence this warning")
+	}
 }
 
 func (in *appendSource) noteAssumedUTC(d *rowformat.Decoder) {

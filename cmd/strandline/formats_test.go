@@ -89,3 +89,21 @@ func TestInputAndOutputFormats(t *testing.T) {
 		served("row", args).want(t, exitOK, `a\x1b[2J\tb`)
 	}
 }
+
+func TestInputMistakes(t *testing.T) {
+	t.Parallel()
+	up := startUp(t, t.TempDir(), "--shards", "1")
+	served := func(stdin, args string) result {
+		return cli(t, stdin, with(strings.Fields(args), "--server", up.url)...)
+	}
+	const wide, indented = "\xfe\xff\x00a\x00\n\x00b", "[\n {}\n]\n"
+	for _, args := range []string{"append s", "append s --file -"} {
+		served(wide, args).wantNot(t, "warning")
+		served("", "tail s -n 2").wantOut(t, "a b")
+		served(indented, args).want(t, exitOK, "3 rows", "--format json")
+		served(indented, args+" --format lines").wantNot(t, "warning")
+		served("{}\n{}\n", args).wantNot(t, "warning")
+	}
+	served(wide[:5], "append binary --format raw").want(t, exitOK) // with its line feed, the request is valid UTF-16
+	served("", "cat binary --format raw").wantOut(t, wide[:5])
+}

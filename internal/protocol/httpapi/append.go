@@ -52,12 +52,19 @@ func appendOptionsOf(r *http.Request, q url.Values) (a broker.Append, err error)
 // and are durable when the answer comes, or none is acknowledged. Of one that is larger than a
 // frame and refused, the first rows may be durable: the problem says how many.
 func (s *server) append(w http.ResponseWriter, r *http.Request) {
-	res, rows, err := s.appended(w, r)
+	res, rows, warning, err := s.appended(w, r)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
 	stream := r.PathValue("stream")
+	if warning != "" {
+		reply(w, http.StatusOK, struct {
+			*Appended
+			Warning string `json:"warning"`
+		}{appendedOf(stream, res, rows), warning})
+		return
+	}
 	sendJSON(w, http.StatusOK, appendAppended(make([]byte, 0, 160+len(stream)), stream, &res, rows))
 }
 
@@ -92,33 +99,33 @@ func appendedOf(stream string, res localtier.Result, rows int) *Appended {
 	}
 }
 
-func (s *server) appended(w http.ResponseWriter, r *http.Request) (res localtier.Result, n int, err error) {
+func (s *server) appended(w http.ResponseWriter, r *http.Request) (res localtier.Result, n int, warning string, err error) {
 	stream, session, q := r.PathValue("stream"), s.session(w, r), queryOf(r)
 	if err := cmp.Or(segment.CheckStream(stream), session.CheckWriter(r.Context(), stream)); err != nil {
-		return res, 0, err
+		return res, 0, "", err
 	}
 	a, err := appendOptionsOf(r, q)
 	if err != nil {
-		return res, 0, err
+		return res, 0, "", err
 	}
 	decoder, err := decoderOf(r, q)
 	if err != nil {
-		return res, 0, err
+		return res, 0, "", err
 	}
 	body, held, done, err := s.body(r)
 	if err != nil {
-		return res, 0, err
+		return res, 0, "", err
 	}
 	// The writer keeps none of the rows' bytes after its return.
 	defer done()
 	rows, err := rowsOf(&decoder, body, held, nil)
 	noteAssumedUTC(w, decoder.AssumedUTC)
 	if err != nil {
-		return res, 0, err
+		return res, 0, "", err
 	}
 	a.Stream, a.Rows = stream, rows
 	res, err = session.Append(r.Context(), a)
-	return res, len(rows), err
+	return res, len(rows), splitWarning(&decoder, body), err
 }
 
 // queryOf returns nil, which reads as empty, for a request without a query.

@@ -131,7 +131,7 @@ func TestAppendAdviceFitsTheError(t *testing.T) {
 		query, kind, body, want string
 		suggestsJSON            bool
 	}{
-		{"", jsonType, "\xff\xfe{\x00}\x00", "UTF-16", false},
+		{"", jsonType, "[\x00{\x00}\x00]\x00", "UTF-16", false},
 		{"", jsonType, `{"a":}`, "not valid JSON", false},
 		{"time_field=t", jsonType, `{"a":1}`, `"t"`, false},
 		{"time_field=t", ndjson, `{"a":1}`, `"t"`, false},

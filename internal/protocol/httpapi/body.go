@@ -55,11 +55,14 @@ func (s *server) body(r *http.Request) (body []byte, held *room, done func(), er
 			s.unpack.buffers.Put(buf)
 		}
 	}
-	if body, err = s.unpack.read(r, held, (*buf)[:0]); err != nil {
+	if body, err = s.unpack.read(r, held, (*buf)[:0]); err == nil {
+		*buf = body
+		body, err = asUTF8(r, body, held)
+	}
+	if err != nil {
 		done()
 		return nil, nil, nil, err
 	}
-	*buf = body
 	return body, held, done, nil
 }
 

@@ -162,7 +162,7 @@ func (f *forwarding) deliver(session *broker.Session) error {
 
 // mayBeReleasedClient reports whether a request could be from the first release's client, which
 // relies on a 421 where writers advertise addresses that only clients can reach. It does not
-// identify itself, so this only ever selects the status of a request that could not be forwarded.
+// identify itself, so this only ever selects that release's behaviour.
 func mayBeReleasedClient(h http.Header) bool {
 	return strings.HasPrefix(h.Get("User-Agent"), "Go-http-client/") && h.Get(endMarkerHeader) == ""
 }

@@ -68,7 +68,7 @@ paths:
           schema: {type: string}
       requestBody:
         required: true
-        description: Without format, JSON is one row per value or array element, NDJSON is either envelopes or events without a payload field, and text is one row per line. An ambiguous body returns 400, and any other type 415.
+        description: Without format, JSON is one row per value or array element, NDJSON is either envelopes or events without a payload field, and text is one row per line. UTF-16 and UTF-32 with a byte order mark or a charset become UTF-8, except with format=raw or a bare application/octet-stream. An ambiguous body returns 400, and any other type 415.
         content:
           application/json: {schema: {}}
           application/x-ndjson: {schema: {type: string}}
@@ -1290,6 +1290,9 @@ components:
         repeated:
           description: An earlier attempt with this key, or producer and sequence, stored the rows, and this one stored nothing. They may have been deleted since.
           type: boolean
+        warning:
+          description: The rows were stored, but the body looks like indented JSON or encoded data and was split into lines. Setting format suppresses it.
+          type: string
     AppendHeader:
       description: A stream or producer may appear only once in a request.
       type: object

@@ -42,7 +42,7 @@ const (
 
 // forwardedHeaders are the request headers that an owner receives.
 var forwardedHeaders = []string{
-	"Authorization", "Accept", "Content-Type", "Content-Encoding", "Traceparent", "Tracestate",
+	"Authorization", "Accept", "Content-Type", "Content-Encoding", "Traceparent", "Tracestate", "User-Agent",
 	idempotencyHeader, lastEventHeader, endMarkerHeader, requestHeader,
 }
 

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"unicode/utf16"
-	"unicode/utf8"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
@@ -22,14 +20,14 @@ const (
 	zstded  Encoding = "zstd"
 	utf16LE Encoding = "UTF-16LE"
 	utf16BE Encoding = "UTF-16BE"
-
-	// These are recognised but not decoded.
-	xz      Encoding = "xz"
-	bzip2   Encoding = "bzip2"
-	zipped  Encoding = "zip"
-	tarred  Encoding = "tar"
 	utf32LE Encoding = "UTF-32LE"
 	utf32BE Encoding = "UTF-32BE"
+
+	// These are recognised but not decoded.
+	xz     Encoding = "xz"
+	bzip2  Encoding = "bzip2"
+	zipped Encoding = "zip"
+	tarred Encoding = "tar"
 
 	// SniffBytes is how much of the input Sniff uses. The signature of tar ends there.
 	SniffBytes     = tarMagicOffset + 8
@@ -79,8 +77,6 @@ func (e Encoding) Converter() string {
 		return "unzip -p FILE"
 	case tarred:
 		return "tar -xOf FILE"
-	case utf32LE, utf32BE:
-		return "iconv -f " + string(e) + " -t UTF-8 FILE"
 	default:
 		return ""
 	}
@@ -123,7 +119,7 @@ func isASCII16(head []byte, order binary.ByteOrder) bool {
 	return true
 }
 
-// DecodeFile removes one layer of compression, converts UTF-16 to UTF-8 and drops a leading byte
+// DecodeFile removes one layer of compression, converts UTF-16 and UTF-32 to UTF-8 and drops a leading byte
 // order mark. It streams, in bounded memory, and reads nothing before the first Read, which fails
 // if the file has any other encoding that Sniff recognises.
 func DecodeFile(r io.Reader) io.Reader { return &fileReader{Reader: r} }
@@ -167,10 +163,9 @@ func (f *fileReader) open() (err error) {
 	}
 	switch encoding := Sniff(f.peek()); encoding {
 	case "":
-	case utf16LE:
-		f.Reader = &utf16Reader{in: bufio.NewReader(f.Reader), order: binary.LittleEndian}
-	case utf16BE:
-		f.Reader = &utf16Reader{in: bufio.NewReader(f.Reader), order: binary.BigEndian}
+	case utf16LE, utf16BE, utf32LE, utf32BE:
+		f.Reader = encoding.ToUTF8(f.Reader)
+		return nil
 	default:
 		err = undecodable(encoding, f.compression)
 		f.Reader = failedReader{err}
@@ -265,52 +260,3 @@ func (g *gzipReader) afterMember() error {
 type failedReader struct{ err error }
 
 func (f failedReader) Read([]byte) (int, error) { return 0, f.err }
-
-// utf16Reader converts to UTF-8. Unlike the decoder in x/text it fails on invalid input, where
-// replacement characters would make distinct keys equal.
-type utf16Reader struct {
-	in    *bufio.Reader
-	order binary.ByteOrder
-	out   bytes.Buffer
-	err   error
-}
-
-var errUTF16 = errors.New("not valid UTF-16: a character is incomplete")
-
-func (u *utf16Reader) Read(p []byte) (int, error) {
-	for u.err == nil && u.out.Len() < len(p) && (u.out.Len() == 0 || u.in.Buffered() > 0) {
-		var r rune
-		if r, u.err = u.readRune(); u.err == nil {
-			u.out.WriteRune(r)
-		}
-	}
-	if u.out.Len() == 0 {
-		return 0, u.err
-	}
-	return u.out.Read(p)
-}
-
-func (u *utf16Reader) readRune() (rune, error) {
-	r, err := u.readUnit()
-	if err != nil || !utf16.IsSurrogate(r) {
-		return r, err
-	}
-	low, err := u.readUnit()
-	if r = utf16.DecodeRune(r, low); errors.Is(err, io.EOF) || err == nil && r == utf8.RuneError {
-		err = errUTF16
-	}
-	return r, err
-}
-
-func (u *utf16Reader) readUnit() (rune, error) {
-	b, err := u.in.Peek(2)
-	if len(b) == 1 && errors.Is(err, io.EOF) {
-		err = errUTF16
-	}
-	if err != nil {
-		return 0, err
-	}
-	r := rune(u.order.Uint16(b))
-	_, err = u.in.Discard(2)
-	return r, err
-}

@@ -147,6 +147,7 @@ func TestDecodeFile(t *testing.T) {
 	gz, zs := compressed(t, gzipped, "a\n"), compressed(t, zstded, little)
 	for input, want := range map[string]string{
 		"": "", "\xff": "\xff", utf8BOM + "a": "a", little: "é😀\n", "\xfe\xff\x00a": "a", "a\x00b\x00c\x00\n\x00": "abc\n", gz + gz: "a\na\n", zs: "é😀\n",
+		"\xff\xfe\x00\x00a\x00\x00\x00": "a", "\x00\x00\xfe\xff\x00\x00\x00a": "a", "a\x00\x00\x00\n\x00\x00\x00": "a\n",
 	} {
 		if got, err := io.ReadAll(DecodeFile(strings.NewReader(input))); err != nil || string(got) != want {
 			t.Errorf("%q: got %q, %v; want %q", input, got, err, want)
@@ -183,9 +184,6 @@ func TestDecodeFileRefusesOtherEncodings(t *testing.T) {
 		{compressed(t, gzipped, archive), "tar inside gzip"},
 		{compressed(t, gzipped, gz), "gzip inside gzip"},
 		{compressed(t, zstded, bz), "bzip2 inside zstd"},
-		{"\xff\xfe\x00\x00a\x00\x00\x00", "UTF-32LE"},
-		{"\x00\x00\xfe\xff\x00\x00\x00a", "UTF-32BE"},
-		{"a\x00\x00\x00\n\x00\x00\x00", "UTF-32LE"},
 	} {
 		got, err := io.ReadAll(DecodeFile(iotest.OneByteReader(strings.NewReader(c.input))))
 		if len(got) > 0 || !errors.Is(err, errUndecodable) || !strings.Contains(err.Error(), c.name+";") {
@@ -237,6 +235,51 @@ func FuzzUTF16(f *testing.F) {
 			t.Fatalf("%q became %q, %v", input, got, err)
 		}
 	})
+}
+
+func TestDecodeText(t *testing.T) {
+	for input, want := range map[string]string{
+		"\xff\xfe\x0a\x4e\n\x00":                     "上\n",
+		"\xfe\xff\xd8\x3d\xde\x00\x00\n":             "😀\n",
+		"\xff\xfe\x00\x00a\x00\x00\x00":              "a",
+		"\x00\x00\xfe\xff\x00\x00\x00a":              "a",
+		"\xff\xfe" + strings.Repeat("\x0a\x4e", 200): strings.Repeat("上", 200),
+		"\xff\xfe\nbinary\n":                         "\xff\xfe\nbinary\n",
+		"\xff\xfe\x01\x00a\x00":                      "\xff\xfe\x01\x00a\x00",
+	} {
+		if got, err := io.ReadAll(DecodeText(iotest.OneByteReader(strings.NewReader(input)))); err != nil || string(got) != want {
+			t.Errorf("%q: got %q, %v; want %q", input, got, err, want)
+		}
+	}
+}
+
+// A pipe and a whole body get the same treatment.
+func FuzzDecodeText(f *testing.F) {
+	for _, input := range []string{"", "a\n", "\x00\x00\xfe", "\xff\xfea\x00b", "\xff\xfe\x00\x00a\x00\x00\x00\xff\xff\xff\xff", "[\n1"} {
+		f.Add(input)
+	}
+	f.Fuzz(func(t *testing.T, input string) {
+		got, err := io.ReadAll(DecodeText(iotest.OneByteReader(strings.NewReader(input))))
+		if marked := TextEncoding([]byte(input), "") != ""; marked && !utf8.Valid(got) || !marked && (err != nil || string(got) != input) {
+			t.Fatalf("%q became %q, %v", input, got, err)
+		}
+		if IsIndentedJSON(got) && !strings.Contains(string(got), "\n") {
+			t.Fatalf("%q is one line", got)
+		}
+	})
+}
+
+func TestIsIndentedJSON(t *testing.T) {
+	for want, inputs := range map[bool][]string{
+		true:  {"{\n \"a\": 1\n}\n{\n", utf8BOM + "\r\n[\r\n\t{", "[ {\n \"a\" : 1\n} ]", "[{\"a\":1},\n{\"a\":2}]", "[\n" + strings.Repeat(" \"long\",\n", IndentedBytes)},
+		false: {"", "{\n", "{}\n{}\n", "[1]\n[2]\n", "{},\n{},\n", "[INFO] got {\n \"a\": 1\n}", "[2026-01-02] a,\nb", "[1] a,\nb", "{\n int a;\n}", "{\"cut\":1,\n{\"a\":1}\n"},
+	} {
+		for _, input := range inputs {
+			if IsIndentedJSON([]byte(input)) != want {
+				t.Errorf("%.40q: want %t", input, want)
+			}
+		}
+	}
 }
 
 // BenchmarkKeyField compares the lookup with decoding into a map.

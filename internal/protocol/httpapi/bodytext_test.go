@@ -1,0 +1,47 @@
+package httpapi
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+func TestBodyText(t *testing.T) {
+	const one, little, big, indented = "/v1/streams/s/rows", "\xff\xfea\x00\n\x00b\x00", "\xfe\xff\x00a\x00\n", "[\n 1\n]"
+	const goAgent = "User-Agent: Go-http-client/1.1"
+	event := "\xff\xfe" + strings.Join(strings.Split(`{"k":"s"}`, ""), "\x00") + "\x00"
+	for name, c := range map[string]struct{ path, kind, header, body, rows, response string }{
+		"mark":                  {one, "", "", little, "a|b", ""},
+		"mark over charset":     {one, "text/plain; charset=utf-8", goAgent, big, "a", ""},
+		"compressed":            {one, "", "Content-Encoding: zstd", string(zstd.EncodeTo(nil, []byte(little))), "a|b", ""},
+		"charset":               {one, "text/csv; charset=UTF-16le", "", little[2:], "a|b", ""},
+		"charset without order": {one, "text/plain; charset=utf-32", "", "a\x00\x00\x00b\x00\x00\x00", "ab", ""},
+		"events":                {"/v1/rows?key_field=k", jsonType, "", event, `{"k":"s"}`, ""},
+		"truncated":             {one, "", "", little + "c", "", "not valid UTF-16"},
+		"raw":                   {one + "?format=raw", "text/plain; charset=utf-16", "", little, little, ""},
+		"bytes":                 {one, bytesType, "", big, big[:5], "looks like UTF-16"},
+		"client":                {one, "text/plain", endMarkerHeader + ": true", big, big[:5], "warning"},
+		"first client":          {one, "text/plain", goAgent, big, big[:5], "warning"},
+		"other Go program":      {one, "text/plain", goAgent, little, "a|b", ""},
+		"indented":              {one, formType, "", indented, "[| 1|]", "format=json"},
+		"indented on purpose":   {one + "?format=lines", "", "", indented, "[| 1|]", ""},
+	} {
+		var got taken
+		w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, c.path, strings.NewReader(c.body))
+		r.Header.Set("Content-Type", c.kind)
+		if name, value, ok := strings.Cut(c.header, ": "); ok {
+			r.Header.Set(name, value)
+		}
+		handler(taking(&got), nil).ServeHTTP(w, r)
+		var rows []string
+		for _, row := range got.rows {
+			rows = append(rows, string(row.Payload))
+		}
+		if text := w.Body.String(); strings.Join(rows, "|") != c.rows || !strings.Contains(text, c.response) || c.response == "" && strings.Contains(text, "warning") {
+			t.Errorf("%s: stored %q: %s", name, rows, text)
+		}
+	}
+}

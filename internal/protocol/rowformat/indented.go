@@ -1,0 +1,28 @@
+package rowformat
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+)
+
+// IndentedBytes is how much of the input IsIndentedJSON uses.
+const IndentedBytes = 4 << 10
+
+// IsIndentedJSON reports whether input starts with a JSON object or array that continues past its
+// first line. The Lines format would cut it into rows that are not JSON.
+func IsIndentedJSON(head []byte) bool {
+	head = bytes.TrimSpace(trimBOM(head[:min(len(head), IndentedBytes)]))
+	if len(head) == 0 || head[0] != '{' && head[0] != '[' {
+		return false
+	}
+	first, _, more := bytes.Cut(head, []byte{'\n'})
+	first = bytes.TrimSpace(first)
+	if last := first[len(first)-1]; !more || last != '{' && last != '[' && last != ',' {
+		return false // so JSON lines cost no parsing
+	}
+	var value json.RawMessage
+	err := json.NewDecoder(bytes.NewReader(head)).Decode(&value)
+	return errors.Is(err, io.ErrUnexpectedEOF) || len(value) > len(first)
+}
