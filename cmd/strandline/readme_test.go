@@ -25,7 +25,10 @@ var (
 	markedSnippet  = regexp.MustCompile("(?ms)^<!-- test: ([a-z, -]+?)(?: after ([a-z-]+))? -->\n```sh\n(.*?)^```")
 	expectedOutput = regexp.MustCompile(`(?m)^(.*\S) +# prints: (.*)$`)
 	snippetAddress = regexp.MustCompile(`127\.0\.0\.1:\d+`)
-	snippetCatalog = regexp.MustCompile(`postgres://[^'\s]+`)
+	snippetBucket  = regexp.MustCompile(`s3://[^'\s]+`)
+	// unawaitedServer matches a client that directly follows the start of a server.
+	unawaitedServer = regexp.MustCompile(`(?m)^strandline .* &\n(?:strandline|echo|printf|curl|kcat) .*[^&\n]$`)
+	snippetCatalog  = regexp.MustCompile(`postgres://[^'\s]+`)
 )
 
 // snippetPrologue stops at the first failure and shortens the snippets' polling loops.
@@ -86,6 +89,9 @@ func docScenarios(t *testing.T) map[string]string {
 		if err != nil {
 			return err
 		}
+		if race := unawaitedServer.Find(page); race != nil {
+			return fmt.Errorf("%s: wait with strandline ready between these lines:\n%s", path, race)
+		}
 		found := markedSnippet.FindAllStringSubmatch(string(page), -1)
 		if len(found) != strings.Count(string(page), "\n<!-- test") {
 			return fmt.Errorf("%s: a test marker is malformed or not followed by an sh block", path)
@@ -112,7 +118,7 @@ func docScenarios(t *testing.T) map[string]string {
 	return scripts
 }
 
-// runScenario runs a script in an empty directory, on free ports and its own database.
+// runScenario runs a script in an empty directory, on free ports and its own database and bucket.
 func runScenario(t *testing.T, script string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -128,6 +134,9 @@ func runScenario(t *testing.T, script string) {
 	if strings.Contains(script, "kcat ") {
 		installed(t, "kcat")
 	}
+	if strings.Contains(script, "openssl ") {
+		installed(t, "openssl")
+	}
 	addresses := map[string]string{}
 	relocate := func(address string) string {
 		if addresses[address] == "" {
@@ -137,6 +146,12 @@ func runScenario(t *testing.T, script string) {
 	}
 	script = snippetAddress.ReplaceAllStringFunc(script, relocate)
 	script = snippetCatalog.ReplaceAllStringFunc(script, func(string) string { return pgserver.NewDatabase(t) })
+	var credentials []string
+	if snippetBucket.MatchString(script) {
+		s := realstore.Own(t, realstore.KindMinio, false)
+		script = snippetBucket.ReplaceAllLiteralString(script, "'minio://"+s.Endpoint+"/"+s.NewBucket(t)+"?tls=false'")
+		credentials = []string{"AWS_ACCESS_KEY_ID=" + s.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s.SecretKey}
+	}
 	script = expectedOutput.ReplaceAllStringFunc(script, func(line string) string {
 		m := expectedOutput.FindStringSubmatch(line)
 		return m[1] + " | prints '" + strings.ReplaceAll(m[2], ", ", "' '") + "'"
@@ -150,7 +165,7 @@ func runScenario(t *testing.T, script string) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-c", snippetPrologue+script+snippetEpilogue)
 	cmd.Dir = dir
-	cmd.Env = []string{"PATH=" + path, "HOME=" + dir, "STRANDLINE_CONFIG=" + config, "AWS_EC2_METADATA_DISABLED=true"}
+	cmd.Env = append([]string{"PATH=" + path, "HOME=" + dir, "STRANDLINE_CONFIG=" + config, "AWS_EC2_METADATA_DISABLED=true"}, credentials...)
 	// A failed script leaves servers running that hold its output open.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = 5 * time.Second
