@@ -103,7 +103,7 @@ func TestStreamCommandMessages(t *testing.T) {
 	served("", "trim s --before now").want(t, exitOK, "trimmed, live from 1.4")
 	served("", "trim s --before now").want(t, exitOK, "nothing was deleted")
 
-	served("", "retention set s --age 1d").want(t, exitOK, "permanently deleted", "--dry-run")
+	served("", "retention set s --age 1d").want(t, exitOK, "permanently deleted 1 day")
 	served("", "retention set s --age forever").wantNot(t, "deleted")
 	served("", "rm --prefix s* --dry-run").want(t, exitOK, "wildcard")
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/base/timetext"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
@@ -113,10 +114,15 @@ func (a *app) confirmed(ctx context.Context, question string) bool {
 	}
 }
 
-func (a *app) trimBefore(ctx context.Context, tg target, stream, text string) error {
+func (a *app) trimBefore(ctx context.Context, tg target, stream, text string, yes bool) error {
 	before, err := a.moment("--before", text)
 	if err = firstOf(err, segment.CheckStream(stream)); err != nil {
 		return err
+	}
+	if age, err := timetext.ParseDuration(strings.TrimPrefix(text, "-")); err == nil {
+		if err := a.confirmTrim(ctx, tg, yes, stream, age); err != nil {
+			return err
+		}
 	}
 	var got client.Trimmed
 	err = a.runDeletion(ctx, tg, node.ModeWrite, deletion{

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/internal/base/timetext"
@@ -24,4 +26,22 @@ func (a *app) moment(flag, text string) (time.Time, error) {
 		fmt.Fprintf(a.err, "strandline: %s %q has no time zone and is taken as UTC\n", flag, text)
 	}
 	return t, nil
+}
+
+// spell writes a duration in words, such as "1 day 12 hours".
+func spell(d time.Duration) string {
+	var words []string
+	unit := func(size time.Duration, name string) {
+		if d >= size {
+			words, d = append(words, countOf(d/size, name)), d%size
+		}
+	}
+	unit(365*24*time.Hour, "year")
+	unit(24*time.Hour, "day")
+	unit(time.Hour, "hour")
+	unit(time.Minute, "minute")
+	unit(time.Second, "second")
+	unit(time.Millisecond, "millisecond")
+	unit(time.Nanosecond, "nanosecond")
+	return cmp.Or(strings.Join(words, " "), "0 seconds")
 }

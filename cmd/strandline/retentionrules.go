@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -33,8 +34,9 @@ func (a *app) retentionSet() *cobra.Command {
 		Args: cobra.ExactArgs(1),
 	}
 	tg := newTarget(cmd.Flags())
-	text := cmd.Flags().String("age", "", "how long to keep rows after they arrive, such as 12h, 7d or 1y, or forever")
+	text := cmd.Flags().String("age", "", "how long to keep rows after they arrive, such as 30m (minutes), 12h, 7d or 1y, or forever")
 	dryRun := cmd.Flags().Bool("dry-run", false, dryRunRule)
+	yes := yesFlag(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		age, err := streamops.ParseAge(*text)
 		if err != nil {
@@ -43,18 +45,17 @@ func (a *app) retentionSet() *cobra.Command {
 		rule := client.RetentionRule{Prefix: args[0], Age: streamops.FormatAge(age)}
 		a.warnIfWildcard(rule.Prefix)
 		if *dryRun {
-			return a.previewRule(cmd.Context(), tg, rule)
+			return a.previewRule(cmd.Context(), tg, rule, age)
 		}
 		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
+			notice, err := a.confirmRule(cmd.Context(), c, *yes, rule, age)
+			if err != nil {
+				return err
+			}
 			if err := c.SetRetention(cmd.Context(), rule); err != nil {
 				return err
 			}
-			text := fmt.Sprintf("Set the retention of prefix %q to %s.", rule.Prefix, rule.Age)
-			if age != streamops.Forever {
-				text += fmt.Sprintf("\nRows that arrived more than %s ago, including existing rows, will be permanently deleted unless a longer prefix has a rule."+
-					"\nTo see how many are due, run the same command with --dry-run.", rule.Age)
-			}
-			return printResult(a, rule, text)
+			return printResult(a, rule, withNotice(fmt.Sprintf("Set the retention of prefix %q to %s.", rule.Prefix, rule.Age), notice))
 		})
 	}
 	return cmd
@@ -74,22 +75,27 @@ func (a *app) retentionRm() *cobra.Command {
 	}
 	tg := newTarget(cmd.Flags())
 	dryRun := cmd.Flags().Bool("dry-run", false, dryRunRule)
+	yes := yesFlag(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		rule := client.RetentionRule{Prefix: args[0]}
 		if *dryRun {
-			return a.previewRule(cmd.Context(), tg, rule)
+			return a.previewRule(cmd.Context(), tg, rule, 0)
 		}
 		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
+			notice, err := a.confirmRule(cmd.Context(), c, *yes, rule, 0)
+			if err != nil {
+				return err
+			}
 			if err := c.RemoveRetention(cmd.Context(), rule.Prefix); err != nil {
 				return err
 			}
-			return printResult(a, rule, fmt.Sprintf("Deleted the retention rule for prefix %q.", rule.Prefix))
+			return printResult(a, rule, withNotice(fmt.Sprintf("Deleted the retention rule for prefix %q.", rule.Prefix), notice))
 		})
 	}
 	return cmd
 }
 
-func (a *app) previewRule(ctx context.Context, tg target, rule client.RetentionRule) error {
+func (a *app) previewRule(ctx context.Context, tg target, rule client.RetentionRule, age time.Duration) error {
 	type preview struct {
 		client.RetentionRule
 		Expiring client.Expiring `json:"expiring"`
@@ -101,9 +107,13 @@ func (a *app) previewRule(ctx context.Context, tg target, rule client.RetentionR
 		}
 		what := "No rows"
 		if e.Rows > 0 {
-			what = fmt.Sprintf("About %s (%s) in %s", countOf(e.Rows, "row"), bytesText(e.Bytes), countOf(e.Streams, "stream"))
+			what = "About " + expiringText(e)
 		}
-		return printResult(a, preview{rule, e}, what+" would expire now. Nothing was changed.")
+		what += " would expire now"
+		if age > 0 && age != streamops.Forever {
+			what += ", at an age of " + spell(age)
+		}
+		return printResult(a, preview{rule, e}, what+". Nothing was changed.")
 	})
 }
 

@@ -77,6 +77,7 @@ const askServer = "use these comma-separated server URLs instead of the catalog 
 
 func (a *app) trimCommand() *cobra.Command {
 	var before string
+	var yes *bool
 	var b backendFlags
 	var at clientFlags
 	cmd := &cobra.Command{
@@ -93,7 +94,7 @@ func (a *app) trimCommand() *cobra.Command {
 			case byTime == (len(args) == 2):
 				return usage("give either POS or --before; usage: %s", cmd.UseLine())
 			case byTime:
-				return a.trimBefore(cmd.Context(), target{backend: &b, at: &at}, args[0], before)
+				return a.trimBefore(cmd.Context(), target{backend: &b, at: &at}, args[0], before, *yes)
 			}
 			if at.server != "" {
 				return a.trimAt(cmd.Context(), &at, args[0], args[1])
@@ -103,6 +104,7 @@ func (a *app) trimCommand() *cobra.Command {
 	}
 	b.register(cmd.Flags())
 	at.register(cmd.Flags(), "", askServer)
+	yes = yesFlag(cmd.Flags())
 	cmd.Flags().StringVar(&before, "before", "", "delete rows older than this: a duration such as 30d, a date, or a time")
 	return cmd
 }

@@ -54,7 +54,7 @@ func (a *app) topicsCreate() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printResult(a, t, fmt.Sprintf("Created topic %s with %s.", t.Name, countOf(t.Partitions, "partition")))
+			return printResult(a, t, withNotice(fmt.Sprintf("Created topic %s with %s.", t.Name, countOf(t.Partitions, "partition")), topicEffect(t.Configs)))
 		})
 	}
 	return cmd
@@ -70,6 +70,7 @@ func (a *app) topicsAlter() *cobra.Command {
 	tg, f := newTarget(cmd.Flags()), cmd.Flags()
 	partitions := f.Int("partitions", 0, "new number of partitions; it cannot be lowered")
 	set := f.StringArray("set", nil, "a Kafka topic config as NAME=VALUE, such as cleanup.policy=compact; can be repeated")
+	yes := yesFlag(f)
 	reset := f.StringArray("reset", nil, "the name of a config that returns to its default; can be repeated")
 	age := f.String("age", "", "set retention.ms to an age, such as 12h or 7d, or forever")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -87,11 +88,15 @@ func (a *app) topicsAlter() *cobra.Command {
 			return usage("nothing to change; use --set, --reset, --age or --partitions")
 		}
 		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
+			notice, err := a.confirmTopic(cmd.Context(), c, *yes, args[0], change)
+			if err != nil {
+				return err
+			}
 			t, err := c.AlterTopic(cmd.Context(), args[0], change)
 			if err != nil {
 				return err
 			}
-			return printResult(a, t, fmt.Sprintf("Changed topic %s: %s, %s", t.Name, countOf(t.Partitions, "partition"), topicConfigs(&t)))
+			return printResult(a, t, withNotice(fmt.Sprintf("Changed topic %s: %s, %s", t.Name, countOf(t.Partitions, "partition"), topicConfigs(&t)), notice))
 		})
 	}
 	return cmd
@@ -100,14 +105,12 @@ func (a *app) topicsAlter() *cobra.Command {
 // topicRetention words the cleanup policy, retention.ms and retention.bytes.
 func topicRetention(t *client.Topic) string {
 	var limits []string
-	if ms, err := strconv.ParseInt(t.Configs["retention.ms"], 10, 64); err == nil && 0 <= ms && ms < streamops.Forever.Milliseconds() {
-		limits = append(limits, streamops.FormatAge(time.Duration(max(ms, 1))*time.Millisecond))
+	age, size := topicLimits(t.Configs)
+	if age != streamops.Forever {
+		limits = append(limits, streamops.FormatAge(age))
 	}
-	if size, err := strconv.ParseInt(t.Configs["retention.bytes"], 10, 64); err == nil && size >= 0 {
+	if size >= 0 {
 		limits = append(limits, printable.Bytes(size))
-	}
-	if !topic.Expires(t.Configs) {
-		limits = nil
 	}
 	if topic.Compacts(t.Configs) {
 		limits = append(limits, "compacted")

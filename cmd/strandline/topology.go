@@ -28,6 +28,7 @@ type topologyFlags struct {
 	least    uint64
 	drain    time.Duration
 	dryRun   bool
+	yes      *bool
 	given    func(string) bool
 }
 
@@ -95,6 +96,7 @@ func (f *topologyFlags) register(fs *pflag.FlagSet) {
 	fs.Var(&f.size, "retain-segment-size", "size that counts as one full segment for retention (default 64MiB)")
 	fs.Uint64Var(&f.least, "min-retained-segments", 0, "always keep this many full segments per shard (default 2)")
 	fs.DurationVar(&f.drain, "drain", 30*time.Second, "time writers get to upload their rows before their shards are taken over")
+	f.yes = yesFlag(fs)
 	fs.BoolVar(&f.dryRun, "dry-run", false, "print the steps without changing anything")
 }
 

@@ -38,7 +38,7 @@ func (a *app) confirmReshard(ctx context.Context, cat catalog.Catalog, closing [
 			question = fmt.Sprintf("Reshard anyway, and pause appends to all shards for up to %v?", f.drain)
 		}
 	}
-	if warned && !f.dryRun && isTerminal(a.in) && isTerminal(a.err) && !a.confirmed(ctx, question) {
+	if warned && !f.dryRun && a.interactive() && !a.confirmed(ctx, question) {
 		return errors.New("reshard cancelled; nothing was changed")
 	}
 	return nil

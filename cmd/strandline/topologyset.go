@@ -48,6 +48,9 @@ func (a *app) setTopology(ctx context.Context, f *topologyFlags) (err error) {
 	if err := a.confirmReshard(ctx, t.Catalog, plan.Close, f); err != nil {
 		return err
 	}
+	if err := a.confirmPolicy(ctx, t, f, plan.Retention); err != nil {
+		return err
+	}
 	if f.dryRun {
 		return a.printPlan(ctx, r, plan)
 	}

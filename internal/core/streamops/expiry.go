@@ -49,6 +49,8 @@ type expiredSpan struct {
 type expiry struct {
 	*Manager
 	rules catalog.PrefixRules
+	// policy replaces the shard retention of all epochs, in a preview.
+	policy *catalog.Retention
 	// visit receives batches in which each stream's spans are in order.
 	visit func([]expiredSpan) error
 	// saveArrivals allows the run to store arrival times.
@@ -157,6 +159,12 @@ func (e *expiry) scanChains(ctx context.Context, stored map[string]*progress) (c
 	}
 	if e.epochs, err = e.cat.Topologies(ctx); err != nil {
 		return nil, err
+	}
+	if e.policy != nil {
+		e.epochs = slices.Clone(e.epochs)
+		for i := range e.epochs {
+			e.epochs[i].Retention = *e.policy
+		}
 	}
 	e.progress = make(map[segment.Chain]*progress, len(chains))
 	for i := range chains {

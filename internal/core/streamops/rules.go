@@ -145,16 +145,37 @@ func (m *Manager) PreviewRule(ctx context.Context, c RuleChange) (Expiring, erro
 		return Expiring{}, err
 	}
 	before[c.Prefix] = Forever // so that Match finds it
-	return m.preview(ctx, after, func(stream string) bool {
+	applies, age := after.Match(c.Prefix)
+	if exemptAll(after); age != noRule {
+		after[applies] = age
+	}
+	return m.preview(ctx, after, nil, func(stream string) bool {
 		prefix, age := before.Match(stream)
 		return age != 0 && prefix == c.Prefix
 	})
 }
 
-func (m *Manager) preview(ctx context.Context, rules catalog.PrefixRules, include func(stream string) bool) (Expiring, error) {
+// PreviewPolicy reports what would expire now if every epoch had this shard retention. It stores nothing.
+func (m *Manager) PreviewPolicy(ctx context.Context, policy catalog.Retention) (Expiring, error) {
+	rules, err := m.Rules(ctx)
+	if err != nil {
+		return Expiring{}, err
+	}
+	exemptAll(rules)
+	return m.preview(ctx, rules, &policy, func(string) bool { return true })
+}
+
+// exemptAll keeps a preview from reading the refs that only other rules make due.
+func exemptAll(rules catalog.PrefixRules) {
+	for prefix := range rules {
+		rules[prefix] = Forever
+	}
+}
+
+func (m *Manager) preview(ctx context.Context, rules catalog.PrefixRules, policy *catalog.Retention, include func(stream string) bool) (Expiring, error) {
 	var size Size
 	streams := map[string]bool{}
-	run := expiry{Manager: m, rules: rules, visit: func(spans []expiredSpan) error {
+	run := expiry{Manager: m, rules: rules, policy: policy, visit: func(spans []expiredSpan) error {
 		for _, s := range spans {
 			if include(s.ref.Stream) {
 				streams[s.ref.Stream] = true

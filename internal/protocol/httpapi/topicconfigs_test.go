@@ -11,11 +11,11 @@ func FuzzTopicConfigs(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		parsed, again := map[string]string{}, map[string]string{}
-		if addConfigs(parsed, text) != nil {
+		if AddConfigs(parsed, text) != nil {
 			return
 		}
 		for name, value := range parsed {
-			if addConfigs(again, name+"="+value) != nil || addConfigs(again, name+"=other") == nil {
+			if AddConfigs(again, name+"="+value) != nil || AddConfigs(again, name+"=other") == nil {
 				t.Fatalf("%q must be accepted exactly once", name)
 			}
 		}

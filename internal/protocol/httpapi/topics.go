@@ -103,7 +103,7 @@ func (s *server) createTopic(w http.ResponseWriter, r *http.Request) (_ sdk.Topi
 	if q.Has("max_message_bytes") {
 		t.Configs["max.message.bytes"] = q.Get("max_message_bytes")
 	}
-	if err := addConfigs(t.Configs, q.Get("configs")); err != nil {
+	if err := AddConfigs(t.Configs, q.Get("configs")); err != nil {
 		return sdk.Topic{}, err
 	}
 	created, err := s.Stack.Topics.For(s.session(w, r)).CreateTopic(r.Context(), t)
@@ -113,7 +113,7 @@ func (s *server) createTopic(w http.ResponseWriter, r *http.Request) (_ sdk.Topi
 func (s *server) alterTopic(w http.ResponseWriter, r *http.Request) (sdk.Topic, error) {
 	q, set, configs := r.URL.Query(), map[string]string{}, map[string]*string{}
 	partitions, err := partitionsOf(q)
-	if err = cmp.Or(err, addConfigs(set, q.Get("configs"))); err != nil {
+	if err = cmp.Or(err, AddConfigs(set, q.Get("configs"))); err != nil {
 		return sdk.Topic{}, err
 	}
 	for name, value := range set {
@@ -129,8 +129,8 @@ func (s *server) alterTopic(w http.ResponseWriter, r *http.Request) (sdk.Topic, 
 	return topicOut(t), err
 }
 
-// addConfigs parses NAME=VALUE pairs. An item without a name continues the list before it.
-func addConfigs(configs map[string]string, text string) error {
+// AddConfigs parses NAME=VALUE pairs. An item without a name continues the list before it.
+func AddConfigs(configs map[string]string, text string) error {
 	pairs, last := map[string][]string{}, ""
 	for item := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' }) {
 		name, value, named := strings.Cut(item, "=")

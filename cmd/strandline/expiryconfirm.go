@@ -1,0 +1,137 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/protocol/direct"
+	"github.com/strandline/strandline/internal/service/node"
+)
+
+// A count reads every catalog entry that is due, so it is limited: briefly where nobody is asked.
+const (
+	countTimeAsking = 30 * time.Second
+	countTimeScript = 3 * time.Second
+)
+
+func yesFlag(f *pflag.FlagSet) *bool {
+	return f.Bool("yes", false, "do not ask on a terminal before existing rows are deleted")
+}
+
+// interactive reports whether someone can see a question and answer it.
+func (a *app) interactive() bool { return isTerminal(a.in) && isTerminal(a.err) }
+
+func (a *app) askToDelete(ctx context.Context, notice string) error {
+	if !a.confirmed(ctx, notice+"Permanently delete them?") {
+		return usage("nothing was changed: answer y, or pass --yes")
+	}
+	return nil
+}
+
+// confirmExpiry precedes every change of retention. effect describes the change in whole lines. On
+// a terminal it asks unless count shows that no rows are due. Otherwise it returns the lines to
+// print after the change, and never fails, so that scripts do not depend on the count.
+func (a *app) confirmExpiry(ctx context.Context, yes bool, effect string, count func(context.Context) (client.Expiring, error)) (notice string, _ error) {
+	ask, limit := !yes && a.interactive(), countTimeScript
+	if ask {
+		limit = countTimeAsking
+	} else if a.json {
+		return "", nil
+	}
+	counting, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	due, err := count(counting)
+	problem, refused := errors.AsType[*client.Problem](err)
+	switch {
+	case err == nil && due.Rows == 0:
+		return effect + "No uploaded rows are due now.\n", nil
+	case err == nil:
+		notice = fmt.Sprintf("%sDue now: about %s, not counting rows that await upload.\n", effect, expiringText(due))
+	case ask && refused && (problem.Status == http.StatusBadRequest || problem.Status == http.StatusUnauthorized || problem.Status == http.StatusNotFound):
+		return "", err // the change would fail in the same way
+	case counting.Err() != nil:
+		notice = fmt.Sprintf("%sRows may be due now; counting them took more than %s.\n", effect, spell(limit))
+	default:
+		notice = fmt.Sprintf("%sRows may be due now, but could not be counted: %v\n", effect, err)
+	}
+	if ask {
+		return "", a.askToDelete(ctx, notice)
+	}
+	return notice, nil
+}
+
+func expiringText(e client.Expiring) string {
+	return fmt.Sprintf("%s (%s) in %s", countOf(e.Rows, "row"), bytesText(e.Bytes), countOf(e.Streams, "stream"))
+}
+
+// ageEffect spells out an age, because 6m is easily meant as six months.
+func ageEffect(age time.Duration) string {
+	if age <= 0 || age == streamops.Forever {
+		return ""
+	}
+	return fmt.Sprintf("Existing and new rows will be permanently deleted %s after their arrival.\n", spell(age))
+}
+
+func withNotice(result, notice string) string { return strings.TrimSuffix(result+"\n"+notice, "\n") }
+
+// confirmRule confirms a rule with this age, or its removal if the age is 0.
+func (a *app) confirmRule(ctx context.Context, c *client.Client, yes bool, rule client.RetentionRule, age time.Duration) (notice string, _ error) {
+	effect := ageEffect(age) + "A rule for a longer prefix overrides this.\n"
+	switch age {
+	case streamops.Forever:
+		return "", nil
+	case 0:
+		effect = "Without the rule, its streams follow the next shorter prefix, or their shard's retention.\n"
+	}
+	return a.confirmExpiry(ctx, yes, effect, func(ctx context.Context) (client.Expiring, error) { return c.PreviewRetention(ctx, rule) })
+}
+
+// confirmPolicy confirms the shard retention of a plan.
+func (a *app) confirmPolicy(ctx context.Context, t *tier, f *topologyFlags, policy catalog.Retention) error {
+	if !f.setsRetention() || policy.Keeps() {
+		return nil
+	}
+	notice, err := a.confirmExpiry(ctx, *f.yes || f.dryRun, ageEffect(policy.Age), func(ctx context.Context) (client.Expiring, error) {
+		due, err := streamops.New(t.Catalog, t.Classes, nil).PreviewPolicy(ctx, policy)
+		return client.Expiring(due), err
+	})
+	fmt.Fprint(a.err, notice)
+	return err
+}
+
+// confirmTrim confirms a trim before a time that was given as a duration. A date has no unit to mistake.
+func (a *app) confirmTrim(ctx context.Context, tg target, yes bool, stream string, age time.Duration) error {
+	before := time.Now().Add(-age)
+	notice := fmt.Sprintf("This trims rows older than %s, from before %s.\n", spell(age), before.UTC().Format(time.RFC3339))
+	if !yes && a.interactive() && a.mayStartBefore(ctx, tg, stream, before) {
+		return a.askToDelete(ctx, notice)
+	}
+	if !a.json {
+		fmt.Fprint(a.err, notice)
+	}
+	return nil
+}
+
+// mayStartBefore reads only the first row, because a count by timestamp would download all that are due.
+func (a *app) mayStartBefore(ctx context.Context, tg target, stream string, t time.Time) bool {
+	older := tg.at.server == "" && tg.backend.cold() // then a read omits unpublished rows
+	err := a.withReader(ctx, tg, node.ModeRead, direct.OfStream(stream), func(c *client.Client) error {
+		for row, err := range c.Rows(ctx, stream, client.ReadOptions{Limit: 1}) {
+			if err != nil {
+				return err
+			}
+			older = time.Unix(0, row.Time).Before(t)
+		}
+		return nil
+	})
+	return older || err != nil && !errors.Is(err, client.ErrNoStream) && !errors.Is(err, client.ErrDeleted)
+}

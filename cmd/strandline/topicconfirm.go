@@ -1,0 +1,99 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+// topicLimits reads retention.ms and retention.bytes. Without a limit they are Forever and -1.
+func topicLimits(configs map[string]string) (age time.Duration, bytes int64) {
+	number := func(name string) int64 {
+		if n, err := strconv.ParseInt(strings.TrimSpace(configs[name]), 10, 64); err == nil && topic.Expires(configs) {
+			return max(n, -1)
+		}
+		return -1
+	}
+	age = streamops.Forever
+	if ms := number("retention.ms"); 0 <= ms && ms < age.Milliseconds() {
+		age = time.Duration(max(ms, 1)) * time.Millisecond
+	}
+	return age, number("retention.bytes")
+}
+
+// topicEffect spells out the limits among configs.
+func topicEffect(configs map[string]string) string {
+	age, bytes := topicLimits(configs)
+	if bytes < 0 {
+		return ageEffect(age)
+	}
+	return ageEffect(age) + fmt.Sprintf("Rows beyond the newest %s of each partition are permanently deleted.\n", bytesText(bytes))
+}
+
+// confirmTopic confirms a change of a topic that can make its records expire.
+func (a *app) confirmTopic(ctx context.Context, c *client.Client, yes bool, name string, change client.TopicChange) (notice string, _ error) {
+	changed := map[string]string{}
+	valid := httpapi.AddConfigs(changed, change.Configs) == nil // otherwise the change itself fails
+	for name := range strings.SplitSeq(change.Reset, ",") {
+		if changed[name] = ""; name == topic.PolicyConfig {
+			changed[name] = "delete"
+		}
+	}
+	_, ages := changed["retention.ms"]
+	if !valid || !topic.Expires(changed) || !ages && changed["retention.bytes"] == "" && changed[topic.PolicyConfig] == "" {
+		return "", nil
+	}
+	return a.confirmExpiry(ctx, yes, topicEffect(changed), func(ctx context.Context) (client.Expiring, error) {
+		t, err := c.DescribeTopic(ctx, name)
+		if err != nil {
+			return client.Expiring{}, err
+		}
+		return dueInTopic(ctx, c, &t, changed)
+	})
+}
+
+// dueInTopic estimates what the stricter limit deletes once configs have changed. An empty value is a reset.
+func dueInTopic(ctx context.Context, c *client.Client, t *client.Topic, changed map[string]string) (due client.Expiring, _ error) {
+	configs := map[string]string{}
+	maps.Copy(configs, t.Configs)
+	maps.Copy(configs, changed)
+	age, bytes := topicLimits(configs)
+	empty, unmeasured := true, false
+	for _, p := range t.Details {
+		empty = empty && p.Start == p.End && !p.Unpublished
+		unmeasured = unmeasured || bytes >= 0 && (p.Unpublished || !hasSizes(t))
+		if excess := p.Bytes - bytes; bytes >= 0 && excess > 0 {
+			due.Streams, due.Bytes = due.Streams+1, due.Bytes+excess
+			due.Rows += max(1, int64(math.Round(float64(p.Records)*float64(excess)/float64(p.Bytes))))
+		}
+	}
+	switch {
+	case empty || !topic.Expires(configs):
+		return due, nil
+	case !topic.Expires(t.Configs):
+		return due, errors.New("the topic's cleanup.policy has exempted them from all retention so far")
+	}
+	rule := client.RetentionRule{Prefix: strings.TrimSuffix(t.Details[0].Stream, "0")}
+	if configs["retention.ms"] != "" {
+		rule.Age = streamops.FormatAge(age)
+	}
+	switch aged, err := c.PreviewRetention(ctx, rule); {
+	case err != nil && !errors.Is(err, client.ErrNoRule):
+		return due, err
+	case aged.Rows > due.Rows:
+		return aged, nil
+	case due.Rows == 0 && unmeasured && changed["retention.bytes"] != "":
+		return due, errors.New("the size of some records is not known yet")
+	}
+	return due, nil
+}
