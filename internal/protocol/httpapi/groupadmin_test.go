@@ -49,6 +49,11 @@ func TestGroupRoutesAcrossWriters(t *testing.T) {
 	}
 	_, next, _ := strings.Cut(x.want(200, "a", "GET /v1/groups/list?limit=1", ""), `"next":"`)
 	has("GET /v1/groups/list?after="+strings.Trim(next, "\"}\n"), "state", 1)
+
+	x.far.Close()
+	name, _ := x.stream("g", 0)
+	x.want(409, "a", "POST /v1/group?to=latest&topics=t&create=true&name="+name, "")
+	has("POST /v1/group?to=earliest&topics=t&create=true&name="+name, `"old":-1,"new":0`, 8)
 }
 
 func FuzzResetQuery(f *testing.F) {

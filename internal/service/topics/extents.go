@@ -2,6 +2,7 @@ package topics
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -113,6 +115,9 @@ func (s *Session) SeekOffsets(ctx context.Context, partitions []Partition, to Se
 	var unpublished error // matters only to a search that reaches the end
 	if to != (Seek{Offset: Earliest}) {
 		unpublished = s.caller.PublishShards(ctx, shards)
+	}
+	if failed, ok := errors.AsType[*broker.UnreachableError](unpublished); ok { // clients would take the outcome for unknown
+		unpublished = fmt.Errorf("%w: %s", broker.ErrUnpublished, failed.Error())
 	}
 	all, err := s.findEnds(ctx, prefix, streams)
 	if err == nil && to.Time.IsZero() && to.Offset != Latest {
