@@ -14,7 +14,8 @@ import (
 // network connects the writers of a fleet. A writer's address and run are its name.
 type network struct {
 	*fleet
-	routes sync.Map // "from to" or "* to": the run that responds, or "" if none does
+	routes  sync.Map        // "from to" or "* to": the run that responds, or "" if none does
+	arrival *assign.Arrival // of the writer that joined last
 }
 
 func withNetwork(t *testing.T, name string, shards uint32, test func(*network)) {
@@ -25,7 +26,8 @@ func withNetwork(t *testing.T, name string, shards uint32, test func(*network)) 
 }
 
 func (n *network) join(name string) *fleetWriter {
-	n.opening = assign.WithNetwork(n.Context(), assign.Network{Run: name, Identify: func(ctx context.Context, address string) (string, error) {
+	n.arrival = assign.NewArrival(name)
+	n.opening = assign.WithNetwork(n.Context(), assign.Network{Run: name, Arrival: n.arrival, Identify: func(ctx context.Context, address string) (string, error) {
 		for _, from := range []string{name, "*"} {
 			if run, ok := n.routes.Load(from + " " + address); ok && run == "" {
 				<-ctx.Done()
@@ -95,6 +97,45 @@ func TestShardsMoveOnlyToReachableWriters(t *testing.T) {
 		b := n.join("b")
 		n.after(20*time.Second, "[4]", b)
 		n.expectRows(1, 0, a, b)
+	})
+}
+
+func TestNewWriterIsReadyOnceReached(t *testing.T) {
+	t.Parallel()
+	expect := func(n *network, wait time.Duration, ready bool) {
+		n.Helper()
+		time.Sleep(wait)
+		if err := n.arrival.Ready(); (err == nil) != ready {
+			n.Fatalf("Ready() = %v, want ready: %t", err, ready)
+		}
+	}
+	withNetwork(t, "one writer has its old address", 1, func(n *network) {
+		n.join("a")
+		expect(n, 0, true)
+		n.join("b")
+		expect(n, 5*time.Second, true)
+		n.routes.Store("b c", "")
+		n.join("c")
+		expect(n, 30*time.Second, false)
+		n.routes.Clear()
+		expect(n, 7*time.Second, true)
+		n.routes.Store("* c", "")
+		expect(n, 20*time.Second, true)
+	})
+	withNetwork(t, "its address is wrong", 1, func(n *network) {
+		n.routes.Store("* b", "")
+		n.join("a")
+		n.join("b")
+		expect(n, 55*time.Second, false)
+		expect(n, 5*time.Second, true)
+	})
+	withNetwork(t, "it resumes a shard", 1, func(n *network) {
+		a := n.join("a")
+		n.join("b")
+		a.kill()
+		n.routes.Store("* a", "")
+		n.join("a")
+		expect(n, 0, true)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"net"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -17,15 +18,21 @@ import (
 
 // kafkaFlags configure the Kafka listener of up and writer.
 type kafkaFlags struct {
-	listen, advertise, prefix string
-	zone                      string
-	partitions                int32
-	autoCreate                bool
+	kafkaAddress
+	external     kafkaAddress
+	prefix, zone string
+	partitions   int32
+	autoCreate   bool
 }
+
+// kafkaAddress is where one listener binds, and where its clients reach it.
+type kafkaAddress struct{ listen, advertise string }
 
 func (k *kafkaFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&k.listen, "kafka", "", "listen address for Kafka clients, such as 127.0.0.1:9092 (default: off)")
 	f.StringVar(&k.advertise, "kafka-advertise", "", "HOST:PORT at which Kafka clients reach this writer (default: derived from --kafka)")
+	f.StringVar(&k.external.listen, "kafka-external", "", "second listen address, for Kafka clients on another network (default: off)")
+	f.StringVar(&k.external.advertise, "kafka-external-advertise", "", "HOST:PORT at which clients of --kafka-external reach this writer (default: derived from it)")
 	f.StringVar(&k.zone, "zone", "", "availability zone of this writer, which Kafka clients see as its rack (default: none)")
 	f.StringVar(&k.prefix, "kafka-prefix", "", "prefix of the streams that store Kafka topics; cannot change after the first start with --kafka (default: "+string(topic.DefaultPrefix)+")")
 	f.Int32Var(&k.partitions, "kafka-partitions", 1, "partitions of a Kafka topic that is created on first use")
@@ -34,19 +41,9 @@ func (k *kafkaFlags) register(f *pflag.FlagSet) {
 
 // validate reports every fault at once.
 func (k *kafkaFlags) validate(listen *listenFlags) error {
-	var errs []error
-	if k.listen != "" {
-		if _, _, err := net.SplitHostPort(k.listen); err != nil {
-			errs = append(errs, fmt.Errorf("--kafka %q: use HOST:PORT", k.listen))
-		} else if !listen.remote {
-			errs = append(errs, listen.access.exposed("--kafka", k.listen))
-		}
-	}
-	if k.advertise != "" && !reachable(k.advertise) {
-		errs = append(errs, fmt.Errorf("--kafka-advertise %q: use a HOST:PORT that clients can connect to, such as writer-0:9092", k.advertise))
-	}
-	if k.advertise != "" && k.listen == "" {
-		errs = append(errs, errors.New("--kafka-advertise has no effect without a listener: add --kafka HOST:PORT, or remove it"))
+	errs := append(k.check("--kafka", listen), k.external.check("--kafka-external", listen)...)
+	if k.external.listen != "" && k.listen == "" {
+		errs = append(errs, errors.New("--kafka-external is a second listener: add --kafka HOST:PORT, or use that instead"))
 	}
 	if len(k.zone) > 255 || strings.ContainsFunc(k.zone, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		errs = append(errs, fmt.Errorf("--zone %q: use up to 255 ASCII characters without spaces, such as us-east-1a", k.zone))
@@ -60,6 +57,23 @@ func (k *kafkaFlags) validate(listen *listenFlags) error {
 	return errors.Join(errs...)
 }
 
+func (k *kafkaAddress) check(flag string, listen *listenFlags) (errs []error) {
+	if k.listen != "" {
+		if _, _, err := net.SplitHostPort(k.listen); err != nil {
+			errs = append(errs, fmt.Errorf("%s %q: use HOST:PORT", flag, k.listen))
+		} else if !listen.remote {
+			errs = append(errs, listen.access.exposed(flag, k.listen))
+		}
+	}
+	if k.advertise != "" && !reachable(k.advertise) {
+		errs = append(errs, fmt.Errorf("%s-advertise %q: use a HOST:PORT that clients can connect to, such as writer-0:9092", flag, k.advertise))
+	}
+	if k.advertise != "" && k.listen == "" {
+		errs = append(errs, fmt.Errorf("%s-advertise has no effect without a listener: add %s HOST:PORT, or remove it", flag, flag))
+	}
+	return errs
+}
+
 // reachable reports whether an address has a specific host and port.
 func reachable(address string) bool {
 	host, port, err := net.SplitHostPort(address)
@@ -68,7 +82,7 @@ func reachable(address string) bool {
 }
 
 // advertised keeps the host as it was written, because certificates name it. The port is the listener's.
-func (k *kafkaFlags) advertised(bound net.Addr) string {
+func (k *kafkaAddress) advertised(bound net.Addr) string {
 	if k.advertise != "" {
 		return k.advertise
 	}
@@ -92,22 +106,37 @@ func (s *service) newKafkaServer() *kafka.Server {
 	return kafka.NewServer(s.stack, o)
 }
 
-// listenKafka opens the port and registers this writer as a Kafka broker. The caller serves or closes it.
-func (s *service) listenKafka(ctx context.Context) (net.Listener, error) {
+// kafkaListener is an open port, and the server's method for it.
+type kafkaListener struct {
+	net.Listener
+	serve func(context.Context, net.Listener, time.Duration) error
+}
+
+// listenKafka opens the ports and registers this writer as a Kafka broker. The caller serves or
+// closes them, also after an error.
+func (s *service) listenKafka(ctx context.Context) (open []kafkaListener, _ error) {
 	k := &s.flags.kafka
 	var lc net.ListenConfig
 	listener, err := lc.Listen(ctx, "tcp", k.listen)
 	if err != nil {
 		return nil, fmt.Errorf("serve Kafka: %w; use another --kafka", err)
 	}
-	if err := s.stack.Topics.Enable(ctx, topics.Options{Prefix: k.prefix, Zone: k.zone, Advertise: k.advertised(listener.Addr()), Partitions: k.partitions, NoAutoCreate: !k.autoCreate}); err != nil {
-		return nil, errors.Join(fmt.Errorf("serve Kafka: %w", err), listener.Close())
+	open = append(open, kafkaListener{listener, s.kafka.Serve})
+	o := topics.Options{Prefix: k.prefix, Zone: k.zone, Advertise: k.advertised(listener.Addr()), Partitions: k.partitions, NoAutoCreate: !k.autoCreate}
+	if k.external.listen != "" {
+		if listener, err = lc.Listen(ctx, "tcp", k.external.listen); err != nil {
+			return open, fmt.Errorf("serve Kafka: %w; use another --kafka-external", err)
+		}
+		open, o.External = append(open, kafkaListener{listener, s.kafka.ServeExternal}), k.external.advertised(listener.Addr())
 	}
-	return listener, nil
+	if err := s.stack.Topics.Enable(ctx, o); err != nil {
+		return open, fmt.Errorf("serve Kafka: %w", err)
+	}
+	return open, nil
 }
 
 // kafkaPart announces the listener, and returns the part of the service that serves it.
-func (s *service) kafkaPart(listener net.Listener) func(context.Context) error {
+func (s *service) kafkaPart(listener kafkaListener) func(context.Context) error {
 	s.flags.listen.access.say(s.log, listener.Addr().String())
 	if s.around.tls != nil {
 		s.sayListening("kafka+tls", listener.Addr())
@@ -115,7 +144,7 @@ func (s *service) kafkaPart(listener net.Listener) func(context.Context) error {
 		s.sayListening("kafka", listener.Addr())
 	}
 	return func(ctx context.Context) error {
-		if err := s.kafka.Serve(ctx, listener, min(drainTime, s.flags.listen.shutdown/2)); err != nil {
+		if err := listener.serve(ctx, listener, min(drainTime, s.flags.listen.shutdown/2)); err != nil {
 			return fmt.Errorf("serve Kafka: %w", err)
 		}
 		return nil

@@ -14,10 +14,14 @@ func TestKafkaFlags(t *testing.T) {
 		"without a listener": {"--kafka-advertise", "writer:9092"},
 		"--kafka-prefix":     {"--kafka-prefix", "no-slash"},
 		"--kafka-partitions": {"--kafka-partitions", "0"},
+
+		"second listener":               {"--kafka-external", "localhost:9094"},
+		"--kafka-external 0.0.0.0:9094": {"--kafka", "localhost:9092", "--kafka-external", "0.0.0.0:9094"},
+		"--kafka-external-advertise":    {"--kafka", "localhost:9092", "--kafka-external-advertise", "writer:9094"},
 	} {
 		cli(t, "", append([]string{"config", "up", "--check", "--"}, args...)...).want(t, exitUsage, want)
 	}
-	k := kafkaFlags{listen: "localhost:0"}
+	k := kafkaAddress{listen: "localhost:0"}
 	if got := k.advertised(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1234}); got != "localhost:1234" {
 		t.Errorf("advertised %s, want localhost:1234", got)
 	}

@@ -48,8 +48,9 @@ type service struct {
 	stack    *stack.Stack
 	remote   *httpapi.Remote
 	bodies   *httpapi.Bodies
-	kafka    *kafka.Server // nil without --kafka
-	runID    string        // identifies an automatic writer's process
+	kafka    *kafka.Server   // nil without --kafka
+	runID    string          // identifies an automatic writer's process
+	arrival  *assign.Arrival // nil unless the others find this writer by name
 	around   *surroundings
 	stopping stopping
 	onRetry  func(producer string, rows int)
@@ -125,6 +126,8 @@ func (s *service) equip(address string) (in *logs, err error) {
 	o.Process, o.Writers = s.process(), writerProbe{s.remote.Transport}
 	if s.auto {
 		o.AutoAddress, s.runID = s.advertised(address), rand.Text()
+		s.arrival = assign.NewArrival(o.AutoAddress)
+		o.Reached = s.arrival.Ready
 	}
 	if s.broker, err = s.around.newBroker(s.tier, broker.RoleWriter, o); err != nil {
 		return nil, err
@@ -164,16 +167,18 @@ func (s *service) show(in *logs) {
 // connect opens the listeners, of HTTP and of the protocols that parts serve. It comes
 // after recovery: only then may anyone connect.
 func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.Listener, parts []func(context.Context) error, err error) {
-	var kafkaListener net.Listener
+	var kafkaListeners []kafkaListener
+	defer func() {
+		if err != nil {
+			for _, l := range kafkaListeners {
+				err = errors.Join(err, l.Close())
+			}
+		}
+	}()
 	if s.kafka != nil { // first, because it can refuse the prefix, and HTTP's address announces readiness
-		if kafkaListener, err = s.listenKafka(ctx); err != nil {
+		if kafkaListeners, err = s.listenKafka(ctx); err != nil {
 			return nil, nil, err
 		}
-		defer func() {
-			if err != nil {
-				err = errors.Join(err, kafkaListener.Close())
-			}
-		}()
 	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
@@ -188,8 +193,8 @@ func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.
 	} else if part != nil {
 		parts = append(parts, part)
 	}
-	if s.kafka != nil {
-		parts = append(parts, s.kafkaPart(kafkaListener))
+	for _, l := range kafkaListeners {
+		parts = append(parts, s.kafkaPart(l))
 	}
 	return listener, parts, nil
 }
@@ -247,7 +252,7 @@ func (s *service) openWriter(ctx context.Context, top catalog.Topology, address 
 	o.Auto, o.Shards, o.Address, o.Steal = s.auto, shards, s.advertised(address), s.flags.steal
 	o.Config, o.Trace, o.OnRetry = memlimit.Current().Writer(s.flags.writerConfig(), top.Shards), s.tier.watch.Appends(), s.onRetry
 	if s.auto {
-		ctx = assign.WithNetwork(ctx, assign.Network{Run: s.runID, Identify: s.remote.Identify})
+		ctx = assign.WithNetwork(ctx, assign.Network{Run: s.runID, Identify: s.remote.Identify, Arrival: s.arrival})
 	}
 	return localtier.Open(ctx, o)
 }

@@ -32,6 +32,8 @@ type conn struct {
 	in     *bufio.Reader
 	host   string // the client's IP address
 	age    transactions.Connection
+	// external means that the client came in by the external listener.
+	external bool
 
 	// reading ends when no more requests will be read. Handlers that are only waiting end with it.
 	reading     context.Context
@@ -80,8 +82,8 @@ func malformed(format string, args ...any) error {
 	return &closeError{closedMalformed, fmt.Errorf(format, args...)}
 }
 
-func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn, age transactions.Connection) {
-	c := &conn{server: s, socket: socket, stream: socket, pipeline: pipeline{Conn: socket}, age: age, tail: make(chan step, 1)}
+func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn, age transactions.Connection, external bool) {
+	c := &conn{server: s, socket: socket, stream: socket, pipeline: pipeline{Conn: socket}, age: age, external: external, tail: make(chan step, 1)}
 	c.host, _, _ = net.SplitHostPort(socket.RemoteAddr().String())
 	c.sasl.authenticated = s.opts.Tokens == nil
 	c.reading, c.stopReading = context.WithCancelCause(stopping)

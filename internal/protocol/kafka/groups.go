@@ -34,11 +34,17 @@ func (c *call) coordinatorOf(ctx context.Context, keyType int8, key string) kmsg
 	switch keyType {
 	case groupKey:
 		at, err := c.groups().FindCoordinator(ctx, key)
+		if err == nil {
+			at, err = c.conn.onListener(at)
+		}
 		if out.ErrorCode, out.ErrorMessage = groupCode(err), errorMessage(err); err == nil {
 			out.NodeID, out.Host, out.Port = at.ID, at.Host, at.Port
 		}
 	case transactionKey:
 		at, err := c.transactions().FindCoordinator(ctx, key)
+		if err == nil {
+			at, err = c.conn.onListener(at)
+		}
 		if out.ErrorCode, out.ErrorMessage = transactionCode(err), errorMessage(err); err == nil {
 			out.NodeID, out.Host, out.Port = at.ID, at.Host, at.Port
 		}

@@ -35,7 +35,7 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 		}
 		return resp
 	}
-	m, err := c.topics().Metadata(ctx, q)
+	m, err := c.listenerMetadata(ctx, q)
 	size := 0
 	for _, t := range m.Topics {
 		size += (1+len(t.Leaders))*listedBytes + len(t.Name)*listedCopies
@@ -103,7 +103,7 @@ const (
 
 func (c *call) describeCluster(ctx context.Context, req *kmsg.DescribeClusterRequest) *kmsg.DescribeClusterResponse {
 	resp := kmsg.NewPtrDescribeClusterResponse()
-	m, err := c.topics().Metadata(ctx, topics.MetadataQuery{})
+	m, err := c.listenerMetadata(ctx, topics.MetadataQuery{})
 	if req.EndpointType == controllerEndpoints {
 		err = refuse(codeMismatchedEndpointType, "there are no controllers; use bootstrap.servers")
 	} else if req.EndpointType != brokerEndpoints {

@@ -58,6 +58,8 @@ type Server struct {
 	stats        stats
 	warnings     *rate.Limiter  // a client must not be able to fill the log
 	olderWarning rate.Sometimes // producers retry throughout an upgrade
+
+	externalWarning rate.Sometimes
 }
 
 // NewServer returns a server for a broker that has Kafka enabled.
@@ -68,7 +70,7 @@ func NewServer(services *stack.Stack, o Options) *Server {
 	o.StallTimeout = cmp.Or(o.StallTimeout, 10*time.Second)
 	o.MaxConnections = cmp.Or(o.MaxConnections, int(o.Memory.Size>>14))
 	s := &Server{stack: services, opts: o, apis: map[kmsg.Key]api{}, memory: newMemory(o.Memory), warnings: rate.NewLimiter(1, 10)}
-	s.olderWarning.Interval = time.Minute
+	s.olderWarning.Interval, s.externalWarning.Interval = time.Minute, time.Minute
 	s.codecs.Limit = usualBatchBytes
 	for _, a := range table() {
 		s.apis[a.key] = a
@@ -82,6 +84,10 @@ const acceptBackoff = 100 * time.Millisecond
 // Serve accepts connections until ctx ends, and closes the listener. It then reads no more requests,
 // ends those that are only waiting, and allows drain for the remaining responses.
 func (s *Server) Serve(ctx context.Context, l net.Listener, drain time.Duration) error {
+	return s.accept(ctx, l, drain, false)
+}
+
+func (s *Server) accept(ctx context.Context, l net.Listener, drain time.Duration, external bool) error {
 	stopping, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	aborting, abort := context.WithCancel(context.WithoutCancel(ctx))
 	defer abort()
@@ -95,15 +101,14 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, drain time.Duration)
 	for {
 		socket, err := l.Accept()
 		switch {
-		case err == nil && s.stats.connections.Load() >= int64(s.opts.MaxConnections):
+		case err == nil && !s.admitConnection():
 			s.noteClose(socket, closedLimit, errors.New("too many connections; add writers, or raise --memory-limit"))
 			_ = socket.Close()
 		case err == nil:
-			s.stats.connections.Add(1)
 			age := s.stack.Transactions.Connect()
 			conns.Go(func() {
 				defer s.stats.connections.Add(-1)
-				s.serveConn(stopping, aborting, socket, age)
+				s.serveConn(stopping, aborting, socket, age, external)
 			})
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the listener was closed for shutdown
@@ -112,6 +117,19 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, drain time.Duration)
 		default:
 			s.warn("cannot accept a Kafka connection; retrying", "error", err)
 			time.Sleep(acceptBackoff)
+		}
+	}
+}
+
+// admitConnection counts a connection, unless the listeners together are at the limit.
+func (s *Server) admitConnection() bool {
+	for {
+		n := s.stats.connections.Load()
+		if n >= int64(s.opts.MaxConnections) {
+			return false
+		}
+		if s.stats.connections.CompareAndSwap(n, n+1) {
+			return true
 		}
 	}
 }

@@ -46,6 +46,8 @@ type Options struct {
 	Remote Remote
 	// AutoAddress is the address that an automatic writer advertises. It is empty for a static one.
 	AutoAddress string
+	// Reached, if set, keeps a writer unready while it returns an error.
+	Reached func() error
 	// Hold is how long requests wait for a shard without a reachable owner. The default is HoldTime.
 	Hold time.Duration
 	// Reads configures reads from the bucket.

@@ -28,7 +28,10 @@ func (b *Broker) Ready(ctx context.Context) error {
 	default:
 	}
 	if w := b.current.Load().writer; w != nil {
-		return w.Ready()
+		if err := w.Ready(); err != nil || b.opts.Reached == nil {
+			return err
+		}
+		return b.opts.Reached()
 	}
 	if b.opts.ReadyCheck == nil {
 		return nil

@@ -93,6 +93,8 @@ func owning() []Knob {
 		{Name: "retention-every", Unit: unitDuration, Class: Tunable, Least: "10ms", Below: "9ms"},
 		{Name: "kafka", Unit: unitAddress, Class: Tunable, Range: "loopback, unless there is authentication and TLS, or --allow-remote", Above: "0.0.0.0:1"},
 		{Name: "kafka-advertise", Unit: unitAddress, Class: Tunable, Range: "a host name or address, and a port", Above: "0.0.0.0:9092"},
+		{Name: "kafka-external", Unit: unitAddress, Class: Tunable, Range: "as --kafka, which it needs", Above: "0.0.0.0:1"},
+		{Name: "kafka-external-advertise", Unit: unitAddress, Class: Tunable, Range: "a host name or address, and a port", Above: "0.0.0.0:9094"},
 		{Name: "zone", Unit: unitWord, Class: Tunable, Range: "up to 255 ASCII characters without spaces", Above: "zoné"},
 		{Name: "kafka-prefix", Unit: unitWord, Class: Invariant, Range: "up to 64 bytes, ending with a slash", Above: "~audit/"},
 		{Name: "kafka-auto-create", Unit: unitBool, Class: Tunable},

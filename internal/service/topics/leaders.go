@@ -19,7 +19,7 @@ func (s *Service) announceLeader(ctx context.Context, log broker.Log) error {
 		return errNotYet
 	}
 	o := s.options()
-	return topic.Announce(ctx, s.broker.State(), log.Chain(), log.Term(), topic.Leader{Address: o.Advertise, Zone: o.Zone, PartitionLimit: o.PartitionLimit})
+	return topic.Announce(ctx, s.broker.State(), log.Chain(), log.Term(), topic.Leader{Address: o.Advertise, External: o.External, Zone: o.Zone, PartitionLimit: o.PartitionLimit})
 }
 
 // leaders caches the listeners of other writers.

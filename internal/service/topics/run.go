@@ -33,6 +33,8 @@ type Options struct {
 	Prefix string
 	// Advertise is the HOST:PORT at which clients reach this writer.
 	Advertise string
+	// External is the same for clients of the external listener. It is empty without one.
+	External string
 	// Zone is the rack that clients see. It may be empty.
 	Zone string
 	// Partitions is the partition count of a topic that is created without one. The default is 1.
@@ -75,7 +77,8 @@ func (s *Service) Enable(ctx context.Context, o Options) error {
 	if err != nil {
 		return fmt.Errorf("enable Kafka topics: %w", err)
 	}
-	self.Rack, o.PartitionLimit = o.Zone, cmp.Or(o.PartitionLimit, partitionLimit(memlimit.Current()))
+	self.Rack, self.External = o.Zone, o.External
+	o.PartitionLimit = cmp.Or(o.PartitionLimit, partitionLimit(memlimit.Current()))
 	s.listener.Store(&topicListener{o, self})
 	if log := s.broker.TopicLog(); log != nil {
 		log.Prefix().Set(s.broker.PrefixCache().Get())

@@ -29,6 +29,8 @@ type Network struct {
 	// Identify returns the Run of the process that responds at an address, which is empty for an
 	// older release. It returns errors.ErrUnsupported if this writer's own settings prevent the check.
 	Identify func(ctx context.Context, address string) (run string, err error)
+	// Arrival, if set, learns when the others have reached this process.
+	Arrival *Arrival
 }
 
 type networkKey struct{}
@@ -68,6 +70,7 @@ func (p *Prober) Update(ctx context.Context, v *View, self string, fresh time.Ti
 	if p.Identify == nil {
 		return nil, false
 	}
+	p.Arrival.observe(v, self)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	unreached, known := map[string]string{}, p.targets

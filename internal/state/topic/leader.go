@@ -27,6 +27,15 @@ type Endpoint struct {
 	Host string
 	Port int32
 	Rack string // the writer's zone, if it has one
+	// External is the HOST:PORT of the writer's external listener, if it has one.
+	External string
+}
+
+// FromOutside returns the same broker at the address of its external listener.
+func (e Endpoint) FromOutside() (_ Endpoint, ok bool) {
+	at, ok := EndpointAt(e.External)
+	e.Host, e.Port = at.Host, at.Port
+	return e, ok
 }
 
 // EndpointAt derives the broker ID from the address, so it survives restarts and rebuilds. IDs stay
@@ -49,6 +58,7 @@ type leaderRecord struct {
 // Leader is what a writer announces about itself.
 type Leader struct {
 	Address        string `json:"address"`
+	External       string `json:"external,omitempty"`
 	Zone           string `json:"zone,omitempty"`
 	PartitionLimit int    `json:"partition_limit,omitempty"`
 }
@@ -91,7 +101,7 @@ func ReadAnnouncements(ctx context.Context, state catalog.StateStore) (Announcem
 func (a Announcements) Listener(c segment.Chain, term segment.Term) (Endpoint, bool) {
 	rec := a[leaderKey(c.Shard)]
 	at, ok := EndpointAt(rec.Address)
-	at.Rack = rec.Zone
+	at.Rack, at.External = rec.Zone, rec.External
 	return at, ok && rec.Epoch == c.Epoch && rec.Term == term
 }
 
