@@ -4,6 +4,7 @@ kind: PodDisruptionBudget
 metadata:
   name: strandline-reader
 spec:
+  unhealthyPodEvictionPolicy: AlwaysAllow # an unready pod does not block a drain
   maxUnavailable: 1
   selector:
     matchLabels: {app.kubernetes.io/name: strandline, app.kubernetes.io/component: reader}

@@ -4,6 +4,7 @@ kind: PodDisruptionBudget
 metadata:
   name: strandline-writer
 spec:
+  unhealthyPodEvictionPolicy: AlwaysAllow # an unready pod does not block a drain
   maxUnavailable: 1
   selector:
     matchLabels: {app.kubernetes.io/name: strandline, app.kubernetes.io/component: writer}
@@ -43,7 +44,7 @@ spec:
   replicas: 3
   serviceName: strandline-writer
   podManagementPolicy: Parallel
-  minReadySeconds: 40 # longer than DNS is cached: a new pod gets shards only once its name resolves
+  minReadySeconds: 40 # ignored before Kubernetes 1.34; readiness alone keeps a rollout safe
   selector:
     matchLabels: {app.kubernetes.io/name: strandline, app.kubernetes.io/component: writer}
   template:

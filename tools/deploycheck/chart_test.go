@@ -180,6 +180,12 @@ func TestChartRefusesBadValues(t *testing.T) {
 		"zones: {byOrdinal: [a]}":                       "zones.enabled",
 		"zones: {enabled: true, byOrdinal: [a b]}":      "byOrdinal",
 		"{zones: {enabled: true}, settings: {zone: a}}": "zone from settings",
+
+		"catalog: host=db password=secret":                             "catalog",
+		"settings: {kafka-external: ':9094'}":                          "kafka-external",
+		"kafka: {external: {enabled: true}}":                           "kafka.enabled",
+		"kafka: {enabled: true, external: {enabled: true}}":            "domain",
+		"kafka: {enabled: true, external: {enabled: true, domain: a}}": "sourceRanges",
 	} {
 		if _, err := helm(t, values, "template", "strandline", chart); err == nil || !strings.Contains(err.Error(), named) {
 			t.Errorf("%s: got %v, want an error that names %s", values, err, named)
@@ -198,6 +204,29 @@ func TestChangedSettingsRestartPods(t *testing.T) {
 		for role, after := range podTemplates(t, render(t, values)) {
 			if got := !reflect.DeepEqual(before[role], after); got != restart {
 				t.Errorf("%s: restarts the %s: %t, want %t", values, role, got, restart)
+			}
+		}
+	}
+}
+
+func TestPasswordsStayInSecrets(t *testing.T) {
+	t.Parallel()
+	for _, values := range []string{
+		`catalog: 'postgres://me:hidden"@db/logs'`,
+		`catalog: "postgres://db/logs?sslmode=require&password=hidden"`,
+		`catalog: "postgres://db/logs?p%61ssword=hidden"`,
+		`{catalog: "postgres://db/logs?sslpassword=hidden", zones: {enabled: true, byOrdinal: [a]}}`,
+		`settings: {status: {catalog: "host=db password = hidden"}}`,
+		`settings: {PGPASSWORD: hidden}`,
+	} {
+		files := render(t, values)
+		secret := object[corev1.Secret](t, files["config.yaml"], "Secret")
+		if strings.Contains(fmt.Sprint(files), "hidden") || !bytes.Contains(secret.Data["strandline.yaml"], []byte("hidden")) {
+			t.Errorf("%s: the password must be in the Secret, and nowhere else", values)
+		}
+		for role, pod := range podTemplates(t, files) {
+			if v := pod.Spec.Volumes[0]; v.Secret == nil || v.Secret.SecretName != secret.Name {
+				t.Errorf("%s: the %s does not mount the Secret", values, role)
 			}
 		}
 	}

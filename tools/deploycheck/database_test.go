@@ -3,6 +3,7 @@ package deploycheck
 import (
 	"net/url"
 	"strconv"
+	"strings"
 )
 
 // usableConnections is PostgreSQL's default max_connections, less those reserved for superusers.
@@ -15,6 +16,9 @@ func (p *pod) checkDatabase(f *faults, k knobs, files map[string]file) {
 	if err != nil {
 		f.add(p.name, "--catalog: %v", err)
 		return
+	}
+	if strings.Contains(u.User.String(), ":") || u.Query().Has("password") {
+		f.add(p.name, "the catalog's URL has a password")
 	}
 	ca := u.Query().Get("sslrootcert")
 	if _, mounted := files[ca]; !mounted {

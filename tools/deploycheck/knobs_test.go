@@ -63,7 +63,7 @@ func (k knobs) duration(name string) time.Duration {
 func (k knobs) ports(f *faults, where string) map[string]string {
 	out := map[string]string{}
 	for name, x := range k {
-		if x.unit != "HOST:PORT" || x.value == "" || name == "kafka-advertise" {
+		if x.unit != "HOST:PORT" || x.value == "" || strings.HasSuffix(name, "-advertise") {
 			continue
 		}
 		host, port, err := net.SplitHostPort(x.value)

@@ -95,6 +95,9 @@ func (c *cluster) checkBudgets(f *faults) {
 		}
 		w := got[0]
 		budgeted[w.name]++
+		if *orDefault(b.Spec.UnhealthyPodEvictionPolicy, "") != "AlwaysAllow" {
+			f.add("budget "+b.Name, "unready pods block a drain")
+		}
 		may := w.replicas // pods that may be away
 		switch {
 		case b.Spec.MaxUnavailable != nil && b.Spec.MinAvailable == nil:

@@ -10,6 +10,7 @@ image:
 store: []
 # Required: a PostgreSQL URL, such as postgres://strandline@db:5432/strandline?sslmode=verify-full.
 # The chart adds sslrootcert and passfile from the secrets below, unless the URL has them.
+# A password here or in settings makes the settings file a Secret instead of a ConfigMap.
 catalog: ""
 
 # Further keys of the settings file (docs/settings.md). A change restarts the pods.
@@ -21,7 +22,7 @@ settings:
   reader:
     shutdown-timeout: 45s
 
-# The names of existing secrets. The chart creates none.
+# The names of existing secrets.
 secrets:
   access: strandline-access # key tokens: the token file
   caller: strandline-caller # key token: the token that the pods send to each other
@@ -43,6 +44,20 @@ mirror:
 kafka:
   enabled: false # serve the Kafka protocol on port 9092 of each writer
   autoCreateTopics: true # create a topic when a client first uses it
+  # For clients outside the cluster, always with TLS and tokens: the Service strandline-kafka, and strandline-kafka-N for writer N.
+  external:
+    enabled: false
+    domain: "" # required: clients reach each Service at NAME.DOMAIN
+    type: LoadBalancer # on port 9094; or NodePort
+    sourceRanges: [] # required for LoadBalancer: the clients' networks, such as 10.0.0.0/8
+    nodePort: 30940 # for NodePort: that of strandline-kafka. The writers use the ports after it
+    trafficPolicy: Cluster # Local keeps the clients' addresses, but only a writer's own node then accepts them
+    annotations: {}
+
+# Admits only Strandline's pods and these peers, except to kafka.external.
+networkPolicy:
+  enabled: false
+  clients: [{namespaceSelector: {}}] # every pod. Add an ipBlock if service.type is not ClusterIP
 
 zones:
   # Spread the writers over the zones, and give each its node's zone, which Kafka clients see as its rack.
@@ -76,7 +91,7 @@ writer:
   # Kubernetes allows no change to these two after the install.
   storage: 50Gi
   storageClass: ""
-  # A new pod gets shards only once the others resolve its name. Keep this above the time for which DNS is cached.
+  # A further wait after each new pod is ready. Rollouts ignore it before Kubernetes 1.34.
   minReadySeconds: 40
   terminationGracePeriodSeconds: 180 # longer than shutdown-timeout
   tmpSize: 5Gi # scans spill up to 4 GiB

@@ -15,6 +15,7 @@ A pod template. The argument has:
 {{- $secrets := mergeOverwrite (deepCopy $values.secrets) (.role.secrets | default dict) }}
 {{- $writer := eq .name "writer" }}
 {{- $zones := and $writer $values.zones | default dict }}
+{{- $external := and $writer (include "strandline.external" .root) | default "{}" | fromJson }}
 {{- $job := eq .name "mirror" }}
 {{- /* The auditor's volume keeps its released name, because adoption by Helm merges the lists by name. */}}
 {{- $tmp := eq .name "auditor" | ternary "spool" "tmp" -}}
@@ -29,6 +30,9 @@ metadata:
     strandline/settings: {{ include "strandline.settings" .root | sha256sum | quote }}
     {{- with $zones.byOrdinal }}
     strandline/zones: {{ join " " . | quote }}
+    {{- end }}
+    {{- with $external }}
+    strandline/kafka-external: {{ list .type .domain (int .nodePort) | join " " | quote }}
     {{- end }}
     {{- with .role.podAnnotations }}
     {{- toYaml . | nindent 4 }}
@@ -110,6 +114,9 @@ spec:
         {{- if $values.kafka.enabled }}
         - {name: kafka, containerPort: 9092}
         {{- end }}
+        {{- if $external }}
+        - {name: kafka-external, containerPort: 9094}
+        {{- end }}
         {{- end }}
       {{- /* A writer listens only once it has recovered its log. */}}
       startupProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 5, failureThreshold: {{ $writer | ternary 120 60 }}}
@@ -117,7 +124,7 @@ spec:
       livenessProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
       {{- end }}
       volumeMounts:
-        - {name: config, mountPath: /etc/strandline/strandline.yaml, {{ if $zones.byOrdinal }}subPathExpr: $(POD_NAME).yaml{{ else }}subPath: strandline.yaml{{ end }}, readOnly: true}
+        - {name: config, mountPath: /etc/strandline/strandline.yaml, {{ if or $zones.byOrdinal $external }}subPathExpr: $(POD_NAME).yaml{{ else }}subPath: strandline.yaml{{ end }}, readOnly: true}
         - {name: access, mountPath: /etc/strandline/access, readOnly: true}
         - {name: caller, mountPath: /etc/strandline/caller, readOnly: true}
         {{- if $secrets.databaseCA }}
@@ -130,7 +137,11 @@ spec:
         {{- end }}
         - {name: {{ $tmp }}, mountPath: /tmp}
   volumes:
+    {{- if include "strandline.hasPassword" .root }}
+    - {name: config, secret: {secretName: strandline-settings}}
+    {{- else }}
     - {name: config, configMap: {name: strandline}}
+    {{- end }}
     - {name: access, secret: {secretName: {{ $secrets.access }}}}
     - {name: caller, secret: {secretName: {{ $secrets.caller }}}}
     {{- with $secrets.databaseCA }}
@@ -165,6 +176,7 @@ kind: PodDisruptionBudget
 metadata:
   name: strandline-{{ . }}
 spec:
+  unhealthyPodEvictionPolicy: AlwaysAllow # an unready pod does not block a drain
   maxUnavailable: 1
   selector:
     matchLabels: {{ include "strandline.labels" . }}

@@ -20,6 +20,32 @@ ca: /etc/strandline/tls/ca.crt
 {{- end }}
 {{- end }}
 
+{{/*
+Not empty if the settings may hold a password: before the @ of a URL, after a key that ends in
+password, or after a percent-encoded query key. The settings file is then a Secret.
+*/}}
+{{- define "strandline.hasPassword" -}}
+{{- $text := list .Values.catalog .Values.store .Values.settings | toRawJson }}
+{{- if regexMatch `(?i)://([^"\\]|\\.)*:([^"\\]|\\.)*@|password("|\s|\\.)*[=:]|[?&][^=&"]*%` $text }}true{{ end }}
+{{- end }}
+
+{{/* kafka.external as JSON, or nothing if it is off. helm upgrade --reuse-values omits new defaults, so they are here too. */}}
+{{- define "strandline.external" -}}
+{{- if (.Values.kafka.external).enabled }}
+{{- $external := merge (deepCopy .Values.kafka.external) (dict "type" "LoadBalancer" "nodePort" 30940 "trafficPolicy" "Cluster") }}
+{{- if not .Values.kafka.enabled }}
+{{- fail "kafka.external.enabled needs kafka.enabled" }}
+{{- else if not $external.domain }}
+{{- fail "set kafka.external.domain to the DNS domain in which outside clients find the writers, such as kafka.example.com" }}
+{{- else if and (eq $external.type "LoadBalancer") (not $external.sourceRanges) }}
+{{- fail "set kafka.external.sourceRanges to the clients' networks, or to [0.0.0.0/0] to admit any address" }}
+{{- else if and (eq $external.type "NodePort") $external.sourceRanges }}
+{{- fail "remove kafka.external.sourceRanges: node ports ignore it, so use the nodes' firewall" }}
+{{- end }}
+{{- toJson $external }}
+{{- end }}
+{{- end }}
+
 {{/* Refuses the settings that ports, mounts and probes depend on. */}}
 {{- define "strandline.checkSettings" -}}
 {{- $settings := .Values.settings | default dict }}
@@ -30,7 +56,7 @@ ca: /etc/strandline/tls/ca.crt
 {{- if and ($.Values.zones).enabled (hasKey ($section | default dict) "zone") }}
 {{- fail "remove zone from settings: zones.enabled sets it for each writer" }}
 {{- end }}
-{{- range list "store" "catalog" "http" "token-file" "tls-cert" "tls-key" "token-from" "ca" "dir" "shards" "advertise" "otlp-grpc" "kafka" "kafka-advertise" }}
+{{- range list "store" "catalog" "http" "token-file" "tls-cert" "tls-key" "token-from" "ca" "dir" "shards" "advertise" "otlp-grpc" "kafka" "kafka-advertise" "kafka-external" "kafka-external-advertise" }}
 {{- if hasKey ($section | default dict) . }}
 {{- fail (printf "remove %s from settings: the chart sets it, from the other values" .) }}
 {{- end }}

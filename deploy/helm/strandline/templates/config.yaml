@@ -1,18 +1,29 @@
+{{- $secret := include "strandline.hasPassword" . }}
+{{- $external := include "strandline.external" . | default "{}" | fromJson }}
+{{- $zones := (.Values.zones).byOrdinal | default list -}}
 # The settings of all processes. docs/settings.md lists the keys.
+# The catalog's password belongs in the secret strandline-database-password, not in its URL.
 apiVersion: v1
-kind: ConfigMap
+kind: {{ if $secret }}Secret{{ else }}ConfigMap{{ end }}
 metadata:
-  name: strandline
+  name: strandline{{ if $secret }}-settings{{ end }}
 data:
-  strandline.yaml: |
-    {{- include "strandline.settings" . | nindent 4 }}
-  {{- /* Kubernetes has no variables by ordinal, so each writer mounts its own copy, with its zone. */}}
-  {{- with $zones := (.Values.zones).byOrdinal }}
-  {{- range until (int $.Values.writer.replicas) }}
-  strandline-writer-{{ . }}.yaml: |
-    {{- include "strandline.settings" $ | nindent 4 }}
-    {{- if lt . (len $zones) }}
-    zone: {{ index $zones . | quote }}
-    {{- end }}
+  {{- $shared := include "strandline.settings" . }}
+  {{- $files := dict "strandline.yaml" $shared }}
+  {{- /* Kubernetes has no variables by ordinal, so each writer mounts its own copy, with its zone and address. */}}
+  {{- if or $zones $external }}
+  {{- range until (int .Values.writer.replicas) }}
+  {{- $text := $shared }}
+  {{- if lt . (len $zones) }}
+  {{- $text = printf "%s\nzone: %q" $text (index $zones .) }}
   {{- end }}
+  {{- if $external }}
+  {{- $port := eq $external.type "NodePort" | ternary (add $external.nodePort 1 .) 9094 }}
+  {{- $text = printf "%s\nkafka-external: 0.0.0.0:9094\nkafka-external-advertise: strandline-kafka-%d.%s:%d" $text . $external.domain $port }}
+  {{- end }}
+  {{- $_ := set $files (printf "strandline-writer-%d.yaml" .) $text }}
+  {{- end }}
+  {{- end }}
+  {{- range $name, $text := $files }}
+  {{ $name }}: {{ if $secret }}{{ b64enc $text }}{{ else }}|{{ nindent 4 $text }}{{ end }}
   {{- end }}

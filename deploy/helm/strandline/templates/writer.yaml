@@ -2,6 +2,10 @@
 {{- $args := list "writer" "--shards=auto" (printf "--advertise=https://%s:8420" $host) "--otlp-grpc=0.0.0.0:4317" }}
 {{- if .Values.kafka.enabled }}
 {{- $args = concat $args (list "--kafka=0.0.0.0:9092" (printf "--kafka-advertise=%s:9092" $host)) }}
+{{- if include "strandline.external" . }}
+{{- /* The writer then refuses to start if a variable turns TLS or tokens off. */}}
+{{- $args = append $args "--allow-remote=false" }}
+{{- end }}
 {{- if eq (toString .Values.kafka.autoCreateTopics) "false" }}
 {{- $args = append $args "--kafka-auto-create=false" }}
 {{- end }}
@@ -16,7 +20,7 @@ spec:
   replicas: {{ int .Values.writer.replicas }}
   serviceName: strandline-writer
   podManagementPolicy: Parallel
-  minReadySeconds: {{ int .Values.writer.minReadySeconds }} # longer than DNS is cached: a new pod gets shards only once its name resolves
+  minReadySeconds: {{ int .Values.writer.minReadySeconds }} # ignored before Kubernetes 1.34; readiness alone keeps a rollout safe
   selector:
     matchLabels: {{ include "strandline.labels" "writer" }}
   template:
