@@ -242,7 +242,7 @@ func (a *app) printTopicTotal(t *client.Topic) {
 	}
 	records, size := partitionSize(t, total)
 	if fmt.Fprintf(a.out, "\nTotal records: %s. Total size: %s\n", records, size); total.Unpublished {
-		fmt.Fprintln(a.out, "* A writer may have newer records. They count once they are uploaded.")
+		fmt.Fprintln(a.out, "* A writer may have records that are not uploaded yet. Sizes omit them, and so do counts unless they are mirrored.")
 	}
 }
 

@@ -146,3 +146,11 @@ func (s *Session) addMirrored(ctx context.Context, q *StreamQuery, to *Unpublish
 	}
 	return err
 }
+
+// MirroredStreams returns the last mirrored row of each stream with a prefix, unless a part of the
+// mirror cannot be read. It checks no rights.
+func (b *Broker) MirroredStreams(ctx context.Context, prefix string) (last map[string]segment.Pos, complete bool) {
+	found := Unpublished{Last: map[string]segment.Pos{}}
+	err := b.As(Caller{}).addMirrored(ctx, &StreamQuery{Prefix: prefix}, &found)
+	return found.Last, err == nil && len(found.Skipped) == 0
+}

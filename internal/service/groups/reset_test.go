@@ -151,10 +151,18 @@ func TestResetDoesNotReachARecreatedTopic(t *testing.T) {
 
 func TestResetOfAWideTopic(t *testing.T) {
 	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+		x.EnableMirror()
 		w := startWriter(x)
 		sitetest.Must(w.topics.For(w.caller).CreateTopic(t.Context(), topics.NewTopic{Name: "t", Partitions: topics.MaxPartitions}))(t)
-		changes := sitetest.Must(w.ResetOffsets(x.Counted(), "g", Reset{Create: true, Topics: map[string][]int32{"t": nil}}))(t)
-		if stored := sitetest.Must(w.AllOffsets(t.Context(), "g"))(t); len(changes) != topics.MaxPartitions || len(stored) != len(changes) || x.Queries.Load() > 100 {
+		w.Write("topics/t/0", localtier.AckMirrored, 3, 10)
+		w.Kill()
+		op := operator(x, nil)
+		if p := sitetest.Must(op.topics.For(op.caller).Partitions(t.Context(), "t", 0, 500))(t)[0]; p.Records != 3 || !p.Unpublished {
+			t.Errorf("with three mirrored rows: %+v", p)
+		}
+		changes := sitetest.Must(op.ResetOffsets(x.Counted(), "g", Reset{Create: true, Topics: map[string][]int32{"t": nil}}))(t)
+		stored, _, err := op.allOffsets(t.Context(), "g")
+		if x.Must(err); len(changes) != topics.MaxPartitions || len(stored) != len(changes) || x.Queries.Load() > 200 {
 			t.Errorf("%d changes, %d offsets, %d queries", len(changes), len(stored), x.Queries.Load())
 		}
 	})

@@ -16,6 +16,9 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
+// scanMirrorFrom is how many partitions justify one scan of the mirror instead of queries for each.
+const scanMirrorFrom = 200
+
 // extent is a partition's visible records, as any process finds them.
 type extent struct {
 	partitionView
@@ -36,10 +39,15 @@ func eachExtent(all []extent, f func(i int, e *extent) error) error {
 func (s *Session) findEnds(ctx context.Context, prefix topic.Prefix, streams []string) ([]extent, error) {
 	var mu sync.Mutex
 	ends := map[string]topic.End{}
-	if !s.broker.Mirrors(ctx) {
+	var mirrored map[string]segment.Pos
+	together := !s.broker.Mirrors(ctx)
+	if !together && len(streams) >= scanMirrorFrom { // before the catalog, so that an upload in between hides no row
+		mirrored, together = s.broker.MirroredStreams(ctx, string(prefix))
+	}
+	if together {
 		cold := slices.DeleteFunc(slices.Clone(streams), func(stream string) bool {
 			log := s.broker.StreamLog(stream)
-			return log.Exists() && log.Topics().Loaded(stream)
+			return mirrored[stream] != (segment.Pos{}) || log.Exists() && log.Topics().Loaded(stream)
 		})
 		finder := topic.Finder{Catalog: s.broker.Catalog(), Classes: s.broker.Parts().Classes, Prefix: prefix}
 		if err := finder.Ends(ctx, cold, func(stream string, e topic.End) {
