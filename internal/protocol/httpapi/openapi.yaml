@@ -97,6 +97,10 @@ paths:
         - $ref: "#/components/parameters/since"
         - $ref: "#/components/parameters/until"
         - $ref: "#/components/parameters/tail"
+        - name: offset
+          in: query
+          description: In a Kafka partition, start at the first live record with at least this offset. Excludes from, after, to, tail and follow.
+          schema: {type: integer, minimum: 0}
         - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"

@@ -22,6 +22,7 @@ type bounds struct {
 	follow     bool
 	assumedUTC bool // since or until had no zone
 	format     rowformat.Format
+	offset     *int64 // replaces From, once it is looked up
 }
 
 // lastEventHeader is what a browser sends when it connects to server-sent events again: the id

@@ -55,6 +55,9 @@ func LineOf(stream string, row *coldload.Row) Line {
 func (s *server) read(w http.ResponseWriter, r *http.Request) {
 	stream, session := r.PathValue("stream"), s.session(w, r)
 	b, err := asksOf(r, session.Epoch())
+	if err == nil {
+		err = b.parseOffset(r)
+	}
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -65,6 +68,12 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.reading(func(w http.ResponseWriter, r *http.Request) {
+		if b.offset != nil {
+			if b.From, err = s.Stack.Topics.For(session).PositionOf(r.Context(), stream, *b.offset); err != nil {
+				s.fail(w, r, err)
+				return
+			}
+		}
 		origin, rows := session.Read(r.Context(), stream, b.Range)
 		setOrigin(w, origin)
 		markOpenTransaction(w, session) // a tail knows already, and its client may not read to the end

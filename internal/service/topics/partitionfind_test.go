@@ -1,0 +1,37 @@
+package topics
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/localtier"
+)
+
+func TestPositionOfAnOffset(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		x.settledOrders()
+		x.keepOnly(1, 1<<20, []int64{2, 7, 8, 21})
+		x.loseLastRows(1)
+		w := x.start()
+		sitetest.Must(w.DeleteRecords(t.Context(), orders0, 4))(t)
+		w.Write(orders0Stream, localtier.AckShared, 1, 10)
+		w.Write(orders0Stream, localtier.AckLocal, 2, 10)
+		const resumed = 30 + topic.LossGap
+		live := []int64{7, 8, 21, resumed, resumed + 1, resumed + 2}
+		for _, offset := range append([]int64{0, 3, 4, 9, 22, 30, 1000, resumed + 3, 1 << 60}, live...) {
+			_, rows := w.caller.Read(t.Context(), orders0Stream, broker.Range{From: sitetest.Must(w.PositionOf(t.Context(), orders0Stream, offset))(t)})
+			var got []int64
+			for row, err := range rows {
+				x.Must(err)
+				rec, _ := topic.FromRow(row.Row)
+				got = append(got, rec.Offset)
+			}
+			if first, _ := slices.BinarySearch(live, offset); !slices.Equal(got, live[first:]) {
+				t.Errorf("from offset %d: got %v, want %v", offset, got, live[first:])
+			}
+		}
+	})
+}
