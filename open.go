@@ -175,7 +175,10 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 	}
 	db.run("writer", epochs.Run)
 	db.run("topics", stack.New(db.broker).Run)
-	db.run("auditor", aud.Run)
+	db.run("auditor", func(ctx context.Context) error {
+		defer volumes.BeginAuditor(ctx, n, aud.ID)()
+		return aud.Run(ctx)
+	})
 	db.run("stall reporter", health.StallReporter{State: catalog.StateOf(n.Catalog), Logger: n.Logger, Shards: db.shards, Auditor: aud}.Run)
 	return nil
 }

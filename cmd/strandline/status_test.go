@@ -35,5 +35,10 @@ func TestStatusOfDeployment(t *testing.T) {
 
 	up = startUp(t, dir, "--min-free-disk", "1EiB")
 	cli(t, "", "status", "--dir", dir).want(t, exitOK, "Needs attention", "--min-free-disk")
+	eventually(t, "the restarted auditor has registered", func() bool {
+		r = cli(t, "", "status", "--dir", dir)
+		return !strings.Contains(r.out, "No auditor")
+	})
+	r.want(t, exitOK, ", 1 auditor\n")
 	up.end(t)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -68,7 +69,7 @@ func inside(path, dir string) bool {
 
 // printVolumes lists the volumes of departed writers.
 func (a *app) printVolumes(st *health.Status) error {
-	lines := [][]string{{"DEPARTED WRITER", "VOLUME", "SAFE TO DELETE", "WHY"}}
+	lines := [][]string{{"DEPARTED WRITER", "STATE", "VOLUME", "SAFE TO DELETE", "WHY"}}
 	for _, v := range st.Volumes {
 		safe, why := "unknown", v.Reason
 		switch v.Verdict {
@@ -82,13 +83,28 @@ func (a *app) printVolumes(st *health.Status) error {
 		if v.Replaced {
 			why = "An earlier volume at this address. " + why
 		}
-		lines = append(lines, []string{printable.Text(v.Address), printable.Text(v.ID), safe, printable.Text(strings.ReplaceAll(why, "\n", "; "))})
+		lines = append(lines, []string{printable.Text(v.Address), departureText(v), printable.Text(v.ID), safe, printable.Text(strings.ReplaceAll(why, "\n", "; "))})
 	}
 	if err := a.section(lines); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(st.Volumes, func(v health.Volume) bool { return v.WriterDead }) {
+		fmt.Fprintln(a.out, "A dead writer is listed until it restarts, or until you run: strandline quarantine dismiss VOLUME")
 	}
 	if len(lines) > 1 || len(st.Members) > 0 {
 		fmt.Fprintln(a.out, "Nothing is known about volumes that are not listed; keep them.")
 	}
 	return nil
+}
+
+func departureText(v health.Volume) string {
+	switch {
+	case v.WriterDead:
+		return "dead"
+	case !v.Stopped.IsZero():
+		return "stopped"
+	case v.Replaced:
+		return "replaced"
+	}
+	return "unknown"
 }

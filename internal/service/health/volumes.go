@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/service/volumes"
+	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/stranded"
 )
 
@@ -26,6 +27,8 @@ type Volume struct {
 	Replaced bool `json:"replaced,omitempty"`
 	// Stopped is zero unless the writer recorded its stop.
 	Stopped time.Time `json:"stopped,omitzero"`
+	// WriterDead means that its writer ended without a clean stop, and none has started at its address since.
+	WriterDead bool `json:"writer_dead,omitempty"`
 }
 
 // addVolumes judges records, listed newest first, and names the members' volumes.
@@ -46,6 +49,7 @@ func (st *Status) addVolumes(records []volumes.Record) {
 		}
 		v.Verdict, v.Reason = st.judgeVolume(r, v.Replaced)
 		v.SafeToDelete, v.Replaced = v.Verdict == volumes.Safe, v.Replaced && v.Verdict != volumes.InUse
+		v.WriterDead = r.Verdict == "" && v.Verdict != volumes.InUse && !v.Replaced && !st.recentlyActive(r)
 		st.Volumes = append(st.Volumes, v)
 	}
 	slices.SortStableFunc(st.Volumes, func(a, b Volume) int { return cmp.Compare(a.Address, b.Address) })
@@ -78,6 +82,17 @@ func (st *Status) judgeVolume(r volumes.Record, replaced bool) (volumes.Verdict,
 		return volumes.Unknown, "A writer has been active at its address since the volume was checked. To check it again, start and stop a writer on it."
 	}
 	return r.Verdict, r.Reason
+}
+
+// recentlyActive reports whether a volume's writer may only be starting, stopping or changing epochs.
+func (st *Status) recentlyActive(r volumes.Record) bool {
+	since := st.Time.Add(-assign.DeadAfter)
+	if i := slices.IndexFunc(st.Members, func(m Member) bool { return m.Volume == r.ID }); i >= 0 {
+		return st.Members[i].Heartbeat.After(since)
+	}
+	return r.Updated.After(since) || slices.ContainsFunc(st.Chains, func(c Chain) bool {
+		return c.Address == r.Address && c.LeaseEnd.After(since) && (!c.Closed || st.openShards() == 0)
+	})
 }
 
 // successorOf returns the volume that a running writer uses at m's address, if it is not m's own.

@@ -62,3 +62,32 @@ func TestTwoVolumesAtOneAddress(t *testing.T) {
 		t.Errorf("problems: %+v", p)
 	}
 }
+
+func TestDeadWriters(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(1e9, 0)
+	earlier := now.Add(-time.Minute)
+	auto, static := volumes.Record{ID: "v", Address: "a", Run: "r", Updated: earlier}, volumes.Record{ID: "v", Address: "a", Updated: earlier}
+	leased := []Chain{{Address: "a", LeaseEnd: now.Add(time.Minute)}}
+	for name, c := range map[string]struct {
+		records []volumes.Record
+		status  Status
+		dead    bool
+	}{
+		"taken over":              {[]volumes.Record{auto}, Status{}, true},
+		"awaiting failover":       {[]volumes.Record{auto}, Status{Chains: leased, Members: []Member{{run: "r", State: memberSilent, Heartbeat: earlier}}}, true},
+		"lease ended":             {[]volumes.Record{static}, Status{Chains: []Chain{{Address: "a", LeaseEnd: earlier}}}, true},
+		"late heartbeat":          {[]volumes.Record{auto}, Status{Members: []Member{{run: "r", State: memberSilent, Heartbeat: now.Add(-6 * time.Second)}}}, false},
+		"running":                 {[]volumes.Record{static}, Status{Chains: leased}, false},
+		"starting":                {[]volumes.Record{{ID: "v", Updated: now}}, Status{}, false},
+		"stopping":                {[]volumes.Record{static}, Status{Chains: []Chain{{Address: "a", LeaseEnd: now}}}, false},
+		"stopped cleanly":         {[]volumes.Record{{ID: "v", Verdict: volumes.Keep, Updated: earlier}}, Status{}, false},
+		"restarted on a new disk": {[]volumes.Record{{ID: "new", Address: "a", Updated: now}, auto}, Status{}, false},
+	} {
+		c.status.Time = now
+		c.status.addVolumes(c.records)
+		if got := c.status.Volumes[len(c.records)-1]; got.WriterDead != c.dead {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}

@@ -7,4 +7,6 @@
 //	stop    the last process on the directory checks every shard and the quarantine, and stores a verdict
 //
 // A crash therefore leaves no verdict, and a rebuild no record. Neither reads as safe.
+//
+// [BeginAuditor] uses the same directory locks to tell that an auditor was killed.
 package volumes

@@ -35,6 +35,8 @@ export function firstRow(status) {
     h("pre", { class: "command" }, `echo hello | strandline append greetings --server ${server}${token.get() ? " --token-from FILE" : ""}`));
 }
 
+const deadWriters = (status) => (status.volumes ?? []).filter((v) => v.writer_dead);
+
 function health(status, servers) {
   const { address, problems: own = [] } = status.server ?? {};
   const problems = [
@@ -48,6 +50,7 @@ function health(status, servers) {
   }
   return h("section", { class: "card verdict good" }, h("h2", {}, "Healthy"),
     note(`${count(status.current.length, "shard")}, ${count(status.streams - status.deleted_streams, "stream")}, ${count(status.auditors, "auditor")}.`,
+      deadWriters(status).length > 0 && [" ", badge(count(deadWriters(status).length, "dead writer"), "bad")],
       status.current.some((chain) => !chain.local) && [" Writers that were not queried are judged by their leases; ", code("strandline status"), " queries them."]),
     status.mirror?.no_synchronous_standby && note("PostgreSQL has no synchronous standby, so a database failover can lose mirrored rows."));
 }
@@ -99,7 +102,7 @@ function writerName(status, address, member) {
 function departed(status) {
   const answers = { safe: ["yes", "good"], keep: ["no", "bad"] };
   const rows = (status.volumes ?? []).filter((v) => v.verdict !== "in-use").map((v) => [
-    code(v.address), code(v.id), badge(...(answers[v.verdict] ?? ["unknown", "warn"])), (v.replaced ? "An earlier volume at this address. " : "") + v.reason,
+    code(v.address), code(v.id), badge(...(answers[v.verdict] ?? ["unknown", "warn"])), h("div", { class: "prose" }, v.replaced && "An earlier volume at this address. ", v.reason),
   ]);
   return rows.length > 0 && table(["Departed writer", "Volume", "Safe to delete", "Why"], rows);
 }
@@ -108,6 +111,7 @@ function departed(status) {
 function writerState(status, chain) {
   const member = memberOf(status, chain);
   const { local } = chain;
+  if (!local && deadWriters(status).some((v) => v.address === chain.address)) return ["dead", "bad"];
   if (member?.state === "silent") return ["no heartbeat", "bad"];
   if (!local && !(Date.parse(chain.lease_end) > Date.parse(status.time))) return ["no writer", "bad"];
   if (!local) return status.silent?.[chain.address] ? ["not responding", "bad"] : ["lease valid, not queried", ""];
@@ -125,7 +129,9 @@ function writers(status) {
     bytes(sum(chains, (c) => c.transit_bytes)),
   ]);
   const idle = (status.members ?? []).filter((m) => !m.shards.length).map((m) => [writerName(status, m.address, m), badge(m.state, m.state === "standby" ? "" : "warn"), "–", "–", "–"]);
-  return card("Writers", table(["Address", "State", "Shards", ">Rows in these shards", ">Awaiting compaction"], [...rows, ...idle], "No writer has started."), departed(status));
+  const dead = deadWriters(status).filter((v) => !status.current.some((c) => c.address === v.address)).map((v) => [code(v.address), badge("dead", "bad"), "–", "–", "–"]);
+  return card("Writers", table(["Address", "State", "Shards", ">Rows in these shards", ">Awaiting compaction"], [...rows, ...idle, ...dead], "No writer has started."),
+    deadWriters(status).length > 0 && note("A dead writer is listed until it restarts, or until you run ", code("strandline quarantine dismiss VOLUME"), "."), departed(status));
 }
 
 // Adds a scrape to its process's samples. Counters are only ever compared within one run of one process.
