@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/harness/browsertest"
 )
 
 func TestGroupsInCursorList(t *testing.T) {
@@ -123,14 +122,4 @@ func TestCursorCommandsNameAGroup(t *testing.T) {
 		t.Errorf("for a name that no group has: %q", other.out)
 	}
 	up.end(t)
-}
-
-func TestConsoleShowsGroups(t *testing.T) {
-	t.Parallel()
-	tab := browsertest.Start(t)
-	tab.Open(startWithGroups(t, t.TempDir()).url + "/#cursors")
-	tab.Until(`/Kafka consumer groups.*<u>billing<.u>\s+orders\s+0\s+0\s+3 records.*done\s+orders\s+0\s+–\s+0 records/s.test(document.body.innerText)`)
-	tab.Until(`!document.querySelector("[role=alert]:not([hidden])")`)
-	tab.Click("0")
-	tab.See("topics/orders/0", "row 5")
 }

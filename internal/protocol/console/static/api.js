@@ -21,6 +21,12 @@ export const token = {
   clear: () => sessionStorage.removeItem("token"),
 };
 
+// Offsets above 2^53 become BigInts, because a number would be rounded.
+const OFFSETS = ["offset", "start", "end", "cleaned"];
+const exact = (key, value, context) => (typeof value === "number" && value > Number.MAX_SAFE_INTEGER && OFFSETS.includes(key) ? BigInt(context.source) : value);
+const parse = (text) => JSON.parse(text, /":\s*\d{16}/.test(text) ? exact : undefined);
+export const stringify = (object) => JSON.stringify(object, (_, value) => (typeof value === "bigint" ? JSON.rawJSON(value) : value));
+
 async function* chunks(path, params, signal, onHeaders) {
   const headers = { "Strandline-End-Marker": "true" };
   if (token.get()) headers.Authorization = `Bearer ${token.get()}`;
@@ -58,25 +64,34 @@ export class Client {
     this.signal = signal;
   }
 
-  async text(path, params) {
-    return (await Array.fromAsync(chunks(path, params, this.signal))).join("");
+  async text(path, params, onHeaders) {
+    return (await Array.fromAsync(chunks(path, params, this.signal, onHeaders))).join("");
   }
 
-  async json(path, params) {
-    return JSON.parse(await this.text(path, params));
+  async json(path, params, onHeaders) {
+    return parse(await this.text(path, params, onHeaders));
+  }
+
+  // Returns all pages of a list of groups.
+  async groups(path, params) {
+    for (let all = [], after; ; ) {
+      const { groups, next } = await this.json(path, { ...params, after, limit: 1000 });
+      all.push(...groups);
+      if (!(after = next)) return all;
+    }
   }
 
   // Yields the values of an NDJSON response, and throws if it is incomplete.
-  async *lines(path, params, onHeaders) {
+  async *lines(path, params, onHeaders, onEnd) {
     let rest = "";
     for await (const chunk of chunks(path, params, this.signal, onHeaders)) {
       const lines = chunk.split("\n");
       lines[0] = rest + lines[0];
       rest = lines.pop();
       for (const line of lines.filter(Boolean)) {
-        const value = JSON.parse(line);
+        const value = parse(line);
         if (value.error) throw new Problem(value.error);
-        if (value.end) return;
+        if (value.end) return onEnd?.(value);
         yield value;
       }
     }

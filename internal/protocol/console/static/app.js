@@ -3,16 +3,18 @@ import { token } from "./api.js";
 import { auditor } from "./auditor.js";
 import { cursors } from "./cursors.js";
 import { card, code, field, form, h, link, note } from "./dom.js";
+import { group, groups } from "./groups.js";
 import { overview } from "./overview.js";
 import { Page } from "./page.js";
 import { explain, storage } from "./storage.js";
 import { stream, streams } from "./streams.js";
+import { topic, topics } from "./topics.js";
 
-const views = new Map(Object.entries({ overview, streams, stream, cursors, storage, explain, auditor }));
-const parents = { stream: "streams", explain: "storage" };
+const views = new Map(Object.entries({ overview, topics, topic, groups, group, streams, stream, cursors, storage, explain, auditor }));
+const parents = { topic: "topics", group: "groups", stream: "streams", explain: "storage" };
 const unavailable = {
-  auditor: ["streams", "cursors"],
-  cache: ["streams", "cursors", "storage", "auditor"],
+  auditor: ["topics", "groups", "streams", "cursors"],
+  cache: ["topics", "groups", "streams", "cursors", "storage", "auditor"],
   limited: ["overview", "storage", "auditor"],
 };
 const $ = (selector) => document.querySelector(selector);
@@ -66,7 +68,7 @@ function route() {
     }));
   }
   const tab = parents[name] ?? name;
-  for (const a of document.querySelectorAll("nav a")) {
+  for (const a of document.querySelectorAll("header nav a")) {
     a.hidden = unavailable[role]?.includes(a.hash.slice(1));
     a.ariaCurrent = a.hash === `#${tab}` ? "page" : null;
   }

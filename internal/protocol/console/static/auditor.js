@@ -30,6 +30,7 @@ const EVENTS = {
   "cursor-create": ["", "A cursor was created on stream %."],
   "cursor-reset": ["", "A cursor of stream % was reset."],
   "cursor-delete": ["", "A cursor of stream % was deleted."],
+  "group-reset": ["", "Offsets of consumer group % were reset."],
   "group-delete": ["", "Consumer group % was deleted."],
   "group-offsets-delete": ["", "Offsets of consumer group % were deleted."],
   "consumer-create": ["", "A consumer was created on %."],

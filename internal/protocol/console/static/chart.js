@@ -42,3 +42,18 @@ export class Series {
     return [this.line(unit), h("small", { class: "muted", "aria-hidden": "true" }, this.#scale(unit).text)];
   }
 }
+
+const GAP_MS = 100_000; // more than three of the server's samples
+const clock = (time) => new Date(time).toISOString().slice(11, 19);
+
+// Draws one field of timed points, from zero to its peak. Each point has a tooltip.
+export function timeChart(points, now, field, format) {
+  const peak = Math.max(0, ...points.map((p) => p[field])), start = Math.min(points[0]?.time ?? now, now - 60_000);
+  const x = (p) => (100 * (p.time - start)) / (now - start), y = (p) => 100 - (100 * p[field]) / (peak || 1);
+  const path = points.map((p, i) => (i && p.time - points[i - 1].time < GAP_MS ? `L${x(p)} ${y(p)}` : `M${x(p)} ${y(p)}h0`));
+  return h("div", { class: "plot muted" }, h("small", {}, points.length ? `Peak ${format(peak)}` : "No measurements"),
+    svg("svg", { class: "chart", role: "img", "aria-label": `Lag in ${field} over time` },
+      svg("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none", overflow: "visible" }, svg("path", { d: path.join("") })),
+      points.map((p) => svg("circle", { cx: `${x(p)}%`, cy: `${y(p)}%`, r: 3 }, svg("title", {}, `${format(p[field])} at ${clock(p.time)} UTC`)))),
+    h("small", { class: "axis" }, h("span", {}, clock(start)), h("span", {}, `${clock(now)} UTC`)));
+}

@@ -1,6 +1,7 @@
 import { Series } from "./chart.js";
 import { badge, card, code, filterField, h, link, note, pager, patch, table, tile, tiles } from "./dom.js";
 import { contains, count, duration, number, position, sum, timestamp } from "./format.js";
+import { totalLagTile } from "./lag.js";
 
 const PAGE = 500;
 
@@ -28,9 +29,9 @@ export function cursorTable(cursors, lags, withStream) {
     h("span", { class: "name" }, c.name),
     withStream && link(c.stream, "stream", { name: c.stream }, "name"),
     link(c.next.epoch ? position(c.next) : "start", "stream", { name: c.stream, from: c.next.epoch ? position(c.next) : "start" }),
-    lag(c), lags.line(c), timestamp(c.updated).slice(0, 19),
+    lag(c), c.lag && c.lag_seconds ? duration(c.lag_seconds) : "–", lags.line(c), timestamp(c.updated).slice(0, 19),
   ].filter(Boolean));
-  return table(["Cursor", withStream && "Stream", ">Next position", ">Lag", "Trend", ">Last moved (UTC)"].filter(Boolean), rows, "No cursors found.");
+  return table(["Cursor", withStream && "Stream", ">Next position", ">Lag", ">Time lag", "Trend", ">Last moved (UTC)"].filter(Boolean), rows, "No cursors found.");
 }
 
 function shardConsumers(status) {
@@ -41,19 +42,6 @@ function shardConsumers(status) {
     return [h("span", { class: "name" }, name), number(parts.length), worst.lag ? worst.chain.label : "–", (exact ? "" : "≥ ") + count(sum(parts, (c) => c.lag), "row")];
   });
   return rows.length > 0 && card("Shard consumers", table(["Consumer", ">Shards", ">Slowest shard", ">Lag"], rows));
-}
-
-// Lists each group's topics by lag. A deployment without groups gets no card.
-function groupTable(found, params) {
-  const all = found.groups.map((g) => ({ ...g, lag: sum(g.partitions, (p) => p.lag ?? 0), slowest: g.partitions.reduce((a, b) => (b.lag > (a.lag ?? -1) ? b : a)) }));
-  const rows = all.toSorted((a, b) => b.lag - a.lag).map((g) => [
-    h("span", { class: "name" }, g.group), h("span", { class: "name" }, g.topic), number(g.members),
-    g.lag ? link(String(g.slowest.partition), "stream", { name: g.slowest.stream }) : "–",
-    (g.partitions.some((p) => p.lag === undefined) ? "≥ " : "") + count(g.lag, "record"), timestamp(g.updated).slice(0, 19),
-  ]);
-  return (rows.length > 0 || Boolean(params.groupsAfter)) && card("Kafka consumer groups",
-    table(["Group", "Topic", ">Members", ">Slowest partition", ">Lag", ">Last moved (UTC)"], rows, "No more groups."),
-    note("Reload the page to update these figures, which can take reads from the bucket."), pager("cursors", params, "groupsAfter", found.next));
 }
 
 // Lists the oldest open transactions, if there are any.
@@ -72,27 +60,25 @@ const openTransactions = (api) => api.json("v1/transactions").catch((error) => (
 
 export function cursors(page) {
   const { params } = page;
-  const [lags, total, box] = [new LagHistory(), new Series(), h("div")];
+  const [lags, box] = [new LagHistory(), h("div")];
   let found = { cursors: [] };
   const draw = () => patch(box, cursorTable(found.cursors.filter((c) => contains(`${c.name} ${c.stream}`, params.filter)), lags, true),
     pager("cursors", params, "after", found.next));
   const state = page.poll(async () => {
     // An exact lag would read the bucket, and differ between the writers behind a load balancer.
     found = await page.api.json("v1/cursors", { estimate: true, limit: PAGE, after: params.after });
-    const all = found.cursors, rows = sum(all, (c) => c.lag), scope = found.next || params.after ? "On this page" : "All cursors";
+    const all = found.cursors;
     const stuck = all.filter((c) => c.trimmed).length;
     lags.add(all);
-    total.add(rows);
     draw();
-    return tiles(
+    return [
       tile("Cursors", number(all.length), `${found.next || params.after ? "On this page, " : ""}${number(all.filter((c) => c.lag).length)} with lag`),
       tile("Need a reset", number(stuck),
         stuck ? ["Unread rows were deleted. See ", code("strandline cursors reset")] : "No cursor is at a deleted row"),
-      h("div", { class: "wide" }, tile("Total lag", lag({ lag: rows, estimated: all.some((c) => c.estimated) }), `${scope}, in uploaded rows`, total.chart("rows"))));
+    ];
   });
-  return [h("h1", {}, "Cursors"), state,
+  return [h("h1", {}, "Cursors"), tiles(state, h("div", { class: "wide" }, totalLagTile(page))),
     card(null, h("div", { class: "toolbar" }, filterField("Filter by cursor or stream", page, "cursors", draw)), box),
-    page.once(async () => groupTable(await page.api.json("v1/groups", { limit: PAGE, after: params.groupsAfter }), params), []),
     !page.limited && page.poll(async () => shardConsumers(await page.api.status()), []),
     !page.limited && page.poll(async () => transactionTable(await openTransactions(page.api)), [])];
 }

@@ -70,6 +70,15 @@ export function table(headings, rows, empty) {
     h("tbody", {}, rows.map((row) => h("tr", {}, row.map((cell, i) => h("td", { ...align(i), "data-label": labels[i] }, cell)))))));
 }
 
+export const heading = (parent, view, name) => h("div", {}, link(`‹ ${parent}`, view), h("h1", { class: "name" }, name));
+
+// Links to the parts of a named view. The first is the default.
+export function tabs(view, { name, tab }, titles) {
+  const current = titles.find((title) => title.toLowerCase() === tab) ?? titles[0];
+  return h("nav", { class: "tabs", "aria-label": "Sections" }, titles.map((title, i) =>
+    h("a", { href: withQuery(`#${view}`, { name, tab: i > 0 && title.toLowerCase() }), "aria-current": title === current && "page" }, title)));
+}
+
 export function pager(view, params, cursor, next) {
   return h("div", { class: "pager" },
     params[cursor] ? link("First page", view, { ...params, [cursor]: null }, "button") : null,

@@ -34,3 +34,13 @@ export function retention(policy) {
   ];
   return limits.filter(Boolean).join(" or ") || "Until consumed";
 }
+
+// Formats sorted numbers as "0–3, 7".
+export function ranges(numbers) {
+  const runs = [];
+  for (const n of numbers) {
+    if (runs.at(-1)?.[1] === n - 1) runs.at(-1)[1] = n;
+    else runs.push([n, n]);
+  }
+  return runs.map(([first, last]) => (first === last ? first : `${first}–${last}`)).join(", ");
+}

@@ -1,7 +1,8 @@
 import { token } from "./api.js";
 import { Series } from "./chart.js";
 import { badge, card, code, h, list, note, patch, table, tile, tiles } from "./dom.js";
-import { bytes, count, dollars, duration, number, relative, sum } from "./format.js";
+import { bytes, count, dollars, duration, number, ranges, relative, sum } from "./format.js";
+import { totalLagTile } from "./lag.js";
 
 // S3 Standard prices in dollars per million requests.
 const PRICES = [
@@ -82,15 +83,6 @@ function figures(status, ingest, pending) {
   ];
 }
 
-function ranges(chains) {
-  const runs = [];
-  for (const { shard } of chains) {
-    if (runs.at(-1)?.[1] === shard - 1) runs.at(-1)[1] = shard;
-    else runs.push([shard, shard]);
-  }
-  return runs.map(([first, last]) => (first === last ? first : `${first}–${last}`)).join(", ");
-}
-
 const memberOf = (status, chain) => status.members?.find((m) => m.address === chain.address && m.shards.includes(chain.shard));
 
 // Adds the volume, or else the process, if two writers have the address.
@@ -124,7 +116,7 @@ function writers(status) {
   const rows = [...Map.groupBy(status.current, (c) => `${c.address} ${memberOf(status, c)?.id} ${writerState(status, c)}`).values()].map((chains) => [
     writerName(status, chains[0].address, memberOf(status, chains[0])),
     badge(...writerState(status, chains[0])),
-    ranges(chains),
+    ranges(chains.map((c) => c.shard)),
     (chains[0].local ? "" : "≥ ") + number(sum(chains, (c) => c.last)),
     bytes(sum(chains, (c) => c.transit_bytes)),
   ]);
@@ -185,5 +177,5 @@ export function overview(page, role) {
     const size = (await page.api.json("v1/storage")).live_bytes;
     return tile("Live bytes", bytes(size), `${dollars((size / 2 ** 30) * GIB_MONTH_PRICE)} a month at $${GIB_MONTH_PRICE} per GiB`);
   }, tile("Live bytes", "–", "Loading…"));
-  return [h("h1", {}, "Overview"), verdict, tiles(figuresBox, live), writersBox, own];
+  return [h("h1", {}, "Overview"), verdict, h("div", { class: role === "auditor" ? "tiles" : "tiles five" }, role !== "auditor" && totalLagTile(page), figuresBox, live), writersBox, own];
 }

@@ -3,6 +3,7 @@ import { h, note, patch } from "./dom.js";
 import { sentence } from "./format.js";
 
 const REFRESH_MS = 2000;
+const SLOW_REFRESH_MS = 10_000;
 const IDLE_FACTOR = 10; // slow queries are repeated less often, which bounds the load on the catalog
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -32,35 +33,40 @@ export class Page {
 
   // Returns an element that shows the result of load, refreshed while the tab is visible.
   poll(load, placeholder) {
-    return this.#region(load, true, placeholder);
+    return this.#region(load, REFRESH_MS, placeholder);
+  }
+
+  // Like poll, for queries that cover many partitions.
+  pollSlowly(load, placeholder) {
+    return this.#region(load, SLOW_REFRESH_MS, placeholder);
   }
 
   // Like poll, but only retries transient failures. Use it for anything that reads the bucket.
   once(load, placeholder) {
-    return this.#region(load, false, placeholder);
+    return this.#region(load, 0, placeholder);
   }
 
-  #region(load, repeat, placeholder = note("Loading…")) {
+  #region(load, repeatMs, placeholder = note("Loading…")) {
     const error = h("div", { class: "card error", role: "alert", hidden: "" });
     const body = h("div", { class: "region", "aria-busy": "true" }, placeholder);
-    this.#run(load, repeat, body, error);
+    this.#run(load, repeatMs, body, error);
     return h("div", { class: "region" }, error, body);
   }
 
-  async #run(load, repeat, body, error) {
+  async #run(load, repeatMs, body, error) {
     const offline = document.getElementById("offline");
     let previous = 0;
     while (!this.closed) {
       const started = performance.now();
       let delay = REFRESH_MS;
       try {
-        if (!repeat) error.hidden = true;
+        if (!repeatMs) error.hidden = true;
         patch(body, await load());
         body.removeAttribute("aria-busy");
         offline.hidden = error.hidden = true;
-        if (!repeat) return;
+        if (!repeatMs) return;
         const took = performance.now() - started - this.api.waitedMs;
-        delay = Math.max(delay, IDLE_FACTOR * Math.min(took, previous)); // one slow response does not count
+        delay = Math.max(repeatMs, IDLE_FACTOR * Math.min(took, previous)); // one slow response does not count
         previous = took;
       } catch (failure) {
         if (this.closed) return;
@@ -71,7 +77,7 @@ export class Page {
           patch(error, sentence(failure.message));
           error.hidden = false;
           if (body.hasAttribute("aria-busy")) patch(body);
-          if (!repeat && status !== 503) return;
+          if (!repeatMs && status !== 503) return;
         }
       }
       // Without jitter, a round-robin balancer could send each kind of request to the same process forever.

@@ -39,13 +39,13 @@ function json(text) {
 }
 
 // Returns a row's searchable text, a badge to put before it, and a function that gives its expanded form.
-export function describe(row) {
+export function describe(row, mayBeLog = true) {
   const binary = row.payload_base64 !== undefined;
   const whole = binary ? atob(row.payload_base64) : row.payload ?? "";
   const text = structuredClone(whole.slice(0, MAX_DECODED)); // a slice would keep the whole row in memory
   const encode = (part) => (binary ? Uint8Array.from(part, (c) => c.charCodeAt(0)) : new TextEncoder().encode(part));
   // An OTLP row starts with the tag 0x0a, and can be valid UTF-8.
-  const log = text[0] === "\n" && whole.length <= MAX_DECODED && logRecord(encode(text));
+  const log = mayBeLog && text[0] === "\n" && whole.length <= MAX_DECODED && logRecord(encode(text));
   if (log) {
     const tone = /^(error|fatal)/i.test(log.severity) ? "bad" : /^warn/i.test(log.severity) ? "warn" : "";
     return {

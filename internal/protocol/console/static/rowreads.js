@@ -1,4 +1,5 @@
-// The reads of the row browser. A place is {from}, {after} or {before} a position, {since} a time, or {} for the newest rows.
+// The reads of the row browser. A place is {from}, {after} or {before} a position, {since} a time, a Kafka {offset}, or {} for the newest rows.
+import { stringify } from "./api.js";
 import { bytes, position } from "./format.js";
 
 export const PAGE = 100;
@@ -21,26 +22,33 @@ export function precedes(a, b) {
   return epochA < epochB || (epochA === epochB && seqA < seqB);
 }
 
-// Reads up to PAGE consecutive rows, oldest first, and converts each with keep. gaps describes the
-// deleted or lost rows among them, partial means that unpublished rows may be missing, and next
-// continues after the last row.
-export async function readPage(api, name, { from, after, before, since }, keep) {
+// Reads up to size consecutive rows, oldest first, and converts each with keep. gaps describes the
+// deleted or lost rows among them, partial means that unpublished rows may be missing, open that the
+// read stopped at an open transaction, and next continues after the last row.
+export function readPage(api, { stream, topic }, place, keep, size = PAGE) {
+  // A partition exists before its stream does, and after its records are deleted.
+  const empty = (error) => topic && ["no-such-stream", "deleted"].includes(error.body?.code);
+  return readRows(api, stream, place, keep, size).catch((error) => (empty(error) ? { rows: [], gaps: [] } : Promise.reject(error)));
+}
+
+async function readRows(api, name, { from, after, before, since, offset }, keep, size) {
   const page = { rows: [], gaps: [] };
-  if (since) {
+  const onEnd = (marker) => (page.open = marker.open_transaction);
+  if (since || offset) {
     // Timestamps need not be in order, so a time filter on the page itself would skip rows.
-    const [first] = await Array.fromAsync(api.lines(rowsPath(name), { since, limit: 1 }, (headers) => (page.partial = isPartial(headers))));
+    const [first] = await Array.fromAsync(api.lines(rowsPath(name), { since, offset, limit: 1 }, (headers) => (page.partial = isPartial(headers)), onEnd));
     if (!first) return page;
     from = position(first);
   }
   // Seqs have gaps and restart in each epoch, so a page that ends before a row is read up to that row.
-  const end = from || after ? {} : { tail: before ? PAGE + 1 : PAGE, to: before };
+  const end = from || after ? {} : { tail: before ? size + 1 : size, to: before };
   for (let start = after ? { after } : { from: from === "start" ? null : from }; start; ) {
     let epoch, term;
     const onHeaders = (headers) => {
       [page.partial, epoch, term] = [isPartial(headers), Number(headers.get("Strandline-Epoch")), headers.get("Strandline-Term")];
     };
     try {
-      for await (const row of api.lines(rowsPath(name), { ...start, ...end, limit: end.tail ?? PAGE - page.rows.length }, onHeaders)) {
+      for await (const row of api.lines(rowsPath(name), { ...start, ...end, limit: end.tail ?? size - page.rows.length }, onHeaders, onEnd)) {
         if (position(row) === before) continue;
         page.rows.push(keep(row));
         // With a token, the next read fails if a failover has replaced the row.
@@ -51,25 +59,25 @@ export async function readPage(api, name, { from, after, before, since }, keep) 
       const resume = error.body?.from;
       if (!resume || resume === start.from) throw error;
       page.gaps.push(error.message);
-      start = (before ? precedes(resume, before) : end.tail || page.rows.length < PAGE) && { from: resume };
+      start = (before ? precedes(resume, before) : end.tail || page.rows.length < size) && { from: resume };
     }
   }
-  return { ...page, rows: page.rows.slice(-PAGE) };
+  return { ...page, rows: page.rows.slice(-size) };
 }
 
-// Returns a range as NDJSON, or throws if any of its rows could be missing.
+// Returns a range as NDJSON, or throws if any of its rows could be missing. open is as for readPage.
 export async function readRange(api, name, range, progress) {
   const parts = [], lines = [];
-  let rows = 0, size = 0, partial;
+  let rows = 0, size = 0, partial, open;
   const encoder = new TextEncoder();
-  for await (const row of api.lines(rowsPath(name), range, (headers) => (partial = isPartial(headers)))) {
+  for await (const row of api.lines(rowsPath(name), range, (headers) => (partial = isPartial(headers)), (marker) => (open = marker.open_transaction))) {
     if (partial) break;
-    lines.push(encoder.encode(`${JSON.stringify(row)}\n`));
+    lines.push(encoder.encode(`${stringify(row)}\n`));
     if ((size += lines.at(-1).length) > MAX_DOWNLOAD) throw new Error(`the range exceeds ${bytes(MAX_DOWNLOAD)}; narrow it, or use strandline cat`);
     if (++rows % BLOB_ROWS) continue;
     parts.push(new Blob(lines.splice(0)));
     progress(rows);
   }
   if (partial) throw new Error("the stream's writer was not reached, and may have more rows; end the range at an uploaded position");
-  return { rows, blob: new Blob([...parts, ...lines], { type: "application/x-ndjson" }) };
+  return { rows, open, blob: new Blob([...parts, ...lines], { type: "application/x-ndjson" }) };
 }

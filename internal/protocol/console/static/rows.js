@@ -1,29 +1,23 @@
 // The row browser: pages, the live tail, the filter and downloads.
-import { button, card, field, filterField, form, h, link, note, patch, warning, withQuery } from "./dom.js";
-import { bytes, contains, count, number, position, sentence, timestamp } from "./format.js";
-import { describe } from "./payload.js";
+import { button, card, field, filterField, form, h, note, patch, warning, withQuery } from "./dom.js";
+import { entry, recordHeadings } from "./entry.js";
+import { bytes, contains, count, number, sentence } from "./format.js";
 import { PAGE, positionOrTime, precedes, readPage, readRange, rowsPath } from "./rowreads.js";
 
-const LINE = 300; // characters, more than fit the widest layout
 const TAIL_ROWS = 200;
 const TAIL_BYTES = 32 << 20;
-const PLACES = ["from", "after", "before", "since", "tail"];
+const PLACES = ["from", "after", "before", "since", "offset", "tail"];
 const READ_ERRORS = {
   "forked": "a failover replaced the rows at this position; select Newest or Older to continue",
   "no-such-stream": "no rows of this stream were found; check its name, or select Live tail to wait for the first",
 };
 
-// Returns a row's position, its element, and the text that the filter searches.
-function entry(page, row) {
-  const { label, text, expand } = describe(row);
-  const { stream, ts, txn = row.txn_base64 } = row, pos = position(row);
-  const summary = h("summary", {}, h("span", { class: "position" }, pos), h("time", { class: "muted" }, timestamp(ts)),
-    h("span", { class: "line" }, label, text.slice(0, LINE), text.length > LINE && "…"));
-  const element = h("details", { class: "row" }, summary);
-  const facts = () => note(ts, txn && [" · txn ", h("bdi", {}, txn)], !page.limited && [" · ", link("Explain", "explain", { stream, pos })]);
-  element.addEventListener("toggle", () => element.append(h("div", { class: "payload" }, expand()), facts()), { once: true });
-  return { pos, token: row.token, element, searched: [pos, timestamp(ts), txn, label?.textContent, text, summary.lastChild.textContent].join(" ") };
-}
+const OPEN_TRANSACTION = "The read stopped at an open Kafka transaction. Later records appear once it commits or aborts.";
+
+// Returns what a reader must know about a result of readPage.
+export const readWarnings = ({ gaps, partial, open }) => [
+  ...gaps.map(sentence), partial && "The stream's writer was not reached, so rows that are not uploaded yet may be missing.", open && OPEN_TRANSACTION,
+].filter(Boolean);
 
 // RowList shows the loaded rows, newest first, that match the filter.
 export class RowList {
@@ -31,8 +25,9 @@ export class RowList {
   element = h("div");
   caption = h("div", { class: "loaded muted", role: "status" });
 
-  constructor(params) {
-    this.params = params;
+  // records selects Kafka's terms.
+  constructor(params, records) {
+    Object.assign(this, { params, records, noun: records ? "record" : "row" });
     this.element.addEventListener("keydown", (event) => {
       const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
       if (!step || event.target.tagName !== "SUMMARY") return;
@@ -48,6 +43,20 @@ export class RowList {
     this.entries.push(...entries);
     for (const old of this.entries.splice(0, this.entries.length - limit)) old.element.remove();
     this.filter();
+  }
+
+  // Adds rows at the bottom.
+  append(entries) {
+    this.element.append(...entries.map((e) => e.element));
+    this.entries.push(...entries);
+    this.filter();
+  }
+
+  describe(entries) {
+    const [first, last] = [entries[0], entries.at(-1)];
+    if (!this.records || first.offset === undefined || last.offset === undefined) return `${first.pos} to ${last.pos}, newest first`;
+    const unused = Number(BigInt(last.offset) - BigInt(first.offset)) + 1 - entries.length;
+    return `offsets ${first.offset} to ${last.offset}, newest first${unused > 0 ? `; ${count(unused, "offset")} compacted, aborted or skipped` : ""}`;
   }
 
   // Removes rows that were deleted after they were loaded. Their entries remain, so that paging continues from the same place.
@@ -67,23 +76,24 @@ export class RowList {
   filter() {
     const { live: entries, params: { filter } } = this, deleted = this.entries.length - entries.length;
     for (const e of entries) e.element.hidden = Boolean(filter) && !contains(e.searched, filter);
+    this.element.parentElement?.style.setProperty("--offset", `${entries.reduce((most, e) => Math.max(most, `${e.offset ?? ""}`.length), 6)}ch`);
     const matches = filter ? `${number(entries.filter((e) => !e.element.hidden).length)} of ` : "";
-    patch(this.caption, entries.length > 0 && `${matches}${count(entries.length, "row")}, ${entries[0].pos} to ${entries.at(-1).pos}, newest first`,
-      deleted > 0 && warning(`${count(deleted, "row")} of this page ${deleted === 1 ? "has" : "have"} been deleted.`));
+    patch(this.caption, entries.length > 0 && `${matches}${count(entries.length, this.noun)}, ${this.describe(entries)}`,
+      deleted > 0 && warning(`${count(deleted, this.noun)} of this page ${deleted === 1 ? "has" : "have"} been deleted.`));
   }
 }
 
-function follow(page, list) {
+function follow(page, list, source) {
   let start = { tail: PAGE }, timer, queue = [], queued = 0, skipped = false;
   const size = (row) => (row.payload ?? row.payload_base64 ?? "").length;
   // Rows are drawn in batches, so that a fast stream does not freeze the tab.
   const draw = () => {
-    if (!page.closed) list.add(queue.map((row) => entry(page, row)), skipped ? queue.length : TAIL_ROWS); // never show a gap
+    if (!page.closed) list.add(queue.map((row) => entry(page, row, source)), skipped ? queue.length : TAIL_ROWS); // never show a gap
     [queue, queued, skipped, timer] = [[], 0, false, null];
   };
   list.add([], 0);
   return page.once(async () => {
-    for await (const row of page.api.lines(rowsPath(page.params.name), { ...start, follow: true })) {
+    for await (const row of page.api.lines(rowsPath(source.stream), { ...start, follow: true })) {
       start = { after: row.token };
       queue.push(row);
       queued += size(row);
@@ -93,7 +103,7 @@ function follow(page, list) {
       }
       timer ??= setTimeout(draw, 200);
     }
-  }, note(`Waiting for new rows. Keeps the latest ${TAIL_ROWS}.`));
+  }, note(`Waiting for new ${list.noun}s. Keeps the latest ${TAIL_ROWS}.`, /\/[^/]+\/\d+$/.test(source.stream) && " An open Kafka transaction holds back later records."));
 }
 
 function save(name, blob) {
@@ -102,7 +112,7 @@ function save(name, blob) {
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
-function downloader(page, list) {
+function downloader(page, list, stream) {
   const outcome = h("p", { role: "status" });
   let running;
   const cancel = button("Cancel", () => running.close());
@@ -114,9 +124,9 @@ function downloader(page, list) {
     try {
       cancel.hidden = false;
       report("Downloading…");
-      const { rows, blob } = await readRange(attempt.api, page.params.name, range, (n) => report(`Downloading… ${count(n, "row")}`));
-      if (rows) save(page.params.name, blob);
-      report(rows ? `Downloaded ${count(rows, "row")}, ${bytes(blob.size)}.` : "The range has no rows.");
+      const { rows, open, blob } = await readRange(attempt.api, stream, range, (n) => report(`Downloading… ${count(n, "row")}`));
+      if (rows) save(stream, blob);
+      report(rows ? `Downloaded ${count(rows, "row")}, ${bytes(blob.size)}.` : "The range has no rows.", open && h("span", { class: "warning" }, ` ${OPEN_TRANSACTION}`));
     } catch (error) {
       report(h("span", { class: "error" }, attempt.closed ? "Cancelled." : sentence(`The download failed: ${error.message}`), " No file was saved."));
     }
@@ -132,24 +142,25 @@ function downloader(page, list) {
   return element;
 }
 
-export function rowBrowser(page, list) {
-  const { params } = page;
+// picker is a further control for the toolbar.
+export function rowBrowser(page, list, source, picker) {
+  const { params } = page, { noun, records } = list, view = records ? "topic" : "stream";
   const state = h("div", { class: "region", role: "status" });
   let request, next;
 
   const remember = (place) => {
     for (const key of PLACES) params[key] = place[key];
-    const hash = withQuery("#stream", params);
+    const hash = withQuery(`#${view}`, params);
     if (hash !== location.hash) history.pushState(null, "", hash);
   };
   const showTop = () => element.getBoundingClientRect().top < 0 && element.scrollIntoView();
   const load = async (api, place, arrive) => {
-    const found = await readPage(api, params.name, place, (row) => entry(page, row)).catch((error) => {
+    const found = await readPage(api, source, place, (row) => entry(page, row, source)).catch((error) => {
       error.message = READ_ERRORS[error.body?.code] ?? error.message;
       if (!api.signal.aborted) showTop();
       throw error;
     });
-    const { rows, gaps, partial } = found;
+    const { rows, gaps } = found, warnings = readWarnings(found);
     // A step past either end keeps the page, so that the next step still starts from its rows.
     const stays = !rows.length && list.entries.length > 0 && (place.before || place.after);
     if (!stays) {
@@ -158,14 +169,16 @@ export function rowBrowser(page, list) {
       arrive(place);
     }
     // The requested row is the page's oldest, so it is at the bottom. Warnings are at the top, and take priority.
-    const wanted = place.since || (place.from !== "start" && place.from);
+    const wanted = place.since || (place.offset && `offset ${place.offset}`) || (place.from !== "start" && place.from);
     const target = wanted && !gaps.length && rows[0]?.element;
     if (target) target.classList.add("target");
-    if (target && !partial) target.scrollIntoView({ block: "nearest" });
+    if (target && place.offset && rows[0].offset > BigInt(place.offset)) {
+      warnings.push(`Offset ${place.offset} was deleted, compacted, aborted or skipped. The next record has offset ${rows[0].offset}.`);
+    }
+    if (target && !warnings.length) target.scrollIntoView({ block: "nearest" });
     else showTop();
-    return [gaps.map((gap) => warning(sentence(gap))),
-      partial && warning("The stream's writer was not reached, so rows that are not uploaded yet may be missing."),
-      !rows.length && note(place.before ? "No older rows." : place.after ? "No newer rows." : wanted ? `No rows at or after ${wanted}.` : "No rows.")];
+    return [warnings.map((text) => warning(text)),
+      !rows.length && note(place.before ? `No older ${noun}s.` : place.after ? `No newer ${noun}s.` : wanted ? `No ${noun}s at or after ${wanted}.` : `No ${noun}s.`)];
   };
   const open = (place, arrive = remember) => {
     request?.close();
@@ -175,20 +188,25 @@ export function rowBrowser(page, list) {
       next = null;
       arrive(place);
     }
-    state.replaceChildren(place.tail ? follow(request, list) : request.once(() => load(api, place, arrive)));
+    state.replaceChildren(place.tail ? follow(request, list, source) : request.once(() => load(api, place, arrive)));
   };
   const step = (text, place) => button(text, () => open(list.entries.length ? place() : {}));
   const live = button("Live tail", () => open({ tail: live.ariaPressed === "true" ? null : "true" }));
+  const go = ({ place }) => {
+    const wanted = positionOrTime(place, records && /^\s*\d+\s*$/.test(place) ? "offset" : "from", "since"), partition = picker?.elements?.partition.value;
+    if (picker && partition !== params.partition) location.hash = withQuery(view, { name: params.name, partition, ...wanted });
+    else open(wanted);
+  };
 
   const element = card(null,
-    h("div", { class: "toolbar sticky" },
-      filterField("Filter the loaded rows", page, "stream", () => list.filter()),
-      form(({ place }) => open(positionOrTime(place, "from", "since")),
-        field("Go to a position or time", { name: "place", value: params.since, placeholder: "1.200, 10m or 2026-01-02 15:04" }), h("button", {}, "Go")),
+    h("div", { class: "toolbar sticky" }, picker,
+      form(go, field(`Go to ${records ? "an offset" : "a position"} or time`,
+        { name: "place", value: params.since ?? params.offset, placeholder: `${records ? "42" : "1.200"}, 10m or 2026-01-02 15:04` }), h("button", {}, "Go")),
+      filterField(`Filter the loaded ${noun}s`, page, view, () => list.filter()),
       h("div", { class: "buttons" }, live, button("Newest", () => open({})),
         step("Newer", () => ({ after: next ?? list.entries.at(-1).token })),
         step("Older", () => ({ before: list.entries[0].pos })), button("Oldest", () => open({ from: "start" })))),
-    downloader(page, list), h("div", { class: "state" }, list.caption, state), list.element);
+    downloader(page, list, source.stream), h("div", { class: "state" }, list.caption, state), records && recordHeadings(), list.element);
   open({ ...params }, () => {});
   return element;
 }

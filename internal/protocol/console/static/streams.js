@@ -87,5 +87,5 @@ export function stream(page) {
   const top = [h("h1", { class: "name" }, name), page.poll(() => summary(page, lags, readers, list)),
     h("details", { class: "card fold", hidden: "" }, h("summary", {}, "Cursors and consumers"), readers)];
   if (name === "." || name === "..") return [top, note("Browsers cannot put this name in a URL path. Use ", code(`strandline cat ${name}`), " instead.")];
-  return [top, rowBrowser(page, list)];
+  return [top, rowBrowser(page, list, { stream: name })];
 }

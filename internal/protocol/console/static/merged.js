@@ -1,0 +1,82 @@
+// The records of several partitions, merged by time. Each partition keeps its order.
+import { button, card, field, filterField, form, h, note, warning, withQuery } from "./dom.js";
+import { entry, recordHeadings } from "./entry.js";
+import { PAGE, readPage } from "./rowreads.js";
+import { readWarnings, RowList } from "./rows.js";
+
+const READS = 4; // at once; a browser has six connections to a server
+const MIN_READ = 5; // records
+
+// PartitionQueue holds the next records of one partition, in the direction of the merge.
+class PartitionQueue {
+  entries = [];
+  warnings = [];
+
+  constructor(source, place, size) {
+    Object.assign(this, { source, place, size, forward: Boolean(place.since || place.from) });
+  }
+
+  async fill(page) {
+    if (this.entries.length || !this.place) return;
+    const found = await readPage(page.api, this.source, this.place, (row) => entry(page, row, this.source), this.size);
+    this.place = found.rows.length === this.size && (this.forward ? { after: found.next } : { before: found.rows[0].pos });
+    this.entries = this.forward ? found.rows : found.rows.toReversed();
+    this.size = Math.min(2 * this.size, PAGE);
+    this.warnings.push(...readWarnings(found));
+  }
+}
+
+// Moves records to a page until it is full. After a failure, it can continue with the same page.
+async function takePage(page, queues, taken) {
+  const waiting = [...queues], direction = queues[0].forward ? 1 : -1;
+  const reads = await Promise.allSettled(Array.from({ length: READS }, async () => {
+    while (waiting.length) await waiting.pop().fill(page);
+  }));
+  for (const { reason } of reads) if (reason) throw reason;
+  for (let ready; taken.length < PAGE && (ready = queues.filter((q) => q.entries.length)).length; ) {
+    const next = ready.reduce((a, b) => (direction * (b.entries[0].time - a.entries[0].time) < 0 ? b : a));
+    taken.push(next.entries.shift());
+    await next.fill(page);
+  }
+}
+
+function warnings(queues) {
+  const all = queues.flatMap((q) => [...new Set(q.warnings)].map((text) => ({ text, partition: q.source.partition })));
+  return [...Map.groupBy(all, (w) => w.text)].map(([text, where]) => warning(`Partition${where.length > 1 ? "s" : ""} ${where.map((w) => w.partition).join(", ")}: ${text}`));
+}
+
+export function mergedBrowser(page, sources, picker, pager) {
+  const { params } = page, { name, first, since } = params, from = params.from && "start";
+  const size = Math.min(PAGE, Math.max(MIN_READ, Math.ceil((2 * PAGE) / sources.length)));
+  const queues = sources.map((source) => new PartitionQueue(source, { since, from }, size));
+  const list = new RowList(params, true), state = h("div", { class: "region", role: "status" });
+  list.describe = () => (since || from ? "oldest first" : "newest first");
+  const load = () => {
+    const taken = [];
+    more.disabled = true;
+    state.replaceChildren(page.once(async () => {
+      await takePage(page, queues, taken);
+      list.append(taken);
+      [more.disabled, more.hidden] = [false, !queues.some((q) => q.entries.length)];
+      return [!list.entries.length && note(since ? `No records at or after ${since}.` : "No records."), warnings(queues)];
+    }));
+  };
+  const more = Object.assign(button("Load more", load), { hidden: true });
+  const open = (place) => {
+    const hash = withQuery("#topic", { name, first, filter: params.filter, ...place });
+    if (hash === location.hash) dispatchEvent(new Event("hashchange"));
+    else location.hash = hash;
+  };
+  const go = ({ place }) => {
+    const { value: partition } = picker.elements.partition, text = place.trim();
+    if (!/^\d+$/.test(text)) open({ partition, since: text });
+    else if (partition) open({ partition, offset: text });
+    else state.replaceChildren(warning("Enter a partition too, because each has its own offsets."));
+  };
+  load();
+  return card(null, h("div", { class: "toolbar sticky" }, picker,
+    form(go, field("Go to an offset or time", { name: "place", value: since, placeholder: "42, 10m or 2026-01-02 15:04" }), h("button", {}, "Go")),
+    filterField("Filter the loaded records", page, "topic", () => list.filter()),
+    h("div", { class: "buttons" }, button("Newest", () => open({})), button("Oldest", () => open({ from: "start" })))),
+  h("div", { class: "state" }, list.caption, state, pager), recordHeadings(), list.element, h("div", { class: "pager" }, more));
+}
