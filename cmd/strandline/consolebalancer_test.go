@@ -90,7 +90,7 @@ func TestConsoleFiguresBehindBalancer(t *testing.T) {
 	front := newRoundRobin(t, a.url, b.url)
 	tab.Open(front.url)
 	tab.Until(`/Not yet in the bucket\s+5 rows\s+All shards/.test(document.body.innerText) && document.querySelectorAll(".badge.good").length === 2`)
-	tab.Until(`/Ingest rate\s+0 rows\/s/.test(document.body.innerText) && document.querySelectorAll(".chart path[d*=L]").length === 2`)
+	tab.Until(`/Ingest rate\s+0 rows\/s/.test(document.body.innerText) && document.querySelectorAll(".tile > .chart path[d*=L]").length === 2`)
 	for _, address := range []string{a.url, toB.url} {
 		tab.Until(fmt.Sprintf(`[...document.querySelectorAll("tr")].some(r => r.cells[0].textContent === %q && r.lastChild.textContent.startsWith("$"))`, address))
 	}

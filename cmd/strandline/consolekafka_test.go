@@ -61,7 +61,7 @@ func TestConsoleBrowsesTopics(t *testing.T) {
 		run(rows[i], "append", fmt.Sprint("topics/orders/", i), "--format", "envelope", "--ack", ack)
 	}
 	tab.Click("Topics")
-	seeMatch(tab, `orders delete Forever 4 1\d0 `)
+	seeMatch(tab, `orders delete No limit set 4 1\d0 `)
 	tab.Click("orders")
 	seeRows(tab, 70, 169)
 	tab.Click("Load more")
@@ -132,7 +132,7 @@ func TestConsoleShowsGroupsAndTransactions(t *testing.T) {
 	tab.Click(group)
 	seeMatch(tab, `Lag in records Peak \d.*orders 0 <u>app</u> \S+ 2 5 3 `)
 	tab.Click("Members")
-	seeMatch(tab, `Assignment <u>app</u> .* orders 0`)
+	seeMatch(tab, `<u>app</u> <u>app</u>-\S+ \S+ orders 0`)
 	tab.Click("orders")
 	tab.Click("Consumers")
 	seeMatch(tab, group+` 1 1 3 .*done 0 1 0 `)
@@ -163,26 +163,27 @@ func TestConsoleShowsGroupsAndTransactions(t *testing.T) {
 	tab.See("1–50 of 10,000")
 	tab.Click("Largest lag first")
 	tab.Click("Next page")
-	seeMatch(tab, `51–100 of 10,000.*Time lag wide 9949 – none `)
+	seeMatch(tab, `51–100 of 10,000\D*wide 9949 – none `)
 
 	status := string(fetchOK(t, http.MethodGet, up.url+"/v1/status?objects=false", "", ""))
 	front.respondWith("/v1/status", `{"volumes":[{"id":"v","address":"gone","writer_dead":true}],`+status[1:])
 	tab.Click("Overview")
 	seeMatch(tab, `Writers.*gone dead `)
+
+	checkTeamSeesOnlyItsTopics(t, tab)
 }
 
-func TestConsoleShowsOnlyATeamsTopics(t *testing.T) {
-	t.Parallel()
-	tab, dir := browsertest.Start(t), t.TempDir()
+func checkTeamSeesOnlyItsTopics(t *testing.T, tab *browsertest.Tab) {
+	dir := t.TempDir()
 	up := startWithGroups(t, dir)
 	cli(t, "", "topics", "create", "secret", "--server", up.url).want(t, exitOK)
 	up.end(t)
 	keys := newKeyring(t, "team view --streams topics/orders/ --cursors done")
 	tab.Open(start(t, "reader", "--dir", dir, "--token-file", keys.file).url + "/#topics")
 	tab.Submit("token", keys.tokens["team"])
-	tab.See("limited token")
+	tab.See("orders")
 	for _, view := range [][2]string{
-		{"Topics", "Forever 1 5 "}, {"orders", "row 5"}, {"Consumers", "done 0 1 0 .*Peak"}, {"done", "orders 0 – 5 5 0"}, {"Groups", "done Empty orders"}, {"Cursors", "Total lag 0 records"},
+		{"Topics", "No limit set 1 5 "}, {"orders", "row 5"}, {"Consumers", "done 0 1 0 .*Peak"}, {"done", "orders 0 – 5 5 0"}, {"Groups", "done Empty orders"}, {"Cursors", "Total lag 0 records"},
 	} {
 		tab.Click(view[0])
 		seeMatch(tab, "^(?!.*(secret|billing)).*"+view[1])

@@ -68,13 +68,11 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.reading(func(w http.ResponseWriter, r *http.Request) {
-		if b.offset != nil {
-			if b.From, err = s.Stack.Topics.For(session).PositionOf(r.Context(), stream, *b.offset); err != nil {
-				s.fail(w, r, err)
-				return
-			}
+		origin, rows, err := s.readWithin(r.Context(), session, stream, &b)
+		if err != nil {
+			s.fail(w, r, err)
+			return
 		}
-		origin, rows := session.Read(r.Context(), stream, b.Range)
 		setOrigin(w, origin)
 		markOpenTransaction(w, session) // a tail knows already, and its client may not read to the end
 		s.sendRows(w, r, session, b.format, rows)

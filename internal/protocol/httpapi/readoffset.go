@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
+	"iter"
 	"net/http"
 	"slices"
 	"strconv"
@@ -24,4 +26,12 @@ func (b *bounds) parseOffset(r *http.Request) error {
 	}
 	b.offset = &offset
 	return nil
+}
+
+func (s *server) readWithin(ctx context.Context, session *broker.Session, stream string, b *bounds) (broker.Origin, iter.Seq2[broker.Row, error], error) {
+	if b.offset != nil {
+		return s.Stack.Topics.For(session).ReadFromOffset(ctx, stream, *b.offset, b.Range)
+	}
+	origin, rows := session.Read(ctx, stream, b.Range)
+	return origin, rows, nil
 }

@@ -3,6 +3,7 @@ package topics
 import (
 	"context"
 	"fmt"
+	"iter"
 	"math"
 
 	"github.com/strandline/strandline/coldload"
@@ -12,9 +13,23 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// PositionOf returns where a native read of a partition's stream starts to get the live records
-// from an offset on. It works on any process, and sees the rows that such a read sees there.
-func (s *Session) PositionOf(ctx context.Context, stream string, offset int64) (segment.Pos, error) {
+// ReadFromOffset is a native read of a partition's stream that starts at the first live record from an
+// offset on, instead of at r.From. It works on any process.
+func (s *Session) ReadFromOffset(ctx context.Context, stream string, offset int64, r broker.Range) (_ broker.Origin, _ iter.Seq2[broker.Row, error], err error) {
+	if r.From, err = s.positionOf(ctx, stream, offset); err != nil {
+		return broker.Origin{}, nil, err
+	}
+	origin, rows := s.caller.Read(ctx, stream, r)
+	return origin, func(yield func(broker.Row, error) bool) {
+		rows(func(row broker.Row, err error) bool {
+			// If the offset was after the end, earlier records may have been appended since.
+			rec, numbered := topic.FromRow(row.Row)
+			return err == nil && numbered && rec.Offset < offset || yield(row, err)
+		})
+	}, nil
+}
+
+func (s *Session) positionOf(ctx context.Context, stream string, offset int64) (segment.Pos, error) {
 	if err := s.caller.AuthorizeStream(access.View, stream); err != nil {
 		return segment.Pos{}, err
 	}
@@ -43,6 +58,9 @@ func (s *Session) PositionOf(ctx context.Context, stream string, offset int64) (
 func (s *Session) unpublishedPosition(ctx context.Context, stream string, from segment.Pos, offset int64) (segment.Pos, error) {
 	all := s.caller.View(stream, segment.Pos{Epoch: s.caller.Epoch(), Seq: math.MaxInt64 - 1})
 	for row, err := range all.Rows(ctx, from, coldload.Bounds{}) {
+		if broker.IsAbsent(err) {
+			break // the read reports it
+		}
 		if rec, _ := topic.FromRow(row.Row); err != nil || rec.Offset >= offset {
 			return from, err
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/strandline/strandline/localtier"
 )
 
-func TestPositionOfAnOffset(t *testing.T) {
+func TestReadFromOffset(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		x.settledOrders()
 		x.keepOnly(1, 1<<20, []int64{2, 7, 8, 21})
@@ -21,16 +21,20 @@ func TestPositionOfAnOffset(t *testing.T) {
 		w.Write(orders0Stream, localtier.AckLocal, 2, 10)
 		const resumed = 30 + topic.LossGap
 		live := []int64{7, 8, 21, resumed, resumed + 1, resumed + 2}
-		for _, offset := range append([]int64{0, 3, 4, 9, 22, 30, 1000, resumed + 3, 1 << 60}, live...) {
-			_, rows := w.caller.Read(t.Context(), orders0Stream, broker.Range{From: sitetest.Must(w.PositionOf(t.Context(), orders0Stream, offset))(t)})
+		for _, offset := range slices.Concat(live, []int64{0, 3, 4, 9, 22, 30, 1000, resumed + 3, 1 << 60}) {
+			_, rows, err := w.ReadFromOffset(t.Context(), orders0Stream, offset, broker.Range{Limit: 2})
+			if x.Must(err); offset == 1<<60 {
+				w.Write(orders0Stream, localtier.AckLocal, 1, 10) // between the search and the read
+			}
 			var got []int64
 			for row, err := range rows {
 				x.Must(err)
 				rec, _ := topic.FromRow(row.Row)
 				got = append(got, rec.Offset)
 			}
-			if first, _ := slices.BinarySearch(live, offset); !slices.Equal(got, live[first:]) {
-				t.Errorf("from offset %d: got %v, want %v", offset, got, live[first:])
+			first, _ := slices.BinarySearch(live, offset)
+			if want := live[first:min(first+2, len(live))]; !slices.Equal(got, want) {
+				t.Errorf("from offset %d: got %v, want %v", offset, got, want)
 			}
 		}
 	})

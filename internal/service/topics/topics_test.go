@@ -289,6 +289,10 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"Preload": {view, func(s *Session) error {
 			return sitetest.ErrOf(s.Preload(ctx, access.View, []Partition{p, p}).openPartition(ctx, access.View, p))
 		}},
+		"ReadFromOffset": {view, func(s *Session) error {
+			_, _, err := s.ReadFromOffset(ctx, topic.DefaultPrefix.Stream(p.Topic, 0), 0, broker.Range{})
+			return err
+		}},
 		"ForProduce": {[]string{access.Append}, func(s *Session) error {
 			return sitetest.ErrOf(s.ForProduce().Produce(ctx, Produce{Topic: p.Topic, TransactionalID: "a"}))
 		}},

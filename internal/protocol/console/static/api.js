@@ -9,9 +9,9 @@ const WRITER_TIMEOUT_MS = 3000; // how long a status waits for another writer
 export class Disconnected extends Error {}
 
 export class Problem extends Error {
-  constructor(body) {
+  constructor(body, headers) {
     super(body.detail || body.title);
-    this.body = body;
+    Object.assign(this, { body, headers });
   }
 }
 
@@ -39,7 +39,7 @@ async function* chunks(path, params, signal, onHeaders) {
       const { status } = response;
       const body = await response.json().catch(() => null);
       if (!body && status >= 502) throw new Error(`the proxy returned ${status}`);
-      throw new Problem({ title: `The server returned ${status}`, ...body, status });
+      throw new Problem({ title: `The server returned ${status}`, ...body, status }, response.headers);
     }
     onHeaders?.(response.headers);
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();

@@ -12,9 +12,9 @@ export function bytes(n) {
   return `${number(n / 1024 ** power, power ? 1 : 0)} ${["B", "KiB", "MiB", "GiB", "TiB", "PiB"][power]}`;
 }
 
-export function duration(seconds) {
+export function duration(seconds, digits) {
   const [size, unit] = [[86400, "days"], [3600, "h"], [60, "min"]].find(([size]) => seconds >= 2 * size) ?? [1, "s"];
-  return `${number(seconds / size)} ${unit}`;
+  return `${number(seconds / size, digits)} ${unit}`;
 }
 
 // now is the catalog's time, because the browser's clock may differ.

@@ -84,7 +84,7 @@ export function group(page) {
     const [g, lags] = await Promise.all([page.api.json("v1/group", { name }), groupLags(page.api, { group: name })]);
     const members = g.member_details ?? [], partitions = partitionsOf(lags, members);
     list.show(tab === "members" ? members : tab === "topics" ? lags : partitions);
-    if (!body.firstChild) body.append(lagCharts(page, { group: name }), tabs("group", page.params, ["Partitions", "Topics", "Members"]), list.element);
+    if (!body.firstChild) body.append(tabs("group", page.params, ["Partitions", "Topics", "Members"]), tab ? "" : lagCharts(page, { group: name }), list.element);
     return tiles(tile("State", g.state.replace(/\B[A-Z]/g, (c) => ` ${c.toLowerCase()}`), g.coordinator ? ["Coordinator ", code(g.coordinator)] : "No coordinator"),
       tile("Members", number(g.members), g.members > 0 ? [`Protocol ${g.protocol}`, g.assignor && `, assignor ${g.assignor}`] : "No consumer is connected"),
       lagTiles(addTotals(lags.map((l) => l.total)), `In ${count(partitions.length, "partition")} of ${count(lags.length, "topic")}`));

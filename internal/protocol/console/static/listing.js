@@ -5,6 +5,7 @@ const PAGE = 50;
 
 // Listing filters, sorts and pages a table in the browser, and keeps that state in the URL. Of the
 // options, text gives what the filter searches in an item, cells its row, and lag, if set, a second order.
+// changed is called when the user selects other items.
 export class Listing {
   #items = [];
   #box = h("div");
@@ -25,6 +26,7 @@ export class Listing {
   #change(params) {
     history.replaceState(null, "", withQuery(`#${this.view}`, Object.assign(this.params, params)));
     this.show();
+    this.changed?.();
   }
 
   show(items = this.#items) {

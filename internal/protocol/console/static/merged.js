@@ -6,6 +6,7 @@ import { readWarnings, RowList } from "./rows.js";
 
 const READS = 4; // at once; a browser has six connections to a server
 const MIN_READ = 5; // records
+const NEEDS_PARTITION = "To go to an offset, enter a partition too.";
 
 // PartitionQueue holds the next records of one partition, in the direction of the merge.
 class PartitionQueue {
@@ -58,7 +59,7 @@ export function mergedBrowser(page, sources, picker, pager) {
       await takePage(page, queues, taken);
       list.append(taken);
       [more.disabled, more.hidden] = [false, !queues.some((q) => q.entries.length)];
-      return [!list.entries.length && note(since ? `No records at or after ${since}.` : "No records."), warnings(queues)];
+      return [!list.entries.length && note(since ? `No records at or after ${since}.` : "No records."), params.offset && warning(NEEDS_PARTITION), warnings(queues)];
     }));
   };
   const more = Object.assign(button("Load more", load), { hidden: true });
@@ -71,7 +72,7 @@ export function mergedBrowser(page, sources, picker, pager) {
     const { value: partition } = picker.elements.partition, text = place.trim();
     if (!/^\d+$/.test(text)) open({ partition, since: text });
     else if (partition) open({ partition, offset: text });
-    else state.replaceChildren(warning("Enter a partition too, because each has its own offsets."));
+    else state.replaceChildren(warning(NEEDS_PARTITION));
   };
   load();
   return card(null, h("div", { class: "toolbar sticky" }, picker,

@@ -27,8 +27,8 @@ export function precedes(a, b) {
 // read stopped at an open transaction, and next continues after the last row.
 export function readPage(api, { stream, topic }, place, keep, size = PAGE) {
   // A partition exists before its stream does, and after its records are deleted.
-  const empty = (error) => topic && ["no-such-stream", "deleted"].includes(error.body?.code);
-  return readRows(api, stream, place, keep, size).catch((error) => (empty(error) ? { rows: [], gaps: [] } : Promise.reject(error)));
+  const empty = (error) => topic && error.headers && ["no-such-stream", "deleted"].includes(error.body?.code);
+  return readRows(api, stream, place, keep, size).catch((error) => (empty(error) ? { rows: [], gaps: [], partial: isPartial(error.headers) } : Promise.reject(error)));
 }
 
 async function readRows(api, name, { from, after, before, since, offset }, keep, size) {

@@ -16,7 +16,7 @@ const streamPrefix = (described) => described.details[0].stream.replace(/[^/]+\/
 function retentionOf({ configs = {} }) {
   const { "retention.ms": ms, "retention.bytes": size, "cleanup.policy": policy } = configs;
   if (policy === "compact") return "Latest per key";
-  return [ms >= 0 && duration(ms / 1000), size >= 0 && `${bytes(Number(size))} per partition`].filter(Boolean).join(" or ") || "Forever";
+  return [ms >= 0 && duration(ms / 1000, 2), size >= 0 && `${bytes(Number(size))} per partition`].filter(Boolean).join(" or ") || "No limit set";
 }
 
 // Adds up a topic's streams, from the catalog alone.
@@ -33,26 +33,32 @@ async function stored(api, prefix, name) {
 
 export function topics(page) {
   const sizes = new Map();
-  let prefix;
+  let prefix, request;
   const list = new Listing(page, "topics", {
     label: "Filter by name", text: (t) => t.topic,
     headings: ["Topic", "Cleanup", "Retention", ">Partitions", ">Uploaded records", ">Stored size"],
     cells: (t) => (t.deleting ? [[t.topic, " ", badge("deleting", "warn")], "", "", number(t.partitions), "", ""] :
       [topicLink(t.topic), t.configs["cleanup.policy"], retentionOf(t), number(t.partitions), sizes.get(t.topic)?.records ?? "…", sizes.get(t.topic)?.size ?? "…"]),
     empty: ["No topics. Start a writer with ", code("--kafka"), ", then produce a record or run ", code("strandline topics create NAME"), "."],
-    footnote: "Counts and sizes are estimates. Reload the page to update them.",
+    footnote: "Counts and sizes are estimates. Reload the page to update them.", changed: () => measure(),
   });
   // Measures each topic once, when it is first shown.
-  const measure = async () => {
-    for (let t; (t = list.shown.find((t) => !t.deleting && !sizes.has(t.topic))); list.show()) {
-      prefix ??= streamPrefix(await describe(page.api, t.topic, 0, 1));
-      sizes.set(t.topic, await stored(page.api, prefix, t.topic));
-    }
+  const measure = () => {
+    request?.close();
+    const { api } = (request = page.child()), due = list.shown.filter((t) => !t.deleting && !sizes.has(t.topic));
+    measuring.replaceChildren(due.length === 0 ? "" : request.once(async () => {
+      for (const { topic } of due.sort((a, b) => a.partitions - b.partitions)) {
+        prefix ??= streamPrefix(await describe(api, topic, 0, 1));
+        sizes.set(topic, await stored(api, prefix, topic));
+        list.show();
+      }
+    }, []));
   };
   const measuring = h("div", { class: "region" });
   return [h("h1", {}, "Topics"), page.pollSlowly(async () => {
+    const names = () => list.shown?.map((t) => t.topic).join(), before = names();
     list.show(await page.api.json("v1/topics"));
-    if (!measuring.firstChild) measuring.append(page.poll(measure, []));
+    if (names() !== before) measure();
   }), measuring, list.element];
 }
 
@@ -72,7 +78,7 @@ function partitionField(page, t, name, placeholder) {
 
 function records(page, t) {
   const chosen = page.params.partition ?? (t.partitions === 1 ? 0 : null);
-  const picker = t.partitions > 1 && partitionField(page, t, "partition", "All");
+  const picker = t.partitions > 1 && partitionField(page, t, "partition", t.partitions > WINDOW ? "" : "All");
   const sources = t.details.map(({ stream }, i) => ({ stream, topic: t.topic, partition: t.first + i }));
   if (chosen === null) return mergedBrowser(page, sources, picker, windowPager(page, t));
   const source = sources[chosen - t.first], list = new RowList(page.params, true);
@@ -90,7 +96,7 @@ function partitions(page, t) {
   ].filter(Boolean));
   return card(null, t.partitions > WINDOW && h("div", { class: "toolbar" }, partitionField(page, t, "first", "0"), windowPager(page, t)),
     table(["Partition", "Leader", "Stream", ">Shard", ">First offset", ">End offset", compacts && ">Compacted to", ">Records", ">Uncompressed size"].filter(Boolean), rows),
-    note("Records and sizes cover what is uploaded. Reload the page to update them."));
+    note("Counts include compacted and aborted records, and sizes only uploaded ones. Reload the page to update them."));
 }
 
 function consumers(page, { topic }) {
@@ -109,7 +115,7 @@ function consumers(page, { topic }) {
 }
 
 function settings(page, { configs, defaults = {} }) {
-  const spelled = (name, value) => value >= 1000 && value < 2 ** 53 && (name.endsWith(".ms") ? duration(value / 1000) : name.endsWith(".bytes") && bytes(Number(value)));
+  const spelled = (name, value) => value >= 1000 && value < 2 ** 53 && (name.endsWith(".ms") ? duration(value / 1000, 2) : name.endsWith(".bytes") && bytes(Number(value)));
   const list = new Listing(page, "topic", {
     label: "Filter by name", text: ([name]) => name, headings: ["Setting", "Value", "Source"],
     cells: ([name, value]) => [name, [h("span", { class: "name mono" }, value), " ", h("span", { class: "muted" }, spelled(name, value) && `(${spelled(name, value)})`)], name in defaults ? badge("default") : badge("set", "good")],
