@@ -176,7 +176,7 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 	db.run("writer", epochs.Run)
 	db.run("topics", stack.New(db.broker).Run)
 	db.run("auditor", func(ctx context.Context) error {
-		defer volumes.BeginAuditor(ctx, n, aud.ID)()
+		defer volumes.BeginAuditor(ctx, n, aud.ID)(context.WithoutCancel(ctx))
 		return aud.Run(ctx)
 	})
 	db.run("stall reporter", health.StallReporter{State: catalog.StateOf(n.Catalog), Logger: n.Logger, Shards: db.shards, Auditor: aud}.Run)

@@ -16,7 +16,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/service/volumes"
 )
 
 func (a *app) auditorCommand() *cobra.Command {
@@ -154,7 +153,7 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 	}
 	t.watch.Watch(t.audited(t.watched(), aud))
 	if !r.once {
-		defer volumes.BeginAuditor(ctx, t.Node, aud.ID)()
+		defer r.listen.beginAuditor(ctx, t, aud.ID)()
 		run := auditing(aud)
 		if r.listen.http != "" {
 			run = (&auditService{app: a, flags: &r.listen, tier: t, aud: aud, log: log}).run

@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/service/volumes"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -105,7 +104,7 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 	if err != nil {
 		return err
 	}
-	defer volumes.BeginAuditor(ctx, t.Node, aud.ID)()
+	defer u.owner.listen.beginAuditor(ctx, t, aud.ID)()
 	s := &service{app: a, flags: &u.owner, tier: t, log: log, shards: allShards, audited: aud, room: u.auditor.room}
 	s.activity = &activityLog{auditor: aud}
 	return s.run(ctx, top, auditing(aud), s.activity.run)

@@ -37,6 +37,17 @@ func (s *service) useVolume(ctx context.Context, address string) (end func(), _ 
 	}, err
 }
 
+// beginAuditor is volumes.BeginAuditor with an end that keeps to --shutdown-timeout.
+func (l *listenFlags) beginAuditor(ctx context.Context, t *tier, id string) (end func()) {
+	release := volumes.BeginAuditor(ctx, t.Node, id)
+	return func() {
+		l.out.step("releasing the auditor's lease")
+		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), l.out.begin())
+		defer cancel()
+		release(ctx)
+	}
+}
+
 // storedIn reports whether the catalog or a bucket may be inside dir.
 func (b *backendFlags) storedIn(dir string) bool {
 	places := []string{b.catalog}

@@ -19,7 +19,7 @@ const auditorStartTime, auditorStopTime = 5 * time.Second, time.Second
 //
 // Each auditor locks an empty directory with its ID, in the data directory or else the temporary
 // one. Errors are ignored: these leases only divide budgets, and expire by themselves.
-func BeginAuditor(ctx context.Context, n *node.Node, id string) (end func()) {
+func BeginAuditor(ctx context.Context, n *node.Node, id string) (end func(context.Context)) {
 	dir, prefix := cmp.Or(n.Dir, os.TempDir()), ".strandline-auditor-"+n.Deployment.String()+"-"
 	release := func(ctx context.Context, id string) {
 		if _, err := n.Catalog.RegisterAuditor(ctx, id, time.Nanosecond); err == nil {
@@ -35,8 +35,8 @@ func BeginAuditor(ctx context.Context, n *node.Node, id string) (end func()) {
 		}
 	}
 	own, err := lockDir(starting, filepath.Join(dir, prefix+id))
-	return func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditorStopTime)
+	return func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, auditorStopTime)
 		defer cancel()
 		if release(ctx, id); err == nil {
 			own.release()

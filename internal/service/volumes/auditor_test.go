@@ -13,14 +13,14 @@ import (
 func TestRestartedAuditorIsCountedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cat := memory.New(memory.Options{})
-		start := func(dir, id string, want int) (end func()) {
+		start := func(dir, id string, want int) func() {
 			t.Helper()
-			end = BeginAuditor(t.Context(), &node.Node{Catalog: cat, Dir: dir}, id)
+			end := BeginAuditor(t.Context(), &node.Node{Catalog: cat, Dir: dir}, id)
 			time.Sleep(time.Millisecond)
 			if live, err := cat.RegisterAuditor(t.Context(), id, time.Hour); live != want || err != nil {
 				t.Fatalf("%s counts %d auditors (%v), want %d", id, live, err, want)
 			}
-			return end
+			return func() { end(t.Context()) }
 		}
 		live, crashed := t.TempDir(), t.TempDir()
 		defer start(live, "killed", 1)()
