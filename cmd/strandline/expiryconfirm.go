@@ -100,7 +100,11 @@ func (a *app) confirmPolicy(ctx context.Context, t *tier, f *topologyFlags, poli
 	if !f.setsRetention() || policy.Keeps() {
 		return nil
 	}
-	notice, err := a.confirmExpiry(ctx, *f.yes || f.dryRun, ageEffect(policy.Age), func(ctx context.Context) (client.Expiring, error) {
+	effect := ""
+	if policy.Age > 0 { // consumers, rules and the size floor can keep rows for longer
+		effect = fmt.Sprintf("This retention lets existing and new rows be permanently deleted %s after their arrival.\n", spell(policy.Age))
+	}
+	notice, err := a.confirmExpiry(ctx, *f.yes || f.dryRun, effect, func(ctx context.Context) (client.Expiring, error) {
 		due, err := streamops.New(t.Catalog, t.Classes, nil).PreviewPolicy(ctx, policy)
 		return client.Expiring(due), err
 	})
