@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/settle"
@@ -162,8 +163,8 @@ func (a *Auditor) lostOf(ctx context.Context, key string) (string, error) {
 		}
 	}
 	r := &live[0]
-	return fmt.Sprintf("the object is missing from every bucket of class %s, but %d live refs point to it, starting with stream %q, rows %v to "+
-		"%v. Reads of these rows fail. Restore the object, or mark the rows as lost: strandline accept-loss '%s' '%s'", r.Class, len(live), r.Stream, r.FirstPos(), r.LastPos(), key, r.Stream), nil
+	return fmt.Sprintf("the object is missing from every bucket of class %s, but it is named by %s, starting with stream %q, rows %v to "+
+		"%v. Reads of these rows fail. Restore the object, or mark the rows as lost: strandline accept-loss '%s' '%s'", r.Class, printable.Count(len(live), "live ref"), r.Stream, r.FirstPos(), r.LastPos(), key, r.Stream), nil
 }
 
 // alarmed says whether key was told of, and notes it.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/settle"
 )
 
@@ -67,7 +68,7 @@ func (a *Auditor) rewriteOne(ctx context.Context, m catalog.Marker) error {
 	case len(r.Failures) > 0:
 		a.alarms(ctx, m.Duty, r.Failures)
 		f := r.Failures[0]
-		return fmt.Errorf("%s of %s: %d members failed, first stream %q: %w", name, m.ID, len(r.Failures), f.Stream, f.Err)
+		return fmt.Errorf("%s of %s: %s failed, first stream %q: %w", name, m.ID, printable.Count(len(r.Failures), "member"), f.Stream, f.Err)
 	}
 	a.ledger.outcome(name, "rewritten", false)
 	return nil

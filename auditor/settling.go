@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"
@@ -95,7 +96,7 @@ func (a *Auditor) settleChain(ctx context.Context, chain segment.Chain, pending 
 		if len(r.Failures) > 0 {
 			a.alarms(ctx, catalog.DutySettle, r.Failures)
 			f := r.Failures[0]
-			return worked + r.Resolved + r.Outputs, fmt.Errorf("settle %s: %d members failed, first stream %q: %w", chain, len(r.Failures), f.Stream, f.Err)
+			return worked + r.Resolved + r.Outputs, fmt.Errorf("settle %s: %s failed, first stream %q: %w", chain, printable.Count(len(r.Failures), "member"), f.Stream, f.Err)
 		}
 		worked += r.Resolved + r.Outputs
 		if pending -= r.Resolved; pending < 0 {

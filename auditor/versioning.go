@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -140,7 +141,7 @@ func (a *Auditor) reportPurged(ctx context.Context, streams, caveats []string) e
 		return nil
 	}
 	if len(streams) > 1 {
-		caveat = fmt.Sprintf("also for %d other streams: %s", len(streams)-1, caveat)
+		caveat = fmt.Sprintf("also for %s: %s", printable.Count(len(streams)-1, "other stream"), caveat)
 	}
 	return a.Catalog.Audit(ctx, "purge-versions", purgedName, caveat)
 }

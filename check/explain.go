@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -214,7 +215,7 @@ func (m *MarkerFact) when(now time.Time) string {
 		s += fmt.Sprintf(", held by auditor %s until %s", m.Holder, relative(now, m.HeldUntil))
 	}
 	if m.LastError != "" {
-		s += fmt.Sprintf("; tried %d times, backing off, the last error was: %s", m.Attempts, m.LastError)
+		s += fmt.Sprintf("; tried %s, backing off, the last error was: %s", printable.Count(m.Attempts, "time"), m.LastError)
 	}
 	return s
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 )
 
 // explainRow turns facts into sentences. It is pure: all it knows of the world is in f.
@@ -124,7 +125,7 @@ func (f *RowFacts) unservedIs(e *Explanation) {
 // servedIs: a ref covers the position.
 func (f *RowFacts) servedIs(e *Explanation) {
 	r := f.Ref
-	e.why("%s %s serves rows %d to %d of the stream, %s rows", r.Kind, r.Key, r.First, r.Last, humanize.Comma(int64(r.Rows)))
+	e.why("%s %s serves rows %d to %d of the stream, %s", r.Kind, r.Key, r.First, r.Last, printable.Count(r.Rows, "row"))
 	if !f.objectServes(e) {
 		return
 	}
@@ -134,7 +135,7 @@ func (f *RowFacts) servedIs(e *Explanation) {
 	case f.Read == nil && f.Dense:
 		e.is(IsLive, "served by %s %s", r.Kind, r.Key)
 	case f.Read == nil:
-		e.is(IsLive, "if it is a row of this stream (check with --read): its %s %s serves %s rows in seqs %d to %d", r.Kind, r.Key, humanize.Comma(int64(r.Rows)), r.First, r.Last)
+		e.is(IsLive, "if it is a row of this stream (check with --read): its %s %s serves %s in seqs %d to %d", r.Kind, r.Key, printable.Count(r.Rows, "row"), r.First, r.Last)
 	case f.Read.Unread:
 		e.is(IsUnreadable, "the bytes of its chunk could not be read")
 		e.why("%s", f.Read.Broken)
@@ -157,7 +158,7 @@ func (f *RowFacts) servedIs(e *Explanation) {
 		e.is(NoRow, "the stream has no row there: the chunk was read, and the seq is another stream's")
 	default:
 		e.is(IsLive, "read and verified from %s", f.Read.Bucket)
-		e.why("its time is %s, its payload %s bytes%s; all %s rows of the chunk decode", f.Read.Time.Format("2006-01-02T15:04:05.000Z07:00"), humanize.Comma(int64(f.Read.Payload)), f.txnText(), humanize.Comma(int64(f.Read.Rows)))
+		e.why("its time is %s, its payload %s bytes%s; the whole chunk of %s decodes", f.Read.Time.Format("2006-01-02T15:04:05.000Z07:00"), humanize.Comma(int64(f.Read.Payload)), f.txnText(), printable.Count(f.Read.Rows, "row"))
 	}
 	f.objectNext(e)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/state/resumed"
 	"github.com/strandline/strandline/segment"
 )
@@ -127,10 +128,10 @@ func (e *FencedError) Error() string {
 	case e.automatic && e.Left == 0:
 		return fmt.Sprintf("chain %s: fenced in term %d: %s; all its rows are published, so no action is needed", e.Chain, e.Term, e.Reason)
 	case e.automatic:
-		return fmt.Sprintf("chain %s: fenced in term %d: %s; this writer will quarantine %d unpublished segments (%d bytes) from %s, and `strandline status` reports any rows to salvage",
-			e.Chain, e.Term, e.Reason, e.Left, e.Bytes, e.Dir)
+		return fmt.Sprintf("chain %s: fenced in term %d: %s; this writer will quarantine %s (%d bytes) from %s, and `strandline status` reports any rows to salvage",
+			e.Chain, e.Term, e.Reason, printable.Count(e.Left, "unpublished segment"), e.Bytes, e.Dir)
 	}
-	return fmt.Sprintf("chain %s: fenced in term %d: %s; %d unpublished segments (%d bytes) remain in %s: restart this writer to quarantine them, then run `strandline salvage`", e.Chain, e.Term, e.Reason, e.Left, e.Bytes, e.Dir)
+	return fmt.Sprintf("chain %s: fenced in term %d: %s; it leaves %s (%d bytes) in %s: restart this writer to quarantine them, then run `strandline salvage`", e.Chain, e.Term, e.Reason, printable.Count(e.Left, "unpublished segment"), e.Bytes, e.Dir)
 }
 
 func (e *FencedError) Unwrap() error { return ErrFenced }

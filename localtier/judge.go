@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier/wal"
@@ -242,8 +243,8 @@ func (s *shardLog) auditAside(ctx context.Context, q Quarantine, v *verdict) err
 	}
 	detail := fmt.Sprintf("the directory of writer %s was superseded; all its rows are in the log, so it was deleted", q.Writer)
 	if rows > 0 {
-		detail = fmt.Sprintf("the directory of writer %s diverged from the log: %d rows in %d segments, from seq %d of term %d, are quarantined in %s: append them again with `strandline salvage`",
-			q.Writer, rows, len(v.Left), v.Left[0].Base, v.Left[0].Term, q.Dir)
+		detail = fmt.Sprintf("the directory of writer %s diverged from the log: quarantined %s in %s, from seq %d of term %d, in %s: append them again with `strandline salvage`",
+			q.Writer, printable.Count(rows, "row"), printable.Count(len(v.Left), "segment"), v.Left[0].Base, v.Left[0].Term, q.Dir)
 	}
 	if err := s.catalog.Audit(ctx, "quarantine", s.chain.String(), detail); err != nil {
 		return fmt.Errorf("record the quarantine: %w", err)

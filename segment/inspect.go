@@ -148,7 +148,7 @@ func frameDetail(f Frame) string {
 		if err != nil {
 			return problem(err)
 		}
-		return fmt.Sprintf("%d frames before it, next seq %d, digest %016x", seal.Frames, seal.Next, seal.Digest)
+		return fmt.Sprintf("%s before it, next seq %d, digest %016x", counted(seal.Frames, "frame"), seal.Next, seal.Digest)
 	}
 	c, err := DecodeConsumer(f.Payload)
 	if err != nil {
@@ -160,14 +160,14 @@ func frameDetail(f Frame) string {
 // Text is the description in lines.
 func (d *SegmentDescription) Text() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "segment file of %d bytes, %d valid in %d frames\n", d.Size, d.Valid, d.Frames)
+	fmt.Fprintf(&b, "segment file of %d bytes, %d valid in %s\n", d.Size, d.Valid, counted(d.Frames, "frame"))
 	line(&b, "uuid", d.UUID)
 	if d.Frames > 0 {
 		line(&b, "chain", d.Chain)
 		line(&b, "segment", fmt.Sprintf("%d, term %d, after %s", d.Segment, d.Term, d.Prev))
 		line(&b, "created", d.Created)
 		line(&b, "seqs", fmt.Sprintf("%d to before %d", d.Base, d.Next))
-		line(&b, "state", fmt.Sprintf("sealed: %t, %d consumers, %d producers at its start", d.Sealed, d.Consumers, d.Producers))
+		line(&b, "state", fmt.Sprintf("sealed: %t, %s, %s at its start", d.Sealed, counted(d.Consumers, "consumer"), counted(d.Producers, "producer")))
 		line(&b, "digest", d.Digest)
 	}
 	if d.Room > 0 {
@@ -187,3 +187,11 @@ func line(b *strings.Builder, name, value string) {
 }
 
 func nanos(t int64) string { return time.Unix(0, t).UTC().Format(time.RFC3339Nano) }
+
+// counted formats "1 row" or "2 rows", without separators, like the other numbers of a description.
+func counted[T int | int64 | uint32 | uint64](n T, one string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %ss", n, one)
+}

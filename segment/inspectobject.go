@@ -126,12 +126,12 @@ func (d *ObjectDescription) Text() string {
 		}
 	}
 	if d.Problem == "" {
-		line(&b, "content", fmt.Sprintf("%d rows in %d chunks, %d bytes stored of %d, footer of %d bytes", d.Rows, d.Count, d.Stored, d.Raw, d.FooterBytes))
+		line(&b, "content", fmt.Sprintf("%s in %s, %d bytes stored of %d, footer of %d bytes", counted(d.Rows, "row"), counted(d.Count, "chunk"), d.Stored, d.Raw, d.FooterBytes))
 	}
 	line(&b, "PROBLEM", d.Problem)
 	for _, c := range d.Chunks {
-		fmt.Fprintf(&b, "%12d %9d of %-9d %-4s %s %d to %d, %d rows, stream %q\n",
-			c.Offset, c.Stored, c.Raw, c.Codec, c.Chain, c.First, c.Last, c.Rows, c.Stream)
+		fmt.Fprintf(&b, "%12d %9d of %-9d %-4s %s %d to %d, %s, stream %q\n",
+			c.Offset, c.Stored, c.Raw, c.Codec, c.Chain, c.First, c.Last, counted(c.Rows, "row"), c.Stream)
 	}
 	return b.String()
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 )
 
 // Why a marker had nothing to move.
@@ -66,7 +67,7 @@ func (s *Settler) Explain(ctx context.Context, m catalog.Marker) (string, error)
 	for _, j := range d.jobs {
 		j.each(func(r *catalog.Ref) { refs, stored = refs+1, stored+r.Stored })
 	}
-	return fmt.Sprintf("%d bytes of %d refs would move into %d objects, %s the first", stored, refs, len(d.jobs), d.jobs[0].key(d.jobs[0].revision)), nil
+	return fmt.Sprintf("%d bytes of %s would move into %s, %s the first", stored, printable.Count(refs, "ref"), printable.Count(len(d.jobs), "object"), d.jobs[0].key(d.jobs[0].revision)), nil
 }
 
 // pay runs one batch of a marker under its lease.

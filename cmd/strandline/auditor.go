@@ -241,7 +241,7 @@ func (a *app) printSummary(t *tier, s auditor.Summary) error {
 		fmt.Fprintf(a.out, "deletes are held: %s\n", s.Held)
 	}
 	if b := s.Budget; b != nil {
-		fmt.Fprintf(a.out, "budget (shared by %d auditors): %s, %s; throttled for %.0f s\n", b.Auditors,
+		fmt.Fprintf(a.out, "budget (shared by %s): %s, %s; throttled for %.0f s\n", countOf(b.Auditors, "auditor"),
 			perSecond(b.BytesPerSecond, bytesText(int64(b.BytesPerSecond))), perSecond(b.Requests, fmt.Sprintf("%.1f requests", b.Requests)), b.WaitedSeconds)
 	}
 	return nil

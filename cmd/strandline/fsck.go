@@ -31,7 +31,7 @@ func (a *app) fsckCommand() *cobra.Command {
 			"  garbage     unreferenced objects (exit 1): pending ones are deleted after their grace, leaked ones by auditor --sweep," +
 			" unknown ones never\n" +
 			"  unsettled   an uploaded segment is not in the catalog or, with --settled, any work is pending (exit 1)\n" +
-			"  rotten      an object is corrupt, but its live rows have a valid copy (exit 3)\n" +
+			"  corrupt     an object is corrupt, but its live rows have a valid copy (exit 3; rotten in JSON)\n" +
 			"  damage      rows are missing or corrupt (exit 3)\n" +
 			"  unreadable  the bucket responds, but reads of some objects fail (exit 5)\n\n" +
 			"Rows marked lost with accept-loss are listed but do not affect the verdict. If the bucket or catalog is unreachable, " +
@@ -124,7 +124,7 @@ func (a *app) printReport(r *check.Report) error {
 		if o.SoundIn != "" {
 			sound = "; a valid copy of its rows is in " + o.SoundIn
 		}
-		fmt.Fprintf(a.out, "rotten   %s: %s%s%s\n", o.Key, o.Why, in(o.Bucket), sound)
+		fmt.Fprintf(a.out, "corrupt  %s: %s%s%s\n", o.Key, o.Why, in(o.Bucket), sound)
 	}
 	for _, o := range r.Unreadable {
 		fmt.Fprintf(a.out, "unreadable %s: %s%s\n", o.Key, o.Why, in(o.Bucket))
@@ -142,7 +142,7 @@ func (a *app) printReport(r *check.Report) error {
 		fmt.Fprintf(a.out, "owed     %s %s: %s%s\n", o.What, o.ID, o.Why, in(o.Bucket))
 	}
 	if r.MissingTotal > 0 {
-		fmt.Fprintf(a.out, "missing  %s copies of slots, which the auditor will restore; --json lists them\n", countText(r.MissingTotal))
+		fmt.Fprintf(a.out, "missing  %s, which the auditor will restore; --json lists them\n", countOf(r.MissingTotal, "slot replica"))
 	}
 	a.printDead(r.Dead, time.Now())
 	return a.printSum(r)
@@ -173,10 +173,14 @@ func (a *app) printSum(r *check.Report) error {
 	if r.Skipped > 0 {
 		looked += fmt.Sprintf(", %s not read", countOf(r.Skipped, "object"))
 	}
+	verdict := string(r.Verdict)
+	if r.Verdict == check.Rotten {
+		verdict = "corrupt"
+	}
 	fmt.Fprintf(a.out, "%s: %s, %s; %s in %s; read %s; %s waiting (%s)\n",
-		r.Verdict, countOf(r.Objects, "object"), bytesText(r.Bytes), countOf(r.Refs, "ref"), countOf(r.Streams, "stream"), looked,
+		verdict, countOf(r.Objects, "object"), bytesText(r.Bytes), countOf(r.Refs, "ref"), countOf(r.Streams, "stream"), looked,
 		countText(r.Waiting), bytesText(r.WaitingBytes))
-	_, err := fmt.Fprintf(a.out, "damage %s, rotten %s, unreadable %s, garbage %s (pending %s, leaked %s, unknown %s), accepted as lost %s%s\n",
+	_, err := fmt.Fprintf(a.out, "damage %s, corrupt %s, unreadable %s, garbage %s (pending %s, leaked %s, unknown %s), accepted as lost %s%s\n",
 		countText(r.DamageTotal), countText(r.RottenTotal), countText(r.UnreadableTotal), countText(r.GarbageTotal), countText(r.PendingTotal),
 		countText(r.LeakedTotal), countText(r.UnknownTotal), countOf(r.LostTotal, "range"), nextStep(r))
 	return err

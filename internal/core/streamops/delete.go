@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -101,7 +102,7 @@ func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptio
 		err = flush()
 	}
 	if err != nil {
-		err = fmt.Errorf("deleting prefix %q stopped after %d streams; repeat it to continue: %w", prefix, done.Streams, err)
+		err = fmt.Errorf("deleting prefix %q stopped after %s; repeat it to continue: %w", prefix, printable.Count(done.Streams, "stream"), err)
 	}
 	return done, err
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/protocol/rowformat"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
@@ -70,8 +71,8 @@ func failEvents(w http.ResponseWriter, results []appendResult) {
 		}
 	}
 	p.NotApplied = p.NotApplied && len(results) == 1
-	p.Detail = fmt.Sprintf("%d of %d streams failed, and the events of the others are stored; a retry with the same %s does not repeat them. Stream %q: %s",
-		failed, len(results), idempotencyHeader, p.Stream, p.Detail)
+	p.Detail = fmt.Sprintf("%d of %s failed, and the events of the others are stored; a retry with the same %s does not repeat them. Stream %q: %s",
+		failed, printable.Count(len(results), "stream"), idempotencyHeader, p.Stream, p.Detail)
 	if p.Status == http.StatusServiceUnavailable || p.Status == http.StatusInsufficientStorage {
 		w.Header().Set("Retry-After", "1")
 	}

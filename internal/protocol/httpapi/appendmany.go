@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/localtier"
 )
@@ -163,7 +164,7 @@ func cutAppend(body []byte, headerLine int, ndjson bool) (a streamAppend, rest [
 	rest = body
 	for n := range h.Rows {
 		if len(rest) == 0 {
-			return a, nil, fmt.Errorf("%w: the body ends after %d of its %d rows; correct \"rows\"", broker.ErrInvalid, n, h.Rows)
+			return a, nil, fmt.Errorf("%w: the body ends after %d of its %s; correct \"rows\"", broker.ErrInvalid, n, printable.Count(h.Rows, "row"))
 		}
 		_, rest, _ = bytes.Cut(rest, []byte{'\n'})
 	}

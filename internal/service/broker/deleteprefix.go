@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
@@ -256,7 +257,7 @@ func (d *prefixDeletion) deleteIn(ctx context.Context, chains []segment.Chain, i
 	}
 	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: selected})
 	d.out.Add(done)
-	e := event{eventDeletePrefix, d.q.Prefix, fmt.Sprintf("%d streams %s", done.Streams, deletedVerb(d.q.Purge))}
+	e := event{eventDeletePrefix, d.q.Prefix, printable.Count(done.Streams, "stream") + " " + deletedVerb(d.q.Purge)}
 	switch {
 	case done.Streams > 0: // each writer records the streams that it deleted itself
 		return cmp.Or(d.record(ctx, e, nil), err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/topics"
@@ -260,7 +261,7 @@ func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []t
 	}
 	err = journal.BatchUnderLock(ctx, func(ctx context.Context) error { return retryRaces(func() error { return remove(ctx) }) })
 	if len(changed) > 0 {
-		err = s.caller.RecordEvent(ctx, "group-offsets-delete", name, fmt.Sprintf("offsets in %d topics deleted", len(changed)), err)
+		err = s.caller.RecordEvent(ctx, "group-offsets-delete", name, fmt.Sprintf("offsets in %s deleted", printable.Count(len(changed), "topic")), err)
 	}
 	return t.results, err
 }

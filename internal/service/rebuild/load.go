@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/minack"
@@ -139,7 +140,7 @@ func (r *run) loadSettings(ctx context.Context, cat catalog.Catalog) error {
 		return err
 	}
 	return cat.Audit(ctx, "rebuild", r.deployment.String(),
-		fmt.Sprintf("generation %d was rebuilt from %d objects, with %d missing ranges", r.generation, r.report.Objects, len(r.report.Missing)))
+		fmt.Sprintf("generation %d was rebuilt from %s, with %s", r.generation, printable.Count(r.report.Objects, "object"), printable.Count(len(r.report.Missing), "missing range")))
 }
 
 // copySlots restores the slots that a bucket of a set lacks, the fences among them.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -128,7 +129,7 @@ func (r *run) finishReport() *Report {
 	}
 	rep.Notes = append(append(rep.Notes, r.notes...), r.caveats.Notes...)
 	if rep.InDoubt = r.caveats.InDoubt; r.caveats.Unlisted > 0 {
-		rep.Notes = append(rep.Notes, fmt.Sprintf("An interrupted rebuild undid %d more transactions than it could list.", r.caveats.Unlisted))
+		rep.Notes = append(rep.Notes, fmt.Sprintf("An interrupted rebuild undid %s than it could list.", printable.Count(r.caveats.Unlisted, "more transaction")))
 	}
 	slices.Sort(rep.Notes)
 	slices.SortFunc(rep.Damaged, func(a, b Damaged) int { return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Reason, b.Reason)) })

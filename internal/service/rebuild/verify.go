@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/segment"
 )
@@ -43,11 +44,11 @@ func (r *run) verify() {
 	r.gatherCaveats()
 	r.report.Verified = unverified == 0 && !r.caveats.Promoted && !r.report.Incomplete()
 	if unverified > 0 {
-		r.note("Completeness is unverified for %d of %d shards: rows were deleted there, and the bucket does not record how many, "+
-			"so a missing object may go unnoticed.", unverified, len(r.ordered))
+		r.note("Completeness is unverified for %d of %s: rows were deleted there, and the bucket does not record how many, "+
+			"so a missing object may go unnoticed.", unverified, printable.Count(len(r.ordered), "shard"))
 	}
 	if unknownTerms > 0 {
-		r.note("Old position tokens of %d of %d shards cannot be checked for forks and are rejected. Resume from EPOCH.SEQ instead.", unknownTerms, len(r.ordered))
+		r.note("Old position tokens of %d of %s cannot be checked for forks and are rejected. Resume from EPOCH.SEQ instead.", unknownTerms, printable.Count(len(r.ordered), "shard"))
 	}
 }
 

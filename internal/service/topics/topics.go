@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -163,7 +164,7 @@ func (s *Session) AddPartitions(ctx context.Context, name string, total int32, d
 	}
 	return s.changeTopic(ctx, name, fmt.Sprintf("partitions set to %d", total), topicUpdate{dryRun: dryRun, apply: func(rec *Definition) error {
 		if total <= rec.Partitions {
-			return fmt.Errorf("%w: topic %q already has %d partitions; the count can only rise", ErrPartitions, name, rec.Partitions)
+			return fmt.Errorf("%w: topic %q already has %s; the count can only rise", ErrPartitions, name, printable.Count(int(rec.Partitions), "partition"))
 		}
 		rec.Partitions = total
 		return checkPartitions(total)
