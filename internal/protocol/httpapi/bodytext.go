@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"mime"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 )
 
 // asUTF8 converts a decompressed body that is marked as UTF-16 or UTF-32, unless it is binary.
+// Lines may hold any bytes, so they are changed only if the sender declared them to be text.
 func asUTF8(r *http.Request, body []byte, held *room) ([]byte, error) {
 	kind, charset := headerValue(r.Header, "Content-Type"), ""
 	if strings.Contains(kind, ";") {
@@ -20,6 +22,10 @@ func asUTF8(r *http.Request, body []byte, held *room) ([]byte, error) {
 	encoding := rowformat.TextEncoding(body, charset)
 	if encoding == "" || queryOf(r).Get("format") == string(rowformat.Raw) || strings.EqualFold(kind, bytesType) || fromGoClient(r.Header, body) {
 		return body, nil
+	}
+	if format := cmp.Or(queryOf(r).Get("format"), strings.ToLower(kind)); charset == "" && !strings.Contains(format, "json") && format != string(rowformat.Envelope) {
+		return nil, fmt.Errorf("it starts with a byte order mark of %[1]s; send Content-Type: text/plain; charset=%[1]s "+
+			"to store its lines as UTF-8, or set format=raw to store it as one row", encoding)
 	}
 	before := held.held
 	text, err := readAll(encoding.ToUTF8(bytes.NewReader(body)), nil, 0, func(n int) error { return held.grow(before + int64(n)) })

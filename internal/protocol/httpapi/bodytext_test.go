@@ -11,21 +11,22 @@ import (
 
 func TestBodyText(t *testing.T) {
 	const one, little, big, indented = "/v1/streams/s/rows", "\xff\xfea\x00\n\x00b\x00", "\xfe\xff\x00a\x00\n", "[\n 1\n]"
-	const goAgent = "User-Agent: Go-http-client/1.1"
+	const goAgent, declared = "User-Agent: Go-http-client/1.1", "text/plain; charset=UTF-16LE"
 	event := "\xff\xfe" + strings.Join(strings.Split(`{"k":"s"}`, ""), "\x00") + "\x00"
 	for name, c := range map[string]struct{ path, kind, header, body, rows, response string }{
-		"mark":                  {one, "", "", little, "a|b", ""},
+		"mark":                  {one, "", "", little, "", "charset=UTF-16LE"},
+		"mark and charset":      {one, declared, "", little, "a|b", ""},
 		"mark over charset":     {one, "text/plain; charset=utf-8", goAgent, big, "a", ""},
-		"compressed":            {one, "", "Content-Encoding: zstd", string(zstd.EncodeTo(nil, []byte(little))), "a|b", ""},
+		"compressed":            {one, declared, "Content-Encoding: zstd", string(zstd.EncodeTo(nil, []byte(little))), "a|b", ""},
 		"charset":               {one, "text/csv; charset=UTF-16le", "", little[2:], "a|b", ""},
 		"charset without order": {one, "text/plain; charset=utf-32", "", "a\x00\x00\x00b\x00\x00\x00", "ab", ""},
 		"events":                {"/v1/rows?key_field=k", jsonType, "", event, `{"k":"s"}`, ""},
-		"truncated":             {one, "", "", little + "c", "", "not valid UTF-16"},
+		"truncated":             {one, declared, "", little + "c", "", "not valid UTF-16"},
 		"raw":                   {one + "?format=raw", "text/plain; charset=utf-16", "", little, little, ""},
 		"bytes":                 {one, bytesType, "", big, big[:5], "looks like UTF-16"},
 		"client":                {one, "text/plain", endMarkerHeader + ": true", big, big[:5], "warning"},
 		"first client":          {one, "text/plain", goAgent, big, big[:5], "warning"},
-		"other Go program":      {one, "text/plain", goAgent, little, "a|b", ""},
+		"other Go program":      {one, "text/plain", goAgent, little, "", "invalid-request"},
 		"indented":              {one, formType, "", indented, "[| 1|]", "format=json"},
 		"indented on purpose":   {one + "?format=lines", "", "", indented, "[| 1|]", ""},
 	} {
