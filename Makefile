@@ -37,7 +37,7 @@ LARGE_TESTS = DownloadedBytes FullCarried FullProducerTableKeepsSlotsSmall ListP
 	MirroredCostsThePutsOfLocalPlusKeys ReleasedData ReleasedSurface ReleasedTopics RewritesCopyWithinTheStore
 
 .PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim checks release-check race race-short race-drivers
-.PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-check manifests deploy-check kafka-check demo sim soak soak-real e2e clean
+.PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -64,7 +64,7 @@ checks: ## everything that CI runs after make test
 
 # The stages after + mostly wait, or use one core.
 test-rest:
-	@tools/stages test-long race-short + race-drivers test-drivers kafka-check deploy-check bench-check test-disk
+	@tools/stages test-long race-short + race-drivers test-drivers kafka-check verifycopy-check deploy-check bench-check test-disk
 
 release-check: ## the long runs, resuming where this commit stopped (hours; PARTS="race soak sim fuzz")
 	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
@@ -142,6 +142,9 @@ deploy-check: ## validate alert rules, dashboard, runbook, Helm chart, Kubernete
 kafka-check: ## compare the binary with Apache Kafka, and run real clients and tools against it (KAFKA_PYTHON adds two clients)
 	-cd tools/kafkaclients/drivers && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }   # without Node, the KafkaJS tests skip
 	cd tools/kafkaclients && $(GOTEST) ./...
+
+verifycopy-check: ## test the verifier of MirrorMaker's copies
+	cd tools/verifycopy && $(GOTEST) ./...
 
 demo: ## append, settle, read and delete Go's source tree, 2.8 million rows (STORE=file or minio)
 	$(GO) run ./internal/harness/demo --store $(STORE)

@@ -144,13 +144,3 @@ func (c migrationCluster) committed(group string, p topicPartition) (offset int6
 	})
 	return offset
 }
-
-func (c migrationCluster) awaitEmpty(group string) {
-	c.await(group+" is empty", func() error {
-		resp, err := (&kmsg.DescribeGroupsRequest{Groups: []string{group}}).RequestWith(deadline(c.t), c.client)
-		if err == nil && resp.Groups[0].State != "Empty" {
-			err = fmt.Errorf("its state is %q", resp.Groups[0].State)
-		}
-		return err
-	})
-}

@@ -39,7 +39,7 @@ type migrationPage struct {
 	shell io.Writer
 	runs  int
 
-	start, check, stop, finish, reverse string
+	start, check, stopAndFinish, finish, reverse string
 }
 
 func openMigrationPage(t *testing.T, kafka, ours endpoint) *migrationPage {
@@ -50,8 +50,8 @@ func openMigrationPage(t *testing.T, kafka, ours endpoint) *migrationPage {
 	if len(blocks) != 5 {
 		t.Fatalf("the page has %d blocks, and the test runs 5", len(blocks))
 	}
-	p := &migrationPage{t: t, dir: t.TempDir(), start: blocks[1], check: blocks[2], reverse: blocks[4]}
-	p.stop, p.finish, _ = strings.Cut(blocks[3], "\n")
+	p := &migrationPage{t: t, dir: t.TempDir(), start: blocks[1], check: blocks[2], stopAndFinish: blocks[3], reverse: blocks[4]}
+	_, p.finish, _ = strings.Cut(strings.TrimSpace(blocks[3]), "\n")
 	config := strings.NewReplacer("kafka.example.com:9092", kafka.Address, "strandline.example.com:9092", ours.Address,
 		"TOKEN", ours.Password, "factor = 3", "factor = 1").Replace(blocks[0])
 	if strings.Count(config, "bootstrap.servers = 127.") != 2 {
@@ -67,11 +67,14 @@ func openMigrationPage(t *testing.T, kafka, ours endpoint) *migrationPage {
 	must(t, os.Mkdir(filepath.Join(p.dir, "bin"), 0o700))
 	must(t, os.Symlink(requireJava(t).JarDirectory(), filepath.Join(p.dir, "libs")))
 	for name, text := range map[string]string{
-		"mm2.properties": config, "mm2.log": "", "VerifyCopy.java": fileText(t, "../../deploy/mirrormaker/VerifyCopy.java"),
+		"mm2.properties": config, "mm2.log": "",
 		// Maven Central has Kafka's jars, but not its scripts.
 		"bin/connect-mirror-maker.sh": "#!/bin/sh\nexec java -cp 'libs/*' org.apache.kafka.connect.mirror.MirrorMaker \"$@\"\n",
 	} {
 		must(t, os.WriteFile(filepath.Join(p.dir, name), []byte(text), 0o700))
+	}
+	if output, err := exec.Command("go", "-C", "../verifycopy", "build", "-buildvcs=false", "-ldflags=-w", "-o", filepath.Join(p.dir, "bin")).CombinedOutput(); err != nil {
+		t.Fatalf("building verifycopy: %v\n%s", err, output)
 	}
 	p.startShell()
 	return p
@@ -80,7 +83,7 @@ func openMigrationPage(t *testing.T, kafka, ours endpoint) *migrationPage {
 func (p *migrationPage) startShell() {
 	t, cmd := p.t, exec.Command("sh", "-c", "sh; kill -KILL 0") // the process group ends with the input, even if the test is killed
 	options := append(apachekafka.QuickStart(), "-XX:-UsePerfData", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn")
-	cmd.Dir, cmd.Env = p.dir, append(os.Environ(), "JDK_JAVA_OPTIONS="+strings.Join(options, " "))
+	cmd.Dir, cmd.Env = p.dir, append(os.Environ(), "JDK_JAVA_OPTIONS="+strings.Join(options, " "), "PATH="+filepath.Join(p.dir, "bin")+":"+os.Getenv("PATH"))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	input, err := cmd.StdinPipe()
 	must(t, err)

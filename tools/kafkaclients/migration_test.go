@@ -111,8 +111,8 @@ func (m *migration) moveIn() {
 		m.checkGroup(groupPartition{group, orders}, false) // as MirrorMaker translated it
 	}
 	m.consume("rewound", orders, 500)
-	m.page.run(m.page.finish, 1, "PROBLEM MirrorMaker")
-	m.switchClients("kafka-mm2")
+	m.page.run(m.page.finish+" --wait 0s", 1, "PROBLEM MirrorMaker")
+	m.switchClients()
 	m.page.run(m.page.finish, 1, "already finished")
 }
 
@@ -138,7 +138,7 @@ func (m *migration) moveBack() {
 	m.consume("new", orders, len(m.written[orders]))
 	m.awaitCopy()
 	m.checkGroup(groupPartition{"new", orders}, false)
-	m.switchClients("strandline-mm2")
+	m.switchClients()
 	for p, end := range ends {
 		if slices.ContainsFunc(m.target.read(p), func(r *kgo.Record) bool { return r.Offset >= end && old[fingerprint(r)] }) {
 			m.t.Errorf("an old record of %v was copied back", p)
@@ -146,10 +146,8 @@ func (m *migration) moveBack() {
 	}
 }
 
-func (m *migration) switchClients(workers string) {
-	m.page.run(m.page.stop+"; true", 0)
-	m.target.awaitEmpty(workers) // MirrorMaker does not wait for its LeaveGroup request
-	m.page.run(m.page.finish, 0)
+func (m *migration) switchClients() {
+	m.page.run(m.page.stopAndFinish, 0)
 	for p := range m.written {
 		must(m.t, m.compare(p, m.target.read(p)))
 	}
@@ -322,8 +320,10 @@ func (m *migration) verifyFaultyCopies() {
 	m.consume("busy", orders, 0)
 	must(m.t, m.source.open(kgo.ConsumerGroup("busy"), kgo.ConsumeTopics(orders.topic), kgo.DisableAutoCommit()).PollFetches(deadline(m.t)).Err())
 	m.source.commit("current", orders, 0)
+	m.target.commit("trial", orders, 5)
+	problems = append(problems, "group trial has an offset only in kafka")
 
-	output := m.page.run("sed -i.bak /^finished/d mm2.properties.verified\n"+m.page.finish, 1, problems...)
+	output := m.page.run("sed -i.bak /finished/d mm2.properties.verified\n"+m.page.finish, 1, problems...)
 	if n := strings.Count(output, "PROBLEM"); n != len(problems) {
 		m.t.Errorf("finish reported %d problems, want %d", n, len(problems))
 	}

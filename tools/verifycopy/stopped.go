@@ -1,0 +1,81 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// awaitMirrorMaker waits because MirrorMaker can exit without leaving its group. If it is still
+// there after the wait, checkGroupsStopped reports it.
+func (v *verifier) awaitMirrorMaker(ctx context.Context) error {
+	waiting, cancel := context.WithTimeout(ctx, v.wait)
+	defer cancel()
+	for first := true; first || pause(waiting); first = false {
+		groups, err := v.target.listGroups(ctx)
+		if err != nil || !active(groups, v.workerGroup) {
+			return err
+		}
+		if first {
+			fmt.Fprintf(v.out, "Waiting up to %s for MirrorMaker's session to end.\n", v.wait)
+		}
+	}
+	return nil
+}
+
+func (v *verifier) checkGroupsStopped(ctx context.Context) error {
+	inSource, err := v.source.listGroups(ctx)
+	if err != nil {
+		return err
+	}
+	inTarget, err := v.target.listGroups(ctx)
+	if err != nil {
+		return err
+	}
+	offsets, err := v.source.readOffsets(ctx, v.groups)
+	if err != nil {
+		return err
+	}
+	if active(inTarget, v.workerGroup) {
+		v.reportf("MirrorMaker: is still running; stop it")
+	}
+	busy := map[string]bool{}
+	for _, p := range v.complete {
+		before, now := v.source.offsets[p.id], offsets[p.id]
+		for _, group := range slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(now)) {
+			if active(inSource, group) || active(inTarget, group) || before[group] != now[group] {
+				busy[group] = true
+			}
+		}
+	}
+	for _, group := range slices.Sorted(maps.Keys(busy)) {
+		v.reportf("group %s: is still active; stop its consumers", group)
+	}
+	return nil
+}
+
+func (v *verifier) checkProducersStopped(ctx context.Context) error {
+	topics, err := v.source.listTopics(ctx)
+	if err != nil {
+		return err
+	}
+	for name, now := range topics {
+		if before := v.source.topics[name]; v.copies(name) && (now.id != before.id || len(now.leaders) != len(before.leaders)) {
+			v.reportf("%s: was created or got new partitions during the comparison; let MirrorMaker copy it", name)
+		}
+	}
+	for _, p := range v.complete {
+		var end position
+		if end.Source, err = (partition{p.id, v.source}).offset(ctx, latest, readUncommitted); err != nil {
+			return err
+		}
+		if end.Target, err = (partition{p.id, v.target}).offset(ctx, latest, readUncommitted); err != nil {
+			return err
+		}
+		if end != p.end {
+			v.reportf("%s: is still being written; stop its producers", p.id)
+		}
+	}
+	return nil
+}
