@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/protocol/rowformat"
+	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // asUTF8 converts a decompressed body that is marked as UTF-16 or UTF-32, unless it is binary.
@@ -24,8 +25,8 @@ func asUTF8(r *http.Request, body []byte, held *room) ([]byte, error) {
 		return body, nil
 	}
 	if format := cmp.Or(queryOf(r).Get("format"), strings.ToLower(kind)); charset == "" && !strings.Contains(format, "json") && format != string(rowformat.Envelope) {
-		return nil, fmt.Errorf("it starts with a byte order mark of %[1]s; send Content-Type: text/plain; charset=%[1]s "+
-			"to store its lines as UTF-8, or set format=raw to store it as one row", encoding)
+		return nil, fmt.Errorf("%w: the body starts with a byte order mark of %[2]s; send Content-Type: text/plain; charset=%[2]s "+
+			"to store its lines as UTF-8, or set format=raw to store it as one row", broker.ErrInvalid, encoding)
 	}
 	before := held.held
 	text, err := readAll(encoding.ToUTF8(bytes.NewReader(body)), nil, 0, func(n int) error { return held.grow(before + int64(n)) })

@@ -68,7 +68,7 @@ paths:
           schema: {type: string}
       requestBody:
         required: true
-        description: Without format, JSON is one row per value or array element, NDJSON is either envelopes or events without a payload field, and text is one row per line. UTF-16 and UTF-32 with a byte order mark or a charset become UTF-8, except with format=raw or a bare application/octet-stream. An ambiguous body returns 400, and any other type 415.
+        description: Without format, JSON is one row per value or array element, NDJSON is either envelopes or events without a payload field, and text is one row per line. UTF-16 and UTF-32 with a byte order mark or a charset become UTF-8, except with format=raw or a bare application/octet-stream. Marked lines need the charset. An ambiguous body returns 400, and any other type 415.
         content:
           application/json: {schema: {}}
           application/x-ndjson: {schema: {type: string}}
