@@ -95,7 +95,12 @@ func TestDeletingByAgeOrLimitAsksOnATerminal(t *testing.T) {
 	unasked("topics alter t --age 36h", "1 day 12 hours")
 	unasked("retention set topics/ --age 1ms")
 	declined("topics alter t --reset retention.ms", "2 rows")
+	declined("topics alter t --set cleanup.policy=compact", "each key")
+	declined("topics alter t --set cleanup.policy=compact,delete", "each key")
+	script("topics alter t --set cleanup.policy=compact").want(t, exitOK)
 	unasked("topics alter t --set cleanup.policy=compact")
+	unasked("topics alter t --age 1ms", "deletes nothing", "compact,delete")
+	unasked("topics create c --age 1d --set cleanup.policy=compact", "deletes nothing")
 	declined("topics alter t --reset cleanup.policy", "could not be counted")
 
 	cli(t, `{"t":"2020-01-02T00:00:00Z"}`, "append", "unpublished", "--time-field", "t", "--server", w.url).want(t, exitOK)

@@ -33,14 +33,19 @@ func topicLimits(configs map[string]string) (age time.Duration, bytes int64) {
 
 // topicEffect spells out the limits among configs.
 func topicEffect(configs map[string]string) string {
-	age, bytes := topicLimits(configs)
+	limits := maps.Clone(configs)
+	delete(limits, topic.PolicyConfig)
+	age, bytes := topicLimits(limits)
+	if !topic.Expires(configs) && (age != streamops.Forever || bytes >= 0) {
+		return "Retention deletes nothing while cleanup.policy is compact. To apply it, set cleanup.policy=compact,delete.\n"
+	}
 	if bytes < 0 {
 		return ageEffect(age)
 	}
 	return ageEffect(age) + fmt.Sprintf("Rows beyond the newest %s of each partition are permanently deleted.\n", bytesText(bytes))
 }
 
-// confirmTopic confirms a change of a topic that can make its records expire.
+// confirmTopic confirms a change of a topic that can delete its records.
 func (a *app) confirmTopic(ctx context.Context, c *client.Client, yes bool, name string, change client.TopicChange) (notice string, _ error) {
 	changed := map[string]string{}
 	valid := httpapi.AddConfigs(changed, change.Configs) == nil // otherwise the change itself fails
@@ -50,23 +55,36 @@ func (a *app) confirmTopic(ctx context.Context, c *client.Client, yes bool, name
 		}
 	}
 	_, ages := changed["retention.ms"]
-	if !valid || !topic.Expires(changed) || !ages && changed["retention.bytes"] == "" && changed[topic.PolicyConfig] == "" {
+	if !valid || !ages && changed["retention.bytes"] == "" && changed[topic.PolicyConfig] == "" {
 		return "", nil
 	}
-	return a.confirmExpiry(ctx, yes, topicEffect(changed), func(ctx context.Context) (client.Expiring, error) {
+	var exempt map[string]string // the new configs, if retention applies neither before nor after
+	notice, err := a.confirmExpiry(ctx, yes, topicEffect(changed), func(ctx context.Context) (client.Expiring, error) {
 		t, err := c.DescribeTopic(ctx, name)
 		if err != nil {
 			return client.Expiring{}, err
 		}
+		if configs := changedConfigs(&t, changed); !topic.Expires(t.Configs) && !topic.Expires(configs) {
+			exempt = configs
+		}
 		return dueInTopic(ctx, c, &t, changed)
 	})
+	if exempt != nil {
+		return topicEffect(exempt), err
+	}
+	return notice, err
+}
+
+func changedConfigs(t *client.Topic, changed map[string]string) map[string]string {
+	configs := map[string]string{}
+	maps.Copy(configs, t.Configs)
+	maps.Copy(configs, changed)
+	return configs
 }
 
 // dueInTopic estimates what the stricter limit deletes once configs have changed. An empty value is a reset.
 func dueInTopic(ctx context.Context, c *client.Client, t *client.Topic, changed map[string]string) (due client.Expiring, _ error) {
-	configs := map[string]string{}
-	maps.Copy(configs, t.Configs)
-	maps.Copy(configs, changed)
+	configs := changedConfigs(t, changed)
 	age, bytes := topicLimits(configs)
 	empty, unmeasured := true, false
 	for _, p := range t.Details {
@@ -78,6 +96,8 @@ func dueInTopic(ctx context.Context, c *client.Client, t *client.Topic, changed 
 		}
 	}
 	switch {
+	case !empty && topic.Compacts(configs) && !topic.Compacts(t.Configs):
+		return due, errors.New("compaction keeps only the last record of each key")
 	case empty || !topic.Expires(configs):
 		return due, nil
 	case !topic.Expires(t.Configs):
