@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,8 +18,7 @@ import (
 // resetPlaces are the flags of which a reset takes one.
 type resetPlaces struct {
 	earliest, latest bool
-	datetime         string
-	offset           int64
+	datetime, offset string
 }
 
 // resetPlace ignores settings, which must not decide what a group skips.
@@ -30,8 +30,11 @@ func (a *app) resetPlace(cmd *cobra.Command, p resetPlaces) (string, error) {
 		return "earliest", nil
 	case given[0] == "to-latest" && p.latest:
 		return "latest", nil
-	case given[0] == "to-offset" && p.offset >= 0:
-		return num(p.offset), nil
+	case given[0] == "to-offset":
+		// An integer flag would read a zero-padded offset, as in Kafka's file names, as octal.
+		if offset, err := strconv.ParseInt(p.offset, 10, 64); err == nil && offset >= 0 {
+			return num(offset), nil
+		}
 	case given[0] == "to-datetime" && p.datetime != "":
 		at, err := a.moment("--to-datetime", p.datetime)
 		return at.UTC().Format(time.RFC3339Nano), err
@@ -52,7 +55,7 @@ func (a *app) groupsReset() *cobra.Command {
 	f.BoolVar(&p.earliest, "to-earliest", false, "move to the first record")
 	f.BoolVar(&p.latest, "to-latest", false, "skip every record acknowledged so far")
 	f.StringVar(&p.datetime, "to-datetime", "", "move to the first record at or after a time, such as 2026-01-02T15:04:05Z, or 2h for two hours ago")
-	f.Int64Var(&p.offset, "to-offset", 0, "move to this offset")
+	f.StringVar(&p.offset, "to-offset", "", "move to this offset")
 	f.StringArrayVar(&r.Topics, "topic", nil, "only this topic, or some partitions as TOPIC:0,1; can be repeated")
 	all := f.Bool("all-topics", false, "every partition of the group's topics, which is the default")
 	f.BoolVar(&r.Create, "create", false, "create the group if it does not exist; needs --topic")
@@ -71,8 +74,8 @@ func (a *app) groupsReset() *cobra.Command {
 			if err != nil {
 				return explainGroup(err, ", or add --create")
 			}
-			if r.To == num(p.offset) && slices.ContainsFunc(changes, func(c client.OffsetChange) bool { return c.New != p.offset }) {
-				fmt.Fprintf(a.err, "strandline: warning: offset %d is out of range in some partitions, which get their start or end instead\n", p.offset)
+			if a.typed(cmd, "to-offset") && slices.ContainsFunc(changes, func(c client.OffsetChange) bool { return num(c.New) != r.To }) {
+				fmt.Fprintf(a.err, "strandline: warning: offset %s is out of range in some partitions, which get their start or end instead\n", r.To)
 			}
 			return a.printReset(groupReset{args[0], r.DryRun, changes})
 		})

@@ -31,6 +31,7 @@ func TestGroupsCommand(t *testing.T) {
 		groups("reset NAME --to-latest --topic orders").want(t, exitFailed, "groups list", "--create")
 		groups("reset NAME --to-latest --topic orders --create").want(t, exitOK, "orders 0 - 5")
 		groups("reset NAME --to-datetime 1d --dry-run").want(t, exitOK, "orders 0 5 0")
+		groups("reset NAME --to-offset 010 --dry-run").want(t, exitOK, "offset 10 ")
 		groups("reset NAME --to-offset 9").want(t, exitOK, "orders 0 5 5", "out of range")
 		groups("reset NAME --to-offset 1 --topic orders:0 --json").want(t, exitOK, `"old": 5, "new": 1`)
 		groups("").want(t, exitOK, "[2J Empty 0 4 ", "done Empty 0 0 ")

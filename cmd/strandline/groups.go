@@ -60,7 +60,7 @@ func isGroup(ctx context.Context, c *client.Client, stream, name string) bool {
 }
 
 func (a *app) printGroupOffsets(offsets []groupOffset) error {
-	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "OFFSET", "LAG", "UPDATED", "MEMBERS", "OLDEST UNREAD"}}
+	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "OFFSET", "LAG", "UPDATED", "MEMBERS", "TIME LAG"}}
 	for _, o := range offsets {
 		rows = append(rows, []string{
 			o.Name, o.Topic, fmt.Sprint(o.Partition), offsetText(o.Offset), orUnknown(o.Lag, countText),

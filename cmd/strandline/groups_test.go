@@ -123,3 +123,16 @@ func TestCursorCommandsNameAGroup(t *testing.T) {
 	}
 	up.end(t)
 }
+
+func TestGroupsDescribeExplainsMisleadingLag(t *testing.T) {
+	t.Parallel()
+	up := startWithGroups(t, t.TempDir())
+	describe := func() result { return cli(t, "", "groups", "describe", "done", "--server", up.url) }
+	describe().wantNot(t, "groups reset")
+	commitOffset(t, fetchJSON[client.Topic](t, up.url+"/v1/topics/orders").Details[0].Leader, "done", "orders", 6)
+	describe().want(t, exitOK, "groups reset", "TIME LAG")
+	if new(shownGroup).lagCaveat() == "" {
+		t.Error("a group without partitions appears to have read everything")
+	}
+	up.end(t)
+}

@@ -79,7 +79,7 @@ func (a *app) groupsList(cmd *cobra.Command) *cobra.Command {
 			if a.json || len(shown) == 0 {
 				return printResult(a, shown, "There are no consumer groups.")
 			}
-			rows := [][]string{{"GROUP", "STATE", "MEMBERS", "LAG", "OLDEST UNREAD", "TOPICS"}}
+			rows := [][]string{{"GROUP", "STATE", "MEMBERS", "LAG", "TIME LAG", "TOPICS"}}
 			for i := range shown {
 				g := &shown[i]
 				records, age := g.lagText()
@@ -94,7 +94,7 @@ func (a *app) groupsList(cmd *cobra.Command) *cobra.Command {
 func (a *app) groupsDescribe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "describe GROUP", Short: "Show a group's offsets, lag, members and assignments",
-		Long: "OFFSET is the committed offset. LAG counts the unread records, and OLDEST UNREAD is how long ago the first of them arrived.",
+		Long: "OFFSET is the committed offset. LAG counts the unread records, and TIME LAG is how long ago the first of them arrived.",
 		Args: cobra.ExactArgs(1),
 	}
 	tg := newTarget(cmd.Flags())
@@ -134,7 +134,7 @@ func (a *app) printGroup(g *shownGroup) error {
 		}
 		members = append(members, []string{m.ID, cmp.Or(m.InstanceID, "-"), cmp.Or(m.ClientID, "-"), m.Host, cmp.Or(strings.Join(held, ", "), "-")})
 	}
-	offsets := [][]string{{"TOPIC", "PARTITION", "OFFSET", "END", "LAG", "OLDEST UNREAD", "MEMBER"}}
+	offsets := [][]string{{"TOPIC", "PARTITION", "OFFSET", "END", "LAG", "TIME LAG", "MEMBER"}}
 	for _, l := range g.Offsets {
 		for _, p := range l.Partitions {
 			member := cmp.Or(assignees[topics.Partition{Topic: l.Topic, Index: p.Partition}], "-")
@@ -149,7 +149,23 @@ func (a *app) printGroup(g *shownGroup) error {
 			}
 		}
 	}
+	if caveat := g.lagCaveat(); caveat != "" {
+		fmt.Fprintf(a.out, "\n%s\n", caveat)
+	}
 	return nil
+}
+
+// lagCaveat explains a lag of 0 that does not mean that the group has read everything.
+func (g *shownGroup) lagCaveat() string {
+	if len(g.Offsets) == 0 {
+		return "No lag was measured: the group has no offset or assignment in a topic that you can view."
+	}
+	for _, l := range g.Offsets {
+		if slices.ContainsFunc(l.Partitions, func(p groups.PartitionLag) bool { return p.End != nil && p.Offset > *p.End }) {
+			return "An offset is beyond its partition's end, so the group can skip records without showing lag. To move it, use strandline groups reset."
+		}
+	}
+	return ""
 }
 
 func orUnknown(value *int64, text func(int64) string) string {

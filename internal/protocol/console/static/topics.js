@@ -126,7 +126,7 @@ function settings(page, { configs, defaults = {} }) {
 }
 
 function summary(page, t) {
-  const sizeTiles = ({ records, size }) => [tile("Uploaded records", records, "In all partitions"), tile("Stored size", size, "Estimated, after compression")];
+  const sizeTiles = ({ records, size }) => [tile("Uploaded records", records, "With compacted and aborted ones"), tile("Stored size", size, "Estimated, after compression")];
   const leaderless = t.details.filter((p) => !p.leader).length, scope = t.partitions > t.details.length && ` in ${t.first}–${t.first + t.details.length - 1}`;
   return tiles(
     tile("Partitions", number(t.partitions), [leaderless ? badge(`${leaderless} without a leader`, "bad") : count(new Set(t.details.map((p) => p.leader)).size, "leader"), scope]),
