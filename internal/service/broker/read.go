@@ -50,7 +50,7 @@ func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, ite
 		r.Limit = min(cmp.Or(r.Limit, rows), rows)
 	}
 	read := func(r Range) iter.Seq2[Row, error] {
-		return s.checkedRows(ctx, stream, &r, streamOptions{origin: origin})
+		return s.checkedRows(ctx, stream, &r, streamOptions{origin: origin, probe: true})
 	}
 	if !mayBePartition(stream) {
 		return origin, read(r)

@@ -23,6 +23,7 @@ import (
 type streamOptions struct {
 	origin Origin // gives the rows their term
 	shared bool   // the read may use sharedRefs
+	probe  bool   // ErrNoStream requires that the disk has no row outside the range either
 }
 
 // checkedRows is streamRows, and checks the range's token against the history.
@@ -44,7 +45,12 @@ func (e *epoch) streamRows(ctx context.Context, stream string, from segment.Pos,
 			if errors.Is(err, ErrNoStream) && from != (segment.Pos{}) {
 				err = r.explainAbsence(ctx, from, err)
 			}
-			yield(Row{}, err)
+			if o.probe && r.owned && errors.Is(err, ErrNoStream) && cmp.Or(from, b.To) != (segment.Pos{}) {
+				err = e.checkExists(ctx, stream)
+			}
+			if err != nil {
+				yield(Row{}, err)
+			}
 		}
 	}
 }
