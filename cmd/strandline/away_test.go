@@ -40,7 +40,7 @@ func TestReadsWithABucketAway(t *testing.T) {
 	if err != nil || len(slots) != 2 {
 		t.Fatal(slots, err)
 	}
-	for i, wants := range []result{{code: exitDamage, out: ", in " + a}, {code: exitOK, out: "missing  1 copies"}} {
+	for i, wants := range []result{{code: exitDamage, out: ", in " + a}, {code: exitOK, out: "missing  1 slot replica"}} {
 		if err := os.Rename(slots[i], slots[i]+".away"); err != nil {
 			t.Fatal(err)
 		}

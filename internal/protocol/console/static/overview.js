@@ -143,7 +143,7 @@ function requests(processes) {
   const measured = processes.filter((p) => p.rates);
   rows.push([h("b", {}, "Estimated request bill"), ...PRICES.map(() => ""), "", h("b", {}, measured.length ? dollars(sum(measured, (p) => cost(p.rates))) : "Measuring…")]);
   return card("Bucket requests per second", table(["Process", ...PRICES.map(({ name }) => `>${name}`), ">Measured over", ">Per month"], rows),
-    note(`Covers only the ${measured.length === 1 ? "process" : `${measured.length} processes`} measured through this address, at S3 Standard prices and without data transfer.`));
+    note(`Covers only the ${measured.length > 1 ? `${measured.length} processes` : "process"} measured through this address, at S3 Standard prices and without data transfer.`));
 }
 
 function cacheFigures(metrics) {
