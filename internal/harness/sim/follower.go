@@ -265,6 +265,9 @@ func (k *checker) passedOver(p *process, stream string, at segment.Pos, from, to
 		return // the first live row, whichever that is
 	}
 	t := k.model.stream(stream)
+	if at == (segment.Pos{Epoch: 1, Seq: 1}) { // no read resumes there, so a name that was forgotten starts afresh
+		from = max(from, t.find(k.forgottenEnd(stream)))
+	}
 	for from < to && k.wasCleaned(stream, t.at[from]) {
 		from++
 	}
