@@ -17,6 +17,8 @@ type Cleaning struct {
 	Dead    func(*segment.Row) bool
 	// ChunkBytes is the raw size of chunks. With 0, each frame is one.
 	ChunkBytes int64
+	// ClockAhead is how far the cleaner's clock is ahead of the catalog's.
+	ClockAhead time.Duration
 }
 
 // Clean commits a cleaning, and returns the size of its pack. It needs only T, Catalog and Store.
@@ -35,7 +37,7 @@ func (x *Tier) PrepareCleaning(c Cleaning) (r catalog.Rewrite, size int64) {
 	now, err := x.Catalog.Now(ctx)
 	x.must(err)
 	var body bytes.Buffer
-	w := segment.NewObjectWriter(&body, &segment.Footer{Kind: segment.ObjPack, Object: uuid.New(), Created: now.UnixNano()})
+	w := segment.NewObjectWriter(&body, &segment.Footer{Kind: segment.ObjPack, Object: uuid.New(), Created: now.Add(c.ClockAhead).UnixNano()})
 	var revision int32
 	for _, stream := range slices.Sorted(slices.Values(c.Streams)) {
 		run := x.cleanStream(w, stream, c)

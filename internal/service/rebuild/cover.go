@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sort"
 
@@ -24,12 +25,18 @@ type cut struct {
 	from segment.Seq
 }
 
-func (p *piece) rowsFrom(from segment.Seq, stored []byte) (segment.Tally, error) {
+// remainder is the rows of a cut.
+type remainder struct {
+	segment.Tally
+	inGap bool // it starts inside a gap, so Rows is only an upper bound
+}
+
+func (p *piece) rowsFrom(from segment.Seq, stored []byte) (rest remainder, _ error) {
 	raw, err := segment.DecodeChunk(p.chunk(), stored)
 	if err != nil {
-		return segment.Tally{}, err
+		return rest, err
 	}
-	_, rest, err := segment.CutRows(raw, from, p.Last)
+	_, rest.Tally, err = segment.CutRows(raw, from, p.Last)
 	if err != nil || !p.codec.HasGaps() {
 		return rest, err
 	}
@@ -37,7 +44,7 @@ func (p *piece) rowsFrom(from segment.Seq, stored []byte) (segment.Tally, error)
 		f := segment.Frame{Payload: raw[segment.FrameHeaderBytes:segment.FrameLen(raw)]}
 		if o, _ := f.Origin(); o.Gap && o.First < uint64(from) && uint64(from) <= o.Last {
 			// Any seq of a gap can be a row. Its frame does not shrink, but the ref is not the whole chunk.
-			rest.First, rest.Raw = from, min(rest.Raw, p.raw-1)
+			rest.First, rest.Raw, rest.inGap = from, min(rest.Raw, p.raw-1), true
 		}
 	}
 	return rest, nil
@@ -115,18 +122,29 @@ func (r *run) dropConflicts(t *track) {
 
 // cover chooses disjoint pieces that hold every live row found. The choice is final if it
 // returns no cuts to decode.
-func (t *track) cover(decoded map[cut]segment.Tally) (needed []cut) {
+func (t *track) cover(decoded map[cut]remainder) []cut {
+	ranks := t.rankCleaned()
+	for {
+		needed, endInGaps := t.choose(decoded, ranks)
+		if len(needed) > 0 || !ranks.demote(endInGaps) {
+			return needed
+		}
+	}
+}
+
+// choose is one attempt of cover. It also returns the objects whose chosen pieces end inside a gap of the next one.
+func (t *track) choose(decoded map[cut]remainder, ranks cleanedRanks) (needed []cut, endInGaps []*object) {
 	t.chosen = nil
 	next, rest := t.live(), t.pieces
 	var best, cleaned *piece
-	hasGaps := t.cleanedObjects()
 	usable := func(p *piece) bool { return !p.corrupt && p.Last >= next }
 	consider := func(start segment.Seq) {
 		for ; len(rest) > 0 && rest[0].First <= start; rest = rest[1:] {
 			if usable(rest[0]) && (best == nil || prefer(rest[0], best) > 0) {
 				best = rest[0]
 			}
-			if p := rest[0]; hasGaps[p.object] && usable(p) && p.First >= next && (cleaned == nil || p.object.created > cleaned.object.created) {
+			p := rest[0]
+			if rank, ok := ranks[p.object]; ok && usable(p) && p.First >= next && (cleaned == nil || rank > ranks[cleaned.object]) {
 				cleaned = p
 			}
 		}
@@ -141,41 +159,58 @@ func (t *track) cover(decoded map[cut]segment.Tally) (needed []cut) {
 		if best.First < next && (overlaps || hasRival(best, rest)) {
 			tally, ok := decoded[cut{best, next}]
 			if !ok {
-				tally = segment.Tally{First: next, Last: best.Last}
+				tally.Tally = segment.Tally{First: next, Last: best.Last}
 				if best.object != nil {
 					needed = append(needed, cut{best, next})
 				}
 			}
-			if consider(tally.First); overlaps && best.First < next && !replaces(cleaned, best) {
+			if consider(tally.First); overlaps && best.First < next && !ranks.replaces(cleaned, best) {
 				part := *best
-				part.Tally, part.deadRows, best = tally, 0, &part
+				part.Tally, part.deadRows, best = tally.Tally, 0, &part
+				if tally.inGap {
+					endInGaps = append(endInGaps, t.chosen[len(t.chosen)-1].object)
+				}
 			}
 		}
-		if replaces(cleaned, best) {
+		if ranks.replaces(cleaned, best) {
 			rest, best = append([]*piece{best}, rest...), cleaned
 		}
 		t.chosen, next = append(t.chosen, best), best.Last+1
 	}
-	return needed
+	return needed, endInGaps
 }
 
-// cleanedObjects returns the objects in which the track has gaps.
-func (t *track) cleanedObjects() (objects map[*object]bool) {
+// cleanedRanks orders the objects in which a track has gaps. The highest is preferred.
+type cleanedRanks map[*object]int64
+
+// rankCleaned prefers the newest copy. That is only a first guess: the times come from different
+// auditors' clocks, and revisions do not order the outputs of jobs that never committed.
+func (t *track) rankCleaned() (objects cleanedRanks) {
 	for _, p := range t.pieces {
 		if p.codec.HasGaps() {
 			if objects == nil {
-				objects = map[*object]bool{}
+				objects = cleanedRanks{}
 			}
-			objects[p.object] = true
+			objects[p.object] = p.object.created
 		}
 	}
 	return objects
 }
 
-// replaces reports whether a piece of the newest cleaned copy is used although another may reach further.
+// demote gives cleaned objects the lowest rank, and reports whether that changed any.
+func (r cleanedRanks) demote(objects []*object) (changed bool) {
+	for _, o := range objects {
+		if rank, ok := r[o]; ok && rank != math.MinInt64 {
+			r[o], changed = math.MinInt64, true
+		}
+	}
+	return changed
+}
+
+// replaces reports whether a piece of the preferred cleaned copy is used although another may reach further.
 // The other could end inside a gap, whose rows cannot be counted from there.
-func replaces(cleaned, best *piece) bool {
-	return cleaned != nil && best.object != nil && best.object != cleaned.object && (!best.codec.HasGaps() || best.object.created < cleaned.object.created)
+func (r cleanedRanks) replaces(cleaned, best *piece) bool {
+	return cleaned != nil && best.object != nil && best.object != cleaned.object && (!best.codec.HasGaps() || r[best.object] < r[cleaned.object])
 }
 
 func hasRival(p *piece, rest []*piece) bool {

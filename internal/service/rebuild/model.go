@@ -38,7 +38,7 @@ type contents struct {
 
 	mirrorKeys []string // the key objects in the buckets
 
-	cuts      map[cut]segment.Tally // decoded so far
+	cuts      map[cut]remainder // decoded so far
 	estimates []Missing
 	caveats   caveats
 	report    Report
@@ -47,7 +47,7 @@ type contents struct {
 func newContents() *contents {
 	return &contents{
 		objects: map[string]*object{}, state: map[string][]byte{}, recorded: map[segment.Epoch]catalog.Topology{},
-		chains: map[segment.Chain]*chain{}, streams: map[string]*stream{}, cuts: map[cut]segment.Tally{},
+		chains: map[segment.Chain]*chain{}, streams: map[string]*stream{}, cuts: map[cut]remainder{},
 		links:  journalLinks{complete: map[witness.Entry]bool{}},
 		report: Report{Missing: []Missing{}, Accepted: []Missing{}, Damaged: []Damaged{}, Notes: []string{}},
 	}
