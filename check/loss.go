@@ -46,6 +46,8 @@ type LostSpan struct {
 	MaxTime int64  `json:"max_time"`
 	// Sound is what can be read of it still.
 	Sound []SoundRows `json:"sound,omitempty"`
+	// Misplaced means that Sound is not where the catalog records it, so only inspect can read it.
+	Misplaced bool `json:"misplaced,omitempty"`
 }
 
 // SoundRows are rows that can be read in spite of the loss around them.
@@ -169,6 +171,7 @@ func (p *lossProof) span(ctx context.Context, ref *catalog.LiveRef) error {
 	p.loss.Rows += ref.Rows
 	p.loss.Spans = append(p.loss.Spans, LostSpan{
 		Epoch: ref.Epoch, First: first, Last: ref.Last, Rows: ref.Rows, MinTime: ref.MinTime, MaxTime: ref.MaxTime, Sound: sound,
+		Misplaced: len(sound) > 0 && found.misplaced(),
 	})
 	return nil
 }

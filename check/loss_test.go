@@ -1,6 +1,7 @@
 package check_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"strings"
@@ -90,6 +91,42 @@ func TestLossOfSlots(t *testing.T) {
 	if _, err := check.ProveLoss(t.Context(), x.Catalog, x.Classes, keys[2], "b"); !errors.Is(err, catalog.ErrNotFound) {
 		t.Error(err)
 	}
+}
+
+// A fenced writer's version of a lost slot has the same rows at another offset, where no read finds them.
+func TestLossOfAReplacedSlot(t *testing.T) {
+	x, keys, second, _ := twoBuckets(t)
+	key := keys[2]
+	original := x.Mem.Dump()[key]
+	footer, _, err := segment.OpenTail(original, int64(len(original)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	chunks := footer.Chunks
+	footer.Chunks = nil
+	var replacement bytes.Buffer
+	w := segment.NewObjectWriter(&replacement, footer)
+	for _, c := range chunks {
+		stored := bytes.Clone(original[c.Offset:c.End()])
+		if c.Stream == "" { // a control chunk of another size moves the others
+			c.Raw, footer.Slot.Length = c.Raw+8, footer.Slot.Length+8
+			if stored, err = segment.EncodeChunk(new([]byte), &c, make([]byte, c.Raw)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := w.AddStored(c, stored); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := w.Finish(); err != nil {
+		t.Fatal(err)
+	}
+	x.Mem.Tamper(key, func([]byte) []byte { return replacement.Bytes() })
+	if loss := isLost(t, x, key, 10, 10); !loss.Spans[0].Misplaced {
+		t.Errorf("%+v", loss.Spans)
+	}
+	put(t, second, key, original)
+	notLost(t, x, key, check.ErrNotLost)
 }
 
 // settledTier has one stream object of a, of several chunks, and a pack that a and b share.

@@ -148,9 +148,17 @@ func (r *readable) rows(c *segment.Chunk, stored []byte) (t segment.Tally, err e
 	return t, nil
 }
 
+// misplaced reports whether a ref's only chunk is in no bucket at the recorded place. Reads and compaction
+// then fail whatever the footer lists, as when a fenced writer uploads its own version of a lost slot.
+func (r *readable) misplaced() bool {
+	ref := r.ref
+	_, found := r.pieces[pieceID{ref.Offset, ref.Stored, ref.Codec, ref.CRC, ref.Sum}]
+	return ref.Chunks == 1 && !found
+}
+
 // whole says whether one way leads to all live rows of the ref.
 func (r *readable) whole() bool {
-	return slices.ContainsFunc(r.ways, func(way []segment.Chunk) bool {
+	return !r.misplaced() && slices.ContainsFunc(r.ways, func(way []segment.Chunk) bool {
 		var t segment.Tally
 		for i := range way {
 			p, ok := r.pieces[idOf(&way[i])]

@@ -132,6 +132,11 @@ func (a *app) printLoss(l *check.Loss, accepted bool) error {
 		fmt.Fprintf(a.out, "rows %s to %s: %s%s, dated %s to %s\n", segment.Pos{Epoch: s.Epoch, Seq: s.First}, segment.Pos{Epoch: s.Epoch, Seq: s.Last},
 			countOf(s.Rows, "row"), inStream, timeText(s.MinTime), timeText(s.MaxTime))
 		for _, r := range s.Sound {
+			if s.Misplaced {
+				fmt.Fprintf(a.out, "  rows %d to %d (%s) are not where the catalog records them, but can be printed: strandline inspect --rows '%s'\n",
+					r.First, r.Last, countText(int64(r.Rows)), l.Key)
+				continue
+			}
 			fmt.Fprintf(a.out, "  rows %d to %d (%s) can still be read: strandline cat '%s' --from %s --to %s\n", r.First, r.Last, countText(int64(r.Rows)),
 				printable.Name(l.Stream), segment.Pos{Epoch: s.Epoch, Seq: r.First}, segment.Pos{Epoch: s.Epoch, Seq: r.Last})
 		}

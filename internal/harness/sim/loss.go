@@ -101,12 +101,15 @@ func (p *process) acceptLoss(ctx context.Context, key string) error {
 		switch {
 		case errors.Is(err, check.ErrNotLost):
 			p.hit("loss refused")
+			if p.sim.isReplaced(key) {
+				continue // the chunks of other streams may have moved
+			}
 			return nil
 		case errors.Is(err, catalog.ErrNotFound):
 			continue // nothing of it is live any more
 		case err != nil:
 			return err
-		case loss.SoundRows > 0:
+		case loss.SoundRows > 0 && !p.sim.isReplaced(key):
 			p.sim.check.violated("accept-loss", "%d rows of %q can be read in %s, which stands nowhere", loss.SoundRows, stream, key)
 		}
 		if _, err := p.catalog.AcceptLoss(ctx, key, stream); err != nil && !errors.Is(err, catalog.ErrNotFound) {
@@ -117,10 +120,22 @@ func (p *process) acceptLoss(ctx context.Context, key string) error {
 	return nil
 }
 
+// isReplaced reports whether a lost object's key now has other bytes, from a fenced writer's late upload.
+func (s *Sim) isReplaced(key string) bool {
+	s.applying.Lock()
+	defer s.applying.Unlock()
+	return s.stands(key) && s.check.stillLost(key)
+}
+
+// stillLost reports whether an object was lost and no bucket has its bytes again.
+func (k *checker) stillLost(key string) bool {
+	return k.lost[key] != nil && !k.sim.standsAsItWas(key, k.lost[key])
+}
+
 // accepting: only what stands in no bucket is given up.
 func (k *checker) accepting(key string) {
 	for _, b := range k.sim.buckets {
-		if b.stands(key) {
+		if b.stands(key) && !k.stillLost(key) {
 			k.violated("accept-loss", "%s is given up as lost, and stands in %s", key, b.Name())
 		}
 	}
@@ -208,7 +223,7 @@ func (s *Sim) acceptLosses() error {
 	}
 	defer p.end()
 	for _, key := range sortedKeys(s.check.lost) {
-		if s.stands(key) {
+		if s.stands(key) && !s.isReplaced(key) {
 			continue // it was published once more
 		}
 		if err := p.acceptLoss(p.ctx, key); err != nil {
