@@ -132,6 +132,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 	}
 	a.versioning.enabled = map[string]time.Time{}
 	a.cleaning = cleaningMemory{partitions: map[string]*partitionMemory{}, drained: map[segment.Chain]time.Time{}, outcomes: txn.NewOutcomes(a.Catalog)}
+	a.reaper.AfterProbes = a.recordProbes
 	a.judge = orphan.NewJudge(delayingCatalog{d.Catalog, a}, d.Classes, del)
 	a.witness = a.deleteWitness()
 	if !cfg.DryRun {

@@ -15,9 +15,9 @@ import (
 )
 
 // Every object that mixes deleted and live rows gets a catalog.DeadBytes record, which
-// is removed when the object is deleted. Records are written after the teardown, reclaim
-// or reap-check that found the rows, outside its transaction. If the process dies in
-// between, the periodic scan (deadscan.go) writes them.
+// is removed when the object is deleted. Records are written after the teardown or reclaim
+// that found the rows, outside its transaction. If the process dies in between, the
+// periodic scan (deadscan.go) writes them. A reap-check writes its record before it resolves.
 
 // unmeasured is the size recorded for dead bytes that are known only to exist.
 const unmeasured = 1
@@ -80,26 +80,38 @@ func (a *Auditor) resolveRecord(ctx context.Context, markers ...catalog.MarkerRe
 	return nil
 }
 
-// recordProbes updates the records of the objects that a reap pass measured or deleted.
-func (a *Auditor) recordProbes(ctx context.Context, results []reap.Result) error {
+// recordProbes records the dead bytes that a reap pass measured. A reap-check fails unless its record
+// is written, because nothing else would find the old copy of a row that is cleaned, now or later (I13).
+func (a *Auditor) recordProbes(ctx context.Context, results []reap.Result) {
+	var g errgroup.Group
+	g.SetLimit(a.cfg.Concurrency)
+	for i := range results {
+		r := &results[i]
+		if dead := r.Tally.DeadBytes + r.Tally.CutBytes; r.Err == nil && r.Tally.LiveChunks > 0 && dead > 0 {
+			g.Go(func() error {
+				r.Err = a.recordDead(ctx, r.Marker.ID, deadFinding{atLeast: dead, exact: true})
+				return nil
+			})
+		}
+	}
+	_ = g.Wait() // the errors are in the results
+}
+
+// forgetReaped removes the records of the objects that a reap pass deleted.
+func (a *Auditor) forgetReaped(ctx context.Context, results []reap.Result) error {
 	some, err := a.Catalog.MarkersOf(ctx, catalog.DutyDeadBytes, "", 1)
-	if err != nil {
+	if err != nil || len(some) == 0 {
 		return err
 	}
-	succeeded := slices.DeleteFunc(slices.Clone(results), func(r reap.Result) bool { return r.Err != nil })
-	return forEach(ctx, a.cfg.Concurrency, succeeded, func(r reap.Result) error {
-		dead := r.Tally.DeadBytes + r.Tally.CutBytes
-		switch {
-		case r.Tally.LiveChunks > 0 && dead > 0:
-			return a.recordDead(ctx, r.Marker.ID, deadFinding{atLeast: dead, exact: true})
-		case len(some) > 0 && (r.Outcome == reap.Reaped || r.Outcome == reap.GoneBefore || r.Outcome == reap.GoneAlone):
-			have, err := catalog.DeadObjectAt(ctx, a.Catalog, r.Marker.ID)
-			if err != nil {
-				return err
-			}
-			return a.resolveRecord(ctx, have.Markers...)
+	deleted := slices.DeleteFunc(slices.Clone(results), func(r reap.Result) bool {
+		return r.Err != nil || r.Outcome != reap.Reaped && r.Outcome != reap.GoneBefore && r.Outcome != reap.GoneAlone
+	})
+	return forEach(ctx, a.cfg.Concurrency, deleted, func(r reap.Result) error {
+		have, err := catalog.DeadObjectAt(ctx, a.Catalog, r.Marker.ID)
+		if err != nil {
+			return err
 		}
-		return nil
+		return a.resolveRecord(ctx, have.Markers...)
 	})
 }
 

@@ -122,7 +122,7 @@ func (a *Auditor) runReap(ctx context.Context) (int, error) {
 			done++
 		}
 	}
-	return done, a.recordProbes(ctx, results)
+	return done, a.forgetReaped(ctx, results)
 }
 
 // runOrphan judges the due intents, and deletes the mirror keys that are no longer needed.

@@ -65,6 +65,10 @@ const (
 
 // Reaper runs reap-checks.
 type Reaper struct {
+	// AfterProbes, if set, gets the results of a pass before any marker is resolved. Setting
+	// a result's Err keeps its marker and its object. A dry run does not call it.
+	AfterProbes func(ctx context.Context, results []Result)
+
 	cat     Catalog
 	classes objstore.Classes
 	del     *orphan.Deleter
@@ -89,6 +93,9 @@ func (r *Reaper) RunOnce(ctx context.Context, markers []catalog.Marker) []Result
 			}
 		}
 		return results
+	}
+	if r.AfterProbes != nil && !r.del.Dry() {
+		r.AfterProbes(ctx, results)
 	}
 	var spool spool
 	r.actAll(ctx, results, &spool)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -19,6 +21,9 @@ func (m *mover) commit(ctx context.Context, a *announced, d *durable, o *outcome
 	}
 	if len(runs) == 0 {
 		return nothing(failed)
+	}
+	if !d.ours && hasUnusedRecords(d.footer, runs) {
+		return nothing(nil)
 	}
 	req := catalog.Rewrite{
 		Key: a.key, Nonce: a.nonce, Runs: runs, UploadsGone: a.uploadsGone(),
@@ -41,6 +46,20 @@ func (m *mover) commit(ctx context.Context, a *announced, d *durable, o *outcome
 	return nil
 }
 
+// hasUnusedRecords reports whether an object has rows of a topic that none of the runs would serve.
+// Cleaning finds old copies through the refs that it replaces, so these would get no deadline (I13).
+func hasUnusedRecords(f *segment.Footer, runs []catalog.Run) bool {
+	refs := map[string][]*catalog.Ref{}
+	for i := range runs {
+		r := &runs[i].New
+		refs[r.Stream] = append(refs[r.Stream], r)
+	}
+	return slices.ContainsFunc(f.Chunks, func(c segment.Chunk) bool {
+		return topic.PrefixOf(c.Stream) != "" &&
+			!slices.ContainsFunc(refs[c.Stream], func(r *catalog.Ref) bool { return r.First <= c.First && c.Last <= r.Last })
+	})
+}
+
 // runs describes every run of every member that is in the output.
 func (m *mover) runs(ctx context.Context, a *announced, d *durable) ([]catalog.Run, []failure) {
 	out := make(map[*member]bool, len(d.failed))
@@ -60,8 +79,8 @@ func (m *mover) runs(ctx context.Context, a *announced, d *durable) ([]catalog.R
 			continue
 		}
 		runs = append(runs, mine...)
-		if len(mine) > 0 {
-			// A job with a run to commit is not tried under another key, so free its read plan.
+		if len(mine) > 0 && d.ours {
+			// A job with a run in its own output is not tried under another key, so free its read plan.
 			for _, r := range mem.runs {
 				r.chunks = nil
 			}

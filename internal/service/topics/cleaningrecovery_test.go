@@ -1,6 +1,9 @@
 package topics
 
 import (
+	"context"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -8,7 +11,9 @@ import (
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
 )
 
 func TestSalvageRestoresNoCleanedValueAfterAPolicyChange(t *testing.T) {
@@ -41,6 +46,59 @@ func TestCleaningSetsNoDeadlineOnARebuildsFence(t *testing.T) {
 		x.idle(6, 25*time.Hour)
 		if left := sitetest.Must(x.Cat.MarkersOf(t.Context(), catalog.DutyDeadBytes, "seg/", 10))(t); len(left)+len(x.holding("secret")) > 0 {
 			t.Errorf("the deadlines %+v remain, and the old value is in %v", left, x.holding("secret"))
+		}
+	})
+}
+
+func TestReplacedValueLeavesAPackWhoseDeadlineWasRefused(t *testing.T) {
+	inCleanSite(t, "max.compaction.lag.ms=1", func(t *testing.T, x *cleanSite) {
+		x.cfg.Duties.GCMaxAge = time.Hour
+		x.w.Write("native", localtier.AckLocal, 10, 1000)
+		x.w.publishPairs("a=secret", "a=public")
+		x.w.Stop()
+		x.audit("settle")
+		pack, refused := x.firstObject(), 0
+		x.around = func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+			if v.Name == "Arm" && strings.Contains(fmt.Sprint(v.About), string(catalog.DutyDeadBytes)+" "+pack) {
+				refused++
+				return catalog.ErrUnavailable
+			}
+			return do(ctx)
+		}
+		x.audit("clean") // its second pass succeeds, and finds nothing to record
+		time.Sleep(time.Minute)
+		if _, err := x.tryAudit("reap-check"); refused < 2 {
+			t.Fatalf("%d deadlines were refused, want those of both duties: %v", refused, err)
+		}
+		x.around = nil
+		x.idle(6, time.Hour)
+		if x.wantPairs("a=public"); len(x.holding("secret")) > 0 {
+			t.Errorf("the old value is in %v", x.holding("secret"))
+		}
+	})
+}
+
+func TestRetriedRewriteAdoptsNoUncleanedCopy(t *testing.T) {
+	inCleanSite(t, "max.compaction.lag.ms=1", func(t *testing.T, x *cleanSite) {
+		x.cfg.Duties.GCMaxAge = time.Hour
+		x.w.Write("native", localtier.AckLocal, 10, 1000)
+		x.w.publishPairs("a=secret", "a=public")
+		x.w.Stop()
+		x.audit("settle")
+		x.Must(x.Cat.Arm(t.Context(), catalog.DutyGC, x.firstObject(), segment.ClassStandard, 0))
+		x.around = func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+			if v.Name == "CommitRewrite" {
+				return catalog.ErrUnavailable
+			}
+			return do(ctx)
+		}
+		x.Want(sitetest.ErrOf(x.tryAudit("gc")), catalog.ErrUnavailable)
+		x.around = nil
+		x.audit("clean")
+		x.idle(1, 10*time.Minute, "gc")
+		x.idle(6, time.Hour)
+		if x.wantPairs("a=public"); len(x.holding("secret")) > 0 {
+			t.Errorf("the old value is in %v", x.holding("secret"))
 		}
 	})
 }
