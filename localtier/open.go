@@ -89,6 +89,7 @@ type shardLog struct {
 	stalledBy, resumed error
 	shutBy             error          // number: nothing more is numbered, and why
 	pauses             []*streamPause // number
+	replays            atomic.Uint64  // see Writer.Registered
 	pausesEnded        atomic.Uint64  // changed under number
 	// cursors: held while a consumer is made, and while retention plans and commits. Taken
 	// before number.

@@ -84,6 +84,15 @@ func (s *shardLog) checkAfterLapse(ctx context.Context) error {
 	return err
 }
 
+// Registered returns the highest AbsorbedEnd that this writer has seen for a shard, and how often it
+// has begun to register a slot again that the catalog had lost. Both are 0 unless it holds the shard.
+func (w *Writer) Registered(shard segment.Shard) (end segment.ID, replays uint64) {
+	if s := w.shard(shard); s != nil {
+		return s.chainRow().AbsorbedEnd, s.replays.Load()
+	}
+	return 0, 0
+}
+
 // replay registers again the slots that the catalog had in seen and lacks in the later row.
 func (s *shardLog) replay(ctx context.Context, seen, row catalog.ChainRow) error {
 	if row.AbsorbedEnd >= seen.AbsorbedEnd {
@@ -93,6 +102,7 @@ func (s *shardLog) replay(ctx context.Context, seen, row catalog.ChainRow) error
 		return err
 	}
 	for id := row.AbsorbedEnd; id < seen.AbsorbedEnd; id++ {
+		s.replays.Add(1)
 		_, err := absorb.Slot(ctx, s.catalog, s.bucket, s.chain, id, s.caller())
 		if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, absorb.ErrStructural) {
 			return witness.Stale("it lost slot %d of chain %s, which cannot be registered again (%v)", id, s.chain, err)

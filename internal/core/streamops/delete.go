@@ -135,17 +135,40 @@ func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o D
 	return g.Wait()
 }
 
-// RepeatTrim journals how far a stream is trimmed. A request that finds its rows deleted calls it,
-// because an earlier attempt may have failed between its commit and its journal entry.
+// RepeatTrim journals how far a stream is trimmed or expired. A request that finds its rows deleted calls
+// it, because an earlier attempt may have failed between its commit and its journal entry.
 func (m *Manager) RepeatTrim(ctx context.Context, stream string) error {
-	s, err := m.cat.Stream(ctx, stream)
-	if err == nil && s.LiveFrom != (segment.Pos{}) {
-		_, err = m.cat.TrimStream(ctx, stream, s.LiveFrom)
-	}
+	err := journal.Batch(ctx, func(ctx context.Context) error {
+		plan, err := m.cat.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
+		if err == nil {
+			err = m.recordExpiry(ctx, &plan)
+		}
+		if err == nil && plan.Stream.LiveFrom != (segment.Pos{}) {
+			_, err = m.cat.TrimStream(ctx, stream, plan.Stream.LiveFrom)
+		}
+		return err
+	})
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil
 	}
 	return err
+}
+
+// recordExpiry keeps a rebuild from restoring rows that a delete skips because their shard's retention
+// has expired them. A trim to the watermark would also make salvage skip rows that nobody deleted.
+func (m *Manager) recordExpiry(ctx context.Context, plan *catalog.Plan) error {
+	if len(plan.Cuts) == 0 {
+		return nil
+	}
+	return journal.Batch(ctx, func(ctx context.Context) error {
+		epochs, err := m.cat.Topologies(ctx) // the plan omits epochs that expired long before its first row
+		for i := 0; err == nil && i < len(epochs); i++ {
+			if e, s := &epochs[i], &plan.Stream; s.LiveFrom.Epoch <= e.Epoch && e.Epoch <= s.Last.Epoch {
+				err = journal.RecordWatermark(ctx, m.cat, segment.Chain{Epoch: e.Epoch, Shard: segment.ShardOf(s.Name, e.Shards)})
+			}
+		}
+		return err
+	})
 }
 
 // TrimBefore deletes a stream's uploaded and stranded rows up to the first whose timestamp is t or later.
@@ -234,6 +257,9 @@ func (m *Manager) trimStranded(ctx context.Context, s *catalog.Stream, t time.Ti
 	from := ref.FirstPos()
 	if plan.Dead(from) {
 		from = segment.Pos{} // the first live row
+		if err := m.recordExpiry(ctx, &plan); err != nil {
+			return below, err
+		}
 	}
 	for row, err := range m.reader.RowsWithin(ctx, s.Name, from, coldload.Bounds{To: kept}) {
 		if err != nil {

@@ -82,6 +82,8 @@ func (w *writer) PauseStreams(context.Context, string, bool) ([]segment.Shard, f
 	return []segment.Shard{0}, func() {}, nil
 }
 
+func (w *writer) Registered(segment.Shard) (segment.ID, uint64) { return 0, 0 }
+
 func (w *writer) Ready() error { return w.ready }
 
 func (w *writer) Read(_ context.Context, _ string, from, to segment.Seq) iter.Seq2[segment.Row, error] {

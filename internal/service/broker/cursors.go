@@ -248,7 +248,7 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 	}
 	resume()
 	if to.Pos == streamops.End {
-		h, unreachable, err := s.reachHolder(ctx, id.Stream, paused != nil, true)
+		h, unreachable, err := s.reachHolder(ctx, id.Stream, paused, true)
 		if unreachable {
 			err = fmt.Errorf("%w: the end of stream %q in shard %d is unknown, so the cursor was not moved: %s, or reset the cursor to a position",
 				ErrUnpublished, id.Stream, h.chain.Shard, h.obstacle())

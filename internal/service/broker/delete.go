@@ -133,7 +133,7 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 	})
 	deleteAll := func() error {
 		if !o.Force && o.IfLast == "" && !s.StreamLog(stream).Exists() {
-			h, err := s.streamHolder(ctx, stream, false, true)
+			h, err := s.streamHolder(ctx, stream, nil, true)
 			if err == nil {
 				err = s.bindCrashed(ctx, stranded.Name(stream), o.Purge, h)
 			}

@@ -65,7 +65,7 @@ func (s *Session) WithAllRowsOf(ctx context.Context, prefix string, streams []st
 
 // obstacleOf returns the error for a stream that another process may have rows of.
 func (s *Session) obstacleOf(ctx context.Context, stream string) error {
-	switch h, err := s.streamHolder(ctx, stream, false, false); {
+	switch h, err := s.streamHolder(ctx, stream, nil, false); {
 	case err != nil:
 		return err
 	case h.state == heldByPeer || h.state == heldByNobody:

@@ -61,6 +61,28 @@ func (s *Session) holderOf(ctx context.Context, row *catalog.ChainRow, now time.
 	return h
 }
 
+// pausedShards has the result of Writer.Registered from when each shard's paused rows were published.
+type pausedShards map[segment.Shard]registration
+
+type registration struct {
+	end     segment.ID
+	replays uint64
+}
+
+// checkedHolder is holderOf, but fails if the catalog has lacked some of a paused shard's slots since
+// the pause. After a database failover the owner registers them again, which would undo part of a delete.
+func (s *Session) checkedHolder(ctx context.Context, row *catalog.ChainRow, now time.Time, paused pausedShards) (holder, error) {
+	was, isPaused := paused[row.Shard]
+	h := s.holderOf(ctx, row, now, isPaused)
+	if h.state != heldHere {
+		return h, nil
+	}
+	if _, replays := s.writer.Registered(row.Shard); row.AbsorbedEnd < was.end || replays != was.replays {
+		return h, fmt.Errorf("%w: it lost recent uploads of shard %d, which the writer registers again; retry in a few seconds", catalog.ErrUnavailable, row.Shard)
+	}
+	return h, nil
+}
+
 // mayResume finds the rows that a claim does not show, such as those of Kafka's acks=1.
 func (s *Session) mayResume(ctx context.Context, row *catalog.ChainRow) bool {
 	may, err := stranded.MayResume(ctx, s.catalog, row)
@@ -142,7 +164,7 @@ func OfferForce(err error) error {
 
 // streamHolder returns who may have a stream's unpublished rows, in any epoch that is not closed.
 // For distrust, see distrustCrashed.
-func (s *Session) streamHolder(ctx context.Context, stream string, paused, distrust bool) (h holder, _ error) {
+func (s *Session) streamHolder(ctx context.Context, stream string, paused pausedShards, distrust bool) (h holder, _ error) {
 	tops, err := s.catalog.Topologies(ctx)
 	if err != nil {
 		return h, err
@@ -162,7 +184,7 @@ func (s *Session) streamHolder(ctx context.Context, stream string, paused, distr
 		if err != nil {
 			return h, err
 		}
-		if h = s.holderOf(ctx, &row, now, paused); distrust {
+		if h, err = s.checkedHolder(ctx, &row, now, paused); err == nil && distrust {
 			err = s.distrustCrashed(ctx, &h)
 		}
 		if err != nil || h.state != heldByNobody {
@@ -173,10 +195,16 @@ func (s *Session) streamHolder(ctx context.Context, stream string, paused, distr
 }
 
 // pause is Writer.PauseStreams, but pauses nothing if this process has no such shard or is releasing it.
-func (s *Session) pause(ctx context.Context, name string, prefix bool) (shards []segment.Shard, resume func(), err error) {
+func (s *Session) pause(ctx context.Context, name string, prefix bool) (_ pausedShards, resume func(), _ error) {
 	if s.writer != nil && (prefix || s.Owns(s.ChainOf(name))) {
-		if shards, resume, err = s.writer.PauseStreams(ctx, name, prefix); err == nil {
-			return shards, resume, nil
+		shards, resume, err := s.writer.PauseStreams(ctx, name, prefix)
+		if err == nil {
+			paused := pausedShards{}
+			for _, shard := range shards {
+				end, replays := s.writer.Registered(shard)
+				paused[shard] = registration{end, replays}
+			}
+			return paused, resume, nil
 		}
 		if !Moved(err) && !errors.Is(err, localtier.ErrClosed) {
 			return nil, nil, fmt.Errorf("nothing was changed, because pending rows could not be uploaded: %w", err)
@@ -188,7 +216,7 @@ func (s *Session) pause(ctx context.Context, name string, prefix bool) (shards [
 // reachHolder is streamHolder for a request that needs all of a stream's rows. It returns an error
 // if the request should go elsewhere or be retried. Otherwise, unless the holder is unreachable,
 // the catalog has every row.
-func (s *Session) reachHolder(ctx context.Context, stream string, paused, force bool) (h holder, unreachable bool, err error) {
+func (s *Session) reachHolder(ctx context.Context, stream string, paused pausedShards, force bool) (h holder, unreachable bool, err error) {
 	switch h, err = s.streamHolder(ctx, stream, paused, false); {
 	case err != nil, h.state == heldHere:
 		return h, false, err
@@ -216,9 +244,9 @@ func (s *Session) withAllRows(ctx context.Context, stream string, o DeleteOption
 		return nil, err
 	}
 	defer resume()
-	h, unreachable, err := s.reachHolder(ctx, stream, paused != nil, o.Force)
+	h, unreachable, err := s.reachHolder(ctx, stream, paused, o.Force)
 	if err == nil && h.state == heldByNobody && o.Force && o.IfLast == "" {
-		h, err = s.streamHolder(ctx, stream, false, true)
+		h, err = s.streamHolder(ctx, stream, nil, true)
 		unreachable = h.state != heldByNobody
 	}
 	switch {
@@ -237,7 +265,7 @@ func (s *Session) withAllRows(ctx context.Context, stream string, o DeleteOption
 		return nil, err
 	}
 	// A writer that took the shard meanwhile may have acknowledged rows before the commit.
-	after, err := s.streamHolder(ctx, stream, paused != nil, false)
+	after, err := s.streamHolder(ctx, stream, paused, false)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the published rows are deleted, but others may remain; repeat the request: %w", err)

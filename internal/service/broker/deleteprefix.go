@@ -160,7 +160,7 @@ func referToPeer(holders []holder) error {
 }
 
 // holders lists the chains that may have unpublished rows. They are all in one epoch.
-func (d *prefixDeletion) holders(ctx context.Context, paused []segment.Shard) (holders []holder, _ error) {
+func (d *prefixDeletion) holders(ctx context.Context, paused pausedShards) (holders []holder, _ error) {
 	rows, err := d.catalog.Chains(ctx)
 	if err != nil {
 		return nil, err
@@ -168,7 +168,10 @@ func (d *prefixDeletion) holders(ctx context.Context, paused []segment.Shard) (h
 	now, err := d.catalog.Now(ctx)
 	d.crashed = nil
 	for i := 0; i < len(rows) && err == nil; i++ {
-		h := d.holderOf(ctx, &rows[i], now, slices.Contains(paused, rows[i].Shard))
+		var h holder
+		if h, err = d.checkedHolder(ctx, &rows[i], now, paused); err != nil {
+			return nil, err
+		}
 		if d.unacknowledged || !d.q.DryRun && (d.q.Force || !d.q.OwnedOnly) {
 			err = d.distrustCrashed(ctx, &h)
 		}
@@ -229,7 +232,7 @@ func (d *prefixDeletion) attempt(ctx context.Context) error {
 }
 
 // holdersExcept returns the holders that the rest of the delete depends on.
-func (d *prefixDeletion) holdersExcept(ctx context.Context, paused []segment.Shard, done []segment.Chain) ([]holder, error) {
+func (d *prefixDeletion) holdersExcept(ctx context.Context, paused pausedShards, done []segment.Chain) ([]holder, error) {
 	holders, err := d.holders(ctx, paused)
 	return slices.DeleteFunc(holders, func(h holder) bool {
 		return slices.Contains(done, h.chain) || d.q.OwnedOnly && h.state != heldHere

@@ -32,6 +32,7 @@ type Writer interface {
 	AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error)
 	Flush(ctx context.Context) error
 	PauseStreams(ctx context.Context, name string, prefix bool) (shards []segment.Shard, resume func(), err error)
+	Registered(shard segment.Shard) (end segment.ID, replays uint64)
 	Ready() error
 	Term(shard segment.Shard) segment.Term
 	Topics() topic.Log

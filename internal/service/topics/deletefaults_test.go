@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -110,4 +111,61 @@ func TestDeleteRecordsCoversQuarantinedOnes(t *testing.T) {
 			t.Errorf("salvage would restore the record: %+v", d)
 		}
 	})
+}
+
+func TestDeleteOfExpiredRecordsSurvivesARebuild(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		w.create("orders", 1)
+		w.Write(orders0Stream, localtier.AckShared, 5, 10)
+		row := sitetest.Must(x.Cat.Chain(t.Context(), segment.Chain{Epoch: 1}))(t)
+		w.Write(orders0Stream, localtier.AckShared, 3, 10)
+		sitetest.Must(x.Cat.RaiseWatermark(t.Context(), catalog.Watermark{Chain: row.Chain, Seq: row.NextSeq - 1, Segment: row.AbsorbedEnd - 1, Term: row.Term}))(t)
+		sitetest.Must(w.DeleteRecords(t.Context(), orders0, 2))(t)
+		w.Kill()
+		x.Rebuild(false)
+		x.start().wantRange(5, 8)
+	})
+}
+
+func TestDeleteCoversSlotsThatAFailoverLost(t *testing.T) {
+	for by, request := range map[string]func(context.Context, *broker.Session) error{
+		"name": func(ctx context.Context, s *broker.Session) error {
+			return sitetest.ErrOf(s.Delete(ctx, orders0Stream, broker.DeleteOptions{}))
+		},
+		"prefix": func(ctx context.Context, s *broker.Session) error {
+			return sitetest.ErrOf(s.DeletePrefix(ctx, broker.PrefixDelete{Prefix: orders0Stream}))
+		},
+	} {
+		for _, when := range []string{"before", "during", "during, with a replay"} {
+			t.Run(by+" "+when, func(t *testing.T) {
+				inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+					db := x.Cat.(*memory.Catalog)
+					var standby atomic.Pointer[memory.Snapshot]
+					x.Cat = verbs.Around(db, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+						if (v.Name == "DeleteStream" || v.Name == "TrimStreams") && standby.Load() != nil {
+							if db.Restore(standby.Swap(nil)); when != "during" {
+								defer time.Sleep(6 * time.Second)
+							}
+						}
+						return do(ctx)
+					})
+					w := x.start()
+					w.Write(orders0Stream, localtier.AckShared, 5, 10)
+					standby.Store(db.Snapshot())
+					w.Write(orders0Stream, localtier.AckShared, 1, 10)
+					last := sitetest.Must(db.Stream(t.Context(), orders0Stream))(t).Last
+					if when == "before" {
+						db.Restore(standby.Swap(nil))
+					}
+					x.Want(request(t.Context(), w.caller), catalog.ErrUnavailable)
+					time.Sleep(6 * time.Second) // the writer replays the slot
+					x.Must(request(t.Context(), w.caller))
+					if s := sitetest.Must(db.Stream(t.Context(), orders0Stream))(t); !s.Deleted || s.Last != last {
+						t.Errorf("the stream is not deleted through its last row: %+v", s)
+					}
+				})
+			})
+		}
+	}
 }

@@ -25,7 +25,7 @@ type batch struct {
 	state    map[string]int64 // versions; 0 for a deleted record
 	pending  map[string]int64 // versions; see Resume
 	lost     []catalog.Ref
-	chains   []segment.Chain        // closed ones whose consumers changed
+	chains   []catalog.ChainRow     // for their watermarks, or the consumers of closed ones
 	settings []func(*Settings) bool // whether a change is in effect
 	purges   []string               // marker IDs
 	repeats  bool                   // see BatchRepeatable
@@ -249,8 +249,11 @@ func (b *batch) addState(ctx context.Context, e *entry) error {
 }
 
 func (b *batch) addChains(ctx context.Context, e *entry) error {
-	for _, chain := range b.chains {
-		row, err := e.cat.Chain(ctx, chain)
+	for i := range b.chains {
+		row, err := e.cat.Chain(ctx, b.chains[i].Chain)
+		if err == nil && row.WatermarkSeq < b.chains[i].WatermarkSeq {
+			return ErrUndone
+		}
 		if err == nil {
 			err = e.addChain(&row)
 		}

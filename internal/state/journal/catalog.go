@@ -166,5 +166,25 @@ func (c *journaled) seed(ctx context.Context, m catalog.SafetyMargin, commit fun
 
 func (c *journaled) SetClosedConsumer(ctx context.Context, chain segment.Chain, name string, exists bool) (catalog.ChainRow, error) {
 	commit := func() (catalog.ChainRow, error) { return c.Forwarder.SetClosedConsumer(ctx, chain, name, exists) }
-	return change(ctx, c.j, commit, func(b *batch, _ catalog.ChainRow) { b.chains = append(b.chains, chain) })
+	return change(ctx, c.j, commit, (*batch).noteChain)
+}
+
+func (b *batch) noteChain(row catalog.ChainRow) { b.chains = append(b.chains, row) }
+
+type watermarkKey struct{}
+
+// RecordWatermark journals how far retention has expired a chain, if cat wraps a Journal.Catalog.
+// Retention itself does not wait for that, so a rebuild can undo its latest steps.
+func RecordWatermark(ctx context.Context, cat catalog.Catalog, chain segment.Chain) error {
+	return Batch(ctx, func(ctx context.Context) error {
+		_, err := cat.Chain(context.WithValue(ctx, watermarkKey{}, true), chain)
+		return err
+	})
+}
+
+func (c *journaled) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
+	if ctx.Value(watermarkKey{}) == nil {
+		return c.j.cat.Chain(ctx, chain)
+	}
+	return change(ctx, c.j, func() (catalog.ChainRow, error) { return c.j.cat.Chain(ctx, chain) }, (*batch).noteChain)
 }
