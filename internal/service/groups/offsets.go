@@ -115,7 +115,8 @@ func (c *Coordinator) writeCommit(ctx context.Context, g *loadedGroup, order int
 	before, memberless := g.head, !g.head.EmptySince.IsZero()
 	if g.head.Committed, g.head.Order = true, order; memberless {
 		if g.head.EmptySince = time.Now(); g.usedChanged {
-			changes = append(changes, g.putMembers(group.Snapshot{}))
+			members := g.putMembers(group.Snapshot{}) // it includes what forgetAssigned changed
+			changes = append(slices.DeleteFunc(changes, func(c catalog.StateChange) bool { return c.Key == members.Key }), members)
 		}
 	}
 	err := c.writeGroup(ctx, g, changes...)

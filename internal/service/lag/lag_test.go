@@ -384,3 +384,21 @@ func TestManyGroupsAndPartitions(t *testing.T) {
 		}
 	})
 }
+
+func TestDeletingOffsetsRightAfterTheLastMemberLeft(t *testing.T) {
+	withTopic(t, 1, func(t *testing.T, _ *sitetest.Site, w *process) {
+		const topicT = "\x00\x00\x00\x00\x00\x01\x00\x01t"
+		w.write(3)
+		j := sitetest.Must(w.group.JoinGroup(w.ctx, "g", group.Join{ProtocolType: group.ConsumerType, Member: group.Member{
+			SessionTimeout: time.Minute, RebalanceTimeout: time.Minute, Protocols: []group.Protocol{{Name: "range", Metadata: []byte(topicT)}},
+		}}))(t)
+		sitetest.Must(w.group.SyncGroup(w.ctx, "g", group.Sync{
+			Identity: group.Identity{MemberID: j.MemberID}, Generation: j.Generation,
+			Assignments: map[string][]byte{j.MemberID: []byte(topicT + "\x00\x00\x00\x01\x00\x00\x00\x00")},
+		}))(t)
+		time.Sleep(time.Minute + 2*time.Second) // the member times out, and the group stays loaded
+		w.want("g 3")
+		sitetest.Must(w.group.DeleteOffsets(w.ctx, "g", []topics.Partition{{Topic: "t"}}))(t)
+		w.want("")
+	})
+}
