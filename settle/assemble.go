@@ -31,6 +31,9 @@ func (m *mover) assemble(ctx context.Context, a *announced) (*assembled, error) 
 		if err := a.alive(m.Clock()); err != nil {
 			return err
 		}
+		if e.err == nil && a.job.kind == segment.ObjPack {
+			e.err = e.unit.member.verifyRefs()
+		}
 		if e.err != nil {
 			if a.job.kind != segment.ObjPack || ctx.Err() != nil {
 				return e.err
@@ -52,6 +55,17 @@ func (m *mover) assemble(ctx context.Context, a *announced) (*assembled, error) 
 		return nil, giveUp(w, err)
 	}
 	return b, nil
+}
+
+// verifyRefs compares an encoded member with its refs. The commit does so too, but there a
+// mismatch would also stop the other members of a pack.
+func (mem *member) verifyRefs() error {
+	for _, r := range mem.runs {
+		if err := sameRefs(r, mem.liveFrom); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // giveUp aborts an upload; its error is told and changes no verdict.

@@ -13,16 +13,17 @@ import (
 )
 
 // commit is step 5: all runs of the output in one transaction, validate or
-// abandon. Members whose rows the object does not prove to hold stay out.
+// abandon. An object with a chunk that fails verification is abandoned, because no ref would
+// name that chunk, and neither a purge nor a cleaning could find it (I13).
 func (m *mover) commit(ctx context.Context, a *announced, d *durable, o *outcome) error {
 	runs, failed := m.runs(ctx, a, d)
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	if len(runs) == 0 {
+	if len(runs) == 0 || d.ours && len(failed) > 0 {
 		return nothing(failed)
 	}
-	if !d.ours && hasUnusedRecords(d.footer, runs) {
+	if !d.ours && (len(failed) > 0 || hasUnusedRecords(d.footer, runs)) {
 		return nothing(nil)
 	}
 	req := catalog.Rewrite{
@@ -42,7 +43,7 @@ func (m *mover) commit(ctx context.Context, a *announced, d *durable, o *outcome
 	}
 	// A crash here leaves the slots' markers: the re-run finds no ref that names them
 	// and resolves.
-	o.moved, o.size, o.lost, o.failed = done.Committed, d.size, !d.ours, append(failed, d.failed...)
+	o.moved, o.size, o.lost, o.failed = done.Committed, d.size, !d.ours, d.failed
 	return nil
 }
 
