@@ -17,6 +17,8 @@ type Cleaning struct {
 	Dead    func(*segment.Row) bool
 	// ChunkBytes is the raw size of chunks. With 0, each frame is one.
 	ChunkBytes int64
+	// SkipRefs is how many of each stream's first refs stay as they are.
+	SkipRefs int32
 	// ClockAhead is how far the cleaner's clock is ahead of the catalog's.
 	ClockAhead time.Duration
 }
@@ -41,7 +43,7 @@ func (x *Tier) PrepareCleaning(c Cleaning) (r catalog.Rewrite, size int64) {
 	var revision int32
 	for _, stream := range slices.Sorted(slices.Values(c.Streams)) {
 		run := x.cleanStream(w, stream, c)
-		r.Runs, revision = append(r.Runs, run), max(revision, run.New.Revision+2)
+		r.Runs, revision = append(r.Runs, run), max(revision, run.New.Revision+2+c.SkipRefs)
 	}
 	_, err = w.Finish()
 	x.must(err)
@@ -61,6 +63,7 @@ func (x *Tier) PrepareCleaning(c Cleaning) (r catalog.Rewrite, size int64) {
 func (x *Tier) cleanStream(w *segment.ObjectWriter, stream string, c Cleaning) catalog.Run {
 	plan, err := x.Catalog.Plan(x.T.Context(), catalog.PlanRequest{Stream: stream, Limit: catalog.MaxPage})
 	x.must(err)
+	plan.Refs = plan.Refs[c.SkipRefs:]
 	var raw []byte
 	for i := range plan.Refs {
 		raw = append(raw, x.framesOf(&plan.Refs[i])...)

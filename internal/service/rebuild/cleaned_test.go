@@ -1,12 +1,15 @@
 package rebuild_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/harness/tiertest"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -39,29 +42,73 @@ func TestRebuildUsesTheNewestCleanedCopy(t *testing.T) {
 	}
 }
 
+// compactRecords adds a pack in which the streams a and b alternate, with four Kafka records each.
+func (s *site) compactRecords() {
+	for _, name := range slices.Repeat([]string{"a", "b"}, 4) {
+		r := records.Record{Offset: int64(len(s.want[name]))}
+		res := must(s.open().Append(s.ctx, name, []segment.Row{{Txn: r.AppendAttributes(nil, nil)}}, localtier.AckLocal))
+		s.want[name] = append(s.want[name], row{Pos: segment.Pos{Epoch: res.Epoch, Seq: res.Last}})
+	}
+	s.ok(s.open().Flush(s.ctx))
+	s.drain()
+}
+
+// recoversCounting rebuilds, and expects the refs of stream a to count so many rows, with the cleaned ones.
+func (s *site) recoversCounting(want uint64) {
+	s.Helper()
+	report := s.recovers()
+	var rows uint64
+	for _, ref := range must(s.Catalog.Plan(s.ctx, catalog.PlanRequest{Stream: "a", Limit: catalog.MaxPage})).Refs {
+		rows += ref.Rows
+	}
+	if rows != want || !report.Verified {
+		s.Fatalf("the refs count %d rows, want %d: %+v", rows, want, report)
+	}
+}
+
 // The older copy has the later time, and ends inside a gap of the newer one.
 func TestRebuildCountsCleanedRowsDespiteClockSkew(t *testing.T) {
 	for _, chunkBytes := range []int64{0, 1 << 20} {
 		onSite(t, func(s *site) {
 			for _, ahead := range []time.Duration{time.Hour, 0} {
-				s.slot("a", "b", "a", "b", "a", "b", "a", "b")
-				s.compact()
-				s.drain()
+				s.compactRecords()
 				(&tiertest.Tier{T: s.T, Catalog: s.Catalog, Store: s.store}).Clean(tiertest.Cleaning{
 					Streams: []string{"a"}, ChunkBytes: chunkBytes, ClockAhead: ahead, Dead: func(r *segment.Row) bool { return r.Seq > 1 },
 				})
 			}
-			want := uint64(len(s.want["a"]))
 			s.want["a"] = s.want["a"][:1]
 			s.dropJournal()
-			s.recovers()
-			var rows uint64
-			for _, ref := range must(s.Catalog.Plan(s.ctx, catalog.PlanRequest{Stream: "a", Limit: catalog.MaxPage})).Refs {
-				rows += ref.Rows
-			}
-			if rows != want {
-				s.Fatalf("the refs count %d rows, want %d", rows, want)
-			}
+			s.recoversCounting(8)
 		})
+	}
+}
+
+// An uncommitted copy has the first two packs, and a cleaned one all but the first. Neither
+// contains the other, so the first ends inside a gap of the second in any order of preference.
+func TestRebuildCountsTheRowsOfOverlappingCopiesOnce(t *testing.T) {
+	for name, cleanedFrom := range map[string]segment.Seq{"both have gaps": 3, "the first has no gap": 100} {
+		for _, journal := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s, journal %t", name, journal), func(t *testing.T) {
+				onSite(t, func(s *site) {
+					x := &tiertest.Tier{T: s.T, Catalog: s.Catalog, Store: s.store}
+					s.compactRecords()
+					s.compactRecords()
+					uncommitted, _ := x.PrepareCleaning(tiertest.Cleaning{Streams: []string{"a"}, ChunkBytes: 1 << 20, Dead: func(r *segment.Row) bool { return r.Seq >= cleanedFrom }})
+					body := s.get(uncommitted.Key)
+					s.compactRecords()
+					s.compactRecords()
+					s.put(uncommitted.Key, body) // draining has deleted it
+					x.Clean(tiertest.Cleaning{Streams: []string{"a"}, SkipRefs: 1, ChunkBytes: 1 << 20, Dead: func(r *segment.Row) bool { return r.Seq < 31 }})
+					s.want["a"] = slices.DeleteFunc(s.want["a"], func(r row) bool { return r.Seq >= min(cleanedFrom, 17) && r.Seq < 31 })
+					if !journal {
+						s.dropJournal()
+					}
+					s.recoversCounting(16)
+					s.recoversCounting(16)
+					s.converges()
+					s.recoversCounting(16)
+				})
+			})
+		}
 	}
 }

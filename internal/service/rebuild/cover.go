@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"sort"
 
@@ -28,7 +27,8 @@ type cut struct {
 // remainder is the rows of a cut.
 type remainder struct {
 	segment.Tally
-	inGap bool // it starts inside a gap, so Rows is only an upper bound
+	split      segment.Gap // the gap that the cut starts inside, if any; Rows is then only an upper bound
+	lastOffset int64       // the Kafka offset of the piece's last row if the cut starts there, or -1
 }
 
 func (p *piece) rowsFrom(from segment.Seq, stored []byte) (rest remainder, _ error) {
@@ -36,7 +36,10 @@ func (p *piece) rowsFrom(from segment.Seq, stored []byte) (rest remainder, _ err
 	if err != nil {
 		return rest, err
 	}
-	_, rest.Tally, err = segment.CutRows(raw, from, p.Last)
+	frames, tally, err := segment.CutRows(raw, from, p.Last)
+	if rest.Tally, rest.lastOffset = tally, -1; err == nil && from == p.Last {
+		rest.lastOffset, err = offsetOf(frames)
+	}
 	if err != nil || !p.codec.HasGaps() {
 		return rest, err
 	}
@@ -44,10 +47,55 @@ func (p *piece) rowsFrom(from segment.Seq, stored []byte) (rest remainder, _ err
 		f := segment.Frame{Payload: raw[segment.FrameHeaderBytes:segment.FrameLen(raw)]}
 		if o, _ := f.Origin(); o.Gap && o.First < uint64(from) && uint64(from) <= o.Last {
 			// Any seq of a gap can be a row. Its frame does not shrink, but the ref is not the whole chunk.
-			rest.First, rest.Raw, rest.inGap = from, min(rest.Raw, p.raw-1), true
+			rest.First, rest.Raw = from, min(rest.Raw, p.raw-1)
+			_, rest.split, err = f.Gap()
 		}
 	}
-	return rest, nil
+	return rest, err
+}
+
+// offsetOf returns the Kafka offset of the only row of a frame, as a gap would record it.
+func offsetOf(frame []byte) (int64, error) {
+	gap, _, err := segment.CleanFrames(nil, frame, func(*segment.Row) bool { return true })
+	if err != nil || len(gap) == 0 {
+		return -1, err
+	}
+	f := segment.Frame{Payload: gap[segment.FrameHeaderBytes:]}
+	_, g, err := f.Gap()
+	return g.Offset, err
+}
+
+// cutter looks up the cuts that were decoded, and collects the others.
+type cutter struct {
+	decoded map[cut]remainder
+	needed  []cut
+}
+
+// rows returns a guess until the cut is decoded.
+func (c *cutter) rows(p *piece, from segment.Seq) remainder {
+	rest, ok := c.decoded[cut{p, from}]
+	if !ok {
+		rest = remainder{Tally: segment.Tally{First: from, Last: p.Last}, lastOffset: -1}
+		if p.object != nil {
+			c.needed = append(c.needed, cut{p, from})
+		}
+	}
+	return rest
+}
+
+// after returns the part of p that follows prev. If prev ends inside a gap, seqs do not show how many
+// of the gap's rows are left, but offsets do: they are consecutive, and the same in every copy.
+func (c *cutter) after(prev, p *piece) *piece {
+	rest, part := c.rows(p, prev.Last+1), *p
+	if g := rest.split; g.Rows > 0 && g.Offset >= 0 {
+		if taken := c.rows(prev, prev.Last).lastOffset + 1 - g.Offset; taken > 0 && uint64(taken) < g.Rows {
+			part.refFirst = max(g.Seq(uint64(taken)), rest.First)
+			rest.Tally = c.rows(p, part.refFirst).Tally
+			rest.First = prev.Last + 1
+		}
+	}
+	part.Tally, part.deadRows = rest.Tally, 0
+	return &part
 }
 
 // coverStreams chooses the pieces of every track. A track that needs chunks decoded is
@@ -123,28 +171,17 @@ func (r *run) dropConflicts(t *track) {
 // cover chooses disjoint pieces that hold every live row found. The choice is final if it
 // returns no cuts to decode.
 func (t *track) cover(decoded map[cut]remainder) []cut {
-	ranks := t.rankCleaned()
-	for {
-		needed, endInGaps := t.choose(decoded, ranks)
-		if len(needed) > 0 || !ranks.demote(endInGaps) {
-			return needed
-		}
-	}
-}
-
-// choose is one attempt of cover. It also returns the objects whose chosen pieces end inside a gap of the next one.
-func (t *track) choose(decoded map[cut]remainder, ranks cleanedRanks) (needed []cut, endInGaps []*object) {
 	t.chosen = nil
-	next, rest := t.live(), t.pieces
-	var best, cleaned *piece
+	next, rest, cuts := t.live(), t.pieces, cutter{decoded: decoded}
+	var best, cleaned, prev *piece // prev is the last chosen piece, before it was cut
+	hasGaps := t.cleanedObjects()
 	usable := func(p *piece) bool { return !p.corrupt && p.Last >= next }
 	consider := func(start segment.Seq) {
 		for ; len(rest) > 0 && rest[0].First <= start; rest = rest[1:] {
 			if usable(rest[0]) && (best == nil || prefer(rest[0], best) > 0) {
 				best = rest[0]
 			}
-			p := rest[0]
-			if rank, ok := ranks[p.object]; ok && usable(p) && p.First >= next && (cleaned == nil || rank > ranks[cleaned.object]) {
+			if p := rest[0]; hasGaps[p.object] && usable(p) && p.First >= next && (cleaned == nil || p.object.created > cleaned.object.created) {
 				cleaned = p
 			}
 		}
@@ -155,62 +192,38 @@ func (t *track) choose(decoded map[cut]remainder, ranks cleanedRanks) (needed []
 			continue
 		}
 		// A piece that begins inside best is as good if no live row comes before it.
-		overlaps := len(t.chosen) > 0
-		if best.First < next && (overlaps || hasRival(best, rest)) {
-			tally, ok := decoded[cut{best, next}]
-			if !ok {
-				tally.Tally = segment.Tally{First: next, Last: best.Last}
-				if best.object != nil {
-					needed = append(needed, cut{best, next})
-				}
-			}
-			if consider(tally.First); overlaps && best.First < next && !ranks.replaces(cleaned, best) {
-				part := *best
-				part.Tally, part.deadRows, best = tally.Tally, 0, &part
-				if tally.inGap {
-					endInGaps = append(endInGaps, t.chosen[len(t.chosen)-1].object)
-				}
-			}
+		if best.First < next && (prev != nil || hasRival(best, rest)) {
+			consider(cuts.rows(best, next).First)
 		}
-		if ranks.replaces(cleaned, best) {
+		if replaces(cleaned, best) {
 			rest, best = append([]*piece{best}, rest...), cleaned
 		}
-		t.chosen, next = append(t.chosen, best), best.Last+1
+		chosen := best
+		if prev != nil && best.First < next {
+			chosen = cuts.after(prev, best)
+		}
+		t.chosen, prev, next = append(t.chosen, chosen), best, best.Last+1
 	}
-	return needed, endInGaps
+	return slices.Compact(cuts.needed)
 }
 
-// cleanedRanks orders the objects in which a track has gaps. The highest is preferred.
-type cleanedRanks map[*object]int64
-
-// rankCleaned prefers the newest copy. That is only a first guess: the times come from different
-// auditors' clocks, and revisions do not order the outputs of jobs that never committed.
-func (t *track) rankCleaned() (objects cleanedRanks) {
+// cleanedObjects returns the objects in which the track has gaps.
+func (t *track) cleanedObjects() (objects map[*object]bool) {
 	for _, p := range t.pieces {
 		if p.codec.HasGaps() {
 			if objects == nil {
-				objects = cleanedRanks{}
+				objects = map[*object]bool{}
 			}
-			objects[p.object] = p.object.created
+			objects[p.object] = true
 		}
 	}
 	return objects
 }
 
-// demote gives cleaned objects the lowest rank, and reports whether that changed any.
-func (r cleanedRanks) demote(objects []*object) (changed bool) {
-	for _, o := range objects {
-		if rank, ok := r[o]; ok && rank != math.MinInt64 {
-			r[o], changed = math.MinInt64, true
-		}
-	}
-	return changed
-}
-
-// replaces reports whether a piece of the preferred cleaned copy is used although another may reach further.
-// The other could end inside a gap, whose rows cannot be counted from there.
-func (r cleanedRanks) replaces(cleaned, best *piece) bool {
-	return cleaned != nil && best.object != nil && best.object != cleaned.object && (!best.codec.HasGaps() || r[best.object] < r[cleaned.object])
+// replaces reports whether a piece of the newest cleaned copy is used although another may reach further.
+// The other could end inside a gap, which does not record the seqs of the rows that are left.
+func replaces(cleaned, best *piece) bool {
+	return cleaned != nil && best.object != nil && best.object != cleaned.object && (!best.codec.HasGaps() || best.object.created < cleaned.object.created)
 }
 
 func hasRival(p *piece, rest []*piece) bool {

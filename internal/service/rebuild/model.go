@@ -81,6 +81,8 @@ type piece struct {
 	object   *object
 	accepted *catalog.Ref // of an accepted loss
 	deadRows uint64       // as far as they were counted
+	// refFirst is set if the piece starts inside a gap. It is the seq that readers take for its first row.
+	refFirst segment.Seq
 
 	offset, stored, raw int64
 	sum                 uint64

@@ -177,7 +177,7 @@ func (t *track) expiredBefore() segment.Pos {
 
 func (p *piece) ref() catalog.Ref {
 	ref := catalog.Ref{
-		Stream: p.track.stream.name, Chain: p.track.chain.Chain, First: p.First, Last: p.Last,
+		Stream: p.track.stream.name, Chain: p.track.chain.Chain, First: max(p.First, p.refFirst), Last: p.Last,
 		Rows: p.Rows, RowSum: p.RowSum, Bytes: p.Raw, MinTime: p.MinTime, MaxTime: p.MaxTime,
 	}
 	switch o := p.object; {
