@@ -82,7 +82,7 @@ func (w *committer) run() {
 			_ = w.sizeLog(context.Background()) // the previous limit stays
 		}
 		if commits%emptyCacheEvery == 0 {
-			_ = w.c.pragma(context.Background(), "shrink_memory") // the pages stay cached
+			_ = w.c.pragma(context.Background(), "shrink_memory") // on failure, the pages stay cached
 		}
 	}
 }
