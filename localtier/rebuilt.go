@@ -34,7 +34,7 @@ func (s *shardLog) leftAfterRebuild(ctx context.Context, row catalog.ChainRow, d
 			}
 		}
 		if slices.ContainsFunc(lost, func(r catalog.SlotRow) bool {
-			return r.Next == l.Next && (r.UUID == l.UUID || r.UUID == segment.UUID{})
+			return r.Next == l.Next && (r.UUID == l.UUID || r.UUID == segment.UUID{} && !endedBefore(terms, l.Term, r.ID))
 		}) {
 			through = l.Next
 		}
@@ -53,6 +53,11 @@ func (s *shardLog) leftAfterRebuild(ctx context.Context, row catalog.ChainRow, d
 		}
 	}
 	return left, nil
+}
+
+// endedBefore reports whether a later term has a slot before id, which is then not a slot of term.
+func endedBefore(terms []catalog.TermRow, term segment.Term, id segment.ID) bool {
+	return slices.ContainsFunc(terms, func(t catalog.TermRow) bool { return t.Term > term && t.First != 0 && t.First < id })
 }
 
 // lostSlotRows returns the slots that the rebuild could not read. Their First equals Next if

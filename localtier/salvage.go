@@ -189,7 +189,7 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 		return SalvageResult{}, err
 	}
 	if o.Catalog != nil && len(v.Left) > 0 {
-		if job.filter, err = newSalvageFilter(ctx, o.Catalog, q.Chain, v.Left); err != nil {
+		if job.filter, err = newSalvageFilter(ctx, o.Catalog, o.Classes, q.Chain, v.Left); err != nil {
 			return SalvageResult{}, err
 		}
 		job.finder = &resentFinder{job: &job, flushed: map[segment.Shard]bool{}}

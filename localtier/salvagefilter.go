@@ -8,11 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -28,7 +30,7 @@ type salvageFilter struct {
 	kept     map[string]bool // streams with a live row so far, at which a trim by time stops
 }
 
-func newSalvageFilter(ctx context.Context, cat catalog.Catalog, chain segment.Chain, left []leftOver) (*salvageFilter, error) {
+func newSalvageFilter(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, chain segment.Chain, left []leftOver) (*salvageFilter, error) {
 	firstLeft := left[0].Base
 	f := &salvageFilter{cat: cat, fork: segment.Pos{Epoch: chain.Epoch, Seq: firstLeft}, sent: map[string]bool{}, kept: map[string]bool{}}
 	f.earliest = f.fork
@@ -58,14 +60,30 @@ func newSalvageFilter(ctx context.Context, cat catalog.Catalog, chain segment.Ch
 	i := slices.IndexFunc(terms, func(t catalog.TermRow) bool { return t.Term == term+1 && t.First != 0 })
 	certain := slices.ContainsFunc(terms, func(t catalog.TermRow) bool { return t.Term == term && t.Last > lost[hole].ID })
 	if !certain && i >= 0 {
-		var first []catalog.SlotRow
-		first, err = cat.Slots(ctx, chain, terms[i].First, 1)
-		certain = len(first) > 0 && first[0].ID == terms[i].First && first[0].First == first[0].Next
+		certain, err = isFence(ctx, cat, classes, chain, terms[i].First)
 	}
 	if certain {
 		f.earliest = f.fork
 	}
 	return f, err
+}
+
+// isFence reads a slot's footer, because the catalog cannot tell a fence from another slot without rows.
+func isFence(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, chain segment.Chain, id segment.ID) (bool, error) {
+	epochs, err := cat.Topologies(ctx)
+	top := catalog.EpochIn(epochs, chain.Epoch)
+	if top == nil {
+		return false, err
+	}
+	set, err := classes.Set(string(top.Class))
+	if err != nil {
+		return false, err
+	}
+	slot, err := absorb.Read(ctx, absorb.Bucket{Set: set, Class: top.Class}, chain, id)
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, absorb.ErrStructural) {
+		return false, nil
+	}
+	return err == nil && slot.Footer.Slot.Fence, err
 }
 
 func (f *salvageFilter) noteSent(stream string) {

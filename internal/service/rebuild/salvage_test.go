@@ -119,19 +119,37 @@ func TestTrimByTimeAppliesToSalvage(t *testing.T) {
 }
 
 func TestSalvageListsATrimWithinLostSlots(t *testing.T) {
-	onSite(t, func(s *site) {
-		s.slot("other")
-		s.appendAt(localtier.Producer{}, localtier.AckLocal, 1, 2, 3, 4)
-		salvage := s.failOver()
-		s.slot("other", "s", "other")
-		s.slot("s")
-		s.trim("s", 1)
-		s.stop()
-		s.delete(segment.SlotKey(firstChain, 2))
-		s.delete(segment.SlotKey(firstChain, 3))
-		s.rebuild()
-		if got := salvage(); got.Rows != 0 || got.Skipped["s"] != 4 || len(got.Uncertain) != 1 {
-			s.Errorf("%+v, want all 4 rows left out and listed", got)
-		}
-	})
+	for name, c := range map[string]struct {
+		emptySlot bool // slot 4 has no rows, like a fence
+		lost      []segment.ID
+		uncertain int
+	}{
+		"fence and first rows":                  {false, []segment.ID{2, 3}, 1},
+		"before an empty slot":                  {true, []segment.ID{2, 3}, 1},
+		"slot that ends where the old rows end": {false, []segment.ID{2, 4}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				s.slot("other")
+				s.appendAt(localtier.Producer{}, localtier.AckLocal, 1, 2, 3, 4)
+				salvage := s.failOver()
+				s.slot("other", "s", "other")
+				if c.emptySlot {
+					must(s.writer.CreateConsumer(s.ctx, 0, "c", 0))
+					s.ok(s.writer.Flush(s.ctx))
+				}
+				s.slot("s")
+				s.trim("s", 1)
+				s.slot("other")
+				s.stop()
+				for _, id := range c.lost {
+					s.delete(segment.SlotKey(firstChain, id))
+				}
+				s.rebuild()
+				if got := salvage(); got.Rows != 0 || got.Skipped["s"] != 4 || len(got.Uncertain) != c.uncertain {
+					s.Errorf("%+v, want all 4 rows left out, and %d uncertain streams", got, c.uncertain)
+				}
+			})
+		})
+	}
 }
