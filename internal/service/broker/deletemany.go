@@ -15,11 +15,14 @@ import (
 // It also waits for rows that were never acknowledged. A writer that did not stop cleanly would
 // publish them when it returns, with the offsets of a topic that has been deleted.
 func (s *Session) WithAllRowsOf(ctx context.Context, prefix string, streams []string, change func(covered []string) error) (obstacle, _ error) {
-	paused, resume, err := s.pause(ctx, prefix, true)
-	if err != nil {
-		return nil, err
-	}
-	defer resume()
+	err := s.whilePaused(ctx, prefix, true, func(paused pausedShards) (err error) {
+		obstacle, err = s.changeCovered(ctx, prefix, streams, paused, change)
+		return err
+	})
+	return obstacle, err
+}
+
+func (s *Session) changeCovered(ctx context.Context, prefix string, streams []string, paused pausedShards, change func(covered []string) error) (obstacle, _ error) {
 	d := &prefixDeletion{Session: s, q: PrefixDelete{Prefix: prefix}, unacknowledged: true}
 	before, err := d.holders(ctx, paused)
 	if err != nil {

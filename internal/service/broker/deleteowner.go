@@ -78,7 +78,7 @@ func (s *Session) checkedHolder(ctx context.Context, row *catalog.ChainRow, now 
 		return h, nil
 	}
 	if _, replays := s.writer.Registered(row.Shard); row.AbsorbedEnd < was.end || replays != was.replays {
-		return h, fmt.Errorf("%w: it lost recent uploads of shard %d, which the writer registers again; retry in a few seconds", catalog.ErrUnavailable, row.Shard)
+		return h, lostUploads(row.Shard)
 	}
 	return h, nil
 }
@@ -213,6 +213,16 @@ func (s *Session) pause(ctx context.Context, name string, prefix bool) (_ paused
 	return nil, func() {}, nil
 }
 
+// whilePaused runs a delete between pause and resume, and without a failover.
+func (s *Session) whilePaused(ctx context.Context, name string, prefix bool, deletion func(pausedShards) error) error {
+	paused, resume, err := s.pause(ctx, name, prefix)
+	if err != nil {
+		return err
+	}
+	defer resume()
+	return s.withoutFailover(ctx, func() error { return deletion(paused) })
+}
+
 // reachHolder is streamHolder for a request that needs all of a stream's rows. It returns an error
 // if the request should go elsewhere or be retried. Otherwise, unless the holder is unreachable,
 // the catalog has every row.
@@ -239,42 +249,45 @@ func (s *Session) WithAllRows(ctx context.Context, stream string, o DeleteOption
 
 // withAllRows runs forced in place of change if it needs o.Force.
 func (s *Session) withAllRows(ctx context.Context, stream string, o DeleteOptions, change func() error, forced func(segment.Chain) error) (skipped []segment.Shard, _ error) {
-	paused, resume, err := s.pause(ctx, stream, false)
-	if err != nil {
-		return nil, err
-	}
-	defer resume()
-	h, unreachable, err := s.reachHolder(ctx, stream, paused, o.Force)
-	if err == nil && h.state == heldByNobody && o.Force && o.IfLast == "" {
-		h, err = s.streamHolder(ctx, stream, nil, true)
-		unreachable = h.state != heldByNobody
-	}
-	switch {
-	case err != nil:
-		return nil, err
-	case !unreachable:
-	case !o.Force || o.IfLast != "":
-		return nil, h.refusal()
-	default:
-		return []segment.Shard{h.chain.Shard}, forced(h.chain)
-	}
-	if err := s.checkLast(ctx, stream, o.IfLast); err != nil {
-		return nil, err
-	}
-	if err := change(); err != nil {
-		return nil, err
-	}
-	// A writer that took the shard meanwhile may have acknowledged rows before the commit.
+	err := s.whilePaused(ctx, stream, false, func(paused pausedShards) error {
+		h, unreachable, err := s.reachHolder(ctx, stream, paused, o.Force)
+		if err == nil && h.state == heldByNobody && o.Force && o.IfLast == "" {
+			h, err = s.streamHolder(ctx, stream, nil, true)
+			unreachable = h.state != heldByNobody
+		}
+		switch {
+		case err != nil:
+			return err
+		case !unreachable:
+		case !o.Force || o.IfLast != "":
+			return h.refusal()
+		default:
+			skipped = []segment.Shard{h.chain.Shard}
+			return forced(h.chain)
+		}
+		if err := s.checkLast(ctx, stream, o.IfLast); err != nil {
+			return err
+		}
+		if err := change(); err != nil {
+			return err
+		}
+		return s.checkSameHolder(ctx, stream, paused, h, o)
+	})
+	return skipped, err
+}
+
+// checkSameHolder follows a delete. A writer that took the shard meanwhile may have acknowledged rows before the commit.
+func (s *Session) checkSameHolder(ctx context.Context, stream string, paused pausedShards, h holder, o DeleteOptions) error {
 	after, err := s.streamHolder(ctx, stream, paused, false)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("the published rows are deleted, but others may remain; repeat the request: %w", err)
+		return fmt.Errorf("the published rows are deleted, but others may remain; repeat the request: %w", err)
 	case after == h:
-		return nil, nil
+		return nil
 	case o.IfLast == "" && after.state == heldByPeer && after.term != h.term:
-		return nil, &localtier.NotOwnerError{Stream: stream, Shard: after.chain.Shard, Owner: after.owner}
+		return &localtier.NotOwnerError{Stream: stream, Shard: after.chain.Shard, Owner: after.owner}
 	}
-	return nil, movedDuringDelete(cmp.Or(after.chain, h.chain).Shard)
+	return movedDuringDelete(cmp.Or(after.chain, h.chain).Shard)
 }
 
 // ownerTried reports whether the request has already failed to reach a shard's owner. A command

@@ -198,11 +198,11 @@ func (d *prefixDeletion) attempt(ctx context.Context) error {
 			return err
 		}
 	}
-	paused, resume, err := d.pause(ctx, d.q.Prefix, true)
-	if err != nil {
-		return err
-	}
-	defer resume()
+	return d.whilePaused(ctx, d.q.Prefix, true, func(paused pausedShards) error { return d.deleteRest(ctx, paused, delegated, elsewhere) })
+}
+
+// deleteRest deletes the streams that no peer has deleted.
+func (d *prefixDeletion) deleteRest(ctx context.Context, paused pausedShards, delegated, elsewhere []segment.Chain) error {
 	before, err := d.holdersExcept(ctx, paused, elsewhere)
 	if err != nil {
 		return err

@@ -57,6 +57,14 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 	if before < 0 || before > v.end.Next {
 		return -1, v.outOfRange(before)
 	}
+	if err := open.log.WithUploadedRows(ctx, func() error { return s.trimToOffset(ctx, &v, before) }); err != nil {
+		return -1, err
+	}
+	open.forgetLosses()
+	return s.start(ctx, open, &v)
+}
+
+func (s *Session) trimToOffset(ctx context.Context, v *partitionView, before int64) (err error) {
 	keep := bookmarkAtEnd(v.end)
 	if before < v.end.Next {
 		keep, err = v.seek(ctx, before)
@@ -66,11 +74,7 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 	} else if err == nil && keep.pos != (segment.Pos{}) {
 		_, err = s.caller.Trim(ctx, v.stream, broker.Position{Pos: keep.pos}, broker.DeleteOptions{})
 	}
-	if err != nil {
-		return -1, err
-	}
-	open.forgetLosses()
-	return s.start(ctx, open, &v)
+	return err
 }
 
 // PartitionStatus describes a partition. Start is -1 if its first row cannot be read.
