@@ -118,6 +118,25 @@ func TestTrimByTimeAppliesToSalvage(t *testing.T) {
 	}
 }
 
+// No slot shows that there was a takeover, and the trim's position is also that of an old row.
+func TestSalvageAppliesATrimAfterAllOfTheNextOwnersSlotsAreLost(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.slot("other")
+		s.appendAt(localtier.Producer{}, localtier.AckLocal, 1, 2, 3, 4)
+		salvage := s.failOver()
+		s.slot("other", "s", "s", "other")
+		s.trim("s", 1)
+		s.stop()
+		for id := segment.ID(2); id < must(s.Catalog.Chain(s.ctx, firstChain)).AbsorbedEnd; id++ {
+			s.delete(segment.SlotKey(firstChain, id))
+		}
+		s.rebuild()
+		if got := salvage(); got.Rows != 0 || got.Skipped["s"] != 4 {
+			s.Errorf("%+v, want all 4 rows left out", got)
+		}
+	})
+}
+
 func TestSalvageListsATrimWithinLostSlots(t *testing.T) {
 	for name, c := range map[string]struct {
 		emptySlot bool // slot 4 has no rows, like a fence

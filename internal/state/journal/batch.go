@@ -175,6 +175,7 @@ func (b *batch) addSettings(ctx context.Context, e *entry) (err error) {
 }
 
 func (b *batch) addTrims(ctx context.Context, e *entry) error {
+	var trimmed []catalog.Stream
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(b.trims)), pageSize) {
 		streams, err := catalog.FindStreams(ctx, e.cat, names)
 		if err != nil {
@@ -196,6 +197,36 @@ func (b *batch) addTrims(ctx context.Context, e *entry) error {
 				err = e.addState(State{Key: []byte(r.Key), Value: r.Value})
 			}
 			if err != nil {
+				return err
+			}
+		}
+		trimmed = append(trimmed, slices.DeleteFunc(streams, func(s catalog.Stream) bool { return s.Deleted })...)
+	}
+	return e.addTermsOf(ctx, trimmed)
+}
+
+// addTermsOf records the terms in which streams were trimmed. If all slots of a new owner are lost,
+// nothing else tells a rebuild that a trim's position is not that of a quarantined row.
+func (e *entry) addTermsOf(ctx context.Context, trimmed []catalog.Stream) error {
+	if len(trimmed) == 0 {
+		return nil
+	}
+	rows, err := e.cat.Chains(ctx)
+	if err != nil {
+		return err
+	}
+	shards, affected := map[segment.Epoch]uint32{}, map[segment.Chain]bool{}
+	for i := range rows {
+		shards[rows[i].Epoch]++
+	}
+	for _, s := range trimmed {
+		if epoch := s.LiveFrom.Epoch; shards[epoch] > 0 {
+			affected[segment.Chain{Epoch: epoch, Shard: segment.ShardOf(s.Name, shards[epoch])}] = true
+		}
+	}
+	for i := range rows {
+		if row := &rows[i]; affected[row.Chain] && row.Term > 1 {
+			if err := e.addChain(&catalog.ChainRow{Chain: row.Chain, Term: row.Term}); err != nil {
 				return err
 			}
 		}
