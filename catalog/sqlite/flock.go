@@ -51,6 +51,9 @@ func openTurnstile(path string) (*turnstile, error) {
 // lock waits for its turn, but not for ever.
 func (t *turnstile) lock() error {
 	a := t.attempt
+	if a == nil && t.tryAcquire() {
+		return nil
+	}
 	if a == nil || !a.want() {
 		a = &attempt{wanted: true, done: make(chan struct{})}
 		t.attempt = a
@@ -86,7 +89,7 @@ func (a *attempt) leave() bool {
 }
 
 func (a *attempt) run(t *turnstile) {
-	err := t.acquire()
+	err := t.acquire(unix.LOCK_EX)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if err == nil && !a.wanted {
@@ -96,11 +99,14 @@ func (a *attempt) run(t *turnstile) {
 	close(a.done)
 }
 
-func (t *turnstile) acquire() error {
-	if err := flock(t.gate, unix.LOCK_EX); err != nil {
+// tryAcquire saves an uncontended commit the goroutine that waits.
+func (t *turnstile) tryAcquire() bool { return t.acquire(unix.LOCK_EX|unix.LOCK_NB) == nil }
+
+func (t *turnstile) acquire(how int) error {
+	if err := flock(t.gate, how); err != nil {
 		return err
 	}
-	err := flock(t.writer, unix.LOCK_EX)
+	err := flock(t.writer, how)
 	if uerr := flock(t.gate, unix.LOCK_UN); err == nil && uerr != nil {
 		err = errors.Join(uerr, flock(t.writer, unix.LOCK_UN))
 	}
