@@ -196,6 +196,9 @@ func (m *mover) encodeItem(ctx context.Context, u *unit, it *item) ([]piece, err
 		first.live = tallyOf(&first.Ref)
 		return []piece{{meta: chunkOf(&first.Ref), copy: &objstore.CopySource{Key: first.Key, ETag: src.etag, Offset: first.Offset, Length: first.Stored}}}, nil
 	}
+	if spliced := m.splice(ctx, u, it); spliced != nil {
+		return spliced, nil
+	}
 	room := m.room(it.rawBytes())
 	defer m.spare.Put(room)
 	raw := (*room)[:0]
