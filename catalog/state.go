@@ -49,6 +49,7 @@ type StateStore interface {
 	// GetState returns ErrNotFound if the key does not exist.
 	GetState(ctx context.Context, key string) (StateRecord, error)
 	// ListState returns up to PageSize(limit) records with the prefix and a key above after.
+	// If limit is math.MinInt, it may return all of them.
 	ListState(ctx context.Context, prefix, after string, limit int) (StatePage, error)
 	// UpdateState applies up to MaxPage changes to distinct keys, all or none, and returns one
 	// record per change (version 0 for a delete). A version mismatch is ErrConflict. After

@@ -26,7 +26,7 @@ func (c *Catalog) stateRange(ctx context.Context, verb, first, last string, limi
 	err = c.read(ctx, verb, func(t *tx) error {
 		var records []catalog.StateRecord
 		for key, r := range t.state.from(first) {
-			if key > last || len(records) > catalog.PageSize(limit) {
+			if key > last || len(records) > staterules.PageSize(limit) {
 				break
 			}
 			r.Value = bytes.Clone(r.Value)

@@ -39,7 +39,7 @@ func (d *DB) GetStates(ctx context.Context, keys []string) (map[string]catalog.S
 }
 
 func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (_ catalog.StatePage, exists bool, err error) {
-	page, exists, err := d.queryState(ctx, verb, "key BETWEEN $1::bytea AND $2::bytea ORDER BY key LIMIT $3::int8", []byte(first), []byte(last), int64(catalog.PageSize(limit)+1))
+	page, exists, err := d.queryState(ctx, verb, "key BETWEEN $1::bytea AND $2::bytea ORDER BY key LIMIT $3::int8", []byte(first), []byte(last), int64(staterules.PageSize(limit)+1))
 	return staterules.Page(page.Records, limit, page.Now), exists, err
 }
 

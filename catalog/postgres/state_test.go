@@ -3,10 +3,12 @@ package postgres
 import (
 	"errors"
 	"net/url"
+	"strconv"
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // Roles whose grants predate the state table work before and after the owner adds it.
@@ -47,5 +49,24 @@ func TestStateUpgrade(t *testing.T) {
 	}
 	if found, err := inspectServer(ctx, &connConfig{Config: owner.pool.Config(), pooler: poolerAuto}, DefaultSchema, false); err != nil || found.version != 1 {
 		t.Errorf("schema %d, %v; released builds accept only 1", found.version, err)
+	}
+}
+
+func TestUnpagedStateListing(t *testing.T) {
+	d := openWith(t, Options{})
+	changes := make([]catalog.StateChange, catalog.MaxPage+1)
+	for i := range changes {
+		changes[i].Key = "p/" + strconv.Itoa(i)
+	}
+	for _, batch := range [][]catalog.StateChange{changes[:1], changes[1:]} {
+		if _, err := d.UpdateState(t.Context(), batch...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for limit, want := range map[int]int{0: catalog.MaxPage, statetable.Unpaged: len(changes)} {
+		page, err := d.ListState(t.Context(), "p/", "", limit)
+		if err != nil || len(page.Records) != want || page.More != (want < len(changes)) {
+			t.Errorf("limit %d: %d records, more %t, error %v", limit, len(page.Records), page.More, err)
+		}
 	}
 }

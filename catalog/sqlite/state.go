@@ -41,7 +41,7 @@ func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int
 				r, err := column.State(scan)
 				records = append(records, r)
 				return err
-			}, []byte(first), []byte(last), catalog.PageSize(limit)+1)
+			}, []byte(first), []byte(last), staterules.PageSize(limit)+1)
 		}
 		page = staterules.Page(records, limit, t.now)
 		return err

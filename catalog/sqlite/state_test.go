@@ -3,9 +3,11 @@ package sqlite
 import (
 	"errors"
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // A reader works before and after the state table appears, and the schema version stays at
@@ -37,5 +39,24 @@ func TestStateUpgrade(t *testing.T) {
 	})
 	if err = errors.Join(err, reader.Close()); err != nil || version != 4 {
 		t.Errorf("schema %d, %v", version, err)
+	}
+}
+
+func TestUnpagedStateListing(t *testing.T) {
+	d := openAt(t, filepath.Join(t.TempDir(), "catalog.db"), nil)
+	changes := make([]catalog.StateChange, catalog.MaxPage+1)
+	for i := range changes {
+		changes[i].Key = "p/" + strconv.Itoa(i)
+	}
+	for _, batch := range [][]catalog.StateChange{changes[:1], changes[1:]} {
+		if _, err := d.UpdateState(t.Context(), batch...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for limit, want := range map[int]int{0: catalog.MaxPage, statetable.Unpaged: len(changes)} {
+		page, err := d.ListState(t.Context(), "p/", "", limit)
+		if err != nil || len(page.Records) != want || page.More != (want < len(changes)) {
+			t.Errorf("limit %d: %d records, more %t, error %v", limit, len(page.Records), page.More, err)
+		}
 	}
 }

@@ -2,11 +2,13 @@ package staterules
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 const verb = "UpdateState"
@@ -54,9 +56,17 @@ func Range(prefix, after string) (first, last string) {
 	return max(prefix, after+"\x00"), prefix + strings.Repeat("\xff", max(0, catalog.MaxStateKey-len(prefix)))
 }
 
+// PageSize is catalog.PageSize, except for statetable.Unpaged. Callers may add one to it.
+func PageSize(limit int) int {
+	if limit == statetable.Unpaged {
+		return math.MaxInt - 1
+	}
+	return catalog.PageSize(limit)
+}
+
 // Page makes a page from up to PageSize(limit)+1 records.
 func Page(records []catalog.StateRecord, limit int, now time.Time) catalog.StatePage {
-	n := min(len(records), catalog.PageSize(limit))
+	n := min(len(records), PageSize(limit))
 	return catalog.StatePage{Records: records[:n], More: n < len(records), Now: now.UTC()}
 }
 

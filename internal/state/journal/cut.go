@@ -17,7 +17,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// snapshotTries bounds the listings of offsets that do not fit one page.
+// snapshotTries bounds the listings of offsets in a catalog that returns them in pages.
 const snapshotTries = 16
 
 // Cut is the outcome of every transaction at one moment. Its entry also has the CutItems.
@@ -179,11 +179,12 @@ func (s *snapshot) readOutcomes(ctx context.Context, state catalog.StateStore) (
 	return heads, nil
 }
 
-// listOutcomes returns the heads and the offsets of one moment. The heads sort first. A later page
-// belongs to them unless it has an offset of a transaction that they do not show as ended.
+// listOutcomes returns the heads and the offsets of one moment. The built-in catalogs need one query.
+// In another, the heads sort first, and a later page belongs to them unless it has an offset of a
+// transaction that they do not show as ended.
 func listOutcomes(ctx context.Context, state catalog.StateStore) (*txn.Heads, map[string]topic.Commits, error) {
 	for range snapshotTries {
-		records, err := catalog.AllState(ctx, state, txn.CutKeys)
+		records, err := statetable.ListAtOnce(ctx, state, txn.CutKeys)
 		if err != nil {
 			return nil, nil, err
 		}
