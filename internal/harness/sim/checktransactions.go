@@ -2,11 +2,13 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 )
@@ -19,6 +21,9 @@ const (
 	ruleStable  Rule = "I14 stable"  // they do not pass an open transaction
 	ruleFenced  Rule = "I14 fenced"  // a replaced producer and an ended transaction store nothing
 	ruleEnds    Rule = "I14 ends"    // a transaction ends at its timeout, and its abort is forgotten in the end
+	ruleDropped Rule = "I14 dropped" // a deleted topic drops out of a transaction, which can still end
+	ruleFound   Rule = "I14 found"   // a new process can tell unused IDs, and find the open transactions
+	ruleToken   Rule = "I14 token"   // a token cannot use or see a transactional ID outside its limits
 )
 
 // decided checks that an open transaction has ended for a reason.
@@ -175,6 +180,32 @@ func (k *checker) expectUnstable(t *transaction) func(error) {
 		open := p.Identity == t.Identity && p.State == txn.Ongoing && p.Number == before.Number
 		if err == nil && open && k.era() >= 0 && state.live() && state.id == t.offset.topicID {
 			k.violated(ruleStable, "the offset of group %q is reported as stable, and %s is open", t.offset.group, t.name)
+		}
+	}
+}
+
+// originalCatalog reports whether no rollback or rebuild has begun.
+func (k *checker) originalCatalog() bool { return k.era() == 0 && !k.sim.rebuilt }
+
+// expectDropped precedes the requests that end a transaction, and returns the check of their result.
+func (k *checker) expectDropped(t *transaction) func(error) {
+	var deleted bool
+	k.update(func() {
+		deleted = !t.requested && t.offset != offsetKey{} && k.topics.states[t.offset.Topic].id != t.offset.topicID
+	})
+	return func(err error) {
+		k.sim.applying.Lock()
+		defer k.sim.applying.Unlock()
+		if errors.Is(err, topics.ErrNoTopic) {
+			k.violated(ruleDropped, "%s cannot end: %v", t.name, err)
+		}
+		if !deleted || !t.committed() || !k.originalCatalog() {
+			return
+		}
+		k.sim.cover.hitLocked(k.sim, "transaction committed without a deleted topic's offset")
+		r, _ := k.sim.cat.GetState(context.Background(), topic.CommitKey(t.offset.group, t.offset.Topic)) // a missing record has no offsets
+		if c, _ := topic.DecodeCommits(r.Value); c.TopicID == t.offset.topicID && string(c.Partitions[t.offset.Index].Metadata) == t.name {
+			k.violated(ruleDropped, "%s has stored an offset in topic %q, which was deleted before the commit", t.name, t.offset.Topic)
 		}
 	}
 }

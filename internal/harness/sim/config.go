@@ -133,6 +133,8 @@ type Hooks struct {
 	NoConnectionAge bool
 	// NoGeneration leaves the member out of the offsets that a transaction sends.
 	NoGeneration bool
+	// UnlimitedIn names a function that overlooks the limits of tokens.
+	UnlimitedIn string
 	// NoJournal leaves changes out of the recovery journal.
 	NoJournal bool
 	// Skip names guards that the catalog does not ask.

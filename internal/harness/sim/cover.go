@@ -149,6 +149,7 @@ func WantedWithTopics() []string {
 		"transaction committed after a rollback", "transaction committed after a rebuild", "transaction in doubt", "transaction undone by a rebuild",
 		"transaction fenced", "transaction resumed", "transaction timed out", "transaction outlived its coordinator", "transaction aborted by the operator",
 		"late produce refused", "late commit refused", "late abort refused", "late send offsets refused",
+		"produce after an abort refused", "foreign token refused", "open transaction listed", "open transaction described",
 		"group commit in a transaction", "group offset unstable", "stable offset at an open transaction", "cleaned an aborted record", "duty clean: aborts forgotten",
 		"fetch skipped an aborted record", "stream read skipped an aborted record", "shard read skipped an aborted record",
 		"prefix read skipped an aborted record", "follower skipped an aborted record", "cursor skipped an aborted record",

@@ -53,7 +53,8 @@
 //	                 memberclassic.go and memberconsumer.go the two group protocols
 //	topicmodel.go    the lives of topics and their records; checkdeletes.go I10; checktopics.go I11 I12
 //	transactions.go  runs with transactions; transactor.go their producers; committedreader.go their readers;
-//	                 transactionmodel.go their outcomes; checktransactions.go and checkisolation.go I14
+//	                 transactionmodel.go their outcomes; checktransactions.go and checkisolation.go I14;
+//	                 abandoned.go how Flink finds the open ones; intruder.go a token for other IDs
 //	event.go         what befalls the world; loss.go what is lost, and given up
 //	rollback.go      a catalog that lost its last commits; rebase.go what is known of it then;
 //	                 rebuild.go the real rebuild; promises.go what must survive both

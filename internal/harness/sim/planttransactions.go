@@ -3,8 +3,11 @@ package sim
 import (
 	"bytes"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"path"
 	"strings"
 	"sync"
 	"time"
@@ -13,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/state/verbs"
@@ -43,9 +47,13 @@ func transactionPlants() []Plant {
 	misreading := func(from, text, as string) func(*Config) {
 		return above(func(c *verbs.Forwarder) catalog.Catalog { return misreadsState{c, from, text, as} })
 	}
-	remembering := func(always bool) func(*Config) {
-		return above(func(c *verbs.Forwarder) catalog.Catalog { return remembersOpen{c, new(sync.Map), always} })
+	remembering := func(during txn.State) func(*Config) {
+		return above(func(c *verbs.Forwarder) catalog.Catalog { return remembersOpen{c, new(sync.Map), during} })
 	}
+	needingTopics := func(refuses bool) func(*Config) {
+		return above(func(c *verbs.Forwarder) catalog.Catalog { return needsTopics{c, new(sync.Map), refuses} })
+	}
+	unlimitedIn := func(function string) func(*Config) { return func(cfg *Config) { cfg.Hooks.UnlimitedIn = function } }
 	const reader, noRange = "(*View).next", `"first":18446744073709551615`
 	withoutAborts := func(from string) func(*Config) { return misreading(from, `"last"`, noRange+`,"last"`) }
 	withoutVoids := func(from string) func(*Config) { return misreading(from, `"void":true`, noRange) }
@@ -57,9 +65,17 @@ func transactionPlants() []Plant {
 	slow := func(cfg *Config) {
 		cfg.txns.think, cfg.txns.producers, cfg.txns.readers, cfg.Span = time.Minute, 5, 4, 45*time.Second
 	}
+	deletes := func(cfg *Config) {
+		cfg.load.topicDeletes, cfg.txns.producers, cfg.txns.readers, cfg.txns.aborted, cfg.txns.think, cfg.Span = 3, 5, 0, 0, 15*time.Second, 45*time.Second
+	}
+	abandons := func(cfg *Config) {
+		cfg.txns.abandoned, cfg.txns.aborted, cfg.txns.producers, cfg.txns.readers, cfg.Span = 100, 0, 5, 0, 45*time.Second
+	}
+	intruders := func(cfg *Config) { cfg.txns.intruded, cfg.txns.readers = 100, 0 }
 	return []Plant{
-		plant("a row gets the previous number", ruleAborted, remembering(true), func(cfg *Config) { cfg.txns.readers, cfg.txns.aborted = 0, 0 }),
-		plant("a batch is stored after the end", ruleFenced, remembering(false), func(cfg *Config) { cfg.txns.fenced = 70 }),
+		plant("a row gets the previous number", ruleAborted, remembering(""), func(cfg *Config) { cfg.txns.readers, cfg.txns.aborted = 0, 0 }),
+		plant("a batch is stored after the end", ruleFenced, remembering(txn.Empty), func(cfg *Config) { cfg.txns.fenced = 70 }),
+		plant("a late batch is stored after the abort", ruleFenced, remembering(txn.CompleteAbort), func(cfg *Config) { cfg.txns.overtaken = 100 }),
 		plant("a late request reaches the next transaction", ruleAtomic, func(cfg *Config) { cfg.Hooks.NoConnectionAge = true }, delays),
 		plant("a new owner has no lower bound", ruleStable, misreading(".listOpen", `"seq":`, `"epoch":99,"seq":`), slow, func(cfg *Config) { cfg.load.ownerCrashes = 1 }),
 		plant("a reshard loses the open transactions", ruleStable, misreading(".listOpen", `"topics"`, `"other"`), slow, func(cfg *Config) { cfg.Reshards = 2 }),
@@ -84,6 +100,15 @@ func transactionPlants() []Plant {
 		plant("only coordinators apply timeouts", ruleEnds, misreading(".timeOutTransactions", `"deadline":"2`, `"deadline":"3`)),
 		plant("a transaction times out before it is resumed", ruleEnds, misreading(".Sweep", `"deadline":"2`, `"deadline":"1`), func(cfg *Config) { cfg.txns.resumed = 70 }),
 
+		plant("a deleted topic blocks the commit", ruleDropped, needingTopics(true), deletes),
+		plant("a deleted topic keeps its pending offset", ruleDropped, needingTopics(false), deletes),
+		plant("a new ID starts at epoch 1", ruleFound, above(func(c *verbs.Forwarder) catalog.Catalog { return knowsEveryID{c} })),
+		plant("an open transaction is listed as empty", ruleFound, misreading("transactions.(*Session).List", string(txn.Ongoing), string(txn.Empty)), abandons),
+		plant("a new owner describes the wrong producer", ruleFound, misreading(".listOpen", `"producer_id"`, `"other"`), abandons, func(cfg *Config) { cfg.load.ownerCrashes = 1 }),
+		plant("a token reaches any ID at the coordinator", ruleToken, unlimitedIn(".checkID"), intruders),
+		plant("a token lists every ID", ruleToken, unlimitedIn("transactions.(*Session).List"), intruders),
+		plant("a token produces for any ID", ruleToken, unlimitedIn(".produceRights"), intruders),
+
 		plant("a commit does not wait for the bucket", ruleDurable, inMirror(func(m mirrortable.Store) mirrortable.Store { return seemsEnabled{m} }), rebuilt, unmirrored),
 		plant("aborts are not journaled", ruleAborted, hiding(".readHidden"), rebuilt, unmirrored),
 		plant("offsets are not journaled", ruleAtomic, misreading(".listOutcomes", `"partitions":`, `"partitions":{},"other":`), rebuilt, unmirrored),
@@ -107,11 +132,11 @@ func failsOver(cfg *Config) {
 	cfg.Rollback, cfg.failoverAt, cfg.failoverSteps, cfg.Span, cfg.txns.readers = true, "AppendMirror", 60, 40*time.Second, 0
 }
 
-// remembersOpen shows a partition's owner an earlier open transaction of an ID: always, or while it has none.
+// remembersOpen shows a partition's owner an earlier open transaction of an ID.
 type remembersOpen struct {
 	*verbs.Forwarder
 	open   *sync.Map // of catalog.StateRecord, by key
-	always bool
+	during txn.State // of the ID; empty for always
 }
 
 func (c remembersOpen) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
@@ -119,13 +144,51 @@ func (c remembersOpen) GetState(ctx context.Context, key string) (catalog.StateR
 	if err != nil || !strings.HasPrefix(key, txn.ProducerKeys) || !calledFrom(".readTransaction") {
 		return r, err
 	}
-	open := bytes.Contains(r.Value, []byte(txn.Ongoing))
-	if old, ok := c.open.Load(key); ok && (c.always || !open) {
+	if old, ok := c.open.Load(key); ok && bytes.Contains(r.Value, []byte(c.during)) {
 		r, _ = old.(catalog.StateRecord)
-	} else if open {
+	} else if bytes.Contains(r.Value, []byte(txn.Ongoing)) {
 		c.open.Store(key, r)
 	}
 	return r, nil
+}
+
+// needsTopics makes a commit fail on a deleted topic, or shows it the topic as it was before.
+type needsTopics struct {
+	*verbs.Forwarder
+	live    *sync.Map // of catalog.StateRecord, by key
+	refuses bool
+}
+
+func (c needsTopics) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	r, err := c.Forwarder.GetState(ctx, key)
+	if !strings.HasPrefix(key, topic.TopicKeys) {
+		return r, err
+	}
+	if err == nil {
+		c.live.LoadOrStore(key, r)
+	} else if old, ok := c.live.Load(key); ok && errors.Is(err, catalog.ErrNotFound) && calledFrom(".ApplyPending") {
+		if r, _ = old.(catalog.StateRecord); c.refuses {
+			return r, topics.ErrNoTopic
+		}
+		return r, nil
+	}
+	return r, err
+}
+
+func (c needsTopics) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
+	return statetable.GetStates(ctx, struct{ catalog.StateStore }{c}, keys)
+}
+
+// knowsEveryID shows a coordinator a record with epoch 0 for an ID that has none.
+type knowsEveryID struct{ *verbs.Forwarder }
+
+func (c knowsEveryID) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	r, err := c.Forwarder.GetState(ctx, key)
+	if !errors.Is(err, catalog.ErrNotFound) || !calledFrom("(*batch).readProducers") {
+		return r, err
+	}
+	id, err := hex.DecodeString(path.Base(key))
+	return catalog.StateRecord{Key: key, Value: fmt.Appendf(nil, `{"id":%q,"producer_id":%d,"state":%q}`, id, crc32.ChecksumIEEE(id), txn.Empty)}, err
 }
 
 // sameSession shows every lane as written in the database's current session.

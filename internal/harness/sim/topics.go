@@ -119,6 +119,9 @@ func (p *process) newStack(role broker.Role, stopping <-chan struct{}) (*stack.S
 		id := p.newUUID("topic")
 		return base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(id[:])
 	}
+	if cfg := &p.sim.cfg; cfg.transacts() {
+		o.Tokens = prefixTokens{cfg.Hooks.UnlimitedIn}
+	}
 	if p.automatic() {
 		o.AutoAddress = p.name
 	}

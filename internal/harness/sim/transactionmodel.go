@@ -18,6 +18,7 @@ type transactionModel struct {
 	latest   map[txn.Identity]*transaction
 	timeouts map[string]time.Duration // by transactional ID
 	aborting map[string]int           // likewise: requests in service that may abort its transaction
+	inits    map[string]int           // likewise: requests for an epoch that have arrived
 
 	view       txn.View
 	versions   [txn.Lanes]int64 // of its heads
@@ -30,7 +31,7 @@ type transactionModel struct {
 func newTransactionModel() transactionModel {
 	return transactionModel{
 		byName: map[string]*transaction{}, latest: map[txn.Identity]*transaction{}, timeouts: map[string]time.Duration{},
-		aborting: map[string]int{}, byNumber: map[txn.Number]*decision{},
+		aborting: map[string]int{}, inits: map[string]int{}, byNumber: map[txn.Number]*decision{},
 	}
 }
 

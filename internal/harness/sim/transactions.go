@@ -22,6 +22,10 @@ type transactionLoad struct {
 
 	// These are percentages of the transactions. The rest commit.
 	aborted, abandoned, fenced, resumed, trimmed int
+	// overtaken is the percentage of aborts that a batch of their transaction follows.
+	overtaken int
+	// intruded is the percentage of transactions that get a request with a token for other IDs.
+	intruded int
 	// delayed is the percentage of requests that time out, and arrive among later ones.
 	delayed int
 	// members is the percentage of the group's members that commit in transactions.
@@ -36,6 +40,7 @@ func (c Config) WithTransactions() Config {
 	c.txns = transactionLoad{
 		producers: 2 + rng.IntN(3)/2, readers: 1, operatorAborts: rng.IntN(3), pace: 6 * time.Second, think: 3 * time.Second,
 		aborted: 20, abandoned: 7, fenced: 7, resumed: 7, trimmed: 2, delayed: 5 * rng.IntN(4), members: 50 * rng.IntN(2),
+		overtaken: 25, intruded: 10,
 	}
 	if !c.mirror && rng.IntN(4) == 0 {
 		c = c.WithMirror()

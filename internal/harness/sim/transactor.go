@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -118,7 +119,12 @@ func (p *transactor) within(t *transaction, what, name string, handle func(conte
 func (p *transactor) initialise(from txn.Identity) (txn.Identity, error) {
 	return retried(p, "init", from.ID, func(ctx context.Context, c coordinated) (txn.Identity, error) {
 		defer p.p.sim.check.mayAbort(from.ID)()
-		return c.InitProducer(ctx, from, p.timeout)
+		checkEpoch := p.p.sim.check.expectFirstEpoch(from.ID)
+		next, err := c.InitProducer(ctx, from, p.timeout)
+		if err == nil {
+			checkEpoch(next.Epoch)
+		}
+		return next, err
 	})
 }
 
@@ -162,11 +168,17 @@ func (p *transactor) turn() {
 func (p *transactor) finish(t *transaction) {
 	load, n := &p.p.sim.cfg.txns, p.rng.IntN(100)
 	drawn := func(percent int) bool { n -= percent; return n < 0 }
+	if p.chance(load.intruded) {
+		p.intrude(t)
+	}
 	switch p.p.pause(p.p.ctx, p.upTo(load.think)); {
 	case drawn(load.aborted):
-		p.ready = p.end(t, false)
+		if p.ready = p.end(t, false); p.ready && p.chance(load.overtaken) {
+			p.writeLate(t)
+		}
 	case drawn(load.abandoned):
 		p.p.pause(p.p.ctx, p.upTo(30*time.Second))
+		p.findAbandoned(t)
 		p.identity = newIdentity(t.ID)
 	case drawn(load.fenced): // by a second instance
 		if _, err := p.initialise(newIdentity(t.ID)); err == nil && (p.rng.IntN(2) == 0 && p.write(t) != nil || !p.end(t, true)) {
@@ -182,14 +194,15 @@ func (p *transactor) finish(t *transaction) {
 		}
 		p.identity = newIdentity(t.ID)
 	case drawn(load.trimmed):
-		b := t.records[0].batch
-		part := topics.Partition{Topic: b.Topic, Index: b.Partition}
+		part := t.firstPartition()
 		_ = p.do("delete records", streamOf(part), deleteAllBut(part, 0)) // a failure promises nothing
 		fallthrough
 	default:
 		p.ready = p.end(t, true)
 	}
 }
+
+func (p *transactor) chance(percent int) bool { return percent > 0 && p.rng.IntN(100) < percent }
 
 // write adds a batch to a transaction, unless it draws a deleted topic.
 func (p *transactor) write(t *transaction) error {
@@ -208,22 +221,53 @@ func (p *transactor) write(t *transaction) error {
 	}
 	w := cmp.Or(p.windows[part], &window{next: topic.Producer{ID: t.ProducerID, Epoch: t.Epoch}})
 	p.windows[part], w.life = w, state.life
-	p.addBatch(part, w)
-	b := w.batches[len(w.batches)-1]
-	k.update(func() {
-		b.TransactionalID, b.transaction, t.records = t.ID, t, append(t.records, b.records...)
-	})
-	receipts, err := retried(p, "produce", streamOf(part), func(ctx context.Context, c coordinated) (receipts []receipt, err error) {
-		err = k.admits(t, "produce", func() (err error) {
-			receipts, err = c.produce(ctx, []*batch{b}, c.accepted)
-			return err
-		})
-		return receipts, err
+	b := p.addBatchOf(t, part)
+	receipts, err := retried(p, "produce", streamOf(part), func(ctx context.Context, c coordinated) ([]receipt, error) {
+		return c.produceChecked(ctx, b, c.accepted)
 	})
 	if err == nil {
 		k.produced(b, receipts[0])
 	}
 	return err
+}
+
+// writeLate delivers a batch after the abort of its transaction, before the producer raises its epoch.
+// The connection is new, so that its age does not give the batch away.
+func (p *transactor) writeLate(t *transaction) {
+	part := t.firstPartition()
+	b := p.addBatchOf(t, part)
+	p.ready = false
+	receipts, err := send(p.topicClient, "produce after the abort", streamOf(part), func(ctx context.Context, to *topicServer) ([]receipt, error) {
+		return to.produceChecked(ctx, b, time.Now())
+	})
+	if err == nil { // the catalog has lost the abort, or a late request has begun another transaction
+		p.p.sim.check.produced(b, receipts[0])
+	} else if errors.Is(err, txn.ErrState) {
+		p.p.hit("produce after an abort refused")
+	}
+}
+
+func (t *transaction) firstPartition() topics.Partition {
+	b := t.records[0].batch
+	return topics.Partition{Topic: b.Topic, Index: b.Partition}
+}
+
+func (p *transactor) addBatchOf(t *transaction, part topics.Partition) *batch {
+	w := p.windows[part]
+	p.addBatch(part, w)
+	b := w.batches[len(w.batches)-1]
+	p.p.sim.check.update(func() {
+		b.TransactionalID, b.transaction, t.records = t.ID, t, append(t.records, b.records...)
+	})
+	return b
+}
+
+func (t *topicServer) produceChecked(ctx context.Context, b *batch, connected time.Time) (receipts []receipt, err error) {
+	err = t.p.sim.check.admits(b.transaction, "produce", func() (err error) {
+		receipts, err = t.produce(ctx, []*batch{b}, connected)
+		return err
+	})
+	return receipts, err
 }
 
 // ownGroup has no members, and gets offsets only from the transactions of one ID.
@@ -286,6 +330,7 @@ func (p *transactor) commitFor(m *member, commit groups.Commit) {
 // end reports whether the request was acknowledged.
 func (p *transactor) end(t *transaction, commit bool) bool {
 	k, what := p.p.sim.check, "abort"
+	checkDropped := k.expectDropped(t)
 	if k.update(func() { t.requested = commit }); commit {
 		what = "commit"
 	}
@@ -297,7 +342,7 @@ func (p *transactor) end(t *transaction, commit bool) bool {
 		}
 		return c.End(ctx, t.Identity, commit)
 	})
-	if err == nil && commit {
+	if checkDropped(err); err == nil && commit {
 		k.commitAcknowledged(t)
 	}
 	return err == nil
