@@ -24,7 +24,10 @@ type item struct {
 	run      *run
 	from, to int // chunks[from:to]
 	copied   bool
+	trial    *spliceTrial // nil unless its sources can be spliced
 }
+
+func (it *item) sources() []source { return it.run.chunks[it.from:it.to] }
 
 // piece is an encoded item.
 type piece struct {
@@ -51,6 +54,7 @@ func (m *mover) units(j *job) []unit {
 			}
 			items = appendItems(items, r, min(max(m.cfg.WorkBytes, minItemBytes), segment.ChunkRawMax))
 		}
+		planSplices(mem, items, j.smallestChunk())
 		if j.kind == segment.ObjPack {
 			out = append(out, unit{mem, items, j.smallestChunk()})
 			continue
@@ -71,12 +75,12 @@ func appendItems(out []item, r *run, maxRaw int64) []item {
 	for i := range r.chunks {
 		ref := &r.chunks[i]
 		if ref.copied || ref.Stored >= segment.ChunkReadTarget*3/4 && !ref.uncompared() {
-			out = append(out, item{r, i, i + 1, ref.copied})
+			out = append(out, item{run: r, from: i, to: i + 1, copied: ref.copied})
 			open = false
 			continue
 		}
 		if !open || stored+ref.Stored > segment.ChunkStoredTarget || raw+ref.Raw > maxRaw {
-			out = append(out, item{r, i, i, false})
+			out = append(out, item{run: r, from: i})
 			stored, raw, open = 0, 0, true
 		}
 		out[len(out)-1].to = i + 1
@@ -177,7 +181,7 @@ func (m *mover) encode(ctx context.Context, u *unit) ([]piece, error) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		p, err := m.encodeItem(ctx, u, &u.items[i])
+		p, err := m.spliceOrEncode(ctx, u, &u.items[i])
 		if err != nil {
 			return nil, err
 		}
@@ -195,9 +199,6 @@ func (m *mover) encodeItem(ctx context.Context, u *unit, it *item) ([]piece, err
 		}
 		first.live = tallyOf(&first.Ref)
 		return []piece{{meta: chunkOf(&first.Ref), copy: &objstore.CopySource{Key: first.Key, ETag: src.etag, Offset: first.Offset, Length: first.Stored}}}, nil
-	}
-	if spliced := m.splice(ctx, u, it); spliced != nil {
-		return spliced, nil
 	}
 	room := m.room(it.rawBytes())
 	defer m.spare.Put(room)

@@ -20,65 +20,95 @@ import (
 const (
 	// minSplicedBytes is the least raw size of an average source. Smaller ones compress badly.
 	minSplicedBytes = 16 << 10
-	// A sample of this many sources and raw bytes is compressed again, to measure what splicing costs.
-	spliceSampleSources, spliceSampleBytes = 6, 256 << 10
+	// One in itemsPerTrial is compressed again, to measure what splicing costs. A smaller sample would
+	// miss repeats that are megabytes apart.
+	itemsPerTrial = 8
 	// spliceLossPercent is how much larger than compressed rows spliced chunks may be.
 	spliceLossPercent = 6
 )
 
 var errNotSpliceable = errors.New("the chunk is not one plain zstd frame")
 
-// splice joins an item's sources without compressing them. It returns nil if they must be
-// compressed again, and after any error, which that path then reports.
-func (m *mover) splice(ctx context.Context, u *unit, it *item) []piece {
-	sources := it.run.chunks[it.from:it.to]
-	target, ok := spliceTarget(u, sources)
-	if !ok {
-		return nil
+// spliceTrial is the verdict of one item on those that follow it.
+type spliceTrial struct {
+	item       *source // the first of that item
+	done       chan struct{}
+	worthwhile bool
+}
+
+// planSplices gives a trial to each of a member's items whose sources can all move whole.
+func planSplices(mem *member, items []item, smallest int64) {
+	var trial *spliceTrial
+	planned := 0
+	for i := range items {
+		it := &items[i]
+		sources := it.sources()
+		if mem.dead != nil || len(sources) < 2 || it.rawBytes() < int64(len(sources))*minSplicedBytes {
+			continue
+		}
+		most := spliceTarget(sources, smallest) * 3 / 2
+		if slices.ContainsFunc(sources, func(s source) bool {
+			return s.Codec != segment.CodecZstd || !whole(&s.Ref) || straddles(&s.Ref, mem.liveFrom) || s.Stored > most
+		}) {
+			continue
+		}
+		if planned%itemsPerTrial == 0 {
+			trial = &spliceTrial{item: &sources[0], done: make(chan struct{})}
+		}
+		it.trial, planned = trial, planned+1
 	}
+}
+
+// spliceTarget returns the stored size of the spliced chunks.
+func spliceTarget(sources []source, smallest int64) int64 {
+	all := segment.Chunk{First: sources[0].First, Last: sources[len(sources)-1].Last}
+	for i := range sources {
+		all.Rows += sources[i].Rows
+	}
+	return min(interleavedTarget(&all, smallest), segment.ChunkReadTarget)
+}
+
+// spliceOrEncode waits for the item's trial, which has started because units are encoded in order.
+func (m *mover) spliceOrEncode(ctx context.Context, u *unit, it *item) ([]piece, error) {
+	trial, sources := it.trial, it.sources()
+	if trial == nil {
+		return m.encodeItem(ctx, u, it)
+	}
+	if trial.item == &sources[0] {
+		defer close(trial.done)
+		var spliced float64
+		for i := range sources {
+			spliced += float64(sources[i].Stored)
+		}
+		pieces, err := m.encodeItem(ctx, u, it)
+		trial.worthwhile = spliced*100 <= storedBytes(pieces)*(100+spliceLossPercent)
+		return pieces, err
+	}
+	select {
+	case <-trial.done:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if trial.worthwhile {
+		if pieces, err := m.splice(ctx, u, it); err == nil {
+			return pieces, nil
+		}
+	}
+	return m.encodeItem(ctx, u, it) // it reports a damaged source
+}
+
+func (m *mover) splice(ctx context.Context, u *unit, it *item) (out []piece, _ error) {
 	room := m.room(it.rawBytes())
 	defer m.spare.Put(room)
-	if !m.worthSplicing(ctx, sources, *room) {
-		return nil
-	}
-	var out []piece
-	for len(sources) > 0 {
+	for sources, target := it.sources(), spliceTarget(it.sources(), u.smallest); len(sources) > 0; {
 		n := nextSplice(sources, target)
-		p, _, err := m.spliceChunks(ctx, sources[:n], *room)
+		p, err := m.spliceChunks(ctx, sources[:n], *room)
 		if err != nil {
-			return nil
+			return nil, err
 		}
 		out, sources = append(out, p), sources[n:]
 	}
-	return out
-}
-
-// spliceTarget returns the stored size of the spliced chunks, if every source can move whole.
-func spliceTarget(u *unit, sources []source) (target int64, ok bool) {
-	var all segment.Tally
-	for i := range sources {
-		all.Add(tallyOf(&sources[i].Ref))
-	}
-	if u.member.dead != nil || len(sources) < 2*spliceSampleSources || all.Raw < max(2*spliceSampleBytes, int64(len(sources))*minSplicedBytes) {
-		return 0, false
-	}
-	target = min(interleavedTarget(&segment.Chunk{First: all.First, Last: all.Last, Rows: all.Rows}, u.smallest), segment.ChunkReadTarget)
-	return target, !slices.ContainsFunc(sources, func(s source) bool {
-		return s.Codec != segment.CodecZstd || !whole(&s.Ref) || straddles(&s.Ref, u.member.liveFrom) || s.Stored > target*3/2
-	})
-}
-
-func (m *mover) worthSplicing(ctx context.Context, sources []source, room []byte) bool {
-	n := 0
-	for raw := int64(0); n < spliceSampleSources || raw < spliceSampleBytes; n++ {
-		raw += sources[n].Raw
-	}
-	spliced, raw, err := m.spliceChunks(ctx, sources[:n], room)
-	if err != nil {
-		return false
-	}
-	compressed, err := m.compress(spliced.meta, raw)
-	return err == nil && spliced.meta.Stored*100 <= compressed.meta.Stored*(100+spliceLossPercent)
+	return out, nil
 }
 
 // nextSplice returns how many of the first sources make a chunk of about target stored bytes.
@@ -93,28 +123,29 @@ func nextSplice(sources []source, target int64) int {
 	return len(sources)
 }
 
-// spliceChunks makes one chunk of the sources, and decodes it into room.
-func (m *mover) spliceChunks(ctx context.Context, sources []source, room []byte) (p piece, raw []byte, err error) {
+// spliceChunks makes one chunk of the sources, and verifies it in room.
+func (m *mover) spliceChunks(ctx context.Context, sources []source, room []byte) (p piece, err error) {
 	frames := make([][]byte, len(sources))
 	for i := range sources {
 		s := &sources[i]
 		if frames[i], err = m.sources.stored(ctx, &s.Ref); err != nil {
-			return p, nil, err
+			return p, err
 		}
 		if xxhash.Sum64(frames[i]) != s.Sum {
-			return p, nil, errNotSpliceable
+			return p, errNotSpliceable
 		}
 		p.meta.Raw += s.Raw
 	}
 	if p.stored, err = spliceFrames(frames, p.meta.Raw); err != nil {
-		return p, nil, err
+		return p, err
 	}
 	first := &sources[0]
 	p.meta.Stream, p.meta.Epoch, p.meta.Shard, p.meta.Codec = first.Stream, first.Epoch, first.Shard, segment.CodecZstd
 	p.meta.Stored, p.meta.CRC, p.meta.Sum = int64(len(p.stored)), crc32.Checksum(p.stored, crc32.MakeTable(crc32.Castagnoli)), xxhash.Sum64(p.stored)
 	// A block can rely on the decoder's initial state, so only decoding shows that the rows are intact.
-	if raw, err = segment.DecodeChunkInto(room, &p.meta, p.stored); err != nil {
-		return p, nil, err
+	raw, err := segment.DecodeChunkInto(room, &p.meta, p.stored)
+	if err != nil {
+		return p, err
 	}
 	var sum segment.Tally
 	for i := range sources {
@@ -123,12 +154,12 @@ func (m *mover) spliceChunks(ctx context.Context, sources []source, room []byte)
 			err = sameRows(&s.Ref, &s.live)
 		}
 		if err != nil {
-			return p, nil, err
+			return p, err
 		}
 		sum.Add(s.live)
 	}
 	p.meta.SetTally(sum)
-	return p, raw, nil
+	return p, nil
 }
 
 // spliceFrames returns one zstd frame with the blocks of all frames, which decode to size bytes (RFC 8878).

@@ -18,68 +18,74 @@ func (x *tier) storedBytesOf(r *catalog.Ref) []byte {
 	return b
 }
 
+// smallSlots are enough for two items of eight MiB and a short one.
+const smallSlots = 70
+
+func (x *tier) smallSlot(others ...write) {
+	x.slot(append(others, write{stream: "s", rows: 256, size: 1000})...)
+}
+
 // settleSmallSlots settles stream s, and counts the slots whose compressed bytes are in the output.
 // The tier's cleanup reads every row back.
-func (x *tier) settleSmallSlots() (kept int, before, after int64) {
+func (x *tier) settleSmallSlots() (kept int, output *segment.Footer) {
 	x.t.Helper()
 	var sources [][]byte
 	for _, r := range x.refsOf("s") {
-		sources, before = append(sources, x.storedBytesOf(&r)), before+r.Stored
+		sources = append(sources, x.storedBytesOf(&r))
 	}
-	x.settle(x.settler(now()))
-	output, _, err := x.store.ReadAll(x.t.Context(), x.keyOf("s"), 1<<30)
+	cfg := now()
+	cfg.WorkBytes = minItemBytes
+	x.settle(x.settler(cfg))
+	body, _, err := x.store.ReadAll(x.t.Context(), x.keyOf("s"), 1<<30)
 	must(x.t, err)
 	for _, b := range sources {
-		if bytes.Contains(output, b[len(b)/2:][:256]) {
+		if bytes.Contains(body, b[len(b)/2:][:256]) {
 			kept++
 		}
 	}
-	return kept, before, int64(len(output))
+	output, _, err = readTail(x.t.Context(), x.store, x.keyOf("s"))
+	must(x.t, err)
+	return kept, output
 }
 
 func TestChunksThatCompressWellAreNotCompressedAgain(t *testing.T) {
-	const slots = 40
-	for _, others := range []int{0, 7} {
+	for _, others := range []int{1, 2000} {
 		x := newTier(t)
-		for range slots {
-			x.slot(write{stream: "s", rows: 2000, text: true}, write{stream: "other", rows: 1 + others*2000, size: 8})
+		for range smallSlots {
+			x.smallSlot(write{stream: "other", rows: others})
 		}
-		if kept, _, _ := x.settleSmallSlots(); kept != slots {
-			t.Errorf("%d of %d chunks kept their compression", kept, slots)
+		kept, output := x.settleSmallSlots()
+		if kept < smallSlots/2 || len(output.Chunks) > smallSlots/2 {
+			t.Errorf("%d of %d chunks kept their compression, in %d chunks", kept, smallSlots, len(output.Chunks))
 		}
-		footer, _, err := readTail(t.Context(), x.store, x.keyOf("s"))
-		must(t, err)
-		for i, c := range footer.Chunks {
-			target := min(interleavedTarget(&c, interleavedMin)*11/10, segment.ChunkReadTarget)
-			if c.Stored > target || c.Stored < target/2 && i < len(footer.Chunks)-1 {
+		for i, c := range output.Chunks {
+			if target := min(interleavedTarget(&c, interleavedMin), segment.ChunkReadTarget); c.Stored > 2*target {
 				t.Errorf("chunk %d has %d bytes, want about %d", i, c.Stored, target)
 			}
 		}
 	}
 }
 
-func TestChunksThatRepeatEachOtherAreCompressedAgain(t *testing.T) {
+func TestChunksWithDistantRepeatsAreCompressedAgain(t *testing.T) {
 	x := newTier(t)
-	for range 20 {
-		x.rng = rand.New(rand.NewPCG(1, 2))
-		x.slot(write{stream: "s", rows: 30, size: 1000, noise: true}, write{stream: "s", rows: 1, size: 20_000})
+	for i := range uint64(smallSlots) {
+		x.rng = rand.New(rand.NewPCG(1, i%5))
+		x.slot(write{stream: "s", rows: 20, size: 1000, noise: true}, write{stream: "s", rows: 1, size: 240_000})
 	}
-	if _, before, after := x.settleSmallSlots(); after > before/4 {
-		t.Errorf("%d bytes became %d", before, after)
+	before := x.refsOf("s")[0].Stored * smallSlots
+	if _, output := x.settleSmallSlots(); output.Chunks[len(output.Chunks)-1].End() > before*9/10 {
+		t.Errorf("%d bytes became %d", before, output.Chunks[len(output.Chunks)-1].End())
 	}
 }
 
 func TestSplicingKeepsNoDeletedRow(t *testing.T) {
 	x := newTier(t)
-	for range 20 {
-		x.slot(write{stream: "s", rows: 2000, text: true})
+	for range smallSlots {
+		x.smallSlot()
 	}
-	x.trim("s", 3000)
-	x.settle(x.settler(now()))
-	footer, _, err := readTail(t.Context(), x.store, x.keyOf("s"))
-	must(t, err)
-	if first := footer.Chunks[0].First; first != 3000 {
-		t.Errorf("the object starts at seq %d", first)
+	x.trim("s", 100)
+	if kept, output := x.settleSmallSlots(); kept == 0 || output.Chunks[0].First != 100 {
+		t.Errorf("%d chunks were spliced, and the object starts at seq %d", kept, output.Chunks[0].First)
 	}
 }
 
