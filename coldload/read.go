@@ -254,6 +254,7 @@ func (rd *reading) read(ctx context.Context, sp *span, pieces []piece) (int, err
 		if h := rd.kept.get(&pieces[0]); h != nil {
 			return 1, rd.deliver(ctx, sp, &pieces[0], h.buf)
 		}
+		rd.kept.close() // a read that stays open would hold that chunk until it ends
 	}
 	pl := rd.reader.start(ctx, &rd.buffers, pieces, rd.ahead)
 	defer pl.close()
