@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -63,10 +64,22 @@ func (s *shardLog) retireMirrorMarks(ctx context.Context, resumed bool) (own cat
 		if resumed && m.Writer == s.owner {
 			own = m.Session
 		} else if err == nil {
-			err = m.Retire(ctx, s.catalog, session)
+			err = s.retireMirrorMark(ctx, m, session)
 		}
 	}
 	return cmp.Or(own, session), err
+}
+
+// retireMirrorMark stores a txn.Loss before it deletes a mark of another session, so that a
+// transaction's commit always finds one of the two.
+func (s *shardLog) retireMirrorMark(ctx context.Context, m stranded.MirrorMark, session catalog.Session) error {
+	if m.Session != session {
+		ctx = catalog.Within(ctx, session) // a further failover must not lose only the first write
+		if err := txn.RecordLoss(ctx, statetable.Writable(s.catalog), s.chain.Shard, s.shards); err != nil {
+			return err
+		}
+	}
+	return m.Retire(ctx, s.catalog, session)
 }
 
 // takeMirrorMark precedes confirmTerm, so that the database cannot lose the mark unnoticed.

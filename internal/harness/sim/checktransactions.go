@@ -142,7 +142,6 @@ func (k *checker) committedWith(t *transaction, r *record) {
 	case r.removed || r.destroyed || k.mayRepeat(r) || e != nil && e.wasDead:
 	case e != nil && e.decision != t.decision:
 		k.violated(ruleAtomic, "%s is committed without %q of %q: %v", t.name, short(r.payload), r.stream, e.decision)
-	case r.lostWhileOpen: // its writer or salvage must add it, which kept checks
 	case !r.inHistory && (!r.was || !k.sim.back.behind): // otherwise its slot will be replayed
 		k.violated(ruleAtomic, "%s is committed, and the log lacks %q of %q", t.name, short(r.payload), r.stream)
 	}

@@ -41,8 +41,6 @@ type record struct {
 	// removedEarly means that it was unpublished when the last such delete began.
 	removedEarly bool
 	pulled       bool // by the cursor of a run with transactions
-	// lostWhileOpen means that a failover took it out of the mirror before its transaction had ended.
-	lostWhileOpen bool
 
 	acked localtier.Ack // "": nobody was told that it is there
 	chain segment.Chain // where it was said to be

@@ -137,9 +137,6 @@ func (k *checker) added(t *transaction, at *topicServer) {
 func (k *checker) failedOver() {
 	for _, t := range k.txns.all {
 		t.lostRequests = k.storedProducer(t.ID).Serial < t.serial
-		for _, r := range t.records {
-			r.lostWhileOpen = r.dropped && !r.inHistory && !t.committed()
-		}
 	}
 }
 

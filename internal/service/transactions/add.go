@@ -155,7 +155,7 @@ func (s *Session) add(ctx context.Context, from txn.Identity, extend func(*txn.P
 				return err
 			}
 			b.Begin(&next)
-			changed = true
+			next.LogEpoch, changed = s.chainOf(b.lane.id).Epoch, true
 		}
 		for _, group := range next.Groups[len(p.Groups):] {
 			b.Add(txn.Pending{Identity: from, Number: next.Number, Group: group, Version: catalog.AnyVersion}.Put())

@@ -54,6 +54,9 @@ func (l *lane) predates(conn Connection, p *txn.Producer) bool {
 }
 
 func (b *batch) commit(p *txn.Producer) error {
+	if err := b.checkRows(p); err != nil {
+		return err
+	}
 	running, _ := b.Head.Find(p.Number)
 	var offsets []txn.Pending
 	for _, key := range p.PendingKeys() {

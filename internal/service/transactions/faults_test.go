@@ -3,6 +3,7 @@ package transactions
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
@@ -81,6 +82,7 @@ func TestDatabaseRestart(t *testing.T) {
 		committed, aborted := c.begin(p), c.begin(q)
 		w.Must(c.send(p, offsetAt(0, 1)))
 		w.db.Restore(w.db.Snapshot())
+		time.Sleep(uploadTime)
 		w.Must(errors.Join(c.addFirst(p, "t", 2), c.commit(p), c.abort(q)))
 		w.wantOutcome(committed, txn.Committed)
 		w.wantOutcome(aborted, txn.Void)
@@ -123,9 +125,9 @@ func TestFailoverTearsNothing(t *testing.T) {
 			torn = append(torn, c.begin(lostBegin))
 			w.Must(errors.Join(c.send(lostGroup, offsetAt(0, 2)), c.send(lostOffsets, offsetAt(1, 2))))
 			if w.db.Restore(standby); !survives {
-				c.process.Kill()
-				c = w.start()
+				c = c.restart()
 			}
+			time.Sleep(uploadTime)
 			w.Want(c.addFirst(lostBegin, "t", 2), txn.ErrFenced)
 			w.Want(c.commit(lostGroup), txn.ErrFenced)
 			w.Want(c.commit(lostOffsets), txn.ErrFenced)

@@ -22,9 +22,10 @@ import (
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
 )
 
-// world is a deployment with one shard, and the topic "t" of 100 partitions.
+// world is a deployment with one shard by default, and the topic "t" of 100 partitions.
 type world struct {
 	*sitetest.Site
 	db     *memory.Catalog
@@ -79,7 +80,12 @@ func (w *world) before(prefix string, f func()) {
 func inWorld(t *testing.T, test func(*world, *writer)) { inWorldWith(t, true, test) }
 
 func inWorldWith(t *testing.T, mirror bool, test func(*world, *writer)) {
-	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+	inShards(t, 1, mirror, test)
+}
+
+// inShards gives all shards to the first writer.
+func inShards(t *testing.T, shards uint32, mirror bool, test func(*world, *writer)) {
+	sitetest.Run(t, shards, func(t *testing.T, x *sitetest.Site) {
 		w := &world{Site: x}
 		w.db = memory.New(memory.Options{Clock: func() time.Time { return time.Now().Add(time.Duration(w.ahead.Load())) }})
 		w.db.Restore(x.Cat.(*memory.Catalog).Snapshot())
@@ -113,7 +119,7 @@ type writer struct {
 	process *sitetest.Writer
 }
 
-func (w *world) start() *writer {
+func (w *world) start(shards ...segment.Shard) *writer {
 	c := &writer{w: w}
 	c.process = w.Start(func(n *node.Node, log *localtier.Writer, top catalog.Topology) []sitetest.Task {
 		b := sitetest.Must(broker.New(n, broker.RoleWriter, broker.Options{Tokens: testTokens{}}))(w.T)
@@ -123,7 +129,7 @@ func (w *world) start() *writer {
 		g := groups.New(b, t)
 		c.Session = &Session{Coordinator: New(b, t, g)}
 		return []sitetest.Task{t.Run, g.Run}
-	})
+	}, shards...)
 	return c.connect("")
 }
 

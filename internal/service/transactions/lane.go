@@ -46,6 +46,7 @@ type lane struct {
 
 	turn    turn // guards the rest
 	log     broker.Log
+	loaded  broker.Log // log, but kept when the cache is dropped
 	head    txn.Head
 	now, at time.Time // the catalog's clock, and ours at that moment
 	known   map[string]*knownID
@@ -79,6 +80,7 @@ type batch struct {
 	lane      *lane
 	producers map[string]*txn.Producer
 	pending   map[string]txn.Pending // by key, for the requests that commit
+	shards    *shardStates           // nil unless one of those spans a failover
 	committed []txn.Pending
 	timedOut  []txn.Producer
 }
@@ -206,6 +208,12 @@ func (c *Coordinator) load(ctx context.Context, l *lane, log broker.Log) (*txn.U
 			k.current = false
 		}
 	}
+	if l.loaded != log { // another coordinator may have served requests that the database has lost
+		for _, k := range l.known {
+			k.vouched = false
+		}
+		l.loaded = log
+	}
 	// SQLite's session does not show that a backup was restored while this process was stopped.
 	if l.head.Next == 0 && u.Len() == 0 && u.Head.IDs > 0 && !c.broker.Mirrors(ctx) {
 		u.Jump(0)
@@ -231,9 +239,15 @@ func (c *Coordinator) apply(ctx context.Context, b *batch, requests []*request) 
 			*p = b.TimeOut(*p)
 		}
 	}
+	spansFailover := false
 	for _, r := range requests {
-		if r.commits {
-			keys = append(keys, b.producers[r.id].PendingKeys()...)
+		if p := b.producers[r.id]; r.commits {
+			keys, spansFailover = append(keys, p.PendingKeys()...), spansFailover || b.spansFailover(p)
+		}
+	}
+	if spansFailover {
+		if b.shards, err = c.readShardStates(ctx, b.Head.Session); err != nil {
+			return err
 		}
 	}
 	if b.pending, err = txn.ReadPending(ctx, c.broker.State(), keys...); err != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -33,8 +34,29 @@ func (m MirrorMark) Put() catalog.StateChange {
 func (m MirrorMark) Delete() catalog.StateChange { return remove(mirrorMarks, m.Chain(), m.Writer) }
 
 // MirrorMarks returns the marks that a chain's owners before a term have left.
-func MirrorMarks(ctx context.Context, state catalog.StateStore, c segment.Chain, term segment.Term) (marks []MirrorMark, _ error) {
-	records, err := catalog.AllState(ctx, state, mirrorMarks+c.String())
+func MirrorMarks(ctx context.Context, state catalog.StateStore, c segment.Chain, term segment.Term) ([]MirrorMark, error) {
+	marks, err := listMirrorMarks(ctx, state, mirrorMarks+c.String())
+	return slices.DeleteFunc(marks, func(m MirrorMark) bool { return m.Term >= term }), err
+}
+
+// UnverifiedChains returns the chains that may lack rows which were mirrored before a session: their
+// owner has not published those yet, and no successor has retired its mark.
+func UnverifiedChains(ctx context.Context, state catalog.StateStore, current catalog.Session) (chains []segment.Chain, _ error) {
+	marks, err := listMirrorMarks(ctx, state, mirrorMarks)
+	latest := map[segment.Chain]segment.Term{} // a takeover while mirroring was off leaves an older mark
+	for _, m := range marks {
+		latest[m.Chain()] = max(latest[m.Chain()], m.Term)
+	}
+	for _, m := range marks {
+		if m.Session != current && m.Term == latest[m.Chain()] {
+			chains = append(chains, m.Chain())
+		}
+	}
+	return chains, err
+}
+
+func listMirrorMarks(ctx context.Context, state catalog.StateStore, prefix string) (marks []MirrorMark, _ error) {
+	records, err := catalog.AllState(ctx, state, prefix)
 	if err != nil {
 		return nil, fmt.Errorf("list the writers with mirrored rows: %w", err)
 	}
@@ -43,9 +65,7 @@ func MirrorMarks(ctx context.Context, state catalog.StateStore, c segment.Chain,
 		if err := json.Unmarshal(r.Value, &m); err != nil {
 			return nil, unreadable(r.Key, err)
 		}
-		if m.Term < term {
-			marks = append(marks, m)
-		}
+		marks = append(marks, m)
 	}
 	return marks, nil
 }

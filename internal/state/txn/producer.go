@@ -65,6 +65,8 @@ type Producer struct {
 	// Number and Started are those of the latest transaction.
 	Number  Number    `json:"number,omitempty"`
 	Started time.Time `json:"started,omitzero"`
+	// LogEpoch is the epoch of the log in which it began. Earlier ones have none of its rows.
+	LogEpoch segment.Epoch `json:"log_epoch,omitempty"`
 	// Topics and Groups are empty unless the state is Ongoing.
 	Topics []Topic  `json:"topics,omitempty"`
 	Groups [][]byte `json:"groups,omitempty"`

@@ -1,0 +1,124 @@
+package transactions
+
+import (
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/segment"
+)
+
+// uploadTime is enough for a writer to notice a failover, and to publish its earlier rows.
+const uploadTime = 15 * time.Second
+
+// restart kills the writer, and starts another on its disk.
+func (c *writer) restart(shards ...segment.Shard) *writer {
+	c.process.Kill()
+	c.w.NextDir = c.process.Dir
+	return c.w.start(shards...)
+}
+
+// beginIn begins a transaction with one partition, in one of two shards.
+func (c *writer) beginIn(p txn.Identity, shard segment.Shard) txn.Number {
+	c.w.T.Helper()
+	prefix, part := sitetest.Must(c.broker.TopicPrefix(c.w.T.Context()))(c.w.T), topics.Partition{Topic: "t"}
+	for segment.ShardOf(prefix.Stream(part.Topic, part.Index), 2) != shard {
+		part.Index++
+	}
+	c.w.Must(joined(c.AddPartitions(c.w.T.Context(), p, []topics.Partition{part})))
+	return c.describe(p.ID).Number
+}
+
+// withTwoWriters gives the lane of "a" to the first writer, and the other shard to the second.
+func withTwoWriters(t *testing.T, test func(w *world, coordinator, leader *writer, own, other segment.Shard)) {
+	inShards(t, 2, true, func(w *world, first *writer) {
+		own := first.chainOf(txn.LaneOf("a")).Shard
+		first.process.Stop()
+		test(w, w.start(own), w.start(1-own), own, 1-own)
+	})
+}
+
+func TestFailoverWithADeadLeader(t *testing.T) {
+	for _, diskReturns := range []bool{true, false} {
+		withTwoWriters(t, func(w *world, c, leader *writer, own, other segment.Shard) {
+			p, unaffected := c.init("a"), c.init(neighbours(1)[0])
+			n := c.beginIn(p, other)
+			c.beginIn(unaffected, own)
+			leader.process.Kill()
+			w.db.Restore(w.db.Snapshot())
+			time.Sleep(uploadTime)
+			w.Want(c.commit(p), broker.ErrBusy)
+			if diskReturns {
+				leader.restart(other)
+				time.Sleep(uploadTime)
+				w.Must(c.commit(p))
+				w.wantOutcome(n, txn.Committed)
+				return
+			}
+			w.start(other)
+			for _, f := range sitetest.Must(stranded.List(w.T.Context(), w.db))(w.T) {
+				w.Must(stranded.Resolve(w.T.Context(), w.db, f.Chain(), f.Writer)) // dismissing the report changes nothing
+			}
+			w.Want(c.commit(p), txn.ErrFenced)
+			w.wantOutcome(n, txn.Void)
+			w.Must(c.commit(unaffected))
+
+			p = sitetest.Must(c.tryInit(p))(w.T)
+			c.beginIn(p, other)
+			w.db.Restore(w.db.Snapshot())
+			time.Sleep(uploadTime)
+			w.Must(c.commit(p)) // it began after the loss
+		})
+	}
+}
+
+func TestFailoverLosesAPartitionAndItsLeader(t *testing.T) {
+	withTwoWriters(t, func(w *world, c, leader *writer, own, other segment.Shard) {
+		p := c.init("a")
+		n, standby := c.beginIn(p, own), w.db.Snapshot()
+		c.beginIn(p, other)
+		leader.process.Kill()
+		w.db.Restore(standby)
+		c = c.restart(own)
+		time.Sleep(uploadTime)
+		w.Want(c.commit(p), broker.ErrBusy)
+		w.start(other)
+		w.Want(c.commit(p), txn.ErrFenced)
+		w.wantOutcome(n, txn.Void)
+	})
+}
+
+func TestFailoverBeforeAReshard(t *testing.T) {
+	inWorld(t, func(w *world, c *writer) {
+		p := c.init("a")
+		n := c.begin(p)
+		c.process.Kill()
+		w.db.Restore(w.db.Snapshot())
+		time.Sleep(40 * time.Second) // the lease ends
+		w.Reshard(2)
+		w.Want(w.start().commit(p), txn.ErrFenced)
+		equal(w, w.records("txn/lost/"), 1)
+		w.wantOutcome(n, txn.Void)
+	})
+}
+
+func TestObsoleteMarksDelayNoCommit(t *testing.T) {
+	inWorld(t, func(w *world, c *writer) {
+		c.process.Stop()
+		w.Reshard(2)
+		c = w.start().restart()
+		for _, epoch := range []segment.Epoch{1, 2} {
+			mark := stranded.MirrorMark{Holder: stranded.Holder{Epoch: epoch, Term: 1}, Session: "earlier"}
+			sitetest.Must(w.db.UpdateState(w.T.Context(), mark.Put()))(w.T)
+		}
+		p := c.init("a")
+		c.begin(p)
+		w.db.Restore(w.db.Snapshot())
+		time.Sleep(uploadTime)
+		w.Must(c.commit(p))
+	})
+}
