@@ -35,16 +35,21 @@ func (b *Broker) withoutFailover(ctx context.Context, deletion func() error) err
 // the log's shard. Unlike Session.WithAllRows, it neither holds appends nor uploads pending rows.
 func (l Log) WithUploadedRows(ctx context.Context, deletion func() error) error {
 	return l.epoch.withoutFailover(ctx, func() error {
-		end, _ := l.epoch.writer.Registered(l.chain.Shard)
-		row, err := l.epoch.catalog.Chain(ctx, l.chain)
-		if err != nil {
+		if err := l.CheckUploads(ctx); err != nil {
 			return err
-		}
-		if row.AbsorbedEnd < end {
-			return lostUploads(row.Shard)
 		}
 		return deletion()
 	})
+}
+
+// CheckUploads fails retriably if the catalog has lost rows that this writer uploaded to the log's shard.
+func (l Log) CheckUploads(ctx context.Context) error {
+	end, _ := l.epoch.writer.Registered(l.chain.Shard)
+	row, err := l.epoch.catalog.Chain(ctx, l.chain)
+	if err == nil && row.AbsorbedEnd < end {
+		return lostUploads(row.Shard)
+	}
+	return err
 }
 
 func lostUploads(shard segment.Shard) error {

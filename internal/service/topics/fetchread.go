@@ -99,7 +99,10 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 		return nil
 	}
 	return r.open.unlessLost(readKey{at: r.offset}, func() error {
-		if err := r.readAcrossGaps(ctx); err == nil || r.Count == 0 {
+		switch err := r.readAcrossGaps(ctx); {
+		case r.Count == 0 && isOffsetRange(err): // rows that a failover took out of the catalog look deleted
+			return cmp.Or(r.open.log.CheckUploads(ctx), err)
+		case err == nil || r.Count == 0:
 			return err
 		}
 		r.More = true // the error belongs to a later offset
