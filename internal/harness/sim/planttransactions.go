@@ -116,6 +116,7 @@ func transactionPlants() []Plant {
 		plant("an unknown transaction has committed", ruleAborted, withoutVoids(reader), rebuilt, unmirrored),
 		plant("salvage appends uncommitted rows", ruleAborted, withoutVoids("(*salvageJob).committed"), rebuilt, uploadsLate),
 		plant("a failover reuses numbers", ruleAtomic, above(func(c *verbs.Forwarder) catalog.Catalog { return sameSession{c} }), uploadsLate, failsOver),
+		plant("a commit overlooks lost rows", ruleAtomic, hiding(".readShardStates"), uploadsLate, failsOver, losesWriter),
 
 		plant("an aborted row replaces a value", ruleLastValue, withoutAborts(".loadOutcomes"), func(cfg *Config) {
 			cfg.clean, cfg.txns.aborted = cleanLoad{keys: 3, maxLag: 20 * time.Second, keyBytes: 4 << 10}, 80
@@ -130,6 +131,12 @@ func transactionPlants() []Plant {
 // failsOver loses about a transaction of each producer, and rarely anything that the witness shows.
 func failsOver(cfg *Config) {
 	cfg.Rollback, cfg.failoverAt, cfg.failoverSteps, cfg.Span, cfg.txns.readers = true, "AppendMirror", 60, 40*time.Second, 0
+}
+
+// losesWriter kills a writer in the failover, while many transactions are open.
+func losesWriter(cfg *Config) {
+	cfg.load.diesWithCatalog, cfg.load.outage = true, 30*time.Second
+	cfg.txns.producers, cfg.txns.aborted, cfg.txns.think, cfg.Span = 8, 0, 6*time.Second, 25*time.Second
 }
 
 // remembersOpen shows a partition's owner an earlier open transaction of an ID.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
@@ -141,10 +142,19 @@ func (k *checker) failedOver() {
 }
 
 // looksResumed reports whether a coordinator cannot tell a commit from Flink's repetition of an earlier one.
+// It must refuse both once a takeover has reported that mirrored rows may be lost.
 func (k *checker) looksResumed(t *transaction, at *topicServer) bool {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	return t.lostRequests && at != t.coordinator && !k.storedProducer(t.ID).Consumes
+	if !t.lostRequests || at == t.coordinator || k.storedProducer(t.ID).Consumes {
+		return false
+	}
+	failovers, _ := stranded.List(context.Background(), k.sim.cat) // no fault reaches this catalog
+	if !k.sim.back.stale && slices.ContainsFunc(failovers, func(f stranded.Failover) bool { return f.Mirrored }) {
+		k.sim.cover.hitLocked(k.sim, "commit of a lost transaction after a takeover")
+		return false
+	}
+	return true
 }
 
 // unproven reports whether salvage cannot know that a record's transaction has committed.

@@ -20,9 +20,11 @@ func (s *Session) End(ctx context.Context, from txn.Identity, commit bool) error
 			return fmt.Errorf("transactional ID %q was replaced, or dropped by a rebuild: %w", from.ID, txn.ErrFenced)
 		case err != nil:
 			return err
-		case commit && p.Consumes && b.inDoubt(p): // without offsets it must succeed, because Flink relies on that
+		case commit && p.Consumes && b.inDoubt(p): // without offsets it needs signs of a loss, because Flink cannot start again
 			return b.fence(p)
-		case p.State == txn.CompleteCommit && commit, p.State == txn.CompleteAbort && !commit:
+		case p.State == txn.CompleteCommit && commit:
+			return b.checkRows(p)
+		case p.State == txn.CompleteAbort && !commit:
 			return nil
 		case p.State != txn.Ongoing:
 			return fmt.Errorf("%w: transactional ID %q is in state %s", txn.ErrState, p.ID, p.State)

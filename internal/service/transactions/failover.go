@@ -2,7 +2,9 @@ package transactions
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 
@@ -25,6 +27,42 @@ func (b *batch) fenceLost(p *txn.Producer, last txn.Identity) {
 	}
 	p.ProducerID, p.Epoch, p.Previous = last.ProducerID, min(last.Epoch, math.MaxInt16-1)+1, nil
 	b.Put(p)
+}
+
+// fenceAllLost fences those producers without waiting for their next request, which may go to a later
+// coordinator. checked has the session in which that was last done for each lane.
+func (c *Coordinator) fenceAllLost(ctx context.Context, checked *[txn.Lanes]catalog.Session) (failures error) {
+	session, err := c.broker.Catalog().Session(ctx)
+	if err != nil {
+		return err
+	}
+	for i := range c.lanes {
+		if checked[i] == session {
+			continue
+		}
+		err := c.rereadKnown(ctx, &c.lanes[i])
+		if failures = errors.Join(failures, err); err == nil {
+			checked[i] = session
+		}
+	}
+	return failures
+}
+
+// rereadKnown applies fenceLost to the cached IDs that need it.
+func (c *Coordinator) rereadKnown(ctx context.Context, l *lane) error {
+	var requests []*request
+	err := l.turn.with(ctx, func() error {
+		for _, id := range slices.Sorted(maps.Keys(l.known)) {
+			requests = append(requests, &request{id: id, apply: func(*batch, *txn.Producer) error { return nil }})
+		}
+		return nil
+	})
+	for page := range slices.Chunk(requests, maxBatch) {
+		if err == nil {
+			err = c.writeOwn(ctx, l, page)
+		}
+	}
+	return err
 }
 
 // inDoubt reports whether a record is from before a recent restart or failover, and this process had not seen it then.
@@ -53,10 +91,11 @@ type shardStates struct {
 	shards uint32
 }
 
-// spansFailover reports whether a commit needs the shardStates.
+// spansFailover reports whether a commit needs the shardStates. One that looks like a repeat may be
+// meant for a later transaction that was lost.
 func (b *batch) spansFailover(p *txn.Producer) bool {
 	running, _ := b.Head.Find(p.Number)
-	return running.Incomplete
+	return running.Incomplete || p.State == txn.CompleteCommit && b.inDoubt(p)
 }
 
 func (c *Coordinator) readShardStates(ctx context.Context, session catalog.Session) (*shardStates, error) {

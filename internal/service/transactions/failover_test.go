@@ -1,6 +1,7 @@
 package transactions
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -121,4 +122,88 @@ func TestObsoleteMarksDelayNoCommit(t *testing.T) {
 		time.Sleep(uploadTime)
 		w.Must(c.commit(p))
 	})
+}
+
+// loseTransactions ends the producers' transactions and begins the next, and lets a failover lose that.
+// The standby has the first one's transaction as committed, and the second one's as open.
+func (c *writer) loseTransactions() (committed, aborted txn.Identity, n txn.Number) {
+	committed, aborted = c.init("a"), c.init("b")
+	c.begin(committed)
+	c.w.Must(c.commit(committed))
+	n = c.begin(aborted)
+	standby := c.w.db.Snapshot()
+	c.w.Must(errors.Join(c.abort(aborted), c.addFirst(aborted, "t", 1), c.addFirst(committed, "t", 1)))
+	c.w.db.Restore(standby)
+	return committed, aborted, n
+}
+
+func TestFailoverLosesWholeTransactions(t *testing.T) {
+	for name, survives := range map[string]time.Duration{"the coordinator dies too": 0, "it dies later": uploadTime} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world, c *writer) {
+				p, q, n := c.loseTransactions()
+				c.runFor(survives)
+				c.process.Kill()
+				c = w.start()
+				w.Want(c.commit(p), txn.ErrFenced)
+				w.Want(c.commit(q), txn.ErrFenced)
+				w.wantOutcome(n, txn.Void)
+			})
+		})
+	}
+}
+
+func TestFormerCoordinatorDoesNotVouch(t *testing.T) {
+	inWorld(t, func(w *world, former *writer) {
+		p := former.init("a")
+		former.begin(p)
+		w.Must(former.commit(p))
+		former.process.Stop()
+		c := w.start()
+		standby := w.db.Snapshot()
+		c.begin(p)
+		c.process.Kill()
+		w.db.Restore(standby)
+		c = w.start()
+		from, to := &former.lanes[txn.LaneOf("a")], &c.lanes[txn.LaneOf("a")]
+		to.known, to.loaded = from.known, from.loaded // as if the first process had taken the shard again
+		w.Want(c.commit(p), txn.ErrFenced)
+	})
+}
+
+func TestFlinkCommitsUnlessALossIsAssumed(t *testing.T) {
+	restartDatabase := func(c *writer) { c.w.db.Restore(c.w.db.Snapshot()) }
+	replace := func(c *writer) *writer {
+		c.process.Kill()
+		return c.w.start()
+	}
+	for name, fault := range map[string]func(*writer) *writer{
+		"the coordinator changes": replace,
+		"the database restarts": func(c *writer) *writer {
+			restartDatabase(c)
+			return c
+		},
+		"both restart": func(c *writer) *writer {
+			restartDatabase(c)
+			return c.restart()
+		},
+		"one follows the other": func(c *writer) *writer {
+			restartDatabase(c)
+			c.runFor(uploadTime)
+			return replace(c)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world, c *writer) {
+				repeats, resumes := c.init("a"), c.init("b")
+				c.begin(repeats)
+				w.Must(c.commit(repeats))
+				n := c.begin(resumes)
+				c = fault(c)
+				c.runFor(uploadTime)
+				w.Must(errors.Join(c.commit(repeats), c.commit(resumes)))
+				w.wantOutcome(n, txn.Committed)
+			})
+		})
+	}
 }

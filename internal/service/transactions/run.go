@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -28,13 +29,14 @@ func (c *Coordinator) Run(ctx context.Context) {
 	defer running.Wait()
 	running.Go(func() { c.writeCuts(wakeup.Of(ctx).Start(ctx, "cuts")) })
 	var resumed [txn.Lanes]broker.Log
+	var checked [txn.Lanes]catalog.Session
 	expireAt, failing := time.Now().Add(expireEvery/6), false
 	for wakeup.Sleep(ctx, max(sweepEvery, c.broker.Options().MinPoll)) == nil {
 		err := c.resume(ctx, &resumed)
 		if c.used.Load() || c.broker.Outcomes().Cached().Used() {
 			aborted, failed := txn.Sweep(ctx, c.broker.Catalog())
 			txn.LogTimeouts(ctx, c.broker.Options().Logger, aborted)
-			err = errors.Join(err, failed)
+			err = errors.Join(err, failed, c.fenceAllLost(ctx, &checked))
 		}
 		if time.Now().After(expireAt) {
 			err, expireAt = errors.Join(err, c.expire(ctx)), time.Now().Add(expireEvery)
