@@ -101,3 +101,23 @@ func TestADeletionWhoseMarkIsLostDoesNotSucceed(t *testing.T) {
 		})
 	}
 }
+
+func TestLostUploadsResetNoConsumer(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		db, ok := x.Cat.(*memory.Catalog)
+		if !ok {
+			t.Fatal("the catalog is wrapped")
+		}
+		x.EnableMirror()
+		w := x.start()
+		w.create("orders", 1)
+		standby := db.Snapshot()
+		w.produce(2)
+		w.Stop()
+		w = x.start()
+		w.produce(1)
+		x.Must(w.fetch(2).Err)
+		db.Restore(standby)
+		x.Want(w.fetch(1).Err, catalog.ErrUnavailable)
+	})
+}
