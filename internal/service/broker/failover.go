@@ -26,19 +26,19 @@ func (b *Broker) withoutFailover(ctx context.Context, deletion func() error) err
 		err = fmt.Errorf("%w: the database restarted or failed over", catalog.ErrUnavailable)
 	}
 	if err != nil {
-		return fmt.Errorf("the delete may be incomplete; repeat the request: %w", err)
+		return fmt.Errorf("the result may be incomplete; repeat the request: %w", err)
 	}
 	return result
 }
 
-// WithUploadedRows runs a delete while the catalog has every row that this writer has uploaded to
+// WithUploadedRows runs a delete or a read while the catalog has every row that this writer has uploaded to
 // the log's shard. Unlike Session.WithAllRows, it neither holds appends nor uploads pending rows.
-func (l Log) WithUploadedRows(ctx context.Context, deletion func() error) error {
+func (l Log) WithUploadedRows(ctx context.Context, run func() error) error {
 	return l.epoch.withoutFailover(ctx, func() error {
 		if err := l.CheckUploads(ctx); err != nil {
 			return err
 		}
-		return deletion()
+		return run()
 	})
 }
 

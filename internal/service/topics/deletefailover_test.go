@@ -45,6 +45,16 @@ func (f *failover) around(ctx context.Context, _ verbs.Verb, do func(context.Con
 	return do(ctx)
 }
 
+// replayAfter registers the lost slots again after so many further calls, as the auditor's absorb-check does.
+func (f *failover) replayAfter(x *topicSite, calls int64) {
+	f.delay, f.then = calls, func() {
+		bucket := absorb.Bucket{Set: x.Classes[string(segment.ClassStandard)], Class: segment.ClassStandard}
+		if _, err := absorb.All(x.T.Context(), f.db, bucket, segment.Chain{Epoch: 1}, absorb.Caller{}); err != nil {
+			x.T.Error(err)
+		}
+	}
+}
+
 // atEachCall runs a test with the failover before the request's first catalog call, then its second,
 // and so on. The test sets the snapshot, and makes the request with ctx.
 func atEachCall(t *testing.T, test func(ctx context.Context, x *topicSite, f *failover)) {
@@ -98,12 +108,7 @@ func TestDeleteCoversASlotThatAnotherProcessRegistersAgain(t *testing.T) {
 				w.Write(orders0Stream, localtier.AckShared, 5, 10)
 				f.standby = f.db.Snapshot()
 				w.Write(orders0Stream, localtier.AckShared, 1, 10)
-				f.delay, f.then = 3, func() { // as the auditor's absorb-check does
-					bucket := absorb.Bucket{Set: x.Classes[string(segment.ClassStandard)], Class: segment.ClassStandard}
-					if _, err := absorb.All(x.T.Context(), f.db, bucket, segment.Chain{Epoch: 1}, absorb.Caller{}); err != nil {
-						x.T.Error(err)
-					}
-				}
+				f.replayAfter(x, 3)
 				if request(ctx, w.Session) == nil {
 					x.wantAtMost(w, f, 0)
 				}

@@ -1,6 +1,8 @@
 package topics
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -120,4 +122,22 @@ func TestLostUploadsResetNoConsumer(t *testing.T) {
 		db.Restore(standby)
 		x.Want(w.fetch(1).Err, catalog.ErrUnavailable)
 	})
+}
+
+func TestUploadsThatAreRegisteredAgainDuringAFetchResetNoConsumer(t *testing.T) {
+	for delay := range int64(10) {
+		atEachCall(t, func(ctx context.Context, x *topicSite, f *failover) {
+			w := x.start()
+			w.create("orders", 1)
+			f.standby = f.db.Snapshot()
+			w.produce(2)
+			w.produce(1)
+			time.Sleep(3 * time.Minute) // the first rows leave the writer's disk
+			x.Must(w.fetch(3).Err)
+			f.replayAfter(x, delay)
+			if got := fetchOne(ctx, w.Session, orders0, 1, 1<<20, 0); errors.Is(got.Err, ErrOffsetRange) {
+				t.Errorf("with a failover at call %d and a replay %d calls later: %v", f.at, delay, got.Err)
+			}
+		})
+	}
 }

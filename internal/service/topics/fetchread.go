@@ -100,7 +100,7 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 	}
 	return r.open.unlessLost(readKey{at: r.offset}, func() error {
 		switch err := r.readAcrossGaps(ctx); {
-		case r.Count == 0 && isOffsetRange(err): // rows that a failover took out of the catalog look deleted
+		case r.Count == 0 && Unreadable(err): // rows that a failover took out of the catalog can look lost
 			return cmp.Or(r.open.log.CheckUploads(ctx), err)
 		case err == nil || r.Count == 0:
 			return err
@@ -143,6 +143,12 @@ func (r *partitionRead) checkUnpublished(ctx context.Context) error {
 func (r *partitionRead) readAcrossGaps(ctx context.Context) error {
 	requested := r.offset
 	err := r.readVisible(ctx)
+	if r.Count == 0 && isOffsetRange(err) {
+		// Rows that a failover took out of the catalog look deleted, until the writer registers them again.
+		if failed := r.open.log.WithUploadedRows(ctx, func() error { err = r.readVisible(ctx); return nil }); failed != nil {
+			return failed
+		}
+	}
 	if r.Count == 0 && isOffsetRange(err) && r.end.MayHaveGap(r.offset) {
 		if err = r.skipLeadingGap(ctx); err == nil {
 			err = r.readVisible(ctx)
