@@ -5,6 +5,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
@@ -52,6 +53,19 @@ func (r *run) scheduleLateSlots() (scheduled bool) {
 		}
 	}
 	return scheduled
+}
+
+// scheduleInterruptedChecks brings the daily sweep forward if a fault has interrupted the bucket check
+// of a starting process. Only that sweep aborts the check's upload. If any other upload remains, it
+// schedules nothing, so that the upload is reported as a leak.
+func (r *run) scheduleInterruptedChecks() (scheduled bool) {
+	uploads, err := r.site.store.ListUploads(r.ctx, "")
+	r.must(err)
+	if len(uploads) == 0 || slices.ContainsFunc(uploads, func(u objstore.Upload) bool { return !strings.HasPrefix(u.Key, segment.DoctorPrefix) }) {
+		return false
+	}
+	r.changeCatalog(func(cat catalog.Catalog) error { return cat.Arm(r.ctx, catalog.DutySweep, "buckets", "", 0) })
+	return true
 }
 
 // judgeBucket checks, without fsck's code, that an idle bucket holds what refs name, the

@@ -22,7 +22,7 @@ func (r *run) finish() {
 		r.salvage()
 	}
 	r.cleanUp()
-	if r.scheduleLateSlots() {
+	if late, interrupted := r.scheduleLateSlots(), r.scheduleInterruptedChecks(); late || interrupted {
 		r.cleanUp()
 	}
 	r.judgeAll()
