@@ -150,7 +150,7 @@ func TestDeleteRecordsCoversSlotsThatAFailoverLost(t *testing.T) {
 			f.standby = f.db.Snapshot()
 			w.Write(orders0Stream, localtier.AckShared, 5, 10)
 			w.Write(orders0Stream, localtier.AckShared, 1, 10)
-			time.Sleep(10 * time.Minute) // the writer removes its copies
+			time.Sleep(3 * time.Minute) // the writer removes its copies
 			if _, err := w.DeleteRecords(ctx, orders0, int64(kept+2)); err == nil {
 				x.wantAtMost(w, f, 4)
 			}
