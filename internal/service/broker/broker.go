@@ -56,7 +56,7 @@ type Options struct {
 	FollowPoll time.Duration
 	// MinPoll lengthens the shorter polls of topics and groups. The simulator sets it.
 	MinPoll time.Duration
-	// NewID returns the ID of a new topic or group member. The default is rand.Text.
+	// NewID returns the ID of a new topic, change of topics or group member. The default is rand.Text.
 	NewID func() string
 	// ReadyCheck reports whether the catalog and bucket respond, for a process without a writer.
 	ReadyCheck func(ctx context.Context) error

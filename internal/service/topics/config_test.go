@@ -169,7 +169,7 @@ func TestCreationOnFirstUseCanBeOff(t *testing.T) {
 		}
 		x.Want(use("__transaction_state"), ErrNoTopic)
 		released := Definition{ID: "A", Partitions: 1}.changes("__transaction_state", 0)
-		sitetest.Must(catalog.StateOf(x.Cat).UpdateState(ctx, append(released, announceChange())...))(t)
+		sitetest.Must(catalog.StateOf(x.Cat).UpdateState(ctx, append(released, w.announceChange())...))(t)
 		x.Must(w.admits(Partition{Topic: "__transaction_state"}))
 		x.Must(w.Enable(ctx, Options{Advertise: "a.invalid:1", NoAutoCreate: true}))
 		x.Want(use("orders"), ErrNoTopic)

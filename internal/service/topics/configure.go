@@ -246,7 +246,7 @@ func (s *Service) tryEdits(ctx context.Context, page []*topicEdit) error {
 		tx.changes = append(tx.changes, catalog.StateChange{Key: witness.CompactedKey, Value: []byte(rand.Text()), Expect: catalog.AnyVersion})
 	}
 	defer s.close(func(p Partition, _ *partition) bool { return tx.names[p.Topic] })
-	_, err = s.broker.State().UpdateState(ctx, append(append(tx.changes, tx.count.announce()), tx.rules.Changes()...)...)
+	_, err = s.broker.State().UpdateState(ctx, append(append(tx.changes, tx.count.announce(s)), tx.rules.Changes()...)...)
 	return err
 }
 

@@ -122,7 +122,7 @@ func (s *Service) markTogether(ctx context.Context, page []*requestedDeletion) (
 		}
 	}
 	if len(changes) > 0 {
-		_, err = s.broker.State().UpdateState(ctx, append(changes, announceChange())...)
+		_, err = s.broker.State().UpdateState(ctx, append(changes, s.announceChange())...)
 	}
 	s.close(func(p Partition, _ *partition) bool { return names[p.Topic] })
 	return err == nil

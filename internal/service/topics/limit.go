@@ -83,8 +83,8 @@ func (c *partitionCount) check(ctx context.Context, s *Service, name string, n i
 }
 
 // announce replaces announceChange in the transaction.
-func (c *partitionCount) announce() catalog.StateChange {
-	change := announceChange()
+func (c *partitionCount) announce(s *Service) catalog.StateChange {
+	change := s.announceChange()
 	if c.added > 0 {
 		change.Value, change.Expect = fmt.Appendf(change.Value, " %d", c.total+c.added), c.version
 	}

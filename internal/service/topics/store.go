@@ -2,7 +2,6 @@ package topics
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -143,7 +142,7 @@ func (s *Service) tryUpdateTopic(ctx context.Context, name string, u topicUpdate
 		}
 		count.added = n
 	}
-	changes := append(rec.changes(name, version), count.announce())
+	changes := append(rec.changes(name, version), count.announce(s))
 	if u.rule != nil {
 		change, err := s.broker.Parts().Streams.PrepareRule(ctx, *u.rule)
 		if err == nil {
@@ -182,6 +181,6 @@ func (r Definition) changes(name string, version int64) []catalog.StateChange {
 	return changes
 }
 
-func announceChange() catalog.StateChange {
-	return catalog.StateChange{Key: topicsChangedKey, Value: []byte(rand.Text()), Expect: catalog.AnyVersion}
+func (s *Service) announceChange() catalog.StateChange {
+	return catalog.StateChange{Key: topicsChangedKey, Value: []byte(s.broker.Options().NewID()), Expect: catalog.AnyVersion}
 }
