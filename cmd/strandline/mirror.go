@@ -167,7 +167,11 @@ func (a *app) disableMirror(ctx context.Context, r *mirrorRun) error {
 // requestUploads reports what disable waits for, and spares it the wait for --segment-age.
 func (a *app) requestUploads(ctx context.Context, r *mirrorRun, backlogs []mirror.Backlog) {
 	for _, b := range backlogs[:min(len(backlogs), drainReportShards)] {
-		fmt.Fprintf(a.err, "Waiting until shard %d of epoch %d has published %s\n", b.Chain.Shard, b.Chain.Epoch, countOf(b.Rows, "mirrored row"))
+		rows := countOf(b.Rows, "mirrored row")
+		if b.Rows == 0 {
+			rows = "any rows from before the database restarted or failed over"
+		}
+		fmt.Fprintf(a.err, "Waiting until shard %d of epoch %d has published %s\n", b.Chain.Shard, b.Chain.Epoch, rows)
 	}
 	if more := len(backlogs) - drainReportShards; more > 0 {
 		fmt.Fprintf(a.err, "Waiting for %s\n", countOf(more, "more shard"))

@@ -256,7 +256,7 @@ func (s *salvaged) notes() string {
 		fmt.Fprintf(&b, "  warning: stream %q was started both by these rows and after the takeover; if clients use if_last=none, check it for two first rows\n", stream)
 	}
 	for _, stream := range s.Undeleted {
-		fmt.Fprintf(&b, "  warning: stream %q is deleted, but no deletion is recorded after these rows, so they bring it back\n", stream)
+		fmt.Fprintf(&b, "  warning: stream %q was deleted, but these rows appear to be newer than the delete, so it exists again\n", stream)
 	}
 	return b.String()
 }

@@ -98,7 +98,9 @@ func TestCommandsReadCommittedRecords(t *testing.T) {
 		cli(t, "", "tail", stream, "-n", "1", target).wantOut(t, "kept")
 		cli(t, "", "cat", stream, "--to", "4", target).want(t, exitUnavailable, "transactions list")
 	}
-	run("consume", stream, "--name", "c").wantOut(t, "kept")
+	consumed := run("consume", stream, "--name", "c")
+	consumed.wantOut(t, "kept")
+	consumed.want(t, exitOK, "warning", "open Kafka transaction")
 	c.Close()
 	up.end(t)
 	wantWarnings("--dir", dir)

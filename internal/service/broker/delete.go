@@ -104,7 +104,7 @@ func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o 
 		}
 	}
 	out.Skipped, err = s.trim(ctx, stream, o, by(s.streams.TrimWithin), by(s.streams.TrimBefore))
-	return out, asNoStream(stream, err)
+	return out, s.mentionStranded(ctx, stream, asNoStream(stream, err))
 }
 
 // Delete permanently deletes every row of a stream that was acknowledged before the call.
@@ -158,7 +158,15 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 	if o.IfLast == "" && !o.Force { // a condition cannot be forced
 		err = OfferForce(err)
 	}
-	return out, err
+	return out, s.mentionStranded(ctx, stream, err)
+}
+
+// mentionStranded keeps ErrNoStream from suggesting that a delete or a trim had no effect.
+func (b *Broker) mentionStranded(ctx context.Context, stream string, err error) error {
+	if !errors.Is(err, ErrNoStream) || !stranded.HasRecord(ctx, b.State(), stream) {
+		return err
+	}
+	return fmt.Errorf("%w in the log; the request still applies to any of its rows that await salvage", err)
 }
 
 // deleteRecorded reports whether a delete applies to a stream that may have only stranded rows.

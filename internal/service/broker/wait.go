@@ -28,7 +28,12 @@ type waitingPull struct {
 // rows may end early and empty, if the shard moves or the process stops.
 func (w waitingPull) rows(ctx context.Context, wait time.Duration) iter.Seq2[Row, error] {
 	if wait <= 0 {
-		return w.pull()
+		rows := w.pull()
+		return func(yield func(Row, error) bool) {
+			if rows(yield); w.commits.open != 0 {
+				w.stoppedAtOpen.Store(true)
+			}
+		}
 	}
 	return func(yield func(Row, error) bool) {
 		waiting, cancel := context.WithTimeout(ctx, min(wait, MaxWait))

@@ -161,7 +161,7 @@ func (r *run) reportMirror(context.Context) error {
 			}
 		}
 	}
-	const enable = "Mirroring is off in the new catalog, so ack=mirrored waits for the bucket and writers without --ack use local. To turn it on, run strandline mirror enable."
+	const enable = "Mirroring is off in the new catalog, so ack=mirrored waits for the bucket and writers without --ack use local, unless strandline min-ack is set. To turn it on, run strandline mirror enable."
 	switch m := &r.mirror; {
 	case m.status.Enabled && r.DryRun:
 		r.note("A rebuild would also publish %s, which this dry run did not verify. It would turn mirroring off until you run strandline mirror enable.", printable.Count(rows, "mirrored row"))

@@ -143,7 +143,7 @@ func (s *Session) add(ctx context.Context, from txn.Identity, extend func(*txn.P
 			return err
 		}
 		if b.inDoubt(p) {
-			return b.fence(p)
+			return b.fence(p, requestsInDoubt)
 		}
 		next := *p
 		changed := extend(&next)

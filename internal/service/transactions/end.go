@@ -20,8 +20,8 @@ func (s *Session) End(ctx context.Context, from txn.Identity, commit bool) error
 			return fmt.Errorf("transactional ID %q was replaced, or dropped by a rebuild: %w", from.ID, txn.ErrFenced)
 		case err != nil:
 			return err
-		case commit && p.Consumes && b.inDoubt(p): // without offsets it needs signs of a loss, because Flink cannot start again
-			return b.fence(p)
+		case commit && b.inDoubt(p) && (p.Consumes || b.Head.Promoted): // a mere restart must not fence Flink, which cannot start again
+			return b.fence(p, requestsInDoubt)
 		case p.State == txn.CompleteCommit && commit:
 			return b.checkRows(p)
 		case p.State == txn.CompleteAbort && !commit:
@@ -64,7 +64,7 @@ func (b *batch) commit(p *txn.Producer) error {
 	for _, key := range p.PendingKeys() {
 		pending, ok := b.pending[key]
 		if !ok || running.Incomplete && pending.Topics == nil {
-			return b.fence(p)
+			return b.fence(p, offsetsLost)
 		}
 		offsets = append(offsets, pending)
 	}

@@ -20,8 +20,22 @@ import (
 // A database failover can lose acknowledged requests. Their producer would then commit only the rest of its
 // transaction, so it is fenced. A coordinator that has outlived the failover knows which producers those are.
 
-// fenceLost fences a producer whose stored record is older than the one it was last answered from.
+// is reports whether a stored record is the cached one. A Serial alone can repeat after a failover.
+func (k *knownID) is(p *txn.Producer) bool { return k.Serial == p.Serial && k.Updated.Equal(p.Updated) }
+
+// lost reports whether a stored record may lack requests that this process has answered.
+func (b *batch) lost(p *txn.Producer, k *knownID) bool {
+	if p.Serial < k.Serial {
+		return true
+	}
+	// A timeout after the failover raises the Serial, and may repeat the epoch of a lost request.
+	fenced := p.ProducerID == k.ProducerID && p.Epoch > k.Epoch
+	return k.vouched && !k.is(p) && !fenced && p.Session != b.Head.Session
+}
+
+// fenceLost fences a producer whose stored record lacks requests. last is what it was last told.
 func (b *batch) fenceLost(p *txn.Producer, last txn.Identity) {
+	b.fenced = append(b.fenced, fencing{p.ID, "the database has lost some of its requests"})
 	if p.State == txn.Ongoing {
 		b.Abort(p)
 	}
@@ -40,7 +54,7 @@ func (c *Coordinator) fenceAllLost(ctx context.Context, checked *[txn.Lanes]cata
 		if checked[i] == session {
 			continue
 		}
-		err := c.rereadKnown(ctx, &c.lanes[i])
+		err := c.rereadKnown(ctx, &c.lanes[i], session)
 		if failures = errors.Join(failures, err); err == nil {
 			checked[i] = session
 		}
@@ -48,12 +62,21 @@ func (c *Coordinator) fenceAllLost(ctx context.Context, checked *[txn.Lanes]cata
 	return failures
 }
 
-// rereadKnown applies fenceLost to the cached IDs that need it.
-func (c *Coordinator) rereadKnown(ctx context.Context, l *lane) error {
+// rereadKnown applies fenceLost to the cached IDs that need it, and then tells later coordinators so.
+func (c *Coordinator) rereadKnown(ctx context.Context, l *lane, session catalog.Session) error {
+	markChecked := func(b *batch, _ *txn.Producer) error {
+		if b.Head.Session == session && !b.missedChange() {
+			b.MarkChecked()
+		}
+		return nil
+	}
 	var requests []*request
 	err := l.turn.with(ctx, func() error {
 		for _, id := range slices.Sorted(maps.Keys(l.known)) {
 			requests = append(requests, &request{id: id, apply: func(*batch, *txn.Producer) error { return nil }})
+		}
+		if l.watched.Exists() {
+			requests = append(requests, &request{apply: markChecked})
 		}
 		return nil
 	})
@@ -65,17 +88,31 @@ func (c *Coordinator) rereadKnown(ctx context.Context, l *lane) error {
 	return err
 }
 
-// inDoubt reports whether a record is from before a recent restart or failover, and this process had not seen it then.
+// missedChange reports whether a restart or failover may have lost requests that only an earlier coordinator saw.
+func (b *batch) missedChange() bool { return b.Unchecked() && b.lane.watched != b.lane.loaded }
+
+// inDoubt reports whether a record may lack such requests.
 func (b *batch) inDoubt(p *txn.Producer) bool {
-	if k := b.lane.known[p.ID]; k != nil && k.vouched && k.Serial == p.Serial {
+	if k := b.lane.known[p.ID]; k != nil && k.vouched && k.is(p) {
 		return false
 	}
-	return p.Session != b.Head.Session && b.Now.Sub(b.Head.SessionSince) < MaxTimeout
+	return p.Session != b.Head.Session && b.missedChange()
 }
 
-func (b *batch) fence(p *txn.Producer) error {
+// fencing is logged, because Kafka's clients blame a newer producer for every one.
+type fencing struct{ id, cause string }
+
+// The causes that are not a certain loss.
+const (
+	requestsInDoubt = "the database and the coordinator both restarted or changed, so requests may have been lost"
+	rowsInDoubt     = "a writer was replaced after the database restarted or failed over, so records may have been lost"
+	offsetsLost     = "the database may have lost its group offsets"
+)
+
+func (b *batch) fence(p *txn.Producer, cause string) error {
 	*p = b.TimeOut(*p)
-	return fmt.Errorf("a database failover may have lost requests or records of transactional ID %q: %w", p.ID, txn.ErrFenced)
+	b.fenced = append(b.fenced, fencing{p.ID, cause})
+	return fmt.Errorf("transactional ID %q: %s: %w", p.ID, cause, txn.ErrFenced)
 }
 
 // A failover can also lose mirrored rows, which then exist only on their owner's disk. A transaction that
@@ -127,18 +164,26 @@ func (b *batch) checkRows(p *txn.Producer) error {
 	s, anywhere := b.shards, b.inDoubt(p) // its record may lack partitions
 	for _, l := range s.losses {
 		if p.Number < l.Next[p.Number.Lane()] && (anywhere || s.includes(p, l.Shard, l.Shards)) {
-			return b.fence(p)
+			return b.fence(p, rowsInDoubt)
 		}
 	}
 	i := slices.IndexFunc(s.unverified, func(c segment.Chain) bool {
 		return c.Epoch >= p.LogEpoch && (anywhere || c.Epoch != s.epoch || s.includes(p, c.Shard, s.shards))
 	})
 	if i >= 0 {
-		return fmt.Errorf("%w: the database restarted or failed over, and the commit waits until the writer of shard %d has uploaded its earlier rows; retry, and restart that writer if it is down",
-			broker.ErrBusy, s.unverified[i].Shard)
+		return awaitedShardError(s.unverified[i].Shard)
 	}
 	return nil
 }
+
+// awaitedShardError is retried like broker.ErrBusy.
+type awaitedShardError segment.Shard
+
+func (e awaitedShardError) Error() string {
+	return fmt.Sprintf("the database restarted or failed over, and the commit waits until the writer of shard %d has uploaded its earlier rows; retry, and restart that writer if it is down", uint32(e))
+}
+
+func (awaitedShardError) Unwrap() error { return broker.ErrBusy }
 
 // includes reports whether p's transaction has a partition in one of so many shards.
 func (s *shardStates) includes(p *txn.Producer, shard segment.Shard, shards uint32) bool {

@@ -133,7 +133,7 @@ func (c *writer) loseTransactions() (committed, aborted txn.Identity, n txn.Numb
 	n = c.begin(aborted)
 	standby := c.w.db.Snapshot()
 	c.w.Must(errors.Join(c.abort(aborted), c.addFirst(aborted, "t", 1), c.addFirst(committed, "t", 1)))
-	c.w.db.Restore(standby)
+	c.w.promote(standby)
 	return committed, aborted, n
 }
 
@@ -151,6 +151,60 @@ func TestFailoverLosesWholeTransactions(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCoordinatorRestartsBeforeItNoticesAPromotion(t *testing.T) {
+	for _, mirror := range []bool{true, false} {
+		inWorldWith(t, mirror, func(w *world, c *writer) {
+			p := c.init("a")
+			n, standby := c.begin(p), w.db.Snapshot()
+			w.Must(errors.Join(c.abort(p), c.addFirst(p, "t", 1)))
+			c.process.Kill()
+			w.promote(standby)
+			c = c.restart()
+			c.runFor(uploadTime)
+			w.db.Restore(w.db.Snapshot()) // a later restart does not clear the doubt
+			c.runFor(uploadTime)
+			w.Want(c.commit(p), txn.ErrFenced)
+			w.wantOutcome(n, txn.Void)
+
+			p = sitetest.Must(c.tryInit(p))(w.T)
+			c.begin(p)
+			w.Must(c.commit(p))
+		})
+	}
+}
+
+func TestCheckedFailoverFencesNobodyElse(t *testing.T) {
+	inWorld(t, func(w *world, c *writer) {
+		unseen := c.init("a")
+		c = c.restart()
+		idle, open := c.init("b"), c.init("c")
+		c.begin(open)
+		w.Must(c.send(open, offsetAt(0, 7)))
+		c.runFor(uploadTime)
+		w.promote(w.db.Snapshot())
+		c.runFor(uploadTime)
+		c = c.restart()
+		c.begin(unseen)
+		c.begin(idle)
+		w.Must(errors.Join(c.commit(unseen), c.commit(idle), c.commit(open)))
+		c.wantOffsets("[7]", 0)
+	})
+}
+
+func TestTimeoutRepeatsALostEpoch(t *testing.T) {
+	inWorld(t, func(w *world, c *writer) {
+		p := c.init("a")
+		c.begin(p)
+		standby := w.db.Snapshot()
+		p = sitetest.Must(c.tryInit(p))(w.T)
+		w.promote(standby)
+		w.ahead.Add(int64(MaxTimeout / 2))
+		sitetest.Must(txn.Sweep(w.T.Context(), w.faults))(w.T)
+		equal(w, c.describe("a").Epoch, p.Epoch)
+		w.Want(c.addFirst(p, "t", 1), txn.ErrFenced)
+	})
 }
 
 func TestFormerCoordinatorDoesNotVouch(t *testing.T) {
@@ -189,6 +243,18 @@ func TestFlinkCommitsUnlessALossIsAssumed(t *testing.T) {
 		},
 		"one follows the other": func(c *writer) *writer {
 			restartDatabase(c)
+			c.runFor(uploadTime)
+			return replace(c)
+		},
+		"the coordinator changes after a promotion": func(c *writer) *writer {
+			c.w.promote(c.w.db.Snapshot())
+			c.runFor(uploadTime)
+			return replace(c)
+		},
+		"the coordinator changes before and after a promotion": func(c *writer) *writer {
+			c = replace(c)
+			c.runFor(uploadTime)
+			c.w.promote(c.w.db.Snapshot())
 			c.runFor(uploadTime)
 			return replace(c)
 		},

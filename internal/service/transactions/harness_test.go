@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -40,8 +41,24 @@ type interception struct {
 
 type faultyCatalog struct {
 	*verbs.Forwarder
-	next  atomic.Pointer[interception]
-	older atomic.Bool // a process of release 0.3.0 runs
+	next       atomic.Pointer[interception]
+	older      atomic.Bool // a process of release 0.3.0 runs
+	promotions atomic.Int64
+}
+
+func (c *faultyCatalog) Now(ctx context.Context) (time.Time, error) {
+	unwrap.Offer(ctx, c)
+	return c.Forwarder.Now(ctx)
+}
+
+func (c *faultyCatalog) Timeline(context.Context) (string, error) {
+	return fmt.Sprint(c.promotions.Load()), nil
+}
+
+// promote replaces the database with a standby.
+func (w *world) promote(standby *memory.Snapshot) {
+	w.faults.promotions.Add(1)
+	w.db.Restore(standby)
 }
 
 func (c *faultyCatalog) UpdateState(ctx context.Context, changes ...catalog.StateChange) (out []catalog.StateRecord, err error) {

@@ -47,6 +47,7 @@ type lane struct {
 	turn    turn // guards the rest
 	log     broker.Log
 	loaded  broker.Log // log, but kept when the cache is dropped
+	watched broker.Log // the last log with which this process saw the lane checked
 	head    txn.Head
 	now, at time.Time // the catalog's clock, and ours at that moment
 	known   map[string]*knownID
@@ -83,6 +84,7 @@ type batch struct {
 	shards    *shardStates           // nil unless one of those spans a failover
 	committed []txn.Pending
 	timedOut  []txn.Producer
+	fenced    []fencing
 }
 
 // submit returns once the request has been written, by this goroutine or another.
@@ -162,7 +164,7 @@ func (c *Coordinator) write(ctx context.Context, l *lane, requests []*request) e
 				return err
 			}
 		}
-		if err = c.apply(ctx, b, requests); err == nil && b.Len() > 0 {
+		if err = c.apply(ctx, b, requests); err == nil && b.Changed() {
 			err = c.store(ctx, b, groupTurnsOf(b.committed))
 		} else if err == nil && cached {
 			cached = false
@@ -215,7 +217,7 @@ func (c *Coordinator) load(ctx context.Context, l *lane, log broker.Log) (*txn.U
 		l.loaded = log
 	}
 	// SQLite's session does not show that a backup was restored while this process was stopped.
-	if l.head.Next == 0 && u.Len() == 0 && u.Head.IDs > 0 && !c.broker.Mirrors(ctx) {
+	if l.head.Next == 0 && !u.Changed() && u.Head.IDs > 0 && !c.broker.Mirrors(ctx) {
 		u.Jump(0)
 	}
 	return u, nil
@@ -296,7 +298,7 @@ func (b *batch) readProducers(ctx context.Context, state catalog.StateStore, ids
 		switch b.producers[id] = &p; {
 		case k != nil && k.current:
 			p = k.Producer
-		case k != nil && p.Exists() && p.Serial < k.Serial:
+		case k != nil && p.Exists() && b.lost(&p, k):
 			b.fenceLost(&p, k.Identity)
 		}
 	}
@@ -317,6 +319,9 @@ func (c *Coordinator) remember(ctx context.Context, b *batch, log broker.Log) {
 		c.broker.Outcomes().Wake()
 	}
 	l.log, l.head, l.now, l.at = log, b.Head, b.Now, time.Now()
+	if !b.Unchecked() {
+		l.watched = log
+	}
 	for id, p := range b.producers {
 		if k := l.entry(id); p.Exists() {
 			k.vouched = !b.inDoubt(p)
@@ -327,4 +332,7 @@ func (c *Coordinator) remember(ctx context.Context, b *batch, log broker.Log) {
 	}
 	c.used.Store(true)
 	txn.LogTimeouts(ctx, c.broker.Options().Logger, b.timedOut)
+	for _, f := range b.fenced {
+		c.broker.Options().Logger.WarnContext(ctx, "fenced a transactional producer; start it again", "transactional_id", f.id, "cause", f.cause)
+	}
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -154,9 +156,17 @@ func (s *switcher) drainStep(ctx context.Context, waiting func([]Backlog)) (off 
 		return err == nil, err
 	case !status.Draining:
 		return false, ErrReenabled
-	case len(status.Extents) > 0:
+	}
+	backlogs := Backlogs(&status)
+	if len(backlogs) == 0 {
+		backlogs, err = s.unverified(ctx)
+	}
+	switch {
+	case err != nil:
+		return false, err
+	case len(backlogs) > 0:
 		if waiting != nil {
-			waiting(Backlogs(&status))
+			waiting(backlogs)
 		}
 		return false, wakeup.Wait(ctx, drainPoll)
 	case slices.ContainsFunc(status.Keys, func(k mirrortable.Key) bool { return k.Retired.IsZero() }):
@@ -168,6 +178,26 @@ func (s *switcher) drainStep(ctx context.Context, waiting func([]Backlog)) (off 
 		return false, err
 	}
 	return false, wakeup.Wait(ctx, drainPoll)
+}
+
+// unverified returns a Backlog without rows for each chain whose mirrored rows a failover may have
+// lost. Its next owner checks for that only while mirroring is on.
+func (s *switcher) unverified(ctx context.Context) (backlogs []Backlog, _ error) {
+	session, err := s.cat.Session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	chains, err := stranded.UnverifiedChains(ctx, statetable.Of(s.cat), session)
+	if err != nil || len(chains) == 0 {
+		return nil, err
+	}
+	epochs, err := s.cat.Topologies(ctx)
+	for _, c := range chains {
+		if !slices.ContainsFunc(epochs, func(t catalog.Topology) bool { return t.Epoch > c.Epoch }) {
+			backlogs = append(backlogs, Backlog{Chain: c})
+		}
+	}
+	return backlogs, err
 }
 
 // deleteRetired deletes keys only after the witness covers their retirement, so that no undetected

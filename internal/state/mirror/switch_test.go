@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore/memstore"
@@ -91,6 +92,28 @@ func disableDespite(t *testing.T, failing int, applied bool) (hit bool) {
 		t.Errorf("after a failure of call %d: mode %d, keys %v, %d waits", failing, table.Known(), keys, waits)
 	}
 	return calls >= failing
+}
+
+func TestDisableWaitsForRowsThatAFailoverMayHaveLost(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		x, _, publish := mirroring(t)
+		publish()
+		mark := stranded.MirrorMark{Holder: stranded.Holder{Epoch: x.Chain.Epoch, Shard: x.Chain.Shard, Term: 1}, Session: "earlier"}
+		store := func(change catalog.StateChange) {
+			_, err := catalog.StateOf(x.DB).UpdateState(t.Context(), change)
+			x.Must(err)
+		}
+		store(mark.Put())
+		var waited []mirror.Backlog
+		_, err := mirror.Disable(t.Context(), x.DB, x.Classes, func(backlogs []mirror.Backlog) {
+			waited = backlogs
+			store(mark.Delete())
+		})
+		if err != nil || len(waited) != 1 || waited[0].Chain != x.Chain {
+			t.Errorf("%v, after waiting for %+v", err, waited)
+		}
+	})
 }
 
 func TestDisableYieldsToEnable(t *testing.T) {

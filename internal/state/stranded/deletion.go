@@ -139,6 +139,12 @@ func DeletionOf(ctx context.Context, state catalog.StateStore, stream string) (D
 	return d, nil
 }
 
+// HasRecord reports whether a delete or trim of this very name is recorded. It is for messages, so an error means no.
+func HasRecord(ctx context.Context, state catalog.StateStore, stream string) bool {
+	r, err := recordOf(ctx, state, stream)
+	return err == nil && r.Version != 0
+}
+
 // EachRecord visits the records of all names, and counts those of prefixes.
 func EachRecord(ctx context.Context, state catalog.StateStore, visit func(Record)) (prefixes int, _ error) {
 	for after, more := "", true; more; {

@@ -76,6 +76,12 @@ type Head struct {
 	Session catalog.Session `json:"session,omitempty"`
 	// SessionSince is when the lane first saw that session.
 	SessionSince time.Time `json:"session_since,omitzero"`
+	// Timeline is that of the session, if the database reveals it.
+	Timeline string `json:"timeline,omitempty"`
+	// Unchecked lasts from a change of the session until a coordinator from before it has checked the lane.
+	Unchecked bool `json:"unchecked,omitempty"`
+	// Promoted means that an unchecked change was not just a restart, or that this is unknown.
+	Promoted bool `json:"promoted,omitempty"`
 
 	Version int64 `json:"-"` // 0 if it is not stored
 }

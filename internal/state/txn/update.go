@@ -31,8 +31,9 @@ type Update struct {
 	Head Head
 	Now  time.Time // by the catalog's clock
 
-	state   catalog.StateStore
-	changes map[string]catalog.StateChange
+	state       catalog.StateStore
+	changes     map[string]catalog.StateChange
+	headChanged bool
 }
 
 // NewUpdate starts from a head, which it does not modify.
@@ -55,11 +56,11 @@ func ReadUpdate(ctx context.Context, cat Catalog, l Lane) (*Update, error) {
 	}
 	u := NewUpdate(state, heads.Lanes[l], heads.Now)
 	if u.Head.Next == 0 || u.Head.Session != session {
-		u.Head.Session, u.Head.SessionSince = session, u.Now
-		u.Jump(0)
-		for i := range u.Head.Open {
-			u.Head.Open[i].Incomplete = true
+		timeline, err := readTimeline(catalog.Within(ctx, session), cat)
+		if err != nil {
+			return nil, err
 		}
+		u.enter(session, timeline)
 	}
 	return u, nil
 }
@@ -71,7 +72,7 @@ func Change(ctx context.Context, cat Catalog, l Lane, edit func(context.Context,
 		if err == nil {
 			err = edit(ctx, u)
 		}
-		if err == nil && u.Len() > 0 {
+		if err == nil && u.Changed() {
 			err = u.Write(ctx)
 		}
 		if !Outdated(err) || try == MaxConflicts {
@@ -92,8 +93,8 @@ func (u *Update) Add(changes ...catalog.StateChange) {
 	}
 }
 
-// Len counts the changes, without the head.
-func (u *Update) Len() int { return len(u.changes) }
+// Changed reports whether there is anything to write.
+func (u *Update) Changed() bool { return len(u.changes) > 0 || u.headChanged }
 
 // Fits reports whether the catalog accepts a write of this size.
 func (u *Update) Fits() bool {
@@ -102,7 +103,7 @@ func (u *Update) Fits() bool {
 			return false
 		}
 	}
-	return u.Len() < catalog.MaxPage
+	return len(u.changes) < catalog.MaxPage
 }
 
 // Changes returns the head's change, and then the others in order.
