@@ -91,9 +91,10 @@ test-sim: ## the simulator over SEEDS seeds (default 500) starting at FROM (defa
 race: ## in full and with the race detector, the tests of PKGS that run the product in-process
 	$(RACE) $$($(GO) list -e $(PKGS) | grep -vE '$(NO_RACE_PKGS)')
 
+# It computes all the time, and in CI shares the cores with other stages, so fewer packages run at once.
 race-short: NO_RACE_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Test%$$))
 race-short: ## the product's quick tests with the race detector
-	$(RACE) -short $$($(GO) list -e $(PKGS) | grep -vE -e '$(RACE_LATER_PKGS)' $(DRIVER_PKGS:%=-e '/%$$'))
+	$(RACE) -p $$((($(JOBS) + 1) / 2)) -short $$($(GO) list -e $(PKGS) | grep -vE -e '$(RACE_LATER_PKGS)' $(DRIVER_PKGS:%=-e '/%$$'))
 
 race-drivers: NO_RACE_TESTS := $(DRIVER_SWEEPS)
 race-drivers: ## the PostgreSQL catalog and both S3 drivers with the race detector

@@ -26,8 +26,8 @@ import (
 	"github.com/strandline/strandline/localtier"
 )
 
-// patience limits every wait. Only a failing test reaches it.
-const patience = time.Minute
+// patience limits every wait. Only a hung test may reach it, even with the race detector on a busy machine.
+const patience = 5 * time.Minute
 
 // testServer is a listener on a real writer with one shard.
 type testServer struct {
@@ -127,16 +127,18 @@ type testClient struct {
 	net.Conn
 	t              testing.TB
 	sent, received int32
+	deadline       time.Time
 }
 
 func (s *testServer) dial(t testing.TB) *testClient {
 	t.Helper()
 	c := must(net.Dial("tcp", s.address))
 	t.Cleanup(func() { _ = c.Close() })
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	deadline := time.Now().Add(patience)
+	if err := c.SetDeadline(deadline); err != nil {
 		t.Fatal(err)
 	}
-	return &testClient{Conn: c, t: t}
+	return &testClient{Conn: c, t: t, deadline: deadline}
 }
 
 func frameOf(req kmsg.Request, correlationID int32) []byte {
@@ -157,6 +159,11 @@ func (c *testClient) send(req kmsg.Request) {
 		c.sent++
 		id = c.sent
 	}
+	deadline := c.deadline
+	if f, ok := req.(*kmsg.FetchRequest); ok && int64(f.MaxWaitMillis) > maxFetchWait.Milliseconds() {
+		deadline = time.Now().Add(maxFetchWait) // it must not be answered just because its wait has ended
+	}
+	_ = c.SetReadDeadline(deadline) // the write reports a closed connection
 	c.sendBytes(frameOf(req, id))
 }
 

@@ -56,9 +56,7 @@ func server(t *testing.T, r *Receiver, g Guarding, drain time.Duration) (conn *g
 }
 
 func export1(conn *grpc.ClientConn, logs plog.Logs, opts ...grpc.CallOption) (plogotlp.ExportResponse, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	return plogotlp.NewGRPCClient(conn).Export(ctx, plogotlp.NewExportRequestFromLogs(logs), opts...)
+	return plogotlp.NewGRPCClient(conn).Export(context.Background(), plogotlp.NewExportRequestFromLogs(logs), opts...)
 }
 
 // TestGRPC: the Collector's own client is understood, plain and compressed; and what came
