@@ -184,7 +184,7 @@ func noSuchStream(name string) error {
 
 // explainNoStream rewords a server's error about an unknown stream, and keeps its problem code.
 func explainNoStream(name string, err error) error {
-	if p := (*client.Problem)(nil); errors.Is(err, client.ErrNoStream) && errors.As(err, &p) {
+	if p := (*client.Problem)(nil); errors.Is(err, client.ErrNoStream) && errors.As(err, &p) && !stillApplies(err) {
 		return fmt.Errorf("%w (%s)", noSuchStream(name), p.Code)
 	}
 	return err

@@ -29,6 +29,15 @@ func TestDeletesReachTheOwner(t *testing.T) {
 	direct("cat s").wantRows(t, "b", false)
 }
 
+func TestDeleteOfAStreamThatAwaitsSalvageSaysSo(t *testing.T) {
+	t.Parallel()
+	tier, name := shared(t), streamOf(4, 3)
+	leaveUnpublished(t, tier, t.TempDir(), name, "one\n")
+	next := startWriter(t, tier, t.TempDir(), "--steal")
+	cli(t, "", "trim", name, "--before", "2999-01-01", "--yes", "--server", next.url).want(t, exitFailed, "no such stream", "await salvage")
+	cli(t, "", "rm", name, "--server", next.url).want(t, exitFailed, "no such stream", "await salvage")
+}
+
 func TestDeletesNeedOnlyTheAdminScope(t *testing.T) {
 	t.Parallel()
 	k, dir := newKeyring(t, "a admin", "r read", "w append"), t.TempDir()

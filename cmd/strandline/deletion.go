@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
@@ -98,8 +99,11 @@ func (a *app) deleteStreamDirectly(ctx context.Context, tg target, stream string
 	return s, err
 }
 
+// stillApplies reports whether a server's or a direct error says more than that the stream is unknown.
+func stillApplies(err error) bool { return strings.Contains(err.Error(), broker.StillApplies) }
+
 func explainMissing(stream string, err error) error {
-	if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, client.ErrNoStream) {
+	if (errors.Is(err, catalog.ErrNotFound) || errors.Is(err, client.ErrNoStream)) && !stillApplies(err) {
 		return fmt.Errorf("%q: no such stream; see strandline streams", stream)
 	}
 	return err

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/mirrortable"
@@ -116,7 +117,9 @@ func transactionPlants() []Plant {
 		plant("an unknown transaction has committed", ruleAborted, withoutVoids(reader), rebuilt, unmirrored),
 		plant("salvage appends uncommitted rows", ruleAborted, withoutVoids("(*salvageJob).committed"), rebuilt, uploadsLate),
 		plant("a failover reuses numbers", ruleAtomic, above(func(c *verbs.Forwarder) catalog.Catalog { return sameSession{c} }), uploadsLate, failsOver),
-		plant("a commit overlooks lost rows", ruleAtomic, hiding(".readShardStates"), uploadsLate, failsOver, losesWriter),
+		plant("a commit overlooks lost rows", ruleAtomic, above(func(c *verbs.Forwarder) catalog.Catalog {
+			return sameTimeline{verbs.Forward(hidesState{c, ".readShardStates"})}
+		}), uploadsLate, failsOver, losesWriter, above(func(c *verbs.Forwarder) catalog.Catalog { return sameTimeline{c} })),
 
 		plant("an aborted row replaces a value", ruleLastValue, withoutAborts(".loadOutcomes"), func(cfg *Config) {
 			cfg.clean, cfg.txns.aborted = cleanLoad{keys: 3, maxLag: 20 * time.Second, keyBytes: 4 << 10}, 80
@@ -138,6 +141,19 @@ func losesWriter(cfg *Config) {
 	cfg.load.diesWithCatalog, cfg.load.outage = true, 30*time.Second
 	cfg.txns.producers, cfg.txns.aborted, cfg.txns.think, cfg.Span = 8, 0, 6*time.Second, 25*time.Second
 }
+
+// sameTimeline makes every failover look like a restart of the database, as a restored disk snapshot does.
+// Otherwise a new coordinator fences every earlier producer.
+type sameTimeline struct{ *verbs.Forwarder }
+
+func (c sameTimeline) Now(ctx context.Context) (time.Time, error) {
+	if calledFrom(".readTimeline") {
+		unwrap.Offer(ctx, c)
+	}
+	return c.Forwarder.Now(ctx)
+}
+
+func (sameTimeline) Timeline(context.Context) (string, error) { return "1", nil }
 
 // remembersOpen shows a partition's owner an earlier open transaction of an ID.
 type remembersOpen struct {

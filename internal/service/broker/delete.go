@@ -161,12 +161,15 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 	return out, s.mentionStranded(ctx, stream, err)
 }
 
+// StillApplies ends the ErrNoStream of a delete or trim that was recorded nevertheless.
+const StillApplies = "the request still applies to any of its rows that await salvage"
+
 // mentionStranded keeps ErrNoStream from suggesting that a delete or a trim had no effect.
 func (b *Broker) mentionStranded(ctx context.Context, stream string, err error) error {
 	if !errors.Is(err, ErrNoStream) || !stranded.HasRecord(ctx, b.State(), stream) {
 		return err
 	}
-	return fmt.Errorf("%w in the log; the request still applies to any of its rows that await salvage", err)
+	return fmt.Errorf("%w in the log; %s", err, StillApplies)
 }
 
 // deleteRecorded reports whether a delete applies to a stream that may have only stranded rows.
