@@ -20,17 +20,14 @@ import (
 // A database failover can lose acknowledged requests. Their producer would then commit only the rest of its
 // transaction, so it is fenced. A coordinator that has outlived the failover knows which producers those are.
 
-// is reports whether a stored record is the cached one. A Serial alone can repeat after a failover.
-func (k *knownID) is(p *txn.Producer) bool { return k.Serial == p.Serial && k.Updated.Equal(p.Updated) }
-
-// lost reports whether a stored record may lack requests that this process has answered.
-func (b *batch) lost(p *txn.Producer, k *knownID) bool {
-	if p.Serial < k.Serial {
+// lostIn reports whether a stored record lacks requests that this process has answered.
+func (k *knownID) lostIn(p *txn.Producer) bool {
+	if p.Serial < k.Serial || p.Number < k.Number {
 		return true
 	}
 	// A timeout after the failover raises the Serial, and may repeat the epoch of a lost request.
-	fenced := p.ProducerID == k.ProducerID && p.Epoch > k.Epoch
-	return k.vouched && !k.is(p) && !fenced && p.Session != b.Head.Session
+	samePrevious := p.Previous == k.Previous || p.Previous != nil && k.Previous != nil && *p.Previous == *k.Previous
+	return p.ProducerID == k.ProducerID && (p.Epoch < k.Epoch || p.Epoch == k.Epoch && !samePrevious)
 }
 
 // fenceLost fences a producer whose stored record lacks requests. last is what it was last told.
@@ -93,7 +90,7 @@ func (b *batch) missedChange() bool { return b.Unchecked() && b.lane.watched != 
 
 // inDoubt reports whether a record may lack such requests.
 func (b *batch) inDoubt(p *txn.Producer) bool {
-	if k := b.lane.known[p.ID]; k != nil && k.vouched && k.is(p) {
+	if k := b.lane.known[p.ID]; k != nil && k.vouched && k.Serial == p.Serial {
 		return false
 	}
 	return p.Session != b.Head.Session && b.missedChange()

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
@@ -194,16 +195,54 @@ func TestCheckedFailoverFencesNobodyElse(t *testing.T) {
 }
 
 func TestTimeoutRepeatsALostEpoch(t *testing.T) {
+	for name, lost := range map[string]func(*writer, txn.Identity) txn.Identity{
+		"with a transaction": func(c *writer, p txn.Identity) txn.Identity {
+			p = sitetest.Must(c.tryInit(p))(c.w.T)
+			c.begin(p)
+			return p
+		},
+		"of a new producer": func(c *writer, p txn.Identity) txn.Identity {
+			c.w.Must(c.commit(p))
+			return c.init(p.ID)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world, c *writer) {
+				for _, id := range neighbours(3) {
+					c.init(id)
+				}
+				p := c.init("a")
+				c.begin(p)
+				standby := w.db.Snapshot()
+				p = lost(c, p)
+				w.promote(standby)
+				for _, id := range neighbours(3) { // so that the timeout gets a higher Serial
+					c.edit(id, func(*txn.Head, *txn.Producer) {})
+				}
+				w.ahead.Add(int64(MaxTimeout / 2))
+				sitetest.Must(txn.Sweep(w.T.Context(), w.faults))(w.T)
+				equal(w, c.describe("a").Epoch, p.Epoch)
+				w.Want(c.addFirst(p, "t", 1), txn.ErrFenced)
+			})
+		})
+	}
+}
+
+func TestRestartLosesOnlyTheAnswerToACommit(t *testing.T) {
 	inWorld(t, func(w *world, c *writer) {
 		p := c.init("a")
+		n := c.begin(p)
+		w.Must(c.send(p, offsetAt(0, 7)))
+		w.intercept(txn.HeadKeys, func(apply func() error) error {
+			w.Must(apply())
+			w.db.Restore(w.db.Snapshot())
+			return catalog.ErrAmbiguous
+		})
+		w.Want(c.commit(p), catalog.ErrAmbiguous)
+		c.runFor(uploadTime)
+		w.Must(c.commit(p))
+		w.wantOutcome(n, txn.Committed)
 		c.begin(p)
-		standby := w.db.Snapshot()
-		p = sitetest.Must(c.tryInit(p))(w.T)
-		w.promote(standby)
-		w.ahead.Add(int64(MaxTimeout / 2))
-		sitetest.Must(txn.Sweep(w.T.Context(), w.faults))(w.T)
-		equal(w, c.describe("a").Epoch, p.Epoch)
-		w.Want(c.addFirst(p, "t", 1), txn.ErrFenced)
 	})
 }
 

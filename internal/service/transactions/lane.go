@@ -298,7 +298,7 @@ func (b *batch) readProducers(ctx context.Context, state catalog.StateStore, ids
 		switch b.producers[id] = &p; {
 		case k != nil && k.current:
 			p = k.Producer
-		case k != nil && p.Exists() && b.lost(&p, k):
+		case k != nil && p.Exists() && k.lostIn(&p):
 			b.fenceLost(&p, k.Identity)
 		}
 	}
