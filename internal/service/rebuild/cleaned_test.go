@@ -79,6 +79,10 @@ func TestRebuildCountsCleanedRowsDespiteClockSkew(t *testing.T) {
 			s.want["a"] = s.want["a"][:1]
 			s.dropJournal()
 			s.recoversCounting(8)
+			refs := must(s.Catalog.Plan(s.ctx, catalog.PlanRequest{Stream: "a", Limit: catalog.MaxPage})).Refs
+			if chunkBytes > 0 && len(refs) != 1 {
+				s.Fatalf("the newer copy has every row in one chunk, but the refs are %+v", refs)
+			}
 		})
 	}
 }

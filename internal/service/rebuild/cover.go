@@ -174,14 +174,14 @@ func (t *track) cover(decoded map[cut]remainder) []cut {
 	t.chosen = nil
 	next, rest, cuts := t.live(), t.pieces, cutter{decoded: decoded}
 	var best, cleaned, prev *piece // prev is the last chosen piece, before it was cut
-	hasGaps := t.cleanedObjects()
+	cleanedEnds := t.cleanedObjects()
 	usable := func(p *piece) bool { return !p.corrupt && p.Last >= next }
 	consider := func(start segment.Seq) {
 		for ; len(rest) > 0 && rest[0].First <= start; rest = rest[1:] {
 			if usable(rest[0]) && (best == nil || prefer(rest[0], best) > 0) {
 				best = rest[0]
 			}
-			if p := rest[0]; hasGaps[p.object] && usable(p) && p.First >= next && (cleaned == nil || p.object.created > cleaned.object.created) {
+			if p := rest[0]; cleanedEnds[p.object] > 0 && usable(p) && p.First >= next && (cleaned == nil || p.object.created > cleaned.object.created) {
 				cleaned = p
 			}
 		}
@@ -195,7 +195,7 @@ func (t *track) cover(decoded map[cut]remainder) []cut {
 		if best.First < next && (prev != nil || hasRival(best, rest)) {
 			consider(cuts.rows(best, next).First)
 		}
-		if replaces(cleaned, best) {
+		if replaces(cleaned, best) && !supersedes(best, cleaned.object, cleanedEnds[cleaned.object]) {
 			rest, best = append([]*piece{best}, rest...), cleaned
 		}
 		chosen := best
@@ -207,17 +207,28 @@ func (t *track) cover(decoded map[cut]remainder) []cut {
 	return slices.Compact(cuts.needed)
 }
 
-// cleanedObjects returns the objects in which the track has gaps.
-func (t *track) cleanedObjects() (objects map[*object]bool) {
+// cleanedObjects returns the objects in which the track has gaps, each with the track's last seq in it.
+func (t *track) cleanedObjects() (ends map[*object]segment.Seq) {
 	for _, p := range t.pieces {
 		if p.codec.HasGaps() {
-			if objects == nil {
-				objects = map[*object]bool{}
+			if ends == nil {
+				ends = map[*object]segment.Seq{}
 			}
-			objects[p.object] = true
+			ends[p.object] = p.Last
 		}
 	}
-	return objects
+	for _, p := range t.pieces {
+		if end, ok := ends[p.object]; ok {
+			ends[p.object] = max(end, p.Last)
+		}
+	}
+	return ends
+}
+
+// supersedes reports whether a cleaned piece is a later revision of an object's rows up to their end.
+// That overrules the objects' times, which come from the clocks of different auditors.
+func supersedes(p *piece, o *object, end segment.Seq) bool {
+	return p.codec.HasGaps() && p.object.revision > o.revision && p.Last >= end
 }
 
 // replaces reports whether a piece of the newest cleaned copy is used although another may reach further.
