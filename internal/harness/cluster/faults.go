@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"encoding/json"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -116,8 +118,15 @@ func (r *run) loseCatalog(stopFirst bool, lose func()) {
 		r.must(r.killAll())
 	}
 	r.event("rebuild, processes stopped: %t", stopFirst)
-	r.ok(r.cli("rebuild --yes --assume-stopped=%t", stopFirst))
+	p := r.cli("rebuild --yes --json --assume-stopped=%t", stopFirst)
 	r.must(r.killAll())
+	if r.mirrored && lacksOnlyMirroredRows(p) {
+		// Writers can mirror into a restored catalog before they notice that it is stale, which
+		// leaves pieces without their predecessors. The ledger decides whether those rows may be lost.
+		r.add("rebuilds without some mirrored rows", 1)
+		p = r.cli("accept-loss --mirror --yes")
+	}
+	r.ok(p)
 	r.connect()
 	clear(r.watch.was)
 	if r.kafka && r.mirrored { // a rebuild turns it off
@@ -127,4 +136,11 @@ func (r *run) loseCatalog(stopFirst bool, lose func()) {
 		r.start(m, "")
 	}
 	r.catalogFaults.Add(1)
+}
+
+// lacksOnlyMirroredRows reports whether a rebuild found no damage but unpublished rows that it could not replay.
+func lacksOnlyMirroredRows(p *Process) bool {
+	var report rebuild.Report
+	return json.Unmarshal([]byte(p.out.String()), &report) == nil && report.Incomplete() && len(report.Damaged)+len(report.InDoubt) == 0 &&
+		!slices.ContainsFunc(report.Missing, func(m rebuild.Missing) bool { return !m.Mirrored })
 }
