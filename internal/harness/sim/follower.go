@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -196,9 +197,20 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 			f.next.Seq = end.Forked
 			f.token, f.from = "", f.next.String()
 		default:
+			if k.termLostWithRow(f, end) {
+				f.token, f.from = "", f.next.String() // as the rebuild advises
+				return
+			}
 			k.violated("I7", "%s followed %q to %s: %s: %s", p.name, f.stream, f.next, end.Code, end.Detail)
 		}
 	})
+}
+
+// termLostWithRow reports whether a token is refused because the run destroyed its row's
+// slot, which left a rebuild with no record of that term.
+func (k *checker) termLostWithRow(f *following, end said) bool {
+	last := segment.Pos{Epoch: f.next.Epoch, Seq: f.next.Seq - 1}
+	return k.sim.rebuilt && k.isLost(f.stream, last) && strings.Contains(end.Detail, "cannot verify term")
 }
 
 // lostTerm reports whether the catalog lacks the term of a follower's token. The slots of that
