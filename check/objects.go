@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/segment"
@@ -24,6 +25,7 @@ type standing struct {
 	stray   bool              // it stands in a bucket for copies, and not in the one that decides
 
 	unregistered bool // a mirror key older than the orphan grace that the catalog does not list
+	hasLostRows  bool // a trimmed slot that may hold rows which a rebuild did not find
 }
 
 // finding is what an object without a ref is.
@@ -76,6 +78,8 @@ func judgeSlot(s standing) finding {
 	switch {
 	case s.chain == nil:
 		return finding{state: Leaked, why: "a slot of a chain that the catalog does not have"}
+	case s.hasLostRows:
+		return finding{state: Pending, why: "it may hold the only copy of lost rows, and is kept until they are trimmed or deleted; run strandline rebuild to recover them"}
 	case s.key.ID < s.chain.Trimmed:
 		return finding{state: Leaked, why: fmt.Sprintf("a stray below the chain's trimmed position %d", s.chain.Trimmed)}
 	case s.key.ID >= s.chain.AbsorbedEnd && s.stray:
@@ -168,7 +172,20 @@ func (w *walk) lookAgain(ctx context.Context, at place, info objstore.Info) (f f
 	if err != nil || !there {
 		return f, true, err
 	}
-	return judge(s), false, nil
+	s.hasLostRows, err = w.mayHaveLostRows(ctx, at, info.Key, s)
+	return judge(s), false, err
+}
+
+// mayHaveLostRows reports whether auditors keep a trimmed slot for rows that a rebuild did not find.
+func (w *walk) mayHaveLostRows(ctx context.Context, at place, key string, s standing) (bool, error) {
+	if s.key.Kind != segment.KeySlot || s.chain == nil || !s.chain.Closed || s.key.ID >= s.chain.Trimmed {
+		return false, nil
+	}
+	lost, err := lostrows.Unaccepted(ctx, w.cat, s.key.Chain)
+	if err != nil || len(lost) == 0 {
+		return false, err
+	}
+	return lostrows.MayBeIn(ctx, objstore.Set{at.store}, key, lost)
 }
 
 // cursors reads the chains and epochs anew.

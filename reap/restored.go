@@ -8,9 +8,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/unwrap"
+	"github.com/strandline/strandline/internal/state/lostrows"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/segment"
 )
 
 // wasMissing reports whether a rebuild found no object for a slot. If there is one now, an
@@ -51,17 +50,12 @@ func (t *Trimmer) keepAfterRebuild(ctx context.Context, look *strayLook) error {
 	return nil
 }
 
-// refLister is the optional part of a TrimCatalog that lists a chain's refs.
-type refLister interface {
-	ChainRefs(ctx context.Context, c segment.Chain, from segment.Seq, limit int) ([]catalog.Ref, error)
-}
-
 // keepRestored removes the slots from look that have seqs of rows that a rebuild did not find.
 func (t *Trimmer) keepRestored(ctx context.Context, at place, look *strayLook) error {
 	if len(look.seen) == 0 || !look.row.Closed { // a rebuild closes every chain
 		return nil
 	}
-	cat, ok, err := unwrap.As[refLister](ctx, t.cat)
+	cat, ok, err := unwrap.As[lostrows.Lister](ctx, t.cat)
 	if err != nil {
 		return err
 	}
@@ -71,12 +65,12 @@ func (t *Trimmer) keepRestored(ctx context.Context, at place, look *strayLook) e
 		}
 		return nil
 	}
-	lost, err := unacceptedLosses(ctx, cat, at.chain)
+	lost, err := lostrows.Unaccepted(ctx, cat, at.chain)
 	if err != nil || len(lost) == 0 {
 		return err
 	}
 	for _, key := range slices.Sorted(maps.Keys(look.seen)) {
-		keep, err := overlapsLoss(ctx, at.set, key, lost)
+		keep, err := lostrows.MayBeIn(ctx, at.set, key, lost)
 		if err != nil {
 			return err
 		}
@@ -91,38 +85,4 @@ func (t *Trimmer) keep(at place, look *strayLook, key, reason string) {
 	delete(look.seen, key)
 	look.report.Kept++
 	t.del.Stays(at.class, key, reason)
-}
-
-func unacceptedLosses(ctx context.Context, cat refLister, chain segment.Chain) (lost []catalog.Ref, err error) {
-	for from := segment.Seq(1); ; {
-		refs, err := cat.ChainRefs(ctx, chain, from, catalog.MaxPage)
-		if err != nil || len(refs) == 0 {
-			return lost, err
-		}
-		from = refs[len(refs)-1].Last + 1
-		for i := range refs {
-			if refs[i].Kind == catalog.RefLost && refs[i].Bytes == 0 { // an accepted loss has a size
-				lost = append(lost, refs[i])
-			}
-		}
-	}
-}
-
-func overlapsLoss(ctx context.Context, set objstore.Set, key string, lost []catalog.Ref) (bool, error) {
-	for _, store := range set {
-		footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-			tail, info, err := store.ReadSuffix(ctx, key, n)
-			return tail, info.Size, err
-		})
-		switch {
-		case errors.Is(err, objstore.ErrNotFound):
-		case errors.Is(err, objstore.ErrCorrupt), segment.IsStructural(err):
-			return true, nil // its seqs are unknown, and the read itself may have been faulty
-		case err != nil:
-			return false, err
-		case footer.Slot != nil && slices.ContainsFunc(lost, func(r catalog.Ref) bool { return r.First < footer.Slot.Next && footer.Slot.Base <= r.Last }):
-			return true, nil
-		}
-	}
-	return false, nil
 }

@@ -72,6 +72,7 @@ type run struct {
 	promoted        map[segment.Class]string // a note for each class whose primary bucket is lost
 	marked          bool                     // a bucket is marked as rebuilding
 	mirror          previousMirror
+	survivors       map[segment.Chain][]savedHole // see findSurvivors
 
 	mu sync.Mutex // guards contents and Progress during concurrent steps
 	*contents
@@ -80,7 +81,7 @@ type run struct {
 // Run rebuilds the catalog. Missing rows are not an error: see Report.Incomplete.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	o.Concurrency = cmp.Or(o.Concurrency, defaultConcurrency)
-	r := &run{Options: o, promoted: map[segment.Class]string{}}
+	r := &run{Options: o, promoted: map[segment.Class]string{}, survivors: map[segment.Chain][]savedHole{}}
 	steps := []func(context.Context) error{r.readStamps, r.checkPrimaries, r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror}
 	if !o.DryRun {
 		steps = []func(context.Context) error{
@@ -112,7 +113,7 @@ func (r *run) reconstruct(ctx context.Context) error {
 			r.verify()
 			err = r.restoreTransactions(ctx)
 		}
-		changed := errors.Is(err, errVanished) || err == nil && r.vanished && r.report.Incomplete()
+		changed := errors.Is(err, errVanished) || err == nil && r.report.Incomplete() && (r.findSurvivors() || r.vanished)
 		if !changed || attempt == scanAttempts {
 			return err
 		}

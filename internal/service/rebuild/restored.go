@@ -33,6 +33,35 @@ func (r *run) readLostSlots(c *chain) {
 	if json.Unmarshal(r.state[lostSlotsKey(c)], &c.lostSlots) != nil { // most chains have none
 		c.lostSlots = lostSlots{}
 	}
+	c.lostSlots.Holes = append(c.lostSlots.Holes, r.survivors[c.Chain]...)
+}
+
+// findSurvivors notes the slots that auditors had begun to delete and that still hold missing rows,
+// so that the next attempt treats them as put back. It reports whether it found a new one.
+func (r *run) findSurvivors() (found bool) {
+	for _, c := range r.ordered {
+		for _, id := range slices.Sorted(maps.Keys(c.slots)) {
+			o := c.slots[id]
+			// The journal tells the slot from a stalled writer's late upload.
+			if id >= c.row.Trimmed || o.slot == nil || o.slot.UUID != c.oldSlots[id].UUID || c.lostSlots.matches(o.slot) || !o.hasLostRows() {
+				continue
+			}
+			s := o.slot
+			r.survivors[c.Chain], found = append(r.survivors[c.Chain], savedHole{From: id, To: id, First: s.Base, Next: s.Next, UUID: s.UUID}), true
+		}
+	}
+	return found
+}
+
+// hasLostRows reports whether the object overlaps a loss that no operator has accepted.
+func (o *object) hasLostRows() bool {
+	lost := func(p *piece) bool { return p.object == nil && p.accepted == nil }
+	for i := range o.pieces {
+		if p := &o.pieces[i]; slices.ContainsFunc(p.track.within(interval{p.First, p.Last + 1}), lost) {
+			return true
+		}
+	}
+	return false
 }
 
 func (r *run) saveLostSlots(c *chain) (err error) {

@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"
 )
@@ -115,6 +116,37 @@ func TestMiddleSlotPutBackAfterItsNeighboursWereDeleted(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSlotThatSurvivedItsDeletionReplacesALostPack(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.slot("a", "b")
+		s.slot("a")
+		var restore []func()
+		for _, id := range []segment.ID{1, 2} {
+			key := segment.SlotKey(firstChain, id)
+			body := s.get(key)
+			restore = append(restore, func() { s.put(key, body) })
+		}
+		s.compact()
+		packs := s.keys("pack/")
+		s.slot("big")
+		s.drain()
+		for _, key := range packs {
+			s.delete(key)
+		}
+		if !s.rebuild().Incomplete() {
+			s.Fatal("no rows were lost")
+		}
+		restore[0]()
+		restore[1]()
+		if r := must(check.Fsck(s.ctx, s.Catalog, s.Classes, check.Config{})); !slices.ContainsFunc(r.Garbage, func(g check.GarbageItem) bool {
+			return g.Key == segment.SlotKey(firstChain, 1) && g.State == check.Pending
+		}) {
+			s.Errorf("fsck does not list the slot as kept: %+v", r.Garbage)
+		}
+		s.recoversFully()
+	})
 }
 
 func TestLateUploadDoesNotReplaceALostSlot(t *testing.T) {

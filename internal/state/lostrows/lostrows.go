@@ -1,0 +1,54 @@
+// Package lostrows tells which slots may hold rows that a rebuild did not find. Auditors keep those
+// slots, and fsck does not call them leaked.
+package lostrows
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// Lister is the part of a catalog that lists a chain's refs.
+type Lister interface {
+	ChainRefs(ctx context.Context, c segment.Chain, from segment.Seq, limit int) ([]catalog.Ref, error)
+}
+
+// Unaccepted returns the lost refs of a chain that no operator has accepted.
+func Unaccepted(ctx context.Context, cat Lister, chain segment.Chain) (lost []catalog.Ref, err error) {
+	for from := segment.Seq(1); ; {
+		refs, err := cat.ChainRefs(ctx, chain, from, catalog.MaxPage)
+		if err != nil || len(refs) == 0 {
+			return lost, err
+		}
+		from = refs[len(refs)-1].Last + 1
+		for i := range refs {
+			if refs[i].Kind == catalog.RefLost && refs[i].Bytes == 0 { // an accepted loss has a size
+				lost = append(lost, refs[i])
+			}
+		}
+	}
+}
+
+// MayBeIn reports whether any copy of a slot has seqs of the lost refs, or is unreadable.
+func MayBeIn(ctx context.Context, set objstore.Set, key string, lost []catalog.Ref) (bool, error) {
+	for _, store := range set {
+		footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
+			tail, info, err := store.ReadSuffix(ctx, key, n)
+			return tail, info.Size, err
+		})
+		switch {
+		case errors.Is(err, objstore.ErrNotFound):
+		case errors.Is(err, objstore.ErrCorrupt), segment.IsStructural(err):
+			return true, nil // its seqs are unknown, and the read itself may have been faulty
+		case err != nil:
+			return false, err
+		case footer.Slot != nil && slices.ContainsFunc(lost, func(r catalog.Ref) bool { return r.First < footer.Slot.Next && footer.Slot.Base <= r.Last }):
+			return true, nil
+		}
+	}
+	return false, nil
+}
