@@ -34,6 +34,7 @@ type contents struct {
 
 	checkpointed bool // the bucket has a complete checkpoint of the journal
 	hasCut       bool // an entry has a cut of the transactions
+	forgotAborts bool // the record of some abort is gone
 	links        journalLinks
 
 	mirrorKeys []string // the key objects in the buckets

@@ -112,6 +112,7 @@ func (r *run) reconstruct(ctx context.Context) error {
 		if err == nil {
 			r.verify()
 			err = r.restoreTransactions(ctx)
+			r.noteOldCopies()
 		}
 		changed := errors.Is(err, errVanished) || err == nil && r.report.Incomplete() && (r.findSurvivors() || r.vanished)
 		if !changed || attempt == scanAttempts {

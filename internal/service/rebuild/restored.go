@@ -43,7 +43,10 @@ func (r *run) findSurvivors() (found bool) {
 		for _, id := range slices.Sorted(maps.Keys(c.slots)) {
 			o := c.slots[id]
 			// The journal tells the slot from a stalled writer's late upload.
-			if id >= c.row.Trimmed || o.slot == nil || o.slot.UUID != c.oldSlots[id].UUID || c.lostSlots.matches(o.slot) || !o.hasLostRows() {
+			if id >= c.row.Trimmed || o.slot == nil || o.slot.UUID != c.oldSlots[id].UUID || c.lostSlots.matches(o.slot) {
+				continue
+			}
+			if lost := o.lostPieces(); len(lost) == 0 || r.refusesSurvivor(lost) {
 				continue
 			}
 			s := o.slot
@@ -53,15 +56,15 @@ func (r *run) findSurvivors() (found bool) {
 	return found
 }
 
-// hasLostRows reports whether the object overlaps a loss that no operator has accepted.
-func (o *object) hasLostRows() bool {
+// lostPieces returns those of an object that overlap a loss which no operator has accepted.
+func (o *object) lostPieces() (found []*piece) {
 	lost := func(p *piece) bool { return p.object == nil && p.accepted == nil }
 	for i := range o.pieces {
 		if p := &o.pieces[i]; slices.ContainsFunc(p.track.within(interval{p.First, p.Last + 1}), lost) {
-			return true
+			found = append(found, p)
 		}
 	}
-	return false
+	return found
 }
 
 func (r *run) saveLostSlots(c *chain) (err error) {

@@ -220,6 +220,7 @@ func (r *run) restoreLanes(o *outcomes, doubts []InDoubt) {
 		for _, c := range o.later {
 			seen, u.Head.Forgotten = max(seen, c.Heads[l].Next), max(u.Head.Forgotten, c.Heads[l].Forgotten)
 		}
+		r.forgotAborts = r.forgotAborts || u.Head.Forgotten != 0
 		u.Jump(seen)
 		u.Head.Rebuilt = u.Now
 		for _, change := range u.Changes() {

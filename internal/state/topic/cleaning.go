@@ -2,6 +2,7 @@ package topic
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -115,11 +116,19 @@ func WasCompacted(ctx context.Context, state catalog.StateStore, name string) (b
 	} else if err != nil {
 		return false, fmt.Errorf("look up topic %q: %w", name, err)
 	}
-	var t struct {
-		Was bool `json:"was_compacted"`
-	}
+	var t compactionHistory
 	err = decode(r, &t)
 	return t.Was, err
+}
+
+// WasCompactedIn is WasCompacted for the state records of a rebuild.
+func WasCompactedIn(state map[string][]byte, name string) bool {
+	var t compactionHistory
+	return json.Unmarshal(state[TopicKeys+name], &t) != nil || t.Was
+}
+
+type compactionHistory struct {
+	Was bool `json:"was_compacted"`
 }
 
 // CompactedList remembers the compacted topics between calls. The zero value is ready for one goroutine.

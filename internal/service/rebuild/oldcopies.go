@@ -1,0 +1,59 @@
+package rebuild
+
+import (
+	"slices"
+
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// Cleaning drops a tombstone or the record of an abort only once the bucket has no older copy of the
+// rows that it hides. An old object that is put back from a backup can therefore reveal those rows.
+
+// mayBeCleaned reports whether a stream can have had rows that nothing hides any more.
+func (r *run) mayBeCleaned(s *stream) bool {
+	name, _, ok := topic.Prefix(r.state[topic.PrefixKey]).Parse(s.name)
+	return ok && (r.forgotAborts || topic.WasCompactedIn(r.state, name))
+}
+
+// refusesSurvivor reports whether a deleted slot would fill a loss with rows that may have been cleaned.
+func (r *run) refusesSurvivor(lost []*piece) bool {
+	i := slices.IndexFunc(lost, func(p *piece) bool { return r.mayBeCleaned(p.track.stream) })
+	if i >= 0 {
+		r.note("%s has missing rows of %q, but is not used: it is an old copy, and can also have aborted or replaced records. "+
+			"strandline inspect --rows prints them.", lost[i].object.key, lost[i].track.stream.name)
+	}
+	return i >= 0
+}
+
+// noteOldCopies reports the partitions in which an object stands in for a later revision that is lost.
+func (r *run) noteOldCopies() {
+	for _, s := range r.sorted {
+		for _, t := range s.tracks {
+			if old := r.oldCopyIn(t); old != nil && r.mayBeCleaned(s) {
+				r.note("Stream %q is read from %s, because a newer copy of its rows is lost. If the object in use came from a backup, "+
+					"aborted or replaced records may have returned: delete it and rebuild again.", s.name, old.key)
+				break
+			}
+		}
+	}
+}
+
+func (r *run) oldCopyIn(t *track) *object {
+	for i := range t.spans {
+		s := &t.spans[i]
+		if holder := r.objects[s.key]; s.key == "" || holder != nil && len(holder.pieces) > 0 {
+			continue
+		}
+		for _, p := range t.within(interval{s.first, s.last + 1}) {
+			if o := p.object; o != nil && o.revision < revisionOf(s.key) && o.mayHaveBeenDeleted(t.chain.known.Condemned) {
+				return o
+			}
+		}
+	}
+	return nil
+}
+
+func (o *object) mayHaveBeenDeleted(condemned segment.ID) bool {
+	return o.slot == nil || o.slot.ID < condemned
+}
