@@ -113,6 +113,7 @@ type walk struct {
 	epochs   map[segment.Epoch]segment.Class
 	settles  map[segment.Epoch]bool
 	mirror   mirrortable.Status
+	losses   chainLosses
 }
 
 func (w *walk) begin(ctx context.Context) error {

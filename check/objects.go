@@ -176,16 +176,28 @@ func (w *walk) lookAgain(ctx context.Context, at place, info objstore.Info) (f f
 	return judge(s), false, err
 }
 
+// chainLosses is the lost refs of one chain that no operator has accepted.
+type chainLosses struct {
+	chain segment.Chain
+	refs  []catalog.Ref
+}
+
 // mayHaveLostRows reports whether auditors keep a trimmed slot for rows that a rebuild did not find.
 func (w *walk) mayHaveLostRows(ctx context.Context, at place, key string, s standing) (bool, error) {
 	if s.key.Kind != segment.KeySlot || s.chain == nil || !s.chain.Closed || s.key.ID >= s.chain.Trimmed {
 		return false, nil
 	}
-	lost, err := lostrows.Unaccepted(ctx, w.cat, s.key.Chain)
-	if err != nil || len(lost) == 0 {
-		return false, err
+	if w.losses.chain != s.key.Chain { // a listing has the slots of a chain together
+		refs, err := lostrows.Unaccepted(ctx, w.cat, s.key.Chain)
+		if err != nil {
+			return false, err
+		}
+		w.losses = chainLosses{s.key.Chain, refs}
 	}
-	return lostrows.MayBeIn(ctx, objstore.Set{at.store}, key, lost)
+	if len(w.losses.refs) == 0 {
+		return false, nil
+	}
+	return lostrows.MayBeIn(ctx, objstore.Set{at.store}, key, w.losses.refs)
 }
 
 // cursors reads the chains and epochs anew.
