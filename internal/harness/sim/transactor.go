@@ -33,7 +33,7 @@ type transactor struct {
 func newTransactor(c *topicClient) *transactor {
 	p := &transactor{producer: producer{topicClient: c, acks: acksAll}, connections: map[*topicServer]connection{}}
 	p.identity = newIdentity(idInLane(c.p.name, txn.Lane(c.rng.IntN(2))))
-	p.timeout = []time.Duration{10 * time.Second, 20 * time.Second, time.Minute, transactions.MaxTimeout}[c.rng.IntN(4)]
+	p.timeout = []time.Duration{10 * time.Second, 20 * time.Second, time.Minute, txn.MaxTimeout}[c.rng.IntN(4)]
 	if c.rng.IntN(3) == 0 {
 		p.acks = acksLeader // Kafka accepts that
 	}

@@ -31,8 +31,6 @@ var (
 )
 
 const (
-	// MaxTimeout is the longest that a transaction can be open.
-	MaxTimeout = txn.MaxTimeout
 	// IDRetention is how long an unused transactional ID is kept, as in Kafka.
 	IDRetention = 7 * 24 * time.Hour
 

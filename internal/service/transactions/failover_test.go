@@ -219,7 +219,7 @@ func TestTimeoutRepeatsALostEpoch(t *testing.T) {
 				for _, id := range neighbours(3) { // so that the timeout gets a higher Serial
 					c.edit(id, func(*txn.Head, *txn.Producer) {})
 				}
-				w.ahead.Add(int64(MaxTimeout / 2))
+				w.ahead.Add(int64(txn.MaxTimeout / 2))
 				sitetest.Must(txn.Sweep(w.T.Context(), w.faults))(w.T)
 				equal(w, c.describe("a").Epoch, p.Epoch)
 				w.Want(c.addFirst(p, "t", 1), txn.ErrFenced)

@@ -25,7 +25,7 @@ func (s *Session) InitProducer(ctx context.Context, from txn.Identity, timeout t
 	case err != nil:
 	case (from.ProducerID == -1) != (from.Epoch == -1):
 		err = fmt.Errorf("%w: send both a producer ID and an epoch, or neither", ErrID)
-	case timeout <= 0 || timeout > MaxTimeout:
+	case timeout <= 0 || timeout > txn.MaxTimeout:
 		err = ErrTimeout
 	default:
 		err = s.enable(ctx, txn.LaneOf(from.ID))

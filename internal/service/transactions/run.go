@@ -99,7 +99,7 @@ func (c *Coordinator) writeOwn(ctx context.Context, l *lane, requests []*request
 
 func (c *Coordinator) expire(ctx context.Context) (failures error) {
 	c.mu.Lock()
-	maps.DeleteFunc(c.senders, func(_ senderKey, s sender) bool { return time.Since(s.at) > MaxTimeout })
+	maps.DeleteFunc(c.senders, func(_ senderKey, s sender) bool { return time.Since(s.at) > txn.MaxTimeout })
 	c.mu.Unlock()
 	for i := 0; i < txn.Lanes && c.used.Load(); i++ {
 		failures = errors.Join(failures, c.expireLane(ctx, &c.lanes[i]))
@@ -112,7 +112,7 @@ func (c *Coordinator) expireLane(ctx context.Context, l *lane) error {
 	var ids int
 	err := l.turn.with(ctx, func() error {
 		now, ids = l.clock(time.Now()), l.head.IDs
-		maps.DeleteFunc(l.known, func(_ string, k *knownID) bool { return now.Sub(k.Updated) > MaxTimeout })
+		maps.DeleteFunc(l.known, func(_ string, k *knownID) bool { return now.Sub(k.Updated) > txn.MaxTimeout })
 		return nil
 	})
 	if err != nil || ids == 0 || !c.broker.Owns(c.chainOf(l.id)) {

@@ -87,7 +87,7 @@ func TestNothingChangesBeforeFirstUse(t *testing.T) {
 		for _, from := range []txn.Identity{newProducer(""), newProducer("\xff"), newProducer(strings.Repeat("x", txn.MaxID+1)), {ID: "a", Epoch: -1}} {
 			w.Want(sitetest.ErrOf(c.tryInit(from)), ErrID)
 		}
-		for _, timeout := range []time.Duration{0, MaxTimeout + 1} {
+		for _, timeout := range []time.Duration{0, txn.MaxTimeout + 1} {
 			w.Want(sitetest.ErrOf(c.InitProducer(w.T.Context(), newProducer("a"), timeout)), ErrTimeout)
 		}
 		w.faults.older.Store(true)
