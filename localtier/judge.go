@@ -125,9 +125,12 @@ func (s *shardLog) verdictOf(ctx context.Context, q Quarantine) (*verdict, error
 		return nil, err
 	}
 	if len(left) == 0 {
-		if err := stranded.Resolve(ctx, statetable.Writable(s.catalog), s.chain, q.Writer); err != nil {
-			return nil, err
-		}
+		err = stranded.Resolve(ctx, statetable.Writable(s.catalog), s.chain, q.Writer)
+	} else {
+		err = s.reportUnmarked(ctx, q, left)
+	}
+	if err != nil {
+		return nil, err
 	}
 	b, err := json.Marshal(v)
 	if err != nil {

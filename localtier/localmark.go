@@ -3,6 +3,8 @@ package localtier
 import (
 	"context"
 	"errors"
+	"io/fs"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -10,10 +12,15 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/localtier/wal"
 )
 
 // markTimeout bounds how long the first local append of a shard waits for the catalog.
 const markTimeout = time.Second
+
+// unmarkedFile stands in for the mark while the catalog may lack it, so that a restart can store the
+// mark, and a quarantine can report the failover.
+const unmarkedFile = "unmarked"
 
 // localMark is the state of the catalog record that says a shard has acknowledged local rows.
 // A new owner that finds the record reports a possible loss; see package stranded.
@@ -21,6 +28,7 @@ type localMark struct {
 	lock      chan struct{} // around updates of the record; capacity 1
 	attempted atomic.Bool   // the record may exist, and appends do not wait for it
 	failed    atomic.Bool   // the last attempt to store it failed
+	onDisk    bool          // unmarkedFile exists; under lock
 	own       stranded.OwnMarks
 	mirror    mirrorMark
 	witnessed atomic.Bool // there is a mirror mark, and the database cannot lose it unnoticed
@@ -70,9 +78,45 @@ func (s *shardLog) retryMark(ctx context.Context) {
 
 func (s *shardLog) storeMark(ctx context.Context) {
 	err := within(ctx, markTimeout, func(ctx context.Context) error { return s.updateMark(ctx, s.holder().Mark()) })
-	if s.mark.failed.Store(err != nil); err != nil {
-		s.log.Warn("cannot record that the shard has local rows; until a retry succeeds, a failover would not report them as missing", "chain", s.chain.String(), "error", err)
+	if s.setMarkFailed(err != nil); err != nil {
+		s.log.Warn("cannot record that the shard has local rows; until a retry succeeds, a failover is reported only when this disk returns", "chain", s.chain.String(), "error", err)
 	}
+}
+
+// setMarkFailed needs the mark's lock.
+func (s *shardLog) setMarkFailed(failed bool) {
+	if s.mark.failed.Store(failed); s.mark.onDisk == failed || s.wal == nil {
+		return
+	}
+	var err error
+	if path := filepath.Join(s.dir, unmarkedFile); failed {
+		err = wal.ReplaceFile(s.fs(), path, nil)
+	} else if err = s.fs().Remove(path); errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	if err != nil {
+		s.log.Warn("cannot note on disk whether the catalog knows of the shard's local rows", "chain", s.chain.String(), "error", err)
+		return
+	}
+	s.mark.onDisk = failed
+}
+
+func (s *shardLog) isUnmarked(dir string) (bool, error) {
+	_, err := wal.FileSize(s.fs(), filepath.Join(dir, unmarkedFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// reportUnmarked records the failover that left rows in a quarantined directory, if the new owner could not know of them.
+func (s *shardLog) reportUnmarked(ctx context.Context, q Quarantine, left []leftOver) error {
+	if unmarked, err := s.isUnmarked(q.Dir); !unmarked {
+		return err
+	}
+	h := s.holder()
+	h.Writer, h.Term = q.Writer, left[len(left)-1].Term
+	return stranded.ReportUnmarked(ctx, s.catalog, h)
 }
 
 // unmarkLocal deletes the mark, once every local row is published and no more can be acknowledged.
@@ -84,7 +128,7 @@ func (s *shardLog) unmarkLocal(ctx context.Context) (err error) {
 		err = s.updateMark(ctx, s.holder().Unmark())
 		// After an unknown outcome the record may be gone, so store it again.
 		s.mark.attempted.Store(err != nil)
-		s.mark.failed.Store(err != nil)
+		s.setMarkFailed(err != nil)
 	})
 	return errors.Join(lockErr, err)
 }
@@ -99,8 +143,18 @@ func (s *shardLog) updateMark(ctx context.Context, change catalog.StateChange) e
 // reportStranded follows every acquisition, so that it also completes one that crashed.
 func (s *shardLog) reportStranded(ctx context.Context) error {
 	marked, err := stranded.Report(ctx, s.catalog, s.holder())
-	s.mark.attempted.Store(marked)
-	if marked && s.wal != nil && s.wal.State().DurableNext <= s.chainRow().NextSeq {
+	if s.mark.attempted.Store(marked); err != nil || s.wal == nil {
+		return err
+	}
+	unmarked, err := s.isUnmarked(s.dir)
+	if unmarked {
+		err = s.withMark(ctx, func() {
+			s.mark.onDisk = true
+			s.storeMark(ctx)
+			s.mark.attempted.Store(true)
+		})
+	}
+	if err == nil && (marked || unmarked) && s.wal.State().DurableNext <= s.chainRow().NextSeq {
 		return s.unmarkLocal(ctx) // the last run published everything before it crashed
 	}
 	return err

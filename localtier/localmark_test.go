@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -140,6 +141,60 @@ func TestStaticTakeoverReportsStrandedRows(t *testing.T) {
 				c.before(f, a)
 				a.kill()
 				c.take(f)
+				f.expectStranded(c.want)
+			})
+		})
+	}
+}
+
+func TestDiskReportsRowsThatTheCatalogNeverKnewOf(t *testing.T) {
+	t.Parallel()
+	takeOver := func(f *fleet) { f.start("b", stealing) }
+	for name, c := range map[string]struct {
+		ack   Ack
+		after func(*fleet)
+		want  string
+	}{
+		"quarantined": {AckLocal, func(f *fleet) {
+			takeOver(f)
+			f.expectStranded("")
+			f.start("a")
+		}, "a@1.1"},
+		"restarted before the takeover": {AckLocal, func(f *fleet) {
+			noSlots := faultstore.Wrap(f.mem, func(c faultstore.Call) faultstore.Fault {
+				if c.Op == objstore.OpPut && strings.HasPrefix(c.Key, "seg/") {
+					return faultstore.Fault{Kind: faultstore.NotApplied}
+				}
+				return faultstore.Fault{}
+			})
+			f.start("a", static, func(o *Options) {
+				o.Classes = objstore.Classes{string(segment.ClassStandard): {newStore(f.T, noSlots)}}
+			}).kill()
+			takeOver(f)
+		}, "a@1.1"},
+		"published after a restart": {AckLocal, func(f *fleet) {
+			noError(f.T, f.start("a", static).Close(f.Context()))
+			takeOver(f)
+			f.start("a")
+		}, ""},
+		"never acknowledged": {AckShared, func(f *fleet) {
+			takeOver(f)
+			f.start("a")
+		}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, 1, func(f *fleet) {
+				a := f.start("a", static)
+				noError(f.T, a.put(AckShared))
+				a.noCatalog.Store(true)
+				a.noBucket.Store(true)
+				ctx, cancel := context.WithTimeout(f.Context(), fleetLease/4)
+				defer cancel()
+				if _, err := a.Append(ctx, "s", []segment.Row{{Payload: []byte("row")}}, c.ack); (err == nil) != (c.ack == AckLocal) {
+					f.Fatalf("append with ack=%s: %v", c.ack, err)
+				}
+				a.kill()
+				c.after(f)
 				f.expectStranded(c.want)
 			})
 		})

@@ -91,6 +91,18 @@ func Report(ctx context.Context, cat Catalog, owner Holder) (marked bool, _ erro
 	return marked, nil
 }
 
+// ReportUnmarked records the Failover of a Holder that may have failed to store its mark, unless there is one.
+func ReportUnmarked(ctx context.Context, cat Catalog, h Holder) error {
+	_, err := statetable.Of(cat).GetState(ctx, key(statetable.Stranded, h.Chain(), h.Writer))
+	if errors.Is(err, catalog.ErrNotFound) {
+		err = report(ctx, cat, Failover{Holder: h}, h.Unmark())
+	}
+	if err != nil && !errors.Is(err, catalog.ErrNoState) {
+		return fmt.Errorf("record the failover from writer %s: %w", h.Name(), err)
+	}
+	return nil
+}
+
 func report(ctx context.Context, cat Catalog, f Failover, unmark catalog.StateChange) error {
 	h := f.Holder
 	terms, err := cat.Terms(ctx, h.Chain())
