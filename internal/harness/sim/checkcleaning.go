@@ -83,7 +83,8 @@ func (k *checker) startOfGap(e *entry) *entry {
 // numbers them with its last seqs, so the ref can start after their own.
 func (k *checker) restOfGap(v memory.View, r *catalog.Ref) (rows int, ok bool) {
 	t, from := k.model.stream(r.Stream), v.LiveFrom(r)
-	if !k.countsCutGaps(v, r) || !r.PrevLast.Less(from) || !r.PrevLast.Less(r.FirstPos()) || r.PrevLast.Epoch != r.Epoch {
+	mayHaveGaps := r.Kind == catalog.RefLost || k.countsCutGaps(v, r) // a lost ref has no codec
+	if !mayHaveGaps || !r.PrevLast.Less(from) || !r.PrevLast.Less(r.FirstPos()) || r.PrevLast.Epoch != r.Epoch {
 		return 0, false
 	}
 	for i := t.find(from); i < t.find(r.FirstPos()); i++ {
