@@ -116,3 +116,42 @@ func TestRebuildCountsTheRowsOfOverlappingCopiesOnce(t *testing.T) {
 		}
 	}
 }
+
+// A rewrite gives the rest of a trimmed gap its last seqs, so it starts after rows that older copies and records have.
+func TestRebuildStartsAtTheRestOfATrimmedGap(t *testing.T) {
+	for _, oldCopy := range []string{"none", "shared", "cleaned"} {
+		t.Run(oldCopy, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				clean := func(through segment.Seq) {
+					(&tiertest.Tier{T: s.T, Catalog: s.Catalog, Store: s.store}).Clean(tiertest.Cleaning{
+						Streams: []string{"a"}, ChunkBytes: 1 << 20, Dead: func(r *segment.Row) bool { return r.Seq <= through },
+					})
+					s.want["a"] = slices.DeleteFunc(s.want["a"], func(r row) bool { return r.Seq <= through })
+				}
+				for range 6 {
+					s.slot("a", "b", "b", "b")
+					s.drain()
+				}
+				if oldCopy != "shared" {
+					s.remove("b")
+				}
+				clean(13)
+				s.drain()
+				uploadLate := s.backUp("pack/")
+				trimmed := must(s.Catalog.TrimStream(s.ctx, "a", segment.Pos{Epoch: 1, Seq: 2}))
+				s.ok(s.Catalog.Arm(s.ctx, catalog.DutyPurge, catalog.StreamID(trimmed.ID), "", 0))
+				s.drain()
+				clean(17)
+				s.drain()
+				if refs := must(s.Catalog.Plan(s.ctx, catalog.PlanRequest{Stream: "a", Limit: 1})).Refs; refs[0].First <= 9 {
+					s.Fatalf("the gap was not rewritten: %+v", refs)
+				}
+				if oldCopy == "cleaned" {
+					uploadLate()
+				}
+				s.recovers()
+				s.recovers()
+			})
+		})
+	}
+}

@@ -172,7 +172,7 @@ func (r *run) dropConflicts(t *track) {
 // returns no cuts to decode.
 func (t *track) cover(decoded map[cut]remainder) []cut {
 	t.chosen = nil
-	next, rest, cuts := t.live(), t.pieces, cutter{decoded: decoded}
+	next, rest, cuts := t.start(), t.pieces, cutter{decoded: decoded}
 	var best, cleaned, prev *piece // prev is the last chosen piece, before it was cut
 	cleanedEnds := t.cleanedObjects()
 	usable := func(p *piece) bool { return !p.corrupt && p.Last >= next }
@@ -205,6 +205,22 @@ func (t *track) cover(decoded map[cut]remainder) []cut {
 		t.chosen, prev, next = append(t.chosen, chosen), best, best.Last+1
 	}
 	return slices.Compact(cuts.needed)
+}
+
+// start is the seq from which the track needs pieces. A rewrite gives the rest of a trimmed gap its
+// last seqs, so a cleaned piece can stand for live rows that older copies have before it.
+func (t *track) start() segment.Seq {
+	start := t.live()
+	for _, spans := range [][]span{t.spans, t.cutGaps} {
+		for i := range spans {
+			s := &spans[i]
+			starts := func(p *piece) bool { return p.First == s.first && p.codec.HasGaps() && !p.corrupt }
+			if s.first > start && s.follows(t.pos(t.live())) && slices.ContainsFunc(t.pieces, starts) {
+				start = s.first
+			}
+		}
+	}
+	return start
 }
 
 // cleanedObjects returns the objects in which the track has gaps, each with the track's last seq in it.

@@ -120,6 +120,7 @@ type track struct {
 	chain    *chain
 	pieces   []*piece // candidates, dead ones included
 	spans    []span
+	cutGaps  []span   // see start; only first and prev are set
 	outdated int      // the first spans precede the newest complete listing
 	chosen   []*piece // disjoint and in order
 }

@@ -323,6 +323,11 @@ func (r *run) applyChains(rec *journal.Record) {
 		t.spans = append(t.spans, span{s.First, s.Last, s.Rows, s.Prev, unique.Make(s.Key).Value(), s.Accepted})
 		t.chain.highestSeq = max(t.chain.highestSeq, s.Last)
 	}
+	for i := range rec.CutGaps {
+		s := &rec.CutGaps[i]
+		t := r.track(s.Stream, s.Chain)
+		t.cutGaps = append(t.cutGaps, span{first: s.First, prev: s.Prev})
+	}
 	if rec.Cut != nil { // otherwise the loss of the newest slots could tear a transaction unnoticed
 		for _, s := range rec.Cut.Starts {
 			c := r.chain(s.Chain)

@@ -79,9 +79,10 @@ func (r *run) checkSpans(t *track) {
 	slices.Reverse(t.spans) // of equal ones, the newest has the most useful key
 	newestFirst := slices.Clone(t.spans)
 	slices.SortStableFunc(t.spans, func(a, b span) int { return cmp.Compare(a.last-a.first, b.last-b.first) })
+	start := t.start()
 	for i := range t.spans {
 		s := &t.spans[i]
-		if s.last < t.live() || s.accepted != nil {
+		if s.last < start || s.accepted != nil {
 			continue
 		}
 		for _, gap := range t.gapsIn(s) {
@@ -146,8 +147,11 @@ func (t *track) gapsIn(s *span) (gaps intervals) {
 
 // follows reports whether the row before a piece is known to be below seq.
 func (t *track) follows(p *piece, seq segment.Seq) bool {
-	return slices.ContainsFunc(t.spans, func(s span) bool { return s.first == p.First && s.prev != segment.Pos{} && s.prev.Less(t.pos(seq)) })
+	return slices.ContainsFunc(t.spans, func(s span) bool { return s.first == p.First && s.follows(t.pos(seq)) })
 }
+
+// follows reports whether the row before the span is known to be below a position.
+func (s *span) follows(at segment.Pos) bool { return s.prev != segment.Pos{} && s.prev.Less(at) }
 
 func revisionOf(key string) int32 {
 	switch k, err := segment.ParseKey(key); {

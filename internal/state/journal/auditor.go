@@ -35,6 +35,9 @@ func (c *recording) CommitRewrite(ctx context.Context, r catalog.Rewrite) (catal
 	if err := c.recordTrims(ctx, r.Runs); err != nil {
 		return catalog.Rewritten{}, fmt.Errorf("write the recovery journal: %w", err)
 	}
+	if spans := cutGaps(r.Runs); len(spans) > 0 {
+		return c.commitCutGaps(ctx, r, spans)
+	}
 	return c.j.cat.CommitRewrite(ctx, r)
 }
 

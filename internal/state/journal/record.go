@@ -49,6 +49,9 @@ type Record struct {
 	State    []State            `json:"state,omitempty"`
 	Purges   []string           `json:"purges,omitempty"` // the streams whose purge may be pending
 
+	// CutGaps are refs that may start with the rest of a trimmed gap. Their rewrite may not have been committed.
+	CutGaps []Span `json:"cut_gaps,omitempty"`
+
 	// Cut is set in the last record of an entry that has one.
 	Cut *Cut `json:"cut,omitempty"`
 	CutItems
