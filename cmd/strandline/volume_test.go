@@ -90,6 +90,8 @@ func TestVolumeWithStrandedRowsIsKept(t *testing.T) {
 	d.cli(t, "salvage", "--all", "--dir", d.disk).want(t, exitOK, "skipped: 1 row")
 	if v := volumeOf(t, d.tier, d.disk); v.Verdict != volumes.Keep || strings.Contains(v.Reason, "strandline salvage") || !v.Stopped.Equal(stopped) {
 		t.Errorf("after the salvage of a writer that stopped at %v: %+v", stopped, v)
+	} else if !strings.Contains(v.Reason, "can be live: salvage --include-deleted") {
+		t.Errorf("the advice does not warn of live rows: %s", v.Reason)
 	}
 	restart()
 	wantVolume(t, d.tier, d.disk, volumes.Keep)

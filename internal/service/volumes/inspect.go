@@ -23,7 +23,9 @@ const skippedFile = "skipped.json"
 // These reasons are stored, and Salvaged recognises them by their text.
 const (
 	holdsQuarantined = "It holds quarantined rows. Run with its --dir: strandline salvage --all, then start and stop a writer on it."
-	holdsSkipped     = "It holds rows that salvage skipped as deleted. Run with its --dir: strandline quarantine rm, then start and stop a writer on it."
+	holdsSkipped     = "It holds rows that salvage skipped as deleted." // followed by skippedAdvice, or by that of 0.3.0
+	skippedAdvice    = " Those that it listed with \"may have been\" can be live: salvage --include-deleted appends them. " +
+		"To discard them, run with its --dir: strandline quarantine rm, then start and stop a writer on it."
 )
 
 var shardDirName = regexp.MustCompile(`^[0-9a-f]{8}\.[0-9a-f]{8}$`)
@@ -43,7 +45,7 @@ func inspect(ctx context.Context, cat catalog.Catalog, dir string) (Verdict, str
 		case !q.Salvaged:
 			return Keep, holdsQuarantined
 		case hasSkippedRows(q.Dir):
-			return Keep, holdsSkipped
+			return Keep, holdsSkipped + skippedAdvice
 		}
 	}
 	if err = errors.Join(err, listErr); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -36,7 +37,7 @@ func Salvaged(ctx context.Context, cat catalog.Catalog, epoch segment.Epoch, dir
 	switch r := find(records, id); {
 	case r.Verdict == "" && r.Run != "":
 		return awaitRecount(ctx, cat, epoch, r.Run)
-	case r.Reason == holdsQuarantined || r.Reason == holdsSkipped:
+	case r.Reason == holdsQuarantined || strings.HasPrefix(r.Reason, holdsSkipped):
 		if r.Verdict, r.Reason = inspect(ctx, cat, dir); r.Verdict == Safe {
 			r.Verdict, r.Reason = Unknown, "Its quarantined rows were recovered or removed. To check it, start and stop a writer on it."
 		}
