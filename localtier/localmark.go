@@ -18,7 +18,7 @@ import (
 // markTimeout bounds how long the first local append of a shard waits for the catalog.
 const markTimeout = time.Second
 
-// unmarkedFile stands in for the mark while the catalog may lack it, so that a restart can store the
+// unmarkedFile exists while the catalog may lack the mark, so that a restart can store the
 // mark, and a quarantine can report the failover.
 const unmarkedFile = "unmarked"
 

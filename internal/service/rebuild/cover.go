@@ -208,7 +208,7 @@ func (t *track) cover(decoded map[cut]remainder) []cut {
 }
 
 // start is the seq from which the track needs pieces. A rewrite gives the rest of a trimmed gap its
-// last seqs, so a cleaned piece can stand for live rows that older copies have before it.
+// last seqs, so a cleaned piece can account for live rows that older copies have before it.
 func (t *track) start() segment.Seq {
 	start := t.live()
 	for _, spans := range [][]span{t.spans, t.cutGaps} {

@@ -26,7 +26,7 @@ func (r *run) refusesSurvivor(lost []*piece) bool {
 	return i >= 0
 }
 
-// noteOldCopies reports the partitions in which an object stands in for a later revision that is lost.
+// noteOldCopies reports the partitions in which an older object is used because a later revision is lost.
 func (r *run) noteOldCopies() {
 	for _, s := range r.sorted {
 		for _, t := range s.tracks {
