@@ -44,8 +44,7 @@ const poisonLook = time.Second
 
 // waitShared returns once the segment is absorbed.
 func (s *shardLog) waitShared(ctx context.Context, id segment.ID) error {
-	look := time.NewTicker(poisonLook)
-	defer look.Stop()
+	var look <-chan time.Time
 	p := &s.progress
 	for {
 		poison := s.wal.Err()
@@ -62,11 +61,13 @@ func (s *shardLog) waitShared(ctx context.Context, id segment.ID) error {
 			// They stay in a segment that only the next start can seal.
 			return fmt.Errorf("the rows are durable in %s, but not in the bucket: %w", s.dir, s.poisoned(poison))
 		}
-		s.wantSeal(id)
+		if s.wantSeal(id); look == nil {
+			look = time.Tick(poisonLook)
+		}
 		select {
 		case <-changed:
 			wakeup.Yield(ctx)
-		case <-look.C:
+		case <-look:
 		case <-ctx.Done():
 			return fmt.Errorf("the rows are durable in %s, not yet known to be in the bucket: %w", s.dir, context.Cause(ctx))
 		}

@@ -104,12 +104,14 @@ type shardLog struct {
 	sealAtOnce chan struct{} // capacity 1
 
 	blocked      blockedBatches
+	lastBurst    atomic.Value // the topic.Batch.Burst of the last batch that had one
 	tooManyFiles atomic.Bool
 	checkpoints  lazyCheckpoint
-	encoded      atomic.Pointer[encodedSlot]
+	offered      chan *syncingSegment // capacity 1
 
 	placed  *placed                     // the publisher's own
 	silent  bool                        // likewise: the bucket did not answer the last slot that was sent
+	syncing *syncingSegment             // likewise: the segment being published, if it was offered
 	early   []*earlyUpload              // likewise, in order
 	sending [maxSending]<-chan struct{} // of the latest uploads; closed once their parts are sent
 	failing bool                        // likewise: the last attempt failed, so nothing is uploaded ahead
@@ -226,7 +228,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 	s.contact.lock, s.forcedPolls = make(chan struct{}, 1), make(chan forcedPoll, 1)
 	s.startedUnchecked, s.producerCache = o.unchecked, o.ProducerCache
 	s.progress.changed = make(chan struct{})
-	s.mark.lock = make(chan struct{}, 1)
+	s.mark.lock, s.offered = make(chan struct{}, 1), make(chan *syncingSegment, 1)
 	s.sealSoon, s.sealAtOnce = make(chan struct{}, 1), make(chan struct{}, 1)
 	s.disk = freeDisk{dir: s.dir, least: o.Config.MinFreeDisk, now: o.Now}
 	return s
@@ -238,7 +240,7 @@ func (s *shardLog) recover(ctx context.Context) error {
 	cfg := s.cfg.WAL
 	cfg.Logger, cfg.Now = s.log, s.now
 	cfg.NextStart = func(start *segment.Start) error { s.fillStart(start); return nil }
-	cfg.OnSealed, cfg.OnSealWritten, cfg.SnapshotUsable = s.sealedNow, s.encodeAhead, s.snapshots.usable
+	cfg.OnSealed, cfg.OnSealWritten, cfg.SnapshotUsable = s.sealedNow, s.offerSyncing, s.snapshots.usable
 	log, err := wal.Open(ctx, s.dir, cfg, nil)
 	if err != nil {
 		return err

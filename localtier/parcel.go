@@ -11,7 +11,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/internal/base/staged"
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/objstore/fsstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -25,8 +27,6 @@ type parcel struct {
 	fence  bool
 	closed bool // the fence that ends the chain
 	turn   uploadTurn
-
-	encoded *encodedSlot // nil unless it was encoded ahead
 }
 
 // pack verifies a sealed segment file frame by frame and plans its slot.
@@ -68,10 +68,17 @@ func (s *shardLog) place(ctx context.Context, p parcel) (absorb.Standing, error)
 
 // send streams the bundle into a create-once write.
 func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.Footer, error) {
-	w := s.bucket.Set.First().NewWriter(ctx, p.key, objstore.UploadOptions{
+	store, awaitLog := s.bucket.Set.First(), p.turn.syncing
+	if _, directory := store.Driver().(*fsstore.Driver); directory && awaitLog != nil {
+		ctx, awaitLog = staged.Until(ctx, awaitLog.wait), nil // after the object's own fsync
+	}
+	w := store.NewWriter(ctx, p.key, objstore.UploadOptions{
 		Meta: s.metadata(ctx, p),
 		OnCreate: func(id string) error {
 			if err := s.recordUpload(p.key, id); err != nil {
+				return err
+			}
+			if err := p.turn.syncing.wait(ctx); err != nil {
 				return err
 			}
 			return awaitClosed(ctx, p.turn.send)
@@ -82,10 +89,16 @@ func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.
 			if err := awaitClosed(ctx, p.turn.complete); err != nil {
 				return err
 			}
+			if err := awaitLog.wait(ctx); err != nil {
+				return err
+			}
 			return s.at(StepSent)
 		},
 	})
-	footer, err := s.encode(ctx, &p, w)
+	footer, err := s.limits.uploads.encode(ctx, p.bundle, w, segment.BundleOptions{
+		Object: uuid.New(), Created: s.now().UnixNano(), Writer: s.cfg.WriterVersion,
+		Sealed: p.sealed.UnixNano(), ID: p.id, Fence: p.fence, Closed: p.closed,
+	})
 	if err != nil {
 		return objstore.Info{}, nil, errors.Join(err, w.Abort())
 	}
@@ -96,14 +109,6 @@ func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.
 	s.lastSent.Store(&slotSummary{p.meta.UUID, footer.Summary()})
 	info.Key, info.Size, info.Meta = p.key, w.Size(), p.meta.Map()
 	return info, footer, nil
-}
-
-func (s *shardLog) encode(ctx context.Context, p *parcel, w *objstore.Writer) (*segment.Footer, error) {
-	if p.encoded == nil {
-		return s.limits.uploads.encode(ctx, p.bundle, w, s.bundleOptions(p))
-	}
-	_, err := w.Write(p.encoded.object.Bytes())
-	return p.encoded.footer, err
 }
 
 // readBack asks what stands after a 412 or a lost answer (K31, K13). The HEAD's

@@ -109,7 +109,7 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 		case part.offset != whole.offset+before:
 			whole.offset = -1
 		}
-		if whole.time, whole.wait = max(whole.time, part.time), part.wait; next || len(q.partition.rest) == 0 {
+		if whole.time, whole.wait, whole.deferrable = max(whole.time, part.time), part.wait, part.deferrable; next || len(q.partition.rest) == 0 {
 			return startPending(ctx, whole), nil
 		}
 		q, before = q.partition.rest[0], before+int64(len(q.rows))
@@ -120,6 +120,8 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 type placement struct {
 	offset, time int64 // see topic.Pending
 	wait         func(context.Context) error
+	// deferrable is the batch's ticket, if an earlier batch requests the upload for it.
+	deferrable wal.Ticket
 }
 
 // enqueueNextBatch queues a part and those after it.
@@ -146,8 +148,12 @@ func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement,
 	if q.partition.appendTime {
 		p.time = q.rows[0].Time
 	}
+	if burst != nil && ack == AckShared && s.lastBurst.Swap(burst) == burst {
+		p.deferrable = queued.last
+	}
+	leads := p.deferrable == wal.Ticket{}
 	p.wait = func(ctx context.Context) error {
-		if burst != nil && awaitClosed(ctx, burst) == nil && !isDone(queued.last) {
+		if burst != nil && awaitClosed(ctx, burst) == nil && (leads || !isDone(queued.last)) {
 			s.batchQueued(ack, "")
 		}
 		end, err := s.awaitDurable(context.WithoutCancel(ctx), queued.last, last)
@@ -180,7 +186,7 @@ func uncertain(err error) error {
 
 // pendingBatch implements topic.Pending. It waits in a goroutine of its own, so that the uploads
 // of all shards start at once, in whatever order the caller waits. That goroutine ends with the
-// shard at the latest.
+// shard at the latest. A deferrable batch needs one only if Wait finds it unwritten.
 type pendingBatch struct {
 	placement
 	cancel context.CancelFunc
@@ -189,18 +195,31 @@ type pendingBatch struct {
 }
 
 func startPending(ctx context.Context, at placement) *pendingBatch {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	p := &pendingBatch{placement: at, cancel: cancel, done: make(chan struct{})}
+	p := &pendingBatch{placement: at}
+	if at.deferrable == (wal.Ticket{}) {
+		p.start(ctx)
+	}
+	return p
+}
+
+func (p *pendingBatch) start(ctx context.Context) {
+	ctx, p.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	p.done = make(chan struct{})
 	go func() {
 		defer close(p.done)
-		p.err = at.wait(ctx)
+		p.err = p.wait(ctx)
 	}()
-	return p
 }
 
 func (p *pendingBatch) Time() int64 { return p.time }
 
 func (p *pendingBatch) Wait(ctx context.Context) (int64, error) {
+	if p.done == nil && isDone(p.deferrable) {
+		return p.result(p.wait(ctx))
+	}
+	if p.done == nil {
+		p.start(ctx)
+	}
 	defer p.cancel()
 	select {
 	case <-p.done:
@@ -212,8 +231,12 @@ func (p *pendingBatch) Wait(ctx context.Context) (int64, error) {
 			return -1, uncertain(context.Cause(ctx))
 		}
 	}
-	if p.err != nil {
-		return -1, p.err
+	return p.result(p.err)
+}
+
+func (p *pendingBatch) result(err error) (int64, error) {
+	if err != nil {
+		return -1, err
 	}
 	return p.offset, nil
 }

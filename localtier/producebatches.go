@@ -165,7 +165,7 @@ func (s *shardLog) repeatedBatch(q *request, found storedBatch) placement {
 	s.repeated(q, Result{})
 	rows := segment.Producer{First: at.Seq, Last: at.Seq + segment.Seq(len(q.rows)) - 1}
 	ack := q.Ack
-	return placement{found.offset, found.time, func(ctx context.Context) error {
+	return placement{offset: found.offset, time: found.time, wait: func(ctx context.Context) error {
 		if at.Epoch != s.chain.Epoch || found.offset < 0 { // only published rows can be deleted
 			return nil
 		}

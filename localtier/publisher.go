@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -38,13 +39,18 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 	var logged time.Time
 	doubt := true // the chain row is to be read again before anything is sent
 	for tries := 0; ; {
-		seg, ok := s.nextSealed(ctx)
+		seg, ok := s.nextSealed(ctx, !doubt && tries == 0)
 		if !ok {
 			return
 		}
 		tctx, done := s.traced(s.stalls.publishing.Begin(ctx), Traced{Step: TracePublish, Segment: seg.ID, Bytes: seg.Bytes, Rows: int(seg.Next - seg.Base)})
 		err := s.publish(tctx, seg, doubt)
 		done(err)
+		if err != nil && s.syncing.wait(ctx) != nil && ctx.Err() == nil {
+			s.stalls.published(nil) // the log has failed, and reports that itself
+			doubt = true
+			continue
+		}
 		s.stalls.published(err)
 		s.trackDenial(err)
 		s.mirror.uploadErr.noteBucket(err)
@@ -134,9 +140,15 @@ func (c Config) jitter(window time.Duration) time.Duration {
 }
 
 // nextSealed waits for the first sealed segment that is not absorbed. false: ctx
-// ended or the shard stopped.
-func (s *shardLog) nextSealed(ctx context.Context) (wal.SealedSegment, bool) {
+// ended or the shard stopped. If early is set, the segment can be one that the log is still syncing.
+func (s *shardLog) nextSealed(ctx context.Context, early bool) (wal.SealedSegment, bool) {
 	p := &s.progress
+	s.syncing = nil
+	var offer *syncingSegment
+	var offered <-chan *syncingSegment
+	if early {
+		offered = s.offered
+	}
 	for {
 		p.mu.Lock()
 		stopped, changed := p.stopped != nil, p.changed
@@ -148,8 +160,14 @@ func (s *shardLog) nextSealed(ctx context.Context) (wal.SealedSegment, bool) {
 		if stopped {
 			return wal.SealedSegment{}, false
 		}
+		if offer != nil && s.isNext(offer) && ctx.Err() == nil {
+			s.syncing = offer
+			return offer.SealedSegment, true
+		}
 		select {
 		case <-changed:
+		case offer = <-offered:
+			wakeup.Yield(ctx)
 		case <-ctx.Done():
 			return wal.SealedSegment{}, false
 		}
@@ -256,7 +274,7 @@ func (s *shardLog) answers(ctx context.Context, at segment.ID) error {
 // at is the row's.
 func (s *shardLog) build(ctx context.Context, seg wal.SealedSegment, at segment.ID, turn uploadTurn) (_ absorb.Standing, err error) {
 	defer turn.partsSent()
-	f, err := s.wal.OpenSegment(seg.ID)
+	f, size, err := s.openSealed(seg, turn.syncing)
 	if errors.Is(err, wal.ErrNotFound) {
 		return absorb.Standing{}, s.halted("publish", err)
 	}
@@ -264,10 +282,7 @@ func (s *shardLog) build(ctx context.Context, seg wal.SealedSegment, at segment.
 		return absorb.Standing{}, fmt.Errorf("open a sealed segment: %w", err)
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	p, ok := s.takeEncoded(seg, at)
-	if !ok {
-		p, err = s.pack(f, f.Size(), at, seg.SealedAt)
-	}
+	p, err := s.pack(f, size, at, seg.SealedAt)
 	if err != nil {
 		return absorb.Standing{}, s.unreadable(ctx, seg, err)
 	}
@@ -279,6 +294,18 @@ func (s *shardLog) build(ctx context.Context, seg wal.SealedSegment, at segment.
 	}
 	p.turn = turn
 	return s.place(ctx, p)
+}
+
+func (s *shardLog) openSealed(seg wal.SealedSegment, syncing *syncingSegment) (segmentFile, int64, error) {
+	if syncing != nil {
+		f, err := syncing.open(s.fs())
+		return f, seg.Bytes, err
+	}
+	f, err := s.wal.OpenSegment(seg.ID)
+	if err != nil {
+		return nil, 0, err
+	}
+	return f, f.Size(), nil
 }
 
 // unreadable tells damage of a sealed file, which halts, from a read that failed.

@@ -94,7 +94,7 @@ func (s *shardLog) sealLoop(ctx context.Context) {
 }
 
 // busySeals in quick succession make it likely that another follows.
-const busySeals = 20
+const busySeals = 4
 
 // openAhead creates the next segment during an upload, so that the next append need not wait for
 // that. Such a segment repeats the whole producer table, so that must be small.

@@ -74,6 +74,7 @@ func (b uploadBudget) of(seg wal.SealedSegment) (pool *semaphore.Weighted, cost 
 type uploadTurn struct {
 	send, complete <-chan struct{} // closed when it may send its parts, and publish
 	sent           func()
+	syncing        *syncingSegment // nothing is published before it is durable
 }
 
 func (t uploadTurn) partsSent() {
@@ -139,6 +140,7 @@ func (s *shardLog) upload(ctx context.Context, seg wal.SealedSegment, at segment
 	defer pool.Release(cost)
 	clear(s.sending[:])
 	turn := s.nextTurn(nil)
+	turn.syncing = s.syncing
 	s.uploadAhead(ctx, at)
 	if seg.Bytes > smallSlot {
 		// The watcher owns s.early until this function returns.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 )
 
@@ -156,7 +157,7 @@ func (c *bundleChunk) run(order []uint32, target int64, first bool) (n int, byte
 // is what was checked, also if the disk says something else the second time.
 func (c *bundleChunk) read(run []uint32, bytes int64) error {
 	at, off := len(c.raw), int64(c.b.places[run[0]].off)
-	c.raw = append(c.raw, make([]byte, bytes)...)
+	c.raw = slices.Grow(c.raw, int(bytes))[:at+int(bytes)]
 	if err := readFull(c.src, c.raw[at:], off); err != nil {
 		return err
 	}

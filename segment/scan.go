@@ -39,6 +39,9 @@ func NewScanner(r io.ReaderAt, size int64) (*Scanner, error) {
 		return nil, corrupt(0, "segment of %d bytes, at most %d", size, int64(MaxSegmentBytes))
 	}
 	s := &Scanner{src: window{r: r, size: size}}
+	if m, ok := r.(interface{ Bytes() []byte }); ok && int64(len(m.Bytes())) == size {
+		s.src.buf, s.src.keep = m.Bytes(), true // a segment in memory needs no copy
+	}
 	b, err := s.src.at(0, HeaderBytes)
 	if err != nil {
 		return nil, err

@@ -87,10 +87,11 @@ func newEncoder() *zstd.Encoder { return encoderWith(zstd.WithAllLitEntropyCompr
 func newMatcher() *zstd.Encoder { return encoderWith(zstd.WithAllLitEntropyCompression(false)) }
 
 // encoderWith does not use the low-memory mode, which saves one window of memory but copies the
-// whole window for every block after the first 4 MiB.
+// whole window for every block after the first 4 MiB. The window precedes the level, which would
+// otherwise halve the blocks and make compression a tenth slower.
 func encoderWith(option zstd.EOption) *zstd.Encoder {
-	return must(zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest),
-		zstd.WithWindowSize(zstdWindow), zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true), option))
+	return must(zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(zstdWindow),
+		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true), option))
 }
 
 // newDecoder makes a decoder for DecodeAll that never writes beyond the room it

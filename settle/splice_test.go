@@ -39,7 +39,7 @@ func (x *tier) settleSmallSlots() (kept int, output *segment.Footer) {
 	body, _, err := x.store.ReadAll(x.t.Context(), x.keyOf("s"), 1<<30)
 	must(x.t, err)
 	for _, b := range sources {
-		if bytes.Contains(body, b[len(b)/2:][:256]) {
+		if bytes.Contains(body, b[len(b)/4:][:256]) { // within the first block
 			kept++
 		}
 	}

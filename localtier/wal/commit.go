@@ -137,8 +137,8 @@ func (l *Log) commit(r *run) error {
 	aside := l.digestRun(r)
 	end, seal, err := l.writeRun(r)
 	if err == nil {
-		if r.seal && l.frequent && l.cfg.OnSealWritten != nil {
-			l.cfg.OnSealWritten(segmentPath(l.dir, l.durable.start.ID), end)
+		if r.seal && l.cfg.OnSealWritten != nil {
+			l.cfg.OnSealWritten(l.sealedSegment(seal.Seal, end), Ticket{run: r})
 		}
 		// A crash before this line loses the run, which nobody was told of.
 		err = l.syncRun()
@@ -245,6 +245,17 @@ func (l *Log) wanted(buf []byte) bool {
 	return l.idleGroups < spareIdle
 }
 
+// sealedSegment describes the open segment with its Seal. Only the committer calls it.
+func (l *Log) sealedSegment(seal segment.Seal, size int64) SealedSegment {
+	start := &l.durable.start
+	return SealedSegment{
+		ID: start.ID, UUID: l.durable.uuid, Prev: start.Prev, Chain: start.Chain,
+		Base: start.Base, Next: seal.Next, Term: start.Term,
+		Frames: seal.Frames, Bytes: size, Digest: seal.Digest,
+		SealedAt: l.cfg.Now(), Path: segmentPath(l.dir, start.ID),
+	}
+}
+
 // finishSegment closes the sealed file, tells who waits, and leaves index.json
 // as the witness that the Seal is durable.
 func (l *Log) finishSegment(r *run, seal segment.Seal) error {
@@ -252,12 +263,7 @@ func (l *Log) finishSegment(r *run, seal segment.Seal) error {
 	l.file = nil
 	l.mu.Lock()
 	d := l.durable
-	s := SealedSegment{
-		ID: d.start.ID, UUID: d.uuid, Prev: d.start.Prev, Chain: d.start.Chain,
-		Base: d.start.Base, Next: d.next, Term: d.start.Term,
-		Frames: seal.Frames, Bytes: d.end, Digest: seal.Digest,
-		SealedAt: l.cfg.Now(), Path: segmentPath(l.dir, d.start.ID),
-	}
+	s := l.sealedSegment(seal, d.end)
 	l.sealed = append(l.sealed, s)
 	l.frequent = l.sealsOften()
 	l.mu.Unlock()

@@ -86,9 +86,9 @@ type Config struct {
 	// of its run, are woken: it must not block and must not call the log. nil tells
 	// nobody.
 	OnSealed func(SealedSegment)
-	// OnSealWritten may precede OnSealed while seals are frequent, under the same rules. The file
-	// is complete, but not yet durable.
-	OnSealWritten func(path string, size int64)
+	// OnSealWritten precedes OnSealed, under the same rules. The file is complete, but durable only
+	// once the Ticket's wait has succeeded.
+	OnSealWritten func(SealedSegment, Ticket)
 
 	tune tuning
 }

@@ -86,6 +86,8 @@ type Config struct {
 	calm bool
 	// gracesUnset leaves the catalog without graces, as a deployment with no flags has it.
 	gracesUnset bool
+	// sharedWindow replaces the writers' default.
+	sharedWindow time.Duration
 
 	// Hooks plant faults, which the run has to notice.
 	Hooks Hooks
@@ -198,5 +200,12 @@ func Default(seed uint64) Config {
 // graces, and readers can rely only on the minimum.
 func (c Config) WithGracesUnset() Config {
 	c.gracesUnset, c.ReadGrace, c.OrphanGrace = true, catalog.DefaultReadGrace, catalog.DefaultOrphanGrace
+	return c
+}
+
+// WithShortWindow returns the run with the window of a directory bucket, with which an upload
+// starts before its segment is durable.
+func (c Config) WithShortWindow() Config {
+	c.sharedWindow = time.Millisecond
 	return c
 }

@@ -42,13 +42,13 @@ func TestOneSeedOneRun(t *testing.T) {
 	}
 }
 
-// TestOneSeedOneRunWithTopics replays the seeds of TestSim that have topics.
+// TestOneSeedOneRunWithTopics replays the seeds of TestSim that have topics or a short window.
 func TestOneSeedOneRunWithTopics(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs seeds twice")
 	}
 	for n := *from; n < *from+uint64(max(*replays, 10)); n++ {
-		if hasTopics(n) {
+		if hasTopics(n) || hasShortWindow(n) {
 			replay(t, ordinary(n))
 		}
 	}

@@ -22,6 +22,7 @@ var (
 	show       = flag.Bool("show", false, "print every step")
 	mirrored   = flag.Bool("mirror", false, "enable mirroring in every seed of TestSim, not in every fifth")
 	forgets    = flag.Bool("forget", false, "forget streams in every seed of TestSim, not in every fourth")
+	short      = flag.Bool("shortwindow", false, "use a directory's window in every seed of TestSim, not in one of 17")
 	onlyTopics = flag.Bool("topics", false, "skip the seeds of TestSim that have no topics")
 	onlyClean  = flag.Bool("cleaning", false, "skip the seeds of TestSim that have no compacted topic")
 	onlyTxns   = flag.Bool("transactions", false, "skip the seeds of TestSim that have no transactions")
@@ -106,6 +107,8 @@ func hasCleaning(n uint64) bool { return n%13%6 == 4 }
 // hasTransactions selects half of those with cleaning, and half of those without.
 func hasTransactions(n uint64) bool { return hasTopics(n) && n%13 > 6 }
 
+func hasShortWindow(n uint64) bool { return n%17 == 9 || *short }
+
 // ordinary returns the run of a seed in TestSim.
 func ordinary(n uint64) sim.Config {
 	cfg := sim.Default(n)
@@ -117,6 +120,9 @@ func ordinary(n uint64) sim.Config {
 	}
 	if n%5 == 1 || *mirrored {
 		cfg = cfg.WithMirror()
+	}
+	if hasShortWindow(n) {
+		cfg = cfg.WithShortWindow()
 	}
 	if hasTopics(n) {
 		cfg = cfg.WithTopics()

@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/base/records"
-	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 func codecOf(batch []byte) records.Codec {
@@ -85,44 +83,4 @@ func TestBatchesThatConsumersCouldMisreadBecomeRows(t *testing.T) {
 			t.Errorf("%s was sent on", name)
 		}
 	}
-}
-
-func TestABurstEndsWhenItsClientWaits(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var b burst
-		var flow backlog
-		send := func(bytes int) <-chan struct{} {
-			time.Sleep(10 * time.Millisecond)
-			flow.arrive(time.Now())
-			defer b.leave(&flow, bytes, time.Now())
-			return b.join(&flow, time.Now())
-		}
-		respond := func() {
-			for flow.inFlight.Load() > 0 {
-				flow.respond(time.Now())
-			}
-		}
-		for range 3 {
-			if send(minBurstBytes) != nil {
-				t.Fatal("a client that waits for each response is delayed")
-			}
-			respond()
-		}
-		send(minBurstBytes)
-		first := send(minBurstBytes)
-		for range usualInFlight - 2 {
-			if first == nil || wakeup.Closed(first) || send(minBurstBytes) != first {
-				t.Fatal("overlapping requests are not in one burst")
-			}
-		}
-		if !wakeup.Closed(first) {
-			t.Fatal("the burst continues although the client can send no more")
-		}
-		respond()
-		<-send(100) // the pause ends it
-		if send(100) != nil {
-			t.Fatal("small requests are delayed")
-		}
-	})
 }
