@@ -131,32 +131,6 @@ func (f *fetch) readLocal(ctx context.Context, p *fetchPart, last segment.Pos) b
 	return live != nil && f.readDisk(ctx, p, max(from, live.from), last)
 }
 
-// seekOnDisk bisects the frames between two positions for the part's offset. The row that it finds
-// can be a deleted one, also of an earlier topic.
-func (p *fetchPart) seekOnDisk(ctx context.Context, first, last segment.Pos) (at segment.Pos, found bool) {
-	for lo, hi, mid := first.Seq, last.Seq, first.Seq; lo <= hi && !found; mid = lo + (hi-lo)/2 {
-		later := false
-		err := p.open.log.Topics().ReadFrames(ctx, p.open.stream, mid, hi, func(f *segment.Frame) bool {
-			o, _ := f.Origin() // ReadFrames has checked it
-			if ahead := p.offset - firstOffset(f, 0); ahead >= 0 {
-				at = segment.Pos{Epoch: last.Epoch, Seq: segment.Seq(o.First) + segment.Seq(ahead)}
-				later, found, lo = true, at.Seq <= segment.Seq(o.Last), segment.Seq(o.Last+1)
-			}
-			return false
-		})
-		if err != nil {
-			break
-		}
-		if !later {
-			hi = mid - 1
-		}
-	}
-	if !found {
-		return segment.Pos{}, false
-	}
-	return at, true
-}
-
 func (p *fetchPart) readFrames(ctx context.Context, from segment.Seq, last segment.Pos) (found bool) {
 	if from > last.Seq {
 		return false
