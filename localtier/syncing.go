@@ -86,5 +86,8 @@ func (w *syncingSegment) open(fs wal.FS) (segmentFile, error) {
 	c.data = slices.Grow(c.data[:0], int(w.Bytes))[:w.Bytes]
 	c.Reset(c.data)
 	_, err = io.ReadFull(io.NewSectionReader(f, 0, w.Bytes), c.data)
-	return c, errors.Join(err, f.Close())
+	if err = errors.Join(err, f.Close()); err != nil {
+		return nil, err
+	}
+	return c, nil
 }

@@ -29,8 +29,11 @@ func (r *run) refusesSurvivor(lost []*piece) bool {
 // noteOldCopies reports the partitions in which an older object is used because a later revision is lost.
 func (r *run) noteOldCopies() {
 	for _, s := range r.sorted {
+		if !r.mayBeCleaned(s) {
+			continue
+		}
 		for _, t := range s.tracks {
-			if old := r.oldCopyIn(t); old != nil && r.mayBeCleaned(s) {
+			if old := r.oldCopyIn(t); old != nil {
 				r.note("Stream %q is read from %s, because a newer copy of its rows is lost. If the object in use came from a backup, "+
 					"aborted or replaced records may have returned: delete it and rebuild again.", s.name, old.key)
 				break

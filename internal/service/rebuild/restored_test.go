@@ -122,12 +122,7 @@ func TestSlotThatSurvivedItsDeletionReplacesALostPack(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.slot("a", "b")
 		s.slot("a")
-		var restore []func()
-		for _, id := range []segment.ID{1, 2} {
-			key := segment.SlotKey(firstChain, id)
-			body := s.get(key)
-			restore = append(restore, func() { s.put(key, body) })
-		}
+		restore := s.backUp("seg/")
 		s.compact()
 		packs := s.keys("pack/")
 		s.slot("big")
@@ -138,8 +133,7 @@ func TestSlotThatSurvivedItsDeletionReplacesALostPack(t *testing.T) {
 		if !s.rebuild().Incomplete() {
 			s.Fatal("no rows were lost")
 		}
-		restore[0]()
-		restore[1]()
+		restore()
 		if r := must(check.Fsck(s.ctx, s.Catalog, s.Classes, check.Config{})); !slices.ContainsFunc(r.Garbage, func(g check.GarbageItem) bool {
 			return g.Key == segment.SlotKey(firstChain, 1) && g.State == check.Pending
 		}) {

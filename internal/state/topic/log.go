@@ -42,7 +42,7 @@ type Batch struct {
 	Blocked string
 	// More means that such a client is about to send further batches, which can share an fsync with this one.
 	More bool
-	// Burst is nil, or is soon closed. Until then the client sends more without waiting for this batch.
+	// Burst is nil, or is soon closed. Until then the client sends more, which should share an upload with this batch.
 	Burst <-chan struct{}
 }
 
