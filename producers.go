@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/resumed"
+	"github.com/strandline/strandline/internal/storage/resumed"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

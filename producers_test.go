@@ -9,7 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/resumed"
+	"github.com/strandline/strandline/internal/storage/resumed"
 	"github.com/strandline/strandline/localtier"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/cleaner"
 	"github.com/strandline/strandline/internal/state/cleaned"
-	"github.com/strandline/strandline/internal/state/streambatch"
+	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/state/verbs"
+	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/segment"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/lostrows"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/segment"

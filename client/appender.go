@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/strandline/strandline/internal/state/resumed"
+	"github.com/strandline/strandline/internal/storage/resumed"
 	"github.com/strandline/strandline/segment"
 )
 

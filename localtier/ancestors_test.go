@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/strandline/strandline/internal/state/slotread"
+	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/state/assign"
-	"github.com/strandline/strandline/internal/state/verbs"
+	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/memstore"

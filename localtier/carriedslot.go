@@ -6,7 +6,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/slotread"
+	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/segment"
 )
 

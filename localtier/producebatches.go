@@ -14,8 +14,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/namespace"
-	"github.com/strandline/strandline/internal/state/slotread"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )

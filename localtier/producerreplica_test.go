@@ -3,7 +3,7 @@ package localtier
 import (
 	"testing"
 
-	"github.com/strandline/strandline/internal/state/slotread"
+	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/strandline/strandline/internal/state/resumed"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/storage/resumed"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/resumed"
-	"github.com/strandline/strandline/internal/state/slotread"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/storage/resumed"
+	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

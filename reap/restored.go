@@ -8,8 +8,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/unwrap"
-	"github.com/strandline/strandline/internal/state/lostrows"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 )
 
 // wasMissing reports whether a rebuild found no object for a slot. If there is one now, an

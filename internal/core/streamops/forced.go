@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/lastupload"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
@@ -109,7 +108,7 @@ func (m *Manager) checkForced(ctx context.Context, c *forcedChain, stored []stra
 }
 
 func (m *Manager) commitForced(ctx context.Context, c *forcedChain) error {
-	if err := lastupload.Register(ctx, m.cat, m.classes, c.class, &c.Forced); err != nil {
+	if err := registerLastUploads(ctx, m.cat, m.classes, c.class, &c.Forced); err != nil {
 		return fmt.Errorf("register the last upload of shard %d: %w", c.Shard, err)
 	}
 	c.State = stranded.Committed

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/streambatch"
+	"github.com/strandline/strandline/internal/storage/streambatch"
 )
 
 // StreamLister is the part of the catalog that EachStream needs.

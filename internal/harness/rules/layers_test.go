@@ -90,7 +90,7 @@ func TestImportTable(t *testing.T) {
 func TestNoLayerMayImportAHigherOne(t *testing.T) {
 	rules := readImportRules(t)
 	for _, upwards := range [][]string{
-		{"internal/base/a", "segment", "internal/state/a", "coldload", "internal/core/a", "auditor", "internal/service/a", "internal/protocol/a", "internal/selftest/a"},
+		{"internal/base/a", "segment", "internal/storage/a", "internal/state/a", "coldload", "internal/core/a", "auditor", "internal/service/a", "internal/protocol/a", "internal/selftest/a"},
 		{"localtier/wal", "localtier", "internal/protocol/a", ".", "internal/harness/a"},
 		{"client", "catalog", "cmd/a", "objstore/faultstore"},
 	} {

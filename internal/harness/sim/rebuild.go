@@ -9,8 +9,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/service/rebuild"
-	"github.com/strandline/strandline/internal/state/verbs"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/state/verbs"
+	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
 )
 

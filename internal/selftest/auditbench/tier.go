@@ -17,7 +17,7 @@ import (
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/selftest/storebench"
-	"github.com/strandline/strandline/internal/state/verbs"
+	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"

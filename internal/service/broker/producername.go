@@ -6,7 +6,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/strandline/strandline/internal/state/resumed"
+	"github.com/strandline/strandline/internal/storage/resumed"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

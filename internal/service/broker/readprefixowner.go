@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/state/selection"
+	"github.com/strandline/strandline/internal/storage/selection"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/resumed"
+	"github.com/strandline/strandline/internal/storage/resumed"
 	"github.com/strandline/strandline/segment"
 )
 

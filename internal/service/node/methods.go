@@ -7,8 +7,8 @@ import (
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/internal/state/forgotten"
-	"github.com/strandline/strandline/internal/state/streambatch"
-	"github.com/strandline/strandline/internal/state/verbs"
+	"github.com/strandline/strandline/internal/storage/streambatch"
+	"github.com/strandline/strandline/internal/storage/verbs"
 )
 
 // fullCatalog has every method that some package looks for at run time.

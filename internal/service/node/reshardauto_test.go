@@ -14,7 +14,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/harness/logtest"
 	"github.com/strandline/strandline/internal/state/assign"
-	"github.com/strandline/strandline/internal/state/verbs"
+	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"

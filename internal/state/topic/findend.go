@@ -8,8 +8,8 @@ import (
 	"math"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/slotread"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

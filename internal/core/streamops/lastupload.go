@@ -1,4 +1,4 @@
-package lastupload
+package streamops
 
 import (
 	"context"
@@ -10,8 +10,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Register absorbs the chain's slots up to the delete's term. It leaves fences and invalid slots to owners.
-func Register(ctx context.Context, cat absorb.Catalog, classes objstore.Classes, class segment.Class, f *stranded.Forced) error {
+// registerLastUploads absorbs what an owner uploaded just before it stopped, up to the forced
+// delete's term. Whoever did so later could not tell without that owner's disk that the rows
+// preceded the delete. It leaves fences and invalid slots to owners.
+func registerLastUploads(ctx context.Context, cat absorb.Catalog, classes objstore.Classes, class segment.Class, f *stranded.Forced) error {
 	set, err := classes.Set(string(class))
 	if err != nil {
 		return err

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/streambatch"
+	"github.com/strandline/strandline/internal/storage/streambatch"
 )
 
 // LiveStreams forwards the optional filtered listing.
