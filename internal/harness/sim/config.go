@@ -11,7 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/service/backlog"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/localtier/wal"
@@ -130,7 +130,7 @@ type Hooks struct {
 	// Key changes the key by which the product knows a record.
 	Key func([]byte) []byte
 	// Beat changes a heartbeat of the consumer protocol.
-	Beat func(*group.Beat)
+	Beat func(*membership.Beat)
 	// NoConnectionAge gives each request of a transactional producer a new connection when it arrives.
 	NoConnectionAge bool
 	// NoGeneration leaves the member out of the offsets that a transaction sends.

@@ -12,27 +12,27 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/base/records/recordstest"
-	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
 const groupName = "g"
 
-// membership is a protocol by which a member gets its partitions.
-type membership interface {
+// memberProtocol is a protocol by which a member gets its partitions.
+type memberProtocol interface {
 	// heartbeat joins the group if necessary, and passes any new assignment to member.own.
 	heartbeat()
 	leave()
 	// identity is what a commit must present.
-	identity() (_ group.Identity, generation int32)
+	identity() (_ membership.Identity, generation int32)
 }
 
 // member is a consumer of all topics. Its reset policy is "earliest".
 type member struct {
 	*topicClient
-	protocol membership
+	protocol memberProtocol
 	owned    map[topics.Partition]*position // nil until the position is known
 
 	transactor *transactor // nil if it commits without transactions
@@ -48,7 +48,7 @@ type position struct {
 func (m *member) restart() {
 	clear(m.owned)
 	if m.rng.IntN(100) < m.p.sim.cfg.load.newProtocol {
-		m.protocol = &consumerMember{member: m, id: group.Identity{MemberID: fmt.Sprint(m.p.name, "-", m.rng.Uint32())}}
+		m.protocol = &consumerMember{member: m, id: membership.Identity{MemberID: fmt.Sprint(m.p.name, "-", m.rng.Uint32())}}
 	} else {
 		m.protocol = &classicMember{member: m}
 	}

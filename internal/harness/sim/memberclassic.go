@@ -10,20 +10,20 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 )
 
 // classicMember uses JoinGroup and SyncGroup, with eager rebalancing.
 type classicMember struct {
 	*member
-	id         group.Identity
+	id         membership.Identity
 	generation int32
 	stable     bool
 	missing    []string // the topics that did not exist when it assigned partitions as the leader
 }
 
-func (m *classicMember) identity() (group.Identity, int32) { return m.id, m.generation }
+func (m *classicMember) identity() (membership.Identity, int32) { return m.id, m.generation }
 
 func (m *classicMember) heartbeat() {
 	if id, generation := m.identity(); m.stable {
@@ -32,9 +32,9 @@ func (m *classicMember) heartbeat() {
 		})
 		created := slices.ContainsFunc(m.missing, func(name string) bool { return m.p.sim.check.topicNow(name).live() })
 		switch {
-		case broker.IsAny(err, group.ErrUnknownMember, group.ErrGeneration):
+		case broker.IsAny(err, membership.ErrUnknownMember, membership.ErrGeneration):
 			m.p.hit("group member fenced")
-		case created || errors.Is(err, group.ErrRebalancing):
+		case created || errors.Is(err, membership.ErrRebalancing):
 			m.p.hit("group rebalance")
 			m.commit()
 		default:
@@ -43,35 +43,35 @@ func (m *classicMember) heartbeat() {
 	}
 	m.own(nil)
 	err := m.join()
-	if errors.Is(err, group.ErrUnknownMember) {
-		m.id = group.Identity{}
+	if errors.Is(err, membership.ErrUnknownMember) {
+		m.id = membership.Identity{}
 		err = m.join()
 	}
-	if errors.Is(err, group.ErrMemberIDRequired) {
+	if errors.Is(err, membership.ErrMemberIDRequired) {
 		err = m.join()
 	}
 	m.stable = err == nil
 }
 
 func (m *classicMember) join() error {
-	j := group.Join{ProtocolType: group.ConsumerType, RequireID: true, Member: group.Member{
+	j := membership.Join{ProtocolType: membership.ConsumerType, RequireID: true, Member: membership.Member{
 		Identity: m.id, ClientID: m.p.name, SessionTimeout: 10 * time.Second, RebalanceTimeout: 6 * time.Second,
-		Protocols: []group.Protocol{{Name: "range", Metadata: encodeSubscription()}},
+		Protocols: []membership.Protocol{{Name: "range", Metadata: encodeSubscription()}},
 	}}
-	joined, err := send(m.topicClient, "join", groupName, func(ctx context.Context, t *topicServer) (group.Joined, error) {
+	joined, err := send(m.topicClient, "join", groupName, func(ctx context.Context, t *topicServer) (membership.Joined, error) {
 		return t.groups().JoinGroup(ctx, groupName, j)
 	})
 	if m.id.MemberID = cmp.Or(joined.MemberID, m.id.MemberID); err != nil {
 		return err
 	}
 	m.generation, m.missing = joined.Generation, nil
-	req := group.Sync{Identity: m.id, Generation: m.generation}
+	req := membership.Sync{Identity: m.id, Generation: m.generation}
 	if len(joined.Members) > 0 {
 		if req.Assignments, err = m.assign(joined.Members); err != nil {
 			return err
 		}
 	}
-	synced, err := send(m.topicClient, "sync", groupName, func(ctx context.Context, t *topicServer) (group.Synced, error) {
+	synced, err := send(m.topicClient, "sync", groupName, func(ctx context.Context, t *topicServer) (membership.Synced, error) {
 		return t.groups().SyncGroup(ctx, groupName, req)
 	})
 	if err == nil {
@@ -81,7 +81,7 @@ func (m *classicMember) join() error {
 }
 
 // assign gives each partition of the existing topics to a random member.
-func (m *classicMember) assign(members []group.Member) (map[string][]byte, error) {
+func (m *classicMember) assign(members []membership.Member) (map[string][]byte, error) {
 	metadata, err := send(m.topicClient, "metadata", groupName, func(ctx context.Context, t *topicServer) (topics.Metadata, error) {
 		return t.topics().Metadata(ctx, topics.MetadataQuery{Topics: topicNames})
 	})
@@ -105,7 +105,7 @@ func (m *classicMember) assign(members []group.Member) (map[string][]byte, error
 func (m *classicMember) leave() {
 	id := m.id
 	_ = m.do("leave", groupName, func(ctx context.Context, t *topicServer) error { // otherwise its session ends
-		_, err := t.groups().LeaveGroup(ctx, groupName, []group.Identity{id})
+		_, err := t.groups().LeaveGroup(ctx, groupName, []membership.Identity{id})
 		return err
 	})
 }

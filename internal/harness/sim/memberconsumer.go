@@ -5,20 +5,20 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 )
 
 // consumerMember uses the consumer protocol (KIP-848). It keeps consuming a revoked partition until
 // its next heartbeat.
 type consumerMember struct {
 	*member
-	id       group.Identity
+	id       membership.Identity
 	epoch    int32
-	assigned group.Partitions
+	assigned membership.Partitions
 	answered bool // its last heartbeat was, so the next can omit what is unchanged
 }
 
-func (m *consumerMember) identity() (group.Identity, int32) { return m.id, m.epoch }
+func (m *consumerMember) identity() (membership.Identity, int32) { return m.id, m.epoch }
 
 func (m *consumerMember) heartbeat() {
 	k := m.p.sim.check
@@ -27,14 +27,14 @@ func (m *consumerMember) heartbeat() {
 		m.commit()
 		m.own(keep)
 	}
-	b := group.Beat{Identity: m.id, ClientID: m.p.name, Epoch: m.epoch, Owned: m.assigned.Union(nil)}
+	b := membership.Beat{Identity: m.id, ClientID: m.p.name, Epoch: m.epoch, Owned: m.assigned.Union(nil)}
 	if !m.answered {
 		b.Topics, b.RebalanceTimeout = topicNames, new(15*time.Second)
 	}
 	reply, err := m.beat(b)
 	switch m.answered = err == nil; {
-	case broker.IsAny(err, group.ErrUnknownMember, group.ErrFencedEpoch):
-		m.epoch, m.assigned = group.JoinEpoch, nil
+	case broker.IsAny(err, membership.ErrUnknownMember, membership.ErrFencedEpoch):
+		m.epoch, m.assigned = membership.JoinEpoch, nil
 		m.own(nil)
 	case err == nil:
 		if m.epoch = reply.Epoch; reply.Assigned != nil {
@@ -44,15 +44,15 @@ func (m *consumerMember) heartbeat() {
 	}
 }
 
-func (m *consumerMember) beat(b group.Beat) (group.BeatReply, error) {
+func (m *consumerMember) beat(b membership.Beat) (membership.BeatReply, error) {
 	if bug := m.p.sim.cfg.Hooks.Beat; bug != nil {
 		bug(&b)
 	}
-	return send(m.topicClient, "beat", groupName, func(ctx context.Context, t *topicServer) (group.BeatReply, error) {
+	return send(m.topicClient, "beat", groupName, func(ctx context.Context, t *topicServer) (membership.BeatReply, error) {
 		return t.groups().Beat(ctx, groupName, b)
 	})
 }
 
 func (m *consumerMember) leave() {
-	_, _ = m.beat(group.Beat{Identity: m.id, Epoch: group.LeaveEpoch}) // otherwise its session ends
+	_, _ = m.beat(membership.Beat{Identity: m.id, Epoch: membership.LeaveEpoch}) // otherwise its session ends
 }

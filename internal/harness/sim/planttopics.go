@@ -9,7 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -78,7 +78,7 @@ func topicPlants() []Plant {
 		plant("the gap after an expiry resets a group", ruleOffset, writer(func(w broker.Writer) broker.Writer { return forgetsGap{w} }), topicLoad{members: 1, ownerCrashes: 3, expiries: 4}),
 		plant("a gap at the end is not crossed", ruleOffset, func(cfg *Config) { cfg.Hooks.Fetched = func(f *topics.Fetched) { f.AtEnd = false } }, topicLoad{members: 1}, rebuilt, uploadsSoon),
 		plant("a commit applies to the next topic", ruleGroup, above(func(c *verbs.Forwarder) catalog.Catalog { return oneTopicID{c} }), topicLoad{members: 2, topicDeletes: 6}),
-		plant("a partition moves before its revocation", ruleOwner, func(cfg *Config) { cfg.Hooks.Beat = func(b *group.Beat) { clear(b.Owned) } }, topicLoad{members: 3, newProtocol: 70}),
+		plant("a partition moves before its revocation", ruleOwner, func(cfg *Config) { cfg.Hooks.Beat = func(b *membership.Beat) { clear(b.Owned) } }, topicLoad{members: 3, newProtocol: 70}),
 		plant("the retry of deleted batches is refused", ruleRetry, above(func(c *verbs.Forwarder) catalog.Catalog { return hidesDeletedBatches{c} }), topicLoad{recordDeletes: 20, lostAcks: 80}, rebuilt),
 		plant("a retry after salvage is stored twice", "I1", writer(func(w broker.Writer) broker.Writer { return dropsCondition{w} }), topicLoad{lostAcks: 50}, rebuilt, uploadsLate),
 		plant("an append in two quarantines is stored twice", "I1", overlooksOtherQuarantines, topicLoad{ownerCrashes: 3, lostAcks: 100}, uploadsLate, uploadsFail, func(cfg *Config) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -17,7 +17,7 @@ import (
 type topicModel struct {
 	states   map[string]topicState // by name
 	lives    map[string]int        // by ID
-	names    map[group.TopicID]string
+	names    map[membership.TopicID]string
 	created  map[string]int               // by name: how many lives have begun
 	marked   map[string]int               // by name: how many of its lives were marked for deletion
 	expiring map[string]bool              // by name
@@ -37,7 +37,7 @@ type topicModel struct {
 func newTopicModel() topicModel {
 	return topicModel{
 		states: map[string]topicState{}, lives: map[string]int{}, marked: map[string]int{}, expiring: map[string]bool{},
-		created: map[string]int{}, names: map[group.TopicID]string{}, entries: map[string][]*entry{}, reached: map[topics.Partition]position{}, owners: map[topics.Partition]grant{},
+		created: map[string]int{}, names: map[membership.TopicID]string{}, entries: map[string][]*entry{}, reached: map[topics.Partition]position{}, owners: map[topics.Partition]grant{},
 		recorded: map[string]stranded.Deletion{}, outdated: map[string]bool{}, configs: map[string]map[string]string{}, wasCompacted: map[string]bool{},
 	}
 }
@@ -78,7 +78,7 @@ func (k *checker) topicNow(name string) topicState {
 }
 
 // byName resolves the topic IDs of an assignment, as a client does with its metadata.
-func (k *checker) byName(assigned group.Partitions) []topics.Partition {
+func (k *checker) byName(assigned membership.Partitions) []topics.Partition {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
 	has := map[topics.Partition]bool{}
@@ -114,7 +114,7 @@ func (k *checker) readTopics() {
 				now.life = m.created[name]
 			}
 			m.created[name] = now.life + 1
-			m.lives[def.ID], m.names[group.TopicID(def.UUID())] = now.life, name
+			m.lives[def.ID], m.names[membership.TopicID(def.UUID())] = now.life, name
 		default:
 			now.life = max(now.life, m.marked[name])
 		}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/service/transactions"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -93,7 +93,7 @@ func retried[T any](p *transactor, what, name string, handle func(context.Contex
 }
 
 func isFinal(err error) bool {
-	return broker.IsAny(err, txn.ErrFenced, txn.ErrProducerID, txn.ErrState, topic.ErrSequence, topics.ErrNoTopic, group.ErrUnknownMember, group.ErrGeneration)
+	return broker.IsAny(err, txn.ErrFenced, txn.ErrProducerID, txn.ErrState, topic.ErrSequence, topics.ErrNoTopic, membership.ErrUnknownMember, membership.ErrGeneration)
 }
 
 func (p *transactor) deliverDelayed() {
@@ -301,7 +301,7 @@ func (p *transactor) sendOffsets(t *transaction, name string, commit groups.Comm
 		commit.Offsets[i].Metadata = []byte(t.name)
 	}
 	if p.p.sim.cfg.Hooks.NoGeneration {
-		commit.Identity, commit.Generation = group.Identity{}, -1
+		commit.Identity, commit.Generation = membership.Identity{}, -1
 	}
 	if err := p.within(t, "add offsets", t.ID, func(ctx context.Context, c coordinated) error { return c.AddOffsets(ctx, t.Identity, name) }); err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 )
 
@@ -117,10 +117,10 @@ func (s *Server) brokerConfigs(d topics.Defaults) (out []describedConfig) {
 		fixedConfig("connections.max.idle.ms", topics.Long, s.opts.IdleTimeout.Milliseconds()),
 		fixedConfig("default.replication.factor", topics.Int, 1),
 		fixedConfig("delete.topic.enable", topics.Boolean, true),
-		fixedConfig("group.initial.rebalance.delay.ms", topics.Int, group.InitialDelay.Milliseconds()),
-		fixedConfig("group.max.session.timeout.ms", topics.Int, group.MaxSessionTimeout.Milliseconds()),
-		fixedConfig("group.max.size", topics.Int, group.MaxMembers),
-		fixedConfig("group.min.session.timeout.ms", topics.Int, group.MinSessionTimeout.Milliseconds()),
+		fixedConfig("group.initial.rebalance.delay.ms", topics.Int, membership.InitialDelay.Milliseconds()),
+		fixedConfig("group.max.session.timeout.ms", topics.Int, membership.MaxSessionTimeout.Milliseconds()),
+		fixedConfig("group.max.size", topics.Int, membership.MaxMembers),
+		fixedConfig("group.min.session.timeout.ms", topics.Int, membership.MinSessionTimeout.Milliseconds()),
 		fixedConfig("max.connections", topics.Int, s.opts.MaxConnections),
 		fixedConfig("node.id", topics.Int, d.Broker),
 		fixedConfig("num.partitions", topics.Int, d.Partitions),

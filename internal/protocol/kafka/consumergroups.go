@@ -9,13 +9,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 )
 
 func (c *call) consumerGroupHeartbeat(ctx context.Context, req *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
 	c.conn.offsets.heard()
-	var reply group.BeatReply
+	var reply membership.BeatReply
 	err := checkBeatNames(req)
 	if err == nil {
 		reply, err = c.groups().Beat(ctx, req.Group, c.beatOf(req))
@@ -25,7 +25,7 @@ func (c *call) consumerGroupHeartbeat(ctx context.Context, req *kmsg.ConsumerGro
 	}
 	resp := &kmsg.ConsumerGroupHeartbeatResponse{MemberID: &reply.MemberID, MemberEpoch: reply.Epoch}
 	if req.MemberEpoch >= 0 {
-		resp.HeartbeatIntervalMillis = int32(group.BeatInterval / time.Millisecond)
+		resp.HeartbeatIntervalMillis = int32(membership.BeatInterval / time.Millisecond)
 	}
 	if reply.Assigned != nil {
 		resp.Assignment = &kmsg.ConsumerGroupHeartbeatResponseAssignment{}
@@ -38,18 +38,18 @@ func (c *call) consumerGroupHeartbeat(ctx context.Context, req *kmsg.ConsumerGro
 
 func checkBeatNames(req *kmsg.ConsumerGroupHeartbeatRequest) error {
 	blank := func(s *string) bool { return s != nil && strings.TrimSpace(*s) == "" }
-	needsID := req.Version >= 1 || req.MemberEpoch > 0 || req.MemberEpoch == group.LeaveEpoch
+	needsID := req.Version >= 1 || req.MemberEpoch > 0 || req.MemberEpoch == membership.LeaveEpoch
 	if blank(&req.Group) || blank(req.InstanceID) || blank(req.RackID) || needsID && blank(&req.MemberID) {
-		return fmt.Errorf("%w: the group, member ID, instance ID and rack must not be empty", group.ErrBeat)
+		return fmt.Errorf("%w: the group, member ID, instance ID and rack must not be empty", membership.ErrBeat)
 	}
 	if blank(req.ServerAssignor) {
-		return group.ErrAssignor
+		return membership.ErrAssignor
 	}
 	return nil
 }
 
-func (c *call) beatOf(req *kmsg.ConsumerGroupHeartbeatRequest) group.Beat {
-	b := group.Beat{
+func (c *call) beatOf(req *kmsg.ConsumerGroupHeartbeatRequest) membership.Beat {
+	b := membership.Beat{
 		Identity: identity(req.MemberID, req.InstanceID), ClientID: c.clientID, Host: c.conn.host, Epoch: req.MemberEpoch,
 		Topics: req.SubscribedTopicNames, Pattern: req.SubscribedTopicRegex, Rack: nullAsEmpty(req.RackID), Assignor: nullAsEmpty(req.ServerAssignor),
 	}
@@ -57,11 +57,11 @@ func (c *call) beatOf(req *kmsg.ConsumerGroupHeartbeatRequest) group.Beat {
 		b.RebalanceTimeout = new(time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond)
 	}
 	if req.Topics != nil {
-		b.Owned = group.Partitions{}
+		b.Owned = membership.Partitions{}
 	}
 	for _, t := range req.Topics {
 		for _, index := range t.Partitions {
-			b.Owned[group.Partition{Topic: t.TopicID, Index: index}] = 0
+			b.Owned[membership.Partition{Topic: t.TopicID, Index: index}] = 0
 		}
 	}
 	return b
@@ -90,7 +90,7 @@ func (c *call) consumerGroupDescribe(ctx context.Context, req *kmsg.ConsumerGrou
 	return resp
 }
 
-func (c *call) describeConsumer(m *group.Member) kmsg.ConsumerGroupDescribeResponseGroupMember {
+func (c *call) describeConsumer(m *membership.Member) kmsg.ConsumerGroupDescribeResponseGroupMember {
 	out := kmsg.ConsumerGroupDescribeResponseGroupMember{
 		MemberID: m.MemberID, InstanceID: instanceOf(m), MemberEpoch: m.Epoch, ClientID: m.ClientID, ClientHost: "/" + m.Host,
 		SubscribedTopics: m.Topics, SubscribedTopicRegex: &m.Pattern,
@@ -106,7 +106,7 @@ func (c *call) describeConsumer(m *group.Member) kmsg.ConsumerGroupDescribeRespo
 }
 
 // describePartitions omits deleted topics.
-func (c *call) describePartitions(partitions group.Partitions) (out kmsg.Assignment) {
+func (c *call) describePartitions(partitions membership.Partitions) (out kmsg.Assignment) {
 	for _, t := range partitions.ByTopic() {
 		if name, err := c.conn.server.stack.Topics.LastDirectory().Name([16]byte(t.Topic)); err == nil {
 			out.TopicPartitions = append(out.TopicPartitions, kmsg.AssignmentTopicPartition{TopicID: t.Topic, Topic: name, Partitions: t.Indexes})

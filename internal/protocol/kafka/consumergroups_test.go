@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 )
 
 func TestConsumerGroupRequests(t *testing.T) {
@@ -55,7 +55,7 @@ func TestConsumerGroupRequests(t *testing.T) {
 	for _, version := range []int16{0, 5} {
 		wantGroupCode(t, "the largest assignment", roundTrip[*kmsg.SyncGroupResponse](c, &kmsg.SyncGroupRequest{
 			Version: version, Group: "missing", ProtocolType: new("consumer"), Protocol: new("range"),
-			GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberAssignment: make([]byte, group.MaxBytes)}},
+			GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberAssignment: make([]byte, membership.MaxBytes)}},
 		}).ErrorCode, codeUnknownMemberID)
 	}
 }
@@ -83,13 +83,13 @@ func TestQueuedCommitsDelayAHeartbeatOnce(t *testing.T) {
 
 func FuzzFewAssignments(f *testing.F) {
 	for version := range uint8(6) {
-		for _, n := range []int{1, group.MaxMembers + 1} {
+		for _, n := range []int{1, membership.MaxMembers + 1} {
 			f.Add(version, (&kmsg.SyncGroupRequest{Version: int16(version), GroupAssignment: make([]kmsg.SyncGroupRequestGroupAssignment, n)}).AppendTo(nil))
 		}
 	}
 	f.Fuzz(func(t *testing.T, version uint8, body []byte) {
 		if req := (&kmsg.SyncGroupRequest{Version: int16(version % 6)}); fewAssignments(reader{rest: body}, req.Version) {
-			if elements, _ := decode(req, body); elements > group.MaxMembers {
+			if elements, _ := decode(req, body); elements > membership.MaxMembers {
 				t.Errorf("%d elements passed", elements)
 			}
 		}

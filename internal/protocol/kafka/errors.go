@@ -13,8 +13,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/service/transactions"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -154,22 +154,22 @@ type kindCode struct {
 }
 
 var groupCodes = []kindCode{
-	{group.ErrRebalancing, codeRebalanceInProgress},
-	{group.ErrMemberIDRequired, codeMemberIDRequired},
-	{group.ErrUnknownMember, codeUnknownMemberID},
-	{group.ErrFenced, codeFencedInstanceID},
-	{group.ErrGeneration, codeIllegalGeneration},
-	{group.ErrProtocol, codeInconsistentGroupProtocol},
-	{group.ErrSessionTimeout, codeInvalidSessionTimeout},
-	{group.ErrName, codeInvalidRequest},
-	{group.ErrBeat, codeInvalidRequest},
-	{group.ErrGroupType, codeGroupIDNotFound},
-	{group.ErrFencedEpoch, codeFencedMemberEpoch},
-	{group.ErrStaleEpoch, codeStaleMemberEpoch},
-	{group.ErrInstanceInUse, codeUnreleasedInstanceID},
-	{group.ErrAssignor, codeUnsupportedAssignor},
-	{group.ErrPattern, codeInvalidRegularExpression},
-	{group.ErrFull, codeGroupMaxSizeReached},
+	{membership.ErrRebalancing, codeRebalanceInProgress},
+	{membership.ErrMemberIDRequired, codeMemberIDRequired},
+	{membership.ErrUnknownMember, codeUnknownMemberID},
+	{membership.ErrFenced, codeFencedInstanceID},
+	{membership.ErrGeneration, codeIllegalGeneration},
+	{membership.ErrProtocol, codeInconsistentGroupProtocol},
+	{membership.ErrSessionTimeout, codeInvalidSessionTimeout},
+	{membership.ErrName, codeInvalidRequest},
+	{membership.ErrBeat, codeInvalidRequest},
+	{membership.ErrGroupType, codeGroupIDNotFound},
+	{membership.ErrFencedEpoch, codeFencedMemberEpoch},
+	{membership.ErrStaleEpoch, codeStaleMemberEpoch},
+	{membership.ErrInstanceInUse, codeUnreleasedInstanceID},
+	{membership.ErrAssignor, codeUnsupportedAssignor},
+	{membership.ErrPattern, codeInvalidRegularExpression},
+	{membership.ErrFull, codeGroupMaxSizeReached},
 	{groups.ErrNotCoordinator, codeNotCoordinator},
 	{broker.ErrStopping, codeNotCoordinator},
 	{groups.ErrGroupName, codeInvalidGroupID},

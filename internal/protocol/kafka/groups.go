@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 )
 
@@ -55,7 +55,7 @@ func (c *call) coordinatorOf(ctx context.Context, keyType int8, key string) kmsg
 }
 
 func (c *call) joinGroup(ctx context.Context, req *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
-	j := group.Join{ProtocolType: req.ProtocolType, RequireID: req.Version >= 4, CanSkip: req.Version >= 9, Member: group.Member{
+	j := membership.Join{ProtocolType: req.ProtocolType, RequireID: req.Version >= 4, CanSkip: req.Version >= 9, Member: membership.Member{
 		Identity: identity(req.MemberID, req.InstanceID), ClientID: c.clientID, Host: c.conn.host,
 		SessionTimeout:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
 		RebalanceTimeout: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
@@ -64,7 +64,7 @@ func (c *call) joinGroup(ctx context.Context, req *kmsg.JoinGroupRequest) *kmsg.
 		j.RebalanceTimeout = j.SessionTimeout
 	}
 	for _, p := range req.Protocols {
-		j.Protocols = append(j.Protocols, group.Protocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
+		j.Protocols = append(j.Protocols, membership.Protocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
 	}
 	joined, err := c.groups().JoinGroup(ctx, req.Group, j)
 	resp := &kmsg.JoinGroupResponse{ErrorCode: groupCode(err), Generation: -1, MemberID: req.MemberID}
@@ -87,7 +87,7 @@ func (c *call) joinGroup(ctx context.Context, req *kmsg.JoinGroupRequest) *kmsg.
 }
 
 // maxSyncBytes has space for the most assignments that a group takes, with their members' IDs.
-const maxSyncBytes = group.MaxBytes + 1<<20
+const maxSyncBytes = membership.MaxBytes + 1<<20
 
 // fewAssignments reports whether a SyncGroup request decodes into little more than its own size.
 // Only then may it exceed the limit of other requests; see decodeFactor.
@@ -111,7 +111,7 @@ func fewAssignments(r reader, version int16) bool {
 		}
 	}
 	n := length(4)
-	ok := 0 <= n && n <= group.MaxMembers
+	ok := 0 <= n && n <= membership.MaxMembers
 	for ; ok && n > 0; n-- {
 		r.take(length(2))
 		r.nullable(length(4))
@@ -124,7 +124,7 @@ func (c *call) syncGroup(ctx context.Context, req *kmsg.SyncGroupRequest) *kmsg.
 	if c.conn.offsets.heard(); req.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil) {
 		return &kmsg.SyncGroupResponse{ErrorCode: codeInconsistentGroupProtocol}
 	}
-	s := group.Sync{
+	s := membership.Sync{
 		Identity: identity(req.MemberID, req.InstanceID), Generation: req.Generation,
 		ProtocolType: nullAsEmpty(req.ProtocolType), Protocol: nullAsEmpty(req.Protocol), Assignments: map[string][]byte{},
 	}
@@ -148,7 +148,7 @@ func (c *call) leaveGroup(ctx context.Context, req *kmsg.LeaveGroupRequest) *kms
 	if req.Version < 3 {
 		req.Members = []kmsg.LeaveGroupRequestMember{{MemberID: req.MemberID}}
 	}
-	var members []group.Identity
+	var members []membership.Identity
 	for _, m := range req.Members {
 		members = append(members, identity(m.MemberID, m.InstanceID))
 	}
@@ -169,8 +169,8 @@ func (c *call) describeGroups(ctx context.Context, req *kmsg.DescribeGroupsReque
 	for _, name := range distinct(req.Groups, itself) {
 		out := kmsg.DescribeGroupsResponseGroup{Group: name}
 		s, err := c.groups().DescribeGroup(ctx, name)
-		if err == nil && (s.State == group.Dead || s.Plan != nil) {
-			if out.State = string(group.Dead); req.Version >= 6 {
+		if err == nil && (s.State == membership.Dead || s.Plan != nil) {
+			if out.State = string(membership.Dead); req.Version >= 6 {
 				err = notOfType(name, &s, "classic")
 			}
 		} else if err = cmp.Or(err, c.chargeMembers(&s)); err == nil {
@@ -183,8 +183,8 @@ func (c *call) describeGroups(ctx context.Context, req *kmsg.DescribeGroupsReque
 	return resp
 }
 
-func notOfType(name string, s *group.Snapshot, wanted string) error {
-	if s.State == group.Dead {
+func notOfType(name string, s *membership.Snapshot, wanted string) error {
+	if s.State == membership.Dead {
 		return fmt.Errorf("%w: group %q does not exist", groups.ErrNoGroup, name)
 	}
 	return fmt.Errorf("%w: group %q is not a %s group", groups.ErrNoGroup, name, wanted)
@@ -194,7 +194,7 @@ func (c *call) authorizedInGroup(requested bool, err error) int32 {
 	return c.authorized(requested && !errors.Is(err, groups.ErrNoGroup) && !errors.Is(err, groups.ErrGroupName), groupOperations, err)
 }
 
-func (c *call) chargeMembers(s *group.Snapshot) error {
+func (c *call) chargeMembers(s *membership.Snapshot) error {
 	elements, contents := len(s.Members), 0
 	for i := range s.Members {
 		m := &s.Members[i]
@@ -205,11 +205,11 @@ func (c *call) chargeMembers(s *group.Snapshot) error {
 }
 
 // describeGroup omits the protocol and the subscriptions during a rebalance, as Kafka does.
-func describeGroup(out *kmsg.DescribeGroupsResponseGroup, s *group.Snapshot) {
+func describeGroup(out *kmsg.DescribeGroupsResponseGroup, s *membership.Snapshot) {
 	out.State, out.ProtocolType = string(s.State), s.ProtocolType
 	for _, m := range s.Members {
 		member := kmsg.DescribeGroupsResponseGroupMember{MemberID: m.MemberID, InstanceID: instanceOf(&m), ClientID: m.ClientID, ClientHost: "/" + m.Host}
-		if member.MemberAssignment = m.Assignment; s.State == group.Stable {
+		if member.MemberAssignment = m.Assignment; s.State == membership.Stable {
 			out.Protocol = s.Protocol
 			member.ProtocolMetadata, _ = m.Metadata(s.Protocol)
 		}
@@ -264,11 +264,11 @@ func nullAsEmpty(s *string) string {
 	return *s
 }
 
-func identity(memberID string, instanceID *string) group.Identity {
-	return group.Identity{MemberID: memberID, InstanceID: nullAsEmpty(instanceID)}
+func identity(memberID string, instanceID *string) membership.Identity {
+	return membership.Identity{MemberID: memberID, InstanceID: nullAsEmpty(instanceID)}
 }
 
-func instanceOf(m *group.Member) *string {
+func instanceOf(m *membership.Member) *string {
 	if m.InstanceID == "" {
 		return nil
 	}

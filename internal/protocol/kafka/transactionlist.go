@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
@@ -45,7 +45,7 @@ func (c *call) listTransactions(ctx context.Context, req *kmsg.ListTransactionsR
 
 // transactionFilter treats an ID without a transaction as older than any duration, as Kafka does.
 func transactionFilter(req *kmsg.ListTransactionsRequest) (func(txn.Producer) bool, error) {
-	pattern, err := group.CompilePattern(cmp.Or(nullAsEmpty(req.TransactionalIDPattern), "(?s).*"))
+	pattern, err := membership.CompilePattern(cmp.Or(nullAsEmpty(req.TransactionalIDPattern), "(?s).*"))
 	hasState, hasID := oneOf(req.StateFilters), oneOf(req.ProducerIDFilters)
 	return func(p txn.Producer) bool {
 		old := req.DurationFilterMillis < 0 || time.Since(p.Started).Milliseconds() > req.DurationFilterMillis

@@ -9,7 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 )
 
 // An operator's requests work on any process, so that they do not depend on a running coordinator.
@@ -23,17 +23,17 @@ func (s *Session) AllGroups(ctx context.Context) ([]ListedGroup, error) {
 }
 
 // InspectGroup is DescribeGroup on any process. A missing group is ErrNoGroup.
-func (s *Session) InspectGroup(ctx context.Context, name string) (ListedGroup, group.Snapshot, error) {
+func (s *Session) InspectGroup(ctx context.Context, name string) (ListedGroup, membership.Snapshot, error) {
 	r, err := s.checkGroup(access.View, name)
 	if err == nil {
 		_, err = s.broker.TopicPrefix(ctx) // for hidesMembers
 	}
 	if err != nil {
-		return ListedGroup{}, group.Snapshot{}, err
+		return ListedGroup{}, membership.Snapshot{}, err
 	}
 	h, err := s.readHead(ctx, name)
 	if err != nil {
-		return ListedGroup{}, group.Snapshot{}, err
+		return ListedGroup{}, membership.Snapshot{}, err
 	}
 	listed, _ := s.listed(&h)
 	members, err := s.describe(ctx, r, name)
@@ -80,7 +80,7 @@ func (s *Session) openEmpty(ctx context.Context, name string, create bool) (*loa
 	if stored.Topics == nil {
 		stored.Topics = map[string]usedTopic{}
 	}
-	return &loadedGroup{name: name, turn: make(chan struct{}, 1), head: h, used: stored.Topics, members: group.New(time.Now(), stored.Snapshot, nil)}, err
+	return &loadedGroup{name: name, turn: make(chan struct{}, 1), head: h, used: stored.Topics, members: membership.New(time.Now(), stored.Snapshot, nil)}, err
 }
 
 // emptyHead returns the head of a group that has no members now. It writes nothing.
@@ -91,7 +91,7 @@ func (c *Coordinator) emptyHead(ctx context.Context, name string, create bool) (
 	} else if err != nil {
 		return h, err
 	}
-	if now, _ := c.listed(&h); now.State != group.Empty {
+	if now, _ := c.listed(&h); now.State != membership.Empty {
 		return h, fmt.Errorf("%w: it has %s; a crashed one remains until its session times out at a running writer", ErrGroupNotEmpty, printable.Count(now.Members, "member"))
 	}
 	return h, nil

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 )
 
 // Beat serves a member of the consumer protocol, which joins, stays and leaves with this one request.
 // It makes no catalog request unless the member's state changes.
-func (s *Session) Beat(ctx context.Context, name string, b group.Beat) (out group.BeatReply, _ error) {
+func (s *Session) Beat(ctx context.Context, name string, b membership.Beat) (out membership.BeatReply, _ error) {
 	r, err := s.checkNamed(access.Read, name)
 	if err == nil {
 		err = cmp.Or(s.limitSubscription(r, &b), b.Check())
@@ -22,7 +22,7 @@ func (s *Session) Beat(ctx context.Context, name string, b group.Beat) (out grou
 	if err != nil {
 		return out, err
 	}
-	g, err := s.openGroup(ctx, name, b.Epoch == group.JoinEpoch)
+	g, err := s.openGroup(ctx, name, b.Epoch == membership.JoinEpoch)
 	if errors.Is(err, ErrNoGroup) {
 		err = b.NoGroup()
 	}
@@ -30,39 +30,39 @@ func (s *Session) Beat(ctx context.Context, name string, b group.Beat) (out grou
 		return out, err
 	}
 	size := 0
-	if g.is(func(m *group.Group) bool { return m.Subscribes(&b) }) {
+	if g.is(func(m *membership.Group) bool { return m.Subscribes(&b) }) {
 		size, err = b.Size(), s.refreshCluster(ctx, b.Rack != "")
-		if err == nil && g.is((*group.Group).Classic) { // the upgrade takes assigned names for the current topics
+		if err == nil && g.is((*membership.Group).Classic) { // the upgrade takes assigned names for the current topics
 			err = s.watchTopics(ctx, g)
 		}
 	}
 	if err != nil {
 		return out, err
 	}
-	out, err = awaitStep(ctx, s.Coordinator, g, size, func(m *group.Group, now time.Time) (<-chan group.BeatReply, error) {
+	out, err = awaitStep(ctx, s.Coordinator, g, size, func(m *membership.Group, now time.Time) (<-chan membership.BeatReply, error) {
 		if r.Streams != nil && s.hidesMembers(r, affectedBy(m, &b), "") {
 			return nil, s.refuseMembers(r, access.Read)
 		}
 		m.SetCluster(s.cluster())
 		return m.Beat(now, b), nil
 	})
-	if err = cmp.Or(err, out.Err); err == nil && b.Epoch == group.LeaveEpoch {
+	if err = cmp.Or(err, out.Err); err == nil && b.Epoch == membership.LeaveEpoch {
 		s.saveGroup(ctx, g)
 	}
 	return out, err
 }
 
 // affectedBy returns all members for a join, and otherwise the sender, whose ID need not be a secret.
-func affectedBy(m *group.Group, b *group.Beat) group.Snapshot {
-	if b.Epoch == group.JoinEpoch {
+func affectedBy(m *membership.Group, b *membership.Beat) membership.Snapshot {
+	if b.Epoch == membership.JoinEpoch {
 		return m.Snapshot()
 	}
 	sender, _ := m.Member(b.MemberID)
-	return group.Snapshot{Members: []group.Member{sender}}
+	return membership.Snapshot{Members: []membership.Member{sender}}
 }
 
 // limitSubscription refuses named topics outside a token's streams, and keeps its pattern inside them.
-func (s *Session) limitSubscription(r access.Rights, b *group.Beat) error {
+func (s *Session) limitSubscription(r access.Rights, b *membership.Beat) error {
 	if b.Readable = nil; r.Streams == nil {
 		return nil
 	}
@@ -91,5 +91,5 @@ func (s *Session) CheckMember(ctx context.Context, name, memberID string, epoch 
 	} else if err != nil {
 		return err
 	}
-	return g.with(func(m *group.Group, _ time.Time) error { return m.CheckFetch(memberID, epoch) })
+	return g.with(func(m *membership.Group, _ time.Time) error { return m.CheckFetch(memberID, epoch) })
 }

@@ -13,19 +13,19 @@ import (
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/objstore"
 )
 
 // newConsumer returns the request with which a member subscribes to all topics.
-func newConsumer(id string) *group.Beat {
-	return &group.Beat{Identity: group.Identity{MemberID: id}, RebalanceTimeout: new(time.Minute), Pattern: new(".*"), Owned: group.Partitions{}}
+func newConsumer(id string) *membership.Beat {
+	return &membership.Beat{Identity: membership.Identity{MemberID: id}, RebalanceTimeout: new(time.Minute), Pattern: new(".*"), Owned: membership.Partitions{}}
 }
 
 // consume sends a heartbeat, applies the response, and returns the member's empty commit.
-func (c *testCoordinator) consume(b *group.Beat, partitions int) Commit {
+func (c *testCoordinator) consume(b *membership.Beat, partitions int) Commit {
 	c.w.t.Helper()
 	reply, err := c.Beat(c.w.ctx, "g", *b)
 	if err != nil || len(reply.Assigned) != partitions {
@@ -41,7 +41,7 @@ func TestSteadyBeatsNeedNoCatalog(t *testing.T) {
 		member := c.consume(a, 600)
 		before := c.calls.reads.Load() + c.calls.writes.Load()
 		for range 20 {
-			time.Sleep(group.BeatInterval)
+			time.Sleep(membership.BeatInterval)
 			c.consume(a, 600)
 		}
 		if n := c.calls.reads.Load() + c.calls.writes.Load() - before; n != 0 {
@@ -84,7 +84,7 @@ func TestPatternsStayWithinTheToken(t *testing.T) {
 		team, a := &testCoordinator{Session: root.as(broker.Caller{Token: "team"}), w: w}, newConsumer("a")
 		w.createTopic("tt", "other")
 		team.consume(a, 300)
-		for _, b := range []*group.Beat{newConsumer("a"), newConsumer("b"), {Identity: a.Identity, Epoch: group.LeaveEpoch}} {
+		for _, b := range []*membership.Beat{newConsumer("a"), newConsumer("b"), {Identity: a.Identity, Epoch: membership.LeaveEpoch}} {
 			w.want(sitetest.ErrOf(root.as(broker.Caller{Token: "only u"}).Beat(w.ctx, "g", *b)), access.ErrLimited)
 		}
 		a.Topics = []string{"u"}
@@ -107,12 +107,12 @@ func TestConsumersOnRealWriters(t *testing.T) {
 		w.Kill()
 		x.Rebuild(false)
 		w = startWriter(x)
-		x.Want(sitetest.ErrOf(w.Beat(t.Context(), "g", *a)), group.ErrUnknownMember)
+		x.Want(sitetest.ErrOf(w.Beat(t.Context(), "g", *a)), membership.ErrUnknownMember)
 		member = w.consume(newConsumer("a"), 1)
 		w.wantOffset("t", 5)
 
 		w.recreate(x)
-		x.Want(w.commit(member, "t", 6), group.ErrUnknownMember)
+		x.Want(w.commit(member, "t", 6), membership.ErrUnknownMember)
 		x.Must(w.commit(w.consume(newConsumer("a"), 1), "t", 1))
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/segment"
 )
@@ -17,11 +17,11 @@ type clusterCache struct {
 	mu        sync.Mutex
 	racks     []string // by shard
 	directory *topics.Directory
-	cluster   *group.Cluster // nil after the racks have changed
+	cluster   *membership.Cluster // nil after the racks have changed
 }
 
 // cluster makes no query, and returns the same pointer until a topic or a rack changes.
-func (c *Coordinator) cluster() *group.Cluster {
+func (c *Coordinator) cluster() *membership.Cluster {
 	v := &c.cached
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -29,10 +29,10 @@ func (c *Coordinator) cluster() *group.Cluster {
 	if v.cluster != nil && v.directory == d {
 		return v.cluster
 	}
-	v.directory, v.cluster = d, &group.Cluster{Topics: make(map[string]group.Topic, len(d.ByName))}
+	v.directory, v.cluster = d, &membership.Cluster{Topics: make(map[string]membership.Topic, len(d.ByName))}
 	for name, t := range d.ByName {
 		if !t.Deleting {
-			v.cluster.Topics[name] = group.Topic{ID: group.TopicID(t.UUID()), Partitions: t.Partitions}
+			v.cluster.Topics[name] = membership.Topic{ID: membership.TopicID(t.UUID()), Partitions: t.Partitions}
 		}
 	}
 	if racks, prefix := v.racks, c.broker.PrefixCache().Get(); slices.ContainsFunc(racks, func(r string) bool { return r != "" }) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -20,7 +20,7 @@ import (
 
 // Commit is a request to store offsets. A caller that is not a member has a negative Generation.
 type Commit struct {
-	group.Identity
+	membership.Identity
 	Generation int32 // under the consumer protocol, the member's epoch
 	Offsets    []PartitionOffset
 	// TopicIDs has the ID that each topic must have, if the client knows it.
@@ -59,7 +59,7 @@ func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]e
 	}
 	g, err := s.openGroup(ctx, name, c.Generation < 0)
 	if errors.Is(err, ErrNoGroup) {
-		err = fmt.Errorf("%w: %w", err, group.ErrGeneration)
+		err = fmt.Errorf("%w: %w", err, membership.ErrGeneration)
 	}
 	if err != nil {
 		return t.results, err
@@ -87,7 +87,7 @@ func (c *Coordinator) storeCommit(ctx, batch context.Context, g *loadedGroup, co
 	if err := c.noteCommitted(ctx, g, t); err != nil {
 		return err
 	}
-	if err := g.with(func(m *group.Group, now time.Time) error { return commit.check(m, now, t) }); err != nil {
+	if err := g.with(func(m *membership.Group, now time.Time) error { return commit.check(m, now, t) }); err != nil {
 		return err
 	}
 	stored, err := c.liveOffsets(ctx, g.name, t)
@@ -149,31 +149,31 @@ func (c *Coordinator) resumeJournal(batch context.Context, g *loadedGroup, t *of
 	return err
 }
 
-func (c *Commit) check(m *group.Group, now time.Time, t *offsetTargets) error {
-	if c.Transaction != nil && c.Generation < 0 && c.Identity == (group.Identity{}) {
+func (c *Commit) check(m *membership.Group, now time.Time, t *offsetTargets) error {
+	if c.Transaction != nil && c.Generation < 0 && c.Identity == (membership.Identity{}) {
 		return nil // producers before KIP-447 do not name the member
 	}
 	switch err := c.checkMember(m, now, t); {
-	case c.Transaction != nil && errors.Is(err, group.ErrRebalancing):
+	case c.Transaction != nil && errors.Is(err, membership.ErrRebalancing):
 		return nil // the partition's next consumer waits for a stable offset
-	case c.Transaction != nil && errors.Is(err, group.ErrStaleEpoch):
-		return group.ErrGeneration
+	case c.Transaction != nil && errors.Is(err, membership.ErrStaleEpoch):
+		return membership.ErrGeneration
 	default:
 		return err
 	}
 }
 
-func (c *Commit) checkMember(m *group.Group, now time.Time, t *offsetTargets) error {
+func (c *Commit) checkMember(m *membership.Group, now time.Time, t *offsetTargets) error {
 	if m.Classic() {
 		return m.CheckCommit(now, c.Identity, c.Generation)
 	}
 	if sender, ok := m.Member(c.MemberID); ok && c.ClassicOnly && !sender.Classic() {
 		return ErrCommitVersion
 	}
-	var partitions []group.Partition
+	var partitions []membership.Partition
 	for i, o := range c.Offsets {
 		if t.results[i] == nil {
-			partitions = append(partitions, group.Partition{Topic: group.TopicID(t.topics[o.Topic].UUID()), Index: o.Index})
+			partitions = append(partitions, membership.Partition{Topic: membership.TopicID(t.topics[o.Topic].UUID()), Index: o.Index})
 		}
 	}
 	return m.CheckCommit(now, c.Identity, c.Generation, partitions...)

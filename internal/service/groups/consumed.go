@@ -9,7 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -19,7 +19,7 @@ import (
 // has left out. Any other group consumes the partitions in which it has an offset.
 
 // noteAssigned records the assignments that are about to be stored. The turn is held.
-func (g *loadedGroup) noteAssigned(s *group.Snapshot) {
+func (g *loadedGroup) noteAssigned(s *membership.Snapshot) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for name, indexes := range s.Coverage() {
@@ -123,7 +123,7 @@ func (v *consumption) lagOf(l listedOffsets) Lag {
 	}
 	o, err := l.in(t)
 	held, whole := v.held[topic.CommitKey(l.group, l.topic)]
-	whole = whole || err != nil || head.ProtocolType == group.ConsumerType && len(o.Partitions) > 0
+	whole = whole || err != nil || head.ProtocolType == membership.ConsumerType && len(o.Partitions) > 0
 	lag := Lag{Group: l.group, Topic: l.topic, Members: head.Members, Updated: cmp.Or(o.updated, held.updated).UTC(), unreadable: err != nil}
 	for index := range t.Partitions {
 		offset, committed := o.Partitions[index]

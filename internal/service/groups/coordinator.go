@@ -13,7 +13,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
 )
@@ -81,7 +81,7 @@ type loadedGroup struct {
 	saving       atomic.Bool
 
 	mu       sync.Mutex
-	members  *group.Group // nil before it is loaded, and once it is unloaded
+	members  *membership.Group // nil before it is loaded, and once it is unloaded
 	unloaded bool
 	bytes    int64
 	used     map[string]usedTopic // by name; changing it needs the turn too
@@ -98,7 +98,7 @@ func (g *loadedGroup) takeTurn(ctx context.Context) (release func(), _ error) {
 }
 
 // with calls f with the state machine, unless the group is not loaded.
-func (g *loadedGroup) with(f func(m *group.Group, now time.Time) error) error {
+func (g *loadedGroup) with(f func(m *membership.Group, now time.Time) error) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.members == nil {
@@ -108,14 +108,14 @@ func (g *loadedGroup) with(f func(m *group.Group, now time.Time) error) error {
 }
 
 // is reports false if the group is not loaded.
-func (g *loadedGroup) is(f func(*group.Group) bool) bool {
+func (g *loadedGroup) is(f func(*membership.Group) bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.members != nil && f(g.members)
 }
 
-func (g *loadedGroup) snapshot() (s group.Snapshot, err error) {
-	err = g.with(func(m *group.Group, _ time.Time) error {
+func (g *loadedGroup) snapshot() (s membership.Snapshot, err error) {
+	err = g.with(func(m *membership.Group, _ time.Time) error {
 		s = m.Snapshot()
 		return nil
 	})
@@ -193,7 +193,7 @@ func (c *Coordinator) openGroup(ctx context.Context, name string, create bool) (
 			return nil, err
 		}
 		g := c.findOrAdd(name, log)
-		if g.with(func(*group.Group, time.Time) error { return nil }) == nil {
+		if g.with(func(*membership.Group, time.Time) error { return nil }) == nil {
 			return g, nil
 		}
 		if done, err := c.loadOnce(ctx, g, create); done {
@@ -231,7 +231,7 @@ func (c *Coordinator) loadOnce(ctx context.Context, g *loadedGroup, create bool)
 // saveGroup stores changed members, unless another goroutine is doing so. A failure unloads the group,
 // which sends its waiting members to look for the coordinator again.
 func (c *Coordinator) saveGroup(ctx context.Context, g *loadedGroup) {
-	if !g.is((*group.Group).Unsaved) || !g.saving.CompareAndSwap(false, true) {
+	if !g.is((*membership.Group).Unsaved) || !g.saving.CompareAndSwap(false, true) {
 		return // the next tick stores any later change
 	}
 	defer g.saving.Store(false)
@@ -240,9 +240,9 @@ func (c *Coordinator) saveGroup(ctx context.Context, g *loadedGroup) {
 		return
 	}
 	defer release()
-	var s group.Snapshot // has no state unless there is something to store
+	var s membership.Snapshot // has no state unless there is something to store
 	var assigned []string
-	_ = g.with(func(m *group.Group, _ time.Time) error {
+	_ = g.with(func(m *membership.Group, _ time.Time) error {
 		if m.Unsaved() {
 			s, assigned = m.Snapshot(), m.AssignedTopics()
 		}
@@ -268,7 +268,7 @@ func (c *Coordinator) saveGroup(ctx context.Context, g *loadedGroup) {
 	if s.Plan == nil || s.Generation != before {
 		c.broker.Options().Logger.InfoContext(ctx, "stored the members of a consumer group", "group", g.name, "generation", s.Generation, "members", len(s.Members))
 	}
-	_ = g.with(func(m *group.Group, now time.Time) error {
+	_ = g.with(func(m *membership.Group, now time.Time) error {
 		m.Saved(now, s)
 		return nil
 	})
@@ -301,8 +301,8 @@ func (c *Coordinator) Run(ctx context.Context) {
 }
 
 func (c *Coordinator) tickGroup(ctx context.Context, g *loadedGroup) (unsaved bool) {
-	var expired []group.Identity
-	_ = g.with(func(m *group.Group, now time.Time) error {
+	var expired []membership.Identity
+	_ = g.with(func(m *membership.Group, now time.Time) error {
 		expired, unsaved = m.Tick(now), m.Unsaved()
 		bytes := int64(m.Size())
 		c.bytes.Add(bytes - g.bytes)
@@ -318,7 +318,7 @@ func (c *Coordinator) tickGroup(ctx context.Context, g *loadedGroup) (unsaved bo
 // sweepGroups deletes this coordinator's expired groups. It also loads those that were stored with
 // members, so that members that never return time out.
 func (c *Coordinator) sweepGroups(ctx context.Context) error {
-	idle := slices.DeleteFunc(c.all(), func(g *loadedGroup) bool { return !g.is((*group.Group).Idle) })
+	idle := slices.DeleteFunc(c.all(), func(g *loadedGroup) bool { return !g.is((*membership.Group).Idle) })
 	heads, now, err := c.groupHeads(ctx)
 	if err != nil {
 		return err
@@ -334,7 +334,7 @@ func (c *Coordinator) sweepGroups(ctx context.Context) error {
 	}
 	return journal.BatchRepeatable(ctx, func(ctx context.Context) (failures error) {
 		for _, h := range heads {
-			if g := c.find(h.name); g != nil && !h.EmptySince.IsZero() && now.Sub(h.EmptySince) > unloadAfter && g.is((*group.Group).Idle) {
+			if g := c.find(h.name); g != nil && !h.EmptySince.IsZero() && now.Sub(h.EmptySince) > unloadAfter && g.is((*membership.Group).Idle) {
 				c.unload(g)
 			}
 			if !c.broker.StreamLog(h.name).Exists() || !h.EmptySince.IsZero() && !h.expired(now) {
@@ -342,7 +342,7 @@ func (c *Coordinator) sweepGroups(ctx context.Context) error {
 			}
 			g, err := c.openGroup(ctx, h.name, false)
 			if err == nil && h.expired(now) {
-				err = c.removeGroup(ctx, g, func(m *group.Group) bool { return m.Idle() && g.head.expired(now) })
+				err = c.removeGroup(ctx, g, func(m *membership.Group) bool { return m.Idle() && g.head.expired(now) })
 				if err == nil {
 					c.broker.Options().Logger.InfoContext(ctx, "deleted an expired consumer group", "group", h.name, "empty_since", h.EmptySince)
 				}

@@ -12,12 +12,12 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
-// The error kinds of consumer groups, in addition to those of package group.
+// The error kinds of consumer groups, in addition to those of package membership.
 var (
 	ErrNotCoordinator  = errors.New("this writer does not coordinate the group; find its coordinator again")
 	ErrGroupName       = errors.New("invalid group name")
@@ -68,11 +68,11 @@ func (s *Session) checkCoordinator(ctx context.Context, scope, name string) (acc
 
 // hidesMembers reports whether a group has a member, other than self, that consumes a topic outside
 // a token's streams. As with cursors, the token must neither disturb nor see such consumers.
-func (c *Coordinator) hidesMembers(r access.Rights, members group.Snapshot, self string) bool {
+func (c *Coordinator) hidesMembers(r access.Rights, members membership.Snapshot, self string) bool {
 	if r.Streams == nil {
 		return false
 	}
-	members.Members = slices.DeleteFunc(slices.Clone(members.Members), func(m group.Member) bool { return m.MemberID == self })
+	members.Members = slices.DeleteFunc(slices.Clone(members.Members), func(m membership.Member) bool { return m.MemberID == self })
 	consumed, _ := members.Subscriptions()
 	return slices.ContainsFunc(slices.Collect(maps.Keys(consumed)), func(name string) bool { return !c.topics.VisibleTo(r, name) })
 }
@@ -101,16 +101,16 @@ func (s *Session) openAsMember(ctx context.Context, name string, create bool) (*
 	}
 	g, err := s.openGroup(ctx, name, create)
 	if errors.Is(err, ErrNoGroup) {
-		err = group.ErrUnknownMember
+		err = membership.ErrUnknownMember
 	}
 	return g, r, err
 }
 
 // awaitStep runs a request that adds up to size bytes to a group, and waits for its reply. It stores
 // the group only if the reply is not ready, so that a slow catalog delays no other member.
-func awaitStep[T any](ctx context.Context, c *Coordinator, g *loadedGroup, size int, f func(*group.Group, time.Time) (<-chan T, error)) (out T, _ error) {
+func awaitStep[T any](ctx context.Context, c *Coordinator, g *loadedGroup, size int, f func(*membership.Group, time.Time) (<-chan T, error)) (out T, _ error) {
 	var reply <-chan T
-	if err := g.with(func(m *group.Group, now time.Time) (err error) {
+	if err := g.with(func(m *membership.Group, now time.Time) (err error) {
 		if err = c.reserve(g, int64(size)); err == nil {
 			reply, err = f(m, now)
 		}
@@ -132,22 +132,22 @@ func awaitStep[T any](ctx context.Context, c *Coordinator, g *loadedGroup, size 
 
 // JoinGroup waits until the group's next generation begins. A new member creates the group if
 // necessary. The group keeps the request's slices.
-func (s *Session) JoinGroup(ctx context.Context, name string, j group.Join) (out group.Joined, _ error) {
+func (s *Session) JoinGroup(ctx context.Context, name string, j membership.Join) (out membership.Joined, _ error) {
 	invalid := j.Check()
-	if errors.Is(invalid, group.ErrProtocol) { // as in Kafka, only a group reports that
+	if errors.Is(invalid, membership.ErrProtocol) { // as in Kafka, only a group reports that
 		invalid = nil
 	}
 	g, r, err := s.openAsMember(ctx, name, j.MemberID == "" && invalid == nil)
-	if errors.Is(err, group.ErrUnknownMember) {
+	if errors.Is(err, membership.ErrUnknownMember) {
 		err = cmp.Or(invalid, err)
 	}
-	if err == nil && !g.is((*group.Group).Classic) {
+	if err == nil && !g.is((*membership.Group).Classic) {
 		err = s.refreshCluster(ctx, false)
 	}
 	if err != nil {
 		return out, err
 	}
-	out, err = awaitStep(ctx, s.Coordinator, g, j.Size(), func(m *group.Group, now time.Time) (<-chan group.Joined, error) {
+	out, err = awaitStep(ctx, s.Coordinator, g, j.Size(), func(m *membership.Group, now time.Time) (<-chan membership.Joined, error) {
 		if r.Streams != nil && s.hidesMembers(r, m.Snapshot(), j.MemberID) {
 			return nil, s.refuseMembers(r, access.Read)
 		}
@@ -158,7 +158,7 @@ func (s *Session) JoinGroup(ctx context.Context, name string, j group.Join) (out
 }
 
 // SyncGroup waits for a member's assignment. The group keeps the request's slices.
-func (s *Session) SyncGroup(ctx context.Context, name string, req group.Sync) (out group.Synced, _ error) {
+func (s *Session) SyncGroup(ctx context.Context, name string, req membership.Sync) (out membership.Synced, _ error) {
 	g, _, err := s.openAsMember(ctx, name, false)
 	if err != nil {
 		return out, err
@@ -167,7 +167,9 @@ func (s *Session) SyncGroup(ctx context.Context, name string, req group.Sync) (o
 	for _, assignment := range req.Assignments {
 		size += len(assignment)
 	}
-	out, err = awaitStep(ctx, s.Coordinator, g, size, func(m *group.Group, now time.Time) (<-chan group.Synced, error) { return m.Sync(now, req), nil })
+	out, err = awaitStep(ctx, s.Coordinator, g, size, func(m *membership.Group, now time.Time) (<-chan membership.Synced, error) {
+		return m.Sync(now, req), nil
+	})
 	return out, cmp.Or(err, out.Err)
 }
 
@@ -176,7 +178,7 @@ const heartbeatPatience = time.Second
 
 // Heartbeat extends a member's session. It makes no catalog request once the group is loaded,
 // unless one of its topics was created again.
-func (s *Session) Heartbeat(ctx context.Context, name string, id group.Identity, generation int32) error {
+func (s *Session) Heartbeat(ctx context.Context, name string, id membership.Identity, generation int32) error {
 	g, _, err := s.openAsMember(ctx, name, false)
 	if err != nil {
 		return err
@@ -184,23 +186,23 @@ func (s *Session) Heartbeat(ctx context.Context, name string, id group.Identity,
 	watching, cancel := context.WithTimeout(ctx, heartbeatPatience)
 	defer cancel()
 	_ = s.watchTopics(watching, g) // the next heartbeat tries again, and a commit checks for itself
-	return g.with(func(m *group.Group, now time.Time) error { return m.Heartbeat(now, id, generation) })
+	return g.with(func(m *membership.Group, now time.Time) error { return m.Heartbeat(now, id, generation) })
 }
 
 // LeaveGroup removes members, and returns an error or nil for each.
-func (s *Session) LeaveGroup(ctx context.Context, name string, members []group.Identity) ([]error, error) {
-	if len(members) > group.MaxMembers {
-		return nil, fmt.Errorf("%w: name at most %d members", broker.ErrInvalid, group.MaxMembers)
+func (s *Session) LeaveGroup(ctx context.Context, name string, members []membership.Identity) ([]error, error) {
+	if len(members) > membership.MaxMembers {
+		return nil, fmt.Errorf("%w: name at most %d members", broker.ErrInvalid, membership.MaxMembers)
 	}
 	g, r, err := s.openAsMember(ctx, name, false)
 	results := slices.Repeat([]error{err}, len(members))
-	if errors.Is(err, group.ErrUnknownMember) {
+	if errors.Is(err, membership.ErrUnknownMember) {
 		return results, nil
 	} else if err != nil {
 		return nil, err
 	}
-	byInstance := slices.ContainsFunc(members, func(id group.Identity) bool { return id.MemberID == "" })
-	err = g.with(func(m *group.Group, now time.Time) error {
+	byInstance := slices.ContainsFunc(members, func(id membership.Identity) bool { return id.MemberID == "" })
+	err = g.with(func(m *membership.Group, now time.Time) error {
 		if byInstance && s.hidesMembers(r, m.Snapshot(), "") {
 			return s.refuseMembers(r, access.Read)
 		}
@@ -211,8 +213,8 @@ func (s *Session) LeaveGroup(ctx context.Context, name string, members []group.I
 	return results, err
 }
 
-// DescribeGroup returns a group's members. A group that does not exist is group.Dead.
-func (s *Session) DescribeGroup(ctx context.Context, name string) (out group.Snapshot, _ error) {
+// DescribeGroup returns a group's members. A group that does not exist is membership.Dead.
+func (s *Session) DescribeGroup(ctx context.Context, name string) (out membership.Snapshot, _ error) {
 	r, err := s.checkCoordinator(ctx, access.View, name)
 	if err != nil {
 		return out, err
@@ -220,14 +222,14 @@ func (s *Session) DescribeGroup(ctx context.Context, name string) (out group.Sna
 	return s.describe(ctx, r, name)
 }
 
-func (s *Session) describe(ctx context.Context, r access.Rights, name string) (out group.Snapshot, err error) {
+func (s *Session) describe(ctx context.Context, r access.Rights, name string) (out membership.Snapshot, err error) {
 	out, loaded := s.loadedSnapshot(name)
 	if !loaded {
 		var h groupHead
 		if h, err = s.readHead(ctx, name); err == nil {
 			var stored storedMembers
 			stored, err = s.readMembers(ctx, &h)
-			out = group.New(time.Now(), stored.Snapshot, nil).Snapshot()
+			out = membership.New(time.Now(), stored.Snapshot, nil).Snapshot()
 		}
 	}
 	if err == nil && out.Plan != nil { // callers look up the IDs of its topics
@@ -235,14 +237,14 @@ func (s *Session) describe(ctx context.Context, r access.Rights, name string) (o
 	}
 	switch {
 	case errors.Is(err, ErrNoGroup):
-		return group.Snapshot{State: group.Dead}, nil
+		return membership.Snapshot{State: membership.Dead}, nil
 	case err == nil && s.hidesMembers(r, out, ""):
-		return group.Snapshot{}, s.refuseMembers(r, access.View)
+		return membership.Snapshot{}, s.refuseMembers(r, access.View)
 	}
 	return out, err
 }
 
-func (c *Coordinator) loadedSnapshot(name string) (s group.Snapshot, ok bool) {
+func (c *Coordinator) loadedSnapshot(name string) (s membership.Snapshot, ok bool) {
 	if g := c.find(name); g != nil {
 		s, err := g.snapshot()
 		return s, err == nil
@@ -253,20 +255,20 @@ func (c *Coordinator) loadedSnapshot(name string) (s group.Snapshot, ok bool) {
 // ListedGroup is one result of ListGroups.
 type ListedGroup struct {
 	Name, ProtocolType string
-	State              group.State
+	State              membership.State
 	Classic            bool // false under the consumer protocol
 	Members            int
 }
 
 // listed also returns the members, if the group is loaded.
-func (c *Coordinator) listed(h *groupHead) (ListedGroup, group.Snapshot) {
+func (c *Coordinator) listed(h *groupHead) (ListedGroup, membership.Snapshot) {
 	members, loaded := c.loadedSnapshot(h.name)
 	if loaded {
 		return ListedGroup{h.name, members.ProtocolType, members.State, members.Plan == nil, len(members.Members)}, members
 	}
-	stored := ListedGroup{h.name, h.ProtocolType, group.Empty, h.AssignmentEpoch == 0, h.Members}
+	stored := ListedGroup{h.name, h.ProtocolType, membership.Empty, h.AssignmentEpoch == 0, h.Members}
 	if h.EmptySince.IsZero() {
-		stored.State = group.Stable
+		stored.State = membership.Stable
 	}
 	return stored, members
 }
@@ -350,7 +352,7 @@ func (s *Session) deleteGroup(ctx context.Context, name string, open func(contex
 		if err := resume(ctx); err != nil {
 			return err
 		}
-		return s.removeGroup(journal.Resumable(ctx), g, func(m *group.Group) bool { return m.State() == group.Empty })
+		return s.removeGroup(journal.Resumable(ctx), g, func(m *membership.Group) bool { return m.State() == membership.Empty })
 	})
 	return s.caller.RecordEvent(ctx, "group-delete", name, "group and offsets deleted", err)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -167,10 +167,10 @@ func (w *groupWorld) start() *testCoordinator {
 	return c
 }
 
-func joinRequest() group.Join {
-	return group.Join{ProtocolType: group.ConsumerType, Member: group.Member{
+func joinRequest() membership.Join {
+	return membership.Join{ProtocolType: membership.ConsumerType, Member: membership.Member{
 		SessionTimeout: 10 * time.Second, RebalanceTimeout: time.Minute,
-		Protocols: []group.Protocol{{Name: "range", Metadata: []byte("\x00\x00\x00\x00\x00\x01\x00\x01t")}},
+		Protocols: []membership.Protocol{{Name: "range", Metadata: []byte("\x00\x00\x00\x00\x00\x01\x00\x01t")}},
 	}}
 }
 
@@ -179,8 +179,8 @@ func (c *testCoordinator) join(assignment []byte) Commit {
 	c.w.t.Helper()
 	joined, err := c.JoinGroup(c.w.ctx, "g", joinRequest())
 	c.w.want(err, nil)
-	id := group.Identity{MemberID: joined.MemberID}
-	synced, err := c.SyncGroup(c.w.ctx, "g", group.Sync{Identity: id, Generation: joined.Generation, Assignments: map[string][]byte{id.MemberID: assignment}})
+	id := membership.Identity{MemberID: joined.MemberID}
+	synced, err := c.SyncGroup(c.w.ctx, "g", membership.Sync{Identity: id, Generation: joined.Generation, Assignments: map[string][]byte{id.MemberID: assignment}})
 	if c.w.want(err, nil); !slices.Equal(synced.Assignment, assignment) {
 		c.w.t.Fatalf("assigned %q", synced.Assignment)
 	}
@@ -230,7 +230,7 @@ func TestGroupCosts(t *testing.T) {
 		if n, records := c.calls.writes.Load()-writes, len(w.Keys(segment.KeyJournal))-journaled; n != 10 || records != 0 {
 			t.Errorf("10 distinct commits made %d writes and %d journal records", n, records)
 		}
-		w.want(sitetest.ErrOf(c.LeaveGroup(w.ctx, "g", []group.Identity{member.Identity})), nil)
+		w.want(sitetest.ErrOf(c.LeaveGroup(w.ctx, "g", []membership.Identity{member.Identity})), nil)
 		w.want(c.commit(outsider, "t", 0), nil)
 		w.want(c.DeleteGroup(w.ctx, "g"), nil)
 		if n := len(w.Keys(segment.KeyJournal)) - journaled; n != 2 {
@@ -256,7 +256,7 @@ func TestGroupMovesWithoutARebalance(t *testing.T) {
 					}
 					next.wantOffset("t", 5)
 					w.want(next.commit(member, "t", 7), nil)
-					if s, err := next.DescribeGroup(w.ctx, "g"); err != nil || s.State != group.Stable || string(s.Members[0].Assignment) != "a" {
+					if s, err := next.DescribeGroup(w.ctx, "g"); err != nil || s.State != membership.Stable || string(s.Members[0].Assignment) != "a" {
 						t.Errorf("%+v, %v", s, err)
 					}
 				})
@@ -307,7 +307,7 @@ func TestGroupWithoutStoredMembersKeepsItsOffsets(t *testing.T) {
 					w.want(sitetest.ErrOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, deleteRecord(r.Key))), nil)
 				}
 				next := w.takeOver()
-				w.want(next.commit(member, "t", 6), group.ErrUnknownMember)
+				w.want(next.commit(member, "t", 6), membership.ErrUnknownMember)
 				if again := next.join(nil); again.Generation <= member.Generation {
 					t.Errorf("generation %d was reused", again.Generation)
 				}
@@ -416,7 +416,7 @@ func TestGroupOnRealWriters(t *testing.T) {
 
 		c := rebuild() // no auditor has run, so only the first commit is in the journal
 		c.wantOffset("t", 5)
-		x.Want(c.commit(member, "t", 8), group.ErrUnknownMember)
+		x.Want(c.commit(member, "t", 8), membership.ErrUnknownMember)
 		x.Must(c.commit(outsider, "t", 2))
 		c = rebuild()
 		c.wantOffset("t", 2)
@@ -471,7 +471,7 @@ func TestGroupLimits(t *testing.T) {
 		}
 		long := joinRequest()
 		long.InstanceID = strings.Repeat("i", 1<<15) // no response could hold it
-		w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, "g", long)), group.ErrName)
+		w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, "g", long)), membership.ErrName)
 		c.bytes.Add(maxCoordinatorBytes)
 		w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, "g", joinRequest())), broker.ErrBusy)
 
@@ -497,7 +497,7 @@ func TestGroupDeletes(t *testing.T) {
 		w.want(c.DeleteGroup(w.ctx, "g"), ErrNoGroup)
 		member := c.join(nil)
 		w.want(errors.Join(c.commit(member, "t", 1), c.commit(member, "u", 2)), nil)
-		w.want(c.commit(outsider, "t", 0), group.ErrUnknownMember)
+		w.want(c.commit(outsider, "t", 0), membership.ErrUnknownMember)
 		w.want(c.DeleteGroup(w.ctx, "g"), ErrGroupNotEmpty)
 		results, err := c.DeleteOffsets(w.ctx, "g", []topics.Partition{{Topic: "t", Index: 0}, {Topic: "u", Index: 0}, {Topic: "u", Index: 300}})
 		w.want(err, nil)
@@ -508,8 +508,8 @@ func TestGroupDeletes(t *testing.T) {
 		c.wantOffset("u", -1)
 		time.Sleep(11 * time.Second) // the session ends
 		w.want(c.DeleteGroup(w.ctx, "g"), nil)
-		w.want(c.beat(member), group.ErrUnknownMember)
-		w.want(c.commit(member, "t", 2), group.ErrGeneration)
+		w.want(c.beat(member), membership.ErrUnknownMember)
+		w.want(c.commit(member, "t", 2), membership.ErrGeneration)
 		if left := slices.Concat(w.records(groupHeadsPrefix), w.records(topic.CommitKeys), w.records(groupMembersPrefix)); len(left) > 0 {
 			t.Errorf("%s remains", left[0].Key)
 		}
@@ -523,7 +523,7 @@ func TestEmptyGroupsExpire(t *testing.T) {
 		c.writer.term.Store(0)
 		next := w.takeOver() // no member returns, so only the sweep loads the groups
 		time.Sleep(3*groupSweepEvery + time.Minute)
-		if listed, err := next.ListGroups(w.ctx); err != nil || len(listed) != 1 || listed[0] != (ListedGroup{"g", group.ConsumerType, group.Empty, true, 0}) {
+		if listed, err := next.ListGroups(w.ctx); err != nil || len(listed) != 1 || listed[0] != (ListedGroup{"g", membership.ConsumerType, membership.Empty, true, 0}) {
 			t.Fatalf("%+v, %v", listed, err)
 		}
 		for _, step := range []struct {
@@ -594,8 +594,8 @@ func TestTokenCannotReachConsumersOfOtherStreams(t *testing.T) {
 		static.InstanceID = "i"
 		joined, err := root.JoinGroup(w.ctx, "g", static)
 		w.want(err, nil)
-		member := Commit{Identity: group.Identity{MemberID: joined.MemberID}, Generation: joined.Generation}
-		w.want(sitetest.ErrOf(root.SyncGroup(w.ctx, "g", group.Sync{Identity: member.Identity, Generation: member.Generation})), nil)
+		member := Commit{Identity: membership.Identity{MemberID: joined.MemberID}, Generation: joined.Generation}
+		w.want(sitetest.ErrOf(root.SyncGroup(w.ctx, "g", membership.Sync{Identity: member.Identity, Generation: member.Generation})), nil)
 		w.want(root.commit(member, "t", 1), nil)
 
 		own := joinRequest()
@@ -605,7 +605,7 @@ func TestTokenCannotReachConsumersOfOtherStreams(t *testing.T) {
 			w.want(sitetest.ErrOf(other.DescribeGroup(w.ctx, "g")), access.ErrLimited)
 			w.want(sitetest.ErrOf(other.JoinGroup(w.ctx, "g", own)), access.ErrLimited)
 			w.want(sitetest.ErrOf(other.JoinGroup(w.ctx, "g", static)), access.ErrLimited)
-			w.want(sitetest.ErrOf(other.LeaveGroup(w.ctx, "g", []group.Identity{{InstanceID: "i"}})), access.ErrLimited)
+			w.want(sitetest.ErrOf(other.LeaveGroup(w.ctx, "g", []membership.Identity{{InstanceID: "i"}})), access.ErrLimited)
 			w.want(c.beat(member), nil)
 		}
 		refused(root)
@@ -671,10 +671,10 @@ func groupOperations(ctx context.Context, name string) map[string]groupOperation
 			return err
 		}},
 		"CheckMember":   {access.View, func(s *Session) error { return s.CheckMember(ctx, name, "m", 1) }},
-		"Beat":          {access.Read, func(s *Session) error { return sitetest.ErrOf(s.Beat(ctx, name, group.Beat{})) }},
-		"JoinGroup":     {access.Read, func(s *Session) error { return sitetest.ErrOf(s.JoinGroup(ctx, name, group.Join{})) }},
-		"SyncGroup":     {access.Read, func(s *Session) error { return sitetest.ErrOf(s.SyncGroup(ctx, name, group.Sync{})) }},
-		"Heartbeat":     {access.Read, func(s *Session) error { return s.Heartbeat(ctx, name, group.Identity{}, 1) }},
+		"Beat":          {access.Read, func(s *Session) error { return sitetest.ErrOf(s.Beat(ctx, name, membership.Beat{})) }},
+		"JoinGroup":     {access.Read, func(s *Session) error { return sitetest.ErrOf(s.JoinGroup(ctx, name, membership.Join{})) }},
+		"SyncGroup":     {access.Read, func(s *Session) error { return sitetest.ErrOf(s.SyncGroup(ctx, name, membership.Sync{})) }},
+		"Heartbeat":     {access.Read, func(s *Session) error { return s.Heartbeat(ctx, name, membership.Identity{}, 1) }},
 		"LeaveGroup":    {access.Read, func(s *Session) error { return sitetest.ErrOf(s.LeaveGroup(ctx, name, nil)) }},
 		"CommitOffsets": {access.Read, func(s *Session) error { return sitetest.ErrOf(s.CommitOffsets(ctx, name, Commit{})) }},
 		"DeleteOffsets": {access.Admin, func(s *Session) error { return sitetest.ErrOf(s.DeleteOffsets(ctx, name, nil)) }},

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 )
 
 // compressFrom is the size from which the members of the consumer protocol are stored in gzip. Every
@@ -19,9 +19,9 @@ const compressFrom = 32 << 10
 
 // storedMembers is the record of a group's members, with their topics.
 type storedMembers struct {
-	group.Snapshot
+	membership.Snapshot
 	// Consumers replaces Members under the consumer protocol, so release 0.3.0 sees an empty group.
-	Consumers []group.Member       `json:"consumers,omitempty"`
+	Consumers []membership.Member  `json:"consumers,omitempty"`
 	Topics    map[string]usedTopic `json:"topics,omitempty"`
 }
 
@@ -66,15 +66,15 @@ func (c *Coordinator) readMembers(ctx context.Context, h *groupHead) (s storedMe
 		s = decodeMembers(r.Value)
 	}
 	if !h.EmptySince.IsZero() || len(s.Members) == 0 {
-		if s.Snapshot = (group.Snapshot{Generation: h.Generation, ProtocolType: h.ProtocolType}); h.AssignmentEpoch != 0 {
-			s.Plan = &group.Plan{Epoch: h.AssignmentEpoch}
+		if s.Snapshot = (membership.Snapshot{Generation: h.Generation, ProtocolType: h.ProtocolType}); h.AssignmentEpoch != 0 {
+			s.Plan = &membership.Plan{Epoch: h.AssignmentEpoch}
 		}
 	}
 	return s, nil
 }
 
 // writeMembers needs the turn.
-func (c *Coordinator) writeMembers(ctx context.Context, g *loadedGroup, s *group.Snapshot) error {
+func (c *Coordinator) writeMembers(ctx context.Context, g *loadedGroup, s *membership.Snapshot) error {
 	g.head.ProtocolType, g.head.Generation, g.head.AssignmentEpoch, g.head.EmptySince = s.ProtocolType, s.Generation, 0, time.Time{}
 	if s.Plan != nil {
 		g.head.AssignmentEpoch = s.Plan.Epoch
@@ -88,7 +88,7 @@ func (c *Coordinator) writeMembers(ctx context.Context, g *loadedGroup, s *group
 
 // putMembers stores no members if they do not fit a record. The group still works, but rebalances
 // when its coordinator moves. The turn is held.
-func (g *loadedGroup) putMembers(s group.Snapshot) catalog.StateChange {
+func (g *loadedGroup) putMembers(s membership.Snapshot) catalog.StateChange {
 	change := deleteRecord(groupKey(groupMembersPrefix, g.name))
 	if value := encodeMembers(storedMembers{Snapshot: s, Topics: g.used}); len(s.Members)+len(g.used) > 0 && len(value) <= catalog.MaxStateValue {
 		change.Value, change.Delete = value, false

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -115,7 +115,7 @@ func (c *Coordinator) writeCommit(ctx context.Context, g *loadedGroup, order int
 	before, memberless := g.head, !g.head.EmptySince.IsZero()
 	if g.head.Committed, g.head.Order = true, order; memberless {
 		if g.head.EmptySince = time.Now(); g.usedChanged {
-			members := g.putMembers(group.Snapshot{}) // it includes what forgetAssigned changed
+			members := g.putMembers(membership.Snapshot{}) // it includes what forgetAssigned changed
 			changes = append(slices.DeleteFunc(changes, func(c catalog.StateChange) bool { return c.Key == members.Key }), members)
 		}
 	}

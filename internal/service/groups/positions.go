@@ -5,7 +5,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 )
 
@@ -59,5 +59,5 @@ func (p positions) refuseContinued(name string, offsets []PartitionOffset, t *of
 }
 
 func oldPosition(o PartitionOffset) error {
-	return fmt.Errorf("offset %d is from before topic %q was created again: %w", o.Offset, o.Topic, group.ErrGeneration)
+	return fmt.Errorf("offset %d is from before topic %q was created again: %w", o.Offset, o.Topic, membership.ErrGeneration)
 }

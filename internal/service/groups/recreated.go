@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 )
 
@@ -36,7 +36,7 @@ type usedTopic struct {
 
 // noteTopics records the IDs of some topics. The turn is held.
 func (g *loadedGroup) noteTopics(names []string, live map[string]topics.Definition) error {
-	return g.with(func(m *group.Group, now time.Time) error {
+	return g.with(func(m *membership.Group, now time.Time) error {
 		if len(g.used) > maxUsedTopics {
 			keep := slices.Sorted(slices.Values(append(m.AssignedTopics(), names...)))
 			maps.DeleteFunc(g.used, func(name string, _ usedTopic) bool {
@@ -44,7 +44,7 @@ func (g *loadedGroup) noteTopics(names []string, live map[string]topics.Definiti
 				return !found
 			})
 		}
-		m.EvictOutdated(now, func(name string) group.TopicID { return group.TopicID(live[name].UUID()) })
+		m.EvictOutdated(now, func(name string) membership.TopicID { return membership.TopicID(live[name].UUID()) })
 		for _, name := range names {
 			if was, known := g.used[name]; live[name].ID != "" && live[name].ID != was.ID {
 				g.usedChanged = true
@@ -105,7 +105,7 @@ func (c *Coordinator) noteCommitted(ctx context.Context, g *loadedGroup, t *offs
 		return err
 	}
 	if changed := g.changedTopics(lookup); len(changed) > 0 {
-		return fmt.Errorf("topic %q was deleted during the commit: %w", changed[0], group.ErrGeneration)
+		return fmt.Errorf("topic %q was deleted during the commit: %w", changed[0], membership.ErrGeneration)
 	}
 	return g.noteTopics(t.names, t.topics)
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/sitetest"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -27,7 +27,7 @@ func TestRecreatedTopicEvictsItsConsumers(t *testing.T) {
 			again := joinRequest()
 			again.Identity = member.Identity
 			joined := sitetest.Must(w.JoinGroup(x.T.Context(), "g", again))(x.T)
-			return sitetest.ErrOf(w.SyncGroup(x.T.Context(), "g", group.Sync{Identity: member.Identity, Generation: joined.Generation}))
+			return sitetest.ErrOf(w.SyncGroup(x.T.Context(), "g", membership.Sync{Identity: member.Identity, Generation: joined.Generation}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -36,10 +36,10 @@ func TestRecreatedTopicEvictsItsConsumers(t *testing.T) {
 				w.create("t")
 				member := w.join([]byte(partitionOfT))
 				w.recreate(x)
-				x.Want(next(x, &w, member), group.ErrUnknownMember)
+				x.Want(next(x, &w, member), membership.ErrUnknownMember)
 				w.wantOffset("t", -1)
 				member = w.join([]byte(partitionOfT))
-				x.Want(w.commit(member, "t", 9), group.ErrGeneration)
+				x.Want(w.commit(member, "t", 9), membership.ErrGeneration)
 				x.Must(w.commit(member, "t", 8))
 			})
 		})
@@ -61,7 +61,7 @@ func TestRecreatedTopicWithoutMembers(t *testing.T) {
 		w.recreate(x)
 		w.Stop()
 		w = startWriter(x)
-		x.Want(w.commit(outsider, "t", 100), group.ErrGeneration)
+		x.Want(w.commit(outsider, "t", 100), membership.ErrGeneration)
 		w.recreate(x)
 		x.Must(w.commit(w.join([]byte(partitionOfT)), "t", 5)) // a new member is not evicted
 	})
@@ -75,7 +75,7 @@ func TestConnectionCannotContinueInARecreatedTopic(t *testing.T) {
 		for _, startAgain := range []func(){func() { w.wantOffset("t", -1) }, func() { x.Must(w.commit(outsider, "t", 1)) }} {
 			x.Must(w.commit(outsider, "t", 5))
 			w.recreate(x)
-			x.Want(w.commit(outsider, "t", 6), group.ErrGeneration)
+			x.Want(w.commit(outsider, "t", 6), membership.ErrGeneration)
 			startAgain()
 			x.Must(w.commit(outsider, "t", 6))
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
 )
@@ -140,7 +140,7 @@ func (c *Coordinator) storeReset(ctx, batch context.Context, g *loadedGroup, com
 		return nil, err
 	}
 	defer release()
-	if members, err := g.snapshot(); err != nil || members.State != group.Empty {
+	if members, err := g.snapshot(); err != nil || members.State != membership.Empty {
 		return nil, cmp.Or(err, ErrGroupNotEmpty)
 	}
 	if err := c.noteCommitted(ctx, g, t); err != nil {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -98,7 +98,7 @@ func (c *Coordinator) groupHeads(ctx context.Context) (heads []groupHead, now ti
 }
 
 // claimGroup makes this process the only one that can write a group. The turn is held.
-func (c *Coordinator) claimGroup(ctx context.Context, g *loadedGroup, create bool) (_ *group.Group, err error) {
+func (c *Coordinator) claimGroup(ctx context.Context, g *loadedGroup, create bool) (_ *membership.Group, err error) {
 	if g.head, err = c.readHead(ctx, g.name); create && errors.Is(err, ErrNoGroup) {
 		g.head, err = groupHead{name: g.name, EmptySince: time.Now()}, c.admitGroup()
 	}
@@ -129,7 +129,7 @@ func (c *Coordinator) claimGroup(ctx context.Context, g *loadedGroup, create boo
 	if err := c.writeGroup(ctx, g); err != nil {
 		return nil, err
 	}
-	members := group.New(time.Now(), stored.Snapshot, c.broker.Options().NewID)
+	members := membership.New(time.Now(), stored.Snapshot, c.broker.Options().NewID)
 	members.SetCluster(c.cluster())
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -188,13 +188,13 @@ func deleteRecord(key string) catalog.StateChange {
 }
 
 // removeGroup deletes a group and its offsets if mayRemove agrees, or returns ErrGroupNotEmpty.
-func (c *Coordinator) removeGroup(ctx context.Context, g *loadedGroup, mayRemove func(*group.Group) bool) error {
+func (c *Coordinator) removeGroup(ctx context.Context, g *loadedGroup, mayRemove func(*membership.Group) bool) error {
 	release, err := g.takeTurn(ctx)
 	if err != nil {
 		return err
 	}
 	defer release()
-	err = g.with(func(m *group.Group, _ time.Time) error {
+	err = g.with(func(m *membership.Group, _ time.Time) error {
 		if !mayRemove(m) {
 			return ErrGroupNotEmpty
 		}

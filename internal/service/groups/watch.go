@@ -8,7 +8,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -32,7 +32,7 @@ func (c *Coordinator) watchShards(ctx context.Context) {
 				c.interrupted.Store(true)
 			}
 		}
-		if time.Since(racksRead) >= racksEvery && slices.ContainsFunc(c.all(), func(g *loadedGroup) bool { return g.is((*group.Group).UsesRacks) }) {
+		if time.Since(racksRead) >= racksEvery && slices.ContainsFunc(c.all(), func(g *loadedGroup) bool { return g.is((*membership.Group).UsesRacks) }) {
 			c.refreshRacks(ctx)
 			racksRead = time.Now()
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -185,11 +185,11 @@ func TestPartitionsWithoutACommit(t *testing.T) {
 		w.Write("topics/t/1", localtier.AckShared, 5, 10)
 		w.commit("b", 1)
 		for name, assignment := range map[string]string{"a": topicT + "\x00\x00\x00\x01\x00\x00\x00\x01", "c": ""} {
-			j := sitetest.Must(w.group.JoinGroup(w.ctx, name, group.Join{ProtocolType: group.ConsumerType, Member: group.Member{
-				SessionTimeout: time.Minute, RebalanceTimeout: time.Minute, Protocols: []group.Protocol{{Name: "range", Metadata: []byte(topicT)}},
+			j := sitetest.Must(w.group.JoinGroup(w.ctx, name, membership.Join{ProtocolType: membership.ConsumerType, Member: membership.Member{
+				SessionTimeout: time.Minute, RebalanceTimeout: time.Minute, Protocols: []membership.Protocol{{Name: "range", Metadata: []byte(topicT)}},
 			}}))(t)
-			sitetest.Must(w.group.SyncGroup(w.ctx, name, group.Sync{
-				Identity: group.Identity{MemberID: j.MemberID}, Generation: j.Generation, Assignments: map[string][]byte{j.MemberID: []byte(assignment)},
+			sitetest.Must(w.group.SyncGroup(w.ctx, name, membership.Sync{
+				Identity: membership.Identity{MemberID: j.MemberID}, Generation: j.Generation, Assignments: map[string][]byte{j.MemberID: []byte(assignment)},
 			}))(t)
 		}
 		w.want("a 5 b 2 c 3 5")
@@ -389,11 +389,11 @@ func TestDeletingOffsetsRightAfterTheLastMemberLeft(t *testing.T) {
 	withTopic(t, 1, func(t *testing.T, _ *sitetest.Site, w *process) {
 		const topicT = "\x00\x00\x00\x00\x00\x01\x00\x01t"
 		w.write(3)
-		j := sitetest.Must(w.group.JoinGroup(w.ctx, "g", group.Join{ProtocolType: group.ConsumerType, Member: group.Member{
-			SessionTimeout: time.Minute, RebalanceTimeout: time.Minute, Protocols: []group.Protocol{{Name: "range", Metadata: []byte(topicT)}},
+		j := sitetest.Must(w.group.JoinGroup(w.ctx, "g", membership.Join{ProtocolType: membership.ConsumerType, Member: membership.Member{
+			SessionTimeout: time.Minute, RebalanceTimeout: time.Minute, Protocols: []membership.Protocol{{Name: "range", Metadata: []byte(topicT)}},
 		}}))(t)
-		sitetest.Must(w.group.SyncGroup(w.ctx, "g", group.Sync{
-			Identity: group.Identity{MemberID: j.MemberID}, Generation: j.Generation,
+		sitetest.Must(w.group.SyncGroup(w.ctx, "g", membership.Sync{
+			Identity: membership.Identity{MemberID: j.MemberID}, Generation: j.Generation,
 			Assignments: map[string][]byte{j.MemberID: []byte(topicT + "\x00\x00\x00\x01\x00\x00\x00\x00")},
 		}))(t)
 		time.Sleep(time.Minute + 2*time.Second) // the member times out, and the group stays loaded

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/sitetest"
-	"github.com/strandline/strandline/internal/service/group"
 	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/txn"
 )
@@ -111,13 +111,13 @@ func TestDeletedOffsetsStayDeleted(t *testing.T) {
 func TestGenerations(t *testing.T) {
 	for name, join := range map[string]func(*writer) (string, int32){
 		"classic": func(c *writer) (string, int32) {
-			j := sitetest.Must(c.group().JoinGroup(c.w.T.Context(), "g", group.Join{ProtocolType: group.ConsumerType, Member: group.Member{
-				SessionTimeout: time.Minute, RebalanceTimeout: time.Minute, Protocols: []group.Protocol{{Name: "range"}},
+			j := sitetest.Must(c.group().JoinGroup(c.w.T.Context(), "g", membership.Join{ProtocolType: membership.ConsumerType, Member: membership.Member{
+				SessionTimeout: time.Minute, RebalanceTimeout: time.Minute, Protocols: []membership.Protocol{{Name: "range"}},
 			}}))(c.w.T)
 			return j.MemberID, j.Generation
 		},
 		"consumer": func(c *writer) (string, int32) {
-			beat := group.Beat{Identity: group.Identity{MemberID: "m"}, RebalanceTimeout: new(time.Minute), Pattern: new("t"), Owned: group.Partitions{}}
+			beat := membership.Beat{Identity: membership.Identity{MemberID: "m"}, RebalanceTimeout: new(time.Minute), Pattern: new("t"), Owned: membership.Partitions{}}
 			return "m", sitetest.Must(c.group().Beat(c.w.T.Context(), "g", beat))(c.w.T).Epoch
 		},
 	} {
@@ -129,10 +129,10 @@ func TestGenerations(t *testing.T) {
 					offsets.MemberID, offsets.Generation = member, generation
 					return c.send(p, offsets)
 				}
-				w.Want(sendAs("m", 1, 0), group.ErrGeneration)
+				w.Want(sendAs("m", 1, 0), membership.ErrGeneration)
 				member, generation := join(c)
-				w.Want(sendAs(member, generation-1, 1), group.ErrGeneration)
-				w.Want(sendAs("other", generation, 2), group.ErrUnknownMember)
+				w.Want(sendAs(member, generation-1, 1), membership.ErrGeneration)
+				w.Want(sendAs("other", generation, 2), membership.ErrUnknownMember)
 				w.Must(errors.Join(sendAs(member, generation, 3), sendAs("", -1, 4), c.commit(p)))
 				c.wantOffsets("[3 4]", 0)
 			})

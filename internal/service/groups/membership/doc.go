@@ -1,4 +1,4 @@
-// Package group is the membership of one consumer group, under both of Kafka's protocols.
+// Package membership tracks the members of one consumer group, under both of Kafka's protocols.
 //
 // In the classic protocol, a member that joins, leaves, times out or changes its protocols starts a
 // rebalance. Members compute the assignment, so eager and cooperative rebalancing are the same here.
@@ -17,4 +17,4 @@
 // A Group does no I/O, reads no clock and is not safe for concurrent use. Its coordinator passes
 // the time to each call, calls Tick regularly, and stores what Unsaved returns. No member learns
 // an assignment before it is stored, so the next coordinator can continue without a rebalance.
-package group
+package membership
