@@ -146,10 +146,10 @@ func parseContact(b []byte) contactNote {
 }
 
 // cutFor returns the rows that are known to precede the return of a forced delete.
-func (s *shardLog) cutFor(f *stranded.Forced) *stranded.Cut {
+func (s *shardLog) cutFor(f *stranded.Forced) *stranded.DeleteBound {
 	c := &s.contact
 	defer c.hold()()
-	cut := &stranded.Cut{Term: f.Term, Before: s.wal.State().DurableNext}
+	cut := &stranded.DeleteBound{Term: f.Term, Before: s.wal.State().DurableNext}
 	afterLastLease := s.seen.Owner == s.owner && s.seen.Term == f.Term && !f.LeaseEnd.IsZero() && s.seen.LeaseEnd.Equal(f.LeaseEnd)
 	if f.State == stranded.Requested || afterLastLease && !s.cfg.AckAfterLease && !c.note.AfterLease {
 		return cut

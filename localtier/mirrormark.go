@@ -46,7 +46,7 @@ func (s *shardLog) skipDoubtfulOffsets(ctx context.Context, fence segment.Seq) e
 	marks, session, err := s.earlierMirrorMarks(ctx)
 	for _, m := range marks {
 		if err == nil && m.Session != session {
-			loss := topic.Loss{At: segment.Pos{Epoch: s.chain.Epoch, Seq: fence}, Shard: s.chain.Shard, Shards: s.shards, Term: m.Term}
+			loss := topic.OffsetGap{At: segment.Pos{Epoch: s.chain.Epoch, Seq: fence}, Shard: s.chain.Shard, Shards: s.shards, Term: m.Term}
 			err = journal.Batch(ctx, func(ctx context.Context) error { return topic.RecordLoss(ctx, statetable.Writable(s.catalog), loss) })
 		}
 	}
@@ -70,7 +70,7 @@ func (s *shardLog) retireMirrorMarks(ctx context.Context, resumed bool) (own cat
 	return cmp.Or(own, session), err
 }
 
-// retireMirrorMark stores a txn.Loss before it deletes a mark of another session, so that a
+// retireMirrorMark stores a txn.SuspectShard before it deletes a mark of another session, so that a
 // transaction's commit always finds one of the two.
 func (s *shardLog) retireMirrorMark(ctx context.Context, m stranded.MirrorMark, session catalog.Session) error {
 	if m.Session != session {

@@ -291,7 +291,7 @@ func TestPartitionSkipsLostOffsetsOnce(t *testing.T) {
 		w.mustClose(wr)
 		w.reshard(1)
 		for range 2 {
-			noError(t, topic.RecordLoss(t.Context(), w.cat, topic.Loss{At: segment.Pos{Epoch: w.topo.Epoch}}))
+			noError(t, topic.RecordLoss(t.Context(), w.cat, topic.OffsetGap{At: segment.Pos{Epoch: w.topo.Epoch}}))
 		}
 		wr = w.open(fmt.Sprint(round))
 		endsAt(t, wr, next)
@@ -427,7 +427,7 @@ func TestPartitionKeepsTheGapOfALossWhenItsRowsAreDeleted(t *testing.T) {
 		a := f.start("a")
 		producesAt(f.T, a.Writer, batchOf("a"), 0)
 		noError(f.T, a.Close(f.Context()))
-		noError(f.T, topic.RecordLoss(f.Context(), catalog.StateOf(f.cat), topic.Loss{At: segment.Pos{Epoch: 1, Seq: 2}}))
+		noError(f.T, topic.RecordLoss(f.Context(), catalog.StateOf(f.cat), topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: 2}}))
 		b := f.start("b", stealing)
 		producesAt(f.T, b.Writer, batchOf("b"), 1+topic.LossGap)
 		b.kill()

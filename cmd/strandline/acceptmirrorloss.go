@@ -28,7 +28,7 @@ func (a *app) acceptMirrorLoss(ctx context.Context, t *tier, f lossFlags) error 
 }
 
 type mirrorLossOutput struct {
-	*mirror.Loss
+	*mirror.Unrecoverable
 	Accepted bool `json:"accepted"`
 }
 

@@ -62,7 +62,7 @@ type Backlog struct {
 
 	from   segment.Pos // where the listing of refs begins
 	spans  []span
-	losses []topic.Loss
+	losses []topic.OffsetGap
 }
 
 // Backlogs collects consumers by stream.

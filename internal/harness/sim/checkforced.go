@@ -19,7 +19,7 @@ type forcedDelete struct {
 	attempted int // rows, when it was last pending
 	// judged means that an owner has found it, with a disk that was in contact for these rows.
 	judged    bool
-	inContact stranded.Cut
+	inContact stranded.DeleteBound
 	// version is the record's. The other fields are from its last change, after which the owner lists the rows.
 	version  int64
 	examined segment.Seq // the chain's next seq
@@ -61,9 +61,9 @@ func (k *checker) readForced(p *process) {
 		}
 		switch f.pending = true; {
 		case now.Cut == nil:
-			f.judged, f.inContact = false, stranded.Cut{}
+			f.judged, f.inContact = false, stranded.DeleteBound{}
 		case f.Cut != nil: // the owner responded during the wait
-			f.inContact = stranded.Cut{Term: f.Term}
+			f.inContact = stranded.DeleteBound{Term: f.Term}
 		case p == nil: // a restored cut is not the next process's
 			f.judged = true
 		case !f.judged && p.machine != nil:
@@ -100,15 +100,15 @@ func (k *checker) keptReported(f *forcedDelete) {
 }
 
 // inContact returns the rows that a disk accepted in contact. Before is 0 if that was never lost.
-func (m *machine) inContact(chain segment.Chain) stranded.Cut {
+func (m *machine) inContact(chain segment.Chain) stranded.DeleteBound {
 	var note struct {
 		Term   segment.Term `json:"term"`
 		Before segment.Seq  `json:"lost_at"`
 	}
 	if b, err := wal.ReadFile(m.disk, path.Join("/", m.name, chain.String(), "contact.json"), 1<<10); err != nil || json.Unmarshal(b, &note) != nil {
-		return stranded.Cut{}
+		return stranded.DeleteBound{}
 	}
-	return stranded.Cut(note)
+	return stranded.DeleteBound(note)
 }
 
 // outlivesForced reports whether a row that was published after a forced delete may be live: until an

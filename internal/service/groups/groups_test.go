@@ -370,7 +370,7 @@ func TestLagOmitsTheGapOfALoss(t *testing.T) {
 		w.Write("topics/t/0", localtier.AckShared, 5, 10)
 		w.Stop()
 		next := sitetest.Must(x.Cat.Chain(t.Context(), segment.Chain{Epoch: 1}))(t).NextSeq
-		x.Must(topic.RecordLoss(t.Context(), catalog.StateOf(x.Cat), topic.Loss{At: segment.Pos{Epoch: 1, Seq: next}}))
+		x.Must(topic.RecordLoss(t.Context(), catalog.StateOf(x.Cat), topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: next}}))
 		w = startWriter(x)
 		wantLag := func(from, want int64) {
 			t.Helper()

@@ -19,11 +19,11 @@ func (r *run) loadTopics(ctx context.Context, cat catalog.Catalog) error {
 	_, err := state.UpdateState(ctx, catalog.StateChange{Key: statetable.WitnessTopics, Value: prefix})
 	// The key of a mirrored row stays in the bucket until the row is published.
 	if err == nil && !r.mirror.current && (r.mirror.status.Enabled || len(r.mirrorKeys) > 0) {
-		return topic.RecordLoss(ctx, state, topic.Loss{At: segment.Pos{Epoch: r.nextEpoch().Epoch}})
+		return topic.RecordLoss(ctx, state, topic.OffsetGap{At: segment.Pos{Epoch: r.nextEpoch().Epoch}})
 	}
 	for _, c := range r.ordered {
 		if at := r.unknownBefore(c); err == nil && at != (segment.Pos{}) {
-			err = topic.RecordLoss(ctx, state, topic.Loss{At: at, Shard: c.Shard, Shards: c.top.Shards})
+			err = topic.RecordLoss(ctx, state, topic.OffsetGap{At: at, Shard: c.Shard, Shards: c.top.Shards})
 		}
 	}
 	return err

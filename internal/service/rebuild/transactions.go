@@ -15,7 +15,7 @@ import (
 // storedCut is a complete entry with a cut of the transactions. There can be thousands, so their
 // larger parts stay compressed.
 type storedCut struct {
-	*journal.Cut
+	*journal.TransactionCut
 	entry  journalEntry
 	hidden []journal.Hidden
 	// history is the same for cuts that cannot contradict each other, and higher for later ones.
@@ -98,7 +98,7 @@ func (r *run) readCuts(ctx context.Context, entries []journalEntry) (cuts []*sto
 
 // continues reports whether a stale catalog's cut has every outcome of its generation's newest other cut.
 func (c *storedCut) continues(cuts []*storedCut) bool {
-	newest := &journal.Cut{}
+	newest := &journal.TransactionCut{}
 	for _, other := range cuts {
 		if other != c && other.history == c.history && other.Serial() > newest.Serial() {
 			newest = other.Cut
@@ -138,7 +138,7 @@ func (r *run) chooseCut(cuts []*storedCut) *outcomes {
 		}
 		end = start
 	}
-	none := &storedCut{Cut: &journal.Cut{}}
+	none := &storedCut{Cut: &journal.TransactionCut{}}
 	return &outcomes{chosen: none, later: cuts, newest: none}
 }
 

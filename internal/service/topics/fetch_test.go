@@ -274,7 +274,7 @@ func TestFetchCrossesTheGapOfALoss(t *testing.T) {
 		w.Write(orders0Stream, localtier.AckShared, 5, 10)
 		w.Stop()
 		next := sitetest.Must(x.Cat.Chain(t.Context(), segment.Chain{Epoch: 1}))(t).NextSeq
-		x.Must(topic.RecordLoss(t.Context(), catalog.StateOf(x.Cat), topic.Loss{At: segment.Pos{Epoch: 1, Seq: next}}))
+		x.Must(topic.RecordLoss(t.Context(), catalog.StateOf(x.Cat), topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: next}}))
 		w = x.start()
 		const resumed = 5 + topic.LossGap
 		x.Must(w.fetch(7).Err)

@@ -118,7 +118,7 @@ func (b *batch) fence(p *txn.Producer, cause string) error {
 // shardStates is what is known about the rows from before the current database session.
 type shardStates struct {
 	unverified []segment.Chain
-	losses     []txn.Loss
+	losses     []txn.SuspectShard
 
 	prefix topic.Prefix
 	epoch  segment.Epoch

@@ -20,8 +20,8 @@ import (
 // snapshotTries bounds the listings of offsets in a catalog that returns them in pages.
 const snapshotTries = 16
 
-// Cut is the outcome of every transaction at one moment. Its entry also has the CutItems.
-type Cut struct {
+// TransactionCut is the outcome of every transaction at one moment. Its entry also has the CutItems.
+type TransactionCut struct {
 	Heads [txn.Lanes]txn.Head `json:"heads"`
 	// Base counts each lane's ranges that are left to earlier cuts. It is zero in a full cut.
 	Base [txn.Lanes]uint64 `json:"base,omitzero"`
@@ -36,7 +36,7 @@ type Cut struct {
 }
 
 // Serial orders the cuts of one generation.
-func (c *Cut) Serial() (sum uint64) {
+func (c *TransactionCut) Serial() (sum uint64) {
 	for i := range c.Heads {
 		sum += c.Heads[i].Serial
 	}
@@ -76,7 +76,7 @@ type OpenTransaction struct {
 
 // snapshot is a cut that has not been written yet.
 type snapshot struct {
-	Cut
+	TransactionCut
 	CutItems
 	slots segment.ID // registered, over all chains
 }
@@ -262,7 +262,7 @@ func (e *entry) addCut(s *snapshot) error {
 			return err
 		}
 	}
-	e.record.Cut = &s.Cut
+	e.record.Cut = &s.TransactionCut
 	return nil
 }
 

@@ -53,7 +53,7 @@ type Record struct {
 	CutGaps []Span `json:"cut_gaps,omitempty"`
 
 	// Cut is set in the last record of an entry that has one.
-	Cut *Cut `json:"cut,omitempty"`
+	Cut *TransactionCut `json:"cut,omitempty"`
 	CutItems
 
 	// Parts and Covers are set in an entry's last record: the number of its records, and the

@@ -15,8 +15,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Loss is what accept-loss --mirror deletes.
-type Loss struct {
+// Unrecoverable is what accept-loss --mirror deletes.
+type Unrecoverable struct {
 	Spans []LostSpan `json:"spans"`
 	Rows  uint64     `json:"rows"`
 	// HeldKeys were kept by a rebuild that could not publish their rows.
@@ -38,7 +38,7 @@ type LostSpan struct {
 }
 
 // FindLoss verifies all mirrored rows. It changes nothing, and fails if it cannot be sure.
-func FindLoss(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) (*Loss, error) {
+func FindLoss(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) (*Unrecoverable, error) {
 	if err := witness.Verify(ctx, cat, classes); err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func FindLoss(ctx context.Context, cat catalog.Catalog, classes objstore.Classes
 	if err != nil {
 		return nil, err
 	}
-	loss := &Loss{Spans: []LostSpan{}}
+	loss := &Unrecoverable{Spans: []LostSpan{}}
 	for _, c := range status.Chains() {
 		span, err := findLostSpan(ctx, cat, table, classes, c)
 		if err != nil {
@@ -125,7 +125,7 @@ func checkAbandoned(ctx context.Context, cat catalog.Catalog, table mirrortable.
 
 // Accept deletes the damaged rows and releases the held keys. Each event is recorded first, so
 // that no loss goes unreported; after a crash, a second run records it again.
-func (l *Loss) Accept(ctx context.Context, cat catalog.Catalog) error {
+func (l *Unrecoverable) Accept(ctx context.Context, cat catalog.Catalog) error {
 	table, err := mirrortable.Of(ctx, cat)
 	if err != nil {
 		return err
@@ -166,7 +166,7 @@ func skipLostOffsets(ctx context.Context, cat catalog.Catalog, s LostSpan) error
 	if err != nil {
 		return err
 	}
-	loss := topic.Loss{At: segment.Pos{Epoch: s.Epoch, Seq: s.First}, Shard: s.Shard, Term: row.LastTerm}
+	loss := topic.OffsetGap{At: segment.Pos{Epoch: s.Epoch, Seq: s.First}, Shard: s.Shard, Term: row.LastTerm}
 	if top := catalog.EpochIn(epochs, s.Epoch); top != nil {
 		loss.Shards = top.Shards
 	}

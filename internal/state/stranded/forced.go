@@ -55,8 +55,8 @@ const (
 	Committed ForcedState = "committed"
 )
 
-// Cut selects a chain's rows that are before a seq and of no later term.
-type Cut struct {
+// DeleteBound selects a chain's rows that are before a seq and of no later term.
+type DeleteBound struct {
 	Term   segment.Term `json:"term"`
 	Before segment.Seq  `json:"before"`
 }
@@ -75,7 +75,7 @@ type Forced struct {
 	// LeaseEnd is set if the lease had ended at the commit.
 	LeaseEnd time.Time `json:"lease_end,omitzero"`
 	// Cut is the rows whose appends began before the delete returned. An owner sets it once.
-	Cut *Cut `json:"cut,omitempty"`
+	Cut *DeleteBound `json:"cut,omitempty"`
 	// Trimmed is the name or prefix itself, once an upload may have been trimmed as it was registered.
 	Trimmed []byte `json:"trimmed,omitempty"`
 

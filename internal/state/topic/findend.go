@@ -40,7 +40,7 @@ func (f Finder) End(ctx context.Context, stream string) (End, error) {
 	if err != nil {
 		return End{}, err
 	}
-	var losses []Loss
+	var losses []OffsetGap
 	name, _, _ := f.Prefix.Parse(stream)
 	if _, err := load(ctx, state, LossKey(name), &losses); err != nil {
 		return End{}, err

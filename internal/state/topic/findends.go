@@ -49,7 +49,7 @@ func (f Finder) savedEnds(ctx context.Context, streams []string, found func(stri
 	var picks []slotread.Pick
 	for i, stream := range streams {
 		var saved End
-		var lost []Loss
+		var lost []OffsetGap
 		switch last := plans[i].Stream.Last; {
 		case decode(stored[ends[i]], &saved) != nil || decode(stored[losses[i]], &lost) != nil:
 		case !saved.Last.Less(last):

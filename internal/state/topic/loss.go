@@ -22,8 +22,8 @@ const lossKeys = statetable.Kafka + "losses/"
 // LossKey returns the key of a topic's losses. Delete that record with the topic.
 func LossKey(name string) string { return lossKeys + name }
 
-// Loss means that rows which consumers may have seen are no longer in the log.
-type Loss struct {
+// OffsetGap means that rows which consumers may have seen are no longer in the log.
+type OffsetGap struct {
 	// At is after the lost rows. It affects the partitions that have no row from there on.
 	At segment.Pos `json:"at"`
 	// Shard is the affected one of Shards. If Shards is 0, all are affected.
@@ -33,22 +33,24 @@ type Loss struct {
 	Term segment.Term `json:"term,omitzero"`
 }
 
-func (l Loss) before(o Loss) bool { return l.At.Less(o.At) || l.At == o.At && l.Term < o.Term }
+func (l OffsetGap) before(o OffsetGap) bool {
+	return l.At.Less(o.At) || l.At == o.At && l.Term < o.Term
+}
 
-func (l Loss) affects(stream string) bool {
+func (l OffsetGap) affects(stream string) bool {
 	return l.Shards == 0 || segment.ShardOf(stream, l.Shards) == l.Shard
 }
 
 // LossesOf returns the losses in a partition's shards, in order.
-func LossesOf(ctx context.Context, state catalog.StateStore, stream string) (losses []Loss, _ error) {
+func LossesOf(ctx context.Context, state catalog.StateStore, stream string) (losses []OffsetGap, _ error) {
 	name, _, _ := PrefixOf(stream).Parse(stream)
 	_, err := load(ctx, state, LossKey(name), &losses)
-	return slices.DeleteFunc(losses, func(l Loss) bool { return !l.affects(stream) }), err
+	return slices.DeleteFunc(losses, func(l OffsetGap) bool { return !l.affects(stream) }), err
 }
 
 // RecordLoss makes the affected partitions of all existing topics skip LossGap offsets, so that no
 // offset of a lost row is reused. Call it before the shards accept rows again. It can be repeated.
-func RecordLoss(ctx context.Context, state catalog.StateStore, l Loss) error {
+func RecordLoss(ctx context.Context, state catalog.StateStore, l OffsetGap) error {
 	for {
 		// The new owners of several shards record their losses at once.
 		if err := l.addToAll(ctx, state); !errors.Is(err, catalog.ErrConflict) {
@@ -57,7 +59,7 @@ func RecordLoss(ctx context.Context, state catalog.StateStore, l Loss) error {
 	}
 }
 
-func (l Loss) addToAll(ctx context.Context, state catalog.StateStore) error {
+func (l OffsetGap) addToAll(ctx context.Context, state catalog.StateStore) error {
 	topics, err := catalog.AllState(ctx, state, TopicKeys)
 	if err != nil || len(topics) == 0 {
 		return err
@@ -73,7 +75,7 @@ func (l Loss) addToAll(ctx context.Context, state catalog.StateStore) error {
 	var changes []catalog.StateChange
 	for _, t := range topics {
 		key := LossKey(strings.TrimPrefix(t.Key, TopicKeys))
-		var losses []Loss
+		var losses []OffsetGap
 		if r, ok := stored[key]; ok && json.Unmarshal(r.Value, &losses) != nil {
 			return unreadable(key)
 		}
@@ -94,9 +96,9 @@ func (l Loss) addToAll(ctx context.Context, state catalog.StateStore) error {
 }
 
 // skipLosses adds the gaps of the losses after e.
-func (e End) skipLosses(stream string, losses []Loss) End {
+func (e End) skipLosses(stream string, losses []OffsetGap) End {
 	for _, l := range losses {
-		added := Loss{At: e.Loss, Term: e.LossTerm}
+		added := OffsetGap{At: e.Loss, Term: e.LossTerm}
 		if e.Last.Less(l.At) && added.before(l) && l.affects(stream) {
 			e.Next, e.Loss, e.LossTerm = e.Next+LossGap, l.At, l.Term
 		}
@@ -126,7 +128,7 @@ func Lag(ctx context.Context, state catalog.StateStore, name string, from int64,
 	if gaps == 0 {
 		return lag, nil
 	}
-	var losses []Loss
+	var losses []OffsetGap
 	_, err := load(ctx, state, LossKey(name), &losses)
 	return max(lag-min(gaps, int64(len(losses)))*LossGap, 0), err
 }

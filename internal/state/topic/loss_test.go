@@ -28,7 +28,7 @@ func TestRecordLossWritesOncePerPage(t *testing.T) {
 		}
 	}
 	for _, epoch := range []segment.Epoch{2, 1, 2} { // a repetition writes too, for the journal
-		if err := RecordLoss(ctx, state, Loss{At: segment.Pos{Epoch: epoch}}); err != nil {
+		if err := RecordLoss(ctx, state, OffsetGap{At: segment.Pos{Epoch: epoch}}); err != nil {
 			t.Fatal(err)
 		}
 	}
