@@ -15,7 +15,7 @@ func (a *app) acceptMirrorLoss(ctx context.Context, t *tier, f lossFlags) error 
 		return err
 	}
 	found := len(loss.Spans)+len(loss.HeldKeys) > 0
-	out := mirrorLossOutput{Loss: loss, Accepted: found && f.yes && !f.dryRun}
+	out := mirrorLossOutput{Unrecoverable: loss, Accepted: found && f.yes && !f.dryRun}
 	if out.Accepted {
 		if err := loss.Accept(ctx, t.Catalog); err != nil {
 			return err

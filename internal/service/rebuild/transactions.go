@@ -77,10 +77,10 @@ func (r *run) readCuts(ctx context.Context, entries []journalEntry) (cuts []*sto
 	}
 	for _, e := range entries {
 		c := &storedCut{entry: e, history: 2*uint64(e[0].Revision) + 1}
-		if err := e.decode(func(rec *journal.Record) { c.Cut, c.hidden = rec.Cut, append(c.hidden, rec.Hidden...) }); err != nil {
+		if err := e.decode(func(rec *journal.Record) { c.TransactionCut, c.hidden = rec.Cut, append(c.hidden, rec.Hidden...) }); err != nil {
 			return nil, err
 		}
-		if c.Cut != nil && e.complete() {
+		if c.TransactionCut != nil && e.complete() {
 			cuts = append(cuts, c)
 		}
 	}
@@ -101,7 +101,7 @@ func (c *storedCut) continues(cuts []*storedCut) bool {
 	newest := &journal.TransactionCut{}
 	for _, other := range cuts {
 		if other != c && other.history == c.history && other.Serial() > newest.Serial() {
-			newest = other.Cut
+			newest = other.TransactionCut
 		}
 	}
 	return !slices.ContainsFunc(newest.Heads[:], func(h txn.Head) bool { return h.Next != 0 && !c.Heads[h.Lane].Continues(&h) })
@@ -138,7 +138,7 @@ func (r *run) chooseCut(cuts []*storedCut) *outcomes {
 		}
 		end = start
 	}
-	none := &storedCut{Cut: &journal.TransactionCut{}}
+	none := &storedCut{TransactionCut: &journal.TransactionCut{}}
 	return &outcomes{chosen: none, later: cuts, newest: none}
 }
 
