@@ -76,11 +76,11 @@ var errTipMoved = errors.New("the stream changed while its end was read")
 // appends therefore maintain no state for it.
 func (s *shardLog) enqueueIf(ctx context.Context, q *request, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
 	for {
-		switch from, salvaged := q.salvagedFrom(); {
+		switch {
+		case q.salvage.Undeleted != nil:
+			first, queued, err = s.enqueueUnlessDeleted(ctx, q, *q.salvage.Undeleted, frames, size)
 		case q.IfLast == "":
 			first, queued, err = s.enqueue(ctx, q, frames, size)
-		case salvaged:
-			first, queued, err = s.enqueueUnlessDeleted(ctx, q, from, frames, size)
 		default:
 			first, queued, err = s.enqueueConditional(ctx, q, frames, size)
 		}

@@ -44,6 +44,7 @@
 //	           carried.go is what every SegmentStart repeats of them and of producers
 //	aside      quarantine.go lists, quarantineremove.go gives up, quarantineroom.go weighs,
 //	           salvage.go appends again, except what salvagefilter.go finds deleted;
+//	           salvagetopics.go has its rules for Kafka topics;
 //	           localmark.go lets a new owner report rows that may be left on the old disk
 //	assign     auto.go joins and leaves the automatic writers; autoloop.go and autojobs.go act
 //	           on internal/state/assign; automove.go takes and hands over; autoclaim.go records

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -26,8 +27,8 @@ type counter struct {
 	loading chan struct{} // nil once it is loaded
 
 	absorbed topic.End
-	marks    []offsetMark  // one for each append after absorbed
-	order    *salvageOrder // of the last append, if it had one; the number lock guards it
+	marks    []offsetMark           // one for each append after absorbed
+	order    *stranded.SalvageOrder // of the last append, if it had one; the number lock guards it
 
 	since  topic.End     // see topic.Begins
 	begins []topic.Begin // only appended to, or replaced

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/state/witness"
@@ -76,7 +77,7 @@ func (s *shardLog) classify(ctx context.Context, q *request) (err error) {
 	switch {
 	case err != nil:
 	case possible != "" && possible == prefix.Get():
-		q.partition = &partitionAppend{salvaged: isSalvage(q.Producer), order: q.order}
+		q.partition = &partitionAppend{salvaged: isSalvage(q.Producer), order: q.salvage.Order}
 		if err = s.checkCompacted(ctx, q); err == nil && q.partition.salvaged {
 			err = s.checkEnded(ctx, q)
 		}
@@ -88,11 +89,11 @@ func (s *shardLog) classify(ctx context.Context, q *request) (err error) {
 
 // partitionAppend is the part of a request that only an append to a partition has.
 type partitionAppend struct {
-	salvaged bool            // the request's rows may have stored attributes
-	order    *salvageOrder   // see request
-	produced bool            // they are new rows of this package, and all have attributes
-	producer *topic.Producer // of a produced batch, if it is idempotent
-	closed   *atomic.Bool    // see topic.Batch
+	salvaged bool                   // the request's rows may have stored attributes
+	order    *stranded.SalvageOrder // see request
+	produced bool                   // they are new rows of this package, and all have attributes
+	producer *topic.Producer        // of a produced batch, if it is idempotent
+	closed   *atomic.Bool           // see topic.Batch
 
 	transaction uint64              // see topic.Batch
 	appendTime  bool                // see topic.Record

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -48,9 +49,7 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 	}
 	ctx, done := s.traced(ctx, Traced{Step: TraceAppend, Stream: stream, Rows: len(rows)})
 	q := request{AppendOptions: o, stream: stream, rows: rows}
-	err = s.checkSalvageTerm(&q)
-	q.takeOrder()
-	q.takeOrigin()
+	err = s.readSalvageRequest(&q)
 	for again := err == nil; again; again = err != nil && errors.Is(err, errNewPrefix) {
 		switch err = s.classify(ctx, &q); {
 		case err != nil:
@@ -76,8 +75,7 @@ type request struct {
 
 	partition *partitionAppend // nil unless the stream is a partition of a topic
 
-	order  *salvageOrder // of salvaged rows for a compacted topic
-	origin *origin       // of salvaged rows that had a producer
+	salvage stranded.SalvageRequest // zero unless salvage sent the rows
 	// aliasesSeen is one more than aliases.added when the request looked for its alias, or 0.
 	aliasesSeen uint64
 

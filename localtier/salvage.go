@@ -16,8 +16,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -169,7 +167,7 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	if v == nil {
 		return SalvageResult{}, fmt.Errorf("salvage %s: %w: start a writer on %s to determine which rows are missing from the log", q.Dir, ErrUnjudged, filepath.Dir(filepath.Dir(q.Dir)))
 	}
-	job := salvageJob{SalvageOptions: o, dir: q.Dir, left: v.Left, targets: map[string]*compactedTarget{}, stillDeleted: map[string]bool{}}
+	job := salvageJob{SalvageOptions: o, dir: q.Dir, left: v.Left, topics: salvageTopics{cat: o.Catalog}, targets: map[string]*compactedTarget{}, stillDeleted: map[string]bool{}}
 	if job.progress, err = readProgress(o.FS, q.Dir); err != nil {
 		return SalvageResult{}, err
 	}
@@ -223,11 +221,10 @@ type salvageJob struct {
 	outdated skippedRows
 	result   SalvageResult
 
-	outcomes    *txn.Outcomes // nil until it is needed
+	topics      salvageTopics
 	uncommitted skippedRows
 
 	// For compacted topics.
-	prefix       topic.PrefixCache
 	targets      map[string]*compactedTarget // by stream
 	own          map[ownAppend]segment.Seq   // the last row of each frame; nil until it is needed
 	stillDeleted map[string]bool             // streams whose skipped rows IncludeDeleted could not append
@@ -368,12 +365,12 @@ func (j *salvageJob) sendLive(ctx context.Context, f *leftFrame) (deleted int, e
 	if resent, err := j.skipIfResent(ctx, f); err != nil || resent {
 		return 0, err
 	}
-	o := AppendOptions{Producer: f.asLive()}
+	o := salvageAppend{Producer: f.asLive()}
 	if guarded {
 		if err := j.filter.warn(ctx, f.Stream, &stream, &j.result); err != nil {
 			return 0, err
 		}
-		o.IfLast = j.filter.condition(f.of.Term)
+		o.request.Undeleted = &segment.Token{Epoch: j.filter.fork.Epoch, Term: f.of.Term, Seq: j.filter.fork.Seq}
 	}
 	if err = j.sendInOrder(ctx, f, f.Rows[deleted:], o); errors.Is(err, ErrCondition) {
 		return len(f.Rows), nil
@@ -399,18 +396,17 @@ func (j *salvageJob) sendSkipped(ctx context.Context, f *leftFrame) error {
 	if resent, err := j.skipIfResent(ctx, f); err != nil || resent {
 		return err
 	}
-	return j.sendInOrder(ctx, f, f.Rows[first-f.First:last-f.First+1], AppendOptions{Producer: f.asDeleted()})
+	return j.sendInOrder(ctx, f, f.Rows[first-f.First:last-f.First+1], salvageAppend{Producer: f.asDeleted()})
 }
 
 // sendOnce adds the origin of a whole append, so that the owner recognises other copies of it.
-func (j *salvageJob) sendOnce(ctx context.Context, f *leftFrame, rows []segment.Row, o AppendOptions) error {
+func (j *salvageJob) sendOnce(ctx context.Context, f *leftFrame, rows []segment.Row, o salvageAppend) error {
 	from, ok := j.finder.originOf(f)
 	if !ok || len(rows) < len(f.Rows) {
 		return j.send(ctx, f, rows, o)
 	}
-	for condition := o.IfLast; ; from.unsent = false {
-		o.IfLast, o.ReportRepeat = condition+originMark+from.String(), true
-		if err := j.send(ctx, f, rows, o); !from.unsent || !errors.Is(err, ErrCondition) {
+	for o.request.Origin = &from; ; from.Unsent = false {
+		if err := j.send(ctx, f, rows, o); !from.Unsent || !errors.Is(err, ErrCondition) {
 			return err
 		}
 		delete(j.finder.searched, f.Stream)
@@ -420,15 +416,14 @@ func (j *salvageJob) sendOnce(ctx context.Context, f *leftFrame, rows []segment.
 	}
 }
 
-func (j *salvageJob) send(ctx context.Context, f *leftFrame, rows []segment.Row, o AppendOptions) (err error) {
+func (j *salvageJob) send(ctx context.Context, f *leftFrame, rows []segment.Row, o salvageAppend) (err error) {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	p := o.Producer
 	var res Result
 	if !j.DryRun {
-		o.Ack, o.ExactTimes = AckShared, true
-		res, err = j.Send(ctx, f.Stream, rows, o)
+		res, err = j.Send(ctx, f.Stream, rows, o.options())
 	}
 	var seq *SequenceError
 	switch {

@@ -4,33 +4,43 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
 
-// Salvage checks a frame's stream before it sends the frame, and a delete can come in between.
-// So the frame has a condition, and the owner repeats the check in order with its deletes.
-
-// salvageCondition starts such a value of AppendOptions.IfLast. A token follows, which has the
-// position of the fork and the term of the rows.
-const salvageCondition = "undeleted:"
-
-func (f *salvageFilter) condition(term segment.Term) string {
-	return salvageCondition + segment.Token{Epoch: f.fork.Epoch, Term: term, Seq: f.fork.Seq}.String()
+// salvageAppend is the producer and the conditions with which salvage sends a frame.
+type salvageAppend struct {
+	Producer Producer
+	request  stranded.SalvageRequest
 }
 
-// salvagedFrom returns the token of a request's salvage condition, if it has one.
-func (q *request) salvagedFrom() (segment.Token, bool) {
-	text, ok := strings.CutPrefix(q.IfLast, salvageCondition)
-	if !ok || q.origin == nil && !isSalvage(q.Producer) {
-		return segment.Token{}, false
+// options formats the request for the shard's owner, where readSalvageRequest parses it.
+func (a salvageAppend) options() AppendOptions {
+	return AppendOptions{
+		Ack: AckShared, Producer: a.Producer, ExactTimes: true,
+		IfLast: a.request.String(), ReportRepeat: a.request.Origin != nil,
 	}
-	from, err := segment.ParseToken(text)
-	return from, err == nil
 }
 
+// readSalvageRequest parses the condition of a salvaged append, and refuses one that is meant for
+// another owner. The condition of any other producer is always an ordinary one.
+func (s *shardLog) readSalvageRequest(q *request) error {
+	if !isSalvage(q.Producer) {
+		return nil
+	}
+	q.salvage = stranded.ParseSalvageRequest(q.IfLast)
+	q.IfLast = q.salvage.IfLast
+	current := stranded.OwnerTerm{Epoch: s.chain.Epoch, Term: s.term}
+	if owner := q.salvage.Owner; owner != nil && *owner != current {
+		return fmt.Errorf("%w: shard %d changed its owner during the salvage; nothing was appended", ErrCondition, s.chain.Shard)
+	}
+	return nil
+}
+
+// enqueueUnlessDeleted refuses salvaged rows that a delete or trim covers. Salvage has checked that
+// before sending them, but a delete can come in between. So the owner repeats the check in order
+// with its deletes.
 func (s *shardLog) enqueueUnlessDeleted(ctx context.Context, q *request, from segment.Token, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
 	cat, ok := s.catalog.(streamLookup)
 	if !ok {
@@ -49,16 +59,4 @@ func (s *shardLog) enqueueUnlessDeleted(ctx context.Context, q *request, from se
 			return first, queued, err
 		}
 	}
-}
-
-// checkSalvageTerm evaluates and removes the part of a condition that stranded.InTerm added.
-func (s *shardLog) checkSalvageTerm(q *request) error {
-	ok := true
-	if isSalvage(q.Producer) {
-		q.IfLast, ok = stranded.CutTerm(s.chain.Epoch, s.term, q.IfLast)
-	}
-	if !ok {
-		return fmt.Errorf("%w: shard %d changed its owner during the salvage; nothing was appended", ErrCondition, s.chain.Shard)
-	}
-	return nil
 }

@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -83,7 +81,10 @@ func isFence(ctx context.Context, cat catalog.Catalog, classes objstore.Classes,
 	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, absorb.ErrStructural) {
 		return false, nil
 	}
-	return err == nil && slot.Footer.Slot.Fence, err
+	if err != nil {
+		return false, err
+	}
+	return slot.Footer.Slot.Fence, nil
 }
 
 func (f *salvageFilter) noteSent(stream string) {
@@ -109,7 +110,7 @@ func (f *salvageFilter) check(ctx context.Context, frame *leftFrame) (_ catalog.
 	}
 	before, err := stranded.TrimmedBefore(ctx, statetable.Of(f.cat), frame.Stream, f.fork, frame.of.Term)
 	for _, row := range frame.Rows[deleted:] {
-		if !time.Unix(0, row.Time).Before(before) || row.Time == topic.NoTimestamp && topic.PrefixOf(frame.Stream) != "" {
+		if !expiredByTime(frame.Stream, row, before) {
 			f.kept[frame.Stream] = true
 			break
 		}
@@ -167,15 +168,19 @@ func deletedSince(ctx context.Context, cat streamLookup, stream string, fork seg
 	}
 	// What follows matters only for a disk that was not known to be outstanding.
 	horizon, err := forgotten.Of(ctx, statetable.Of(cat), stream)
+	if err != nil {
+		return s, false, err
+	}
 	unnamed, end := horizon.Unnamed(stream)
 	possible := unnamed.Merge(d.Possible).Covers(fork, term)
-	if err != nil || !possible && !s.LiveFrom.Less(end) {
-		return s, false, err
+	possiblyTrimmed := s.LiveFrom.Less(end)
+	if !possible && !possiblyTrimmed {
+		return s, false, nil
 	}
 	if live, err := hasRowBefore(ctx, cat, stream, fork); err != nil || live {
 		return s, false, err
 	}
-	if s.LiveFrom.Less(end) {
+	if possiblyTrimmed {
 		s.LiveFrom = end
 	}
 	return s, possible || fork.Less(s.LiveFrom), nil

@@ -5,13 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
-	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/internal/storage/resumed"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -22,47 +18,16 @@ import (
 // therefore appends to such a partition only while all of its rows since the fork are earlier rows of
 // the same quarantine. It checks the published rows, and the owner checks the rest.
 
-// orderCondition starts such a value of AppendOptions.IfLast. Other conditions of salvage follow.
-const orderCondition = "unchanged:"
-
-// salvageOrder is the owner's part of that check.
-type salvageOrder struct {
-	// from has the position of the first row that salvage has not checked, and the quarantine's first term.
-	from segment.Token
-	// frame is where the frame's last row was in the quarantine.
-	frame segment.Token
-}
-
-func (o salvageOrder) String() string {
-	return fmt.Sprintf("%s%s-%s/", orderCondition, o.from, o.frame)
-}
-
-// takeOrder moves the order out of a salvage's condition. A malformed one stays, and is refused later.
-func (q *request) takeOrder() {
-	text, found := strings.CutPrefix(q.IfLast, orderCondition)
-	if !found || !isSalvage(q.Producer) {
-		return
-	}
-	text, _, _ = strings.Cut(text, "/")
-	from, frame, _ := strings.Cut(text, "-")
-	var o salvageOrder
-	o.from, _ = segment.ParseToken(from) // the comparison below finds any error
-	o.frame, _ = segment.ParseToken(frame)
-	if rest, ok := strings.CutPrefix(q.IfLast, o.String()); ok {
-		q.IfLast, q.order = rest, &o
-	}
-}
-
 // admitInOrder checks a salvaged append, and notes any append. The number lock is held.
-func (cs *counters) admitInOrder(c *counter, epoch segment.Epoch, o *salvageOrder) error {
-	if was := c.order; o != nil && (was == nil || was.from != o.from || was.frame.Epoch != o.frame.Epoch || was.frame.Seq > o.frame.Seq) {
+func (cs *counters) admitInOrder(c *counter, epoch segment.Epoch, o *stranded.SalvageOrder) error {
+	if o != nil && !o.Continues(c.order) {
 		cs.mu.Lock()
 		defer cs.mu.Unlock()
 		end := c.absorbed
 		if n := len(c.marks); n > 0 {
 			end = c.endAt(c.marks[n-1], epoch)
 		}
-		if !end.Last.Less(o.from.Pos()) {
+		if !end.Last.Less(o.From.Pos()) {
 			return fmt.Errorf("%w: the compacted partition has newer records; nothing was appended", ErrCondition)
 		}
 	}
@@ -72,51 +37,68 @@ func (cs *counters) admitInOrder(c *counter, epoch segment.Epoch, o *salvageOrde
 
 // compactedTarget is what a salvage knows about a compacted partition.
 type compactedTarget struct {
-	from    segment.Token     // see salvageOrder
+	from    segment.Token     // see stranded.SalvageOrder
 	stored  map[Producer]bool // the appends of earlier runs
 	through segment.Seq       // the last of their rows, in the quarantine
 	changed bool              // it has other rows, or may have had some
 }
 
 // sendInOrder is sendOnce, except that it skips what a compacted partition must not get, and uncommitted rows.
-func (j *salvageJob) sendInOrder(ctx context.Context, f *leftFrame, rows []segment.Row, o AppendOptions) error {
-	if ok, err := j.committed(ctx, f); err != nil {
+func (j *salvageJob) sendInOrder(ctx context.Context, f *leftFrame, rows []segment.Row, o salvageAppend) error {
+	skippedEarlier := o.Producer == f.asDeleted()
+	committed, err := j.topics.committed(ctx, f)
+	if err != nil {
 		return err
-	} else if !ok && o.Producer == f.asDeleted() {
-		j.stillDeleted[f.Stream] = true
-		return nil
-	} else if !ok {
-		j.uncommitted.add(f.Stream, f.First, len(rows))
+	}
+	if !committed {
+		if skippedEarlier {
+			j.stillDeleted[f.Stream] = true
+		} else {
+			j.uncommitted.add(f.Stream, f.First, len(rows))
+		}
 		return nil
 	}
 	t, err := j.compactedTarget(ctx, f.Stream)
 	if err != nil {
 		return fmt.Errorf("check for newer records: %w", err)
-	} else if t == nil {
+	}
+	if t == nil {
 		return j.sendOnce(ctx, f, rows, o)
 	}
-	keyed := slices.DeleteFunc(slices.Clone(rows), func(row segment.Row) bool {
-		r, _ := topic.FromRow(row)
-		return r.Key == nil
-	})
-	switch {
-	case len(keyed) == 0 || t.stored[o.Producer] || t.stored[f.alias()]:
-	case t.changed || f.Last() <= t.through:
-		keyed = nil
-	default:
-		o.IfLast = salvageOrder{t.from, segment.Token{Epoch: j.filter.fork.Epoch, Term: f.of.Term, Seq: f.Last()}}.String() + o.IfLast
-		if err := j.sendOnce(ctx, f, keyed, o); errors.Is(err, ErrCondition) {
-			keyed, t.changed = nil, true
-		} else if err != nil {
-			return err
-		}
+	stored, err := j.sendCompacted(ctx, t, f, keyedRows(rows), o)
+	if err != nil {
+		return err
 	}
-	if len(keyed) < len(rows) && o.Producer == f.asDeleted() {
+	if skippedEarlier && stored < len(rows) {
 		j.stillDeleted[f.Stream] = true
-	} else {
-		j.outdated.add(f.Stream, f.First, len(rows)-len(keyed))
+		return nil
 	}
+	j.outdated.add(f.Stream, f.First, len(rows)-stored)
 	return nil
+}
+
+// sendCompacted appends rows to a compacted partition, unless they would follow newer ones. It returns
+// how many of them this run or an earlier one has stored.
+func (j *salvageJob) sendCompacted(ctx context.Context, t *compactedTarget, f *leftFrame, rows []segment.Row, o salvageAppend) (stored int, _ error) {
+	if len(rows) == 0 {
+		return 0, nil
+	}
+	storedEarlier := t.stored[o.Producer] || t.stored[f.alias()]
+	if storedEarlier {
+		return len(rows), nil
+	}
+	hasNewerRows := t.changed || f.Last() <= t.through
+	if hasNewerRows {
+		return 0, nil
+	}
+	frame := segment.Token{Epoch: j.filter.fork.Epoch, Term: f.of.Term, Seq: f.Last()}
+	o.request.Order = &stranded.SalvageOrder{From: t.from, Frame: frame}
+	err := j.sendOnce(ctx, f, rows, o)
+	if errors.Is(err, ErrCondition) {
+		t.changed = true
+		return 0, nil
+	}
+	return len(rows), err
 }
 
 // alias is zero for a frame without a producer.
@@ -124,53 +106,24 @@ func (f *leftFrame) alias() (none Producer) {
 	if f.Producer == "" {
 		return none
 	}
-	var o origin
-	o.ID, o.Sequence = resumed.Original(f.Producer, f.Sequence)
-	o.sum = newCandidate(f, o.Sequence).sum
-	return o.alias()
+	return aliasOf(f.origin())
 }
 
-// compactedTarget returns nil for any other stream.
+// compactedTarget returns the state of a partition whose rows must stay in order, and reads it on the
+// first call. It returns nil for any other stream.
 func (j *salvageJob) compactedTarget(ctx context.Context, stream string) (*compactedTarget, error) {
-	t, known := j.targets[stream]
-	prefix := topic.PrefixOf(stream)
-	if known || prefix == "" || j.filter == nil {
+	if t, known := j.targets[stream]; known || j.filter == nil {
 		return t, nil
 	}
-	name, _, _ := prefix.Parse(stream)
-	recorded, err := j.prefix.Load(ctx, statetable.Of(j.Catalog))
-	compacted := false
-	if err == nil && recorded == prefix {
-		_, compacted, err = prefix.LoadCompacted(ctx, statetable.Of(j.Catalog), name)
-		if err == nil && !compacted {
-			compacted, err = j.cleanedSinceFork(ctx, name, stream)
-		}
+	from := segment.Token{Epoch: j.filter.fork.Epoch, Term: j.left[0].Term, Seq: j.left[0].Base}
+	compacted, err := j.topics.compactedSince(ctx, stream, from.Pos())
+	if !compacted {
+		j.targets[stream] = nil
+		return nil, err
 	}
-	if compacted {
-		t = &compactedTarget{from: segment.Token{Epoch: j.filter.fork.Epoch, Term: j.left[0].Term, Seq: j.left[0].Base}, stored: map[Producer]bool{}}
-		err = j.readSinceFork(ctx, stream, t)
-	}
+	t := &compactedTarget{from: from, stored: map[Producer]bool{}}
 	j.targets[stream] = t
-	return t, err
-}
-
-// cleanedSinceFork finds the gaps of a topic that is no longer compacted. They can hide a resent copy
-// of a quarantined row, which must not come back after the row that replaced it.
-func (j *salvageJob) cleanedSinceFork(ctx context.Context, name, stream string) (bool, error) {
-	page := catalog.PlanRequest{Stream: stream, From: segment.Pos{Epoch: j.filter.fork.Epoch, Seq: j.left[0].Base}, Limit: catalog.MaxPage}
-	for {
-		plan, err := j.Catalog.Plan(ctx, page)
-		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-			return false, err
-		}
-		if slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool { return r.Codec.HasGaps() }) {
-			return topic.WasCompacted(ctx, statetable.Of(j.Catalog), name) // aborted rows leave gaps in any topic
-		}
-		if !plan.More || len(plan.Refs) == 0 {
-			return false, nil
-		}
-		page.From = plan.Refs[len(plan.Refs)-1].LastPos().Next()
-	}
+	return t, j.readSinceFork(ctx, stream, t)
 }
 
 // ownAppend identifies a frame of the quarantine in the log.
@@ -180,7 +133,7 @@ type ownAppend struct {
 }
 
 func (j *salvageJob) collectOwn(_ context.Context, f *leftFrame) error {
-	if j.prefix.Get().Has(f.Stream) {
+	if j.topics.prefix.Get().Has(f.Stream) {
 		for _, p := range []Producer{f.asLive(), f.asDeleted(), f.alias()} {
 			j.own[ownAppend{f.Stream, p}] = f.Last()
 		}

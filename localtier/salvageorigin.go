@@ -6,11 +6,11 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/resumed"
 	"github.com/strandline/strandline/segment"
@@ -20,45 +20,17 @@ import (
 // So salvage tells the owner each append's origin. The owner stores those that can arrive again
 // under an alias, a producer derived from the origin, and its producer table finds the second copy.
 
-const (
-	aliasPrefix = "salvaged/"
-	// originMark separates a salvage condition from the origin.
-	originMark = ";"
-)
-
-// origin identifies an append by what its client sent.
-type origin struct {
-	Producer
-	sum uint64 // see candidate.sumOf
-	// aliased is set for a producer's first and last appends in a quarantine. No others were retried.
-	aliased bool
-	// unsent makes the owner refuse the rows if the client has reached this sequence.
-	unsent bool
-}
-
-func (o origin) String() string {
-	return fmt.Sprintf("%t,%t,%d,%d,%s", o.aliased, o.unsent, o.sum, o.Sequence, o.ID)
-}
-
-func parseOrigin(text string) (o origin, ok bool) {
-	f := strings.SplitN(text, ",", 5)
-	if len(f) < 5 {
-		return o, false
-	}
-	o.aliased, o.unsent, o.ID = f[0] == "true", f[1] == "true", f[4]
-	o.sum, _ = strconv.ParseUint(f[2], 10, 64) // the comparison below finds any error
-	o.Sequence, _ = strconv.ParseUint(f[3], 10, 64)
-	return o, o.ID != "" && o.String() == text
-}
+const aliasPrefix = "salvaged/"
 
 func isAlias(producer string) bool { return strings.HasPrefix(producer, aliasPrefix) }
 
-func (o origin) alias() Producer {
-	if isAlias(o.ID) { // a salvage that was itself quarantined
-		return o.Producer
+// aliasOf returns the producer under which all copies of an append are stored.
+func aliasOf(o stranded.SalvageOrigin) Producer {
+	if isAlias(o.Producer) { // a salvage that was itself quarantined
+		return Producer{ID: o.Producer, Sequence: o.Sequence}
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d,%d,%s", o.sum, o.Sequence, o.ID))
-	return Producer{ID: aliasPrefix + base64.RawURLEncoding.EncodeToString(sum[:16]), Sequence: aliasSequence(o.ID, o.Sequence)}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d,%d,%s", o.Sum, o.Sequence, o.Producer))
+	return Producer{ID: aliasPrefix + base64.RawURLEncoding.EncodeToString(sum[:16]), Sequence: aliasSequence(o.Producer, o.Sequence)}
 }
 
 // aliasSequence does not depend on the rows, so any owner can tell that the client's next append leaves no gap.
@@ -67,8 +39,14 @@ func aliasSequence(producer string, sequence uint64) uint64 {
 	return binary.LittleEndian.Uint64(sum[:])>>2 + 1
 }
 
+// origin identifies a quarantined frame that has a producer.
+func (f *leftFrame) origin() stranded.SalvageOrigin {
+	producer, sequence := resumed.Original(f.Producer, f.Sequence)
+	return stranded.SalvageOrigin{Producer: producer, Sequence: sequence, Sum: newCandidate(f, sequence).sum}
+}
+
 // ownOrigin returns the origin that salvage would give a client's request.
-func (q *request) ownOrigin() origin {
+func (q *request) ownOrigin() stranded.SalvageOrigin {
 	rows, c := q.rows, candidate{stamped: make([]bool, len(q.rows))}
 	kafka := isBatchProducer(q.Producer.ID)
 	for i := range rows {
@@ -77,18 +55,9 @@ func (q *request) ownOrigin() origin {
 	if q.partition != nil {
 		rows = q.partition.stored(rows)
 	}
-	o := origin{sum: c.sumOf(&segment.Batch{Stream: q.stream, Rows: rows})}
-	o.ID, o.Sequence = resumed.Original(q.Producer.ID, q.Producer.Sequence)
+	o := stranded.SalvageOrigin{Sum: c.sumOf(&segment.Batch{Stream: q.stream, Rows: rows})}
+	o.Producer, o.Sequence = resumed.Original(q.Producer.ID, q.Producer.Sequence)
 	return o
-}
-
-// takeOrigin moves the origin out of a salvage's condition.
-func (q *request) takeOrigin() {
-	if condition, text, found := strings.Cut(q.IfLast, originMark); found && isSalvage(q.Producer) {
-		if o, ok := parseOrigin(text); ok {
-			q.IfLast, q.origin = condition, &o
-		}
-	}
 }
 
 // aliases is a shard's state for them.
@@ -128,10 +97,14 @@ func (s *shardLog) followsAlias(p Producer) bool {
 		return false
 	}
 	_, renamed, _ := s.carried.producer(resumed.Name(p.ID, p.Sequence))
+	if renamed {
+		return false
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	retried, salvaged := a.sequences[aliasSequence(resumed.Original(p.ID, p.Sequence-1))]
-	return !renamed && (retried || salvaged && isBatchProducer(p.ID))
+	salvagedKafkaBatch := salvaged && isBatchProducer(p.ID)
+	return retried || salvagedKafkaBatch
 }
 
 // note follows an append by any producer.
@@ -151,30 +124,43 @@ func (a *aliases) note(p Producer, retried bool) {
 // appendAsAlias handles a request whose rows are stored under an alias, or are to be. The zero
 // Result leaves it to its own producer.
 func (s *shardLog) appendAsAlias(ctx context.Context, q *request) (Result, error) {
+	origin := q.salvage.Origin
 	seen := s.aliases.added.Load()
-	if q.aliasesSeen = seen + 1; seen == 0 && q.origin == nil || isAlias(q.Producer.ID) {
+	q.aliasesSeen = seen + 1
+	mayHaveAlias := seen > 0 || origin != nil
+	if !mayHaveAlias || isAlias(q.Producer.ID) {
 		return Result{}, nil
 	}
-	// Only a client's first append in this term can be the retry of a quarantined one.
-	last, known, _ := s.carried.producer(q.Producer.ID)
-	if known && (q.Producer.Sequence <= last.Sequence || q.origin == nil && last.First >= s.aliases.termStart) {
-		return Result{}, nil
+	if last, known, _ := s.carried.producer(q.Producer.ID); known {
+		repeated := q.Producer.Sequence <= last.Sequence
+		// Only a client's first append in this term can be the retry of a quarantined one.
+		clientHasContinued := origin == nil && last.First >= s.aliases.termStart
+		if repeated || clientHasContinued {
+			return Result{}, nil
+		}
 	}
 	alias := *q
-	if alias.Keyed = true; q.origin != nil {
-		alias.Producer = q.origin.alias()
+	alias.Keyed = true
+	if origin != nil {
+		alias.Producer = aliasOf(*origin)
 	} else {
-		alias.Producer = q.ownOrigin().alias()
+		alias.Producer = aliasOf(q.ownOrigin())
 	}
 	_, stored, _ := s.carried.producer(alias.Producer.ID)
-	if earlier, _ := s.ancestorOf(&alias); !stored && earlier == nil && (q.origin == nil || !q.origin.aliased) {
+	earlier, _ := s.ancestorOf(&alias)
+	hasAlias := stored || earlier != nil
+	needsAlias := origin != nil && origin.Aliased
+	if !hasAlias && !needsAlias {
 		return Result{}, nil
 	}
 	res, err := s.appendAs(ctx, &alias)
-	if err == nil && q.origin == nil {
+	if err != nil {
+		return res, err
+	}
+	if origin == nil {
 		s.aliases.note(alias.Producer, true)
 	}
-	return res, err
+	return res, nil
 }
 
 // salvagedBatch responds to a Kafka batch that a salvage has stored. It returns zero for any other.
@@ -187,7 +173,7 @@ func (s *shardLog) salvagedBatch(ctx context.Context, q *request) (placement, er
 		return placement{}, nil
 	}
 	alias := *q
-	alias.Producer = q.ownOrigin().alias()
+	alias.Producer = aliasOf(q.ownOrigin())
 	stored, found := s.lastBatchOf(&alias)
 	if !found {
 		return placement{}, nil
@@ -220,12 +206,15 @@ func (s *shardLog) checkOrigin(q *request) error {
 	if q.aliasesSeen != 0 && q.aliasesSeen != s.aliases.added.Load()+1 {
 		return errTaken
 	}
-	if o := q.origin; o != nil && o.unsent {
-		last, known, _ := s.carried.producer(o.ID)
-		_, renamed, _ := s.carried.producer(resumed.Name(o.ID, o.Sequence))
-		if renamed || known && notAfter(o.ID, o.Sequence, last.Sequence) {
-			return errResent
-		}
+	o := q.salvage.Origin
+	if o == nil || !o.Unsent {
+		return nil
+	}
+	last, known, _ := s.carried.producer(o.Producer)
+	_, renamed, _ := s.carried.producer(resumed.Name(o.Producer, o.Sequence))
+	reachedSequence := known && notAfter(o.Producer, o.Sequence, last.Sequence)
+	if renamed || reachedSequence {
+		return errResent
 	}
 	return nil
 }

@@ -155,17 +155,3 @@ func TestProducerContinuesAtAnotherOwnerAfterRetryingSalvagedRows(t *testing.T) 
 		f.wantRows(c, 6)
 	})
 }
-
-func FuzzParseOrigin(f *testing.F) {
-	f.Add("true,false,1,2,p", uint64(3))
-	f.Add("a,b;c", uint64(0))
-	f.Fuzz(func(t *testing.T, text string, n uint64) {
-		if o, ok := parseOrigin(text); ok && o.String() != text {
-			t.Errorf("%q is taken for %q", text, o)
-		}
-		want := origin{Producer: Producer{"p" + text, n}, sum: ^n, aliased: n&1 == 0, unsent: n&2 == 0}
-		if got, ok := parseOrigin(want.String()); !ok || got != want {
-			t.Errorf("%q is taken for %q", want, got)
-		}
-	})
-}

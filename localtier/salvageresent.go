@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/resumed"
 	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/objstore"
@@ -28,20 +28,19 @@ type candidate struct {
 	// stamped marks the rows whose time may be the writer's, and so differs in a retry.
 	stamped   []bool
 	sum       uint64
-	continues bool // see topic.Link
+	continues bool // see leftFrame.continuesBatch
 }
 
 func newCandidate(f *leftFrame, sequence uint64) candidate {
 	c := candidate{first: f.First, sequence: sequence, stamped: make([]bool, len(f.Rows))}
 	kafka := isBatchProducer(f.Producer) // whose retry may have any timestamps
+	// Without a digest, either the sequence is derived from the rows or the release is too old to tell.
+	noDigest := f.digest.First != f.First
 	for i := range f.Rows {
-		// Without a digest, either the sequence is derived from the rows or the release is too old to tell.
-		c.stamped[i] = kafka || f.digest.First != f.First || f.digest.Assigned != 0 && f.Rows[i].Time == f.digest.Assigned
+		hasWritersTime := f.digest.Assigned != 0 && f.Rows[i].Time == f.digest.Assigned
+		c.stamped[i] = kafka || noDigest || hasWritersTime
 	}
-	if kafka {
-		link, _ := topic.LinkOf(f.Rows[0].Txn)
-		c.continues = link.Continues
-	}
+	c.continues = kafka && f.continuesBatch()
 	c.sum = c.sumOf(&f.Batch)
 	return c
 }
@@ -52,10 +51,7 @@ func (c *candidate) sumOf(b *segment.Batch) uint64 {
 		if c.stamped[i] {
 			rows[i].Time = 0
 		}
-		if r, numbered := topic.FromRow(rows[i]); numbered && topic.PrefixOf(b.Stream) != "" { // a retry gets other offsets
-			r.Offset, r.Time, r.AppendTime = 0, rows[i].Time, false
-			rows[i] = r.Row()
-		}
+		rows[i] = withoutOffset(b.Stream, rows[i])
 	}
 	return segment.SumRows(b.Stream, rows)
 }
@@ -124,15 +120,15 @@ func (r *resentFinder) markEnds() {
 	}
 }
 
-// originOf follows has.
-func (r *resentFinder) originOf(f *leftFrame) (o origin, ok bool) {
+// originOf returns a frame's origin for the owner, or false if it has no producer. Call has first.
+func (r *resentFinder) originOf(f *leftFrame) (o stranded.SalvageOrigin, ok bool) {
 	if r == nil || f.Producer == "" {
 		return o, false
 	}
-	o.ID, o.Sequence = resumed.Original(f.Producer, f.Sequence)
-	undecided := r.pending[f.Stream][o.ID]
-	o.sum, o.aliased = newCandidate(f, o.Sequence).sum, r.leading[f.First] || r.trailing[f.First]
-	o.unsent = r.trailing[f.First] && len(undecided) > 0 && undecided[0].first <= f.First
+	o = f.origin()
+	undecided := r.pending[f.Stream][o.Producer]
+	o.Aliased = r.leading[f.First] || r.trailing[f.First]
+	o.Unsent = r.trailing[f.First] && len(undecided) > 0 && undecided[0].first <= f.First
 	return o, true
 }
 
@@ -224,7 +220,11 @@ func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from seg
 		// Once the log has a sequence, the owner refuses it and those before it.
 		left := wanted[p.ID]
 		for ; len(left) > 0 && notAfter(p.ID, left[0].sequence, p.Sequence); left = left[1:] {
-			if left[0].sequence == p.Sequence && (left[0].sameRows(&b) || ref.Codec.HasGaps() && len(b.Rows) < len(left[0].stamped)) {
+			if left[0].sequence != p.Sequence {
+				continue
+			}
+			partlyCleaned := ref.Codec.HasGaps() && len(b.Rows) < len(left[0].stamped)
+			if left[0].sameRows(&b) || partlyCleaned {
 				r.found[left[0].first] = true
 			}
 		}

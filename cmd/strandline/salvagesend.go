@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/state/stranded"
@@ -28,18 +27,20 @@ type salvagedAppend struct {
 	stream  string
 	rows    []segment.Row
 	options client.AppendOptions
+	request stranded.SalvageRequest // overrides options.IfLast
 }
 
 func (s *salvageSender) send(ctx context.Context, stream string, rows []segment.Row, o client.AppendOptions) (got client.Appended, err error) {
-	a := salvagedAppend{stream, make([]segment.Row, len(rows)), o}
+	a := salvagedAppend{stream, make([]segment.Row, len(rows)), o, stranded.ParseSalvageRequest(o.IfLast)}
 	size := 0
 	for i := range rows {
 		a.rows[i], size = rows[i].Clone(), size+len(rows[i].Txn)+len(rows[i].Payload)
 	}
 	follows := len(s.unconfirmed) > 0 && s.bytes < maxUnconfirmedBytes
 	if follows {
-		o.IfLast = stranded.InTerm(s.last.Epoch, s.last.Term, o.IfLast)
-		got, err = s.owner.Append(ctx, stream, rows, o)
+		inTerm := a
+		inTerm.request.Owner = &stranded.OwnerTerm{Epoch: s.last.Epoch, Term: s.last.Term}
+		got, err = inTerm.attempt(ctx, s.owner)
 	}
 	if !follows || errors.Is(err, client.ErrCondition) || errors.Is(err, client.ErrInvalid) {
 		if err = s.confirm(ctx); err == nil {
@@ -67,15 +68,23 @@ func (s *salvageSender) confirm(ctx context.Context) error {
 	return nil
 }
 
+// sendTo appends the rows, and retries with a simpler request if the owner rejects it as invalid.
+// Release 0.3.0 knows no origin, and earlier releases know no salvage request at all.
 func (a *salvagedAppend) sendTo(ctx context.Context, owner *client.Client) (client.Appended, error) {
-	got, err := owner.Append(ctx, a.stream, a.rows, a.options)
-	// An older owner knows only the first part of the condition, or none of it.
-	first, _, _ := strings.Cut(a.options.IfLast, ";")
-	for _, condition := range []string{first, ""} {
-		if errors.Is(err, client.ErrInvalid) && condition != a.options.IfLast {
-			a.options.IfLast = condition
-			got, err = owner.Append(ctx, a.stream, a.rows, a.options)
+	got, err := a.attempt(ctx, owner)
+	withoutOrigin := a.request
+	withoutOrigin.Origin = nil
+	for _, simpler := range []stranded.SalvageRequest{withoutOrigin, {}} {
+		if errors.Is(err, client.ErrInvalid) && simpler != a.request {
+			a.request = simpler
+			got, err = a.attempt(ctx, owner)
 		}
 	}
 	return got, err
+}
+
+func (a *salvagedAppend) attempt(ctx context.Context, owner *client.Client) (client.Appended, error) {
+	o := a.options
+	o.IfLast = a.request.String()
+	return owner.Append(ctx, a.stream, a.rows, o)
 }

@@ -112,7 +112,7 @@ func (d refusesUploads) Put(ctx context.Context, key string, body io.ReadSeeker,
 }
 
 func overlooksOtherQuarantines(cfg *Config) {
-	salvaged := map[string]bool{}
+	salvaged := map[stranded.SalvageOrigin]bool{}
 	cfg.Hooks.Writer = func(w broker.Writer) broker.Writer { return dropsSecondOrigin{w, salvaged} }
 }
 
@@ -120,17 +120,19 @@ func overlooksOtherQuarantines(cfg *Config) {
 // finds the first copy.
 type dropsSecondOrigin struct {
 	broker.Writer
-	salvaged map[string]bool // by checksum, sequence and producer
+	salvaged map[stranded.SalvageOrigin]bool // by checksum, sequence and producer
 }
 
 func (w dropsSecondOrigin) AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error) {
-	condition, origin, ok := strings.Cut(o.IfLast, ";")
-	if !ok {
+	request := stranded.ParseSalvageRequest(o.IfLast)
+	origin := request.Origin
+	if origin == nil {
 		return w.Writer.AppendWith(ctx, stream, rows, o)
 	}
-	id := strings.SplitN(origin, ",", 3)[2]
+	id := stranded.SalvageOrigin{Producer: origin.Producer, Sequence: origin.Sequence, Sum: origin.Sum}
 	if w.salvaged[id] {
-		o.IfLast = condition
+		request.Origin = nil
+		o.IfLast = request.String()
 	}
 	res, err := w.Writer.AppendWith(ctx, stream, rows, o)
 	w.salvaged[id] = w.salvaged[id] || err == nil

@@ -7,5 +7,6 @@
 //
 // A delete that could not reach a shard's writer is under rebuild/forced/ until an owner completes it.
 //
-// The rows themselves, and their quarantine, belong to package localtier.
+// The rows themselves, and their quarantine, belong to package localtier. A SalvageRequest has the
+// conditions under which an owner appends them again.
 package stranded

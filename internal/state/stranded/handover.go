@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -44,20 +43,4 @@ func RecordCleanTerm(ctx context.Context, state catalog.StateStore, c segment.Ch
 	value, _ := json.Marshal(terms[max(len(terms)-maxCleanTerms, 0):]) // numbers cannot fail to encode
 	_, err = state.UpdateState(ctx, catalog.StateChange{Key: cleanKey(c), Value: value, Expect: catalog.AnyVersion})
 	return err
-}
-
-const termCondition = "term:"
-
-// InTerm limits the condition of a salvaged append to one term. Another owner may lack the appends
-// before it, and would refuse those once it has stored this one.
-func InTerm(epoch segment.Epoch, term segment.Term, condition string) string {
-	return fmt.Sprintf("%s%d.%d/%s", termCondition, epoch, term, condition)
-}
-
-// CutTerm undoes InTerm. It reports false if the condition is limited to another term.
-func CutTerm(epoch segment.Epoch, term segment.Term, condition string) (string, bool) {
-	if !strings.HasPrefix(condition, termCondition) {
-		return condition, true
-	}
-	return strings.CutPrefix(condition, InTerm(epoch, term, ""))
 }

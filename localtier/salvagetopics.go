@@ -1,0 +1,123 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/segment"
+)
+
+// salvageTopics applies Kafka's rules to quarantined rows: which of them are committed, and which
+// partitions are compacted. The rest of salvage treats a partition like any other stream.
+type salvageTopics struct {
+	cat      catalog.Catalog // nil if the salvage has none
+	prefix   topic.PrefixCache
+	outcomes *txn.Outcomes // nil until it is needed
+}
+
+// committed reports whether a frame belongs to no Kafka transaction, or to one whose commit is proven.
+func (t *salvageTopics) committed(ctx context.Context, f *leftFrame) (bool, error) {
+	n := txn.Number(records.TransactionIn(f.Rows[0].Txn))
+	if n == 0 || topic.PrefixOf(f.Stream) == "" {
+		return true, nil
+	}
+	if t.cat == nil {
+		return false, fmt.Errorf("%w: only the catalog knows whether their transaction committed; use SalvageWith", ErrInvalid)
+	}
+	prefix, err := t.prefix.Load(ctx, statetable.Of(t.cat))
+	if err != nil || prefix != topic.PrefixOf(f.Stream) {
+		return true, err
+	}
+	if t.outcomes == nil {
+		t.outcomes = txn.NewOutcomes(t.cat)
+	}
+	outcome, err := t.outcomes.Of(ctx, n)
+	if err != nil {
+		return false, err
+	}
+	head := &t.outcomes.Cached().Lanes[n.Lane()]
+	if open, ok := head.Find(n); ok {
+		return false, fmt.Errorf("%w: the transaction of %q is still open; run salvage again once it has ended, or abort it", catalog.ErrConflict, open.ID)
+	}
+	// A forgotten abort reads as a commit, because the log no longer has its rows.
+	return outcome == txn.Committed && n > head.Forgotten, nil
+}
+
+// compactedSince reports whether a stream is a partition that is compacted now, or was cleaned after the fork.
+func (t *salvageTopics) compactedSince(ctx context.Context, stream string, fork segment.Pos) (bool, error) {
+	prefix := topic.PrefixOf(stream)
+	if prefix == "" {
+		return false, nil
+	}
+	recorded, err := t.prefix.Load(ctx, statetable.Of(t.cat))
+	if err != nil {
+		return false, err
+	}
+	if recorded != prefix {
+		return false, nil // the stream is only named like a partition
+	}
+	name, _, _ := prefix.Parse(stream)
+	_, compacted, err := prefix.LoadCompacted(ctx, statetable.Of(t.cat), name)
+	if err != nil || compacted {
+		return compacted, err
+	}
+	return t.cleanedSince(ctx, name, stream, fork)
+}
+
+// cleanedSince finds the gaps of a topic that is no longer compacted. They can hide a resent copy
+// of a quarantined row, which must not come back after the row that replaced it.
+func (t *salvageTopics) cleanedSince(ctx context.Context, name, stream string, fork segment.Pos) (bool, error) {
+	page := catalog.PlanRequest{Stream: stream, From: fork, Limit: catalog.MaxPage}
+	for {
+		plan, err := t.cat.Plan(ctx, page)
+		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+			return false, err
+		}
+		if slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool { return r.Codec.HasGaps() }) {
+			return topic.WasCompacted(ctx, statetable.Of(t.cat), name) // aborted rows leave gaps in any topic
+		}
+		if !plan.More || len(plan.Refs) == 0 {
+			return false, nil
+		}
+		page.From = plan.Refs[len(plan.Refs)-1].LastPos().Next()
+	}
+}
+
+// keyedRows returns the rows that have a key. A compacted topic accepts no others.
+func keyedRows(rows []segment.Row) []segment.Row {
+	return slices.DeleteFunc(slices.Clone(rows), func(row segment.Row) bool {
+		r, _ := topic.FromRow(row)
+		return r.Key == nil
+	})
+}
+
+// expiredByTime reports whether a trim by time deletes a row. It keeps a Kafka record without a timestamp.
+func expiredByTime(stream string, row segment.Row, before time.Time) bool {
+	untimed := row.Time == topic.NoTimestamp && topic.PrefixOf(stream) != ""
+	return !untimed && time.Unix(0, row.Time).Before(before)
+}
+
+// withoutOffset clears what a partition's leader adds to a record, because that differs in a retry.
+// It returns any other row unchanged.
+func withoutOffset(stream string, row segment.Row) segment.Row {
+	r, numbered := topic.FromRow(row)
+	if !numbered || topic.PrefixOf(stream) == "" {
+		return row
+	}
+	r.Offset, r.Time, r.AppendTime = 0, row.Time, false
+	return r.Row()
+}
+
+// continuesBatch reports whether a Kafka producer's frame is a later part of a batch that was split.
+func (f *leftFrame) continuesBatch() bool {
+	link, _ := topic.LinkOf(f.Rows[0].Txn)
+	return link.Continues
+}
