@@ -91,12 +91,17 @@ type tailUpdate struct {
 
 // advance reports false if the chain's history has changed, so that it must be read from the start.
 func (m *mirrorTails) advance(ctx context.Context, t *mirrorTail, u *tailUpdate) bool {
-	switch moved := u.absorbed != t.absorbed; {
-	case u.absorbed < t.absorbed, len(u.pieces) > 0 && t.term != 0 && u.pieces[0].Term != t.term:
+	catalogWentBack := u.absorbed < t.absorbed
+	newOwner := len(u.pieces) > 0 && t.term != 0 && u.pieces[0].Term != t.term
+	// Without new pieces, only the chain's row shows that a takeover has replaced the cached rows.
+	confirmationDue := t.absorbed < t.next && u.began.Sub(t.confirmed) >= tailConfirm
+	mustConfirm := u.absorbed != t.absorbed || confirmationDue
+	switch {
+	case catalogWentBack, newOwner:
 		return false
 	case len(u.pieces) > 0:
 		t.term, t.confirmed = u.pieces[0].Term, u.began
-	case t.term != 0 && (moved || t.absorbed < t.next && u.began.Sub(t.confirmed) >= tailConfirm):
+	case t.term != 0 && mustConfirm:
 		row, err := m.catalog.Chain(ctx, t.chain)
 		if t.confirmed = u.began; err != nil || row.LastTerm != t.term {
 			return false

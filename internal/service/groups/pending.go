@@ -47,8 +47,11 @@ func (s *Session) AuthorizeCommit(name string) error {
 func (c *Coordinator) readPending(ctx context.Context, name string, sender txn.Identity) (txn.Pending, error) {
 	key := txn.PendingKey([]byte(name), sender.ProducerID)
 	found, err := txn.ReadPending(ctx, c.broker.State(), key)
-	if p, ok := found[key]; err != nil || ok && p.Identity == sender {
-		return p, err
+	if err != nil {
+		return txn.Pending{}, err
+	}
+	if p, ok := found[key]; ok && p.Identity == sender {
+		return p, nil
 	}
 	producers, err := txn.ReadProducers(ctx, c.broker.State(), sender.ID)
 	return txn.Pending{}, cmp.Or(err, producers[sender.ID].Check(sender), fmt.Errorf("%w: add group %q to it first", txn.ErrState, name))

@@ -171,14 +171,17 @@ func (c *chain) end() catalog.ChainRow {
 			}
 			continue
 		}
-		if row.Closed && (s == nil || s.Fence || row.Rebuilt()) {
+		mayReopen := s != nil && !s.Fence && !row.Rebuilt()
+		if row.Closed && !mayReopen {
 			continue
 		}
 		if row.AbsorbedEnd = id + 1; s == nil {
 			continue
 		}
 		row.Term = max(row.Term, s.Term)
-		if s.Term < writing || s.Base < row.NextSeq && s.Rows() == 0 {
+		fromReplacedOwner := s.Term < writing
+		emptyAndOutdated := s.Base < row.NextSeq && s.Rows() == 0
+		if fromReplacedOwner || emptyAndOutdated {
 			continue
 		}
 		if !s.Fence {

@@ -29,6 +29,16 @@ type previousMirror struct {
 	replays chan struct{}
 }
 
+// mayLackMirroredRows reports whether acknowledged rows may have been only in commits that the
+// previous catalog has lost.
+func (r *run) mayLackMirroredRows() bool {
+	if r.mirror.current {
+		return false
+	}
+	// The key of a mirrored row stays in the bucket until the row is published.
+	return r.mirror.status.Enabled || len(r.mirrorKeys) > 0
+}
+
 // closeMirror stops the old writers from acknowledging rows that this rebuild would not see.
 func (r *run) closeMirror(ctx context.Context) error {
 	if r.Previous == nil {
@@ -82,7 +92,8 @@ func (r *run) replayMirror(ctx context.Context, c *chain) error {
 		row := c.end()
 		id := row.AbsorbedEnd
 		// If the chain's last slots are lost, the pieces may be only a part of them.
-		endLost := row.NextSeq <= c.highestSeq || c.endsCorrupt(id) && !r.previousCurrent
+		endUnverified := c.endsCorrupt(id) && !r.previousCurrent
+		endLost := row.NextSeq <= c.highestSeq || endUnverified
 		if row.Closed || endLost || mirrortable.End(row.NextSeq, extents) == row.NextSeq {
 			return nil
 		}
@@ -165,7 +176,7 @@ func (r *run) reportMirror(context.Context) error {
 	switch m := &r.mirror; {
 	case m.status.Enabled && r.DryRun:
 		r.note("A rebuild would also publish %s, which this dry run did not verify. It would turn mirroring off until you run strandline mirror enable.", printable.Count(rows, "mirrored row"))
-	case !m.current && (m.status.Enabled || len(r.mirrorKeys) > 0 || r.CanMirror):
+	case r.mayLackMirroredRows(), !m.current && r.CanMirror:
 		r.note("The previous catalog is unavailable or stale. If mirroring was on, unpublished mirrored rows may be only on their writers' disks; salvage them. " + enable)
 	case m.status.Enabled:
 		r.note(enable)

@@ -16,17 +16,22 @@ func (r *run) loadTopics(ctx context.Context, cat catalog.Catalog) error {
 	if prefix == nil {
 		return nil
 	}
-	_, err := state.UpdateState(ctx, catalog.StateChange{Key: statetable.WitnessTopics, Value: prefix})
-	// The key of a mirrored row stays in the bucket until the row is published.
-	if err == nil && !r.mirror.current && (r.mirror.status.Enabled || len(r.mirrorKeys) > 0) {
+	if _, err := state.UpdateState(ctx, catalog.StateChange{Key: statetable.WitnessTopics, Value: prefix}); err != nil {
+		return err
+	}
+	if r.mayLackMirroredRows() {
 		return topic.RecordLoss(ctx, state, topic.OffsetGap{At: segment.Pos{Epoch: r.nextEpoch().Epoch}})
 	}
 	for _, c := range r.ordered {
-		if at := r.unknownBefore(c); err == nil && at != (segment.Pos{}) {
-			err = topic.RecordLoss(ctx, state, topic.OffsetGap{At: at, Shard: c.Shard, Shards: c.top.Shards})
+		at := r.unknownBefore(c)
+		if at == (segment.Pos{}) {
+			continue
+		}
+		if err := topic.RecordLoss(ctx, state, topic.OffsetGap{At: at, Shard: c.Shard, Shards: c.top.Shards}); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // unknownBefore returns the position after a chain's last rows whose streams are unknown, or zero.

@@ -34,8 +34,11 @@ type outcomes struct {
 // are all in the rebuilt log, and hides every other transaction.
 func (r *run) restoreTransactions(ctx context.Context) error {
 	_, used := r.state[statetable.RebuildTransactions]
-	// Without a journal, only the rows can tell whether there were any.
-	if used = used || r.hasCut; !used && (r.checkpointed || r.previousCurrent && r.exported != nil) {
+	used = used || r.hasCut
+	// Without a journal or a current catalog, only the rows can tell whether there were any.
+	catalogExported := r.previousCurrent && r.exported != nil
+	stateKnown := r.checkpointed || catalogExported
+	if !used && stateKnown {
 		return nil
 	}
 	entries := r.journalEntries()
@@ -50,13 +53,16 @@ func (r *run) restoreTransactions(ctx context.Context) error {
 		}
 	}
 	doubts, err := r.findDoubts(ctx, o)
-	if err != nil || !used && len(doubts) == 0 {
+	if err != nil {
 		return err
+	}
+	if !used && len(doubts) == 0 {
+		return nil
 	}
 	if len(doubts) > 0 { // otherwise those of an interrupted rebuild remain
 		r.caveats.InDoubt, r.caveats.Unlisted = doubts, 0
 	}
-	if !r.mirror.current && (r.mirror.status.Enabled || len(r.mirrorKeys) > 0) {
+	if r.mayLackMirroredRows() {
 		r.caveat("Unless the writers stopped normally, their last transactions may have left nothing in the bucket. Those are undone, and cannot be listed. Salvage reports their rows.")
 	}
 	r.restoreLanes(o, doubts)
@@ -121,6 +127,8 @@ func (e journalEntry) decode(visit func(*journal.Record)) error {
 	return nil
 }
 
+// chooseCut selects the newest cut whose aborts are all known and whose rows are all in the log.
+// Any later one could return an aborted row, or only a part of a transaction.
 func (r *run) chooseCut(cuts []*storedCut) *outcomes {
 	end := len(cuts)
 	if end > 1 && r.outdatesBucket(cuts[end-1], cuts[end-2]) {
@@ -132,7 +140,13 @@ func (r *run) chooseCut(cuts []*storedCut) *outcomes {
 		var proven uint64
 		for i := end - 1; i >= start; i-- {
 			c := cuts[i]
-			if proven = max(proven, c.Proven); i < start+known && (c.Serial() <= proven || !slices.ContainsFunc(c.Mirrored, r.lacksRows)) {
+			proven = max(proven, c.Proven)
+			abortsKnown := i < start+known
+			if !abortsKnown {
+				continue
+			}
+			rowsInLog := c.Serial() <= proven || !slices.ContainsFunc(c.Mirrored, r.lacksRows)
+			if rowsInLog {
 				return &outcomes{chosen: c, later: cuts[i+1:], newest: cuts[start+known-1], hidden: hidden}
 			}
 		}
@@ -145,7 +159,11 @@ func (r *run) chooseCut(cuts []*storedCut) *outcomes {
 // outdatesBucket reports whether a cut is from a catalog that ran on after the bucket was backed up, so
 // that its transactions lack rows, or it has forgotten aborts whose rows are back.
 func (r *run) outdatesBucket(c, before *storedCut) bool {
-	if !journal.IsExport(c.entry[0].Key) || c.history == before.history && c.Proven <= before.Serial() {
+	if !journal.IsExport(c.entry[0].Key) {
+		return false
+	}
+	followsBucket := c.history == before.history && c.Proven <= before.Serial()
+	if followsBucket {
 		return false
 	}
 	for l := range c.Heads {
@@ -168,7 +186,9 @@ func joinRanges(cuts []*storedCut) (hidden map[txn.Number]journal.Hidden, known 
 		if !connected {
 			continue
 		}
-		if known = i + 1; hidden == nil || c.Base == none && !journal.IsExport(c.entry[0].Key) {
+		known = i + 1
+		fullCutInJournal := c.Base == none && !journal.IsExport(c.entry[0].Key)
+		if hidden == nil || fullCutInJournal {
 			hidden = map[txn.Number]journal.Hidden{} // drops the forgotten aborts
 		}
 		for _, h := range c.hidden {

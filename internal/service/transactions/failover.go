@@ -22,12 +22,26 @@ import (
 
 // lostIn reports whether a stored record lacks requests that this process has answered.
 func (k *knownID) lostIn(p *txn.Producer) bool {
-	if p.Serial < k.Serial || p.Number < k.Number {
+	wentBack := p.Serial < k.Serial || p.Number < k.Number
+	if wentBack {
 		return true
 	}
+	if p.ProducerID != k.ProducerID {
+		return false // the epochs of different producer IDs cannot be compared
+	}
+	if p.Epoch != k.Epoch {
+		return p.Epoch < k.Epoch
+	}
 	// A timeout after the failover raises the Serial, and may repeat the epoch of a lost request.
-	samePrevious := p.Previous == k.Previous || p.Previous != nil && k.Previous != nil && *p.Previous == *k.Previous
-	return p.ProducerID == k.ProducerID && (p.Epoch < k.Epoch || p.Epoch == k.Epoch && !samePrevious)
+	// The two epochs then differ only in who may ask for them.
+	return !sameIdentity(p.Previous, k.Previous)
+}
+
+func sameIdentity(a, b *txn.Identity) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return *a == *b
 }
 
 // fenceLost fences a producer whose stored record lacks requests. last is what it was last told.
@@ -51,10 +65,11 @@ func (c *Coordinator) fenceAllLost(ctx context.Context, checked *[txn.Lanes]cata
 		if checked[i] == session {
 			continue
 		}
-		err := c.rereadKnown(ctx, &c.lanes[i], session)
-		if failures = errors.Join(failures, err); err == nil {
-			checked[i] = session
+		if err := c.rereadKnown(ctx, &c.lanes[i], session); err != nil {
+			failures = errors.Join(failures, err)
+			continue
 		}
+		checked[i] = session
 	}
 	return failures
 }
@@ -77,23 +92,41 @@ func (c *Coordinator) rereadKnown(ctx context.Context, l *lane, session catalog.
 		}
 		return nil
 	})
-	for page := range slices.Chunk(requests, maxBatch) {
-		if err == nil {
-			err = c.writeOwn(ctx, l, page)
-		}
+	if err != nil {
+		return err
 	}
-	return err
+	return c.writeInPages(ctx, l, requests)
 }
 
-// missedChange reports whether a restart or failover may have lost requests that only an earlier coordinator saw.
-func (b *batch) missedChange() bool { return b.Unchecked() && b.lane.watched != b.lane.loaded }
+// missedChange reports whether a restart or failover may have lost requests that only an earlier
+// coordinator saw. One that has held the lane since before the change has seen them all.
+func (b *batch) missedChange() bool {
+	heldThroughout := b.lane.watched == b.lane.loaded
+	return b.Unchecked() && !heldThroughout
+}
 
-// inDoubt reports whether a record may lack such requests.
+// inDoubt reports whether a record may lack requests that only an earlier coordinator saw.
 func (b *batch) inDoubt(p *txn.Producer) bool {
-	if k := b.lane.known[p.ID]; k != nil && k.vouched && k.Serial == p.Serial {
+	known := b.lane.known[p.ID]
+	alreadyVerified := known != nil && known.vouched && known.Serial == p.Serial
+	if alreadyVerified {
 		return false
 	}
-	return p.Session != b.Head.Session && b.missedChange()
+	writtenSinceChange := p.Session == b.Head.Session
+	if writtenSinceChange {
+		return false
+	}
+	return b.missedChange()
+}
+
+// commitInDoubt reports whether a commit must be refused because its transaction may lack requests.
+// After a mere restart, only lost group offsets matter: checkRows covers the rows. A producer without
+// offsets may then commit, because Flink cannot repeat its work.
+func (b *batch) commitInDoubt(p *txn.Producer) bool {
+	if !b.inDoubt(p) {
+		return false
+	}
+	return p.Consumes || b.Head.Promoted
 }
 
 // fencing is logged, because Kafka's clients blame a newer producer for every one.
@@ -106,6 +139,7 @@ const (
 	offsetsLost     = "the database may have lost its group offsets"
 )
 
+// fence aborts p's transaction, raises its epoch, and returns the error for its request.
 func (b *batch) fence(p *txn.Producer, cause string) error {
 	*p = b.TimeOut(*p)
 	b.fenced = append(b.fenced, fencing{p.ID, cause})
@@ -125,11 +159,15 @@ type shardStates struct {
 	shards uint32
 }
 
-// spansFailover reports whether a commit needs the shardStates. One that looks like a repeat may be
-// meant for a later transaction that was lost.
+// spansFailover reports whether the transaction that p commits may have rows from an earlier
+// database session. Such a commit needs the shardStates.
 func (b *batch) spansFailover(p *txn.Producer) bool {
-	running, _ := b.Head.Find(p.Number)
-	return running.Incomplete || p.State == txn.CompleteCommit && b.inDoubt(p)
+	if running, _ := b.Head.Find(p.Number); running.Incomplete {
+		return true
+	}
+	// What looks like a repeat may be meant for a later transaction that was lost.
+	looksRepeated := p.State == txn.CompleteCommit
+	return looksRepeated && b.inDoubt(p)
 }
 
 func (c *Coordinator) readShardStates(ctx context.Context, session catalog.Session) (*shardStates, error) {
@@ -158,17 +196,25 @@ func (b *batch) checkRows(p *txn.Producer) error {
 	if !b.spansFailover(p) {
 		return nil
 	}
-	s, anywhere := b.shards, b.inDoubt(p) // its record may lack partitions
-	for _, l := range s.losses {
-		if p.Number < l.Next[p.Number.Lane()] && (anywhere || s.includes(p, l.Shard, l.Shards)) {
+	mayLackPartitions := b.inDoubt(p)
+	for _, suspect := range b.shards.losses {
+		beganBeforeLoss := p.Number < suspect.Next[p.Number.Lane()]
+		if !beganBeforeLoss {
+			continue
+		}
+		if mayLackPartitions || b.shards.includes(p, suspect.Shard, suspect.Shards) {
 			return b.fence(p, rowsInDoubt)
 		}
 	}
-	i := slices.IndexFunc(s.unverified, func(c segment.Chain) bool {
-		return c.Epoch >= p.LogEpoch && (anywhere || c.Epoch != s.epoch || s.includes(p, c.Shard, s.shards))
-	})
-	if i >= 0 {
-		return awaitedShardError(s.unverified[i].Shard)
+	for _, chain := range b.shards.unverified {
+		precedesTransaction := chain.Epoch < p.LogEpoch
+		if precedesTransaction {
+			continue
+		}
+		shardCountUnknown := chain.Epoch != b.shards.epoch
+		if mayLackPartitions || shardCountUnknown || b.shards.includes(p, chain.Shard, b.shards.shards) {
+			return awaitedShardError(chain.Shard)
+		}
 	}
 	return nil
 }

@@ -21,30 +21,31 @@ import (
 // producer sends -1 as its producer ID and epoch. One that sends its own (KIP-360) must not be fenced.
 func (s *Session) InitProducer(ctx context.Context, from txn.Identity, timeout time.Duration) (txn.Identity, error) {
 	rights, err := s.checkID(from.ID, access.Append)
-	switch {
-	case err != nil:
-	case (from.ProducerID == -1) != (from.Epoch == -1):
-		err = fmt.Errorf("%w: send both a producer ID and an epoch, or neither", ErrID)
-	case timeout <= 0 || timeout > txn.MaxTimeout:
-		err = ErrTimeout
-	default:
-		err = s.enable(ctx, txn.LaneOf(from.ID))
-	}
 	if err != nil {
+		return txn.Identity{}, err
+	}
+	if (from.ProducerID == -1) != (from.Epoch == -1) {
+		return txn.Identity{}, fmt.Errorf("%w: send both a producer ID and an epoch, or neither", ErrID)
+	}
+	if timeout <= 0 || timeout > txn.MaxTimeout {
+		return txn.Identity{}, ErrTimeout
+	}
+	if err := s.enable(ctx, txn.LaneOf(from.ID)); err != nil {
 		return txn.Identity{}, err
 	}
 	var next txn.Identity
 	err = s.submit(ctx, &request{id: from.ID, apply: func(b *batch, p *txn.Producer) error {
-		switch previous := p.Previous != nil && *p.Previous == from; {
-		case !p.Exists() && b.Head.IDs >= maxIDs:
+		if !p.Exists() && b.Head.IDs >= maxIDs {
 			return fmt.Errorf("%w: about %d transactional IDs were used in the last 7 days; reuse them", broker.ErrBusy, maxIDs*txn.Lanes)
-		case previous && p.Epoch < math.MaxInt16:
-			if next = p.Identity; p.State == txn.CompleteAbort || p.State != txn.Ongoing && p.Session != b.Head.Session {
-				p.State, p.Started, p.Timeout = txn.Empty, time.Time{}, timeout
-				b.Put(p)
-			}
+		}
+		fromPrevious := sameIdentity(p.Previous, &from)
+		if fromPrevious && p.Epoch < math.MaxInt16 {
+			b.resumeEpoch(p, timeout)
+			next = p.Identity
 			return nil
-		case p.Exists() && !previous && from.Epoch != -1 && from != p.Identity:
+		}
+		mayRaiseEpoch := from.Epoch == -1 || from == p.Identity || fromPrevious
+		if p.Exists() && !mayRaiseEpoch {
 			return fmt.Errorf("transactional ID %q: %w", from.ID, txn.ErrFenced)
 		}
 		if err := s.checkCovers(rights, *p); err != nil {
@@ -55,15 +56,29 @@ func (s *Session) InitProducer(ctx context.Context, from txn.Identity, timeout t
 		b.Put(p)
 		return nil
 	}})
-	if err == nil {
-		err = s.broker.Parts().Cuts.Start(ctx)
-	}
 	if err != nil {
+		return txn.Identity{}, err
+	}
+	if err := s.broker.Parts().Cuts.Start(ctx); err != nil {
 		return txn.Identity{}, err
 	}
 	return next, nil
 }
 
+// resumeEpoch gives the current epoch to the previous identity, which has timed out or repeats its
+// request. A record from an earlier database session is stored again, which ends any doubt about it.
+func (b *batch) resumeEpoch(p *txn.Producer, timeout time.Duration) {
+	if p.State == txn.Ongoing {
+		return // a delayed repeat must not disturb the transaction that has begun since
+	}
+	fromEarlierSession := p.Session != b.Head.Session
+	if p.State == txn.CompleteAbort || fromEarlierSession {
+		p.State, p.Started, p.Timeout = txn.Empty, time.Time{}, timeout
+		b.Put(p)
+	}
+}
+
+// nextEpoch fences the current producer. An ID that is new, or has used up its epochs, gets a new producer ID.
 func (c *Coordinator) nextEpoch(b *batch, p *txn.Producer, from txn.Identity) {
 	if p.State == txn.Ongoing {
 		if b.Abort(p); from.Epoch == -1 {

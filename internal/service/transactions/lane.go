@@ -2,6 +2,7 @@ package transactions
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -164,16 +165,14 @@ func (c *Coordinator) write(ctx context.Context, l *lane, requests []*request) e
 				return err
 			}
 		}
-		if err = c.apply(ctx, b, requests); err == nil && b.Changed() {
-			err = c.store(ctx, b, groupTurnsOf(b.committed))
-		} else if err == nil && cached {
-			cached = false
-			continue
-		} else {
-			b.Head.Serial-- // nothing was written
-		}
+		err = c.attempt(ctx, b, requests, cached)
 		if err == nil {
 			c.remember(ctx, b, log)
+			return nil
+		}
+		if errors.Is(err, errUnconfirmed) {
+			cached = false
+			continue
 		}
 		if !txn.Outdated(err) {
 			return err
@@ -182,6 +181,25 @@ func (c *Coordinator) write(ctx context.Context, l *lane, requests []*request) e
 		cached = l.log == log && b.committed != nil && try%4 != 3
 	}
 	return fmt.Errorf("%w: other processes keep changing the same transactions or offsets; retry", broker.ErrBusy)
+}
+
+// errUnconfirmed means that the responses would rest on the cache alone.
+var errUnconfirmed = errors.New("the lane must be read from the catalog")
+
+// attempt applies requests and stores their changes. The conditional write also confirms a cached
+// head, so requests that change nothing need a head that was just read.
+func (c *Coordinator) attempt(ctx context.Context, b *batch, requests []*request, cached bool) error {
+	if err := c.apply(ctx, b, requests); err != nil {
+		return err
+	}
+	if b.Changed() {
+		return c.store(ctx, b, groupTurnsOf(b.committed))
+	}
+	if cached {
+		return errUnconfirmed
+	}
+	b.Head.Serial-- // nothing was written
+	return nil
 }
 
 // clock converts a time to the catalog's clock.
@@ -204,7 +222,9 @@ func (c *Coordinator) load(ctx context.Context, l *lane, log broker.Log) (*txn.U
 	case u.Head.Version == 0 && !c.enabled.Load():
 		return nil, txn.ErrProducerID
 	}
-	if u.Head.Version != l.head.Version || !u.Head.Continues(&l.head) {
+	// After lost commits, another head can have the cached version.
+	unchanged := u.Head.Version == l.head.Version && u.Head.Continues(&l.head)
+	if !unchanged {
 		l.log = broker.Log{}
 		for _, k := range l.known {
 			k.current = false
@@ -217,7 +237,8 @@ func (c *Coordinator) load(ctx context.Context, l *lane, log broker.Log) (*txn.U
 		l.loaded = log
 	}
 	// SQLite's session does not show that a backup was restored while this process was stopped.
-	if l.head.Next == 0 && !u.Changed() && u.Head.IDs > 0 && !c.broker.Mirrors(ctx) {
+	firstLoad, alreadyJumped, inUse := l.head.Next == 0, u.Changed(), u.Head.IDs > 0
+	if firstLoad && !alreadyJumped && inUse && !c.broker.Mirrors(ctx) {
 		u.Jump(0)
 	}
 	return u, nil

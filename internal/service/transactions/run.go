@@ -97,6 +97,16 @@ func (c *Coordinator) writeOwn(ctx context.Context, l *lane, requests []*request
 	return nil
 }
 
+// writeInPages is writeOwn for any number of requests.
+func (c *Coordinator) writeInPages(ctx context.Context, l *lane, requests []*request) error {
+	for page := range slices.Chunk(requests, maxBatch) {
+		if err := c.writeOwn(ctx, l, page); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (c *Coordinator) expire(ctx context.Context) (failures error) {
 	c.mu.Lock()
 	maps.DeleteFunc(c.senders, func(_ senderKey, s sender) bool { return time.Since(s.at) > txn.MaxTimeout })
@@ -134,10 +144,8 @@ func (c *Coordinator) expireLane(ctx context.Context, l *lane) error {
 		}
 		return nil
 	})
-	for page := range slices.Chunk(requests, maxBatch) {
-		if err == nil {
-			err = c.writeOwn(ctx, l, page)
-		}
+	if err != nil {
+		return err
 	}
-	return err
+	return c.writeInPages(ctx, l, requests)
 }

@@ -205,7 +205,10 @@ func listOutcomes(ctx context.Context, state catalog.StateStore) (*txn.Heads, ma
 			offsets[topic.CommitKeys+strings.TrimPrefix(r.Key, txn.OffsetKeys)] = c
 			for _, o := range c.Partitions {
 				by := txn.Number(o.Transaction)
-				consistent = consistent && (by == 0 || heads.Lanes[by.Lane()].Ended(by))
+				newerThanHeads := by != 0 && !heads.Lanes[by.Lane()].Ended(by)
+				if newerThanHeads {
+					consistent = false
+				}
 			}
 		}
 		if consistent {

@@ -96,7 +96,10 @@ func (c *Cuts) await(ctx context.Context, enough func(*cutSummary) bool) error {
 // Flush writes a cut if the last one lacks a change, and is at least this old.
 func (c *Cuts) Flush(ctx context.Context, age time.Duration) error {
 	c.used.Store(true)
-	return c.journal.refreshCut(ctx, func(log *cutLog, current bool) bool { return current || log.version != 0 && log.age < age })
+	return c.journal.refreshCut(ctx, func(log *cutLog, current bool) bool {
+		recent := log.version != 0 && log.age < age
+		return current || recent
+	})
 }
 
 // Close writes a last cut, unless this process has seen no transaction.

@@ -29,8 +29,11 @@ func readTimeline(ctx context.Context, cat Catalog) (string, error) {
 func (u *Update) enter(session catalog.Session, timeline string) {
 	h := &u.Head
 	restarted := timeline != "" && timeline == h.Timeline
-	h.Promoted = h.IDs > 0 && (!restarted || h.Promoted && u.Unchecked())
-	h.Unchecked = h.IDs > 0
+	// A restart does not end the doubt about a promotion that nobody has checked yet.
+	earlierPromotion := h.Promoted && u.Unchecked()
+	promoted := !restarted || earlierPromotion
+	hasProducers := h.IDs > 0
+	h.Unchecked, h.Promoted = hasProducers, hasProducers && promoted
 	h.Session, h.SessionSince, h.Timeline = session, u.Now, timeline
 	u.Jump(0)
 	for i := range h.Open {
